@@ -549,7 +549,7 @@ func talkativeTransfers(t *testing.T, o *oddity) {
 		}
 	}
 	for n, d := range o.hop.wait(t, had+3)[had:] {
-		sameMessage(t, fmt.Sprint("message ", n), message, d.payload, 1)
+		sameMessage(t, fmt.Sprint("message ", n), message, d.payload, 0) // of message-format 7: nothing is put before it
 	}
 	works(t, s)
 }
