@@ -85,9 +85,10 @@ type replies struct {
 //
 // Invariant: len(own) == 0 or path == nil.
 type replyHolder struct {
-	key  string
-	own  map[*receiver]struct{}
-	path *path
+	key   string
+	own   map[*receiver]struct{}
+	path  *path
+	order int // of the row of the next link of its own: the newest comes first, as the others may be of connections that are dead
 }
 
 // path is a learned row $reply/<id>/* → link:N.
@@ -255,24 +256,30 @@ func (c *conn) learnPath(id []byte) {
 	if h != nil && (len(h.own) > 0 || h.path != nil && at-h.path.usedAt.Load() < int64(pathHold)) {
 		return // first come, first served
 	}
-	if h != nil {
+	x.lead(string(id), c.back, at)
+}
+
+// lead has the replies to a node go by a link, in place of the way that they had. Called under x.mu and the lock of the link's connection.
+func (x *replies) lead(id string, r *receiver, usedAt int64) {
+	c := r.c
+	p := &path{id: id, to: r, movedAt: usedAt}
+	p.usedAt.Store(usedAt)
+	_, err := c.n.core.Do(c.caller, admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny})
+	if err != nil {
+		c.n.log.Warn("no way back for replies", "node", id, "error", err)
+		return
+	}
+	if h := x.nodes[id]; h != nil {
 		x.drop(h.path)
 	}
-	if c.back.paths.Len() >= maxPathsOfConn {
-		x.drop(x.oldest(c.back.paths))
+	if r.paths.Len() >= maxPathsOfConn {
+		x.drop(x.oldest(r.paths))
 	}
 	if x.recent.Len() >= maxPaths {
 		x.drop(x.oldest(&x.recent))
 	}
-	p := &path{id: string(id), to: c.back, movedAt: at}
-	p.usedAt.Store(at)
-	_, err := c.n.core.Do(c.caller, admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(p.id), Address: c.back.origin(), Pick: routetable.PickAny})
-	if err != nil {
-		c.n.log.Warn("no way back for replies", "node", p.id, "error", err)
-		return
-	}
 	x.nodes[p.id] = &replyHolder{path: p}
-	p.all, p.own = x.recent.PushFront(p), c.back.paths.PushFront(p)
+	p.all, p.own = x.recent.PushFront(p), r.paths.PushFront(p)
 	c.keepPath(p)
 }
 
@@ -370,7 +377,7 @@ func (c *conn) isRouter() bool {
 	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || c.n.access.Load().Users == nil || isLoopback(c.c.RemoteAddr()))
 }
 
-// claim gives a node's own link its replies.
+// claim gives a node's own link its replies, and those that went by older links of that node.
 func (x *replies) claim(r *receiver, key string) *engine.LinkError {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -384,11 +391,18 @@ func (x *replies) claim(r *receiver, key string) *engine.LinkError {
 	if h == nil || h.path != nil {
 		h = &replyHolder{key: key, own: map[*receiver]struct{}{}}
 	}
-	_, err := r.n.core.Do(r.c.caller, admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny})
+	_, err := r.n.core.Do(r.c.caller, admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order})
 	if err != nil {
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()}
 	}
+	for old := range h.own {
+		for n := old.paths.Len(); n > 0 && old.paths.Len() > 0; n-- {
+			p := old.paths.Back().Value.(*path)
+			x.lead(p.id, r, p.usedAt.Load())
+		}
+	}
 	h.own[r] = struct{}{}
+	h.order--
 	x.nodes[r.node] = h
 	return nil
 }

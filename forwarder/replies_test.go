@@ -285,9 +285,42 @@ func TestRepliesAfterAReconnect(t *testing.T) {
 	q := newRequester(nodes[0])
 	q.ask("before")
 	for i, r := range nodes[:2] {
+		before := rowsOf(nodes[i+1], "$reply/"+r.node.ID())
 		r.node.CutPeers()
-		eventually(t, "the link for replies again", func() bool { return len(rowsOf(nodes[i+1], "$reply/"+r.node.ID())) == 1 })
+		eventually(t, "another link for replies", func() bool {
+			rows := rowsOf(nodes[i+1], "$reply/"+r.node.ID())
+			return len(rows) > 0 && !slices.Equal(rows, before)
+		})
 		q.ask(fmt.Sprint("after cut ", i))
+	}
+}
+
+// A node that connects again has its replies, and those of nodes behind it, by the new connection: the old one may be dead without a word.
+func TestRepliesGoByTheNewestConnection(t *testing.T) {
+	r := start(t, forwarder.Options{}, "NAME --> null")
+	old := r.dialAs(aNode, "")
+	if _, err := attachAs(t, old, "$reply/"+aNode+"/*", "key"); err != nil {
+		t.Fatal(err)
+	}
+	requests, err := old.NewSender(within(t), "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, own, behind := message("NAME", ""), "$reply/"+aNode+"/x", "$reply/"+anotherNode+"/x"
+	m.Properties.ReplyTo = &behind
+	if err := requests.Send(within(t), m, nil); err != nil {
+		t.Fatal(err)
+	}
+	replies, err := attachAs(t, r.dialAs(aNode, ""), "$reply/"+aNode+"/*", "key")
+	if err != nil {
+		t.Fatal(err)
+	}
+	answers := r.send("")
+	for _, to := range []string{own, own, behind} {
+		answers.put(body(to, 1), true)
+		if got := *r.take(replies).Properties.To; got != to {
+			t.Errorf("got a reply to %s, want %s", got, to)
+		}
 	}
 }
 

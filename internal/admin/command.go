@@ -86,6 +86,7 @@ type Subscribe struct {
 	Pattern string // of its space, wildcards and all: a name goes through routetable.QuotePattern first
 	Address string
 	Pick    routetable.Pick
+	Order   int
 }
 
 // Unsubscribe takes a row of Subscribe away.
@@ -214,7 +215,7 @@ func (c Subscribe) op() (routetable.Op, error) {
 		return routetable.Op{}, refuse(StatusBadRequest, "SUBSCRIBE: origin %q is not one of learned rows", c.Origin)
 	}
 	r := routetable.NewRoute(c.Pattern, c.Address)
-	r.Origin, r.Pick = c.Origin, c.Pick
+	r.Origin, r.Pick, r.Order = c.Origin, c.Pick, c.Order
 	return routetable.Op{Verb: routetable.VerbAdd, Route: r, Columns: routetable.ColPick}, nil
 }
 
