@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,8 +14,7 @@ type Line struct {
 	Unit   string    `json:"unit"` // µs, ×, B, s
 	Values []float64 `json:"values"`
 	Median float64   `json:"median"`
-	Goal   float64   `json:"goal"`           // at most
-	Here   float64   `json:"here,omitempty"` // the goal for a machine as fast as this one, where that is slower than the one it was set on
+	Goal   float64   `json:"goal"` // at most
 	Beside string    `json:"beside,omitempty"`
 	Held   bool      `json:"held"`
 }
@@ -37,6 +37,7 @@ type measured struct {
 	what    string
 	rows    bool // with the large table
 	o       Options
+	by      *Options // a run in turn with each, whose figures the others are divided by; nil: none
 	relay   bool
 	figures []figure
 }
@@ -47,24 +48,22 @@ type figure struct {
 	of         func(x *Result) float64
 }
 
-// yardstick is the figure that tells how fast this machine is, in times of the CPU.
-const yardstick = "CPU of a message in a relay"
-
 func perMessage(x *Result) float64 { return x.Peer.PerMsg }
 func perCopy(x *Result) float64    { return x.Peer.PerCopy }
-
-// relayThere is the CPU time, in µs, that a relay took for a message of 100 B on the machine that the goals were set on.
-const relayThere = 0.069
-
-// mixed is the kind of run whose goal is a multiple of the one-to-one run's.
-const mixed = "16 → 16 over 10,000 addresses, anonymous links, unsettled"
 
 func (s *Suite) runs() []measured {
 	cpu := func(goal float64) []figure { return []figure{{"CPU of a message", "µs", goal, perMessage}} }
 	fan := func(goal float64) []figure { return []figure{{"CPU of a copy", "µs", goal, perCopy}} }
+	mixed := func(how string, settled bool) measured {
+		return measured{
+			what: "16 → 16 over 10,000 addresses, anonymous links, " + how, rows: true,
+			o:       Options{Size: 100, Settled: settled, Senders: 16, Receivers: 16, Addresses: 10_000, Anonymous: true, Warmup: 3 * time.Second},
+			by:      &Options{Size: 100, Settled: settled},
+			figures: []figure{{"CPU of a message, by that of 1 → 1", "×", 1.5, perMessage}},
+		}
+	}
 	return []measured{
-		{what: "1 → 1, 100 B, pre-settled", o: Options{Size: 100, Settled: true}, relay: true, figures: append(cpu(.8),
-			figure{yardstick, "µs", 0, func(x *Result) float64 { return x.Relay.PerMsg }})},
+		{what: "1 → 1, 100 B, pre-settled", o: Options{Size: 100, Settled: true}, relay: true, figures: cpu(.8)},
 		{what: "1 → 1, 100 B, unsettled, window 1000", o: Options{Size: 100}, figures: cpu(1.2)},
 		{what: "1 → 16, 100 B, pre-settled", o: Options{Size: 100, Settled: true, Receivers: 16}, figures: fan(.3)},
 		{what: "1 → 16, 100 B, unsettled", o: Options{Size: 100, Receivers: 16}, figures: fan(.45)},
@@ -72,9 +71,8 @@ func (s *Suite) runs() []measured {
 		{what: "1 → 1, 64 KiB, pre-settled", o: Options{Size: 64 << 10, Settled: true}, relay: true, figures: []figure{
 			{"CPU of a byte, by the relay's", "×", 1.5, func(x *Result) float64 { return x.Ratio.PerCopy }},
 		}},
-		{what: mixed, rows: true, o: Options{Size: 100, Senders: 16, Receivers: 16, Addresses: 10_000, Anonymous: true, Warmup: 5 * time.Second}, figures: []figure{
-			{"CPU of a message, by that of 1 → 1", "×", 1.5, perMessage},
-		}},
+		mixed("pre-settled", true),
+		mixed("unsettled", false),
 		{what: "1 → 1, 100 B, unsettled, 10,000 messages/s", o: Options{Size: 100, Rate: 10_000}, relay: true, figures: []figure{
 			{"median latency, by the relay's", "×", 1.3, func(x *Result) float64 { return x.Ratio.P50 }},
 			{"latency of 99 in 100, by the relay's", "×", 1.3, func(x *Result) float64 { return x.Ratio.P99 }},
@@ -90,25 +88,12 @@ func (s *Suite) Run(ctx context.Context) (lines []Line, err error) {
 			s.Done(l)
 		}
 	}
-	base := 0.0   // CPU of an unsettled message of 1 → 1
-	slower := 1.0 // than the machine that the goals were set on
-	for i, m := range s.runs() {
+	for _, m := range s.runs() {
 		got, err := s.repeat(ctx, m)
 		if err != nil {
 			return lines, fmt.Errorf("%s: %w", m.what, err)
 		}
-		if i == 0 {
-			slower = max(1, got[1].Median/relayThere)
-			got = got[:1]
-		}
-		for j, l := range got {
-			l = l.onSlower(slower)
-			if m.what == mixed {
-				l = l.divided(base)
-			}
-			if i == 1 && j == 0 {
-				base = l.Median
-			}
+		for _, l := range got {
 			put(l)
 		}
 	}
@@ -131,22 +116,31 @@ func (s *Suite) repeat(ctx context.Context, m measured) ([]Line, error) {
 	}
 	defer router.Stop()
 	o := m.o
-	o.Dial.Address, o.PID, o.Duration = router.Address, router.PID, s.Duration
 	if m.relay {
 		o.RelayCommand = s.RelayCommand
 	}
 	values := make([][]float64, len(m.figures))
-	var speed, lost []float64
+	var speed, lost, cpu, relayed []float64
 	for range s.Count {
-		x, err := Run(ctx, o)
-		if err == nil {
-			err = context.Cause(ctx)
+		var base *Result
+		if m.by != nil {
+			if base, err = s.once(ctx, router, *m.by); err != nil {
+				return nil, err
+			}
 		}
+		x, err := s.once(ctx, router, o)
 		if err != nil {
 			return nil, err
 		}
 		for i, f := range m.figures {
-			values[i] = append(values[i], f.of(x))
+			v := f.of(x)
+			if base != nil {
+				v = over(v, f.of(base))
+			}
+			values[i] = append(values[i], v)
+		}
+		if cpu = append(cpu, x.Peer.PerMsg); x.Relay != nil {
+			relayed = append(relayed, x.Relay.PerMsg)
 		}
 		speed = append(speed, x.Peer.PerSecond)
 		lost = append(lost, float64(x.Peer.Lost+x.Peer.Duplicates))
@@ -157,12 +151,24 @@ func (s *Suite) repeat(ctx context.Context, m measured) ([]Line, error) {
 		if o.Rate == 0 {
 			l.Beside = fmt.Sprintf("%.0f messages/s", median(speed))
 		}
+		if m.by != nil {
+			l.Beside += fmt.Sprintf(", %.2f µs each", median(cpu))
+		} else if relayed != nil && o.Rate == 0 {
+			l.Beside += fmt.Sprintf(", a relay takes %.2f µs", median(relayed))
+		}
 		if n := slices.Max(lost); n > 0 {
 			l.Beside += fmt.Sprintf(", up to %.0f copies lost", n)
 		}
 		lines = append(lines, l)
 	}
 	return lines, nil
+}
+
+// once is one run against a router; one that was cut short is an error.
+func (s *Suite) once(ctx context.Context, router *Router, o Options) (*Result, error) {
+	o.Dial.Address, o.PID, o.Duration = router.Address, router.PID, s.Duration
+	x, err := Run(ctx, o)
+	return x, cmp.Or(err, context.Cause(ctx))
 }
 
 // idle measures what does nothing, each repetition on a router of its own: memory that was used once is not given back at once.
@@ -209,26 +215,6 @@ func newLine(what, unit string, goal float64, values []float64) Line {
 	return Line{What: what, Unit: unit, Values: values, Median: m, Goal: goal, Held: m <= goal}
 }
 
-// onSlower judges times of the CPU by how much slower the machine is.
-func (l Line) onSlower(times float64) Line {
-	if l.Unit == "µs" && times > 1 {
-		l.Here = l.Goal * times
-		l.Held = l.Median <= l.Here
-	}
-	return l
-}
-
-// divided gives the line as a multiple of base.
-func (l Line) divided(base float64) Line {
-	values := slices.Clone(l.Values)
-	for i := range values {
-		values[i] = over(values[i], base)
-	}
-	d := newLine(l.What, l.Unit, l.Goal, values)
-	d.Beside = fmt.Sprintf("%.2f µs; %s", l.Median, l.Beside)
-	return d
-}
-
 func median(values []float64) float64 {
 	v := slices.Clone(values)
 	slices.Sort(v)
@@ -247,11 +233,7 @@ func (l Line) Markdown() string {
 	if l.Beside != "" {
 		verdict += ", " + l.Beside
 	}
-	goal := l.amount(l.Goal)
-	if l.Here > 0 {
-		goal += ", here " + l.amount(l.Here)
-	}
-	return fmt.Sprintf("| %s | %s | %s – %s | ≤ %s | %s |", l.What, l.amount(l.Median), l.amount(slices.Min(l.Values)), l.amount(slices.Max(l.Values)), goal, verdict)
+	return fmt.Sprintf("| %s | %s | %s – %s | ≤ %s | %s |", l.What, l.amount(l.Median), l.amount(slices.Min(l.Values)), l.amount(slices.Max(l.Values)), l.amount(l.Goal), verdict)
 }
 
 // MarkdownHead is what stands above the rows.

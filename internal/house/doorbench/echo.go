@@ -49,20 +49,16 @@ func echo() {
 	}
 }
 
-// echoThere is the CPU time, in µs, of copying a message of 104 bytes from socket to socket in bursts of 500 where the goals were set.
-const echoThere = 0.069
-
-// measureEcho says what a read and a write cost on this machine now (a request one at a time is two reads and four writes), and gives how much
-// slower than that other machine it is.
-func measureEcho(duration time.Duration) (slower float64, err error) {
+// measureEcho says what a read and a write cost on this machine now: a request one at a time is at least two of each.
+func measureEcho(duration time.Duration) error {
 	r, err := startEcho()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer r.stop()
 	nc, err := net.Dial("tcp", r.addr)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer nc.Close()
 	each := func(size int) (us, perSecond float64, err error) {
@@ -79,11 +75,10 @@ func measureEcho(duration time.Duration) (slower float64, err error) {
 	}
 	one, rate, err := each(200)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	burst, _, err := each(500 * 104)
-	slower = max(1, burst/500/echoThere)
-	fmt.Printf("        for comparison: a bare echo of 200 bytes, one at a time: %.2f µs of CPU (%.0f a second); 104 bytes of a burst: %.3f µs, %.1f × what it took where the goals were set\n",
-		one, rate, burst/500, slower)
-	return slower, err
+	fmt.Printf("        for comparison: a bare echo of 200 bytes, one at a time: %.2f µs of CPU (%.0f a second); 104 bytes of a burst: %.3f µs\n",
+		one, rate, burst/500)
+	return err
 }

@@ -26,8 +26,8 @@ const keys = `{"keys": {"bench": {"token": "bench", "domain": "bench", "relay": 
 func main() {
 	door := flag.String("door", "relay", "`DOOR` to measure: relay, events, mesh")
 	program := flag.String("router", "bin/router", "the `FILE` of the router")
-	duration := flag.Duration("duration", 5*time.Second, "of each run")
-	count := flag.Int("count", 3, "runs of each, of which the median counts")
+	duration := flag.Duration("duration", 3*time.Second, "of each run")
+	count := flag.Int("count", 5, "runs of each, of which the median counts")
 	idle := flag.Int("idle", 10_000, "idle connections")
 	only := flag.String("only", "", "the first letters of what is measured")
 	profile := flag.Bool("wait", false, "wait before the router is stopped")
@@ -141,7 +141,6 @@ type line struct {
 	what, unit string
 	goal       float64
 	least      bool
-	cpu        bool                                  // it is CPU time: the goal is for a machine as fast as the one it was set on
 	start      func(program string) (*router, error) // what is measured; nil: startRouter
 	of         func(*router) (figure, beside float64, err error)
 	besideUnit string
@@ -149,8 +148,7 @@ type line struct {
 
 // run measures the lines whose words begin with only.
 func run(program string, lines []line, duration time.Duration, count int, only string, wait bool) error {
-	slower, err := measureEcho(duration)
-	if err != nil {
+	if err := measureEcho(duration); err != nil {
 		return err
 	}
 	held := true
@@ -181,9 +179,6 @@ func run(program string, lines []line, duration time.Duration, count int, only s
 		slices.Sort(values)
 		slices.Sort(besides)
 		v, b := values[len(values)/2], besides[len(besides)/2]
-		if l.cpu {
-			l.goal *= slower
-		}
 		word, good := "at most", v <= l.goal
 		if l.least {
 			word, good = "at least", v >= l.goal
