@@ -273,15 +273,15 @@ func (n *Node) Send(to string, payload []byte) bool { return n.send(to, payload,
 // it then, under a lock: it may only enqueue.
 func (n *Node) send(to string, payload []byte, told func(Outcome)) bool {
 	l := &inlink{c: n.self, target: to, hasTarget: true}
-	d := newDelivery(n.self, nil, nil)
-	d.Payload, d.owned = payload, true
-	d.has().told = told
-	if wire.ScanHead(payload, &d.scan) != nil {
-		d.recycle()
+	var scan wire.Sections
+	if wire.ScanHead(payload, &scan) != nil {
 		return false
 	}
 	var b batch
 	n.self.lock()
+	d := newDelivery(n.self, nil, nil)
+	d.Payload, d.owned, d.scan = payload, true, scan
+	d.has().told = told
 	p := n.route(l, &d.Message, &n.self.groups)
 	sent := p.found && p.problem == "" && !p.discarded && n.dispatch(d, p, &b) > 0
 	if !sent {

@@ -121,6 +121,6 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 	}
 	p.address, p.found, p.dialled = address, true, true
 	ln := n.lineFor(hop, address, hasTo)
-	p.groups = []planGroup{{targets: []planTarget{{outlet: ln, line: ln, hop: hop, timeout: n.options.DeliveryTimeout, retry: -1}}}}
+	p.only(ln, hop, n.options.DeliveryTimeout)
 	p.roots = []int32{0}
 }

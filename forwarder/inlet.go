@@ -42,12 +42,12 @@ type conn struct {
 
 	received, sent uint64 // messages; copies
 	work           *work
+	free           *delivery     // a chain, until the next flush
 	at             int64         // the time, as of this batch; 0 not looked at yet
 	rows           []*receiver   // whose rows are to be made or withdrawn before the next flush, in order
 	thirsty        []*inlink     // links whose credit is to be looked at before the next flush
 	tallies        *tallies      // made when the first message comes
 	counts         connCounts    // as the tallies, of the node
-	warmth         int32         // of nothing: what warm reads has to go somewhere
 	streams        []*stream     // that come in
 	room           chan struct{} // one of them may have gone on; nil before there was one
 	lying          *inlink       // whose message has come in part, which lies in the reader's buffer
@@ -55,9 +55,10 @@ type conn struct {
 	ahead atomic.Bool // one of them is too far ahead of its copies, perhaps
 
 	// Owned by the reader; Transfer and AfterInput run there.
-	batch  batch
-	groups []routetable.Group
-	later  []int32 // of a message: any and first groups, picked when the copies that go in any case are made
+	batch    batch
+	gathered []gathered
+	groups   []routetable.Group
+	later    []int32 // of a message: any and first groups, picked when the copies that go in any case are made
 }
 
 func (c *conn) node() *Node { return c.n }
@@ -73,6 +74,7 @@ func (c *conn) lock() {
 func (c *conn) release() {
 	if c.c == nil {
 		c.addTallies()
+		c.giveBack()
 		c.at = 0
 		c.mu.Unlock()
 		return
@@ -234,7 +236,6 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 		d.in = nil
 	} else {
 		in.Context = d
-		d.keep()
 	}
 	l.used++
 	l.seq++
@@ -275,6 +276,13 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 		return
 	}
 	c.learn(d)
+	if c.gather(l, d) {
+		return
+	}
+	if len(c.gathered) > 0 {
+		c.forwardGathered()
+	}
+	d.keepUnsettled()
 	if l.door {
 		c.n.dispatch(d, c.n.doorPlan, &c.batch)
 		return
@@ -413,7 +421,7 @@ func (c *conn) refuse(d *delivery, cond wire.Symbol, text string) {
 
 // AfterInput hands over the copies of a part of a read. Outlets of other packages get theirs after the last.
 func (c *conn) AfterInput(more bool) {
-	if more && c.batch.foreign {
+	if more && len(c.batch.others.all) > 0 {
 		return
 	}
 	c.batch.deliver(c.n, more)
@@ -454,6 +462,7 @@ func (c *conn) BeforeFlush() {
 		c.writeRows()
 	}
 	c.addTallies()
+	c.giveBack()
 	c.at = 0
 	for _, l := range c.thirsty {
 		l.thirsty = false
@@ -647,6 +656,10 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 		return
 	}
 	isTail := cp.had().tail != nil
+	if kind == wire.Accepted && !isTail { // mostly
+		c.accepted(cp)
+		return
+	}
 	o := remoteOutcome(kind, raw)
 	if kind == wire.StateNone || kind == wire.Received {
 		if said, ok := cp.line.unsaid(); ok {

@@ -14,7 +14,7 @@ import (
 // line is the outlet of one AMQP link: the copies that wait for it, in order, and the link that takes them. A line to a receiver
 // that attached lives as long as its link; a line to a dialled peer outlives the connection.
 //
-// What a copy touches comes first, in one line of a processor's cache: of many receivers, none has it there.
+// What a copy touches comes first, up to n: of many receivers, none has it in the processor's cache.
 type line struct {
 	dialled *peer // nil: a receiver attached here
 
@@ -27,13 +27,13 @@ type line struct {
 	busy     atomic.Int32 // copies queued, and sent without an outcome
 	gone     atomic.Bool
 	listed   atomic.Bool // of a receiver: on Node.active
+	slow     atomic.Bool // over the soft limit for slowAfter, and not empty since
 	toRouter bool        // of a receiver: another node attached it
 
 	n      *Node
 	*toHop        // nil for a receiver
 	node   string // where toRouter: the other node's id
 
-	slow        atomic.Bool  // over the soft limit for slowAfter, and not empty since
 	queued      atomic.Int32 // copies queued, as of the last publish
 	queuedBytes atomic.Int64
 	wanted      atomic.Bool // there are wants
@@ -59,11 +59,11 @@ type toHop struct {
 
 // traffic is what a line has that copies use. It is guarded by the lock of the line.
 type traffic struct {
-	queue     ring
 	sent      uint64 // copies, and pieces of streams
 	published int32  // queue.n, as told last
 	behind    bool   // it did not take a copy of an order: its link is to be detached
 	replay    Replay // goes before the queue; nil: there is none, or no more
+	queue     ring   // what every copy touches ends with its length
 
 	bytes    int
 	earliest int64     // no queued copy expires before

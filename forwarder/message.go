@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -81,11 +82,18 @@ func (m *Message) keep() {
 	m.Payload, m.owned = m.buf, true
 }
 
+// keepUnsettled keeps a message that may have to be sent again.
+func (m *Message) keepUnsettled() {
+	if !m.Settled {
+		m.keep()
+	}
+}
+
 // Copy is one message on its way to one hop. There are as many as the sender's window times the hops of a fan-out: 112 bytes.
 type Copy struct {
+	out  engine.OutDelivery // the outlet's; first, as the engine asks for the memory from here on ahead of an outcome
 	in   *delivery          // set by the node before an outlet gets the copy
 	line *line              // the outlet's, until it settles the copy
-	out  engine.OutDelivery // the outlet's
 
 	// Set by the node before an outlet gets the copy, and not changed while it has it.
 	group, target int32     // of in.plan, and of the group
@@ -187,12 +195,16 @@ type delivery struct {
 
 	serial   atomic.Uint32 // goes up when the memory is given back: what was seen of it before is another message's
 	answered bool          // the sender has its outcome
+	behind   uint8         // while it is free: how many follow it in its chain
+
+	nextFree *delivery
 
 	Message
 	seq uint64  // among the messages of its link
 	one [1]Copy // for copies, where one is enough
 }
 
+// deliveries holds chains of free deliveries.
 var deliveries = sync.Pool{New: func() any { return newMemory() }}
 
 // bigBuffers are buffers for payloads of more than maxKeptBuffer and at most maxBigBuffer bytes.
@@ -218,10 +230,27 @@ func putBigBuffer(b []byte) {
 // maxKeptBuffer is the largest buffer that stays with a pooled delivery.
 const maxKeptBuffer = 8 << 10
 
+// maxChain bounds the deliveries that go to the pool as one: the collector takes back none of a chain whose first is in use again and again.
+const maxChain = 64
+
+// newDelivery takes memory for a message. Called under the lock.
 func newDelivery(c *conn, l *inlink, in *engine.InDelivery) *delivery {
-	d := deliveries.Get().(*delivery)
-	d.conn, d.link, d.in = c, l, in
+	d := c.free
+	if d == nil {
+		d = deliveries.Get().(*delivery)
+	}
+	c.free, d.nextFree = d.nextFree, nil
+	prefetch.Whole(c.free) // with many in flight it is in no cache
+	d.conn, d.link, d.in, d.seq = c, l, in, 0
 	return d
+}
+
+// giveBack gives the pool the deliveries that are free, so that an idle connection holds none. Called under the lock.
+func (c *conn) giveBack() {
+	if c.free != nil {
+		deliveries.Put(c.free)
+		c.free = nil
+	}
 }
 
 func newMemory() *delivery {
@@ -230,8 +259,9 @@ func newMemory() *delivery {
 	return d
 }
 
-// recycle gives the memory back. Nothing may point to the delivery or its copies any more.
+// recycle gives the memory back. Nothing may point to the delivery or its copies any more. Called under the lock of d.conn.
 func (d *delivery) recycle() {
+	c := d.conn
 	clear(d.copies)
 	if d.copies = d.copies[:0]; cap(d.copies) > 64 {
 		d.copies = d.one[:0]
@@ -243,8 +273,13 @@ func (d *delivery) recycle() {
 	}
 	d.Message.reset()
 	d.conn, d.link, d.in, d.plan = nil, nil, nil, nil
-	d.seq, d.pending, d.counting, d.answered = 0, 0, 0, false
-	deliveries.Put(d)
+	d.pending, d.counting, d.answered, d.behind = 0, 0, false, 0
+	if d.nextFree, c.free = c.free, d; d.nextFree != nil {
+		d.behind = d.nextFree.behind + 1
+	}
+	if d.behind == maxChain {
+		c.giveBack()
+	}
 }
 
 // reset forgets the message. What was found in it, a scan writes anew.

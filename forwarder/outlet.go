@@ -42,119 +42,66 @@ type Scheme interface {
 // batch collects the copies of a part of a read for each outlet, so that each destination is locked once for it, and written to once for
 // the read.
 type batch struct {
-	slots    []batchSlot
-	n        int
-	messages int            // of the read so far
-	hint     int            // messages of one address go to the same outlets in the same order: the next slot is this one
-	index    map[Outlet]int // used from manySlots on
-	foreign  bool           // some outlet is no line
-	held     held           // connections that got copies of this read and were not flushed since
-
-	warmth uint32 // of nothing: what warm reads has to go somewhere
-
-	// Scratch of deliver.
-	last    map[*sync.Mutex]int // the last slot of each lock so far, of those that chain does not search
-	refused []*Copy
+	lines    piles[*sync.Mutex] // by their lock: the lines of one connection have one pile
+	others   piles[Outlet]
+	chosen   map[*line]int // copies of lines that were picked as the least busy
+	messages int           // of the read so far
+	held     held          // connections that got copies of this read and were not flushed since
+	ended    []*Copy       // scratch of deliver: copies that have their outcome
 }
 
-type batchSlot struct {
-	outlet Outlet
-	mu     *sync.Mutex // of a line, once chained
-	copies []*Copy
-	next   int  // the next slot of the same lock; 0 is none: no slot comes after itself
-	done   bool // its copies are handed over
+func (b *batch) add(c *Copy) {
+	t := c.planned()
+	if c.line = t.line; t.line != nil {
+		b.lines.add(t.line.mu, hashOf(t.line.mu), c)
+	} else {
+		b.others.add(t.outlet, t.hash, c)
+	}
 }
 
-const manySlots = 16
-
-func (b *batch) add(o Outlet, c *Copy) {
-	i := b.hint
-	if i >= b.n || b.slots[i].outlet != o {
-		i = b.find(o)
+// choose notes that a target was picked as the least busy. A nil batch notes nothing.
+func (b *batch) choose(t *planTarget) {
+	if b == nil || t.line == nil {
+		return
 	}
-	if b.hint = i + 1; b.hint == b.n {
-		b.hint = 0
+	if b.chosen == nil {
+		b.chosen = map[*line]int{}
 	}
-	b.slots[i].copies = append(b.slots[i].copies, c)
+	b.chosen[t.line]++
 }
 
-func (b *batch) find(o Outlet) int {
-	if b.n <= manySlots {
-		for i := b.n - 1; i >= 0; i-- {
-			if b.slots[i].outlet == o {
-				return i
-			}
-		}
-	} else if i, ok := b.index[o]; ok {
-		return i
-	}
-	if b.n == len(b.slots) {
-		b.slots = append(b.slots, batchSlot{})
-	}
-	b.slots[b.n].outlet = o
-	if _, isLine := o.(*line); !isLine {
-		b.foreign = true
-	}
-	b.n++
-	if b.n > manySlots {
-		if b.index == nil {
-			b.index = map[Outlet]int{}
-		}
-		if b.n == manySlots+1 {
-			for i := range b.slots[:b.n] {
-				b.index[b.slots[i].outlet] = i
-			}
-		}
-		b.index[o] = b.n - 1
-	}
-	return b.n - 1
-}
-
-// count tells how many copies of the batch an outlet is going to get. A nil batch has none.
-func (b *batch) count(o Outlet) int {
+// count tells how much busier the batch is going to make a target. A nil batch has nothing for anybody.
+func (b *batch) count(t *planTarget) int {
 	if b == nil {
 		return 0
 	}
-	for i := range b.slots[:b.n] {
-		if b.slots[i].outlet == o {
-			return len(b.slots[i].copies)
-		}
+	if t.line != nil {
+		return b.chosen[t.line]
+	}
+	if p := b.others.find(t.outlet, t.hash); p != nil {
+		return len(p.copies)
 	}
 	return 0
 }
 
-// deliver hands every outlet its copies: the lines of one connection together, so that it is locked once. What was not taken is settled by
-// the node. Connections are flushed, unless there is more to come.
+// deliver hands every outlet its copies, and settles those that come to an end by that. Connections are flushed, unless there is more to come.
 func (b *batch) deliver(n *Node, more bool) {
-	if b.n > 1 {
-		b.chain()
+	for i := range b.lines.all {
+		b.deliverToLines(n, &b.lines.all[i], more)
 	}
-	for i := range b.slots[:b.n] {
-		s := &b.slots[i]
-		switch ln, isLine := s.outlet.(*line); {
-		case s.done:
-		case isLine:
-			b.deliverTo(n, ln, i, more)
-		default:
-			taken, err := s.outlet.Deliver(s.copies)
-			b.refuse(s.copies[taken:], err)
-		}
+	for _, p := range b.others.all {
+		b.deliverTo(p.key, p.copies)
 	}
-	for i := range b.slots[:b.n] {
-		s := &b.slots[i]
-		clear(s.copies)
-		*s = batchSlot{copies: s.copies[:0]}
+	b.lines.reset()
+	b.others.reset()
+	clear(b.chosen)
+	if len(b.ended) > 0 {
+		n.settle(b.ended)
+		b.ended = b.ended[:0]
 	}
-	b.n, b.foreign = 0, false
-	clear(b.index)
 	if !more {
 		b.held.release()
 		b.messages = 0
-	}
-	if refused := b.refused; len(refused) > 0 {
-		n.settle(refused)
-		clear(refused)
-		b.refused = refused[:0]
 	}
 }
 
@@ -194,86 +141,32 @@ func (h *held) release() {
 	*h = all[:0]
 }
 
-// chain links the slots of lines that share a lock, in their order.
-func (b *batch) chain() {
-	var tails [16]int // the last slots of the first locks
-	locks := 0
-	for i := range b.slots[:b.n] {
-		ln, ok := b.slots[i].outlet.(*line)
-		if !ok {
-			continue
-		}
-		s := &b.slots[i]
-		s.mu = ln.mu
-		k := 0
-		for k < locks && b.slots[tails[k]].mu != s.mu {
-			k++
-		}
-		switch {
-		case k < locks:
-			b.slots[tails[k]].next, tails[k] = i, i
-		case locks < len(tails):
-			tails[k] = i
-			locks++
-		default:
-			b.chainMore(i)
-		}
-	}
-	clear(b.last)
-}
-
-// chainMore is chain for a slot of one lock of many.
-func (b *batch) chainMore(i int) {
-	if b.last == nil {
-		b.last = map[*sync.Mutex]int{}
-	}
-	mu := b.slots[i].mu
-	if j, ok := b.last[mu]; ok {
-		b.slots[j].next = i
-	}
-	b.last[mu] = i
-}
-
-// warm touches what the lines of a chain are going to touch, so that it comes into the processor's cache together. Called under their lock.
-func (b *batch) warm(first int) {
-	for i := b.slots[first].next; i != 0; i = b.slots[i].next {
-		ln := b.slots[i].outlet.(*line)
-		if ln.l != nil {
-			b.warmth += ln.l.Credit()
-		}
-		if ln.traffic != nil {
-			b.warmth += uint32(ln.queue.n)
-		}
-	}
-}
-
-// deliverTo hands the lines of a chain their copies, under their lock.
-func (b *batch) deliverTo(n *Node, head *line, first int, more bool) {
-	mu := head.mu
+// deliverToLines hands the lines of one lock their copies.
+func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
+	mu := p.key
 	var c *conn
-	var moved []int
+	var moved [][]*Copy
 	var wake []*inlink
 	mu.Lock()
-	b.warm(first)
-	for i := first; ; i = b.slots[i].next {
-		s := &b.slots[i]
-		s.done = true
-		ln := s.outlet.(*line)
+	for rest := p.copies; len(rest) > 0; {
+		ln, k := rest[0].line, 1
+		for k < len(rest) && rest[k].line == ln {
+			k++
+		}
 		var err error
-		b.refused, err = ln.take(s.copies, b.refused)
+		if b.ended, err = ln.take(rest[:k], b.ended); err == errMoved {
+			moved = append(moved, rest[:k])
+		} else if err != nil {
+			b.refuse(rest[:k], err)
+		}
 		wake = append(wake, ln.tellRoom()...)
 		if c == nil {
 			c = ln.c
 		}
-		switch {
-		case err == errMoved:
-			moved = append(moved, i)
-		case err != nil:
-			b.refuse(s.copies, err)
-		}
-		if s.next == 0 {
-			break
-		}
+		rest = rest[k:]
+	}
+	if c != nil {
+		b.ended = c.takeDone(b.ended)
 	}
 	switch {
 	case c == nil:
@@ -286,17 +179,20 @@ func (b *batch) deliverTo(n *Node, head *line, first int, more bool) {
 	if wake != nil {
 		n.wake(wake)
 	}
-	for _, i := range moved {
-		s := &b.slots[i]
-		taken, err := s.outlet.Deliver(s.copies)
-		b.refuse(s.copies[taken:], err)
+	for _, copies := range moved {
+		b.deliverTo(copies[0].line, copies)
 	}
+}
+
+func (b *batch) deliverTo(o Outlet, copies []*Copy) {
+	taken, err := o.Deliver(copies)
+	b.refuse(copies[taken:], err)
 }
 
 // refuse notes the copies that an outlet did not take.
 func (b *batch) refuse(copies []*Copy, err error) {
 	for _, c := range copies {
 		c.refuse(err)
-		b.refused = append(b.refused, c)
+		b.ended = append(b.ended, c)
 	}
 }

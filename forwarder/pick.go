@@ -39,8 +39,7 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 		d.stream.makeTails(d)
 	}
 	for i := range d.copies {
-		c := &d.copies[i]
-		b.add(c.outlet(), c)
+		b.add(&d.copies[i])
 	}
 	made := len(d.copies)
 	if made > 0 && d.counting == 0 {
@@ -258,9 +257,12 @@ func (d *delivery) balanceAmong(g *planGroup, b *batch, lo, hi int, tried uint64
 			if !usable(i) {
 				continue
 			}
-			if busy := g.targets[i].busy() + b.count(g.targets[i].outlet); best < 0 || busy < bestBusy {
+			if busy := g.targets[i].busy() + b.count(&g.targets[i]); best < 0 || busy < bestBusy {
 				best, bestBusy = i, busy
 			}
+		}
+		if best >= 0 {
+			b.choose(&g.targets[best])
 		}
 		return best
 	case routetable.Hash:

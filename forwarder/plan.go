@@ -19,7 +19,6 @@ import (
 type plan struct {
 	generation atomic.Uint64                 // of the table: up to here it is known to hold
 	allowed    atomic.Pointer[admin.Account] // the last one whose client was found to be free to send by it
-	pruned     uint64                        // Node.pruned
 	problems   int32                         // rows whose address cannot be reached
 
 	found     bool // some row counts: the message goes somewhere, or is discarded
@@ -38,9 +37,9 @@ type plan struct {
 
 	name    string // the message's own address
 	problem string // what the sender is told where the rows lead nowhere for a reason
+	of      string // shared: the scheme of the adapter's hops whose messages it is for
 	target  planTarget
 
-	of      string // shared: the scheme of the adapter's hops whose messages it is for
 	address string // the name that was looked up and found
 
 	roots  []int32 // the groups of the first lookup
@@ -52,8 +51,9 @@ type plan struct {
 	unserved  string // a name that a row leads to and that no row matches, a topic not counted; empty: none
 
 	// What it was made of, and so how long it holds.
-	names []string // looked up; more than maxNames of them make it brief
-	links []*line  // receivers that a row of somebody else's leads to, and neighbours
+	pruned uint64   // Node.pruned
+	names  []string // looked up; more than maxNames of them make it brief
+	links  []*line  // receivers that a row of somebody else's leads to, and neighbours
 }
 
 type planGroup struct {
@@ -75,8 +75,9 @@ type planTarget struct {
 	row      *rowCount     // nil: no row of the table
 	timeout  time.Duration // of a name, 0: none of its own
 	optional bool
-	isNull   bool // it discards
-	maybe    bool // beneath a row of an any or first group: it may get no copy
+	isNull   bool   // it discards
+	maybe    bool   // beneath a row of an any or first group: it may get no copy
+	hash     uint32 // of the outlet
 
 	hop    *routetable.Hop
 	inner  []int32
@@ -85,6 +86,19 @@ type planTarget struct {
 	retry  int     // times that a copy is tried again; -1 no limit
 	seed   uint64  // of balance hash
 	lookup *lookup // of a name that is maybe followed: the rows that are used with it
+}
+
+// leadTo gives the target its outlet.
+func (t *planTarget) leadTo(o Outlet) {
+	t.outlet, t.hash = o, uint32(maphash.Comparable(planSeed, o))
+	t.line, _ = o.(*line)
+}
+
+// only makes the plan one of a single hop that is no row of the table.
+func (p *plan) only(o Outlet, hop *routetable.Hop, timeout time.Duration) {
+	t := planTarget{hop: hop, timeout: timeout, retry: -1}
+	t.leadTo(o)
+	p.groups = []planGroup{{targets: []planTarget{t}}}
 }
 
 // present tells whether the target can be expected to take a copy; a name always is.
@@ -557,7 +571,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	if t.timeout == 0 {
 		t.timeout = b.n.options.DeliveryTimeout
 	}
-	t.line, _ = t.outlet.(*line)
+	t.leadTo(t.outlet)
 	b.tally(&t)
 	return t, true
 }

@@ -26,7 +26,7 @@ type rowCount struct {
 
 	place uint32 // which of a connection's tallies is its: rows that came one after the other have different ones
 
-	sum *rowCount // where what the row counts is counted too: it has no series of its own; nil: it has
+	isOther bool // it has no series of its own: what it counts is counted in rowCounts.other too
 }
 
 // rowCounts finds the counters of rows.
@@ -68,7 +68,9 @@ func (n *Node) AddToRow(route *routetable.Route, x admin.RowCounters) {
 	r := n.rows.one(route)
 	n.rows.mu.Unlock()
 	t := rowTally{row: r, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
-	t.add(x.LastUsed.UnixNano())
+	var other rowTally
+	t.add(x.LastUsed.UnixNano(), &other)
+	other.addTo(&n.rows.other)
 }
 
 // forget lets go of the counters of rows that were removed.
@@ -147,6 +149,7 @@ type tallies struct {
 	slots [tallySlots]rowTally
 	used  uint64 // slots, as bits
 	noRow rowTally
+	other rowTally // of the rows without a series of their own that were added to
 }
 
 const tallySlots = 64
@@ -191,7 +194,7 @@ func (c *conn) tally(r *rowCount) *rowTally {
 	t := &c.tallies.slots[i]
 	if t.row != r {
 		if t.row != nil {
-			t.add(c.clock())
+			t.add(c.clock(), &c.tallies.other)
 		}
 		*t = rowTally{row: r}
 		c.tallies.used |= 1 << i
@@ -229,19 +232,25 @@ func (c *conn) addTallies() {
 	at := c.clock()
 	for used := c.tallies.used; used != 0; used &= used - 1 {
 		t := &c.tallies.slots[bits.TrailingZeros64(used)]
-		t.add(at)
+		t.add(at, &c.tallies.other)
 		*t = rowTally{}
 	}
-	c.tallies.used = 0
+	c.tallies.other.addTo(&c.n.rows.other)
+	c.tallies.used, c.tallies.other = 0, rowTally{}
 }
 
-func (t *rowTally) add(at int64) {
+// add adds the tally to its row, and to other where that has no series of its own.
+func (t *rowTally) add(at int64, other *rowTally) {
 	t.addTo(t.row)
 	if t.matched > 0 {
 		t.row.lastUsed.Store(at)
 	}
-	if t.row.sum != nil {
-		t.addTo(t.row.sum)
+	if t.row.isOther {
+		other.matched += t.matched
+		other.copied += t.copied
+		other.delivered += t.delivered
+		other.released += t.released
+		other.dropped += t.dropped
 	}
 }
 

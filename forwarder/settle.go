@@ -2,10 +2,12 @@ package forwarder
 
 import (
 	"sync"
+	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
 // Conditions of our own.
@@ -33,6 +35,7 @@ func (c *Copy) refuse(err error) {
 type work struct {
 	n      *Node
 	copies []*Copy
+	eased  []*line // once for each of copies that still counts as making its line busy
 	wake   []*inlink
 
 	progress []progress
@@ -59,8 +62,8 @@ func (w *work) Run() {
 	if w.progress != nil || w.settled != nil {
 		w.passOn()
 	}
+	w.ease()
 	w.n.settle(w.copies)
-	clear(w.copies)
 	w.copies = w.copies[:0]
 	if w.wake != nil {
 		w.n.wake(w.wake)
@@ -71,6 +74,20 @@ func (w *work) Run() {
 	}
 	w.streams = nil
 	works.Put(w)
+}
+
+// ease takes the copies that were accepted off what their lines are busy with.
+func (w *work) ease() {
+	for rest := w.eased; len(rest) > 0; {
+		k := 1
+		for k < len(rest) && rest[k] == rest[0] {
+			k++
+		}
+		rest[0].busy.Add(int32(-k))
+		rest = rest[k:]
+	}
+	clear(w.eased)
+	w.eased = w.eased[:0]
 }
 
 var _ amqp.Work = (*work)(nil)
@@ -127,40 +144,47 @@ func (c *conn) done(cp *Copy, o Outcome) {
 	w.copies = append(w.copies, cp)
 }
 
-// settle brings the outcomes of copies to the deliveries that they belong to. It takes each source's lock once, one at a time.
+// accepted is line.over for a whole copy that its receiver accepted. It leaves the line, and the delivery, time to come into the cache.
+func (c *conn) accepted(cp *Copy) {
+	prefetch.Start(&cp.line.busy)
+	prefetch.Start(cp.in)
+	c.done(cp, Outcome{Kind: wire.Accepted})
+	c.work.eased = append(c.work.eased, cp.line)
+}
+
+// takeDone moves the copies that are done to a list, for who settles those of several connections together. Called under the lock.
+func (c *conn) takeDone(list []*Copy) []*Copy {
+	w := c.work
+	if w == nil || len(w.eased) > 0 || w.progress != nil { // the reader's, between two parts: these come first
+		return list
+	}
+	list = append(list, w.copies...)
+	clear(w.copies)
+	w.copies = w.copies[:0]
+	return list
+}
+
+// settle brings the outcomes of copies to the deliveries that they belong to, and clears the slice. It takes each source's lock once, one at a time.
 func (n *Node) settle(copies []*Copy) {
+	if len(copies) == 0 {
+		return
+	}
 	x := settlings.Get().(*settling)
-	for _, cp := range copies { // one look at each delivery, and not one for each source
-		var src *conn
-		if cp != nil {
-			src = cp.in.conn
-		}
-		x.from = append(x.from, src)
-	}
 	var again []*Copy
-	for i, src := range x.from {
-		if src == nil {
-			continue
+	many := len(copies) >= manyMessages
+	if src := soleSource(copies); src != nil {
+		x.settleAt(src, copies, many, &again)
+	} else {
+		for _, cp := range copies {
+			x.from.add(cp.in.conn, hashOf(cp.in.conn), cp)
 		}
-		src.lock()
-		for j, next := i, i; j < len(copies); j++ {
-			if x.from[j] != src {
-				continue
-			}
-			if j >= next {
-				next = src.warm(copies, x.from, j)
-			}
-			copies[j].in.copyDone(copies[j], &again)
-			copies[j], x.from[j] = nil, nil
+		for _, p := range x.from.all {
+			x.settleAt(p.key, p.copies, many, &again)
 		}
-		if src.c != nil && len(copies) >= manyMessages {
-			x.held.hold(src)
-		} else {
-			src.release()
-		}
+		x.from.reset()
 	}
+	clear(copies)
 	x.held.release()
-	x.from = x.from[:0]
 	settlings.Put(x)
 	for _, cp := range again {
 		if taken, err := cp.outlet().Deliver([]*Copy{cp}); taken == 0 {
@@ -172,30 +196,47 @@ func (n *Node) settle(copies []*Copy) {
 
 // settling is memory for settle.
 type settling struct {
-	from []*conn // the sources of the copies; all nil when it is given back
+	from piles[*conn]
 	held held
 }
 
 var settlings = sync.Pool{New: func() any { return new(settling) }}
 
-// warmed is how many copies of a source are touched before they are settled: what their ends need comes into the processor's cache together.
-const warmed = 16
-
-// warm touches the next copies of the source, and tells where they end.
-func (c *conn) warm(copies []*Copy, from []*conn, i int) (next int) {
-	for n := 0; i < len(copies) && n < warmed; i++ {
-		if from[i] != c {
-			continue
-		}
-		n++
-		if in := copies[i].in.in; in != nil {
-			c.warmth += int32(in.ID)
-		}
-		if row := copies[i].row; row != nil {
-			c.warmth += int32(row.place)
+// soleSource is the connection that all the copies came by; nil where there are several.
+func soleSource(copies []*Copy) *conn {
+	src := copies[0].in.conn
+	for _, cp := range copies[1:] {
+		if cp.in.conn != src {
+			return nil
 		}
 	}
-	return i
+	return src
+}
+
+// settleAhead is by how many copies what their ends touch is asked for ahead.
+const settleAhead = 6
+
+// settleAt settles copies of one source.
+func (x *settling) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy) {
+	src.lock()
+	asked := 0
+	if len(x.from.all) == 0 { // one source has too few in flight to push them out of the cache
+		asked = len(copies)
+	}
+	for i, cp := range copies {
+		for ; asked < min(i+settleAhead, len(copies)); asked++ {
+			next := copies[asked]
+			prefetch.Bytes(next.in, unsafe.Offsetof(next.in.scan))
+			prefetch.Whole(next.in.in)
+			prefetch.Start(next.row)
+		}
+		cp.in.copyDone(cp, again)
+	}
+	if many && src.c != nil {
+		x.held.hold(src)
+	} else {
+		src.release()
+	}
 }
 
 // copyDone takes the outcome of one copy. Copies that go on their way again are added to again. Called under the lock of d.conn.

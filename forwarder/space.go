@@ -37,7 +37,7 @@ func (n *Node) ownedPlan(p *plan, l *inlink, to string, hasTo bool) bool {
 		return false
 	}
 	p.address, p.found, p.foreign = name, true, true
-	p.groups = []planGroup{{targets: []planTarget{{outlet: outlet, hop: hop, timeout: n.options.DeliveryTimeout, retry: -1}}}}
+	p.only(outlet, hop, n.options.DeliveryTimeout)
 	p.roots = []int32{0}
 	return true
 }

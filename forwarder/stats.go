@@ -53,7 +53,7 @@ func label(text string) string {
 // newCount makes the counters of a row. The first rows that somebody configured have series of their own while they are there. Called with mu.
 func (c *rowCounts) newCount(r *routetable.Route) *rowCount {
 	if !routetable.Configured(r.Origin) || len(c.series) >= maxRouteSeries {
-		return &rowCount{sum: &c.other}
+		return &rowCount{isOther: true}
 	}
 	if c.series == nil {
 		c.series = map[uint64]routeName{}

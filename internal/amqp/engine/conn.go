@@ -47,13 +47,13 @@ type Conn struct {
 	dirty    []*Session // sessions with dispositions or flows to be written before output is taken
 	freeIn   []*InDelivery
 	resuming bool
+	gatherer Gatherer // to be told when no transfer follows; nil: nobody
 
 	// Scratch for the hot frames: parsed in place.
-	transfer    wire.Transfer
-	sendFrame   wire.Transfer
-	disposition wire.Disposition
-	flow        wire.Flow
-	tag         [4]byte
+	transfer  wire.Transfer
+	sendFrame wire.Transfer
+	flow      wire.Flow
+	tag       [4]byte
 
 	heard, spoke bool // since the last Tick
 	lastHeard    time.Time
@@ -109,14 +109,30 @@ func (c *Conn) InputSome(p []byte, some int) (used int, err error) {
 	for used < some {
 		n, err := c.step(p[used:])
 		if err != nil {
+			c.endTransfers()
 			return used, c.fail(err)
 		}
 		if n == 0 {
-			return used, nil
+			break
 		}
 		used += n
 	}
+	c.endTransfers()
 	return used, nil
+}
+
+// Gatherer is a handler that deals with several messages together.
+type Gatherer interface{ TransfersEnded() }
+
+// AfterTransfers, called inside Handler.Transfer, has g told once when the transfers that follow each other are over: before any other frame
+// is handled, before a bad one ends its link, session or connection, and at the latest before Input returns.
+func (c *Conn) AfterTransfers(g Gatherer) { c.gatherer = g }
+
+func (c *Conn) endTransfers() {
+	if g := c.gatherer; g != nil {
+		c.gatherer = nil
+		g.TransfersEnded()
+	}
 }
 
 // Need tells how long the frame that begins with p is, where that can be told already, else the shortest thing to come.
@@ -235,6 +251,9 @@ func (c *Conn) handleFrame(ch uint16, body []byte) error {
 	if c.phase == phaseOpen && code != wire.CodeOpen && code != wire.CodeClose {
 		return connErr(wire.CondFramingError, "performative 0x%x before open", code)
 	}
+	if code != wire.CodeTransfer {
+		c.endTransfers()
+	}
 	switch code {
 	case wire.CodeTransfer:
 		err = c.handleTransfer(ch, body)
@@ -258,6 +277,7 @@ func (c *Conn) handleFrame(ch uint16, body []byte) error {
 		return connErr(wire.CondFramingError, "unknown performative 0x%x", code)
 	}
 	if se, ok := err.(*SessionError); ok {
+		c.endTransfers()
 		if s := c.session(ch); s != nil {
 			s.End(se)
 		}

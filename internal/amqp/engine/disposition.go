@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
 // dispositions holds back a run of like outcomes so that one frame tells of all of them (AMQP 1.0 part 2, 2.7.6).
@@ -60,8 +61,7 @@ func simpleState(k wire.StateKind) []byte {
 }
 
 func writeDisposition(s *Session, asReceiver bool, first, last uint32, state []byte, settled bool) {
-	d := &s.c.disposition
-	*d = wire.Disposition{Role: wire.Role(asReceiver), First: first, Last: last, Settled: settled, State: state}
+	d := wire.Disposition{Role: wire.Role(asReceiver), First: first, Last: last, Settled: settled, State: state}
 	buf, start := wire.BeginFrame(s.c.out.buf, wire.FrameAMQP, s.local)
 	buf = wire.EndFrame(d.Append(buf), start)
 	if uint32(len(buf)-start) > s.c.peerMaxFrame { // too much to say for the peer's frames: its kind and condition will do
@@ -105,8 +105,8 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 			return nil
 		}
 		s.unsettledOut.each(d.First, d.Last, func(id uint32, out *OutDelivery) {
-			if id%warmed == 0 {
-				s.warm(id, d.Last)
+			if s.held > 1 {
+				s.lookAhead(id)
 			}
 			s.outcome(id, out, kind, d.State, d.Settled)
 		})
@@ -128,21 +128,14 @@ func (c *Conn) progress(s *Session, d *wire.Disposition, kind wire.StateKind) {
 	s.unsettledOut.each(d.First, d.Last, func(_ uint32, out *OutDelivery) { h.Received(out, state) })
 }
 
-// warmed is how many deliveries of a range are touched before they are ended. They were sent a while ago and are not in the processor's
-// cache: touched one after the other, they come into it together, and so do their links.
-const warmed = 16
-
-func (s *Session) warm(id, last uint32) {
+// lookAhead asks for the deliveries that are likely to end soon after one, and for their links: they were sent a while ago, and where there are
+// many links they are not in the processor's cache any more.
+func (s *Session) lookAhead(id uint32) {
+	const around = 112 // a delivery lies within something of its owner's, which that looks at next
 	w := &s.unsettledOut
-	for n := uint32(1); n < min(warmed, last-id+1, w.n); n++ {
-		if d := w.ring[(id+n)&w.mask()].v; d != nil {
-			s.warmth += d.id
-		}
-	}
-	for n := uint32(1); n < min(warmed, last-id+1, w.n); n++ {
-		if d := w.ring[(id+n)&w.mask()].v; d != nil {
-			s.warmth += d.link.credit
-		}
+	prefetch.Bytes(w.ring[(id+12)&w.mask()].v, around)
+	if d := w.ring[(id+6)&w.mask()].v; d != nil {
+		prefetch.Start(d.link)
 	}
 }
 

@@ -24,8 +24,8 @@ const (
 type Link struct {
 	s             *Session
 	out           *OutDelivery // sender: begun and not complete
-	unsettled     chain        // of the session's, in or out
 	maxRemote     uint64       // largest message the peer takes; 0 no limit
+	unsettled     chain        // of the session's, in or out
 	credit        uint32
 	deliveryCount uint32
 	handle        uint32 // ours
@@ -49,25 +49,25 @@ type Link struct {
 	remote  uint32 // the peer's handle
 
 	in      *InDelivery // receiver: begun and not complete
-	inRun   *inRun      // receiver: nil until the first delivery
+	run     *linkRun    // nil until the first delivery that comes, or goes in pieces
 	Context any         // the handler's own
 	name    string
-	left    *outRun      // sender: of out; nil until the first
 	peer    *wire.Attach // until answered, and for local links until reported
 }
 
-// inRun is what a receiving link needs once something comes: most links that a connection holds are idle.
-type inRun struct {
+// linkRun is what a link needs for a delivery that is under way: most links that a connection holds are idle.
+type linkRun struct {
 	size    uint64     // of what has come of Link.in
 	scratch InDelivery // for settled deliveries, which nobody keeps
+	left    outRun     // sender: of Link.out
 }
 
-// running gives the link's inRun, made at the first need.
-func (l *Link) running() *inRun {
-	if l.inRun == nil {
-		l.inRun = &inRun{}
+// running gives the link's linkRun, made at the first need.
+func (l *Link) running() *linkRun {
+	if l.run == nil {
+		l.run = &linkRun{}
 	}
-	return l.inRun
+	return l.run
 }
 
 func (l *Link) Name() string         { return l.name }
@@ -356,7 +356,7 @@ func (l *Link) drop(why error) {
 		l.forgetName()
 	}
 	h := l.s.c.h
-	if r := l.inRun; r != nil {
+	if r := l.run; r != nil && l.role == RoleReceiver {
 		if d := l.in; d == &r.scratch {
 			l.in = nil
 			h.InDropped(d)

@@ -2,19 +2,20 @@ package engine
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
 // InDelivery is a delivery that the peer sends. The handler keeps an unsettled one and answers it by Settle.
 type InDelivery struct {
 	Context any    // the handler's own
+	Tag     []byte // valid while First is true
 	ID      uint32 // delivery-id
 	Format  uint32 // message-format
-	Tag     []byte // valid while First is true
 	Settled bool   // the sender has settled it: no answer is wanted
 	First   bool   // inside Transfer: this is the first part
 
-	link    *Link
 	outcome bool // our outcome is out; second mode: the sender's settlement is awaited
+	link    *Link
 }
 
 // Link is the link it came by; nil when the delivery is over.
@@ -23,6 +24,7 @@ func (d *InDelivery) Link() *Link { return d.link }
 func (c *Conn) getIn() *InDelivery {
 	if n := len(c.freeIn); n > 0 {
 		d := c.freeIn[n-1]
+		prefetch.Start(c.freeIn[max(n-3, 0)])
 		c.freeIn = c.freeIn[:n-1]
 		return d
 	}
@@ -70,6 +72,7 @@ func (c *Conn) handleTransfer(ch uint16, body []byte) error {
 		return nil
 	}
 	if err := l.handleTransfer(t, payload); err != nil {
+		c.endTransfers()
 		l.Detach(err)
 		l.discard(t)
 	}
@@ -139,8 +142,8 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		l.overIn(d)
 		return nil
 	}
-	l.inRun.size += uint64(len(payload))
-	if limit := c.cfg.MaxMessageSize; limit > 0 && l.inRun.size > limit {
+	l.run.size += uint64(len(payload))
+	if limit := c.cfg.MaxMessageSize; limit > 0 && l.run.size > limit {
 		return linkErr(wire.CondMessageSizeExceeded, "message of more than %d bytes", limit)
 	}
 	if !t.More {
@@ -175,7 +178,7 @@ func (l *Link) skip(t *wire.Transfer) {
 func (l *Link) begin(t *wire.Transfer) *InDelivery {
 	var d *InDelivery
 	if t.Settled {
-		d = &l.inRun.scratch
+		d = &l.run.scratch
 		*d = InDelivery{}
 	} else {
 		d = l.s.c.getIn()
@@ -188,7 +191,7 @@ func (l *Link) begin(t *wire.Transfer) *InDelivery {
 
 // endAnswered ends a delivery that was answered before it had arrived, and that its sender has settled.
 func (l *Link) endAnswered(d *InDelivery) {
-	if l.inRun != nil && d == &l.inRun.scratch {
+	if l.run != nil && d == &l.run.scratch {
 		d.link = nil
 		return
 	}
@@ -199,7 +202,7 @@ func (l *Link) endAnswered(d *InDelivery) {
 
 // overIn drops the record of a delivery that nobody keeps.
 func (l *Link) overIn(d *InDelivery) {
-	if d == &l.inRun.scratch {
+	if d == &l.run.scratch {
 		d.link = nil
 		return
 	}

@@ -96,15 +96,12 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 
 // beginOut makes a delivery the one that the link sends in pieces; endOut has the link free for another.
 func (l *Link) beginOut(d *OutDelivery, r outRun) {
-	if l.left == nil {
-		l.left = &outRun{}
-	}
-	l.out, *l.left = d, r
+	l.out, l.running().left = d, r
 }
 
 func (l *Link) endOut() {
 	l.out = nil
-	*l.left = outRun{}
+	l.run.left = outRun{}
 }
 
 // frameOverhead is what a transfer frame needs beyond its payload at most: header, and a transfer of our making.
@@ -113,10 +110,10 @@ const frameOverhead = 64
 // pushFrames encodes as much of a delivery as window and room allow; true when it is whole. For the first frame
 // c.sendFrame is filled in already.
 func (l *Link) pushFrames(d *OutDelivery, first bool) bool {
-	if l.left.rest != nil {
+	if l.run.left.rest != nil {
 		return l.pushStream(d, first)
 	}
-	s, c, r := l.s, l.s.c, l.left
+	s, c, r := l.s, l.s.c, &l.run.left
 	room := int(min(c.peerMaxFrame, 1<<30)) - frameOverhead
 	for s.remoteWindow > 0 && c.out.pending() < c.cfg.OutLimit {
 		if !first {

@@ -438,6 +438,18 @@ func (d *Disposition) parseSlow(body []byte) (rest []byte, err error) {
 
 // Append appends the performative, without a frame header.
 func (d *Disposition) Append(dst []byte) []byte {
+	if d.Settled && !d.Batchable && len(d.State) > 0 && len(d.State) < 200 { // mostly: five fields in a list8
+		dst = append(dst, fmtDescribed, fmtSmallUlong, CodeDisposition, fmtList8, 0, 5, flag(bool(d.Role)))
+		size := len(dst) - 3
+		if dst = appendUint(dst, d.First); d.Last == d.First {
+			dst = append(dst, fmtNull)
+		} else {
+			dst = appendUint(dst, d.Last)
+		}
+		dst = append(append(dst, flag(true)), d.State...)
+		dst[size] = byte(len(dst) - size - 1)
+		return dst
+	}
 	w := writeComposite(dst, CodeDisposition)
 	w.boolean(bool(d.Role), true)
 	w.uint32(d.First, true)

@@ -1,0 +1,76 @@
+package forwarder
+
+import (
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/fingerpost/fingerpost/internal/prefetch"
+)
+
+// With thousands of addresses, what a message needs (its plan, the row's counters, the line, the link) is in no cache of the processor, and
+// each is found only by the one before: one message at a time waits for memory four times. So the messages of anonymous links that follow
+// each other in a read are looked up together, each step asked for ahead for all of them. They go on in their order, before anything else
+// that came by the connection.
+
+// gathered is a message that is not looked up yet.
+type gathered struct {
+	d     *delivery
+	place *atomic.Pointer[plan] // where its plan mostly is
+	guess *plan                 // what was there; perhaps nil, or that of another address
+}
+
+// maxGathered is how many messages are looked up together: what they touch fits in the first cache.
+const maxGathered = 16
+
+// gather leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.
+func (c *conn) gather(l *inlink, d *delivery) bool {
+	if l.hasTarget || d.stream != nil || !l.carriesOthers(d.born) {
+		return false
+	}
+	to, _ := d.To()
+	bucket, at := c.n.shared.bucket(to)
+	if bucket == nil {
+		return false
+	}
+	prefetch.Start(bucket)
+	if !d.Settled {
+		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
+	}
+	c.c.Engine.AfterTransfers(c)
+	if c.gathered = append(c.gathered, gathered{d: d, place: &bucket[at%uint64(len(bucket))]}); len(c.gathered) == maxGathered {
+		c.forwardGathered()
+	}
+	return true
+}
+
+// TransfersEnded: no more messages follow at once.
+func (c *conn) TransfersEnded() { c.forwardGathered() }
+
+// forwardGathered sends the gathered messages on their way.
+func (c *conn) forwardGathered() {
+	all := c.gathered
+	for i := range all {
+		all[i].guess = all[i].place.Load()
+		prefetch.Bytes(all[i].guess, planHead)
+	}
+	for _, g := range all {
+		g.d.keepUnsettled()
+		if p := g.guess; p != nil {
+			prefetch.Start(unsafe.StringData(p.name))
+			prefetch.Start(p.target.row)
+			prefetch.Bytes(p.target.line, unsafe.Offsetof(line{}.toHop))
+		}
+	}
+	for _, g := range all {
+		c.forward(g.d.link, g.d)
+		if p := g.guess; p != nil && p.target.line != nil {
+			prefetch.Behind(&p.target.line.l)
+			prefetch.Behind(&p.target.line.traffic)
+		}
+	}
+	clear(all)
+	c.gathered = all[:0]
+}
+
+// planHead is how much of a plan every message reads.
+const planHead = unsafe.Offsetof(plan{}.target) + unsafe.Offsetof(planTarget{}.hop)
