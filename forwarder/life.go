@@ -19,20 +19,31 @@ func (m *Message) lives() {
 			}
 		}
 	}
-	if p := m.scan.Properties.Of(m.Payload); mayHaveExpiry(p) {
+	if p := m.scan.Properties.Of(m.Payload); mayHaveField(p, expiryField) {
 		if until := expiryOf(p); until != 0 && (m.until == 0 || until < m.until) {
 			m.until = until
 		}
 	}
 }
 
-// mayHaveExpiry tells whether a properties section has as many fields as one with an absolute-expiry-time has.
-func mayHaveExpiry(section []byte) bool {
-	const smallUlong, list0, list8, fields = 0x53, 0x45, 0xc0, 9
-	if len(section) < 6 || section[1] != smallUlong || section[3] != list8 {
-		return len(section) > 3 && section[3] != list0
+// Fields of the properties, counted from 1 (AMQP 1.0 part 3, 3.2.4).
+const (
+	replyToField = 5
+	expiryField  = 9
+)
+
+// mayHaveField tells whether a properties section that was scanned, and so has at most 13 fields, may have as many as n.
+func mayHaveField(section []byte, n byte) bool {
+	const smallUlong, list8, list32 = 0x53, 0xc0, 0xd0
+	switch {
+	case len(section) < 6:
+		return false
+	case section[1] == smallUlong && section[3] == list8:
+		return section[5] >= n
+	case section[1] == smallUlong && section[3] == list32:
+		return section[11] >= n
 	}
-	return section[5] >= fields
+	return true
 }
 
 // expiryOf is the absolute-expiry-time, in Unix nanoseconds; 0 where there is none.

@@ -33,7 +33,8 @@ type plan struct {
 	brief     bool // holds for its generation only
 	own       bool // a predicate was asked: it holds for its message only
 
-	sole bool // one row makes one copy in any case: target says where it goes
+	isShared bool // it is among sharedPlans, or was
+	sole     bool // one row makes one copy in any case: target says where it goes
 
 	name    string // the message's own address
 	problem string // what the sender is told where the rows lead nowhere for a reason
@@ -165,7 +166,7 @@ func (x *sharedPlans) put(own string, p *plan) {
 	if x.buckets.Load() == nil {
 		x.buckets.CompareAndSwap(nil, new([sharedBuckets]planBucket))
 	}
-	p.of = own
+	p.of, p.isShared = own, true
 	b, at := x.bucket([]byte(p.name))
 	for i := range uint64(len(b)) {
 		place := &b[(at+i)%uint64(len(b))]
@@ -232,6 +233,9 @@ func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
 	p := l.plans.noTo
 	shares := hasTo && !l.hasTarget && !l.c.direct && l.inside == ""
 	if shares {
+		if p := l.last; p != nil && p.isShared && p.name == string(to) && p.holds(n, s) {
+			return p
+		}
 		if p := n.shared.get(n, s, l.own, to); p != nil {
 			return p
 		}

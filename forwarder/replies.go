@@ -188,7 +188,7 @@ func (c *conn) takeReply(d *delivery) bool {
 // answersTo is the reply-to of a message; nil where it has none. It looks at the properties only where they have as many fields.
 func (m *Message) answersTo() []byte {
 	p := m.scan.Properties.Of(m.Payload)
-	if !mayHaveReplyTo(p) {
+	if !mayHaveField(p, replyToField) {
 		return nil
 	}
 	raw, ok, err := wire.LookupProperty(p, "reply-to")
@@ -197,15 +197,6 @@ func (m *Message) answersTo() []byte {
 	}
 	text, _ := textOf(raw)
 	return text
-}
-
-// mayHaveReplyTo tells whether a properties section has as many fields as one with a reply-to has.
-func mayHaveReplyTo(section []byte) bool {
-	const smallUlong, list0, list8, fields = 0x53, 0x45, 0xc0, 5
-	if len(section) < 6 || section[1] != smallUlong || section[3] != list8 {
-		return len(section) > 3 && section[3] != list0
-	}
-	return section[5] >= fields
 }
 
 // textOf gives the content of an encoded string or symbol that was skipped over before, aliasing raw.

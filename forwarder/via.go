@@ -86,6 +86,9 @@ func (m *Message) appendToward(dst []byte) []byte {
 
 // findMarks finds out whether the message has annotations of nodes.
 func (m *Message) findMarks() {
+	if !m.scan.MessageAnnotations.Present() && !m.scan.DeliveryAnnotations.Present() {
+		return
+	}
 	annotations := m.scan.MessageAnnotations.Of(m.Payload)
 	m.marked = hasAnnotation(annotations, viaKey) || hasAnnotation(annotations, stampKey) || hasAnnotation(m.scan.DeliveryAnnotations.Of(m.Payload), towardKey)
 }

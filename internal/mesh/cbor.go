@@ -37,14 +37,17 @@ var (
 	errDepth = fmt.Errorf("items nest deeper than %d", maxDepth)
 )
 
-// head is the beginning of an item: its major type and its argument, which is a number, a length or a count.
+// head is the beginning of an item: its major type and its argument, which is a number, a length or a count. With four fields the
+// compiler keeps it in registers.
 type head struct {
 	major  byte
 	info   byte // the low five bits
 	arg    uint64
-	indef  bool // no length is given: items or pieces follow up to a break
-	length int  // of the head
+	length int // of the head
 }
+
+// indef tells that no length is given: items or pieces follow up to a break.
+func (h head) indef() bool { return h.info == 31 }
 
 // readHead reads the head at the beginning of b. It is given nothing that is not there: a length is checked by who uses it.
 func readHead(b []byte) (h head, err error) {
@@ -57,7 +60,6 @@ func readHead(b []byte) (h head, err error) {
 		h.arg = uint64(h.info)
 		return h, nil
 	case h.info == 31:
-		h.indef = true
 		if h.major == majorUint || h.major == majorNegInt || h.major == majorTag {
 			return h, errors.New("an item of this kind has a length")
 		}
@@ -99,7 +101,7 @@ func skipNested(b []byte, depth int) (int, error) {
 	case h.major == majorOther:
 		return skipSimple(h)
 	case h.major == majorBytes || h.major == majorText:
-		if h.indef {
+		if h.indef() {
 			return skipPieces(b, h)
 		}
 		if h.arg > rest {
@@ -113,7 +115,7 @@ func skipNested(b []byte, depth int) (int, error) {
 	switch {
 	case h.major == majorTag:
 		items = 1
-	case h.indef:
+	case h.indef():
 		return skipUntilBreak(b, h, depth)
 	case h.major == majorMap:
 		if items > rest/2 {
@@ -137,7 +139,7 @@ func skipNested(b []byte, depth int) (int, error) {
 
 func skipSimple(h head) (int, error) {
 	switch {
-	case h.indef:
+	case h.indef():
 		return 0, errors.New("a break where an item is due")
 	case h.info == 24 && h.arg < 32:
 		return 0, errors.New("a simple value in two bytes that has one")
@@ -158,7 +160,7 @@ func skipPieces(b []byte, h head) (int, error) {
 		switch {
 		case err != nil:
 			return 0, err
-		case p.major != h.major || p.indef:
+		case p.major != h.major || p.indef():
 			return 0, errors.New("a piece of a string is of another kind")
 		case p.arg > uint64(len(b)-at-p.length):
 			return 0, errShort
@@ -193,7 +195,7 @@ func readText(b []byte) (text []byte, n int, err error) {
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case h.major != majorText || h.indef:
+	case h.major != majorText || h.indef():
 		return nil, 0, errors.New("a text of known length is wanted")
 	case h.arg > uint64(len(b)-h.length):
 		return nil, 0, errShort
@@ -216,7 +218,7 @@ func readBytes(b []byte) (p []byte, n int, err error) {
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case h.major != majorBytes || h.indef:
+	case h.major != majorBytes || h.indef():
 		return nil, 0, errors.New("a byte string of known length is wanted")
 	case h.arg > uint64(len(b)-at-h.length):
 		return nil, 0, errShort

@@ -37,7 +37,7 @@ func oneByteString(payload []byte) (content []byte, ok bool) {
 		return nil, false
 	}
 	h, err := readHead(payload[1:])
-	if err != nil || h.major != majorBytes || h.indef {
+	if err != nil || h.major != majorBytes || h.indef() {
 		return nil, false
 	}
 	content = payload[1+h.length:]
@@ -160,7 +160,7 @@ func (e *envelope) appendSpacePayload(b []byte, topic string) []byte {
 	switch {
 	case err != nil || h.major != majorArray:
 		return append(appendText(append(b, majorArray<<5|2), topic), e.data...)
-	case h.indef:
+	case h.indef():
 		return append(appendText(append(b, e.data[0]), topic), e.data[h.length:]...)
 	}
 	return append(appendText(appendHead(b, majorArray, h.arg+1), topic), e.data[h.length:]...)

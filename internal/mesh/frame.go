@@ -229,7 +229,7 @@ func (p *parser) optional(what string) []byte {
 func ParseFrame(b []byte, f *Frame) error {
 	*f = Frame{}
 	h, err := readHead(b)
-	if err != nil || h.major != majorArray || h.indef || h.arg > 23 {
+	if err != nil || h.major != majorArray || h.indef() || h.arg > 23 {
 		return &FrameError{0, "a message is an array of known length, at most 23"}
 	}
 	p := parser{b: b, at: h.length, left: int(h.arg)}

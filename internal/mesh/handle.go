@@ -60,8 +60,7 @@ func (l *link) handlePublish(f *Frame) error {
 		return errNotPermitted
 	}
 	t := l.twin.Load()
-	topic := string(f.Name)
-	if badName(topic) != "" || !l.m.mayUse(t, topic) {
+	if badName(f.Name) != "" || l.m.private.Load() && !l.m.mayUse(t, string(f.Name)) {
 		l.m.count.refused.Add(1)
 		return nil
 	}
@@ -81,7 +80,7 @@ func (l *link) handlePublish(f *Frame) error {
 
 // passOn sends a publish into the node.
 func (l *link) passOn(t *twin, f *Frame) error {
-	topic, again := string(f.Name), f.Flags&flagAgain
+	again := f.Flags & flagAgain
 	if f.Flags &^= flagAgain; t.kin.Load() == 0 {
 		again = 0 // others do not know it
 	}
@@ -89,9 +88,10 @@ func (l *link) passOn(t *twin, f *Frame) error {
 	if !l.isFirst(t, f.ID, f.HasID, again != 0) {
 		return nil
 	}
-	e := envelope{hasID: f.HasID, flags: f.Flags | again, data: f.Data}
+	var e envelope
+	e.hasID, e.flags, e.data = f.HasID, f.Flags|again, f.Data
 	l.m.count.published.Add(1)
-	if l.topic != nil && string(l.topic) != topic {
+	if l.topic != nil && string(l.topic) != string(f.Name) {
 		l.flushNode() // a peer gets what it is sent in the order that it came, whatever the topics
 	}
 	l.in.Tag = l.m.keep(l, t, f)

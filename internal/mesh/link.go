@@ -169,10 +169,12 @@ func (l *link) take(data []byte, text bool) error {
 		return errDoor
 	}
 	f := &l.taken
-	*f = Frame{}
 	var err error
-	l.json.Store(text)
+	if l.json.Load() != text {
+		l.json.Store(text)
+	}
 	if text {
+		*f = Frame{}
 		if err = ParseJSON(data, f); err == nil && f.HasID && f.ID.kind == idNumber {
 			l.numbers.Store(true)
 		}
@@ -217,6 +219,9 @@ func (l *link) flush() {
 }
 
 func (l *link) setReading() {
+	if l.reading { // the reader alone writes it
+		return
+	}
 	l.mu.Lock()
 	l.reading = true
 	l.mu.Unlock()

@@ -63,13 +63,13 @@ func cleanName(name string) string {
 }
 
 // badName says what is wrong with a name or a topic, empty where nothing is.
-func badName(name string) string {
+func badName[T string | []byte](name T) string {
 	switch {
-	case name == "":
+	case len(name) == 0:
 		return "empty"
 	case len(name) > maxName:
 		return "too long"
-	case name == "." || name == "..":
+	case string(name) == "." || string(name) == "..":
 		return "not a name"
 	}
 	for i := 0; i < len(name); i++ {

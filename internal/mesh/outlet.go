@@ -161,7 +161,8 @@ func (l *lane) clogged() bool {
 // room for it. Called under the twin's lock.
 func (l *lane) send(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
 	t := l.t
-	e, from, err := l.open(c)
+	var e envelope
+	from, err := e.openCopy(c)
 	if err != "" {
 		o := forwarder.Rejected(wire.CondNotAllowed, err)
 		return false, &o, false
@@ -185,7 +186,8 @@ func (l *lane) send(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forward
 		return false, nil, false
 	}
 	t.sent(stamp)
-	f := l.frame(c, &e, from, wanted)
+	f := Frame{Type: Publish}
+	l.frame(&f, c, &e, from, wanted)
 	if !wanted {
 		c = nil
 	} else {
@@ -233,11 +235,10 @@ func (l *lane) led(e *envelope, from *twin) (f *Frame, id ID) {
 	return f, id
 }
 
-// frame is the head of what a subscriber gets: type, flags and id.
-func (l *lane) frame(c *forwarder.Copy, e *envelope, from *twin, wanted bool) Frame {
-	f := Frame{Type: Publish}
+// frame gives f the flags and the id of what a subscriber gets.
+func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wanted bool) {
 	if l.kind == laneTopic {
-		f.ID, _ = MakeID(e.id)
+		f.ID.n = uint8(copy(f.ID.b[:], e.id))
 		f.Flags, f.HasID = e.flags, e.hasID
 		if from != nil && f.HasID && string(e.to[min(len("topic:"), len(e.to)):]) != l.name { // a row has led here from another topic
 			f.ID = l.t.m.idFor(f.ID, l.name)
@@ -262,7 +263,6 @@ func (l *lane) frame(c *forwarder.Copy, e *envelope, from *twin, wanted bool) Fr
 	if kin && f.HasID {
 		f.Flags |= again
 	}
-	return f
 }
 
 // put sends a publish: on the wire, or behind what waits. c has its outcome; nil: nobody asks. Called under the lock.
@@ -324,25 +324,25 @@ func (t *twin) writeOwn() {
 	tr.Unlock()
 }
 
-// open reads a copy, and tells who it comes from: nil is no peer of Rembus.
-func (l *lane) open(c *forwarder.Copy) (e envelope, from *twin, bad string) {
+// openCopy reads a copy, and tells who it comes from: nil is no peer of Rembus.
+func (e *envelope) openCopy(c *forwarder.Copy) (from *twin, bad string) {
 	if s, ok := c.Message().Source().(*source); ok {
 		if e.open(c.Message().Payload) != nil {
-			return e, s.twin, "the message cannot be read"
+			return s.twin, "the message cannot be read"
 		}
-		return e, s.twin, ""
+		return s.twin, ""
 	}
 	data, kind, ok := c.Message().Data()
 	if !ok {
-		return e, nil, "a peer of Rembus takes messages of one data section"
+		return nil, "a peer of Rembus takes messages of one data section"
 	}
 	e.data, e.raw = data, kind != contentCBOR
 	if !e.raw {
 		if n, err := skipItem(data); err != nil || n != len(data) {
-			return e, nil, "the data is not one item of CBOR, as its content-type says"
+			return nil, "the data is not one item of CBOR, as its content-type says"
 		}
 	}
-	return e, nil, ""
+	return nil, ""
 }
 
 // mayHear tells whether a subscriber may be told what was published on a private topic. Admins may always.

@@ -248,11 +248,11 @@ func (t *twin) resendLine(r *replay, line []byte) {
 	now := time.Time{}
 	for _, k := range t.keysOf(r, topic, stamp) {
 		l, e := &lane{t, k}, envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
-		head := Frame{}
+		head := Frame{Type: Publish}
 		if kin {
 			head = t.toKin(r, line, &f)
 		} else {
-			head = l.frame(nil, &e, nil, false)
+			l.frame(&head, nil, &e, nil, false)
 		}
 		t.put(l, &head, &e, nil, stamp, &now)
 		t.sent(stamp)

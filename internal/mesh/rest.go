@@ -169,12 +169,14 @@ func (s *rest) add(from string, f *Frame, id ID) int64 {
 	s.lines = appendRecord(s.lines, s.last, from, id, s.frame)
 	s.recorded++
 	switch {
+	case s.past == nil:
 	case f.HasID:
-		id = f.ID
+		s.know(f.ID)
 	case id.n == 0:
-		id = s.idAt(s.last)
+		s.know(s.idAt(s.last))
+	default:
+		s.know(id)
 	}
-	s.know(id)
 	if cap(s.frame) > 64<<10 {
 		s.frame = nil
 	}
@@ -204,13 +206,23 @@ type copyKey struct {
 }
 
 func appendRecord(b []byte, stamp int64, from string, id ID, frame []byte) []byte {
-	var raw [8]byte
-	binary.BigEndian.PutUint64(raw[:], uint64(stamp))
-	b = append(append(append(hex.AppendEncode(b, raw[:]), ' '), from...), ' ')
+	b = appendHex32(appendHex32(b, uint32(stamp>>32)), uint32(stamp))
+	b = append(append(append(b, ' '), from...), ' ')
 	if id.n > 0 {
 		b = append(hex.AppendEncode(b, id.Bytes()), ' ')
 	}
 	return append(appendEscaped(b, frame), '\n')
+}
+
+// appendHex32 appends eight hexadecimal digits, made all at once: each in a byte of its own, and those from 10 on moved to the letters.
+func appendHex32(b []byte, v uint32) []byte {
+	const ones = 0x0101010101010101
+	x := uint64(v)
+	x = (x | x<<16) & 0x0000ffff0000ffff
+	x = (x | x<<8) & 0x00ff00ff00ff00ff
+	x = (x | x<<4) & (0x0f * ones)
+	letters := (x + 6*ones) >> 4 & ones
+	return binary.BigEndian.AppendUint64(b, x+'0'*ones+letters*('a'-'0'-10))
 }
 
 // Escapes of bytes of a frame that would end its line, and of the escape character.

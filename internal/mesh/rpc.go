@@ -26,7 +26,8 @@ const StatusTimeout Status = 70
 
 // askFor sends the request that a message of AMQP is; false where the twin is away.
 func (l *lane) askFor(c *forwarder.Copy) (taken bool, bad string) {
-	e, _, bad := l.open(c)
+	var e envelope
+	_, bad = e.openCopy(c)
 	if bad != "" {
 		return true, bad
 	}
@@ -59,7 +60,7 @@ func (m *Mesh) answer(to string, correlation any, f *Frame) {
 		ApplicationProperties: wire.Map{{Key: statusProperty, Value: uint32(f.Status)}},
 		Data:                  [][]byte{append([]byte(nil), f.Data...)},
 	}
-	if h, err := readHead(f.Data); err == nil && h.major == majorBytes && !h.indef {
+	if h, err := readHead(f.Data); err == nil && h.major == majorBytes && !h.indef() {
 		a.Properties.ContentType, a.Data[0] = "", a.Data[0][h.length:]
 	}
 	if payload, err := a.Append(nil); err == nil {

@@ -103,7 +103,7 @@ func halfFloat(h uint16) float64 {
 
 // stringOf gives the content of a string, put together where it comes in pieces, and the length of the item.
 func stringOf(item []byte, h head) (content []byte, n int) {
-	if !h.indef {
+	if !h.indef() {
 		n = h.length + int(h.arg)
 		return item[h.length:n], n
 	}
@@ -132,8 +132,8 @@ func transcodeItems(b, item []byte, h head, depth int) ([]byte, int, error) {
 	}
 	b = append(b, open)
 	at := h.length
-	for i := uint64(0); h.indef || i < h.arg; i++ {
-		if h.indef && item[at] == cborBreak {
+	for i := uint64(0); h.indef() || i < h.arg; i++ {
+		if h.indef() && item[at] == cborBreak {
 			at++
 			break
 		}

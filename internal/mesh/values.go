@@ -112,5 +112,5 @@ func parseExports(item []byte) (exposed, subscribed []string, err error) {
 // isRouterMeta tells whether the map of ports that came with an identity names any: then who sent it listens, and passes on.
 func isRouterMeta(item []byte) bool {
 	h, err := readHead(item)
-	return err == nil && h.major == majorMap && (h.arg > 0 || h.indef && len(item) > 2)
+	return err == nil && h.major == majorMap && (h.arg > 0 || h.indef() && len(item) > 2)
 }

@@ -137,9 +137,10 @@ func (c *Conn) Next() (m Message, more bool, err error) {
 // frame takes a frame, or waits for more of it.
 func (c *Conn) frame(m *Message) (done bool, err error) {
 	b := c.in.Bytes()
-	h, size, ok := parseHeader(b)
+	var h ws.Header
+	size, ok := parseHeader(b, &h)
 	if ok {
-		if err := checkHeader(h, c.client, c.fragmented); err != nil {
+		if err := checkHeader(&h, c.client, c.fragmented); err != nil {
 			return false, err
 		}
 		if h.Length > int64(c.o.MaxMessage-c.wholeLen) && !h.OpCode.IsControl() {
@@ -203,7 +204,8 @@ func (c *Conn) forget() {
 // another tells whether a whole message follows in what was read.
 func (c *Conn) another() bool {
 	for b := c.in.Bytes()[c.used:]; ; {
-		h, size, ok := parseHeader(b)
+		var h ws.Header
+		size, ok := parseHeader(b, &h)
 		if !ok || h.Length > int64(len(b)-size) {
 			return false
 		}

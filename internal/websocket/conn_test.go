@@ -575,7 +575,7 @@ func plainly(text []byte, limit int64) (messages []string) {
 	fragmented, isText := false, false
 	for {
 		h, err := ws.ReadHeader(in)
-		if err != nil || checkHeader(h, false, fragmented) != nil || h.Length > int64(in.Len()) || h.OpCode == ws.OpClose {
+		if err != nil || checkHeader(&h, false, fragmented) != nil || h.Length > int64(in.Len()) || h.OpCode == ws.OpClose {
 			return messages
 		}
 		payload := make([]byte, h.Length)

@@ -43,9 +43,9 @@ func bad(text string) error { return &CloseError{Code: BadProtocol, Text: text} 
 
 // parseHeader parses the header of a frame at the beginning of b. size is its length; where b does not hold all of it, size is what is needed for
 // the next step and ok is false. It allocates nothing. A length beyond all numbers is given as 1<<62.
-func parseHeader(b []byte) (h ws.Header, size int, ok bool) {
+func parseHeader(b []byte, h *ws.Header) (size int, ok bool) {
 	if len(b) < 2 {
-		return h, 2, false
+		return 2, false
 	}
 	h.Fin, h.Rsv, h.OpCode = b[0]&0x80 != 0, b[0]>>4&7, ws.OpCode(b[0]&0x0f)
 	h.Masked, h.Length = b[1]&0x80 != 0, int64(b[1]&0x7f)
@@ -61,7 +61,7 @@ func parseHeader(b []byte) (h ws.Header, size int, ok bool) {
 		size += 4
 	}
 	if len(b) < size {
-		return h, size, false
+		return size, false
 	}
 	switch h.Length {
 	case 126:
@@ -70,14 +70,14 @@ func parseHeader(b []byte) (h ws.Header, size int, ok bool) {
 		h.Length = int64(min(binary.BigEndian.Uint64(b[2:]), 1<<62))
 	}
 	if h.Masked {
-		copy(h.Mask[:], b[mask:])
+		h.Mask = [4]byte(b[mask:])
 	}
-	return h, size, true
+	return size, true
 }
 
 // checkHeader holds a frame to the rules (RFC 6455, 5.1 to 5.5). client tells whose end this is, fragmented whether the last data frame was not its
 // message's last.
-func checkHeader(h ws.Header, client, fragmented bool) error {
+func checkHeader(h *ws.Header, client, fragmented bool) error {
 	switch {
 	case h.Rsv != 0:
 		return bad("reserved bits are set")

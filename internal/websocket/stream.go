@@ -134,7 +134,7 @@ func (c *Stream) nextFrame() error {
 func (c *Stream) peekHeader() (h ws.Header, size int, err error) {
 	var b []byte
 	for ok := false; !ok; {
-		h, size, ok = parseHeader(b)
+		size, ok = parseHeader(b, &h)
 		if ok {
 			break
 		}
@@ -150,7 +150,7 @@ func (c *Stream) peekHeader() (h ws.Header, size int, err error) {
 
 // check holds a frame to the rules, and to those of a stream.
 func (c *Stream) check(h ws.Header) error {
-	if err := checkHeader(h, c.client, c.fragmented); err != nil {
+	if err := checkHeader(&h, c.client, c.fragmented); err != nil {
 		return err
 	}
 	switch {
