@@ -38,6 +38,8 @@ type Inlet struct {
 	c    *conn
 	l    *inlink
 	most int // bytes of a message
+
+	given []given // scratch of SendStraight
 }
 
 // NewInlet makes an inlet. It needs no closing: it is gone when what it sent has its outcomes.
@@ -58,6 +60,9 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 	l.window.Store(int32(o.Window))
 	return &Inlet{c: c, l: l, most: min(o.MaxMessage, maxWhole)}
 }
+
+// MaxMessage is the most bytes of a message that the inlet takes.
+func (in *Inlet) MaxMessage() int { return in.most }
 
 // ErrTooLarge refuses a message that an inlet does not take: they do not cut through.
 var ErrTooLarge = errors.New("the message is too large")
@@ -95,7 +100,7 @@ func (in *Inlet) SendAs(address string, payload []byte, told func(Outcome)) erro
 	l.used++
 	l.seq++
 	d.seq, d.born, l.settled = l.seq, c.clock(), d.Settled
-	l.countMessage()
+	l.countMessages(1)
 	if d.lives(); d.until != 0 && d.until <= d.born {
 		c.expired(d)
 		return nil

@@ -98,13 +98,13 @@ func addTo(to *atomic.Uint64, n uint32) {
 	}
 }
 
-// countMessage notes a message that came in. Called under the lock.
-func (l *inlink) countMessage() {
-	l.messages++
-	l.c.received++
-	l.c.counts.received[l.class()]++
+// countMessages notes messages that came in. Called under the lock.
+func (l *inlink) countMessages(n int) {
+	l.messages += uint64(n)
+	l.c.received += uint64(n)
+	l.c.counts.received[l.class()] += uint32(n)
 	if l.door {
-		l.c.n.count.management.Add(1)
+		l.c.n.count.management.Add(uint64(n))
 	}
 }
 

@@ -248,7 +248,7 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 	} else {
 		l.size += (len(payload) - l.size) / 8
 	}
-	l.countMessage()
+	l.countMessages(1)
 	if d.Format != 0 {
 		d.scanOpaque(c.peerID != "")
 	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {

@@ -47,6 +47,7 @@ type plan struct {
 	groups []planGroup
 	lookup lookup // the rows that every message uses
 
+	straight  bool // see Inlet.SendStraight
 	condition wire.Symbol
 	unread    string // a hop that a row leads to and that is not there; empty: none
 	unserved  string // a name that a row leads to and that no row matches, a topic not counted; empty: none
@@ -395,6 +396,7 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 	b.conclude()
 	p.findSole()
+	p.straight = p.isStraight(l.own)
 	*scratch = groups[:0]
 	return p
 }

@@ -26,6 +26,9 @@ type envelope struct {
 	data        []byte
 }
 
+// envelopeRoom is more than the envelope of a publish adds to topic and payload.
+const envelopeRoom = 128
+
 const (
 	contentCBOR   = "application/cbor"
 	flagsProperty = "rembus-flags"

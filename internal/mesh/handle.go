@@ -80,6 +80,9 @@ func (l *link) handlePublish(f *Frame) error {
 
 // passOn sends a publish into the node.
 func (l *link) passOn(t *twin, f *Frame) error {
+	if len(f.Data)+len(f.Name)+envelopeRoom > l.in.MaxMessage() {
+		return forwarder.ErrTooLarge
+	}
 	again := f.Flags & flagAgain
 	if f.Flags &^= flagAgain; t.kin.Load() == 0 {
 		again = 0 // others do not know it
@@ -88,19 +91,14 @@ func (l *link) passOn(t *twin, f *Frame) error {
 	if !l.isFirst(t, f.ID, f.HasID, again != 0) {
 		return nil
 	}
-	var e envelope
-	e.hasID, e.flags, e.data = f.HasID, f.Flags|again, f.Data
-	l.m.count.published.Add(1)
-	if l.topic != nil && string(l.topic) != string(f.Name) {
+	if !l.burst.takes(f.Name) {
 		l.flushNode() // a peer gets what it is sent in the order that it came, whatever the topics
 	}
-	l.in.Tag = l.m.keep(l, t, f)
-	id := f.ID
-	if !f.HasID && l.m.kinCount.Load() > 0 {
-		id, e.hasID = l.m.idOfStamp(l.in.Tag), true
+	p := l.burst.add(f, l.m.keep(l, t, f))
+	if p.flags |= again; !p.hasID && l.m.kinCount.Load() > 0 {
+		p.id, p.hasID = l.m.idOfStamp(p.stamp), true
 	}
-	e.id = id.Bytes()
-	return l.sendTopic(f.Name, &e)
+	return nil
 }
 
 // isFirst tells whether a publish is to be taken: between routers each has an id, by which it is taken once, whatever the graph. again tells that it may have
@@ -198,25 +196,6 @@ func (l *link) isNew(t *twin, id ID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.in.take(id)
-}
-
-// sendTopic sends a publish into the node.
-func (l *link) sendTopic(topic []byte, e *envelope) error {
-	at := len(l.arena)
-	l.arena = appendEnvelope(l.arena, "topic:", topic, e)
-	l.pending = true
-	name := at + nameAt(e)
-	l.topic = l.arena[name : name+len(topic)]
-	return l.in.Send(l.arena[at:len(l.arena):len(l.arena)], nil)
-}
-
-// nameAt is where the name of a topic stands in its envelope.
-func nameAt(e *envelope) int {
-	n := 12 + 1 + 1 + 5 + len("topic:")
-	if e.hasID {
-		n += 1 + len(e.id)
-	}
-	return n
 }
 
 // handleRequest has one who exposes the method run it, or a component that is named.

@@ -34,17 +34,15 @@ type link struct {
 	numbers atomic.Bool // its ids are numbers
 
 	// Owned by the reader.
-	taken   Frame // the message that is handled
-	login   login
-	in      *forwarder.Inlet
-	source  source // of in
-	copies  *forwarder.Inlet
-	copyOf  source // of copies
-	pending bool   // in has what was not flushed
-	topic   []byte // of the last publish in it
-	arena   []byte // envelopes, up to the flush
-	ending  bool   // what is left is not read
-	alarm   *time.Timer
+	taken  Frame // the message that is handled
+	login  login
+	in     *forwarder.Inlet
+	source source // of in
+	copies *forwarder.Inlet
+	copyOf source // of copies
+	burst  burst
+	ending bool // what is left is not read
+	alarm  *time.Timer
 
 	mu      sync.Mutex // guards what follows
 	reading bool       // the reader is at it, and flushes what is dirty
@@ -138,6 +136,7 @@ func (l *link) read() error {
 	for {
 		data, text, more, err := l.t.next()
 		if err != nil {
+			l.flushAll() // what came before a bad frame in one read
 			return err
 		}
 		l.setReading()
@@ -149,7 +148,7 @@ func (l *link) read() error {
 			l.fail(err)
 			return err
 		}
-		if !more || len(l.arena) > maxArena {
+		if !more || l.burst.size() > maxBurst {
 			l.flushAll()
 		}
 		if l.ending {
@@ -159,9 +158,6 @@ func (l *link) read() error {
 		}
 	}
 }
-
-// maxArena is how much is collected before it is sent on.
-const maxArena = 128 << 10
 
 // take reads a message and does what it says. An error ends the connection.
 func (l *link) take(data []byte, text bool) error {
@@ -242,22 +238,6 @@ func (l *link) later(t *twin) bool {
 
 // manyDirty bounds how far back a twin is looked for: to flush one twice does no harm.
 const manyDirty = 32
-
-// flushNode hands the node what was sent in.
-func (l *link) flushNode() {
-	if l.pending {
-		l.pending = false
-		if s := l.m.rest; s != nil {
-			s.write()
-			defer s.landed(l)
-		}
-		l.in.Flush()
-	}
-	l.arena, l.topic = l.arena[:0], nil
-	if cap(l.arena) > 2*maxArena {
-		l.arena = nil
-	}
-}
 
 // flushAll hands the node what was sent in, and writes what became of it.
 func (l *link) flushAll() {

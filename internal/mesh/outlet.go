@@ -109,20 +109,17 @@ func (l *lane) publish(batch []*forwarder.Copy) (taken int, err error) {
 	t := l.t
 	var by *link
 	now := time.Time{}
-	t.mu.Lock()
-	done := t.done[:0]
-	if t.link == nil && !t.named {
-		t.mu.Unlock()
+	if !t.beginPublishes() {
 		return 0, forwarder.ErrGone
 	}
+	done := t.done[:0]
 	for _, c := range batch {
 		if s, ok := c.Message().Source().(*source); ok {
 			by = s.link
 		}
-		keeps, bad, full := l.send(c, &now)
+		keeps, bad, full := l.sendCopy(c, &now)
 		if full {
 			err = forwarder.ErrBusy
-			t.m.count.dropped.Add(1)
 			break
 		}
 		taken++
@@ -133,20 +130,35 @@ func (l *lane) publish(batch []*forwarder.Copy) (taken int, err error) {
 			done = append(done, c)
 		}
 	}
-	t.trim()
-	if t.m.rest != nil {
-		t.m.rest.write()
-		t.noteMark()
-	}
-	t.commit()
 	t.done = nil
-	t.mu.Unlock()
+	t.endPublishes()
 	forwarder.SettleAll(done, accepted)
 	t.mu.Lock()
 	t.done = done[:0]
 	t.mu.Unlock()
 	t.flush(by)
 	return taken, err
+}
+
+// beginPublishes takes the twin's lock; false, without it, where the twin is gone for good.
+func (t *twin) beginPublishes() bool {
+	t.mu.Lock()
+	if t.link == nil && !t.named {
+		t.mu.Unlock()
+		return false
+	}
+	return true
+}
+
+// endPublishes has what was sent be kept, and gives the lock back.
+func (t *twin) endPublishes() {
+	t.trim()
+	if t.m.rest != nil {
+		t.m.rest.write()
+		t.noteMark()
+	}
+	t.commit()
+	t.mu.Unlock()
 }
 
 // clogged tells whether the peer takes nothing, and much waits for it. Called under the twin's lock.
@@ -157,18 +169,22 @@ func (l *lane) clogged() bool {
 	return tr.Pending() >= l.t.m.o.HardQueue
 }
 
-// send sends one copy. keeps tells that its outcome comes later; bad is the outcome of one that a peer of Rembus cannot be given; full tells that there is no
+// sendCopy sends one copy. keeps tells that its outcome comes later; bad is the outcome of one that a peer of Rembus cannot be given; full tells that there is no
 // room for it. Called under the twin's lock.
-func (l *lane) send(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
-	t := l.t
+func (l *lane) sendCopy(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
 	var e envelope
 	from, err := e.openCopy(c)
 	if err != "" {
 		o := forwarder.Rejected(wire.CondNotAllowed, err)
 		return false, &o, false
 	}
+	return l.send(c, &e, from, l.stamp(c, &e, from), now)
+}
+
+// send is sendCopy of what was opened. c may be nil where from is not.
+func (l *lane) send(c *forwarder.Copy, e *envelope, from *twin, stamp int64, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
+	t := l.t
 	wanted := from == nil && !c.Message().Settled && l.kind != laneSpace // a sender of AMQP waits for the outcome: it is the ack
-	stamp := l.stamp(c, &e, from)
 	if from == t || from != nil && !from.reaches(t) || t.m.private.Load() && !t.m.mayHear(t, l.name) {
 		return false, nil, false
 	}
@@ -178,6 +194,7 @@ func (l *lane) send(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forward
 	}
 	switch {
 	case full:
+		t.m.count.dropped.Add(1)
 		return false, nil, true
 	case t.isDue(stamp, wanted):
 	case wanted && stamp == 0: // nobody has it, and it is not kept
@@ -187,13 +204,13 @@ func (l *lane) send(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forward
 	}
 	t.sent(stamp)
 	f := Frame{Type: Publish}
-	l.frame(&f, c, &e, from, wanted)
+	l.frame(&f, c, e, from, wanted)
 	if !wanted {
 		c = nil
 	} else {
 		c.Keep()
 	}
-	t.put(l, &f, &e, c, stamp, now)
+	t.put(l, &f, e, c, stamp, now)
 	return wanted, nil, false
 }
 
