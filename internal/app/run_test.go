@@ -67,18 +67,18 @@ func TestARouterFollowsItsFiles(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, page)
 		}
 	}
-	readme, err := os.ReadFile("../../README.md")
+	docs, err := os.ReadFile("../../docs/operating.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := regexp.MustCompile(`fingerpost_[a-z_]+`).FindAllString(string(readme), -1)
+	names := regexp.MustCompile(`fingerpost_[a-z_]+`).FindAllString(string(docs), -1)
 	for _, name := range names {
 		if !strings.Contains(string(page), "\n# TYPE "+name+" ") {
-			t.Errorf("the README has %s, /metrics has not", name)
+			t.Errorf("the docs have %s, /metrics has not", name)
 		}
 	}
 	if len(names) < 10 {
-		t.Errorf("the README names %d metrics only", len(names))
+		t.Errorf("the docs name %d metrics only", len(names))
 	}
 	config.Tables = []string{d.path("a.yaml")}
 	if err := a.Reload(); err != nil {
