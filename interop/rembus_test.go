@@ -145,3 +145,13 @@ func TestRembusAtRest(t *testing.T) {
 		t.Fatalf("got %q", got)
 	}
 }
+
+// Clients of Python and of JavaScript, which speak Rembus each in its own way, meet at one router.
+func TestRembusDialects(t *testing.T) {
+	_, hub := startRembus(t, "hub", "mesh: {tenants: {'.': '1122aabb'}, overwrite: true}", listener("rembus+ws", ""))
+	_, leaf := startRembus(t, "leaf", fmt.Sprintf("mesh: {peers: [{url: '%s'}]}", hub[0]), listener("rembus+ws", ""))
+	p := start(t, "rembus dialects", pythonProgram, "rembus/dialects.py", hub[0], leaf[0])
+	for l := p.line(); l != "done"; l = p.line() {
+		t.Log(l)
+	}
+}

@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -38,6 +39,7 @@ func (l *link) handleAdmin(f *Frame) error {
 		return errNotPermitted
 	}
 	l.flushNode()
+	l.learn(f)
 	status, data := l.command(f)
 	if status != StatusOK {
 		l.m.count.refused.Add(1)
@@ -162,6 +164,11 @@ func (l *link) handleSetup(_ *Frame, c *command) (Status, []byte) {
 		t.setReactive(true)
 		t.flush(l)
 		return StatusOK, answer
+	}
+	if t.relays.Load() && slices.ContainsFunc(c.Exposers, installsCode) {
+		// Rembus.jl and rembus.python list what they run themselves, and never tell again of the components behind them.
+		exposed, subscribed := l.m.topicsOf(t)
+		c.Exposers, c.Subscribers = append(c.Exposers, exposed...), append(c.Subscribers, subscribed...)
 	}
 	ok := l.m.setup(t, c.Exposers, c.Subscribers)
 	t.setReactive(true)
@@ -299,7 +306,7 @@ func (m *Mesh) bind(l *link, router bool) (t, old *twin, reason string) {
 			return nil, nil, "already connected"
 		}
 		if other := t.current(); other != nil {
-			defer other.t.close(goingAway, "the name has connected again")
+			defer other.t.close(overwritten, "the name has connected again")
 		}
 	}
 	old = l.twin.Load()

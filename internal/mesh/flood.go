@@ -37,23 +37,23 @@ func (r *recent) take(k floodKey) bool {
 // markAndBroadcast passes a command on to every neighbour, marked; false where this router has handled it already: then it is not to be done again
 // (mark_and_broadcast).
 func (m *Mesh) markAndBroadcast(by *link, t *twin, f *Frame, c *command) bool {
-	if slices.Contains(c.Marks, m.eid) {
+	if slices.Contains(c.Marks, rmark{low: m.eid}) {
 		m.count.floodedTwice.Add(1)
 		return false
 	}
 	first := m.eid
 	if len(c.Marks) > 0 {
-		first = c.Marks[0]
+		first = c.Marks[0].low
 	}
 	m.seenMu.Lock()
-	isNew := len(c.Marks) == 0 || m.seen.take(floodKey{f.ID.bare(), first})
+	isNew := len(c.Marks) == 0 || m.seen.take(floodKey{f.ID.usual(), first})
 	m.seenMu.Unlock()
 	if !isNew {
 		m.count.floodedTwice.Add(1)
 		return false
 	}
 	if len(c.Marks) < maxMarks && m.isLast(t, c, string(f.Name)) {
-		c.Marks = append(c.Marks, m.eid)
+		c.Marks = append(c.Marks, rmark{low: m.eid})
 		m.adminBroadcast(by, t, f, c)
 	}
 	return true
@@ -68,14 +68,40 @@ func (m *Mesh) adminBroadcast(by *link, from *twin, f *Frame, c *command) {
 	if m.o.Server {
 		return
 	}
+	had := slices.Sorted(slices.Values(c.Touched))
 	for _, t := range m.neighbours(from) {
-		if slices.Contains(c.Touched, t.name) || t.kin.Load() != 0 { // those of our kind are told by news
+		if _, touched := slices.BinarySearch(had, t.name); touched || t.kin.Load() != 0 { // those of our kind are told by news
 			continue
 		}
-		c.Touched = append(c.Touched, t.name)
+		c.Touched = latest(append(c.Touched, t.name))
 		m.count.flooded.Add(1)
-		t.send(by, &Frame{Type: Admin, ID: f.ID, Name: f.Name, Data: appendCommand(nil, c)})
+		t.mu.Lock()
+		t.sendCommand(f.ID, string(f.Name), c)
+		t.mu.Unlock()
+		t.flush(by)
 	}
+}
+
+// sendCommand sends a command that is flooded. Called under the lock.
+func (t *twin) sendCommand(id ID, topic string, c *command) {
+	if t.link != nil && t.link.json.Load() {
+		c = c.finite()
+	}
+	t.sendLocked(&Frame{Type: Admin, ID: id.usual(), Name: []byte(topic), Data: appendCommand(nil, c)})
+}
+
+// maxTouched is how many bytes of names a command carries. Every neighbour is sent them, and they only spare frames: it is the marks that end a flood.
+const maxTouched = maxName + 1
+
+// latest gives the end of a list of names, as much as a command carries.
+func latest(names []string) []string {
+	size := 0
+	for i, name := range slices.Backward(names) {
+		if size += len(name) + 1; size > maxTouched {
+			return names[i+1:]
+		}
+	}
+	return names
 }
 
 // neighbours are the named twins that are there, but one, in the order of their names.
@@ -92,7 +118,7 @@ func (m *Mesh) neighbours(but *twin) []*twin {
 	return list
 }
 
-// appendCommand appends the map of a command that is passed on. Marks are eight bytes wide: Rembus.jl wants them so.
+// appendCommand appends the map of a command that is passed on.
 func appendCommand(b []byte, c *command) []byte {
 	pairs := uint64(3)
 	if c.LookBack != nil {
@@ -104,7 +130,7 @@ func appendCommand(b []byte, c *command) []byte {
 	}
 	b = appendHead(appendText(b, "rmark"), majorArray, uint64(len(c.Marks)))
 	for _, mark := range c.Marks {
-		b = appendWide(b, mark)
+		b = mark.append(b)
 	}
 	return appendTexts(appendText(b, "touch"), c.Touched)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"unicode/utf8"
 )
 
 // Type is what a message of Rembus is: the low four bits of its first element (rembus.md, 2).
@@ -93,7 +94,7 @@ func MakeID(b []byte) (id ID, ok bool) {
 // Bytes are those of the id.
 func (id *ID) Bytes() []byte { return id.b[:id.n] }
 
-// same reports whether two ids have the same bytes, however they were written.
+// bare is the id without how it was written, to be compared.
 func (id ID) bare() ID { id.kind = idBytes; return id }
 
 func (id ID) String() string { return hex.EncodeToString(id.Bytes()) }
@@ -269,7 +270,7 @@ func (p *parser) body(f *Frame) {
 		f.Data = p.optional("the map of ports")
 	case Request:
 		f.Name = p.text("the topic")
-		f.Target = p.target()
+		f.Target = p.textOrNull("the target")
 		f.Data = p.item("the data")
 	case Admin:
 		f.Name = p.text("the topic")
@@ -278,7 +279,7 @@ func (p *parser) body(f *Frame) {
 		f.Status = Status(p.number("the status"))
 		f.Data = p.optional("the data")
 	case Register:
-		f.Name, f.Pin, f.Key = p.text("the name"), p.text("the pin"), p.bytes("the key")
+		f.Name, f.Pin, f.Key = p.text("the name"), p.pin(), p.bytes("the key")
 		f.KeyType = p.number("the type of the key")
 	case Attestation:
 		f.Name, f.Key = p.text("the name"), p.bytes("the proof")
@@ -286,13 +287,21 @@ func (p *parser) body(f *Frame) {
 	}
 }
 
-// target reads a text or null.
-func (p *parser) target() []byte {
+// textOrNull reads a text or null.
+func (p *parser) textOrNull(what string) []byte {
 	if p.err == nil && p.left > 0 && p.at < len(p.b) && (p.b[p.at] == cborNull || p.b[p.at] == cborUndef) {
-		p.item("the target")
+		p.item(what)
 		return nil
 	}
-	return p.text("the target")
+	return p.text(what)
+}
+
+// pin reads what a register has in the place of the pin (hasPin).
+func (p *parser) pin() []byte {
+	if p.at < len(p.b) && p.b[p.at]>>5 == majorBytes {
+		return p.bytes("the pin")
+	}
+	return p.textOrNull("the pin")
 }
 
 func (p *parser) adminMap() []byte {
@@ -350,7 +359,12 @@ func AppendFrame(b []byte, f *Frame) []byte {
 		return append(appendBytes(b, f.Key), f.Data...)
 	case Register:
 		b = appendText(appendBytes(appendType(b, 6, Register, 0), id), f.Name)
-		return appendHead(appendBytes(appendText(b, f.Pin), f.Key), majorUint, f.KeyType)
+		if utf8.Valid(f.Pin) {
+			b = appendText(b, f.Pin)
+		} else {
+			b = appendBytes(b, f.Pin)
+		}
+		return appendHead(appendBytes(b, f.Key), majorUint, f.KeyType)
 	}
 	return appendBytes(appendType(b, 2, f.Type, 0), id) // ack, ack2, unregister
 }

@@ -64,17 +64,22 @@ func (l *link) handlePublish(f *Frame) error {
 		l.m.count.refused.Add(1)
 		return nil
 	}
+	id := f.ID
+	if f.HasID && t.kin.Load() == 0 && (f.QoS() == 0 || !t.relays.Load()) { // what a router has acknowledged may come by two ways, and is known by its id
+		f.ID = id.unique()
+	}
 	if f.QoS() == 0 {
 		return l.passOn(t, f)
 	}
-	if f.QoS() == flagQoS1 || l.isNew(t, f.ID) {
+	if f.QoS() == flagQoS1 || l.isNew(t, id) {
 		if err := l.passOn(t, f); err != nil {
 			return err
 		}
 		l.flushNode() // whoever gets it has it in a file now, and so it may be acknowledged
+		f.ID = id
 		t.taken(f)
 	}
-	l.reply(&Frame{Type: Ack, ID: f.ID})
+	l.reply(&Frame{Type: Ack, ID: id})
 	return nil
 }
 
@@ -132,7 +137,7 @@ func (m *Mesh) keep(by *link, t *twin, f *Frame) int64 {
 	if s == nil || m.o.Server { // nothing goes from one component of a server to another
 		return 0
 	}
-	if t.kin.Load() != 0 && f.Flags == flagSlot { // it has its id for routers alone
+	if t.kin.Load() != 0 && isRoutersOnly(f.Flags, f.ID) {
 		plain := *f
 		plain.Flags, plain.HasID = 0, false
 		return s.record(by, t.line, &plain, f.ID)
@@ -224,7 +229,12 @@ func (l *link) handleRequest(f *Frame) error {
 	if !l.permitted() {
 		return errNotPermitted
 	}
-	l.flushNode() // what was published before comes before
+	l.flushNode()                         // what was published before comes before
+	if f.Target != nil && l.json.Load() { // there a slash parts target and method, unless it is of the method's name
+		if whole := string(f.Target) + "/" + string(f.Name); l.m.isKnown(whole) {
+			f.Target, f.Name = nil, []byte(whole)
+		}
+	}
 	t, topic := l.twin.Load(), string(f.Name)
 	l.m.count.requests.Add(1)
 	if bad := badName(topic); bad != "" {
@@ -490,7 +500,7 @@ func (l *link) handleRegister(f *Frame) {
 		key, err := l.m.keys.find(name)
 		taken = key != nil || err != nil
 	}
-	status, reason := l.login.mayRegister(name, pin, string(f.Pin), known, taken)
+	status, reason := l.login.mayRegister(name, known, hasPin(f, pin), taken)
 	if status == StatusOK {
 		if err := l.m.keys.add(name, f.Key, f.KeyType); err != nil {
 			l.m.o.Log.Warn("a key is not taken", "component", name, "error", err)

@@ -156,6 +156,9 @@ func (o *object) typedCall(f *Frame, t *typed, kind uint64) (err error) {
 		f.Key, err = base64.StdEncoding.DecodeString(t.KeyValue)
 	case f.Type == Attestation:
 		f.Key, err = base64.StdEncoding.DecodeString(t.Signature)
+		if err == nil && present(t.Meta) {
+			f.Data, err = cborOf(t.Meta)
+		}
 	default:
 		return unknownType(kind)
 	}

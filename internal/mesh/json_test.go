@@ -92,7 +92,7 @@ func TestMessagesAreWrittenAsJSON(t *testing.T) {
 		{"840448070000000000000000" + "8103", `{"jsonrpc":"2.0","id":"7","result":{"__type__":4,"type":4,"sts":0,"data":[3]}}`},
 		{"8404480700000000000000182a61" + "61", `{"jsonrpc":"2.0","id":"7","error":{"__type__":4,"type":4,"sts":42,"data":"a"}}`},
 		{"8205480700000000000000", `{"jsonrpc":"2.0","id":"7","result":{"__type__":5,"type":5}}`},
-		{"840348070000000000000063616464a163636d64666578706f7365", `{"jsonrpc":"2.0","id":"7","method":"add","params":{"__type__":3,"type":3,"cmd":"expose"}}`},
+		{"840348070000000000000063616464a163636d64666578706f7365", `{"jsonrpc":"2.0","id":"7","method":"add","params":{"__type__":3,"type":3,"data":{"cmd":"expose"}}}`},
 		{"8205420102", `{"jsonrpc":"2.0","id":"x:0102","result":{"__type__":5,"type":5}}`},
 	} {
 		var f, back Frame

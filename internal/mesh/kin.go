@@ -366,7 +366,7 @@ func (m *Mesh) announce(pattern string, alive bool) {
 	if t.kind == thingMethod {
 		name = map[bool]string{true: "expose", false: "unexpose"}[alive]
 	}
-	c := &command{Cmd: &name, Marks: []uint64{m.eid}}
+	c := &command{Cmd: &name, Marks: []rmark{{low: m.eid}}}
 	if name == "subscribe" {
 		c.LookBack = new(float64)
 	}

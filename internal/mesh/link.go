@@ -32,6 +32,8 @@ type link struct {
 	twin    atomic.Pointer[twin]
 	json    atomic.Bool // the last message that came was JSON
 	numbers atomic.Bool // its ids are numbers
+	longIDs atomic.Bool // its ids have 16 bytes
+	noFlags atomic.Bool // it passes over publishes with QoS or a slot, and acknowledges none
 
 	// Owned by the reader.
 	taken   Frame // the message that is handled

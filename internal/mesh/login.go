@@ -71,8 +71,8 @@ func (l *login) attest(name string, key *key, keyErr error, proof []byte) reply 
 // demand is the challenge that a strict router sends first.
 func (l *login) demand(nonce []byte) { l.strict, l.challenge = true, bytes.Clone(nonce) }
 
-// mayRegister says whether a name may be given a key, and why not. pin is the tenant's, known whether there is one; taken that the name has a key.
-func (l *login) mayRegister(name, pin, given string, known, taken bool) (status Status, reason string) {
+// mayRegister says whether a name may be given a key, and why not. known tells that its tenant has a pin, shown that the peer has it, taken that the name has a key.
+func (l *login) mayRegister(name string, known, shown, taken bool) (status Status, reason string) {
 	switch {
 	case l.name != "":
 		return StatusError, "invalid operation"
@@ -80,7 +80,7 @@ func (l *login) mayRegister(name, pin, given string, known, taken bool) (status 
 		return StatusError, "bad cid"
 	case !known:
 		return StatusError, "tenant [" + tenantOf(name) + "] not enabled"
-	case pin == "" || pin != given:
+	case !shown:
 		return StatusError, "wrong tenant/pin"
 	case taken:
 		return StatusNameTaken, "name " + name + " not available for registration"

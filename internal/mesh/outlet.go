@@ -188,7 +188,7 @@ func (l *lane) send(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forward
 	t.sent(stamp)
 	f := Frame{Type: Publish}
 	l.frame(&f, c, &e, from, wanted)
-	if !wanted {
+	if wanted = wanted && f.QoS() != 0; !wanted {
 		c = nil
 	} else {
 		c.Keep()
@@ -226,7 +226,7 @@ func (l *lane) led(e *envelope, from *twin) (f *Frame, id ID) {
 		id, _ = MakeID(e.id)
 		id = l.t.m.idFor(id, l.name)
 	}
-	if from.kin.Load() != 0 && f.Flags == flagSlot {
+	if from.kin.Load() != 0 && isRoutersOnly(f.Flags, id) {
 		f.Flags = 0
 	}
 	if f.Flags != 0 {
@@ -235,7 +235,7 @@ func (l *lane) led(e *envelope, from *twin) (f *Frame, id ID) {
 	return f, id
 }
 
-// frame gives f the flags and the id of what a subscriber gets.
+// frame gives f the flags and the id of what a subscriber gets. Called under the twin's lock.
 func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wanted bool) {
 	if l.kind == laneTopic {
 		f.ID.n = uint8(copy(f.ID.b[:], e.id))
@@ -246,8 +246,8 @@ func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wante
 	}
 	kin, again := l.t.kin.Load() != 0, f.Flags&flagAgain
 	f.Flags &^= flagAgain
-	if from != nil && from.kin.Load() != 0 && f.Flags == flagSlot && !kin {
-		f.Flags, f.HasID = 0, false // it has its id for routers alone
+	if from != nil && from.kin.Load() != 0 && isRoutersOnly(f.Flags, f.ID) && !kin {
+		f.Flags, f.HasID = 0, false
 	}
 	if kin && l.kind == laneTopic && f.Flags == 0 {
 		f.Flags, f.HasID = flagSlot, true
@@ -262,6 +262,9 @@ func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wante
 	}
 	if kin && f.HasID {
 		f.Flags |= again
+	}
+	if f.Flags != 0 {
+		l.t.fitHead(f)
 	}
 }
 

@@ -147,7 +147,7 @@ func (m *Mesh) retract(t *twin, r routetable.Route) bool {
 // setup puts what a twin says that it has in the place of what it had.
 func (m *Mesh) setup(t *twin, exposers, subscribers []string) bool {
 	var rows []routetable.Route
-	for _, topic := range subscribers {
+	for _, topic := range distinct(subscribers) {
 		if badName(topic) == "" && m.mayUse(t, topic) {
 			r := interest(t.name, topic, 0)
 			if old := m.table.Snapshot().Find(r.Pattern, r.Address, r.Origin); old != nil {
@@ -156,13 +156,31 @@ func (m *Mesh) setup(t *twin, exposers, subscribers []string) bool {
 			rows = append(rows, r)
 		}
 	}
-	for _, topic := range exposers {
-		if r, ok := m.implementation(t.name, topic); ok && badName(topic) == "" && m.mayUse(t, topic) {
+	for _, topic := range distinct(exposers) {
+		if r, ok := m.implementation(t.name, topic); ok && badName(topic) == "" && m.mayUse(t, topic) && !installsCode(topic) {
 			rows = append(rows, r)
 		}
 	}
 	_, ok := m.do(t.name, admin.Setup{Origin: originOf(t.name) + "c", Routes: rows})
 	return ok
+}
+
+// distinct sorts a list, and leaves each name once.
+func distinct(list []string) []string {
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// topicsOf gives the methods and topics that a twin has said it has.
+func (m *Mesh) topicsOf(t *twin) (exposed, subscribed []string) {
+	for _, r := range m.table.Snapshot().OfOrigin(originOf(t.name) + "c") {
+		if x, ok := thingOf(r.Pattern); ok && x.kind == thingTopic {
+			subscribed = append(subscribed, x.name)
+		} else if ok {
+			exposed = append(exposed, x.name)
+		}
+	}
+	return exposed, subscribed
 }
 
 // withdraw takes all rows of a twin away.

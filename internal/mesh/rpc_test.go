@@ -53,7 +53,7 @@ func TestAMQPAsksRembus(t *testing.T) {
 				t.Fatal(err)
 			}
 			f := c.who.request()
-			if got := fmt.Sprintf("%x", f.Data); got != c.asked || (f.Target != nil) != (c.to == "direct") {
+			if got := fmt.Sprintf("%x", f.Data); got != c.asked || f.Target != nil {
 				t.Errorf("it is asked %+v", f)
 			}
 			c.who.send(&Frame{Type: Response, ID: f.ID, Status: c.status, Data: unhex(t, c.answer)})

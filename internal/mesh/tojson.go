@@ -279,12 +279,8 @@ func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 	case Admin:
 		method(f.Name)
 		kind(uint64(Admin))
-		var m []byte
-		if m, err = appendJSON(nil, data); err == nil && len(m) > 2 && m[0] == '{' {
-			b = append(append(b, ','), m[1:]...)
-		} else {
-			b = append(b, '}')
-		}
+		b, err = appendJSON(append(b, `,"data":`...), data)
+		b = append(b, '}')
 	case Response:
 		what := `,"error":`
 		if f.Status == StatusOK || f.Status == StatusChallenge {

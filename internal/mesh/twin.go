@@ -243,14 +243,17 @@ func (t *twin) ask(by *link, f *Frame, q *question) (ok bool) {
 		t.mu.Unlock()
 		return false
 	}
-	id := f.ID.bare()
-	if _, taken := t.asked[id]; taken || id.n == 0 {
+	id := t.fit(f.ID.bare())
+	if _, taken := t.asked[id]; taken || id.b == [maxID]byte{} { // rembus.python takes 0 for none
 		id = newID()
 	}
 	t.alarmed = t.alarmed || len(t.asked) == 0
 	t.keep(id, q)
 	sent := *f
 	sent.ID = id
+	if !t.relays.Load() { // it has arrived. rembus.python looks further for a target that is not the very name of its node
+		sent.Target = nil
+	}
 	t.sendLocked(&sent)
 	t.mu.Unlock()
 	t.flush(by)

@@ -108,7 +108,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		local.admin("x", "subscribe")
 		f = up.next()
 		c, err = parseCommand(f.Data)
-		if err != nil || *c.Cmd != "subscribe" || c.LookBack == nil || !slices.Equal(c.Marks, []uint64{r.m.eid}) || !slices.Equal(c.Touched, []string{"us"}) {
+		if err != nil || *c.Cmd != "subscribe" || c.LookBack == nil || !slices.Equal(c.Marks, []rmark{{low: r.m.eid}}) || !slices.Equal(c.Touched, []string{"us"}) {
 			t.Errorf("got %+v, %v", c, err)
 		}
 		if !strings.Contains(string(f.Data), "\x1b") {
@@ -117,7 +117,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		up.send(&f)
 		up.answer(f, StatusOK, nil)
 		cmd := "subscribe"
-		flood := Frame{Type: Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &cmd, LookBack: new(float64), Marks: []uint64{1 << 63}})}
+		flood := Frame{Type: Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &cmd, LookBack: new(float64), Marks: []rmark{{low: 1 << 63}}})}
 		up.send(&flood)
 		up.send(&flood)
 		passed := 0
@@ -158,7 +158,7 @@ func TestCommandsOvertakeSetup(t *testing.T) {
 	up.answer(up.next(), StatusOK, appendTexts(appendTexts([]byte{0x82}, []string{"m1", "m2"}), []string{"t1", "t2"}))
 	setup := up.next()
 	for i, c := range [][2]string{{"subscribe", "t3"}, {"unsubscribe", "t1"}, {"expose", "m3"}, {"unexpose", "m1"}} {
-		up.send(&Frame{Type: Admin, ID: number(uint64(900 + i)), Name: []byte(c[1]), Data: appendCommand(nil, &command{Cmd: &c[0], Marks: []uint64{1 << 63}})})
+		up.send(&Frame{Type: Admin, ID: number(uint64(900 + i)), Name: []byte(c[1]), Data: appendCommand(nil, &command{Cmd: &c[0], Marks: []rmark{{low: 1 << 63}}})})
 		up.next()
 	}
 	up.answer(setup, StatusOK, nil)

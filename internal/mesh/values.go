@@ -1,6 +1,10 @@
 package mesh
 
 import (
+	"encoding/binary"
+	"errors"
+	"math/big"
+
 	"github.com/fxamacker/cbor/v2"
 )
 
@@ -12,13 +16,39 @@ type command struct {
 	CID         string   `cbor:"cid"`
 	Exposers    []string `cbor:"exposers"`
 	Subscribers []string `cbor:"subscribers"`
-	Marks       []uint64 `cbor:"rmark"` // of routers that have handled it
+	Marks       []rmark  `cbor:"rmark"` // of routers that have handled it
 	Touched     []string `cbor:"touch"` // names of links that it went by
 
 	// Between routers of our kind.
 	Kin  uint64     `cbor:"fingerpost"` // of setup and fingerpost: who says it
 	Door []byte     `cbor:"amqp"`       // of setup: the key by which a connection for AMQP comes
 	News []newsItem `cbor:"news"`       // of fingerpost
+}
+
+// rmark is what a router marks commands with: 64 bits, and 128 of rembus.python 0.8.
+type rmark struct{ high, low uint64 }
+
+// UnmarshalCBOR reads an integer, small or big.
+func (r *rmark) UnmarshalCBOR(item []byte) error {
+	var n big.Int
+	if err := values.Unmarshal(item, &n); err != nil {
+		return err
+	}
+	if n.Sign() < 0 || n.BitLen() > 128 {
+		return errors.New("a mark is a number of at most 128 bits")
+	}
+	b := n.FillBytes(make([]byte, 16))
+	r.high, r.low = binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
+	return nil
+}
+
+// append appends the mark eight bytes wide at least: Rembus.jl wants it so.
+func (r rmark) append(b []byte) []byte {
+	if r.high == 0 {
+		return appendWide(b, r.low)
+	}
+	b = appendHead(appendHead(b, majorTag, 2), majorBytes, 16)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, r.high), r.low)
 }
 
 // newsItem is news on the wire.
