@@ -37,6 +37,8 @@ mesh:                               # Rembus: listeners rembus+ws, rembus+wss, r
   maxMessage: 16MiB                 # of a message, less 16 KiB for what the router adds
   retention: 24h                    # how long publishes are kept for components that come later, or come back; -1s: not at all
   retentionBytes: 256MiB            # and how many bytes of them at most, two for each byte of a message; without a state directory 16 MiB
+  names: 20000                      # of components that something is kept for; default: twice limits.connections. routectl clear --origin peer:NAME/ forgets one
+  topics: 100000                    # subscriptions and methods of one peer, and a quarter of those of all; a name counts once more for every 64 bytes
   httpSubscribe: false              # anybody may say by HTTP what a component subscribes to and exposes
   peers:                            # routers that this one connects to, again and again
     - url: "ws://b.example:8338"    # or wss, tcp, tls

@@ -38,6 +38,8 @@ type Mesh struct {
 	MaxMessage     Size              `yaml:"maxMessage"`     // of a message; 0 is 16 MiB less 16 KiB, which is the most
 	Retention      Duration          `yaml:"retention"`      // how long publishes are kept for components that come later; 0 is 24 h, negative not at all
 	RetentionBytes Size              `yaml:"retentionBytes"` // and how many bytes of them at most; 0 is 256 MiB; 16 MiB without a state directory
+	Names          int               `yaml:"names"`          // of components that something is kept for; 0 is twice limits.connections
+	Topics         int               `yaml:"topics"`         // subscriptions and methods of one peer, and a quarter of those of all; 0 is 100000
 	HTTPSubscribe  bool              `yaml:"httpSubscribe"`  // anybody may say by HTTP what a component subscribes to and exposes
 	Peers          []MeshPeer        `yaml:"peers"`          // routers that this one connects to
 }
@@ -57,14 +59,14 @@ var policies = []string{"", "first_up", "round_robin", "less_busy"}
 // unless says for which keys 0 is no value, since it would be what is taken without the key, and what to write instead.
 var unless = []struct{ key, write string }{
 	{"ackTimeout", "1ms is short"}, {"requestTimeout", "1ms is short"}, {"sendRetries", "-1 is never"}, {"maxMessage", "1KiB is the least"},
-	{"retention", "-1s is not at all"}, {"retentionBytes", "4MiB is the least"},
+	{"retention", "-1s is not at all"}, {"retentionBytes", "4MiB is the least"}, {"names", "1 is the least"}, {"topics", "1 is the least"},
 }
 
 // check says what is wrong, and under which key. written tells whether a key is there.
 func (m *Mesh) check(written func(key string) bool) (key string, err error) {
 	zero := map[string]bool{
 		"ackTimeout": m.AckTimeout == 0, "requestTimeout": m.RequestTimeout == 0, "sendRetries": m.SendRetries == 0, "maxMessage": m.MaxMessage == 0,
-		"retention": m.Retention == 0, "retentionBytes": m.RetentionBytes == 0,
+		"retention": m.Retention == 0, "retentionBytes": m.RetentionBytes == 0, "names": m.Names == 0, "topics": m.Topics == 0,
 	}
 	for _, u := range unless {
 		if zero[u.key] && written("mesh."+u.key) {
@@ -95,6 +97,10 @@ func (m *Mesh) checkValues() (key string, err error) {
 		return ".maxMessage", fmt.Errorf("%d is out of range: 1KiB to 16MiB", m.MaxMessage)
 	case m.RetentionBytes != 0 && m.RetentionBytes < 4<<20 || m.RetentionBytes > 1<<40:
 		return ".retentionBytes", fmt.Errorf("%d is out of range: 4MiB to 1024GiB", m.RetentionBytes)
+	case m.Names < 0:
+		return ".names", errors.New("it cannot be negative")
+	case m.Topics < 0 || m.Topics > 10_000_000:
+		return ".topics", fmt.Errorf("%d is out of range: 1 to 10000000", m.Topics)
 	case m.SendRetries < -1 || m.SendRetries > 1000:
 		return ".sendRetries", fmt.Errorf("%d is out of range: -1 to 1000", m.SendRetries)
 	}
@@ -279,7 +285,7 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 	o := mesh.Options{
 		Name: name, Version: Version, EID: eid, Policy: c.Policy, Tenants: c.Tenants, Server: c.Server, Authenticated: c.Authenticated, Overwrite: c.Overwrite, AllowShutdown: c.AllowShutdown,
 		Shutdown: endProcess, Keys: keys, Acks: acks, Rest: rest, Grants: a.grants, AckTimeout: time.Duration(c.AckTimeout), SendRetries: c.SendRetries,
-		MaxMessage: int(c.MaxMessage), Retention: time.Duration(c.Retention), RetentionBytes: int(c.RetentionBytes),
+		MaxMessage: int(c.MaxMessage), Retention: time.Duration(c.Retention), RetentionBytes: int(c.RetentionBytes), Names: c.Names, Topics: c.Topics,
 		RequestTimeout: time.Duration(c.RequestTimeout), Connections: a.config.Limits.Connections, Origins: a.config.HTTP.Origins, Log: a.log,
 	}
 	o.Admins, o.People = c.Admins, func() ([]string, map[string]string, error) {

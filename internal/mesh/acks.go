@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 )
@@ -48,7 +47,7 @@ var lineKinds = []byte{lineReleased, lineWaits, lineAcked, lineMark, lineLate}
 const longLog = 1 << 20
 
 func (m *Mesh) ackFile(name string) string {
-	return filepath.Join(m.o.Acks, url.PathEscape(name))
+	return filepath.Join(m.o.Acks, fileName(name))
 }
 
 // boxes are what is kept of a twin.

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // adminCommand is one command of Rembus (rembus.md, 4).
@@ -91,6 +93,10 @@ func (l *link) propagated(f *Frame, c *command, change func(t *twin, topic strin
 	if t.kin.Load() != 0 { // it tells by news; this it has said while it did not know us yet, and will not take back
 		return StatusOK, nil
 	}
+	row := l.m.rowOf(t, c, topic)
+	if _, alive := c.says(); alive && !l.m.mayGrow(t, rowWeight(&row)) && !l.m.has(row) {
+		return StatusError, appendText(nil, tooManyTopics)
+	}
 	if !l.m.markAndBroadcast(l, t, f, c) {
 		return StatusOK, nil
 	}
@@ -113,24 +119,17 @@ func (l *link) handleUnsubscribe(f *Frame, c *command) (Status, []byte) {
 
 // isLast tells whether nobody but a twin has what it says that it has no more: then it is told to others, who know one holder behind this router as any number.
 func (m *Mesh) isLast(t *twin, c *command, topic string) bool {
-	r := interest(t.name, topic, 0)
-	switch *c.Cmd {
-	case "unexpose":
-		r, _ = m.implementation(t.name, topic)
-	case "unsubscribe":
-	default:
-		return true
+	_, alive := c.says()
+	return alive || !m.othersHave(t, m.rowOf(t, c, topic).Pattern)
+}
+
+// rowOf is the row that a flooded command is about.
+func (m *Mesh) rowOf(t *twin, c *command, topic string) routetable.Route {
+	if kind, _ := c.says(); kind == thingTopic {
+		return interest(t.name, topic, 0)
 	}
-	s := m.table.Snapshot()
-	own := 0
-	for _, x := range s.OfOrigin(originOf(t.name)) {
-		if x.Pattern == r.Pattern {
-			own++
-		}
-	}
-	m.names.mu.Lock()
-	defer m.names.mu.Unlock()
-	return m.names.rows[r.Pattern] <= own
+	r, _ := m.implementation(t.name, topic)
+	return r
 }
 
 func (l *link) handleExpose(f *Frame, c *command) (Status, []byte) {
@@ -170,10 +169,10 @@ func (l *link) handleSetup(_ *Frame, c *command) (Status, []byte) {
 		exposed, subscribed := l.m.topicsOf(t)
 		c.Exposers, c.Subscribers = append(c.Exposers, exposed...), append(c.Subscribers, subscribed...)
 	}
-	ok := l.m.setup(t, c.Exposers, c.Subscribers)
+	refusal := l.m.setup(t, c.Exposers, c.Subscribers)
 	t.setReactive(true)
 	t.flush(l)
-	return done(ok, "the rows cannot be written")
+	return done(refusal == "", refusal)
 }
 
 func (l *link) handleReactive(_ *Frame, c *command) (Status, []byte) {
@@ -283,10 +282,17 @@ func (m *Mesh) shutdown(by *link) {
 
 // name binds a connection to the twin of the name that it has said. reason says why not.
 func (m *Mesh) name(l *link, meta []byte) (reason string) {
+	if !m.roster.hold(l.login.name, m.isAdmin(l.login.name)) {
+		return tooManyNames
+	}
 	t, old, reason := m.bind(l, isRouterMeta(meta))
 	if reason != "" {
+		m.roster.release(l.login.name)
 		return reason
 	}
+	m.leaves(t) // where a router's connection is overwritten, its link begins anew
+	m.kin.down(t)
+	old.giveUp()
 	m.withdraw(old)
 	m.arrivedRows(t)
 	return ""

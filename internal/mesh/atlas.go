@@ -15,7 +15,8 @@ type atlas struct {
 	self    uint64
 	counter uint64
 	origins map[uint64]map[thing]version
-	things  int
+	things  int                        // their weight
+	ended   int                        // the weight of those of this router that have ended since its floor
 	graph   map[uint64]map[uint64]bool // who says that it is linked to whom
 	nodes   map[uint64]string          // who each is that tells
 }
@@ -32,8 +33,11 @@ const (
 	thingTopic thingKind = iota
 	thingMethod
 	thingLink
-	thingNode // who it is, in all its lives: told by those that keep what is published
+	thingNode  // who it is, in all its lives: told by those that keep what is published
+	thingFloor // what it has told under a lower number holds no more
 )
+
+var floor = thing{thingFloor, "floor"}
 
 // version is the latest that is known of a thing.
 type version struct {
@@ -66,10 +70,53 @@ func (a *atlas) tell(t thing, alive bool) (n news, ok bool) {
 	if a.origins[a.self][t].alive == alive {
 		return n, false
 	}
+	if !alive {
+		a.ended += weightOf(t.name)
+	}
+	return a.say(t, alive), true
+}
+
+func (a *atlas) say(t thing, alive bool) news {
 	a.counter++
-	n = news{a.self, t, version{a.counter, alive}}
+	n := news{a.self, t, version{a.counter, alive}}
 	a.put(n)
-	return n, true
+	return n
+}
+
+// manyEnded is from when on it pays to forget what has ended.
+const manyEnded = 1 << 12
+
+// renew lets all routers forget what has ended here, where that is much: it tells again what is there, and then a floor below that. Else topics that come
+// and go would fill every atlas.
+func (a *atlas) renew() (list []news) {
+	if a.ended < max(manyEnded, len(a.origins[a.self])/2) {
+		return nil
+	}
+	a.ended = 0
+	last := a.say(floor, true)
+	for t, v := range a.origins[a.self] {
+		if v.alive && t != floor {
+			list = append(list, a.say(t, true))
+		}
+	}
+	a.sink(a.self)
+	return append(list, last)
+}
+
+// sink drops what is below a router's floor.
+func (a *atlas) sink(origin uint64) {
+	things := a.origins[origin]
+	below := things[floor].number
+	for t, v := range things {
+		if v.number >= below {
+			continue
+		}
+		delete(things, t)
+		a.things -= weightOf(t.name)
+		if to, ok := parseLinkName(t.name); ok && t.kind == thingLink {
+			delete(a.graph[origin], to)
+		}
+	}
 }
 
 func (a *atlas) put(n news) {
@@ -79,7 +126,7 @@ func (a *atlas) put(n news) {
 		a.origins[n.origin] = things
 	}
 	if _, known := things[n.thing]; !known {
-		a.things++
+		a.things += weightOf(n.name)
 	}
 	things[n.thing] = n.version
 	if n.kind == thingNode {
@@ -98,29 +145,43 @@ func (a *atlas) put(n news) {
 
 // hear takes news from a neighbour, and gives those that are new, for the others. Nobody tells us about ourselves.
 func (a *atlas) hear(list []news) (fresh []news) {
+	raised := map[uint64]bool{}
 	for _, n := range list {
-		old, known := a.origins[n.origin][n.thing]
-		if n.origin == a.self || known && n.number <= old.number || !known && a.things >= maxThings {
+		things := a.origins[n.origin]
+		old, known := things[n.thing]
+		stale := known && n.number <= old.number || n.number < things[floor].number
+		fits := known || a.things < maxThings || things != nil && n.thing == floor
+		if n.origin == a.self || stale || !fits {
 			continue
 		}
 		a.put(n)
 		fresh = append(fresh, n)
+		if n.thing == floor {
+			raised[n.origin] = true
+		}
+	}
+	for origin := range raised {
+		a.sink(origin)
 	}
 	return fresh
 }
 
-// all is everything that is known, for a neighbour that is new.
+// all is everything that is known, for a neighbour that is new. Floors come last, so that nothing that holds is gone for a moment.
 func (a *atlas) all() []news {
-	var list []news
+	var list, floors []news
 	for origin, things := range a.origins {
 		for t, v := range things {
-			list = append(list, news{origin, t, v})
+			if t == floor {
+				floors = append(floors, news{origin, t, v})
+			} else {
+				list = append(list, news{origin, t, v})
+			}
 		}
 	}
 	slices.SortFunc(list, func(x, y news) int {
 		return cmp.Or(cmp.Compare(x.origin, y.origin), cmp.Compare(x.number, y.number))
 	})
-	return list
+	return append(list, floors...)
 }
 
 // ways finds how each router that can be reached is reached.
@@ -165,7 +226,9 @@ func (a *atlas) neighboursOf(at uint64) (list []uint64) {
 func (a *atlas) forget(keep func(origin uint64) bool) {
 	for origin, things := range a.origins {
 		if origin != a.self && !keep(origin) {
-			a.things -= len(things)
+			for t := range things {
+				a.things -= weightOf(t.name)
+			}
 			delete(a.origins, origin)
 			delete(a.graph, origin)
 			delete(a.nodes, origin)

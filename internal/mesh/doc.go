@@ -6,8 +6,10 @@
 //
 // What is published is kept (rest.go), and what a twin has missed is sent to it from there (replay.go).
 //
+// What peers can make the router keep is bounded: names by roster.go, rows by share.go. Where clients differ is dialect.go.
+//
 // Requests of HTTP are visits (gateway.go, visit.go): links and twins for as long as they take, that nothing leads to.
 //
-// Locks, the outer first: kin.mu, Mesh.mu, twin.mu, the lock of the twin's connection. All others are leaves. No lock of the node's is taken under one
+// Locks, the outer first: roster.mu or kin.mu, Mesh.mu, twin.mu, the lock of the twin's connection. All others are leaves. No lock of the node's is taken under one
 // of ours, nor one of ours but Mesh.mu and twin.mu under one of the node's.
 package mesh

@@ -69,14 +69,16 @@ func (m *Mesh) adminBroadcast(by *link, from *twin, f *Frame, c *command) {
 		return
 	}
 	had := slices.Sorted(slices.Values(c.Touched))
-	for _, t := range m.neighbours(from) {
-		if _, touched := slices.BinarySearch(had, t.name); touched || t.kin.Load() != 0 { // those of our kind are told by news
-			continue
-		}
-		c.Touched = latest(append(c.Touched, t.name))
-		m.count.flooded.Add(1)
+	kind, alive := c.says()
+	x := thing{kind, string(f.Name)}
+	for _, t := range m.neighbours(func(t *twin) bool { return t.name != from.name }) {
 		t.mu.Lock()
-		t.sendCommand(f.ID, string(f.Name), c)
+		t.learns(x, alive)
+		if _, touched := slices.BinarySearch(had, t.name); !touched {
+			c.Touched = latest(append(c.Touched, t.name))
+			m.count.flooded.Add(1)
+			t.sendCommand(f.ID, x.name, c)
+		}
 		t.mu.Unlock()
 		t.flush(by)
 	}
@@ -84,7 +86,10 @@ func (m *Mesh) adminBroadcast(by *link, from *twin, f *Frame, c *command) {
 
 // sendCommand sends a command that is flooded. Called under the lock.
 func (t *twin) sendCommand(id ID, topic string, c *command) {
-	if t.link != nil && t.link.json.Load() {
+	if t.link == nil || !t.relays.Load() && t.clogged() { // a component can do without, and is not to be closed for what others say
+		return
+	}
+	if t.link.json.Load() {
 		c = c.finite()
 	}
 	t.sendLocked(&Frame{Type: Admin, ID: id.usual(), Name: []byte(topic), Data: appendCommand(nil, c)})
@@ -104,18 +109,18 @@ func latest(names []string) []string {
 	return names
 }
 
-// neighbours are the named twins that are there, but one, in the order of their names.
-func (m *Mesh) neighbours(but *twin) []*twin {
+// neighbours are the named twins that are there and wanted, in the order of their names. Routers of our kind are left out: they are told by news.
+func (m *Mesh) neighbours(wanted func(*twin) bool) []*twin {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var list []*twin
-	for _, t := range m.twins {
-		if t.named && t.open.Load() && (but == nil || t.name != but.name) {
+	for l := range m.links {
+		if t := l.twin.Load(); t.named && t.open.Load() && t.kin.Load() == 0 && wanted(t) {
 			list = append(list, t)
 		}
 	}
 	slices.SortFunc(list, func(a, b *twin) int { return strings.Compare(a.name, b.name) })
-	return list
+	return slices.Compact(list) // one that is overwritten has two links for a moment
 }
 
 // appendCommand appends the map of a command that is passed on.

@@ -216,6 +216,12 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 		reason(w, http.StatusForbidden, "bad cid")
 		return
 	}
+	if !g.m.roster.hold(cid, false) {
+		g.m.count.refused.Add(1)
+		reason(w, http.StatusForbidden, tooManyNames)
+		return
+	}
+	defer g.m.roster.release(cid)
 	v := g.m.visit(cid, false, false, r.RemoteAddr)
 	defer v.end()
 	status, data := adminCommands[name].run(v.l, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name})

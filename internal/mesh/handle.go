@@ -501,6 +501,9 @@ func (l *link) handleRegister(f *Frame) {
 		taken = key != nil || err != nil
 	}
 	status, reason := l.login.mayRegister(name, known, hasPin(f, pin), taken)
+	if status == StatusOK && l.m.keys.count() >= l.m.o.Names {
+		status, reason = StatusError, tooManyNames
+	}
 	if status == StatusOK {
 		if err := l.m.keys.add(name, f.Key, f.KeyType); err != nil {
 			l.m.o.Log.Warn("a key is not taken", "component", name, "error", err)

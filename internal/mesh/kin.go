@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"encoding/binary"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -24,8 +23,6 @@ type kin struct {
 	near   map[uint64][]*twin // neighbours, by their mark; the first is used
 	placed map[uint64]place   // where rows of other routers lead
 	missed missed             // who has missed something
-
-	learned map[string]bool // patterns that routers of other kinds are to be told of: they began (true) or ended
 
 	wake      chan struct{}
 	regranted atomic.Bool // who may use private topics has changed
@@ -95,42 +92,23 @@ func (k *kin) run() {
 			}
 		}
 		k.tell(nil, k.own())
-		learned := k.learned
-		k.learned = nil
+		k.tell(nil, k.atlas.renew())
 		k.mu.Unlock()
-		for pattern, alive := range learned {
-			k.m.announce(pattern, alive)
-		}
+		k.m.announce(k.m.names.takeTouched())
+		k.m.roster.sweep()
 	}
 }
 
-// own gives news of what has changed here, and notes what others are to be told of. Called under the lock.
+// own gives news of what has changed here. Called under the lock.
 func (k *kin) own() (list []news) {
-	own, learned := k.m.names.changes()
-	for pattern, alive := range own {
+	for pattern, alive := range k.m.names.changes() {
 		if t, ok := thingOf(pattern); ok {
 			if n, ok := k.atlas.tell(t, alive); ok {
 				list = append(list, n)
 			}
 		}
 	}
-	if k.learned == nil {
-		k.learned = learned
-	}
-	maps.Copy(k.learned, learned)
 	return list
-}
-
-// unsay notes that routers of other kinds are to be told that rows have gone of which a command told them. Called under the lock.
-func (k *kin) unsay(gone []*routetable.Route) {
-	n := &k.m.names
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, r := range gone {
-		if isAnnounced(r.Pattern) && n.rows[r.Pattern] == 0 {
-			k.learned[r.Pattern] = false
-		}
-	}
 }
 
 // thingOf gives the topic or method that a pattern of the table is.
@@ -181,9 +159,8 @@ func (k *kin) up(t *twin, mark uint64) {
 	}
 	k.m.kinCount.Add(1)
 	k.near[mark] = append(k.near[mark], t)
-	said, _ := k.m.do(t.name, admin.Setup{Origin: originOf(t.name) + "c"}) // by commands, before it knew us
+	k.m.do(t.name, admin.Setup{Origin: originOf(t.name) + "c"}) // by commands, before it knew us
 	list := k.own()
-	k.unsay(said.Removed)
 	if n, ok := k.atlas.tell(thing{thingLink, linkName(mark)}, true); ok {
 		list = append(list, n)
 	}
@@ -230,7 +207,7 @@ func (k *kin) hear(t *twin, list []news) {
 	k.tell(t, fresh)
 	graph := false
 	for _, n := range fresh {
-		graph = graph || n.kind == thingLink
+		graph = graph || n.kind == thingLink || n.kind == thingFloor
 	}
 	k.place(fresh, graph)
 }
@@ -247,6 +224,10 @@ func (k *kin) place(fresh []news, graph bool) {
 		if p, ok := k.placed[n.origin]; ok && !moved[n.origin] {
 			if n.kind == thingNode {
 				k.resend(n.origin)
+			}
+			if n.kind == thingFloor {
+				moved[n.origin] = true
+				defer k.placeAll(p, n.origin)
 			}
 			commands = k.placeOne(commands, p, n)
 		}
@@ -354,29 +335,6 @@ func (k *kin) row(p place, origin uint64, t thing) (r routetable.Route, ok bool)
 	ok = ok && (!k.m.private.Load() || k.m.allowed(p.name, t.name))
 	r.Origin, r.Order = placedOrigin(p, origin), p.hops
 	return r, ok
-}
-
-// announce tells routers of another kind of a topic or method that came or went here otherwise than by a command that they are sent too.
-func (m *Mesh) announce(pattern string, alive bool) {
-	t, ok := thingOf(pattern)
-	if !ok {
-		return
-	}
-	name := map[bool]string{true: "subscribe", false: "unsubscribe"}[alive]
-	if t.kind == thingMethod {
-		name = map[bool]string{true: "expose", false: "unexpose"}[alive]
-	}
-	c := &command{Cmd: &name, Marks: []rmark{{low: m.eid}}}
-	if name == "subscribe" {
-		c.LookBack = new(float64)
-	}
-	f := &Frame{ID: newID(), Name: []byte(t.name)}
-	for _, n := range m.neighbours(nil) {
-		if n.relays.Load() && n.kin.Load() == 0 {
-			c.Touched = append(c.Touched, n.name)
-			n.send(nil, &Frame{Type: Admin, ID: f.ID, Name: f.Name, Data: appendCommand(nil, c)})
-		}
-	}
 }
 
 // passes tells whether a publish with an id has not been here before.

@@ -129,6 +129,9 @@ func (m *Mesh) leave(l *link) {
 		}
 		m.left(t, l)
 	}
+	if l.dialled == nil {
+		m.roster.release(t.name)
+	}
 	l.t.end()
 	m.mu.Lock()
 	delete(m.links, l)

@@ -55,6 +55,8 @@ type Options struct {
 	PingEvery        time.Duration // over WebSocket; 0 is 30 s
 
 	Connections int // of peers; 0 is 10000
+	Names       int // of components that something is kept for, and of keys that are registered; 0 is twice Connections
+	Topics      int // subscriptions and methods of one peer, and a quarter of those of all; 0 is 100000
 
 	MaxMessage int // bytes; 0 is 16 MiB less 16 KiB, which is the most
 	HardQueue  int // bytes that may wait for one peer; 0 is 16 MiB
@@ -78,6 +80,8 @@ func (o Options) withDefaults(n *forwarder.Node) Options {
 	o.PingEvery = cmp.Or(o.PingEvery, 30*time.Second)
 	o.MaxMessage = min(cmp.Or(o.MaxMessage, maxMessage), maxMessage)
 	o.Connections = cmp.Or(o.Connections, 10_000)
+	o.Names = cmp.Or(o.Names, 2*o.Connections)
+	o.Topics = cmp.Or(o.Topics, 100_000)
 	o.Retention = cmp.Or(o.Retention, 24*time.Hour)
 	if o.RetentionBytes = cmp.Or(o.RetentionBytes, 256<<20); o.Rest == "" {
 		o.RetentionBytes = min(o.RetentionBytes, 16<<20)
@@ -108,6 +112,7 @@ type Mesh struct {
 	started time.Time
 	account *admin.Account
 	names   names
+	roster  *roster
 	kin     *kin
 	unwatch func() // ends the feed of names
 
@@ -177,6 +182,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	})
 	m.kin.clean()
 	m.repick()
+	m.roster = newRoster(m)
 	m.own = newTwin(m, ownName)
 	m.copies = m.inlet(&m.copyOf, true)
 	m.names.wake, m.names.here = m.kin.wake, m.o.Server
@@ -293,6 +299,10 @@ func (m *Mesh) known(name string) *twin {
 		return t
 	}
 	t := newTwin(m, name)
+	if m.roster.entries[name] == nil { // an operator's row leads to a name that has not been here
+		t.standIn.Store(true)
+		return t
+	}
 	m.loadAcks(t)
 	m.twins[name] = t
 	return t

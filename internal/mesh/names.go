@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/hex"
 	"net/url"
 	"strings"
@@ -78,6 +79,18 @@ func badName[T string | []byte](name T) string {
 		}
 	}
 	return ""
+}
+
+// maxFileName leaves room for an ending within the 255 bytes that file systems take.
+const maxFileName = 245
+
+// fileName is a name as that of a file: percent-encoded, or its hash where that is too long.
+func fileName(name string) string {
+	if escaped := url.PathEscape(name); len(escaped) <= maxFileName {
+		return escaped
+	}
+	sum := sha256.Sum256([]byte(name))
+	return "%%" + hex.EncodeToString(sum[:])
 }
 
 // isSpace tells whether a topic is a pattern.

@@ -85,20 +85,30 @@ func (t *twin) lane(k laneKey) *lane {
 	return l
 }
 
+// current is the lane as it is now: a plan may outlive a stand-in.
+func (l *lane) current() *lane {
+	if l.t.standIn.Load() {
+		if t := l.t.m.twinOf(l.t.name); t != nil {
+			return t.lane(l.laneKey)
+		}
+	}
+	return l
+}
+
 // Present: a request goes to who is there. What is published to a component that keeps what it has is done with also where it is away.
 func (l *lane) Present() bool {
-	return l.t.open.Load() || l.t.named && l.kind < laneCall
+	return l.current().t.open.Load() || l.t.named && l.kind < laneCall
 }
 
 // Busy is how many requests the twin has not answered.
-func (l *lane) Busy() int { return int(l.t.outstanding.Load()) }
+func (l *lane) Busy() int { return int(l.current().t.outstanding.Load()) }
 
 // IsAsked: of exposers that are equally busy the first is asked (rembus.md, 6.6).
 func (l *lane) IsAsked() bool { return l.kind >= laneCall }
 
 // Deliver sends copies.
 func (l *lane) Deliver(batch []*forwarder.Copy) (int, error) {
-	if l.kind >= laneCall {
+	if l = l.current(); l.kind >= laneCall {
 		return l.ask(batch)
 	}
 	return l.publish(batch)
@@ -150,11 +160,11 @@ func (l *lane) publish(batch []*forwarder.Copy) (taken int, err error) {
 }
 
 // clogged tells whether the peer takes nothing, and much waits for it. Called under the twin's lock.
-func (l *lane) clogged() bool {
-	tr := l.t.link.t
+func (t *twin) clogged() bool {
+	tr := t.link.t
 	tr.Lock()
 	defer tr.Unlock()
-	return tr.Pending() >= l.t.m.o.HardQueue
+	return tr.Pending() >= t.m.o.HardQueue
 }
 
 // send sends one copy. keeps tells that its outcome comes later; bad is the outcome of one that a peer of Rembus cannot be given; full tells that there is no
@@ -172,7 +182,7 @@ func (l *lane) send(c *forwarder.Copy, now *time.Time) (keeps bool, bad *forward
 	if from == t || from != nil && !from.reaches(t) || t.m.private.Load() && !t.m.mayHear(t, l.name) {
 		return false, nil, false
 	}
-	full = t.full() || t.link != nil && l.clogged()
+	full = t.full() || t.link != nil && t.clogged()
 	if full && stamp != 0 && t.fallsBehind() {
 		full = false // it is at rest, and goes out from there
 	}

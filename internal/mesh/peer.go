@@ -165,6 +165,7 @@ func peerAddress(text string) (scheme, address string, err error) {
 
 // run is the reconnection loop: the first URL, then the failovers, and again.
 func (p *peer) run() {
+	p.m.roster.hold(p.name, true)
 	told := false
 	for first := true; ; {
 		for i, u := range append([]string{p.o.URL}, p.o.Failovers...) {
@@ -364,7 +365,7 @@ func (p *peer) prove(challenge []byte) ([]byte, error) {
 
 // setupOf is the command setup: all that others than the peer have here, and the key by which we come for AMQP.
 func (m *Mesh) setupOf(t *twin, door doorKey) []byte {
-	exposed, subscribed := m.topicsFor(t)
+	exposed, subscribed := m.tellAll(t)
 	b := appendText(appendText([]byte{majorMap<<5 | 3}, "cmd"), "setup")
 	b = appendTexts(appendText(b, "exposers"), exposed)
 	b = appendTexts(appendText(b, "subscribers"), subscribed)
@@ -403,7 +404,9 @@ func (p *peer) setUp(l *link, f *Frame) {
 	})
 	subscribed = p.still("subscribe", subscribed, func(topic string) bool { return p.m.has(interest(t.name, topic, 0)) })
 	p.exports, p.later = nil, nil
-	p.m.setup(t, exposed, subscribed)
+	if refusal := p.m.setup(t, exposed, subscribed); refusal != "" {
+		p.m.o.Log.Warn("a router's topics are not taken", "url", p.o.URL, "reason", refusal)
+	}
 	p.ask(l, adminOf("reactive"), func(*link, *Frame) {})
 }
 

@@ -11,7 +11,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -102,7 +101,7 @@ func newKeyring(dir string) *keyring { return &keyring{dir: dir, memory: map[str
 var keyFiles = []string{".rsa.pem", ".rsa.der", ".ecdsa.pem", ".ecdsa.der", ""}
 
 func (r *keyring) file(name, ending string) string {
-	return filepath.Join(r.dir, url.PathEscape(name)+ending)
+	return filepath.Join(r.dir, fileName(name)+ending)
 }
 
 // find gives a component's key, nil where it has none. A key that cannot be read is an error: the component has one.
@@ -175,6 +174,14 @@ func (r *keyring) add(name string, text []byte, kind uint64) error {
 		return err
 	}
 	return writeFile(r.file(name, ending), text)
+}
+
+// count tells how many keys there are.
+func (r *keyring) count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	files, _ := os.ReadDir(r.dir) // there is none before the first is written
+	return len(files) + len(r.memory)
 }
 
 // remove forgets the public key of a name.

@@ -144,8 +144,8 @@ func (m *Mesh) retract(t *twin, r routetable.Route) bool {
 	return ok && len(ch.Removed) > 0
 }
 
-// setup puts what a twin says that it has in the place of what it had.
-func (m *Mesh) setup(t *twin, exposers, subscribers []string) bool {
+// setup puts what a twin says that it has in the place of what it had, or says why not.
+func (m *Mesh) setup(t *twin, exposers, subscribers []string) (refusal string) {
 	var rows []routetable.Route
 	for _, topic := range distinct(subscribers) {
 		if badName(topic) == "" && m.mayUse(t, topic) {
@@ -161,8 +161,17 @@ func (m *Mesh) setup(t *twin, exposers, subscribers []string) bool {
 			rows = append(rows, r)
 		}
 	}
-	_, ok := m.do(t.name, admin.Setup{Origin: originOf(t.name) + "c", Routes: rows})
-	return ok
+	more := -m.names.shareOf(t.name).weight
+	for i := range rows {
+		more += rowWeight(&rows[i])
+	}
+	if !m.mayGrow(t, more) {
+		return tooManyTopics
+	}
+	if _, ok := m.do(t.name, admin.Setup{Origin: originOf(t.name) + "c", Routes: rows}); !ok {
+		return "the rows cannot be written"
+	}
+	return ""
 }
 
 // distinct sorts a list, and leaves each name once.
@@ -196,7 +205,10 @@ type names struct {
 	rows    map[string]int      // by pattern: topic:T, rpc:T
 	own     map[string]int      // those that no other router of our kind has told of
 	changed map[string]bool     // patterns of which own began or ended
-	learned map[string]bool     // patterns that began or ended here by no command of a peer's: what another router told, or other wires have
+	touched map[string]bool     // patterns of which any row came or went
+	shares  map[string]share    // by the name of the peer
+	weight  int                 // of all shares
+	cleared []string            // peers that have lost their last row
 	wake    chan struct{}       // there are some
 	early   []routetable.Change // that came before the table was looked at
 	started bool
@@ -210,18 +222,13 @@ func isAnnounced(pattern string) bool {
 
 func (n *names) add(by int, rows ...*routetable.Route) {
 	for _, r := range rows {
+		n.charge(by, r)
 		if !isAnnounced(r.Pattern) || n.here && strings.HasPrefix(r.Address, "peer:") {
 			continue
 		}
-		placed := isPlaced(r.Origin)
-		if tally(n.rows, r.Pattern, by) && (placed || !strings.HasPrefix(r.Origin, "peer:")) {
-			if n.learned[r.Pattern] { // back to what is known of it
-				delete(n.learned, r.Pattern)
-			} else {
-				n.learned[r.Pattern] = true
-			}
-		}
-		if !placed && tally(n.own, r.Pattern, by) {
+		tally(n.rows, r.Pattern, by)
+		n.touched[r.Pattern] = true
+		if !isPlaced(r.Origin) && tally(n.own, r.Pattern, by) {
 			n.changed[r.Pattern] = true
 		}
 	}
@@ -236,19 +243,23 @@ func tally(counts map[string]int, pattern string, by int) bool {
 	return (before > 0) != (before+by > 0)
 }
 
-// changes gives the patterns that began (true) or ended: of our own, and those that no command of a peer's told of.
-func (n *names) changes() (own, learned map[string]bool) {
+// changes gives the patterns of our own that began (true) or ended.
+func (n *names) changes() (own map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	own, learned = n.changed, n.learned
-	n.changed, n.learned = map[string]bool{}, map[string]bool{}
+	own, n.changed = n.changed, map[string]bool{}
 	for p := range own {
 		own[p] = n.own[p] > 0
 	}
-	for p := range learned {
-		learned[p] = n.rows[p] > 0
-	}
-	return own, learned
+	return own
+}
+
+// takeTouched gives the patterns whose rows have changed since it was last called.
+func (n *names) takeTouched() (touched map[string]bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	touched, n.touched = n.touched, map[string]bool{}
+	return touched
 }
 
 // note takes a change of the table.
@@ -275,7 +286,7 @@ func (n *names) watch(t *routetable.Table) (stop func()) {
 	s := t.Snapshot()
 	n.mu.Lock()
 	n.rows, n.own, n.started = map[string]int{}, map[string]int{}, true
-	n.changed, n.learned = map[string]bool{}, map[string]bool{}
+	n.changed, n.touched, n.shares = map[string]bool{}, map[string]bool{}, map[string]share{}
 	for r := range s.Routes() {
 		n.add(1, r)
 	}
@@ -340,7 +351,7 @@ func unquoted(pattern string) (topic string, ok bool) {
 
 // exports is the data of an identity's answer: what somebody other than the twin exposes, and what somebody other subscribes to.
 func (m *Mesh) exports(t *twin) []byte {
-	exposed, subscribed := m.topicsFor(t)
+	exposed, subscribed := m.tellAll(t)
 	return appendTexts(appendTexts([]byte{majorArray<<5 | 2}, exposed), subscribed)
 }
 

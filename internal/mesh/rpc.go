@@ -103,7 +103,7 @@ func (m *Mesh) await(q *question) (id ID, ok bool) {
 
 func (t *twin) await(q *question) (id ID, ok bool) {
 	t.mu.Lock()
-	ok = len(t.asked) < maxAwaited
+	ok = !t.isOverasked()
 	if ok {
 		id.n = maxID
 		rand.Read(id.b[:])

@@ -19,6 +19,7 @@ type twin struct {
 	line   string // the name as it stands in lines of what is kept
 
 	open        atomic.Bool                         // it has a connection
+	standIn     atomic.Bool                         // its name is not on the roster: it keeps nothing, and who comes by that name gets another twin
 	relays      atomic.Bool                         // it is a router, which passes on what others say
 	kin         atomic.Uint64                       // its mark, where it is one of our kind
 	outstanding atomic.Int64                        // requests that it has not answered
@@ -28,13 +29,15 @@ type twin struct {
 	link     *link      // nil: it is away
 	reactive bool       // it wants publishes
 	boxes
-	log     boxLog           // of the boxes
-	noted   int64            // the mark that log has
-	replay  *replay          // it is catching up; nil: it has
-	covered int64            // up to here it has got what it was to get, by a replay
-	asked   map[ID]*question // requests that it has not answered, by the id that it knows
-	lanes   map[laneKey]*lane
-	alarmed bool // something has begun to wait, and the clock does not know
+	log        boxLog           // of the boxes
+	noted      int64            // the mark that log has
+	replay     *replay          // it is catching up; nil: it has
+	covered    int64            // up to here it has got what it was to get, by a replay
+	asked      map[ID]*question // requests that it has not answered, by the id that it knows
+	askedBytes int              // of their arguments
+	told       map[thing]bool   // what a router knows to be here (foreign.go); nil: it is told nothing
+	lanes      map[laneKey]*lane
+	alarmed    bool // something has begun to wait, and the clock does not know
 
 	// Scratch of Deliver.
 	frame []byte
@@ -201,8 +204,7 @@ func (t *twin) tick(now time.Time) (waits bool) {
 	}
 	for id, q := range t.asked {
 		if now.After(q.until) {
-			delete(t.asked, id)
-			t.outstanding.Add(-1)
+			t.drop(id)
 			if q.answers != nil {
 				late = append(late, q)
 			}
@@ -236,10 +238,10 @@ func (t *twin) waits() bool {
 func (t *twin) waitsLocked() bool { return len(t.asked) > 0 || t.out.tries > 0 || t.replay != nil }
 
 // ask sends a request, and keeps who is to have the answer. An id that is out already is another's: then it goes by one of ours. ok is false where the
-// twin is away.
+// twin is away, or has too much to answer: then it is who asks that is refused, and not the twin that is closed.
 func (t *twin) ask(by *link, f *Frame, q *question) (ok bool) {
 	t.mu.Lock()
-	if t.link == nil {
+	if t.link == nil || t.isOverasked() || t.clogged() {
 		t.mu.Unlock()
 		return false
 	}
@@ -267,7 +269,22 @@ func (t *twin) keep(id ID, q *question) {
 	}
 	q.until = time.Now().Add(t.m.o.RequestTimeout)
 	t.asked[id] = q
+	t.askedBytes += q.size()
 	t.outstanding.Add(1)
+}
+
+// drop forgets a question. Called under the lock.
+func (t *twin) drop(id ID) {
+	t.askedBytes -= t.asked[id].size()
+	delete(t.asked, id)
+	t.outstanding.Add(-1)
+}
+
+func (q *question) size() int { return len(q.topic) + len(q.data) }
+
+// isOverasked tells whether no more questions can wait for the twin's answers. Called under the lock.
+func (t *twin) isOverasked() bool {
+	return len(t.asked) >= maxAwaited || t.askedBytes >= 4*t.m.o.HardQueue
 }
 
 // answered takes the question that an answer is for, nil where nobody has asked.
@@ -276,8 +293,7 @@ func (t *twin) answered(id ID) *question {
 	defer t.mu.Unlock()
 	q := t.asked[id.bare()]
 	if q != nil {
-		delete(t.asked, id.bare())
-		t.outstanding.Add(-1)
+		t.drop(id.bare())
 	}
 	return q
 }
@@ -285,7 +301,7 @@ func (t *twin) answered(id ID) *question {
 // attach gives the twin a connection.
 func (t *twin) attach(l *link, reactive, router bool) {
 	t.mu.Lock()
-	t.link, t.reactive = l, reactive
+	t.link, t.reactive, t.replay, t.told = l, reactive, nil, nil
 	t.relays.Store(router)
 	t.out.interrupted()
 	t.mu.Unlock()
@@ -299,7 +315,7 @@ func (t *twin) detach(l *link) bool {
 	if t.link != l {
 		return false
 	}
-	t.link, t.reactive, t.replay = nil, false, nil
+	t.link, t.reactive, t.replay, t.told = nil, false, nil, nil
 	t.out.interrupted()
 	t.open.Store(false)
 	return true

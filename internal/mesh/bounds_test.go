@@ -1,0 +1,165 @@
+package mesh
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// leave closes the router's only client, and waits until it is gone.
+func (r *router) leave(c *client) {
+	r.t.Helper()
+	c.close()
+	r.forgets(0)
+}
+
+func (r *router) keeps(name string) bool {
+	return r.m.twinOf(name) != nil || len(r.table.Snapshot().OfOrigin(originOf(name))) > 0
+}
+
+func wantRefusal(t *testing.T, f Frame, words string) {
+	t.Helper()
+	if text, _, _ := readText(f.Data); f.Status == StatusOK || string(text) != words {
+		t.Fatalf("got %d %q, want %q", f.Status, text, words)
+	}
+}
+
+// Who is owed nothing makes room, the longest away first; others keep their place through a restart, until an operator clears their rows.
+func TestNamesAreBounded(t *testing.T) {
+	table, o := routetable.New(), Options{Names: 4, Acks: t.TempDir()}
+	r := startRouterOn(t, table, o)
+	r.leave(r.component("subscriber", "t"))
+	c := r.component("publisher")
+	c.send(&Frame{Type: Publish, Flags: flagQoS2, ID: number(1), Name: []byte("x")})
+	c.barrier()
+	r.leave(c)
+	for _, name := range []string{"a", "b", "a", "c"} {
+		r.leave(r.component(name))
+	}
+	if r.keeps("b") || !r.keeps("a") {
+		t.Fatal("it is not b that has made room")
+	}
+	r.stopOnce()
+
+	r = startRouterOn(t, table, o)
+	r.component("d")
+	r.component("e")
+	late := r.dial("late", "ws")
+	wantRefusal(t, late.identify("late"), tooManyNames)
+	r.component("subscriber")
+	if _, err := table.Withdraw(originOf("publisher")); err != nil {
+		t.Fatal(err)
+	}
+	r.until("it is forgotten", func() bool { return !r.keeps("publisher") })
+	if f := late.identify("late"); f.Status != StatusOK {
+		t.Errorf("status %d", f.Status)
+	}
+	if _, err := os.Stat(r.m.ackFile("publisher")); err == nil {
+		t.Error("its file is left")
+	}
+	r.component("boss")
+}
+
+// An operator's row keeps no name, and leads to who comes by it, before and after it was forgotten.
+func TestARowToANameThatIsNotKept(t *testing.T) {
+	r := startRouter(t, Options{Names: 1})
+	if _, err := r.table.Add("topic:t", "peer:a"); err != nil {
+		t.Fatal(err)
+	}
+	pub, f := r.dial("pub", "ws"), &Frame{Type: Publish, Name: []byte("t")}
+	for range 2 {
+		pub.send(f)
+		if pub.barrier(); r.keeps("a") {
+			t.Fatal("it is kept")
+		}
+		a := r.component("a")
+		pub.send(f)
+		a.publish()
+		a.close()
+		r.forgets(1)
+		r.component("b").close()
+		r.forgets(1)
+	}
+}
+
+func TestKeysAreBounded(t *testing.T) {
+	r := startRouter(t, Options{Names: 1, Keys: t.TempDir(), Tenants: map[string]string{".": "1"}})
+	c, f := r.dial("c", "ws"), &Frame{Type: Register, Name: []byte("a"), Pin: []byte("1")}
+	f.Key, f.KeyType = provers(t)["ecdsa"].public(t)
+	c.ask(f)
+	f.Name = []byte("b")
+	wantRefusal(t, c.ask(f), tooManyNames)
+}
+
+func TestANameLongerThanThatOfAFile(t *testing.T) {
+	startRouter(t, Options{Keys: t.TempDir()}).component(strings.Repeat("é", 50))
+}
+
+func TestTopicsAreBounded(t *testing.T) {
+	r := startRouter(t, Options{Topics: 2})
+	c := r.component("c", "a", "b", "a")
+	wantRefusal(t, c.admin("m", "expose"), tooManyTopics)
+	wantRefusal(t, c.admin("__config__", "setup", "subscribers", `["a","b","c"]`), tooManyTopics)
+	c.admin("a", "unsubscribe")
+	wantRefusal(t, c.admin(strings.Repeat("x", 64), "subscribe"), tooManyTopics)
+	for i := range fullShares - 1 {
+		r.component(fmt.Sprint("c", i), "a", "b")
+	}
+	wantRefusal(t, r.component("last", "a").admin("b", "subscribe"), tooManyTopics)
+}
+
+// Who asks more than a component answers is refused, until it does.
+func TestRequestsAreBounded(t *testing.T) {
+	r := startRouter(t, Options{HardQueue: 1 << 10})
+	slow, c := r.component("slow"), r.dial("c", "ws")
+	slow.admin("m", "expose")
+	f := &Frame{Type: Request, Name: []byte("m"), Data: appendBytes(nil, make([]byte, 1<<10))}
+	var last ID
+	for range 4 {
+		f.ID = c.id()
+		c.send(f)
+		last = slow.next().ID
+	}
+	wantRefusal(t, c.ask(f), "m: method unavailable")
+	slow.send(&Frame{Type: Response, ID: last})
+	c.next()
+	c.send(f)
+	slow.next()
+}
+
+// Topics that have come and gone leave nothing in an atlas, whether its router has heard all, or was away; and old news do not bring them back.
+func TestWhatHasEndedIsForgotten(t *testing.T) {
+	a, near, away := newAtlas(1), newAtlas(2), newAtlas(3)
+	a.tell(thing{thingTopic, "stays"}, true)
+	a.tell(thing{thingTopic, "0"}, true)
+	old := a.all()
+	away.hear(old)
+	for i := range manyEnded {
+		a.tell(thing{thingTopic, fmt.Sprint(i)}, true)
+		a.tell(thing{thingTopic, fmt.Sprint(i)}, false)
+	}
+	near.hear(a.all())
+	near.hear(a.renew())
+	away.hear(near.all())
+	for _, o := range []*atlas{a, near, away} {
+		if o.hear(old); o.things != 2 || !maps.Equal(o.origins[1], a.origins[1]) {
+			t.Errorf("router %d knows %d things", o.self, o.things)
+		}
+	}
+}
+
+func TestAFloorTakesRowsAway(t *testing.T) {
+	r := startRouter(t, Options{})
+	east := r.neighbour("east")
+	tell := func(list ...news) {
+		east.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendNews(nil, 7, list)})
+	}
+	tell(news{7, thing{thingTopic, "t"}, version{1, true}}, news{7, thing{thingLink, linkName(r.m.mark)}, version{3, true}})
+	r.knows("topic:t", 1)
+	tell(news{7, floor, version{2, true}})
+	r.knows("topic:t", 0)
+}
