@@ -17,6 +17,7 @@ type atlas struct {
 	origins map[uint64]map[thing]version
 	things  int                        // their weight
 	ended   int                        // the weight of those of this router that have ended since its floor
+	belied  bool                       // somebody has told of this router what it has not said
 	graph   map[uint64]map[uint64]bool // who says that it is linked to whom
 	nodes   map[uint64]string          // who each is that tells
 }
@@ -87,12 +88,12 @@ func (a *atlas) say(t thing, alive bool) news {
 const manyEnded = 1 << 12
 
 // renew lets all routers forget what has ended here, where that is much: it tells again what is there, and then a floor below that. Else topics that come
-// and go would fill every atlas.
+// and go would fill every atlas. In the same way it undoes what was forged in its name.
 func (a *atlas) renew() (list []news) {
-	if a.ended < max(manyEnded, len(a.origins[a.self])/2) {
+	if !a.belied && a.ended < max(manyEnded, len(a.origins[a.self])/2) {
 		return nil
 	}
-	a.ended = 0
+	a.ended, a.belied = 0, false
 	last := a.say(floor, true)
 	for t, v := range a.origins[a.self] {
 		if v.alive && t != floor {
@@ -143,7 +144,7 @@ func (a *atlas) put(n news) {
 	}
 }
 
-// hear takes news from a neighbour, and gives those that are new, for the others. Nobody tells us about ourselves.
+// hear takes news from a neighbour, and gives those that are new, for the others. What is new about ourselves is forged.
 func (a *atlas) hear(list []news) (fresh []news) {
 	raised := map[uint64]bool{}
 	for _, n := range list {
@@ -151,6 +152,9 @@ func (a *atlas) hear(list []news) (fresh []news) {
 		old, known := things[n.thing]
 		stale := known && n.number <= old.number || n.number < things[floor].number
 		fits := known || a.things < maxThings || things != nil && n.thing == floor
+		if n.origin == a.self && !stale {
+			a.counter, a.belied = max(a.counter, n.number), true
+		}
 		if n.origin == a.self || stale || !fits {
 			continue
 		}

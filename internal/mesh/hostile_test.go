@@ -104,4 +104,23 @@ func TestAPeerThatClaimsEverything(t *testing.T) {
 	alice.publish()
 }
 
+// What is forged in the name of a router does not last.
+func TestForgedNews(t *testing.T) {
+	routers := meshOf(t, 2, [2]int{0, 1})
+	r, victim := routers[0], routers[1].m.mark
+	routers[1].component("sub", "t")
+	r.knows("topic:t", 1)
+	forger := r.neighbour("forger")
+	for _, n := range []news{
+		{victim, thing{thingTopic, "t"}, version{1 << 40, false}},
+		{victim, thing{thingTopic, "forged"}, version{1 << 41, true}},
+		{victim, floor, version{1 << 50, true}},
+		{victim, thing{thingLink, linkName(r.m.mark)}, version{1<<64 - 1, false}},
+	} {
+		forger.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendNews(nil, 7, []news{n})})
+		r.knows("topic:t", 1)
+		r.knows("topic:forged", 0)
+	}
+}
+
 func (c *client) close() { c.tr.close(normalClosure, "") }

@@ -205,6 +205,7 @@ func (k *kin) hear(t *twin, list []news) {
 	k.m.count.flooded.Add(uint64(len(fresh)))
 	k.m.count.floodedTwice.Add(uint64(len(list) - len(fresh)))
 	k.tell(t, fresh)
+	k.tell(nil, k.atlas.renew())
 	graph := false
 	for _, n := range fresh {
 		graph = graph || n.kind == thingLink || n.kind == thingFloor

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/big"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 )
@@ -64,11 +65,12 @@ type newsItem struct {
 // newsCommand is the command by which routers of our kind tell news.
 const newsCommand = "fingerpost"
 
-// newsOf gives the news of a command, without names that cannot be.
+// newsOf gives the news of a command, without names that cannot be. The highest number grows with the time, so that a forged one can be outdone.
 func newsOf(items []newsItem) []news {
 	list := make([]news, 0, len(items))
+	highest := 1<<62 + uint64(time.Now().UnixNano())
 	for _, i := range items {
-		if thingKind(i.Kind) <= thingFloor && badName(i.Name) == "" {
+		if thingKind(i.Kind) <= thingFloor && i.Number <= highest && badName(i.Name) == "" {
 			list = append(list, news{i.Origin, thing{thingKind(i.Kind), i.Name}, version{i.Number, i.Alive}})
 		}
 	}
