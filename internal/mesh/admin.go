@@ -2,7 +2,10 @@ package mesh
 
 import (
 	"math"
+	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // adminCommand is one command of Rembus (rembus.md, 4).
@@ -38,6 +41,7 @@ func (l *link) handleAdmin(f *Frame) error {
 		return errNotPermitted
 	}
 	l.flushNode()
+	l.learn(f)
 	status, data := l.command(f)
 	if status != StatusOK {
 		l.m.count.refused.Add(1)
@@ -89,6 +93,10 @@ func (l *link) propagated(f *Frame, c *command, change func(t *twin, topic strin
 	if t.kin.Load() != 0 { // it tells by news; this it has said while it did not know us yet, and will not take back
 		return StatusOK, nil
 	}
+	row := l.m.rowOf(t, c, topic)
+	if _, alive := c.says(); alive && !l.m.mayGrow(t, rowWeight(&row)) && !l.m.has(row) {
+		return StatusError, appendText(nil, tooManyTopics)
+	}
 	if !l.m.markAndBroadcast(l, t, f, c) {
 		return StatusOK, nil
 	}
@@ -111,24 +119,17 @@ func (l *link) handleUnsubscribe(f *Frame, c *command) (Status, []byte) {
 
 // isLast tells whether nobody but a twin has what it says that it has no more: then it is told to others, who know one holder behind this router as any number.
 func (m *Mesh) isLast(t *twin, c *command, topic string) bool {
-	r := interest(t.name, topic, 0)
-	switch *c.Cmd {
-	case "unexpose":
-		r, _ = m.implementation(t.name, topic)
-	case "unsubscribe":
-	default:
-		return true
+	_, alive := c.says()
+	return alive || !m.othersHave(t, m.rowOf(t, c, topic).Pattern)
+}
+
+// rowOf is the row that a flooded command is about.
+func (m *Mesh) rowOf(t *twin, c *command, topic string) routetable.Route {
+	if kind, _ := c.says(); kind == thingTopic {
+		return interest(t.name, topic, 0)
 	}
-	s := m.table.Snapshot()
-	own := 0
-	for _, x := range s.OfOrigin(originOf(t.name)) {
-		if x.Pattern == r.Pattern {
-			own++
-		}
-	}
-	m.names.mu.Lock()
-	defer m.names.mu.Unlock()
-	return m.names.rows[r.Pattern] <= own
+	r, _ := m.implementation(t.name, topic)
+	return r
 }
 
 func (l *link) handleExpose(f *Frame, c *command) (Status, []byte) {
@@ -163,10 +164,15 @@ func (l *link) handleSetup(_ *Frame, c *command) (Status, []byte) {
 		t.flush(l)
 		return StatusOK, answer
 	}
-	ok := l.m.setup(t, c.Exposers, c.Subscribers)
+	if t.relays.Load() && slices.ContainsFunc(c.Exposers, installsCode) {
+		// Rembus.jl and rembus.python list what they run themselves, and never tell again of the components behind them.
+		exposed, subscribed := l.m.topicsOf(t)
+		c.Exposers, c.Subscribers = append(c.Exposers, exposed...), append(c.Subscribers, subscribed...)
+	}
+	refusal := l.m.setup(t, c.Exposers, c.Subscribers)
 	t.setReactive(true)
 	t.flush(l)
-	return done(ok, "the rows cannot be written")
+	return done(refusal == "", refusal)
 }
 
 func (l *link) handleReactive(_ *Frame, c *command) (Status, []byte) {
@@ -276,10 +282,17 @@ func (m *Mesh) shutdown(by *link) {
 
 // name binds a connection to the twin of the name that it has said. reason says why not.
 func (m *Mesh) name(l *link, meta []byte) (reason string) {
+	if !m.roster.hold(l.login.name, m.isAdmin(l.login.name)) {
+		return tooManyNames
+	}
 	t, old, reason := m.bind(l, isRouterMeta(meta))
 	if reason != "" {
+		m.roster.release(l.login.name)
 		return reason
 	}
+	m.leaves(t) // where a router's connection is overwritten, its link begins anew
+	m.kin.down(t)
+	old.giveUp()
 	m.withdraw(old)
 	m.arrivedRows(t)
 	return ""
@@ -299,7 +312,7 @@ func (m *Mesh) bind(l *link, router bool) (t, old *twin, reason string) {
 			return nil, nil, "already connected"
 		}
 		if other := t.current(); other != nil {
-			defer other.t.close(goingAway, "the name has connected again")
+			defer other.t.close(overwritten, "the name has connected again")
 		}
 	}
 	old = l.twin.Load()

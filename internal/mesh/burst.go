@@ -74,6 +74,9 @@ func (l *link) flushNode() {
 // giveBurst gives a subscriber the burst.
 func (l *link) giveBurst(o forwarder.Outlet) (taken int, err error) {
 	to, ok := o.(*lane)
+	if ok {
+		to = to.current()
+	}
 	if !ok || !to.t.beginPublishes() {
 		return 0, forwarder.ErrGone
 	}

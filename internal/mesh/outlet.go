@@ -85,20 +85,30 @@ func (t *twin) lane(k laneKey) *lane {
 	return l
 }
 
+// current is the lane as it is now: a plan may outlive a stand-in.
+func (l *lane) current() *lane {
+	if l.t.standIn.Load() {
+		if t := l.t.m.twinOf(l.t.name); t != nil {
+			return t.lane(l.laneKey)
+		}
+	}
+	return l
+}
+
 // Present: a request goes to who is there. What is published to a component that keeps what it has is done with also where it is away.
 func (l *lane) Present() bool {
-	return l.t.open.Load() || l.t.named && l.kind < laneCall
+	return l.current().t.open.Load() || l.t.named && l.kind < laneCall
 }
 
 // Busy is how many requests the twin has not answered.
-func (l *lane) Busy() int { return int(l.t.outstanding.Load()) }
+func (l *lane) Busy() int { return int(l.current().t.outstanding.Load()) }
 
 // IsAsked: of exposers that are equally busy the first is asked (rembus.md, 6.6).
 func (l *lane) IsAsked() bool { return l.kind >= laneCall }
 
 // Deliver sends copies.
 func (l *lane) Deliver(batch []*forwarder.Copy) (int, error) {
-	if l.kind >= laneCall {
+	if l = l.current(); l.kind >= laneCall {
 		return l.ask(batch)
 	}
 	return l.publish(batch)
@@ -162,11 +172,11 @@ func (t *twin) endPublishes() {
 }
 
 // clogged tells whether the peer takes nothing, and much waits for it. Called under the twin's lock.
-func (l *lane) clogged() bool {
-	tr := l.t.link.t
+func (t *twin) clogged() bool {
+	tr := t.link.t
 	tr.Lock()
 	defer tr.Unlock()
-	return tr.Pending() >= l.t.m.o.HardQueue
+	return tr.Pending() >= t.m.o.HardQueue
 }
 
 // sendCopy sends one copy. keeps tells that its outcome comes later; bad is the outcome of one that a peer of Rembus cannot be given; full tells that there is no
@@ -188,7 +198,7 @@ func (l *lane) send(c *forwarder.Copy, e *envelope, from *twin, stamp int64, now
 	if from == t || from != nil && !from.reaches(t) || t.m.private.Load() && !t.m.mayHear(t, l.name) {
 		return false, nil, false
 	}
-	full = t.full() || t.link != nil && l.clogged()
+	full = t.full() || t.link != nil && t.clogged()
 	if full && stamp != 0 && t.fallsBehind() {
 		full = false // it is at rest, and goes out from there
 	}
@@ -205,7 +215,7 @@ func (l *lane) send(c *forwarder.Copy, e *envelope, from *twin, stamp int64, now
 	t.sent(stamp)
 	f := Frame{Type: Publish}
 	l.frame(&f, c, e, from, wanted)
-	if !wanted {
+	if wanted = wanted && f.QoS() != 0; !wanted {
 		c = nil
 	} else {
 		c.Keep()
@@ -243,7 +253,7 @@ func (l *lane) led(e *envelope, from *twin) (f *Frame, id ID) {
 		id, _ = MakeID(e.id)
 		id = l.t.m.idFor(id, l.name)
 	}
-	if from.kin.Load() != 0 && f.Flags == flagSlot {
+	if from.kin.Load() != 0 && isRoutersOnly(f.Flags, id) {
 		f.Flags = 0
 	}
 	if f.Flags != 0 {
@@ -252,7 +262,7 @@ func (l *lane) led(e *envelope, from *twin) (f *Frame, id ID) {
 	return f, id
 }
 
-// frame gives f the flags and the id of what a subscriber gets.
+// frame gives f the flags and the id of what a subscriber gets. Called under the twin's lock.
 func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wanted bool) {
 	if l.kind == laneTopic {
 		f.ID.n = uint8(copy(f.ID.b[:], e.id))
@@ -263,8 +273,8 @@ func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wante
 	}
 	kin, again := l.t.kin.Load() != 0, f.Flags&flagAgain
 	f.Flags &^= flagAgain
-	if from != nil && from.kin.Load() != 0 && f.Flags == flagSlot && !kin {
-		f.Flags, f.HasID = 0, false // it has its id for routers alone
+	if from != nil && from.kin.Load() != 0 && isRoutersOnly(f.Flags, f.ID) && !kin {
+		f.Flags, f.HasID = 0, false
 	}
 	if kin && l.kind == laneTopic && f.Flags == 0 {
 		f.Flags, f.HasID = flagSlot, true
@@ -279,6 +289,9 @@ func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wante
 	}
 	if kin && f.HasID {
 		f.Flags |= again
+	}
+	if f.Flags != 0 {
+		l.t.fitHead(f)
 	}
 }
 
