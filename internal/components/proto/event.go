@@ -77,6 +77,13 @@ const maxEntries = 10_000
 // fields calls each with the fields of a message. Of a field with another wire type than bytes or varint only the number is given.
 func fields(b []byte, each func(n protowire.Number, kind protowire.Type, bytes []byte, varint uint64) error) error {
 	for len(b) > 0 {
+		if v, ok := shortField(b); ok { // mostly
+			if err := each(protowire.Number(b[0]>>3), protowire.BytesType, v, 0); err != nil {
+				return err
+			}
+			b = b[2+len(v):]
+			continue
+		}
 		n, kind, size := protowire.ConsumeTag(b)
 		if size < 0 {
 			return errWire
@@ -101,6 +108,19 @@ func fields(b []byte, each func(n protowire.Number, kind protowire.Type, bytes [
 		}
 	}
 	return nil
+}
+
+// shortField gives the bytes of a field whose tag and length have one byte each.
+func shortField(b []byte) (v []byte, ok bool) {
+	if len(b) < 2 || b[0]&0x87 != byte(protowire.BytesType) || b[0] < 8 || b[1] >= 0x80 || int(b[1]) > len(b)-2 {
+		return nil, false
+	}
+	return b[2 : 2+int(b[1])], true
+}
+
+// appendHead appends the tag of a field of bytes, whose number is below 16, and its length.
+func appendHead(b []byte, n protowire.Number, size int) []byte {
+	return binary.AppendUvarint(append(b, byte(n)<<3|byte(protowire.BytesType)), uint64(size))
 }
 
 // text is b as a string that aliases it.
@@ -258,14 +278,14 @@ func appendText(b []byte, n protowire.Number, s string) []byte {
 	if s == "" {
 		return b
 	}
-	return protowire.AppendString(protowire.AppendTag(b, n, protowire.BytesType), s)
+	return append(appendHead(b, n, len(s)), s...)
 }
 
 func appendBytes(b []byte, n protowire.Number, v []byte) []byte {
 	if len(v) == 0 {
 		return b
 	}
-	return protowire.AppendBytes(protowire.AppendTag(b, n, protowire.BytesType), v)
+	return append(appendHead(b, n, len(v)), v...)
 }
 
 func appendVarint(b []byte, n protowire.Number, v uint64) []byte {
@@ -278,12 +298,12 @@ func appendVarint(b []byte, n protowire.Number, v uint64) []byte {
 // appendTexts appends a message whose fields from 1 on are texts.
 func appendTexts(b []byte, n protowire.Number, texts ...string) []byte {
 	size := 0
-	for i, s := range texts {
+	for _, s := range texts {
 		if s != "" {
-			size += protowire.SizeTag(protowire.Number(i+1)) + protowire.SizeBytes(len(s))
+			size += 1 + protowire.SizeBytes(len(s))
 		}
 	}
-	b = protowire.AppendVarint(protowire.AppendTag(b, n, protowire.BytesType), uint64(size))
+	b = appendHead(b, n, size)
 	for i, s := range texts {
 		b = appendText(b, protowire.Number(i+1), s)
 	}
@@ -301,9 +321,9 @@ func appendEntries(b []byte, n protowire.Number, list []Entry, d Dialect) []byte
 			v = fromJSON(v)
 		}
 		size := protowire.SizeTag(1) + protowire.SizeBytes(len(x.Key)) + protowire.SizeTag(2) + protowire.SizeBytes(len(v))
-		b = protowire.AppendVarint(protowire.AppendTag(b, n, protowire.BytesType), uint64(size))
-		b = protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), x.Key)
-		b = protowire.AppendBytes(protowire.AppendTag(b, 2, protowire.BytesType), v)
+		b = appendHead(b, n, size)
+		b = append(appendHead(b, 1, len(x.Key)), x.Key...)
+		b = append(appendHead(b, 2, len(v)), v...)
 	}
 	return b
 }
