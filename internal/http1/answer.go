@@ -25,19 +25,24 @@ func (a *Answer) hasBody() bool {
 func (a *Answer) append(b []byte, date string, isHead, close bool) []byte {
 	b = strconv.AppendInt(append(b, "HTTP/1.1 "...), int64(a.Status), 10)
 	b = append(append(append(b, ' '), http.StatusText(a.Status)...), lineEnd...)
-	hasType, hasDate := false, false
+	guessType, hasDate := len(a.Body) > 0, false
 	for _, f := range a.Fields {
-		if !isName(f.Name) {
+		if !isName(f.Name) || a.Status == http.StatusNotModified && f.Name == "Content-Type" {
 			continue
 		}
-		hasType, hasDate = hasType || f.Name == "Content-Type", hasDate || f.Name == "Date"
+		switch f.Name {
+		case "Content-Type", "Content-Encoding":
+			guessType = false
+		case "Date":
+			hasDate = true
+		}
 		b = appendField(b, f.Name, f.Value)
 	}
 	if !hasDate {
 		b = appendField(b, "Date", date)
 	}
 	if a.hasBody() {
-		if !hasType && len(a.Body) > 0 {
+		if guessType {
 			b = appendField(b, "Content-Type", http.DetectContentType(a.Body))
 		}
 		b = append(strconv.AppendInt(append(b, "Content-Length: "...), int64(len(a.Body)), 10), lineEnd...)

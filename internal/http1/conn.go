@@ -3,6 +3,7 @@ package http1
 import (
 	"bytes"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -52,6 +53,7 @@ type conn struct {
 	left     int    // bytes of it that the socket has not taken
 	isHead   bool
 	leaving  bool // it ends with this answer
+	isCut    bool // it ends without
 	large    bool // the writer holds a large buffer
 	until    time.Time
 	armed    time.Time // when the timer fires: until or earlier; zero: it does not
@@ -75,8 +77,8 @@ func newConn(s *Server, nc net.Conn) *conn {
 // serve has the connection until its end, or hands it over.
 func (c *conn) serve() {
 	hand := c.run()
+	c.gone()
 	c.mu.Lock()
-	c.state = over
 	c.timer.Stop()
 	c.w.Stop()
 	if !hand {
@@ -106,8 +108,11 @@ func (c *conn) run() (hand bool) {
 				c.r.Room(max(size, begun+1))
 			}
 		case plain:
-			c.begin()
+			if !c.begin() {
+				return false
+			}
 			c.s.o.Handle(&c.x)
+			c.x.Body = nil
 			c.r.Use(size)
 			c.handled()
 			if len(c.r.Bytes()) > 0 { // the next has begun already
@@ -115,14 +120,20 @@ func (c *conn) run() (hand bool) {
 			}
 		}
 		if _, err := c.r.Fill(); err != nil {
-			if v == more && errors.Is(err, os.ErrDeadlineExceeded) {
-				return true
-			}
-			c.gone()
-			return false
+			return c.ended(err)
 		}
 	}
 	return false
+}
+
+// ended takes the error of a read. Half a request is for net/http; an answer that has begun is written to its end, for the client may have closed its own side alone.
+func (c *conn) ended(err error) (hand bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.state == writing {
+		c.turn.Wait()
+	}
+	return c.state == partial && (errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded))
 }
 
 // await notes that the rest of a request is waited for.
@@ -135,10 +146,13 @@ func (c *conn) await() {
 	}
 }
 
-// begin begins an exchange.
-func (c *conn) begin() {
+// begin begins an exchange, unless the connection was ended meanwhile.
+func (c *conn) begin() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.state == over {
+		return false
+	}
 	c.state, c.handling, c.isHead = waiting, true, c.x.Request.Method == http.MethodHead
 	c.leaving = c.leaving || c.x.close
 	if c.late {
@@ -146,6 +160,7 @@ func (c *conn) begin() {
 		c.nc.SetReadDeadline(time.Time{})
 	}
 	c.lasts(time.Now(), c.s.o.Life)
+	return true
 }
 
 // handled writes what there is already.
@@ -159,10 +174,10 @@ func (c *conn) handled() {
 // awaitTurn waits until the request before is answered. Where that was the last one it waits for the client to close.
 func (c *conn) awaitTurn() bool {
 	c.mu.Lock()
-	for c.state == waiting || c.state == writing {
+	for (c.state == waiting || c.state == writing) && !c.isCut {
 		c.turn.Wait()
 	}
-	isOver, isLast := c.state == over, c.state == idle && c.leaving
+	isOver, isLast := c.state == over || c.isCut, c.state == idle && c.leaving
 	c.mu.Unlock()
 	for err := error(nil); isLast && err == nil; _, err = c.r.Fill() {
 		c.r.Use(len(c.r.Bytes()))
@@ -170,7 +185,7 @@ func (c *conn) awaitTurn() bool {
 	return !isOver && !isLast
 }
 
-// gone ends an exchange whose client is gone.
+// gone ends the exchange that there is: nobody is answered here any more.
 func (c *conn) gone() {
 	c.mu.Lock()
 	unanswered, id := c.state == waiting, c.id
@@ -238,6 +253,15 @@ func (c *conn) leave() {
 	}
 }
 
+// cut ends the connection at once, also where its reader waits for an answer and not for the socket.
+func (c *conn) cut() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isCut = true
+	c.turn.Signal()
+	c.nc.Close()
+}
+
 // Begin says by which name the exchange is known to Over. Handle calls it before anybody may answer.
 func (x *Exchange) Begin(id string) {
 	x.c.mu.Lock()
@@ -274,6 +298,7 @@ func (c *conn) put(a *Answer) bool {
 	now := time.Now()
 	c.state = writing
 	c.out = a.append(c.out[:0], c.s.date(now), c.isHead, c.leaving)
+	clear(c.x.Fields[:cap(c.x.Fields)]) // their texts may be parts of something large
 	c.left = len(c.out)
 	c.large = c.large || c.left > maxBody
 	c.lasts(now, reading)

@@ -39,7 +39,7 @@ func (x *Exchange) parse(b []byte, most int) (size int, v verdict) {
 	}
 	end := bytes.Index(b[:min(len(b), maxHead)], headEnd)
 	switch {
-	case end < 0 && len(b) < maxHead:
+	case end < 0 && len(b) < maxHead && bytes.Count(b, lineEnd[1:]) == bytes.Count(b, lineEnd): // and no line ends otherwise
 		return 0, more
 	case end < 0:
 		return 0, foreign

@@ -68,6 +68,8 @@ var beginnings = []struct {
 	{"a blank in the path", "GET /a b HTTP/1.1\r\nH\r\n", foreign},
 	{"an escape that is none", "GET /%zz HTTP/1.1\r\nH\r\n", foreign},
 	{"a line end first", "\r\nGET /a HTTP/1.1\r\nH\r\n", foreign},
+	{"lines that end otherwise", "GET /a HTTP/1.1\nHost: a\n\n", foreign},
+	{"a last line that ends otherwise", "GET /a HTTP/1.1\r\nH\n", foreign},
 	{"TLS", "\x16\x03\x01\x00", foreign},
 	{"a head that does not end", "GET /" + strings.Repeat("a", maxHead), foreign},
 	{"many fields", "GET /a HTTP/1.1\r\nH" + strings.Repeat("X-A: 1\r\nX-B: 2\r\n", maxFields) + "\r\n", foreign},
@@ -366,5 +368,60 @@ func TestClose(t *testing.T) {
 	nc.Close()
 	if err := <-closed; err != nil {
 		t.Error(err)
+	}
+}
+
+// The end does not wait for the life of a request behind which the next one has come.
+func TestCloseWithRequestsInLine(t *testing.T) {
+	d := open(t, time.Hour)
+	io.WriteString(d.dial(), get("/never")+get("/a"))
+	<-d.never
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	d.Close(ctx)
+	if got := <-d.over; got != "/never true" {
+		t.Errorf("over: %s", got)
+	}
+}
+
+// A client that has no more to say gets all of an answer that has begun, and is told that half a request is none.
+func TestHalfClose(t *testing.T) {
+	d := open(t, time.Minute)
+	for in, want := range map[string]int{get("/large"): 200, "GET /a HTTP/1.1\r\nHo": 400} {
+		nc := d.dial()
+		io.WriteString(nc, in)
+		nc.CloseWrite()
+		answer, err := http.ReadResponse(bufio.NewReader(nc), nil)
+		if err != nil {
+			t.Fatalf("%q: %v", in, err)
+		}
+		if n, err := io.Copy(io.Discard, answer.Body); answer.StatusCode != want || err != nil {
+			t.Errorf("%q: got %s, %d bytes, %v", in, answer.Status, n, err)
+		}
+	}
+}
+
+// As with net/http, what is not modified has no type, and that of a coded body is not guessed.
+func TestAnswersWithoutAType(t *testing.T) {
+	for _, a := range []Answer{
+		{Status: 304, Fields: []Field{{"Content-Type", "text/plain"}}},
+		{Status: 200, Fields: []Field{{"Content-Encoding", "gzip"}}, Body: []byte("\x1f\x8b\x08")},
+	} {
+		if got := a.append(nil, "now", false, false); bytes.Contains(got, []byte("Content-Type")) {
+			t.Errorf("got %q", got)
+		}
+	}
+}
+
+// The fields of an answer may be parts of something large, which an idle connection is not to keep.
+func TestFieldsAreLetGo(t *testing.T) {
+	d := open(t, time.Minute)
+	io.WriteString(d.dial(), get("/never"))
+	x := <-d.never
+	fields := []Field{{"X-A", "b"}}
+	x.Fields = fields[:0]
+	x.Answer(&Answer{Status: 200, Fields: fields})
+	if fields[0] != (Field{}) {
+		t.Errorf("kept: %v", fields)
 	}
 }

@@ -114,7 +114,7 @@ func (s *Server) Close(ctx context.Context) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for c := range s.conns {
-			c.nc.Close()
+			c.cut()
 		}
 	})
 	defer stop()
