@@ -48,29 +48,30 @@ func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	}
 	for i := range b.now.Load().objects.Adapters {
 		x := &b.now.Load().objects.Adapters[i]
-		if id := x.id(); x.Type == kind && b.streams.has(id.Group()) {
+		id := x.id()
+		if s := b.streams.idlest(id.Group()); s != nil && x.Type == kind {
 			text, err := json.Marshal(spec)
 			if err != nil {
 				return routed{}, asFailure(err)
 			}
 			e.Values = setValue(e.Values, "spec", jsonText(string(text)))
 			e.Target = id
-			return routed{}, nil
+			return routed{only: s}, nil
 		}
 	}
 	return routed{adapter: &adapterCall{spec}}, nil
 }
 
-// has reports whether a replica of the group is connected.
-func (x *streams) has(group string) bool {
+// idlest is the replica of a group for which the fewest events wait; nil where none is connected.
+func (x *streams) idlest(group string) (best *stream) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, s := range x.all {
-		if s.id.Group() == group {
-			return true
+		if s.id.Group() == group && s.Present() && (best == nil || s.Busy() < best.Busy()) {
+			best = s
 		}
 	}
-	return false
+	return best
 }
 
 // resolve puts variables and secrets into the adapter's templates.

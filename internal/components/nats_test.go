@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
@@ -285,5 +286,25 @@ func TestNATSIsAway(t *testing.T) {
 				t.Errorf("got %s", got)
 			}
 		})
+	}
+}
+
+// An event for an adapter has secrets. No row leads it to NATS, which would keep them: not even when the adapter here has none.
+func TestSecretsStayOutOfNATS(t *testing.T) {
+	list := together(t, 2, Options{Objects: objects(t, strings.Replace(lab, "{{.Vars.who}}", "{{.Secrets.pw}}", 1))})
+	x := list[0]
+	list[1].connect(httpsrv)
+	a, f := x.connect(httpsrv), x.connect(frontend)
+	a.handler = func(r *received) { a.respond(r, 200, textValue(&r.Event, "spec"), nil) }
+	x.knows("httpsrv@debug", 2)
+	_, err := x.core.Do(caller, admin.Withdraw{Origin: "grpc:" + a.id.Key()})
+	x.must(err)
+	sub, err := list[1].b.o.NATS.Subscribe(groupSubjects+">", "eve", func(m *nats.Message) { t.Errorf("NATS has %q", m.Data) })
+	x.must(err)
+	defer sub.Stop()
+	e := f.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
+	e.Target.Type = typeHTTPAdapter
+	if got := errorOrContent(f.request(e)); !strings.Contains(got, `"X-A":"hidden"`) {
+		t.Errorf("got %s", got)
 	}
 }

@@ -53,6 +53,12 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 		b.call(r.adapter, e, from)
 		return
 	}
+	if r.only != nil {
+		if !in.sendTo(r.only, e, r, from) {
+			from.answer(e, fail(codeBrokerUnavailable, "the adapter takes no more"))
+		}
+		return
+	}
 	if e.Category == proto.Response || e.Target.IsComplete() {
 		if b.sendDirect(in, e, r, from) {
 			return
@@ -76,14 +82,16 @@ func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (s
 		return true
 	}
 	s := b.streams.get(e.Target.Key())
-	if s == nil {
+	return s != nil && in.sendTo(s, e, r, from)
+}
+
+// sendTo brings an event to a replica here, where that has room.
+func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
+	x.msg = proto.AppendMatched(x.msg[:0], e, r.id, r.env, proto.D4)
+	if s.put(outgoing{msg: x.msg, at: x.b.o.Now()}) != nil {
 		return false
 	}
-	in.msg = proto.AppendMatched(in.msg[:0], e, r.id, r.env, proto.D4)
-	if s.put(outgoing{msg: in.msg, at: b.o.Now()}) != nil {
-		return false
-	}
-	in.wrote(s)
+	x.wrote(s)
 	from.answer(e, nil)
 	return true
 }

@@ -272,9 +272,12 @@ func (s *stream) guess() {
 func (s *stream) giveBack() {
 	s.mu.Lock()
 	if s.sending.msg != nil {
-		s.finish(s.sending, forwarder.Outcome{Kind: wire.Released})
+		s.queue = slices.Insert(s.queue, s.next, s.sending)
 	}
 	for _, x := range s.queue[s.next:] {
+		if x.copy == nil { // the node will not tell who waits for it
+			s.owed.add(x.msg, x.at)
+		}
 		s.finish(x, forwarder.Outcome{Kind: wire.Released})
 	}
 	s.queue, s.next, s.sending = nil, 0, outgoing{}
