@@ -115,8 +115,9 @@ func kitTypes(t *testing.T, dialect string) map[string]protoreflect.MessageDescr
 type kitOptions struct {
 	app, name, hash, token, kind, id, pod, dialect string
 
-	tls      *tls.Config // nil: without
-	platform string      // empty is lab
+	tls      *tls.Config   // nil: without
+	platform string        // empty is lab
+	spent    time.Duration // of the five seconds of the registration: upstream spends a moment
 	routes   []object
 	metadata []string // instead of what is right
 	source   object   // of the registration, instead of what is right
@@ -172,7 +173,7 @@ func (k *kit) register(o kitOptions) error {
 		source = k.id
 	}
 	id := kitUUID()
-	k.write(object{"id": id, "type": "io.kubefox.register", "category": "REQUEST", "ttl": int64(5e9), "context": object{"platform": or(o.platform, "lab")}, "source": source,
+	k.write(object{"id": id, "type": "io.kubefox.register", "category": "REQUEST", "ttl": int64(5*time.Second - o.spent), "context": object{"platform": or(o.platform, "lab")}, "source": source,
 		"content_type": "application/json; charset=UTF-8", "content": definition})
 	m, err := k.read()
 	if err != nil {

@@ -71,16 +71,15 @@ type Broker struct {
 
 	webKey string // its key
 
-	inlets  sync.Pool // of *inlet
-	finders sync.Pool // of *Finder
-	tickets tickets
-	waiting waiting
-	later   later
-	others  *others // nil: there are none
-	streams streams
-	count   counters
-	hint    atomic.Int32 // the dialect that a stream spoke last
-	guesses sync.Map     // dialects of groups whose streams have not shown theirs: as many as there are components
+	inlets   sync.Pool // of *inlet
+	finders  sync.Pool // of *Finder
+	tickets  tickets
+	waiting  waiting
+	later    later
+	others   *others // nil: there are none
+	streams  streams
+	count    counters
+	dialects dialects
 
 	now      atomic.Pointer[situation]
 	contexts atomic.Pointer[map[contextKey]*pairing]

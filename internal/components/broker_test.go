@@ -31,7 +31,8 @@ func TestHello(t *testing.T) {
 	for d, name := range map[proto.Dialect]string{proto.D4: "D4", proto.D3: "D3"} {
 		t.Run(name, func(t *testing.T) {
 			x := startBroker(t, Options{})
-			x.b.hint.Store(int32(d))
+			x.b.dialects.note("hello-frontend-aaaaaaa", d)
+			x.b.dialects.note("hello-backend-bbbbbbb", d)
 			x.hello(d)
 			code, body, h := x.do("GET", "/prod/hello", "")
 			if code != 201 || body != "Hello Universe!" || fmt.Sprint(h["X-Route"]) != "[0 twice]" || h.Get("Content-Type") != "text/plain" {
@@ -609,15 +610,9 @@ func TestSeveralTokens(t *testing.T) {
 func TestDialectThatWasNotUnderstood(t *testing.T) {
 	x := startBroker(t, Options{})
 	g := make(chan *received, 1)
-	first := &stream{b: x.b, id: proto.Component{App: "hello", Name: "frontend", Hash: "aaaaaaaaaaaa"}}
-	e := &proto.Event{ID: "i", Type: typeHTTP, Category: proto.Request, TTL: 1, Values: []proto.Entry{{Key: "n", Value: []byte("1.5")}}}
-	d4 := proto.AppendMatched(nil, e, 0, nil, proto.D4)
-	if got := first.inDialect(d4); &got[0] != &d4[0] {
-		t.Error("the first stream is not sent D4")
-	}
-	first.tried = true
-	first.guess() // it ended
 	w := frontend
+	w.id = "alice"
+	x.dropsItsFirstRequest(w)
 	w.d = proto.D3
 	f := x.connect(w) // the stand-in minds values of the other dialect
 	f.handler = func(r *received) { g <- r; f.respond(r, 200, "", nil) }

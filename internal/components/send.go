@@ -88,7 +88,14 @@ func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (s
 // sendTo brings an event to a replica here, where that has room.
 func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
 	x.msg = proto.AppendMatched(x.msg[:0], e, r.id, r.env, proto.D4)
-	if s.put(outgoing{msg: x.msg, at: x.b.o.Now()}) != nil {
+	switch err := s.put(outgoing{msg: x.msg, at: x.b.o.Now()}); {
+	case err == errTooLarge && e.Category == proto.Response && e.Type != proto.TypeError:
+		become(e, fail(codeContentTooLarge, "%v", err))
+		return x.sendTo(s, e, r, from)
+	case err == errTooLarge:
+		from.answer(e, fail(codeContentTooLarge, "%v", err))
+		return true
+	case err != nil:
 		return false
 	}
 	x.wrote(s)
@@ -188,6 +195,8 @@ func failureOfOutcome(o forwarder.Outcome) *Failure {
 		return nil
 	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == "fingerpost:expired":
 		return fail(codeTimeout, "")
+	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == wire.CondMessageSizeExceeded:
+		return fail(codeContentTooLarge, "%v", errTooLarge)
 	case o.Kind == wire.Rejected:
 		return fail(codeComponentGone, "")
 	}

@@ -65,6 +65,7 @@ func (b *Broker) handleSubscribe(g *grpc.Stream) {
 	case <-b.ctx.Done():
 		s.end(errShutdown)
 	}
+	s.guess()
 	b.log.Info("component disconnected", "component", s.key, "reason", s.reason)
 	status := s.farewell()
 	b.failOwed(s) // before the component hears of its end: what has its place may answer at once
@@ -110,18 +111,13 @@ func (b *Broker) admit(g *grpc.Stream, s *stream) error {
 	if err := b.authorize(ctx, c); err != nil {
 		return err
 	}
-	if d := c.dialect; d != "" {
-		s.fixed, s.learned = true, true
-		if d == "D3" {
-			s.dialect = proto.D3
-		}
-	}
 	first, err := g.First(ctx)
 	if err != nil {
 		return err
 	}
 	var e proto.Event
-	if _, err := e.Parse(first); err != nil {
+	seen, err := e.Parse(first)
+	if err != nil {
 		return err
 	}
 	def, err := b.registration(&e, &c.ID)
@@ -133,14 +129,15 @@ func (b *Broker) admit(g *grpc.Stream, s *stream) error {
 			return err
 		}
 	}
-	s.def = def
+	s.def, s.isKit = def, isKit(g.Values("user-agent"), &e)
+	env := s.chooseDialect(c.dialect, seen)
 	e.ParentID, e.ID, e.Category, e.Content, e.ContentType = e.ID, proto.NewID(), proto.Response, nil, ""
 	e.Target, e.HasTarget = e.Source, true
 	e.Source = b.id
 	if e.TTL <= 0 { // the answer is not one that may come too late: the component waits for it
 		e.TTL = int64(admission)
 	}
-	return s.put(outgoing{msg: proto.AppendMatched(nil, &e, 0, nil, proto.D4), at: b.o.Now()})
+	return s.put(outgoing{msg: proto.AppendMatched(nil, &e, 0, env, proto.D4), at: b.o.Now()})
 }
 
 // registration reads the first event of a stream.
@@ -181,7 +178,6 @@ func (b *Broker) join(s *stream) error {
 
 // leave takes them away, unless another stream has its place.
 func (b *Broker) leave(s *stream) {
-	s.guess()
 	if s.joined {
 		b.others.leave(s.id)
 	}

@@ -35,6 +35,7 @@ type stream struct {
 	key    string          // of hops: grpc:KEY
 	grpc   conduit
 	fixed  bool          // the dialect is a setting
+	isKit  bool          // see isKit
 	def    *Component    // what it registered
 	joined bool          // other brokers are told; set before it reads
 	over   chan struct{} // closed with reason
@@ -58,12 +59,13 @@ type stream struct {
 	done    []settled // copies whose senders are to be told
 	spare   []settled
 	dialect proto.Dialect
-	learned bool // it has shown its dialect
-	unsaid  bool // it was written to before it showed its dialect, and has said nothing since
-	tried   bool // it was sent values
-	held    int  // events of its own without outcome
-	paused  bool // it sends no more until there are less
-	isLater bool // in Broker.later; guarded by that
+	learned bool      // it has shown its dialect
+	probed  bool      // the answer to its registration had a value
+	spoke   bool      // it has sent an event since its registration
+	tried   time.Time // when it was first sent what may have values
+	held    int       // events of its own without outcome
+	paused  bool      // it sends no more until there are less
+	isLater bool      // in Broker.later; guarded by that
 }
 
 // settled is a copy and what became of it.
@@ -96,7 +98,9 @@ func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 			continue
 		}
 		c.Keep()
-		if err := s.put(outgoing{copy: c, msg: data, at: s.b.o.Now()}); err != nil {
+		if err := s.put(outgoing{copy: c, msg: data, at: s.b.o.Now()}); err == errTooLarge {
+			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
+		} else if err != nil {
 			s.write()
 			return taken, err
 		}
@@ -133,6 +137,8 @@ func (s *stream) put(x outgoing) error {
 	switch {
 	case s.reason != nil:
 		return forwarder.ErrGone
+	case s.isTooLarge(x.msg):
+		return errTooLarge
 	case len(s.queue)-s.next >= s.b.o.Queue || s.bytes+len(x.msg) > maxQueueBytes && s.bytes > 0:
 		return forwarder.ErrBusy
 	}
@@ -172,7 +178,9 @@ func (s *stream) Next() (m []byte, ok bool) {
 		}
 		if now := s.b.o.Now(); proto.Age(x.msg, int64(now.Sub(x.at))) {
 			s.sending, s.begun = x, now
-			s.tried = s.tried || x.copy != nil
+			if x.copy != nil && s.tried.IsZero() {
+				s.tried = now
+			}
 			return s.inDialect(x.msg), true
 		}
 		s.finish(x, forwarder.Expired())
@@ -210,62 +218,6 @@ func (s *stream) Settle() {
 	s.mu.Lock()
 	s.spare = done[:0]
 	s.mu.Unlock()
-}
-
-// inDialect is a MatchedEvent in the stream's dialect. mu is held.
-func (s *stream) inDialect(msg []byte) []byte {
-	if !s.learned {
-		if d, ok := s.b.guesses.Load(s.id.Group()); ok && !s.unsaid {
-			s.dialect, _ = d.(proto.Dialect)
-		} else if !s.unsaid {
-			s.dialect = proto.Dialect(s.b.hint.Load())
-		}
-		s.unsaid = true
-	}
-	d := s.dialect
-	if d == proto.D4 {
-		return msg
-	}
-	var m proto.Matched
-	var e proto.Event
-	if m.Parse(msg) != nil {
-		return msg
-	}
-	if _, err := e.Parse(m.Event); err != nil {
-		return msg
-	}
-	return proto.AppendMatched(nil, &e, m.RouteID, m.Env, d)
-}
-
-// heard notes that the component said something, and the dialect of its values where there were any.
-func (s *stream) heard(seen proto.Dialects) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.unsaid = false
-	if s.fixed || seen.D3 == seen.D4 {
-		s.learned = s.learned || s.fixed
-		return
-	}
-	s.dialect, s.learned = proto.D4, true
-	if seen.D3 {
-		s.dialect = proto.D3
-	}
-	s.b.hint.Store(int32(s.dialect))
-}
-
-// guess notes, at the end of the stream, which dialect the component's next one is likely to speak: one that was sent values and ended without a word did not
-// understand them.
-func (s *stream) guess() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.learned || !s.unsaid || !s.tried || errors.Is(s.reason, errReplaced) || errors.Is(s.reason, errShutdown) {
-		return
-	}
-	other := proto.D3
-	if s.dialect == proto.D3 {
-		other = proto.D4
-	}
-	s.b.guesses.Store(s.id.Group(), other)
 }
 
 // giveBack releases what was not written. It is called when gRPC takes no more.
