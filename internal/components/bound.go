@@ -1,6 +1,7 @@
 package components
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ type bound struct {
 	adapters map[string]*HTTPAdapter
 	problems []Problem
 	invalid  error // a rule was refused
+	leftOut  error // the first rule of a registration that was: the others work without it
 	routes   []*boundRoute
 	env      map[string][]proto.Entry // what each component is told of the environment, by its name
 }
@@ -76,8 +78,11 @@ func (b *bound) bindRoutes() map[string][]*Rule {
 		for _, r := range c.Routes {
 			rule, err := CompileRule(r.ID, r.Rule, b.vars)
 			if err != nil {
-				if b.invalid == nil {
-					b.invalid = fmt.Errorf("component %s: %w", name, err)
+				err = fmt.Errorf("component %s: %w", name, err)
+				if c.registered {
+					b.leftOut = cmp.Or(b.leftOut, err)
+				} else {
+					b.invalid = cmp.Or(b.invalid, err)
 				}
 				continue
 			}

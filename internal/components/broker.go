@@ -80,6 +80,7 @@ type Broker struct {
 	streams  streams
 	count    counters
 	dialects dialects
+	warned   warned
 
 	now      atomic.Pointer[situation]
 	contexts atomic.Pointer[map[contextKey]*pairing]
@@ -296,7 +297,11 @@ func (b *Broker) bind(o *Objects, k contextKey) (*bound, error) {
 	}
 	n := new(*o)
 	put(&n.Deployments, map[string]*Deployment{k.deployment: with})
-	return n.bind(k)
+	x, err := n.bind(k)
+	if err == nil && x.leftOut != nil {
+		b.warn(x.leftOut.Error(), "a route of a registration is left out", "deployment", k.deployment, "error", x.leftOut)
+	}
+	return x, err
 }
 
 // maxContexts is how many contexts have rows at most.
@@ -428,6 +433,7 @@ func sameDefinition(a, b *Component) bool {
 // with is the component with what it registered, where the deployment says nothing.
 func (c *Component) with(def *Component) *Component {
 	full := *c
+	full.registered = true
 	full.Routes, full.DefaultHandler = def.Routes, c.DefaultHandler || def.DefaultHandler
 	if c.EnvVarSchema == nil {
 		full.EnvVarSchema = def.EnvVarSchema

@@ -133,7 +133,7 @@ func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, failure := b.body(w, r)
 	if failure != nil {
 		if failure.Code != codeTimeout && r.Header.Get("Expect") == "" { // else the client waits to be told whether it may send
-			drain(w, r, int64(b.o.MaxEvent))
+			drain(w, r)
 		}
 		write(w, b.refusal(nil, failure))
 		return
@@ -190,10 +190,10 @@ func (b *Broker) body(w http.ResponseWriter, r *http.Request) ([]byte, *Failure)
 	return body, nil
 }
 
-// drain reads what is left of a body that is refused, within bounds: a client that is still sending when the connection closes does not see the answer.
-func drain(w http.ResponseWriter, r *http.Request, most int64) {
+// drain reads what is left of a body that is refused, for a short while: a client that is still sending when the connection closes does not see the answer.
+func drain(w http.ResponseWriter, r *http.Request) {
 	http.NewResponseController(w).SetReadDeadline(time.Now().Add(2 * time.Second))
-	io.CopyN(io.Discard, r.Body, most)
+	io.Copy(io.Discard, r.Body)
 }
 
 // requestEvent is the event of a request.

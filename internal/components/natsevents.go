@@ -16,7 +16,7 @@ import (
 func (o *others) handle(in *inlet, f *Finder, m *nats.Message) {
 	e := &proto.Event{}
 	if _, err := e.Parse(bytes.Clone(m.Data)); err != nil {
-		o.b.log.Warn("nats: a message that is no event", "subject", m.Subject)
+		o.b.warn(m.Subject, "nats: a message that is no event", "subject", m.Subject)
 		m.Done(true)
 		return
 	}

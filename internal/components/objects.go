@@ -90,6 +90,8 @@ type Component struct {
 	DefaultHandler bool                  `yaml:"defaultHandler" json:"defaultHandler,omitempty"`
 	EnvVarSchema   map[string]VarSchema  `yaml:"envVarSchema" json:"envVarSchema,omitempty"`
 	Dependencies   map[string]Dependency `yaml:"dependencies" json:"dependencies,omitempty"`
+
+	registered bool // its routes are those of its registration, which no operator has checked
 }
 
 // ComponentRoute is a route of a component; its id is the component's own.

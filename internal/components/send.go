@@ -36,7 +36,7 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 	b.count.events.Add(1)
 	r, failure := b.route(e, how, f)
 	if failure != nil && failure.Code == codeContentTooLarge && e.Category == proto.Response {
-		b.log.Warn("a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
+		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
 		become(e, failure)
 		r, failure = b.route(e, how, f)
 	}

@@ -43,7 +43,7 @@ func (b *Broker) handleSubscribe(g *grpc.Stream) {
 	remote := g.RemoteAddr().String()
 	if err := b.admit(g, s); err != nil {
 		b.count.refused.Add(1)
-		b.log.Warn("component refused", "component", s.id.Group(), "remote", remote, "error", err)
+		b.warn(s.id.Group()+err.Error(), "component refused", "component", s.id.Group(), "remote", remote, "error", err)
 		g.End(errUnauthorized.Code, errUnauthorized.Message)
 		return
 	}

@@ -1,0 +1,64 @@
+package components
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+)
+
+// warnings is a log.
+type warnings chan string
+
+func (w warnings) Write(p []byte) (int, error) {
+	w <- string(p)
+	return len(p), nil
+}
+
+func (w warnings) log() *slog.Logger {
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
+}
+
+func TestARefusalIsLoggedOnce(t *testing.T) {
+	log := make(warnings, 100)
+	x := startBroker(t, Options{Log: log.log()})
+	for _, w := range []who{frontend, frontend, backend, frontend} {
+		w.token = "wrong"
+		x.begin(w).register(w)
+	}
+	if len(log) != 2 {
+		t.Errorf("%d lines for two components", len(log))
+	}
+}
+
+// The backend registers a rule that is none; the frontend must not notice.
+func TestARegisteredRuleThatIsNone(t *testing.T) {
+	log := make(warnings, 100)
+	x := startBroker(t, Options{Log: log.log()})
+	w := backend
+	w.def = &Component{Type: typeKubeFox, Routes: []ComponentRoute{{ID: 0, Rule: "`x`"}, {ID: 1, Rule: "Path(`/back`)"}}}
+	for path, s := range map[string]*standin{"/prod/hello": x.connect(frontend), "/back": x.connect(w)} {
+		s.handler = func(r *received) { s.respond(r, 200, "ok", nil) }
+		if got := x.get(path); got != "200 ok" {
+			t.Errorf("%s: got %s", path, got)
+		}
+	}
+	if n := len(log); n != 1 || !strings.Contains(<-log, "component backend: route 0") {
+		t.Errorf("%d lines, want one that names the route", n)
+	}
+}
+
+// A client that reads when it has sent all is told that it was too much.
+func TestABodyThatIsFarTooLarge(t *testing.T) {
+	x := startBroker(t, Options{MaxEvent: 1000})
+	nc, err := net.Dial("tcp", strings.TrimPrefix(x.http, "http://"))
+	x.must(err)
+	defer nc.Close()
+	_, err = fmt.Fprintf(nc, "POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", 8<<20, make([]byte, 8<<20))
+	x.must(err)
+	if got, err := io.ReadAll(nc); err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 413") {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
