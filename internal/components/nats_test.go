@@ -26,7 +26,7 @@ func together(t *testing.T, n int, o Options) []*testBroker {
 		if i == 0 {
 			url = nc.URL()
 		}
-		o.NATS = nc
+		o.NATS, o.Hash = nc, fmt.Sprint("v", i) // as in the middle of an upgrade
 		list = append(list, startBroker(t, o))
 	}
 	return list

@@ -197,12 +197,12 @@ func appendJSON(b []byte, s string) []byte {
 	return append(append(append(b, '"'), s...), '"')
 }
 
-// isAdapter reports whether a component is one that requests come in by: of the platform, or the listener here.
+// isAdapter reports whether a component is one that requests come in by: of the platform, or the listener of a router, of whatever version.
 func (b *Broker) isAdapter(c *proto.Component) bool {
 	if c.Type != typeHTTPAdapter {
 		return false
 	}
-	if c.ID == b.web.ID || c.Name == b.web.Name && c.Hash == b.web.Hash {
+	if c.Name == b.web.Name {
 		return true
 	}
 	for i := range b.now.Load().objects.Adapters {
