@@ -7,6 +7,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
 )
 
 // warnings is a log.
@@ -60,5 +62,30 @@ func TestABodyThatIsFarTooLarge(t *testing.T) {
 	x.must(err)
 	if got, err := io.ReadAll(nc); err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 413") {
 		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+// Neither port takes connections without end.
+func TestTooManyConnections(t *testing.T) {
+	x := startBroker(t, Options{})
+	x.node.SetAccess(forwarder.Access{Limits: forwarder.Limits{Connections: 1}})
+	for at, greeting := range map[string]string{
+		strings.TrimPrefix(x.http, "http://"): "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
+		x.grpc:                                "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",
+	} {
+		taken := 0
+		for range 100 {
+			nc, err := net.Dial("tcp", at)
+			if err != nil {
+				break
+			}
+			defer nc.Close()
+			io.WriteString(nc, greeting)
+			n, _ := nc.Read(make([]byte, 1))
+			taken += n
+		}
+		if taken == 0 || taken == 100 {
+			t.Errorf("%.3s: %d of 100 are taken", greeting, taken)
+		}
 	}
 }

@@ -362,6 +362,7 @@ func (b *Broker) ListenHTTP(address string, t *tls.Config) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
+	ln = b.seated(ln)
 	if t != nil {
 		ln = tls.NewListener(ln, t)
 	}

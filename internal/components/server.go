@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"mime"
+	"net"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 	"github.com/fingerpost/fingerpost/internal/grpc"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -26,12 +28,18 @@ func (b *Broker) Listen(address string, t *tls.Config) (*Server, error) {
 		methods[name] = b.handleReflection
 	}
 	s, err := grpc.Listen(address, grpc.Options{
-		Methods: methods, MaxMessage: b.o.MaxEvent + b.o.MaxEvent/2, TLS: t, Log: b.log,
+		Methods: methods, MaxMessage: b.o.MaxEvent + b.o.MaxEvent/2, TLS: t, Bound: b.seated, Log: b.log,
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &Server{s}, nil
+}
+
+// seated bounds the connections of a listener by the node's limit.
+func (b *Broker) seated(ln net.Listener) net.Listener {
+	seats := b.node.Seats()
+	return amqp.Seated(ln, seats.Take, seats.Leave)
 }
 
 // errUnauthorized is all that a component learns that may not connect.

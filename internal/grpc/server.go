@@ -19,6 +19,8 @@ type Options struct {
 	TLS        *tls.Config // nil: without
 	Log        *slog.Logger
 
+	Bound func(net.Listener) net.Listener // limits the connections; nil: they have no limit
+
 	Quiet time.Duration // after which a silent peer is asked whether it is there; 0 is 10 s. It has half of that to answer
 }
 
@@ -55,6 +57,9 @@ func Listen(address string, o Options) (*Server, error) {
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
+	}
+	if o.Bound != nil {
+		ln = o.Bound(ln)
 	}
 	if o.TLS != nil {
 		t := o.TLS.Clone()

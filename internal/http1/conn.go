@@ -342,7 +342,7 @@ func (c *conn) Wrote(n int) {
 		c.lasts(now, c.s.o.Idle)
 		return
 	}
-	if tcp, ok := c.nc.(*net.TCPConn); ok {
+	if tcp, ok := c.nc.(halfCloser); ok {
 		tcp.CloseWrite() // and not more: a client that is still sending would not see the answer
 	}
 	c.nc.SetReadDeadline(now.Add(goodbye))

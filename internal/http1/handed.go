@@ -58,9 +58,12 @@ func (c *begun) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// halfCloser is a connection of TCP, whatever its listener has put around it.
+type halfCloser interface{ CloseWrite() error }
+
 // CloseWrite lets net/http end its side first, so that a client that is still sending sees the answer.
 func (c *begun) CloseWrite() error {
-	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+	if tcp, ok := c.Conn.(halfCloser); ok {
 		return tcp.CloseWrite()
 	}
 	return nil
