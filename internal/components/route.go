@@ -13,6 +13,7 @@ type routed struct {
 	id      int64 // of the route; -1 the default handler
 	env     []proto.Entry
 	adapter *adapterCall // a place outside, to be called from here
+	only    *stream      // the event has secrets: it goes to this replica, and not by the table, whose rows may lead to NATS or to anybody
 }
 
 // route checks an event and finds its target, which it puts into the event, as it does with the context of a request that named none.
@@ -196,12 +197,12 @@ func appendJSON(b []byte, s string) []byte {
 	return append(append(append(b, '"'), s...), '"')
 }
 
-// isAdapter reports whether a component is one that requests come in by: of the platform, or the listener here.
+// isAdapter reports whether a component is one that requests come in by: of the platform, or the listener of a router, of whatever version.
 func (b *Broker) isAdapter(c *proto.Component) bool {
 	if c.Type != typeHTTPAdapter {
 		return false
 	}
-	if c.ID == b.web.ID || c.Name == b.web.Name && c.Hash == b.web.Hash {
+	if c.Name == b.web.Name {
 		return true
 	}
 	for i := range b.now.Load().objects.Adapters {

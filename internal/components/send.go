@@ -36,7 +36,7 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 	b.count.events.Add(1)
 	r, failure := b.route(e, how, f)
 	if failure != nil && failure.Code == codeContentTooLarge && e.Category == proto.Response {
-		b.log.Warn("a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
+		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
 		become(e, failure)
 		r, failure = b.route(e, how, f)
 	}
@@ -51,6 +51,12 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 	e.TTL -= took
 	if r.adapter != nil {
 		b.call(r.adapter, e, from)
+		return
+	}
+	if r.only != nil {
+		if !in.sendTo(r.only, e, r, from) {
+			from.answer(e, fail(codeBrokerUnavailable, "the adapter takes no more"))
+		}
 		return
 	}
 	if e.Category == proto.Response || e.Target.IsComplete() {
@@ -76,14 +82,23 @@ func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (s
 		return true
 	}
 	s := b.streams.get(e.Target.Key())
-	if s == nil {
+	return s != nil && in.sendTo(s, e, r, from)
+}
+
+// sendTo brings an event to a replica here, where that has room.
+func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
+	x.msg = proto.AppendMatched(x.msg[:0], e, r.id, r.env, proto.D4)
+	switch err := s.put(outgoing{msg: x.msg, at: x.b.o.Now()}); {
+	case err == errTooLarge && e.Category == proto.Response && e.Type != proto.TypeError:
+		become(e, fail(codeContentTooLarge, "%v", err))
+		return x.sendTo(s, e, r, from)
+	case err == errTooLarge:
+		from.answer(e, fail(codeContentTooLarge, "%v", err))
+		return true
+	case err != nil:
 		return false
 	}
-	in.msg = proto.AppendMatched(in.msg[:0], e, r.id, r.env, proto.D4)
-	if s.put(outgoing{msg: in.msg, at: b.o.Now()}) != nil {
-		return false
-	}
-	in.wrote(s)
+	x.wrote(s)
 	from.answer(e, nil)
 	return true
 }
@@ -180,6 +195,8 @@ func failureOfOutcome(o forwarder.Outcome) *Failure {
 		return nil
 	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == "fingerpost:expired":
 		return fail(codeTimeout, "")
+	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == wire.CondMessageSizeExceeded:
+		return fail(codeContentTooLarge, "%v", errTooLarge)
 	case o.Kind == wire.Rejected:
 		return fail(codeComponentGone, "")
 	}
