@@ -16,16 +16,17 @@ import (
 type bound struct {
 	contextKey
 
-	d        *Deployment
-	app      string // of the deployment, cleaned
-	vars     Vars
-	secrets  map[string]Secret
-	adapters map[string]*HTTPAdapter
-	problems []Problem
-	invalid  error // a rule was refused
-	leftOut  error // the first rule of a registration that was: the others work without it
-	routes   []*boundRoute
-	env      map[string][]proto.Entry // what each component is told of the environment, by its name
+	d         *Deployment
+	app       string // of the deployment, cleaned
+	vars      Vars
+	secrets   map[string]Secret
+	adapters  map[string]*HTTPAdapter
+	problems  []Problem
+	invalid   error // a rule was refused
+	leftOut   error // the first rule of a registration that was: the others work without it
+	routes    []*boundRoute
+	hasRoutes map[string]bool          // by the name of a component
+	env       map[string][]proto.Entry // what each component is told of the environment, by its name
 }
 
 // boundRoute is a route of a component, in a deployment and an environment.
@@ -51,7 +52,7 @@ func (o *Objects) bind(k contextKey) (b *bound, notFound error) {
 	if e == nil {
 		return nil, fmt.Errorf("Environment %q not found", ve.Environment)
 	}
-	b = &bound{contextKey: k, d: d, app: cleanName(d.App), adapters: o.HTTPAdapters, env: map[string][]proto.Entry{}}
+	b = &bound{contextKey: k, d: d, app: cleanName(d.App), adapters: o.HTTPAdapters, env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
 	if k.manifest == "" {
 		b.vars, _ = varsOf(mergedMap(e.Vars, ve.Vars)) // checked when they were read
 		b.secrets = mergedMap(e.Secrets, ve.Secrets)
@@ -87,6 +88,7 @@ func (b *bound) bindRoutes() map[string][]*Rule {
 				continue
 			}
 			rules[name] = append(rules[name], rule)
+			b.hasRoutes[target.Name] = true
 			b.routes = append(b.routes, &boundRoute{Rule: rule, in: b, name: target.Name, target: target})
 		}
 		b.env[target.Name] = b.environmentOf(c)

@@ -308,9 +308,9 @@ func (b *Broker) bind(o *Objects, k contextKey) (*bound, error) {
 const maxContexts = 1000
 
 // context gives a deployment in an environment; at the first use it gets its rows.
-func (b *Broker) context(k contextKey) (*pairing, *Failure) {
+func (b *Broker) context(k contextKey, now time.Time) (*pairing, *Failure) {
 	if c := (*b.contexts.Load())[k]; c != nil {
-		c.used.Store(b.o.Now().UnixNano())
+		c.used.Store(now.UnixNano())
 		return c, c.failure()
 	}
 	b.mu.Lock()
@@ -318,12 +318,13 @@ func (b *Broker) context(k contextKey) (*pairing, *Failure) {
 	if c := (*b.contexts.Load())[k]; c != nil {
 		return c, c.failure()
 	}
+	k = contextKey{strings.Clone(k.environment), strings.Clone(k.deployment), strings.Clone(k.manifest)} // they lie in an event
 	x, err := b.bind(b.now.Load().objects, k)
 	if err != nil {
 		return nil, fail(codeNotFound, "%v", err)
 	}
 	c := &pairing{bound: x, routes: map[string]*boundRoute{}}
-	c.used.Store(b.o.Now().UnixNano())
+	c.used.Store(now.UnixNano())
 	command := admin.Renew{}
 	if c.failure() == nil {
 		command.Rows = x.rows("context", k.space(), c.routes)

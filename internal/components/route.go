@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 )
@@ -21,18 +22,18 @@ type routed struct {
 // Rows and objects change in one step each, one after the other: an event that came between looks again.
 //
 // The checks and their order are those of the wire's description: life, source, target, context, then the objects that the context names.
-func (b *Broker) route(e *proto.Event, how via, f *Finder) (routed, *Failure) {
+func (b *Broker) route(e *proto.Event, how via, f *Finder, now time.Time) (routed, *Failure) {
 	if failure := b.validate(e, how); failure != nil {
 		return routed{}, failure
 	}
 	for {
 		turn := b.turns.Load()
-		r, failure := b.find(e, f)
+		r, failure := b.find(e, f, now)
 		if failure != errMissed {
 			return r, failure
 		}
 		if turn&1 == 0 && b.turns.Load() == turn {
-			return b.unmatched(e)
+			return b.unmatched(e, now)
 		}
 		b.awaitTurn()
 	}
@@ -48,11 +49,11 @@ func (b *Broker) awaitTurn() {
 var errMissed = fail(codeRouteNotFound, "")
 
 // unmatched is where an event goes that no route fits: one that names its target to the default handler of that one.
-func (b *Broker) unmatched(e *proto.Event) (routed, *Failure) {
+func (b *Broker) unmatched(e *proto.Event, now time.Time) (routed, *Failure) {
 	if !e.HasTarget {
 		return routed{}, errMissed
 	}
-	c, failure := b.context(contextOf(e))
+	c, failure := b.context(contextOf(e), now)
 	if failure != nil {
 		return routed{}, failure
 	}
@@ -79,11 +80,11 @@ func (x *pairing) partners(b *Broker, e *proto.Event) *Failure {
 }
 
 // find finds the target of an event; errMissed says that there is no route.
-func (b *Broker) find(e *proto.Event, f *Finder) (routed, *Failure) {
+func (b *Broker) find(e *proto.Event, f *Finder, now time.Time) (routed, *Failure) {
 	if e.Context.Environment == "" {
 		return b.routeReleased(e, f)
 	}
-	c, failure := b.context(contextOf(e))
+	c, failure := b.context(contextOf(e), now)
 	if failure != nil {
 		return routed{}, failure
 	}
@@ -149,6 +150,9 @@ func (b *Broker) routeReleased(e *proto.Event, f *Finder) (routed, *Failure) {
 
 // routeRules finds the target by the rules of the context; of an event that names its target by the rules of that one.
 func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder) (routed, *Failure) {
+	if e.HasTarget && !c.hasRoutes[e.Target.Name] {
+		return routed{}, errMissed
+	}
 	v := viewOf(e)
 	if e.HasTarget {
 		v.Target = e.Target.Name

@@ -34,11 +34,11 @@ type sender interface {
 func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender) {
 	start := b.o.Now()
 	b.count.events.Add(1)
-	r, failure := b.route(e, how, f)
+	r, failure := b.route(e, how, f, start)
 	if failure != nil && failure.Code == codeContentTooLarge && e.Category == proto.Response {
 		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
 		become(e, failure)
-		r, failure = b.route(e, how, f)
+		r, failure = b.route(e, how, f, start)
 	}
 	took := int64(b.o.Now().Sub(start))
 	if failure == nil && e.TTL <= took {

@@ -1,7 +1,6 @@
 package components
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -9,6 +8,7 @@ import (
 	"fmt"
 	"mime"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -204,15 +204,36 @@ func (s *stream) begin() {
 }
 
 // Message takes an event. It is the stream's part of grpc.Owner.
-func (s *stream) Message(m []byte) error { return s.handleEvent(s.in, s.finder, bytes.Clone(m)) }
+func (s *stream) Message(m []byte) error { return s.handleEvent(s.in, s.finder, m) }
 
 // Drained writes what the last events led to.
 func (s *stream) Drained() { s.in.flush() }
 
-// handleEvent takes one event.
+// incoming is an event of a stream's with the bytes that it aliases, until it has its answer.
+type incoming struct {
+	s     *stream
+	event proto.Event
+	bytes []byte
+}
+
+var incomings = sync.Pool{New: func() any { return new(incoming) }}
+
+// answer tells the stream. An event that is with a component was written anew for it, so its memory is free; who waits for a response to HTTP, or calls a
+// place outside, may still have theirs.
+func (r *incoming) answer(e *proto.Event, f *Failure) {
+	r.s.answer(e, f)
+	if f == nil && e.Target.Type == typeKubeFox && e.Target.ID != r.s.b.web.ID && cap(r.bytes) <= 16<<10 {
+		r.s = nil
+		incomings.Put(r)
+	}
+}
+
+// handleEvent takes one event, which it copies.
 func (s *stream) handleEvent(in *inlet, f *Finder, m []byte) error {
-	var e proto.Event
-	seen, err := e.Parse(m)
+	r := incomings.Get().(*incoming)
+	r.s, r.bytes = s, append(r.bytes[:0], m...)
+	e := &r.event
+	seen, err := e.Parse(r.bytes)
 	if err != nil {
 		return errNoEvent
 	}
@@ -224,8 +245,8 @@ func (s *stream) handleEvent(in *inlet, f *Finder, m []byte) error {
 	if e.Type == proto.TypeTelemetry && e.Category == proto.Message && e.HasTarget && e.Target == s.b.id {
 		return nil
 	}
-	s.hold(&e)
-	s.b.send(in, f, &e, viaStream, s)
+	s.hold(e)
+	s.b.send(in, f, e, viaStream, r)
 	return nil
 }
 

@@ -90,6 +90,7 @@ const maxQueueBytes = 64 << 20
 
 // Deliver queues copies. It is the outlet's part of forwarder.Outlet.
 func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
+	now := s.b.o.Now()
 	for _, c := range batch {
 		data, ok := s.b.tickets.data(c.Message())
 		if !ok {
@@ -98,7 +99,7 @@ func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 			continue
 		}
 		c.Keep()
-		if err := s.put(outgoing{copy: c, msg: data, at: s.b.o.Now()}); err == errTooLarge {
+		if err := s.put(outgoing{copy: c, msg: data, at: now}); err == errTooLarge {
 			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
 		} else if err != nil {
 			s.write()
@@ -117,7 +118,7 @@ func (s *stream) write() {
 		s.shared.Store(true)
 		return
 	}
-	if s.alone++; s.alone <= loneWrites || s.alone%loneWrites == 0 {
+	if s.alone++; (s.alone <= loneWrites || s.alone%loneWrites == 0) && s.Busy() < enoughToWrite {
 		runtime.Gosched()
 		if s.shared.Swap(false) {
 			s.alone = 0
@@ -126,6 +127,9 @@ func (s *stream) write() {
 	s.writing.Store(false)
 	s.grpc.Flush()
 }
+
+// enoughToWrite is from how many events on a write waits for no others.
+const enoughToWrite = 4
 
 // loneWrites is after how many writes for one alone the next are taken for such too, and how seldom that is tried again.
 const loneWrites = 16
@@ -211,10 +215,16 @@ func (s *stream) Settle() {
 	done := s.done
 	s.done, s.spare = s.spare, nil
 	s.mu.Unlock()
-	for i := range done {
-		done[i].copy.Settle(done[i].outcome)
-		done[i] = settled{}
+	accepted := make([]*forwarder.Copy, 0, len(done))
+	for _, x := range done {
+		if x.outcome.Kind == wire.Accepted {
+			accepted = append(accepted, x.copy)
+		} else {
+			x.copy.Settle(x.outcome)
+		}
 	}
+	forwarder.SettleAll(accepted, forwarder.Outcome{Kind: wire.Accepted})
+	clear(done)
 	s.mu.Lock()
 	s.spare = done[:0]
 	s.mu.Unlock()
