@@ -71,7 +71,11 @@ func (c *Conn) name() string { return c.origin[len("relay:"):] }
 // Output, Wrote and Trim are the websocket's Line. They are called under the lock.
 func (c *Conn) Output(spare []byte) []byte {
 	c.wakeRest()
-	return c.line.output(spare)
+	out := c.line.output(spare)
+	if c.line.layered {
+		c.line.handOver(len(out), func(w *waiting) { c.note(w, codeNone) })
+	}
+	return out
 }
 
 func (c *Conn) Wrote(n int) {

@@ -167,6 +167,16 @@ func (l *line) output(spare []byte) []byte {
 // layeredBytes is about how much a writer gets at a time that cannot give back what the socket does not take.
 const layeredBytes = 32 << 10
 
+// handOver gives done the ops that a layer has for good, once it got n bytes to write. They cannot be taken back, so they are taken, as by the
+// buffer of a socket: were they answered busy, they would arrive all the same. One that ends behind layeredBytes is the one being written.
+func (l *line) handOver(n int, done func(*waiting)) {
+	list, to := l.placed(), l.took+uint64(min(n, layeredBytes))
+	for i := 0; i < len(list) && list[i].end <= to; i++ {
+		done(&list[i])
+		list[i].from, list[i].settle = nil, nil
+	}
+}
+
 // border is the first place at least so many bytes behind from where an op begins or ends, in bytes from there; n where there is none before.
 func (l *line) border(from uint64, n, least int) int {
 	for i := range l.placed() {
