@@ -312,9 +312,9 @@ func (ln *line) dropped(cp *Copy) {
 		ln.over(cp, Outcome{Kind: wire.Released})
 		return
 	}
-	o := modifiedFailed()
-	if said, ok := ln.unsaid(); ok && cp.had().tail == nil {
-		o = said
+	o, said := ln.unsaid()
+	if !said || cp.had().tail != nil || o.Kind == wire.Accepted && ln.c.c.Engine.Done() { // it may never have left here
+		o = modifiedFailed()
 	}
 	ln.over(cp, o)
 }

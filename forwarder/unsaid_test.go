@@ -58,3 +58,17 @@ func TestTheDefaultOutcomeOfAReceiver(t *testing.T) {
 		})
 	}
 }
+
+// What was on its way to a receiver whose connection broke may never have left the node.
+func TestABrokenConnectionAcceptsNothingByDefault(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	h := r.recv("H", func(o *engine.AttachOptions) { o.Source.DefaultOutcome = isAccepted.Append(nil) })
+	h.credit(1)
+	s := r.send("")
+	x := s.put(body("H", 10), false)
+	h.message(0)
+	h.cut()
+	if got := s.outcome(x); got != "modified failed" {
+		t.Errorf("got %s, want modified failed", got)
+	}
+}
