@@ -73,6 +73,11 @@ func (s *secrets) use(c Config, now *secured) {
 		}
 		s.tls[path].Store(t)
 	}
+	if now.keys != nil {
+		if err := forbidDumps(); err != nil {
+			s.log.Warn("a crash dump may hold data of the relay", "error", err)
+		}
+	}
 	if s.relay != nil {
 		s.relay.SetKeys(now.keys)
 	}
