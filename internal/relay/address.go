@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/subtle"
 	"encoding/base64"
 	"encoding/binary"
 )
@@ -11,7 +12,7 @@ import (
 // An address says which connection asks, and on which topic: it is given to servers as from, and comes back as to. Nobody keeps those that were
 // issued. Its text is base64url of
 //
-//	address = connection mac     connection = 8 bytes     mac = 25 bytes of HMAC-SHA256(secret, connection length-of-domain domain topic)
+//	address = connection mac     connection = 8 bytes, veiled     mac = 25 bytes of HMAC-SHA256(secret, connection length-of-domain domain topic)
 //
 // The secret is the process's: after a restart, addresses of before are none. 33 bytes are 44 characters without one bit to spare.
 const (
@@ -23,11 +24,12 @@ const (
 var addressCoding = base64.RawURLEncoding.Strict()
 
 // mint makes and checks addresses.
-type mint struct{ secret [32]byte }
+type mint struct{ secret, veilKey [32]byte }
 
 func newMint() *mint {
 	m := &mint{}
 	rand.Read(m.secret[:])
+	rand.Read(m.veilKey[:])
 	return m
 }
 
@@ -35,6 +37,7 @@ func newMint() *mint {
 func (m *mint) issue(dst []byte, connection uint64, domain, topic string) []byte {
 	var b [addressBytes]byte
 	m.fill(&b, connection, domain, topic)
+	m.veil(&b)
 	return addressCoding.AppendEncode(dst, b[:])
 }
 
@@ -48,6 +51,13 @@ func (m *mint) fill(b *[addressBytes]byte, connection uint64, domain, topic stri
 	copy(b[8:], h.Sum(nil))
 }
 
+// veil hides the connection under a keyed hash of the mac, or shows it again.
+func (m *mint) veil(b *[addressBytes]byte) {
+	h := hmac.New(sha256.New, m.veilKey[:])
+	h.Write(b[8:])
+	subtle.XORBytes(b[:8], b[:8], h.Sum(nil))
+}
+
 // connection gives the connection of an address; false where none was issued for the topic.
 func (m *mint) connection(address []byte, domain, topic string) (uint64, bool) {
 	var got, want [addressBytes]byte
@@ -57,6 +67,7 @@ func (m *mint) connection(address []byte, domain, topic string) (uint64, bool) {
 	if n, err := addressCoding.Decode(got[:], address); err != nil || n != addressBytes {
 		return 0, false
 	}
+	m.veil(&got)
 	connection := binary.BigEndian.Uint64(got[:8])
 	m.fill(&want, connection, domain, topic)
 	return connection, hmac.Equal(got[:], want[:])

@@ -46,3 +46,12 @@ func TestAddress(t *testing.T) {
 		}
 	}
 }
+
+// Servers of two topics cannot tell that they have the same client, nor which one.
+func TestAnAddressDoesNotShowItsConnection(t *testing.T) {
+	m := newMint()
+	a, b := m.issue(nil, 7, "acme", "one"), m.issue(nil, 7, "acme", "other")
+	if string(a[:10]) == string(b[:10]) {
+		t.Errorf("%s and %s begin alike", a, b)
+	}
+}
