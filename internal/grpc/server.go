@@ -3,11 +3,12 @@ package grpc
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
 // Options of a server. All but TLS and Log are needed.
@@ -80,20 +81,11 @@ func (s *Server) Addr() net.Addr { return s.ln.Addr() }
 
 // Serve takes connections until Close.
 func (s *Server) Serve() error {
-	for said := false; ; {
-		nc, err := s.ln.Accept()
-		switch {
-		case errors.Is(err, net.ErrClosed):
+	for {
+		nc := socket.Accept(s.ln, func(err error) { s.o.Log.Warn("grpc: connections cannot be taken", "error", err) })
+		if nc == nil {
 			return nil
-		case err != nil:
-			if !said {
-				s.o.Log.Warn("grpc: connections cannot be taken", "error", err)
-			}
-			said = true
-			time.Sleep(10 * time.Millisecond) // out of descriptors, mostly: for a while
-			continue
 		}
-		said = false
 		s.mu.Lock()
 		if s.closed {
 			s.mu.Unlock()

@@ -2,7 +2,6 @@ package http1
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -10,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
 // Options of a server. All are needed.
@@ -67,20 +68,11 @@ func (s *Server) Serve() error {
 		s.running.Go(func() { s.o.Other.Serve(s.others) })
 	}
 	s.mu.Unlock()
-	for said := false; ; {
-		nc, err := s.ln.Accept()
-		switch {
-		case errors.Is(err, net.ErrClosed):
+	for {
+		nc := socket.Accept(s.ln, func(err error) { s.o.Log.Warn("http: connections cannot be taken", "error", err) })
+		if nc == nil {
 			return nil
-		case err != nil:
-			if !said {
-				s.o.Log.Warn("http: connections cannot be taken", "error", err)
-			}
-			said = true
-			time.Sleep(10 * time.Millisecond) // out of descriptors, mostly: for a while
-			continue
 		}
-		said = false
 		c := newConn(s, nc)
 		s.mu.Lock()
 		if s.closed {
