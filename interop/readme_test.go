@@ -205,9 +205,10 @@ func TestTheRelayOfTheReadme(t *testing.T) {
 	got := newStage(t).play("export ROUTECTL_RELAY_URL=ws://127.0.0.1:8080 # the default\n" + script)
 	want := []string{
 		`{"op":"head:ok","topic":"echo","id":"r1","ref":"1"}`, `{"op":"head","topic":"echo","id":"r1","data":{"echoed":{"hello":"world"}},"done":true}`,
-		"serving echo: active", "HELLO",
+		"serving echo: active", "HELLO", "1 added (revision 2)", `"\"BY AMQP\"\n"`, "accepted",
 	}
 	lines := slices.DeleteFunc(strings.Split(got, "\n"), func(line string) bool { return line == "" || strings.HasPrefix(line, "ready ") })
+	slices.Sort(lines[max(len(lines)-2, 0):]) // answer and outcome come in any order
 	if !slices.Equal(lines, want) {
 		t.Errorf("got %q, want %q", lines, want)
 	}

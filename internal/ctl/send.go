@@ -16,6 +16,8 @@ import (
 const sendWindow = 100
 
 type sendOptions struct {
+	contentType, replyTo string // empty: none
+
 	address    string
 	link       string // target of the link; empty is the anonymous terminus
 	body       []byte
@@ -76,7 +78,7 @@ BODY is one data section; "-" reads it from standard input. Exit status 1 says t
 			if o.properties, err = parseProperties(properties); err != nil {
 				return err
 			}
-			if err := onWire("send", append([]string{o.address, o.link}, properties...)...); err != nil {
+			if err := onWire("send", append([]string{o.address, o.link, o.contentType, o.replyTo}, properties...)...); err != nil {
 				return err
 			}
 			return r.send(c.Context(), o)
@@ -86,6 +88,8 @@ BODY is one data section; "-" reads it from standard input. Exit status 1 says t
 	c.Flags().StringVar(&o.link, "link", "", "attach to this `TARGET` instead of the anonymous terminus")
 	c.Flags().BoolVar(&o.settled, "settled", false, "send settled: there is no outcome")
 	c.Flags().StringArrayVar(&properties, "property", nil, "application property `K=V` (may be repeated)")
+	c.Flags().StringVar(&o.contentType, "content-type", "", "`TYPE` of the body: application/json for the relay, application/cbor for Rembus")
+	c.Flags().StringVar(&o.replyTo, "reply-to", "", "`ADDRESS` for answers, where a routectl recv waits")
 	c.Flags().DurationVar(&o.timeout, "timeout", time.Minute, "wait this long for each outcome")
 	return c
 }
@@ -234,9 +238,15 @@ func (o *sendOptions) message() *amqp.Message {
 	if body == nil {
 		body = []byte{}
 	}
-	to := o.address
+	p := &amqp.MessageProperties{To: &o.address}
+	if o.contentType != "" {
+		p.ContentType = &o.contentType
+	}
+	if o.replyTo != "" {
+		p.ReplyTo = &o.replyTo
+	}
 	return &amqp.Message{
-		Properties:            &amqp.MessageProperties{To: &to},
+		Properties:            p,
 		ApplicationProperties: o.properties,
 		Data:                  [][]byte{body},
 	}
