@@ -3,6 +3,7 @@ package app
 import (
 	"errors"
 	"slices"
+	"strings"
 )
 
 // faults are what is wrong with a configuration, each once, in the order of their finding: who mends one wants to know of the others.
@@ -40,6 +41,17 @@ func Each(err error) []error {
 	var all []error
 	for _, e := range several.Unwrap() {
 		all = append(all, Each(e)...)
+	}
+	return all
+}
+
+// unused names settings that are allowed and do nothing, for want of another.
+func (c *Config) unused() (all []string) {
+	if c.Relay.Keys != "" && !c.HTTP.on() {
+		all = append(all, "relay.keys has no effect without an HTTP listener: give --http or http.listen")
+	}
+	if n := &c.NATS; c.Components.File == "" && (n.Listen != "" || strings.Contains(n.URL, "://")) {
+		all = append(all, "nats has no effect without components: give components.file")
 	}
 	return all
 }

@@ -56,3 +56,15 @@ tables: [bad.yaml, unexpected.yaml, nowhere.yaml]`, []string{
 		t.Errorf("an error with words of its own is taken apart: %v", got)
 	}
 }
+
+func TestSettingsWithoutEffectAreNamed(t *testing.T) {
+	var c Config
+	c.Relay.Keys, c.NATS.URL = "keys.json", "embedded://127.0.0.1:4222"
+	if got := c.unused(); len(got) != 2 {
+		t.Errorf("got %q, want the relay and NATS", got)
+	}
+	c.HTTP.Listen, c.Components.File = "127.0.0.1:8080", "components.yaml"
+	if got := c.unused(); got != nil {
+		t.Errorf("with a listener and components: got %q, want nothing", got)
+	}
+}

@@ -193,6 +193,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	ctx, a.cancel = context.WithCancel(context.Background())
 	a.running.Go(func() { a.files.watch(ctx) })
 	a.running.Go(func() { a.secret.watch(ctx) })
+	for _, text := range c.unused() {
+		log.Warn(text)
+	}
 	a.ready.Store(true)
 	log.Info("ready", "name", name, "node", id, "version", Version, "rows", a.table.Snapshot().Len(), "listeners", len(lines))
 	for _, l := range lines {

@@ -105,7 +105,7 @@ func (s *Server) serve(nc net.Conn) {
 	if s.o.TLS != nil {
 		t := tls.Server(nc, s.o.TLS)
 		if err := t.HandshakeContext(s.ctx); err != nil {
-			s.o.Log.Debug("grpc: handshake", "remote", nc.RemoteAddr().String(), "error", err)
+			s.o.Log.Info("grpc: the handshake of TLS failed", "from", nc.RemoteAddr().String(), "error", err)
 			return
 		}
 		x := t.ConnectionState()
