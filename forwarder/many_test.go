@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -109,6 +110,7 @@ func (p *plain) receive(addresses []string, up func()) {
 func (p *plain) send(n int, payloads [][]byte, turn int) {
 	p.in = make([]byte, 0, 256<<10)
 	p.put((&wire.Attach{Name: "s", Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{}, HasInitialDeliveryCount: true}).Append)
+	tag := make([]byte, 4)
 	sent, settled, most, window := uint32(0), 0, uint32(0), uint32(0)
 	for body := p.next(); body != nil; body = p.next() {
 		switch code, _, _ := wire.PeekDescriptor(body); code {
@@ -127,7 +129,7 @@ func (p *plain) send(n int, payloads [][]byte, turn int) {
 			}
 		}
 		for ; !p.hasMore() && sent < uint32(n) && int32(most-sent) > 0 && int32(window-sent) > 0; sent++ {
-			tag := binary.BigEndian.AppendUint32(nil, sent)
+			binary.BigEndian.PutUint32(tag, sent)
 			t := wire.Transfer{DeliveryID: sent, HasDeliveryID: true, Tag: tag, HasTag: true, HasMessageFormat: true}
 			p.out = wire.AppendTransferFrame(p.out, 0, &t, payloads[turn])
 			turn = (turn + (len(payloads)*5/13 | 1)) % len(payloads)
@@ -143,7 +145,28 @@ func BenchmarkManyAddresses(b *testing.B) {
 }
 
 func benchmarkMany(b *testing.B, many int) {
-	const ends = 16
+	send := prepareMany(b, 16, many)
+	b.ReportAllocs()
+	b.ResetTimer()
+	send(b.N)
+	b.StopTimer()
+}
+
+func TestNoAllocationPerMessageToManyAddresses(t *testing.T) {
+	const n = 100_000
+	send := prepareMany(t, 2, 100)
+	send(n / 10)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	send(n)
+	runtime.ReadMemStats(&after)
+	if per := float64(after.Mallocs-before.Mallocs) / n; per > allocationsAllowed {
+		t.Errorf("%.2f allocations a message", per)
+	}
+}
+
+// prepareMany attaches so many receiving connections to the addresses; send has as many others send about n messages in all.
+func prepareMany(b testing.TB, ends, many int) (send func(n int)) {
 	r := start(b, forwarder.Options{})
 	names, payloads := make([][]string, ends), make([][]byte, many)
 	for i := range many {
@@ -160,12 +183,11 @@ func benchmarkMany(b *testing.B, many int) {
 		running.Go(func() { p.receive(names[i], attached.Done) })
 	}
 	attached.Wait()
-	b.ReportAllocs()
-	b.ResetTimer()
-	for i := range ends {
-		p := dialPlain(b, r, fmt.Sprint("sender ", i))
-		over.Go(func() { p.send(b.N/ends+1, payloads, i*many/ends) })
+	return func(n int) {
+		for i := range ends {
+			p := dialPlain(b, r, fmt.Sprint("sender ", i))
+			over.Go(func() { p.send(n/ends+1, payloads, i*many/ends) })
+		}
+		over.Wait()
 	}
-	over.Wait()
-	b.StopTimer()
 }
