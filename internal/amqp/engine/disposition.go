@@ -105,9 +105,7 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 			return nil
 		}
 		s.unsettledOut.each(d.First, d.Last, func(id uint32, out *OutDelivery) {
-			if s.held > 1 {
-				s.lookAhead(id)
-			}
+			s.lookAhead(id)
 			s.outcome(id, out, kind, d.State, d.Settled)
 		})
 		return nil
@@ -129,12 +127,12 @@ func (c *Conn) progress(s *Session, d *wire.Disposition, kind wire.StateKind) {
 }
 
 // lookAhead asks for the deliveries that are likely to end soon after one, and for their links: they were sent a while ago, and where there are
-// many links they are not in the processor's cache any more.
+// many in flight they are not in the processor's cache any more.
 func (s *Session) lookAhead(id uint32) {
 	const around = 112 // a delivery lies within something of its owner's, which that looks at next
 	w := &s.unsettledOut
 	prefetch.Bytes(w.ring[(id+12)&w.mask()].v, around)
-	if d := w.ring[(id+6)&w.mask()].v; d != nil {
+	if d := w.ring[(id+6)&w.mask()].v; d != nil && s.held > 1 {
 		prefetch.Start(d.link)
 	}
 }
