@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
 // measured is how much CPU of the router and time passes while f runs, after it ran for a moment.
@@ -25,12 +28,16 @@ func measured(r *router, duration time.Duration, f func() (bool, error), count *
 }
 
 // echo sends back what it reads, on every connection.
-func echo() {
+func echo(kind string) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return
 	}
 	fmt.Println("ready http://" + ln.Addr().String())
+	if kind == "ws" {
+		http.Serve(ln, http.HandlerFunc(echoMessages))
+		return
+	}
 	for {
 		nc, err := ln.Accept()
 		if err != nil {
@@ -49,9 +56,25 @@ func echo() {
 	}
 }
 
+// echoMessages sends back the messages of a WebSocket.
+func echoMessages(w http.ResponseWriter, r *http.Request) {
+	nc, already := websocket.Gate{}.Upgrade(w, r)
+	if nc == nil {
+		return
+	}
+	c := websocket.New(nc, already, false, websocket.Options{})
+	defer c.End(0, "")
+	for m, _, err := c.Next(); err == nil; m, _, err = c.Next() {
+		c.Lock()
+		c.Append(m.Text, m.Data)
+		c.Flush()
+		c.Unlock()
+	}
+}
+
 // measureEcho says what a read and a write cost on this machine now: a request one at a time is at least two of each.
 func measureEcho(duration time.Duration) error {
-	r, err := startEcho()
+	r, err := startEcho("tcp")
 	if err != nil {
 		return err
 	}

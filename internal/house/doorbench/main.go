@@ -31,10 +31,10 @@ func main() {
 	idle := flag.Int("idle", 10_000, "idle connections")
 	only := flag.String("only", "", "the first letters of what is measured")
 	profile := flag.Bool("wait", false, "wait before the router is stopped")
-	yardstick := flag.Bool("echo", false, "be the echo that the router is compared with")
+	yardstick := flag.String("echo", "", "be the echo that the router is compared with: tcp or ws")
 	flag.Parse()
-	if *yardstick {
-		echo()
+	if *yardstick != "" {
+		echo(*yardstick)
 		return
 	}
 	lines, ok := map[string]func() []line{
@@ -74,13 +74,13 @@ func startRouter(program string) (*router, error) {
 }
 
 // startEcho starts this program as the yardstick: a process that sends back what it reads.
-func startEcho() (*router, error) {
+func startEcho(kind string) (*router, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	r := &router{}
-	return r, r.start(self, "-echo")
+	return r, r.start(self, "-echo", kind)
 }
 
 // start starts a program and waits for the address that it says it is ready at.

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -22,7 +21,7 @@ func meshLines(program string, duration time.Duration) []line {
 		{what: "publish of 100 bytes to 16 subscribers: CPU of a copy", unit: "µs", goal: 1, besideUnit: "copies/s", start: startMesh, of: func(r *router) (float64, float64, error) {
 			return publishes(r, 16, duration)
 		}},
-		{what: "request and answer, beyond an echo of the same bytes: median", unit: "µs", goal: 60, besideUnit: "µs the echo", start: startMesh, of: func(r *router) (float64, float64, error) {
+		{what: "request and answer, beyond a WebSocket echo: median", unit: "µs", goal: 60, besideUnit: "µs the echo", start: startMesh, of: func(r *router) (float64, float64, error) {
 			return asks(r, duration)
 		}},
 		{what: "10000 topics known at the third router of a line", unit: "s", goal: 1, besideUnit: "ms of CPU of the three", start: startMesh, of: func(r *router) (float64, float64, error) {
@@ -173,16 +172,16 @@ func publishes(r *router, n int, duration time.Duration) (perCopy, perSecond flo
 
 // asks compares a request through the router, and an echo of the same bytes without it, one after the other in turn.
 func asks(r *router, duration time.Duration) (beyond, echo float64, err error) {
-	yard, err := startEcho()
+	yard, err := startEcho("ws")
 	if err != nil {
 		return 0, 0, err
 	}
 	defer yard.stop()
-	nc, err := net.Dial("tcp", yard.addr)
+	echoed, err := dial(yard.addr, "/")
 	if err != nil {
 		return 0, 0, err
 	}
-	defer nc.Close()
+	defer echoed.nc.Close()
 	exposer, err := newComponent(r, "exposer")
 	if err != nil {
 		return 0, 0, err
@@ -205,7 +204,6 @@ func asks(r *router, duration time.Duration) (beyond, echo float64, err error) {
 		}
 	}()
 	frame := append(cborText([]byte{0x85, 2, 0x48, 0, 0, 0, 0, 0, 0, 0, 0}, "m"), 0xf6, 0x81, 1)
-	buf := make([]byte, len(frame)+6)
 	var direct, through []time.Duration
 	for end := time.Now().Add(duration); time.Now().Before(end); {
 		began := time.Now()
@@ -213,8 +211,9 @@ func asks(r *router, duration time.Duration) (beyond, echo float64, err error) {
 			return 0, 0, err
 		}
 		between := time.Now()
-		if _, err = nc.Write(buf); err == nil {
-			_, err = io.ReadFull(nc, buf)
+		echoed.addBinary(frame)
+		if err = echoed.flush(); err == nil {
+			err = echoed.read(func([]byte) {})
 		}
 		if err != nil {
 			return 0, 0, err
