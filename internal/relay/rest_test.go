@@ -3,6 +3,7 @@ package relay
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,12 @@ func newResting(t *testing.T) (h *harness, s, c *testPeer) {
 }
 
 func TestAnswersToTheLastOpGoWithWhatComesNext(t *testing.T) {
-	_, s, c := newResting(t)
+	h, s, c := newResting(t)
+	answered := func() { // an op is written before it is answered: a quick peer may come in between
+		h.eventually("the answers are in their lines", func() bool {
+			return !slices.ContainsFunc(h.b.all(), func(c *Conn) bool { return c.pending.Load() > 0 })
+		})
+	}
 	for range 2 {
 		c.send(`[{"op":"head","topic":"t","id":"1","ref":"h"},{"op":"body","topic":"t","id":"1","done":true,"ref":"b"}]`)
 		head := s.next()
@@ -27,10 +33,12 @@ func TestAnswersToTheLastOpGoWithWhatComesNext(t *testing.T) {
 			head = s.next()
 		}
 		s.expect(`[{"op":"body","topic":"t","id":"1","from":"$","done":true}]`)
+		answered()
 		_, from, _ := strings.Cut(string(head), `"from":"`)
 		s.send(`[{"op":"body","topic":"t","id":"1","to":"` + from[:addressLength] + `","data":1,"done":true,"ref":"r"}]`)
 		c.expect(`[{"op":"head:ok","topic":"t","id":"1","ref":"h"},{"op":"body:ok","topic":"t","id":"1","ref":"b"}]`,
 			`[{"op":"body","topic":"t","id":"1","data":1,"done":true}]`)
+		answered()
 	}
 	s.send(`[{"op":"unserve","topic":"t","ref":"u"}]`)
 	s.expect(`[{"op":"body:ok","topic":"t","id":"1","ref":"r"}]`, `[{"op":"unserve:ok","topic":"t","ref":"u"}]`)
