@@ -581,7 +581,15 @@ func TestRolesFollowNamesOfTopics(t *testing.T) {
 	c.send(`[{"op":"head","topic":"a","id":"1","ref":"1"}]`)
 	s.expect(roleIs("a", "active"), `[{"op":"head","topic":"a","id":"1","from":"$"}]`)
 	s.send(`[{"op":"unserve","topic":"b","ref":"u"}]`)
-	s.expect(`[{"op":"unserve:ok","topic":"b","ref":"u"}]`, roleIs("a", "none"))
+	reply, role := `[{"op":"unserve:ok","topic":"b","ref":"u"}]`, roleIs("a", "none")
+	switch first := s.next(); { // the role is another topic's, and comes from the table's changes: before the reply or behind it
+	case fits(t, first, reply):
+		s.expect(role)
+	case fits(t, first, role):
+		s.expect(reply)
+	default:
+		t.Fatalf("got %s, want %s or %s", first, reply, role)
+	}
 	s.quiet()
 }
 
