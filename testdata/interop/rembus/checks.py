@@ -76,7 +76,9 @@ async def calls():
     await b.close()
     while True:
         try:
-            await a.rpc("add", 1, 2, target="b")
+            await asyncio.wait_for(asyncio.shield(a.rpc("add", 1, 2, target="b")), 2)
+        except asyncio.TimeoutError:
+            pass  # it was sent to b before the router saw the close: nobody answers that
         except Failed as e:
             if e.status == 46:
                 break
