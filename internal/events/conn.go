@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -61,12 +62,13 @@ type conn struct {
 	// Guarded by Router.mu.
 	subscriptions int
 	record        *record
+	missed        int64 // when the first event came that was not queued for it any more; 0 is none
 
 	mu     sync.Mutex // guards what follows, and the writing side of ws
 	out    outbox
 	listed bool // on somebody's list of what is to be flushed
 	slow   bool // past the soft limit; it is over when half of that is gone
-	over   bool // past the hard limit: it gets nothing more
+	over   bool // past the hard limit, or leaving: it gets nothing more
 
 	closing bool // it is closed when all is written
 }
@@ -114,6 +116,7 @@ func (c *conn) push(frame []byte, at int64, d *dirty) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
+		c.missed = cmp.Or(c.missed, at)
 		return
 	}
 	c.out.push(frame, at)

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -80,10 +81,7 @@ func (c *conn) leave(why error) {
 	c.yield()
 	rec, now := c.record, r.now()
 	rec.conn, rec.since = nil, now
-	point, stopping := undelivered, r.stopping
-	if point == 0 {
-		point = max(now, r.last+1)
-	}
+	point, stopping := cmp.Or(undelivered, c.missed, max(now, r.last+1)), r.stopping
 	if had > 0 {
 		r.points.keep(c.key, point, now)
 	} else if before := r.points.at(c.key, now); before != 0 { // one that has subscribed to nothing goes on where it was before

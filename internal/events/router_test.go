@@ -577,6 +577,24 @@ func TestE22TheRestartPointOutlivesAFalseStart(t *testing.T) {
 	})
 }
 
+// A component that is leaving gets nothing more, and has its subscriptions a moment longer.
+func TestE22TheRestartPointHasWhatCameWhileItLeft(t *testing.T) {
+	inWorld(t, Options{}, func(w *world) {
+		a, c := w.join("A", "req/T"), w.join("C")
+		w.r.mu.Lock()
+		leaving := w.r.records["A"].conn
+		w.r.mu.Unlock()
+		leaving.mu.Lock()
+		leaving.over = true
+		leaving.mu.Unlock()
+		c.say(request("1", "T"), request("2", "T"))
+		a.cut()
+		a = w.join("A")
+		a.say(subscribe("req/T", `"restart"`))
+		a.wants("subscribed req/T +2", "1 replay", "2 replay")
+	})
+}
+
 // What was queued and not handed over is before the restart point, and comes again.
 func TestE22TheRestartPointHasWhatWasNotHandedOver(t *testing.T) {
 	inWorld(t, Options{}, func(w *world) {
