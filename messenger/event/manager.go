@@ -85,7 +85,8 @@ type handler struct {
 	handle         Handler
 
 	// Of the session's goroutine: where it goes on.
-	last     string          // the time of the last event that was handled
+	asked    bool            // it has subscribed before
+	last     string          // the time of the last event that was handled, or of the welcome where nothing was to be replayed
 	finished map[string]bool // the ids handled at that time: a replay from there has them again
 }
 

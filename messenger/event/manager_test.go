@@ -1,6 +1,7 @@
 package event_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +34,21 @@ type place struct {
 	net.Listener
 	mu    sync.Mutex
 	conns []net.Conn
+
+	losing atomic.Bool // the next event is written, and its connection breaks before it arrives
+}
+
+// lossy is a connection of a place.
+type lossy struct {
+	net.Conn
+	p *place
+}
+
+func (c lossy) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte(`"op":"event"`)) && c.p.losing.Swap(false) {
+		return len(b), c.Conn.(*net.TCPConn).CloseWrite()
+	}
+	return c.Conn.Write(b)
 }
 
 func (p *place) Accept() (net.Conn, error) {
@@ -39,7 +56,7 @@ func (p *place) Accept() (net.Conn, error) {
 	p.mu.Lock()
 	p.conns = append(p.conns, c)
 	p.mu.Unlock()
-	return c, err
+	return lossy{c, p}, err
 }
 
 func (p *place) cut() {
@@ -162,6 +179,31 @@ func TestACutConnectionLosesNothing(t *testing.T) {
 	}
 	if got := got(t, all); !slices.Equal(got, want) {
 		t.Errorf("got %v", got)
+	}
+}
+
+// The router holds for delivered what its socket took; a manager knows better, before its first event too.
+func TestAFirstEventThatIsLostOnItsWayComesAgain(t *testing.T) {
+	for _, how := range []string{"live", "replayed"} {
+		t.Run(how, func(t *testing.T) {
+			p := startPlace(t, events.Options{})
+			a, seen := manager(t, event.Options{URL: p.url, Name: "A"}), make(chan string, 2)
+			a.Request("T", func(_ context.Context, e *event.Event) (*event.Response, error) {
+				seen <- e.ID
+				return nil, nil
+			})
+			p.losing.Store(true)
+			if how == "live" {
+				p.run(a)
+				put(t, p, "first")
+			} else {
+				put(t, p, "first")
+				p.run(a)
+			}
+			if id := got(t, seen); id != "first" || p.losing.Load() {
+				t.Errorf("got %q; still to be lost: %v", id, p.losing.Load())
+			}
+		})
 	}
 }
 

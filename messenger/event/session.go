@@ -17,6 +17,7 @@ type frame struct {
 	Op, Code, Message, Type, Direction, ID, Time, Check, Via string
 	Ref                                                      string
 	Replay                                                   bool
+	Replaying                                                int
 	Data, Context                                            json.RawMessage
 	Response                                                 *Response
 }
@@ -43,36 +44,39 @@ func (m *Manager) session(ctx context.Context) error {
 	defer stop()
 	defer c.End(websocket.Normal, "")
 	defer m.disconnected()
-	if err := m.hello(c); err != nil {
-		return err
-	}
-	return m.read(ctx, c)
-}
-
-func (m *Manager) hello(c *websocket.Conn) error {
-	b, err := json.Marshal(map[string]any{"op": "hello", "name": m.o.Name, "protocol": 1, "restart": orSelf(m.o.Restart)})
+	welcomed, err := m.hello(c)
 	if err != nil {
 		return err
+	}
+	m.subscribe(c)
+	return m.read(ctx, c, welcomed)
+}
+
+// hello takes the component's name, and gives the Router's time of that.
+func (m *Manager) hello(c *websocket.Conn) (welcomed string, err error) {
+	b, err := json.Marshal(map[string]any{"op": "hello", "name": m.o.Name, "protocol": 1, "restart": orSelf(m.o.Restart)})
+	if err != nil {
+		return "", err
 	}
 	write(c, b)
 	f, err := next(c)
 	switch {
 	case err != nil:
-		return err
+		return "", err
 	case f.Op == "error" && f.Code == "name_in_use":
-		return errors.New(f.Message)
+		return "", errors.New(f.Message)
 	case f.Op != "welcome":
-		return fmt.Errorf("%w: %s: %s", errRefused, f.Code, f.Message)
+		return "", fmt.Errorf("%w: %s: %s", errRefused, f.Code, f.Message)
 	}
+	return f.Time, nil
+}
+
+func (m *Manager) subscribe(c *websocket.Conn) {
 	if len(m.shareable) > 0 {
 		say(c, map[string]any{"op": "types", "ref": refTypes, "shareable": m.shareable})
 	}
 	for _, h := range m.handlers {
-		from := h.last
-		if from == "" {
-			from = "restart"
-		}
-		say(c, map[string]any{"op": "subscribe", "ref": h.direction + " " + h.typ, "type": h.typ, "direction": h.direction, "from_time": from})
+		say(c, h.subscription())
 	}
 	m.mu.Lock()
 	m.conn = c
@@ -80,7 +84,22 @@ func (m *Manager) hello(c *websocket.Conn) error {
 		close(m.ready)
 	}
 	m.mu.Unlock()
-	return nil
+}
+
+func (h *handler) ref() string { return h.direction + " " + h.typ }
+
+// subscription asks for what the handler has not had. The Router's restart point serves only the first time: it moves past what a socket took,
+// read or not. So a handler whose first replay was lost on its way asks for the whole window.
+func (h *handler) subscription() map[string]any {
+	s := map[string]any{"op": "subscribe", "ref": h.ref(), "type": h.typ, "direction": h.direction}
+	switch {
+	case h.last != "":
+		s["from_time"] = h.last
+	case !h.asked:
+		s["from_time"] = "restart"
+	}
+	h.asked = true
+	return s
 }
 
 func orSelf(restart string) string {
@@ -108,7 +127,7 @@ func next(c *websocket.Conn) (f frame, err error) {
 }
 
 // read takes what the Router says. Events are handled here, one after another.
-func (m *Manager) read(ctx context.Context, c *websocket.Conn) error {
+func (m *Manager) read(ctx context.Context, c *websocket.Conn, welcomed string) error {
 	wanted := len(m.handlers)
 	for {
 		f, err := next(c)
@@ -119,6 +138,11 @@ func (m *Manager) read(ctx context.Context, c *websocket.Conn) error {
 		case "event":
 			m.event(ctx, &f)
 		case "subscribed":
+			for _, h := range m.handlers {
+				if h.ref() == f.Ref && h.last == "" && f.Replaying == 0 {
+					h.last, h.finished = welcomed, map[string]bool{}
+				}
+			}
 			if wanted--; wanted == 0 {
 				m.mu.Lock()
 				close(m.ready)
