@@ -113,6 +113,7 @@ limits:
   softQueueBytes: 16MiB
   hardQueue: 5000                   # more of what nothing holds back (taps, pre-settled beside quicker hops) are dropped, and counted
   hardQueueBytes: 64MiB
+  spool: 4GiB                       # files in $TMPDIR for large messages that would hold up other links of their session; 0: none
   connections: 10000                # of clients; one more is told so and closed
   connectionsPerHost: 0             # of one address; 0: no limit of its own
   sessions: 1024                    # of a connection

@@ -15,7 +15,7 @@ func (ln *line) check(at int64) {
 	var over []*Copy
 	if ln.queue.n > 0 && at >= ln.earliest {
 		over = ln.takeOut(over, func(cp *Copy) bool {
-			if cp.expires > at || ln.sending != nil && (cp.in.until == 0 || cp.in.until > at) {
+			if cp.expires > at || ln.heldUp(cp, at) && (cp.in.until == 0 || cp.in.until > at) {
 				return false
 			}
 			cp.late(at)
@@ -27,6 +27,11 @@ func (ln *line) check(at int64) {
 	ln.checkOverdue(at)
 	ln.unlock()
 	ln.n.settle(over)
+}
+
+// heldUp tells whether a large message is why a copy is not sent yet: its timeout begins when that has left.
+func (ln *line) heldUp(cp *Copy, at int64) bool {
+	return ln.sending != nil || at-ln.freeAt < int64(cp.planned().timeout)
 }
 
 // postpone puts a copy among those to be tried again. Called under the lock.

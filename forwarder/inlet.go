@@ -203,6 +203,9 @@ func (c *conn) attachSender(l *engine.Link) {
 	if in.limited {
 		c.n.watchLimited(in)
 	}
+	if len(c.streams) > 0 {
+		c.rewindow(l.Session())
+	}
 	in.look()
 }
 
@@ -638,8 +641,8 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 		f.mark(cp.in.Tag())
 	}
 	t := cp.had().tail
-	if cp.line.sending == t {
-		cp.line.sending = nil
+	if t != nil && cp.line.sending == t {
+		cp.line.sending, cp.line.freeAt = nil, c.clock()
 	}
 	if t != nil && cp.timed { // its time with the receiver begins
 		cp.answerBy = c.clock() + int64(c.n.options.FanOutTimeout)

@@ -71,6 +71,7 @@ type traffic struct {
 	scratch  []byte    // for headers, and what of a replay is next
 	redo     *replayed // of it, what was sent last
 	sending  *tail     // of a large message that is on its way: what is behind it waits
+	freeAt   int64     // Unix nanoseconds: when the last of those had left
 
 	fullSince int64           // over the soft limit since then; 0 it is not
 	seen      uint64          // sent, at the last tick

@@ -262,6 +262,9 @@ func newMemory() *delivery {
 // recycle gives the memory back. Nothing may point to the delivery or its copies any more. Called under the lock of d.conn.
 func (d *delivery) recycle() {
 	c := d.conn
+	if s := d.stream; s != nil && s.overflow != nil {
+		s.stop(false)
+	}
 	clear(d.copies)
 	if d.copies = d.copies[:0]; cap(d.copies) > 64 {
 		d.copies = d.one[:0]

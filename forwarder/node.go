@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/spool"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -45,6 +46,7 @@ type Options struct {
 	IdleLink        time.Duration // how long the link to a hop's target is kept without traffic; 0 is a minute
 	MaxFrame        uint32        // bytes; 0 is 64 KiB
 	MaxMessage      uint64        // bytes; 0 is no limit: a large message cuts through
+	Spool           int64         // bytes of temporary files for large messages that would hold up other links; 0 is 4 GiB, less than 16 MiB none
 	Version         string        // told to peers
 	Access          Access        // who may come in; SetAccess changes it
 	Hops            Hops          // how hops are dialled; SetHops changes it
@@ -86,6 +88,9 @@ func (o Options) withDefaults() Options {
 	if o.IdleLink == 0 {
 		o.IdleLink = time.Minute // a wildcard row can name a great many targets
 	}
+	if o.Spool == 0 {
+		o.Spool = 4 << 30
+	}
 	if o.ID == "" {
 		o.ID = NewID()
 	}
@@ -123,6 +128,7 @@ type Node struct {
 	pruned  atomic.Uint64 // times that peers were given up: plans that point to their lines are made anew
 
 	alarms  alarms
+	spool   spool.Store
 	replies replies
 
 	doorPlan *plan
@@ -176,6 +182,7 @@ func New(core *admin.Core, o Options) *Node {
 		rows: rowCounts{of: map[uint64]*rowCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
 	}
 	n.stamps.Store(firstStamp())
+	n.spool.Limit = o.Spool
 	n.guard = amqp.NewGuard()
 	n.replies.init()
 	n.access.Store(newAccess(o.Access))

@@ -14,7 +14,7 @@ import (
 //
 // Its sender may be ahead of the slowest copy that counts by streamRoom: the window of its session is narrowed to that. Where it is further
 // ahead in spite of it (what was on its way when it was told), its connection is not read for a while. An optional copy that lags by more
-// is aborted, and so is any that takes nothing for Options.StalledAfter.
+// is aborted, and so is any that takes nothing for Options.StalledAfter. overflow.go keeps the window open for the session's other links.
 const (
 	streamFrom = 1 << 20
 	streamRoom = 4 << 20  // of all streams of a session
@@ -39,7 +39,9 @@ type stream struct {
 	verdict *Outcome  // the outcome, told when all of it has come
 	arrived bool      // whole, for who holds that lock
 
-	fullAt atomic.Int64 // Unix nanoseconds: since then the sender may send nothing for want of room; 0 it may
+	fullAt atomic.Int64 // Unix nanoseconds: since then the rest waits for room, at the sender or in overflow; 0 it does not
+
+	overflow *overflow // nil: none; set once, under both the lock of c and mu
 
 	mu     sync.Mutex // a leaf; guards what follows
 	first  []byte     // Message.Payload
@@ -160,6 +162,15 @@ func (s *stream) add(p []byte, last bool, at int64) (attend bool) {
 		s.owed = !last
 		return false // nobody gets it
 	}
+	if s.overflow != nil {
+		s.overflow.add(p, last, at)
+		return false
+	}
+	return s.extend(p, last, at)
+}
+
+// extend is add for what copies may take at once. Called under the mutex.
+func (s *stream) extend(p []byte, last bool, at int64) (attend bool) {
 	before := s.end
 	for len(p) > 0 {
 		n := s.end - s.base
@@ -185,6 +196,7 @@ func (s *stream) add(p []byte, last bool, at int64) (attend bool) {
 
 // letGo lets go of what all copies have, and says whether the sender can go on by it. Called under the mutex.
 func (s *stream) letGo() (room bool) {
+	s.overflow.look()
 	if len(s.tails) == 0 && (s.dead || s.whole && s.made) {
 		for _, c := range s.chunks {
 			chunks.Put(c)
@@ -215,13 +227,16 @@ func (s *stream) letGo() (room bool) {
 	}
 	s.freed += max(pace-s.pace, 0)
 	s.pace = pace
-	return !s.whole && s.freed > 0 && (s.freed >= streamRoom/8 || s.fullAt.Load() != 0)
+	return !s.whole && s.overflow == nil && s.freed > 0 && (s.freed >= streamRoom/8 || s.fullAt.Load() != 0)
 }
 
-// held is how far the sender is ahead.
+// held is how far the sender is ahead: of the copies, or of the spool.
 func (s *stream) held() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.overflow != nil {
+		return s.overflow.inMemory
+	}
 	return s.end - s.pace
 }
 
@@ -232,6 +247,10 @@ func (c *conn) rewindow(session *engine.Session) {
 		if s.session == session {
 			streams++
 			h := s.held()
+			if held+h >= overflowFrom && s.overflow == nil && session.Receivers() > 1 {
+				s.beginOverflow()
+				h = s.held()
+			}
 			held += h
 			frame = max(frame, s.frame)
 			if h > streamMost {
@@ -264,9 +283,11 @@ func (s *stream) mayCome(may bool, at int64) {
 	full := s.fullAt.Load()
 	switch {
 	case may && full != 0:
-		s.fullAt.Store(0)
 		s.mu.Lock()
-		s.cameAt = at
+		if s.overflow == nil || s.overflow.bytes == 0 {
+			s.fullAt.Store(0)
+			s.cameAt = at
+		}
 		s.mu.Unlock()
 	case !may && full == 0:
 		s.fullAt.Store(at)
@@ -353,10 +374,15 @@ func (s *stream) attend() {
 		}
 	}
 	if tell {
-		s.c.lock()
-		s.c.rewindow(s.session)
-		s.c.release()
+		s.tellRoom()
 	}
+}
+
+// tellRoom lets the sender go on as far as it may now. Called without a lock.
+func (s *stream) tellRoom() {
+	s.c.lock()
+	s.c.rewindow(s.session)
+	s.c.release()
 }
 
 // makeTails gives each copy its place. Called under the lock of c, before an outlet has any.
@@ -633,6 +659,7 @@ func tooLarge() Outcome {
 func (s *stream) check(at int64) (over bool) {
 	var stalled []*tail
 	s.mu.Lock()
+	s.overflow.look() // others may have left room in the spool
 	waitedFor := false
 	for _, t := range s.tails {
 		waitedFor = waitedFor || t.begun

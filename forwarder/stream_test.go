@@ -526,16 +526,8 @@ func TestAHeldStreamHoldsItsSessionAlone(t *testing.T) {
 		free, _ = session.Attach(engine.AttachOptions{Name: "free", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
 			Source: &wire.Source{}, Target: &wire.Target{Address: "free", HasAddress: true}})
 	})
-	for range 100 {
-		y := &dispatch{}
-		y.out.Context = y
-		payload, _ := body("", 10).Append(nil)
-		s.until("credit", func() bool { return free.Send(&y.out, false, 0, nil, payload) != engine.Refused })
-		if got := s.outcome(y); got != "accepted" {
-			t.Fatal(got)
-		}
-	}
-	if x.at > 60*mib {
+	s.passes(free)
+	if x.at > 60*mib || r.node.Counters()["spoolBytes"] > 0 {
 		t.Errorf("%d bytes were taken of a message that nobody takes", x.at)
 	}
 }
@@ -590,6 +582,7 @@ func streams(t *testing.T, script []byte) {
 	}
 	receivers := []*witness{receive(0, false), receive(1, false), receive(2, true), receive(3, true)}
 	senders := []*hand{r.send("q"), r.send("q", modeSecond)}
+	senders[1].sibling()
 	tales := make([]*tale, len(senders))
 	for n, b := range script {
 		i, arg := int(b>>3)%len(senders), int(b>>4)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/spool"
 )
 
 // Config is the router's configuration. The yaml names are the keys of router.yaml.
@@ -102,11 +103,20 @@ type Limits struct {
 	HardQueue       int      `yaml:"hardQueue"`
 	HardQueueBytes  Size     `yaml:"hardQueueBytes"`
 	DeliveryTimeout Duration `yaml:"deliveryTimeout"`
+	Spool           *Size    `yaml:"spool"` // nil is the default, zero none
 
 	Connections        int `yaml:"connections"`        // of clients
 	ConnectionsPerHost int `yaml:"connectionsPerHost"` // of one address
 	Sessions           int `yaml:"sessions"`           // of a connection
 	Links              int `yaml:"links"`              // of a connection
+}
+
+// spool is the limit as forwarder.Options has it.
+func (l *Limits) spool() int64 {
+	if l.Spool == nil {
+		return 0
+	}
+	return max(int64(*l.Spool), 1)
 }
 
 // Duration is a time, written as 30s or 500ms.
@@ -506,6 +516,9 @@ func (c *Config) validateLimits() error {
 	}
 	if l.MaxFrame != 0 && (l.MaxFrame < 512 || l.MaxFrame > 16<<20) {
 		all.add(c.at("limits.maxFrame", fmt.Errorf("%d is out of range: 512 to 16MiB", l.MaxFrame)))
+	}
+	if l.Spool != nil && *l.Spool != 0 && *l.Spool < spool.FileSize {
+		all.add(c.at("limits.spool", fmt.Errorf("%d is too little: 16MiB or more, or 0 for none", *l.Spool)))
 	}
 	all.add(c.validateQueues())
 	if l.DeliveryTimeout < 0 {

@@ -151,7 +151,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	a.node = forwarder.New(core, forwarder.Options{
 		Name: name, ID: id, LinkCredit: c.Limits.LinkCredit,
 		SoftQueue: c.Limits.SoftQueue, SoftQueueBytes: int(c.Limits.SoftQueueBytes),
-		HardQueue: c.Limits.HardQueue, HardQueueBytes: int(c.Limits.HardQueueBytes),
+		HardQueue: c.Limits.HardQueue, HardQueueBytes: int(c.Limits.HardQueueBytes), Spool: c.Limits.spool(),
 		DeliveryTimeout: time.Duration(c.Limits.DeliveryTimeout), MaxFrame: uint32(c.Limits.MaxFrame), MaxMessage: uint64(c.Limits.MaxMessage),
 		Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})

@@ -248,6 +248,7 @@ var (
 		"componentRequests":    {"component_requests_total", "HTTP requests that came for components.", prometheus.CounterValue, nil},
 		"componentEvents":      {"component_events_total", "Events that were taken: of HTTP requests, of components and of other brokers.", prometheus.CounterValue, nil},
 		"streamed":             {"messages_streamed_total", "Messages of more than 1 MiB, which are sent on while they come in.", prometheus.CounterValue, nil},
+		"spoolBytes":           {"spool_bytes", "Room in temporary files that large messages have, of limits.spool.", prometheus.GaugeValue, nil},
 		"aborted":              {"streams_aborted_total", "Messages of more than 1 MiB that their sender took back, or did not send to the end.", prometheus.CounterValue, nil},
 		"stalled":              {"streams_stalled_total", "Copies of messages of more than 1 MiB that were ended because their receiver took nothing.", prometheus.CounterValue, nil},
 		"behind":               {"receivers_behind_total", "Receivers that were detached because too many events waited.", prometheus.CounterValue, nil},

@@ -92,6 +92,9 @@ func (s *Session) newLink(name string, role wire.Role) *Link {
 		s.links = append(s.links, l)
 	}
 	s.held++
+	if role == RoleReceiver {
+		s.receivers++
+	}
 	names := s.c.namesOf(role)
 	if *names == nil {
 		*names = map[string]*Link{}
@@ -336,6 +339,9 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 	s.byHandle.remove(d.Handle)
 	s.links[l.handle] = nil
 	s.held--
+	if l.role == RoleReceiver {
+		s.receivers--
+	}
 	s.freeHandles = append(s.freeHandles, l.handle)
 	return nil
 }

@@ -31,6 +31,7 @@ type Session struct {
 	remoteHandleMax uint32
 	links           []*Link // by our handle; nil where it is free
 	held            int     // of links
+	receivers       int     // of those, the ones that we receive by
 	freeHandles     []uint32
 	byHandle        handles // by the peer's handle
 
@@ -204,6 +205,9 @@ func (s *Session) Begun() bool { return s.hasRemote }
 // Links is the number of links that the session has.
 func (s *Session) Links() int { return len(s.links) }
 
+// Receivers is the number of links that share the incoming window.
+func (s *Session) Receivers() int { return s.receivers }
+
 // End ends the session; err (which may be nil) goes to the peer.
 func (s *Session) End(err *SessionError) {
 	if s.ended {
@@ -254,7 +258,7 @@ func (s *Session) drop(why error) {
 			l.drop(why)
 		}
 	}
-	s.links, s.held, s.freeHandles = nil, 0, nil
+	s.links, s.held, s.receivers, s.freeHandles = nil, 0, 0, nil
 	s.byHandle = handles{}
 }
 

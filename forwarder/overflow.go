@@ -1,0 +1,201 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/spool"
+)
+
+// AMQP can pace a sender within a message only by the window of its session (part 2, 2.5.6), which holds up all links of that. So where a
+// session has other senders, a stream that is ahead of its copies overflows: the rest of it is taken as it comes and waits in the node's spool.
+// Where that is full, or cannot be written, it waits in memory and the window closes after all.
+const (
+	overflowFrom  = streamRoom * 3 / 4 // bytes that the streams of a session are ahead
+	overflowAhead = 1 << 20            // bytes that the stream is filled to, ahead of its slowest copy
+)
+
+// overflow is what has come of a stream behind its end: first what is in the queue, then piece, then came. A goroutine of its own moves it
+// on, so that nobody else waits for the disk.
+type overflow struct {
+	s    *stream
+	wake chan struct{}
+
+	// Under the mutex of the stream.
+	came     [][]byte // each the beginning of a chunk
+	inMemory int      // bytes of came and piece
+	bytes    int      // of all three
+	last     bool     // the message ends with them
+
+	// Owned by run.
+	queue  *spool.Queue
+	piece  []byte // what is left of taken
+	taken  *chunk
+	warned bool
+}
+
+// beginOverflow has the stream overflow from now on, where the spool has room. Called under the lock of c.
+func (s *stream) beginOverflow() {
+	n := s.c.n
+	queue, err := n.spool.Open()
+	if err != nil {
+		return
+	}
+	if !n.start() {
+		queue.Close()
+		return
+	}
+	s.mu.Lock()
+	s.overflow = &overflow{s: s, wake: make(chan struct{}, 1), queue: queue}
+	s.mu.Unlock()
+	go s.overflow.run()
+}
+
+// add keeps a part. Called under the mutex.
+func (o *overflow) add(p []byte, last bool, at int64) {
+	defer o.look()
+	if o.last = last; o.s.unwanted() {
+		o.s.whole = last
+		return
+	}
+	o.inMemory += len(p)
+	o.bytes += len(p)
+	o.s.fullAt.CompareAndSwap(0, at)
+	for len(p) > 0 {
+		if n := len(o.came); n == 0 || len(o.came[n-1]) == chunkSize {
+			o.came = append(o.came, chunks.Get().(*chunk)[:0])
+		}
+		end := &o.came[len(o.came)-1]
+		k := min(len(p), chunkSize-len(*end))
+		*end, p = append(*end, p[:k]...), p[k:]
+	}
+}
+
+// look has run see what it can do now. A nil overflow does nothing.
+func (o *overflow) look() {
+	if o == nil {
+		return
+	}
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run moves bytes on until the stream has them all, or nobody wants them.
+func (o *overflow) run() {
+	s, n := o.s, o.s.c.n
+	defer n.running.Done()
+	defer o.queue.Close()
+	buf := chunks.Get().(*chunk)
+	defer chunks.Put(buf)
+	for over := false; !over; {
+		select {
+		case <-o.wake:
+		case <-n.ctx.Done():
+			return
+		}
+		if err := o.refill(buf); err != nil {
+			n.log.Error("a large message is given up: the spool cannot be read", "error", err)
+			s.c.lock()
+			s.giveUp()
+			s.stop(false)
+			s.c.release()
+		}
+		o.store()
+		over = o.ends()
+		s.attend()
+		s.tellRoom()
+	}
+}
+
+// refill gives the stream what its copies need next.
+func (o *overflow) refill(buf *chunk) error {
+	s := o.s
+	for s.runsLow() {
+		p, err := o.queue.Next(buf[:])
+		if err != nil {
+			return err
+		}
+		if len(p) == 0 {
+			if p = o.next(); len(p) == 0 {
+				break
+			}
+			o.used(len(p))
+		}
+		s.mu.Lock()
+		if o.bytes -= len(p); !s.unwanted() { // it may have ended during the read, and have no chunks
+			s.extend(p, o.last && o.bytes == 0, now())
+		}
+		s.mu.Unlock()
+	}
+	return nil
+}
+
+// store moves what is in memory to the queue: so much at a time that neither the copies nor the sender wait long.
+func (o *overflow) store() {
+	for range overflowAhead / chunkSize {
+		n, err := o.queue.Write(o.next())
+		o.used(n)
+		if err != nil && !o.warned {
+			o.warned = true
+			o.s.c.n.log.Warn("a large message holds up its sender's session: see to limits.spool and TMPDIR", "error", err)
+		}
+		if n == 0 || err != nil {
+			return
+		}
+	}
+	o.look()
+}
+
+// next gives the oldest bytes that are in memory, none where there are none. They are valid until the next call.
+func (o *overflow) next() []byte {
+	o.s.mu.Lock()
+	defer o.s.mu.Unlock()
+	if len(o.piece) == 0 && len(o.came) > 0 {
+		if o.taken != nil {
+			chunks.Put(o.taken)
+		}
+		o.piece, o.taken = o.came[0], (*chunk)(o.came[0][:chunkSize])
+		o.came[0], o.came = nil, o.came[1:]
+	}
+	return o.piece
+}
+
+// used says that n bytes of what next gave have gone on.
+func (o *overflow) used(n int) {
+	o.s.mu.Lock()
+	o.piece = o.piece[n:]
+	o.inMemory -= n
+	o.s.mu.Unlock()
+}
+
+// ends tells whether nothing is left to do, and leaves the stream so.
+func (o *overflow) ends() bool {
+	s := o.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.unwanted():
+		o.came, o.inMemory, o.bytes = nil, 0, 0
+		s.whole = o.last && !s.dead
+		return true
+	case o.last && o.bytes == 0 && !s.whole: // the last frame was empty
+		s.extend(nil, true, now())
+	}
+	return s.whole
+}
+
+// unwanted tells whether no copy is going to take more of the stream. Called under the mutex.
+func (s *stream) unwanted() bool { return s.dead || s.made && len(s.tails) == 0 }
+
+// runsLow tells whether the copies that set the pace are near the stream's end: those that count, or where none does, all.
+func (s *stream) runsLow() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	least, counts := s.end, false
+	for _, t := range s.tails {
+		least, counts = min(least, t.at), counts || !t.tap
+	}
+	if counts {
+		least = s.pace
+	}
+	return !s.dead && len(s.tails) > 0 && s.end-least < overflowAhead
+}

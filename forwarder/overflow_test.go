@@ -1,0 +1,140 @@
+package forwarder_test
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// patient are options by which no test's pause ends a message.
+var patient = forwarder.Options{DeliveryTimeout: time.Minute, StalledAfter: time.Minute}
+
+// sibling attaches another sender, to "free", in the session of the hand's.
+func (h *hand) sibling() (l *engine.Link) {
+	h.conn.Do(func() {
+		l, _ = h.link.Session().Attach(engine.AttachOptions{Name: "free", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
+			Source: &wire.Source{}, Target: &wire.Target{Address: "free", HasAddress: true}})
+	})
+	return l
+}
+
+// passes has a hundred messages accepted by a link, one after another.
+func (h *hand) passes(l *engine.Link) {
+	h.t.Helper()
+	payload, _ := body("", 10).Append(nil)
+	for range 100 {
+		y := &dispatch{}
+		y.out.Context = y
+		h.until("credit", func() bool { return l.Send(&y.out, false, 0, nil, payload) != engine.Refused })
+		if got := h.outcome(y); got != "accepted" {
+			h.t.Fatal(got)
+		}
+	}
+}
+
+// sentUpTo waits until n bytes of the message have left its sender.
+func (r *router) sentUpTo(x *tale, n int) {
+	r.t.Helper()
+	r.until("the sender has got rid of it", func() (ok bool) {
+		x.h.conn.Do(func() { ok = x.at >= n })
+		return ok
+	})
+}
+
+func (r *router) spools(some bool) {
+	r.t.Helper()
+	r.until("the spool is as it should be", func() bool { return r.node.Counters()["spoolBytes"] > 0 == some })
+}
+
+// crosses has a receiver take the message now.
+func (x *tale) crosses(to *hand, m *wire.Message) {
+	to.t.Helper()
+	to.credit(1)
+	got := to.message(0)
+	if sum(&got.message) != sum(m) {
+		to.t.Error("other bytes came")
+	}
+	to.accept(got)
+	if got := x.h.outcome(x.d); got != "accepted" {
+		to.t.Errorf("the sender is told %s", got)
+	}
+}
+
+func TestAHeldStreamHoldsNoOtherLinkOfItsSession(t *testing.T) {
+	for _, attached := range []string{"before", "when the window is shut"} {
+		t.Run(attached, func(t *testing.T) {
+			r := start(t, patient, "free --> null")
+			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
+			var free *engine.Link
+			if attached == "before" {
+				free = s.sibling()
+			}
+			x := s.begin(m, false, 4*mib)
+			if r.sentUpTo(x, 3*mib); free == nil {
+				free = s.sibling()
+			}
+			x.rest()
+			r.sentUpTo(x, len(x.payload))
+			s.passes(free)
+			r.spools(true)
+			x.crosses(slow, m)
+			r.spools(false)
+		})
+	}
+}
+
+func TestAStreamLosesNothingWhereTheSpoolFails(t *testing.T) {
+	for name, c := range map[string]struct {
+		dir  string
+		room int
+	}{"full": {"", 16 * mib}, "no directory": {"missing", 0}} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("TMPDIR", filepath.Join(t.TempDir(), c.dir))
+			o := patient
+			o.Spool = int64(c.room)
+			r := start(t, o, "free --> null")
+			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
+			free := s.sibling()
+			x := s.begin(m, false, 41*mib)
+			r.sentUpTo(x, c.room+5*mib)
+			r.spools(true)
+			x.crosses(slow, m)
+			s.passes(free)
+			r.spools(false)
+		})
+	}
+}
+
+func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
+	for name, end := range map[string]func(x *tale, slow *hand){
+		"aborted":       func(x *tale, _ *hand) { x.abort() },
+		"sender lost":   func(x *tale, _ *hand) { x.h.cut() },
+		"receiver lost": func(_ *tale, slow *hand) { slow.cut() },
+		"receiver lost when all has come": func(x *tale, slow *hand) {
+			x.rest()
+			x.h.until("all has left", func() bool { return x.at == len(x.payload) })
+			slow.cut()
+			if got := x.h.outcome(x.d); got != "modified failed" {
+				slow.t.Errorf("the sender is told %s", got)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := start(t, patient, "free --> null")
+			slow, s := r.recv("q"), r.send("q")
+			slow.credit(1)
+			s.sibling()
+			x := s.begin(large("", 40*mib), false, 2*mib)
+			slow.has(mib)
+			slow.conn.Do(func() { slow.link.Session().SetWindow(0) })
+			x.tell(30 * mib)
+			r.spools(true)
+			end(x, slow)
+			r.spools(false)
+		})
+	}
+}

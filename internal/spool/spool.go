@@ -1,0 +1,128 @@
+package spool
+
+import (
+	"errors"
+	"os"
+	"sync/atomic"
+)
+
+// FileSize is the bytes of one file: room is taken, and given back, by whole files.
+const FileSize = 16 << 20
+
+// ErrFull says that the queues of a Store have all of its limit.
+var ErrFull = errors.New("the spool is full")
+
+// Store is room in os.TempDir. It is safe for concurrent use.
+type Store struct {
+	Limit int64 // bytes; not changed after the first use
+
+	used atomic.Int64
+}
+
+// Used is the bytes that queues have taken.
+func (s *Store) Used() int64 { return s.used.Load() }
+
+// take takes the room of one file, where there is as much.
+func (s *Store) take() bool {
+	for used := s.Used(); used+FileSize <= s.Limit; used = s.Used() {
+		if s.used.CompareAndSwap(used, used+FileSize) {
+			return true
+		}
+	}
+	return false
+}
+
+// Queue gives bytes back in the order in which it got them. One goroutine at a time uses it.
+//
+// Invariant: it has the room of max(len(files), 1) files until it is closed, and read < FileSize.
+type Queue struct {
+	store         *Store
+	files         []*os.File
+	read, written int64 // from the beginning of files[0]
+}
+
+// Open gives an empty queue that has the room of one file, or ErrFull. It does not touch the disk.
+func (s *Store) Open() (*Queue, error) {
+	if !s.take() {
+		return nil, ErrFull
+	}
+	return &Queue{store: s}, nil
+}
+
+// Len is the bytes that were written and not read.
+func (q *Queue) Len() int64 { return q.written - q.read }
+
+// Write appends p. After an error, ErrFull or the file system's, the queue has the first n bytes and may be written to again.
+func (q *Queue) Write(p []byte) (n int, err error) {
+	for n < len(p) {
+		if q.written == int64(len(q.files))*FileSize {
+			if err := q.grow(); err != nil {
+				return n, err
+			}
+		}
+		at := q.written % FileSize
+		k, err := q.files[len(q.files)-1].WriteAt(p[n:min(len(p), n+int(FileSize-at))], at)
+		n, q.written = n+k, q.written+int64(k)
+		if err != nil {
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+func (q *Queue) grow() error {
+	if len(q.files) > 0 && !q.store.take() {
+		return ErrFull
+	}
+	f, err := nameless()
+	if err != nil {
+		q.giveBack()
+		return err
+	}
+	q.files = append(q.files, f)
+	return nil
+}
+
+// giveBack gives back the room of a file that is not among files, but for the last.
+func (q *Queue) giveBack() {
+	if len(q.files) > 0 {
+		q.store.used.Add(-FileSize)
+	}
+}
+
+// nameless makes a file that is gone when it is closed.
+func nameless() (*os.File, error) {
+	f, err := os.CreateTemp("", "fingerpost-spool-")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil { // a system that removes no open file
+		return nil, errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	return f, nil
+}
+
+// Next moves the oldest bytes into buf, as many as fit or fewer, and gives them; none only where the queue or buf is empty.
+func (q *Queue) Next(buf []byte) ([]byte, error) {
+	buf = buf[:min(int64(len(buf)), q.Len(), FileSize-q.read)]
+	if len(buf) == 0 {
+		return nil, nil
+	}
+	if _, err := q.files[0].ReadAt(buf, q.read); err != nil {
+		return nil, err
+	}
+	if q.read += int64(len(buf)); q.read == FileSize {
+		q.files[0].Close()
+		q.files, q.read, q.written = q.files[1:], 0, q.written-FileSize
+		q.giveBack()
+	}
+	return buf, nil
+}
+
+// Close throws away what is left, and gives the room back. It is called once.
+func (q *Queue) Close() {
+	for _, f := range q.files {
+		f.Close()
+	}
+	q.store.used.Add(-FileSize * int64(max(len(q.files), 1)))
+}
