@@ -154,9 +154,9 @@ func (c *conn) who() admin.Caller {
 
 // doorPlanOf is the plan of every message on a link to the door.
 func doorPlanOf(d *door) *plan {
-	return &plan{address: managementAddress, found: true, roots: []int32{0}, groups: []planGroup{{targets: []planTarget{{
-		outlet: d, hop: &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"},
-	}}}}}
+	p := &plan{address: managementAddress, found: true, roots: []int32{0}}
+	p.only(d, &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"}, 0)
+	return p
 }
 
 // The bounds of what is on its way to one watcher.

@@ -35,7 +35,7 @@ func (c *Copy) refuse(err error) {
 type work struct {
 	n      *Node
 	copies []*Copy
-	eased  []*line // once for each of copies that still counts as making its line busy
+	busy   []*line // once for each of copies that still counts as making its line busy
 	wake   []*inlink
 
 	progress []progress
@@ -62,7 +62,7 @@ func (w *work) Run() {
 	if w.progress != nil || w.settled != nil {
 		w.passOn()
 	}
-	w.ease()
+	w.countOff()
 	w.n.settle(w.copies)
 	w.copies = w.copies[:0]
 	if w.wake != nil {
@@ -76,9 +76,9 @@ func (w *work) Run() {
 	works.Put(w)
 }
 
-// ease takes the copies that were accepted off what their lines are busy with.
-func (w *work) ease() {
-	for rest := w.eased; len(rest) > 0; {
+// countOff takes the copies that were accepted off what their lines are busy with.
+func (w *work) countOff() {
+	for rest := w.busy; len(rest) > 0; {
 		k := 1
 		for k < len(rest) && rest[k] == rest[0] {
 			k++
@@ -86,8 +86,8 @@ func (w *work) ease() {
 		rest[0].busy.Add(int32(-k))
 		rest = rest[k:]
 	}
-	clear(w.eased)
-	w.eased = w.eased[:0]
+	clear(w.busy)
+	w.busy = w.busy[:0]
 }
 
 var _ amqp.Work = (*work)(nil)
@@ -149,13 +149,13 @@ func (c *conn) accepted(cp *Copy) {
 	prefetch.Start(&cp.line.busy)
 	prefetch.Start(cp.in)
 	c.done(cp, Outcome{Kind: wire.Accepted})
-	c.work.eased = append(c.work.eased, cp.line)
+	c.work.busy = append(c.work.busy, cp.line)
 }
 
 // takeDone moves the copies that are done to a list, for who settles those of several connections together. Called under the lock.
 func (c *conn) takeDone(list []*Copy) []*Copy {
 	w := c.work
-	if w == nil || len(w.eased) > 0 || w.progress != nil { // the reader's, between two parts: these come first
+	if w == nil || len(w.busy) > 0 || w.progress != nil { // the reader's, between two parts: these come first
 		return list
 	}
 	list = append(list, w.copies...)
