@@ -6,14 +6,15 @@ import (
 
 // A message has a life: the ttl of its header, from when it came, or its absolute-expiry-time, whichever ends first.
 
-// headerWithTTL is the shortest header section that has a ttl or what comes behind it.
+// headerWithTTL is the shortest header section that has a priority, a ttl or what comes behind them.
 const headerWithTTL = 9
 
-// lives finds out how long the message may live, and whether it is the first attempt.
+// lives finds out how long the message may live, how urgent it is, and whether it is the first attempt.
 func (m *Message) lives() {
 	if h := m.scan.Header; h.End-h.Start >= headerWithTTL {
 		var header wire.Header
 		if _, err := header.Parse(h.Of(m.Payload)); err == nil {
+			m.urgent = int8(min(header.Priority, highestPriority)) - defaultPriority
 			if m.first, m.tries = header.FirstAcquirer, header.DeliveryCount; header.TTL > 0 {
 				m.ttl, m.until = header.TTL, m.born+int64(header.TTL)*1e6
 			}

@@ -249,7 +249,7 @@ func (ln *line) push(cp *Copy) {
 	if t := cp.had().tail; t != nil {
 		t.queuedIn(ln)
 	}
-	ln.queue.push(cp)
+	ln.queue.pushByPriority(cp)
 	ln.bytes += len(cp.in.Payload)
 	if ln.queue.n == 1 || cp.expires < ln.earliest {
 		ln.earliest = cp.expires
@@ -499,52 +499,4 @@ func (ln *line) wakeBy(wake []*inlink) {
 		w := ln.c.toDo()
 		w.wake = append(w.wake, wake...)
 	}
-}
-
-// ring is a queue of copies.
-type ring struct {
-	n     int
-	first int
-	buf   []*Copy // length a power of two
-}
-
-func (r *ring) front() *Copy { return r.buf[r.first] }
-
-// at is the copy at a place from the front.
-func (r *ring) at(i int) *Copy { return r.buf[(r.first+i)&(len(r.buf)-1)] }
-
-func (r *ring) push(c *Copy) {
-	r.room()
-	r.buf[(r.first+r.n)&(len(r.buf)-1)] = c
-	r.n++
-}
-
-// pushFront puts a copy before all others.
-func (r *ring) pushFront(c *Copy) {
-	r.room()
-	r.first = (r.first - 1) & (len(r.buf) - 1)
-	r.buf[r.first] = c
-	r.n++
-}
-
-func (r *ring) room() {
-	if r.n < len(r.buf) {
-		return
-	}
-	buf := make([]*Copy, max(2*len(r.buf), 8))
-	for i := range r.n {
-		buf[i] = r.buf[(r.first+i)&(len(r.buf)-1)]
-	}
-	r.buf, r.first = buf, 0
-}
-
-func (r *ring) pop() *Copy {
-	c := r.buf[r.first]
-	r.buf[r.first] = nil
-	r.first = (r.first + 1) & (len(r.buf) - 1)
-	r.n--
-	if r.n == 0 && len(r.buf) > 1024 {
-		r.buf, r.first = nil, 0 // a long line is over: its memory goes
-	}
-	return c
 }

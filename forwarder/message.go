@@ -29,6 +29,8 @@ type Message struct {
 	ttl   uint32 // of the header, milliseconds; 0 none
 	tries uint32 // of the header: how often it was sent before
 
+	urgent int8 // by how much its priority is above the default; below it, negative
+
 	scan wire.Sections
 }
 
@@ -289,7 +291,7 @@ func (d *delivery) recycle() {
 func (m *Message) reset() {
 	m.Payload, m.stream = nil, nil
 	m.Settled, m.owned, m.marked, m.first = false, false, false, false
-	m.Format, m.born, m.until, m.ttl, m.tries = 0, 0, 0, 0, 0
+	m.Format, m.born, m.until, m.ttl, m.tries, m.urgent = 0, 0, 0, 0, 0, 0
 	if x := m.more; x != nil {
 		*x = more{head: x.head[:0], plain: x.plain[:0]}
 	}

@@ -1,0 +1,69 @@
+package forwarder
+
+// ring is a queue of copies.
+type ring struct {
+	n     int
+	first int
+	buf   []*Copy // length a power of two
+}
+
+func (r *ring) front() *Copy { return r.buf[r.first] }
+
+// at is the copy at a place from the front.
+func (r *ring) at(i int) *Copy { return r.buf[(r.first+i)&(len(r.buf)-1)] }
+
+func (r *ring) push(c *Copy) {
+	r.room()
+	r.buf[(r.first+r.n)&(len(r.buf)-1)] = c
+	r.n++
+}
+
+// There are ten priorities; a higher one counts as the highest (AMQP 1.0 part 3, 3.2.1).
+const (
+	defaultPriority = 4
+	highestPriority = 9
+)
+
+// pushByPriority puts a copy behind the last that it does not overtake. It costs by how many it does.
+func (r *ring) pushByPriority(c *Copy) {
+	r.push(c)
+	for i, mask := r.n-1, len(r.buf)-1; i > 0 && c.overtakes(r.at(i-1)); i-- {
+		r.buf[(r.first+i)&mask], r.buf[(r.first+i-1)&mask] = r.at(i-1), c
+	}
+}
+
+// overtakes tells whether a copy goes before one that waits. The messages of one link keep their order (DESIGN §5), and so do events. So do
+// large messages: two in different orders on two lines would wait for each other.
+func (c *Copy) overtakes(other *Copy) bool {
+	return c.in.urgent > other.in.urgent && c.in.link != other.in.link && !c.isOrdered() && c.in.stream == nil
+}
+
+// pushFront puts a copy before all others.
+func (r *ring) pushFront(c *Copy) {
+	r.room()
+	r.first = (r.first - 1) & (len(r.buf) - 1)
+	r.buf[r.first] = c
+	r.n++
+}
+
+func (r *ring) room() {
+	if r.n < len(r.buf) {
+		return
+	}
+	buf := make([]*Copy, max(2*len(r.buf), 8))
+	for i := range r.n {
+		buf[i] = r.buf[(r.first+i)&(len(r.buf)-1)]
+	}
+	r.buf, r.first = buf, 0
+}
+
+func (r *ring) pop() *Copy {
+	c := r.buf[r.first]
+	r.buf[r.first] = nil
+	r.first = (r.first + 1) & (len(r.buf) - 1)
+	r.n--
+	if r.n == 0 && len(r.buf) > 1024 {
+		r.buf, r.first = nil, 0 // a long line is over: its memory goes
+	}
+	return c
+}
