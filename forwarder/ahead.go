@@ -7,8 +7,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
-// With thousands of addresses, what a message needs (its plan, the row's counters, the line, the link) is in no cache of the processor, and
-// each is found only by the one before: one message at a time waits for memory four times. So the messages of anonymous links that follow
+// With thousands of addresses, what a message needs (the place of its plan, the plan, the line) is in no cache of the processor, and
+// each is found only by the one before: one message at a time waits for memory three times. So the messages of anonymous links that follow
 // each other in a read are looked up together, each step asked for ahead for all of them. They go on in their order, before anything else
 // that came by the connection.
 
@@ -20,7 +20,7 @@ type gathered struct {
 }
 
 // maxGathered is how many messages are looked up together: what they touch fits in the first cache.
-const maxGathered = 16
+const maxGathered = 48
 
 // gather leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.
 func (c *conn) gather(l *inlink, d *delivery) bool {
@@ -32,7 +32,7 @@ func (c *conn) gather(l *inlink, d *delivery) bool {
 	if bucket == nil {
 		return false
 	}
-	prefetch.Start(bucket)
+	prefetch.ToRead(bucket, 1)
 	if !d.Settled {
 		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
 	}
@@ -51,22 +51,20 @@ func (c *conn) forwardGathered() {
 	all := c.gathered
 	for i := range all {
 		all[i].guess = all[i].place.Load()
-		prefetch.Bytes(all[i].guess, planHead)
+		prefetch.ToRead(all[i].guess, planHead)
 	}
 	for _, g := range all {
 		g.d.keepUnsettled()
 		if p := g.guess; p != nil {
-			prefetch.Start(unsafe.StringData(p.name))
-			prefetch.Start(p.target.row)
-			prefetch.Bytes(p.target.line, unsafe.Offsetof(line{}.toHop))
+			prefetch.ToRead(unsafe.StringData(p.name), 1)
+			prefetch.Bytes(p.target.line, unsafe.Offsetof(line{}.queue)+1)
 		}
 	}
 	for _, g := range all {
-		c.forward(g.d.link, g.d)
-		if p := g.guess; p != nil && p.target.line != nil {
-			prefetch.Behind(&p.target.line.l)
-			prefetch.Behind(&p.target.line.traffic)
+		if l := g.d.link; g.guess != nil && g.guess.of == l.own {
+			l.last = g.guess // route tries that first
 		}
+		c.forward(g.d.link, g.d)
 	}
 	clear(all)
 	c.gathered = all[:0]

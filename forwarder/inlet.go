@@ -352,7 +352,7 @@ func (c *conn) send(l *inlink, d *delivery, p *plan, b *batch) bool {
 	case d.Format != 0 && p.foreign:
 		c.use(p)
 		c.refuse(d, wire.CondNotImplemented, "a hop of this address takes AMQP messages only, of message-format 0")
-	case p.problem != "" && !p.tapsOnly:
+	case p.refuses:
 		c.use(p)
 		c.n.unrouted(l, d, p.problem)
 		c.refuse(d, p.condition, p.problem)
@@ -372,7 +372,7 @@ func (c *conn) send(l *inlink, d *delivery, p *plan, b *batch) bool {
 			l.found()
 		}
 		l.last = p
-		if b == &c.batch {
+		if b == &c.batch && !c.handing.Load() {
 			c.handing.Store(true)
 		}
 		if c.n.dispatch(d, p, b) > 0 {

@@ -14,7 +14,7 @@ import (
 // line is the outlet of one AMQP link: the copies that wait for it, in order, and the link that takes them. A line to a receiver
 // that attached lives as long as its link; a line to a dialled peer outlives the connection.
 //
-// What a copy touches comes first, up to n: of many receivers, none has it in the processor's cache.
+// What a copy touches comes first, up to the queue: of many receivers, none has it in the processor's cache.
 type line struct {
 	dialled *peer // nil: a receiver attached here
 
@@ -28,15 +28,22 @@ type line struct {
 	gone     atomic.Bool
 	listed   atomic.Bool // of a receiver: on Node.active
 	slow     atomic.Bool // over the soft limit for slowAfter, and not empty since
-	toRouter bool        // of a receiver: another node attached it
+	n        *Node
+	toRouter bool // of a receiver: another node attached it
 
-	n      *Node
+	// Guarded by mu.
+	behind    bool   // it did not take a copy of an order: its link is to be detached
+	published int32  // queue.n, as told last
+	arriving  int32  // copies that busy does not count yet, see taken
+	sent      uint64 // copies, and pieces of streams
+	queue     ring
+
 	*toHop        // nil for a receiver
 	node   string // where toRouter: the other node's id
 
 	queued      atomic.Int32 // copies queued, as of the last publish
+	wanted      atomic.Bool  // there are wants
 	queuedBytes atomic.Int64
-	wanted      atomic.Bool // there are wants
 
 	wantMu sync.Mutex // a leaf; guards wants
 	wants  []*inlink  // links without credit for want of room here
@@ -57,14 +64,9 @@ type toHop struct {
 	retired  bool            // off the peer's list
 }
 
-// traffic is what a line has that copies use. It is guarded by the lock of the line.
+// traffic is what a line has for copies that do not simply pass. It is guarded by the lock of the line.
 type traffic struct {
-	sent      uint64 // copies, and pieces of streams
-	published int32  // queue.n, as told last
-	behind    bool   // it did not take a copy of an order: its link is to be detached
-	replay    Replay // goes before the queue; nil: there is none, or no more
-	queue     ring   // what every copy touches ends with its length
-
+	replay   Replay // of a follower: goes before the queue; nil: there is none, or no more
 	bytes    int
 	earliest int64     // no queued copy expires before
 	later    []*Copy   // released, to be tried again, by when they are due
@@ -106,6 +108,7 @@ func (ln *line) Busy() int { return int(ln.busy.Load()) }
 func (ln *line) Deliver(copies []*Copy) (taken int, err error) {
 	ln.mu.Lock()
 	back, err := ln.take(copies, nil)
+	ln.taken()
 	ln.unlock()
 	switch {
 	case err == errMoved && ln.dialled.neighbour != nil:
@@ -123,8 +126,8 @@ func (ln *line) Deliver(copies []*Copy) (taken int, err error) {
 // errMoved says that the line is over and another one has its place: a plan outlived its peer.
 var errMoved = errors.New("another line leads there")
 
-// take is Deliver under the lock, of all copies or none; those that came to an end are added to back. Who holds the lock tells the room and
-// flushes the connection afterwards, once for all its lines.
+// take is Deliver under the lock, of all copies or none; those that came to an end are added to back. Who holds the lock calls taken, tells the room
+// and flushes the connection afterwards, once for all its lines.
 func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 	if ln.gone.Load() {
 		return back, ErrGone
@@ -140,10 +143,7 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 		ln.attach()
 		ln.dialled.want()
 	}
-	ln.busy.Add(int32(len(copies)))
-	if ln.dialled == nil && !ln.listed.Load() {
-		ln.n.list(ln)
-	}
+	ln.arriving += int32(len(copies))
 	for _, cp := range copies {
 		cp.line, cp.state = ln, copyQueued
 		if ln.tells() && cp.mayNotMiss() {
@@ -159,10 +159,32 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 	return back, nil
 }
 
+// taken follows take, under the same hold of the lock: the copies that are not over yet make the line busy. A write that other processors see
+// at once waits for all writes before it, so it is best left until many lines have theirs.
+func (ln *line) taken() {
+	if ln.arriving == 0 {
+		return
+	}
+	ln.busy.Add(ln.arriving)
+	ln.arriving = 0
+	if ln.dialled == nil && !ln.listed.Load() {
+		ln.n.list(ln)
+	}
+}
+
+// lessBusy notes that a copy is off the line. Called under the lock.
+func (ln *line) lessBusy() {
+	if ln.arriving > 0 {
+		ln.arriving--
+	} else {
+		ln.busy.Add(-1)
+	}
+}
+
 // tellRoom publishes how full the line is, where that has changed, and gives the links to wake that the connection does not wake itself.
 // Called under the lock.
 func (ln *line) tellRoom() (wake []*inlink) {
-	if ln.traffic == nil || ln.queue.n == int(ln.published) {
+	if ln.queue.n == int(ln.published) {
 		return nil
 	}
 	wake = ln.publish()
@@ -215,7 +237,7 @@ func (ln *line) enqueue(cp *Copy, back []*Copy) []*Copy {
 		if ln.tells() && cp.mayNotMiss() && !cp.hasAlternative() {
 			ln.fallBehind()
 		}
-		ln.busy.Add(-1)
+		ln.lessBusy()
 		cp.fate, cp.outcome = fateBusy, Outcome{Kind: wire.Released}
 		return append(back, cp)
 	}
@@ -385,7 +407,7 @@ func (ln *line) rewritten(cp *Copy, at int64) []byte {
 
 // over ends a copy's time on the line. Called under the lock.
 func (ln *line) over(cp *Copy, o Outcome) {
-	ln.busy.Add(-1)
+	ln.lessBusy()
 	if t := cp.had().tail; t != nil {
 		if ln.sending == t {
 			ln.sending = nil

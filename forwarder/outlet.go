@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -148,6 +149,7 @@ func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
 	var moved [][]*Copy
 	var wake []*inlink
 	mu.Lock()
+	askForLinks(p.copies)
 	for rest := p.copies; len(rest) > 0; {
 		ln, k := rest[0].line, 1
 		for k < len(rest) && rest[k].line == ln {
@@ -165,6 +167,9 @@ func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
 		}
 		rest = rest[k:]
 	}
+	for _, cp := range p.copies {
+		cp.line.taken()
+	}
 	if c != nil {
 		b.ended = c.takeDone(b.ended)
 	}
@@ -181,6 +186,16 @@ func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
 	}
 	for _, copies := range moved {
 		b.deliverTo(copies[0].line, copies)
+	}
+}
+
+// askForLinks has the links of copies for many lines come into the processor's cache together. Called under their lock.
+func askForLinks(copies []*Copy) {
+	if copies[0].line == copies[len(copies)-1].line {
+		return
+	}
+	for _, cp := range copies {
+		prefetch.Start(cp.line.l)
 	}
 }
 

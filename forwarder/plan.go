@@ -31,15 +31,15 @@ type plan struct {
 	foreign   bool // some hop is neither a link of ours nor null
 	tapsOnly  bool // all targets are optional: copies go, but the message counts as unrouted
 	brief     bool // holds for its generation only
+	refuses   bool // with problem: no copy goes
 	own       bool // a predicate was asked: it holds for its message only
 
 	isShared bool // it is among sharedPlans, or was
 	sole     bool // one row makes one copy in any case: target says where it goes
 
-	name    string // the message's own address
-	problem string // what the sender is told where the rows lead nowhere for a reason
-	of      string // shared: the scheme of the adapter's hops whose messages it is for
-	target  planTarget
+	name   string // the message's own address
+	of     string // shared: the scheme of the adapter's hops whose messages it is for
+	target planTarget
 
 	address string // the name that was looked up and found
 
@@ -47,7 +47,8 @@ type plan struct {
 	groups []planGroup
 	lookup lookup // the rows that every message uses
 
-	straight  bool // see Inlet.SendStraight
+	straight  bool   // see Inlet.SendStraight
+	problem   string // what the sender is told where the rows lead nowhere for a reason
 	condition wire.Symbol
 	unread    string // a hop that a row leads to and that is not there; empty: none
 	unserved  string // a name that a row leads to and that no row matches, a topic not counted; empty: none
@@ -395,6 +396,7 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 	b := planner{n: n, s: s, p: p, inside: l.inside, own: l.own, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
 	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 	b.conclude()
+	p.refuses = p.problem != "" && !p.tapsOnly
 	p.findSole()
 	p.straight = p.isStraight(l.own)
 	*scratch = groups[:0]

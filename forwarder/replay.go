@@ -220,7 +220,7 @@ func (c *Copy) lastsUntil() int64 {
 
 // mustWait tells whether a copy may not be offered to the link before others are.
 func (ln *line) mustWait(cp *Copy) bool {
-	return ln.queue.n > 0 || cp.had().due != 0 || ln.replay != nil || ln.behind
+	return ln.queue.n > 0 || cp.had().due != 0 || ln.follower != nil && ln.replay != nil || ln.behind
 }
 
 // fallBehind: a line of an order does not take a copy. The link is detached, so that the receiver comes back for what it has missed; nothing of

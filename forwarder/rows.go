@@ -2,13 +2,13 @@ package forwarder
 
 import (
 	"maps"
-	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -24,16 +24,13 @@ type rowCount struct {
 	lastUsed  atomic.Int64  // Unix nanoseconds of the batch; 0 never
 	turn      atomic.Uint32 // round robin of the group whose first row it is
 
-	place uint32 // which of a connection's tallies is its: rows that came one after the other have different ones
-
 	isOther bool // it has no series of its own: what it counts is counted in rowCounts.other too
 }
 
 // rowCounts finds the counters of rows.
 type rowCounts struct {
-	mu   sync.Mutex           // a leaf
-	of   map[uint64]*rowCount // by Route.ID
-	made uint32
+	mu sync.Mutex           // a leaf
+	of map[uint64]*rowCount // by Route.ID
 
 	series map[uint64]routeName // rows with metrics of their own
 	other  rowCount             // of all others
@@ -55,8 +52,6 @@ func (c *rowCounts) one(route *routetable.Route) *rowCount {
 	r := c.of[route.ID]
 	if r == nil {
 		r = c.newCount(route)
-		r.place = c.made
-		c.made++
 		c.of[route.ID] = r
 	}
 	return r
@@ -144,10 +139,12 @@ type rowTally struct {
 	matched, copied, delivered, released, dropped uint32
 }
 
-// tallies are those of one connection, under its lock. Two rows may share a place: the one that comes adds the other to its row.
+// tallies are those of one connection, under its lock. A row's own memory is not touched until they are added, all together: of many rows, none
+// is in the processor's cache, and there is time to ask for it.
 type tallies struct {
+	used  int        // of slots
+	index [256]uint8 // by the hash of a row: the slot that it may have. Of two rows with one hash, each takes a new slot after the other
 	slots [tallySlots]rowTally
-	used  uint64 // slots, as bits
 	noRow rowTally
 	other rowTally // of the rows without a series of their own that were added to
 }
@@ -190,16 +187,19 @@ func (c *conn) tally(r *rowCount) *rowTally {
 	if r == nil {
 		return &c.tallies.noRow
 	}
-	i := r.place % tallySlots
-	t := &c.tallies.slots[i]
-	if t.row != r {
-		if t.row != nil {
-			t.add(c.clock(), &c.tallies.other)
-		}
-		*t = rowTally{row: r}
-		c.tallies.used |= 1 << i
+	x := c.tallies
+	at := &x.index[uint8(hashOf(r)>>16)]
+	if t := &x.slots[*at%tallySlots]; t.row == r {
+		return t
 	}
-	return t
+	if x.used == tallySlots {
+		c.addToRows()
+	}
+	prefetch.Start(r)
+	*at = uint8(x.used)
+	x.used++
+	x.slots[*at].row = r
+	return &x.slots[*at]
 }
 
 // ended tallies what became of a copy. Called under the lock.
@@ -226,17 +226,21 @@ func (c *conn) ended(cp *Copy) {
 // addTallies adds what was tallied since the last time to the rows, and what was counted to the node's counters. Called under the lock, before it is released.
 func (c *conn) addTallies() {
 	c.addCounts()
-	if c.tallies == nil || c.tallies.used == 0 {
-		return
+	if x := c.tallies; x != nil && x.used > 0 {
+		c.addToRows()
+		x.other.addTo(&c.n.rows.other)
+		x.other = rowTally{}
 	}
-	at := c.clock()
-	for used := c.tallies.used; used != 0; used &= used - 1 {
-		t := &c.tallies.slots[bits.TrailingZeros64(used)]
-		t.add(at, &c.tallies.other)
-		*t = rowTally{}
+}
+
+// addToRows empties the slots.
+func (c *conn) addToRows() {
+	x, at := c.tallies, c.clock()
+	for i := range x.used {
+		x.slots[i].add(at, &x.other)
 	}
-	c.tallies.other.addTo(&c.n.rows.other)
-	c.tallies.used, c.tallies.other = 0, rowTally{}
+	clear(x.slots[:x.used])
+	x.used = 0
 }
 
 // add adds the tally to its row, and to other where that has no series of its own.

@@ -195,7 +195,7 @@ func (c *Conn) readLoop() error {
 
 // partSize is about how much of a read is handled under one hold of the lock. What the messages of one part touch stays in the
 // processor's cache until they are with their receivers' engines: by whole reads of small messages it would not.
-const partSize = 8 << 10
+const partSize = 16 << 10
 
 // input handles what was read, part by part. What is to be written goes out after the last.
 func (c *Conn) input(p []byte) (used int, err error) {

@@ -8,4 +8,4 @@ import "unsafe"
 func span(p unsafe.Pointer, n uintptr)
 
 //go:noescape
-func behind(p unsafe.Pointer)
+func toRead(p unsafe.Pointer, n uintptr)

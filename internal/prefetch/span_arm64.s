@@ -9,7 +9,7 @@ TEXT ·span(SB), NOSPLIT, $0-16
 	AND  $-64, R0
 
 next:
-	PRFM (R0), PLDL1KEEP
+	PRFM (R0), PSTL1KEEP
 	ADD  $64, R0
 	CMP  R1, R0
 	BLO  next
@@ -17,11 +17,19 @@ next:
 done:
 	RET
 
-// func behind(p unsafe.Pointer)
-TEXT ·behind(SB), NOSPLIT, $0-8
+// func toRead(p unsafe.Pointer, n uintptr)
+TEXT ·toRead(SB), NOSPLIT, $0-16
 	MOVD p+0(FP), R0
-	MOVD (R0), R0
+	CBZ  R0, done // to ask for what is not mapped costs a walk of the page tables
+	MOVD n+8(FP), R1
+	ADD  R0, R1
+	AND  $-64, R0
+
+next:
 	PRFM (R0), PLDL1KEEP
-	ADD  $63, R0
-	PRFM (R0), PLDL1KEEP
+	ADD  $64, R0
+	CMP  R1, R0
+	BLO  next
+
+done:
 	RET

@@ -4,5 +4,5 @@ package prefetch
 
 import "unsafe"
 
-func span(unsafe.Pointer, uintptr) {}
-func behind(unsafe.Pointer)        {}
+func span(unsafe.Pointer, uintptr)   {}
+func toRead(unsafe.Pointer, uintptr) {}

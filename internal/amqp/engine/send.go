@@ -67,21 +67,19 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 	if !settled {
 		s.unsettledOut.add(id, d, &l.unsettled)
 	}
-	c.tag = [4]byte{byte(id >> 24), byte(id >> 16), byte(id >> 8), byte(id)}
-	c.sendFrame = wire.Transfer{
-		Handle: l.handle, DeliveryID: id, HasDeliveryID: true, Tag: c.tag[:], HasTag: true,
-		MessageFormat: format, HasMessageFormat: true, Settled: settled, HasSettled: settled,
-	}
-	if rest == nil && l.Fits(len(head)+len(body)) {
+	if rest == nil && format == 0 && l.Fits(len(head)+len(body)) {
 		s.remoteWindow--
 		s.nextOut++
-		start := len(c.out.buf)
-		buf := wire.AppendTransferHeader(c.out.buf, s.local, &c.sendFrame)
-		c.out.buf = wire.EndFrame(append(append(buf, head...), body...), start)
+		c.out.buf = wire.AppendDelivery(c.out.buf, s.local, l.handle, id, settled, head, body)
 		if settled {
 			d.link = nil
 		}
 		return Complete
+	}
+	c.tag = [4]byte{byte(id >> 24), byte(id >> 16), byte(id >> 8), byte(id)}
+	c.sendFrame = wire.Transfer{
+		Handle: l.handle, DeliveryID: id, HasDeliveryID: true, Tag: c.tag[:], HasTag: true,
+		MessageFormat: format, HasMessageFormat: true, Settled: settled, HasSettled: settled,
 	}
 	l.beginOut(d, outRun{[2][]byte{head, body}, rest})
 	if l.pushFrames(d, true) {

@@ -209,6 +209,30 @@ func AppendTransferHeader(dst []byte, channel uint16, t *Transfer) []byte {
 	return dst[:start+n]
 }
 
+// AppendDelivery appends the one transfer frame of a message of format 0 whose bytes are head and body, with the delivery-id for its tag. The
+// bytes are those that AppendTransferFrame gives.
+func AppendDelivery(dst []byte, channel uint16, handle, id uint32, settled bool, head, body []byte) []byte {
+	start, size := len(dst), len(deliveryForm)+len(head)+len(body)
+	dst = slices.Grow(dst, size)[:start+len(deliveryForm)]
+	b := (*[len(deliveryForm)]byte)(dst[start:])
+	*b = deliveryForm
+	binary.BigEndian.PutUint32(b[:], uint32(size))
+	binary.BigEndian.PutUint16(b[6:], channel)
+	binary.BigEndian.PutUint32(b[15:], handle)
+	binary.BigEndian.PutUint32(b[20:], id)
+	binary.BigEndian.PutUint32(b[26:], id)
+	if settled {
+		b[31] = fmtTrue
+	}
+	if len(head) > 0 {
+		dst = append(dst, head...)
+	}
+	return append(dst, body...)
+}
+
+// deliveryForm is what AppendDelivery fills in.
+var deliveryForm = [33]byte(AppendTransferHeader(nil, 0, &Transfer{HasDeliveryID: true, Tag: make([]byte, 4), HasTag: true, HasMessageFormat: true}))
+
 // flag is the format code of a boolean.
 func flag(v bool) byte {
 	if v {

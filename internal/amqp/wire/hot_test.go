@@ -49,3 +49,17 @@ func FuzzFastIsSlow(f *testing.F) {
 		}
 	})
 }
+
+func TestAppendDeliveryGivesTheBytesOfATransferFrame(t *testing.T) {
+	for _, settled := range []bool{false, true} {
+		for _, head := range []string{"", "head"} {
+			x := Transfer{Handle: 0x01020304, DeliveryID: 0x05060708, HasDeliveryID: true, Tag: []byte{5, 6, 7, 8}, HasTag: true,
+				HasMessageFormat: true, Settled: settled, HasSettled: settled}
+			want := AppendTransferFrame([]byte("before"), 0x090a, &x, []byte(head+"body"))
+			got := AppendDelivery([]byte("before"), 0x090a, x.Handle, x.DeliveryID, settled, []byte(head), []byte("body"))
+			if !bytes.Equal(got, want) {
+				t.Errorf("got  %x\nwant %x", got, want)
+			}
+		}
+	}
+}
