@@ -167,7 +167,7 @@ func (d *delivery) leaves(all []leaf, groups []int32) []leaf {
 
 // nextName sends a copy on to a row that is a name: to the first hop that it leads to. The others get copies of their own.
 func (d *delivery) nextName(c *Copy, name *planTarget, more *[]*Copy) step {
-	d.conn.lookedUp(name.lookup)
+	d.conn.lookedUp(name.lookup, 1)
 	s := isOver
 	var lender *Copy
 	for _, to := range d.leaves(nil, name.inner) {

@@ -47,6 +47,7 @@ type conn struct {
 	rows           []*receiver   // whose rows are to be made or withdrawn before the next flush, in order
 	thirsty        []*inlink     // links whose credit is to be looked at before the next flush
 	tallies        *tallies      // made when the first message comes
+	run            run           // not tallied yet
 	counts         connCounts    // as the tallies, of the node
 	streams        []*stream     // that come in
 	room           chan struct{} // one of them may have gone on; nil before there was one

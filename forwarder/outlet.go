@@ -52,10 +52,10 @@ type batch struct {
 }
 
 func (b *batch) add(c *Copy) {
-	t := c.planned()
-	if c.line = t.line; t.line != nil {
-		b.lines.add(t.line.mu, hashOf(t.line.mu), c)
+	if ln := c.line; ln != nil {
+		b.lines.add(ln.mu, hashOf(ln.mu), c)
 	} else {
+		t := c.planned()
 		b.others.add(t.outlet, t.hash, c)
 	}
 }

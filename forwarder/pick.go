@@ -24,9 +24,9 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 	}
 	d.copies, d.conn.later = d.copies[:0], d.conn.later[:0]
 	at := d.conn.clock()
-	d.conn.use(p)
+	d.conn.follows(p)
 	if p.sole {
-		d.addCopy(0, 0, at)
+		d.makeCopy(&p.target, 0, 0, at)
 	} else {
 		d.certain(p.roots, at)
 	}
@@ -55,7 +55,7 @@ func (d *delivery) count(at int64) {
 		return
 	case 1: // mostly
 		c := &d.copies[0]
-		ln := c.planned().line
+		ln := c.line
 		if d.counting = 1; c.tap {
 			d.counting = 0
 		}
@@ -77,19 +77,16 @@ func (d *delivery) countMany(at int64) {
 			d.counting++
 		}
 	}
-	many := d.counting > 1
-	for i := range d.copies {
-		c := &d.copies[i]
-		c.timed = many || c.tap
-	}
-	if ln := d.copies[0].planned().line; d.link != nil && ln != nil {
+	many, loose := d.counting > 1, d.isLoose()
+	if ln := d.copies[0].line; d.link != nil && ln != nil {
 		d.link.leads(ln, at)
 	}
 	if d.Settled && d.stream == nil {
 		d.easeMany()
 	}
 	for i := range d.copies {
-		d.copies[i].droppable = d.copies[i].tap || d.isLoose()
+		c := &d.copies[i]
+		c.timed, c.droppable = many || c.tap, loose || c.tap
 	}
 }
 
@@ -121,7 +118,7 @@ func (d *delivery) certain(groups []int32, at int64) {
 			if t := &g.targets[ti]; t.outlet == nil {
 				d.certain(t.inner, at)
 			} else {
-				d.addCopy(gi, int32(ti), at)
+				d.makeCopy(t, gi, int32(ti), at)
 			}
 		}
 	}
@@ -151,7 +148,7 @@ func (d *delivery) oneOf(gi int32, b *batch, at int64) {
 func (d *delivery) unlessThere(gi, ti int32, b *batch, at int64) {
 	t := &d.plan.groups[gi].targets[ti]
 	if t.outlet == nil {
-		d.conn.lookedUp(t.lookup)
+		d.conn.lookedUp(t.lookup, 1)
 		for _, inner := range t.inner {
 			d.oneOf(inner, b, at)
 		}
@@ -177,14 +174,19 @@ func (d *delivery) copyTo(o Outlet) *Copy {
 	return nil
 }
 
+// addCopy makes a copy that not every message of the plan has, and tallies it.
 func (d *delivery) addCopy(group, target int32, at int64) {
 	t := d.plan.at(group, target)
+	d.makeCopy(t, group, target, at)
+	d.copied(t)
+}
+
+func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	n := len(d.copies)
 	d.copies = d.copies[:n+1] // there is room, and it is all zero: see dispatch and recycle
 	c := &d.copies[n]
 	c.in, c.group, c.target, c.tap = d, group, target, t.optional
-	c.row, c.expires = t.row, d.expiry(at, t)
-	d.copied(t)
+	c.line, c.row, c.expires = t.line, t.row, d.expiry(at, t)
 }
 
 // copied tallies a copy that goes to a target; discarding is none.

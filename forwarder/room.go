@@ -241,7 +241,7 @@ func (d *delivery) easeMany() {
 	slow, best, least := 0, -1, int32(math.MaxInt32)
 	for i := range d.copies {
 		c := &d.copies[i]
-		ln := c.planned().line
+		ln := c.line
 		if c.tap || ln == nil || !ln.slow.Load() {
 			continue
 		}
@@ -256,7 +256,7 @@ func (d *delivery) easeMany() {
 	all := slow == int(d.counting)
 	for i := range d.copies {
 		c := &d.copies[i]
-		if ln := c.planned().line; c.tap || ln == nil || !ln.slow.Load() || all && i == best {
+		if ln := c.line; c.tap || ln == nil || !ln.slow.Load() || all && i == best {
 			continue
 		}
 		c.tap = true

@@ -157,25 +157,64 @@ type lookup struct {
 	nulls []*rowCount // those of rows that discard, where they make no copy
 }
 
-// lookedUp notes that a message used the rows of a lookup. Called under the lock.
-func (c *conn) lookedUp(l *lookup) {
+// lookedUp notes that n messages used the rows of a lookup. Called under the lock.
+func (c *conn) lookedUp(l *lookup, n uint32) {
 	for _, r := range l.rows {
-		c.tally(r).matched++
+		c.tally(r).matched += n
 	}
 	for _, r := range l.nulls {
-		c.tally(r).delivered++
+		c.tally(r).delivered += n
 	}
 }
 
-// use notes that a message follows a plan. Called under the lock.
+// use notes that a message was looked up by a plan, and gets no copies by it. Called under the lock.
 func (c *conn) use(p *plan) {
-	if p.sole {
-		c.tally(p.target.row).matched++
-	} else {
-		c.lookedUp(&p.lookup)
+	c.lookedUp(&p.lookup, 1)
+	addTo(&c.n.count.problems, uint32(p.problems))
+}
+
+// run is messages in a row that followed one plan. What they all have, the lookup and the copies that go in any case, is tallied once.
+type run struct {
+	plan *plan
+	n    uint32
+}
+
+// follows notes that a message gets its copies by a plan. Called under the lock.
+func (c *conn) follows(p *plan) {
+	if c.run.plan != p {
+		c.endRun()
+		c.run.plan = p
 	}
-	if p.problems > 0 {
-		c.n.count.problems.Add(uint64(p.problems))
+	c.run.n++
+}
+
+func (c *conn) endRun() {
+	p, n := c.run.plan, c.run.n
+	if p == nil {
+		return
+	}
+	if c.run = (run{}); p.sole {
+		t := c.tally(p.target.row)
+		t.matched += n
+		t.copied += n
+	} else {
+		c.lookedUp(&p.lookup, n)
+		c.copiedCertain(p, p.roots, n)
+	}
+	addTo(&c.n.count.problems, n*uint32(p.problems))
+}
+
+// copiedCertain tallies the copies that delivery.certain makes, for n messages.
+func (c *conn) copiedCertain(p *plan, groups []int32, n uint32) {
+	for _, gi := range groups {
+		g := &p.groups[gi]
+		for i := 0; i < len(g.targets) && g.pick == routetable.PickAll; i++ {
+			if t := &g.targets[i]; t.outlet == nil {
+				c.copiedCertain(p, t.inner, n)
+			} else {
+				c.tally(t.row).copied += n
+			}
+		}
 	}
 }
 
@@ -226,6 +265,7 @@ func (c *conn) ended(cp *Copy) {
 // addTallies adds what was tallied since the last time to the rows, and what was counted to the node's counters. Called under the lock, before it is released.
 func (c *conn) addTallies() {
 	c.addCounts()
+	c.endRun()
 	if x := c.tallies; x != nil && x.used > 0 {
 		c.addToRows()
 		x.other.addTo(&c.n.rows.other)
