@@ -39,6 +39,7 @@ type measured struct {
 	o       Options
 	by      *Options // a run in turn with each, whose figures the others are divided by; nil: none
 	relay   bool
+	split   int // each repetition is so many short ones, so that a stall or a slow spell of the machine decides few of them; 0 is 1
 	figures []figure
 }
 
@@ -57,7 +58,8 @@ func (s *Suite) runs() []measured {
 	mixed := func(how string, settled bool) measured {
 		return measured{
 			what: "16 → 16 over 10,000 addresses, anonymous links, " + how, rows: true,
-			o:       Options{Size: 100, Settled: settled, Senders: 16, Receivers: 16, Addresses: 10_000, Anonymous: true, Warmup: 3 * time.Second},
+			o:       Options{Size: 100, Settled: settled, Senders: 16, Receivers: 16, Addresses: 10_000, Anonymous: true, Warmup: 1500 * time.Millisecond},
+			split:   3,
 			by:      &Options{Size: 100, Settled: settled},
 			figures: []figure{{"CPU of a message, by that of 1 → 1", "×", 1.5, perMessage}},
 		}
@@ -73,7 +75,7 @@ func (s *Suite) runs() []measured {
 		}},
 		mixed("pre-settled", true),
 		mixed("unsettled", false),
-		{what: "1 → 1, 100 B, unsettled, 10,000 messages/s", o: Options{Size: 100, Rate: 10_000}, relay: true, figures: []figure{
+		{what: "1 → 1, 100 B, unsettled, 10,000 messages/s", o: Options{Size: 100, Rate: 10_000, Warmup: 200 * time.Millisecond}, relay: true, split: 5, figures: []figure{
 			{"median latency, by the relay's", "×", 1.3, func(x *Result) float64 { return x.Ratio.P50 }},
 			{"latency of 99 in 100, by the relay's", "×", 1.3, func(x *Result) float64 { return x.Ratio.P99 }},
 		}},
@@ -121,14 +123,16 @@ func (s *Suite) repeat(ctx context.Context, m measured) ([]Line, error) {
 	}
 	values := make([][]float64, len(m.figures))
 	var speed, lost, cpu, relayed []float64
-	for range s.Count {
+	split := max(m.split, 1)
+	each := s.Duration / time.Duration(split)
+	for range s.Count * split {
 		var base *Result
 		if m.by != nil {
-			if base, err = s.once(ctx, router, *m.by); err != nil {
+			if base, err = once(ctx, router, *m.by, each); err != nil {
 				return nil, err
 			}
 		}
-		x, err := s.once(ctx, router, o)
+		x, err := once(ctx, router, o, each)
 		if err != nil {
 			return nil, err
 		}
@@ -165,8 +169,8 @@ func (s *Suite) repeat(ctx context.Context, m measured) ([]Line, error) {
 }
 
 // once is one run against a router; one that was cut short is an error.
-func (s *Suite) once(ctx context.Context, router *Router, o Options) (*Result, error) {
-	o.Dial.Address, o.PID, o.Duration = router.Address, router.PID, s.Duration
+func once(ctx context.Context, router *Router, o Options, d time.Duration) (*Result, error) {
+	o.Dial.Address, o.PID, o.Duration = router.Address, router.PID, d
 	x, err := Run(ctx, o)
 	return x, cmp.Or(err, context.Cause(ctx))
 }
