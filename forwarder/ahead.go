@@ -19,8 +19,8 @@ type gathered struct {
 	guess *plan                 // what was there; perhaps nil, or that of another address
 }
 
-// maxGathered is how many messages are looked up together: what they touch fits in the first cache.
-const maxGathered = 48
+// maxGathered is how many messages are looked up together: about those of one part of a read, where they are small.
+const maxGathered = 96
 
 // gather leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.
 func (c *conn) gather(l *inlink, d *delivery) bool {

@@ -10,7 +10,7 @@ import (
 
 // Messages that are looked up together go on in their order and are answered, before whatever follows them in the same read.
 func TestGatheredMessagesComeBeforeWhatFollows(t *testing.T) {
-	const burst = 53 // one whole gathering, and a part of one
+	const burst = 97 // one whole gathering, and a part of one
 	transfer := func(p *plain, handle, id uint32, to string) {
 		payload, _ := body(to, int(id)+1).Append(nil)
 		p.out = wire.AppendTransferFrame(p.out, 0, &wire.Transfer{Handle: handle, DeliveryID: id, HasDeliveryID: true, Tag: []byte{byte(id)}, HasTag: true}, payload)
