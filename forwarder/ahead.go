@@ -19,7 +19,7 @@ type gathered struct {
 	guess *plan                 // what was there; perhaps nil, or that of another address
 }
 
-// maxGathered is how many messages are looked up together: about those of one part of a read, where they are small.
+// maxGathered is how many messages are looked up together at most.
 const maxGathered = 96
 
 // gather leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.

@@ -428,6 +428,9 @@ func (c *conn) AfterInput(more bool) {
 	if more && len(c.batch.others.all) > 0 {
 		return
 	}
+	if more {
+		c.c.ExpectCopies(c.batch.width)
+	}
 	c.batch.deliver(c.n, more)
 	if more {
 		return

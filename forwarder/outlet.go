@@ -47,7 +47,9 @@ type batch struct {
 	others   piles[Outlet]
 	chosen   map[*line]int // copies of lines that were picked as the least busy
 	messages int           // of the read so far
+	width    int           // copies of the last of them
 	held     held          // connections that got copies of this read and were not flushed since
+	taking   []*line       // scratch of deliverToLines: those that wait for taken
 	ended    []*Copy       // scratch of deliver: copies that have their outcome
 }
 
@@ -161,15 +163,22 @@ func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
 		} else if err != nil {
 			b.refuse(rest[:k], err)
 		}
-		wake = append(wake, ln.tellRoom()...)
+		if ln.arriving > 0 {
+			b.taking = append(b.taking, ln)
+		}
+		if w := ln.tellRoom(); w != nil {
+			wake = append(wake, w...)
+		}
 		if c == nil {
 			c = ln.c
 		}
 		rest = rest[k:]
 	}
-	for _, cp := range p.copies {
-		cp.line.taken()
+	for _, ln := range b.taking {
+		ln.taken()
 	}
+	clear(b.taking)
+	b.taking = b.taking[:0]
 	if c != nil {
 		b.ended = c.takeDone(b.ended)
 	}

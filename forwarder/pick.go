@@ -42,6 +42,7 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 		b.add(&d.copies[i])
 	}
 	made := len(d.copies)
+	b.width = made
 	if made > 0 && d.counting == 0 {
 		d.finish() // taps alone: nobody waits for them
 	}

@@ -55,7 +55,9 @@ type Conn struct {
 	ready  chan struct{} // closed when the peer has opened
 	done   chan struct{} // closed when Serve has returned
 
-	in socket.Reader // owned by the reader
+	// Owned by the reader.
+	in   socket.Reader
+	part int // bytes, about
 
 	mu       *sync.Mutex // guards what follows, and Engine
 	w        socket.Writer
@@ -77,7 +79,7 @@ func NewConn(nc net.Conn, cfg engine.Config, mu *sync.Mutex, newOwner func(*Conn
 	if mu == nil {
 		mu = &sync.Mutex{}
 	}
-	c := &Conn{nc: nc, mu: mu, ready: make(chan struct{}), done: make(chan struct{}), quit: make(chan struct{})}
+	c := &Conn{nc: nc, mu: mu, part: largestPart, ready: make(chan struct{}), done: make(chan struct{}), quit: make(chan struct{})}
 	c.in.Init(nc, max(leastBuffer, 2*int(cfg.MaxFrameSize)))
 	c.w.Init(nc, mu, source{c})
 	c.owner = newOwner(c)
@@ -193,18 +195,24 @@ func (c *Conn) readLoop() error {
 	}
 }
 
-// partSize is about how much of a read is handled under one hold of the lock. What the messages of one part touch stays in the
-// processor's cache until they are with their receivers' engines: by whole reads of small messages it would not.
-const partSize = 16 << 10
+// A read is handled in parts, each under one hold of the lock. What the messages of one part touch stays in the processor's cache until they
+// are with their receivers' engines: by whole reads of small messages it would not.
+const (
+	largestPart  = 32 << 10
+	smallestPart = 4 << 10
+)
+
+// ExpectCopies makes the next parts as small as suits messages of n copies each. Called by the reader.
+func (c *Conn) ExpectCopies(n int) { c.part = max(largestPart/max(n, 1), smallestPart) }
 
 // input handles what was read, part by part. What is to be written goes out after the last.
 func (c *Conn) input(p []byte) (used int, err error) {
 	for more := true; more; {
 		c.mu.Lock()
 		var n int
-		n, err = c.Engine.InputSome(p[used:], partSize)
+		n, err = c.Engine.InputSome(p[used:], c.part)
 		used += n
-		more = err == nil && n >= partSize
+		more = err == nil && n >= c.part
 		if c.midRead = more; more {
 			c.mu.Unlock()
 			c.owner.AfterInput(true)

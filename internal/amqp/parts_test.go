@@ -48,7 +48,7 @@ func TestAReadIsHandledInParts(t *testing.T) {
 	open = wire.EndFrame(open, start)
 	beat := []byte("\x00\x00\x00\x08\x02\x00\x00\x00")
 	// One byte of it is read first, the rest at once.
-	if _, err := near.Write(append(open, bytes.Repeat(beat, 3*partSize/len(beat))...)); err != nil {
+	if _, err := near.Write(append(open, bytes.Repeat(beat, 3*largestPart/len(beat))...)); err != nil {
 		t.Fatal(err)
 	}
 	got := []part{<-o.parts}
