@@ -69,13 +69,18 @@ func (c *Conn) resume() {
 	}
 	c.resuming = true
 	n := len(c.stalled)
-	i := 0
+	i, kept := 0, 0
 	for ; i < n && c.out.pending() < c.cfg.OutLimit; i++ {
 		l := c.stalled[i]
+		if l.s.remoteWindow == 0 && !l.gone {
+			c.stalled[kept] = l
+			kept++
+			continue
+		}
 		l.isStalled = false
 		l.continueSending()
 	}
-	// Those that stopped again, or were not reached, keep their turn.
-	c.stalled = append(c.stalled[:0], c.stalled[i:]...)
+	// Those that found no window, or were not reached, keep their turn: before those that had one and stopped again.
+	c.stalled = append(c.stalled[:kept], c.stalled[i:]...)
 	c.resuming = false
 }

@@ -198,3 +198,25 @@ func TestTheRestOfAnAnsweredDeliveryIsThrownAway(t *testing.T) {
 		}
 	}
 }
+
+func TestLinksTakeTurnsAtANarrowWindow(t *testing.T) {
+	p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 512, Window: 1})
+	long := p.sender(t, 100)
+	short, err := long.Session().Attach(engine.AttachOptions{Name: "short", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
+		Source: &wire.Source{}, Target: &wire.Target{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.mustRun(t)
+	var first, second engine.OutDelivery
+	little := &trickle{b: make([]byte, 1000), come: 1}
+	short.SendStream(&second, true, 0, nil, little)
+	p.mustRun(t)
+	long.Send(&first, true, 0, nil, make([]byte, 20_000))
+	little.come = len(little.b)
+	short.Continue(&second)
+	p.mustRun(t)
+	if len(p.server.got) != 2 || len(p.server.got[0]) != len(little.b) {
+		t.Errorf("%d messages came, and the short one not first", len(p.server.got))
+	}
+}
