@@ -34,7 +34,7 @@ func (s *Store) take() bool {
 
 // Queue gives bytes back in the order in which it got them. One goroutine at a time uses it.
 //
-// Invariant: it has the room of max(len(files), 1) files until it is closed, and read < FileSize.
+// Invariant: it has the room of its distinct files, of one at least, until it is closed, and read < FileSize.
 type Queue struct {
 	store         *Store
 	files         []*os.File
@@ -60,8 +60,14 @@ func (q *Queue) Write(p []byte) (n int, err error) {
 				return n, err
 			}
 		}
-		at := q.written % FileSize
-		k, err := q.files[len(q.files)-1].WriteAt(p[n:min(len(p), n+int(FileSize-at))], at)
+		at, end := q.written%FileSize, int64(FileSize)
+		if q.wraps() {
+			end = q.read
+		}
+		if at == end {
+			return n, ErrFull
+		}
+		k, err := q.files[len(q.files)-1].WriteAt(p[n:min(len(p), n+int(end-at))], at)
 		n, q.written = n+k, q.written+int64(k)
 		if err != nil {
 			return n, err
@@ -70,9 +76,17 @@ func (q *Queue) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
+// wraps tells whether the first file is the last too: in a full store a queue writes over what was read of it, and so takes bytes as
+// steadily as it gives them.
+func (q *Queue) wraps() bool { return len(q.files) > 1 && q.files[0] == q.files[len(q.files)-1] }
+
 func (q *Queue) grow() error {
 	if len(q.files) > 0 && !q.store.take() {
-		return ErrFull
+		if q.read == 0 {
+			return ErrFull
+		}
+		q.files = append(q.files, q.files[0])
+		return nil
 	}
 	f, err := nameless()
 	if err != nil {
@@ -112,15 +126,21 @@ func (q *Queue) Next(buf []byte) ([]byte, error) {
 		return nil, err
 	}
 	if q.read += int64(len(buf)); q.read == FileSize {
-		q.files[0].Close()
+		first, inUse := q.files[0], q.wraps()
 		q.files, q.read, q.written = q.files[1:], 0, q.written-FileSize
-		q.giveBack()
+		if !inUse {
+			first.Close()
+			q.giveBack()
+		}
 	}
 	return buf, nil
 }
 
 // Close throws away what is left, and gives the room back. It is called once.
 func (q *Queue) Close() {
+	if q.wraps() {
+		q.files = q.files[1:]
+	}
 	for _, f := range q.files {
 		f.Close()
 	}

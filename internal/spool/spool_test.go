@@ -78,3 +78,25 @@ func TestAQueueOutlivesAFileThatCannotBeMade(t *testing.T) {
 		t.Errorf("%d bytes are taken by no queue", s.Used())
 	}
 }
+
+func TestAFullQueueTakesAsMuchAsItGives(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	const step = FileSize/3 + 7
+	all := make([]byte, 4*FileSize)
+	rand.NewChaCha8([32]byte{}).Read(all)
+	for _, limit := range []int{FileSize, 2 * FileSize} {
+		s := &Store{Limit: int64(limit)}
+		q := open(t, s)
+		for read, written := 0, 0; read+step <= len(all); read += step {
+			n, err := q.Write(all[written:])
+			if written += n; written != min(read+limit, len(all)) {
+				t.Fatalf("%d bytes were read and %d written, in room for %d: %v", read, written, limit, err)
+			}
+			wants(t, q, all[read:read+step])
+		}
+		q.Write(all) // it is closed while it wraps
+		if q.Close(); s.Used() != 0 {
+			t.Errorf("%d bytes are taken by no queue", s.Used())
+		}
+	}
+}
