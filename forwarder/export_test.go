@@ -118,3 +118,6 @@ func (n *Node) ServeConn(nc net.Conn) {
 	n.connEnded(c, c.Serve())
 	n.disconnected(nc, nil)
 }
+
+// CheckStreams does what the clock does with large messages, as if it were that time.
+func (n *Node) CheckStreams(at time.Time) { n.checkStreams(at.UnixNano()) }

@@ -138,3 +138,22 @@ func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
 		})
 	}
 }
+
+// However long a message has waited, a copy has its time to begin from when another has.
+func TestACopyIsNotLateForTheTimeInTheSpool(t *testing.T) {
+	r := start(t, patient, "free --> null")
+	quick, slow, s, m := r.recv("q"), r.recv("q"), r.send("q"), large("", 6*mib)
+	free := s.sibling()
+	x := s.begin(m, false, 7*mib)
+	r.sentUpTo(x, len(x.payload))
+	s.passes(free)
+	before := time.Now()
+	quick.conn.Do(func() { quick.auto = func(a *arrival) { a.d.SettleAs(wire.Accepted) } })
+	quick.credit(1)
+	quick.has(mib)
+	r.node.CheckStreams(before.Add(patient.StalledAfter - 1))
+	if r.counter("stalled") != 0 {
+		t.Fatal("a copy was given up as soon as the other began")
+	}
+	x.crosses(slow, m)
+}

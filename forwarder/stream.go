@@ -71,6 +71,7 @@ type tail struct {
 	tap     bool
 	at      int
 	movedAt int64  // Unix nanoseconds: when it last took something, or there came to be something to take
+	begunAt int64  // Unix nanoseconds, where begun
 	begun   bool   // some of it is with the peer
 	dry     bool   // it has all that has come
 	done    bool   // it has all
@@ -462,6 +463,7 @@ func (t *tail) begin(ln *line, from int) bool {
 		return false
 	}
 	t.ln, t.begun, t.at, t.movedAt, t.limit = ln, true, from, ln.c.clock(), ln.l.MaxMessage()
+	t.begunAt = t.movedAt
 	return true
 }
 
@@ -662,7 +664,7 @@ func (s *stream) check(at int64) (over bool) {
 	s.overflow.look() // others may have left room in the spool
 	waitedFor := false
 	for _, t := range s.tails {
-		waitedFor = waitedFor || t.begun
+		waitedFor = waitedFor || t.begun && at-t.begunAt >= int64(s.c.n.options.StalledAfter)
 	}
 	full := s.fullAt.Load()
 	waitedFor = waitedFor && full != 0 && at-full >= int64(s.c.n.options.StalledAfter) // the others hold these up
