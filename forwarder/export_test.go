@@ -121,3 +121,15 @@ func (n *Node) ServeConn(nc net.Conn) {
 
 // CheckStreams does what the clock does with large messages, as if it were that time.
 func (n *Node) CheckStreams(at time.Time) { n.checkStreams(at.UnixNano()) }
+
+// StreamBytes is what large messages have in memory and are not going to move to the spool.
+func (n *Node) StreamBytes() (bytes int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for s := range n.streams {
+		s.mu.Lock()
+		bytes += len(s.first) + len(s.chunks)*chunkSize
+		s.mu.Unlock()
+	}
+	return bytes
+}

@@ -126,6 +126,8 @@ type inlink struct {
 	unmatched uint64 // the latest generation of the table at which nothing is known to have matched the target; that of an empty table is 0
 
 	replaying bool // messages that waited are on their way to their outlets
+
+	overflows atomic.Int32 // of its messages: one that comes behind them overflows from its first part on
 }
 
 var _ amqp.Owner = (*conn)(nil)

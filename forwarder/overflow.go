@@ -45,6 +45,7 @@ func (s *stream) beginOverflow() {
 	s.mu.Lock()
 	s.overflow = &overflow{s: s, wake: make(chan struct{}, 1), queue: queue}
 	s.mu.Unlock()
+	s.l.overflows.Add(1)
 	go s.overflow.run()
 }
 
@@ -84,6 +85,7 @@ func (o *overflow) run() {
 	s, n := o.s, o.s.c.n
 	defer n.running.Done()
 	defer o.queue.Close()
+	defer s.l.overflows.Add(-1)
 	buf := chunks.Get().(*chunk)
 	defer chunks.Put(buf)
 	for over := false; !over; {

@@ -157,3 +157,25 @@ func TestACopyIsNotLateForTheTimeInTheSpool(t *testing.T) {
 	}
 	x.crosses(slow, m)
 }
+
+func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
+	r := start(t, patient, "free --> null")
+	slow, s, m := r.recv("q"), r.send("q"), large("", 4*mib)
+	free := s.sibling()
+	for range 4 {
+		x := s.begin(m, false, 5*mib)
+		r.sentUpTo(x, len(x.payload))
+	}
+	s.passes(free)
+	if got := r.node.StreamBytes(); got > 7*mib {
+		t.Errorf("%d bytes are in memory, want 3 MiB of the first message and 1 MiB of each other", got)
+	}
+	slow.credit(4)
+	for i := range 4 {
+		got := slow.message(i)
+		if slow.accept(got); sum(&got.message) != sum(m) {
+			t.Errorf("message %d has other bytes", i)
+		}
+	}
+	r.spools(false)
+}
