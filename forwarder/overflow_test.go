@@ -179,3 +179,23 @@ func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
 	}
 	r.spools(false)
 }
+
+func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
+	o := patient
+	o.Spool = 16 * mib
+	r := start(t, o, "free --> null")
+	slow, first, second, m := r.recv("q"), r.send("q"), r.send("q"), large("", 8*mib)
+	first.sibling()
+	x := first.begin(m, false, 4*mib)
+	r.spools(true)
+	free := second.sibling()
+	y := second.begin(m, false, 2*mib)
+	r.sentUpTo(y, 2*mib)
+	second.passes(free) // by then it knows how narrow its window is
+	y.rest()
+	r.until("the window is shut", func() bool { return r.node.StreamBytes() >= 7*mib })
+	x.abort()
+	r.sentUpTo(y, len(y.payload))
+	second.passes(free)
+	y.crosses(slow, m)
+}

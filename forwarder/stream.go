@@ -676,6 +676,7 @@ func (s *stream) check(at int64) (over bool) {
 	dead := s.dead
 	over = (dead || s.whole) && !s.owed && len(s.tails) == 0
 	silent := !dead && !s.whole && full == 0 && at-s.cameAt >= int64(s.c.n.options.DeliveryTimeout)
+	shut := !dead && !s.whole && full != 0 && s.overflow == nil
 	late := s.owed && at-s.cameAt >= int64(s.c.n.options.StalledAfter)
 	s.mu.Unlock()
 	for _, t := range stalled {
@@ -684,6 +685,9 @@ func (s *stream) check(at int64) (over bool) {
 		} else {
 			t.drop(fateStalled, modifiedFailed())
 		}
+	}
+	if shut {
+		s.tellRoom() // it may find room in the spool now
 	}
 	if silent || late {
 		s.c.lock()
