@@ -116,6 +116,7 @@ func TestBadConfigurations(t *testing.T) {
 		{"limits: {softQueue: 5001}", "line 1: column 21: limits.softQueue: softQueue is 5001, and hardQueue 5000"},
 		{"limits: {softQueue: 9, hardQueue: 8}", "line 1: column 35: limits.hardQueue"},
 		{"limits: {softQueueBytes: 65MiB}", "limits.softQueueBytes"},
+		{"limits: {spool: 15MiB}", "line 1: column 17: limits.spool: 15728640 is too little"},
 		{"limits: {maxFrame: 100}", "512 to 16MiB"},
 		{"tables: [nowhere.yaml]", "nowhere.yaml"},
 		{"http: {tls: {cert: x}}", "line 1: column 13: http.tls: write tls: {cert: FILE, key: FILE}"},
@@ -161,6 +162,19 @@ func TestBadFlagsAreNamed(t *testing.T) {
 		c.set(&got)
 		if err := Check(got); err == nil || !strings.Contains(err.Error(), c.want) || strings.HasPrefix(c.want, "--") && !strings.HasPrefix(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", c.name, err, c.want)
+		}
+	}
+}
+
+// To the node 0 is the default, and less than a file none.
+func TestTheLimitOfTheSpool(t *testing.T) {
+	for text, want := range map[string]int64{"{}": 0, "{spool: 0}": 1, "{spool: 16MiB}": 16 << 20, "{spool: 100GiB}": 100 << 30} {
+		c, err := parseConfig([]byte("limits: " + text))
+		if err == nil {
+			err = Check(c)
+		}
+		if got := c.Limits.spool(); err != nil || got != want {
+			t.Errorf("%s: got %d, %v, want %d", text, got, err, want)
 		}
 	}
 }
