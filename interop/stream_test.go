@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/Azure/go-amqp"
 )
 
 // plainRouter starts a router that was built without the race detector, whose memory is what users see.
@@ -145,5 +148,42 @@ func TestALargeMessageNeedsLittleMemory(t *testing.T) {
 	t.Logf("%d MiB crossed; the router had %d MiB idle, %d MiB at its peak", largeBody>>20, idle, peak)
 	if peak-idle > 64 {
 		t.Errorf("the router had %d MiB more than idle", peak-idle)
+	}
+}
+
+// The large message is more than the router holds in memory, and its receiver gives credit only when the other sender is done.
+func TestASenderGoesOnBesideAHeldLargeMessage(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := startRouter(t, "beside", rows("free", "null"))
+	slow, err := dialGo(t, r.url()).NewReceiver(within(t), "films", &amqp.ReceiverOptions{Credit: -1})
+	must(err)
+	session := dialGo(t, r.url())
+	held, err := session.NewSender(within(t), "films", nil)
+	must(err)
+	free, err := session.NewSender(within(t), "free", nil)
+	must(err)
+	film := bytes.Repeat(bodyOf(1, 100_003), 300)
+	receipt, err := held.SendWithReceipt(within(t), amqp.NewMessage(film), nil)
+	must(err)
+	for range 10 {
+		if got := sendOne(t, free, amqp.NewMessage([]byte("x"))); got != "accepted" {
+			t.Fatalf("beside the large message: %s", got)
+		}
+	}
+	must(slow.IssueCredit(1))
+	m, err := slow.Receive(within(t), nil)
+	must(err)
+	if !bytes.Equal(m.GetData(), film) {
+		t.Error("other bytes came")
+	}
+	must(slow.AcceptMessage(within(t), m))
+	state, err := receipt.Wait(within(t))
+	if err != nil || stateInWords(state) != "accepted" {
+		t.Errorf("the sender is told %v, %v", state, err)
 	}
 }
