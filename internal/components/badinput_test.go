@@ -89,3 +89,17 @@ func TestTooManyConnections(t *testing.T) {
 		}
 	}
 }
+
+// What a proxy took for the rest of a body must not become a request.
+func TestARequestWithALengthAndChunksIsTheLast(t *testing.T) {
+	x := startBroker(t, Options{})
+	nc, err := net.Dial("tcp", strings.TrimPrefix(x.http, "http://"))
+	x.must(err)
+	defer nc.Close()
+	const body = "0\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+	_, err = fmt.Fprintf(nc, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\nTransfer-Encoding: chunked\r\n\r\n%s", len(body), body)
+	x.must(err)
+	if got, _ := io.ReadAll(nc); strings.Count(string(got), "HTTP/1.1 404") != 1 {
+		t.Errorf("got %s, want one answer", got)
+	}
+}

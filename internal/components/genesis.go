@@ -129,6 +129,10 @@ func (b *Broker) begin(e *proto.Event, ttl time.Duration) {
 func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	deadline := b.o.Now().Add(b.o.TTL)
 	b.count.requests.Add(1)
+	if len(r.TransferEncoding) > 0 {
+		// With a Content-Length beside it, a proxy may have seen the request end elsewhere (RFC 9112, 6.1). net/http does not tell whether there was one.
+		w.Header().Set("Connection", "close")
+	}
 	q := MapRequest(r)
 	body, failure := b.body(w, r)
 	if failure != nil {
