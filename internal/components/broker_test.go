@@ -658,3 +658,11 @@ func TestBadBeginnings(t *testing.T) {
 		}
 	})
 }
+
+func TestAComponentThatEndsItsStreamIsToldOK(t *testing.T) {
+	s := startBroker(t, Options{}).connect(backend)
+	s.stream.CloseSend()
+	if got := s.end(); got != "OK" {
+		t.Errorf("got %s", got)
+	}
+}

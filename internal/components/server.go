@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net"
 	"sync"
@@ -86,7 +87,7 @@ func (b *Broker) handleSubscribe(g *grpc.Stream) {
 func (s *stream) farewell() *grpc.Status {
 	status, told := errors.AsType[*grpc.Status](s.reason)
 	switch {
-	case errors.Is(s.reason, errShutdown):
+	case errors.Is(s.reason, errShutdown), errors.Is(s.reason, io.EOF):
 		return &grpc.Status{}
 	case errors.Is(s.reason, errReplaced):
 		return &grpc.Status{Code: grpc.Aborted, Message: "another stream has the same id"}
