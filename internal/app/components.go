@@ -235,16 +235,22 @@ func (a *App) serve(what string, f func() error) {
 	})
 }
 
-// reloadComponents reads the broker's file again; use puts it in force.
+// reloadComponents reads the broker's files again; use puts them in force.
 func (a *App) reloadComponents(c *Config) (use func() error, err error) {
 	if a.components == nil || c.Components.File == "" {
 		return func() error { return nil }, nil
 	}
-	o, err := components.ReadObjects(c.Components.File)
+	o, key, err := c.Components.options()
 	if err != nil {
-		return nil, c.at("components.file", err)
+		return nil, c.at("components"+key, err)
 	}
-	return func() error { return a.components.Use(o) }, nil
+	return func() error {
+		if err := a.components.Use(o.Objects); err != nil {
+			return err
+		}
+		a.components.UseVerifiers(o.Verifiers)
+		return nil
+	}, nil
 }
 
 // stopComponents lets requests be answered, and ends the broker.

@@ -40,6 +40,9 @@ type Verifier interface {
 // ErrPass says that a token is none of the verifier's: ask the next.
 var ErrPass = errors.New("a token of another kind")
 
+// UseVerifiers replaces Options.Verifiers, for components that connect from now on.
+func (b *Broker) UseVerifiers(list []Verifier) { b.verifiers.Store(&list) }
+
 // authorize checks, in this order, the platform, that the component is known, and that what it shows is that of its account.
 func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 	o := b.now.Load().objects
@@ -66,7 +69,7 @@ func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 	if c.Token == "" {
 		return errors.New("no token, and no certificate of its account")
 	}
-	for _, v := range b.o.Verifiers {
+	for _, v := range *b.verifiers.Load() {
 		account, err := v.Verify(ctx, c.Token)
 		switch {
 		case errors.Is(err, ErrPass):

@@ -86,6 +86,8 @@ type Broker struct {
 	contexts atomic.Pointer[map[contextKey]*pairing]
 	registry registry
 
+	verifiers atomic.Pointer[[]Verifier]
+
 	turns          atomic.Uint64 // odd while rows change: see turn
 	objectsChanged chan struct{} // to follow; holds one
 
@@ -123,6 +125,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	b.id = proto.Component{Type: typeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
 	b.id.BrokerID = b.id.ID
 	b.web = proto.Component{Type: typeHTTPAdapter, Name: "genesis", Hash: o.Hash, ID: randomID(), BrokerID: b.id.ID}
+	b.UseVerifiers(o.Verifiers)
 	b.webKey = b.web.Key()
 	b.inlets.New = func() any { return b.newInlet(o.Queue) }
 	b.finders.New = func() any { return NewFinder() }

@@ -1,0 +1,68 @@
+package app
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/messenger/component"
+)
+
+// issuer signs tokens for the component of componentsFile, by a key that is made of its number.
+type issuer byte
+
+func (i issuer) key() ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{byte(i)}, ed25519.SeedSize))
+}
+
+func (i issuer) jwks() string {
+	return fmt.Sprintf(`{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": %q}]}`, base64.RawURLEncoding.EncodeToString(i.key().Public().(ed25519.PublicKey)))
+}
+
+// token has audience as JSON.
+func (i issuer) token(namespace, audience string) string {
+	text := base64.RawURLEncoding.EncodeToString
+	claims := fmt.Appendf(nil, `{"exp": 1e11, "aud": %s, "kubernetes.io": {"namespace": %q, "serviceaccount": {"name": "hello-web-aaaa"}}}`, audience, namespace)
+	signed := text([]byte(`{"alg": "EdDSA"}`)) + "." + text(claims)
+	return signed + "." + text(ed25519.Sign(i.key(), []byte(signed)))
+}
+
+// writeBroker writes the files of a router with a broker, which has these settings too, and gives the path of the configuration.
+func (d *desk) writeBroker(settings string) string {
+	d.write("components.yaml", strings.ReplaceAll(componentsFile, "'", "`"))
+	d.write("router.yaml", "nats: off\nlisteners: [{url: 'amqp://127.0.0.1:0'}]\ncomponents: {file: components.yaml, grpc: '127.0.0.1:0', "+settings+"}\n")
+	return d.path("router.yaml")
+}
+
+// admits tells whether the component gets in with a token.
+func admits(t *testing.T, a *App, token string) bool {
+	t.Helper()
+	c, err := component.Connect(t.Context(), component.Options{
+		Broker: a.components.grpc.Addr().String(), Platform: "lab", App: "hello", Name: "web", Hash: "aaaa", Token: token,
+	})
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
+
+func TestAReloadTakesOtherKeysOfComponents(t *testing.T) {
+	const old, next issuer = 1, 2
+	d := newDesk(t)
+	d.write("keys.json", old.jwks())
+	a, _ := d.start(d.writeBroker("jwks: keys.json"))
+	for _, file := range []string{next.jwks(), "broken"} {
+		d.write("keys.json", file)
+		if err := a.Reload(); (err != nil) != (file == "broken") {
+			t.Errorf("%s: got %v", file, err)
+		}
+		for _, i := range []issuer{old, next} {
+			if got := admits(t, a, i.token("lab", "null")); got != (i == next) {
+				t.Errorf("%s: key %d: admitted is %v", file, i, got)
+			}
+		}
+	}
+}
