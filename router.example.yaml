@@ -74,7 +74,7 @@ components:                         # components over gRPC streams, and HTTP req
   maxEvent: 5MiB                    # of an event's content; a larger one is answered 413
   queue: 1000                       # events that wait for one replica; the next goes to another
   subjects: jetstream               # of NATS: evt.js., whose events are kept until a replica has them; current: evt.cmp., as brokers have it today; current-D3: those of v0.6 and v0.7
-  jwks: ""                          # file of keys that sign the tokens of components (RS256, ES256, EdDSA)
+  jwks: {file: "", namespace: "", audience: ""}   # keys that sign the tokens of components (RS256, ES256, EdDSA), and what a token has to name; default: the namespace of tokenReview, any audience; a text alone is the file
   tokenReview: {url: "", ca: "", tokenFile: "", namespace: ""}   # a Kubernetes API that judges tokens: its URL, or in-cluster; whose accounts components have, any where that is empty
 nats:                               # between brokers of components; a text alone is its url
   url: embedded                     # a server in this process; nats://HOST:PORT,…: that of others; off

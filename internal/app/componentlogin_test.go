@@ -66,3 +66,34 @@ func TestAReloadTakesOtherKeysOfComponents(t *testing.T) {
 		}
 	}
 }
+
+func TestNamespaceAndAudienceOfSignedTokens(t *testing.T) {
+	const (
+		cluster issuer = 1
+		narrow         = "jwks: {file: keys.json, namespace: lab, audience: router}"
+		both           = "jwks: keys.json, tokenReview: {url: 'https://127.0.0.1:1', namespace: lab}"
+	)
+	d := newDesk(t)
+	d.write("keys.json", cluster.jwks())
+	a, _ := d.start(d.writeBroker(narrow))
+	for _, c := range []struct {
+		settings, namespace, audience string
+		want                          bool
+	}{
+		{narrow, "lab", `"router"`, true},
+		{narrow, "lab", `["vault", {}, "router"]`, true},
+		{narrow, "lab", `["vault"]`, false},
+		{narrow, "lab", `null`, false},
+		{narrow, "other", `"router"`, false},
+		{both, "lab", `null`, true},
+		{both, "other", `null`, false},
+	} {
+		d.writeBroker(c.settings)
+		if err := a.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		if got := admits(t, a, cluster.token(c.namespace, c.audience)); got != c.want {
+			t.Errorf("got %v for %+v", got, c)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/components"
@@ -28,8 +31,24 @@ type Components struct {
 	Queue         int      `yaml:"queue"`         // events that wait for one replica; 0 is 1000
 	Subjects      string   `yaml:"subjects"`      // of NATS: "jetstream", or empty, keeps events until a replica has them; "current" is how today's brokers do it, "current-D3" those of v0.6 and v0.7
 
-	JWKS        string      `yaml:"jwks"` // file of keys that sign the tokens of components
+	JWKS        JWKS        `yaml:"jwks"`
 	TokenReview TokenReview `yaml:"tokenReview"`
+}
+
+// JWKS are keys that sign the tokens of components. A text alone is the file.
+type JWKS struct {
+	File      string `yaml:"file"`      // empty: there are none
+	Namespace string `yaml:"namespace"` // of the accounts of components; empty: that of TokenReview
+	Audience  string `yaml:"audience"`  // that a token has to name; empty: any
+}
+
+// UnmarshalYAML reads a text, or all keys.
+func (j *JWKS) UnmarshalYAML(node *yaml.Node) error {
+	if node.Kind == yaml.ScalarNode {
+		return node.Decode(&j.File)
+	}
+	type keys JWKS
+	return node.Decode((*keys)(j))
 }
 
 // TokenReview is a Kubernetes API that judges the tokens of service accounts.
@@ -87,7 +106,7 @@ func isOn(listen string) bool { return listen != "" && listen != "off" }
 func (c *Components) files() []*string {
 	return []*string{
 		&c.File, &c.TLS.Cert, &c.TLS.Key, &c.TLS.ClientCA, &c.GenesisTLS.Cert, &c.GenesisTLS.Key, &c.GenesisTLS.ClientCA,
-		&c.JWKS, &c.TokenReview.CA, &c.TokenReview.TokenFile,
+		&c.JWKS.File, &c.TokenReview.CA, &c.TokenReview.TokenFile,
 	}
 }
 
@@ -132,11 +151,12 @@ func (c *Components) options() (o components.Options, key string, err error) {
 	if o.Objects, err = components.ReadObjects(c.File); err != nil {
 		return o, ".file", err
 	}
-	if c.JWKS != "" {
-		keys, err := components.ReadJWKS(c.JWKS)
+	if c.JWKS.File != "" {
+		keys, err := components.ReadJWKS(c.JWKS.File)
 		if err != nil {
 			return o, ".jwks", err
 		}
+		keys.Namespace, keys.Audience = cmp.Or(c.JWKS.Namespace, c.TokenReview.Namespace), c.JWKS.Audience
 		o.Verifiers = append(o.Verifiers, keys)
 	}
 	if r := c.TokenReview; r.URL != "" {

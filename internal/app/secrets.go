@@ -299,7 +299,7 @@ func needRestart(old, now *Config) (keys []string) {
 	x, y := old.Components, now.Components
 	for _, z := range []*Components{&x, &y} { // read again
 		z.File, z.TLS, z.GenesisTLS = "", withoutCertificate(HTTP{TLS: z.TLS}).TLS, withoutCertificate(HTTP{TLS: z.GenesisTLS}).TLS
-		z.JWKS, z.TokenReview = "", TokenReview{}
+		z.JWKS, z.TokenReview = JWKS{}, TokenReview{}
 	}
 	add("components", x, y)
 	add("nats", old.NATS, now.NATS)

@@ -1,6 +1,7 @@
 package components
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ecdsa"
@@ -13,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 	"strings"
 	"time"
 )
@@ -29,7 +31,9 @@ type token struct {
 type claims struct {
 	Expires    *float64 `json:"exp"`
 	NotBefore  *float64 `json:"nbf"`
+	Audience   any      `json:"aud"` // a text, or a list of them
 	Kubernetes struct {
+		Namespace      string `json:"namespace"`
 		ServiceAccount struct {
 			Name string `json:"name"`
 		} `json:"serviceaccount"`
@@ -66,6 +70,9 @@ func parseToken(text string) (*token, error) {
 
 // KeySet judges tokens by keys of its own.
 type KeySet struct {
+	// What a token has to name; empty: any. A cluster signs the tokens of all namespaces, for all services, by the same keys. Set before the first use.
+	Namespace, Audience string
+
 	keys []key
 	now  func() time.Time
 }
@@ -146,7 +153,7 @@ func (k *jsonKey) public() (crypto.PublicKey, error) {
 	return nil, fmt.Errorf("kty %q, crv %q: RSA, EC P-256 and OKP Ed25519 are read", k.Kty, k.Crv)
 }
 
-// Verify judges a token by its signature and its times.
+// Verify judges a token by its signature, its times, its namespace and its audience.
 func (s *KeySet) Verify(_ context.Context, text string) (account string, err error) {
 	t, err := parseToken(text)
 	if err != nil {
@@ -158,13 +165,28 @@ func (s *KeySet) Verify(_ context.Context, text string) (account string, err err
 			continue
 		}
 		if known = true; t.signedBy(k.public) {
-			return t.claims.Kubernetes.ServiceAccount.Name, t.claims.current(s.now())
+			return t.claims.Kubernetes.ServiceAccount.Name, cmp.Or(t.claims.current(s.now()), s.checkScope(&t.claims))
 		}
 	}
 	if !known {
 		return "", ErrPass
 	}
 	return "", errors.New("the token's signature is wrong")
+}
+
+// checkScope checks the token's namespace and audience.
+func (s *KeySet) checkScope(c *claims) error {
+	audiences, ok := c.Audience.([]any)
+	if !ok {
+		audiences = []any{c.Audience}
+	}
+	switch {
+	case s.Namespace != "" && c.Kubernetes.Namespace != s.Namespace:
+		return fmt.Errorf("the token is of namespace %q, not of %q", c.Kubernetes.Namespace, s.Namespace)
+	case s.Audience != "" && !slices.Contains(audiences, any(s.Audience)):
+		return fmt.Errorf("the token is not for the audience %q", s.Audience)
+	}
+	return nil
 }
 
 // signedBy checks the signature (RFC 7518): RS256, ES256, EdDSA.
