@@ -66,6 +66,9 @@ func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 	if c.Certificate != nil && c.Certificate.Subject.CommonName == c.account() {
 		return nil
 	}
+	if c.Token == "" && c.Certificate != nil {
+		return fmt.Errorf("no token, and the common name of the certificate is %q, not %q", c.Certificate.Subject.CommonName, c.account())
+	}
 	if c.Token == "" {
 		return errors.New("no token, and no certificate of its account")
 	}

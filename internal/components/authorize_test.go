@@ -260,6 +260,25 @@ func TestCertificatesOfComponents(t *testing.T) {
 	}
 }
 
+func TestTheCauseOfARefusalSaysWhatToMend(t *testing.T) {
+	review, err := NewTokenReview(TokenReviewOptions{URL: kubernetes(t, nil).URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer review.client.CloseIdleConnections()
+	x := startBroker(t, Options{Verifiers: []Verifier{review}})
+	nobody := signer{sign: func([]byte) []byte { return nil }}
+	for want, c := range map[string]Credentials{
+		"system:auth-delegator":                 {Token: nobody.token("a", time.Time{}, "none")},
+		`"alice", not "hello-frontend-aaaaaaa"`: {Certificate: &x509.Certificate{Subject: pkix.Name{CommonName: "alice"}}},
+	} {
+		c.Platform, c.ID = "lab", proto.Component{Type: typeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash}
+		if err := x.b.authorize(t.Context(), &c); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
 // selfSigned signs certificates for 127.0.0.1.
 type selfSigned struct {
 	t    *testing.T

@@ -128,7 +128,11 @@ func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error
 		return nil, err
 	}
 	defer response.Body.Close()
-	if response.StatusCode != http.StatusCreated && response.StatusCode != http.StatusOK {
+	switch response.StatusCode {
+	case http.StatusCreated, http.StatusOK:
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return nil, fmt.Errorf("status %d: the router may not ask: its tokenFile needs a valid token of an account with the cluster role system:auth-delegator", response.StatusCode)
+	default:
 		return nil, fmt.Errorf("status %d", response.StatusCode)
 	}
 	answer := &tokenReview{}
