@@ -40,7 +40,7 @@ nats: "off"
 components:
   file: components.yaml
   grpc: 127.0.0.1:0
-  tls: {cert: router.crt, key: router.key}
+  tls: {cert: router.crt, key: router.key, clientCA: ca.crt}
   genesis: 127.0.0.1:0
   genesisTLS: {cert: router.crt, key: router.key}
 `))
@@ -244,5 +244,27 @@ func TestTheComponentsOfTheReadme(t *testing.T) {
 	}
 	if len(want) < 5 || strings.Join(got, "; ") != strings.Join(want, "; ") {
 		t.Errorf("got %q, the README says %q", got, want)
+	}
+}
+
+// The component in Node logs in by a certificate alone, and a request without a body has an empty content.
+func TestAComponentInNodeWithACertificate(t *testing.T) {
+	b := newBroker(t)
+	cert, key := b.ca.Issue(t, "hello-frontend-aaaaaaa")
+	library, err := filepath.Abs(filepath.Join(clients, "components", "component.mjs"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.write("own.mjs", fmt.Appendf(nil, `import { connect } from %q
+await connect({
+  broker: %q, ca: Buffer.from(%q), cert: Buffer.from(%q), key: Buffer.from(%q), platform: 'lab', app: 'hello', name: 'frontend', hash: 'aaaaaaa',
+  handle: r => ({ content: r.content.length + ' bytes' })
+})
+console.log('connected')`, library, b.grpc, b.ca.PEM, cert, key))
+	if got := start(t, "a component in Node", nodeProgram, b.path("own.mjs")).line(); got != "connected" {
+		t.Fatalf("got %q", got)
+	}
+	if got := b.get("/prod/hello"); got != "200  0 bytes" {
+		t.Errorf("got %q", got)
 	}
 }

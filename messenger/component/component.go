@@ -29,8 +29,8 @@ type Options struct {
 	Platform string
 	App      string
 	Name     string
-	Hash     string // of the component's build, as the deployment has it
-	Token    string
+	Hash     string  // of the component's build, as the deployment has it
+	Token    string  // may be empty where TLS has a certificate of its account
 	Routes   []Route // what it registers: used where its deployment gives it none
 	MaxEvent int     // bytes; 0 is 8 MiB
 

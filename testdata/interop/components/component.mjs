@@ -11,18 +11,20 @@ const { Broker } = grpc.loadPackageDefinition(loader.loadSync(proto, { keepCase:
 // The values of an event's maps are JSON text.
 const read = map => Object.fromEntries(Object.entries(map ?? {}).map(([k, v]) => [k, v.length ? JSON.parse(v) : null]))
 const write = map => Object.fromEntries(Object.entries(map ?? {}).map(([k, v]) => [k, Buffer.from(JSON.stringify(v))]))
+const bytes = event => event.content ?? Buffer.alloc(0)
 
 // connect registers a component and gives { call, close }, when the broker has answered.
 //
 // handle(request, call) answers a request, { route, params, values, env, contentType, content, event }, with { status, header, contentType, content };
 // what it throws becomes an error event. call(request, name, { values, contentType, content }) asks another component of the deployment.
+// ca, cert and key are buffers of PEM: with ca it speaks TLS, and with a certificate of its account it needs no token.
 // routes, a list of { id, rule }, are used where the deployment gives the component none. ended is called when the stream has ended: connect again.
-export function connect ({ broker, ca, platform, app, name, hash, token, routes, handle, ended = () => {} }) {
+export function connect ({ broker, ca, cert, key, platform, app, name, hash, token = '', routes, handle, ended = () => {} }) {
   const id = randomUUID().replaceAll('-', '').slice(0, 10)
   const self = { type: 'KubeFox', app, name, hash, id }
   const metadata = new grpc.Metadata()
   for (const [k, v] of Object.entries({ id, hash, app, platform, token, component: name, type: self.type })) metadata.set(k, v)
-  const client = new Broker(broker, ca ? grpc.credentials.createSsl(ca) : grpc.credentials.createInsecure(), { 'grpc.max_receive_message_length': 8 << 20 })
+  const client = new Broker(broker, ca ? grpc.credentials.createSsl(ca, key, cert) : grpc.credentials.createInsecure(), { 'grpc.max_receive_message_length': 8 << 20 })
   const stream = client.Subscribe(metadata)
   const waiting = new Map() // what is called when the answer to a request comes, by the request's id
 
@@ -38,7 +40,7 @@ export function connect ({ broker, ca, platform, app, name, hash, token, routes,
     const e = await request({
       parent_id: id, type: 'io.kubefox.kubefox', context, ttl: String(left), target: { type: 'KubeFox', name }, values: write(values), content_type: contentType, content
     })
-    return { values: read(e.values), contentType: e.content_type, content: e.content }
+    return { values: read(e.values), contentType: e.content_type, content: bytes(e) }
   }
 
   async function answer ({ event, route_id: route, env }) {
@@ -46,7 +48,7 @@ export function connect ({ broker, ca, platform, app, name, hash, token, routes,
     const back = { parent_id: event.id, type: event.type, category: 'RESPONSE', context: event.context, target: event.source, ttl: event.ttl }
     try {
       const r = await handle({
-        route: Number(route), params: read(event.params), values: read(event.values), env: read(env), contentType: event.content_type, content: event.content, event
+        route: Number(route), params: read(event.params), values: read(event.values), env: read(env), contentType: event.content_type, content: bytes(event), event
       }, call)
       send({ ...back, values: write({ statusCode: r.status ?? 200, header: r.header ?? {} }), content_type: r.contentType, content: Buffer.from(r.content ?? '') })
     } catch (err) {
