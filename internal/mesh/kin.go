@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"encoding/binary"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -164,9 +165,10 @@ func (k *kin) up(t *twin, mark uint64) {
 	if n, ok := k.atlas.tell(thing{thingLink, linkName(mark)}, true); ok {
 		list = append(list, n)
 	}
-	k.tell(t, list)
 	k.send(t, k.atlas.all())
-	k.place(nil, true)
+	reached := k.place(nil, true)
+	k.tell(t, list)
+	k.resend(reached)
 }
 
 // down forgets a neighbour that has gone.
@@ -191,40 +193,43 @@ func (k *kin) down(t *twin) {
 			k.tell(nil, []news{n})
 		}
 	}
-	k.place(nil, true)
+	k.resend(k.place(nil, true))
 	if since := k.missed.since[node]; since != 0 {
 		t.leaveToReplay(since)
 	}
 }
 
-// hear takes news of a neighbour, passes on what is new, and writes the rows.
+// hear takes news of a neighbour, writes the rows, and only then passes on what is new: who hears it may send this way at once.
 func (k *kin) hear(t *twin, list []news) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	fresh := k.atlas.hear(list)
 	k.m.count.flooded.Add(uint64(len(fresh)))
 	k.m.count.floodedTwice.Add(uint64(len(list) - len(fresh)))
-	k.tell(t, fresh)
-	k.tell(nil, k.atlas.renew())
+	renewed := k.atlas.renew()
 	graph := false
 	for _, n := range fresh {
 		graph = graph || n.kind == thingLink || n.kind == thingFloor
 	}
-	k.place(fresh, graph)
+	reached := k.place(fresh, graph)
+	k.tell(t, fresh)
+	k.tell(nil, renewed)
+	k.resend(reached)
 }
 
-// place writes the rows of other routers: all of those whose way is another now, where the graph may have changed, and of the others what fresh tells. Called under
-// the lock.
-func (k *kin) place(fresh []news, graph bool) {
+// place writes the rows of other routers: all of those whose way is another now, where the graph may have changed, and of the others what fresh tells. It gives the
+// routers that may have missed something, for resend. Called under the lock.
+func (k *kin) place(fresh []news, graph bool) (reached []uint64) {
 	moved := map[uint64]bool{}
 	if graph {
 		moved = k.move()
+		reached = slices.Collect(maps.Keys(moved))
 	}
 	var commands []admin.Command
 	for _, n := range fresh {
 		if p, ok := k.placed[n.origin]; ok && !moved[n.origin] {
 			if n.kind == thingNode {
-				k.resend(n.origin)
+				reached = append(reached, n.origin)
 			}
 			if n.kind == thingFloor {
 				moved[n.origin] = true
@@ -236,6 +241,7 @@ func (k *kin) place(fresh []news, graph bool) {
 	if len(commands) > 0 {
 		k.m.do("", admin.Together{Commands: commands})
 	}
+	return reached
 }
 
 // move finds the ways anew, and writes the rows of routers whose way is another. It tells which those are.
@@ -256,7 +262,6 @@ func (k *kin) move() (moved map[uint64]bool) {
 			p := place{k.near[w.by][0].name, w.hops}
 			k.placed[origin], moved[origin] = p, true
 			k.placeAll(p, origin)
-			k.resend(origin)
 		}
 	}
 	k.missed.save()
@@ -276,14 +281,16 @@ func (k *kin) isNear(name string) bool {
 	return false
 }
 
-// resend has a router that can be reached be sent what it has missed. The neighbour on the way has to keep what it is sent, to know what it has had.
-func (k *kin) resend(origin uint64) {
-	node, t := k.atlas.nodes[origin], k.m.twinOf(k.placed[origin].name)
-	if node == "" || t == nil || k.atlas.nodes[t.kin.Load()] == "" {
-		return
-	}
-	if since := k.missed.of(node); since != 0 {
-		t.again(since, origin)
+// resend has routers that can be reached be sent what they have missed. The neighbour on the way has to keep what it is sent, to know what it has had.
+func (k *kin) resend(origins []uint64) {
+	for _, origin := range origins {
+		node, t := k.atlas.nodes[origin], k.m.twinOf(k.placed[origin].name)
+		if node == "" || t == nil || k.atlas.nodes[t.kin.Load()] == "" {
+			continue
+		}
+		if since := k.missed.of(node); since != 0 {
+			t.again(since, origin)
+		}
 	}
 }
 

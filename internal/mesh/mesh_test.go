@@ -3,8 +3,11 @@ package mesh
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // meshOf starts routers r0… linked as edges say: the first of a pair connects to the second.
@@ -284,5 +287,23 @@ func TestCommandsOfOneOfOurKind(t *testing.T) {
 	}
 	if want := []string{"subscribe before", "unsubscribe before"}; !slices.Equal(told, want) {
 		t.Errorf("told %q, want %q", told, want)
+	}
+}
+
+// Who has a row for a subscriber may send at once: the routers on the way have theirs.
+func TestARowIsWrittenBeforeItsNewsGoOn(t *testing.T) {
+	routers := meshOf(t, 3, [2]int{0, 1}, [2]int{1, 2})
+	defer routers[0].table.OnChange(func(c routetable.Change) {
+		between := slices.Collect(routers[1].table.Snapshot().Routes())
+		for _, added := range c.Added {
+			if strings.HasPrefix(added.Pattern, "topic:") && !slices.ContainsFunc(between, func(r *routetable.Route) bool { return r.Pattern == added.Pattern }) {
+				t.Errorf("%s leads to a router that does not know it", added.Pattern)
+			}
+		}
+	})()
+	subscriber := routers[2].component("subscriber")
+	for i := range 200 {
+		subscriber.admin(fmt.Sprint("t", i), "subscribe")
+		routers[0].knows(fmt.Sprint("topic:t", i), 1)
 	}
 }
