@@ -13,7 +13,7 @@ func TestBenchOnARouter(t *testing.T) {
 	_, host := startRouter(t)
 	out, errs, status := routectl(t, "--url", "amqp://"+host, "bench", "--duration", "50ms", "--warmup", "1ms", "--window", "10", "-o", "json")
 	var x load.Result
-	if err := json.Unmarshal([]byte(out), &x); err != nil || status != exitDone || x.Peer.Messages == 0 || x.Peer.Lost != 0 {
+	if err := json.Unmarshal([]byte(out), &x); err != nil || status != exitDone || x.Peer.Accepted == 0 || x.Peer.Lost != 0 {
 		t.Errorf("status %d: %v: %s%s", status, err, out, errs)
 	}
 	out, errs, status = routectl(t, "--url", "amqp://operator:secret@"+host, "bench", "--settled", "--duration", "50ms", "--warmup", "1ms", "--rate", "1000")
