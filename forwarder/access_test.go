@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/house/journal"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/internal/users"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -429,12 +430,7 @@ func TestHopsLogInByTheConfigurationOnly(t *testing.T) {
 // The hop's own place is away: another stands in, the next in the list where that is away too, until the first is back.
 func TestAnotherPlaceStandsIn(t *testing.T) {
 	second := start(t, forwarder.Options{}, "A --> null")
-	own, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := own.Addr().String()
-	own.Close() // it is away
+	address := ports.Reserve(t) // it is away
 	r := start(t, forwarder.Options{ReturnEvery: 20 * time.Millisecond, Hops: forwarder.Hops{By: map[string]*forwarder.Hop{
 		forwarder.HopKey(hopOf(t, address)): {Failover: []*routetable.Hop{hopOf(t, "amqp://127.0.0.1:2"), hopOf(t, second.url)}},
 	}}}, "A --> "+address)

@@ -2,7 +2,6 @@ package forwarder_test
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 )
 
 // until waits for a condition that other goroutines bring about.
@@ -179,12 +179,7 @@ func TestSeriesAreBounded(t *testing.T) {
 
 // A hop that was not there is not called idle when nothing waits for it any more, until it is there.
 func TestAHopThatFailedSaysSo(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := free.Addr().String()
-	free.Close()
+	address := ports.Reserve(t)
 	r := start(t, forwarder.Options{DeliveryTimeout: 50 * time.Millisecond}, "A --> "+address)
 	s := r.send("")
 	if got := s.outcome(s.put(body("A", 1), false)); got != "released" {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/house/certs"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
@@ -67,7 +68,7 @@ func TestComponentsOfAClusterLoseARouter(t *testing.T) {
 	const ttl = 4 * time.Second
 	var at []string
 	for range 3 {
-		at = append(at, freeAddr(t))
+		at = append(at, ports.Reserve(t))
 	}
 	var list []*brokerRouter
 	for i := range 3 {
@@ -101,7 +102,7 @@ type natsServer struct {
 
 func newNATSServer(t *testing.T) *natsServer {
 	t.Helper()
-	s := &natsServer{at: freeAddr(t), dir: t.TempDir(), authority: certs.New(t)}
+	s := &natsServer{at: ports.Reserve(t), dir: t.TempDir(), authority: certs.New(t)}
 	cert, key := s.authority.Issue(t, "nats")
 	host, port, _ := net.SplitHostPort(s.at)
 	for name, text := range map[string]string{
@@ -139,7 +140,7 @@ func (s *natsServer) run(t *testing.T) {
 // keys are those of a router that uses it. The first URL is one of nobody.
 func (s *natsServer) keys(t *testing.T) string {
 	return fmt.Sprintf("nats: {url: \"tls://%s,tls://%s\", user: router, passwordFile: %q, tls: {ca: %q, cert: %q, key: %q}}\n",
-		freeAddr(t), s.at, s.path("password"), s.path("ca.pem"), s.path("cert.pem"), s.path("key.pem"))
+		ports.Reserve(t), s.at, s.path("password"), s.path("ca.pem"), s.path("cert.pem"), s.path("key.pem"))
 }
 
 // registered waits until the bucket of registrations has a key.

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 )
 
 // rabbit is a RabbitMQ broker with its plugin for AMQP 1.0, the user carrot (password s3cret) and the queues jobs, kept, small (it takes one
@@ -36,7 +38,7 @@ const rabbitPatience = 3 * time.Minute
 // newRabbit makes a broker that listens on addr; start starts it.
 func newRabbit(t *testing.T, addr, router string) *rabbit {
 	t.Helper()
-	b := &rabbit{dir: t.TempDir(), addr: addr, epmd: portOf(freeAddr(t))}
+	b := &rabbit{dir: t.TempDir(), addr: addr, epmd: portOf(ports.Reserve(t))}
 	t.Cleanup(func() {
 		kill := exec.Command("epmd", "-port", b.epmd, "-kill") // Erlang's port mapper, of this broker alone
 		if out, err := kill.CombinedOutput(); err != nil {
@@ -91,7 +93,7 @@ func (b *rabbit) definitions(t *testing.T, router string) string {
 func (b *rabbit) run(t *testing.T) {
 	t.Helper()
 	b.process = start(t, "rabbitmq", "/usr/bin/env", "HOME="+b.dir, "ERL_EPMD_PORT="+b.epmd, "RABBITMQ_NODENAME=fingerpost-"+portOf(b.addr)+"@localhost",
-		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT="+portOf(b.addr), "RABBITMQ_DIST_PORT="+portOf(freeAddr(t)),
+		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT="+portOf(b.addr), "RABBITMQ_DIST_PORT="+portOf(ports.Reserve(t)),
 		"RABBITMQ_MNESIA_BASE="+b.path("mnesia"), "RABBITMQ_LOG_BASE="+b.path("log"), "RABBITMQ_ENABLED_PLUGINS_FILE="+b.path("plugins"),
 		"RABBITMQ_CONFIG_FILE="+b.path("rabbitmq.conf"), "RABBITMQ_PID_FILE="+b.path("pid"), "RABBITMQ_CONF_ENV_FILE=/dev/null",
 		"RABBITMQ_GENERATED_CONFIG_DIR="+b.path("generated"), "RABBITMQ_FEATURE_FLAGS_FILE="+b.path("features"), rabbitProgram)
@@ -200,7 +202,7 @@ func (b *rabbit) takeSome(t *testing.T, queue string, had int, enough func(*amqp
 
 // A broker as the next hop, by a login of the configuration, and as one that sends.
 func TestRabbitMQ(t *testing.T) {
-	addr := freeAddr(t)
+	addr := ports.Reserve(t)
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"r.routes": rows("JOBS", "amqp://"+addr+"//amq/queue/jobs", "KEPT", "amqp://"+addr+"//amq/queue/kept", "SMALL", "amqp://"+addr+"//amq/queue/small", "NO-SUCH", "amqp://"+addr+"//exchange/no-such/key"),

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 )
 
 // outcomeAtStart is what "routectl send" prints, and what the README says of it.
@@ -83,12 +85,7 @@ func (s *stage) elsewhere(text string) string {
 	return port.ReplaceAllStringFunc(text, func(match string) string {
 		parts := port.FindStringSubmatch(match)
 		if s.free[parts[2]] == "" {
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				s.t.Fatal(err)
-			}
-			defer ln.Close()
-			_, s.free[parts[2]], _ = net.SplitHostPort(ln.Addr().String())
+			_, s.free[parts[2]], _ = net.SplitHostPort(ports.Reserve(s.t))
 		}
 		return parts[1] + s.free[parts[2]]
 	})
@@ -208,6 +205,8 @@ func TestTheRelayOfTheReadme(t *testing.T) {
 		"serving echo: active", "HELLO", "1 added (revision 2)", `"\"BY AMQP\"\n"`, "accepted",
 	}
 	lines := slices.DeleteFunc(strings.Split(got, "\n"), func(line string) bool { return line == "" || strings.HasPrefix(line, "ready ") })
+	slices.Sort(want[:2]) // a response may overtake the :ok of its request
+	slices.Sort(lines[:min(len(lines), 2)])
 	slices.Sort(lines[max(len(lines)-2, 0):]) // answer and outcome come in any order
 	if !slices.Equal(lines, want) {
 		t.Errorf("got %q, want %q", lines, want)

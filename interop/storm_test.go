@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 )
 
 // strait is a way to an address that can be cut.
@@ -195,7 +197,7 @@ func stateOf(p *process) event {
 // received, and the router does not grow.
 func TestReconnectStorm(t *testing.T) {
 	const restarts, cuts, ofRhea, ofProton, ofGo = 4, 10, 80, 60, 60
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), ports.Reserve(t)
 	config := filepath.Join(dir, "router.yaml")
 	if err := os.WriteFile(config, []byte("listeners: [{url: \"amqp://"+addr+"\"}]\nhttp: {listen: \"127.0.0.1:0\"}\nshutdownGrace: 1s\n"), 0o600); err != nil {
 		t.Fatal(err)

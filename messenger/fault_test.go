@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -98,7 +99,7 @@ func TestManyNamesAtOneEndpoint(t *testing.T) {
 func TestPicks(t *testing.T) {
 	b1, b2 := newMessenger(t, messenger.Options{}), newMessenger(t, messenger.Options{})
 	hop1, hop2 := listen(t, b1), listen(t, b2)
-	away := "amqp://" + freePort(t)
+	away := "amqp://" + ports.Reserve(t)
 	receivers := map[*messenger.Messenger]string{b1: "1", b2: "2"}
 	for _, x := range []struct {
 		name  string

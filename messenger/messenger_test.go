@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -401,20 +402,9 @@ func TestWaitAndGetEndWithTheirContext(t *testing.T) {
 	wait(t, tr)
 }
 
-// freePort gives an address that nobody listens at.
-func freePort(t testing.TB) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
-}
-
 func TestARefusedPortIsToldByTheTracker(t *testing.T) {
 	alice := newMessenger(t, messenger.Options{DeliveryTimeout: 200 * time.Millisecond})
-	hop := freePort(t)
+	hop := ports.Reserve(t)
 	tr := put(t, alice, &messenger.Message{Address: "amqp://" + hop})
 	o, err := wait(t, tr)
 	var op *net.OpError
@@ -428,7 +418,7 @@ func TestARefusedPortIsToldByTheTracker(t *testing.T) {
 
 func TestAMessageExpiresWhileItWaits(t *testing.T) {
 	alice := newMessenger(t, messenger.Options{})
-	tr := put(t, alice, &messenger.Message{Address: "amqp://" + freePort(t), TTL: 50 * time.Millisecond})
+	tr := put(t, alice, &messenger.Message{Address: "amqp://" + ports.Reserve(t), TTL: 50 * time.Millisecond})
 	if o, err := wait(t, tr); o.State != messenger.Released || !errors.Is(err, messenger.ErrNotSent) {
 		t.Errorf("outcome %v %v", o.State, err)
 	}
@@ -439,7 +429,7 @@ func TestCloseEndsEverything(t *testing.T) {
 	must(t, err)
 	bob := newMessenger(t, messenger.Options{})
 	add(t, alice, "Q", listen(t, bob))
-	add(t, alice, "AWAY", "amqp://"+freePort(t))
+	add(t, alice, "AWAY", "amqp://"+ports.Reserve(t))
 	sent := put(t, alice, &messenger.Message{Address: "Q"})
 	d := get(t, bob)
 	waiting := put(t, alice, &messenger.Message{Address: "AWAY"})

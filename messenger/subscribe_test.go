@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/messenger"
 )
 
@@ -177,7 +178,7 @@ func TestLinksAreTargetedByTheHopsName(t *testing.T) {
 }
 
 func TestMessagesWaitForTheirPeer(t *testing.T) {
-	address := freePort(t)
+	address := ports.Reserve(t)
 	alice := newMessenger(t, messenger.Options{})
 	var trackers []*messenger.Tracker
 	for range 10 {

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/fingerpost/fingerpost/internal/house/certs"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
@@ -194,12 +194,7 @@ func TestCredentials(t *testing.T) {
 
 // A server of others that is away is waited for.
 func TestServerThatComesLater(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := ln.Addr().String()
-	ln.Close()
+	at := ports.Reserve(t)
 	c := open(t, nats.Options{URL: "nats://" + at})
 	if c.Connected() {
 		t.Error("connected to nothing")
@@ -215,13 +210,8 @@ func TestCluster(t *testing.T) {
 	ca := certs.New(t)
 	var at, routes []string
 	for range 3 {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		at = append(at, ln.Addr().String())
-		routes = append(routes, "nats://"+ln.Addr().String())
-		ln.Close()
+		address := ports.Reserve(t)
+		at, routes = append(at, address), append(routes, "nats://"+address)
 	}
 	var all []*nats.Conn
 	for i := range 3 {
