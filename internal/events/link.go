@@ -304,7 +304,7 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 		}
 	}
 	for _, c := range r.conns {
-		if c.link == nil || c == to {
+		if c.link == nil || c == to || !c.link.marked { // before its markers it has no rows, and what came for it would be refused
 			continue
 		}
 		for dir := range wants {
@@ -437,6 +437,7 @@ func (c *conn) handleMarkers() error {
 	}
 	c.link.marked, c.link.markers = true, markers
 	r.replayTo(c)
+	r.wanted()
 	return nil
 }
 

@@ -257,6 +257,21 @@ func TestE34WhatWasSentWhileAHubWasAwayComes(t *testing.T) {
 	})
 }
 
+// What a router demands is of no use to the hub before its markers have come, however long that takes.
+func TestE34AHubLosesNothingBetweenDemandsAndMarkers(t *testing.T) {
+	inRouters(t, 2, func(x *routers) {
+		x.w[0].shares("A", `"T"`).say(request("1", "T"))
+		x.link(1, 2)
+		far := x.w[1].router()
+		far.say(`{"op":"link","protocol":1,"router":"far"}`, `{"op":"demands","requests":{"T":["far"]}}`)
+		far.take()
+		far.say(`{"op":"markers","markers":{}}`)
+		if got := far.take(); len(got) != 1 || read(got[0]).ID != "1" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
 func TestE36ARouterThatIsGoneDemandsNothing(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		wire := x.link(1, 2)
