@@ -67,6 +67,7 @@ type Client struct {
 	topics   map[string]*served
 	requests map[string]*Response // by id
 	serving  map[servedKey]*Request
+	seated   int             // requests that count against Options.Concurrent
 	atWork   int             // handlers: of serving, and of requests whose id came again
 	idle     []chan struct{} // closed when no handler is at work
 	handlers sync.WaitGroup

@@ -173,16 +173,17 @@ func (c *Client) begin(key servedKey, p *op) *Request {
 		c.refuse(key, &Error{Code: Unavailable, Message: "the topic is not served here any more"})
 		return nil
 	}
-	if c.atWork >= c.o.Concurrent {
+	if c.seated >= c.o.Concurrent {
 		c.refuse(key, &Error{Code: Busy, Message: "the server has too many requests"})
 		return nil
 	}
 	r := &Request{Topic: p.Topic, From: p.From, Head: p.Data, c: c, key: key}
 	r.in.init(func(err *Error) { err.Topic = p.Topic; r.in.end(err) })
 	r.ctx, r.cancel = context.WithCancelCause(c.ctx)
-	r.out = outgoing{c: c, topic: p.Topic, id: p.ID, to: p.From, wake: make(chan struct{}, 1), over: r.fail, progress: func() {}}
+	r.out = outgoing{c: c, topic: p.Topic, id: p.ID, to: p.From, wake: make(chan struct{}, 1), over: r.fail, progress: func() {}, sent: r.vacate}
 	c.serving[key] = r
 	c.atWork++
+	c.seated++
 	c.handlers.Add(1)
 	go r.serve(s.handler)
 	return r
@@ -209,6 +210,7 @@ func (r *Request) serve(handler Handler) {
 	if r.c.serving[r.key] == r {
 		delete(r.c.serving, r.key)
 	}
+	r.vacate()
 	if r.c.atWork--; r.c.atWork == 0 {
 		for _, idle := range r.c.idle {
 			close(idle)
@@ -216,6 +218,14 @@ func (r *Request) serve(handler Handler) {
 		r.c.idle = nil
 	}
 	r.c.release()
+}
+
+// vacate makes room for another request, which its client may send as soon as it has the end of the response. Called under the lock.
+func (r *Request) vacate() {
+	if r.out.sent != nil {
+		r.out.sent = nil
+		r.c.seated--
+	}
 }
 
 // conclude ends the response.

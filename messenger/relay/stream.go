@@ -114,6 +114,7 @@ type outgoing struct {
 	wake      chan struct{}
 	over      func(error) // an op was refused: called under the lock
 	progress  func()      // one was taken
+	sent      func()      // the last one has left: called under the lock; may be nil
 }
 
 // send sends an op when the window allows it.
@@ -143,6 +144,9 @@ func (o *outgoing) send(ctx context.Context, kind string, data json.RawMessage, 
 	c.way(o.to).Flush()
 	if done {
 		o.end(errSent)
+		if o.sent != nil {
+			o.sent()
+		}
 	}
 	return nil
 }
