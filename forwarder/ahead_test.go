@@ -34,20 +34,10 @@ func TestGatheredMessagesComeBeforeWhatFollows(t *testing.T) {
 			r.recv("bob")
 			p := dialPlain(t, r, "sender")
 			p.in = make([]byte, 0, 256<<10)
-			await := func(want uint64) []byte {
-				for {
-					frame := p.next()
-					if code, _, _ := wire.PeekDescriptor(frame); code == want {
-						return frame
-					} else if frame == nil || code == wire.CodeDetach || code == wire.CodeEnd {
-						t.Fatalf("got the end, want performative %#x first", want)
-					}
-				}
-			}
 			for i, target := range []string{"", "alice"} {
 				p.put((&wire.Attach{Name: "to " + target, Handle: uint32(i), Role: wire.RoleSender, Source: &wire.Source{},
 					Target: &wire.Target{Address: target, HasAddress: i > 0}, HasInitialDeliveryCount: true}).Append)
-				await(wire.CodeFlow)
+				p.await(t, wire.CodeFlow)
 			}
 			transfer(p, 0, 0, "bob")
 			for id := range uint32(burst) {
@@ -56,7 +46,7 @@ func TestGatheredMessagesComeBeforeWhatFollows(t *testing.T) {
 			transfer(p, 0, burst+1, "nobody")
 			c.follow(p, burst+2)
 			var d wire.Disposition
-			if d.Parse(await(wire.CodeDisposition)); d.First != burst+1 || wire.PeekState(d.State) != wire.Rejected {
+			if d.Parse(p.await(t, wire.CodeDisposition)); d.First != burst+1 || wire.PeekState(d.State) != wire.Rejected {
 				t.Errorf("got %+v, want the message to nobody rejected", d)
 			}
 			var sizes []int
@@ -67,5 +57,18 @@ func TestGatheredMessagesComeBeforeWhatFollows(t *testing.T) {
 				t.Errorf("got messages of %v bytes, want each longer than the last", sizes)
 			}
 		})
+	}
+}
+
+// await gives the next frame of a kind.
+func (p *plain) await(t *testing.T, want uint64) []byte {
+	t.Helper()
+	for {
+		frame := p.next()
+		if code, _, _ := wire.PeekDescriptor(frame); code == want {
+			return frame
+		} else if frame == nil || code == wire.CodeDetach || code == wire.CodeEnd {
+			t.Fatalf("got the end, want performative %#x first", want)
+		}
 	}
 }

@@ -31,6 +31,15 @@ type overflow struct {
 	warned bool
 }
 
+// holdsUpOthers tells whether other links are about to wait for the stream, by how many bytes it is ahead, and its session: those of the session
+// for their window, or those of the connection for its reader. Called under the lock of c.
+func (s *stream) holdsUpOthers(own, ofSession int) bool {
+	if s.session.Receivers() > 1 {
+		return ofSession >= overflowFrom || s.l.overflows.Load() > 0
+	}
+	return own > streamMost && s.c.links > 1
+}
+
 // beginOverflow has the stream overflow from now on, where the spool has room. Called under the lock of c.
 func (s *stream) beginOverflow() {
 	n := s.c.n

@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -198,4 +199,34 @@ func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
 	r.sentUpTo(y, len(y.payload))
 	second.passes(free)
 	y.crosses(slow, m)
+}
+
+// A sender may use all of the window that it had before it was told of less.
+func TestAStreamThatCameUntoldHoldsNoOtherSession(t *testing.T) {
+	r := start(t, patient, "free --> null")
+	r.recv("q")
+	p := dialPlain(t, r, "sender")
+	p.in = make([]byte, 0, 256<<10)
+	put := func(channel uint16, performative func([]byte) []byte) {
+		buf, start := wire.BeginFrame(p.out, wire.FrameAMQP, channel)
+		p.out = wire.EndFrame(performative(buf), start)
+	}
+	put(1, (&wire.Begin{IncomingWindow: 100, OutgoingWindow: 100, HandleMax: 1}).Append)
+	for channel, target := range []string{"q", "free"} {
+		put(uint16(channel), (&wire.Attach{Name: target, Role: wire.RoleSender, Source: &wire.Source{},
+			Target: &wire.Target{Address: target, HasAddress: true}, HasInitialDeliveryCount: true}).Append)
+		p.await(t, wire.CodeFlow)
+	}
+	x := &wire.Transfer{HasDeliveryID: true, Tag: []byte{1}, HasTag: true, More: true}
+	long, _ := body("", 26*mib).Append(nil)
+	for part := range slices.Chunk(long, 60_000) {
+		p.out = wire.AppendTransferFrame(p.out, 0, x, part)
+	}
+	short, _ := body("", 10).Append(nil)
+	x.More = false
+	p.out = wire.AppendTransferFrame(p.out, 1, x, short)
+	p.await(t, wire.CodeDisposition)
+	if r.counter("spoolBytes") == 0 {
+		t.Error("the short message has waited for the end of the long one")
+	}
 }

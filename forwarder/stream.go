@@ -248,7 +248,7 @@ func (c *conn) rewindow(session *engine.Session) {
 		if s.session == session {
 			streams++
 			h := s.held()
-			if (held+h >= overflowFrom || s.l.overflows.Load() > 0) && s.overflow == nil && session.Receivers() > 1 {
+			if s.overflow == nil && s.holdsUpOthers(h, held+h) {
 				s.beginOverflow()
 				h = s.held()
 			}

@@ -511,12 +511,11 @@ func TestALargeMessageGrowsTooLargeForAReceiver(t *testing.T) {
 
 // A sender whose message nobody takes is held; another session of its connection is not.
 func TestAHeldStreamHoldsItsSessionAlone(t *testing.T) {
-	// A sender that is told too late how far it may go has the connection wait, but not for longer than the message is waited for.
 	r := start(t, forwarder.Options{DeliveryTimeout: time.Minute}, "free --> null")
 	r.recv("q")
 	s := r.send("q")
-	x := s.begin(large("", 100*mib), false, 101*mib)
-	s.until("it is held", func() bool { return x.at > 4*mib && x.at < 90*mib })
+	x := s.begin(large("", 20*mib), false, 2*mib)
+	r.sentUpTo(x, 2*mib)
 	var free *engine.Link
 	s.conn.Do(func() {
 		session, err := s.conn.Engine.Begin()
@@ -526,8 +525,11 @@ func TestAHeldStreamHoldsItsSessionAlone(t *testing.T) {
 		free, _ = session.Attach(engine.AttachOptions{Name: "free", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
 			Source: &wire.Source{}, Target: &wire.Target{Address: "free", HasAddress: true}})
 	})
+	s.passes(free) // by then it knows how narrow its window is
+	x.rest()
+	r.sentUpTo(x, 4*mib)
 	s.passes(free)
-	if x.at > 60*mib || r.node.Counters()["spoolBytes"] > 0 {
+	if x.at > 10*mib || r.node.Counters()["spoolBytes"] > 0 {
 		t.Errorf("%d bytes were taken of a message that nobody takes", x.at)
 	}
 }
