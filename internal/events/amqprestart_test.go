@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // client is a connection to the node with a container id of its own.
@@ -73,6 +76,21 @@ func (n *node) put(ids ...string) {
 	}
 }
 
+// awaitNoReceiver waits until no row leads to a link.
+func (n *node) awaitNoReceiver() {
+	changed := make(chan struct{}, 1)
+	defer n.table.OnChange(func(routetable.Change) {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})()
+	toLink := func(r *routetable.Route) bool { return strings.HasPrefix(r.Address, "link:") }
+	for slices.ContainsFunc(slices.Collect(n.table.Snapshot().Routes()), toLink) {
+		<-changed
+	}
+}
+
 // A receiver that comes back goes on where its link went, however that was.
 func TestAReceiverComesBackByRestart(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -105,6 +123,7 @@ func TestAReceiverComesBackByRestart(t *testing.T) {
 				t.Fatalf("%v, %v", m, err)
 			}
 			c.goes(t, first, r)
+			n.awaitNoReceiver() // until the node knows, what the socket takes counts as handed over
 			n.put("3", "4")
 			back := n.follow(n.dial(c.container), c.link, false)
 			n.put("live")
