@@ -183,3 +183,18 @@ func FuzzParseConfig(f *testing.F) {
 	f.Add("name: x\nlisteners: [{url: amqp://127.0.0.1:1}]\nlimits: {maxFrame: 64KiB, deliveryTimeout: 3s}")
 	f.Fuzz(func(t *testing.T, text string) { parseConfig([]byte(text)) })
 }
+
+func TestOnlyAnotherSpoolNeedsARestart(t *testing.T) {
+	with := func(size string) *Config {
+		c, err := parseConfig([]byte("limits: {spool: " + size + "}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &c
+	}
+	for size, want := range map[string]int{"1GiB": 0, "2GiB": 1, "0": 1} {
+		if got := needRestart(with("1GiB"), with(size)); len(got) != want {
+			t.Errorf("from 1GiB to %s: %q need a restart", size, got)
+		}
+	}
+}

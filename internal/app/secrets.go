@@ -307,6 +307,8 @@ func needRestart(old, now *Config) (keys []string) {
 	for _, l := range []*Limits{&a, &b} { // those that change at once
 		l.Connections, l.ConnectionsPerHost, l.Sessions, l.Links = 0, 0, 0, 0
 	}
+	add("limits.spool", a.spool(), b.spool())
+	a.Spool, b.Spool = nil, nil // printed, they are addresses
 	add("limits", a, b)
 	return keys
 }
