@@ -52,7 +52,7 @@ func (ln *line) checkLater(at int64, over []*Copy) []*Copy {
 		if cp.expires > at {
 			return false
 		}
-		ln.busy.Add(-1)
+		ln.lessBusy()
 		cp.late(at)
 		over = append(over, cp)
 		return true

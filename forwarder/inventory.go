@@ -120,7 +120,7 @@ func (c *conn) listLinks(most int) []Link {
 		case *inlink:
 			x.Class, x.Address, x.InFlight, x.Messages, x.Limited = own.class().String(), own.target, own.used, own.messages, own.limited
 		case *receiver:
-			x.Class, x.Address, x.InFlight, x.Messages = linkReceiver.String(), own.address, own.Busy(), own.copiesSent()
+			x.Class, x.Address, x.InFlight, x.Messages = linkReceiver.String(), own.address, own.Busy(), own.sent
 			x.Backlog = own.backlog()
 		case *line:
 			x.Class, x.Address, x.InFlight, x.Messages = linkHop.String(), own.target, own.Busy(), own.sent
@@ -131,14 +131,6 @@ func (c *conn) listLinks(most int) []Link {
 	})
 	slices.SortFunc(links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
 	return links
-}
-
-// copiesSent is how many copies the line has sent. Called under the lock.
-func (ln *line) copiesSent() uint64 {
-	if ln.traffic == nil {
-		return 0
-	}
-	return ln.sent
 }
 
 // Backlog is what waits for a hop.

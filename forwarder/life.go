@@ -9,12 +9,15 @@ import (
 // headerWithTTL is the shortest header section that has a priority, a ttl or what comes behind them.
 const headerWithTTL = 9
 
+// highestPriority is the last of ten; a higher one counts as this (AMQP 1.0 part 3, 3.2.1).
+const highestPriority = 9
+
 // lives finds out how long the message may live, how urgent it is, and whether it is the first attempt.
 func (m *Message) lives() {
 	if h := m.scan.Header; h.End-h.Start >= headerWithTTL {
 		var header wire.Header
 		if _, err := header.Parse(h.Of(m.Payload)); err == nil {
-			m.urgent = int8(min(header.Priority, highestPriority)) - defaultPriority
+			m.urgent = int8(min(header.Priority, highestPriority)) - wire.DefaultPriority
 			if m.first, m.tries = header.FirstAcquirer, header.DeliveryCount; header.TTL > 0 {
 				m.ttl, m.until = header.TTL, m.born+int64(header.TTL)*1e6
 			}

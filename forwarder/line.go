@@ -439,7 +439,7 @@ func (ln *line) takeOut(out []*Copy, f func(*Copy) bool) []*Copy {
 		cp := ln.queue.pop()
 		if f(cp) {
 			ln.popped(cp)
-			ln.busy.Add(-1)
+			ln.lessBusy()
 			out = append(out, cp)
 			continue
 		}

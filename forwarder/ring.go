@@ -18,12 +18,6 @@ func (r *ring) push(c *Copy) {
 	r.n++
 }
 
-// There are ten priorities; a higher one counts as the highest (AMQP 1.0 part 3, 3.2.1).
-const (
-	defaultPriority = 4
-	highestPriority = 9
-)
-
 // pushByPriority puts a copy behind the last that it does not overtake. It costs by how many it does.
 func (r *ring) pushByPriority(c *Copy) {
 	r.push(c)

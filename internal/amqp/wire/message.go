@@ -14,13 +14,14 @@ type Header struct {
 	DeliveryCount uint32 // failed attempts before this one
 }
 
-const defaultPriority = 4
+// DefaultPriority is that of a message whose header names none (AMQP 1.0 part 3, 3.2.1).
+const DefaultPriority = 4
 
 // Parse reads the header section that section begins with; rest is what follows it.
 //
 // Cost: about 50 ns, no allocation.
 func (h *Header) Parse(section []byte) (rest []byte, err error) {
-	*h = Header{Priority: defaultPriority}
+	*h = Header{Priority: DefaultPriority}
 	r := readComposite(section, 0, CodeHeader, "header", 5)
 	h.Durable, h.HasDurable = r.boolean("durable")
 	if v, ok := r.uint8("priority"); ok {
