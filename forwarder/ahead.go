@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"sync/atomic"
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/prefetch"
@@ -14,9 +13,10 @@ import (
 
 // gathered is a message that is not looked up yet.
 type gathered struct {
-	d     *delivery
-	place *atomic.Pointer[plan] // where its plan mostly is
-	guess *plan                 // what was there; perhaps nil, or that of another address
+	d      *delivery
+	bucket *planBucket
+	tag    uint8
+	guess  *plan // what had the tag; perhaps nil, rarely that of another address
 }
 
 // maxGathered is how many messages are looked up together at most.
@@ -28,7 +28,7 @@ func (c *conn) gather(l *inlink, d *delivery) bool {
 		return false
 	}
 	to, _ := d.To()
-	bucket, at := c.n.shared.bucket(to)
+	bucket, tag := c.n.shared.bucket(to)
 	if bucket == nil {
 		return false
 	}
@@ -37,7 +37,7 @@ func (c *conn) gather(l *inlink, d *delivery) bool {
 		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
 	}
 	c.c.Engine.AfterTransfers(c)
-	if c.gathered = append(c.gathered, gathered{d: d, place: &bucket[at%uint64(len(bucket))]}); len(c.gathered) == maxGathered {
+	if c.gathered = append(c.gathered, gathered{d: d, bucket: bucket, tag: tag}); len(c.gathered) == maxGathered {
 		c.forwardGathered()
 	}
 	return true
@@ -50,14 +50,18 @@ func (c *conn) TransfersEnded() { c.forwardGathered() }
 func (c *conn) forwardGathered() {
 	all := c.gathered
 	for i := range all {
-		all[i].guess = all[i].place.Load()
-		prefetch.ToRead(all[i].guess, planHead)
+		g := &all[i]
+		g.guess = g.bucket.first(g.bucket.tagged(g.tag))
+		prefetch.ToRead(g.guess, planHead)
 	}
 	for _, g := range all {
 		g.d.keepUnsettled()
 		if p := g.guess; p != nil {
 			prefetch.ToRead(unsafe.StringData(p.name), 1)
-			prefetch.Bytes(p.target.line, unsafe.Offsetof(line{}.queue)+1)
+			if ln := p.target.line; ln != nil {
+				prefetch.ToRead(ln, 1)
+				prefetch.Start(&ln.busy)
+			}
 		}
 	}
 	for _, g := range all {

@@ -14,7 +14,8 @@ import (
 // line is the outlet of one AMQP link: the copies that wait for it, in order, and the link that takes them. A line to a receiver
 // that attached lives as long as its link; a line to a dialled peer outlives the connection.
 //
-// What a copy touches comes first, up to the queue: of many receivers, none has it in the processor's cache.
+// What a copy touches comes first, up to the queue: of many receivers, none has it in the processor's cache. The first 64 bytes, up to
+// busy, it only reads, so that processors need not take them from each other.
 type line struct {
 	dialled *peer // nil: a receiver attached here
 
@@ -23,16 +24,17 @@ type line struct {
 	l        *engine.Link
 	*traffic // nil until the first copy: most receivers are idle
 
-	follower *follower    // of a receiver whose address has an order, see Replayer
-	busy     atomic.Int32 // copies queued, and sent without an outcome
+	follower *follower // of a receiver whose address has an order, see Replayer
 	gone     atomic.Bool
-	listed   atomic.Bool // of a receiver: on Node.active
 	slow     atomic.Bool // over the soft limit for slowAfter, and not empty since
-	n        *Node
-	toRouter bool // of a receiver: another node attached it
+	toRouter bool        // of a receiver: another node attached it
+	behind   bool        // guarded by mu: it did not take a copy of an order, and its link is to be detached
+	listed   atomic.Bool // of a receiver: on Node.active
+
+	busy atomic.Int32 // copies queued, and sent without an outcome
+	n    *Node
 
 	// Guarded by mu.
-	behind    bool   // it did not take a copy of an order: its link is to be detached
 	published int32  // queue.n, as told last
 	arriving  int32  // copies that busy does not count yet, see taken
 	sent      uint64 // copies, and pieces of streams

@@ -146,7 +146,7 @@ func (c *conn) done(cp *Copy, o Outcome) {
 
 // accepted is line.over for a whole copy that its receiver accepted. It leaves the line, and the delivery, time to come into the cache.
 func (c *conn) accepted(cp *Copy) {
-	prefetch.Start(cp.line)
+	prefetch.Start(&cp.line.busy)
 	prefetch.Start(cp.in)
 	c.done(cp, Outcome{Kind: wire.Accepted})
 	c.work.busy = append(c.work.busy, cp.line)
