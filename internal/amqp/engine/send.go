@@ -39,7 +39,10 @@ func (l *Link) CanSend() bool {
 }
 
 // Fits tells whether a message of n bytes is sent in one frame, so that Send never answers Partial for it.
-func (l *Link) Fits(n int) bool { return n <= int(min(l.s.c.peerMaxFrame, 1<<30))-frameOverhead }
+func (l *Link) Fits(n int) bool { return n <= l.s.c.frameRoom() }
+
+// frameRoom is how many bytes of a message go in one frame.
+func (c *Conn) frameRoom() int { return int(min(c.peerMaxFrame, 1<<30)) - frameOverhead }
 
 // Send sends a message whose bytes are head followed by body. settled says that no outcome is wanted; a link whose receiver
 // asked for one of the settle modes has the last word (see Link.SenderMode). head and body must stay as they are until
@@ -112,7 +115,7 @@ func (l *Link) pushFrames(d *OutDelivery, first bool) bool {
 		return l.pushStream(d, first)
 	}
 	s, c, r := l.s, l.s.c, &l.run.left
-	room := int(min(c.peerMaxFrame, 1<<30)) - frameOverhead
+	room := c.frameRoom()
 	for s.remoteWindow > 0 && c.out.pending() < c.cfg.OutLimit {
 		if !first {
 			c.sendFrame = wire.Transfer{Handle: l.handle}

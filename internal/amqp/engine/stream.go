@@ -27,7 +27,7 @@ func (l *Link) Continue(d *OutDelivery) {
 // pushStream is pushFrames for a delivery with more to come. Where the rest has not come yet, the link is dry.
 func (l *Link) pushStream(d *OutDelivery, first bool) (whole bool) {
 	s, c, r := l.s, l.s.c, &l.run.left
-	room := int(min(c.peerMaxFrame, 1<<30)) - frameOverhead
+	room := c.frameRoom()
 	l.isDry = false
 	for s.remoteWindow > 0 && c.out.pending() < c.cfg.OutLimit {
 		head := min(len(r.parts[0]), room)
