@@ -154,7 +154,7 @@ func (c *conn) who() admin.Caller {
 
 // doorPlanOf is the plan of every message on a link to the door.
 func doorPlanOf(d *door) *plan {
-	p := &plan{address: managementAddress, found: true, roots: []int32{0}}
+	p := &plan{address: managementAddress, found: true}
 	p.only(d, &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"}, 0)
 	return p
 }

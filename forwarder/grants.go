@@ -122,5 +122,4 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 	p.address, p.found, p.dialled = address, true, true
 	ln := n.lineFor(hop, address, hasTo)
 	p.only(ln, hop, n.options.DeliveryTimeout)
-	p.roots = []int32{0}
 }

@@ -59,7 +59,6 @@ type conn struct {
 	batch    batch
 	gathered []gathered
 	groups   []routetable.Group
-	later    []int32 // of a message: any and first groups, picked when the copies that go in any case are made
 }
 
 func (c *conn) node() *Node { return c.n }

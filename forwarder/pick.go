@@ -22,16 +22,18 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 	if most := p.copies(); cap(d.copies) < most {
 		d.copies = make([]Copy, 0, most)
 	}
-	d.copies, d.conn.later = d.copies[:0], d.conn.later[:0]
+	d.copies = d.copies[:0]
 	at := d.conn.clock()
 	d.conn.follows(p)
 	if p.sole {
 		d.makeCopy(&p.target, 0, 0, at)
 	} else {
-		d.certain(p.roots, at)
-	}
-	for _, gi := range d.conn.later {
-		d.oneOf(gi, b, at)
+		for _, x := range p.certain {
+			d.makeCopy(x.to, x.group, x.target, at)
+		}
+		for _, gi := range p.picking {
+			d.oneOf(gi, b, at)
+		}
 	}
 	d.pending = int32(len(d.copies))
 	d.count(at)
@@ -104,25 +106,6 @@ func (p *plan) copies() int {
 		n += len(p.groups[i].targets)
 	}
 	return n
-}
-
-// certain makes the copies that go in any case: those of groups with pick all. The planner has seen to it that their hops are
-// distinct. Groups that pick one row come later, when it is known which hops have a copy.
-func (d *delivery) certain(groups []int32, at int64) {
-	for _, gi := range groups {
-		g := &d.plan.groups[gi]
-		if g.pick != routetable.PickAll {
-			d.conn.later = append(d.conn.later, gi)
-			continue
-		}
-		for ti := range g.targets {
-			if t := &g.targets[ti]; t.outlet == nil {
-				d.certain(t.inner, at)
-			} else {
-				d.makeCopy(t, gi, int32(ti), at)
-			}
-		}
-	}
 }
 
 // oneOf picks a row of a group and makes its copy; where the row is a name, those of its groups.

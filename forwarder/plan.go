@@ -47,6 +47,9 @@ type plan struct {
 	groups []planGroup
 	lookup lookup // the rows that every message uses
 
+	certain []certainCopy // the copies that go in any case; their hops are distinct
+	picking []int32       // the groups that pick one row, which they do when it is known which hops have a copy
+
 	straight  bool   // see Inlet.SendStraight
 	problem   string // what the sender is told where the rows lead nowhere for a reason
 	condition wire.Symbol
@@ -57,6 +60,12 @@ type plan struct {
 	pruned uint64   // Node.pruned
 	names  []string // looked up; more than maxNames of them make it brief
 	links  []*line  // receivers that a row of somebody else's leads to, and neighbours
+}
+
+// certainCopy is a row that a plan reaches by groups with pick all alone.
+type certainCopy struct {
+	leaf
+	to *planTarget
 }
 
 type planGroup struct {
@@ -102,6 +111,8 @@ func (p *plan) only(o Outlet, hop *routetable.Hop, timeout time.Duration) {
 	t := planTarget{hop: hop, timeout: timeout, retry: -1}
 	t.leadTo(o)
 	p.groups = []planGroup{{targets: []planTarget{t}}}
+	p.roots = []int32{0}
+	p.list(p.roots)
 }
 
 // present tells whether the target can be expected to take a copy; a name always is.
@@ -310,10 +321,29 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 	b.conclude()
 	p.refuses = p.problem != "" && !p.tapsOnly
+	p.list(p.roots)
 	p.findSole()
 	p.straight = p.isStraight(l.own)
 	*scratch = groups[:0]
 	return p
+}
+
+// list adds what groups lead to, to the certain copies and the groups that pick.
+func (p *plan) list(groups []int32) {
+	for _, gi := range groups {
+		g := &p.groups[gi]
+		if g.pick != routetable.PickAll {
+			p.picking = append(p.picking, gi)
+			continue
+		}
+		for ti := range g.targets {
+			if t := &g.targets[ti]; t.outlet == nil {
+				p.list(t.inner)
+			} else {
+				p.certain = append(p.certain, certainCopy{leaf{gi, int32(ti)}, t})
+			}
+		}
+	}
 }
 
 // findSole finds out whether the plan is one row's.

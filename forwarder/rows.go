@@ -199,23 +199,11 @@ func (c *conn) endRun() {
 		t.copied += n
 	} else {
 		c.lookedUp(&p.lookup, n)
-		c.copiedCertain(p, p.roots, n)
-	}
-	addTo(&c.n.count.problems, n*uint32(p.problems))
-}
-
-// copiedCertain tallies the copies that delivery.certain makes, for n messages.
-func (c *conn) copiedCertain(p *plan, groups []int32, n uint32) {
-	for _, gi := range groups {
-		g := &p.groups[gi]
-		for i := 0; i < len(g.targets) && g.pick == routetable.PickAll; i++ {
-			if t := &g.targets[i]; t.outlet == nil {
-				c.copiedCertain(p, t.inner, n)
-			} else {
-				c.tally(t.row).copied += n
-			}
+		for _, x := range p.certain {
+			c.tally(x.to.row).copied += n
 		}
 	}
+	addTo(&c.n.count.problems, n*uint32(p.problems))
 }
 
 // tally gives the tally of a row, to be added to; nil is no row of the table. Called under the lock.

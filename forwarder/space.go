@@ -38,6 +38,5 @@ func (n *Node) ownedPlan(p *plan, l *inlink, to string, hasTo bool) bool {
 	}
 	p.address, p.found, p.foreign = name, true, true
 	p.only(outlet, hop, n.options.DeliveryTimeout)
-	p.roots = []int32{0}
 	return true
 }
