@@ -198,3 +198,23 @@ func TestOnlyAnotherSpoolNeedsARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestARestartIsNeededByWhatAConfigurationSays(t *testing.T) {
+	yes, yesToo, no := true, true, false
+	for name, c := range map[string]struct {
+		old, now Config
+		want     string
+	}{
+		"two pointers to the same": {Config{Events: Events{Topology: &yes}}, Config{Events: Events{Topology: &yesToo}}, ""},
+		"unset and false":          {Config{}, Config{Events: Events{Topology: &no}}, "events"},
+		"no list and an empty one": {Config{}, Config{HTTP: HTTP{Origins: []string{}}}, ""},
+		"two arguments and one": {
+			Config{Events: Events{Restart: []EventRestart{{Command: []string{"a", "b"}}}}},
+			Config{Events: Events{Restart: []EventRestart{{Command: []string{"a b"}}}}}, "events",
+		},
+	} {
+		if got := strings.Join(needRestart(&c.old, &c.now), " "); got != c.want {
+			t.Errorf("%s: %q needs a restart, want %q", name, got, c.want)
+		}
+	}
+}

@@ -325,16 +325,6 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 	return nil
 }
 
-// shown is the configuration with pointers followed, to be compared.
-func (e Events) shown() any {
-	topology := "unset"
-	if e.Topology != nil {
-		topology = strconv.FormatBool(*e.Topology)
-	}
-	e.Topology = nil
-	return []any{e, topology}
-}
-
 // topology is what the pages of the HTTP listener look at.
 func (a *App) topology() *web.Topology {
 	shown := a.config.Events.Topology

@@ -4,13 +4,14 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
-	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/relay"
@@ -281,7 +282,7 @@ func (s *secrets) counters() map[string]uint64 {
 // needRestart names the keys in which a new configuration differs from the one that runs, and that do not change without a restart.
 func needRestart(old, now *Config) (keys []string) {
 	add := func(key string, a, b any) {
-		if fmt.Sprintf("%+v", a) != fmt.Sprintf("%+v", b) {
+		if !saySame(a, b) {
 			keys = append(keys, key)
 		}
 	}
@@ -295,7 +296,7 @@ func needRestart(old, now *Config) (keys []string) {
 	mesh, wanted := old.Mesh, now.Mesh
 	mesh.Admins, mesh.Tenants, wanted.Admins, wanted.Tenants = nil, nil, nil, nil // change at once
 	add("mesh", mesh, wanted)
-	add("events", old.Events.shown(), now.Events.shown())
+	add("events", old.Events, now.Events)
 	x, y := old.Components, now.Components
 	for _, z := range []*Components{&x, &y} { // read again
 		z.File, z.TLS, z.GenesisTLS = "", withoutCertificate(HTTP{TLS: z.TLS}).TLS, withoutCertificate(HTTP{TLS: z.GenesisTLS}).TLS
@@ -308,9 +309,16 @@ func needRestart(old, now *Config) (keys []string) {
 		l.Connections, l.ConnectionsPerHost, l.Sessions, l.Links = 0, 0, 0, 0
 	}
 	add("limits.spool", a.spool(), b.spool())
-	a.Spool, b.Spool = nil, nil // printed, they are addresses
+	a.Spool, b.Spool = nil, nil // to write out the default is no change
 	add("limits", a, b)
 	return keys
+}
+
+// saySame tells whether two parts of a configuration are the same when written as YAML: pointers are followed, and an empty list is as none.
+func saySame(a, b any) bool {
+	x, errX := yaml.Marshal(a)
+	y, errY := yaml.Marshal(b)
+	return errX == nil && errY == nil && slices.Equal(x, y)
 }
 
 // keepListeners gives the listeners that are open, with the files that a new configuration names for them.
