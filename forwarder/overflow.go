@@ -25,10 +25,9 @@ type overflow struct {
 	last     bool     // the message ends with them
 
 	// Owned by run.
-	queue  *spool.Queue
-	piece  []byte // what is left of taken
-	taken  *chunk
-	warned bool
+	queue *spool.Queue
+	piece []byte // what is left of taken
+	taken *chunk
 }
 
 // holdsUpOthers tells whether other links are about to wait for the stream, by how many bytes it is ahead, and its session: those of the session
@@ -45,6 +44,9 @@ func (s *stream) beginOverflow() {
 	n := s.c.n
 	queue, err := n.spool.Open()
 	if err != nil {
+		if n.spool.Limit >= spool.FileSize { // else no spool is wanted
+			s.warnOfSpool(err)
+		}
 		return
 	}
 	if !n.start() {
@@ -56,6 +58,13 @@ func (s *stream) beginOverflow() {
 	s.mu.Unlock()
 	s.l.overflows.Add(1)
 	go s.overflow.run()
+}
+
+// warnOfSpool logs that the spool does not take the stream, once.
+func (s *stream) warnOfSpool(err error) {
+	if !s.warned.Swap(true) {
+		s.c.n.log.Warn("a large message holds up its sender's session: see to limits.spool and TMPDIR", "error", err)
+	}
 }
 
 // add keeps a part. Called under the mutex.
@@ -145,9 +154,8 @@ func (o *overflow) store() {
 	for range overflowAhead / chunkSize {
 		n, err := o.queue.Write(o.next())
 		o.used(n)
-		if err != nil && !o.warned {
-			o.warned = true
-			o.s.c.n.log.Warn("a large message holds up its sender's session: see to limits.spool and TMPDIR", "error", err)
+		if err != nil {
+			o.s.warnOfSpool(err)
 		}
 		if n == 0 || err != nil {
 			return

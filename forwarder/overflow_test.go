@@ -1,14 +1,17 @@
 package forwarder_test
 
 import (
+	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/house/journal"
 )
 
 // patient are options by which no test's pause ends a message.
@@ -183,7 +186,8 @@ func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
 
 func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
 	o := patient
-	o.Spool = 16 * mib
+	var log journal.Journal
+	o.Spool, o.Log = 16*mib, slog.New(slog.NewTextHandler(&log, nil))
 	r := start(t, o, "free --> null")
 	slow, first, second, m := r.recv("q"), r.send("q"), r.send("q"), large("", 8*mib)
 	first.sibling()
@@ -199,6 +203,9 @@ func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
 	r.sentUpTo(y, len(y.payload))
 	second.passes(free)
 	y.crosses(slow, m)
+	if got := strings.Count(log.String(), "the spool is full"); got != 1 {
+		t.Errorf("the log says %d times that the spool is full, want once", got)
+	}
 }
 
 // A sender may use all of the window that it had before it was told of less.

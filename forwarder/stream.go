@@ -40,6 +40,7 @@ type stream struct {
 	arrived bool      // whole, for who holds that lock
 
 	fullAt atomic.Int64 // Unix nanoseconds: since then the rest waits for room, at the sender or in overflow; 0 it does not
+	warned atomic.Bool  // the log has that the spool does not take it
 
 	overflow *overflow // nil: none; set once, under both the lock of c and mu
 
