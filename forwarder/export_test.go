@@ -122,6 +122,18 @@ func (n *Node) ServeConn(nc net.Conn) {
 // CheckStreams does what the clock does with large messages, as if it were that time.
 func (n *Node) CheckStreams(at time.Time) { n.checkStreams(at.UnixNano()) }
 
+// CheckReceivers does what the clock does with the lines of receivers, as if it were that time, and tells how many copies are still queued.
+func (n *Node) CheckReceivers(at time.Time) (queued int) {
+	n.mu.Lock()
+	lines := slices.Clone(n.active)
+	n.mu.Unlock()
+	for _, ln := range lines {
+		ln.check(at.UnixNano())
+		queued += int(ln.queued.Load())
+	}
+	return queued
+}
+
 // StreamBytes is what large messages have in memory and are not going to move to the spool.
 func (n *Node) StreamBytes() (bytes int) {
 	n.mu.Lock()
