@@ -360,7 +360,7 @@ func (s *stream) attend() {
 			all = append(all, found{t, t.cut, t.large})
 		}
 	}
-	tell := s.freed > 0 && !s.whole
+	tell := s.freed > 0 && !s.whole && s.overflow == nil // an overflow tells of room itself
 	s.freed = 0
 	s.mu.Unlock()
 	for _, x := range all {
