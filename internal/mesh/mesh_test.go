@@ -200,31 +200,48 @@ func TestPartitionAndRejoin(t *testing.T) {
 		r.knows("topic:news", 1)
 	}
 	pub := routers[2].component("pub")
-	for round := range byte(3) {
-		// The link between 2 and 0, which 2 made, is cut; it comes back by itself.
-		routers[0].m.twinOf("r2").current().t.Abort(errClosed)
+	// Each publish has a number. One may be lost in a cut, or be overtaken by another way, but none comes twice.
+	sent, came := 0, map[string]bool{}
+	publish := func() string {
+		sent++
+		data := appendText([]byte{0x81}, fmt.Sprint(sent))
+		pub.send(&Frame{Type: Publish, Name: []byte("news"), Data: data})
 		pub.barrier()
-		routers[2].until("there is a way", func() bool {
-			pub.send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x81, round}})
-			pub.barrier()
-			routers[0].m.kin.mu.Lock()
-			defer routers[0].m.kin.mu.Unlock()
-			return len(sub.got) > 0
-		})
-		whole(routers, edges)
-		for drained := false; !drained; {
-			sub.barrier()
-			drained = len(sub.got) == 0
+		return string(data)
+	}
+	hasCome := func(data string) bool {
+		frames, _ := sub.barrier()
+		for _, b := range frames {
+			var f Frame
+			if ParseFrame(b, &f) != nil || f.Type != Publish {
+				continue
+			}
+			if came[string(f.Data)] {
+				t.Errorf("%s comes twice", show(b))
+			}
+			came[string(f.Data)] = true
 		}
+		return came[data]
+	}
+	for range 3 {
+		// The link between 2 and 0, which 2 made, is cut; it comes back by itself.
+		twin := routers[0].m.twinOf("r2")
+		cut := twin.current()
+		cut.t.Abort(errClosed)
+		var since []string
+		routers[2].until("there is a way", func() bool {
+			since = append(since, publish())
+			return slices.ContainsFunc(since, hasCome)
+		})
+		routers[0].until("the link is back", func() bool { l := twin.current(); return l != nil && l != cut })
+		whole(routers, edges)
 	}
 	routers[1].stopOnce()
 	routers[0].until("the router that ended is not known any more", func() bool { return routers[0].ways() == 1 })
 	routers[2].until("the router that ended is not known any more", func() bool { return routers[2].ways() == 1 })
-	pub.send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x81, 9}})
-	if f := sub.publish(); f.Data[1] != 9 {
-		t.Errorf("got %x", f.Data)
-	}
-	sub.quiet()
+	last := publish()
+	routers[0].until("the last publish arrives", func() bool { return hasCome(last) })
+	hasCome(last) // and not twice
 }
 
 func (r *router) stopOnce() { r.once.Do(r.stop) }
