@@ -279,6 +279,50 @@ func TestOverwrite(t *testing.T) {
 	}
 }
 
+// lingering is a connection that is read on after it was closed, until its frames end.
+type lingering struct {
+	exchange
+	frames chan *Frame
+}
+
+func (x *lingering) next() (data []byte, text, more bool, err error) {
+	f, ok := <-x.frames
+	if !ok {
+		return nil, false, false, errClosed
+	}
+	return AppendFrame(nil, f), false, false, nil
+}
+
+// Of what a replaced connection still says, publishes go on. Nothing of it is answered to its successor, or done in that one's name.
+func TestAReplacedConnectionLeavesItsSuccessorAlone(t *testing.T) {
+	r := startRouter(t, Options{Overwrite: true})
+	other := r.component("b", "last")
+	other.admin("m", "expose")
+	first, ended := &lingering{frames: make(chan *Frame)}, make(chan error, 1)
+	go func() { ended <- r.m.serve(first, nil) }()
+	first.frames <- &Frame{Type: Identity, ID: newID(), Name: []byte("a"), Data: []byte{0xa0}}
+	first.frames <- &Frame{Type: Ack, ID: newID()} // taken when the name is its own
+	second := r.component("a", "t")
+	other.barrier() // it is told of that subscription
+	unsubscribe := appendText(appendText([]byte{0xa1}, "cmd"), "unsubscribe")
+	first.frames <- &Frame{Type: Admin, ID: newID(), Name: []byte("t"), Data: unsubscribe}
+	first.frames <- &Frame{Type: Request, ID: newID(), Name: []byte("rid"), Data: []byte{0x80}}
+	first.frames <- &Frame{Type: Request, ID: newID(), Name: []byte("m"), Data: []byte{0x80}}
+	first.frames <- &Frame{Type: Publish, Flags: flagQoS1, ID: newID(), HasID: true, Name: []byte("last"), Data: []byte{0x80}}
+	close(first.frames)
+	<-ended
+	frames, _ := second.barrier()
+	for _, b := range frames {
+		t.Errorf("the second gets %s", show(b))
+	}
+	if f := other.next(); f.Type != Publish {
+		t.Errorf("got %+v, want the publish", f)
+	}
+	if f := second.admin("t", "unsubscribe"); f.Status != StatusOK {
+		t.Error("the second has lost its subscription")
+	}
+}
+
 // A router that is started again knows what named components have, and who may use what.
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()

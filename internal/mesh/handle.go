@@ -16,6 +16,9 @@ var errNotPermitted = errors.New("the peer has not said who it is")
 
 // handle does what a frame says. An error ends the connection; nothing is answered then.
 func (l *link) handle(f *Frame) error {
+	if (f.Type == Request || f.Type == Admin) && l.isReplaced() { // what it has published, answered or acknowledged still counts
+		return nil
+	}
 	switch f.Type {
 	case Publish:
 		return l.handlePublish(f)

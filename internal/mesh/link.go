@@ -283,12 +283,19 @@ func nonce() []byte {
 	return b
 }
 
-// reply sends the peer a frame, written with the next flush.
+// reply sends the peer a frame, written with the next flush. It is for this connection, never for one that has replaced it.
 func (l *link) reply(f *Frame) {
-	if t := l.twin.Load(); t != nil {
-		t.send(l, f)
+	t := l.twin.Load()
+	t.mu.Lock()
+	if t.link == l {
+		t.sendLocked(f)
 	}
+	t.mu.Unlock()
+	t.flush(l)
 }
+
+// isReplaced tells whether another connection has taken the name. This one is closed then, but is still read for a while.
+func (l *link) isReplaced() bool { return l.m.o.Overwrite && l.twin.Load().current() != l }
 
 // respond answers a message.
 func (l *link) respond(id ID, status Status, data []byte) {
