@@ -96,6 +96,15 @@ func (s *strait) cut() {
 type gophers struct {
 	count                           int
 	connects, accepted, lost, fresh atomic.Int64
+	late                            sync.Map // by address, what became last of a client that is not back
+}
+
+// tell logs where the clients stood that were not back. Called when all have ended.
+func (g *gophers) tell(t *testing.T) {
+	t.Logf("go-amqp: %d connects", g.connects.Load())
+	for address, why := range g.late.Range {
+		t.Logf("%s was not back: %v", address, why)
+	}
 }
 
 // live is the life of one client.
@@ -103,7 +112,11 @@ func (g *gophers) live(ctx context.Context, url, address string) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for n := 0; ctx.Err() == nil; {
-		g.connected(ctx, url, address, &n, tick)
+		if fresh, err := g.connected(ctx, url, address, &n, tick); fresh {
+			g.late.Delete(address)
+		} else {
+			g.late.Store(address, err)
+		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -111,28 +124,28 @@ func (g *gophers) live(ctx context.Context, url, address string) {
 	}
 }
 
-func (g *gophers) connected(ctx context.Context, url, address string, n *int, tick *time.Ticker) {
+// connected is the life of one connection. fresh tells that a message was accepted, err how it ended.
+func (g *gophers) connected(ctx context.Context, url, address string, n *int, tick *time.Ticker) (fresh bool, err error) {
 	try, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	conn, err := amqp.Dial(try, url, &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()})
 	if err != nil {
-		return
+		return false, fmt.Errorf("open: %w", err)
 	}
 	defer conn.Close()
 	g.connects.Add(1)
 	session, err := conn.NewSession(try, nil)
 	if err != nil {
-		return
+		return false, fmt.Errorf("begin: %w", err)
 	}
 	receiver, err := session.NewReceiver(try, address, nil)
 	if err != nil {
-		return
+		return false, fmt.Errorf("attach of the receiver: %w", err)
 	}
 	sender, err := session.NewSender(try, address, nil)
 	if err != nil {
-		return
+		return false, fmt.Errorf("attach of the sender: %w", err)
 	}
-	fresh := false
 	defer func() {
 		if fresh {
 			g.fresh.Add(-1)
@@ -142,11 +155,11 @@ func (g *gophers) connected(ctx context.Context, url, address string, n *int, ti
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return
+			return fresh, fmt.Errorf("before message %d: %w", *n, ctx.Err())
 		}
 		accepted, received, err := g.exchange(ctx, sender, receiver, strconv.Itoa(*n))
 		if err != nil {
-			return
+			return fresh, fmt.Errorf("message %d: %w", *n, err)
 		}
 		if accepted {
 			g.accepted.Add(1)
@@ -167,20 +180,31 @@ func (g *gophers) exchange(ctx context.Context, sender *amqp.Sender, receiver *a
 	defer cancel()
 	receipt, err := sender.SendWithReceipt(ctx, amqp.NewMessage([]byte(body)), nil)
 	if err != nil {
-		return false, false, err
+		return false, false, fmt.Errorf("send: %w", err)
 	}
+	outcome := make(chan string, 1)
+	var untold error
+	go func() {
+		state, err := receipt.Wait(ctx)
+		if untold = err; err != nil {
+			outcome <- "unknown"
+			return
+		}
+		outcome <- stateInWords(state)
+	}()
 	for !received {
 		m, err := receiver.Receive(ctx, nil)
 		if err != nil {
-			return false, false, err
+			cancel()
+			return false, false, fmt.Errorf("receive, with the outcome %s: %w", <-outcome, err)
 		}
 		if err := receiver.AcceptMessage(ctx, m); err != nil {
-			return false, false, err
+			return false, false, fmt.Errorf("accept: %w", err)
 		}
 		received = string(m.GetData()) == body
 	}
-	state, err := receipt.Wait(ctx)
-	return err == nil && stateInWords(state) == "accepted", received, err
+	accepted = <-outcome == "accepted"
+	return accepted, received, untold
 }
 
 // stateOf gives what the clients of a process told last, and waits for the next word.
@@ -220,7 +244,11 @@ func TestReconnectStorm(t *testing.T) {
 	g := &gophers{count: ofGo}
 	ctx, stop := context.WithCancel(context.Background())
 	var wait sync.WaitGroup
-	defer wait.Wait()
+	defer func() {
+		if wait.Wait(); t.Failed() {
+			g.tell(t)
+		}
+	}()
 	defer stop()
 	for i := range ofGo {
 		wait.Go(func() { g.live(ctx, url, fmt.Sprint("go/", i)) })
