@@ -412,7 +412,7 @@ func (ln *line) over(cp *Copy, o Outcome) {
 	ln.lessBusy()
 	if t := cp.had().tail; t != nil {
 		if ln.sending == t {
-			ln.sending = nil
+			ln.sending, ln.freeAt = nil, ln.c.clock()
 		}
 		o = t.over(ln.c, o)
 	}

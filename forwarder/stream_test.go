@@ -662,3 +662,19 @@ func TestTheTimeoutOfACopyBeginsWhenALargeMessageHasLeft(t *testing.T) {
 		t.Error("it still waits a whole timeout later")
 	}
 }
+
+func TestTheTimeoutOfACopyBeginsWhenALargeMessageIsTakenBack(t *testing.T) {
+	r := start(t, patient)
+	to := r.recv("q")
+	to.credit(1)
+	x := r.send("q").begin(large("", 3*mib), false, 2*mib)
+	to.has(mib)
+	r.send("q").begin(body("", 10), false, mib)
+	r.until("the small message waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
+	late := time.Now().Add(patient.DeliveryTimeout)
+	x.abort()
+	to.until("the abort", func() bool { return to.aborted > 0 })
+	if r.node.CheckReceivers(late) != 1 {
+		t.Error("it is given up as soon as the large one is gone")
+	}
+}
