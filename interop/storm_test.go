@@ -151,7 +151,8 @@ func (g *gophers) connected(ctx context.Context, url, address string, n *int, ti
 			g.fresh.Add(-1)
 		}
 	}()
-	for ; ; *n++ {
+	for {
+		*n++ // never the same twice: the last message of a connection that was cut may come by the next
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
