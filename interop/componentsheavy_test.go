@@ -219,3 +219,12 @@ func TestComponentsOverDebiansNATS(t *testing.T) {
 		})
 	}
 }
+
+func TestTheOnlyRouterOfAGroupIsKilledOverDebiansNATS(t *testing.T) {
+	eachSubjects(t, func(t *testing.T, keys string) {
+		server := newNATSServer(t)
+		server.run(t)
+		keys += server.keys(t)
+		loseTheOnlyRouter(t, startBroker(t, "web", "D4 D4", keys), startBroker(t, "only", "D4 D4", keys))
+	})
+}

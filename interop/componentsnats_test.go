@@ -138,3 +138,37 @@ func TestComponentsAtThreeRouters(t *testing.T) {
 	two.until("/hello/b", "200 3 b Universe")
 	one.until("/hello/c", "200 3 c Universe")
 }
+
+// eachSubjects runs a test with the keys of a broker for each kind of subjects. Its requests live longer than a test waits.
+func eachSubjects(t *testing.T, test func(t *testing.T, keys string)) {
+	for _, subjects := range []string{"jetstream", "current"} {
+		t.Run(subjects, func(t *testing.T) { test(t, brokerKeys("1h, subjects: "+subjects)) })
+	}
+}
+
+// loseTheOnlyRouter kills the router that alone has the frontend: a request that it had is told so, and one that comes after.
+func loseTheOnlyRouter(t *testing.T, web, only *brokerRouter) {
+	connectKit(t, only.grpc, kitOptions{app: "hello", name: "frontend", hash: "aaaaaaaaaaaa", token: "frontend-token", handle: func(k *kit, e, _ object) {
+		if k.value(e, "params", "x") == "last" {
+			only.cmd.Process.Kill()
+			return
+		}
+		k.respond(e, 200, "ok")
+	}})
+	web.until("/hello/first", "200 ok")
+	for _, path := range []string{"/hello/last", "/hello/after"} {
+		if status, text, err := web.get(path); status != 502 {
+			t.Errorf("%s: got %d %s %v, want 502", path, status, text, err)
+		}
+	}
+	only.kill()
+}
+
+func TestTheOnlyRouterOfAGroupIsKilled(t *testing.T) {
+	eachSubjects(t, func(t *testing.T, keys string) {
+		server := startBroker(t, "server", "D4 D4", keys+"nats: {listen: \"127.0.0.1:0\"}")
+		web := startBroker(t, "web", "D4 D4", keys+"nats: nats://"+server.nats)
+		loseTheOnlyRouter(t, server, startBroker(t, "only", "D4 D4", keys+"nats: nats://"+server.nats))
+		loseTheOnlyRouter(t, web, server) // and NATS with it
+	})
+}

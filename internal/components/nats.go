@@ -41,14 +41,21 @@ type others struct {
 	b       *Broker
 	nc      *nats.Conn
 	changed chan struct{} // of room one: the groups here are others
+	awaited awaited
 
 	// Owned by run.
 	known, serving *nats.Bucket
 
 	mu     sync.Mutex // guards what follows; never held while NATS or the table is asked
 	groups map[string]*group
-	begun  bool                 // the stream was there once: groups are taken as they come
-	seen   map[string]time.Time // brokers, and when they said something last
+	begun  bool            // the stream was there once: groups are taken as they come
+	seen   map[string]word // by broker
+}
+
+// word is what a broker said last, and when.
+type word struct {
+	groups []serves
+	at     time.Time
 }
 
 // group is a component group with replicas here.
@@ -66,7 +73,8 @@ type natsSource struct{}
 
 // joinNATS connects the broker to others, when NATS is there.
 func (b *Broker) joinNATS(nc *nats.Conn) error {
-	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]time.Time{}}
+	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
+	o.awaited = awaited{wake: make(chan struct{}, 1), all: map[string]published{}}
 	in, f, mu := b.newInletOf(natsSource{}), NewFinder(), &sync.Mutex{}
 	sub, err := nc.Subscribe(brokerSubjects+b.id.ID, "broker-"+b.id.ID, func(m *nats.Message) {
 		mu.Lock()
@@ -79,6 +87,7 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 	b.others = o
 	b.node.Handle("nats", o)
 	b.start(func() { defer sub.Stop(); o.run() })
+	b.start(o.await)
 	return nil
 }
 
@@ -273,7 +282,7 @@ func (o *others) noteServing(broker string, value []byte) {
 		}
 	}
 	o.mu.Lock()
-	if o.seen[broker] = time.Now(); value == nil {
+	if o.seen[broker] = (word{list, time.Now()}); value == nil {
 		delete(o.seen, broker)
 	}
 	o.mu.Unlock()
@@ -300,12 +309,17 @@ func (o *others) isAsserted(command *admin.Renew) bool {
 func (o *others) forgetLifeless() {
 	var gone []string
 	o.mu.Lock()
-	for broker, at := range o.seen {
-		if time.Since(at) > lifeless {
+	for broker, w := range o.seen {
+		if time.Since(w.at) > lifeless {
 			gone = append(gone, broker)
 		}
 	}
 	o.mu.Unlock()
+	o.forget(gone)
+}
+
+// forget takes away the rows of brokers, until they say something again.
+func (o *others) forget(gone []string) {
 	for _, broker := range gone {
 		o.b.log.Warn("another broker has gone", "broker", broker)
 		o.noteServing(broker, nil)

@@ -214,6 +214,9 @@ func takesPart(t *testing.T, d proto.Dialect) {
 	sub, err := nc.Subscribe("evt.cmp.hello.backend.bbbbbbb", "hello-backend-bbbbbbb", func(m *nats.Message) {
 		var e proto.Event
 		seen, err := e.Parse(m.Data)
+		if err == nil && e.TTL <= 0 {
+			return
+		}
 		if err != nil || seen.D3 && d != proto.D3 || seen.D4 && d != proto.D4 || seen == (proto.Dialects{}) || m.Header("ce_id") != e.ID || e.Source.BrokerID != one.b.id.ID || e.Target.ID != "" {
 			t.Errorf("%+v %v, header %s", e, err, m.Header("ce_id"))
 		}

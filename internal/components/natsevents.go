@@ -20,6 +20,15 @@ func (o *others) handle(in *inlet, f *Finder, m *nats.Message) {
 		m.Done(true)
 		return
 	}
+	switch {
+	case e.Type == typeKnock && e.TTL == 0:
+		m.Done(true)
+		return
+	case e.Category == proto.Response:
+		o.awaited.drop(e.ParentID)
+	case e.Source.BrokerID == o.b.id.ID: // it is back, and its answer will not come by NATS
+		o.awaited.drop(e.ID)
+	}
 	if !m.At.IsZero() {
 		e.TTL -= int64(max(o.b.o.Now().Sub(m.At), 0))
 	}
@@ -84,17 +93,18 @@ func (o *others) publish(subject string, e *proto.Event) error {
 }
 
 // Outlet finds the outlet of a subject. It is the broker's part of forwarder.Scheme.
-func (o *others) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
+func (o *others) Outlet(hop *routetable.Hop, row *routetable.Route, _ string) forwarder.Outlet {
 	if !strings.HasPrefix(hop.Name, o.b.groupSubjects()) {
 		return nil
 	}
-	return subject{o, hop.Name}
+	return subject{o, hop.Name, o.b.o.Current || row != nil && strings.HasPrefix(row.Origin, "nats:")}
 }
 
-// subject is a NATS subject as an outlet. Two of one name are equal.
+// subject is a NATS subject as an outlet. Two that say the same are equal.
 type subject struct {
-	o    *others
-	name string
+	o     *others
+	name  string
+	known bool // who takes it can be found out; not so where an operator's row leads to JetStream
 }
 
 // Deliver publishes copies, but none that came by NATS, and none while NATS is away: it would have them later, and whoever waits is to know now.
@@ -123,7 +133,11 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 		if s.o.b.o.Between != proto.D4 {
 			event = e.Append(nil, s.o.b.o.Between)
 		}
+		if s.known {
+			s.o.awaited.add(data, s.name, s.o.b.o.Now())
+		}
 		if err := s.publish(c, e.ID, event); err != nil {
+			s.o.awaited.drop(e.ID)
 			return taken, forwarder.ErrGone
 		}
 		taken++
@@ -140,8 +154,12 @@ func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 		}
 		return err
 	}
+	id = strings.Clone(id) // it lies in memory that is used again
 	c.Keep()
 	return s.o.nc.Post(s.name, id, [2]string{}, event, func(err error) {
+		if err != nil {
+			s.o.awaited.drop(id)
+		}
 		switch {
 		case err == nil:
 			c.Settle(forwarder.Outcome{Kind: wire.Accepted})

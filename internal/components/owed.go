@@ -97,6 +97,11 @@ func (b *Broker) failOwed(s *stream) {
 	if status, told := errors.AsType[*grpc.Status](s.reason); told {
 		failure = fail(codeComponentGone, "%s", status.Message)
 	}
+	b.failDebts(all, failure)
+}
+
+// failDebts answers requests with a failure, those whose life is not over.
+func (b *Broker) failDebts(all map[string]debt, failure *Failure) {
 	in := b.inlets.Get().(*inlet)
 	defer b.inlets.Put(in)
 	for _, d := range all {

@@ -141,6 +141,7 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 	list := []nats.Option{
 		nats.Name(o.Name), nats.MaxReconnects(-1), nats.ReconnectWait(200 * time.Millisecond), nats.Timeout(5 * time.Second), nats.PingInterval(5 * time.Second),
 		nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
+		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond), // also with TLS: who stays away for a second is taken for dead
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			c.posts.lost()
 			if err != nil {
