@@ -1,11 +1,13 @@
 package interop
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/house/certs"
+	"github.com/fingerpost/fingerpost/messenger/component"
 )
 
 // broker is a router with components, over TLS.
@@ -267,4 +270,52 @@ console.log('connected')`, library, b.grpc, b.ca.PEM, cert, key))
 	if got := b.get("/prod/hello"); got != "200  0 bytes" {
 		t.Errorf("got %q", got)
 	}
+}
+
+// Components in Node and in Go call a place outside.
+func TestTheLibrariesCallAnHTTPAdapter(t *testing.T) {
+	outside := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		w.WriteHeader(http.StatusAccepted)
+		fmt.Fprintf(w, "%s %s %s", r.Method, r.URL, body)
+	}))
+	defer outside.Close()
+	b := newBroker(t)
+	b.write("next.yaml", fmt.Appendf(nil, `
+httpAdapters: {shop: {url: "%s/base"}}
+deployments:
+  hello-main:
+    app: hello
+    components:
+      frontend: {hash: aaaaaaa, routes: [{id: 0, rule: 'Path("/node")'}], dependencies: {shop: {type: HTTPAdapter}}}
+      backend: {hash: bbbbbbb, routes: [{id: 0, rule: 'Path("/go")'}], dependencies: {shop: {type: HTTPAdapter}}}
+`, outside.URL))
+	b.ctl(t, "component", "put", "-f", b.path("next.yaml"))
+	library, err := filepath.Abs(filepath.Join(clients, "components", "component.mjs"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.write("own.mjs", fmt.Appendf(nil, `import { connect } from %q
+await connect({
+  broker: %q, ca: Buffer.from(%q), platform: 'lab', app: 'hello', name: 'frontend', hash: 'aaaaaaa', token: 'frontend-token',
+  handle: async (r, call) => {
+    const { values, content } = await call(r, 'shop', { http: true, values: { method: 'PUT', url: '/a?b=1' }, content: 'by node' })
+    return { status: values.statusCode, content }
+  }
+})
+console.log('connected')`, library, b.grpc, b.ca.PEM))
+	if got := start(t, "a component in Node", nodeProgram, b.path("own.mjs")).line(); got != "connected" {
+		t.Fatalf("got %q", got)
+	}
+	c, err := component.Connect(t.Context(), component.Options{
+		Broker: b.grpc, TLS: b.pool(), Platform: "lab", App: "hello", Name: "backend", Hash: "bbbbbbb", Token: "backend-token",
+		Handle: func(ctx context.Context, c *component.Component, r *component.Request) (*component.Response, error) {
+			return c.CallHTTP(ctx, r, "shop", &component.Request{Values: map[string]any{"method": "PUT", "url": "/a?b=1"}, Content: []byte("by go")})
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	b.check("by the adapter", map[string]string{"/node": "202  PUT /base/a?b=1 by node", "/go": "202  PUT /base/a?b=1 by go"})
 }

@@ -249,15 +249,26 @@ func (c *Component) handle(m *matched, start time.Time) {
 
 // Call sends a request to a component of the context that r came with, by its name, and waits for the answer. A failure is an *Error.
 func (c *Component) Call(ctx context.Context, r *Request, name string, call *Request) (*Response, error) {
+	return c.call(ctx, r, proto.Component{Type: "KubeFox", Name: name}, proto.TypeComponent, call)
+}
+
+// CallHTTP is Call for an HTTP adapter among the component's dependencies. The Values of call may have method, header, and url, whose path and query are added to
+// the adapter's.
+func (c *Component) CallHTTP(ctx context.Context, r *Request, name string, call *Request) (*Response, error) {
+	return c.call(ctx, r, proto.Component{Type: "HTTPAdapter", Name: name}, "io.kubefox.http", call)
+}
+
+// call asks a target; kind is the event's type where call says none.
+func (c *Component) call(ctx context.Context, r *Request, target proto.Component, kind string, call *Request) (*Response, error) {
 	left := time.Duration(r.event.TTL)
 	if deadline, ok := ctx.Deadline(); ok {
 		left = min(left, time.Until(deadline))
 	}
 	e := &proto.Event{ID: proto.NewID(), ParentID: r.ID, Span: r.event.Span, Type: call.Type, Category: proto.Request, CreateTime: time.Now().UnixNano(), TTL: int64(left),
-		HasContext: true, Context: r.event.Context, HasSource: true, Source: c.id, HasTarget: true, Target: proto.Component{Type: "KubeFox", Name: name},
+		HasContext: true, Context: r.event.Context, HasSource: true, Source: c.id, HasTarget: true, Target: target,
 		ContentType: call.ContentType, Content: call.Content}
 	if e.Type == "" {
-		e.Type = proto.TypeComponent
+		e.Type = kind
 	}
 	for name, v := range call.Values {
 		text, err := json.Marshal(v)

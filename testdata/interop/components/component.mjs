@@ -16,7 +16,8 @@ const bytes = event => event.content ?? Buffer.alloc(0)
 // connect registers a component and gives { call, close }, when the broker has answered.
 //
 // handle(request, call) answers a request, { route, params, values, env, contentType, content, event }, with { status, header, contentType, content };
-// what it throws becomes an error event. call(request, name, { values, contentType, content }) asks another component of the deployment.
+// what it throws becomes an error event. call(request, name, { values, contentType, content }) asks another component of the deployment;
+// with http: true among those an HTTP adapter, for which values may have method, url and header.
 // ca, cert and key are buffers of PEM: with ca it speaks TLS, and with a certificate of its account it needs no token.
 // routes, a list of { id, rule }, are used where the deployment gives the component none. ended is called when the stream has ended: connect again.
 export function connect ({ broker, ca, cert, key, platform, app, name, hash, token = '', routes, handle, ended = () => {} }) {
@@ -34,11 +35,12 @@ export function connect ({ broker, ca, cert, key, platform, app, name, hash, tok
     waiting.set(id, { resolve, reject })
     send({ id, category: 'REQUEST', ...event })
   })
-  const call = async (from, name, { values, contentType, content } = {}) => {
+  const call = async (from, name, { http, values, contentType, content } = {}) => {
     const { id, context, ttl, at } = from.event
     const left = BigInt(ttl) - (process.hrtime.bigint() - at) // the life of the request is that of what it leads to
     const e = await request({
-      parent_id: id, type: 'io.kubefox.kubefox', context, ttl: String(left), target: { type: 'KubeFox', name }, values: write(values), content_type: contentType, content
+      parent_id: id, type: http ? 'io.kubefox.http' : 'io.kubefox.kubefox', context, ttl: String(left), target: { type: http ? 'HTTPAdapter' : 'KubeFox', name },
+      values: write(values), content_type: contentType, content: Buffer.from(content ?? '')
     })
     return { values: read(e.values), contentType: e.content_type, content: bytes(e) }
   }
