@@ -319,3 +319,18 @@ console.log('connected')`, library, b.grpc, b.ca.PEM))
 	defer c.Close()
 	b.check("by the adapter", map[string]string{"/node": "202  PUT /base/a?b=1 by node", "/go": "202  PUT /base/a?b=1 by go"})
 }
+
+func TestComponentsAreAmongTheConnections(t *testing.T) {
+	b := newBroker(t)
+	p := b.hello()
+	list := b.ctl(t, "connections", "--class", "grpc")
+	lines := strings.Split(strings.TrimSpace(list), "\n")
+	if len(lines) != 3 || !strings.Contains(list, " hello-backend-bbbbbbb ") || !strings.Contains(list, " hello/frontend@aaaaaaa/") {
+		t.Fatalf("got %s", list)
+	}
+	b.ctl(t, "connections", "--close", strings.Fields(lines[1])[0])
+	if got := p.line(); !strings.HasSuffix(got, "UNAVAILABLE: closed by an operator") {
+		t.Errorf("got %q", got)
+	}
+	p.wait()
+}

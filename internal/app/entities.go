@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,22 +32,26 @@ type connectionEntities struct {
 	node   *forwarder.Node
 	relay  *relay.Broker
 	events *events.Router
+	broker *broker // nil: there is none
 }
 
 // Delete closes a connection, by the identity that List gives.
 func (e connectionEntities) Delete(identity string) error {
-	if id := identity[len("connection/"):]; !e.node.CloseConnection(id) && !e.relay.CloseConnection(id) && !e.events.CloseConnection(id) {
+	id := identity[len("connection/"):]
+	if !e.node.CloseConnection(id) && !e.relay.CloseConnection(id) && !e.events.CloseConnection(id) && (e.broker == nil || !e.broker.CloseStream(id)) {
 		return fmt.Errorf("connection %s: %w", identity, admin.Refuse(admin.StatusNotFound, "it is gone"))
 	}
 	return nil
 }
 
 // registerNode adds what the node can tell of itself to the door.
-func registerNode(core *admin.Core, n *forwarder.Node, r *relay.Broker, ev *events.Router, m *mesh.Mesh) {
+func registerNode(core *admin.Core, n *forwarder.Node, r *relay.Broker, ev *events.Router, m *mesh.Mesh, b *broker) {
 	core.Register(connectionEntities{nodeEntities{
 		"connection", []string{"class", "container", "remote", "transport", "user", "mechanism", "role", "nodeId", "since", "links", "received", "sent"},
-		func() []admin.Entity { return slices.Concat(listConnections(n), listRelay(r), listEvents(ev)) },
-	}, n, r, ev})
+		func() []admin.Entity {
+			return slices.Concat(listConnections(n), listRelay(r), listEvents(ev), listStreams(b))
+		},
+	}, n, r, ev, b})
 	core.Register(nodeEntities{
 		"link", []string{"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited"},
 		func() []admin.Entity { return listLinks(n) },
@@ -121,6 +126,24 @@ func listEvents(r *events.Router) []admin.Entity {
 		list = append(list, connection{
 			name: c.Name, class: class, container: c.Component, remote: c.Remote, transport: "websocket", user: c.User, role: admin.RoleNone.String(),
 			since: c.Since, links: c.Rows, received: c.Received, sent: c.Sent,
+		}.entity())
+	}
+	return list
+}
+
+// listStreams gives the streams of gRPC components. Their user is their account; received and sent are events.
+func listStreams(b *broker) (list []admin.Entity) {
+	if b == nil {
+		return nil
+	}
+	for _, s := range b.Streams(math.MaxInt) {
+		transport := "grpc"
+		if s.Secure {
+			transport = "grpc+tls"
+		}
+		list = append(list, connection{
+			name: s.Hop, class: "grpc", container: s.Name, remote: s.Remote, transport: transport, user: s.Account, role: admin.RoleNone.String(),
+			since: s.Since, received: s.Received, sent: s.Sent,
 		}.entity())
 	}
 	return list

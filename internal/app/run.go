@@ -175,7 +175,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		a.Stop()
 		return nil, err
 	}
-	registerNode(core, a.node, a.relay, a.events, a.mesh)
+	registerNode(core, a.node, a.relay, a.events, a.mesh, a.components)
 	lines, err := a.listen()
 	if err == nil {
 		var more []string

@@ -116,7 +116,7 @@ func (b *Broker) admit(g *grpc.Stream, s *stream) error {
 	if err != nil {
 		return err
 	}
-	s.id, s.key = c.ID, c.ID.Key()
+	s.id, s.key, s.account, s.secure = c.ID, c.ID.Key(), c.account(), g.TLS() != nil
 	if err := b.authorize(ctx, c); err != nil {
 		return err
 	}

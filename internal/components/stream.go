@@ -30,15 +30,18 @@ type conduit interface {
 // that reads the connection; what is queued is written when the socket takes it, by whoever flushes.
 type stream struct {
 	// Set at construction, never changed.
-	b      *Broker
-	id     proto.Component // BrokerID is empty: as the component tells of itself
-	key    string          // of hops: grpc:KEY
-	grpc   conduit
-	fixed  bool          // the dialect is a setting
-	isKit  bool          // see isKit
-	def    *Component    // what it registered
-	joined bool          // other brokers are told; set before it reads
-	over   chan struct{} // closed with reason
+	b       *Broker
+	id      proto.Component // BrokerID is empty: as the component tells of itself
+	key     string          // of hops: grpc:KEY
+	grpc    conduit
+	fixed   bool       // the dialect is a setting
+	isKit   bool       // see isKit
+	def     *Component // what it registered
+	joined  bool       // other brokers are told; set before it reads
+	since   time.Time
+	account string
+	secure  bool          // by TLS
+	over    chan struct{} // closed with reason
 
 	writing atomic.Bool // somebody is about to flush
 	shared  atomic.Bool // and somebody else has left it to that one
@@ -48,24 +51,25 @@ type stream struct {
 	in     *inlet
 	finder *Finder
 
-	mu      sync.Mutex // guards what follows; a leaf, also below the lock of the connection
-	reason  error
-	queue   []outgoing
-	next    int // of queue
-	bytes   int
-	sending outgoing  // is with gRPC
-	begun   time.Time // since then
-	owed    owed
-	done    []settled // copies whose senders are to be told
-	spare   []settled
-	dialect proto.Dialect
-	learned bool      // it has shown its dialect
-	probed  bool      // the answer to its registration had a value
-	spoke   bool      // it has sent an event since its registration
-	tried   time.Time // when it was first sent what may have values
-	held    int       // events of its own without outcome
-	paused  bool      // it sends no more until there are less
-	isLater bool      // in Broker.later; guarded by that
+	mu             sync.Mutex // guards what follows; a leaf, also below the lock of the connection
+	reason         error
+	queue          []outgoing
+	next           int // of queue
+	bytes          int
+	sending        outgoing  // is with gRPC
+	begun          time.Time // since then
+	owed           owed
+	received, sent uint64    // events
+	done           []settled // copies whose senders are to be told
+	spare          []settled
+	dialect        proto.Dialect
+	learned        bool      // it has shown its dialect
+	probed         bool      // the answer to its registration had a value
+	spoke          bool      // it has sent an event since its registration
+	tried          time.Time // when it was first sent what may have values
+	held           int       // events of its own without outcome
+	paused         bool      // it sends no more until there are less
+	isLater        bool      // in Broker.later; guarded by that
 }
 
 // settled is a copy and what became of it.
@@ -75,7 +79,7 @@ type settled struct {
 }
 
 func newStream(b *Broker, g conduit) *stream {
-	return &stream{b: b, grpc: g, over: make(chan struct{})}
+	return &stream{b: b, grpc: g, since: b.o.Now(), over: make(chan struct{})}
 }
 
 // outgoing is a MatchedEvent on its way to a component.
@@ -204,6 +208,7 @@ func (s *stream) finish(x outgoing, o forwarder.Outcome) {
 func (s *stream) Sent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.sent++
 	s.owed.add(s.sending.msg, s.begun)
 	s.finish(s.sending, forwarder.Outcome{Kind: wire.Accepted})
 	s.sending = outgoing{}
@@ -263,6 +268,7 @@ func (s *stream) hold(e *proto.Event) {
 	if e.Category == proto.Response {
 		delete(s.owed.all, e.ParentID)
 	}
+	s.received++
 	s.held++
 	pause := s.held >= s.b.o.Queue && !s.paused
 	s.paused = s.paused || pause
@@ -400,6 +406,22 @@ type Stream struct {
 	Remote  string
 	Waiting int // events that it has not taken
 	Full    bool
+
+	Account        string
+	Secure         bool // by TLS
+	Since          time.Time
+	Received, Sent uint64 // events
+}
+
+// CloseStream ends the stream of a hop; false: there is none. The component may come back.
+func (b *Broker) CloseStream(hop string) bool {
+	key, ok := strings.CutPrefix(hop, "grpc:")
+	s := b.streams.get(key)
+	if !ok || s == nil {
+		return false
+	}
+	s.end(&grpc.Status{Code: grpc.Unavailable, Message: "closed by an operator"})
+	return true
 }
 
 // Streams gives those that are open, by hop; at most so many.
@@ -410,7 +432,10 @@ func (b *Broker) Streams(most int) []Stream {
 	slices.SortFunc(list, func(x, y *stream) int { return strings.Compare(x.key, y.key) })
 	all := make([]Stream, 0, min(len(list), most))
 	for _, s := range list[:cap(all)] {
-		x := Stream{Hop: "grpc:" + s.key, Name: s.id.Address() + "/" + s.id.ID, Waiting: s.Busy()}
+		x := Stream{Hop: "grpc:" + s.key, Name: s.id.Address() + "/" + s.id.ID, Waiting: s.Busy(), Account: s.account, Secure: s.secure, Since: s.since}
+		s.mu.Lock()
+		x.Received, x.Sent = s.received, s.sent
+		s.mu.Unlock()
 		x.Full = x.Waiting >= b.o.Queue
 		if r, ok := s.grpc.(interface{ RemoteAddr() net.Addr }); ok {
 			x.Remote = r.RemoteAddr().String()

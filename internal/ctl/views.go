@@ -41,7 +41,8 @@ func connectionsCommand(r *run) *cobra.Command {
 	v := &view{
 		verb: "connections", kind: "connection", short: "list the connections of the router",
 		long: `Connections lists the open connections, oldest first. Class: client; websocket (a client by WebSocket); router (another Fingerpost
-router, which dialled); hop (this router dialled, for a row of its table). Received counts messages, sent copies.`,
+router, which dialled); hop (this router dialled, for a row of its table); relay; component and event-router (of events); grpc (the
+stream of a component). Received counts messages, sent copies.`,
 		columns: []viewColumn{
 			{"ID", "name", false}, {"CLASS", "class", false}, {"CONTAINER", "container", false}, {"REMOTE", "remote", false}, {"USER", "user", false},
 			{"ROLE", "role", false}, {"LINKS", "links", false}, {"RECEIVED", "received", false}, {"SENT", "sent", false}, {"SINCE", "since", false},
