@@ -103,3 +103,15 @@ func TestARequestWithALengthAndChunksIsTheLast(t *testing.T) {
 		t.Errorf("got %s, want one answer", got)
 	}
 }
+
+// A component is sent no more than it may send: it would end its stream, with all requests that it has.
+func TestAnEventThatIsTooLargeByItsValues(t *testing.T) {
+	x := startBroker(t, Options{MaxEvent: 10_000})
+	f := x.connect(frontend)
+	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
+	for size, want := range map[int]string{13_000: "200", 15_000: "413"} {
+		if got := x.get("/prod/hello", "X-A", strings.Repeat("a", size)); got[:3] != want {
+			t.Errorf("%d: got %s, want %s", size, got, want)
+		}
+	}
+}

@@ -50,9 +50,13 @@ const maxKitMessage = 4 << 20
 
 var errTooLarge = errors.New("more than the component reads")
 
-// isTooLarge tells whether a MatchedEvent would end the stream. mu is held.
+// isTooLarge tells whether a MatchedEvent is over the limit of messages, or would end the stream of a kit. mu is held.
 func (s *stream) isTooLarge(msg []byte) bool {
-	return s.isKit && len(msg) > maxKitMessage/8 && len(s.inDialect(msg)) > maxKitMessage
+	most := s.b.maxMessage()
+	if s.isKit {
+		most = min(most, maxKitMessage)
+	}
+	return len(msg) > most/8 && len(s.inDialect(msg)) > most
 }
 
 // chooseDialect sets the dialect by the setting, the values of the registration, or what is known; before anybody else has the stream.

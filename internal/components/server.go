@@ -29,13 +29,16 @@ func (b *Broker) Listen(address string, t *tls.Config) (*Server, error) {
 		methods[name] = b.handleReflection
 	}
 	s, err := grpc.Listen(address, grpc.Options{
-		Methods: methods, MaxMessage: b.o.MaxEvent + b.o.MaxEvent/2, TLS: t, Bound: b.seated, Log: b.log,
+		Methods: methods, MaxMessage: b.maxMessage(), TLS: t, Bound: b.seated, Log: b.log,
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &Server{s}, nil
 }
+
+// maxMessage is the limit of a stream's messages, both ways, in bytes.
+func (b *Broker) maxMessage() int { return b.o.MaxEvent + b.o.MaxEvent/2 }
 
 // seated bounds the connections of a listener by the node's limit.
 func (b *Broker) seated(ln net.Listener) net.Listener {
