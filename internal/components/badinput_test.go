@@ -115,3 +115,21 @@ func TestAnEventThatIsTooLargeByItsValues(t *testing.T) {
 		}
 	}
 }
+
+// The backend registers that it needs what is not there; the frontend must not notice.
+func TestARegistrationThatNeedsWhatIsNotThere(t *testing.T) {
+	x := startBroker(t, Options{})
+	w := backend
+	w.def = &Component{Type: typeKubeFox, Routes: []ComponentRoute{{ID: 0, Rule: "Path(`/{{.Vars.none}}`)"}, {ID: 1, Rule: "Path(`/back`)"}}}
+	x.connect(w)
+	f := x.connect(frontend)
+	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
+	for _, query := range []string{"", "?kf-ve=prod&kf-dep=hello-main"} {
+		if got := x.get("/prod/hello" + query); got != "200 ok" {
+			t.Errorf("frontend%s: got %s", query, got)
+		}
+		if got := x.get("/back" + query); !strings.HasPrefix(got, "400") || !strings.Contains(got, `"none" is missing`) {
+			t.Errorf("backend%s: got %s", query, got)
+		}
+	}
+}

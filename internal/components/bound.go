@@ -22,9 +22,11 @@ type bound struct {
 	secrets   map[string]Secret
 	adapters  map[string]*HTTPAdapter
 	problems  []Problem
-	invalid   error // a rule was refused
-	leftOut   error // the first rule of a registration that was: the others work without it
+	ailing    map[string]*Failure // by component, where all problems come of registrations: the other components work
+	invalid   error               // a rule was refused
+	leftOut   error               // the first rule of a registration that was: the others work without it
 	routes    []*boundRoute
+	rules     map[string][]*Rule       // by the name that the deployment has for a component
 	hasRoutes map[string]bool          // by the name of a component
 	env       map[string][]proto.Entry // what each component is told of the environment, by its name
 }
@@ -64,10 +66,25 @@ func (o *Objects) bind(k contextKey) (b *bound, notFound error) {
 		b.vars, _ = varsOf(m.Vars)
 		b.secrets, b.adapters = m.Secrets, m.HTTPAdapters
 	}
-	rules := b.bindRoutes()
-	f := finding{adapters: b.adapters, deployment: k.deployment, d: d, vars: b.vars, secrets: b.secrets}
-	b.problems = f.problems(rules)
+	b.rules = b.bindRoutes()
+	b.problems = b.problemsOf(sortedKeys(d.Components)...)
 	return b, nil
+}
+
+// problemsOf are the problems of some components.
+func (b *bound) problemsOf(names ...string) []Problem {
+	f := finding{adapters: b.adapters, deployment: b.deployment, d: b.d, vars: b.vars, secrets: b.secrets}
+	return f.problems(names, b.rules)
+}
+
+// confine has each problem fail only the events for the component that has it; before anybody else has b.
+func (b *bound) confine() {
+	b.ailing = map[string]*Failure{}
+	for name := range b.d.Components {
+		if list := b.problemsOf(name); len(list) > 0 {
+			b.ailing[cleanName(name)] = fail(codeInvalid, "%s", problemText(list))
+		}
+	}
 }
 
 // bindRoutes compiles the routes of all components, in the order of the components' names.

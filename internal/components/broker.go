@@ -304,6 +304,11 @@ func (b *Broker) bind(o *Objects, k contextKey) (*bound, error) {
 	if err == nil && x.leftOut != nil {
 		b.warn(x.leftOut.Error(), "a route of a registration is left out", "deployment", k.deployment, "error", x.leftOut)
 	}
+	if err == nil && len(x.problems) > 0 {
+		if plain, err := o.bind(k); err == nil && len(plain.problems) == 0 {
+			x.confine()
+		}
+	}
 	return x, err
 }
 
@@ -360,7 +365,7 @@ func oldestContext(all map[contextKey]*pairing) (oldest contextKey) {
 // failure is why nothing works in the context; nil where it does.
 func (x *bound) failure() *Failure {
 	switch {
-	case len(x.problems) > 0:
+	case len(x.problems) > 0 && x.ailing == nil:
 		return fail(codeInvalid, "%s", problemText(x.problems))
 	case x.invalid != nil:
 		return fail(codeUnexpected, "%v", x.invalid)

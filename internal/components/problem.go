@@ -62,10 +62,10 @@ func (f *finding) at(component, rest string) Cause {
 	return Cause{Kind: "AppDeployment", Name: f.deployment, ObservedGeneration: 1, Path: "$.spec.components." + component + "." + rest}
 }
 
-// problems are those of a deployment in an environment, in a fixed order.
-func (f *finding) problems(rules map[string][]*Rule) []Problem {
+// problems are those of the named components, in a fixed order.
+func (f *finding) problems(names []string, rules map[string][]*Rule) []Problem {
 	used := map[string]bool{}
-	for _, name := range sortedKeys(f.d.Components) {
+	for _, name := range names {
 		c := f.d.Components[name]
 		f.schema(name, c)
 		for i, r := range rules[name] {

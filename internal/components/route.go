@@ -71,12 +71,12 @@ func contextOf(e *proto.Event) contextKey {
 	return contextKey{e.Context.Environment, e.Context.Deployment, e.Context.Manifest}
 }
 
-// partners refuses an event whose source and target do not both belong to the context.
+// partners refuses an event whose source and target do not both belong to the context, or whose target cannot work there.
 func (x *pairing) partners(b *Broker, e *proto.Event) *Failure {
 	if !x.has(&e.Target) || !x.has(&e.Source) && !b.isAdapter(&e.Source) {
 		return fail(codeComponentMismatch, "")
 	}
-	return nil
+	return x.ailing[e.Target.Name]
 }
 
 // find finds the target of an event; errMissed says that there is no route.
@@ -145,7 +145,7 @@ func (b *Broker) routeReleased(e *proto.Event, f *Finder) (routed, *Failure) {
 		return routed{}, failure
 	}
 	e.Context.Environment, e.Context.Deployment, e.Context.Manifest = r.in.environment, r.in.deployment, r.in.manifest
-	return take(e, r, found), nil
+	return take(e, r, found), r.in.ailing[r.name]
 }
 
 // routeRules finds the target by the rules of the context; of an event that names its target by the rules of that one.
