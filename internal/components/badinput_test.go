@@ -7,8 +7,10 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/components/proto"
 )
 
 // warnings is a log.
@@ -131,5 +133,53 @@ func TestARegistrationThatNeedsWhatIsNotThere(t *testing.T) {
 		if got := x.get("/back" + query); !strings.HasPrefix(got, "400") || !strings.Contains(got, `"none" is missing`) {
 			t.Errorf("backend%s: got %s", query, got)
 		}
+	}
+}
+
+func TestABadEventIsLoggedOnce(t *testing.T) {
+	log := make(warnings, 100)
+	x := startBroker(t, Options{Log: log.log(), MaxEvent: 10_000})
+	for want, spoil := range map[string]func(*proto.Event){
+		"not the stream's own": func(e *proto.Event) { e.Source.ID = "another" },
+		"context is invalid":   func(e *proto.Event) { e.Context.Deployment = "" },
+		"content too large":    func(e *proto.Event) { e.Content = make([]byte, 10_001) },
+		"larger than max":      func(e *proto.Event) { e.Content = make([]byte, 15_001) },
+	} {
+		for range 2 {
+			f := x.connect(frontend)
+			e := f.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "backend")
+			spoil(e)
+			f.write(e)
+			f.stream.CloseSend()
+			f.end()
+		}
+		if n := len(log); n != 1 || !strings.Contains(<-log, want) {
+			t.Errorf("%d lines, want one with %q", n, want)
+		}
+	}
+}
+
+// deaf is a connection that takes nothing.
+type deaf struct{ conduit }
+
+func (deaf) Flush() {}
+
+func TestAFullQueueIsLoggedOnce(t *testing.T) {
+	log := make(warnings, 100)
+	x := startBroker(t, Options{Log: log.log(), Queue: 1})
+	s := newStream(x.b, deaf{})
+	s.id = proto.Component{Type: typeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "deaf"}
+	s.key = s.id.Key()
+	x.b.streams.put(s)
+	defer x.b.leave(s)
+	x.must(x.b.join(s))
+	x.must(s.put(outgoing{}))
+	for range 2 {
+		if got := x.get("/prod/hello"); got != "502 broker unavailable" {
+			t.Errorf("got %s", got)
+		}
+	}
+	if n := len(log); n != 1 || !strings.Contains(<-log, "queue is full") {
+		t.Errorf("%d lines, want one", n)
 	}
 }

@@ -136,6 +136,7 @@ func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := MapRequest(r)
 	body, failure := b.body(w, r)
 	if failure != nil {
+		b.warnOfEvent(&b.web, failure)
 		if failure.Code != codeTimeout && r.Header.Get("Expect") == "" { // else the client waits to be told whether it may send
 			drain(w, r)
 		}

@@ -45,6 +45,7 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 		failure = fail(codeTimeout, "")
 	}
 	if failure != nil {
+		b.warnOfEvent(&e.Source, failure)
 		from.answer(e, failure)
 		return
 	}

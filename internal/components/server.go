@@ -80,6 +80,9 @@ func (b *Broker) handleSubscribe(g *grpc.Stream) {
 	s.guess()
 	b.log.Info("component disconnected", "component", s.key, "reason", s.reason)
 	status := s.farewell()
+	if status == errUnauthorized || status.Code == grpc.ResourceExhausted {
+		b.warn(s.id.Group()+s.reason.Error(), "component sent away", "component", s.key, "remote", remote, "error", s.reason)
+	}
 	b.failOwed(s) // before the component hears of its end: what has its place may answer at once
 	g.End(status.Code, status.Message)
 	s.giveBack()

@@ -106,6 +106,9 @@ func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 		if err := s.put(outgoing{copy: c, msg: data, at: now}); err == errTooLarge {
 			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
 		} else if err != nil {
+			if err == forwarder.ErrBusy {
+				s.b.warn(s.key, "a component does not keep up: its queue is full", "component", s.key)
+			}
 			s.write()
 			return taken, err
 		}

@@ -4,6 +4,8 @@ import (
 	"hash/maphash"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/components/proto"
 )
 
 // warned is what the log was told lately: a component that is wrong is so again and again.
@@ -24,6 +26,13 @@ const (
 func (b *Broker) warn(cause, message string, args ...any) {
 	if b.warned.isNew(message+cause, b.o.Now()) {
 		b.log.Warn(message, args...)
+	}
+}
+
+// warnOfEvent logs a failure that says that an event, or its context, is wrong.
+func (b *Broker) warnOfEvent(source *proto.Component, f *Failure) {
+	if f.Code == codeInvalid || f.Code == codeContentTooLarge {
+		b.warn(source.Group()+f.Error(), "event refused", "source", source.Key(), "error", f)
 	}
 }
 
