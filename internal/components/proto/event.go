@@ -202,12 +202,28 @@ func (e *Event) field(n protowire.Number, b []byte, seen *Dialects) (err error) 
 
 // parseTexts reads a message whose fields from 1 on are texts.
 func parseTexts(b []byte, texts ...*string) error {
+	if isASCII(b) { // mostly: tags and short lengths are too, and then no text needs a look of its own
+		for v, ok := shortField(b); ok && int(b[0]>>3) <= len(texts); v, ok = shortField(b) {
+			*texts[b[0]>>3-1], b = text(v), b[2+len(v):]
+		}
+	}
 	return fields(b, func(n protowire.Number, kind protowire.Type, bytes []byte, _ uint64) error {
 		if i := int(n) - 1; kind == protowire.BytesType && i < len(texts) {
 			return setText(texts[i], bytes)
 		}
 		return nil
 	})
+}
+
+func isASCII(b []byte) bool {
+	var all uint64
+	for ; len(b) >= 8; b = b[8:] {
+		all |= binary.LittleEndian.Uint64(b)
+	}
+	for _, c := range b {
+		all |= uint64(c)
+	}
+	return all&0x8080808080808080 == 0
 }
 
 func (c *Component) Parse(b []byte) error {

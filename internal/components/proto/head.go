@@ -15,10 +15,14 @@ func RequestHead(msg []byte) (head []byte, id string) {
 	return event[:is], id
 }
 
-// headOf is how long the head of an Event is that is a request; 0 where it is none.
+// headOf is how long the head is of an Event that Append wrote and that is a request; 0 where it is none.
 func headOf(event []byte) (size int, id string) {
 	isRequest := false
-	for size < len(event) {
+	for size = ttlSize; size < len(event); {
+		if v, ok := shortField(event[size:]); ok && event[size]>>3 > 1 && event[size]>>3 <= 10 {
+			size += 2 + len(v)
+			continue
+		}
 		n, kind, tag := protowire.ConsumeTag(event[size:])
 		if tag < 0 || n > 10 {
 			break
@@ -33,7 +37,9 @@ func headOf(event []byte) (size int, id string) {
 			id = text(b)
 		case n == 5 && kind == protowire.VarintType:
 			v, _ := protowire.ConsumeVarint(event[size+tag:])
-			isRequest = Category(v) == Request
+			if isRequest = Category(v) == Request; !isRequest {
+				return 0, ""
+			}
 		}
 		size += tag + value
 	}
