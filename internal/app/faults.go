@@ -53,5 +53,8 @@ func (c *Config) unused() (all []string) {
 	if n := &c.NATS; c.Components.File == "" && (n.Listen != "" || strings.Contains(n.URL, "://")) {
 		all = append(all, "nats has no effect without components: give components.file")
 	}
+	if c.Users != "" && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return len(l.SASL) == 0 && !strings.HasPrefix(l.URL, "rembus") }) {
+		all = append(all, "users have no effect on clients that come as ANONYMOUS: give each listener sasl, with that or without")
+	}
 	return all
 }
