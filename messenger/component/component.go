@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"time"
@@ -34,7 +36,8 @@ type Options struct {
 	Routes   []Route // what it registers: used where its deployment gives it none
 	MaxEvent int     // bytes; 0 is 8 MiB
 
-	// Handle answers a request. It is called in a goroutine of its own. What it returns is sent back; an error becomes an error event, status 500.
+	// Handle answers a request. It is called in a goroutine of its own. What it returns is sent back. An error becomes an error event, whose text the
+	// HTTP client sees: an *Error with its own status, any other with 500. A panic is logged (slog) and answered with 500.
 	Handle func(ctx context.Context, c *Component, r *Request) (*Response, error)
 }
 
@@ -51,7 +54,7 @@ type Request struct {
 	RouteID     int               // of the route that took it; -1: none, it was sent to the component by name
 	Params      map[string]string // what the placeholders of the rule took
 	Values      map[string]any    // method, path, header, …
-	Env         map[string]any    // variables of the environment
+	Env         map[string]any    // those variables of the environment that the component's envVarSchema names
 	ContentType string
 	Content     []byte
 
@@ -222,7 +225,7 @@ func (c *Component) handle(m *matched, start time.Time) {
 	ctx, cancel := context.WithDeadline(c.ctx, start.Add(time.Duration(m.TTL)))
 	defer cancel()
 	r := m.request()
-	answer, err := c.o.Handle(ctx, c, r)
+	answer, err := c.guarded(ctx, r)
 	if m.Category != proto.Request {
 		return
 	}
@@ -247,12 +250,23 @@ func (c *Component) handle(m *matched, start time.Time) {
 	c.send(e)
 }
 
-// Call sends a request to a component of the context that r came with, by its name, and waits for the answer. A failure is an *Error.
+// guarded calls the handler, whose panic fails one request.
+func (c *Component) guarded(ctx context.Context, r *Request) (answer *Response, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			slog.Error("a handler panicked", "component", c.o.Name, "panic", p, "stack", string(debug.Stack()))
+			err = errors.New("the handler panicked")
+		}
+	}()
+	return c.o.Handle(ctx, c, r)
+}
+
+// Call sends a request to a component of the context that r came with, by its name, and waits for the answer. call may be nil. A failure is an *Error.
 func (c *Component) Call(ctx context.Context, r *Request, name string, call *Request) (*Response, error) {
 	return c.call(ctx, r, proto.Component{Type: "KubeFox", Name: name}, proto.TypeComponent, call)
 }
 
-// CallHTTP is Call for an HTTP adapter among the component's dependencies. The Values of call may have method, header, and url, whose path and query are added to
+// CallHTTP is Call for an HTTP adapter among the component's dependencies. The Values of call may have method, header (an http.Header), and url, whose path and query are added to
 // the adapter's.
 func (c *Component) CallHTTP(ctx context.Context, r *Request, name string, call *Request) (*Response, error) {
 	return c.call(ctx, r, proto.Component{Type: "HTTPAdapter", Name: name}, "io.kubefox.http", call)
@@ -260,6 +274,9 @@ func (c *Component) CallHTTP(ctx context.Context, r *Request, name string, call 
 
 // call asks a target; kind is the event's type where call says none.
 func (c *Component) call(ctx context.Context, r *Request, target proto.Component, kind string, call *Request) (*Response, error) {
+	if call == nil {
+		call = &Request{}
+	}
 	left := time.Duration(r.event.TTL)
 	if deadline, ok := ctx.Deadline(); ok {
 		left = min(left, time.Until(deadline))

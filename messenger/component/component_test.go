@@ -89,6 +89,8 @@ func TestComponents(t *testing.T) {
 		switch string(r.Content) {
 		case "fail":
 			return nil, errors.New("no luck")
+		case "panic":
+			panic("at sea")
 		case "none":
 			return nil, &component.Error{HTTP: 404, Msg: "not found", Cause: "nobody"}
 		}
@@ -97,6 +99,9 @@ func TestComponents(t *testing.T) {
 	connect(t, grpc, "frontend", "aaaaaaa", func(ctx context.Context, c *component.Component, r *component.Request) (*component.Response, error) {
 		query, _ := r.Values["queryParam"].(map[string]any)
 		body := fmt.Sprint(query["q"])
+		if body == "[nil]" {
+			return c.Call(ctx, r, "backend", nil)
+		}
 		answer, err := c.Call(ctx, r, "backend", &component.Request{Content: []byte(strings.Trim(body, "[]")), Values: map[string]any{"n": 1}})
 		if err != nil {
 			return nil, err
@@ -108,6 +113,8 @@ func TestComponents(t *testing.T) {
 		"/qa/hello?kf-ve=qa&kf-dep=hello-main":  "201 GET /qa/hello -1 World",
 		"/prod/hello?q=fail":                    "500  unexpected error: no luck",
 		"/prod/hello?q=none":                    "404  not found: nobody",
+		"/prod/hello?q=panic":                   "500  unexpected error: the handler panicked",
+		"/prod/hello?q=nil":                     "200  -1 Universe",
 		"/prod/other":                           "404  route not found",
 		"/prod/hello?kf-ve=qa&kf-dep=none":      "404  not found: AppDeployment \"none\" not found",
 		"/prod/hello?kf-ve=prod&kf-dep=hello-m": "404  not found: AppDeployment \"hello-m\" not found",
