@@ -45,6 +45,7 @@ type lostTally struct {
 
 // add notes a message. What is cut off may make two addresses one.
 func (t *lostTally) add(address, reason string, at time.Time) {
+	address = strings.ToValidUTF8(address[:min(len(address), maxLostAddress)], "\uFFFD") // it is told as an AMQP string
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.of[address]
@@ -124,6 +125,13 @@ func (n *Node) notFound(l *inlink, d *delivery, p *plan) {
 // unrouted tallies an address whose message goes nowhere, and why. Called under the connection's lock.
 func (n *Node) unrouted(l *inlink, d *delivery, reason string) {
 	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], time.Unix(0, l.c.clock()))
+}
+
+// AddUnrouted tallies an address that an adapter has looked up itself, and found no row for. It takes no lock of a connection.
+func (n *Node) AddUnrouted(address string, at time.Time) {
+	n.count.unrouted.Add(1)
+	n.count.notWired.Add(1)
+	n.lost.add(address, reasonNotWired, at)
 }
 
 // Unrouted gives addresses whose messages went nowhere, at most 1000, that of the latest first.

@@ -213,11 +213,12 @@ func (a *adapterCall) request(ctx context.Context, e *proto.Event) (*http.Reques
 		return nil, errors.New("the method is none")
 	}
 	if text, ok := proto.Find(e.Values, "header"); ok {
-		if v, err := parseValue(text); err == nil {
-			lists, _ := v.(map[string][]string)
-			for name, list := range lists {
-				r.Header[http.CanonicalHeaderKey(name)] = list
-			}
+		var lists map[string][]string
+		if json.Unmarshal(text, &lists) != nil {
+			return nil, errors.New("the event's header is no map of lists of texts")
+		}
+		for name, list := range lists {
+			r.Header[http.CanonicalHeaderKey(name)] = list
 		}
 	}
 	if e.ContentType != "" {

@@ -198,12 +198,20 @@ type released struct {
 	rows     []routetable.Route
 	routes   map[string]*boundRoute // by origin
 	problems []Problem              // apps that are left out, equal rules, and what contexts lack
+	apps     map[string]releasedApp // by the name of the object
+}
+
+// releasedApp is a release, and what became of it.
+type releasedApp struct {
+	at  Cause
+	in  *bound
+	err error // why it is left out; in may be nil then
 }
 
 // release binds all that is released: environment by environment, app by app, in the order of their names. An app with a rule that is refused, a deployment that
 // is not available or an object that is not there is left out, and told.
 func (o *Objects) release(bind func(contextKey) (*bound, error)) *released {
-	r := &released{routes: map[string]*boundRoute{}}
+	r := &released{routes: map[string]*boundRoute{}, apps: map[string]releasedApp{}}
 	first := map[string]*boundRoute{}
 	for _, ve := range sortedKeys(o.VirtualEnvironments) {
 		releases := o.releasesOf(ve)
@@ -215,13 +223,16 @@ func (o *Objects) release(bind func(contextKey) (*bound, error)) *released {
 			case err != nil:
 			case x.Version == "" && strings.EqualFold(o.Environments[o.VirtualEnvironments[ve].Environment].Policy, "stable"):
 				err = errors.New("a stable environment needs the version of an app")
+			case x.Version != "" && b.d.Version != "" && x.Version != b.d.Version:
+				err = fmt.Errorf("AppDeployment %q has version %q, not %q", name, b.d.Version, x.Version)
 			case b.invalid != nil:
 				err = b.invalid
 			case !b.d.available():
 				err = fmt.Errorf("AppDeployment %q is not available", name)
 			}
+			at := Cause{Kind: "VirtualEnvironment", Name: ve, Path: "$.spec.release.apps." + app, Value: name}
+			r.apps["release/"+ve+"/"+app] = releasedApp{at, b, err}
 			if err != nil {
-				at := Cause{Kind: "VirtualEnvironment", Name: ve, Path: "$.spec.release.apps." + app, Value: name}
 				r.problems = append(r.problems, Problem{[]Cause{at}, err.Error(), "ReleaseInvalid"})
 				continue
 			}

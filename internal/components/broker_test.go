@@ -421,6 +421,11 @@ func TestHTTPAdapter(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", path, header, want)
 		}
 	}
+	flat := f.child(base, "echo")
+	flat.Target.Type, flat.Values = typeHTTPAdapter, []proto.Entry{{Key: "header", Value: []byte(`{"X-B":"1"}`)}}
+	if got := errorOf(f.request(flat)); got != "400 invalid: the event's header is no map of lists of texts" {
+		t.Errorf("headers of another shape: %s", got)
+	}
 	if answer = call("/away"); statusOf(answer) != 302 {
 		t.Errorf("a redirect: %d", statusOf(answer))
 	}

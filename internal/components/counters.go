@@ -38,6 +38,11 @@ func (b *Broker) Counters() map[string]uint64 {
 		"componentStreams": uint64(open), "componentConnects": c.connects.Load(), "componentsRefused": c.refused.Load(),
 		"componentRequests": c.requests.Load(), "componentEvents": c.events.Load(),
 	}
+	if nc := b.o.NATS; nc != nil {
+		if all["natsConnected"] = 0; nc.Connected() {
+			all["natsConnected"] = 1
+		}
+	}
 	for i, code := range failureCodes {
 		all["componentFailed"+camel(failures[code].Msg)] = c.failures[i].Load()
 	}

@@ -71,7 +71,7 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 	if refused := slices.DeleteFunc(slices.Clone(worse), func(p Problem) bool { return p.Type == routeConflict }); len(refused) > 0 {
 		return Edited{}, &admin.Error{Status: admin.StatusBadRequest, Text: "refused: " + problemWords(refused), Err: &ProblemsError{refused}}
 	}
-	out := Edited{Warnings: worse}
+	out := Edited{Warnings: append(worse, newProblems(b.absences(s), b.absences(now))...)}
 	if x.DryRun || len(changes) == 0 {
 		out.Revision, out.Note = b.core.Table().Revision(), note
 		out.Objects = changesOf(held, changes)
@@ -102,7 +102,7 @@ func (x *Edit) puts(dir string) (texts map[string]string, role admin.Role, err e
 	}
 	for _, s := range part.secrets() {
 		if s.written() {
-			return nil, 0, errors.New("a secret that is put would be kept in the journal: write {file: NAME} or {env: NAME} for it")
+			return nil, 0, errors.New("a secret or token that is put would be kept in the journal: write {file: NAME} or {env: NAME} for it")
 		}
 		if s != (Secret{}) {
 			role = admin.RoleAdmin // it reads the router's files and environment
@@ -149,6 +149,8 @@ func (x *Edit) apply(now *situation, held, puts map[string]string) (next, change
 			}
 		case file:
 			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is the file's: take it out of there", name)
+		case now.released.apps[name].at.Name != "":
+			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is a part of its virtual environment: to take it away, release APP= there", name)
 		default:
 			notes = append(notes, "there is no "+name)
 		}
@@ -291,6 +293,7 @@ type Object struct {
 	Over   bool   // it is an operator's and lies over one of the file
 	Text   string // YAML; secrets that are written in the file are hidden
 	Why    string // it is not in force; empty: it is
+	State  string // of a release: its deployment, and what of that is not connected
 }
 
 // Objects lists all objects, in the order of their names.
@@ -310,6 +313,7 @@ func (b *Broker) Objects() []Object {
 			list = append(list, Object{Name: name, Origin: "file", Text: text})
 		}
 	}
+	list = b.withReleases(s, list)
 	slices.SortFunc(list, func(a, b Object) int { return cmp.Compare(a.Name, b.Name) })
 	return list
 }

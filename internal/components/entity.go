@@ -17,7 +17,7 @@ const editObjects = "EDIT-OBJECTS"
 func (objectEntity) Type() string { return "object" }
 
 func (objectEntity) Attributes() []string {
-	return []string{"kind", "object", "origin", "over", "text", "problem"}
+	return []string{"kind", "object", "origin", "over", "text", "problem", "state"}
 }
 
 func (objectEntity) Operations() []string { return []string{editObjects} }
@@ -27,7 +27,7 @@ func (x objectEntity) List() []admin.Entity {
 	for _, o := range x.b.Objects() {
 		kind, name, _ := strings.Cut(o.Name, "/")
 		list = append(list, admin.Entity{
-			"name": o.Name, "identity": "object/" + o.Name, "kind": kind, "object": name, "origin": o.Origin, "over": o.Over, "text": o.Text, "problem": o.Why,
+			"name": o.Name, "identity": "object/" + o.Name, "kind": kind, "object": name, "origin": o.Origin, "over": o.Over, "text": o.Text, "problem": o.Why, "state": o.State,
 		})
 	}
 	return list

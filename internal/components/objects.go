@@ -70,7 +70,7 @@ type Manifest struct {
 // Release is a deployment that takes the requests of an app which name none.
 type Release struct {
 	AppDeployment string `yaml:"appDeployment"` // empty: the app is not released
-	Version       string `yaml:"version"`
+	Version       string `yaml:"version,omitempty"`
 }
 
 // Deployment is components of an app that belong together.

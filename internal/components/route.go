@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 )
 
@@ -51,6 +52,7 @@ var errMissed = fail(codeRouteNotFound, "")
 // unmatched is where an event goes that no route fits: one that names its target to the default handler of that one.
 func (b *Broker) unmatched(e *proto.Event, now time.Time) (routed, *Failure) {
 	if !e.HasTarget {
+		b.node.AddUnrouted(contextOf(e).space()+strings.Trim(viewOf(e).Path, "/"), now)
 		return routed{}, errMissed
 	}
 	c, failure := b.context(contextOf(e), now)
@@ -82,7 +84,7 @@ func (x *pairing) partners(b *Broker, e *proto.Event) *Failure {
 // find finds the target of an event; errMissed says that there is no route.
 func (b *Broker) find(e *proto.Event, f *Finder, now time.Time) (routed, *Failure) {
 	if e.Context.Environment == "" {
-		return b.routeReleased(e, f)
+		return b.routeReleased(e, f, now)
 	}
 	c, failure := b.context(contextOf(e), now)
 	if failure != nil {
@@ -97,7 +99,7 @@ func (b *Broker) find(e *proto.Event, f *Finder, now time.Time) (routed, *Failur
 	if e.HasTarget && e.Target.Type != typeKubeFox {
 		return b.routeAdapter(e, c)
 	}
-	r, failure := b.routeRules(e, c, f)
+	r, failure := b.routeRules(e, c, f, now)
 	if failure == nil {
 		failure = c.partners(b, e)
 	}
@@ -127,7 +129,7 @@ func (b *Broker) validate(e *proto.Event, how via) *Failure {
 }
 
 // routeReleased finds the target of a request that names no context, by what is released.
-func (b *Broker) routeReleased(e *proto.Event, f *Finder) (routed, *Failure) {
+func (b *Broker) routeReleased(e *proto.Event, f *Finder, now time.Time) (routed, *Failure) {
 	switch {
 	case e.Category == proto.Response:
 		return routed{}, fail(codeInvalid, "event context is invalid")
@@ -145,11 +147,11 @@ func (b *Broker) routeReleased(e *proto.Event, f *Finder) (routed, *Failure) {
 		return routed{}, failure
 	}
 	e.Context.Environment, e.Context.Deployment, e.Context.Manifest = r.in.environment, r.in.deployment, r.in.manifest
-	return take(e, r, found), r.in.ailing[r.name]
+	return b.take(e, r, found, now), r.in.ailing[r.name]
 }
 
 // routeRules finds the target by the rules of the context; of an event that names its target by the rules of that one.
-func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder) (routed, *Failure) {
+func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder, now time.Time) (routed, *Failure) {
 	if e.HasTarget && !c.hasRoutes[e.Target.Name] {
 		return routed{}, errMissed
 	}
@@ -160,7 +162,7 @@ func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder) (routed, *Fai
 	found, ok := f.Find(b.core.Table().Snapshot(), c.space(), v)
 	if r := routeOf(c.routes, found.Row); ok && r != nil && (!e.HasTarget || e.Target.Hash == "" || e.Target.Hash == r.target.Hash) {
 		replica := e.Target
-		out := take(e, r, found)
+		out := b.take(e, r, found, now)
 		if replica.IsComplete() && replica.Hash == r.target.Hash {
 			e.Target = replica
 		}
@@ -170,7 +172,8 @@ func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder) (routed, *Fai
 }
 
 // take gives the event the target of a route, and what its placeholders took.
-func take(e *proto.Event, r *boundRoute, found Found) routed {
+func (b *Broker) take(e *proto.Event, r *boundRoute, found Found, now time.Time) routed {
+	b.node.AddToRow(found.Row, admin.RowCounters{Matched: 1, LastUsed: now})
 	e.Target, e.HasTarget = r.target, true
 	for _, p := range found.Params {
 		e.Params = setValue(e.Params, p.Name, jsonText(p.Value))

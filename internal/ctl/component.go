@@ -209,6 +209,7 @@ type heldObject struct {
 	Origin  string `json:"origin"`
 	Over    bool   `json:"over,omitempty"`    // an operator's, over one of the file
 	Problem string `json:"problem,omitempty"` // it is not in force
+	State   string `json:"state,omitempty"`   // of a release
 	Text    string `json:"text,omitempty"`
 }
 
@@ -224,7 +225,7 @@ func (r *run) objects(ctx context.Context) ([]heldObject, error) {
 	}
 	list := []heldObject{}
 	for _, e := range entities {
-		list = append(list, heldObject{e.text("kind"), e.text("object"), e.text("origin"), e["over"] == true, e.text("problem"), e.text("text")})
+		list = append(list, heldObject{e.text("kind"), e.text("object"), e.text("origin"), e["over"] == true, e.text("problem"), e.text("state"), e.text("text")})
 	}
 	return list, nil
 }
@@ -266,11 +267,11 @@ func drawObjects(p *printer, list []heldObject) {
 	}
 	p.columns("KIND", "NAME", "ORIGIN", "STATE")
 	for _, o := range list {
-		state := ""
+		state := o.State
 		switch {
 		case o.Problem != "":
 			state = "left out: " + o.Problem
-		case o.Over:
+		case o.Over && state == "":
 			state = "over the file's"
 		}
 		p.columns(o.Kind, o.Name, o.Origin, state)

@@ -147,7 +147,7 @@ func rollbackCommand(r *run) *cobra.Command {
 	var ifRevision uint64
 	c := &cobra.Command{
 		Use:   "rollback REV",
-		Short: "make the configured rows those of an earlier revision, as a new change",
+		Short: "make configured rows and objects those of an earlier revision, as a new change",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			to, err := strconv.ParseUint(argv[0], 10, 64)

@@ -242,6 +242,7 @@ var (
 		"certificatesRefused":  {"certificates_refused_total", "Times that the certificate of a listener had changed and was refused; what was before is in force.", prometheus.CounterValue, nil},
 		"hopsRefused":          {"hops_refused_total", "Times that a file of hops had changed and was refused; what was before is in force.", prometheus.CounterValue, nil},
 		"managementUnanswered": {"management_unanswered_total", "Answers of $management whose receiver was gone.", prometheus.CounterValue, nil},
+		"natsConnected":        {"nats_connected", "1 while the broker of components has its NATS, else 0.", prometheus.GaugeValue, nil},
 		"componentStreams":     {"component_streams", "Streams of components that are open.", prometheus.GaugeValue, nil},
 		"componentConnects":    {"component_connects_total", "Streams of components that were taken.", prometheus.CounterValue, nil},
 		"componentsRefused":    {"component_refused_total", "Streams that were refused: who it is could not be proven, or there was no registration.", prometheus.CounterValue, nil},
