@@ -581,7 +581,7 @@ func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 
 // Received: a receiver has some of a message. Where it is the only one that counts, the sender hears of it.
 func (c *conn) Received(out *engine.OutDelivery, state []byte) {
-	if cp, ok := out.Context.(*Copy); !ok || !cp.timed {
+	if cp, ok := out.Context.(*Copy); ok && !cp.timed {
 		w := c.toDo()
 		w.progress = append(w.progress, progress{refTo(cp), append([]byte(nil), state...)})
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -22,5 +23,14 @@ func TestFromTimeOfAnyTimestamp(t *testing.T) {
 		if _, err := time.Parse(time.RFC3339Nano, got); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// What is replayed has no sender who could hear how far it has come.
+func TestProgressOfAReplayGoesToNobody(t *testing.T) {
+	c := &conn{}
+	c.Received(&engine.OutDelivery{Context: &replayed{}}, (&wire.State{Kind: wire.Received}).Append(nil))
+	if c.TakeWork() != nil {
+		t.Error("it is passed on")
 	}
 }
