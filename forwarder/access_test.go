@@ -581,3 +581,14 @@ func TestADirectHopIsWaitedFor(t *testing.T) {
 	(<-accepted).Close()
 	ln.Close()
 }
+
+func TestANameForAnswersOfTheDoorIsHeldToTheList(t *testing.T) {
+	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "eve", Receive: []string{"mine"}})}})
+	another := r.receiver("", &amqp.ReceiverOptions{DynamicAddress: true}).Address()
+	for name, want := range map[string]string{"mine": "", "secret": forbidden, "topic:t": forbidden, another: "amqp:not-allowed"} {
+		_, err := sessionOf(t, r.loginAs("eve")).NewReceiver(within(t), "$management", &amqp.ReceiverOptions{TargetAddress: name})
+		if got := conditionOf(err); got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}

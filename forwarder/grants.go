@@ -62,10 +62,10 @@ func (c *conn) mayName(in *inlink) *engine.LinkError {
 	return nil
 }
 
-// mayReceive tells whether a receiver may attach to its address.
-func (c *conn) mayReceive(r *receiver) *engine.LinkError {
+// mayReceive tells whether a receiver may attach to its address: its source, or the name that it chose for answers of the door.
+func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	switch {
-	case !r.private && strings.HasPrefix(r.address, "$"):
+	case isSource && strings.HasPrefix(r.address, "$"), !r.private && strings.HasPrefix(r.address, replyPrefix):
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own"}
 	case c.isGranted(r):
 		return nil

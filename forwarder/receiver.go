@@ -66,13 +66,14 @@ func (c *conn) attachReceiver(l *engine.Link) {
 		c.attachReplies(l)
 		return
 	}
-	r := &receiver{address: address, private: src.Dynamic || address != src.Address, pick: pickOf(src)}
-	shares := c.shared && !r.private && sharesByDefault(src, address)
+	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
+	isSource := address == src.Address
+	shares := c.shared && isSource && sharesByDefault(src, address)
 	if shares {
 		r.pick = routetable.PickAny
 	}
-	r.isPattern = !r.private && slices.Contains(src.Capabilities, capPattern)
-	if err := c.mayReceive(r); err != nil {
+	r.isPattern = isSource && slices.Contains(src.Capabilities, capPattern)
+	if err := c.mayReceive(r, isSource); err != nil {
 		l.Refuse(err)
 		return
 	}
