@@ -592,3 +592,22 @@ func TestANameForAnswersOfTheDoorIsHeldToTheList(t *testing.T) {
 		}
 	}
 }
+
+// The next node trusts this one: a client does not get there what it may not name here.
+func TestListsHoldForWhatTheNextNodeGoesBy(t *testing.T) {
+	next := start(t, forwarder.Options{}, "* --> null")
+	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t,
+		users.User{Name: "eve", Send: []string{"far", "near", "fine"}}, users.User{Name: "bob"},
+	)}}, "far --> "+next.url, "near --> null", "at/* --> "+next.url+"/$1")
+	for _, c := range []struct{ user, target, to, want string }{
+		{"eve", "far", "", ""}, {"eve", "far", "fine", ""}, {"eve", "far", "amqp://h/fine", ""}, {"eve", "near", "secret", ""},
+		{"eve", "far", "secret", forbidden}, {"eve", "far", "amqp://h/secret", forbidden},
+		{"bob", "far", "secret", ""}, {"bob", "far", "topic:t", forbidden}, {"bob", "far", "amqp://h/topic:t", forbidden},
+		{"bob", "", "at/q", ""}, {"bob", "", "at/$management", forbidden},
+	} {
+		s := mustSender(t, sessionOf(t, r.loginAs(c.user)), c.target)
+		if got := conditionOf(s.Send(within(t), message(c.to, "x"), nil)); got != c.want {
+			t.Errorf("%s by %q to %q: got %q, want %q", c.user, c.target, c.to, got, c.want)
+		}
+	}
+}

@@ -18,11 +18,27 @@ func (c *conn) mayUse(l *inlink, d *delivery, p *plan) bool {
 	if p.allowed.Load() == c.account {
 		return true
 	}
-	if !c.account.Send.Allow(p.askedFor(l, d)) {
+	if !c.account.Send.Allow(p.askedFor(l, d)) || c.isClient && p.onward && !c.mayGoOn(p) {
 		return false
 	}
 	p.allowed.Store(c.account)
 	return true
+}
+
+// mayGoOn tells whether the client may name what the next node will go by. That node knows our grants, not the client's, and it prefers a
+// message's own address to the target that it was found by here.
+func (c *conn) mayGoOn(p *plan) bool {
+	if p.toDoor && c.account.Role < admin.RoleAdmin {
+		return false
+	}
+	name, isURL := routetable.URLName(p.name)
+	if !isURL {
+		name = p.name
+	}
+	if _, reserved := routetable.ReservedScheme(name); !reserved && c.account.Send.Allow(p.name) {
+		return true
+	}
+	return p.name == "" || c.account.Send.Allow(name)
 }
 
 func (p *plan) askedFor(l *inlink, d *delivery) string {
@@ -120,6 +136,7 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 		return
 	}
 	p.address, p.found, p.dialled = address, true, true
+	p.onward, p.toDoor = true, hop.Name == managementAddress
 	ln := n.lineFor(hop, address, hasTo)
 	p.only(ln, hop, n.options.DeliveryTimeout)
 }

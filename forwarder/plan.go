@@ -43,6 +43,9 @@ type plan struct {
 
 	address string // the name that was looked up and found
 
+	onward bool // some hop is dialled by its address, and may look the message up afresh
+	toDoor bool // the target at such a hop is the door, by the sender's choice and not by a row's
+
 	roots  []int32 // the groups of the first lookup
 	groups []planGroup
 	lookup lookup // the rows that every message uses
@@ -492,7 +495,8 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		}
 	case "amqp", "amqps":
 		t.outlet = b.n.lineFor(m.Hop, b.p.address, b.hasTo)
-		b.p.dialled = true
+		b.p.dialled, b.p.onward = true, true
+		b.p.toDoor = b.p.toDoor || m.Hop.Name == managementAddress && !strings.HasSuffix(m.Route.Address, managementAddress)
 	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":
 		if t.outlet, _ = b.n.owned(m.Hop.Text, b.inside); t.outlet == nil {
 			return b.name(t, used, depth)

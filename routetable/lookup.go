@@ -322,7 +322,7 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 	if hasTo {
 		names[n] = to
 		n++
-		if name, ok := urlName(to); ok {
+		if name, ok := URLName(to); ok {
 			names[n] = name
 			n++
 		}
@@ -362,8 +362,8 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 	return dst, names[rest], false
 }
 
-// urlName is the name part of an address that is an amqp URL.
-func urlName(to string) (string, bool) {
+// URLName is the name part of an address that is an amqp URL.
+func URLName(to string) (string, bool) {
 	const least = len("amqp://")
 	if len(to) < least || to[0]|0x20 != 'a' {
 		return "", false
