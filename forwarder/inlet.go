@@ -676,7 +676,7 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	}
 	cp.line.over(cp, o)
 	if isTail { // the link may be free by it
-		cp.line.pump()
+		cp.line.resume()
 	}
 }
 

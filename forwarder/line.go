@@ -312,6 +312,13 @@ func (ln *line) pump() {
 	ln.tellRoom()
 }
 
+// resume goes on behind a large message that has ended early: with the queue, and with a drain that waited. Called under the lock.
+func (ln *line) resume() {
+	if ln.l != nil {
+		ln.l.Resume()
+	}
+}
+
 // offer sends one copy if the link takes it now; false leaves it for later.
 func (ln *line) offer(cp *Copy) bool {
 	l := ln.l

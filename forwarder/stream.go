@@ -560,7 +560,7 @@ func (t *tail) drop(why fate, o Outcome) {
 		cp.out.Abort()
 		cp.fate = why
 		ln.over(cp, o)
-		ln.pump()
+		ln.resume()
 	default:
 		out = ln.takeOut(nil, func(x *Copy) bool {
 			if x != cp {

@@ -678,3 +678,14 @@ func TestTheTimeoutOfACopyBeginsWhenALargeMessageIsTakenBack(t *testing.T) {
 		t.Error("it is given up as soon as the large one is gone")
 	}
 }
+
+func TestADrainEndsBehindALargeMessageThatIsTakenBack(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	h := r.recv("q")
+	x := r.send("q").begin(large("", 4*mib), false, 2*mib)
+	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
+	h.conn.Do(func() { h.link.Grant(5); h.link.Drain() })
+	h.has(2*mib - 64)
+	x.abort()
+	h.until("the credit is given back", func() bool { return h.aborted == 1 && h.link.Credit() == 0 })
+}

@@ -263,7 +263,8 @@ func (l *Link) sendAttach(source *wire.Source, target *wire.Target, o AttachOpti
 	l.s.c.sendPerformative(l.s.local, a.Append)
 }
 
-// Resume does what the peer's flows ask for that came before Accept, where that was not called in Attached.
+// Resume does what the peer's flows ask for that came before Accept, where that was not called in Attached, or during a delivery
+// that has been aborted since.
 func (l *Link) Resume() {
 	if l.gone || l.role == RoleReceiver || l.isStalled || l.out != nil {
 		return
