@@ -221,7 +221,7 @@ func (d *delivery) retry(c *Copy) bool {
 		return false
 	}
 	x.due = at + int64(min(firstBackOff<<min(x.releases, 10), lastBackOff))
-	if x.due >= c.expires {
+	if x.due >= c.expires && c.expires != d.until { // one whose life ends first waits for that, and is told so
 		return false
 	}
 	x.releases++

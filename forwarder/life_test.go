@@ -33,6 +33,7 @@ func TestExpiredMessages(t *testing.T) {
 		m      *wire.Message
 	}{
 		{"ttl, in line", "", 0, withTTL("A", 100)},
+		{"ttl, released again and again", "", 100, withTTL("A", 500)},
 		{"ttl, in line of two hops", "", 0, withTTL("B", 100)},
 		{"ttl, at a hop that is away", "", 0, withTTL("AWAY", 100)},
 		{"ttl, waiting for a row", "LATER", 0, withTTL("", 100)},
