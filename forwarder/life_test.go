@@ -196,3 +196,20 @@ func TestASenderThatSettlesFirst(t *testing.T) {
 		h.until("all are settled", func() bool { return h.settled == 20 })
 	}
 }
+
+// That the second attempt is released says nothing of the first.
+func TestACopyInDoubtIsNotReleased(t *testing.T) {
+	last, r := start(t, forwarder.Options{}), start(t, forwarder.Options{})
+	r.rows(row{"A", last.url, []routetable.Column{routetable.WithPick(routetable.PickFirst)}})
+	h := last.recv("A", asQueue)
+	h.credit(10)
+	s := r.send("")
+	x := s.put(body("A", 10), false)
+	first := h.message(0)
+	r.node.CutPeers()
+	h.answer(h.message(1), isReleased)
+	h.accept(first)
+	if got := s.outcome(x); got != "modified failed" {
+		t.Errorf("got %s", got)
+	}
+}

@@ -248,6 +248,9 @@ func (d *delivery) copyDone(c *Copy, again *[]*Copy) {
 		case waits:
 			return
 		}
+		if c.inDoubt { // released would say that nobody has it
+			c.outcome = modifiedFailed()
+		}
 	}
 	d.conn.ended(c)
 	c.over = true
