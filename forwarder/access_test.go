@@ -611,3 +611,15 @@ func TestListsHoldForWhatTheNextNodeGoesBy(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherPlaceStandsInForOneThatTurnsUsAway(t *testing.T) {
+	full := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Connections: 1}}})
+	full.session()
+	second := start(t, forwarder.Options{}, "A --> null")
+	r := start(t, forwarder.Options{Hops: forwarder.Hops{By: map[string]*forwarder.Hop{
+		forwarder.HopKey(hopOf(t, full.url)): {Failover: []*routetable.Hop{hopOf(t, second.url)}},
+	}}}, "A --> "+full.url)
+	if got := r.verdict(r.sender(""), message("A", "x")); got != "Accepted" {
+		t.Error(got)
+	}
+}

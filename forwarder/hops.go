@@ -91,7 +91,7 @@ func (n *Node) ways(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	return ways, nil
 }
 
-// connectBy dials one of the ways and stays until the connection is over. opened tells whether there was one.
+// connectBy dials one of the ways and stays until the connection is over. opened tells whether the peer took us.
 func (p *peer) connectBy(ways []amqp.DialOptions, i int) (opened bool, err error) {
 	ctx, cancel := context.WithTimeout(p.n.ctx, amqp.HandshakeTimeout)
 	defer cancel()
@@ -116,7 +116,7 @@ func (p *peer) connectBy(ways []amqp.DialOptions, i int) (opened bool, err error
 	for {
 		select {
 		case <-c.Done():
-			return true, c.Err()
+			return p.wasServed(), c.Err()
 		case <-home:
 			if p.quiet() && reachable(p.n.ctx, ways[0], c.Done()) && p.quiet() {
 				c.Close(nil)
@@ -129,6 +129,14 @@ func (p *peer) connectBy(ways []amqp.DialOptions, i int) (opened bool, err error
 			return true, c.Err()
 		}
 	}
+}
+
+// wasServed tells, once, whether the connection that has ended was of any use.
+func (p *peer) wasServed() (served bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	served, p.served = p.served, false
+	return served
 }
 
 // quiet tells whether nothing is on its way to the peer: only then may the connection be given up for another.

@@ -37,6 +37,7 @@ type peer struct {
 	s       *engine.Session
 	held    bool // lines wait for the peer to begin its session
 	apart   bool // each line has a session of its own
+	served  bool // on the last connection the peer began a session: one that turns us away opens too, to say why
 	nodeID  string
 	running bool   // a goroutine keeps the connection
 	failure string // why the last try failed, or the connection broke; empty: it did not
@@ -272,6 +273,7 @@ func (p *peer) closed(c *conn, err error) {
 	if p.c != c {
 		return
 	}
+	p.served = p.apart || p.s.Begun() || c.sent > 0
 	p.c, p.s, p.held, p.apart = nil, nil, false, false
 	p.up.Store(false)
 	for _, ln := range p.all() {
