@@ -623,3 +623,19 @@ func TestAnotherPlaceStandsInForOneThatTurnsUsAway(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestAHopThatRefusesTheLinkIsAway(t *testing.T) {
+	first := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "alice", Send: []string{}})}}, "q --> null")
+	second := start(t, forwarder.Options{}, "q --> null")
+	r := start(t, forwarder.Options{Hops: forwarder.Hops{TableCredentials: true}})
+	standBy := []routetable.Column{routetable.WithPick(routetable.PickFirst)}
+	r.rows(row{"A", "amqp://alice:s3cret@" + first.hop + "/q", standBy}, row{"A", second.url + "/q", standBy})
+	s := r.sender("A")
+	if got := r.verdict(s, message("", "x")); got != "Accepted" {
+		t.Fatal(got)
+	}
+	first.node.SetAccess(forwarder.Access{Users: people(t, users.User{Name: "alice"})})
+	r.until("the first is used again", func() bool {
+		return r.verdict(s, message("", "x")) == "Accepted" && first.counter("received") > 0
+	})
+}

@@ -27,6 +27,9 @@ func (ln *line) check(at int64) {
 	ln.checkOverdue(at)
 	ln.unlock()
 	ln.n.settle(over)
+	if ln.dialled != nil && ln.refused.Load() {
+		ln.handOver()
+	}
 }
 
 // heldUp tells whether a large message is why a copy is not sent yet: its timeout begins when that has left.

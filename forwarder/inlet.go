@@ -699,6 +699,9 @@ func (c *conn) Flow(l *engine.Link) {
 	case *receiver:
 		x.pump()
 	case *line:
+		if x.refused.Load() && l.Credit() > 0 {
+			x.refused.Store(false)
+		}
 		x.pump()
 	}
 }

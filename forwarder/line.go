@@ -57,6 +57,8 @@ type toHop struct {
 	target string
 	noName bool // null target
 
+	refused atomic.Bool // the peer refused or closed the link, and has given no credit to another since
+
 	// Guarded by the lock of the line.
 	s        *engine.Session // its own, where the lines of the peer are apart
 	resend   []*Copy         // of a link that just broke
@@ -100,7 +102,7 @@ func (ln *line) Present() bool {
 	if ln.gone.Load() {
 		return false
 	}
-	return ln.dialled == nil || !ln.dialled.down.Load()
+	return ln.dialled == nil || !ln.dialled.down.Load() && !ln.refused.Load()
 }
 
 // Busy is the number of copies that are queued or unsettled.

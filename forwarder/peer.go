@@ -112,6 +112,7 @@ func (p *peer) retire(ln *line) {
 	p.linesMu.Unlock()
 	p.n.removeLine(ln)
 	ln.retired = true
+	ln.refused.Store(false)
 	if ln.l != nil {
 		ln.l.Detach(nil)
 	}
@@ -278,6 +279,7 @@ func (p *peer) closed(c *conn, err error) {
 	p.up.Store(false)
 	for _, ln := range p.all() {
 		ln.c, ln.s, ln.attachAt = nil, nil, 0
+		ln.refused.Store(false)
 	}
 }
 
@@ -373,6 +375,7 @@ func (ln *line) detached(err error) {
 	ln.resend = ln.resend[:0]
 	ln.l = nil
 	if err != nil && ln.c.c.Engine.IsOpen() { // refused, or closed by the peer: try again in a while
+		ln.refused.Store(!ln.retired)
 		ln.n.log.Warn("link to hop refused or closed", "hop", ln.hop.Text, "error", err)
 	}
 	ln.attachAt = now() + int64(time.Second)
@@ -443,7 +446,7 @@ func (p *peer) tickNeighbour(at int64) {
 func (p *peer) tickLines(at int64) {
 	used := false
 	for _, ln := range p.all() {
-		if ln.busy.Load() > 0 {
+		if ln.busy.Load() > 0 || ln.refused.Load() {
 			ln.attach()
 		}
 		switch {
