@@ -25,6 +25,7 @@ func (ln *line) check(at int64) {
 	over = ln.checkLater(at, over)
 	over = ln.checkStuck(at, over)
 	ln.checkOverdue(at)
+	ln.checkOwed()
 	ln.unlock()
 	ln.n.settle(over)
 	if ln.dialled != nil && ln.refused.Load() {
@@ -173,7 +174,33 @@ func (ln *line) checkOverdue(at int64) {
 			ln.overdueAt = cp.answerBy
 		}
 	})
-	for _, cp := range overdue {
+	ln.giveUp(overdue)
+}
+
+// checkOwed ends the copies that a receiver has beyond the hard limit, has not answered, and no sender waits for: nobody's credit bounds
+// the memory that they hold. Called under the lock.
+func (ln *line) checkOwed() {
+	if ln.overdueAt == 0 || ln.l == nil {
+		return
+	}
+	var beyond []*Copy
+	copies, bytes := ln.n.options.HardQueue, ln.n.options.HardQueueBytes
+	ln.l.Unsettled(func(d *engine.OutDelivery) {
+		cp, ok := d.Context.(*Copy)
+		if !ok || !cp.droppable || cp.mayNotMiss() || !ln.l.Whole(d) {
+			return
+		}
+		if copies <= 0 || bytes <= 0 {
+			beyond = append(beyond, cp)
+		}
+		copies, bytes = copies-1, bytes-len(cp.in.Payload)
+	})
+	ln.giveUp(beyond)
+}
+
+// giveUp settles copies whose receiver has not answered. Called under the lock.
+func (ln *line) giveUp(copies []*Copy) {
+	for _, cp := range copies {
 		cp.out.Settle()
 		cp.fate = fateOverdue
 		ln.over(cp, modifiedFailed())

@@ -398,3 +398,17 @@ func TestLargeMessagesGoOn(t *testing.T) {
 		})
 	}
 }
+
+func TestATapThatNeverAnswersHoldsNoMoreThanTheHardLimit(t *testing.T) {
+	r := start(t, forwarder.Options{SoftQueue: 5, HardQueue: 10})
+	r.quick("A")
+	tap := r.recv("TAP")
+	tap.credit(1000)
+	r.rows(row{"A", "route:TAP", optional})
+	s := r.send("A")
+	for i := range 30 {
+		s.put(body("", 10), false)
+		tap.message(i)
+	}
+	tap.until("the rest is settled", func() bool { return tap.settled == 20 })
+}
