@@ -652,7 +652,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 	if t != nil && cp.timed { // its time with the receiver begins
 		cp.answerBy = c.clock() + int64(c.n.options.FanOutTimeout)
 	}
-	if d.Link() == nil {
+	if d.Link() == nil || cp.in.Settled && cp.line.settlesEarly(cp) {
 		cp.line.over(cp, Outcome{Kind: wire.Accepted})
 	}
 }

@@ -412,3 +412,16 @@ func TestATapThatNeverAnswersHoldsNoMoreThanTheHardLimit(t *testing.T) {
 	}
 	tap.until("the rest is settled", func() bool { return tap.settled == 20 })
 }
+
+func TestAReceiverThatAsksForUnsettledHoldsUpNoPreSettledFanOut(t *testing.T) {
+	r := start(t, forwarder.Options{LinkCredit: 40})
+	quick := r.quick("A")
+	mute := r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
+	mute.credit(1000)
+	s := r.send("A")
+	for range 200 {
+		s.put(body("", 10), true)
+	}
+	mute.message(199)
+	r.until("the other has all", func() bool { return quick.Load() == 200 })
+}
