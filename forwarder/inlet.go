@@ -116,7 +116,8 @@ type inlink struct {
 	last    *plan        // of the last message that was sent on
 	free    *line        // a hop that was not slow when a pre-settled message went there
 	freeAt  int64        // when
-	hop     *line        // of the last message that had one
+	hop     *line        // of the last message that had one; of several the first
+	lastHop *line        // and the last
 	otherAt atomic.Int64 // Unix nanoseconds: when the link's messages last went elsewhere than those before, about
 	window  atomic.Int32 // what the link may have in flight
 	holding bool         // on Node.held
@@ -515,15 +516,15 @@ func (l *inlink) carriesOthers(at int64) bool { return at-l.otherAt.Load() < int
 // otherFor is how long a link is held for one that carries messages to several hops: longer than a hop that takes nothing can stop it.
 const otherFor = 10 * time.Second
 
-// leads notes where a message goes. Called under the lock.
-func (l *inlink) leads(ln *line, at int64) {
-	if l.hop == ln {
+// leads notes where a message goes, by its first and last hop. Called under the lock.
+func (l *inlink) leads(ln, last *line, at int64) {
+	if l.hop == ln && l.lastHop == last {
 		return
 	}
 	if l.hop != nil && at-l.otherAt.Load() > int64(time.Second) {
 		l.otherAt.Store(at)
 	}
-	l.hop = ln
+	l.hop, l.lastHop = ln, last
 }
 
 // grant gives the link the credit that its room allows. It waits until a quarter is free, so that a flow frame serves many

@@ -63,7 +63,7 @@ func (d *delivery) count(at int64) {
 			d.counting = 0
 		}
 		if d.link != nil && ln != nil {
-			d.link.leads(ln, at)
+			d.link.leads(ln, ln, at)
 		}
 		if d.Settled && ln != nil && !c.tap && d.stream == nil {
 			d.ease(c, ln, at)
@@ -82,7 +82,7 @@ func (d *delivery) countMany(at int64) {
 	}
 	many, loose := d.counting > 1, d.isLoose()
 	if ln := d.copies[0].line; d.link != nil && ln != nil {
-		d.link.leads(ln, at)
+		d.link.leads(ln, d.copies[len(d.copies)-1].line, at)
 	}
 	if d.Settled && d.stream == nil {
 		d.easeMany()

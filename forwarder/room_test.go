@@ -425,3 +425,15 @@ func TestAReceiverThatAsksForUnsettledHoldsUpNoPreSettledFanOut(t *testing.T) {
 	mute.message(199)
 	r.until("the other has all", func() bool { return quick.Load() == 200 })
 }
+
+func TestNoFanOutHoldsUpAnAddressOfItsFirstHop(t *testing.T) {
+	r := start(t, forwarder.Options{LinkCredit: 40}, "BOTH --> route:QUICK", "BOTH --> route:STUCK")
+	r.recv("STUCK")
+	quick := r.quick("QUICK")
+	s := r.send("")
+	for range 100 {
+		s.put(body("QUICK", 10), false)
+		s.put(body("BOTH", 10), false)
+	}
+	r.until("all have come", func() bool { return quick.Load() == 200 })
+}
