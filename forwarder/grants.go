@@ -137,6 +137,6 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 	}
 	p.address, p.found, p.dialled = address, true, true
 	p.onward, p.toDoor = true, hop.Name == managementAddress
-	ln := n.lineFor(hop, address, hasTo)
+	ln := n.lineFor(hop, l.keyTo(hop, address, hasTo))
 	p.only(ln, hop, n.options.DeliveryTimeout)
 }

@@ -53,9 +53,8 @@ type line struct {
 
 // toHop is what a line to a dialled hop has besides.
 type toHop struct {
-	hop    *routetable.Hop
-	target string
-	noName bool // null target
+	hop *routetable.Hop
+	lineKey
 
 	refused atomic.Bool // the peer refused or closed the link, and has given no credit to another since
 
@@ -118,7 +117,7 @@ func (ln *line) Deliver(copies []*Copy) (taken int, err error) {
 	case err == errMoved && ln.dialled.neighbour != nil:
 		return 0, ErrGone
 	case err == errMoved:
-		return ln.n.lineFor(ln.hop, ln.target, ln.noName).Deliver(copies)
+		return ln.n.lineFor(ln.hop, ln.lineKey).Deliver(copies)
 	case err != nil:
 		return 0, err
 	case back != nil:

@@ -53,7 +53,7 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 
 // line gives the line for a name, nil where the neighbour has left.
 func (b *Neighbour) line(hop *routetable.Hop, name string) *line {
-	return b.p.line(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, name, true)
+	return b.p.line(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, lineKey{target: name})
 }
 
 // Take serves a connection that the other end has opened, until it ends or the node does.

@@ -52,7 +52,8 @@ type peer struct {
 
 type lineKey struct {
 	target string
-	noName bool
+	noName bool   // null target
+	lane   string // where noName: the target of the links that the messages came by
 }
 
 // idlePeer is how long a connection to a peer is kept without traffic.
@@ -75,29 +76,36 @@ func (n *Node) peerFor(hop *routetable.Hop) *peer {
 }
 
 // lineFor gives the line to a hop of another node's.
-func (n *Node) lineFor(hop *routetable.Hop, routed string, hasTo bool) *line {
+func (n *Node) lineFor(hop *routetable.Hop, k lineKey) *line {
 	for {
-		if ln := n.peerFor(hop).line(hop, routed, hasTo); ln != nil {
+		if ln := n.peerFor(hop).line(hop, k); ln != nil {
 			return ln
 		}
 	}
 }
 
-// line gives the line to one target of the peer, nil where the peer was given up: then there is another. A hop without a name leads to the peer's anonymous terminus, where each
-// message's own address counts; for a message that has none, to a target named as it was routed here.
-func (p *peer) line(hop *routetable.Hop, routed string, hasTo bool) *line {
-	k := lineKey{target: hop.Name}
-	if !hop.HasName {
-		k = lineKey{noName: hasTo}
-		if !hasTo {
-			k.target = routed
-		}
+// keyTo tells by which line the link's messages go to a hop. A hop without a name leads to the peer's anonymous terminus, where each message's
+// own address counts; for a message that has none, to a target named as it was routed here. Senders of different targets share no link to
+// the anonymous terminus: a slow receiver behind it, or a large message, would hold up them all.
+func (l *inlink) keyTo(hop *routetable.Hop, routed string, hasTo bool) lineKey {
+	switch {
+	case hop.HasName:
+		return lineKey{target: hop.Name}
+	case !hasTo:
+		return lineKey{target: routed}
+	case l.c.isClient:
+		return lineKey{noName: true, lane: l.target}
 	}
+	return lineKey{noName: true}
+}
+
+// line gives one line of the peer, nil where the peer was given up: then there is another.
+func (p *peer) line(hop *routetable.Hop, k lineKey) *line {
 	p.linesMu.Lock()
 	defer p.linesMu.Unlock()
 	ln := p.lines[k]
 	if ln == nil && !p.over {
-		ln = &line{n: p.n, dialled: p, mu: &p.mu, traffic: &traffic{}, toHop: &toHop{hop: hop, target: k.target, noName: k.noName}}
+		ln = &line{n: p.n, dialled: p, mu: &p.mu, traffic: &traffic{}, toHop: &toHop{hop: hop, lineKey: k}}
 		p.lines[k] = ln
 		p.n.addLine(ln)
 	}
@@ -108,7 +116,7 @@ func (p *peer) line(hop *routetable.Hop, routed string, hasTo bool) *line {
 // enlist brings it back. Called under the lock.
 func (p *peer) retire(ln *line) {
 	p.linesMu.Lock()
-	delete(p.lines, lineKey{ln.target, ln.noName})
+	delete(p.lines, ln.lineKey)
 	p.linesMu.Unlock()
 	p.n.removeLine(ln)
 	ln.retired = true
@@ -131,7 +139,7 @@ func (p *peer) enlist(ln *line) bool {
 		return false
 	}
 	ln.retired, ln.attachAt = false, 0
-	if k := (lineKey{ln.target, ln.noName}); p.lines[k] == nil {
+	if k := ln.lineKey; p.lines[k] == nil {
 		p.lines[k] = ln
 	}
 	p.linesMu.Unlock()

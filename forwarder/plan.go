@@ -320,7 +320,7 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 		n.direct(p, l, to, hasTo)
 		return p
 	}
-	b := planner{n: n, s: s, p: p, inside: l.inside, own: l.own, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
+	b := planner{n: n, s: s, p: p, from: l, inside: l.inside, own: l.own, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
 	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 	b.conclude()
 	p.refuses = p.problem != "" && !p.tapsOnly
@@ -373,6 +373,7 @@ type planner struct {
 	n        *Node
 	s        *routetable.Snapshot
 	p        *plan
+	from     *inlink
 	hasTo    bool
 	inside   string // the space that the message comes from inside of
 	own      string // the scheme of its adapter's hops
@@ -494,7 +495,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			}
 		}
 	case "amqp", "amqps":
-		t.outlet = b.n.lineFor(m.Hop, b.p.address, b.hasTo)
+		t.outlet = b.n.lineFor(m.Hop, b.from.keyTo(m.Hop, b.p.address, b.hasTo))
 		b.p.dialled, b.p.onward = true, true
 		b.p.toDoor = b.p.toDoor || m.Hop.Name == managementAddress && !strings.HasSuffix(m.Route.Address, managementAddress)
 	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":

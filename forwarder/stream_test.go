@@ -689,3 +689,18 @@ func TestADrainEndsBehindALargeMessageThatIsTakenBack(t *testing.T) {
 	x.abort()
 	h.until("the credit is given back", func() bool { return h.aborted == 1 && h.link.Credit() == 0 })
 }
+
+func TestSendersOfOtherTargetsAreNotHeldUpOnTheWayToANode(t *testing.T) {
+	b := start(t, forwarder.Options{}, "free --> null")
+	a := start(t, forwarder.Options{}, "* --> "+b.url)
+	h := b.recv("q")
+	h.credit(1)
+	x := a.send("q").begin(large("q", 4*mib), false, 2*mib)
+	h.has(mib)
+	s := a.send("free")
+	if got := s.outcome(s.put(body("free", 10), false)); got != "accepted" {
+		t.Errorf("got %s", got)
+	}
+	x.rest()
+	h.accept(h.message(0))
+}
