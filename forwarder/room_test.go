@@ -437,3 +437,15 @@ func TestNoFanOutHoldsUpAnAddressOfItsFirstHop(t *testing.T) {
 	}
 	r.until("all have come", func() bool { return quick.Load() == 200 })
 }
+
+func TestPreSettledThatWaitedForARowIsCountedWhenItsLinkEnds(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	h := r.recv("A")
+	s := r.send("A")
+	h.close()
+	r.until("the row is gone", func() bool { return len(r.table.Lookup("A")) == 0 })
+	s.put(body("", 10), false)
+	s.put(body("", 10), true)
+	s.close()
+	r.until("it is counted", func() bool { return r.counter("droppedGone") == 1 })
+}

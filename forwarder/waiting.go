@@ -134,6 +134,9 @@ func (l *inlink) close() {
 		l.stream.abort()
 	}
 	for _, d := range l.waiting {
+		if d.Settled {
+			l.c.n.count.droppedGone.Add(1)
+		}
 		d.recycle()
 	}
 	if l.waiting = nil; l.watched { // who comes and goes often is not to leave many until the table changes
