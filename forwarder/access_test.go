@@ -639,3 +639,14 @@ func TestAHopThatRefusesTheLinkIsAway(t *testing.T) {
 		return r.verdict(s, message("", "x")) == "Accepted" && first.counter("received") > 0
 	})
 }
+
+func TestViewsShowNoPasswordOfAClientsAddress(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	r.sender("amqp://u:s3cret@h/q")
+	s := r.sender("")
+	r.verdict(s, message("amqp://u:s3cret@h/q", "x"))
+	r.verdict(s, message("alice@home", "x"))
+	if got := fmt.Sprint(r.node.Links(), r.node.Unrouted()); strings.Contains(got, "s3cret") || !strings.Contains(got, "alice@home") {
+		t.Errorf("got %s", got)
+	}
+}

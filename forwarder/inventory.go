@@ -127,6 +127,7 @@ func (c *conn) listLinks(most int) []Link {
 		default:
 			return
 		}
+		x.Address = masked(x.Address)
 		links = append(links, x)
 	})
 	slices.SortFunc(links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })

@@ -80,8 +80,16 @@ func (t *lostTally) newest() []Lost {
 
 // addressOf is the address of a message as a person would look for it.
 func (l *inlink) addressOf(d *delivery) string {
-	addr := l.wholeAddress(d)
-	return string(addr[:min(len(addr), maxLostAddress)])
+	addr := masked(string(l.wholeAddress(d)))
+	return addr[:min(len(addr), maxLostAddress)]
+}
+
+// masked hides the user and password of an address that a client wrote as a URL. A plain name may have an @ of its own.
+func masked(address string) string {
+	if !strings.Contains(address, "://") {
+		return address
+	}
+	return routetable.MaskUserinfo(address)
 }
 
 func (l *inlink) wholeAddress(d *delivery) []byte {
