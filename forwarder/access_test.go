@@ -650,3 +650,21 @@ func TestViewsShowNoPasswordOfAClientsAddress(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestAnswersOfTheDoorGoOnlyWhereTheClientMayName(t *testing.T) {
+	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "eve", Role: admin.RoleViewer, Send: []string{"out"}, Receive: []string{"in"}})}})
+	s, err := sessionOf(t, r.loginAs("eve")).NewSender(within(t), "$management", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for to, want := range map[string]string{"": "", "in": "", "out": "", "secret": forbidden, "topic:t": forbidden, "amqp://other/replies": forbidden} {
+		err := s.Send(within(t), &amqp.Message{Properties: &amqp.MessageProperties{ReplyTo: &to}, Value: "x"}, nil)
+		if got := conditionOf(err); got != want {
+			t.Errorf("%q: got %q, want %q", to, got, want)
+		}
+	}
+	err = s.Send(within(t), &amqp.Message{Format: 1, Properties: &amqp.MessageProperties{ReplyTo: new("secret")}, Value: "x"}, nil)
+	if got := conditionOf(err); got != "amqp:not-implemented" {
+		t.Errorf("of another format, whose reply-to is not looked at: got %q", got)
+	}
+}

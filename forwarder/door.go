@@ -145,6 +145,20 @@ func (d *door) answer(from *conn, list []*Copy) {
 	})
 }
 
+// request sends a message to the door. The answer is the node's own message, so it is here that its address is held to what the client may name.
+// Called by the reader, under the lock.
+func (c *conn) request(d *delivery) {
+	switch to := string(d.answersTo()); {
+	case d.Format != 0:
+		c.refuse(d, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
+	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.returns != nil && c.returns.of[to] != nil:
+		c.n.dispatch(d, c.n.doorPlan, &c.batch)
+	default:
+		c.n.count.unauthorized.Add(1)
+		c.refuse(d, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
+	}
+}
+
 // who is the caller at the other end, for commands.
 func (c *conn) who() admin.Caller {
 	c.lock()
