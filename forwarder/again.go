@@ -27,6 +27,10 @@ const (
 
 // next says what a copy does that came back released; copies that it makes beside it are added to more. Called under the lock of d.conn.
 func (d *delivery) next(c *Copy, more *[]*Copy) step {
+	if c.fate == fateYielded {
+		d.toRival(c)
+		return goesOn
+	}
 	if c.fate == fateLate || c.fate == fateExpired || d.Settled && c.state == copySent {
 		return isOver
 	}

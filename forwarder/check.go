@@ -24,10 +24,13 @@ func (ln *line) check(at int64) {
 	}
 	over = ln.checkLater(at, over)
 	over = ln.checkStuck(at, over)
+	over = ln.yield(over)
 	ln.checkOverdue(at)
 	ln.checkOwed()
+	unanswered := ln.unanswered(at)
 	ln.unlock()
 	ln.n.settle(over)
+	setAside(unanswered)
 	if ln.dialled != nil && ln.refused.Load() {
 		ln.handOver()
 	}

@@ -104,6 +104,7 @@ type inlink struct {
 	messages uint64 // that came
 
 	used    int         // messages taken and not yet done with
+	aside   int         // of these, those that hold no credit: see setAside
 	size    int         // of the link's messages, a running mean; 0 none has come
 	lies    []byte      // the first part of a message, in the reader's buffer; nil but for conn.lying
 	parts   []byte      // of a message that comes in several frames
@@ -290,7 +291,7 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 	}
 	d.keepUnsettled()
 	if l.door {
-		c.n.dispatch(d, c.n.doorPlan, &c.batch)
+		c.request(d)
 		return
 	}
 	if len(l.waiting) > 0 || l.replaying {
@@ -537,7 +538,7 @@ func (l *inlink) grant() {
 	if int32(most) != l.window.Load() {
 		l.window.Store(int32(most))
 	}
-	free := most - l.used
+	free := most - l.used + l.aside
 	have := int(l.l.Credit())
 	if free <= have || have > 0 && free-have < max(most/4, 1) {
 		return
@@ -694,9 +695,11 @@ func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
 	}
 }
 
-// Flow: a receiver takes more.
+// Flow: a receiver takes more, or a sender has given credit back.
 func (c *conn) Flow(l *engine.Link) {
 	switch x := l.Context.(type) {
+	case *inlink:
+		x.look()
 	case *receiver:
 		x.pump()
 	case *line:

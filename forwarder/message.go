@@ -171,6 +171,7 @@ const (
 	fateExpired             // its ttl was over
 	fateOverdue             // a receiver had it for too long
 	fateStalled             // it took nothing of a message that cuts through
+	fateYielded             // its receiver takes nothing, and another is free
 	fateAborted             // the message was taken back, or came to its end otherwise
 )
 
@@ -197,6 +198,7 @@ type delivery struct {
 
 	serial   atomic.Uint32 // goes up when the memory is given back: what was seen of it before is another message's
 	answered bool          // the sender has its outcome
+	isAside  bool          // it holds none of its link's credit, though it is not answered
 	behind   uint8         // while it is free: how many follow it in its chain
 
 	nextFree *delivery
@@ -212,7 +214,8 @@ var deliveries = sync.Pool{New: func() any { return newMemory() }}
 // bigBuffers are buffers for payloads of more than maxKeptBuffer and at most maxBigBuffer bytes.
 var bigBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-const maxBigBuffer = 1 << 20
+// maxBigBuffer leaves room for what append makes of the largest message that does not cut through.
+const maxBigBuffer = streamFrom * 3 / 2
 
 // bigBuffer gives an empty buffer with room for n bytes.
 func bigBuffer(n int) []byte {
@@ -278,7 +281,7 @@ func (d *delivery) recycle() {
 	}
 	d.Message.reset()
 	d.conn, d.link, d.in, d.plan = nil, nil, nil, nil
-	d.pending, d.counting, d.answered, d.behind = 0, 0, false, 0
+	d.pending, d.counting, d.answered, d.isAside, d.behind = 0, 0, false, false, 0
 	if d.nextFree, c.free = c.free, d; d.nextFree != nil {
 		d.behind = d.nextFree.behind + 1
 	}

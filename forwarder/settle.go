@@ -298,6 +298,9 @@ func (d *delivery) answer(o Outcome) {
 		told(o)
 		d.more.told = nil
 	}
+	if d.isAside {
+		d.link.aside--
+	}
 	if d.link != nil && !held {
 		d.link.room(1)
 	}

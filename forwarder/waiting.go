@@ -105,10 +105,26 @@ func (l *inlink) replay(b *batch, at int64) (sent bool) {
 			sent = true
 		}
 	}
+	l.expireWaiting(at)
 	if len(l.waiting) == 0 && l.limited && l.matches() {
 		l.found()
 	}
 	return sent
+}
+
+// expireWaiting rejects the messages whose life has ended behind one that still waits. Called under the lock.
+func (l *inlink) expireWaiting(at int64) {
+	var over []*delivery
+	l.waiting = slices.DeleteFunc(l.waiting, func(d *delivery) bool {
+		if d.until == 0 || d.until > at {
+			return false
+		}
+		over = append(over, d)
+		return true
+	})
+	for _, d := range over {
+		l.c.expired(d)
+	}
 }
 
 // forgetWaiting takes a message out that does not come any more.

@@ -86,7 +86,7 @@ type Handler interface {
 	Settled(d *OutDelivery, kind wire.StateKind, state []byte)
 
 	// Flow: a sending link may be able to send more (credit, window or output room), or a receiving link's sender reported
-	// that its credit is used up by a drain (Link.Credit is 0).
+	// that its credit is used up, by a drain or unasked (Link.Credit is 0).
 	Flow(l *Link)
 
 	// InDropped and OutDropped: the delivery went with its link. begun tells whether any byte of it was given to the peer.

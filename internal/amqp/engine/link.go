@@ -428,6 +428,7 @@ func (l *Link) touchFlow() {
 // handleFlow takes the link part of a flow (2.6.7), and tells whether it was answered: a second flow would take back the drain in the first.
 func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 	if l.role == RoleReceiver {
+		had := l.credit
 		if f.HasDeliveryCount {
 			used := f.DeliveryCount - l.deliveryCount
 			if used != 0 && used <= l.credit { // the sender gave credit back without using it
@@ -435,7 +436,7 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 				l.credit -= used
 			}
 		}
-		if l.drain && l.credit == 0 {
+		if l.credit == 0 && (l.drain || had > 0) {
 			l.drain = false
 			l.s.c.h.Flow(l)
 		}

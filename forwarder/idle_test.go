@@ -1,0 +1,101 @@
+package forwarder_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// later gives a function that has the clock look at the receivers, each time as if more than a second had passed.
+func (r *router) later() func() (queued int) {
+	ahead := time.Duration(0)
+	return func() int {
+		ahead += 2 * time.Second
+		return r.node.CheckReceivers(time.Now().Add(ahead))
+	}
+}
+
+func TestAConsumerThatTakesNothingYieldsToOneThatIsFree(t *testing.T) {
+	for _, settled := range []bool{false, true} {
+		r := start(t, forwarder.Options{DeliveryTimeout: 1000 * time.Hour})
+		r.recv("jobs", asQueue)
+		free, s, tick := r.recv("jobs", asQueue), r.send("jobs"), r.later()
+		for i := range 10 {
+			s.put(body("", 1+i), settled)
+		}
+		r.until("all wait", func() bool { return tick() == 10 })
+		free.credit(100)
+		r.until("none waits", func() bool { return tick() == 0 && free.arrived() >= 10 })
+		seen := map[int]bool{}
+		for i := range 10 {
+			seen[free.message(i).size] = true
+		}
+		if len(seen) != 10 {
+			t.Errorf("pre-settled %v: got %d different messages of 10", settled, len(seen))
+		}
+	}
+}
+
+func TestAReceiverThatNeverAnswersLeavesAnAnonymousLinkItsCredit(t *testing.T) {
+	const window = 8
+	r := start(t, forwarder.Options{LinkCredit: window})
+	mute, other, s := r.recv("mute"), r.recv("other"), r.send("")
+	mute.credit(1000)
+	other.credit(1000)
+	passes := func(n int) {
+		x := s.put(body("other", 1), false)
+		other.accept(other.message(n))
+		s.outcome(x)
+	}
+	var held []*dispatch
+	for round := range 5 {
+		passes(round)
+		for range window {
+			held = append(held, s.put(body("mute", 1), false))
+		}
+		mute.message(len(held) - 1)
+		r.later()()
+	}
+	s.sibling() // what the router had to say has come
+	if got := s.credits(); got != 0 {
+		t.Errorf("with five windows unanswered: got credit %d, want none", got)
+	}
+	for i, x := range held {
+		if mute.accept(mute.message(i)); s.outcome(x) != "accepted" {
+			t.Fatalf("message %d: got %s", i, x)
+		}
+	}
+	s.until("credit", func() bool { return s.link.Credit() > window/2 })
+	if got := s.credits(); got > window {
+		t.Errorf("with all answered: got credit %d, want %d at most", got, window)
+	}
+}
+
+func TestASenderThatGivesItsCreditBackGetsMore(t *testing.T) {
+	r := start(t, forwarder.Options{}, "q --> null")
+	p := dialPlain(t, r, "sender")
+	p.in = make([]byte, 0, 256<<10)
+	p.put((&wire.Attach{Name: "s", Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: "q", HasAddress: true}, HasInitialDeliveryCount: true}).Append)
+	var first, second wire.Flow
+	first.Parse(p.await(t, wire.CodeFlow))
+	p.put((&wire.Flow{IncomingWindow: 100, OutgoingWindow: 100, HasHandle: true, DeliveryCount: first.LinkCredit, HasDeliveryCount: true}).Append)
+	if second.Parse(p.await(t, wire.CodeFlow)); second.DeliveryCount != first.LinkCredit || second.LinkCredit == 0 {
+		t.Errorf("got %+v, want new credit", second)
+	}
+}
+
+func TestAMessageExpiresBehindOneThatWaitsForARow(t *testing.T) {
+	r := start(t, forwarder.Options{DeliveryTimeout: time.Hour})
+	gone := r.recv("q")
+	s := r.send("q")
+	s.until("credit", func() bool { return s.link.Credit() > 1 })
+	gone.close()
+	brief := body("", 1)
+	brief.Header = &wire.Header{TTL: 50, HasTTL: true}
+	s.put(body("", 1), false)
+	if got := s.outcome(s.put(brief, false)); got != "rejected fingerpost:expired" {
+		t.Errorf("got %s", got)
+	}
+}
