@@ -422,7 +422,7 @@ type registry struct {
 	known map[string]*Component // by app/name@hash, the whole hash
 }
 
-// note keeps a registration, and tells whether it says something else than the one before.
+// note keeps a registration, and tells whether it gives deployments something else than the one before.
 func (r *registry) note(c *proto.Component, def *Component) (changed bool) {
 	key := c.App + "/" + c.Name + "@" + c.Hash
 	r.mu.Lock()
@@ -432,7 +432,10 @@ func (r *registry) note(c *proto.Component, def *Component) (changed bool) {
 		r.known = map[string]*Component{}
 	}
 	r.known[key] = def
-	return old == nil || !sameDefinition(old, def)
+	if old == nil {
+		return len(def.Routes)+len(def.EnvVarSchema)+len(def.Dependencies) > 0
+	}
+	return !sameDefinition(old, def)
 }
 
 func sameDefinition(a, b *Component) bool {

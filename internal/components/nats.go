@@ -371,7 +371,7 @@ func (o *others) noteRegistration(_ string, value []byte) {
 		return
 	}
 	id := proto.Component{App: r.App, Name: r.Name, Hash: r.Hash}
-	if o.b.registry.note(&id, r.Definition) && r.Definition.Routes != nil {
+	if o.b.registry.note(&id, r.Definition) {
 		if err := o.b.refresh(); err != nil {
 			o.b.log.Warn("routes of a registration could not be used", "component", id.Group(), "error", err)
 		}

@@ -311,3 +311,24 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+// A component that has only a default handler registers no routes, but the variables that it reads: they count at once, at every broker.
+func TestRegistrationWithoutRoutes(t *testing.T) {
+	list := together(t, 2, Options{Objects: objects(t, strings.Replace(lab, ", envVarSchema: {who: {required: true}, n: {type: Number}}", "", 1))})
+	env := func(x *testBroker) []proto.Entry {
+		c, _ := x.b.context(contextKey{environment: "qa", deployment: "hello-main"}, time.Now())
+		return c.env["backend"]
+	}
+	for _, x := range list {
+		if got := env(x); len(got) > 0 {
+			t.Fatalf("before it registers: %s", got)
+		}
+	}
+	w := backend
+	w.def = &Component{Type: typeKubeFox, DefaultHandler: true, EnvVarSchema: map[string]VarSchema{"who": {}}}
+	list[0].connect(w)
+	if got := env(list[0]); len(got) != 1 {
+		t.Fatalf("its variables are %s", got)
+	}
+	list[1].until("the other broker knows its variables", func() bool { return len(env(list[1])) == 1 })
+}

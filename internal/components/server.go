@@ -139,7 +139,7 @@ func (b *Broker) admit(g *grpc.Stream, s *stream) error {
 	if err != nil {
 		return err
 	}
-	if b.registry.note(&c.ID, def) && def.Routes != nil {
+	if b.registry.note(&c.ID, def) {
 		if err := b.refresh(); err != nil {
 			return err
 		}
