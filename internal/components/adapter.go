@@ -173,7 +173,7 @@ func (a *adapterCall) do(ctx context.Context, e *proto.Event, most int) (*proto.
 	}
 	status, _ := json.Marshal(resp.StatusCode)
 	return &proto.Event{
-		ContentType: resp.Header.Get("Content-Type"), Content: body,
+		ContentType: utf8Text(resp.Header.Get("Content-Type")), Content: body,
 		Values: []proto.Entry{{Key: "status", Value: jsonText(resp.Status)}, {Key: "statusCode", Value: status}, {Key: "header", Value: jsonLists(resp.Header)}},
 	}, nil
 }

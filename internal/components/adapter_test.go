@@ -1,0 +1,36 @@
+package components
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/components/proto"
+)
+
+// withOutside starts a broker whose adapter echo leads to a place that answers "outside", with a content type.
+func withOutside(t *testing.T, contentType string) *testBroker {
+	place := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", contentType)
+		io.WriteString(w, "outside")
+	}))
+	t.Cleanup(place.Close)
+	return startBroker(t, Options{Objects: objects(t, strings.Replace(lab, "http://127.0.0.1:9000", place.URL, 1))})
+}
+
+func (s *standin) callEcho() *proto.Event {
+	e := s.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
+	e.Target.Type = typeHTTPAdapter
+	return s.request(e)
+}
+
+// A text that is not UTF-8 would end the stream of the component that called.
+func TestContentTypeFromOutside(t *testing.T) {
+	x := withOutside(t, "text/plain; name=\xe9")
+	if got := x.connect(frontend).callEcho().ContentType; got != "text/plain; name=\uFFFD" {
+		t.Errorf("got %q", got)
+	}
+}
