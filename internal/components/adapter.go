@@ -62,12 +62,12 @@ func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	return routed{adapter: &adapterCall{spec}}, nil
 }
 
-// idlest is the replica of a group for which the fewest events wait; nil where none is connected.
+// idlest is the replica of an adapter for which the fewest events wait; nil where none is connected that makes calls.
 func (x *streams) idlest(group string) (best *stream) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, s := range x.all {
-		if s.id.Group() == group && s.Present() && (best == nil || s.Busy() < best.Busy()) {
+		if s.id.Group() == group && s.Present() && s.makesCalls() && (best == nil || s.Busy() < best.Busy()) {
 			best = s
 		}
 	}

@@ -34,3 +34,18 @@ func TestContentTypeFromOutside(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// Up to v0.7 KubeFox's adapter only brings requests in: the broker calls outside.
+func TestAnOldAdapterMakesNoCalls(t *testing.T) {
+	x := withOutside(t, "text/plain")
+	w := asKit(httpsrv)
+	w.d = proto.D3
+	a := x.connect(w)
+	a.handler = func(r *received) { a.respond(r, 200, "the adapter", nil) }
+	e := a.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab"}}, "")
+	e.HasTarget, e.Values = false, []proto.Entry{{Key: "path", Value: []byte(`"/"`)}}
+	a.request(e) // it shows its dialect
+	if got := errorOrContent(x.connect(frontend).callEcho()); got != "outside" {
+		t.Errorf("got %s", got)
+	}
+}

@@ -45,6 +45,13 @@ func isKit(agent []string, registration *proto.Event) bool {
 	return len(agent) == 1 && strings.HasPrefix(agent[0], "grpc-go/") && ttl > 4*time.Second && ttl < 5*time.Second
 }
 
+// makesCalls tells whether an adapter calls places outside. KubeFox's own does not up to v0.7: it leaves that to the broker, and would not answer.
+func (s *stream) makesCalls() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.isKit || s.dialect != proto.D3
+}
+
 // maxKitMessage is the most that the kit reads, whatever its limit of events is. A longer message ends its stream, and all requests that it has.
 const maxKitMessage = 4 << 20
 
