@@ -3,6 +3,7 @@ package components
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,7 +33,9 @@ const registrationLife = 12 * time.Hour
 const (
 	beat     = 2 * time.Second
 	lifeless = 5 * beat
-	opening  = 4 * time.Second // for an answer of NATS: servers that have no leader yet give none
+	opening  = 4 * time.Second        // for an answer of NATS: servers that have no leader yet give none
+	unheard  = 3 * beat / 2           // a broker that has not heard itself for so long hears nobody
+	respite  = 100 * time.Millisecond // before the next session; it doubles, up to a beat, while they are short
 )
 
 // others is what other brokers are told, and tell. It keeps no routes: the groups that they serve are rows. With Options.Current nobody tells anything: there is
@@ -50,6 +53,7 @@ type others struct {
 	groups map[string]*group
 	begun  bool            // the stream was there once: groups are taken as they come
 	seen   map[string]word // by broker
+	echo   time.Time       // when this broker last heard itself
 }
 
 // word is what a broker said last, and when.
@@ -65,6 +69,7 @@ type group struct {
 	told     time.Time  // when others were told of it
 	replicas int
 	taking   bool               // its subscription is made
+	served   bool               // others are told so; also while the subscription is made anew
 	sub      *nats.Subscription // nil: there is none
 }
 
@@ -93,19 +98,25 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 
 // run tells others, and is told, until the broker ends. What fails is begun anew: NATS may have lost what it kept.
 func (o *others) run() {
-	for said := ""; !o.b.o.Current; {
+	for said, pause := "", respite; !o.b.o.Current; pause = min(2*pause, beat) {
+		began := time.Now()
 		err := o.session()
 		if o.b.ctx.Err() != nil {
 			break
 		}
-		if err != nil && err.Error() != said {
+		if err != nil && !errors.Is(err, context.Canceled) && err.Error() != said {
 			said = err.Error()
 			o.b.log.Warn("nats: other brokers cannot be told", "error", err)
 		}
-		o.forgetLifeless()
+		if !o.nc.Connected() {
+			o.forgetLifeless(time.Now())
+		}
+		if time.Since(began) > beat {
+			pause = respite
+		}
 		select {
 		case <-o.b.ctx.Done():
-		case <-time.After(beat):
+		case <-time.After(pause):
 		}
 	}
 	<-o.b.ctx.Done()
@@ -120,15 +131,22 @@ func (o *others) run() {
 	}
 }
 
-// session makes what is not there, takes the events of all groups here, and tells and listens until something fails.
+// session makes what is not there, takes the events of all groups here, and tells and listens until something fails or may be lost.
 func (o *others) session() error {
-	if err := o.open(); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancel(o.b.ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
+	watching.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-o.nc.Upsets():
+			cancel()
+		}
+	})
+	if err := o.open(ctx); err != nil {
+		return err
+	}
 	watching.Go(func() { o.watch(ctx, o.serving, o.noteServing) })
 	watching.Go(func() { o.watch(ctx, o.known, o.noteRegistration) })
 	o.takeAll()
@@ -136,8 +154,8 @@ func (o *others) session() error {
 }
 
 // open finds the stream and the buckets.
-func (o *others) open() (err error) {
-	ctx, cancel := context.WithTimeout(o.b.ctx, opening)
+func (o *others) open(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
 	if err = o.nc.EnsureStream(ctx, nats.Stream{Name: eventStream, Subjects: []string{groupSubjects + ">"}, MaxAge: 72 * time.Hour, MaxBytes: 1 << 30}); err != nil {
 		return fmt.Errorf("stream %s: %w", eventStream, err)
@@ -184,7 +202,7 @@ func (o *others) takeAll() {
 
 // tell tells others, now and then and when that changes, which groups have replicas here, and forgets brokers that say nothing. It returns when that fails.
 func (o *others) tell(ctx context.Context) error {
-	tick := time.NewTicker(beat)
+	listening, tick := time.Now(), time.NewTicker(beat)
 	defer tick.Stop()
 	for {
 		if err := o.putRegistrations(ctx); err != nil {
@@ -198,7 +216,9 @@ func (o *others) tell(ctx context.Context) error {
 			return nil
 		case <-o.changed:
 		case <-tick.C:
-			o.forgetLifeless()
+			if err := o.judgeSilence(listening, time.Now()); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -247,7 +267,7 @@ func (o *others) put(ctx context.Context) error {
 	o.mu.Lock()
 	list := []serves{}
 	for _, g := range o.groups {
-		if g.sub != nil {
+		if g.served {
 			list = append(list, serves{g.id.Address(), o.subject(&g.id)})
 		}
 	}
@@ -257,7 +277,7 @@ func (o *others) put(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lifeless)
+	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
 	return o.serving.Put(ctx, o.b.id.ID, text)
 }
@@ -265,6 +285,9 @@ func (o *others) put(ctx context.Context) error {
 // noteServing makes rows of what another broker serves.
 func (o *others) noteServing(broker string, value []byte) {
 	if broker == o.b.id.ID {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.echo = time.Now()
 		return
 	}
 	var list []serves
@@ -305,12 +328,28 @@ func (o *others) isAsserted(command *admin.Renew) bool {
 	return s.Origins()[command.Withdraw[0]] == len(command.Rows)
 }
 
+var errDeaf = errors.New("this broker does not hear what it tells")
+
+// judgeSilence forgets brokers that have said nothing for long, where this one has been listening for as long. It fails where the silence is that of its own watch.
+func (o *others) judgeSilence(listening, now time.Time) error {
+	o.mu.Lock()
+	echo := o.echo
+	o.mu.Unlock()
+	switch {
+	case now.Sub(listening) > unheard && now.Sub(echo) > unheard:
+		return errDeaf
+	case now.Sub(listening) > lifeless:
+		o.forgetLifeless(now)
+	}
+	return nil
+}
+
 // forgetLifeless takes away the rows of brokers that have said nothing for long.
-func (o *others) forgetLifeless() {
+func (o *others) forgetLifeless(now time.Time) {
 	var gone []string
 	o.mu.Lock()
 	for broker, w := range o.seen {
-		if time.Since(w.at) > lifeless {
+		if now.Sub(w.at) > lifeless {
 			gone = append(gone, broker)
 		}
 	}
@@ -354,7 +393,7 @@ func (o *others) putRegistrations(ctx context.Context) error {
 		if g.id.Type != typeKubeFox {
 			kind = "adapter/"
 		}
-		ctx, cancel := context.WithTimeout(ctx, lifeless)
+		ctx, cancel := context.WithTimeout(ctx, opening)
 		err = o.known.Put(ctx, kind+g.id.Group(), text)
 		cancel()
 		if err != nil {

@@ -83,7 +83,7 @@ func (o *others) taken(g *group, sub *nats.Subscription, err error) (done bool) 
 		g.taking = false
 	}
 	if !gone {
-		g.sub = sub
+		g.sub, g.served = sub, g.served || err == nil
 	}
 	o.mu.Unlock()
 	switch {

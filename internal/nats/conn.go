@@ -85,6 +85,7 @@ type Conn struct {
 	replicas int
 	log      *slog.Logger
 	posts    posts
+	upsets   chan struct{}  // of room one
 	ending   sync.WaitGroup // watches that are being ended
 	endMu    sync.Mutex     // guards what follows, and that nothing is added to ending behind it
 	closed   bool
@@ -95,7 +96,7 @@ func Open(o Options) (*Conn, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Conn{log: o.Log, replicas: o.Replicas}
+	c := &Conn{log: o.Log, replicas: o.Replicas, upsets: make(chan struct{}, 1)}
 	if c.replicas == 0 {
 		c.replicas = 1
 		if o.Cluster.Listen != "" && len(o.Cluster.Routes) >= 2 {
@@ -149,7 +150,10 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 			}
 		}),
 		nats.ConnectHandler(func(nc *nats.Conn) { log.Info("nats: connected", "server", server(nc)) }),
-		nats.ReconnectHandler(func(nc *nats.Conn) { log.Info("nats: connected again", "server", server(nc)) }),
+		nats.ReconnectHandler(func(nc *nats.Conn) {
+			log.Info("nats: connected again", "server", server(nc))
+			c.upset()
+		}),
 		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { // called in one goroutine
 			if text := err.Error(); text != said {
 				said = text
@@ -216,6 +220,16 @@ func (c *Conn) end(f func()) {
 
 // Connected tells whether there is a server at the other end now.
 func (c *Conn) Connected() bool { return c.nc.IsConnected() }
+
+// Upsets tells one reader when the server may have lost what was made there: the connection is a new one, or a consumer does not answer.
+func (c *Conn) Upsets() <-chan struct{} { return c.upsets }
+
+func (c *Conn) upset() {
+	select {
+	case c.upsets <- struct{}{}:
+	default:
+	}
+}
 
 // Message is one message.
 type Message struct {
@@ -321,11 +335,18 @@ func (c *Conn) Consume(ctx context.Context, stream, group, subject string, idle 
 			msg.At, msg.Tries = meta.Timestamp, int(meta.NumDelivered)
 		}
 		handle(msg)
-	}, jetstream.PullMaxMessages(100), jetstream.PullExpiry(5*time.Second))
+	}, jetstream.PullMaxMessages(100), jetstream.PullExpiry(5*time.Second), jetstream.ConsumeErrHandler(c.consumeFailed))
 	if err != nil {
 		return nil, err
 	}
 	return &Subscription{x.Drain}, nil
+}
+
+// consumeFailed tells of a consumer that may be gone: the client library does not make it again.
+func (c *Conn) consumeFailed(_ jetstream.ConsumeContext, err error) {
+	if errors.Is(err, jetstream.ErrConsumerDeleted) || errors.Is(err, jetstream.ErrNoHeartbeat) || errors.Is(err, nats.ErrNoResponders) {
+		c.upset()
+	}
 }
 
 // Bucket is keys with values, which whoever watches it is told of.

@@ -223,3 +223,16 @@ func TestLargestMessage(t *testing.T) {
 		t.Error("the message does not come")
 	}
 }
+
+// A server that has started again has none of the watches that it had.
+func TestANewConnectionIsAnUpset(t *testing.T) {
+	c := open(t, Options{URL: open(t, Options{URL: "embedded://127.0.0.1:0"}).URL()})
+	if err := c.nc.ForceReconnect(); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-c.Upsets():
+	case <-time.After(20 * time.Second):
+		t.Fatal("nobody is told")
+	}
+}

@@ -1,0 +1,50 @@
+package components
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/nats"
+)
+
+// NATS forgets a consumer when its broker hangs for long, or with all that it kept.
+func TestALostConsumerIsMadeAgain(t *testing.T) {
+	list := together(t, 2, Options{})
+	web, f := list[0], list[1].connect(frontend)
+	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
+	web.knows("hello/frontend@aaaaaaa", 1)
+	var deleted, back atomic.Bool
+	nc, consumer := web.b.o.NATS, eventStream+"."+f.id.Group()
+	sub, err := nc.Subscribe("$JS.EVENT.ADVISORY.CONSUMER.*."+consumer, "test", func(m *nats.Message) {
+		back.Store(deleted.Swap(strings.Contains(m.Subject, "DELETED")))
+	})
+	web.must(err)
+	defer sub.Stop()
+	web.must(nc.Post("$JS.API.CONSUMER.DELETE."+consumer, "", [2]string{}, nil, func(error) {}))
+	web.until("the consumer is back", back.Load)
+	if got := web.get("/prod/hello"); got != "200 ok" {
+		t.Errorf("got %s", got)
+	}
+}
+
+// Another broker's silence counts only for as long as this one could have heard it.
+func TestSilence(t *testing.T) {
+	now := time.Now()
+	long := now.Add(-2 * lifeless)
+	for name, c := range map[string]struct {
+		listening, echo time.Time
+		err             error
+		left            int
+	}{
+		"it hears itself":   {long, now, nil, 0},
+		"it hears nobody":   {long, long, errDeaf, 1},
+		"it has just begun": {now, long, nil, 1},
+	} {
+		o := &others{b: startBroker(t, Options{}).b, echo: c.echo, seen: map[string]word{"other": {at: long}}}
+		if err := o.judgeSilence(c.listening, now); err != c.err || len(o.seen) != c.left {
+			t.Errorf("%s: got %v, and %d brokers are left", name, err, len(o.seen))
+		}
+	}
+}
