@@ -332,3 +332,21 @@ func TestRegistrationWithoutRoutes(t *testing.T) {
 	}
 	list[1].until("the other broker knows its variables", func() bool { return len(env(list[1])) == 1 })
 }
+
+// A NATS of others takes 1 MiB unless it is told otherwise. What is more is refused at once, both ways.
+func TestTooLargeForNATS(t *testing.T) {
+	large := strings.Repeat("x", 9<<20)
+	for name, current := range map[string]bool{"JetStream": false, "current": true} {
+		t.Run(name, func(t *testing.T) {
+			list := together(t, 2, Options{TTL: 15 * time.Second, MaxEvent: 10 << 20, Current: current})
+			web, f := list[0], list[1].connect(frontend)
+			f.handler = func(r *received) { f.respond(r, 200, large[:len(large)*len(r.Content)], nil) }
+			web.until("the frontend is there", func() bool { return web.get("/prod/hello") == "200 " })
+			for _, body := range []string{large, "x"} {
+				if code, text, _ := web.do("POST", "/prod/hello", body); code != 413 || !strings.Contains(text, "max_payload") {
+					t.Errorf("a request of %d bytes: got %d %.80s", len(body), code, text)
+				}
+			}
+		})
+	}
+}

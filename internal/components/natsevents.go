@@ -88,8 +88,20 @@ func (b *Broker) hasRows(e *proto.Event) bool {
 	return len(b.core.Table().Snapshot().LookupInto(nil, "comp:"+e.Target.Address(), nil)) > 0
 }
 
+// publish publishes a response; one that is too large becomes an error that says so.
 func (o *others) publish(subject string, e *proto.Event) error {
+	if err := o.nc.Publish(subject, e.ID, e.Append(nil, o.b.o.Between)); !errors.Is(err, nats.ErrTooLarge) {
+		return err
+	}
+	become(e, o.tooLarge(e))
 	return o.nc.Publish(subject, e.ID, e.Append(nil, o.b.o.Between))
+}
+
+// tooLarge is the failure of an event that NATS does not take, which it logs.
+func (o *others) tooLarge(e *proto.Event) *Failure {
+	f := fail(codeContentTooLarge, "more than the max_payload of NATS")
+	o.b.warnOfEvent(&e.Source, f)
+	return f
 }
 
 // Outlet finds the outlet of a subject. It is the broker's part of forwarder.Scheme.
@@ -138,7 +150,10 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 		}
 		if err := s.publish(c, e.ID, event); err != nil {
 			s.o.awaited.drop(e.ID)
-			return taken, forwarder.ErrGone
+			if !errors.Is(err, nats.ErrTooLarge) {
+				return taken, forwarder.ErrGone
+			}
+			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, s.o.tooLarge(&e).Cause))
 		}
 		taken++
 	}

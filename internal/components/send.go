@@ -201,7 +201,7 @@ func failureOfOutcome(o forwarder.Outcome) *Failure {
 	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == "fingerpost:expired":
 		return fail(codeTimeout, "")
 	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == wire.CondMessageSizeExceeded:
-		return fail(codeContentTooLarge, "%v", errTooLarge)
+		return fail(codeContentTooLarge, "%s", o.State.Error.Description)
 	case o.Kind == wire.Rejected:
 		return fail(codeComponentGone, "")
 	}

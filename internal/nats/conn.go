@@ -249,6 +249,9 @@ func (m *Message) Done(ok bool) {
 	}
 }
 
+// ErrTooLarge is what Publish and Post give for a message that is over the limit of the server.
+var ErrTooLarge = nats.ErrMaxPayload
+
 // Publish sends a message with the header ce_id, and does not wait for anybody to have it.
 func (c *Conn) Publish(subject, id string, data []byte) error {
 	return c.nc.PublishMsg(message(subject, id, data))
