@@ -71,6 +71,9 @@ type group struct {
 	taking   bool               // its subscription is made
 	served   bool               // others are told so; also while the subscription is made anew
 	sub      *nats.Subscription // nil: there is none
+
+	announced <-chan struct{} // closed by announce: other brokers can reach it
+	announce  func()
 }
 
 // natsSource marks what came by NATS: it does not go back there.
@@ -266,8 +269,10 @@ type serves struct {
 func (o *others) put(ctx context.Context) error {
 	o.mu.Lock()
 	list := []serves{}
+	var served []*group
 	for _, g := range o.groups {
 		if g.served {
+			served = append(served, g)
 			list = append(list, serves{g.id.Address(), o.subject(&g.id)})
 		}
 	}
@@ -279,7 +284,13 @@ func (o *others) put(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
-	return o.serving.Put(ctx, o.b.id.ID, text)
+	if err := o.serving.Put(ctx, o.b.id.ID, text); err != nil {
+		return err
+	}
+	for _, g := range served {
+		g.announce()
+	}
+	return nil
 }
 
 // noteServing makes rows of what another broker serves.

@@ -10,13 +10,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
+// maxAnnouncing is how long a replica waits at most until other brokers can reach it.
+const maxAnnouncing = time.Second
+
 // join notes a replica here, and what it registered; the first of a group begins to take the group's events, where NATS was there already.
+// It returns when other brokers can reach the group, unless NATS is away or slow.
 func (o *others) join(id proto.Component, def *Component) {
 	id.ID = ""
 	o.mu.Lock()
 	g := o.groups[id.Group()]
 	if g == nil {
-		g = &group{id: id}
+		announced := make(chan struct{})
+		g = &group{id: id, announced: announced, announce: sync.OnceFunc(func() { close(announced) })}
 		o.groups[id.Group()] = g
 	}
 	g.replicas++
@@ -28,6 +33,14 @@ func (o *others) join(id proto.Component, def *Component) {
 	o.poke()
 	if take {
 		o.b.start(func() { o.take(g) })
+	}
+	if !o.nc.Connected() {
+		return
+	}
+	select {
+	case <-g.announced:
+	case <-o.b.ctx.Done():
+	case <-time.After(maxAnnouncing):
 	}
 }
 
@@ -89,6 +102,8 @@ func (o *others) taken(g *group, sub *nats.Subscription, err error) (done bool) 
 	switch {
 	case gone && sub != nil:
 		sub.Stop()
+	case !gone && err == nil && o.b.o.Current:
+		g.announce()
 	case !gone && err == nil:
 		o.poke()
 	case !gone:

@@ -1,11 +1,13 @@
 package components
 
 import (
+	"context"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/components/proto"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
@@ -45,6 +47,26 @@ func TestSilence(t *testing.T) {
 		o := &others{b: startBroker(t, Options{}).b, echo: c.echo, seen: map[string]word{"other": {at: long}}}
 		if err := o.judgeSilence(c.listening, now); err != c.err || len(o.seen) != c.left {
 			t.Errorf("%s: got %v, and %d brokers are left", name, err, len(o.seen))
+		}
+	}
+}
+
+// A component calls itself healthy when its registration is answered, which is after join. By then other brokers have been told of it.
+func TestOthersAreToldBeforeTheComponent(t *testing.T) {
+	x := together(t, 1, Options{})[0]
+	bucket, err := x.b.o.NATS.Bucket(t.Context(), servings, lifeless)
+	x.must(err)
+	for range 10 {
+		id, began := proto.Component{Type: typeKubeFox, Name: randomID(), Hash: "aaaaaaa"}, time.Now()
+		x.b.others.join(id, &Component{})
+		if time.Since(began) >= maxAnnouncing {
+			continue // nobody waits for a NATS that is so slow
+		}
+		var words []string
+		ctx, cancel := context.WithCancel(t.Context())
+		x.must(bucket.Watch(ctx, func(_ string, word []byte) { words = append(words, string(word)); cancel() }))
+		if !strings.Contains(words[0], id.Name) {
+			t.Errorf("others were not told of %s", id.Name)
 		}
 	}
 }
