@@ -282,6 +282,7 @@ func (a *App) stopComponents(ctx context.Context) {
 	if b.genesis != nil {
 		b.genesis.Close(ctx)
 	}
+	b.Drain(ctx)
 	b.Close()
 	if b.grpc != nil {
 		b.grpc.Close(ctx)

@@ -165,6 +165,23 @@ func (b *Broker) start(f func()) bool {
 	return true
 }
 
+// Drain takes no more events of groups from other brokers, and waits until those that were taken are answered or ctx ends. Close comes after it.
+func (b *Broker) Drain(ctx context.Context) {
+	if b.others == nil {
+		return
+	}
+	b.others.stopAll()
+	tick := time.NewTicker(20 * time.Millisecond) // until the first, what NATS has sent already comes in
+	defer tick.Stop()
+	for owes := true; owes; owes = b.streams.oweOthers() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
 // Close ends all streams, and what is waiting for them. The listeners are closed by who made them.
 func (b *Broker) Close() {
 	b.starting.Lock()

@@ -70,3 +70,36 @@ func TestOthersAreToldBeforeTheComponent(t *testing.T) {
 		}
 	}
 }
+
+// watchedContext counts how often it is waited for.
+type watchedContext struct {
+	context.Context
+	waits atomic.Int64
+}
+
+func (c *watchedContext) Done() <-chan struct{} {
+	c.waits.Add(1)
+	return c.Context.Done()
+}
+
+// A broker that is to end waits for the answers to what it has taken from others.
+func TestDrain(t *testing.T) {
+	list := together(t, 2, Options{})
+	web, leaving := list[0], list[1]
+	f := leaving.connect(frontend)
+	web.knows("hello/frontend@aaaaaaa", 1)
+	got := make(chan string, 1)
+	go func() { got <- web.get("/prod/hello") }()
+	r, ended, grace := f.takes(0), make(chan struct{}), &watchedContext{Context: t.Context()}
+	go func() {
+		defer close(ended)
+		leaving.b.Drain(grace)
+		leaving.b.Close()
+	}()
+	web.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 1 || leaving.b.ctx.Err() != nil })
+	f.respond(r, 200, "ok", nil)
+	if got := <-got; got != "200 ok" {
+		t.Errorf("got %s", got)
+	}
+	<-ended
+}

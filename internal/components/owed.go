@@ -65,6 +65,30 @@ func (s *stream) takeOwed() map[string]debt {
 	return all
 }
 
+// oweOthers tells whether somebody at another broker waits for the answer of a replica here.
+func (x *streams) oweOthers() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, s := range x.all {
+		if s.owesOthers() {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *stream) owesOthers() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.owed.all {
+		var e proto.Event
+		if _, err := e.Parse(d.head); err == nil && e.Source.BrokerID != s.b.id.ID && d.until.After(s.b.o.Now()) {
+			return true
+		}
+	}
+	return false
+}
+
 // inherit gives the stream what the one owed whose place it has: the program is the same. It does not where it has ended itself.
 func (s *stream) inherit(all map[string]debt) bool {
 	s.mu.Lock()
