@@ -180,8 +180,8 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 		return c.attachAnswered(s, old, a)
 	}
 	if old != nil {
-		// AMQP 1.0 part 2, 2.6.1: the newer attach wins, the older link is stolen.
-		old.Detach(linkErr(wire.CondStolen, "link %q was attached again", a.Name))
+		// AMQP 1.0 part 2, 2.6.1: the newer attach wins, the older link is stolen. Its own attach may have no answer yet.
+		old.Refuse(linkErr(wire.CondStolen, "link %q was attached again", a.Name))
 	}
 	if s.held > int(c.cfg.HandleMax) || uint32(s.held) > s.remoteHandleMax {
 		return sessionErr(wire.CondResourceLimitExceeded, "more links than handle-max %d allows", min(c.cfg.HandleMax, s.remoteHandleMax))

@@ -73,7 +73,7 @@ func (c *Conn) handleTransfer(ch uint16, body []byte) error {
 	}
 	if err := l.handleTransfer(t, payload); err != nil {
 		c.endTransfers()
-		l.Detach(err)
+		l.Refuse(err)
 		l.discard(t)
 	}
 	return nil
