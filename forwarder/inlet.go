@@ -607,12 +607,13 @@ func (c *conn) Detached(l *engine.Link, err error) {
 	c.n.count.linkEnded(err)
 	switch x := l.Context.(type) {
 	case *inlink:
+		x.close()
+		if x.replies { // our own, which is not counted
+			c.dialled.repliesEnded(x, err)
+			return
+		}
 		c.links--
 		c.n.count.by.links[x.class()].Add(-1)
-		x.close()
-		if x.replies {
-			c.dialled.repliesEnded(x, err)
-		}
 	case *receiver:
 		c.links--
 		c.n.count.by.links[linkReceiver].Add(-1)
