@@ -31,14 +31,17 @@ func (c *conn) mayGoOn(p *plan) bool {
 	if p.toDoor && c.account.Role < admin.RoleAdmin {
 		return false
 	}
-	name, isURL := routetable.URLName(p.name)
+	return p.name == "" || allowsNameIn(c.account.Send, p.name)
+}
+
+// allowsNameIn tells whether grants allow the name that an address stands for. An amqp URL that is allowed as a whole gives no scheme.
+func allowsNameIn(g *admin.Grants, address string) bool {
+	name, isURL := routetable.URLName(address)
 	if !isURL {
-		name = p.name
+		return g.Allow(address)
 	}
-	if _, reserved := routetable.ReservedScheme(name); !reserved && c.account.Send.Allow(p.name) {
-		return true
-	}
-	return p.name == "" || c.account.Send.Allow(name)
+	_, reserved := routetable.ReservedScheme(name)
+	return g.Allow(name) || !reserved && g.Allow(address)
 }
 
 func (p *plan) askedFor(l *inlink, d *delivery) string {
@@ -96,12 +99,14 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 // isGranted tells whether its account lets a client receive. A pattern is for who may write such rows: it takes what no list of addresses foresees.
 func (c *conn) isGranted(r *receiver) bool {
 	switch {
+	case r.isReturn:
+		return allowsNameIn(c.account.Receive, r.address)
 	case r.private:
 		return true
 	case r.isPattern:
 		return c.account.Role >= admin.RoleOperator
 	}
-	return c.account.Receive.Allow(r.address)
+	return c.account.Receive.Allow(r.address) && allowsNameIn(c.account.Receive, r.address)
 }
 
 // roomFor tells whether the client may have one more link, and refuses it where it may not. Called under the lock.

@@ -45,7 +45,7 @@ func (c *conn) learnReturn(to []byte) {
 	if container != c.c.Engine.Remote().ContainerID || !isPlainContainer(container) {
 		return
 	}
-	if !c.n.replies.enter(c, container) {
+	if !allowsNameIn(c.account.Receive, address) || !c.n.replies.enter(c, container) {
 		return
 	}
 	if err := c.attachReturn(address, name, hasName); err != nil {

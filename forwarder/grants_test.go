@@ -1,0 +1,41 @@
+package forwarder_test
+
+import (
+	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	transport "github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/users"
+)
+
+func accessOf(t testing.TB, list ...users.User) forwarder.Access {
+	return forwarder.Access{Users: people(t, list...)}
+}
+
+// A row for a whole URL comes before the rows for the name in it.
+func TestAURLIsReceivedFromAsTheNameInIt(t *testing.T) {
+	r := start(t, forwarder.Options{Access: accessOf(t, users.User{Name: "eve", Receive: []string{"mine"}}, users.User{Name: "bob"})}, "q --> null")
+	if _, err := sessionOf(t, r.loginAs("bob")).NewReceiver(within(t), "amqp://router/topic:t", nil); conditionOf(err) != forbidden {
+		t.Errorf("a topic in a URL: got %v", err)
+	}
+	h := &hand{t: t, changed: make(chan struct{}), o: engine.AttachOptions{Name: "hand", Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{}}}
+	o := transport.DialOptions{Address: r.hop, User: "eve", Password: "s3cret", PLAIN: true, Engine: engine.Config{ContainerID: "router"}}
+	if _, err := transport.Dial(within(t), o, func(c *transport.Conn) transport.Owner { h.conn = c; return h }); err != nil {
+		t.Fatal(err)
+	}
+	defer h.close()
+	for address, want := range map[string]int{"amqp://router/secret": 0, "amqp://router": 0, "amqp://router/mine": 1} {
+		m := body("q", 1)
+		m.Properties.ReplyTo, m.Properties.HasReplyTo = address, true
+		h.outcome(h.put(m, false))
+		if got := len(r.table.Lookup(address)); got != want {
+			t.Errorf("reply-to %s: got %d rows, want %d", address, got, want)
+		}
+	}
+	r.node.SetAccess(accessOf(t, users.User{Name: "eve", Receive: []string{}}))
+	if rows := rowsOf(r, "amqp:"); rows != nil {
+		t.Errorf("with an empty list: got %q", rows)
+	}
+}
