@@ -99,6 +99,8 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 // isGranted tells whether its account lets a client receive. A pattern is for who may write such rows: it takes what no list of addresses foresees.
 func (c *conn) isGranted(r *receiver) bool {
 	switch {
+	case r.toRouter:
+		return c.mayTakeReplies()
 	case r.isReturn:
 		return allowsNameIn(c.account.Receive, r.address)
 	case r.private:
@@ -107,6 +109,11 @@ func (c *conn) isGranted(r *receiver) bool {
 		return c.account.Role >= admin.RoleOperator
 	}
 	return c.account.Receive.Allow(r.address) && allowsNameIn(c.account.Receive, r.address)
+}
+
+// mayTakeReplies tells whether the other end may have the replies of the node that it says it is. Anybody can say that.
+func (c *conn) mayTakeReplies() bool {
+	return c.dialled != nil && c.dialled.neighbour != nil || c.account.Receive.Cover(replyPattern(c.peerID))
 }
 
 // roomFor tells whether the client may have one more link, and refuses it where it may not. Called under the lock.

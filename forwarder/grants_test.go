@@ -3,6 +3,8 @@ package forwarder_test
 import (
 	"testing"
 
+	"github.com/Azure/go-amqp"
+
 	"github.com/fingerpost/fingerpost/forwarder"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -37,5 +39,20 @@ func TestAURLIsReceivedFromAsTheNameInIt(t *testing.T) {
 	r.node.SetAccess(accessOf(t, users.User{Name: "eve", Receive: []string{}}))
 	if rows := rowsOf(r, "amqp:"); rows != nil {
 		t.Errorf("with an empty list: got %q", rows)
+	}
+}
+
+func TestTheRepliesOfANodeAreHeldToTheList(t *testing.T) {
+	r := start(t, forwarder.Options{Access: accessOf(t,
+		users.User{Name: "eve", Receive: []string{"*"}}, users.User{Name: "edge", Receive: []string{"$reply/*"}}, users.User{Name: "bob"})})
+	for user, want := range map[string]string{"eve": forbidden, "edge": "", "bob": ""} {
+		s := r.sessionBy(&amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, "s3cret"), Properties: map[string]any{"fingerpost-node-id": aNode}})
+		if _, err := attachAs(t, s, "$reply/"+aNode+"/*", "key"); conditionOf(err) != want {
+			t.Errorf("%s: got %v, want %q", user, err, want)
+		}
+	}
+	r.node.SetAccess(accessOf(t, users.User{Name: "edge", Receive: []string{}}, users.User{Name: "bob"}))
+	if rows := rowsOf(r, "$reply/"); len(rows) != 1 {
+		t.Errorf("got %q, want bob's row alone", rows)
 	}
 }

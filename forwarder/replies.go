@@ -341,9 +341,9 @@ func (x *replies) sweep(at int64) {
 func (c *conn) attachReplies(l *engine.Link) {
 	key, _ := l.Remote().Properties.Get(string(keyProperty))
 	text, _ := key.(string)
-	if !c.isRouter() {
+	if !c.isRouter() || !c.mayTakeReplies() {
 		c.n.count.unauthorized.Add(1)
-		l.Refuse(unauthorized("a router that wants replies has an id of its own, and logs in where there are users"))
+		l.Refuse(unauthorized("a router that wants replies has an id of its own, logs in where there are users, and has $reply/* on its receive list if it has one"))
 		return
 	}
 	if c.back != nil || text == "" {

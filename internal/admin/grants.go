@@ -43,6 +43,11 @@ func (g *Grants) Allow(address string) bool {
 	if strings.HasPrefix(address, replyPrefix) {
 		return true
 	}
+	return g.Cover(address)
+}
+
+// Cover is Allow with no exception for replies.
+func (g *Grants) Cover(address string) bool {
 	if g != nil && g.table != nil {
 		var found [1]routetable.Group
 		return len(g.table.Snapshot().LookupInto(found[:0], address, nil)) > 0
