@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -132,7 +133,8 @@ func (d *door) answer(from *conn, list []*Copy) {
 	for i, c := range list {
 		messages[i] = c.in.Payload
 	}
-	d.n.core.AnswerAll(from.who(), messages, func(r admin.Reply) {
+	caller := from.who()
+	d.n.core.AnswerAll(caller, messages, func(r admin.Reply) {
 		c := list[0]
 		list = list[1:]
 		c.Settle(Outcome{Kind: wire.Accepted})
@@ -140,7 +142,8 @@ func (d *door) answer(from *conn, list []*Copy) {
 			d.n.send(r.To, r.Message, nil)
 		}
 		if r.Watch != nil {
-			d.watch(r.Watch)
+			from.watchesAs(caller.Role)
+			d.watch(r.Watch, from.c.Done())
 		}
 	})
 }
@@ -182,8 +185,8 @@ const (
 // watchPause is how long a watcher that did not take a message is left alone.
 const watchPause = time.Second
 
-// watch carries what a watch has to say, on a goroutine of its own.
-func (d *door) watch(w *admin.Watch) {
+// watch carries what a watch has to say, on a goroutine of its own, until the connection that asked is over at the latest.
+func (d *door) watch(w *admin.Watch, over <-chan struct{}) {
 	if !d.n.start() {
 		w.Close()
 		return
@@ -191,8 +194,23 @@ func (d *door) watch(w *admin.Watch) {
 	go func() {
 		defer d.n.running.Done()
 		defer w.Close()
-		(&watcher{n: d.n, w: w, mark: w.Mark(), outcomes: make(chan watchOutcome, maxWatchMessages)}).run()
+		(&watcher{n: d.n, w: w, mark: w.Mark(), outcomes: make(chan watchOutcome, maxWatchMessages)}).run(over)
 	}()
+}
+
+// watchesAs notes that the client has begun a watch, which shows what a role may see.
+func (c *conn) watchesAs(role admin.Role) {
+	c.lock()
+	defer c.release()
+	c.watchRole = max(c.watchRole, role)
+	c.checkWatchRole()
+}
+
+// checkWatchRole closes the connection of a client that has lost the role of its watch: so it hears of the end. Called under the lock.
+func (c *conn) checkWatchRole() {
+	if c.caller.Role < c.watchRole {
+		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the role that it began a watch with"})
+	}
 }
 
 // watcher is the way to one watcher. It sends no more than the watcher takes: the rest waits, bounded, in w.
@@ -214,8 +232,8 @@ type watchOutcome struct {
 	kind         wire.StateKind
 }
 
-// run ends when the link that reply-to leads to is gone, or refuses, or the node stops.
-func (x *watcher) run() {
+// run ends when the link that reply-to leads to is gone, or refuses, or over is closed, or the node stops.
+func (x *watcher) run(over <-chan struct{}) {
 	var pause <-chan time.Time
 	for !x.n.draining.Load() {
 		if pause == nil && !x.send() {
@@ -240,6 +258,8 @@ func (x *watcher) run() {
 				x.valid = x.last
 				pause = time.After(watchPause)
 			}
+		case <-over:
+			return
 		case <-x.n.ctx.Done():
 			return
 		}

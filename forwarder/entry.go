@@ -304,6 +304,7 @@ func (c *conn) recognise(a *access) {
 		return
 	}
 	c.account, c.caller.Role = account, account.Role
+	c.checkWatchRole()
 }
 
 // nobody may name no address.

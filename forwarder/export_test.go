@@ -145,3 +145,23 @@ func (n *Node) StreamBytes() (bytes int) {
 	}
 	return bytes
 }
+
+// Tick has the clock tick now.
+func (n *Node) Tick() { n.inTurn(func() { n.tick(now()) }) }
+
+// Kept counts what the node keeps for connections and links, by kind; kinds of which it keeps none are left out.
+func (n *Node) Kept() map[string]int {
+	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches()}
+	for class, links := range n.Stats().Links {
+		kept["links: "+class] = int(links)
+	}
+	n.replies.mu.Lock()
+	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + n.replies.returns
+	n.replies.mu.Unlock()
+	n.mu.Lock()
+	kept["connections"], kept["receivers"], kept["followers"] = len(n.conns), len(n.receivers), len(n.followers)
+	kept["limited"], kept["held"], kept["streams"] = len(n.limited), len(n.held), len(n.streams)
+	n.mu.Unlock()
+	maps.DeleteFunc(kept, func(_ string, count int) bool { return count == 0 })
+	return kept
+}

@@ -6,6 +6,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -54,5 +55,22 @@ func TestTheRepliesOfANodeAreHeldToTheList(t *testing.T) {
 	r.node.SetAccess(accessOf(t, users.User{Name: "edge", Receive: []string{}}, users.User{Name: "bob"}))
 	if rows := rowsOf(r, "$reply/"); len(rows) != 1 {
 		t.Errorf("got %q, want bob's row alone", rows)
+	}
+}
+
+func TestAWatchEndsWithItsRoleOrItsConnection(t *testing.T) {
+	for what, end := range map[string]func(*router, *amqp.Conn){
+		"role": func(r *router, _ *amqp.Conn) {
+			r.node.SetAccess(accessOf(t, users.User{Name: "eve", Role: admin.RoleViewer}))
+		},
+		"connection": func(_ *router, c *amqp.Conn) { c.Close() },
+	} {
+		r := start(t, forwarder.Options{Access: accessOf(t, users.User{Name: "eve", Role: admin.RoleOperator})})
+		c := r.loginAs("eve")
+		a := &asker{t, mustSender(t, sessionOf(t, c), "$management"), r.receiver("elsewhere", nil)}
+		a.send("w", "WATCH", "", nil)
+		a.next()
+		end(r, c)
+		eventually(t, "the watch ends with its "+what, func() bool { return r.node.Kept()["watches"] == 0 })
 	}
 }

@@ -37,6 +37,7 @@ type conn struct {
 	paths     map[string]*path // learned, that lead by back
 	returns   *returns         // of a client: by its container id
 	saidTaken bool             // that another has its container id
+	watchRole admin.Role       // the highest that it has begun a watch with
 	class     connClass
 	since     int64 // when it opened, Unix nanoseconds
 
