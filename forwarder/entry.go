@@ -92,9 +92,18 @@ func newAccess(a Access) *access {
 	}
 }
 
-// peerAccount is that of a node that we dialled.
-func peerAccount() *admin.Account {
-	return &admin.Account{Send: admin.GrantsOfSchemes("topic", "event"), Receive: admin.GrantsOfSchemes("topic", "event")}
+// grants gives what a peer may do by links of its own. One that only clients have named may be a server of theirs, so it has no more than
+// any of them.
+func (p *peer) grants() *admin.Account {
+	switch {
+	case p.account != nil:
+		return p.account
+	case p.named.Load() || p.n.hops.Load().By[HopKey(&p.endpoint)] != nil:
+		return &admin.Account{Send: admin.GrantsOfSchemes("topic", "event"), Receive: admin.GrantsOfSchemes("topic", "event")}
+	case p.n.access.Load().Users == nil:
+		return &admin.Account{}
+	}
+	return &admin.Account{Send: nobody(), Receive: nobody()}
 }
 
 // account gives what a client may do, nil where it is nobody any more.

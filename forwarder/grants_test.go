@@ -1,6 +1,7 @@
 package forwarder_test
 
 import (
+	"net"
 	"testing"
 
 	"github.com/Azure/go-amqp"
@@ -11,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/users"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func accessOf(t testing.TB, list ...users.User) forwarder.Access {
@@ -72,5 +74,40 @@ func TestAWatchEndsWithItsRoleOrItsConnection(t *testing.T) {
 		a.next()
 		end(r, c)
 		eventually(t, "the watch ends with its "+what, func() bool { return r.node.Kept()["watches"] == 0 })
+	}
+}
+
+// Else a client has the node dial a server of its own, and reads there what it may not read here.
+func TestAHopThatAClientChoseHasNoGrants(t *testing.T) {
+	for how, want := range map[string]bool{"named/": true, "chosen/": false, "amqp://": false} {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close()
+		r := start(t, forwarder.Options{Access: accessOf(t, users.User{Name: "eve", Receive: []string{}})}, "named/* --> amqp://"+ln.Addr().String())
+		r.rows(row{"chosen/*", "amqp://$1", []routetable.Column{routetable.WithDynamicHost(true)}})
+		addr, err := r.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Direct: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.url = "amqp://" + addr.String()
+		if err := mustSender(t, sessionOf(t, r.loginAs("eve")), "").Send(within(t), message(how+ln.Addr().String(), "x"), &amqp.SendOptions{Settled: true}); err != nil {
+			t.Fatal(err)
+		}
+		nc, err := ln.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := &hand{t: t, changed: make(chan struct{}), o: engine.AttachOptions{
+			Name: "hand", Role: engine.RoleReceiver, Source: &wire.Source{Address: "secret", HasAddress: true}, Target: &wire.Target{},
+		}}
+		h.conn = transport.NewConn(nc, engine.Config{ContainerID: "hand"}, nil, func(*transport.Conn) transport.Owner { return h })
+		go h.conn.Serve()
+		h.until("an answer", func() bool { return h.detached != nil || h.source != nil && h.source.Address == "secret" })
+		if got := rowsOf(r, "secret") != nil; got != want {
+			t.Errorf("%s: it receives: %v, want %v", how, got, want)
+		}
+		h.close()
 	}
 }

@@ -158,6 +158,9 @@ func (c *conn) Attached(l *engine.Link) {
 	if !c.roomFor(l) {
 		return
 	}
+	if c.dialled != nil {
+		c.account = c.dialled.grants() // a row may have come to name it
+	}
 	if l.IsSender() {
 		c.attachReceiver(l)
 	} else {

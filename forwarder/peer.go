@@ -24,9 +24,10 @@ type peer struct {
 	count    *hopCount
 	up       atomic.Bool // connected
 	down     atomic.Bool // the last try failed, or the connection broke
+	named    atomic.Bool // a row names its host: it is not only where clients have chosen to send
 
 	neighbour *NeighbourOptions // nil: a hop that rows name by its address
-	account   *admin.Account    // what its connections may do; nil: peerAccount
+	account   *admin.Account    // what its connections may do; nil: see grants
 
 	linesMu sync.Mutex // guards what follows; Node.mu may be taken under it
 	lines   map[lineKey]*line
@@ -266,9 +267,7 @@ func (p *peer) opened(c *conn) {
 	p.c, p.s, p.nodeID = c, s, c.peerID
 	p.failure = ""
 	p.up.Store(true)
-	if c.account = p.account; c.account == nil {
-		c.account = peerAccount()
-	}
+	c.account = p.grants()
 	p.down.Store(false)
 	p.backAt = 0
 	p.askReplies(now()) // before the first request

@@ -495,7 +495,10 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			}
 		}
 	case "amqp", "amqps":
-		t.outlet = b.n.lineFor(m.Hop, b.from.keyTo(m.Hop, b.p.address, b.hasTo))
+		ln := b.n.lineFor(m.Hop, b.from.keyTo(m.Hop, b.p.address, b.hasTo))
+		if t.outlet = ln; !m.Route.DynamicHost {
+			ln.dialled.named.Store(true)
+		}
 		b.p.dialled, b.p.onward = true, true
 		b.p.toDoor = b.p.toDoor || m.Hop.Name == managementAddress && !strings.HasSuffix(m.Route.Address, managementAddress)
 	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":
