@@ -28,10 +28,21 @@ func (c *conn) mayUse(l *inlink, d *delivery, p *plan) bool {
 // mayGoOn tells whether the client may name what the next node will go by. That node knows our grants, not the client's, and it prefers a
 // message's own address to the target that it was found by here.
 func (c *conn) mayGoOn(p *plan) bool {
-	if p.toDoor && c.account.Role < admin.RoleAdmin {
-		return false
+	for _, target := range p.chosen {
+		if toDoor := target == managementAddress; toDoor && c.account.Role < admin.RoleAdmin || !toDoor && !c.account.Send.Allow(target) {
+			return false
+		}
 	}
 	return p.name == "" || allowsNameIn(c.account.Send, p.name)
+}
+
+// noteTarget notes the target at a dialled hop where it is the door or of a scheme, and the row's address as written does not say so.
+func (p *plan) noteTarget(target, written string) {
+	scheme, reserved := routetable.ReservedScheme(target)
+	_, written, _ = strings.Cut(strings.Replace(written, "://", "", 1), "/") // its name part
+	if reserved && !strings.HasPrefix(written, target[:len(scheme)+1]) || target == managementAddress && !strings.HasSuffix(written, target) {
+		p.chosen = append(p.chosen, target)
+	}
 }
 
 // allowsNameIn tells whether grants allow the name that an address stands for. An amqp URL that is allowed as a whole gives no scheme.
@@ -148,7 +159,8 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 		return
 	}
 	p.address, p.found, p.dialled = address, true, true
-	p.onward, p.toDoor = true, hop.Name == managementAddress
+	p.onward = true
+	p.noteTarget(hop.Name, "")
 	ln := n.lineFor(hop, l.keyTo(hop, address, hasTo))
 	p.only(ln, hop, n.options.DeliveryTimeout)
 }

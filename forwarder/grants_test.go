@@ -111,3 +111,20 @@ func TestAHopThatAClientChoseHasNoGrants(t *testing.T) {
 		h.close()
 	}
 }
+
+func TestAClientReachesNoSchemeOfTheNextNodeByADetour(t *testing.T) {
+	next := start(t, forwarder.Options{})
+	r := start(t, forwarder.Options{Access: accessOf(t, users.User{Name: "bob", Send: []string{"*", "topic:mine"}})},
+		"at/* --> "+next.url+"/$1", "news/* --> "+next.url+"/topic:$1")
+	addr, err := r.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Direct: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.url = "amqp://" + addr.String()
+	for target, want := range map[string]string{"at/topic:t": forbidden, next.url + "/topic:t": forbidden, "at/topic:mine": "", "news/t": ""} {
+		s := mustSender(t, sessionOf(t, r.loginAs("bob")), target)
+		if got := conditionOf(s.Send(within(t), message("", "x"), nil)); got != want {
+			t.Errorf("%s: got %q, want %q", target, got, want)
+		}
+	}
+}

@@ -43,8 +43,8 @@ type plan struct {
 
 	address string // the name that was looked up and found
 
-	onward bool // some hop is dialled by its address, and may look the message up afresh
-	toDoor bool // the target at such a hop is the door, by the sender's choice and not by a row's
+	onward bool     // some hop is dialled by its address, and may look the message up afresh
+	chosen []string // targets at such hops that are the door or of a scheme, by the sender's choice and not by a row's
 
 	roots  []int32 // the groups of the first lookup
 	groups []planGroup
@@ -500,7 +500,9 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			ln.dialled.named.Store(true)
 		}
 		b.p.dialled, b.p.onward = true, true
-		b.p.toDoor = b.p.toDoor || m.Hop.Name == managementAddress && !strings.HasSuffix(m.Route.Address, managementAddress)
+		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
+			b.p.noteTarget(m.Hop.Name, m.Route.Address)
+		}
 	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":
 		if t.outlet, _ = b.n.owned(m.Hop.Text, b.inside); t.outlet == nil {
 			return b.name(t, used, depth)
