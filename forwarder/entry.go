@@ -329,26 +329,39 @@ func (n *Node) SetAccess(a Access) {
 	n.access.Store(now)
 	n.mu.Lock()
 	conns := slices.Collect(maps.Values(n.conns))
+	n.mu.Unlock()
+	for _, c := range conns {
+		c.c.Do(func() {
+			if c.isClient && c.c.Engine.IsOpen() {
+				c.recognise(now)
+				c.writeRows()
+			}
+		})
+	}
+	n.detachForbidden() // only now: until here receivers came by the old grants
+}
+
+// detachForbidden detaches the receivers that their clients may not have any more.
+func (n *Node) detachForbidden() {
 	receivers := map[*conn][]*receiver{}
+	n.mu.Lock()
 	for _, r := range n.receivers {
 		receivers[r.c] = append(receivers[r.c], r)
 	}
 	n.mu.Unlock()
-	for _, c := range conns {
-		if !c.isClient {
-			continue
-		}
+	for c, list := range receivers {
 		c.c.Do(func() {
-			if !c.c.Engine.IsOpen() {
-				return // it is ending
-			}
-			c.recognise(now)
-			for _, r := range receivers[c] {
-				if r.l != nil && !r.l.Gone() && !c.isGranted(r) {
-					r.l.Detach(unauthorized("this client may not receive from this address any more"))
-				}
+			for _, r := range list {
+				r.checkGrant()
 			}
 		})
+	}
+}
+
+// checkGrant detaches the receiver where its client may not have it any more. Called under the lock.
+func (r *receiver) checkGrant() {
+	if r.l != nil && r.c.c.Engine.IsOpen() && !r.c.isGranted(r) {
+		r.l.Refuse(unauthorized("this client may not receive from this address any more"))
 	}
 }
 

@@ -128,3 +128,24 @@ func TestAClientReachesNoSchemeOfTheNextNodeByADetour(t *testing.T) {
 		}
 	}
 }
+
+// meddled are users with something that happens when one is looked up.
+type meddled struct {
+	forwarder.Users
+	meanwhile func(name string)
+}
+
+func (m meddled) Account(name string) *admin.Account {
+	m.meanwhile(name)
+	return m.Users.Account(name)
+}
+
+func TestAReceiverThatComesDuringAChangeOfUsersIsLookedAt(t *testing.T) {
+	r := start(t, forwarder.Options{Access: accessOf(t, users.User{Name: "eve"}, users.User{Name: "bob"})})
+	other := map[string]*amqp.Session{"bob": sessionOf(t, r.loginAs("eve")), "eve": sessionOf(t, r.loginAs("bob"))}
+	strict := people(t, users.User{Name: "eve", Receive: []string{}}, users.User{Name: "bob", Receive: []string{}})
+	r.node.SetAccess(forwarder.Access{Users: meddled{strict, func(name string) { other[name].NewReceiver(within(t), "secret", nil) }}})
+	if rows := rowsOf(r, "secret"); rows != nil {
+		t.Errorf("got %q", rows)
+	}
+}

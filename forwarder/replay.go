@@ -142,7 +142,7 @@ func (b *beginning) begin() {
 		c := r.c
 		c.lock()
 		defer c.release()
-		if r.row == rowOver || r.l == nil { // it went meanwhile
+		if r.checkGrant(); r.row == rowOver || r.l == nil { // it went meanwhile
 			return
 		}
 		if p != nil {
