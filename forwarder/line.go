@@ -47,8 +47,8 @@ type line struct {
 	wanted      atomic.Bool  // there are wants
 	queuedBytes atomic.Int64
 
-	wantMu sync.Mutex // a leaf; guards wants
-	wants  []*inlink  // links without credit for want of room here
+	wantMu sync.Mutex           // a leaf; guards wants
+	wants  map[*inlink]struct{} // links without credit for want of room here
 }
 
 // toHop is what a line to a dialled hop has besides.

@@ -1,7 +1,9 @@
 package forwarder
 
 import (
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -160,7 +162,10 @@ func (l *inlink) ofTarget() *plan {
 // wantsRoom has the link looked at when the line has room again. Called without the line's lock.
 func (ln *line) wantsRoom(l *inlink) {
 	ln.wantMu.Lock()
-	ln.wants = append(ln.wants, l)
+	if ln.wants == nil {
+		ln.wants = map[*inlink]struct{}{}
+	}
+	ln.wants[l] = struct{}{}
 	ln.wanted.Store(true)
 	ln.wantMu.Unlock()
 }
@@ -172,8 +177,8 @@ func (ln *line) takeWants() []*inlink {
 	}
 	ln.wantMu.Lock()
 	defer ln.wantMu.Unlock()
-	w := ln.wants
-	ln.wants = nil
+	w := slices.Collect(maps.Keys(ln.wants))
+	clear(ln.wants)
 	ln.wanted.Store(false)
 	return w
 }

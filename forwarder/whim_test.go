@@ -150,8 +150,8 @@ func (w *whim) talk() {
 	w.in.Discard(8)
 	w.say(0, &wire.Open{ContainerID: "whim", ChannelMax: 999, MaxFrameSize: oneOf[uint32](w, 512, 1<<16), Properties: wire.Map{{Key: wire.Symbol("fingerpost-node-id"), Value: w.node}}})
 	w.begin(wire.Begin{})
-	for rounds := w.IntN(200); rounds > 0 && w.catchUp(); rounds-- {
-		for range w.IntN(12) {
+	for rounds := w.IntN(120); rounds > 0 && w.catchUp(); rounds-- {
+		for range w.IntN(oneOf(w, 12, 40)) {
 			w.act()
 		}
 		if w.oneIn(10) {
@@ -326,7 +326,7 @@ func (w *whim) someState() []byte {
 
 // someMessage is an event and a request to the door at once.
 func (w *whim) someMessage() []byte {
-	size := oneOf(w, 1, 1, 2000)
+	size := oneOf(w, 1, 1, 1, 1, 2000, 2000, 40_000)
 	if w.oneIn(40) {
 		size = 1<<20 + 1<<18
 	}
