@@ -187,10 +187,19 @@ func (n *Node) settle(copies []*Copy) {
 	x.held.release()
 	settlings.Put(x)
 	for _, cp := range again {
-		if taken, err := cp.outlet().Deliver([]*Copy{cp}); taken == 0 {
-			cp.refuse(err)
-			n.settle([]*Copy{cp})
+		if cp.Hop().IsName() { // the outlet of a name space: who settles may be within its order
+			n.inTurn(func() { n.deliverAgain(cp) })
+		} else {
+			n.deliverAgain(cp)
 		}
+	}
+}
+
+// deliverAgain hands a copy that came back to the outlet that it has now.
+func (n *Node) deliverAgain(cp *Copy) {
+	if taken, err := cp.outlet().Deliver([]*Copy{cp}); taken == 0 {
+		cp.refuse(err)
+		n.settle([]*Copy{cp})
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/events"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -401,5 +402,35 @@ func (w *whim) transfer(s *whimSession, l *whimLink) {
 			l.rest = nil
 		}
 		t = wire.Transfer{Handle: l.Handle}
+	}
+}
+
+// Who hands an event to a connection may be left to pass on what that has just released, and holds the lock of the events' order.
+func TestAReleasedCopyGoesOnToEventsWhileEventsGoOut(t *testing.T) {
+	r := startForWhims(t, "null", time.Minute)
+	r.rows(row{"job", "route:worker", pick(routetable.PickFirst)}, row{"job", "event:req/Undone", pick(routetable.PickFirst)})
+	event := &wire.Message{Data: [][]byte{[]byte(`{"data":{}}`)}}
+	worker := r.recv("worker")
+	worker.conn.Do(func() {
+		s := worker.link.Session()
+		s.Attach(engine.AttachOptions{Name: "news", Role: engine.RoleReceiver, SenderMode: engine.SenderSettled, Credit: 1 << 30,
+			Source: &wire.Source{Address: "event:req/News", HasAddress: true}, Target: &wire.Target{}})
+	})
+	worker.credit(1 << 30)
+	jobs, news := r.send("job"), r.send("event:req/News")
+	for i := range 100 {
+		job := jobs.put(event, false)
+		a := worker.message(i)
+		worker.conn.Do(func() {
+			a.d.Settle(isReleased)
+			for range 400 { // a read in several parts
+				l, _ := worker.link.Session().Attach(engine.AttachOptions{Name: fmt.Sprintf("%200d", rand.Int()), Role: engine.RoleSender})
+				l.Detach(nil)
+			}
+		})
+		news.put(event, true)
+		if got := jobs.outcome(job); got != "accepted" {
+			t.Fatal(got)
+		}
 	}
 }
