@@ -188,6 +188,7 @@ func TestASlowReceiverRecovers(t *testing.T) {
 	quick := r.quick("A")
 	r.flood("", "A", true, 4_000)
 	r.until("the quick one has all", func() bool { return quick.Load() == 4_000 })
+	r.until("what does not wait is counted", func() bool { return r.counter("droppedBusy")+uint64(r.waiting()) == 4_000 })
 	dropped := r.counter("droppedBusy")
 	if dropped == 0 {
 		t.Error("nothing was dropped")
