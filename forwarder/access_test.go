@@ -598,8 +598,10 @@ func TestListsHoldForWhatTheNextNodeGoesBy(t *testing.T) {
 	next := start(t, forwarder.Options{}, "* --> null")
 	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t,
 		users.User{Name: "eve", Send: []string{"far", "near", "fine"}}, users.User{Name: "bob"},
-	)}}, "far --> "+next.url, "near --> null", "at/* --> "+next.url+"/$1")
+	)}}, "far --> "+next.url, "near --> null", "at/* --> "+next.url+"/$1", "news --> event:req/E")
+	r.node.Handle("event", &pens{map[string]*pen{"req/E": {}}})
 	for _, c := range []struct{ user, target, to, want string }{
+		{"bob", "news", "topic:t", forbidden},
 		{"eve", "far", "", ""}, {"eve", "far", "fine", ""}, {"eve", "far", "amqp://h/fine", ""}, {"eve", "near", "secret", ""},
 		{"eve", "far", "secret", forbidden}, {"eve", "far", "amqp://h/secret", forbidden},
 		{"bob", "far", "secret", ""}, {"bob", "far", "topic:t", forbidden}, {"bob", "far", "amqp://h/topic:t", forbidden},
@@ -666,5 +668,26 @@ func TestAnswersOfTheDoorGoOnlyWhereTheClientMayName(t *testing.T) {
 	err = s.Send(within(t), &amqp.Message{Format: 1, Properties: &amqp.MessageProperties{ReplyTo: new("secret")}, Value: "x"}, nil)
 	if got := conditionOf(err); got != "amqp:not-implemented" {
 		t.Errorf("of another format, whose reply-to is not looked at: got %q", got)
+	}
+}
+
+func TestAPlaceThatTurnsUsAwayIsNotBack(t *testing.T) {
+	full := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Connections: 1}}})
+	full.session()
+	if free := start(t, forwarder.Options{}); forwarder.Reachable(within(t), full.hop) || !forwarder.Reachable(within(t), free.hop) {
+		t.Error("want the one with room reachable, and the full one not")
+	}
+}
+
+func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
+	r := start(t, forwarder.Options{}, "far --> "+start(t, forwarder.Options{}, "far --> null").url)
+	session := r.session()
+	for i := range 400 {
+		if err := mustSender(t, session, fmt.Sprint("t", i)).Send(within(t), message("far", "x"), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := r.node.Lines(); got < 150 || got > 255 {
+		t.Errorf("got %d links, want most of 255", got)
 	}
 }

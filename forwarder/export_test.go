@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,8 +9,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// Reachable tells whether a hop would go back to a place.
+func Reachable(ctx context.Context, address string) bool {
+	return reachable(ctx, amqp.DialOptions{Address: address, Engine: engine.Config{ContainerID: "visitor"}}, nil)
+}
 
 // Lines is the number of lines to dialled hops.
 func (n *Node) Lines() int {

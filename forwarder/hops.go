@@ -168,7 +168,8 @@ func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bo
 	}
 	c.Close(nil)
 	<-c.Done()
-	return true
+	_, refused := errors.AsType[*engine.ConnectionError](c.Err()) // AMQP refuses by an open and a close
+	return !refused
 }
 
 // visitor is a connection that only looks whether it is let in.

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -53,9 +54,12 @@ type peer struct {
 
 type lineKey struct {
 	target string
-	noName bool   // null target
-	lane   string // where noName: the target of the links that the messages came by
+	noName bool  // null target
+	lane   uint8 // where noName: by the target of the links that the messages came by
 }
+
+// maxLanes bounds the links to one anonymous terminus: clients choose their targets.
+const maxLanes = 255
 
 // idlePeer is how long a connection to a peer is kept without traffic.
 const idlePeer = 5 * time.Minute
@@ -86,7 +90,7 @@ func (n *Node) lineFor(hop *routetable.Hop, k lineKey) *line {
 }
 
 // keyTo tells by which line the link's messages go to a hop. A hop without a name leads to the peer's anonymous terminus, where each message's
-// own address counts; for a message that has none, to a target named as it was routed here. Senders of different targets share no link to
+// own address counts; for a message that has none, to a target named as it was routed here. Senders of different targets seldom share a link to
 // the anonymous terminus: a slow receiver behind it, or a large message, would hold up them all.
 func (l *inlink) keyTo(hop *routetable.Hop, routed string, hasTo bool) lineKey {
 	switch {
@@ -94,8 +98,8 @@ func (l *inlink) keyTo(hop *routetable.Hop, routed string, hasTo bool) lineKey {
 		return lineKey{target: hop.Name}
 	case !hasTo:
 		return lineKey{target: routed}
-	case l.c.isClient:
-		return lineKey{noName: true, lane: l.target}
+	case l.c.isClient && l.hasTarget:
+		return lineKey{noName: true, lane: uint8(1 + crc32.ChecksumIEEE([]byte(l.target))%maxLanes)}
 	}
 	return lineKey{noName: true}
 }

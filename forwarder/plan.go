@@ -43,7 +43,7 @@ type plan struct {
 
 	address string // the name that was looked up and found
 
-	onward bool     // some hop is dialled by its address, and may look the message up afresh
+	onward bool     // some hop is dialled by its address, or is a space that may lead to one: the message may be looked up afresh
 	chosen []string // targets at such hops that are the door or of a scheme, by the sender's choice and not by a row's
 
 	roots  []int32 // the groups of the first lookup
@@ -507,7 +507,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		if t.outlet, _ = b.n.owned(m.Hop.Text, b.inside); t.outlet == nil {
 			return b.name(t, used, depth)
 		}
-		b.p.foreign = true
+		b.p.foreign, b.p.onward = true, true
 	default:
 		if s := b.n.schemes[m.Hop.Scheme]; s != nil {
 			name := b.p.address
