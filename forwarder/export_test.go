@@ -173,3 +173,14 @@ func (n *Node) Kept() map[string]int {
 	maps.DeleteFunc(kept, func(_ string, count int) bool { return count == 0 })
 	return kept
 }
+
+// QueueLengths tells how many copies wait, by the id of each receiver.
+func (n *Node) QueueLengths() map[uint64]int32 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	lengths := map[uint64]int32{}
+	for _, r := range n.receivers {
+		lengths[r.id] = r.queued.Load()
+	}
+	return lengths
+}

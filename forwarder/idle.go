@@ -13,6 +13,7 @@ func (ln *line) yield(out []*Copy) []*Copy {
 	if ln.stuckAt == 0 || !ln.tells() {
 		return out
 	}
+	ln.idles.Store(true)
 	left := (ln.queue.n + 1) / 2
 	return ln.takeOut(out, func(cp *Copy) bool {
 		if left == 0 || cp.in.stream != nil || cp.isOrdered() || cp.freeRival() == cp.target {
@@ -24,7 +25,7 @@ func (ln *line) yield(out []*Copy) []*Copy {
 	})
 }
 
-// freeRival is a row that competes with the copy's for the least busy, has not released it, and has nothing queued; where there is none, its own.
+// freeRival is a row that competes with the copy's for the least busy, has not released it, and is free; where there is none, its own.
 func (c *Copy) freeRival() int32 {
 	g := &c.in.plan.groups[c.group]
 	if g.pick != routetable.PickAny || g.balance != routetable.LeastBusy {
@@ -33,12 +34,15 @@ func (c *Copy) freeRival() int32 {
 	own, n := c.planned(), int32(len(g.targets))
 	for i := (c.target + 1) % n; i != c.target; i = (i + 1) % n {
 		t := &g.targets[i]
-		if t.line != nil && t.order == own.order && t.optional == own.optional && c.had().tried&(1<<min(i, 63)) == 0 && t.present() && t.line.queued.Load() == 0 {
+		if t.line != nil && t.order == own.order && t.optional == own.optional && c.had().tried&(1<<min(i, 63)) == 0 && t.line.isFree() {
 			return i
 		}
 	}
 	return c.target
 }
+
+// isFree tells whether the hop has nothing queued, and not because it has yielded it all. From any goroutine.
+func (ln *line) isFree() bool { return ln.Present() && ln.queued.Load() == 0 && !ln.idles.Load() }
 
 // toRival has a copy that was yielded go on; back to its own line, where the rival is not free any more or has a copy. Called under the lock of d.conn.
 func (d *delivery) toRival(c *Copy) {

@@ -1,6 +1,7 @@
 package forwarder_test
 
 import (
+	"maps"
 	"testing"
 	"time"
 
@@ -98,4 +99,27 @@ func TestAMessageExpiresBehindOneThatWaitsForARow(t *testing.T) {
 	if got := s.outcome(s.put(brief, false)); got != "rejected fingerpost:expired" {
 		t.Errorf("got %s", got)
 	}
+}
+
+func TestNothingIsYieldedToAConsumerThatIsStuckItself(t *testing.T) {
+	r := start(t, forwarder.Options{DeliveryTimeout: 1000 * time.Hour})
+	stuck := r.recv("jobs", asQueue)
+	worker, s, tick := r.recv("jobs", asQueue), r.send("jobs"), r.later()
+	for i := range 10 {
+		s.put(body("", 1+i), false)
+	}
+	r.until("all wait", func() bool { return tick() == 10 })
+	worker.credit(9)
+	r.until("the worker has nine", func() bool { return tick() == 1 && worker.arrived() == 9 })
+	r.until("the last has come to rest", func() bool {
+		before := r.node.QueueLengths()
+		for range 6 {
+			if tick(); !maps.Equal(r.node.QueueLengths(), before) {
+				return false
+			}
+		}
+		return true
+	})
+	stuck.credit(1)
+	r.until("who asks again is free again", func() bool { return tick() == 0 && stuck.arrived() == 1 })
 }

@@ -706,6 +706,9 @@ func (c *conn) Flow(l *engine.Link) {
 	case *inlink:
 		x.look()
 	case *receiver:
+		if x.idles.Load() && l.Credit() > 0 {
+			x.idles.Store(false)
+		}
 		x.pump()
 	case *line:
 		if x.refused.Load() && l.Credit() > 0 {

@@ -31,8 +31,9 @@ type line struct {
 	behind   bool        // guarded by mu: it did not take a copy of an order, and its link is to be detached
 	listed   atomic.Bool // of a receiver: on Node.active
 
-	busy atomic.Int32 // copies queued, and sent without an outcome
-	n    *Node
+	busy  atomic.Int32 // copies queued, and sent without an outcome
+	idles atomic.Bool  // of a receiver: it was stuck, and has not asked for more since
+	n     *Node
 
 	// Guarded by mu.
 	published int32  // queue.n, as told last
