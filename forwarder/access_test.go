@@ -691,3 +691,24 @@ func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
 		t.Errorf("got %d links, want most of 255", got)
 	}
 }
+
+// The plan of a sender that paused keeps its line, though a later sender has made another to the same target.
+func TestASenderThatPausedGoesBackToAHopThatRefused(t *testing.T) {
+	open := accessOf(t, users.User{Name: "alice"})
+	first := start(t, forwarder.Options{Access: open}, "q --> null")
+	second := start(t, forwarder.Options{}, "q --> null")
+	r := start(t, forwarder.Options{Hops: forwarder.Hops{TableCredentials: true}})
+	standBy := pick(routetable.PickFirst)
+	r.rows(row{"A", "amqp://alice:s3cret@" + first.hop + "/q", standBy}, row{"A", second.url + "/q", standBy}, row{"B", second.url + "/q", nil})
+	r.verdict(r.sender("B"), message("", "x")) // both peers stay connected, and so plans hold
+	paused := r.sender("A")
+	r.verdict(paused, message("", "x"))
+	r.node.RetireLines()
+	first.node.SetAccess(accessOf(t, users.User{Name: "alice", Send: []string{}}))
+	r.verdict(r.sender("A"), message("", "x"))
+	r.verdict(paused, message("", "x"))
+	first.node.SetAccess(open)
+	r.until("the first is used again", func() bool {
+		return r.verdict(paused, message("", "x")) == "Accepted" && first.counter("received") > 1
+	})
+}

@@ -28,10 +28,14 @@ func (ln *line) check(at int64) {
 	ln.checkOverdue(at)
 	ln.checkOwed()
 	unanswered := ln.unanswered(at)
+	refused := ln.dialled != nil && ln.refused.Load()
+	if refused { // no copy comes that would ask for its link, and its peer may not list it: see enlist
+		ln.attach()
+	}
 	ln.unlock()
 	ln.n.settle(over)
 	setAside(unanswered)
-	if ln.dialled != nil && ln.refused.Load() {
+	if refused {
 		ln.handOver()
 	}
 }

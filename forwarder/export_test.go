@@ -184,3 +184,15 @@ func (n *Node) QueueLengths() map[uint64]int32 {
 	}
 	return lengths
 }
+
+// RetireLines does to the lines of dialled hops what the clock does when nothing has used them for long.
+func (n *Node) RetireLines() {
+	n.mu.Lock()
+	lines := slices.Collect(maps.Keys(n.lines))
+	n.mu.Unlock()
+	for _, ln := range lines {
+		ln.mu.Lock()
+		ln.dialled.retire(ln)
+		ln.unlock()
+	}
+}

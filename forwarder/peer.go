@@ -457,7 +457,7 @@ func (p *peer) tickNeighbour(at int64) {
 func (p *peer) tickLines(at int64) {
 	used := false
 	for _, ln := range p.all() {
-		if ln.busy.Load() > 0 || ln.refused.Load() {
+		if ln.busy.Load() > 0 {
 			ln.attach()
 		}
 		switch {
