@@ -52,6 +52,7 @@ type others struct {
 	mu     sync.Mutex // guards what follows; never held while NATS or the table is asked
 	groups map[string]*group
 	begun  bool            // the stream was there once: groups are taken as they come
+	ending bool            // no group is taken any more
 	seen   map[string]word // by broker
 	echo   time.Time       // when this broker last heard itself
 }

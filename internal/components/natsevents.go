@@ -105,18 +105,19 @@ func (o *others) tooLarge(e *proto.Event) *Failure {
 }
 
 // Outlet finds the outlet of a subject. It is the broker's part of forwarder.Scheme.
-func (o *others) Outlet(hop *routetable.Hop, row *routetable.Route, _ string) forwarder.Outlet {
+func (o *others) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
 	if !strings.HasPrefix(hop.Name, o.b.groupSubjects()) {
 		return nil
 	}
-	return subject{o, hop.Name, o.b.o.Current || row != nil && strings.HasPrefix(row.Origin, "nats:")}
+	_, knockAt := o.servers(hop.Name)
+	return subject{o, hop.Name, len(knockAt) > 0}
 }
 
 // subject is a NATS subject as an outlet. Two that say the same are equal.
 type subject struct {
 	o     *others
 	name  string
-	known bool // who takes it can be found out; not so where an operator's row leads to JetStream
+	known bool // who takes it can be found out; not so where only an operator's row leads to JetStream
 }
 
 // Deliver publishes copies, but none that came by NATS, and none while NATS is away: it would have them later, and whoever waits is to know now.

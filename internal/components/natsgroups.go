@@ -81,7 +81,7 @@ func (o *others) subscribe(g *group, handle func(*nats.Message)) (*nats.Subscrip
 func (o *others) mayTake(g *group) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if g.replicas == 0 || g.taking || g.sub != nil {
+	if g.replicas == 0 || o.ending || g.taking || g.sub != nil {
 		return false
 	}
 	g.taking = true
@@ -91,7 +91,7 @@ func (o *others) mayTake(g *group) bool {
 // taken notes the group's subscription, or that it failed; done is that it need not be tried again.
 func (o *others) taken(g *group, sub *nats.Subscription, err error) (done bool) {
 	o.mu.Lock()
-	gone := g.replicas == 0 || o.b.ctx.Err() != nil
+	gone := g.replicas == 0 || o.ending || o.b.ctx.Err() != nil
 	if done = gone || err == nil; done {
 		g.taking = false
 	}
@@ -131,12 +131,18 @@ func (o *others) leave(id proto.Component) {
 	}
 }
 
+// stopAll takes the events of no group any more.
 func (o *others) stopAll() {
+	var stop []*nats.Subscription
 	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.ending = true
 	for _, g := range o.groups {
 		if g.sub != nil {
-			g.sub.Stop()
+			stop = append(stop, g.sub)
 		}
+	}
+	o.mu.Unlock()
+	for _, s := range stop {
+		s.Stop()
 	}
 }

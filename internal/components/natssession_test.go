@@ -103,3 +103,24 @@ func TestDrain(t *testing.T) {
 	}
 	<-ended
 }
+
+func TestABrokerThatDrainsTakesNoGroupAgain(t *testing.T) {
+	x := together(t, 1, Options{})[0]
+	x.b.Drain(t.Context())
+	if x.b.others.mayTake(&group{replicas: 1}) {
+		t.Error("it would subscribe")
+	}
+}
+
+// Else an event would be published once for each.
+func TestRowsToOneSubjectHaveOneOutlet(t *testing.T) {
+	list := together(t, 2, Options{})
+	list[1].connect(frontend)
+	list[0].knows("hello/frontend@aaaaaaa", 1)
+	learned := list[0].core.Table().Lookup("comp:hello/frontend@aaaaaaa")[0].Matches[0]
+	written := *learned.Route
+	written.Origin = "operator"
+	if o := list[0].b.others; o.Outlet(learned.Hop, learned.Route, "") != o.Outlet(learned.Hop, &written, "") {
+		t.Error("got two outlets")
+	}
+}
