@@ -214,8 +214,7 @@ var deliveries = sync.Pool{New: func() any { return newMemory() }}
 // bigBuffers are buffers for payloads of more than maxKeptBuffer and at most maxBigBuffer bytes.
 var bigBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// maxBigBuffer leaves room for what append makes of the largest message that does not cut through.
-const maxBigBuffer = streamFrom * 3 / 2
+const maxBigBuffer = 1 << 20
 
 // bigBuffer gives an empty buffer with room for n bytes.
 func bigBuffer(n int) []byte {
