@@ -273,7 +273,7 @@ func TestCreditComesBack(t *testing.T) {
 			for range 20 {
 				fill.put(body("X", 10), false)
 			}
-			r.until("they wait", func() bool { return r.counter("received") == 20 })
+			r.until("they wait", func() bool { return r.counter("received") == 20 && r.waiting() == 20 })
 			r.rows(row{"A", "route:X", nil})
 			s := r.send("A")
 			if n := s.credits(); n != 0 {
