@@ -320,7 +320,7 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 		n.direct(p, l, to, hasTo)
 		return p
 	}
-	b := planner{n: n, s: s, p: p, from: l, inside: l.inside, own: l.own, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
+	b := planner{n: n, s: s, p: p, from: l, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
 	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 	b.conclude()
 	p.refuses = p.problem != "" && !p.tapsOnly
@@ -375,8 +375,6 @@ type planner struct {
 	p        *plan
 	from     *inlink
 	hasTo    bool
-	inside   string // the space that the message comes from inside of
-	own      string // the scheme of its adapter's hops
 	property func(string) (string, bool)
 
 	all      map[Outlet]*planTarget // targets of all groups that get a copy in any case: one for each distinct hop
@@ -504,7 +502,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			b.p.noteTarget(m.Hop.Name, m.Route.Address)
 		}
 	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":
-		if t.outlet, _ = b.n.owned(m.Hop.Text, b.inside); t.outlet == nil {
+		if t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inside); t.outlet == nil {
 			return b.name(t, used, depth)
 		}
 		b.p.foreign, b.p.onward = true, true
@@ -540,7 +538,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 // neighbour gives the line to a hop that is one, nil for others. What its own adapter sends goes by its outlet.
 func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *line {
 	x, ok := s.(Neighbourly)
-	if !ok || b.own == hop.Scheme {
+	if !ok || b.from.own == hop.Scheme {
 		return nil
 	}
 	nb, lookedUp := x.Neighbour(hop, name)

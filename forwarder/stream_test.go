@@ -642,40 +642,33 @@ func streams(t *testing.T, script []byte) {
 }
 
 func TestTheTimeoutOfACopyBeginsWhenALargeMessageHasLeft(t *testing.T) {
-	r := start(t, patient)
-	to := r.recv("q")
-	to.credit(1)
-	x := r.send("q").begin(large("", 3*mib), false, 2*mib)
-	to.has(mib)
-	r.send("q").begin(body("", 10), false, mib)
-	r.until("the small message waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
-	late := time.Now().Add(patient.DeliveryTimeout)
-	if r.node.CheckReceivers(late) != 1 {
-		t.Fatal("it is given up while the large one is on its way")
-	}
-	x.rest()
-	to.accept(to.message(0))
-	if r.node.CheckReceivers(late) != 1 {
-		t.Fatal("it is given up as soon as the large one has left")
-	}
-	if r.node.CheckReceivers(time.Now().Add(patient.DeliveryTimeout)) != 0 {
-		t.Error("it still waits a whole timeout later")
-	}
-}
-
-func TestTheTimeoutOfACopyBeginsWhenALargeMessageIsTakenBack(t *testing.T) {
-	r := start(t, patient)
-	to := r.recv("q")
-	to.credit(1)
-	x := r.send("q").begin(large("", 3*mib), false, 2*mib)
-	to.has(mib)
-	r.send("q").begin(body("", 10), false, mib)
-	r.until("the small message waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
-	late := time.Now().Add(patient.DeliveryTimeout)
-	x.abort()
-	to.until("the abort", func() bool { return to.aborted > 0 })
-	if r.node.CheckReceivers(late) != 1 {
-		t.Error("it is given up as soon as the large one is gone")
+	for _, how := range []string{"whole", "taken back"} {
+		t.Run(how, func(t *testing.T) {
+			r := start(t, patient)
+			to := r.recv("q")
+			to.credit(1)
+			x := r.send("q").begin(large("", 3*mib), false, 2*mib)
+			to.has(mib)
+			r.send("q").begin(body("", 10), false, mib)
+			r.until("the small message waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
+			late := time.Now().Add(patient.DeliveryTimeout)
+			if r.node.CheckReceivers(late) != 1 {
+				t.Fatal("it is given up while the large one is on its way")
+			}
+			if how == "whole" {
+				x.rest()
+				to.accept(to.message(0))
+			} else {
+				x.abort()
+				to.until("the abort", func() bool { return to.aborted > 0 })
+			}
+			if r.node.CheckReceivers(late) != 1 {
+				t.Fatal("it is given up as soon as the large one has left")
+			}
+			if r.node.CheckReceivers(time.Now().Add(patient.DeliveryTimeout)) != 0 {
+				t.Error("it still waits a whole timeout later")
+			}
+		})
 	}
 }
 

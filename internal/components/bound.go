@@ -203,6 +203,7 @@ type released struct {
 
 // releasedApp is a release, and what became of it.
 type releasedApp struct {
+	Release
 	at  Cause
 	in  *bound
 	err error // why it is left out; in may be nil then
@@ -231,7 +232,7 @@ func (o *Objects) release(bind func(contextKey) (*bound, error)) *released {
 				err = fmt.Errorf("AppDeployment %q is not available", name)
 			}
 			at := Cause{Kind: "VirtualEnvironment", Name: ve, Path: "$.spec.release.apps." + app, Value: name}
-			r.apps["release/"+ve+"/"+app] = releasedApp{at, b, err}
+			r.apps["release/"+ve+"/"+app] = releasedApp{x, at, b, err}
 			if err != nil {
 				r.problems = append(r.problems, Problem{[]Cause{at}, err.Error(), "ReleaseInvalid"})
 				continue

@@ -61,7 +61,7 @@ func (s natsSender) answer(e *proto.Event, f *Failure) {
 // offer offers the event to another broker, where there may be one and it was not to too many.
 func (s natsSender) offer(e *proto.Event, f *Failure) bool {
 	switch {
-	case s.m.Tries > 0 && s.m.Tries < maxTries && s.o.b.hasRows(e):
+	case s.m.Tries > 0 && s.m.Tries < maxTries && s.o.b.hasRows(&e.Target):
 		s.m.Done(false)
 		return true
 	case s.o.b.o.Current && s.m.Header(again[0]) == "" && strings.HasPrefix(s.m.Subject, currentSubjects):
@@ -83,9 +83,9 @@ func (s natsSender) refuse(e *proto.Event, f *Failure) {
 	s.o.publish(brokerSubjects+e.Source.BrokerID, s.o.b.errorEvent(e, f))
 }
 
-// hasRows tells whether others serve the target of an event.
-func (b *Broker) hasRows(e *proto.Event) bool {
-	return len(b.core.Table().Snapshot().LookupInto(nil, "comp:"+e.Target.Address(), nil)) > 0
+// hasRows tells whether a row leads to a replica of a component, here or at another broker.
+func (b *Broker) hasRows(c *proto.Component) bool {
+	return len(b.core.Table().Snapshot().LookupInto(nil, "comp:"+c.Address(), nil)) > 0
 }
 
 // publish publishes a response; one that is too large becomes an error that says so.

@@ -16,11 +16,11 @@ func (b *Broker) withReleases(s *situation, list []Object) []Object {
 	for name, app := range s.released.apps {
 		i := slices.IndexFunc(list, func(o Object) bool { return o.Name == name })
 		if i < 0 {
-			environment, origin := app.at.Name, "file"
-			if s.held["virtualEnvironment/"+environment] != "" {
+			origin := "file"
+			if s.held["virtualEnvironment/"+app.at.Name] != "" {
 				origin = routetable.OriginOperator
 			}
-			text, _ := yaml.Marshal(s.objects.releasesOf(environment)[strings.TrimPrefix(name, "release/"+environment+"/")]) // two texts
+			text, _ := yaml.Marshal(app.Release) // texts are never refused
 			i, list = len(list), append(list, Object{Name: name, Origin: origin, Text: string(text)})
 		}
 		if app.err != nil {
@@ -40,10 +40,9 @@ func (b *Broker) absent(app releasedApp) (addresses []string) {
 	if app.err != nil {
 		return nil
 	}
-	table := b.core.Table().Snapshot()
 	for _, name := range sortedKeys(app.in.d.Components) {
 		c := proto.Component{App: app.in.app, Name: cleanName(name), Hash: app.in.d.Components[name].Hash}
-		if len(table.LookupInto(nil, "comp:"+c.Address(), nil)) == 0 {
+		if !b.hasRows(&c) {
 			addresses = append(addresses, c.Address())
 		}
 	}
