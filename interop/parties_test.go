@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 )
 
 // openRaw connects, opens and begins a session, without a test that it could end.
@@ -324,7 +326,7 @@ type daemon struct {
 // startDaemon runs a router; it ends with the test.
 func startDaemon(t testing.TB, program, name, file string, more ...string) *daemon {
 	t.Helper()
-	d := &daemon{program: program, args: append([]string{"--name", name, "--table", file}, more...), addr: "127.0.0.1:0"}
+	d := &daemon{program: program, args: append([]string{"--name", name, "--table", file}, more...), addr: ports.Reserve(t)}
 	if err := d.start(); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/messenger"
 )
 
@@ -326,7 +327,7 @@ func TestTwoClientsWithOneContainerID(t *testing.T) {
 func TestRepliesAfterTheMiddleIsKilled(t *testing.T) {
 	end := startRouter(t, "C", "")
 	answerBy(t, rhea, end.url(), "NAME")
-	middle := startRouter(t, "B", rows("NAME", end.url()))
+	middle := startRouterOn(t, "B", ports.Reserve(t), rows("NAME", end.url()))
 	first := startRouter(t, "A", rows("NAME", middle.url()))
 	requestByGo(t, first, "NAME", 3)
 	middle.kill()
