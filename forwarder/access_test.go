@@ -334,11 +334,11 @@ func TestAStormOfConnections(t *testing.T) {
 			t.Fatal(got)
 		}
 	}
-	r.until("many were refused", func() bool { return r.node.Counters()["connectionsRefused"] >= storm-limit-100 })
+	r.until("all are taken or refused", func() bool { return int(r.counter("connectionsRefused")) >= len(conns)-(limit-1) })
 	for c := range conns {
 		c.Close()
 	}
-	r.until("they are gone", func() bool { return r.node.Counters()["connections"] == 1 })
+	r.until("they are gone", func() bool { return r.counter("connections") == 1 && r.node.Sockets() == 1 })
 	mustSender(t, r.session(), "a")
 }
 

@@ -29,6 +29,9 @@ func (n *Node) Lines() int {
 // Peers is the number of peers that the node keeps.
 func (n *Node) Peers() int { return n.peerCount() }
 
+// Sockets is the number of clients' sockets that count against the limit.
+func (n *Node) Sockets() int64 { return n.sockets.Load() }
+
 // Plans is how many plans were made.
 func (n *Node) Plans() uint64 { return n.count.plans.Load() }
 
