@@ -8,6 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/socket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -78,9 +79,10 @@ func (m *Message) keep() {
 		return
 	}
 	if len(m.Payload) > maxKeptBuffer {
-		m.buf = bigBuffer(len(m.Payload))
+		m.buf = appendBig(nil, m.Payload)
+	} else {
+		m.buf = append(m.buf[:0], m.Payload...)
 	}
-	m.buf = append(m.buf[:0], m.Payload...)
 	m.Payload, m.owned = m.buf, true
 }
 
@@ -211,23 +213,21 @@ type delivery struct {
 // deliveries holds chains of free deliveries.
 var deliveries = sync.Pool{New: func() any { return newMemory() }}
 
-// bigBuffers are buffers for payloads of more than maxKeptBuffer and at most maxBigBuffer bytes.
-var bigBuffers = sync.Pool{New: func() any { return new([]byte) }}
-
-const maxBigBuffer = 1 << 20
-
-// bigBuffer gives an empty buffer with room for n bytes.
-func bigBuffer(n int) []byte {
-	b := *bigBuffers.Get().(*[]byte)
-	if cap(b) < n {
-		b = make([]byte, 0, max(n, 4*maxKeptBuffer))
+// appendBig is append for payloads of more than maxKeptBuffer bytes, in memory that is used again: b is nil, or what it gave before.
+func appendBig(b, p []byte) []byte {
+	if n := len(b) + len(p); n > cap(b) {
+		old := b
+		b = append((*socket.Get(n))[:0], old...)
+		putBig(old)
 	}
-	return b[:0]
+	return append(b, p...)
 }
 
-func putBigBuffer(b []byte) {
-	if c := cap(b); c > maxKeptBuffer && c <= maxBigBuffer {
-		bigBuffers.Put(&b)
+// putBig takes back what appendBig gave.
+func putBig(b []byte) {
+	if cap(b) > 0 {
+		whole := b[:cap(b)]
+		socket.Put(&whole)
 	}
 }
 
@@ -275,7 +275,7 @@ func (d *delivery) recycle() {
 	}
 	d.serial.Add(1)
 	if cap(d.buf) > maxKeptBuffer {
-		putBigBuffer(d.buf)
+		putBig(d.buf)
 		d.buf = nil
 	}
 	d.Message.reset()

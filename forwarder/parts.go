@@ -12,7 +12,6 @@ func (c *conn) firstPart(l *inlink, in *engine.InDelivery, payload []byte) {
 	c.pickUp()
 	l.stream = nil
 	if len(payload) > streamFrom {
-		l.parts = bigBuffer(2 * len(payload))
 		c.part(l, in, payload, false)
 		return
 	}
@@ -39,7 +38,7 @@ func (c *conn) nextPart(l *inlink, in *engine.InDelivery, payload []byte, last b
 // pickUp copies the part that lies in the reader's buffer. Called under the lock.
 func (c *conn) pickUp() {
 	if l := c.lying; l != nil {
-		l.parts = append(bigBuffer(2*len(l.lies)), l.lies...)
+		l.parts = appendBig(nil, l.lies)
 		c.lying, l.lies = nil, nil
 	}
 }

@@ -115,7 +115,7 @@ func (c *conn) part(l *inlink, in *engine.InDelivery, payload []byte, last bool)
 		s.take(in, payload, last)
 		return
 	}
-	l.parts = append(l.parts, payload...)
+	l.parts = appendBig(l.parts, payload)
 	switch {
 	case last:
 		parts := l.parts
