@@ -569,19 +569,12 @@ func (c *conn) Aborted(d *engine.InDelivery) {
 	l.look()
 }
 
-// RemoteSettled: the sender does not wait for the outcome. Receivers that have the message are told so.
+// RemoteSettled: the sender does not wait for the outcome.
 func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 	d, ok := in.Context.(*delivery)
 	forget(in)
-	if !ok || d.plan == nil || d.answered {
-		return
-	}
-	for i := range d.copies {
-		if cp := &d.copies[i]; !cp.over && cp.planned().line != nil {
-			d.pending++
-			w := c.toDo()
-			w.settled = append(w.settled, settledFirst{cp, cp.planned().line})
-		}
+	if ok {
+		d.settledFirst()
 	}
 }
 
@@ -659,7 +652,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 	if t != nil && cp.timed { // its time with the receiver begins
 		cp.answerBy = c.clock() + int64(c.n.options.FanOutTimeout)
 	}
-	if d.Link() == nil || cp.in.Settled && cp.line.settlesEarly(cp) {
+	if d.Link() == nil || cp.in.wantsNoOutcome() && cp.line.settlesEarly(cp) {
 		cp.line.over(cp, Outcome{Kind: wire.Accepted})
 	}
 }

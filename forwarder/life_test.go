@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -194,6 +195,24 @@ func TestASenderThatSettlesFirst(t *testing.T) {
 	}
 	for _, h := range []*hand{a, b} {
 		h.until("all are settled", func() bool { return h.settled == 20 })
+	}
+}
+
+func TestASenderThatSettlesWhatStillWaits(t *testing.T) {
+	for _, size := range []int{10, mib / 2, 2 * mib} {
+		r := start(t, patient, "mark --> null")
+		mixed, unsettled := r.recv("A"), r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
+		s := r.send("")
+		x := s.begin(body("A", size), false, 3*mib).d
+		s.until("it has left", func() bool { return s.link.Whole(&x.out) })
+		s.conn.Do(func() { x.out.Settle() })
+		s.outcome(s.put(body("mark", 1), false))
+		mixed.credit(1)
+		unsettled.credit(1)
+		if !mixed.message(0).settled {
+			t.Errorf("%d bytes: it came unsettled", size)
+		}
+		unsettled.until("it is settled", func() bool { return unsettled.settled == 1 })
 	}
 }
 

@@ -356,7 +356,7 @@ func (ln *line) offer(cp *Copy) bool {
 		ln.over(cp, tooLarge())
 		return true
 	}
-	settled := m.Settled
+	settled := m.wantsNoOutcome()
 	switch l.SenderMode() {
 	case engine.SenderSettled:
 		settled = true
@@ -388,20 +388,9 @@ func (ln *line) handed(cp *Copy, settled bool, r engine.SendResult) bool {
 		ln.follower.began(cp.in.Tag(), settled, r)
 	}
 	ln.began(cp, settled)
-	if r == engine.Complete && (settled || cp.in.Settled && ln.settlesEarly(cp)) {
+	if r == engine.Complete && (settled || cp.in.wantsNoOutcome() && ln.settlesEarly(cp)) {
 		ln.over(cp, Outcome{Kind: wire.Accepted})
 	}
-	return true
-}
-
-// settlesEarly settles a copy of a pre-settled fan-out that has left unsettled, as its receiver asks, where that receiver holds a quarter of the
-// sender's credit: waiting for its answers would slow the others. It tells whether it did. In mode second the receiver speaks first.
-func (ln *line) settlesEarly(cp *Copy) bool {
-	from := cp.in.link
-	if !cp.timed || from == nil || from.inlet || ln.l.ReceiverMode() == engine.ReceiverSecond || ln.busy.Load()+ln.arriving <= from.window.Load()/4 {
-		return false
-	}
-	cp.out.Settle()
 	return true
 }
 

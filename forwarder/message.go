@@ -30,6 +30,8 @@ type Message struct {
 	ttl   uint32 // of the header, milliseconds; 0 none
 	tries uint32 // of the header: how often it was sent before
 
+	settledLate atomic.Bool // the sender has settled it after sending: it wants no outcome any more
+
 	urgent int8 // by how much its priority is above the default; below it, negative
 
 	scan wire.Sections
@@ -294,6 +296,9 @@ func (m *Message) reset() {
 	m.Payload, m.stream = nil, nil
 	m.Settled, m.owned, m.marked, m.first = false, false, false, false
 	m.Format, m.born, m.until, m.ttl, m.tries, m.urgent = 0, 0, 0, 0, 0, 0
+	if m.settledLate.Load() {
+		m.settledLate.Store(false)
+	}
 	if x := m.more; x != nil {
 		*x = more{head: x.head[:0], plain: x.plain[:0]}
 	}

@@ -415,16 +415,18 @@ func TestATapThatNeverAnswersHoldsNoMoreThanTheHardLimit(t *testing.T) {
 }
 
 func TestAReceiverThatAsksForUnsettledHoldsUpNoPreSettledFanOut(t *testing.T) {
-	r := start(t, forwarder.Options{LinkCredit: 40})
-	quick := r.quick("A")
-	mute := r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
-	mute.credit(1000)
-	s := r.send("A")
-	for range 200 {
-		s.put(body("", 10), true)
+	for _, mode := range []func(*engine.AttachOptions){func(*engine.AttachOptions) {}, modeSecond} {
+		r := start(t, forwarder.Options{LinkCredit: 40})
+		quick := r.quick("A")
+		mute := r.recv("A", mode, func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
+		mute.credit(1000)
+		s := r.send("A")
+		for range 200 {
+			s.put(body("", 10), true)
+		}
+		mute.message(199)
+		r.until("the other has all", func() bool { return quick.Load() == 200 })
 	}
-	mute.message(199)
-	r.until("the other has all", func() bool { return quick.Load() == 200 })
 }
 
 func TestNoFanOutHoldsUpAnAddressOfItsFirstHop(t *testing.T) {

@@ -39,7 +39,8 @@ type work struct {
 	wake   []*inlink
 
 	progress []progress
-	settled  []settledFirst
+	settled  map[*line]struct{} // with copies whose senders have settled them
+	eased    []copyRef          // of fan-outs, that are not to count any more
 	streams  []*stream
 }
 
@@ -49,17 +50,11 @@ type progress struct {
 	state []byte
 }
 
-// settledFirst is a copy whose sender has settled it. It counts as pending until that is passed on.
-type settledFirst struct {
-	copy *Copy
-	line *line
-}
-
 var works = sync.Pool{New: func() any { return &work{} }}
 
 // Run settles the copies with the connections that they came from.
 func (w *work) Run() {
-	if w.progress != nil || w.settled != nil {
+	if w.progress != nil || w.settled != nil || w.eased != nil {
 		w.passOn()
 	}
 	w.countOff()
@@ -101,31 +96,11 @@ func (w *work) passOn() {
 		}
 		p.conn.release()
 	}
-	for _, s := range w.settled {
-		s.line.settledFirst(s.copy)
-		d := s.copy.in
-		from := d.conn
-		from.lock()
-		if d.pending--; d.pending == 0 && d.answered {
-			d.recycle()
-		}
-		from.release()
+	for ln := range w.settled {
+		ln.settledFirst()
 	}
-	w.progress, w.settled = nil, nil
-}
-
-// settledFirst settles a copy that its receiver has and has not answered: the sender wants no answer any more.
-func (ln *line) settledFirst(cp *Copy) {
-	ln.mu.Lock()
-	there := false
-	if ln.l != nil {
-		ln.l.Unsettled(func(d *engine.OutDelivery) { there = there || d.Context == any(cp) })
-	}
-	if there && ln.l.Whole(&cp.out) {
-		cp.out.Settle()
-		ln.over(cp, Outcome{Kind: wire.Accepted})
-	}
-	ln.unlock()
+	w.n.easeQueued(w.eased, nil, 0)
+	w.progress, w.settled, w.eased = nil, nil, nil
 }
 
 // toDo is the work that the lock's holder leaves.

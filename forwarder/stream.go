@@ -141,8 +141,9 @@ func (s *stream) take(in *engine.InDelivery, payload []byte, last bool) {
 	if last {
 		s.arrived = true
 		s.over()
-		if in.Settled {
+		if in.Settled && !d.Settled {
 			d.in = nil
+			d.settledFirst()
 		}
 	} else {
 		s.c.rewindow(s.session)

@@ -1,0 +1,64 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Copies that go unsettled though nobody waits for their outcome: their sender has settled since (part 2, 2.6.12), or their receiver takes
+// nothing pre-settled.
+
+// wantsNoOutcome tells whether the sender has settled the message, with it or since. From any goroutine.
+func (m *Message) wantsNoOutcome() bool { return m.Settled || m.settledLate.Load() }
+
+// settledFirst passes on that the sender has settled: to receivers that have the message now, to others when they get it. Called under the lock
+// of d.conn.
+func (d *delivery) settledFirst() {
+	d.settledLate.Store(true)
+	for i := range d.copies {
+		if cp := &d.copies[i]; !cp.over && cp.planned().line != nil {
+			w := d.conn.toDo()
+			if w.settled == nil {
+				w.settled = map[*line]struct{}{}
+			}
+			w.settled[cp.planned().line] = struct{}{}
+		}
+	}
+}
+
+// settledFirst settles the copies with the receiver whose senders have settled. Called without a lock.
+func (ln *line) settledFirst() {
+	ln.mu.Lock()
+	defer ln.unlock()
+	if ln.l == nil {
+		return
+	}
+	var settled []*Copy
+	ln.l.Unsettled(func(d *engine.OutDelivery) {
+		if cp, ok := d.Context.(*Copy); ok && cp.in.settledLate.Load() && ln.l.Whole(d) {
+			settled = append(settled, cp)
+		}
+	})
+	for _, cp := range settled {
+		cp.out.Settle()
+		ln.over(cp, Outcome{Kind: wire.Accepted})
+	}
+}
+
+// settlesEarly settles such a copy when all of it has left, and tells whether it did. One of a pre-settled message is left to its receiver, unless that holds
+// a quarter of the credit of a fan-out: waiting for its answers would slow the others. Called under the lock.
+func (ln *line) settlesEarly(cp *Copy) bool {
+	if from := cp.in.link; cp.in.Settled {
+		if !cp.timed || from == nil || from.inlet || ln.busy.Load()+ln.arriving <= from.window.Load()/4 {
+			return false
+		}
+		if ln.l.ReceiverMode() == engine.ReceiverSecond { // it speaks first, but is not waited for: checkOwed bounds what it holds
+			cp.droppable = true
+			w := ln.c.toDo()
+			w.eased = append(w.eased, refTo(cp))
+			return false
+		}
+	}
+	cp.out.Settle()
+	return true
+}
