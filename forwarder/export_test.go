@@ -32,6 +32,12 @@ func (n *Node) Peers() int { return n.peerCount() }
 // Sockets is the number of clients' sockets that count against the limit.
 func (n *Node) Sockets() int64 { return n.sockets.Load() }
 
+// FillPlans has the node be as if other links kept all the plans that they may, until undo is called.
+func (n *Node) FillPlans() (undo func()) {
+	n.kept.Add(allPlans)
+	return func() { n.kept.Add(-allPlans) }
+}
+
 // Plans is how many plans were made.
 func (n *Node) Plans() uint64 { return n.count.plans.Load() }
 
@@ -162,7 +168,7 @@ func (n *Node) Tick() { n.inTurn(func() { n.tick(now()) }) }
 
 // Kept counts what the node keeps for connections and links, by kind; kinds of which it keeps none are left out.
 func (n *Node) Kept() map[string]int {
-	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches()}
+	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches(), "plans": int(n.kept.Load())}
 	for class, links := range n.Stats().Links {
 		kept["links: "+class] = int(links)
 	}

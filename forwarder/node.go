@@ -123,6 +123,7 @@ type Node struct {
 	count   counters
 	rows    rowCounts
 	shared  sharedPlans
+	kept    atomic.Int64  // plans that links keep for themselves
 	stamps  atomic.Uint64 // messages that were sent to neighbours first from here
 	repeats repeats
 	pruned  atomic.Uint64 // times that peers were given up: plans that point to their lines are made anew

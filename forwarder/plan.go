@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"hash/maphash"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -138,8 +139,11 @@ type plans struct {
 }
 
 const (
-	maxPlans = 16 << 10 // of one link
-	maxNames = 32       // that a plan remembers
+	maxPlans    = 16 << 10  // of one link
+	allPlans    = 128 << 10 // of all links; beyond it each has fewPlans
+	fewPlans    = 16
+	maxPlanName = 1 << 10 // bytes: a longer address is looked up for each message
+	maxNames    = 32      // that a plan remembers
 
 	// sweepPlans is how often, at most, plans that hold no more are looked for: they keep connections in memory that are over.
 	sweepPlans = 10 * time.Second
@@ -152,7 +156,7 @@ func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
 		l.plans.generation = g
 		if at := l.c.clock(); at-l.plans.sweptAt > int64(sweepPlans) {
 			l.plans.sweptAt = at
-			l.plans.sweep(n, s)
+			l.sweepPlans(s)
 		}
 	}
 	to, hasTo := m.To()
@@ -184,35 +188,45 @@ func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
 	}
 	p = n.plan(s, string(to), true, l, m.property, scratch)
 	switch {
-	case p.own:
+	case p.own, len(to) > maxPlanName:
 	case shares && p.found:
 		n.shared.put(l.own, p)
 	default:
-		l.plans.keep(p)
+		l.keepPlan(p)
 	}
 	return p
 }
 
-// keep remembers the plan of an address.
-func (x *plans) keep(p *plan) {
-	if len(x.byTo) >= maxPlans {
-		clear(x.byTo)
-	}
-	if x.byTo == nil {
+// keepPlan remembers the plan of an address.
+func (l *inlink) keepPlan(p *plan) {
+	x := &l.plans
+	defer l.countPlans(len(x.byTo))
+	if x.byTo == nil || len(x.byTo) >= maxPlans || len(x.byTo) >= fewPlans && l.c.n.kept.Load() >= allPlans {
 		x.byTo = map[string]*plan{}
 	}
 	x.byTo[p.name] = p
 }
 
-// sweep lets go of plans that hold no more.
-func (x *plans) sweep(n *Node, s *routetable.Snapshot) {
-	for to, p := range x.byTo {
-		if !p.holds(n, s) {
-			delete(x.byTo, to)
-		}
-	}
-	if x.noTo != nil && !x.noTo.holds(n, s) {
+// sweepPlans lets go of plans that hold no more.
+func (l *inlink) sweepPlans(s *routetable.Snapshot) {
+	x := &l.plans
+	defer l.countPlans(len(x.byTo))
+	maps.DeleteFunc(x.byTo, func(_ string, p *plan) bool { return !p.holds(l.c.n, s) })
+	if x.noTo != nil && !x.noTo.holds(l.c.n, s) {
 		x.noTo = nil
+	}
+}
+
+// dropPlans lets go of all.
+func (l *inlink) dropPlans() {
+	defer l.countPlans(len(l.plans.byTo))
+	l.plans.byTo = nil
+}
+
+// countPlans adds to the node's count what the link has more than before. Inlets, whose end nobody tells, are not counted.
+func (l *inlink) countPlans(before int) {
+	if l.l != nil {
+		l.c.n.kept.Add(int64(len(l.plans.byTo) - before))
 	}
 }
 

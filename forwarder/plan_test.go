@@ -3,6 +3,7 @@ package forwarder_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -187,4 +188,24 @@ func TestEditsOfOtherRowsCostMessagesNothing(t *testing.T) {
 		t.Errorf("%d arrived", got.Load())
 	}
 	r.counts("A", "route:H", fmt.Sprintf("matched %d copied 0 delivered 0 released 0 dropped 0", n+1))
+}
+
+// Clients choose their addresses: how many, and how long.
+func TestThePlansOfLinksAreBounded(t *testing.T) {
+	r := start(t, forwarder.Options{}, "* --> null")
+	s := r.send("A")
+	s.outcome(s.put(body(strings.Repeat("x", 2000), 1), false))
+	if kept := r.node.Kept()["plans"]; kept != 0 {
+		t.Errorf("%d plans are kept of a long address", kept)
+	}
+	undo := r.node.FillPlans()
+	for i := range 100 {
+		s.outcome(s.put(body(fmt.Sprint(i), 1), false))
+	}
+	undo()
+	if kept := r.node.Kept()["plans"]; kept < 1 || kept > 16 {
+		t.Errorf("%d plans are kept, want a few", kept)
+	}
+	s.close()
+	r.until("none is kept", func() bool { return r.node.Kept()["plans"] == 0 })
 }
