@@ -96,6 +96,7 @@ type inlink struct {
 	thirsty   bool   // on conn.thirsty
 	inlet     bool   // what an Inlet sends by: no link, and no credit
 	asides    bool   // of an inlet: what finds no row is not unrouted
+	lane      uint16 // of an anonymous link, toward hops without a name; 0: it has needed none
 	source    any    // of an inlet
 	inside    string // of an inlet: names of this scheme are looked up here, though they have an outlet
 	own       string // of an inlet: hops of this scheme are its adapter's, and reached by their outlets

@@ -215,6 +215,10 @@ func (ln *line) unlock() {
 // publish tells how full the line is, and gives the links that waited for room. Called under the lock.
 func (ln *line) publish() (wake []*inlink) {
 	o := &ln.n.options
+	if ln.isLane() {
+		ln.dialled.inLanes += ln.queue.n - int(ln.published)
+		ln.dialled.inLanesBytes += ln.bytes - int(ln.queuedBytes.Load())
+	}
 	ln.published = int32(ln.queue.n)
 	ln.queued.Store(int32(ln.queue.n))
 	ln.queuedBytes.Store(int64(ln.bytes))
@@ -260,8 +264,7 @@ func (ln *line) hasPlace(cp *Copy) bool {
 	if ln.stuckAt != 0 && cp.had().due == 0 && !ln.hasShare(cp) || ln.behind && cp.isOrdered() {
 		return false
 	}
-	o := &ln.n.options
-	if ln.queue.n+len(ln.later) < o.HardQueue && ln.bytes < o.HardQueueBytes {
+	if !ln.isFull() {
 		return true
 	}
 	switch {

@@ -126,6 +126,7 @@ type Node struct {
 	kept    atomic.Int64  // plans that links keep for themselves
 	stamps  atomic.Uint64 // messages that were sent to neighbours first from here
 	repeats repeats
+	lanes   lanes
 	pruned  atomic.Uint64 // times that peers were given up: plans that point to their lines are made anew
 
 	alarms  alarms

@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"fmt"
-	"hash/crc32"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -47,6 +46,8 @@ type peer struct {
 	leaving int64  // of a neighbour that leaves: at the latest then
 	lastUse int64
 
+	inLanes, inLanesBytes int // queued in all lines without a target, as last published
+
 	back        *inlink // by which replies come back from it, where it is a node
 	backAt      int64   // not to be attached before
 	backRefused bool    // said once
@@ -54,12 +55,9 @@ type peer struct {
 
 type lineKey struct {
 	target string
-	noName bool  // null target
-	lane   uint8 // where noName: by the target of the links that the messages came by
+	noName bool   // null target
+	lane   uint16 // where noName: see lanes.go
 }
-
-// maxLanes bounds the links to one anonymous terminus: clients choose their targets.
-const maxLanes = 255
 
 // idlePeer is how long a connection to a peer is kept without traffic.
 const idlePeer = 5 * time.Minute
@@ -87,21 +85,6 @@ func (n *Node) lineFor(hop *routetable.Hop, k lineKey) *line {
 			return ln
 		}
 	}
-}
-
-// keyTo tells by which line the link's messages go to a hop. A hop without a name leads to the peer's anonymous terminus, where each message's
-// own address counts; for a message that has none, to a target named as it was routed here. Senders of different targets seldom share a link to
-// the anonymous terminus: a slow receiver behind it, or a large message, would hold up them all.
-func (l *inlink) keyTo(hop *routetable.Hop, routed string, hasTo bool) lineKey {
-	switch {
-	case hop.HasName:
-		return lineKey{target: hop.Name}
-	case !hasTo:
-		return lineKey{target: routed}
-	case l.c.isClient && l.hasTarget:
-		return lineKey{noName: true, lane: uint8(1 + crc32.ChecksumIEEE([]byte(l.target))%maxLanes)}
-	}
-	return lineKey{noName: true}
 }
 
 // line gives one line of the peer, nil where the peer was given up: then there is another.

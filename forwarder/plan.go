@@ -44,6 +44,7 @@ type plan struct {
 
 	address string // the name that was looked up and found
 
+	byLane bool     // some line is the lane of the link that it was made for
 	onward bool     // some hop is dialled by its address, or is a space that may lead to one: the message may be looked up afresh
 	chosen []string // targets at such hops that are the door or of a scheme, by the sender's choice and not by a row's
 
@@ -189,7 +190,7 @@ func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
 	p = n.plan(s, string(to), true, l, m.property, scratch)
 	switch {
 	case p.own, len(to) > maxPlanName:
-	case shares && p.found:
+	case shares && p.found && (!p.byLane || l.own != ""): // the inlets of an adapter have one lane
 		n.shared.put(l.own, p)
 	default:
 		l.keepPlan(p)
@@ -511,7 +512,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		if t.outlet = ln; !m.Route.DynamicHost {
 			ln.dialled.named.Store(true)
 		}
-		b.p.dialled, b.p.onward = true, true
+		b.p.dialled, b.p.onward, b.p.byLane = true, true, b.p.byLane || ln.isLane()
 		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
 			b.p.noteTarget(m.Hop.Name, m.Route.Address)
 		}

@@ -1,0 +1,54 @@
+package forwarder_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+func TestALargeMessageHoldsUpNoOtherSenderAlongAChain(t *testing.T) {
+	for _, targets := range [][2]string{{"", ""}, {"large", "small"}} {
+		last := start(t, patient, "small --> null")
+		middle := start(t, patient, "* --> "+last.url)
+		first := start(t, patient, "* --> "+middle.url)
+		to := last.recv("large")
+		to.credit(1)
+		a, b := first.send(targets[0]), first.send(targets[1])
+		a.outcome(a.put(body("small", 10), false)) // its plan is not to be the other's
+		x := a.begin(large("large", 3*mib), false, 2*mib)
+		to.has(mib)
+		if got := b.outcome(b.put(body("small", 10), false)); got != "accepted" {
+			t.Errorf("targets %q: got %s", targets, got)
+		}
+		x.rest()
+		to.accept(to.message(0))
+	}
+}
+
+func TestSendersThatFollowEachOtherTakeOneLane(t *testing.T) {
+	r := start(t, forwarder.Options{}, "* --> "+start(t, forwarder.Options{}, "* --> null").url)
+	for range 5 {
+		s := r.sender("")
+		r.verdict(s, message("A", "x"))
+		s.Close(within(t))
+	}
+	if got := r.node.Lines(); got != 1 {
+		t.Errorf("got %d links, want 1", got)
+	}
+}
+
+func TestTheLanesOfAHopHaveOneHardLimit(t *testing.T) {
+	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20}, "* --> null")
+	away := "amqp://" + ports.Reserve(t)
+	r.rows(row{"*", away, []routetable.Column{routetable.WithOptional(true)}})
+	for i := range 5 {
+		s := r.send(fmt.Sprint("t", i))
+		for range 10 {
+			s.outcome(s.put(body("A", 1), false))
+		}
+	}
+	r.counts("*", away, "matched 50 copied 50 delivered 0 released 0 dropped 27") // a lane that is empty takes one in any case
+}
