@@ -131,11 +131,8 @@ func (w *window[T]) of(c *chain, f func(*T)) {
 // each calls f for every unsettled delivery with an id in [first, last], bounded by what is held and not by the range. f
 // may remove the one that it is given.
 func (w *window[T]) each(first, last uint32, f func(id uint32, v *T)) {
-	span := last - first
-	for id := range w.old {
-		if id-first <= span {
-			f(id, w.old[id].v)
-		}
+	if len(w.old) > 0 {
+		w.eachOld(first, last-first, f)
 	}
 	if w.n == 0 {
 		return
@@ -161,6 +158,23 @@ func (w *window[T]) each(first, last uint32, f func(id uint32, v *T)) {
 		}
 		if id == to {
 			return
+		}
+	}
+}
+
+// eachOld is each for the map, by the range or by the map, whichever is less: what one link leaves unanswered does not slow the others.
+func (w *window[T]) eachOld(first, span uint32, f func(id uint32, v *T)) {
+	if span >= uint32(len(w.old)) {
+		for id, e := range w.old {
+			if id-first <= span {
+				f(id, e.v)
+			}
+		}
+		return
+	}
+	for i := range span + 1 {
+		if e := w.old[first+i]; e != nil {
+			f(first+i, e.v)
 		}
 	}
 }
