@@ -45,7 +45,11 @@ func (c *conn) learnReturn(to []byte) {
 	if container != c.c.Engine.Remote().ContainerID || !isPlainContainer(container) {
 		return
 	}
-	if !allowsNameIn(c.account.Receive, address) || !c.n.replies.enter(c, container) {
+	if !allowsNameIn(c.account.Receive, address) {
+		c.n.log.Warn("a client gets no replies: its reply-to is not among what it may receive", "user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
+		return
+	}
+	if !c.n.replies.enter(c, container) {
 		return
 	}
 	if err := c.attachReturn(address, name, hasName); err != nil {
