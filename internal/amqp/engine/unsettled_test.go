@@ -34,6 +34,13 @@ func TestWindow(t *testing.T) {
 			}
 			all += len(got)
 		}
+		inThrees := 0
+		for id := next - 21_000; id != next; id += 3 {
+			w.each(id, id+2, func(uint32, *uint32) { inThrees++ })
+		}
+		if inThrees != all {
+			t.Errorf("seed %d: short ranges have %d deliveries, want %d", seed, inThrees, all)
+		}
 		seen := 0
 		w.each(next-20_000, next-1, func(id uint32, v *uint32) {
 			seen++
