@@ -81,10 +81,9 @@ func (m *Message) keep() {
 		return
 	}
 	if len(m.Payload) > maxKeptBuffer {
-		m.buf = appendBig(nil, m.Payload)
-	} else {
-		m.buf = append(m.buf[:0], m.Payload...)
+		m.buf = getBig(len(m.Payload))
 	}
+	m.buf = append(m.buf[:0], m.Payload...)
 	m.Payload, m.owned = m.buf, true
 }
 
@@ -215,17 +214,20 @@ type delivery struct {
 // deliveries holds chains of free deliveries.
 var deliveries = sync.Pool{New: func() any { return newMemory() }}
 
-// appendBig is append for payloads of more than maxKeptBuffer bytes, in memory that is used again: b is nil, or what it gave before.
+// getBig gives an empty buffer with room for n bytes, for a payload that comes in parts or has more than maxKeptBuffer. They are used again, by size.
+func getBig(n int) []byte { return (*socket.Get(n))[:0] }
+
+// appendBig is append to such a buffer, or to nil.
 func appendBig(b, p []byte) []byte {
 	if n := len(b) + len(p); n > cap(b) {
 		old := b
-		b = append((*socket.Get(n))[:0], old...)
+		b = append(getBig(n), old...)
 		putBig(old)
 	}
 	return append(b, p...)
 }
 
-// putBig takes back what appendBig gave.
+// putBig takes one back.
 func putBig(b []byte) {
 	if cap(b) > 0 {
 		whole := b[:cap(b)]

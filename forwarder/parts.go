@@ -38,7 +38,8 @@ func (c *conn) nextPart(l *inlink, in *engine.InDelivery, payload []byte, last b
 // pickUp copies the part that lies in the reader's buffer. Called under the lock.
 func (c *conn) pickUp() {
 	if l := c.lying; l != nil {
-		l.parts = appendBig(nil, l.lies)
+		likely := max(len(l.lies), min(l.size, streamFrom))
+		l.parts = append(getBig(likely), l.lies...)
 		c.lying, l.lies = nil, nil
 	}
 }
