@@ -692,7 +692,7 @@ func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
 	}
 }
 
-// The plan of a sender that paused keeps its line, though a later sender has made another to the same target.
+// The plan of a sender that paused has a line whose place that of a later sender has taken.
 func TestASenderThatPausedGoesBackToAHopThatRefused(t *testing.T) {
 	open := accessOf(t, users.User{Name: "alice"})
 	first := start(t, forwarder.Options{Access: open}, "q --> null")
@@ -711,4 +711,7 @@ func TestASenderThatPausedGoesBackToAHopThatRefused(t *testing.T) {
 	r.until("the first is used again", func() bool {
 		return r.verdict(paused, message("", "x")) == "Accepted" && first.counter("received") > 1
 	})
+	if got := r.node.Lines(); got != 2 {
+		t.Errorf("%d lines, want one to each hop", got)
+	}
 }

@@ -29,7 +29,7 @@ func (ln *line) check(at int64) {
 	ln.checkOwed()
 	unanswered := ln.unanswered(at)
 	refused := ln.dialled != nil && ln.refused.Load()
-	if refused { // no copy comes that would ask for its link, and its peer may not list it: see enlist
+	if refused { // no copy comes that would ask for its link
 		ln.attach()
 	}
 	ln.unlock()

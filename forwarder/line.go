@@ -140,8 +140,8 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 		ln.traffic = &traffic{}
 	}
 	if ln.dialled != nil {
-		if ln.retired && !ln.dialled.enlist(ln) {
-			return back, errMoved
+		if ln.retired {
+			return ln.takeAgain(copies, back)
 		}
 		ln.used = true
 		ln.attach()
@@ -161,6 +161,19 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 		}
 	}
 	return back, nil
+}
+
+// takeAgain is take for a line that was retired.
+func (ln *line) takeAgain(copies, back []*Copy) ([]*Copy, error) {
+	listed := ln.dialled.enlist(ln)
+	if listed == nil {
+		return back, errMoved
+	}
+	back, err := listed.take(copies, back)
+	listed.taken()
+	listed.tellRoom() // there is no more of it than before: nobody is to be woken
+	ln.c = listed.c   // which the caller flushes
+	return back, err
 }
 
 // taken follows take, under the same hold of the lock: the copies that are not over yet make the line busy. A write that other processors see

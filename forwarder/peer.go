@@ -118,21 +118,19 @@ func (p *peer) retire(ln *line) {
 	}
 }
 
-// enlist brings a retired line back; false where the peer was given up. Where another line has taken its place meanwhile, both serve.
-// Called under the lock.
-func (p *peer) enlist(ln *line) bool {
+// enlist brings a retired line back, and gives it; where another has taken its place meanwhile, that one, and plans are made anew. It gives nil
+// where the peer was given up. Called under the lock.
+func (p *peer) enlist(ln *line) *line {
 	p.linesMu.Lock()
-	if p.over {
-		p.linesMu.Unlock()
-		return false
+	defer p.linesMu.Unlock()
+	if other := p.lines[ln.lineKey]; other != nil || p.over {
+		p.n.pruned.Add(1)
+		return other
 	}
 	ln.retired, ln.attachAt = false, 0
-	if k := ln.lineKey; p.lines[k] == nil {
-		p.lines[k] = ln
-	}
-	p.linesMu.Unlock()
+	p.lines[ln.lineKey] = ln
 	p.n.addLine(ln)
-	return true
+	return ln
 }
 
 // giveUp takes a peer that has no line off the node's list. Called under the lock.
