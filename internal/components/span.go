@@ -7,7 +7,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 )
 
-// spanOf is the SpanContext of a request: that of its W3C trace headers. Where its trace is wanted the trace state says kf=1.
+// spanOf is the SpanContext of a request: that of its W3C trace headers. Where its trace is wanted the trace state is kf=1 and no more: kits compare
+// the whole text. The state that came is still among the headers.
 func spanOf(parent, state string, sampled bool) []byte {
 	if parent == "" && !sampled {
 		return nil
@@ -23,7 +24,7 @@ func spanOf(parent, state string, sampled bool) []byte {
 		}
 	}
 	if sampled || flags&1 != 0 {
-		state = strings.Trim("kf=1,"+state, ",")
+		state = "kf=1"
 	}
 	if len(state) > 512 {
 		state = ""
