@@ -57,15 +57,22 @@ func (c *rowCounts) one(route *routetable.Route) *rowCount {
 	return r
 }
 
-// AddToRow counts what an adapter has done by a row itself, without the node. LastUsed is not the zero time. It takes no lock of a connection.
-func (n *Node) AddToRow(route *routetable.Route, x admin.RowCounters) {
+// RowCounter counts what an adapter has done by a row itself, without the node. It is good for as long as the row is in the table.
+type RowCounter struct{ row, other *rowCount }
+
+// CounterOf finds the counter of a row, under a lock that all rows share. It takes no lock of a connection.
+func (n *Node) CounterOf(route *routetable.Route) RowCounter {
 	n.rows.mu.Lock()
-	r := n.rows.one(route)
-	n.rows.mu.Unlock()
-	t := rowTally{row: r, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
+	defer n.rows.mu.Unlock()
+	return RowCounter{n.rows.one(route), &n.rows.other}
+}
+
+// Add counts, without a lock. LastUsed is not the zero time.
+func (c RowCounter) Add(x admin.RowCounters) {
+	t := rowTally{row: c.row, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
 	var other rowTally
 	t.add(x.LastUsed.UnixNano(), &other)
-	other.addTo(&n.rows.other)
+	other.addTo(c.other)
 }
 
 // forget lets go of the counters of rows that were removed.

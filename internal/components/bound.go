@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -38,6 +39,8 @@ type boundRoute struct {
 	name   string // of the component
 	when   string // of its rows
 	target proto.Component
+
+	counters sync.Map // forwarder.RowCounter by *routetable.Route: of its rows that were used
 }
 
 // bind makes a deployment work in an environment. notFound says which of the two is not there, or what one of them names.

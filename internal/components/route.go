@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 )
@@ -173,7 +174,12 @@ func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder, now time.Time
 
 // take gives the event the target of a route, and what its placeholders took.
 func (b *Broker) take(e *proto.Event, r *boundRoute, found Found, now time.Time) routed {
-	b.node.AddToRow(found.Row, admin.RowCounters{Matched: 1, LastUsed: now})
+	counter, ok := r.counters.Load(found.Row)
+	if !ok {
+		counter = b.node.CounterOf(found.Row)
+		r.counters.Store(found.Row, counter)
+	}
+	counter.(forwarder.RowCounter).Add(admin.RowCounters{Matched: 1, LastUsed: now})
 	e.Target, e.HasTarget = r.target, true
 	for _, p := range found.Params {
 		e.Params = setValue(e.Params, p.Name, jsonText(p.Value))

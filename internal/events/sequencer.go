@@ -238,7 +238,7 @@ func (r *Router) count(p *plan) {
 	}
 	add := func(row *routetable.Route, n uint64) {
 		if n > 0 {
-			r.node.AddToRow(row, admin.RowCounters{Matched: n, Copied: n, Delivered: n, LastUsed: time.Unix(0, p.usedAt)})
+			r.node.CounterOf(row).Add(admin.RowCounters{Matched: n, Copied: n, Delivered: n, LastUsed: time.Unix(0, p.usedAt)})
 		}
 	}
 	for _, row := range p.rows {
