@@ -87,6 +87,7 @@ type Broker struct {
 	registry registry
 
 	verifiers atomic.Pointer[[]Verifier]
+	draining  atomic.Bool
 
 	turns          atomic.Uint64 // odd while rows change: see turn
 	objectsChanged chan struct{} // to follow; holds one
@@ -165,19 +166,22 @@ func (b *Broker) start(f func()) bool {
 	return true
 }
 
-// Drain takes no more events of groups from other brokers, and waits until those that were taken are answered or ctx ends. Close comes after it.
+// Drain takes no more requests from other brokers and from adapters, and waits until those that were taken are answered or ctx ends. Close comes after it.
 func (b *Broker) Drain(ctx context.Context) {
-	if b.others == nil {
-		return
+	b.draining.Store(true)
+	if b.others != nil {
+		b.others.stopAll()
 	}
-	b.others.stopAll()
-	tick := time.NewTicker(20 * time.Millisecond) // until the first, what NATS has sent already comes in
+	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for owes := true; owes; owes = b.streams.oweOthers() {
+	for idle := 0; idle < 2; { // one look misses an event that is being routed
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+		if idle++; b.owesOutside() {
+			idle = 0
 		}
 	}
 }

@@ -59,6 +59,17 @@ func (a *awaited) drop(id string) {
 	delete(a.all, id)
 }
 
+func (a *awaited) has(such func(debt) bool) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, p := range a.all {
+		if such(p.debt) {
+			return true
+		}
+	}
+	return false
+}
+
 // oldest gives the request that has waited longest, by subject. It forgets those whose life is over.
 func (a *awaited) oldest(now time.Time) map[string]published {
 	a.mu.Lock()

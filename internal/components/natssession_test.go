@@ -96,12 +96,45 @@ func TestDrain(t *testing.T) {
 		leaving.b.Drain(grace)
 		leaving.b.Close()
 	}()
-	web.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 1 || leaving.b.ctx.Err() != nil })
+	web.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 2 || leaving.b.ctx.Err() != nil })
 	f.respond(r, 200, "ok", nil)
 	if got := <-got; got != "200 ok" {
 		t.Errorf("got %s", got)
 	}
 	<-ended
+}
+
+// So it does for what an adapter has brought, wherever the component is. The adapter's next request is refused.
+func TestDrainWaitsForAnAdapter(t *testing.T) {
+	for name, n := range map[string]int{"here": 1, "at another broker": 2} {
+		t.Run(name, func(t *testing.T) {
+			list := together(t, n, Options{})
+			x := list[0]
+			a, f := x.connect(httpsrv), list[n-1].connect(frontend)
+			x.knows("hello/frontend@aaaaaaa", 1)
+			request := func() *proto.Event {
+				e := a.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab"}}, "")
+				e.HasTarget, e.Values = false, []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}}
+				return e
+			}
+			a.write(request())
+			r, ended, grace := f.takes(0), make(chan struct{}), &watchedContext{Context: t.Context()}
+			go func() {
+				defer close(ended)
+				x.b.Drain(grace)
+				x.b.Close()
+			}()
+			x.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 2 || x.b.ctx.Err() != nil })
+			if got := errorOrContent(a.request(request())); got != "502 broker unavailable: the broker ends" {
+				t.Errorf("the next request: got %s", got)
+			}
+			f.respond(r, 200, "ok", nil)
+			if got := errorOrContent(&a.takes(0).Event); got != "ok" {
+				t.Errorf("got %s", got)
+			}
+			<-ended
+		})
+	}
 }
 
 func TestABrokerThatDrainsTakesNoGroupAgain(t *testing.T) {

@@ -65,28 +65,39 @@ func (s *stream) takeOwed() map[string]debt {
 	return all
 }
 
-// oweOthers tells whether somebody at another broker waits for the answer of a replica here.
-func (x *streams) oweOthers() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, s := range x.all {
-		if s.owesOthers() {
+// owesOutside tells whether an adapter here, or somebody at another broker, waits for an answer.
+func (b *Broker) owesOutside() bool {
+	if b.others != nil && b.others.awaited.has(b.isFromOutside) {
+		return true
+	}
+	b.streams.mu.Lock()
+	defer b.streams.mu.Unlock()
+	for _, s := range b.streams.all {
+		if s.owesOutside() || s.id.Type == typeHTTPAdapter && s.Busy() > 0 {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *stream) owesOthers() bool {
+func (s *stream) owesOutside() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.owed.all {
-		var e proto.Event
-		if _, err := e.Parse(d.head); err == nil && e.Source.BrokerID != s.b.id.ID && d.until.After(s.b.o.Now()) {
+		if s.b.isFromOutside(d) {
 			return true
 		}
 	}
 	return false
+}
+
+// isFromOutside tells whether a request still lives, and came from another broker or from an adapter. The listener waits for its own.
+func (b *Broker) isFromOutside(d debt) bool {
+	var e proto.Event
+	if _, err := e.Parse(d.head); err != nil || !d.until.After(b.o.Now()) {
+		return false
+	}
+	return e.Source.BrokerID != b.id.ID || e.Source.Type == typeHTTPAdapter && e.Source != b.web
 }
 
 // inherit gives the stream what the one owed whose place it has: the program is the same. It does not where it has ended itself.

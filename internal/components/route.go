@@ -124,6 +124,8 @@ func (b *Broker) validate(e *proto.Event, how via) *Failure {
 		return fail(codeInvalid, "event context is invalid")
 	case len(e.Content) > b.o.MaxEvent:
 		return fail(codeContentTooLarge, "")
+	case b.draining.Load() && how == viaStream && e.Category == proto.Request && e.Source.Type == typeHTTPAdapter:
+		return fail(codeBrokerUnavailable, "%v", errShutdown)
 	}
 	e.HasTarget = e.HasTarget && e.Target != proto.Component{}
 	return nil
