@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -18,6 +19,12 @@ import (
 const (
 	leastMessage = 8 << 20
 	mostMessage  = 64 << 20
+)
+
+// A connection ends when the other side, client or server, leaves so many pings unanswered. Until then what hangs keeps its subscriptions: for minutes, by NATS's defaults.
+const (
+	pingEvery = time.Second
+	maxPings  = 4
 )
 
 // Options say which NATS. The zero value is a server in this process that keeps nothing.
@@ -85,6 +92,7 @@ type Conn struct {
 	replicas int
 	log      *slog.Logger
 	posts    posts
+	away     atomic.Bool    // the connection was lost, and is not back
 	upsets   chan struct{}  // of room one
 	ending   sync.WaitGroup // watches that are being ended
 	endMu    sync.Mutex     // guards what follows, and that nothing is added to ending behind it
@@ -140,17 +148,23 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 		return nc.ConnectedUrlRedacted()
 	}
 	list := []nats.Option{
-		nats.Name(o.Name), nats.MaxReconnects(-1), nats.ReconnectWait(200 * time.Millisecond), nats.Timeout(5 * time.Second), nats.PingInterval(5 * time.Second),
+		nats.Name(o.Name), nats.MaxReconnects(-1), nats.ReconnectWait(200 * time.Millisecond), nats.Timeout(5 * time.Second),
+		nats.PingInterval(pingEvery), nats.MaxPingsOutstanding(maxPings),
 		nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
 		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond), // also with TLS: who stays away for a second is taken for dead
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
+			c.away.Store(true)
 			c.posts.lost()
 			if err != nil {
 				log.Warn("nats: disconnected", "error", err)
 			}
 		}),
-		nats.ConnectHandler(func(nc *nats.Conn) { log.Info("nats: connected", "server", server(nc)) }),
+		nats.ConnectHandler(func(nc *nats.Conn) {
+			c.away.Store(false)
+			log.Info("nats: connected", "server", server(nc))
+		}),
 		nats.ReconnectHandler(func(nc *nats.Conn) {
+			c.away.Store(false)
 			log.Info("nats: connected again", "server", server(nc))
 			c.upset()
 		}),
@@ -218,8 +232,9 @@ func (c *Conn) end(f func()) {
 	}
 }
 
-// Connected tells whether there is a server at the other end now.
-func (c *Conn) Connected() bool { return c.nc.IsConnected() }
+// Connected tells whether there is a server at the other end now. While there is none the client library is not asked: it answers nobody while it
+// waits for the greeting of a server that hangs.
+func (c *Conn) Connected() bool { return !c.away.Load() && c.nc.IsConnected() }
 
 // Upsets tells one reader when the server may have lost what was made there: the connection is a new one, or a consumer does not answer.
 func (c *Conn) Upsets() <-chan struct{} { return c.upsets }
