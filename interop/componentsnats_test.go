@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -170,5 +171,22 @@ func TestTheOnlyRouterOfAGroupIsKilled(t *testing.T) {
 		web := startBroker(t, "web", "D4 D4", keys+"nats: nats://"+server.nats)
 		loseTheOnlyRouter(t, server, startBroker(t, "only", "D4 D4", keys+"nats: nats://"+server.nats))
 		loseTheOnlyRouter(t, web, server) // and NATS with it
+	})
+}
+
+// The router that alone has the frontend hangs, and goes on.
+func TestTheOnlyRouterOfAGroupHangs(t *testing.T) {
+	eachSubjects(t, func(t *testing.T, keys string) {
+		t.Parallel()
+		server := startBroker(t, "server", "D4 D4", keys+"nats: {listen: \"127.0.0.1:0\"}")
+		only := startBroker(t, "only", "D4 D4", keys+"nats: nats://"+server.nats)
+		connectKit(t, only.grpc, kitOptions{app: "hello", name: "frontend", hash: "aaaaaaaaaaaa", token: "frontend-token", handle: func(k *kit, e, _ object) {
+			k.respond(e, 200, "ok")
+		}})
+		server.until("/hello/first", "200 ok")
+		only.cmd.Process.Signal(syscall.SIGSTOP)
+		server.until("/hello/meanwhile", "502 component gone")
+		only.cmd.Process.Signal(syscall.SIGCONT)
+		server.until("/hello/after", "200 ok")
 	})
 }

@@ -45,6 +45,7 @@ type others struct {
 	nc      *nats.Conn
 	changed chan struct{} // of room one: the groups here are others
 	awaited awaited
+	door    *nats.Subscription
 
 	// Owned by run.
 	known, serving *nats.Bucket
@@ -93,9 +94,13 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 	if err != nil {
 		return fmt.Errorf("nats: %w", err)
 	}
+	if o.door, err = nc.Subscribe(door(b.id.ID), "", o.handleDoor); err != nil {
+		sub.Stop()
+		return fmt.Errorf("nats: %w", err)
+	}
 	b.others = o
 	b.node.Handle("nats", o)
-	b.start(func() { defer sub.Stop(); o.run() })
+	b.start(func() { defer sub.Stop(); defer o.door.Stop(); o.run() })
 	b.start(o.await)
 	return nil
 }

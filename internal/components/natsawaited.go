@@ -14,11 +14,19 @@ import (
 
 // A broker that dies tells nobody, but NATS knows at once that its subscriptions are gone. So while a request has no answer, its own broker knocks where the group
 // is served: it posts an event whose life is over, which brokers of every kind drop, and NATS says when nobody takes it.
+//
+// A broker that hangs keeps its subscriptions. So those that tell what they serve, which are of this kind, also have to answer a knock.
 const (
 	knockEvery = 200 * time.Millisecond // a request that is answered sooner costs no knock
 	maxMisses  = 4                      // in a row: a broker that has only lost its connection is back before
+	maxSilent  = 10                     // knocks in a row without a word. They are counted, not timed: it may be this broker that stood still
 	typeKnock  = "fingerpost.knock"
+
+	// doorSuffix makes of a broker's subject the one of knocks and their answers, which so wait behind no events.
+	doorSuffix = ".door"
 )
+
+var errSilent = errors.New("no broker answers")
 
 // awaited are the requests that went to the subject of a group and have no answer yet, by id; maxOwed at most.
 type awaited struct {
@@ -101,8 +109,9 @@ func (a *awaited) take(subject string, before time.Time) map[string]debt {
 
 // misses is how many knocks in a row have found nobody, for one reason: when NATS is back, other brokers have their time to come back too.
 type misses struct {
-	n   int
-	why error
+	n     int
+	why   error
+	heard time.Time // the last word of any broker that serves the group
 }
 
 // await looks after the awaited requests, while there are any, until the broker ends.
@@ -136,17 +145,21 @@ func (o *others) await() {
 func (o *others) lookFor(p published, m misses, now time.Time) misses {
 	brokers, subjects := o.servers(p.subject)
 	why := o.knock(subjects, p.head)
+	most, heard := maxMisses, o.lastHeard(brokers)
+	if why == nil && len(brokers) > 0 && heard.Equal(m.heard) {
+		most, why = maxSilent, errSilent
+	}
 	if why == nil {
-		return misses{}
+		return misses{heard: heard}
 	}
 	if !errors.Is(why, m.why) {
-		m = misses{why: why}
+		m = misses{why: why, heard: heard}
 	}
-	if m.n++; m.n < maxMisses {
+	if m.n++; m.n < most {
 		return m
 	}
 	code := codeBrokerUnavailable
-	if errors.Is(why, nats.ErrNobody) {
+	if !errors.Is(why, nats.ErrLost) {
 		code = codeComponentGone
 		o.forget(brokers)
 	}
@@ -154,8 +167,40 @@ func (o *others) lookFor(p published, m misses, now time.Time) misses {
 	return m
 }
 
+// lastHeard is when any of the brokers last said something.
+func (o *others) lastHeard(brokers []string) (last time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, broker := range brokers {
+		if at := o.seen[broker].at; at.After(last) {
+			last = at
+		}
+	}
+	return last
+}
+
+func door(broker string) string { return brokerSubjects + broker + doorSuffix }
+
+// handleDoor answers a knock, or notes the answer to one.
+func (o *others) handleDoor(m *nats.Message) {
+	var e proto.Event
+	if _, err := e.Parse(m.Data); err != nil || !proto.IsPlain(e.Source.BrokerID) {
+		return
+	}
+	from := e.Source.BrokerID
+	if e.Category != proto.Response {
+		o.publish(door(from), &proto.Event{ID: proto.NewID(), Type: typeKnock, Category: proto.Response, HasSource: true, Source: o.b.id})
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if w, ok := o.seen[from]; ok {
+		o.seen[from] = word{w.groups, time.Now()}
+	}
+}
+
 // servers are the other brokers that told of a group's subject, and where to knock for it. JetStream takes a group's subject whoever is there, so with it
-// those are the subjects of brokers.
+// those are the doors of brokers.
 func (o *others) servers(subject string) (brokers, subjects []string) {
 	if o.b.o.Current {
 		return nil, []string{subject}
@@ -164,12 +209,12 @@ func (o *others) servers(subject string) (brokers, subjects []string) {
 	defer o.mu.Unlock()
 	for _, g := range o.groups {
 		if o.subject(&g.id) == subject {
-			return nil, []string{brokerSubjects + o.b.id.ID}
+			return nil, []string{door(o.b.id.ID)}
 		}
 	}
 	for broker, w := range o.seen {
 		if slices.ContainsFunc(w.groups, func(s serves) bool { return s.Subject == subject }) {
-			brokers, subjects = append(brokers, broker), append(subjects, brokerSubjects+broker)
+			brokers, subjects = append(brokers, broker), append(subjects, door(broker))
 		}
 	}
 	return brokers, subjects
@@ -181,11 +226,13 @@ func (o *others) knock(subjects []string, head []byte) error {
 	var e proto.Event
 	e.Parse(head) // it was read before it was published
 	e.ID, e.ParentID, e.Type, e.Category, e.TTL = proto.NewID(), "", typeKnock, proto.Message, 0
-	event, taken := e.Append(nil, o.b.o.Between), make(chan error, 1)
+	event, taken := e.Append(nil, o.b.o.Between), make(chan error, len(subjects))
 	for _, subject := range subjects {
 		if !o.nc.Connected() || o.nc.Post(subject, e.ID, [2]string{}, event, func(err error) { taken <- err }) != nil || o.nc.Ask() != nil {
 			return nats.ErrLost
 		}
+	}
+	for range subjects {
 		select {
 		case <-o.b.ctx.Done():
 			return nil

@@ -3,6 +3,8 @@ package components
 import (
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
 // Of two brokers with the backend one dies: a slow call at the other is not given up, however often there is a knock. When that dies too, the caller is told.
@@ -31,8 +33,10 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 			bob.b.o.NATS.Close()
 			for _, p := range o.awaited.oldest(time.Now()) {
 				var m misses
-				for range 5 * maxMisses {
-					m = o.lookFor(p, m, time.Now())
+				for range 2 * maxSilent {
+					before := time.Now()
+					m = o.lookFor(p, m, before)
+					web.until("alice has answered", func() bool { return current || o.lastHeard([]string{alice.b.id.ID}).After(before) })
 				}
 			}
 			slow.respond(first, 200, "at last", nil)
@@ -53,5 +57,41 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 				t.Errorf("%d failed, want 2, and that none is awaited", n)
 			}
 		})
+	}
+}
+
+// A broker that hangs has told what it serves, and NATS has its subscriptions. It has its rows again with its next word.
+func TestABrokerThatAnswersNoKnock(t *testing.T) {
+	web := together(t, 1, Options{})[0]
+	o := web.b.others
+	web.until("the stream is there", func() bool { return o.knock([]string{groupSubjects + "any"}, nil) == nil })
+	sub, err := o.nc.Subscribe(door("alice"), "", func(*nats.Message) {})
+	web.must(err)
+	defer sub.Stop()
+	said := []byte(`[{"address": "hello/frontend@aaaaaaa", "subject": "evt.js.hello.frontend.aaaaaaa"}]`)
+	o.noteServing("alice", said)
+	var m misses
+	for range maxSilent + 1 {
+		web.knows("hello/frontend@aaaaaaa", 1)
+		m = o.lookFor(published{subject: "evt.js.hello.frontend.aaaaaaa"}, m, time.Now())
+	}
+	if len(web.core.Table().Lookup("comp:hello/frontend@aaaaaaa")) > 0 {
+		t.Error("it still has its row")
+	}
+	o.noteServing("alice", said)
+	web.knows("hello/frontend@aaaaaaa", 1)
+}
+
+// While a cluster chooses a leader for the stream nobody takes its subjects. Here the stream is given others.
+func TestJetStreamTakesNothing(t *testing.T) {
+	list := together(t, 2, Options{TTL: 20 * time.Second})
+	web, o := list[0], list[0].b.others
+	list[1].connect(frontend)
+	web.knows("hello/frontend@aaaaaaa", 1)
+	config := `{"name": "EVENTS", "subjects": ["elsewhere"], "storage": "memory"}`
+	web.must(o.nc.Post("$JS.API.STREAM.UPDATE."+eventStream, "", [2]string{}, []byte(config), func(error) {}))
+	web.until("nobody takes the subjects", func() bool { return o.knock([]string{groupSubjects + "any"}, nil) != nil })
+	if got := web.get("/prod/hello"); got != "502 broker unavailable" {
+		t.Errorf("got %s", got)
 	}
 }

@@ -125,9 +125,7 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	if !s.Present() {
 		return 0, forwarder.ErrGone
 	}
-	if s.o.b.o.Current {
-		defer s.o.nc.Ask()
-	}
+	defer s.o.nc.Ask()
 	for _, c := range batch {
 		if _, back := c.Message().Source().(natsSource); back {
 			return taken, forwarder.ErrGone
@@ -161,15 +159,8 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	return taken, nil
 }
 
-// publish publishes a copy. It is accepted when NATS is to have it; where nothing is kept, when somebody takes the subject.
+// publish publishes a copy. It is accepted when somebody takes the subject: a broker, or JetStream, which does not while its stream has no leader.
 func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
-	if !s.o.b.o.Current {
-		err := s.o.nc.Publish(s.name, id, event)
-		if err == nil {
-			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
-		}
-		return err
-	}
 	id = strings.Clone(id) // it lies in memory that is used again
 	c.Keep()
 	return s.o.nc.Post(s.name, id, [2]string{}, event, func(err error) {
@@ -179,7 +170,7 @@ func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 		switch {
 		case err == nil:
 			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
-		case errors.Is(err, nats.ErrNobody):
+		case errors.Is(err, nats.ErrNobody) && s.o.b.o.Current:
 			c.Settle(forwarder.Rejected(wire.CondNotFound, err.Error()))
 		default:
 			c.Settle(forwarder.Outcome{Kind: wire.Released})
