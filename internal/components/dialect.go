@@ -119,18 +119,20 @@ func (s *stream) learn(seen proto.Dialects) {
 const balking = 5 * time.Second
 
 // guess has the replica's next stream try the other dialect, where this one ended at its first values, without a word. It tells nothing of the group:
-// the process may have been killed.
+// the process may have been killed. For the same reason its requests are not sent again: it may have begun with them.
 func (s *stream) guess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.learned || s.spoke || s.b.o.Now().Sub(s.tried) > balking || errors.Is(s.reason, errReplaced) || errors.Is(s.reason, errShutdown) {
 		return
 	}
-	other := proto.D3
+	other, name := proto.D3, "D3"
 	if s.dialect == proto.D3 {
-		other = proto.D4
+		other, name = proto.D4, "D4"
 	}
 	s.b.dialects.note(s.key, other)
+	s.b.warn(s.id.Group(), "a component left at its first values: if it could not read them, put the setting on its identity in components.yaml",
+		"component", s.id.Address(), "setting", "dialect: "+name)
 }
 
 // inDialect is a MatchedEvent in the stream's dialect. mu is held.

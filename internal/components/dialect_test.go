@@ -38,6 +38,14 @@ func TestDialectIsNotThatOfOthers(t *testing.T) {
 	}
 }
 
+func TestTheLogNamesTheDialectToSet(t *testing.T) {
+	log := make(warnings, 100)
+	startBroker(t, Options{Log: log.log()}).dropsItsFirstRequest(frontend)
+	if len(log) != 1 || !strings.Contains(<-log, `component=hello/frontend@aaaaaaa setting="dialect: D3"`) {
+		t.Error("the log does not say what to set")
+	}
+}
+
 // What would end the stream of a kit is refused: a request, and a response.
 func TestMoreThanAKitReads(t *testing.T) {
 	x := startBroker(t, Options{})
