@@ -33,7 +33,7 @@ const ttl = time.Minute
 
 // parts are the programs of which the measurement of components consists: this one again, with the name of a part and an address as its arguments.
 var parts = map[string]func(address string){
-	"part-proxy": partProxy, "part-handler": partHandler, "part-server": partServer, "part-components": partComponents,
+	"part-proxy": partProxy, "part-handler": partHandler, "part-server": partServer, "part-components": partComponents, "part-relay": partRelay,
 }
 
 // lab is what the router of the measurement is told: two components, and that one is released.
@@ -70,7 +70,7 @@ func measureComponents(s settings) []line {
 	router := startPart(program, "--config", filepath.Join(dir, "router.yaml"))
 	defer router.end()
 	grpcAt, webAt := router.ready("ready grpc://"), router.ready("ready genesis+http://")
-	components := startPart(os.Args[0], "part-components", grpcAt)
+	components := startPart(os.Args[0], "part-components", grpcAt+","+grpcAt)
 	defer components.end()
 	components.ready("ready")
 	server := startPart(os.Args[0], "part-server", "127.0.0.1:0")
@@ -98,17 +98,56 @@ func measureComponents(s settings) []line {
 		proxied := l.against("reverse proxy and unary call", took[1])
 		lines = append(lines, proxied.note("%s", verdict(2*l.Value <= median(took[1]))), l.against("handler and unary call", took[2]))
 	}
+	components.end()
+	return append(lines, measureCalls(s, router, grpcAt, webAt)...)
+}
+
+// measureCalls has one component call another through the router. Beside it is a program that only copies their bytes, in turns of its own: it stands
+// between the backend and the router, and so reads and writes once for the request and once for the response, as the router does.
+func measureCalls(s settings, router *part, grpcAt, webAt string) (lines []line) {
+	relay := startPart(os.Args[0], "part-relay", grpcAt)
+	defer relay.end()
+	relayAt := relay.ready("ready ")
 	for _, clients := range []int{1, 8, 64} {
-		call := func() float64 {
-			start := router.cpu()
-			calls := 10 * count / clients // for each of the requests
-			get(webAt, fmt.Sprintf("/calls/%d", calls), clients, clients)
-			return float64(router.cpu()-start) / float64(calls*clients)
+		calls := int(s.turn.Milliseconds()) * 200 / clients // for each of the requests
+		turn := func(p *part, backendAt string) func() float64 {
+			return func() float64 {
+				components := startPart(os.Args[0], "part-components", grpcAt+","+backendAt)
+				defer components.end()
+				components.ready("ready")
+				get(webAt, "/calls/100", clients, clients)
+				start := p.cpu()
+				get(webAt, fmt.Sprintf("/calls/%d", calls), clients, clients)
+				return float64(p.cpu()-start) / float64(calls*clients)
+			}
 		}
-		call()
-		lines = append(lines, newLine(fmt.Sprintf("component to component and back: CPU of the router, %d at a time", clients), ns, interleave(s.count, call)[0]).atMost(componentGoal))
+		took := interleave(s.count, turn(router, grpcAt), turn(relay, relayAt))
+		l := newLine(fmt.Sprintf("component to component and back: CPU of the router, %d at a time", clients), ns, took[0])
+		lines = append(lines, l.atMost(componentGoal), l.against("plain relay of bytes", took[1]))
 	}
 	return lines
+}
+
+// partRelay copies bytes between those that connect and a server.
+func partRelay(server string) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	check(err)
+	pass := func(to, from net.Conn) {
+		defer to.Close()
+		io.Copy(struct{ io.Writer }{to}, struct{ io.Reader }{from}) // by read and write, not by splice
+	}
+	go func() {
+		for {
+			near, err := ln.Accept()
+			check(err)
+			far, err := net.Dial("tcp", server)
+			check(err)
+			go pass(near, far)
+			go pass(far, near)
+		}
+	}()
+	fmt.Println("ready " + ln.Addr().String())
+	whileRead()
 }
 
 // part is a running program.
@@ -182,16 +221,18 @@ func get(at, path string, requests, clients int) {
 func whileRead() { io.Copy(io.Discard, os.Stdin) }
 
 // partComponents is the two components: the frontend answers, or has the backend answer n requests, one after the other.
-func partComponents(broker string) {
-	connect := func(name, hash string, handle func(context.Context, *component.Component, *component.Request) (*component.Response, error)) {
+// brokers is where each connects, with a comma between.
+func partComponents(brokers string) {
+	frontendAt, backendAt, _ := strings.Cut(brokers, ",")
+	connect := func(broker, name, hash string, handle func(context.Context, *component.Component, *component.Request) (*component.Response, error)) {
 		_, err := component.Connect(context.Background(), component.Options{Broker: broker, Platform: "lab", App: "hello", Name: name, Hash: hash, Token: "t", Handle: handle})
 		check(err)
 	}
 	hello := &component.Response{ContentType: "text/plain", Content: []byte("hello")}
-	connect("backend", "bbbbbbb", func(context.Context, *component.Component, *component.Request) (*component.Response, error) {
+	connect(backendAt, "backend", "bbbbbbb", func(context.Context, *component.Component, *component.Request) (*component.Response, error) {
 		return hello, nil
 	})
-	connect("frontend", "aaaaaaa", func(ctx context.Context, c *component.Component, r *component.Request) (*component.Response, error) {
+	connect(frontendAt, "frontend", "aaaaaaa", func(ctx context.Context, c *component.Component, r *component.Request) (*component.Response, error) {
 		n := 0
 		fmt.Sscanf(r.Params["n"], "%d", &n)
 		for range n {
