@@ -45,7 +45,6 @@ type others struct {
 	nc      *nats.Conn
 	changed chan struct{} // of room one: the groups here are others
 	awaited awaited
-	door    *nats.Subscription
 
 	// Owned by run.
 	known, serving *nats.Bucket
@@ -86,7 +85,8 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
 	o.awaited = awaited{wake: make(chan struct{}, 1), all: map[string]published{}}
 	in, f, mu := b.newInletOf(natsSource{}), NewFinder(), &sync.Mutex{}
-	sub, err := nc.Subscribe(brokerSubjects+b.id.ID, "broker-"+b.id.ID, func(m *nats.Message) {
+	// In no queue: it would share that with its own old subscription, at a server that hangs.
+	sub, err := nc.Subscribe(brokerSubjects+b.id.ID, "", func(m *nats.Message) {
 		mu.Lock()
 		defer mu.Unlock()
 		o.handle(in, f, m)
@@ -94,13 +94,14 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 	if err != nil {
 		return fmt.Errorf("nats: %w", err)
 	}
-	if o.door, err = nc.Subscribe(door(b.id.ID), "", o.handleDoor); err != nil {
+	knocks, err := nc.Subscribe(door(b.id.ID), "", o.handleDoor)
+	if err != nil {
 		sub.Stop()
 		return fmt.Errorf("nats: %w", err)
 	}
 	b.others = o
 	b.node.Handle("nats", o)
-	b.start(func() { defer sub.Stop(); defer o.door.Stop(); o.run() })
+	b.start(func() { defer sub.Stop(); defer knocks.Stop(); o.run() })
 	b.start(o.await)
 	return nil
 }

@@ -157,3 +157,19 @@ func TestRowsToOneSubjectHaveOneOutlet(t *testing.T) {
 		t.Error("got two outlets")
 	}
 }
+
+// A server of a cluster that hangs keeps what a broker had subscribed to before it moved on. That takes no responses from it.
+func TestTheSubjectOfABrokerIsNotShared(t *testing.T) {
+	list := together(t, 2, Options{TTL: 10 * time.Second})
+	web, f := list[0], list[1].connect(frontend)
+	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
+	web.knows("hello/frontend@aaaaaaa", 1)
+	sub, err := web.b.o.NATS.Subscribe(brokerSubjects+web.b.id.ID, "broker-"+web.b.id.ID, func(*nats.Message) {})
+	web.must(err)
+	defer sub.Stop()
+	for range 20 {
+		if got := web.get("/prod/hello"); got != "200 ok" {
+			t.Fatalf("got %s", got)
+		}
+	}
+}
