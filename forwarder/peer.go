@@ -319,7 +319,8 @@ func (ln *line) attach() {
 		}
 	}
 	if err != nil {
-		ln.n.log.Warn("link to hop cannot be attached", "hop", ln.hop.Text, "error", err)
+		ln.n.log.Warn("link to hop cannot be attached", "hop", fmt.Sprintf("%.200s", ln.hop.Text), "error", err)
+		ln.refused.Store(true)
 		ln.attachAt = now() + int64(time.Second)
 		return
 	}

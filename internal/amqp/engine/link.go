@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"math"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -137,17 +139,21 @@ func (s *Session) Attach(o AttachOptions) (*Link, error) {
 	if s.hasRemote && uint32(s.held) > s.remoteHandleMax {
 		return nil, linkErr(wire.CondResourceLimitExceeded, "the peer's handle-max %d is reached", s.remoteHandleMax)
 	}
-	l := s.newLink(o.Name, o.Role)
-	l.isLocal, l.answered = true, true
-	l.sndMode, l.rcvMode, l.Context = o.SenderMode, o.ReceiverMode, o.Context
 	a := wire.Attach{
-		Name: o.Name, Handle: l.handle, Role: o.Role, SndSettleMode: o.SenderMode, RcvSettleMode: o.ReceiverMode,
+		Name: o.Name, Handle: math.MaxUint32, Role: o.Role, SndSettleMode: o.SenderMode, RcvSettleMode: o.ReceiverMode,
 		Source: o.Source, Target: o.Target, HasInitialDeliveryCount: o.Role == RoleSender,
 		OfferedCapabilities: o.Capabilities, DesiredCapabilities: o.Desired, Properties: o.Properties,
 	}
 	if o.Role == RoleReceiver {
 		a.MaxMessageSize = s.c.cfg.MaxMessageSize
 	}
+	if !s.c.fitsAttach(&a) { // with the longest handle
+		return nil, linkErr(wire.CondFrameSizeTooSmall, "the attach, or its answer, would be larger than a frame")
+	}
+	l := s.newLink(o.Name, o.Role)
+	l.isLocal, l.answered = true, true
+	l.sndMode, l.rcvMode, l.Context = o.SenderMode, o.ReceiverMode, o.Context
+	a.Handle = l.handle
 	s.c.sendPerformative(s.local, a.Append)
 	if o.Role == RoleReceiver && o.Credit > 0 {
 		l.setCredit(o.Credit)
@@ -200,6 +206,12 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 
 // answerRoom is what an answer to an attach may hold that the attach did not, about: numbers, and an address that is made here.
 const answerRoom = 128
+
+// fitsAttach tells whether an attach of ours fits a frame of the peer's, and its answer one of ours. A larger frame would end the connection.
+func (c *Conn) fitsAttach(a *wire.Attach) bool {
+	frame, _ := wire.BeginFrame(nil, wire.FrameAMQP, 0)
+	return uint64(len(a.Append(frame))) <= uint64(min(c.peerMaxFrame, c.cfg.MaxFrameSize-answerRoom))
+}
 
 // fitsAnswer tells whether an attach can be answered in a frame of the peer's: its name and termini are repeated.
 func (c *Conn) fitsAnswer(a *wire.Attach, body []byte) bool {
