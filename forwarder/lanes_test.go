@@ -52,3 +52,21 @@ func TestTheLanesOfAHopHaveOneHardLimit(t *testing.T) {
 	}
 	r.counts("*", away, "matched 50 copied 50 delivered 0 released 0 dropped 27") // a lane that is empty takes one in any case
 }
+
+func TestLeastBusyCountsAllLanesOfAHop(t *testing.T) {
+	silent, quick, r := start(t, patient), start(t, patient, "A --> null"), start(t, patient)
+	to := silent.recv("A")
+	to.credit(10)
+	leastBusy := append(pick(routetable.PickAny), routetable.WithBalance(routetable.LeastBusy))
+	r.rows(row{"A", silent.url, leastBusy})
+	r.send("").put(body("A", 1), false)
+	held := to.message(0)
+	r.rows(row{"A", quick.url, leastBusy})
+	for range 4 {
+		s := r.send("")
+		if got := s.outcome(s.put(body("A", 1), false)); got != "accepted" {
+			t.Errorf("got %s", got)
+		}
+	}
+	to.accept(held)
+}

@@ -31,9 +31,9 @@ type line struct {
 	behind   bool        // guarded by mu: it did not take a copy of an order, and its link is to be detached
 	listed   atomic.Bool // of a receiver: on Node.active
 
-	busy  atomic.Int32 // copies queued, and sent without an outcome
-	idles atomic.Bool  // of a receiver: it was stuck, and has not asked for more since
-	n     *Node
+	busy   atomic.Int32 // copies queued, and sent without an outcome
+	idles  atomic.Bool  // of a receiver: it was stuck, and has not asked for more since
+	*toHop              // nil for a receiver
 
 	// Guarded by mu.
 	published int32  // queue.n, as told last
@@ -41,8 +41,8 @@ type line struct {
 	sent      uint64 // copies, and pieces of streams
 	queue     ring
 
-	*toHop        // nil for a receiver
-	node   string // where toRouter: the other node's id
+	n    *Node
+	node string // where toRouter: the other node's id
 
 	queued      atomic.Int32 // copies queued, as of the last publish
 	wanted      atomic.Bool  // there are wants
@@ -182,10 +182,18 @@ func (ln *line) taken() {
 	if ln.arriving == 0 {
 		return
 	}
-	ln.busy.Add(ln.arriving)
+	ln.addBusy(ln.arriving)
 	ln.arriving = 0
 	if ln.dialled == nil && !ln.listed.Load() {
 		ln.n.list(ln)
+	}
+}
+
+// addBusy counts copies that come to the line, or leave it. From any goroutine.
+func (ln *line) addBusy(copies int32) {
+	ln.busy.Add(copies)
+	if ln.isLane() {
+		ln.dialled.busyLanes.Add(copies)
 	}
 }
 
@@ -194,7 +202,7 @@ func (ln *line) lessBusy() {
 	if ln.arriving > 0 {
 		ln.arriving--
 	} else {
-		ln.busy.Add(-1)
+		ln.addBusy(-1)
 	}
 }
 

@@ -138,7 +138,7 @@ func (ln *line) leave() (busy bool) {
 			}
 			return away || !cp.inDoubt
 		})
-		ln.busy.Add(-int32(len(ln.later)))
+		ln.addBusy(-int32(len(ln.later)))
 		for _, cp := range ln.later {
 			cp.fate, cp.outcome = fateGone, Outcome{Kind: wire.Released}
 			over = append(over, cp)

@@ -127,6 +127,9 @@ func (t *planTarget) busy() int {
 	if t.outlet == nil {
 		return 0
 	}
+	if t.line != nil && t.line.isLane() { // the hop is busy with what all senders gave it
+		return int(t.line.dialled.busyLanes.Load())
+	}
 	return t.outlet.Busy()
 }
 

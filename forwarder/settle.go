@@ -78,7 +78,7 @@ func (w *work) countOff() {
 		for k < len(rest) && rest[k] == rest[0] {
 			k++
 		}
-		rest[0].busy.Add(int32(-k))
+		rest[0].addBusy(int32(-k))
 		rest = rest[k:]
 	}
 	clear(w.busy)
