@@ -172,6 +172,9 @@ func (n *Node) Kept() map[string]int {
 	for class, links := range n.Stats().Links {
 		kept["links: "+class] = int(links)
 	}
+	n.lanes.mu.Lock()
+	kept["lanes"] = int(slices.Max(n.lanes.links[:]))
+	n.lanes.mu.Unlock()
 	n.replies.mu.Lock()
 	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + n.replies.returns
 	n.replies.mu.Unlock()

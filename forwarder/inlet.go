@@ -490,6 +490,9 @@ func (c *conn) BeforeFlush() {
 // room notes that n messages are done with.
 func (l *inlink) room(n int) {
 	l.used -= n
+	if l.l == nil {
+		l.leaveLane()
+	}
 	l.look()
 }
 

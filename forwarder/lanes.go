@@ -46,11 +46,17 @@ func (x *lanes) enter() uint16 {
 	return uint16(1 + maxLanes + i)
 }
 
-// leave takes back what enter gave; 0 is none.
-func (x *lanes) leave(lane uint16) {
-	if lane == 0 {
-		return
+// leaveLane frees the lane of a link that is gone, once its last message is over: until then the next sender would wait behind them. Called
+// under the lock.
+func (l *inlink) leaveLane() {
+	if l.lane != 0 && l.used == 0 {
+		l.c.n.lanes.leave(l.lane)
+		l.lane = 0
 	}
+}
+
+// leave takes back what enter gave.
+func (x *lanes) leave(lane uint16) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.links[lane-1-maxLanes]--

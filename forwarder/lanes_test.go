@@ -70,3 +70,19 @@ func TestLeastBusyCountsAllLanesOfAHop(t *testing.T) {
 	}
 	to.accept(held)
 }
+
+func TestNobodyInheritsALaneThatIsHeldUp(t *testing.T) {
+	last := start(t, forwarder.Options{LinkCredit: 1}, "B --> null")
+	r := start(t, patient, "* --> "+last.url)
+	silent, gone := last.recv("A"), r.send("")
+	silent.credit(1)
+	gone.put(body("A", 1), false)
+	held := silent.message(0)
+	gone.close()
+	r.until("it is gone", func() bool { return r.node.Sockets() == 0 })
+	s := r.send("")
+	if got := s.outcome(s.put(body("B", 1), false)); got != "accepted" {
+		t.Errorf("got %s", got)
+	}
+	silent.accept(held)
+}

@@ -145,8 +145,8 @@ func (l *inlink) take() {
 // close forgets a link that is gone. What waited goes with it: nobody was told that it was taken.
 func (l *inlink) close() {
 	l.dropPlans()
-	l.c.n.lanes.leave(l.lane)
 	l.l = nil
+	l.leaveLane()
 	l.dropParts()
 	if l.stream != nil {
 		l.stream.abort()
