@@ -28,6 +28,7 @@ func (ln *line) check(at int64) {
 	ln.checkOverdue(at)
 	ln.checkOwed()
 	unanswered := ln.unanswered(at)
+	over = ln.join(over)
 	refused := ln.dialled != nil && ln.refused.Load()
 	if refused { // no copy comes that would ask for its link
 		ln.attach()

@@ -29,6 +29,9 @@ func (d *delivery) settledFirst() {
 // settledFirst settles the copies with the receiver whose senders have settled. Called without a lock.
 func (ln *line) settledFirst() {
 	ln.mu.Lock()
+	for ln.dialled != nil && ln.joined != nil {
+		ln = ln.joined
+	}
 	defer ln.unlock()
 	if ln.l == nil {
 		return

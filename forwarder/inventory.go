@@ -211,9 +211,11 @@ func (p *peer) state() HopState {
 	}
 	p.mu.Unlock()
 	for _, ln := range p.all() {
-		x.Links++
 		x.Waiting += ln.Busy()
 		ln.mu.Lock()
+		if ln.joined == nil {
+			x.Links++
+		}
 		x.add(ln.backlog())
 		ln.mu.Unlock()
 	}

@@ -64,6 +64,58 @@ func (x *lanes) leave(lane uint16) {
 
 func (ln *line) isLane() bool { return ln.toHop != nil && ln.noName }
 
+// lanes gives the peer's lanes.
+func (p *peer) lanes() (all []*line) {
+	p.linesMu.Lock()
+	defer p.linesMu.Unlock()
+	for i := range uint16(1 + 2*maxLanes) {
+		if ln := p.lines[lineKey{noName: true, lane: i}]; ln != nil {
+			all = append(all, ln)
+		}
+	}
+	return all
+}
+
+// join has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it
+// stays apart, as its message may be why. Copies that end by it are added to over. Called under the lock.
+func (ln *line) join(over []*Copy) []*Copy {
+	if !ln.isLane() || !ln.refused.Load() || ln.l != nil || ln.sent != ln.sentBefore {
+		return over
+	}
+	p := ln.dialled
+	others := slices.DeleteFunc(p.lanes(), func(x *line) bool { return x.l == nil || x.l.Credit() == 0 && x.sent == x.sentBefore })
+	if len(others) == 0 {
+		return over
+	}
+	other := slices.MinFunc(others, func(a, b *line) int { return a.Busy() - b.Busy() })
+	p.linesMu.Lock()
+	ln.joined = other
+	p.linesMu.Unlock()
+	ln.refused.Store(false)
+	p.n.pruned.Add(1)
+	copies := append(ln.takeOut(nil, func(*Copy) bool { return true }), ln.later...)
+	ln.addBusy(-int32(len(ln.later)))
+	ln.later = nil
+	ln.tellRoom()
+	over, _ = other.take(copies, over) // it has a link, so it is neither gone nor retired
+	other.taken()
+	other.tellRoom()
+	return over
+}
+
+// retireJoined retires the lanes that have joined one that is retired. Only then can they try for links of their own and keep their order.
+// Called under the lock.
+func (p *peer) retireJoined(ln *line) {
+	if !ln.isLane() {
+		return
+	}
+	for _, x := range p.lanes() {
+		if x.joined == ln {
+			p.retire(x)
+		}
+	}
+}
+
 // isFull tells whether the line is at the hard limit. That is the hop's: a lane that does not keep up counts what waits in the others too. Called
 // under the lock.
 func (ln *line) isFull() bool {

@@ -86,3 +86,37 @@ func TestNobodyInheritsALaneThatIsHeldUp(t *testing.T) {
 	}
 	silent.accept(held)
 }
+
+func TestSendersShareTheLinksOfAHopThatHasFew(t *testing.T) {
+	const senders, each = 5, 20
+	last := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 2}}}) // one is for replies
+	r := start(t, patient, "* --> "+last.url)
+	for i := range senders {
+		name := fmt.Sprint("q", i)
+		to, s := last.recv(name), r.send([]string{"", name}[i%2])
+		to.credit(each)
+		for size := range each {
+			s.put(body(name, size+1), size > 0) // the first is left unanswered: no link is ever idle
+			if size == each/2 {
+				to.message(0)
+			}
+		}
+		for size := range each {
+			if got := len(to.message(size).message.Data[0]); got != size+1 {
+				t.Fatalf("sender %d: got message %d, want %d", i, got, size+1)
+			}
+		}
+	}
+}
+
+func TestAnOldPlanMakesNoSecondLinkToATarget(t *testing.T) {
+	r := start(t, patient, "A --> "+start(t, patient, "q --> null").url+"/q")
+	paused := r.sender("A")
+	r.verdict(paused, message("", "x"))
+	r.node.RetireLines()
+	r.verdict(r.sender("A"), message("", "x"))
+	r.verdict(paused, message("", "x"))
+	if got := r.node.Lines(); got != 1 {
+		t.Errorf("got %d links, want 1", got)
+	}
+}

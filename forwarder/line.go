@@ -66,6 +66,9 @@ type toHop struct {
 	used     bool            // since the last tick
 	usedAt   int64           // when a tick last saw it used
 	retired  bool            // off the peer's list
+
+	sentBefore uint64 // line.sent, when a link was last asked for
+	joined     *line  // of a lane that got no link: the one that takes its copies; written under peer.linesMu too
 }
 
 // traffic is what a line has for copies that do not simply pass. It is guarded by the lock of the line.
@@ -111,6 +114,7 @@ func (ln *line) Busy() int { return int(ln.busy.Load()) }
 // Deliver queues copies for the link, and sends what credit allows at once.
 func (ln *line) Deliver(copies []*Copy) (taken int, err error) {
 	ln.mu.Lock()
+	ln = ln.serving()
 	back, err := ln.take(copies, nil)
 	ln.taken()
 	ln.unlock()
@@ -130,7 +134,7 @@ func (ln *line) Deliver(copies []*Copy) (taken int, err error) {
 // errMoved says that the line is over and another one has its place: a plan outlived its peer.
 var errMoved = errors.New("another line leads there")
 
-// take is Deliver under the lock, of all copies or none; those that came to an end are added to back. Who holds the lock calls taken, tells the room
+// take is Deliver under the lock, by the line that is serving, of all copies or none; those that came to an end are added to back. Who holds the lock calls taken, tells the room
 // and flushes the connection afterwards, once for all its lines.
 func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 	if ln.gone.Load() {
@@ -141,7 +145,7 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 	}
 	if ln.dialled != nil {
 		if ln.retired {
-			return ln.takeAgain(copies, back)
+			return back, errMoved
 		}
 		ln.used = true
 		ln.attach()
@@ -161,19 +165,6 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 		}
 	}
 	return back, nil
-}
-
-// takeAgain is take for a line that was retired.
-func (ln *line) takeAgain(copies, back []*Copy) ([]*Copy, error) {
-	listed := ln.dialled.enlist(ln)
-	if listed == nil {
-		return back, errMoved
-	}
-	back, err := listed.take(copies, back)
-	listed.taken()
-	listed.tellRoom() // there is no more of it than before: nobody is to be woken
-	ln.c = listed.c   // which the caller flushes
-	return back, err
 }
 
 // taken follows take, under the same hold of the lock: the copies that are not over yet make the line busy. A write that other processors see

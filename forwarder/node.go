@@ -127,7 +127,7 @@ type Node struct {
 	stamps  atomic.Uint64 // messages that were sent to neighbours first from here
 	repeats repeats
 	lanes   lanes
-	pruned  atomic.Uint64 // times that lines were given up for good: plans that may point to them are made anew
+	pruned  atomic.Uint64 // times that lines of peers were given up or replaced: plans that point to such lines are made anew
 
 	alarms  alarms
 	spool   spool.Store

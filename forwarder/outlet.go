@@ -157,6 +157,7 @@ func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
 		for k < len(rest) && rest[k].line == ln {
 			k++
 		}
+		ln = ln.serving()
 		var err error
 		if b.ended, err = ln.take(rest[:k], b.ended); err == errMoved {
 			moved = append(moved, rest[:k])

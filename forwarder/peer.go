@@ -99,6 +99,9 @@ func (p *peer) line(hop *routetable.Hop, k lineKey) *line {
 		p.lines[k] = ln
 		p.n.addLine(ln)
 	}
+	for ln != nil && ln.joined != nil {
+		ln = ln.joined
+	}
 	return ln
 }
 
@@ -107,9 +110,14 @@ func (p *peer) line(hop *routetable.Hop, k lineKey) *line {
 func (p *peer) retire(ln *line) {
 	p.linesMu.Lock()
 	delete(p.lines, ln.lineKey)
+	if ln.joined != nil {
+		ln.joined = nil
+		p.n.pruned.Add(1)
+	}
 	p.linesMu.Unlock()
 	p.n.removeLine(ln)
 	ln.retired = true
+	p.retireJoined(ln)
 	ln.refused.Store(false)
 	if ln.l != nil {
 		ln.l.Detach(nil)
@@ -120,18 +128,33 @@ func (p *peer) retire(ln *line) {
 	}
 }
 
-// enlist brings a retired line back, and gives it; where another has taken its place meanwhile, that one, and plans are made anew. It gives nil
-// where the peer was given up. Called under the lock.
+// serving gives the line that takes the copies for this one: mostly itself. Both have the same lock, under which it is called.
+func (ln *line) serving() *line {
+	if ln.dialled != nil && (ln.retired || ln.joined != nil) {
+		return ln.dialled.enlist(ln)
+	}
+	return ln
+}
+
+// enlist brings a retired line back, or gives the one that has taken its place. It stays retired where the peer was given up. Called under the lock.
 func (p *peer) enlist(ln *line) *line {
 	p.linesMu.Lock()
 	defer p.linesMu.Unlock()
-	if other := p.lines[ln.lineKey]; other != nil || p.over {
-		p.n.pruned.Add(1)
-		return other
+	for !p.over {
+		switch listed := p.lines[ln.lineKey]; {
+		case listed == nil:
+			ln.retired, ln.attachAt = false, 0
+			p.lines[ln.lineKey] = ln
+			p.n.addLine(ln)
+		case listed != ln:
+			p.n.pruned.Add(1) // a plan asks the wrong line for its room
+			ln = listed
+		case ln.joined != nil:
+			ln = ln.joined
+		default:
+			return ln
+		}
 	}
-	ln.retired, ln.attachAt = false, 0
-	p.lines[ln.lineKey] = ln
-	p.n.addLine(ln)
 	return ln
 }
 
@@ -301,7 +324,7 @@ func (p *peer) sessionFor(ln *line) (s *engine.Session, err error) {
 // attach asks the peer for the line's link, where the peer is there and the link is not. Called under the lock.
 func (ln *line) attach() {
 	c := ln.dialled.c
-	if c == nil || ln.l != nil || ln.attachAt > now() || !c.c.Engine.IsOpen() {
+	if c == nil || ln.l != nil || ln.joined != nil || ln.attachAt > now() || !c.c.Engine.IsOpen() {
 		return
 	}
 	s, err := ln.dialled.sessionFor(ln)
@@ -312,7 +335,7 @@ func (ln *line) attach() {
 		ln.dialled.held = true
 		return
 	}
-	ln.c = c
+	ln.c, ln.sentBefore = c, ln.sent
 	l, err := s.Attach(ln.attachOptions())
 	if le, ok := err.(*engine.LinkError); ok && le.Condition == wire.CondResourceLimitExceeded { // the session has no handle left: another has
 		if s, err = c.c.Engine.Begin(); err == nil {
@@ -445,6 +468,7 @@ func (p *peer) tickLines(at int64) {
 			ln.attach()
 		}
 		switch {
+		case ln.joined != nil || ln.retired: // it goes with the lane that it has joined
 		case ln.used || ln.busy.Load() > 0:
 			ln.used, ln.usedAt = false, at
 			used = true
