@@ -1,8 +1,12 @@
 package forwarder_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
 )
 
 // What one client can make the node keep or do, at the cost of others.
@@ -16,4 +20,23 @@ func TestATargetTooLongForAFrameBreaksNoConnection(t *testing.T) {
 	if got := s.outcome(s.put(body("short", 1), false)); got != "accepted" {
 		t.Errorf("got %s", got)
 	}
+}
+
+func TestIdleLinksMakeRoomAtAHopThatHasFew(t *testing.T) {
+	last := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 3}}}, "* --> null")
+	s := start(t, patient, "* --> "+last.url+"/$1").send("")
+	for i := range 3 {
+		if got := s.outcome(s.put(body(fmt.Sprint("q", i), 1), false)); got != "accepted" {
+			t.Errorf("target %d: got %s", i, got)
+		}
+	}
+}
+
+func TestTheIdleLinksOfAHopAreBounded(t *testing.T) {
+	r := start(t, forwarder.Options{IdleLink: time.Hour}, "* --> "+start(t, patient, "* --> null").url+"/$1")
+	s := r.send("")
+	for i := range 400 {
+		s.outcome(s.put(body(fmt.Sprint(strings.Repeat("x", 30_000), i), 1), false))
+	}
+	r.until("some are gone", func() bool { return r.node.Lines() < 300 })
 }

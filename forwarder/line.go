@@ -67,6 +67,7 @@ type toHop struct {
 	usedAt   int64           // when a tick last saw it used
 	retired  bool            // off the peer's list
 
+	overLimit  bool   // while it has no link: the peer had too many
 	sentBefore uint64 // line.sent, when a link was last asked for
 	joined     *line  // of a lane that got no link: the one that takes its copies; written under peer.linesMu too
 }

@@ -337,7 +337,7 @@ func (ln *line) attach() {
 	}
 	ln.c, ln.sentBefore = c, ln.sent
 	l, err := s.Attach(ln.attachOptions())
-	if le, ok := err.(*engine.LinkError); ok && le.Condition == wire.CondResourceLimitExceeded { // the session has no handle left: another has
+	if ln.overLimit = isLimit(err); ln.overLimit { // the session has no handle left: another has
 		if s, err = c.c.Engine.Begin(); err == nil {
 			ln.dialled.s = s
 			l, err = s.Attach(ln.attachOptions())
@@ -391,7 +391,7 @@ func (ln *line) detached(err error) {
 	}
 	clear(ln.resend)
 	ln.resend = ln.resend[:0]
-	ln.l = nil
+	ln.l, ln.overLimit = nil, isLimit(err) && ln.sent == ln.sentBefore
 	if err != nil && ln.c.c.Engine.IsOpen() { // refused, or closed by the peer: try again in a while
 		ln.refused.Store(!ln.retired)
 		ln.n.log.Warn("link to hop refused or closed", "hop", ln.hop.Text, "error", err)
@@ -460,10 +460,36 @@ func (p *peer) tickNeighbour(at int64) {
 	}
 }
 
+// maxLines is the weight of a peer's lines beyond which idle ones are not kept: by a row with a capture, senders choose the targets.
+const maxLines = 32 << 10
+
+// weight is 1, and more for a long target.
+func (ln *line) weight() int { return 1 + len(ln.target)/256 }
+
+// excessOf is the weight of the idle lines that are to go before their time: all, where copies wait because the peer takes no more links.
+func excessOf(lines []*line) int {
+	weight, kept := 0, maxLines
+	for _, ln := range lines {
+		weight += ln.weight()
+		if ln.overLimit && ln.l == nil && ln.busy.Load() > 0 {
+			kept = 0
+		}
+	}
+	return weight - kept
+}
+
+// isLimit tells whether a link failed because there are too many.
+func isLimit(err error) bool {
+	e, ok := err.(*engine.LinkError)
+	return ok && e.Condition == wire.CondResourceLimitExceeded
+}
+
 // tickLines looks at the peer's lines. Called under the lock.
 func (p *peer) tickLines(at int64) {
 	used := false
-	for _, ln := range p.all() {
+	lines := p.all()
+	excess := excessOf(lines)
+	for _, ln := range lines {
 		if ln.busy.Load() > 0 {
 			ln.attach()
 		}
@@ -472,7 +498,8 @@ func (p *peer) tickLines(at int64) {
 		case ln.used || ln.busy.Load() > 0:
 			ln.used, ln.usedAt = false, at
 			used = true
-		case ln.usedAt > 0 && at-ln.usedAt > int64(p.n.options.IdleLink):
+		case ln.usedAt > 0 && (excess > 0 || at-ln.usedAt > int64(p.n.options.IdleLink)):
+			excess -= ln.weight()
 			p.retire(ln)
 		case ln.usedAt == 0:
 			ln.usedAt = at
