@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/house/ports"
 )
 
 // What one client can make the node keep or do, at the cost of others.
@@ -39,4 +40,15 @@ func TestTheIdleLinksOfAHopAreBounded(t *testing.T) {
 		s.outcome(s.put(body(fmt.Sprint(strings.Repeat("x", 30_000), i), 1), false))
 	}
 	r.until("some are gone", func() bool { return r.node.Lines() < 300 })
+}
+
+func TestOptionalCopiesForManyTargetsAreBounded(t *testing.T) {
+	r := start(t, forwarder.Options{SoftQueue: 2, HardQueue: 5}, "* --> null")
+	away := "amqp://" + ports.Reserve(t) + "/$1"
+	r.rows(row{"*", away, optional})
+	s := r.send("")
+	for i := range 50 {
+		s.outcome(s.put(body(fmt.Sprint("q", i), 1), false))
+	}
+	r.counts("*", away, "matched 50 copied 50 delivered 0 released 0 dropped 30")
 }

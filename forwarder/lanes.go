@@ -120,7 +120,7 @@ func (p *peer) retireJoined(ln *line) {
 // under the lock.
 func (ln *line) isFull() bool {
 	copies, bytes := ln.queue.n+len(ln.later), ln.bytes
-	if ln.isLane() && (ln.l == nil || ln.stuckAt != 0 || ln.slow.Load()) {
+	if ln.isLane() && ln.lags() {
 		copies += ln.dialled.inLanes - int(ln.published)
 		bytes += ln.dialled.inLanesBytes - int(ln.queuedBytes.Load())
 	}

@@ -158,9 +158,13 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 		if ln.tells() && cp.mayNotMiss() {
 			cp.expires = cp.lastsUntil()
 		}
-		if ln.mustWait(cp) {
+		switch {
+		case ln.mustWait(cp):
 			back = ln.enqueue(cp, back)
-		} else if !ln.offer(cp) {
+		case ln.offer(cp):
+		case ln.isCrowdedOut(cp):
+			back = ln.turnAway(cp, back)
+		default:
 			cp.in.keep()
 			ln.push(cp)
 		}
@@ -228,9 +232,12 @@ func (ln *line) unlock() {
 // publish tells how full the line is, and gives the links that waited for room. Called under the lock.
 func (ln *line) publish() (wake []*inlink) {
 	o := &ln.n.options
-	if ln.isLane() {
-		ln.dialled.inLanes += ln.queue.n - int(ln.published)
-		ln.dialled.inLanesBytes += ln.bytes - int(ln.queuedBytes.Load())
+	if p := ln.dialled; p != nil {
+		copies, bytes := ln.queue.n-int(ln.published), ln.bytes-int(ln.queuedBytes.Load())
+		p.queued, p.queuedBytes = p.queued+copies, p.queuedBytes+bytes
+		if ln.isLane() {
+			p.inLanes, p.inLanesBytes = p.inLanes+copies, p.inLanesBytes+bytes
+		}
 	}
 	ln.published = int32(ln.queue.n)
 	ln.queued.Store(int32(ln.queue.n))
@@ -258,9 +265,7 @@ func (ln *line) enqueue(cp *Copy, back []*Copy) []*Copy {
 		if ln.tells() && cp.mayNotMiss() && !cp.hasAlternative() {
 			ln.fallBehind()
 		}
-		ln.lessBusy()
-		cp.fate, cp.outcome = fateBusy, Outcome{Kind: wire.Released}
-		return append(back, cp)
+		return ln.turnAway(cp, back)
 	}
 	cp.in.keep()
 	if cp.had().due != 0 {
@@ -271,10 +276,32 @@ func (ln *line) enqueue(cp *Copy, back []*Copy) []*Copy {
 	return back
 }
 
+// turnAway adds a copy that has no place to back, with its outcome.
+func (ln *line) turnAway(cp *Copy, back []*Copy) []*Copy {
+	ln.lessBusy()
+	cp.fate, cp.outcome = fateBusy, Outcome{Kind: wire.Released}
+	return append(back, cp)
+}
+
+// peerQueues is how many times the hard limit may wait in all lines of a peer.
+const peerQueues = 4
+
+// isCrowdedOut tells whether a copy that no credit bounds would wait for a peer that has too many, in a line that is not known to keep up.
+func (ln *line) isCrowdedOut(cp *Copy) bool {
+	p, o := ln.dialled, &ln.n.options
+	if p == nil || !cp.droppable || !ln.lags() && ln.sent > 0 {
+		return false
+	}
+	return p.queued/peerQueues >= o.HardQueue || p.queuedBytes/peerQueues >= o.HardQueueBytes
+}
+
+// lags tells whether the line does not keep up.
+func (ln *line) lags() bool { return ln.l == nil || ln.stuckAt != 0 || ln.slow.Load() }
+
 // hasPlace tells whether the line takes a copy. What counts is bounded by its sender's credit, and waits; at the hard limit it goes to
 // another row where it can, and a hop that takes nothing drops what is pre-settled.
 func (ln *line) hasPlace(cp *Copy) bool {
-	if ln.stuckAt != 0 && cp.had().due == 0 && !ln.hasShare(cp) || ln.behind && cp.isOrdered() {
+	if ln.stuckAt != 0 && cp.had().due == 0 && !ln.hasShare(cp) || ln.behind && cp.isOrdered() || ln.isCrowdedOut(cp) {
 		return false
 	}
 	if !ln.isFull() {

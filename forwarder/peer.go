@@ -48,6 +48,7 @@ type peer struct {
 	leaving int64  // of a neighbour that leaves: at the latest then
 	lastUse int64
 
+	queued, queuedBytes   int // in all lines, as last published
 	inLanes, inLanesBytes int // queued in all lines without a target, as last published
 
 	back        *inlink // by which replies come back from it, where it is a node
