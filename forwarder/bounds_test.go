@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/house/ports"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // What one client can make the node keep or do, at the cost of others.
@@ -51,4 +52,20 @@ func TestOptionalCopiesForManyTargetsAreBounded(t *testing.T) {
 		s.outcome(s.put(body(fmt.Sprint("q", i), 1), false))
 	}
 	r.counts("*", away, "matched 50 copied 50 delivered 0 released 0 dropped 30")
+}
+
+func TestHostsThatSendersChooseAreBounded(t *testing.T) {
+	r := start(t, patient, "named --> "+start(t, patient, "* --> null").url)
+	first := pick(routetable.PickFirst) // so that none is dialled
+	r.rows(row{"h/*", "null", first}, row{"h/*", "amqp://$1", append(first, routetable.WithDynamicHost(true))})
+	s := r.send("")
+	for i := range 1100 {
+		s.outcome(s.put(body(fmt.Sprint("h/127.0.0.1:", i+1), 1), false))
+	}
+	if got := r.node.Peers(); got != 1000 {
+		t.Errorf("got %d peers, want 1000", got)
+	}
+	if got := s.outcome(s.put(body("named", 1), false)); got != "accepted" {
+		t.Errorf("a host that a row names: got %s", got)
+	}
 }

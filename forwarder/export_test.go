@@ -27,7 +27,11 @@ func (n *Node) Lines() int {
 }
 
 // Peers is the number of peers that the node keeps.
-func (n *Node) Peers() int { return n.peerCount() }
+func (n *Node) Peers() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.peers)
+}
 
 // Sockets is the number of clients' sockets that count against the limit.
 func (n *Node) Sockets() int64 { return n.sockets.Load() }

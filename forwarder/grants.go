@@ -137,9 +137,6 @@ func (c *conn) roomFor(l *engine.Link) bool {
 	return false
 }
 
-// maxDirect is how many peers there may be for a client's own URLs to be dialled.
-const maxDirect = 1000
-
 // direct makes the plan of an address that matches nothing, where the client came by a listener that dials such an amqp URL. The plan
 // knows already which names were looked up. Called under the lock.
 func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
@@ -155,7 +152,11 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 		return
 	}
 	hop, err := routetable.ParseHop(address)
-	if err != nil || n.peerCount() >= maxDirect {
+	if err != nil {
+		return
+	}
+	if !n.mayChoose(hop) {
+		p.own = true
 		return
 	}
 	p.address, p.found, p.dialled = address, true, true

@@ -211,13 +211,6 @@ func (n *Node) ID() string { return n.id }
 // Name is the node's container id.
 func (n *Node) Name() string { return n.name }
 
-// peerCount is the number of peers that the node keeps.
-func (n *Node) peerCount() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.peers)
-}
-
 func (n *Node) engineConfig() engine.Config {
 	return engine.Config{
 		ContainerID: n.name, MaxFrameSize: n.options.MaxFrame, MaxMessageSize: n.options.MaxMessage,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,9 +69,30 @@ const idlePeer = 5 * time.Minute
 // stableAfter is how long a connection must last for the next try to come at once; one that breaks sooner counts as a failure.
 const stableAfter = 5 * time.Second
 
+func peerKey(hop *routetable.Hop) string {
+	return fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
+}
+
+// maxChosen is how many peers there may be for one more to be dialled that a sender has chosen: by a direct URL, or by a capture.
+const maxChosen = 1000
+
+// mayChoose tells whether a sender may have the hop's peer dialled.
+func (n *Node) mayChoose(hop *routetable.Hop) bool {
+	key := peerKey(hop)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.peers) < maxChosen || n.peers[key] != nil
+}
+
+// capturesPeer tells whether a row's address has a capture before its name.
+func capturesPeer(written string) bool {
+	authority, _, _ := strings.Cut(strings.Replace(written, "://", "", 1), "/")
+	return strings.Contains(authority, "$")
+}
+
 // peerFor gives the peer of a hop, one for each endpoint and its credentials.
 func (n *Node) peerFor(hop *routetable.Hop) *peer {
-	key := fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
+	key := peerKey(hop)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p := n.peers[key]

@@ -33,7 +33,7 @@ type plan struct {
 	tapsOnly  bool // all targets are optional: copies go, but the message counts as unrouted
 	brief     bool // holds for its generation only
 	refuses   bool // with problem: no copy goes
-	own       bool // a predicate was asked: it holds for its message only
+	own       bool // a predicate was asked, or there are too many peers: it holds for its message only
 
 	isShared bool // it is among sharedPlans, or was
 	sole     bool // one row makes one copy in any case: target says where it goes
@@ -511,6 +511,11 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			}
 		}
 	case "amqp", "amqps":
+		if capturesPeer(m.Route.Address) && !b.n.mayChoose(m.Hop) {
+			b.p.problems++
+			b.p.own = true
+			break
+		}
 		ln := b.n.lineFor(m.Hop, b.from.keyTo(m.Hop, b.p.address, b.hasTo))
 		if t.outlet = ln; !m.Route.DynamicHost {
 			ln.dialled.named.Store(true)
