@@ -69,3 +69,33 @@ func TestHostsThatSendersChooseAreBounded(t *testing.T) {
 		t.Errorf("a host that a row names: got %s", got)
 	}
 }
+
+func TestWhatSendersLeaveUnansweredIsBounded(t *testing.T) {
+	r := start(t, forwarder.Options{SoftQueue: 2, HardQueue: 3})
+	silent := r.recv("A")
+	silent.credit(100)
+	for i := range 10 {
+		s := r.send("A")
+		s.put(body("", 1), false)
+		silent.message(i)
+		s.close()
+	}
+	stays := r.send("A")
+	x := stays.put(body("", 1), false)
+	last := silent.message(10)
+	r.node.CheckReceivers(time.Now())
+	silent.until("those beyond the limit are settled", func() bool { return silent.settled == 7 })
+	silent.accept(last)
+	if got := stays.outcome(x); got != "accepted" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestAFullLineForgetsLinksThatAreGone(t *testing.T) {
+	r := start(t, forwarder.Options{SoftQueue: 1, DeliveryTimeout: time.Hour})
+	r.recv("A")
+	r.send("").put(body("A", 1), false)
+	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
+	r.send("A").close()
+	r.until("it is forgotten", func() bool { return r.node.Wants() == 0 })
+}

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -27,6 +28,7 @@ func (ln *line) check(at int64) {
 	over = ln.yield(over)
 	ln.checkOverdue(at)
 	ln.checkOwed()
+	ln.forgetGone()
 	unanswered := ln.unanswered(at)
 	over = ln.join(over)
 	refused := ln.dialled != nil && ln.refused.Load()
@@ -188,14 +190,14 @@ func (ln *line) checkOverdue(at int64) {
 // checkOwed ends the copies that a receiver has beyond the hard limit, has not answered, and no sender waits for: nobody's credit bounds
 // the memory that they hold. Called under the lock.
 func (ln *line) checkOwed() {
-	if ln.overdueAt == 0 || ln.l == nil {
+	if ln.l == nil {
 		return
 	}
 	var beyond []*Copy
 	copies, bytes := ln.n.options.HardQueue, ln.n.options.HardQueueBytes
 	ln.l.Unsettled(func(d *engine.OutDelivery) {
 		cp, ok := d.Context.(*Copy)
-		if !ok || !cp.droppable || cp.mayNotMiss() || !ln.l.Whole(d) {
+		if !ok || !ln.isUnbounded(cp) || cp.mayNotMiss() || !ln.l.Whole(d) {
 			return
 		}
 		if copies <= 0 || bytes <= 0 {
@@ -204,6 +206,21 @@ func (ln *line) checkOwed() {
 		copies, bytes = copies-1, bytes-len(cp.in.Payload)
 	})
 	ln.giveUp(beyond)
+}
+
+// isUnbounded tells whether no sender's credit bounds a copy that is with the receiver.
+func (ln *line) isUnbounded(cp *Copy) bool {
+	return cp.droppable && ln.overdueAt != 0 || cp.in.link != nil && cp.in.link.gone.Load()
+}
+
+// forgetGone lets go of links that are gone: a line may be full for as long as its receiver likes. Called under the lock.
+func (ln *line) forgetGone() {
+	maps.DeleteFunc(ln.shares, func(_ *inlink, copies int) bool { return copies == 0 })
+	if ln.wanted.Load() {
+		ln.wantMu.Lock()
+		defer ln.wantMu.Unlock()
+		maps.DeleteFunc(ln.wants, func(l *inlink, _ struct{}) bool { return l.gone.Load() })
+	}
 }
 
 // giveUp settles copies whose receiver has not answered. Called under the lock.

@@ -212,3 +212,15 @@ func (n *Node) RetireLines() {
 		ln.unlock()
 	}
 }
+
+// Wants is the number of links that the lines of receivers remember, for want of room.
+func (n *Node) Wants() (links int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, r := range n.receivers {
+		r.wantMu.Lock()
+		links += len(r.wants)
+		r.wantMu.Unlock()
+	}
+	return links
+}

@@ -130,6 +130,7 @@ type inlink struct {
 
 	replaying bool // messages that waited are on their way to their outlets
 
+	gone      atomic.Bool  // it was closed: what it has left holds no credit
 	overflows atomic.Int32 // of its messages: one that comes behind them overflows from its first part on
 }
 

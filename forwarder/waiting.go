@@ -146,6 +146,7 @@ func (l *inlink) take() {
 func (l *inlink) close() {
 	l.dropPlans()
 	l.l = nil
+	l.gone.Store(true)
 	l.leaveLane()
 	l.dropParts()
 	if l.stream != nil {
