@@ -420,3 +420,34 @@ func TestInputStopsWhereSomeIsEnough(t *testing.T) {
 		}
 	}
 }
+
+func TestProgressDoesNotPileUpForASenderThatDoesNotRead(t *testing.T) {
+	p := newPair(t, engine.Config{}, engine.Config{OutLimit: 1000})
+	p.server.onMsg = func(d *engine.InDelivery, _ []byte) {
+		for range 1000 {
+			d.Progress((&wire.State{Kind: wire.Received}).Append(nil))
+		}
+		if got := p.server.conn.OutputPending(); got > 1100 {
+			t.Errorf("%d bytes wait", got)
+		}
+	}
+	p.sender(t, 1).Send(&engine.OutDelivery{}, false, 0, nil, []byte("x"))
+	p.mustRun(t)
+}
+
+func (e *end) Received(*engine.OutDelivery, []byte) { e.note("progress") }
+
+func TestProgressOfAWideRangeIsIgnored(t *testing.T) {
+	for last, want := range map[uint32]bool{0: true, 1000: false} {
+		p := newPair(t, engine.Config{}, engine.Config{})
+		p.sender(t, 1).Send(&engine.OutDelivery{}, false, 0, nil, []byte("x"))
+		d := wire.Disposition{Role: engine.RoleReceiver, Last: last, State: (&wire.State{Kind: wire.Received}).Append(nil)}
+		frame, start := wire.BeginFrame(nil, wire.FrameAMQP, 0)
+		if _, err := p.client.conn.Input(wire.EndFrame(d.Append(frame), start)); err != nil {
+			t.Fatal(err)
+		}
+		if got := slices.Contains(p.client.log, "progress"); got != want {
+			t.Errorf("0 to %d: got %v, want %v", last, got, want)
+		}
+	}
+}

@@ -116,10 +116,13 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 	return nil
 }
 
+// maxProgress bounds the range of a state that is no outcome. It is a place in one message, and may be repeated without end.
+const maxProgress = 16
+
 // progress passes on how much the receiver has.
 func (c *Conn) progress(s *Session, d *wire.Disposition, kind wire.StateKind) {
 	h, ok := c.h.(Progress)
-	if !ok || kind != wire.Received {
+	if !ok || kind != wire.Received || d.Last-d.First >= maxProgress {
 		return
 	}
 	state := d.State

@@ -228,9 +228,10 @@ func (d *InDelivery) Settle(state *wire.State) {
 	}
 }
 
-// Progress tells the sender how much has been received, by a state that is no outcome, as encoded.
+// Progress tells the sender how much has been received, by a state that is no outcome, as encoded. Where the output is full it is left out: no
+// credit bounds how often it is told.
 func (d *InDelivery) Progress(state []byte) {
-	if l := d.link; l != nil && !d.outcome && !l.gone {
+	if l := d.link; l != nil && !d.outcome && !l.gone && l.s.c.out.pending() < l.s.c.cfg.OutLimit {
 		l.s.asRecv.add(l.s, true, d.ID, wire.Received, state, false)
 	}
 }
