@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -98,4 +99,21 @@ func TestAFullLineForgetsLinksThatAreGone(t *testing.T) {
 	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
 	r.send("A").close()
 	r.until("it is forgotten", func() bool { return r.node.Wants() == 0 })
+}
+
+func TestPriorityOvertakesNoMoreThanTheHardLimit(t *testing.T) {
+	r := start(t, forwarder.Options{SoftQueue: 2, HardQueue: 3})
+	to, s := r.recv("A"), r.send("")
+	for range 10 {
+		s.put(body("A", 1), false)
+	}
+	r.until("they wait", func() bool { return r.node.CheckReceivers(time.Now()) == 10 })
+	urgent := body("A", 1)
+	urgent.Header = &wire.Header{Priority: 9, HasPriority: true}
+	r.send("").put(urgent, false)
+	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 11 })
+	to.credit(11)
+	if to.message(7).message.Header == nil {
+		t.Error("it is not before the last three")
+	}
 }

@@ -318,7 +318,7 @@ func (ln *line) push(cp *Copy) {
 	if t := cp.had().tail; t != nil {
 		t.queuedIn(ln)
 	}
-	ln.queue.pushByPriority(cp)
+	ln.queue.pushByPriority(cp, ln.n.options.HardQueue)
 	ln.bytes += len(cp.in.Payload)
 	if ln.queue.n == 1 || cp.expires < ln.earliest {
 		ln.earliest = cp.expires

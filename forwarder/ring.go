@@ -18,10 +18,10 @@ func (r *ring) push(c *Copy) {
 	r.n++
 }
 
-// pushByPriority puts a copy behind the last that it does not overtake. It costs by how many it does.
-func (r *ring) pushByPriority(c *Copy) {
+// pushByPriority puts a copy behind the last that it does not overtake. It costs by how many it does, which are no more than most.
+func (r *ring) pushByPriority(c *Copy, most int) {
 	r.push(c)
-	for i, mask := r.n-1, len(r.buf)-1; i > 0 && c.overtakes(r.at(i-1)); i-- {
+	for i, mask := r.n-1, len(r.buf)-1; i > 0 && c.overtakes(r.at(i-1)) && r.n-i <= most; i-- {
 		r.buf[(r.first+i)&mask], r.buf[(r.first+i-1)&mask] = r.at(i-1), c
 	}
 }
