@@ -117,3 +117,18 @@ func TestPriorityOvertakesNoMoreThanTheHardLimit(t *testing.T) {
 		t.Error("it is not before the last three")
 	}
 }
+
+// The clock passes it on, where the line is too long to be walked for one.
+func TestASenderThatSettlesFirstAmongManyUnanswered(t *testing.T) {
+	const many = 3000
+	r := start(t, forwarder.Options{LinkCredit: 2 * many})
+	silent, s := r.recv("A"), r.send("A")
+	silent.credit(many)
+	var last *dispatch
+	for range many {
+		last = s.put(body("", 1), false)
+	}
+	silent.message(many - 1)
+	s.conn.Do(func() { last.out.Settle() })
+	silent.until("it is settled", func() bool { return silent.settled == 1 })
+}

@@ -19,23 +19,38 @@ func (d *delivery) settledFirst() {
 		if cp := &d.copies[i]; !cp.over && cp.planned().line != nil {
 			w := d.conn.toDo()
 			if w.settled == nil {
-				w.settled = map[*line]struct{}{}
+				w.settled = map[*line]int{}
 			}
-			w.settled[cp.planned().line] = struct{}{}
+			w.settled[cp.planned().line]++
 		}
 	}
 }
 
-// settledFirst settles the copies with the receiver whose senders have settled. Called without a lock.
-func (ln *line) settledFirst() {
+// walkPerCopy is how many copies of a line may be looked at to find one whose sender has settled.
+const walkPerCopy = 1024
+
+// settledFirst notes that the senders of some copies have settled. A long line is walked when there are enough of them, or by the clock. Called
+// without a lock.
+func (ln *line) settledFirst(copies int) {
 	ln.mu.Lock()
 	for ln.dialled != nil && ln.joined != nil {
 		ln = ln.joined
 	}
 	defer ln.unlock()
-	if ln.l == nil {
+	if ln.traffic == nil {
 		return
 	}
+	if ln.toSettle += copies; ln.toSettle > (ln.Busy()-ln.queue.n)/walkPerCopy {
+		ln.passSettled()
+	}
+}
+
+// passSettled settles the copies with the receiver whose senders have settled. Called under the lock.
+func (ln *line) passSettled() {
+	if ln.l == nil || ln.toSettle == 0 {
+		return
+	}
+	ln.toSettle = 0
 	var settled []*Copy
 	ln.l.Unsettled(func(d *engine.OutDelivery) {
 		if cp, ok := d.Context.(*Copy); ok && cp.in.settledLate.Load() && ln.l.Whole(d) {

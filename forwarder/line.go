@@ -88,6 +88,7 @@ type traffic struct {
 	waitsAt   int64           // since this tick something waits and nothing was taken; 0 that is not so
 	stuckAt   int64           // the last tick at which it had taken nothing for stuckAfter; 0 it does take
 	shares    map[*inlink]int // while stuck: the copies in the queue, by the link they came by
+	toSettle  int             // copies whose senders have settled since passSettled
 	overdueAt int64           // no copy with the receiver is overdue before; 0 none ever
 
 	alarmAt    int64 // guarded by alarms.mu; 0 none

@@ -39,8 +39,8 @@ type work struct {
 	wake   []*inlink
 
 	progress []progress
-	settled  map[*line]struct{} // with copies whose senders have settled them
-	eased    []copyRef          // of fan-outs, that are not to count any more
+	settled  map[*line]int // how many copies of each their senders have settled
+	eased    []copyRef     // of fan-outs, that are not to count any more
 	streams  []*stream
 }
 
@@ -96,8 +96,8 @@ func (w *work) passOn() {
 		}
 		p.conn.release()
 	}
-	for ln := range w.settled {
-		ln.settledFirst()
+	for ln, copies := range w.settled {
+		ln.settledFirst(copies)
 	}
 	w.n.easeQueued(w.eased, nil, 0)
 	w.progress, w.settled, w.eased = nil, nil, nil
