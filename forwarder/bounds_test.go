@@ -132,3 +132,17 @@ func TestASenderThatSettlesFirstAmongManyUnanswered(t *testing.T) {
 	s.conn.Do(func() { last.out.Settle() })
 	silent.until("it is settled", func() bool { return silent.settled == 1 })
 }
+
+func TestHalfSentMessagesAreBounded(t *testing.T) {
+	r := start(t, patient, "A --> null")
+	s := r.send("A")
+	r.node.FillParts(mib / 4)
+	for range 5 { // what has ended does not count
+		s.begin(body("", mib), false, mib/8).abort()
+		if got := s.outcome(s.put(body("", mib/5), false)); got != "accepted" {
+			t.Fatalf("got %s", got)
+		}
+	}
+	s.begin(body("", mib), false, mib/2)
+	s.until("the link is closed", func() bool { return strings.Contains(fmt.Sprint(s.detached), "resource-limit-exceeded") })
+}

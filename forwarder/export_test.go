@@ -224,3 +224,12 @@ func (n *Node) Wants() (links int) {
 	}
 	return links
 }
+
+// FillParts has each connection be as if other links had begun so many messages that only some bytes are left.
+func (n *Node) FillParts(left int) {
+	for _, c := range n.connections() {
+		c.lock()
+		c.partBytes += maxBegun - left
+		c.release()
+	}
+}

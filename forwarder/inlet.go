@@ -52,6 +52,7 @@ type conn struct {
 	counts         connCounts    // as the tallies, of the node
 	streams        []*stream     // that come in
 	room           chan struct{} // one of them may have gone on; nil before there was one
+	partBytes      int           // memory of the parts of all its links
 	lying          *inlink       // whose message has come in part, which lies in the reader's buffer
 
 	ahead atomic.Bool // one of them is too far ahead of its copies, perhaps

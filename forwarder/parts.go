@@ -4,6 +4,7 @@ import (
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // firstPart takes the first of several parts of a message. It stays where it lies in the reader's buffer until the next flush: what comes right
@@ -11,6 +12,9 @@ import (
 func (c *conn) firstPart(l *inlink, in *engine.InDelivery, payload []byte) {
 	c.pickUp()
 	l.stream = nil
+	if l.endsOverBegun() {
+		return
+	}
 	if len(payload) > streamFrom {
 		c.part(l, in, payload, false)
 		return
@@ -39,7 +43,7 @@ func (c *conn) nextPart(l *inlink, in *engine.InDelivery, payload []byte, last b
 func (c *conn) pickUp() {
 	if l := c.lying; l != nil {
 		likely := max(len(l.lies), min(l.size, streamFrom))
-		l.parts = append(getBig(likely), l.lies...)
+		l.setParts(append(getBig(likely), l.lies...))
 		c.lying, l.lies = nil, nil
 	}
 }
@@ -49,7 +53,8 @@ func (l *inlink) dropParts() {
 	if l.c.lying == l {
 		l.c.lying = nil
 	}
-	l.lies, l.parts = nil, nil
+	l.lies = nil
+	l.setParts(nil)
 }
 
 // frameHead is more than the head of a frame that goes on with a message, and less than those of two frames and a message between them.
@@ -59,4 +64,23 @@ const frameHead = 40
 func joins(a, b []byte) bool {
 	gap := uintptr(unsafe.Pointer(unsafe.SliceData(b))) - uintptr(unsafe.Pointer(unsafe.SliceData(a))) - uintptr(len(a))
 	return gap <= frameHead && cap(a)-len(a) >= int(gap)+len(b)
+}
+
+// maxBegun bounds the memory of the messages that one connection has begun and not ended. Credit cannot: each link may begin one.
+const maxBegun = 1 << 30
+
+// setParts changes what has come of a message, and counts it. Called under the lock.
+func (l *inlink) setParts(parts []byte) {
+	l.c.partBytes += cap(parts) - cap(l.parts)
+	l.parts = parts
+}
+
+// endsOverBegun closes the link where its connection has begun too much, and tells whether it did. Called under the lock.
+func (l *inlink) endsOverBegun() bool {
+	if l.c.partBytes+len(l.c.streams)*streamFrom <= maxBegun {
+		return false
+	}
+	l.c.forwardGathered() // while their link is there
+	l.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take more than 1 GiB"})
+	return true
 }

@@ -95,7 +95,8 @@ func (c *conn) cutsThrough(l *inlink, in *engine.InDelivery) bool {
 	}
 	first := l.parts
 	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.frame, cameAt: c.clock()}
-	l.parts, l.stream = nil, s
+	l.setParts(nil)
+	l.stream = s
 	c.streams = append(c.streams, s)
 	if c.room == nil {
 		c.room = make(chan struct{}, 1)
@@ -115,15 +116,14 @@ func (c *conn) part(l *inlink, in *engine.InDelivery, payload []byte, last bool)
 		s.take(in, payload, last)
 		return
 	}
-	l.parts = appendBig(l.parts, payload)
+	l.setParts(appendBig(l.parts, payload))
 	switch {
 	case last:
 		parts := l.parts
-		l.parts = nil
+		l.setParts(nil)
 		c.message(l, in, parts, true, nil)
-	case c.cutsThrough(l, in):
+	case l.endsOverBegun(), c.cutsThrough(l, in):
 	case len(l.parts) > maxWhole:
-		l.parts = nil
 		l.l.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
 	}
 }
