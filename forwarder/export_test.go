@@ -233,3 +233,6 @@ func (n *Node) FillParts(left int) {
 		c.release()
 	}
 }
+
+// HoldClock has the clock stand still until ctx ends.
+func (n *Node) HoldClock(ctx context.Context) { n.inTurn(func() { <-ctx.Done() }) }

@@ -184,6 +184,7 @@ func (c *conn) answered(l *engine.Link) {
 		x.pump()
 	case *inlink:
 		c.dialled.backRefused = false
+		c.dialled.attachHeld()
 		x.look()
 	}
 }

@@ -120,3 +120,12 @@ func TestAnOldPlanMakesNoSecondLinkToATarget(t *testing.T) {
 		t.Errorf("got %d links, want 1", got)
 	}
 }
+
+func TestTheFirstMessageToANodeWaitsForNoTick(t *testing.T) {
+	r := start(t, patient, "* --> "+start(t, patient, "* --> null").url)
+	r.node.HoldClock(t.Context())
+	s := r.send("")
+	if got := s.outcome(s.put(body("A", 1), false)); got != "accepted" {
+		t.Errorf("got %s", got)
+	}
+}
