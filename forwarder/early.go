@@ -21,7 +21,7 @@ func (d *delivery) settledFirst() {
 			if w.settled == nil {
 				w.settled = map[*line]int{}
 			}
-			w.settled[cp.planned().line]++
+			w.settled[d.link.lineTo(cp.planned())]++
 		}
 	}
 }

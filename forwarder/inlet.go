@@ -103,6 +103,7 @@ type inlink struct {
 	own       string // of an inlet: hops of this scheme are its adapter's, and reached by their outlets
 
 	plans plans
+	lanes *ownLanes // nil: it has needed none
 
 	messages uint64 // that came
 

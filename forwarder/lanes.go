@@ -21,14 +21,44 @@ func (l *inlink) keyTo(hop *routetable.Hop, routed string, hasTo bool) lineKey {
 		return lineKey{target: hop.Name}
 	case !hasTo:
 		return lineKey{target: routed}
-	case l.l == nil:
-		return lineKey{noName: true}
+	case l.l == nil: // an inlet, or gone
 	case l.hasTarget:
 		return lineKey{noName: true, lane: uint16(1 + crc32.ChecksumIEEE([]byte(l.target))%maxLanes)}
 	case l.lane == 0:
 		l.lane = l.c.n.lanes.enter()
 	}
 	return lineKey{noName: true, lane: l.lane}
+}
+
+// lineTo is the line by which the link's copies go to a target, nil where that is none. Anonymous links share plans, and not lanes. Called under
+// the lock; l may be nil.
+func (l *inlink) lineTo(t *planTarget) *line {
+	if !t.isLane {
+		return t.line
+	}
+	return l.laneTo(t)
+}
+
+// ownLanes are the lanes of one link, as of a value of Node.pruned.
+type ownLanes struct {
+	to     map[*peer]*line
+	pruned uint64
+}
+
+func (l *inlink) laneTo(t *planTarget) *line {
+	if l == nil || l.hasTarget {
+		return t.line
+	}
+	n := l.c.n
+	if pruned := n.pruned.Load(); l.lanes == nil || l.lanes.pruned != pruned {
+		l.lanes = &ownLanes{map[*peer]*line{}, pruned}
+	}
+	ln := l.lanes.to[t.line.dialled]
+	if ln == nil {
+		ln = n.lineFor(t.hop, l.keyTo(t.hop, "", true))
+		l.lanes.to[t.line.dialled] = ln
+	}
+	return ln
 }
 
 // lanes counts the links without a target in each of their lanes.

@@ -17,7 +17,7 @@ func TestALargeMessageHoldsUpNoOtherSenderAlongAChain(t *testing.T) {
 		to := last.recv("large")
 		to.credit(1)
 		a, b := first.send(targets[0]), first.send(targets[1])
-		a.outcome(a.put(body("small", 10), false)) // its plan is not to be the other's
+		a.outcome(a.put(body("small", 10), false)) // the other has its plan, and is not to have its lane
 		x := a.begin(large("large", 3*mib), false, 2*mib)
 		to.has(mib)
 		if got := b.outcome(b.put(body("small", 10), false)); got != "accepted" {
@@ -127,5 +127,15 @@ func TestTheFirstMessageToANodeWaitsForNoTick(t *testing.T) {
 	s := r.send("")
 	if got := s.outcome(s.put(body("A", 1), false)); got != "accepted" {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestSendersInDifferentLanesShareAPlan(t *testing.T) {
+	r := start(t, forwarder.Options{}, "* --> "+start(t, forwarder.Options{}, "* --> null").url)
+	for range 5 {
+		r.verdict(r.sender(""), message("A", "x"))
+	}
+	if plans, lanes := r.node.Plans(), r.node.Lines(); plans > 2 || lanes != 5 {
+		t.Errorf("got %d plans and %d lanes, want 1 or 2, and 5", plans, lanes)
 	}
 }

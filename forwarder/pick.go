@@ -170,7 +170,7 @@ func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	d.copies = d.copies[:n+1] // there is room, and it is all zero: see dispatch and recycle
 	c := &d.copies[n]
 	c.in, c.group, c.target, c.tap = d, group, target, t.optional
-	c.line, c.row, c.expires = t.line, t.row, d.expiry(at, t)
+	c.line, c.row, c.expires = d.link.lineTo(t), t.row, d.expiry(at, t)
 }
 
 // copied tallies a copy that goes to a target; discarding is none.
@@ -188,19 +188,19 @@ func (c *Copy) outlet() Outlet { return c.planned().outlet }
 // choose picks one row of an any or first group, without the rows in the bit set tried; -1 if none is left.
 func (d *delivery) choose(g *planGroup, b *batch, tried uint64) int {
 	if g.pick == routetable.PickFirst {
-		return firstPresent(g, tried)
+		return firstPresent(g, d.link, tried)
 	}
 	return d.balance(g, b, tried)
 }
 
 // firstPresent gives the first row whose hop is present; where none is, the first row, which waits.
-func firstPresent(g *planGroup, tried uint64) int {
+func firstPresent(g *planGroup, from *inlink, tried uint64) int {
 	fallback := -1
 	for i := range g.targets {
 		if tried&(1<<min(i, 63)) != 0 {
 			continue
 		}
-		if g.targets[i].present() {
+		if g.targets[i].present(from) {
 			return i
 		}
 		if fallback < 0 && tried == 0 {
@@ -229,7 +229,7 @@ func (d *delivery) balance(g *planGroup, b *batch, tried uint64) int {
 }
 
 func (d *delivery) balanceAmong(g *planGroup, b *batch, lo, hi int, tried uint64) int {
-	usable := func(i int) bool { return tried&(1<<min(i, 63)) == 0 && g.targets[i].present() }
+	usable := func(i int) bool { return tried&(1<<min(i, 63)) == 0 && g.targets[i].present(d.link) }
 	switch g.balance {
 	case routetable.Weighted:
 		return g.weighted(lo, hi, usable)

@@ -44,7 +44,6 @@ type plan struct {
 
 	address string // the name that was looked up and found
 
-	byLane bool     // some line is the lane of the link that it was made for
 	onward bool     // some hop is dialled by its address, or is a space that may lead to one: the message may be looked up afresh
 	chosen []string // targets at such hops that are the door or of a scheme, by the sender's choice and not by a row's
 
@@ -94,6 +93,7 @@ type planTarget struct {
 	optional bool
 	isNull   bool   // it discards
 	maybe    bool   // beneath a row of an any or first group: it may get no copy
+	isLane   bool   // line is the lane of the link that made the plan: see lineTo
 	hash     uint32 // of the outlet
 
 	hop    *routetable.Hop
@@ -109,6 +109,7 @@ type planTarget struct {
 func (t *planTarget) leadTo(o Outlet) {
 	t.outlet, t.hash = o, uint32(maphash.Comparable(planSeed, o))
 	t.line, _ = o.(*line)
+	t.isLane = t.line != nil && t.line.isLane()
 }
 
 // only makes the plan one of a single hop that is no row of the table.
@@ -120,14 +121,19 @@ func (p *plan) only(o Outlet, hop *routetable.Hop, timeout time.Duration) {
 	p.list(p.roots)
 }
 
-// present tells whether the target can be expected to take a copy; a name always is.
-func (t *planTarget) present() bool { return t.outlet == nil || t.outlet.Present() }
+// present tells whether the target can be expected to take a copy of a link's (nil: of the one that made the plan); a name always is.
+func (t *planTarget) present(from *inlink) bool {
+	if t.isLane {
+		return from.lineTo(t).Present()
+	}
+	return t.outlet == nil || t.outlet.Present()
+}
 
 func (t *planTarget) busy() int {
 	if t.outlet == nil {
 		return 0
 	}
-	if t.line != nil && t.line.isLane() { // the hop is busy with what all senders gave it
+	if t.isLane { // the hop is busy with what all senders gave it
 		return int(t.line.dialled.busyLanes.Load())
 	}
 	return t.outlet.Busy()
@@ -193,7 +199,7 @@ func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
 	p = n.plan(s, string(to), true, l, m.property, scratch)
 	switch {
 	case p.own, len(to) > maxPlanName:
-	case shares && p.found && (!p.byLane || l.own != ""): // the inlets of an adapter have one lane
+	case shares && p.found:
 		n.shared.put(l.own, p)
 	default:
 		l.keepPlan(p)
@@ -520,7 +526,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		if t.outlet = ln; !m.Route.DynamicHost {
 			ln.dialled.named.Store(true)
 		}
-		b.p.dialled, b.p.onward, b.p.byLane = true, true, b.p.byLane || ln.isLane()
+		b.p.dialled, b.p.onward = true, true
 		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
 			b.p.noteTarget(m.Hop.Name, m.Route.Address)
 		}

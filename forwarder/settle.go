@@ -172,7 +172,11 @@ func (n *Node) settle(copies []*Copy) {
 
 // deliverAgain hands a copy that came back to the outlet that it has now.
 func (n *Node) deliverAgain(cp *Copy) {
-	if taken, err := cp.outlet().Deliver([]*Copy{cp}); taken == 0 {
+	to := cp.outlet()
+	if cp.line != nil {
+		to = cp.line
+	}
+	if taken, err := to.Deliver([]*Copy{cp}); taken == 0 {
 		cp.refuse(err)
 		n.settle([]*Copy{cp})
 	}
@@ -227,6 +231,7 @@ func (d *delivery) copyDone(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind == wire.Released {
 		switch d.next(c, again) {
 		case goesOn:
+			c.line = d.link.lineTo(c.planned())
 			*again = append(*again, c)
 			return
 		case waits:
