@@ -25,6 +25,7 @@ func (ln *line) check(at int64) {
 	}
 	over = ln.checkLater(at, over)
 	over = ln.checkStuck(at, over)
+	over = ln.checkLeft(over)
 	over = ln.yield(over)
 	ln.passSettled()
 	ln.checkOverdue(at)

@@ -179,6 +179,11 @@ func (n *Node) Kept() map[string]int {
 	n.lanes.mu.Lock()
 	kept["lanes"] = int(slices.Max(n.lanes.links[:]))
 	n.lanes.mu.Unlock()
+	for _, c := range n.connections() {
+		c.lock()
+		kept["bytes"] += int(c.inFlight)
+		c.release()
+	}
 	n.replies.mu.Lock()
 	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + n.replies.returns
 	n.replies.mu.Unlock()

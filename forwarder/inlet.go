@@ -52,6 +52,7 @@ type conn struct {
 	counts         connCounts    // as the tallies, of the node
 	streams        []*stream     // that come in
 	room           chan struct{} // one of them may have gone on; nil before there was one
+	inFlight       int64         // bytes of the messages that came by its links and have no answer; not kept for inlets
 	partBytes      int           // memory of the parts of all its links
 	lying          *inlink       // whose message has come in part, which lies in the reader's buffer
 
@@ -265,6 +266,10 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 		l.size += (len(payload) - l.size) / 8
 	}
 	l.countMessages(1)
+	if c.inFlight += d.cost(); c.hasOver(spentFrom) {
+		c.turnAway(d)
+		return
+	}
 	if d.Format != 0 {
 		d.scanOpaque(c.peerID != "")
 	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
@@ -513,10 +518,12 @@ const firstCredit = 100
 
 // most is how many messages the link may have in flight: the limit in messages, less where its messages are so large that they would be too many bytes.
 func (l *inlink) most() int {
-	o := &l.c.n.options
+	o, tight := &l.c.n.options, l.c.hasOver(tightFrom)
 	switch {
-	case l.limited:
+	case l.limited, l.size == 0 && tight:
 		return 1
+	case tight:
+		return max(1, min(o.LinkCredit, o.LinkBytes/tightShare/l.size))
 	case l.size == 0:
 		return min(firstCredit, o.LinkCredit)
 	}

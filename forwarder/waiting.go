@@ -156,6 +156,7 @@ func (l *inlink) close() {
 		if d.Settled {
 			l.c.n.count.droppedGone.Add(1)
 		}
+		l.c.inFlight -= d.cost()
 		d.recycle()
 	}
 	if l.waiting = nil; l.watched { // who comes and goes often is not to leave many until the table changes
