@@ -198,6 +198,7 @@ func (a *App) openNATS() (*nats.Conn, error) {
 	}
 	o.Name, o.Log = "broker-"+a.node.ID(), a.log
 	o.MaxMessage = int(a.config.Components.MaxEvent) * 3 / 2
+	o.Impatient = strings.HasPrefix(a.config.Components.Subjects, "current") // nothing else tells there of a broker that hangs
 	if a.config.State != "" {
 		o.Dir = filepath.Join(a.config.State, "nats")
 	}

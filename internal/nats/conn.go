@@ -24,7 +24,8 @@ const (
 // A connection ends when the other side, client or server, leaves so many pings unanswered. Until then what hangs keeps its subscriptions: for minutes, by NATS's defaults.
 const (
 	pingEvery = time.Second
-	maxPings  = 4
+	maxPings  = 60 // they wait behind all that a slow link has to carry
+	fewPings  = 4  // between servers, and with Options.Impatient
 )
 
 // Options say which NATS. The zero value is a server in this process that keeps nothing.
@@ -46,6 +47,9 @@ type Options struct {
 	Cluster Cluster // of a server in this process
 
 	MaxMessage int // bytes of the largest message of a server in this process; 8 MiB at least, 64 MiB at most
+
+	// Impatient has a server in this process drop a client that hangs within seconds, and so also one that takes as long to send a message.
+	Impatient bool
 
 	// Replicas is how many servers keep each stream and bucket; 0 is 1, and 3 in a cluster with routes to two others or more.
 	Replicas int
@@ -149,7 +153,7 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 	}
 	list := []nats.Option{
 		nats.Name(o.Name), nats.MaxReconnects(-1), nats.ReconnectWait(200 * time.Millisecond), nats.Timeout(5 * time.Second),
-		nats.PingInterval(pingEvery), nats.MaxPingsOutstanding(maxPings),
+		nats.PingInterval(pingEvery), nats.MaxPingsOutstanding(maxPings), nats.SetCustomDialer(dialer{quiet: 3 * pingEvery / 2, greeting: 3 * time.Second}),
 		nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
 		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond), // also with TLS: who stays away for a second is taken for dead
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {

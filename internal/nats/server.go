@@ -60,6 +60,9 @@ func (o *Options) server() (so *server.Options, err error) {
 		JetStreamMaxMemory: 256 << 20, JetStreamMaxStore: 4 << 30, Username: o.Login.User, Password: o.Login.Password, Authorization: o.Login.Token,
 		PingInterval: pingEvery, MaxPingsOut: maxPings,
 	}
+	if o.Impatient {
+		so.MaxPingsOut = fewPings
+	}
 	if o.Login.Credentials != "" || o.Login.NKey != "" {
 		return nil, errors.New("a server of one's own knows users and tokens")
 	}
@@ -74,6 +77,7 @@ func (o *Options) server() (so *server.Options, err error) {
 		return so, nil
 	}
 	so.Cluster = server.ClusterOpts{Name: cmp.Or(c.Name, "fingerpost"), Username: o.Login.User, Password: o.Login.Password, AuthTimeout: 5, TLSConfig: o.TLS, TLSTimeout: 5}
+	so.Cluster.MaxPingsOut = fewPings
 	if so.Cluster.Host, so.Cluster.Port, err = hostPort(c.Listen); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
