@@ -94,14 +94,23 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 	if err != nil {
 		return fmt.Errorf("nats: %w", err)
 	}
-	knocks, err := nc.Subscribe(door(b.id.ID), "", o.handleDoor)
-	if err != nil {
-		sub.Stop()
-		return fmt.Errorf("nats: %w", err)
+	subs := []*nats.Subscription{sub}
+	stop := func() {
+		for _, s := range subs {
+			s.Stop()
+		}
+	}
+	for _, lane := range nc.Lanes() {
+		knocks, err := lane.Subscribe(door(b.id.ID), "", func(m *nats.Message) { o.handleDoor(lane, m) })
+		if err != nil {
+			stop()
+			return fmt.Errorf("nats: %w", err)
+		}
+		subs = append(subs, knocks)
 	}
 	b.others = o
 	b.node.Handle("nats", o)
-	b.start(func() { defer sub.Stop(); defer knocks.Stop(); o.run() })
+	b.start(func() { defer stop(); o.run() })
 	b.start(o.await)
 	return nil
 }

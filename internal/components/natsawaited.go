@@ -181,15 +181,16 @@ func (o *others) lastHeard(brokers []string) (last time.Time) {
 
 func door(broker string) string { return brokerSubjects + broker + doorSuffix }
 
-// handleDoor answers a knock, or notes the answer to one.
-func (o *others) handleDoor(m *nats.Message) {
+// handleDoor answers a knock on the lane that it came by, or notes the answer to one.
+func (o *others) handleDoor(lane *nats.Conn, m *nats.Message) {
 	var e proto.Event
 	if _, err := e.Parse(m.Data); err != nil || !proto.IsPlain(e.Source.BrokerID) {
 		return
 	}
 	from := e.Source.BrokerID
 	if e.Category != proto.Response {
-		o.publish(door(from), &proto.Event{ID: proto.NewID(), Type: typeKnock, Category: proto.Response, HasSource: true, Source: o.b.id})
+		answer := proto.Event{ID: proto.NewID(), Type: typeKnock, Category: proto.Response, HasSource: true, Source: o.b.id}
+		lane.Publish(door(from), answer.ID, answer.Append(nil, o.b.o.Between))
 		return
 	}
 	o.mu.Lock()

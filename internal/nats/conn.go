@@ -92,6 +92,7 @@ type Conn struct {
 	nc       *nats.Conn
 	js       jetstream.JetStream
 	server   *embedded // nil: another's
+	second   *Conn     // see Lanes; nil where the server is ours
 	memory   bool
 	replicas int
 	log      *slog.Logger
@@ -105,6 +106,28 @@ type Conn struct {
 
 // Open starts the server, where it is ours, and connects. A server of others that is away is waited for.
 func Open(o Options) (*Conn, error) {
+	c, err := connect(o)
+	if err != nil || c.server != nil {
+		return c, err
+	}
+	o.Name, o.Log = o.Name+"-second", nil
+	if c.second, err = connect(o); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// Lanes are the connection and, where the server is another's, a second one: for small messages that must not wait behind large ones.
+// In a cluster the two may lead to different servers.
+func (c *Conn) Lanes() []*Conn {
+	if c.second == nil {
+		return []*Conn{c}
+	}
+	return []*Conn{c, c.second}
+}
+
+func connect(o Options) (*Conn, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -207,6 +230,9 @@ func (c *Conn) URL() string {
 
 // Close ends the connection, and the server where it is ours.
 func (c *Conn) Close() {
+	if c.second != nil {
+		c.second.Close()
+	}
 	if c.nc != nil {
 		if c.Connected() {
 			c.nc.FlushTimeout(time.Second)
