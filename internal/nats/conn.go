@@ -97,6 +97,7 @@ type Conn struct {
 	replicas int
 	log      *slog.Logger
 	posts    posts
+	recent   recent
 	away     atomic.Bool    // the connection was lost, and is not back
 	upsets   chan struct{}  // of room one
 	ending   sync.WaitGroup // watches that are being ended
@@ -361,8 +362,8 @@ func (c *Conn) EnsureStream(ctx context.Context, s Stream) error {
 	return err
 }
 
-// Consume has handle called with each new message of a subject of a stream; of those with the same group one gets it, and again where it is not Done in time. The
-// group is forgotten when nobody was in it for idle.
+// Consume has handle called with each new message of a subject of a stream; of those with the same group one gets it, and another where it is not Done in time. A
+// connection is in one group of a subject at most. The group is forgotten when nobody was in it for idle.
 func (c *Conn) Consume(ctx context.Context, stream, group, subject string, idle time.Duration, handle func(*Message)) (*Subscription, error) {
 	consumer, err := c.js.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
 		Durable: group, FilterSubject: subject, DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy,
@@ -372,17 +373,9 @@ func (c *Conn) Consume(ctx context.Context, stream, group, subject string, idle 
 		return nil, err
 	}
 	x, err := consumer.Consume(func(m jetstream.Msg) {
-		msg := &Message{Subject: m.Subject(), Header: m.Headers().Get, Data: m.Data(), done: func(ok bool) {
-			if ok {
-				m.Ack()
-			} else {
-				m.NakWithDelay(10 * time.Millisecond)
-			}
-		}}
-		if meta, err := m.Metadata(); err == nil {
-			msg.At, msg.Tries = meta.Timestamp, int(meta.NumDelivered)
+		if msg := c.recent.take(m); msg != nil {
+			handle(msg)
 		}
-		handle(msg)
 	}, jetstream.PullMaxMessages(100), jetstream.PullExpiry(5*time.Second), jetstream.ConsumeErrHandler(c.consumeFailed))
 	if err != nil {
 		return nil, err
