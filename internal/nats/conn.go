@@ -232,7 +232,9 @@ func (c *Conn) URL() string {
 // Close ends the connection, and the server where it is ours.
 func (c *Conn) Close() {
 	if c.second != nil {
-		c.second.Close()
+		var closing sync.WaitGroup // both may wait for a server that hangs
+		closing.Go(c.second.Close)
+		defer closing.Wait()
 	}
 	if c.nc != nil {
 		if c.Connected() {
