@@ -350,7 +350,9 @@ const maxMemory = 64 << 20
 
 // EnsureStream makes a stream, where there is none of the name.
 func (c *Conn) EnsureStream(ctx context.Context, s Stream) error {
-	if _, err := c.js.Stream(ctx, s.Name); !errors.Is(err, jetstream.ErrStreamNotFound) {
+	if _, err := c.js.Stream(ctx, s.Name); errors.Is(err, nats.ErrNoResponders) {
+		return fmt.Errorf("%w: does the server run with JetStream (nats-server -js)?", err)
+	} else if !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
 	storage := jetstream.FileStorage

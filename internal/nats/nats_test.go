@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/fingerpost/fingerpost/internal/house/leaks"
 )
 
@@ -105,6 +107,20 @@ func TestBucket(t *testing.T) {
 	}
 	stop()
 	<-done
+}
+
+func TestAServerWithoutJetStream(t *testing.T) {
+	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoSystemAccount: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	t.Cleanup(s.Shutdown)
+	s.ReadyForConnections(time.Minute)
+	err = open(t, Options{URL: s.ClientURL()}).EnsureStream(t.Context(), Stream{Name: "S"})
+	if !strings.Contains(fmt.Sprint(err), "nats-server -js") {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestSubscribe(t *testing.T) {
