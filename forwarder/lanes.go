@@ -106,6 +106,12 @@ func (p *peer) lanes() (all []*line) {
 	return all
 }
 
+// refusesLanes tells whether the peer gives no lane a link: each new sender need not find that out with its first messages.
+func (p *peer) refusesLanes() bool {
+	ln := p.refusedLane.Load()
+	return ln != nil && ln.refused.Load()
+}
+
 // join has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it
 // stays apart, as its message may be why. Copies that end by it are added to over. Called under the lock.
 func (ln *line) join(over []*Copy) []*Copy {
@@ -115,6 +121,7 @@ func (ln *line) join(over []*Copy) []*Copy {
 	p := ln.dialled
 	others := slices.DeleteFunc(p.lanes(), func(x *line) bool { return x.l == nil || x.l.Credit() == 0 && x.sent == x.sentBefore })
 	if len(others) == 0 {
+		p.refusedLane.Store(ln)
 		return over
 	}
 	other := slices.MinFunc(others, func(a, b *line) int { return a.Busy() - b.Busy() })

@@ -104,7 +104,7 @@ const (
 
 // Present tells whether the hop can be expected to take copies.
 func (ln *line) Present() bool {
-	if ln.gone.Load() {
+	if ln.gone.Load() || ln.isLane() && ln.dialled.refusesLanes() {
 		return false
 	}
 	return ln.dialled == nil || !ln.dialled.down.Load() && !ln.refused.Load()

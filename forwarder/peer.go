@@ -27,7 +27,8 @@ type peer struct {
 	down     atomic.Bool // the last try failed, or the connection broke
 	named    atomic.Bool // a row names its host: it is not only where clients have chosen to send
 
-	busyLanes atomic.Int32 // the sum of line.busy over its lanes
+	busyLanes   atomic.Int32         // the sum of line.busy over its lanes
+	refusedLane atomic.Pointer[line] // one that got no link, and found none to share
 
 	neighbour *NeighbourOptions // nil: a hop that rows name by its address
 	account   *admin.Account    // what its connections may do; nil: see grants
