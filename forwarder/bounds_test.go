@@ -182,3 +182,14 @@ func TestWhatSendersLeaveInAQueueIsBounded(t *testing.T) {
 	}
 	r.until("the hard limit holds", func() bool { return r.counter("received") == 50 && r.node.CheckReceivers(time.Now()) == 20 })
 }
+
+func TestTheBudgetLosesNothingPreSettled(t *testing.T) {
+	r := start(t, forwarder.Options{LinkBytes: 40_000}, "free --> null")
+	to, s := r.recv("A"), r.send("")
+	for range 99 {
+		s.put(body("A", 10_000), true)
+	}
+	s.outcome(s.put(body("free", 1), false)) // all have come
+	to.credit(99)
+	to.message(98)
+}

@@ -11,7 +11,7 @@ import (
 const (
 	tightFrom  = 4  // beyond it each link has credit for a part of its bytes, which links of small messages do not notice
 	tightShare = 64 // which part
-	spentFrom  = 16 // beyond it what comes by credit that was given before is not taken
+	spentFrom  = 16 // beyond it what comes by credit that was given before is given back, unless it is pre-settled and would be lost
 )
 
 // cost is about the memory of a message.
@@ -22,9 +22,6 @@ func (c *conn) hasOver(links int) bool { return c.inFlight > int64(links)*int64(
 
 // turnAway gives a message back because its connection has too much in flight. Called under the lock.
 func (c *conn) turnAway(d *delivery) {
-	if d.Settled {
-		c.n.count.droppedBusy.Add(1)
-	}
 	c.n.log.Warn("messages are given back: their connection has too many bytes in flight", "from", c.caller.Remote)
 	d.answer(Outcome{Kind: wire.Released})
 }

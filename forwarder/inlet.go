@@ -266,7 +266,7 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 		l.size += (len(payload) - l.size) / 8
 	}
 	l.countMessages(1)
-	if c.inFlight += d.cost(); c.hasOver(spentFrom) {
+	if c.inFlight += d.cost(); !d.Settled && c.hasOver(spentFrom) {
 		c.turnAway(d)
 		return
 	}
