@@ -46,11 +46,11 @@ func TestTheLanesOfAHopHaveOneHardLimit(t *testing.T) {
 	r.rows(row{"*", away, []routetable.Column{routetable.WithOptional(true)}})
 	for i := range 5 {
 		s := r.send(fmt.Sprint("t", i))
-		for range 10 {
+		for range 25 { // more than fit: the last copy may come after the first of the next sender
 			s.outcome(s.put(body("A", 1), false))
 		}
 	}
-	r.counts("*", away, "matched 50 copied 50 delivered 0 released 0 dropped 27") // a lane that is empty takes one in any case
+	r.counts("*", away, "matched 125 copied 125 delivered 0 released 0 dropped 101") // a lane that is empty takes one in any case
 }
 
 func TestLeastBusyCountsAllLanesOfAHop(t *testing.T) {
