@@ -106,10 +106,20 @@ func (p *peer) lanes() (all []*line) {
 	return all
 }
 
-// refusesLanes tells whether the peer gives no lane a link: each new sender need not find that out with its first messages.
+// refusesLanes tells whether the peer turns lanes away: each new sender need not find that out with its first messages.
 func (p *peer) refusesLanes() bool {
 	ln := p.refusedLane.Load()
 	return ln != nil && ln.refused.Load()
+}
+
+// noteRefusal has the hop of a lane that was refused or closed count as away, unless the lane may join another. Called under the lock.
+func (ln *line) noteRefusal() {
+	if !ln.isLane() || ln.retired {
+		return
+	}
+	if ln.sent != ln.sentBefore || !slices.ContainsFunc(ln.dialled.lanes(), func(x *line) bool { return x.l != nil }) {
+		ln.dialled.refusedLane.Store(ln)
+	}
 }
 
 // join has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it

@@ -139,3 +139,17 @@ func TestSendersInDifferentLanesShareAPlan(t *testing.T) {
 		t.Errorf("got %d plans and %d lanes, want 1 or 2, and 5", plans, lanes)
 	}
 }
+
+func TestAHopThatHasFewLinksIsStillTheFirst(t *testing.T) {
+	first := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 2}}}, "A --> null")
+	second, r := start(t, patient, "A --> null"), start(t, patient)
+	r.rows(row{"A", first.url, pick(routetable.PickFirst)}, row{"A", second.url, pick(routetable.PickFirst)})
+	a, b := r.send(""), r.send("")
+	a.outcome(a.put(body("A", 1), false))
+	b.put(body("A", 1), false)
+	r.until("its lane is refused", func() bool { return first.counter("linksRefused") > 0 })
+	a.outcome(a.put(body("A", 1), false)) // behind the refusal
+	if got := b.outcome(b.put(body("A", 1), false)); got != "accepted" || second.counter("received") > 0 {
+		t.Errorf("got %s, and the second has %d", got, second.counter("received"))
+	}
+}

@@ -104,10 +104,16 @@ const (
 
 // Present tells whether the hop can be expected to take copies.
 func (ln *line) Present() bool {
-	if ln.gone.Load() || ln.isLane() && ln.dialled.refusesLanes() {
+	switch p := ln.dialled; {
+	case ln.gone.Load():
 		return false
+	case p == nil:
+		return true
+	case ln.isLane():
+		return !p.down.Load() && !p.refusesLanes()
+	default:
+		return !p.down.Load() && !ln.refused.Load()
 	}
-	return ln.dialled == nil || !ln.dialled.down.Load() && !ln.refused.Load()
 }
 
 // Busy is the number of copies that are queued or unsettled.

@@ -28,7 +28,7 @@ type peer struct {
 	named    atomic.Bool // a row names its host: it is not only where clients have chosen to send
 
 	busyLanes   atomic.Int32         // the sum of line.busy over its lanes
-	refusedLane atomic.Pointer[line] // one that got no link, and found none to share
+	refusedLane atomic.Pointer[line] // one that has no link, and shares none
 
 	neighbour *NeighbourOptions // nil: a hop that rows name by its address
 	account   *admin.Account    // what its connections may do; nil: see grants
@@ -418,6 +418,7 @@ func (ln *line) detached(err error) {
 	ln.l, ln.overLimit = nil, isLimit(err) && ln.sent == ln.sentBefore
 	if err != nil && ln.c.c.Engine.IsOpen() { // refused, or closed by the peer: try again in a while
 		ln.refused.Store(!ln.retired)
+		ln.noteRefusal()
 		ln.n.log.Warn("link to hop refused or closed", "hop", ln.hop.Text, "error", err)
 	}
 	ln.attachAt = now() + int64(time.Second)

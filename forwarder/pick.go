@@ -188,19 +188,19 @@ func (c *Copy) outlet() Outlet { return c.planned().outlet }
 // choose picks one row of an any or first group, without the rows in the bit set tried; -1 if none is left.
 func (d *delivery) choose(g *planGroup, b *batch, tried uint64) int {
 	if g.pick == routetable.PickFirst {
-		return firstPresent(g, d.link, tried)
+		return firstPresent(g, tried)
 	}
 	return d.balance(g, b, tried)
 }
 
 // firstPresent gives the first row whose hop is present; where none is, the first row, which waits.
-func firstPresent(g *planGroup, from *inlink, tried uint64) int {
+func firstPresent(g *planGroup, tried uint64) int {
 	fallback := -1
 	for i := range g.targets {
 		if tried&(1<<min(i, 63)) != 0 {
 			continue
 		}
-		if g.targets[i].present(from) {
+		if g.targets[i].present() {
 			return i
 		}
 		if fallback < 0 && tried == 0 {
@@ -229,7 +229,7 @@ func (d *delivery) balance(g *planGroup, b *batch, tried uint64) int {
 }
 
 func (d *delivery) balanceAmong(g *planGroup, b *batch, lo, hi int, tried uint64) int {
-	usable := func(i int) bool { return tried&(1<<min(i, 63)) == 0 && g.targets[i].present(d.link) }
+	usable := func(i int) bool { return tried&(1<<min(i, 63)) == 0 && g.targets[i].present() }
 	switch g.balance {
 	case routetable.Weighted:
 		return g.weighted(lo, hi, usable)

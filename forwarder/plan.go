@@ -121,13 +121,8 @@ func (p *plan) only(o Outlet, hop *routetable.Hop, timeout time.Duration) {
 	p.list(p.roots)
 }
 
-// present tells whether the target can be expected to take a copy of a link's (nil: of the one that made the plan); a name always is.
-func (t *planTarget) present(from *inlink) bool {
-	if t.isLane {
-		return from.lineTo(t).Present()
-	}
-	return t.outlet == nil || t.outlet.Present()
-}
+// present tells whether the target can be expected to take a copy; a name always is.
+func (t *planTarget) present() bool { return t.outlet == nil || t.outlet.Present() }
 
 func (t *planTarget) busy() int {
 	if t.outlet == nil {

@@ -57,7 +57,7 @@ func (p *plan) room(groups []int32, size int, pastSlow bool) int {
 func (p *plan) groupRoom(g *planGroup, size int, pastSlow bool) int {
 	switch g.pick {
 	case routetable.PickFirst:
-		if i := firstPresent(g, nil, 0); i >= 0 {
+		if i := firstPresent(g, 0); i >= 0 {
 			return p.targetRoom(&g.targets[i], size, pastSlow)
 		}
 		return unlimited
@@ -81,7 +81,7 @@ func (p *plan) anyRoom(g *planGroup, size int, pastSlow bool) int {
 		if live && t.order != order {
 			break
 		}
-		if t.present(nil) {
+		if t.present() {
 			live, order = true, t.order
 			if sum += p.targetRoom(t, size, pastSlow); sum >= unlimited {
 				return unlimited
