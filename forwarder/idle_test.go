@@ -123,3 +123,16 @@ func TestNothingIsYieldedToAConsumerThatIsStuckItself(t *testing.T) {
 	stuck.credit(1)
 	r.until("who asks again is free again", func() bool { return tick() == 0 && stuck.arrived() == 1 })
 }
+
+func TestCreditThatWasTooLittleToGiveComesWhenTheRestIsUsed(t *testing.T) {
+	r := start(t, forwarder.Options{LinkCredit: 8})
+	to, s := r.recv("A"), r.send("A")
+	to.credit(100)
+	for i := range 11 { // the first three are answered, and credit comes in twos
+		x := s.put(body("", 1), false)
+		if m := to.message(i); i < 3 {
+			to.accept(m)
+			s.outcome(x)
+		}
+	}
+}
