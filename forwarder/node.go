@@ -260,6 +260,7 @@ func (n *Node) Stop(ctx context.Context) {
 	}
 	n.draining.Store(true)
 	n.drain(ctx)
+	n.awaitOutcomes(ctx)
 	closing, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	var closed sync.WaitGroup // all at once: a mute client of each is waited for
@@ -282,6 +283,20 @@ func (n *Node) drain(ctx context.Context) {
 			n.log.Warn("the grace is over with messages in flight: their senders are told no outcome", "copies", n.inFlight())
 			return
 		}
+	}
+}
+
+// awaitOutcomes gives the last outcomes a moment on their way from the lines to the senders; no more, as a message that waits for a row gets none.
+func (n *Node) awaitOutcomes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
+	defer cancel()
+	waits := func(c *conn) bool {
+		c.lock()
+		defer c.release()
+		return c.inFlight > 0
+	}
+	for ctx.Err() == nil && slices.ContainsFunc(n.connections(), waits) {
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 

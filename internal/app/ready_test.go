@@ -46,7 +46,7 @@ func TestARouterIsReadyUntilItsEndBegins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	receiver, err := session.NewReceiver(ctx, "A", nil)
+	receiver, err := session.NewReceiver(ctx, "A", &amqp.ReceiverOptions{Credit: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,6 +60,13 @@ func TestARouterIsReadyUntilItsEndBegins(t *testing.T) {
 	}
 	m, err := receiver.Receive(ctx, nil)
 	if err != nil {
+		t.Fatal(err)
+	}
+	// One more keeps the router there: go-amqp may tell of a link's end in place of an outcome that came before it.
+	if _, err := sender.SendWithReceipt(ctx, amqp.NewMessage([]byte("y")), nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := receiver.Receive(ctx, nil); err != nil {
 		t.Fatal(err)
 	}
 	stopped := make(chan struct{})
@@ -79,5 +86,6 @@ func TestARouterIsReadyUntilItsEndBegins(t *testing.T) {
 	if _, err := receipt.Wait(ctx); err != nil {
 		t.Error(err)
 	}
+	conn.Close()
 	<-stopped
 }
