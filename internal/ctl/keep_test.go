@@ -146,9 +146,10 @@ func TestWriteFileAtomic(t *testing.T) {
 
 	os.Mkdir(in("sub"), 0o755)
 	os.WriteFile(in("sub/real"), []byte("old"), 0o644)
-	for link, to := range map[string]string{"link": "sub/real", "sub/again": "../link", "hanging": "sub/made", "far": in("sub/far")} {
+	for _, x := range [][2]string{{"link", "sub/real"}, {"sub/again", "../link"}, {"hanging", "sub/made"}, {"far", in("sub/far")}} {
+		link, to := x[0], x[1]
 		if err := os.Symlink(to, in(link)); err != nil {
-			t.Skip(err)
+			t.Fatal(err)
 		}
 		write(link)
 		if got, err := os.Readlink(in(link)); err != nil || got != to {
