@@ -232,3 +232,17 @@ func TestACopyInDoubtIsNotReleased(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestTheLastOutcomeComesBeforeTheEnd(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	to, s := r.recv("A"), r.send("A")
+	to.credit(1)
+	x := s.put(body("", 1), false)
+	m, stopped := to.message(0), make(chan struct{})
+	go func() { defer close(stopped); r.node.Stop(within(t)) }()
+	to.accept(m)
+	<-stopped
+	if got := s.outcome(x); got != "accepted" {
+		t.Errorf("got %s", got)
+	}
+}
