@@ -26,6 +26,9 @@ func (c *conn) turnAway(d *delivery) {
 	d.answer(Outcome{Kind: wire.Released})
 }
 
+// isLeft tells whether the link that the message came by is gone. From any goroutine that has a copy.
+func (d *delivery) isLeft() bool { return d.link != nil && d.link.gone.Load() }
+
 // checkLeft takes out what senders that are gone have left beyond the hard limit of a line that does not keep up, and adds it to over. They were
 // promised nothing, and no credit bounds it. Called under the lock.
 func (ln *line) checkLeft(over []*Copy) []*Copy {
@@ -34,14 +37,14 @@ func (ln *line) checkLeft(over []*Copy) []*Copy {
 		return over
 	}
 	return ln.takeOut(over, func(cp *Copy) bool {
-		if l := cp.in.link; l == nil || !l.gone.Load() || cp.in.wantsNoOutcome() && ln.stuckAt == 0 { // that is not lost while the hop takes any
+		if !cp.in.isLeft() || cp.in.wantsNoOutcome() && ln.stuckAt == 0 { // that is not lost while the hop takes any
 			return false
 		}
 		if copies > 0 && bytes > 0 {
 			copies, bytes = copies-1, bytes-len(cp.in.Payload)
 			return false
 		}
-		cp.fate, cp.outcome = fateBusy, Outcome{Kind: wire.Released}
+		cp.refuse(ErrBusy)
 		return true
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // What the clock does with a line: copies whose time is over, copies to be tried again, hops that are slow or take nothing.
@@ -146,7 +145,7 @@ func (ln *line) checkStuck(at int64, over []*Copy) []*Copy {
 			return false
 		}
 		ln.shares[cp.in.link]++ // takeOut takes it off
-		cp.fate, cp.outcome = fateBusy, Outcome{Kind: wire.Released}
+		cp.refuse(ErrBusy)
 		return true
 	})
 }
@@ -212,7 +211,7 @@ func (ln *line) checkOwed() {
 
 // isUnbounded tells whether no sender's credit bounds a copy that is with the receiver.
 func (ln *line) isUnbounded(cp *Copy) bool {
-	return cp.droppable && ln.overdueAt != 0 || cp.in.link != nil && cp.in.link.gone.Load()
+	return cp.droppable && ln.overdueAt != 0 || cp.in.isLeft()
 }
 
 // forgetGone lets go of links that are gone: a line may be full for as long as its receiver likes. Called under the lock.

@@ -112,7 +112,7 @@ func (l *inlink) countMessages(n int) {
 func (ln *line) countCopy(cp *Copy) {
 	ln.sent++
 	ln.c.sent++
-	if cp.in.conn == ln.n.self {
+	if cp.in.conn == ln.c.n.self { // ln.n lies beyond what a copy touches
 		ln.n.count.managementAnswers.Add(1)
 		return
 	}

@@ -33,9 +33,7 @@ const walkPerCopy = 1024
 // without a lock.
 func (ln *line) settledFirst(copies int) {
 	ln.mu.Lock()
-	for ln.dialled != nil && ln.joined != nil {
-		ln = ln.joined
-	}
+	ln = ln.carrier()
 	defer ln.unlock()
 	if ln.traffic == nil {
 		return

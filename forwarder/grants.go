@@ -39,7 +39,7 @@ func (c *conn) mayGoOn(p *plan) bool {
 // noteTarget notes the target at a dialled hop where it is the door or of a scheme, and the row's address as written does not say so.
 func (p *plan) noteTarget(target, written string) {
 	scheme, reserved := routetable.ReservedScheme(target)
-	_, written, _ = strings.Cut(strings.Replace(written, "://", "", 1), "/") // its name part
+	_, written = cutName(written)
 	if reserved && !strings.HasPrefix(written, target[:len(scheme)+1]) || target == managementAddress && !strings.HasSuffix(written, target) {
 		p.chosen = append(p.chosen, target)
 	}

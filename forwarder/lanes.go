@@ -150,6 +150,14 @@ func (ln *line) join(over []*Copy) []*Copy {
 	return over
 }
 
+// carrier is the lane that the line has joined, else the line itself, which may be nil. Called under the lock, or under peer.linesMu.
+func (ln *line) carrier() *line {
+	for ln != nil && ln.isLane() && ln.joined != nil {
+		ln = ln.joined
+	}
+	return ln
+}
+
 // retireJoined retires the lanes that have joined one that is retired. Only then can they try for links of their own and keep their order.
 // Called under the lock.
 func (p *peer) retireJoined(ln *line) {

@@ -286,7 +286,7 @@ func (ln *line) enqueue(cp *Copy, back []*Copy) []*Copy {
 // turnAway adds a copy that has no place to back, with its outcome.
 func (ln *line) turnAway(cp *Copy, back []*Copy) []*Copy {
 	ln.lessBusy()
-	cp.fate, cp.outcome = fateBusy, Outcome{Kind: wire.Released}
+	cp.refuse(ErrBusy)
 	return append(back, cp)
 }
 

@@ -85,9 +85,15 @@ func (n *Node) mayChoose(hop *routetable.Hop) bool {
 	return len(n.peers) < maxChosen || n.peers[key] != nil
 }
 
+// cutName splits a row's address, as written, where its name begins.
+func cutName(written string) (before, name string) {
+	before, name, _ = strings.Cut(strings.Replace(written, "://", "", 1), "/")
+	return before, name
+}
+
 // capturesPeer tells whether a row's address has a capture before its name.
 func capturesPeer(written string) bool {
-	authority, _, _ := strings.Cut(strings.Replace(written, "://", "", 1), "/")
+	authority, _ := cutName(written)
 	return strings.Contains(authority, "$")
 }
 
@@ -123,10 +129,7 @@ func (p *peer) line(hop *routetable.Hop, k lineKey) *line {
 		p.lines[k] = ln
 		p.n.addLine(ln)
 	}
-	for ln != nil && ln.joined != nil {
-		ln = ln.joined
-	}
-	return ln
+	return ln.carrier()
 }
 
 // retire takes a line that nothing has used for long off the peer's list, and its link with it. A plan may still point to it: then
