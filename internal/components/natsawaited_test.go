@@ -1,14 +1,12 @@
 package components
 
 import (
-	"io"
-	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/components/proto"
+	"github.com/fingerpost/fingerpost/internal/house/tube"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
@@ -87,37 +85,13 @@ func TestABrokerThatAnswersNoKnock(t *testing.T) {
 	web.knows("hello/frontend@aaaaaaa", 1)
 }
 
-// narrowLink gives a URL that leads to a NATS. Each connection carries so many bytes to the server, and no more.
-func narrowLink(t *testing.T, url string, bytes int64) (narrow string, cut func()) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			defer client.Close()
-			server, err := net.Dial("tcp", strings.TrimPrefix(url, "nats://"))
-			if err != nil {
-				return
-			}
-			defer server.Close()
-			running.Go(func() { io.Copy(client, server) })
-			running.Go(func() { io.CopyN(server, client, bytes); io.Copy(io.Discard, client) })
-		}
-	})
-	return "nats://" + l.Addr().String(), func() { l.Close(); running.Wait() }
-}
-
 func TestAKnockIsAnsweredWhileALargeEventIsOnItsWay(t *testing.T) {
 	web := together(t, 1, Options{})[0]
-	url, cut := narrowLink(t, web.b.o.NATS.URL(), 1<<20)
-	defer cut()
-	nc, err := nats.Open(nats.Options{URL: url})
+	link := tube.Lay(t)
+	link.Lead(strings.TrimPrefix(web.b.o.NATS.URL(), "nats://"))
+	link.Narrow(1 << 20)
+	defer link.Shut(true)
+	nc, err := nats.Open(nats.Options{URL: "nats://" + link.Address()})
 	web.must(err)
 	t.Cleanup(nc.Close)
 	alice := startBroker(t, Options{NATS: nc})

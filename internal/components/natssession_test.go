@@ -90,13 +90,7 @@ func TestDrain(t *testing.T) {
 	web.knows("hello/frontend@aaaaaaa", 1)
 	got := make(chan string, 1)
 	go func() { got <- web.get("/prod/hello") }()
-	r, ended, grace := f.takes(0), make(chan struct{}), &watchedContext{Context: t.Context()}
-	go func() {
-		defer close(ended)
-		leaving.b.Drain(grace)
-		leaving.b.Close()
-	}()
-	web.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 2 || leaving.b.ctx.Err() != nil })
+	r, ended := f.takes(0), leaving.drains(t.Context())
 	f.respond(r, 200, "ok", nil)
 	if got := <-got; got != "200 ok" {
 		t.Errorf("got %s", got)
@@ -118,13 +112,7 @@ func TestDrainWaitsForAnAdapter(t *testing.T) {
 				return e
 			}
 			a.write(request())
-			r, ended, grace := f.takes(0), make(chan struct{}), &watchedContext{Context: t.Context()}
-			go func() {
-				defer close(ended)
-				x.b.Drain(grace)
-				x.b.Close()
-			}()
-			x.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 2 || x.b.ctx.Err() != nil })
+			r, ended := f.takes(0), x.drains(t.Context())
 			if got := errorOrContent(a.request(request())); got != "502 broker unavailable: the broker ends" {
 				t.Errorf("the next request: got %s", got)
 			}
@@ -135,6 +123,18 @@ func TestDrainWaitsForAnAdapter(t *testing.T) {
 			<-ended
 		})
 	}
+}
+
+// drains has the broker drain and close, and returns when it waits for something. The channel is closed at its end.
+func (x *testBroker) drains(ctx context.Context) <-chan struct{} {
+	ended, grace := make(chan struct{}), &watchedContext{Context: ctx}
+	go func() {
+		defer close(ended)
+		x.b.Drain(grace)
+		x.b.Close()
+	}()
+	x.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 2 || x.b.ctx.Err() != nil })
+	return ended
 }
 
 func TestABrokerThatDrainsTakesNoGroupAgain(t *testing.T) {

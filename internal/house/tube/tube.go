@@ -14,6 +14,7 @@ type Tube struct {
 	mu     sync.Mutex // guards what follows
 	to     string
 	isShut bool
+	most   int64 // see Narrow; 0: no limit
 	conns  []net.Conn
 }
 
@@ -45,7 +46,7 @@ func (u *Tube) Address() string { return u.ln.Addr().String() }
 func (u *Tube) pass(near net.Conn) {
 	defer near.Close()
 	u.mu.Lock()
-	to, shut := u.to, u.isShut
+	to, shut, most := u.to, u.isShut, u.most
 	u.mu.Unlock()
 	if shut {
 		return
@@ -60,7 +61,12 @@ func (u *Tube) pass(near net.Conn) {
 	}
 	done := make(chan struct{})
 	go func() {
-		io.Copy(far, near)
+		if most == 0 {
+			io.Copy(far, near)
+		} else {
+			io.CopyN(far, near, most)
+			io.Copy(io.Discard, near)
+		}
 		far.Close()
 		close(done)
 	}()
@@ -85,6 +91,13 @@ func (u *Tube) Lead(to string) {
 	u.to = to
 	u.mu.Unlock()
 	u.Cut()
+}
+
+// Narrow has each connection that comes carry so many bytes to the place, and swallow the rest.
+func (u *Tube) Narrow(bytes int64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.most = bytes
 }
 
 // Cut ends what goes through; the next may come.
