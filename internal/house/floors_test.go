@@ -32,7 +32,7 @@ var floors = map[string]int{
 }
 
 // house are packages of tests and tools, which no product package may import.
-var house = []string{"internal/house", "internal/house/certs", "internal/house/doorbench", "internal/house/journal", "internal/house/leaks", "internal/house/mix", "internal/house/ports", "internal/house/testsum", "internal/house/tube", "interop"}
+var house = []string{"internal/house", "internal/house/certs", "internal/house/compat", "internal/house/doorbench", "internal/house/journal", "internal/house/leaks", "internal/house/mix", "internal/house/ports", "internal/house/recordapi", "internal/house/testsum", "internal/house/tube", "interop"}
 
 // dependencies tells which packages may use what is not in the standard library, by prefix of the import path.
 var dependencies = map[string][]string{

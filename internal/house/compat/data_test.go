@@ -1,0 +1,114 @@
+package compat
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestReleasedStateOpens(t *testing.T) {
+	t.Parallel()
+	dir := copyRelease(t)
+	// The second start reads whatever the first one wrote or migrated.
+	for _, start := range []string{"first start", "second start"} {
+		t.Run(start, func(t *testing.T) {
+			r := startRouter(t, dir)
+			expect(t, "node.json", r.query("status"))
+			expect(t, "list.json", r.query("list"))
+			expect(t, "history.json", r.query("history"))
+			objects := r.query("component", "list")
+			expect(t, "objects.json", objects)
+			bodies := map[string]any{}
+			for _, o := range objects.([]any) {
+				kind, name := field(o, "kind"), field(o, "name")
+				bodies[kind+"/"+name] = r.query("component", "get", kind, name)
+			}
+			expect(t, "object-bodies.json", bodies)
+			if start == "second start" {
+				r.query("rollback", "12")
+				expect(t, "rolled-back.json", arrows(r.query("list", "--origin", "operator")))
+			}
+		})
+	}
+}
+
+func TestReleasedCompactedStateOpens(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	unpack(t, filepath.Join(release, "compacted.tar.gz"), dir)
+	config := `{state: compacted, listeners: [{url: "amqp://127.0.0.1:0"}]}`
+	must(t, os.WriteFile(filepath.Join(dir, "router.yaml"), []byte(config), 0o600))
+	r := startRouter(t, dir)
+	expect(t, "compacted-list.json", r.query("list"))
+	expect(t, "compacted-history.json", r.query("history"))
+	r.query("rollback", "1")
+	expect(t, "compacted-rolled-back.json", arrows(r.query("list")))
+}
+
+func TestReleasedTableFilesOpen(t *testing.T) {
+	t.Parallel()
+	tables := filepath.Join(copyRelease(t), "tables")
+	expect(t, "stored-routes.json", query(t, "list", "--file", filepath.Join(tables, "stored.routes")))
+	expect(t, "stored-yaml.json", query(t, "list", "--file", filepath.Join(tables, "stored.yaml")))
+}
+
+func TestReleasedUsersLogIn(t *testing.T) {
+	t.Parallel()
+	dir := copyRelease(t)
+	expect(t, "users.json", query(t, "user", "list", "--users", filepath.Join(dir, "users.yaml")))
+	r := startRouter(t, dir)
+	as := func(user, password string, args ...string) int {
+		file := filepath.Join(dir, "password")
+		must(t, os.WriteFile(file, []byte(password), 0o600))
+		status, _, _ := routectl(t, append(args, "--url", r.urls["amqp"], "--user", user, "--password-file", file)...)
+		return status
+	}
+	const password = "fixture-password"
+	expect(t, "logins.json", map[string]int{
+		"alice sends orders":  as("alice", password, "send", "orders", "x"),
+		"alice sends HAL9000": as("alice", password, "send", "HAL9000", "x"),
+		"vera lists":          as("vera", password, "list"),
+		"vera adds":           as("vera", password, "add", "x", "null"),
+		"wrong password":      as("alice", "wrong", "list"),
+	})
+}
+
+func field(object any, key string) string { return fmt.Sprint(object.(map[string]any)[key]) }
+
+// arrows reduces a list of routes to their patterns and addresses.
+func arrows(routes any) (lines []string) {
+	for _, r := range routes.([]any) {
+		lines = append(lines, field(r, "pattern")+" --> "+field(r, "address"))
+	}
+	return lines
+}
+
+func unpack(t *testing.T, archive, dir string) {
+	t.Helper()
+	f, err := os.Open(archive)
+	must(t, err)
+	defer f.Close()
+	z, err := gzip.NewReader(f)
+	must(t, err)
+	root, err := os.OpenRoot(dir)
+	must(t, err)
+	defer root.Close()
+	for files := tar.NewReader(z); ; {
+		h, err := files.Next()
+		if err == io.EOF {
+			return
+		}
+		must(t, err)
+		if h.Typeflag == tar.TypeDir {
+			must(t, root.MkdirAll(h.Name, 0o700))
+			continue
+		}
+		data, err := io.ReadAll(files)
+		must(t, err)
+		must(t, root.WriteFile(h.Name, data, 0o600))
+	}
+}
