@@ -26,6 +26,8 @@ const (
 	ColDynamicHost
 	ColNote
 	ColName
+	ColCapabilities
+	ColDurability
 )
 
 // Names of picks and balances, by value.
@@ -140,6 +142,16 @@ var columns = []column{
 		func(r *Route) bool { return r.DynamicHost },
 		func(r *Route) string { return strconv.FormatBool(r.DynamicHost) },
 		func(d, s *Route) { d.DynamicHost = s.DynamicHost }},
+	{"capabilities", ColCapabilities,
+		func(r *Route, v string) (err error) { r.Capabilities, err = parseCapabilities(v); return },
+		func(r *Route) bool { return r.Capabilities != "" },
+		func(r *Route) string { return r.Capabilities },
+		func(d, s *Route) { d.Capabilities = s.Capabilities }},
+	{"durability", ColDurability,
+		func(r *Route, v string) error { return r.Durability.UnmarshalText([]byte(v)) },
+		func(r *Route) bool { return r.Durability != DurabilityNone },
+		func(r *Route) string { return r.Durability.String() },
+		func(d, s *Route) { d.Durability = s.Durability }},
 	{"note", ColNote,
 		func(r *Route, v string) error { r.Note = v; return nil },
 		func(r *Route) bool { return r.Note != "" },
@@ -215,25 +227,28 @@ func (r *Route) MarshalJSON() ([]byte, error) {
 		origin = OriginOperator
 	}
 	return json.Marshal(struct {
-		Pattern     string `json:"pattern"`
-		Address     string `json:"address"`
-		Pick        string `json:"pick"`
-		Balance     string `json:"balance,omitempty"`
-		Weight      int    `json:"weight,omitempty"`
-		HashKey     string `json:"hash-key,omitempty"`
-		Order       int    `json:"order"`
-		Fallback    bool   `json:"fallback"`
-		Optional    bool   `json:"optional"`
-		When        string `json:"when,omitempty"`
-		Timeout     string `json:"timeout,omitempty"`
-		Retry       *int   `json:"retry,omitempty"`
-		DynamicHost bool   `json:"dynamic-host,omitempty"`
-		Origin      string `json:"origin"`
-		Note        string `json:"note,omitempty"`
-		Name        string `json:"name,omitempty"`
+		Pattern      string     `json:"pattern"`
+		Address      string     `json:"address"`
+		Pick         string     `json:"pick"`
+		Balance      string     `json:"balance,omitempty"`
+		Weight       int        `json:"weight,omitempty"`
+		HashKey      string     `json:"hash-key,omitempty"`
+		Order        int        `json:"order"`
+		Fallback     bool       `json:"fallback"`
+		Optional     bool       `json:"optional"`
+		When         string     `json:"when,omitempty"`
+		Timeout      string     `json:"timeout,omitempty"`
+		Retry        *int       `json:"retry,omitempty"`
+		DynamicHost  bool       `json:"dynamic-host,omitempty"`
+		Capabilities string     `json:"capabilities,omitempty"`
+		Durability   Durability `json:"durability,omitempty"`
+		Origin       string     `json:"origin"`
+		Note         string     `json:"note,omitempty"`
+		Name         string     `json:"name,omitempty"`
 	}{
 		r.Pattern, r.Address, r.Pick.String(), textIf(r.Balance != LeastBusy, r.Balance.String()), r.Weight, r.HashKey, r.Order,
-		r.Fallback, r.Optional, r.When, textIf(r.Timeout != 0, r.Timeout.String()), retryPointer(r.Retry), r.DynamicHost, origin, r.Note, r.Name,
+		r.Fallback, r.Optional, r.When, textIf(r.Timeout != 0, r.Timeout.String()), retryPointer(r.Retry), r.DynamicHost,
+		r.Capabilities, r.Durability, origin, r.Note, r.Name,
 	})
 }
 
@@ -305,7 +320,7 @@ func checkColumns(r *Route) error {
 			return &RefusedError{What: "the text is longer than 64 KiB", Where: t.name}
 		}
 	}
-	return nil
+	return checkTarget(r)
 }
 
 // sameColumns names a column of those in set in which a and b differ, or "".
@@ -326,7 +341,7 @@ func sameColumns(a, b *Route, set ColumnSet) string {
 func namedColumns(op *Op) ColumnSet {
 	set := op.Columns
 	if r := &op.Route; r.Pick == PickAll && r.Balance == LeastBusy && r.Weight == 0 && r.HashKey == "" && r.Order == 0 && !r.Fallback && !r.Optional &&
-		r.When == "" && r.Timeout == 0 && (r.Retry == 0 || r.Retry == -1) && !r.DynamicHost && r.Note == "" && r.Name == "" {
+		r.When == "" && r.Timeout == 0 && (r.Retry == 0 || r.Retry == -1) && !r.DynamicHost && !r.setsTarget() && r.Note == "" && r.Name == "" {
 		return set // most rows
 	}
 	for i := range columns {

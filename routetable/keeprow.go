@@ -254,7 +254,7 @@ func (p *piece) keyLike(name string) (key, like string) {
 		}
 	}
 	switch name {
-	case "pick", "balance", "hash-key", "when", "timeout", "note", "name", "pattern", "address":
+	case "pick", "balance", "hash-key", "when", "timeout", "capabilities", "durability", "note", "name", "pattern", "address":
 		like = `"`
 	}
 	return `"` + name + `"`, like

@@ -135,7 +135,7 @@ func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
 	if r.Balance != LeastBusy && r.Pick != PickAny {
 		say("balance has no effect without pick any")
 	}
-	return dst
+	return warnTarget(dst, r)
 }
 
 // manyLoose is the number of loose patterns that an edit and the reader of a file bear without a word. Each costs a lookup that the cache does

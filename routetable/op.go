@@ -3,6 +3,7 @@ package routetable
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -250,6 +251,20 @@ func WithRetry(n int) Column { return func(o *Op) { o.Route.Retry = n; o.Columns
 // WithDynamicHost lets the row take its host from the message.
 func WithDynamicHost(b bool) Column {
 	return func(o *Op) { o.Route.DynamicHost = b; o.Columns |= ColDynamicHost }
+}
+
+// WithCapabilities sets the capabilities of the dialled link's target, such as "queue".
+func WithCapabilities(names ...string) Column {
+	list := strings.Join(names, ",")
+	if normal, err := parseCapabilities(list); err == nil { // The edit refuses a bad list.
+		list = normal
+	}
+	return func(o *Op) { o.Route.Capabilities = list; o.Columns |= ColCapabilities }
+}
+
+// WithDurability sets the durability of the dialled link's target.
+func WithDurability(d Durability) Column {
+	return func(o *Op) { o.Route.Durability = d; o.Columns |= ColDurability }
 }
 
 // WithNote sets the note.

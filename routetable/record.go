@@ -46,6 +46,8 @@ const (
 	tagName
 	tagLine
 	tagColumn
+	tagCapabilities // since version 2 of the state
+	tagDurability   // since version 2 of the state
 )
 
 func (b record) u32(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
@@ -142,6 +144,8 @@ func appendRecord(dst []byte, r *Route) []byte {
 	text(tagName, r.Name)
 	number(tagLine, int64(r.line))
 	number(tagColumn, int64(r.column))
+	text(tagCapabilities, r.Capabilities)
+	number(tagDurability, int64(r.Durability))
 	for (len(dst)-start)%8 != 0 {
 		dst = append(dst, tagEnd)
 	}
@@ -181,7 +185,7 @@ func (b record) row(r *Route) bool {
 		switch tag {
 		case tagEnd:
 			continue
-		case tagHashKey, tagWhen, tagNote, tagName:
+		case tagHashKey, tagWhen, tagNote, tagName, tagCapabilities:
 			n, used := binary.Uvarint(rest)
 			if used <= 0 || n > uint64(len(rest)-used) {
 				return false
@@ -197,8 +201,10 @@ func (b record) row(r *Route) bool {
 				r.Note = s
 			case tagName:
 				r.Name = s
+			case tagCapabilities:
+				r.Capabilities = s
 			}
-		case tagWeight, tagTimeout, tagRetry, tagLine, tagColumn:
+		case tagWeight, tagTimeout, tagRetry, tagLine, tagColumn, tagDurability:
 			n, used := binary.Varint(rest)
 			if used <= 0 || n > math.MaxInt || n < math.MinInt {
 				return false
@@ -215,6 +221,11 @@ func (b record) row(r *Route) bool {
 				r.line = int(n)
 			case tagColumn:
 				r.column = int(n)
+			case tagDurability:
+				if uint64(n) >= uint64(len(durabilityNames)) {
+					return false
+				}
+				r.Durability = Durability(n)
 			}
 		default:
 			return false

@@ -38,22 +38,27 @@ const (
 
 // Route is one row of the table: pattern → address, asserted by an origin. A Route that a table returned is immutable and shared.
 type Route struct {
-	Pattern     string
-	Address     string // as first written; NullAddress discards
+	Pattern string
+	Address string // as first written; NullAddress discards
+
+	// The one-byte columns stand together, so that they share a word.
 	Pick        Pick
 	Balance     Balance
-	Weight      int    // weighted: parts; 0 counts as 1
-	HashKey     string // hash: property name; empty is group-id
-	Order       int    // table order is (Order, position)
 	Fallback    bool
 	Optional    bool
-	When        string        // predicate text; empty is always
-	Timeout     time.Duration // delivery timeout; 0 is the node's
-	Retry       int           // retries after the first attempt; -1 is none set (the node's), meaning no limit but the timeout
 	DynamicHost bool
-	Origin      string // empty reads as operator
-	Note        string
-	Name        string // the operator's own name for management, mostly empty
+	Durability  Durability // of the dialled link's target
+
+	Weight       int           // weighted: parts; 0 counts as 1
+	HashKey      string        // hash: property name; empty is group-id
+	Order        int           // table order is (Order, position)
+	When         string        // predicate text; empty is always
+	Timeout      time.Duration // delivery timeout; 0 is the node's
+	Retry        int           // retries after the first attempt; -1 is none set (the node's), meaning no limit but the timeout
+	Capabilities string        // of the dialled link's target: names joined by commas, each once, without spaces
+	Origin       string        // empty reads as operator
+	Note         string
+	Name         string // the operator's own name for management, mostly empty
 
 	ID uint64 // set by the table, stable for the life of the row; 0 in a Route that is not in a table
 

@@ -93,6 +93,17 @@ func (t *Table) WriteValue(name string, value []byte) error {
 // durable reports whether rows of an origin outlive the process.
 func durable(origin string) bool { return origin != OriginSystem && !Live(origin) }
 
+// versionTargets is the format version whose records may have capabilities and durability. A
+// directory stays at version 1, which older routers read, until it stores the first such route. It
+// does not go back, because the history keeps the route.
+const versionTargets = 2
+
+// storesTarget reports whether a change writes a record that needs versionTargets.
+func storesTarget(c Change) bool {
+	needs := func(r *Route) bool { return r.setsTarget() && durable(r.Origin) }
+	return slices.ContainsFunc(c.Added, needs) || slices.ContainsFunc(c.Updated, needs)
+}
+
 // The flags of a change and of a snapshot.
 const (
 	flagMatchFirst = 1 << iota

@@ -343,6 +343,12 @@ func (t *Table) write() error {
 			return err
 		}
 	}
+	if j.Version() < versionTargets && slices.ContainsFunc(b.changes, storesTarget) {
+		if err := j.Upgrade(versionTargets); err != nil {
+			return err
+		}
+		t.state.log.Info("the state directory has a new format version, which older routers refuse", "version", versionTargets)
+	}
 	begin := 0
 	for _, f := range b.frames {
 		j.Append(f.generation, b.payloads[begin:f.end])

@@ -344,7 +344,7 @@ func yamlText(r *Route) string {
 	for _, kv := range FormatColumns(r) {
 		value := kv.Value
 		switch kv.Key {
-		case "hash-key", "when", "note", "name":
+		case "hash-key", "when", "capabilities", "note", "name":
 			value = yamlScalar(value)
 		}
 		line += ", " + kv.Key + ": " + value
@@ -426,7 +426,7 @@ var looseScalar = regexp.MustCompile(`^[A-Za-z0-9_/$][A-Za-z0-9_./@+$%:-]*[A-Za-
 func yamlValue(name, text, like string) string {
 	own := false // it may be any text
 	switch name {
-	case "pattern", "address", "hash-key", "when", "note", "name":
+	case "pattern", "address", "hash-key", "when", "capabilities", "note", "name":
 		own = true
 	}
 	switch {

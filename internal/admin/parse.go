@@ -248,6 +248,10 @@ func resetColumn(op *routetable.Op, column string) error {
 		r.Retry, op.Columns = blank.Retry, op.Columns|routetable.ColRetry
 	case "dynamic-host":
 		r.DynamicHost, op.Columns = blank.DynamicHost, op.Columns|routetable.ColDynamicHost
+	case "capabilities":
+		r.Capabilities, op.Columns = blank.Capabilities, op.Columns|routetable.ColCapabilities
+	case "durability":
+		r.Durability, op.Columns = blank.Durability, op.Columns|routetable.ColDurability
 	case "note":
 		r.Note, op.Columns = blank.Note, op.Columns|routetable.ColNote
 	default:

@@ -106,6 +106,10 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 			return int64(r.Retry)
 		case "dynamicHost", "dynamic-host":
 			return r.DynamicHost
+		case "capabilities":
+			return r.Capabilities
+		case "durability":
+			return r.Durability.String()
 		case "origin":
 			return originOf(r)
 		case "note":

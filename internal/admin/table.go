@@ -292,7 +292,7 @@ func copyTable(s *routetable.Snapshot) (*routetable.Table, error) {
 
 const allColumns = routetable.ColPick | routetable.ColBalance | routetable.ColWeight | routetable.ColHashKey | routetable.ColOrder |
 	routetable.ColFallback | routetable.ColOptional | routetable.ColWhen | routetable.ColTimeout | routetable.ColRetry |
-	routetable.ColDynamicHost | routetable.ColNote | routetable.ColName
+	routetable.ColDynamicHost | routetable.ColCapabilities | routetable.ColDurability | routetable.ColNote | routetable.ColName
 
 // storePageBytes bounds the text of one STORE page.
 const storePageBytes = 1 << 20

@@ -31,6 +31,8 @@ var columnFlags = []columnFlag{
 	{name: "timeout", argument: "DURATION", usage: "delivery timeout, where it differs from the node's"},
 	{name: "retry", argument: "N", usage: "retry limit, where it differs from the node's"},
 	{name: "dynamic-host", usage: "the row may take its host from the message", bare: true},
+	{name: "capabilities", argument: "NAME,...", usage: "capabilities of the dialled link's target, such as queue; empty for none"},
+	{name: "durability", argument: "MODE", usage: "durability of the dialled link's target: none, configuration or unsettled-state"},
 	{name: "note", argument: "TEXT", usage: "free text for people"},
 }
 
@@ -173,8 +175,9 @@ func completeColumns(c *cobra.Command) {
 }
 
 var flagValues = map[string][]string{
-	"pick":    {"all", "any", "first"},
-	"balance": {"least-busy", "round-robin", "weighted", "hash"},
+	"pick":       {"all", "any", "first"},
+	"balance":    {"least-busy", "round-robin", "weighted", "hash"},
+	"durability": {"none", "configuration", "unsettled-state"},
 }
 
 // addOrigin gives a verb the flag that turns it to the rows of one origin, learned ones too.

@@ -148,7 +148,7 @@ func (r *Report) judge(d disk, dir string) error {
 	case errors.As(err, &damage):
 		file, problem = damage.File, at(damage)
 	case errors.As(err, &other):
-		file, problem = other.File, fmt.Sprintf("this program reads version %d; use the program that wrote it", version)
+		file, problem = other.File, readableText()+"; use the program that wrote it"
 	case err != nil:
 		return err
 	}
@@ -194,19 +194,19 @@ func surveyValue(d disk, dir, value string, v Values) (FileReport, error) {
 }
 
 func surveySnapshot(d disk, dir string, number uint64) (FileReport, error) {
-	f := FileReport{Name: fileName(kindSnapshot, number), Kind: kindSnapshot, Version: version}
-	base, err := readSnapshot(d, dir, number, func(_ io.Reader, size int64) error {
+	f := FileReport{Name: fileName(kindSnapshot, number), Kind: kindSnapshot}
+	head, err := readSnapshot(d, dir, number, func(_ io.Reader, size int64) error {
 		f.Bytes = headerSize + size + trailerSize
 		return nil
 	})
-	f.Last = base
+	f.Version, f.Last = head.version, head.base
 	var damage *DamageError
 	var other *VersionError
 	switch {
 	case errors.As(err, &damage):
 		f.Problem = at(damage)
 	case errors.As(err, &other):
-		f.Version, f.Problem = other.Version, fmt.Sprintf("this program reads version %d", version)
+		f.Version, f.Problem = other.Version, readableText()
 	case err != nil:
 		return f, err
 	default:
@@ -230,7 +230,7 @@ func surveyJournal(d disk, dir string, number uint64, newest bool) (FileReport, 
 	f.Bytes = int64(len(b))
 	head := parseHeader(b, kindJournal, number)
 	f.Version = head.version
-	if head.problem != "" || head.torn || head.version != version {
+	if head.problem != "" || head.torn || !readable(head.version) {
 		return f, nil // the judge says whether that matters
 	}
 	w := walk{b: b, number: number, last: head.base, entry: ignoreEntry}

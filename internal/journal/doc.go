@@ -16,6 +16,9 @@
 // Invariant: snapshot N exists only where journal N does, since the journal is made first. The first journal is number 1 and has no snapshot.
 // Invariant: snapshot N with the journals N, N+1, ... is the whole state; whatever is older is not needed.
 //
+// The version in a header says what the payloads of that file may hold. A directory begins with version 1, and [Journal.Upgrade] begins a
+// journal of a later one. Invariant: snapshot N has the version of journal N, and journal 1 has version 1.
+//
 // Numbers in files are little endian. Both kinds begin with the same 32 bytes:
 //
 //	magic [8]byte, version u32, crc32c u32 of these 32 bytes without itself, number u64, base u64

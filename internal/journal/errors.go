@@ -52,6 +52,6 @@ type VersionError struct {
 }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("%s: %s version %d: this program reads version %d; use the program that wrote it, or start with an empty directory",
-		join(e.Dir, e.File), e.Kind, e.Version, version)
+	return fmt.Sprintf("%s: %s version %d: %s; use the program that wrote it, or start with an empty directory",
+		join(e.Dir, e.File), e.Kind, e.Version, readableText())
 }

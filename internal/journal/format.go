@@ -11,7 +11,9 @@ import (
 )
 
 const (
-	version = 1
+	// All versions have the same framing. They differ in what the owner may put into payloads.
+	firstVersion = 1
+	lastVersion  = 2
 
 	kindSnapshot = "snapshot"
 	kindJournal  = "journal"
@@ -74,7 +76,7 @@ func holdingsOf(names []string) holdings {
 }
 
 // header is the first headerSize bytes of a file.
-func header(kind string, number, base uint64) []byte {
+func header(kind string, version uint32, number, base uint64) []byte {
 	b := append(make([]byte, 0, headerSize), magics[kind]...)
 	b = le.AppendUint32(b, version)
 	b = le.AppendUint32(b, 0)
@@ -86,6 +88,13 @@ func header(kind string, number, base uint64) []byte {
 
 func headerSum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:headerSize])
+}
+
+func readable(version uint32) bool { return firstVersion <= version && version <= lastVersion }
+
+// readableText tells the reader of an error which versions are readable.
+func readableText() string {
+	return fmt.Sprintf("this program reads versions %d to %d", firstVersion, lastVersion)
 }
 
 // headed is what parseHeader made of a header.
@@ -108,12 +117,13 @@ func parseHeader(b []byte, kind string, number uint64) headed {
 	}
 	h := headed{base: le.Uint64(b[24:]), version: le.Uint32(b[8:])}
 	sum := le.Uint32(b[12:])
-	if h.version != version {
-		ours := slices.Clone(b)
-		le.PutUint32(ours[8:], version)
-		if headerSum(ours) == sum {
+	other := slices.Clone(b)
+	for version := uint32(firstVersion); version <= lastVersion; version++ {
+		if le.PutUint32(other[8:], version); version != h.version && headerSum(other) == sum {
 			return headed{problem: "the version in the header is damaged"}
 		}
+	}
+	if !readable(h.version) {
 		return h
 	}
 	if headerSum(b) != sum {

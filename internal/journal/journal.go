@@ -14,7 +14,7 @@ type Options struct {
 
 // Journal is a directory in use.
 //
-// Recover, Append, Commit and Rotate are for one goroutine. Size, Broken, ReadValue, WriteValue and the writing of a snapshot may run on others.
+// Recover, Append, Commit, Rotate, Version and Upgrade are for one goroutine. Size, Broken, ReadValue, WriteValue and the writing of a snapshot may run on others.
 type Journal struct {
 	// Set at construction, never changed.
 	dir  string
@@ -26,6 +26,7 @@ type Journal struct {
 	f         file   // nil before Recover and after Close
 	name      string // of f, with the directory
 	number    uint64 // of f
+	version   uint32 // of f, and of the files that follow it
 	end       int64  // behind the last committed entry of f
 	last      uint64 // generation of the last committed entry, in f or before it
 	buf       []byte // frames for the next Commit; Invariant: they belong at end

@@ -48,7 +48,7 @@ func (j *Journal) resume(r *reading) error {
 	var f file
 	var err error
 	if r.begin {
-		if f, _, err = j.begin(r.number, r.last); err != nil {
+		if f, _, err = j.begin(r.version, r.number, r.last); err != nil {
 			return fmt.Errorf("begin %s: %w", name, err)
 		}
 	} else {
@@ -70,6 +70,7 @@ func (j *Journal) resume(r *reading) error {
 		j.log.Warn("the torn end of a journal is cut off: it was never acknowledged", "file", name, "offset", r.end, "bytes", r.torn, "what", r.tail)
 	}
 	j.f, j.name, j.number, j.end, j.last, j.appended = f, name, r.number, r.end, r.last, r.last
+	j.version = r.version
 	return nil
 }
 
@@ -78,6 +79,7 @@ type reading struct {
 	snapshot uint64         // that was used; 0: none
 	passed   []*DamageError // snapshots that were not
 	number   uint64         // of the journal where the next entry goes
+	version  uint32         // the latest of the files that were read
 	begin    bool           // it is to be made: it is not there, or nothing was ever written to it
 	end      int64          // of what is whole in it
 	torn     int64          // bytes behind end
@@ -93,10 +95,10 @@ func read(d disk, dir string, snapshot func(io.Reader, int64) error, entry func(
 		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
 	h := holdingsOf(names)
-	r := &reading{sizes: map[uint64]int64{}}
+	r := &reading{version: firstVersion, sizes: map[uint64]int64{}}
 	for i := len(h.snapshots) - 1; i >= 0 && r.snapshot == 0; i-- {
 		number := h.snapshots[i]
-		base, err := readSnapshot(d, dir, number, snapshot)
+		head, err := readSnapshot(d, dir, number, snapshot)
 		var damage *DamageError
 		switch {
 		case errors.As(err, &damage):
@@ -104,7 +106,7 @@ func read(d disk, dir string, snapshot func(io.Reader, int64) error, entry func(
 		case err != nil:
 			return nil, err
 		default:
-			r.snapshot, r.last = number, base
+			r.snapshot, r.last, r.version = number, head.base, head.version
 		}
 	}
 	err = r.journals(d, dir, h, entry)
@@ -117,53 +119,53 @@ func read(d disk, dir string, snapshot func(io.Reader, int64) error, entry func(
 	return r, err
 }
 
-// readSnapshot verifies snapshot number, and then has it read. base is the generation that it is of.
-func readSnapshot(d disk, dir string, number uint64, give func(io.Reader, int64) error) (base uint64, err error) {
+// readSnapshot verifies snapshot number, and then has it read. It returns the header.
+func readSnapshot(d disk, dir string, number uint64, give func(io.Reader, int64) error) (headed, error) {
 	name := fileName(kindSnapshot, number)
 	f, err := d.open(join(dir, name), os.O_RDONLY)
 	if err != nil {
-		return 0, err
+		return headed{}, err
 	}
 	defer f.Close()
 	size, err := f.Size()
 	if err != nil {
-		return 0, err
+		return headed{}, err
 	}
 	damage := func(offset int64, problem string) error {
 		return &DamageError{Dir: dir, File: name, Offset: offset, Problem: problem, kind: kindSnapshot, number: number}
 	}
 	head := make([]byte, min(size, headerSize))
 	if _, err := f.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
-		return 0, fmt.Errorf("read %s: %w", join(dir, name), err)
+		return headed{}, fmt.Errorf("read %s: %w", join(dir, name), err)
 	}
 	h := parseHeader(head, kindSnapshot, number)
 	switch {
 	case h.problem != "":
-		return 0, damage(0, h.problem)
-	case !h.torn && h.version != version:
-		return 0, &VersionError{Dir: dir, File: name, Kind: kindSnapshot, Version: h.version}
+		return headed{}, damage(0, h.problem)
+	case !h.torn && !readable(h.version):
+		return headed{}, &VersionError{Dir: dir, File: name, Kind: kindSnapshot, Version: h.version}
 	case h.torn, size < headerSize+trailerSize:
-		return 0, damage(size, "the snapshot is cut short")
+		return headed{}, damage(size, "the snapshot is cut short")
 	}
 	sum := &summing{w: io.Discard}
 	if _, err := io.CopyBuffer(struct{ io.Writer }{sum}, io.NewSectionReader(f, 0, size-4), make([]byte, min(size, 256<<10))); err != nil {
-		return 0, fmt.Errorf("read %s: %w", join(dir, name), err)
+		return headed{}, fmt.Errorf("read %s: %w", join(dir, name), err)
 	}
 	var trailer [trailerSize]byte
 	if n, err := f.ReadAt(trailer[:], size-trailerSize); n < trailerSize {
-		return 0, fmt.Errorf("read %s: %w", join(dir, name), err)
+		return headed{}, fmt.Errorf("read %s: %w", join(dir, name), err)
 	}
 	length := size - headerSize - trailerSize
 	switch {
 	case le.Uint64(trailer[:]) != uint64(length):
-		return 0, damage(size, fmt.Sprintf("the snapshot is cut short or longer than it was: it has %d bytes", length))
+		return headed{}, damage(size, fmt.Sprintf("the snapshot is cut short or longer than it was: it has %d bytes", length))
 	case le.Uint32(trailer[8:]) != sum.crc:
-		return 0, damage(0, "the checksum of the snapshot is wrong")
+		return headed{}, damage(0, "the checksum of the snapshot is wrong")
 	}
 	if err := give(bufio.NewReaderSize(io.NewSectionReader(f, headerSize, length), int(min(length, 64<<10))), length); err != nil {
-		return 0, fmt.Errorf("%s: %w", join(dir, name), err)
+		return headed{}, fmt.Errorf("%s: %w", join(dir, name), err)
 	}
-	return h.base, nil
+	return h, nil
 }
 
 // chained is a journal behind the snapshot, with what its header says.
@@ -211,6 +213,7 @@ func (r *reading) journals(d disk, dir string, h holdings, entry func(uint64, []
 		if w.problem != "" {
 			return damage(w.end, w.problem)
 		}
+		r.version = max(r.version, c.version)
 		r.last, r.end, r.torn = w.last, int64(w.end), int64(len(b)-w.end)
 		if r.sizes[c.number] = r.end; r.torn > 0 {
 			r.tail = tail(b, w.end)
@@ -260,7 +263,7 @@ func (r *reading) chain(d disk, dir string, h holdings) ([]chained, error) {
 			fallthrough
 		case c.problem != "":
 			return nil, &DamageError{Dir: dir, File: c.name, Problem: c.problem, kind: kindJournal, number: number, header: true}
-		case c.version != version:
+		case !readable(c.version):
 			return nil, &VersionError{Dir: dir, File: c.name, Kind: kindJournal, Version: c.version}
 		}
 		chain = append(chain, c)

@@ -67,7 +67,7 @@ type entry struct {
 
 // journalOf is a journal of groups of entries, each written by one commit.
 func journalOf(number, base uint64, groups ...[]entry) []byte {
-	b := header(kindJournal, number, base)
+	b := header(kindJournal, firstVersion, number, base)
 	for _, group := range groups {
 		begin := int64(len(b))
 		for _, e := range group {
@@ -79,7 +79,7 @@ func journalOf(number, base uint64, groups ...[]entry) []byte {
 
 func snapshotOf(number, base uint64, text string) []byte {
 	f := &memoryFile{m: newMemory()}
-	if err := writeSnapshot(f, number, base, func(w io.Writer) error {
+	if err := writeSnapshot(f, firstVersion, number, base, func(w io.Writer) error {
 		_, err := io.WriteString(w, text)
 		return err
 	}); err != nil {
@@ -188,9 +188,9 @@ func TestADirectoryIsReadAsFarAsItCanBeTrusted(t *testing.T) {
 		{"an empty snapshot file", map[string][]byte{snapshot2: {}, journal2: next}, "the snapshot is cut short", "refused"},
 
 		{"a snapshot of another version", map[string][]byte{journal1: old, snapshot2: version9(snapshotOf(2, 3, "abc")), journal2: next},
-			"/state/table.00000002.snapshot: snapshot version 9: this program reads version 1; use the program that wrote it, or start with an empty directory", "version 9"},
+			"/state/table.00000002.snapshot: snapshot version 9: this program reads versions 1 to 2; use the program that wrote it, or start with an empty directory", "version 9"},
 		{"a journal of another version", map[string][]byte{journal1: old, journal2: version9(next)},
-			"/state/table.00000002.journal: journal version 9: this program reads version 1; use the program that wrote it, or start with an empty directory", "version 9"},
+			"/state/table.00000002.journal: journal version 9: this program reads versions 1 to 2; use the program that wrote it, or start with an empty directory", "version 9"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			report, err := check(diskOf(c.files), dir, nil)

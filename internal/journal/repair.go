@@ -60,7 +60,7 @@ func (m *mender) mend() error {
 		case damage.kind == kindSnapshot, damage.missing && damage.number == 1 && r.snapshot == 0:
 			return cannotMend{damage}
 		}
-		if err := m.journal(damage, r.snapshot, r.last); err != nil {
+		if err := m.journal(damage, r); err != nil {
 			return err
 		}
 	}
@@ -82,15 +82,16 @@ func (m *mender) values(r *Report) error {
 	return nil
 }
 
-// journal mends one journal. base is the generation of the snapshot, where the journal is the first behind it.
-func (m *mender) journal(damage *DamageError, snapshot, base uint64) error {
-	first := damage.number == max(snapshot, 1)
+// journal mends one journal. The first journal after a snapshot has that snapshot's generation and version, which r has read.
+func (m *mender) journal(damage *DamageError, r *reading) error {
+	first := damage.number == max(r.snapshot, 1)
+	head := header(kindJournal, r.version, damage.number, r.last)
 	b, err := load(m.disk, join(m.dir, damage.File))
 	if err != nil && !damage.missing {
 		return err
 	}
-	if damage.header && first && behind(b, damage.number, 0, base).entries > 0 {
-		return m.newHeader(damage, b, base)
+	if damage.header && first && behind(b, damage.number, 0, r.last).entries > 0 {
+		return m.newHeader(damage, b, head)
 	}
 	whole := damage.Offset < headerSize // then nothing of it stays
 	cut := b[min(int64(len(b)), damage.Offset):]
@@ -121,18 +122,18 @@ func (m *mender) journal(damage *DamageError, snapshot, base uint64) error {
 		return nil
 	}
 	m.say("%s is begun again, without entries", damage.File)
-	_, err = place(m.disk, m.dir, damage.File, write(bytes.NewReader(header(kindJournal, damage.number, base))))
+	_, err = place(m.disk, m.dir, damage.File, write(bytes.NewReader(head)))
 	return err
 }
 
 // newHeader writes the header again. What is behind it is whole or not by its own checksums.
-func (m *mender) newHeader(damage *DamageError, b []byte, base uint64) error {
+func (m *mender) newHeader(damage *DamageError, b, head []byte) error {
 	old := b[:min(len(b), headerSize)]
 	kept, err := m.keep(damage.File, old)
 	if err != nil {
 		return err
 	}
-	b = slices.Concat(header(kindJournal, damage.number, base), b[len(old):])
+	b = slices.Concat(head, b[len(old):])
 	if _, err := place(m.disk, m.dir, damage.File, write(bytes.NewReader(b))); err != nil {
 		return err
 	}

@@ -11,16 +11,34 @@ import (
 
 // SnapshotWriter writes the snapshot of one rotation.
 type SnapshotWriter struct {
-	j      *Journal
-	number uint64
-	base   uint64
+	j       *Journal
+	version uint32
+	number  uint64
+	base    uint64
 }
 
 // Rotate begins a new journal file; what is appended from now on is in it. The caller then gives the state as it was at this moment to Write
 // of the SnapshotWriter, on any goroutine. Until that has succeeded, a recovery reads the older snapshot and all journals behind it.
 //
 // Nothing may be buffered. On an error the old file stays in use.
-func (j *Journal) Rotate() (*SnapshotWriter, error) {
+func (j *Journal) Rotate() (*SnapshotWriter, error) { return j.rotate(j.version) }
+
+// Version returns the format version under which entries are appended. A new directory has version 1.
+func (j *Journal) Version() uint32 { return j.version }
+
+// Upgrade begins a journal file of a later format version, which all later files have too. From then
+// on a program that does not know the version refuses the directory. Existing files are not changed.
+//
+// Nothing may be buffered. On an error the old file stays in use.
+func (j *Journal) Upgrade(version uint32) error {
+	if version <= j.version || !readable(version) {
+		return fmt.Errorf("upgrade %s: version %d cannot follow version %d", j.dir, version, j.version)
+	}
+	_, err := j.rotate(version)
+	return err
+}
+
+func (j *Journal) rotate(version uint32) (*SnapshotWriter, error) {
 	if j.f == nil {
 		return nil, fmt.Errorf("rotate %s: %w", j.dir, errNotRecovered)
 	}
@@ -31,7 +49,7 @@ func (j *Journal) Rotate() (*SnapshotWriter, error) {
 		return nil, err
 	}
 	next := j.number + 1
-	f, named, err := j.begin(next, j.last)
+	f, named, err := j.begin(version, next, j.last)
 	if err != nil {
 		err = fmt.Errorf("rotate: begin %s: %w", join(j.dir, fileName(kindJournal, next)), err)
 		if named {
@@ -47,17 +65,18 @@ func (j *Journal) Rotate() (*SnapshotWriter, error) {
 		j.log.Warn("close an old journal", "file", j.name, "err", err)
 	}
 	j.f, j.name, j.number, j.end = f, join(j.dir, fileName(kindJournal, next)), next, headerSize
+	j.version = version
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.sizes[next] = headerSize
-	return &SnapshotWriter{j: j, number: next, base: j.last}, nil
+	return &SnapshotWriter{j: j, version: version, number: next, base: j.last}, nil
 }
 
 // begin makes and opens journal number, behind generation base. named says that the name may be there, although there is an error.
-func (j *Journal) begin(number, base uint64) (f file, named bool, err error) {
+func (j *Journal) begin(version uint32, number, base uint64) (f file, named bool, err error) {
 	name := fileName(kindJournal, number)
 	named, err = place(j.disk, j.dir, name, func(f file) error {
-		_, err := f.WriteAt(header(kindJournal, number, base), 0)
+		_, err := f.WriteAt(header(kindJournal, version, number, base), 0)
 		return err
 	})
 	if err != nil {
@@ -97,7 +116,7 @@ func (s *SnapshotWriter) Write(f func(w io.Writer) error) error {
 		return err
 	}
 	// A file that has its name but not durably is whole and is of the same state: it may stay, whatever a crash makes of it.
-	if _, err := place(j.disk, j.dir, name, func(out file) error { return writeSnapshot(out, s.number, s.base, f) }); err != nil {
+	if _, err := place(j.disk, j.dir, name, func(out file) error { return writeSnapshot(out, s.version, s.number, s.base, f) }); err != nil {
 		return fmt.Errorf("write %s: %w", join(j.dir, name), err)
 	}
 	j.mu.Lock()
@@ -117,10 +136,10 @@ func (s *SnapshotWriter) Write(f func(w io.Writer) error) error {
 }
 
 // writeSnapshot writes a whole snapshot file.
-func writeSnapshot(out file, number, base uint64, f func(w io.Writer) error) error {
+func writeSnapshot(out file, version uint32, number, base uint64, f func(w io.Writer) error) error {
 	sum := &summing{w: io.NewOffsetWriter(out, 0)}
 	w := bufio.NewWriterSize(sum, 64<<10)
-	_, _ = w.Write(header(kindSnapshot, number, base)) // Flush tells
+	_, _ = w.Write(header(kindSnapshot, version, number, base)) // Flush tells
 	if err := f(w); err != nil {
 		return err
 	}
