@@ -106,6 +106,7 @@ tableCredentials: false             # users and passwords in the addresses of ro
 anonymousRole: none                 # what clients beyond loopback may do at $management: none, viewer, operator, admin
 shutdownGrace: 10s                  # on SIGTERM, for what is in flight
 limits:
+  memory: 0                         # for the messages of all protocols, such as 256MiB; 0: 60 % of the cgroup's or the machine's memory
   maxFrame: 64KiB
   maxMessage: 0                     # bytes; 0: no limit, a message of more than 1 MiB is sent on while it comes in
   linkCredit: 1000                  # messages a sender may have in flight on a link; fewer where they are large

@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/spool"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -47,6 +48,7 @@ type Options struct {
 	MaxFrame        uint32        // bytes; 0 is 64 KiB
 	MaxMessage      uint64        // bytes; 0 is no limit: a large message cuts through
 	Spool           int64         // bytes of temporary files for large messages that would hold up other links; 0 is 4 GiB, less than 16 MiB none
+	Memory          int64         // bytes that the messages of all protocols may occupy; 0 is 60 % of the cgroup's or the machine's memory
 	Version         string        // told to peers
 	Access          Access        // who may come in; SetAccess changes it
 	Hops            Hops          // how hops are dialled; SetHops changes it
@@ -117,6 +119,7 @@ type Node struct {
 	log     *slog.Logger
 	table   *routetable.Table
 	core    *admin.Core
+	budget  *Budget
 	self    *conn // the inlet of the node's own messages
 	door    *door
 	nextID  atomic.Uint64
@@ -176,7 +179,7 @@ type Node struct {
 func New(core *admin.Core, o Options) *Node {
 	o = o.withDefaults()
 	n := &Node{
-		options: o, name: o.Name, id: o.ID, log: o.Log, table: core.Table(), core: core,
+		options: o, name: o.Name, id: o.ID, log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
 		changed: make(chan struct{}, 1), turn: make(chan struct{}, 1), schemes: map[string]Scheme{},
 		receivers: map[uint64]*receiver{}, followers: map[string]*follower{}, peers: map[string]*peer{}, lines: map[*line]struct{}{},
 		limited: map[*inlink]struct{}{}, held: map[*inlink]struct{}{}, streams: map[*stream]struct{}{},
@@ -210,6 +213,12 @@ func (n *Node) ID() string { return n.id }
 
 // Name is the node's container id.
 func (n *Node) Name() string { return n.name }
+
+// Budget counts the memory of messages against Options.Memory.
+type Budget = memory.Budget
+
+// Budget returns the node's memory budget, which the other protocols of a router share.
+func (n *Node) Budget() *Budget { return n.budget }
 
 func (n *Node) engineConfig() engine.Config {
 	return engine.Config{

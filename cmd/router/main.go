@@ -2,6 +2,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -205,6 +207,11 @@ func run(f *flags) (int, error) {
 		}
 		return exitFailure, err
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var governor sync.WaitGroup
+	governor.Go(func() { a.Budget().Govern(ctx) })
+	defer governor.Wait()
+	defer cancel()
 	untilEnd(signals, a, log)
 	signal.Ignore(syscall.SIGHUP) // there is nothing to reload any more
 	signal.Stop(signals)          // a second one of the others ends the program at once

@@ -22,6 +22,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/spool"
 )
 
@@ -95,6 +96,7 @@ const maxRelayMessage = 256 << 20
 
 // Limits bound what the router holds. Zero is the default of each.
 type Limits struct {
+	Memory          Size     `yaml:"memory"` // for the messages of all protocols
 	MaxFrame        Size     `yaml:"maxFrame"`
 	MaxMessage      Size     `yaml:"maxMessage"`
 	LinkCredit      int      `yaml:"linkCredit"`
@@ -516,6 +518,9 @@ func (c *Config) validateLimits() error {
 	}
 	if l.MaxFrame != 0 && (l.MaxFrame < 512 || l.MaxFrame > 16<<20) {
 		all.add(c.at("limits.maxFrame", fmt.Errorf("%d is out of range: 512 to 16MiB", l.MaxFrame)))
+	}
+	if l.Memory != 0 && l.Memory < memory.MinLimit {
+		all.add(c.at("limits.memory", fmt.Errorf("%d bytes is too little: write 16MiB or more, or 0 for 60 %% of the available memory", l.Memory)))
 	}
 	if l.Spool != nil && *l.Spool != 0 && *l.Spool < spool.FileSize {
 		all.add(c.at("limits.spool", fmt.Errorf("%d is too little: 16MiB or more, or 0 for none", *l.Spool)))

@@ -116,6 +116,7 @@ func TestBadConfigurations(t *testing.T) {
 		{"limits: {softQueue: 5001}", "line 1: column 21: limits.softQueue: softQueue is 5001, and hardQueue 5000"},
 		{"limits: {softQueue: 9, hardQueue: 8}", "line 1: column 35: limits.hardQueue"},
 		{"limits: {softQueueBytes: 65MiB}", "limits.softQueueBytes"},
+		{"limits: {memory: 256}", "line 1: column 18: limits.memory: 256 bytes is too little"},
 		{"limits: {spool: 15MiB}", "line 1: column 17: limits.spool: 15728640 is too little"},
 		{"limits: {maxFrame: 100}", "512 to 16MiB"},
 		{"tables: [nowhere.yaml]", "nowhere.yaml"},

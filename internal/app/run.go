@@ -149,7 +149,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	})
 	core.Register(fileEntity{a.files})
 	a.node = forwarder.New(core, forwarder.Options{
-		Name: name, ID: id, LinkCredit: c.Limits.LinkCredit,
+		Name: name, ID: id, LinkCredit: c.Limits.LinkCredit, Memory: int64(c.Limits.Memory),
 		SoftQueue: c.Limits.SoftQueue, SoftQueueBytes: int(c.Limits.SoftQueueBytes),
 		HardQueue: c.Limits.HardQueue, HardQueueBytes: int(c.Limits.HardQueueBytes), Spool: c.Limits.spool(),
 		DeliveryTimeout: time.Duration(c.Limits.DeliveryTimeout), MaxFrame: uint32(c.Limits.MaxFrame), MaxMessage: uint64(c.Limits.MaxMessage),
@@ -268,6 +268,7 @@ func (a *App) listen() (lines []string, err error) {
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),
 			Metrics: web.Metrics{
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
+				Memory: a.Budget(),
 			},
 		})
 		if err != nil {
@@ -338,6 +339,9 @@ func (a *App) counters() map[string]uint64 {
 	}
 	return all
 }
+
+// Budget returns the memory budget of the router.
+func (a *App) Budget() *forwarder.Budget { return a.node.Budget() }
 
 // Grace is how long Stop waits for what is in flight.
 func (a *App) Grace() time.Duration {

@@ -28,7 +28,7 @@ var floors = map[string]int{
 	"forwarder": 3, "messenger": 3, "internal/users": 3, "internal/load": 3, "messenger/relay": 3, "messenger/event": 3, "messenger/component": 3,
 	"internal/admin": 2, "internal/amqp": 2, "internal/nats": 2, "internal/grpc": 2, "internal/http1": 2,
 	"routetable": 1, "internal/amqp/engine": 1, "internal/websocket": 1,
-	"internal/amqp/wire": 0, "internal/components/proto": 0, "internal/journal": 0, "internal/prefetch": 0, "internal/silent": 0, "internal/socket": 0, "internal/spool": 0, "messenger/component/brokerpb": 0,
+	"internal/amqp/wire": 0, "internal/components/proto": 0, "internal/journal": 0, "internal/memory": 0, "internal/prefetch": 0, "internal/silent": 0, "internal/socket": 0, "internal/spool": 0, "messenger/component/brokerpb": 0,
 }
 
 // house are packages of tests and tools, which no product package may import.
@@ -36,21 +36,22 @@ var house = []string{"internal/house", "internal/house/certs", "internal/house/c
 
 // dependencies tells which packages may use what is not in the standard library, by prefix of the import path.
 var dependencies = map[string][]string{
-	"github.com/fsnotify/fsnotify":        {"internal/app"},
-	"github.com/gobwas/glob":              {"routetable"},
-	"gopkg.in/yaml.v3":                    {"routetable", "internal/users", "internal/app", "internal/ctl", "internal/mesh", "internal/components"},
-	"github.com/xdg-go/scram":             {"internal/amqp"},
-	"github.com/gobwas/ws":                {"internal/websocket"},
-	"github.com/nats-io":                  {"internal/nats"},
-	"github.com/fxamacker/cbor/v2":        {"internal/mesh"},
-	"golang.org/x/net":                    {"internal/grpc"},
-	"google.golang.org/grpc":              {"messenger/component", "messenger/component/brokerpb"},
-	"google.golang.org/protobuf":          {"internal/components/proto", "messenger/component/brokerpb"},
-	"github.com/prometheus/client_golang": {"internal/web"},
-	"github.com/Azure/go-amqp":            {"internal/ctl", "internal/house/doorbench"},
-	"github.com/spf13/cobra":              {"cmd/router", "cmd/routectl", "internal/ctl"},
-	"go.uber.org/goleak":                  {"internal/house/leaks"},
-	"github.com/spf13/pflag":              {"cmd/router", "cmd/routectl", "internal/ctl"},
+	"github.com/fsnotify/fsnotify":          {"internal/app"},
+	"github.com/KimMachineGun/automemlimit": {"internal/memory"},
+	"github.com/gobwas/glob":                {"routetable"},
+	"gopkg.in/yaml.v3":                      {"routetable", "internal/users", "internal/app", "internal/ctl", "internal/mesh", "internal/components"},
+	"github.com/xdg-go/scram":               {"internal/amqp"},
+	"github.com/gobwas/ws":                  {"internal/websocket"},
+	"github.com/nats-io":                    {"internal/nats"},
+	"github.com/fxamacker/cbor/v2":          {"internal/mesh"},
+	"golang.org/x/net":                      {"internal/grpc"},
+	"google.golang.org/grpc":                {"messenger/component", "messenger/component/brokerpb"},
+	"google.golang.org/protobuf":            {"internal/components/proto", "messenger/component/brokerpb"},
+	"github.com/prometheus/client_golang":   {"internal/web"},
+	"github.com/Azure/go-amqp":              {"internal/ctl", "internal/house/doorbench"},
+	"github.com/spf13/cobra":                {"cmd/router", "cmd/routectl", "internal/ctl"},
+	"go.uber.org/goleak":                    {"internal/house/leaks"},
+	"github.com/spf13/pflag":                {"cmd/router", "cmd/routectl", "internal/ctl"},
 }
 
 // entrances are dependencies that enter through one file, so that they can leave through it.

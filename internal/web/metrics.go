@@ -29,6 +29,7 @@ type Metrics struct {
 	Node     func() forwarder.Stats
 	Relay    func() relay.Stats
 	Events   func() events.Stats
+	Memory   *forwarder.Budget
 }
 
 // File is a table file.
@@ -86,6 +87,12 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	if m.Events != nil {
 		collectEvents(m.Events(), put)
+	}
+	if m.Memory != nil {
+		put(memoryLimit, float64(m.Memory.Limit()))
+		for protocol, used := range m.Memory.ByProtocol() {
+			put(memoryUsed, float64(used), protocol)
+		}
 	}
 	if m.Counters != nil {
 		counters := m.Counters()
@@ -174,6 +181,9 @@ var (
 	fileErrors      = metric{"table_file_errors_total", "Contents of the table file that were refused.", prometheus.CounterValue, []string{"file"}}
 	fileRows        = metric{"table_file_rows", "Rows of the table file when it was last loaded.", prometheus.GaugeValue, []string{"file"}}
 	fileLoaded      = metric{"table_file_loaded_timestamp_seconds", "When the table file was last loaded.", prometheus.GaugeValue, []string{"file"}}
+
+	memoryLimit = metric{"memory_limit_bytes", "The bound on the memory of messages: limits.memory.", prometheus.GaugeValue, nil}
+	memoryUsed  = metric{"memory_used_bytes", "Memory that messages occupy, by protocol: amqp, events, relay, mesh, components.", prometheus.GaugeValue, []string{"protocol"}}
 
 	connectionsBy  = metric{"open_connections", "Connections that are open, by class: client, websocket, router (another of our kind, which dialled), hop (we dialled).", prometheus.GaugeValue, []string{"class"}}
 	linksBy        = metric{"open_links", "Links of clients that are attached, by class: sender, anonymous, management, receiver.", prometheus.GaugeValue, []string{"class"}}

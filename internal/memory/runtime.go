@@ -1,0 +1,96 @@
+package memory
+
+import (
+	"context"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+)
+
+const (
+	// sampleEvery is how often Govern looks at the process. A look costs microseconds.
+	sampleEvery = 5 * time.Second
+
+	// worthReleasing is the least memory for which two collections are run.
+	worthReleasing = 8 << 20
+
+	// quietAllocation is the most that a process without load allocates between two samples.
+	quietAllocation = 2 << 20
+
+	// leastHeadroom is what the runtime needs beside the messages even under a small bound.
+	leastHeadroom = 32 << 20
+)
+
+// Govern ties the Go runtime to the budget until ctx ends. It sets the runtime's memory limit unless
+// GOMEMLIMIT is set, and returns memory to the system after a load. It changes the whole process, so
+// only a main package calls it.
+func (b *Budget) Govern(ctx context.Context) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(b.limit + max(b.limit/5, leastHeadroom))
+	}
+	t := time.NewTicker(sampleEvery)
+	defer t.Stop()
+	var e ebb
+	e.reset(b.sample())
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+		if e.observe(b.sample()) {
+			runtime.GC() // a sync.Pool lets go of its buffers in the second collection
+			debug.FreeOSMemory()
+			e.reset(b.sample())
+		}
+	}
+}
+
+// sample describes the process at one moment, in bytes.
+type sample struct {
+	peak      int64 // the most that the budget counted since the previous sample
+	retained  int64 // what the runtime has from the system
+	allocated int64 // all allocations since the process began
+}
+
+func (b *Budget) sample() sample {
+	m := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
+	}
+	metrics.Read(m)
+	return sample{
+		peak:      b.takePeak(),
+		retained:  int64(m[0].Value.Uint64() - m[1].Value.Uint64()),
+		allocated: int64(m[2].Value.Uint64()),
+	}
+}
+
+// ebb finds the end of a load in a series of samples. The runtime does not find it for minutes: it
+// collects when the program allocates, and an idle router does not.
+type ebb struct {
+	high      int64 // the highest peak since the last release
+	retained  int64 // the least that was retained since the last release
+	allocated int64 // of the previous sample
+	low       int   // samples in a row that found the load gone
+}
+
+func (e *ebb) reset(s sample) { *e = ebb{high: s.peak, retained: s.retained, allocated: s.allocated} }
+
+// observe reports whether to release memory now. That takes two samples in a row in which messages
+// hold half of what they did, or in which the process has grown but hardly allocates.
+func (e *ebb) observe(s sample) bool {
+	e.high, e.retained = max(e.high, s.peak), min(e.retained, s.retained)
+	fallen := s.peak <= e.high/2 && e.high-s.peak >= worthReleasing
+	quiet := s.allocated-e.allocated < quietAllocation && s.retained-e.retained >= worthReleasing
+	e.allocated = s.allocated
+	if fallen || quiet {
+		e.low++
+	} else {
+		e.low = 0
+	}
+	return e.low >= 2
+}
