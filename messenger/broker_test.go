@@ -22,8 +22,9 @@ type broker struct {
 
 	mu      sync.Mutex // of all its connections, and what follows
 	queues  map[string]*brokerQueue
-	users   []string // who logged in
-	targets []string // of links, in order; "-" for the anonymous terminus
+	users   []string      // who logged in
+	targets []string      // of links, in order; "-" for the anonymous terminus
+	termini []wire.Target // of the same links
 	refuse  map[string]*engine.LinkError
 	dynamic int
 	conns   map[*brokerConn]struct{}
@@ -138,6 +139,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		target = r.Target.Address
 	}
 	c.b.targets = append(c.b.targets, target)
+	c.b.termini = append(c.b.termini, *r.Target)
 	if err := c.b.refuse[target]; err != nil {
 		l.Refuse(err)
 		return

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -36,9 +37,23 @@ type endpoint struct {
 	closed  bool
 }
 
+// lineKey is the target of a sending link. Routes that differ in any part of it get separate links.
 type lineKey struct {
-	target string
-	noName bool
+	target       string
+	noName       bool   // the target is the anonymous terminus
+	capabilities string // as in routetable.Route
+	durability   routetable.Durability
+}
+
+// wireTarget returns the target for the link's attach frame.
+func (k lineKey) wireTarget() *wire.Target {
+	t := &wire.Target{Address: k.target, HasAddress: !k.noName, Durable: uint32(k.durability)}
+	if k.capabilities != "" {
+		for name := range strings.SplitSeq(k.capabilities, ",") {
+			t.Capabilities = append(t.Capabilities, wire.Symbol(name))
+		}
+	}
+	return t
 }
 
 // The back-off between tries.
@@ -90,7 +105,7 @@ func (ep *endpoint) line(k lineKey) *line {
 	if len(ep.lines) >= maxLines {
 		ep.dropIdle()
 	}
-	ln = &line{m: ep.m, ep: ep, target: k.target, noName: k.noName, mu: &ep.mu, c: ep.c, gone: ep.closed}
+	ln = &line{m: ep.m, ep: ep, lineKey: k, mu: &ep.mu, c: ep.c, gone: ep.closed}
 	ep.lines[k] = ln
 	ep.unlock()
 	return ln

@@ -14,11 +14,10 @@ import (
 // connections; one to a receiver that attached here (ep is nil) ends with its link.
 type line struct {
 	// Set at construction, never changed.
-	m      *Messenger
-	ep     *endpoint
-	target string
-	noName bool        // ep: to the anonymous terminus
-	mu     *sync.Mutex // the lock of the connection; guards what follows
+	m  *Messenger
+	ep *endpoint
+	lineKey
+	mu *sync.Mutex // the lock of the connection; guards what follows
 
 	c       *conn // nil while away
 	l       *engine.Link
@@ -259,7 +258,7 @@ func (ln *line) attach() {
 	l, err := ln.c.attach(engine.AttachOptions{
 		Role:       engine.RoleSender,
 		Source:     &wire.Source{Address: ln.target, HasAddress: !ln.noName},
-		Target:     &wire.Target{Address: ln.target, HasAddress: !ln.noName},
+		Target:     ln.wireTarget(),
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
 		Context: ln,
 	})

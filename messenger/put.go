@@ -18,7 +18,8 @@ import (
 //
 // The copies keep the address as it was put, so that the next node can translate it again; only user and password are taken out. A
 // copy goes by a link whose target is the name in its hop (QUEUE in amqp://host/QUEUE), or by the peer's anonymous terminus
-// where there is none. Copies for one hop go in the order of the puts. One that cannot be sent waits for the connection, the link
+// where there is none. The target has the capabilities and the durability of the first row that names the hop.
+// Copies for one target go in the order of the puts. One that cannot be sent waits for the connection, the link
 // and credit until the delivery timeout of its row or of the options, or until its ttl; a link that the peer refuses and credentials
 // that it does not take end the wait at once. What comes back from a peer is not sent again: the tracker says so, and it is the
 // application's to put again.
@@ -117,7 +118,8 @@ func (e *encoded) expires(now time.Time, row, all time.Duration) time.Time {
 
 // way is where one copy goes.
 type way struct {
-	hop      *routetable.Hop // nil: err tells why there is none
+	hop      *routetable.Hop   // nil: err tells why there is none
+	row      *routetable.Route // that names the hop; nil where none does
 	text     string
 	optional bool
 	timeout  time.Duration // 0 is that of the options
@@ -136,7 +138,7 @@ func (m *Messenger) route(address string, property func(string) (string, bool), 
 	counted := 0
 	var ways []way
 	for _, c := range s.Resolve(room[:0], groups, p.choose, property) {
-		w := way{hop: c.Hop, optional: c.Optional, timeout: c.Timeout}
+		w := way{hop: c.Hop, row: c.Route, optional: c.Optional, timeout: c.Timeout}
 		switch c.End {
 		case routetable.EndProblem:
 			continue // counts as not there
@@ -199,7 +201,7 @@ func (m *Messenger) give(c *outCopy, w *way, address string) {
 		return
 	}
 	for {
-		ln, err := m.lineOf(w.hop, c.e, address)
+		ln, err := m.lineOf(w, c.e, address)
 		if err != nil {
 			c.settle(Outcome{State: Released, Err: err})
 			return
@@ -212,14 +214,17 @@ func (m *Messenger) give(c *outCopy, w *way, address string) {
 
 // lineOf gives the line that leads to a hop. One without a name leads to the peer's anonymous terminus, where the message's own `to`
 // counts; for an encoded message that has none, to a target named as it was put.
-func (m *Messenger) lineOf(hop *routetable.Hop, e *encoded, address string) (*line, error) {
-	switch hop.Scheme {
+func (m *Messenger) lineOf(w *way, e *encoded, address string) (*line, error) {
+	switch hop := w.hop; hop.Scheme {
 	case "amqp", "amqps":
 		ep, err := m.endpoint(hop)
 		if err != nil {
 			return nil, err
 		}
 		k := lineKey{target: hop.Name}
+		if w.row != nil {
+			k.capabilities, k.durability = w.row.Capabilities, w.row.Durability
+		}
 		if !hop.HasName {
 			if k.noName = e.sections.HasTo; !k.noName {
 				if k.target, err = stripUserinfo(address); err != nil {
@@ -237,5 +242,5 @@ func (m *Messenger) lineOf(hop *routetable.Hop, e *encoded, address string) (*li
 		}
 		return ln, nil
 	}
-	return nil, fmt.Errorf("%w: a messenger does not reach %s: hops", ErrNoRoute, hop.Scheme)
+	return nil, fmt.Errorf("%w: a messenger does not reach %s: hops", ErrNoRoute, w.hop.Scheme)
 }

@@ -116,7 +116,7 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	}
 	answer := *source
 	answer.Address, answer.HasAddress = "$reply/"+c.m.id+"/"+random(), true
-	ln := &line{m: c.m, target: answer.Address, mu: c.c.Mutex(), c: c, l: l}
+	ln := &line{m: c.m, lineKey: lineKey{target: answer.Address}, mu: c.c.Mutex(), c: c, l: l}
 	l.Context = ln
 	if c.lines == nil {
 		c.lines = map[*line]struct{}{}
