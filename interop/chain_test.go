@@ -70,7 +70,7 @@ func nextMessage(p *process) event {
 }
 
 // columns are what makes a row; what is not among them tells where it came from and what passed.
-var columns = []string{"pattern", "address", "pick", "balance", "weight", "hash-key", "order", "fallback", "optional", "when", "timeout", "retry", "dynamic-host", "note"}
+var columns = []string{"pattern", "address", "pick", "balance", "weight", "hash-key", "order", "fallback", "optional", "when", "timeout", "retry", "dynamic-host", "capabilities", "durability", "note"}
 
 // listed gives the rows of a router by their columns.
 func listed(t *testing.T, r *router) []map[string]any {

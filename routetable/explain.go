@@ -20,22 +20,24 @@ type Explanation struct {
 
 // Explained is one row whose pattern fits the address.
 type Explained struct {
-	Pattern  string   `json:"pattern"`
-	Address  string   `json:"address"`
-	Captures []string `json:"captures"`
-	Result   string   `json:"result"`
-	Hop      string   `json:"hop,omitempty"`     // where the result is usable
-	Problem  string   `json:"problem,omitempty"` // where it is not
-	Pick     Pick     `json:"pick"`
-	Group    int      `json:"group"` // from 1
-	Fallback bool     `json:"fallback"`
-	Optional bool     `json:"optional"`
-	Used     bool     `json:"used"`
-	Why      string   `json:"why,omitempty"`     // where it is not used: in a person's words, without credentials
-	Nowhere  string   `json:"nowhere,omitempty"` // where it is used and names what leads to no hop: why, in the same words
-	Depth    int      `json:"depth,omitempty"`   // where it is used and names another name: how many names deep that goes, MaxDepth at most, one more where it is too deep
-	Chosen   *bool    `json:"chosen,omitempty"`  // a running router fills it
-	Route    *Route   `json:"-"`
+	Pattern      string     `json:"pattern"`
+	Address      string     `json:"address"`
+	Captures     []string   `json:"captures"`
+	Result       string     `json:"result"`
+	Hop          string     `json:"hop,omitempty"`     // where the result is usable
+	Problem      string     `json:"problem,omitempty"` // where it is not
+	Pick         Pick       `json:"pick"`
+	Group        int        `json:"group"` // from 1
+	Fallback     bool       `json:"fallback"`
+	Optional     bool       `json:"optional"`
+	Capabilities string     `json:"capabilities,omitempty"`
+	Durability   Durability `json:"durability,omitempty"`
+	Used         bool       `json:"used"`
+	Why          string     `json:"why,omitempty"`     // where it is not used: in a person's words, without credentials
+	Nowhere      string     `json:"nowhere,omitempty"` // where it is used and names what leads to no hop: why, in the same words
+	Depth        int        `json:"depth,omitempty"`   // where it is used and names another name: how many names deep that goes, MaxDepth at most, one more where it is too deep
+	Chosen       *bool      `json:"chosen,omitempty"`  // a running router fills it
+	Route        *Route     `json:"-"`
 }
 
 // Explain says which rows fit addr, what they make of it, and where it would go. addr is a message's to; target is the target of its
@@ -99,6 +101,7 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 			e := Explained{
 				Pattern: r.Pattern, Address: r.Address, Captures: captures, Result: m.Result, Problem: m.Problem, Pick: r.Pick,
 				Group: number, Fallback: r.Fallback, Optional: r.Optional, Used: isUsed, Route: r,
+				Capabilities: r.Capabilities, Durability: r.Durability,
 			}
 			if m.Hop != nil {
 				e.Hop = m.Hop.Text

@@ -181,6 +181,8 @@ func drawFile(t *rapid.T) *File {
 		r.When = rapid.SampledFrom([]string{"", "Property(`a`, \"b\")"}).Draw(t, "when")
 		r.Timeout = time.Duration(rapid.IntRange(0, 3).Draw(t, "timeout")) * 1500 * time.Millisecond
 		r.Retry = rapid.IntRange(-1, 2).Draw(t, "retry")
+		r.Capabilities = rapid.SampledFrom([]string{"", "queue", "topic,shared", "null", "a:b,#c;d", "{x}=~"}).Draw(t, "capabilities")
+		r.Durability = Durability(rapid.IntRange(0, 2).Draw(t, "durability"))
 		r.Note, r.Name = text.Draw(t, "note"), text.Draw(t, "name")
 		if _, err := compilePattern(r.Pattern); err != nil || seen[keyOf(&r)] || r.Pattern == "a b" {
 			continue

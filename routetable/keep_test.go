@@ -73,7 +73,7 @@ func FuzzEditKeeps(f *testing.F) {
 			case 1:
 				r.Pick, r.Note, r.Fallback = PickAll, "", false
 			case 2:
-				r.Weight, r.Retry = 7, 3
+				r.Weight, r.Retry, r.Capabilities, r.Durability = 7, 3, "topic,shared", DurabilityConfiguration
 			case 3:
 				r.Order = 0
 			case 4:
@@ -115,7 +115,7 @@ func FuzzEditKeeps(f *testing.F) {
 func inScalars(f *File, comment string) bool {
 	for i := range f.Routes {
 		r := &f.Routes[i]
-		for _, text := range []string{r.Pattern, r.Address, r.Note, r.Name, r.When, r.HashKey} {
+		for _, text := range []string{r.Pattern, r.Address, r.Note, r.Name, r.When, r.HashKey, r.Capabilities} {
 			if strings.Contains(text, "#") {
 				return true
 			}

@@ -65,6 +65,19 @@ func parseCapabilities(text string) (string, error) {
 // setsTarget reports whether the route has a column for the target of its dialled link.
 func (r *Route) setsTarget() bool { return r.Capabilities != "" || r.Durability != DurabilityNone }
 
+// TargetColumns returns the route's capabilities and durability as they are written in a table,
+// such as "capabilities=queue durability=configuration". It is empty where the route has neither.
+func (r *Route) TargetColumns() string {
+	var parts []string
+	if r.Capabilities != "" {
+		parts = append(parts, "capabilities="+r.Capabilities)
+	}
+	if r.Durability != DurabilityNone {
+		parts = append(parts, "durability="+r.Durability.String())
+	}
+	return strings.Join(parts, " ")
+}
+
 // checkTarget refuses values of these columns that SetColumn would not have produced.
 func checkTarget(r *Route) error {
 	if int(r.Durability) >= len(durabilityNames) {

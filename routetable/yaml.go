@@ -97,6 +97,9 @@ func (f *File) yamlRow(n *yaml.Node) error {
 				after = v.LineComment
 			}
 		}
+		if key == "capabilities" && v.Kind == yaml.SequenceNode {
+			return placeOf(v).errorf(`capabilities: write one text with commas, such as "topic,shared"`)
+		}
 		text, err := scalar(v, key)
 		if err != nil {
 			return err

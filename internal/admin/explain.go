@@ -78,6 +78,12 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		if m.Route.When != "" {
 			one["when"], one["origin"] = m.Route.When, m.Route.Origin
 		}
+		if m.Capabilities != "" {
+			one["capabilities"] = m.Capabilities
+		}
+		if m.Durability != routetable.DurabilityNone {
+			one["durability"] = m.Durability.String()
+		}
 		if m.Depth > 0 {
 			one["depth"] = int64(m.Depth)
 		}

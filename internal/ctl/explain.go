@@ -51,6 +51,10 @@ type explainMatch struct {
 	Depth    int      `json:"depth,omitempty"`   // where it is used and names another name: how many names deep that goes
 	Nowhere  string   `json:"nowhere,omitempty"` // where it is used and leads to no hop that counts
 	Chosen   *bool    `json:"chosen,omitempty"`  // against a running router: the node would send here now
+
+	// These two describe the target of the dialled link.
+	Capabilities string                `json:"capabilities,omitempty"`
+	Durability   routetable.Durability `json:"durability,omitempty"`
 }
 
 // question is an address with what the rows' predicates and the link add to it.
@@ -192,6 +196,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 	}
 	drawTaken(p, x)
 	for _, m := range x.Matches {
+		if target := (&routetable.Route{Capabilities: m.Capabilities, Durability: m.Durability}).TargetColumns(); target != "" {
+			p.line("target: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(target))
+		}
 		if m.Depth > 0 {
 			p.line(fmt.Sprintf("names: %s --> %s: %d deep of at most %d", cell(m.Pattern), cell(m.Address), m.Depth, routetable.MaxDepth))
 		}
@@ -266,6 +273,7 @@ func explanationOf(t *routetable.Explanation) explanation {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
 			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
+			Capabilities: m.Capabilities, Durability: m.Durability,
 		}
 		if m.Route.When != "" {
 			one.When, one.Origin = m.Route.When, m.Route.Origin

@@ -110,7 +110,16 @@ func drawRows(p *printer, rows []row) {
 		drawWideRows(p, rows)
 		return
 	}
-	p.columns("PATTERN", "ADDRESS", "PICK", "ORIGIN", "NOTE")
+	// The column TARGET is there only where a route has something for it.
+	targets := slices.ContainsFunc(rows, func(x row) bool { return x.TargetColumns() != "" })
+	line := func(pattern, address, pick, origin, target, note string) {
+		if targets {
+			p.columns(pattern, address, pick, origin, target, note)
+		} else {
+			p.columns(pattern, address, pick, origin, note)
+		}
+	}
+	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "TARGET", "NOTE")
 	for _, x := range rows {
 		pick := x.Pick.String()
 		if x.Fallback {
@@ -119,7 +128,7 @@ func drawRows(p *printer, rows []row) {
 		if x.Optional {
 			pick += ",optional"
 		}
-		p.columns(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Note)
+		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.TargetColumns(), x.Note)
 	}
 }
 

@@ -125,6 +125,10 @@ type routeView struct {
 	Pick    string `json:"pick"`
 	Origin  string `json:"origin"`
 	Hop     string `json:"hop,omitempty"` // that is dialled for it, as hops name it
+
+	// These two describe the target of the dialled link.
+	Capabilities string                `json:"capabilities,omitempty"`
+	Durability   routetable.Durability `json:"durability,omitempty"`
 }
 
 // Bounds of what one answer lists.
@@ -245,7 +249,7 @@ func (v *view) readRoutes(s *routetable.Snapshot) {
 		if strings.HasPrefix(r.Origin, "event:") || strings.HasPrefix(r.Origin, "link:") || strings.HasPrefix(r.Pattern, "$") {
 			continue
 		}
-		v.Routes = append(v.Routes, routeView{r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address)})
+		v.Routes = append(v.Routes, routeView{r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address), r.Capabilities, r.Durability})
 	}
 }
 
