@@ -61,6 +61,26 @@ func TestTargetColumnsWarnWhereNoLinkIsDialled(t *testing.T) {
 	}
 }
 
+func TestOtherRoutesAreEncodedAsTheReleaseEncodedThem(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("../testdata/release-59a7cde/state")); err != nil {
+		t.Fatal(err)
+	}
+	table := openTable(t, dir)
+	defer table.Close()
+	s := table.Snapshot()
+	if s.Len() == 0 {
+		t.Fatal("the state has no routes")
+	}
+	s.records(func(stored record) bool {
+		r := s.Row(stored.id())
+		if got := appendRecord(nil, r); !slices.Equal(got, stored) {
+			t.Errorf("%s:\n got %x\nwant %x", r.Pattern, got, []byte(stored))
+		}
+		return true
+	})
+}
+
 // fileVersions returns the format version in the header of each journal and snapshot, by name.
 func fileVersions(t *testing.T, dir string) (versions []uint32) {
 	t.Helper()

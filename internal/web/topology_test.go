@@ -123,6 +123,19 @@ func TestTheConsole(t *testing.T) {
 	}
 }
 
+func TestTheConsoleListsTheTargetOfARoute(t *testing.T) {
+	table := routetable.New()
+	h, _ := watchedOn(t, table, false)
+	_, err := table.Add("orders", "amqp://broker/orders", routetable.WithCapabilities("queue"), routetable.WithDurability(routetable.DurabilityUnsettledState))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(ask(h, "/", "").Body.String()), "")
+	if want := `"capabilities":"queue","durability":"unsettled-state"`; !strings.Contains(got, want) {
+		t.Errorf("no %s in %s", want, got)
+	}
+}
+
 func TestTheTopologyAsJSON(t *testing.T) {
 	h, _ := watched(t, false)
 	var v view

@@ -7,7 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestReleasedStateOpens(t *testing.T) {
@@ -47,6 +50,33 @@ func TestReleasedCompactedStateOpens(t *testing.T) {
 	expect(t, "compacted-history.json", r.query("history"))
 	r.query("rollback", "1")
 	expect(t, "compacted-rolled-back.json", arrows(r.query("list")))
+}
+
+func TestStateOfVersion2Opens(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"upgraded", "compacted"} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			must(t, os.CopyFS(dir, os.DirFS("../../../testdata/state-v2/"+name)))
+			table, err := routetable.Open(dir, nil)
+			must(t, err)
+			defer table.Close()
+			check := func(want ...string) {
+				t.Helper()
+				var got []string
+				for r := range table.Snapshot().Routes() {
+					got = append(got, r.Pattern+" "+r.TargetColumns())
+				}
+				if !slices.Equal(got, want) {
+					t.Errorf("got %q, want %q", got, want)
+				}
+			}
+			check("plain durability=configuration", "news capabilities=topic,shared")
+			_, err = table.Apply(routetable.Op{Verb: routetable.VerbRollback, To: 2})
+			must(t, err)
+			check("plain ", "orders capabilities=queue durability=unsettled-state")
+		})
+	}
 }
 
 func TestReleasedTableFilesOpen(t *testing.T) {

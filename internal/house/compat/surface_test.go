@@ -1,0 +1,150 @@
+package compat
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/app"
+)
+
+var record = flag.Bool("record", false, "write the lists of a release; run it once, in that release's source")
+
+// expectListed fails for each line of a recorded list that is not among got.
+func expectListed(t *testing.T, name string, got []string) {
+	t.Helper()
+	file := filepath.Join(surface, name)
+	if *record {
+		slices.Sort(got)
+		must(t, os.WriteFile(file, []byte(strings.Join(slices.Compact(got), "\n")+"\n"), 0o644))
+	}
+	text, err := os.ReadFile(file)
+	must(t, err)
+	for want := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
+		if !slices.Contains(got, want) {
+			t.Errorf("%s: the release has %q, and this version does not", name, want)
+		}
+	}
+}
+
+var (
+	helpFlag    = regexp.MustCompile(`(?m)^  (?:(-\w), |    )(--[\w-]+)`)
+	helpCommand = regexp.MustCompile(`(?m)^  (\S+)`)
+)
+
+func TestReleasedCommandsAndFlagsAreStillThere(t *testing.T) {
+	t.Parallel()
+	var got []string
+	var walk func(path []string)
+	walk = func(path []string) {
+		status, help, stderr := routectl(t, slices.Concat(path, []string{"--help"})...)
+		if status != 0 {
+			t.Fatalf("%v: %s", path, stderr)
+		}
+		name := strings.Join(slices.Concat([]string{"routectl"}, path), " ")
+		for _, m := range helpFlag.FindAllStringSubmatch(help, -1) {
+			got = append(got, name+" "+m[2], strings.TrimSpace(name+" "+m[1]))
+		}
+		_, commands, _ := strings.Cut(help, "Available Commands:\n")
+		commands, _, _ = strings.Cut(commands, "\n\n")
+		for _, m := range helpCommand.FindAllStringSubmatch(commands, -1) {
+			walk(slices.Concat(path, m[1:]))
+		}
+	}
+	walk(nil)
+	expectListed(t, "routectl.txt", got)
+}
+
+func TestReleasedConfigurationKeysAreStillThere(t *testing.T) {
+	t.Parallel()
+	expectListed(t, "configuration.txt", keysOf(reflect.TypeFor[app.Config](), ""))
+}
+
+// keysOf lists the paths of all YAML keys below a type.
+func keysOf(t reflect.Type, prefix string) (keys []string) {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		return keysOf(t.Elem(), prefix)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			switch name, options, _ := strings.Cut(f.Tag.Get("yaml"), ","); {
+			case options == "inline":
+				keys = append(keys, keysOf(f.Type, prefix)...)
+			case name != "" && name != "-":
+				keys = append(append(keys, prefix+name), keysOf(f.Type, prefix+name+".")...)
+			}
+		}
+	}
+	return keys
+}
+
+// fetch sends a request without a body to the router's HTTP listener.
+func (r *router) fetch(method, path string) (*http.Response, string) {
+	r.t.Helper()
+	request, err := http.NewRequestWithContext(r.t.Context(), method, r.urls["http"]+path, nil)
+	must(r.t, err)
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	must(r.t, err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	must(r.t, err)
+	return response, string(body)
+}
+
+// The Rembus gateway answers every path that nothing else has, so a route is recognised by the
+// status and the media type of its answer.
+func TestReleasedHTTPRoutesAreStillThere(t *testing.T) {
+	t.Parallel()
+	r := startRouter(t, copyRelease(t))
+	text, err := os.ReadFile(filepath.Join(surface, "http.txt"))
+	must(t, err)
+	var got []string
+	for line := range strings.Lines(string(text)) {
+		words := strings.Fields(line)
+		response, _ := r.fetch(words[0], words[1])
+		media, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
+		got = append(got, strings.TrimSpace(fmt.Sprintln(words[0], words[1], response.StatusCode, media)))
+	}
+	expectListed(t, "http.txt", got)
+}
+
+var (
+	metricType   = regexp.MustCompile(`(?m)^# TYPE (fingerpost_\w+ \w+)$`)
+	metricSeries = regexp.MustCompile(`(?m)^(fingerpost_\w+)\{(.*)\}`)
+	metricLabel  = regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`)
+)
+
+func TestReleasedMetricsAreStillThere(t *testing.T) {
+	t.Parallel()
+	// Some series appear only after a table file was loaded, or after traffic.
+	dir := copyRelease(t)
+	must(t, os.WriteFile(filepath.Join(dir, "tables", "followed.routes"), []byte("changed --> null"), 0o600))
+	r := startRouter(t, dir)
+	routectl(t, "relay", "request", "echo", "--no-body", "--url", r.urls["http"], "--domain", "acme", "--token", "fixture-token")
+	dir = t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "router.yaml"), []byte(`listeners: [{url: "amqp://127.0.0.1:0"}]`), 0o600))
+	hop := startRouter(t, dir)
+	hop.query("add", "onward", "null")
+	r.query("add", "onward", hop.urls["amqp"])
+	r.query("send", "onward", "x")
+
+	_, page := r.fetch("GET", "/metrics")
+	var got []string
+	for _, m := range metricType.FindAllStringSubmatch(page, -1) {
+		got = append(got, m[1])
+	}
+	for _, m := range metricSeries.FindAllStringSubmatch(page, -1) {
+		for _, label := range metricLabel.FindAllStringSubmatch(m[2], -1) {
+			got = append(got, m[1]+"{"+label[1]+"}")
+		}
+	}
+	expectListed(t, "metrics.txt", got)
+}
