@@ -10,8 +10,9 @@ SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
 BENCH       ?= .
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
+RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 
-export PYTHON
+export PYTHON RABBITMQ
 
 # go test, with the summary line "N passed, M failed" at the end.
 SUMMED = go build -o bin/testsum ./internal/house/testsum && bin/testsum -- go test -json -race -vet=off -count=1
@@ -85,15 +86,19 @@ parts:
 	@node --version >/dev/null
 
 # What "make interop" needs beside that: RabbitMQ, NATS and a browser. They are installed and not started; the tests start their own.
+# RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. The others come from Debian.
 broker:
+	@if [ ! -e "$(RABBITMQ)" ]; then \
+		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
+		micromamba create -q -y -p "$(RABBITMQ)" --override-channels -c conda-forge 'rabbitmq-server>=4.2,<5'; \
+	fi
+	@test -x "$(RABBITMQ)/lib/rabbitmq/sbin/rabbitmq-server" || { echo "$(RABBITMQ) has no rabbitmq-server: set RABBITMQ to a conda environment that has it, or to a directory that does not exist yet" >&2; exit 1; }
 	@need=(); \
-	test -x /usr/lib/rabbitmq/bin/rabbitmq-server || need+=(rabbitmq-server); \
 	command -v nats-server >/dev/null || need+=(nats-server); \
 	command -v chromium >/dev/null || need+=(chromium); \
 	if [ $${#need[@]} -gt 0 ]; then \
 		apt-get update -qq; \
 		DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
 	fi
-	@test -x /usr/lib/rabbitmq/bin/rabbitmq-server
 	@command -v nats-server >/dev/null
 	@command -v chromium >/dev/null

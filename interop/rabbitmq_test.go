@@ -3,406 +3,355 @@
 package interop
 
 import (
-	"context"
-	"crypto/sha256"
-	"encoding/base64"
+	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
+	"maps"
+	"net"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/Azure/go-amqp"
-
-	"github.com/fingerpost/fingerpost/internal/house/ports"
 )
 
-// rabbit is a RabbitMQ broker with its plugin for AMQP 1.0, the user carrot (password s3cret) and the queues jobs, kept, small (it takes one
-// message) and out. What is in out goes to the address FROM-RABBIT of a router, by RabbitMQ's shovel.
-type rabbit struct {
-	*process
-	dir, addr, epmd string
+// TestRabbitMQ4 runs the router in front of one real broker. Each subtest has its own router and
+// queues, so it can be run alone.
+func TestRabbitMQ4(t *testing.T) {
+	b := startRabbit(t)
+	run := func(name string, test func(*testing.T, *rabbit)) {
+		t.Run(name, func(t *testing.T) { test(t, b) })
+	}
+	runOnQueues := func(name string, test func(*testing.T, *rabbit, *rabbitQueue)) {
+		for _, kind := range []string{"classic", "quorum"} {
+			t.Run(name+"/"+kind, func(t *testing.T) { test(t, b, b.queue(t, kind)) })
+		}
+	}
+	runOnQueues("plain/messages of every client arrive", rabbitTakesFromAll)
+	run("plain/outcomes come back", rabbitOutcomes)
+
+	runOnQueues("poison/one among 21", rabbitPoisonAmongGood)
+	runOnQueues("poison/two in a row", rabbitTwoPoisons)
+	runOnQueues("poison/alone", rabbitLonePoison)
+
+	runOnQueues("outage/the socket is cut", rabbitSocketCut)
+	runOnQueues("outage/the connection is forced closed", rabbitForcedClose)
+	runOnQueues("outage/the queue is deleted", rabbitQueueDeleted)
+
+	runOnQueues("truncation/too large", rabbitTooLarge)
+	runOnQueues("truncation/inside a data section", rabbitCutInsideSection)
+	runOnQueues("truncation/between data sections", rabbitCutBetweenSections)
+	runOnQueues("truncation/streaming off", rabbitWithoutStreaming)
+
+	run("return/by the shovel", rabbitShovelReturns)
+	run("return/a loop by the shovel", rabbitShovelLoops)
+	run("return/loops by a worker", rabbitWorkerLoops)
+
+	run("settings/virtualHost", rabbitVirtualHost)
+	run("settings/idleTimeout finds a silent hop", rabbitSilentHop)
+	run("settings/idleTimeout keeps a quiet hop", rabbitQuietHop)
+	run("settings/capabilities and durability", rabbitTargetColumns)
+	run("settings/a hop without a name", rabbitAnonymousLink)
+
+	run("refusals", rabbitRefusals)
+
+	run("outage/the broker restarts and crashes", rabbitRestarts)
 }
 
-const rabbitProgram = "/usr/lib/rabbitmq/bin/rabbitmq-server" // as whoever runs the test; the one on the path changes the user
+// rabbitHop returns an entry of hops: that logs in at host. Settings are further "key: value" pairs.
+func rabbitHop(host, user string, settings ...string) string {
+	login := fmt.Sprintf(`url: "amqp://%s", user: %s, passwordFile: password`, host, user)
+	return "{" + strings.Join(append([]string{login}, settings...), ", ") + "}"
+}
 
-// rabbitPatience is how long a broker may take to start on a loaded machine.
-const rabbitPatience = 3 * time.Minute
-
-// newRabbit makes a broker that listens on addr; start starts it.
-func newRabbit(t *testing.T, addr, router string) *rabbit {
+// startBrokerRouter runs a router with a table and entries of hops:. The files password and
+// wrong-password lie beside its configuration. A message that takes 15 s has failed.
+func startBrokerRouter(t *testing.T, table string, hops ...string) *router {
 	t.Helper()
-	b := &rabbit{dir: t.TempDir(), addr: addr, epmd: portOf(ports.Reserve(t))}
-	t.Cleanup(func() {
-		kill := exec.Command("epmd", "-port", b.epmd, "-kill") // Erlang's port mapper, of this broker alone
-		if out, err := kill.CombinedOutput(); err != nil {
-			t.Errorf("epmd: %v: %s", err, out)
-		}
-		if t.Failed() {
-			log, _ := os.ReadFile(filepath.Join(b.dir, "rabbit.log"))
-			t.Logf("log of RabbitMQ:\n%s", log[max(0, len(log)-16<<10):])
-		}
+	dir := t.TempDir()
+	writeTexts(t, dir, map[string]string{
+		"r.routes":       table,
+		"password":       rabbitPassword + "\n",
+		"wrong-password": "wrong\n",
+		"r.yaml": "tables: [r.routes]\nlisteners: [{url: \"amqp://127.0.0.1:0\"}]\n" +
+			"limits: {deliveryTimeout: 15s}\nshutdownGrace: 1s\nhops: [" + strings.Join(hops, ", ") + "]\n",
 	})
-	b.write(t, "plugins", "[rabbitmq_amqp1_0,rabbitmq_shovel].")
-	b.write(t, "rabbitmq.conf", "load_definitions = "+b.path("definitions.json")+"\nlog.console = false\nlog.file = "+b.path("rabbit.log")+"\nlog.file.level = warning\n")
-	b.write(t, "definitions.json", b.definitions(t, router))
-	return b
+	p := start(t, "router", routerProgram, "--config", filepath.Join(dir, "r.yaml"))
+	return &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
 }
 
-func (b *rabbit) path(name string) string { return filepath.Join(b.dir, name) }
-
-func (b *rabbit) write(t *testing.T, name, text string) {
+// router runs a router that logs in at the broker as carrot.
+func (b *rabbit) router(t *testing.T, patternsAndAddresses ...string) *router {
 	t.Helper()
-	if err := os.WriteFile(b.path(name), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	return startBrokerRouter(t, rows(patternsAndAddresses...), rabbitHop(b.addr, "carrot"))
 }
 
-// definitions are what the broker begins with.
-func (b *rabbit) definitions(t *testing.T, router string) string {
-	type object = map[string]any
-	salt := "salt"
-	sum := sha256.Sum256([]byte(salt + "s3cret"))
-	queue := func(name string, arguments object) object {
-		return object{"name": name, "vhost": "/", "durable": true, "auto_delete": false, "arguments": arguments}
-	}
-	text, err := json.Marshal(object{
-		"users": []object{{"name": "carrot", "password_hash": base64.StdEncoding.EncodeToString([]byte(salt + string(sum[:]))),
-			"hashing_algorithm": "rabbit_password_hashing_sha256", "tags": ""}},
-		"vhosts":      []object{{"name": "/"}},
-		"permissions": []object{{"user": "carrot", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}},
-		"queues":      []object{queue("jobs", object{}), queue("kept", object{}), queue("out", object{}), queue("small", object{"x-max-length": 1, "x-overflow": "reject-publish"})},
-		"parameters": []object{{"component": "shovel", "name": "out", "vhost": "/", "value": object{
-			"src-protocol": "amqp091", "src-uri": "amqp://carrot:s3cret@" + b.addr, "src-queue": "out",
-			"dest-protocol": "amqp10", "dest-uri": "amqp://" + router + "?sasl=anon", "dest-address": "FROM-RABBIT", "reconnect-delay": 1,
-		}}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// run starts the broker and waits until a client can log in.
-func (b *rabbit) run(t *testing.T) {
+func attachSender(t *testing.T, session *amqp.Session, address string) *amqp.Sender {
 	t.Helper()
-	b.process = start(t, "rabbitmq", "/usr/bin/env", "HOME="+b.dir, "ERL_EPMD_PORT="+b.epmd, "RABBITMQ_NODENAME=fingerpost-"+portOf(b.addr)+"@localhost",
-		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT="+portOf(b.addr), "RABBITMQ_DIST_PORT="+portOf(ports.Reserve(t)),
-		"RABBITMQ_MNESIA_BASE="+b.path("mnesia"), "RABBITMQ_LOG_BASE="+b.path("log"), "RABBITMQ_ENABLED_PLUGINS_FILE="+b.path("plugins"),
-		"RABBITMQ_CONFIG_FILE="+b.path("rabbitmq.conf"), "RABBITMQ_PID_FILE="+b.path("pid"), "RABBITMQ_CONF_ENV_FILE=/dev/null",
-		"RABBITMQ_GENERATED_CONFIG_DIR="+b.path("generated"), "RABBITMQ_FEATURE_FLAGS_FILE="+b.path("features"), rabbitProgram)
-	t.Cleanup(b.end)
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(rabbitPatience); ; <-tick.C {
-		conn, err := b.dial(t)
-		if err == nil {
-			conn.Close()
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("RabbitMQ does not start: %v\n%s", err, b.log)
-		}
-	}
-}
-
-// end has the broker end in order, which takes it a while.
-func (b *rabbit) end() {
-	b.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-b.ended:
-	case <-time.After(rabbitPatience):
-		b.t.Errorf("RabbitMQ did not end within %v of SIGTERM", rabbitPatience)
-	}
-}
-
-// crash ends the broker at once.
-func (b *rabbit) crash(t *testing.T) {
-	t.Helper()
-	text, err := os.ReadFile(b.path("pid"))
+	s, err := session.NewSender(within(t), address, nil)
 	if err != nil {
-		t.Fatal(err)
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	b.wait()
-}
-
-func (b *rabbit) dial(t *testing.T) (*amqp.Conn, error) {
-	return amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("carrot", "s3cret")})
-}
-
-func (b *rabbit) session(t *testing.T) *amqp.Session {
-	t.Helper()
-	conn, err := b.dial(t)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	s, err := conn.NewSession(within(t), nil)
-	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("attach a sender to %s: %v", address, err)
 	}
 	return s
 }
 
-// take receives from a queue and accepts, until enough says that it is enough. Each link has its first credit alone: RabbitMQ 3 loses
-// count of what it is given later.
-func (b *rabbit) take(t *testing.T, queue string, enough func(*amqp.Message) bool) {
+func attachReceiver(t *testing.T, session *amqp.Session, address string) *amqp.Receiver {
 	t.Helper()
-	for had := 0; !b.takeSome(t, queue, had, enough); had += someCredit {
+	r, err := session.NewReceiver(within(t), address, &amqp.ReceiverOptions{Credit: 200})
+	if err != nil {
+		t.Fatalf("attach a receiver to %s: %v", address, err)
 	}
+	return r
 }
 
-const someCredit = 500
-
-func (b *rabbit) takeSome(t *testing.T, queue string, had int, enough func(*amqp.Message) bool) bool {
+// senderTo attaches a sender to the router on a new connection.
+func senderTo(t *testing.T, r *router, address string) *amqp.Sender {
 	t.Helper()
-	conn, err := b.dial(t)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	s, err := conn.NewSession(within(t), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	receiver, err := s.NewReceiver(within(t), "/amq/queue/"+queue, &amqp.ReceiverOptions{Credit: -1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := receiver.IssueCredit(someCredit); err != nil {
-		t.Fatal(err)
-	}
-	for n := range someCredit {
-		m, err := receiver.Receive(within(t), nil)
-		if err != nil {
-			t.Fatalf("queue %s: after %d messages: %v", queue, had+n, err)
-		}
-		if err := receiver.AcceptMessage(within(t), m); err != nil {
-			t.Fatal(err)
-		}
-		if enough(m) {
-			return true
-		}
-	}
-	return false
+	return attachSender(t, dialGo(t, r.url()), address)
 }
 
-// A broker as the next hop, by a login of the configuration, and as one that sends.
-func TestRabbitMQ(t *testing.T) {
-	addr := ports.Reserve(t)
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"r.routes": rows("JOBS", "amqp://"+addr+"//amq/queue/jobs", "KEPT", "amqp://"+addr+"//amq/queue/kept", "SMALL", "amqp://"+addr+"//amq/queue/small", "NO-SUCH", "amqp://"+addr+"//exchange/no-such/key"),
-		"password": "s3cret\n",
-		"r.yaml": "tables: [r.routes]\nlisteners: [{url: \"amqp://127.0.0.1:0\"}]\nlimits: {deliveryTimeout: 10s}\n" +
-			"hops: [{url: \"amqp://" + addr + "\", user: carrot, passwordFile: password}]\n",
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+func acceptNext(t *testing.T, receiver *amqp.Receiver) *amqp.Message {
+	t.Helper()
+	m, err := receiver.Receive(within(t), nil)
+	if err != nil {
+		t.Fatalf("receive from %s: %v", receiver.Address(), err)
 	}
-	p := start(t, "router", routerProgram, "--config", filepath.Join(dir, "r.yaml"))
-	r := &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
-	b := newRabbit(t, addr, r.addr)
-	b.run(t)
-
-	t.Run("messages of every client arrive in a queue", func(t *testing.T) { rabbitTakesFromAll(t, r, b) })
-	t.Run("outcomes come back", func(t *testing.T) { rabbitOutcomes(t, r) })
-	t.Run("its shovel sends", func(t *testing.T) { rabbitSends(t, r, b) })
-	t.Run("it restarts under load", func(t *testing.T) { rabbitRestarts(t, r, b) })
+	if err := receiver.AcceptMessage(within(t), m); err != nil {
+		t.Fatal(err)
+	}
+	return m
 }
 
-func rabbitTakesFromAll(t *testing.T, r *router, b *rabbit) {
+// messageWithID returns a durable message whose body is its id.
+func messageWithID(id string) *amqp.Message {
+	m := amqp.NewMessage([]byte(id))
+	m.Header = &amqp.MessageHeader{Durable: true}
+	m.Properties = &amqp.MessageProperties{MessageID: id}
+	return m
+}
+
+func wantOutcome(t *testing.T, sender *amqp.Sender, m *amqp.Message, want string) {
+	t.Helper()
+	if got := sendOne(t, sender, m); got != want {
+		t.Fatalf("message %s: got %s, want %s", gotOf(m).id, got, want)
+	}
+}
+
+// wantHeld empties the queue, which must hold each of these messages once, and no other.
+func (q *rabbitQueue) wantHeld(t *testing.T, ids ...string) {
+	t.Helper()
+	want := map[string]int{}
+	for _, id := range ids {
+		want[id] = 1
+	}
+	if got := q.copies(t); !maps.Equal(got, want) {
+		t.Errorf("the queue holds %v, want %v", got, want)
+	}
+}
+
+func rabbitTakesFromAll(t *testing.T, b *rabbit, q *rabbitQueue) {
+	r := b.router(t, "JOBS", q.url())
 	var want, have []got
 	for _, kind := range allClients {
-		batch := batchOf{address: "JOBS", to: "JOBS", id: kind, count: 12, sizes: []int{0, 10, 5_000, 200_000}}
+		batch := batchOf{address: "JOBS", to: "JOBS", id: kind, count: 10, sizes: []int{0, 10, 5_000, 200_000, 2 << 20}}
 		sameOutcomes(t, kind, sendBy(t, kind, r.url(), batch), "accepted")
 		want = append(want, batch.want()...)
 	}
-	b.take(t, "jobs", func(m *amqp.Message) bool { have = append(have, gotOf(m)); return len(have) >= len(want) })
+	for _, m := range q.drain(t) {
+		have = append(have, gotOf(m))
+	}
 	sameMessages(t, "the queue", have, want)
 }
 
-// RabbitMQ 3 breaks of a message that its queue is too full for, and the connection with it: it is sent again until its time is over, and
-// the sender told. A link that RabbitMQ refuses, by the end of its session, is tried until the message's time is over, and
-// does not hold the others up.
-func rabbitOutcomes(t *testing.T, r *router) {
-	session := dialGo(t, r.url())
-	told := func(name string) (string, time.Duration) {
-		s, err := session.NewSender(within(t), name, nil)
+// A full queue rejects. A message for a link that the broker refuses is released when its time is
+// over, and other messages pass in the meantime.
+func rabbitOutcomes(t *testing.T, b *rabbit) {
+	jobs, small := b.queue(t, "classic"), b.newName("/")
+	small.declare(t, map[string]any{"x-max-length": 1, "x-overflow": "reject-publish"})
+	r := b.router(t, "JOBS", jobs.url(), "SMALL", small.url(), "NO-SUCH", b.newName("/").url()+" ; timeout=3s")
+
+	toSmall := senderTo(t, r, "SMALL")
+	wantOutcome(t, toSmall, messageWithID("fits"), "accepted")
+	wantOutcome(t, toSmall, messageWithID("does not fit"), "rejected")
+
+	lost := sendAll(t, senderTo(t, r, "NO-SUCH"), messageWithID("lost"))
+	others := startSteady(t, r, "JOBS")
+	sameOutcomes(t, "to a missing queue", inWords(lost()), "released")
+	others.wantAllStored(t, jobs, 1)
+}
+
+func rabbitVirtualHost(t *testing.T, b *rabbit) {
+	q := b.newName("t1")
+	q.declare(t, map[string]any{"x-queue-type": "quorum"})
+	r := startBrokerRouter(t, rows("JOBS", q.url()), rabbitHop(b.addr, "tenant", `virtualHost: "vhost:t1"`))
+	wantOutcome(t, senderTo(t, r, "JOBS"), messageWithID("job"), "accepted")
+	q.wantHeld(t, "job")
+}
+
+// startWithStandby runs a router that prefers the queue first, through a cable, to the queue standby.
+func startWithStandby(t *testing.T, b *rabbit) (r *router, c *cable, first, standby *rabbitQueue) {
+	t.Helper()
+	c, first, standby = layCable(t, b.addr), b.queue(t, "classic"), b.queue(t, "classic")
+	r = startBrokerRouter(t, rows("JOBS", first.via(c.addr)+" ; pick=first", "JOBS", standby.url()+" ; pick=first"),
+		rabbitHop(c.addr, "carrot", "idleTimeout: 2s"), rabbitHop(b.addr, "carrot"))
+	return r, c, first, standby
+}
+
+// Without idleTimeout the message would wait for the silent hop until its delivery timeout.
+func rabbitSilentHop(t *testing.T, b *rabbit) {
+	r, c, first, standby := startWithStandby(t, b)
+	sender := senderTo(t, r, "JOBS")
+	wantOutcome(t, sender, messageWithID("before"), "accepted")
+
+	c.lead(listenSilently(t))
+	c.mu.Lock()
+	for s := range c.strands {
+		s.swallow(patience)
+	}
+	c.mu.Unlock()
+	began := time.Now()
+	wantOutcome(t, sender, messageWithID("in flight"), "accepted")
+	t.Logf("the standby took over after %v", time.Since(began))
+	wantOutcome(t, sender, messageWithID("after"), "accepted")
+	first.wantHeld(t, "before")
+	standby.wantHeld(t, "in flight", "after")
+}
+
+func rabbitQuietHop(t *testing.T, b *rabbit) {
+	r, c, first, standby := startWithStandby(t, b)
+	sender := senderTo(t, r, "JOBS")
+	wantOutcome(t, sender, messageWithID("before"), "accepted")
+	time.Sleep(7 * time.Second) // more than three idle time-outs, with heartbeats only
+	wantOutcome(t, sender, messageWithID("after"), "accepted")
+	c.mu.Lock()
+	_, kept := c.strands[c.first]
+	c.mu.Unlock()
+	if !kept {
+		t.Error("the first connection to the hop was closed")
+	}
+	first.wantHeld(t, "before", "after")
+	standby.wantHeld(t)
+}
+
+// For an address of the older form /queue/NAME, RabbitMQ declares the queue, and makes it durable
+// if the target is. It ignores capabilities, so the test reads them from the wire.
+func rabbitTargetColumns(t *testing.T, b *rabbit) {
+	c, q := layCable(t, b.addr), b.newName("/")
+	address := "/queue/" + q.name
+	r := startBrokerRouter(t, rows("JOBS", "amqp://"+c.addr+"/"+address+" ; capabilities=queue ; durability=unsettled-state"),
+		rabbitHop(c.addr, "carrot"))
+	wantOutcome(t, senderTo(t, r, "JOBS"), messageWithID("job"), "accepted")
+	if declared := q.manage(t, "GET", amqp.Null{}); declared["durable"] != true {
+		t.Errorf("the queue is not durable: %v", declared)
+	}
+	q.wantHeld(t, "job")
+
+	sent := targetSent(t, c, address)
+	if durable := sent.number(1); durable != 2 {
+		t.Errorf("the target's durable field is %d, want 2 (unsettled-state)", durable)
+	}
+	if capabilities := fmt.Sprintf("%s", sent.at(6)); !strings.HasSuffix(capabilities, "queue") {
+		t.Errorf("the target's capabilities are %q, want queue", capabilities)
+	}
+}
+
+// targetSent returns the fields of the target that the cable's first connection attached to.
+func targetSent(t *testing.T, c *cable, address string) *frame {
+	t.Helper()
+	c.mu.Lock()
+	said := bytes.NewReader(bytes.Clone(c.said))
+	c.mu.Unlock()
+	for {
+		f, err := readWhole(said, make([]byte, 8))
+		if err != nil {
+			t.Fatalf("no link was attached to %s: %v", address, err)
+		}
+		if codeOf(f[8:]) != attach {
+			continue
+		}
+		performative, _, err := decode(f[8:])
 		if err != nil {
 			t.Fatal(err)
 		}
-		began := time.Now()
-		return sendOne(t, s, amqp.NewMessage([]byte("x"))), time.Since(began)
-	}
-	if got, _ := told("SMALL"); got != "accepted" {
-		t.Errorf("the first message of a small queue: %s", got)
-	}
-	if got, _ := told("SMALL"); got != "modified" && got != "released" && got != "rejected" {
-		t.Errorf("a message to a full queue: %s", got)
-	}
-	lost := make(chan string, 1)
-	go func() {
-		got, _ := told("NO-SUCH")
-		lost <- got
-	}()
-	for i := 0; ; i++ {
-		select {
-		case got := <-lost:
-			if got != "released" {
-				t.Errorf("a message to an exchange that there is not: %s", got)
-			}
-			if i < 3 {
-				t.Errorf("meanwhile %d others went by", i)
-			}
-			return
-		default:
-			if got, took := told("JOBS"); got != "accepted" {
-				t.Errorf("another message: %s after %v", got, took)
-			}
+		terminus := (&frame{fields: performative.(tagged).value.([]any)}).at(6)
+		if have, _ := addressOf(terminus); have == address {
+			return &frame{fields: terminus.(tagged).value.([]any)}
 		}
 	}
 }
 
-func rabbitSends(t *testing.T, r *router, b *rabbit) {
-	const count = 20
-	receiver, err := dialGo(t, r.url()).NewReceiver(within(t), "FROM-RABBIT", &amqp.ReceiverOptions{Credit: 50})
-	if err != nil {
-		t.Fatal(err)
+// RabbitMQ offers ANONYMOUS-RELAY and routes by each message's to.
+func rabbitAnonymousLink(t *testing.T, b *rabbit) {
+	classic, quorum := b.queue(t, "classic"), b.queue(t, "quorum")
+	sender := senderTo(t, b.router(t, "*", "amqp://"+b.addr), "")
+	for _, send := range []struct{ to, want string }{
+		{classic.address(), "accepted"},
+		{"JOBS", "rejected amqp:precondition-failed"},
+		{quorum.address(), "accepted"},
+	} {
+		m := messageWithID(send.to)
+		m.Properties.To = &send.to
+		wantOutcome(t, sender, m, send.want)
 	}
-	out, err := b.session(t).NewSender(within(t), "/amq/queue/out", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for n := range count {
-		if got := sendOne(t, out, amqp.NewMessage(bodyOf(n, 10+n))); got != "accepted" {
-			t.Fatalf("RabbitMQ: %s", got)
-		}
-	}
-	seen := map[string]bool{}
-	for len(seen) < count {
-		m, err := receiver.Receive(within(t), nil)
-		if err != nil {
-			t.Fatalf("after %d messages: %v", len(seen), err)
-		}
-		if err := receiver.AcceptMessage(within(t), m); err != nil {
-			t.Fatal(err)
-		}
-		seen[shaOf(m.GetData())] = true
-	}
-	for n := range count {
-		if !seen[shaOf(bodyOf(n, 10+n))] {
-			t.Errorf("message %d did not come", n)
-		}
-	}
+	classic.wantHeld(t, classic.address())
+	quorum.wantHeld(t, quorum.address())
 }
 
-// steady sends numbered durable messages to a name, 200 a second, until stop, and counts what became of them.
-type steady struct {
-	mu       sync.Mutex
-	accepted map[int]bool
-	outcomes map[string]int
-}
-
-func (s *steady) run(ctx context.Context, t *testing.T, url, name string) {
-	sender, err := dialGo(t, url).NewSender(within(t), name, nil)
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	var wait sync.WaitGroup
-	defer wait.Wait()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for n := 0; ; n++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		m := amqp.NewMessage([]byte(strconv.Itoa(n)))
-		m.Header = &amqp.MessageHeader{Durable: true}
-		sending, cancel := context.WithTimeout(context.Background(), 2*rabbitPatience)
-		receipt, err := sender.SendWithReceipt(sending, m, nil)
-		if err != nil {
-			cancel()
-			t.Errorf("send: %v", err)
-			return
-		}
-		wait.Go(func() {
-			defer cancel()
-			state, err := receipt.Wait(sending)
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			if err != nil {
-				t.Errorf("message %d: %v", n, err)
-				return
+func rabbitRefusals(t *testing.T, b *rabbit) {
+	q, missing := b.queue(t, "classic"), b.newName("/")
+	wrongPassword := strings.Replace(rabbitHop(b.addr, "carrot"), ": password", ": wrong-password", 1)
+	for _, c := range []struct {
+		name, address, hop string
+		want               []string
+	}{
+		{"a missing queue", missing.url(), rabbitHop(b.addr, "carrot"), []string{"amqp:not-found", "no queue '" + missing.name + "'"}},
+		{"no permission", q.url(), rabbitHop(b.addr, "reader"), []string{"amqp:unauthorized-access", "refused for user 'reader'"}},
+		// A SASL outcome has a code and no text.
+		{"a wrong password", q.url(), wrongPassword, []string{"authentication failed"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := startBrokerRouter(t, rows("JOBS", c.address+" ; timeout=8s"), c.hop)
+			waiting := sendAll(t, senderTo(t, r, "JOBS"), messageWithID("job"))
+			shows := func(text string) bool {
+				for _, want := range c.want {
+					if !strings.Contains(text, want) {
+						return false
+					}
+				}
+				return true
 			}
-			o := stateInWords(state)
-			s.outcomes[o]++
-			if o == "accepted" {
-				s.accepted[n] = true
+			var text, asJSON string
+			defer func() { t.Logf("routectl hops:\n%s%s", text, asJSON) }()
+			eventually(t, fmt.Sprintf("routectl hops shows %q", c.want), func() bool {
+				text, asJSON = r.ctl(t, "hops"), r.ctl(t, "hops", "-o", "json")
+				return shows(text) && shows(asJSON)
+			})
+			var hops []struct{ State string }
+			if err := json.Unmarshal([]byte(asJSON), &hops); err != nil || len(hops) != 1 || hops[0].State == "connected" {
+				t.Errorf("want one hop whose state is not connected, got %v, %v", hops, err)
 			}
+			sameOutcomes(t, "to a hop that refuses", inWords(waiting()), "released")
 		})
 	}
 }
 
-// The broker restarts, and crashes, in the middle. What was accepted is in its queue.
-func rabbitRestarts(t *testing.T, r *router, b *rabbit) {
-	s := &steady{accepted: map[int]bool{}, outcomes: map[string]int{}}
-	ctx, stop := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		s.run(ctx, t, r.url(), "KEPT")
-	}()
-	defer func() { stop(); <-done }()
-	some := func() {
-		s.mu.Lock()
-		had := s.outcomes["accepted"]
-		s.mu.Unlock()
-		eventually(t, "messages are accepted", func() bool {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			return s.outcomes["accepted"] > had+200
-		})
+// listenSilently returns an address where connections succeed and nothing ever answers.
+func listenSilently(t *testing.T) string {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
-	some()
-	b.end()
-	b.run(t)
-	some()
-	b.crash(t)
-	b.run(t)
-	some()
-	stop()
-	<-done
-	left := len(s.accepted)
-	total := 0
-	b.take(t, "kept", func(m *amqp.Message) bool {
-		total++
-		n, err := strconv.Atoi(string(m.GetData()))
-		if err != nil {
-			t.Fatalf("got %q", m.GetData())
-		}
-		if s.accepted[n] {
-			s.accepted[n] = false
-			left--
-		}
-		return left == 0
-	})
-	t.Logf("outcomes %v; %d messages taken from the queue", fmt.Sprint(s.outcomes), total)
+	t.Cleanup(func() { ln.Close() })
+	return ln.Addr().String()
+}
+
+// ctlJSON runs routectl and decodes its JSON output.
+func (r *router) ctlJSON(t *testing.T, into any, args ...string) {
+	t.Helper()
+	out := r.ctl(t, append(args, "-o", "json")...)
+	if err := json.Unmarshal([]byte(out), into); err != nil {
+		t.Fatalf("routectl %q: %v\n%s", args, err, out)
+	}
 }

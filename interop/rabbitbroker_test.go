@@ -1,0 +1,327 @@
+//go:build heavy
+
+package interop
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/house/ports"
+)
+
+const (
+	// rabbitPatience is how long the broker may take to start or stop on a loaded machine.
+	rabbitPatience = 3 * time.Minute
+
+	// rabbitPassword is the password of every user.
+	rabbitPassword = "s3cret"
+)
+
+// rabbit is a RabbitMQ 4 broker on loopback, with the shovel plugin and no queues. Its users are:
+//
+//	carrot   all permissions in the virtual hosts / and t1
+//	evicted  all permissions in /; a test may close this user's connections
+//	reader   no write permission
+//	tenant   all permissions in t1, and none in /
+type rabbit struct {
+	*process // the Erlang VM
+
+	owner   *testing.T // the broker outlives a subtest that restarts it
+	install string     // the conda environment
+	dir     string
+	addr    string
+	env     []string
+	queues  int // how many were declared
+}
+
+// startRabbit starts the broker that $RABBITMQ names, by default the one that make broker installs.
+func startRabbit(t *testing.T) *rabbit {
+	t.Helper()
+	install, err := filepath.Abs(cmp.Or(os.Getenv("RABBITMQ"), filepath.Join("..", ".tools", "rabbitmq")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &rabbit{owner: t, install: install, dir: t.TempDir(), addr: ports.Reserve(t)}
+	if _, err := os.Stat(b.program("rabbitmq-server")); err != nil {
+		t.Fatalf("%v: make broker installs it, or set RABBITMQ to a conda environment that has it", err)
+	}
+	epmdPort, ctlPort := portOf(ports.Reserve(t)), portOf(ports.Reserve(t))
+	b.env = []string{
+		"PATH=" + filepath.Join(install, "bin") + ":" + os.Getenv("PATH"),
+		"HOME=" + b.dir,
+		"ERL_EPMD_PORT=" + epmdPort,
+		"ERL_FLAGS=-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
+		"RUNNING_UNDER_SYSTEMD=true", // The start script then becomes the VM, so signals reach it.
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none", // no busy waiting
+		"RABBITMQ_NODENAME=fingerpost@localhost",
+		"RABBITMQ_DIST_PORT=" + portOf(ports.Reserve(t)),
+		"RABBITMQ_CTL_DIST_PORT_MIN=" + ctlPort,
+		"RABBITMQ_CTL_DIST_PORT_MAX=" + ctlPort,
+		"RABBITMQ_CONF_ENV_FILE=/dev/null",
+		"RABBITMQ_CONFIG_FILE=" + b.path("rabbitmq.conf"),
+		"RABBITMQ_ADVANCED_CONFIG_FILE=" + b.path("advanced.config"),
+		"RABBITMQ_ENABLED_PLUGINS_FILE=" + b.path("plugins"),
+		"RABBITMQ_MNESIA_BASE=" + b.path("data"),
+		"RABBITMQ_LOG_BASE=" + b.path("log"),
+		"ERL_CRASH_DUMP=" + b.path("erl_crash.dump"),
+	}
+	writeTexts(t, b.dir, map[string]string{
+		"plugins":          "[rabbitmq_shovel].",
+		"definitions.json": rabbitDefinitions(t),
+		"rabbitmq.conf": "listeners.tcp.1 = " + b.addr + "\n" +
+			"distribution.listener.interface = 127.0.0.1\n" +
+			"load_definitions = " + b.path("definitions.json") + "\n" +
+			"log.console = false\nlog.file = " + b.path("rabbit.log") + "\nlog.file.level = warning\n",
+	})
+	t.Cleanup(func() {
+		if t.Failed() {
+			log, _ := os.ReadFile(b.path("rabbit.log"))
+			t.Logf("log of RabbitMQ:\n%s", log[max(0, len(log)-8<<10):])
+		}
+	})
+	// Left to itself, Erlang starts its port mapper as a daemon on all interfaces.
+	start(t, "epmd", filepath.Join(install, "bin", "epmd"), "-address", "127.0.0.1", "-port", epmdPort)
+	b.run(t)
+	return b
+}
+
+func (b *rabbit) path(name string) string { return filepath.Join(b.dir, name) }
+
+func (b *rabbit) program(name string) string {
+	return filepath.Join(b.install, "lib", "rabbitmq", "sbin", name)
+}
+
+func writeTexts(t *testing.T, dir string, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func rabbitDefinitions(t *testing.T) string {
+	type object = map[string]any
+	user := func(name string) object { return object{"name": name, "password": rabbitPassword, "tags": ""} }
+	permit := func(user, vhost, write string) object {
+		return object{"user": user, "vhost": vhost, "configure": write, "write": write, "read": ".*"}
+	}
+	text, err := json.Marshal(object{
+		"vhosts": []object{{"name": "/"}, {"name": "t1"}},
+		"users":  []object{user("carrot"), user("evicted"), user("reader"), user("tenant")},
+		"permissions": []object{
+			permit("carrot", "/", ".*"), permit("carrot", "t1", ".*"), permit("evicted", "/", ".*"),
+			permit("reader", "/", ""), permit("tenant", "t1", ".*"),
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// run starts the VM and waits until a client can log in.
+func (b *rabbit) run(t *testing.T) {
+	t.Helper()
+	b.process = start(b.owner, "rabbitmq", "/usr/bin/env", append(b.env, b.program("rabbitmq-server"))...)
+	tick := time.NewTicker(200 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(rabbitPatience); ; <-tick.C {
+		conn, err := b.dial(t, "/")
+		if err == nil {
+			conn.Close()
+			return
+		}
+		if isDone(b.ended) || time.Now().After(deadline) {
+			t.Fatalf("RabbitMQ does not start: %v\n%s", err, b.log)
+		}
+	}
+}
+
+// shutDown stops the broker in order.
+func (b *rabbit) shutDown(t *testing.T) {
+	t.Helper()
+	b.cmd.Process.Signal(syscall.SIGTERM)
+	select {
+	case <-b.ended:
+	case <-time.After(rabbitPatience):
+		t.Fatalf("RabbitMQ did not end within %v of SIGTERM", rabbitPatience)
+	}
+}
+
+// ctl runs rabbitmqctl, which must succeed.
+func (b *rabbit) ctl(t *testing.T, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(within(t), b.program("rabbitmqctl"), args...)
+	cmd.Env = append(os.Environ(), b.env...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("rabbitmqctl %q: %v\n%s", args, err, out)
+	}
+}
+
+// shovel moves the messages of a queue to an address of a router until the test ends. It reads the
+// queue by the given protocol: amqp10 or amqp091.
+func (b *rabbit) shovel(t *testing.T, protocol string, from *rabbitQueue, r *router, address string) {
+	t.Helper()
+	settings := map[string]any{
+		"src-protocol": protocol, "src-uri": "amqp://carrot:" + rabbitPassword + "@" + b.addr,
+		"dest-protocol": "amqp10", "dest-uri": r.url() + "?sasl=anon", "dest-address": address,
+		"reconnect-delay": 1,
+	}
+	if protocol == "amqp10" {
+		settings["src-address"] = from.address()
+	} else {
+		settings["src-queue"] = from.name
+	}
+	text, err := json.Marshal(settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.ctl(t, "set_parameter", "shovel", from.name, string(text))
+	t.Cleanup(func() { b.ctl(t, "clear_parameter", "shovel", from.name) })
+}
+
+func (b *rabbit) dial(t *testing.T, vhost string) (*amqp.Conn, error) {
+	return amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{
+		SASLType: amqp.SASLTypePlain("carrot", rabbitPassword), HostName: "vhost:" + vhost,
+	})
+}
+
+// session connects straight to the broker until the test ends.
+func (b *rabbit) session(t *testing.T, vhost string) *amqp.Session {
+	t.Helper()
+	conn, err := b.dial(t, vhost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	s, err := conn.NewSession(within(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// rabbitQueue is a queue of the broker.
+type rabbitQueue struct {
+	b           *rabbit
+	vhost, name string
+}
+
+// queue declares a new durable queue of a type, classic or quorum, in the default virtual host.
+func (b *rabbit) queue(t *testing.T, kind string) *rabbitQueue {
+	t.Helper()
+	q := b.newName("/")
+	q.declare(t, map[string]any{"x-queue-type": kind})
+	return q
+}
+
+// newName names a queue that does not exist yet.
+func (b *rabbit) newName(vhost string) *rabbitQueue {
+	b.queues++
+	return &rabbitQueue{b: b, vhost: vhost, name: fmt.Sprint("q", b.queues)}
+}
+
+func (q *rabbitQueue) address() string { return "/queues/" + q.name }
+
+// via returns the queue's address for a route that dials host: the broker, or a cable to it.
+func (q *rabbitQueue) via(host string) string { return "amqp://" + host + "/" + q.address() }
+
+func (q *rabbitQueue) url() string { return q.via(q.b.addr) }
+
+func (q *rabbitQueue) declare(t *testing.T, arguments map[string]any) {
+	t.Helper()
+	q.manage(t, "PUT", map[string]any{"durable": true, "arguments": arguments})
+}
+
+// manage sends a request about the queue to RabbitMQ's management node and returns the reply's body.
+func (q *rabbitQueue) manage(t *testing.T, method string, body any) map[string]any {
+	t.Helper()
+	session, paired := q.b.session(t, q.vhost), map[string]any{"paired": true}
+	requests, err := session.NewSender(within(t), "/management", &amqp.SenderOptions{
+		Name: "management", Properties: paired, SourceAddress: "/management", SettlementMode: amqp.SenderSettleModeSettled.Ptr(),
+		RequestedReceiverSettleMode: amqp.ReceiverSettleModeFirst.Ptr(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	replies, err := session.NewReceiver(within(t), "/management", &amqp.ReceiverOptions{
+		Name: "management", Properties: paired, TargetAddress: "/management", RequestedSenderSettleMode: amqp.SenderSettleModeSettled.Ptr(),
+		SettlementMode: amqp.ReceiverSettleModeFirst.Ptr(), Credit: -1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := replies.IssueCredit(1); err != nil {
+		t.Fatal(err)
+	}
+	// The credit has to arrive before the request, and another attach is the round trip that shows it.
+	if _, err := session.NewSender(within(t), "/exchanges/amq.direct", nil); err != nil {
+		t.Fatal(err)
+	}
+	request := &amqp.Message{Value: body, Properties: &amqp.MessageProperties{
+		MessageID: "request", To: new(q.address()), Subject: &method, ReplyTo: new("$me"),
+	}}
+	if err := requests.Send(within(t), request, nil); err != nil {
+		t.Fatal(err)
+	}
+	reply, err := replies.Receive(within(t), nil)
+	if err != nil {
+		t.Fatalf("%s %s: %v", method, q.address(), err)
+	}
+	if status := *reply.Properties.Subject; status[0] != '2' {
+		t.Fatalf("%s %s: status %s: %v", method, q.address(), status, reply.Value)
+	}
+	fields, _ := reply.Value.(map[string]any)
+	return fields
+}
+
+// put sends a message straight to the queue.
+func (q *rabbitQueue) put(t *testing.T, m *amqp.Message) {
+	t.Helper()
+	wantOutcome(t, attachSender(t, q.b.session(t, q.vhost), q.address()), m, "accepted")
+}
+
+// drain empties the queue and returns what it held. A last message marks the end, so nothing waits
+// for a time-out. A message that cannot be decoded, such as a truncated one, fails the test.
+func (q *rabbitQueue) drain(t *testing.T) (held []*amqp.Message) {
+	t.Helper()
+	const last = "end of the queue"
+	q.put(t, messageWithID(last))
+	receiver := attachReceiver(t, q.b.session(t, q.vhost), q.address())
+	for {
+		m, err := receiver.Receive(within(t), nil)
+		if err != nil {
+			t.Fatalf("message %d of the queue cannot be read: %v", len(held)+1, err)
+		}
+		if err := receiver.AcceptMessage(within(t), m); err != nil {
+			t.Fatalf("the queue cannot be read past message %d: %v", len(held)+1, err)
+		}
+		if gotOf(m).id == last {
+			if err := receiver.Close(within(t)); err != nil {
+				t.Fatal(err)
+			}
+			return held
+		}
+		held = append(held, m)
+	}
+}
+
+// copies empties the queue and counts its messages by their id.
+func (q *rabbitQueue) copies(t *testing.T) map[string]int {
+	t.Helper()
+	counts := map[string]int{}
+	for _, m := range q.drain(t) {
+		counts[gotOf(m).id]++
+	}
+	return counts
+}
