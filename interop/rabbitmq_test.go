@@ -307,8 +307,8 @@ func rabbitRefusals(t *testing.T, b *rabbit) {
 	}{
 		{"a missing queue", missing.url(), rabbitHop(b.addr, "carrot"), []string{"amqp:not-found", "no queue '" + missing.name + "'"}},
 		{"no permission", q.url(), rabbitHop(b.addr, "reader"), []string{"amqp:unauthorized-access", "refused for user 'reader'"}},
-		// A SASL outcome has a code and no text.
-		{"a wrong password", q.url(), wrongPassword, []string{"authentication failed"}},
+		// A SASL outcome has only a code, so the router supplies the condition and the text.
+		{"a wrong password", q.url(), wrongPassword, []string{"amqp:unauthorized-access", "authentication failed"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := startBrokerRouter(t, rows("JOBS", c.address+" ; timeout=8s"), c.hop)
