@@ -70,7 +70,8 @@ type conn struct {
 	slow   bool // past the soft limit; it is over when half of that is gone
 	over   bool // past the hard limit, or leaving: it gets nothing more
 
-	closing bool // it is closed when all is written
+	checked uint64 // the number of the last health check that was queued
+	closing bool   // it is closed when all is written
 }
 
 // dirty is a list of connections that have something to write.
@@ -540,7 +541,12 @@ func (c *conn) fromTime(value []byte) (int64, error) {
 	}
 	switch s := word(value); s {
 	case "restart":
-		return c.r.restartPoint(c.key), nil
+		// If the component dies again before it has subscribed to all its types, the point must hold.
+		point := c.r.restartPoint(c.key)
+		c.mu.Lock()
+		c.out.unread.add(cmp.Or(point, c.r.now()-int64(c.r.o.Window)))
+		c.mu.Unlock()
+		return point, nil
 	case "now":
 		return 1<<63 - 1, nil
 	default:

@@ -72,7 +72,7 @@ func (c *conn) leave(why error) {
 	r := c.r
 	c.mu.Lock()
 	c.over = true
-	undelivered := c.out.undelivered()
+	unread := c.out.unread.oldest()
 	c.mu.Unlock()
 	ce, _ := errors.AsType[*websocket.CloseError](why)
 	onPurpose := ce != nil && ce.Code == websocket.Normal
@@ -81,7 +81,7 @@ func (c *conn) leave(why error) {
 	c.yield()
 	rec, now := c.record, r.now()
 	rec.conn, rec.since = nil, now
-	point, stopping := cmp.Or(undelivered, c.missed, max(now, r.last+1)), r.stopping
+	point, stopping := cmp.Or(earlier(unread, c.missed), max(now, r.last+1)), r.stopping
 	if had > 0 {
 		r.points.keep(c.key, point, now)
 	} else if before := r.points.at(c.key, now); before != 0 { // one that has subscribed to nothing goes on where it was before
@@ -112,6 +112,7 @@ func (r *Router) replied(c *conn, f *frame) {
 		c.refuse(&c.dirty, f.ref, "bad_request", `status: "OK", "WARNING" or "ERROR" is wanted`)
 		return
 	}
+	c.confirm(f.check)
 	var raised []json.RawMessage
 	if !isNull(f.exceptions) && json.Unmarshal(f.exceptions, &raised) != nil {
 		c.refuse(&c.dirty, f.ref, "bad_request", "exceptions: a list is wanted")
@@ -133,6 +134,16 @@ func (r *Router) replied(c *conn, f *frame) {
 		rec.vitals = slices.Clone(f.vitals)
 	}
 	r.show(rec, rec.replied)
+}
+
+// confirm moves the restart point past what was queued before the health check that is answered.
+func (c *conn) confirm(check []byte) {
+	number, err := strconv.ParseUint(word(check), 10, 64)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil && number <= c.checked {
+		c.out.unread.confirm(number)
+	}
 }
 
 // health judges a component. Called under the lock.
@@ -248,6 +259,8 @@ func (r *Router) checkHealth(n uint64) {
 			continue
 		}
 		c.say(&d, func(b []byte) []byte {
+			c.checked = n
+			c.out.unread.ask(n) // under the same hold of the lock, so that no event comes between
 			return append(append(append(b, `{"op":"health_check","check":"`...), id...), `"}`...)
 		})
 		c.mu.Lock()

@@ -14,7 +14,6 @@ const segmentBytes = 32 << 10
 type segment struct {
 	frames []byte
 	events int
-	first  int64 // when the first event in it came; 0 is none
 	replay view
 	link   *linkView // a replay for another router
 }
@@ -31,6 +30,7 @@ type outbox struct {
 	bytes   int
 	since   time.Time // the socket took something last, or was given something when it had nothing
 	sent    uint64    // events that the socket has taken
+	unread  unread
 }
 
 // tail gives the segment that frames are appended to.
@@ -56,11 +56,8 @@ func (o *outbox) push(frame []byte, at int64) {
 
 // count says that what was put last is an event.
 func (o *outbox) count(at int64) {
-	s := &o.queue[len(o.queue)-1]
-	if s.first == 0 {
-		s.first = at
-	}
-	s.events++
+	o.queue[len(o.queue)-1].events++
+	o.unread.add(at)
 	o.depth++
 }
 
@@ -77,6 +74,7 @@ func (o *outbox) say(write func([]byte) []byte, client bool) {
 func (o *outbox) replay(v view) {
 	if len(v.places) > 0 {
 		o.queue = append(o.queue, segment{replay: v})
+		o.unread.add(v.at(0).at)
 	}
 }
 
@@ -105,7 +103,7 @@ func (o *outbox) Output(spare []byte) []byte {
 		out := s.frames
 		switch {
 		case len(s.replay.places) > 0:
-			o.writing = segment{first: s.replay.at(0).at}
+			o.writing = segment{}
 			out = s.replay.appendFrames(spare[:0], segmentBytes)
 		case s.isReplay():
 			o.writing = segment{}
@@ -169,19 +167,4 @@ func (o *outbox) stalled(now time.Time) time.Duration {
 		return 0
 	}
 	return now.Sub(o.since)
-}
-
-// undelivered is when the first event came that the socket has not taken to the end; 0 where there is none.
-func (o *outbox) undelivered() int64 {
-	if o.left > 0 && o.writing.first != 0 {
-		return o.writing.first
-	}
-	for i := range o.queue {
-		if s := &o.queue[i]; len(s.replay.places) > 0 {
-			return s.replay.at(0).at
-		} else if s.first != 0 {
-			return s.first
-		}
-	}
-	return 0
 }

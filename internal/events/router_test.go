@@ -551,6 +551,7 @@ func TestE22TheRestartPoint(t *testing.T) {
 		a, c := w.join("A", "req/T"), w.join("C")
 		c.say(request("1", "T"), request("2", "T"))
 		handed := a.take()
+		a.answer(a.awaitCheck())
 		a.cut()
 		c.say(request("3", "T"), request("4", "T"))
 		a = w.join("A")

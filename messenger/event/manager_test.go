@@ -350,3 +350,33 @@ func TestWorkersEndBeforeRun(t *testing.T) {
 		t.Errorf("Run gave %v, the worker ended: %v", err, ended)
 	}
 }
+
+// A new process of the component knows nothing of the old one but the router's restart point.
+func TestASuccessorGetsWhatLayUnreadBehindAHungHandler(t *testing.T) {
+	p := startPlace(t, events.Options{HealthEvery: 10 * time.Millisecond})
+	old, heir := manager(t, event.Options{URL: p.url, Name: "Mail"}), manager(t, event.Options{URL: p.url, Name: "Mail"})
+	shop := manager(t, event.Options{URL: p.url, Name: "Shop"})
+	old.Request("T", func(ctx context.Context, _ *event.Event) (*event.Response, error) {
+		<-ctx.Done()
+		return nil, nil
+	})
+	ids := make(chan string, 10)
+	heir.Request("T", func(_ context.Context, e *event.Event) (*event.Response, error) {
+		ids <- e.ID
+		return nil, nil
+	})
+	p.run(old)
+	p.run(shop)
+	for i := range cap(ids) {
+		if _, err := shop.Put(t.Context(), &event.Event{ID: fmt.Sprint(i), Type: "T"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.events.CloseConnection("event:Mail")
+	p.run(heir)
+	for i := range cap(ids) {
+		if id := got(t, ids); id != fmt.Sprint(i) {
+			t.Fatalf("event %s came in the place of %d", id, i)
+		}
+	}
+}

@@ -88,8 +88,9 @@ func (m *Manager) subscribe(c *websocket.Conn) {
 
 func (h *handler) ref() string { return h.direction + " " + h.typ }
 
-// subscription asks for what the handler has not had. The Router's restart point serves only the first time: it moves past what a socket took,
-// read or not. So a handler whose first replay was lost on its way asks for the whole window.
+// subscription asks for what the handler has not had. The Router's restart point
+// serves only the first time, because older routers move it past what a socket took, read or not.
+// A handler whose first replay was lost on its way therefore asks for the whole window.
 func (h *handler) subscription() map[string]any {
 	s := map[string]any{"op": "subscribe", "ref": h.ref(), "type": h.typ, "direction": h.direction}
 	switch {

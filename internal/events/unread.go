@@ -1,0 +1,61 @@
+package events
+
+import (
+	"slices"
+	"sort"
+)
+
+// maxChecks is how many unanswered health checks are told apart; they span far more than a window.
+const maxChecks = 64
+
+// unread knows the oldest event that a component is not known to have read. What a socket took may
+// still lie in its buffers, and libraries answer pings before the application has read. The only
+// proof is the answer to a health check, which was queued behind the events that it confirms.
+type unread struct {
+	checks []check // unanswered, the oldest first
+	newest int64   // the oldest event queued behind the last check; 0 is none
+}
+
+// check is a health check, and the oldest event that was queued between the one before and it.
+type check struct {
+	number uint64
+	oldest int64
+}
+
+// add notes that an event with this time was queued. A replay queues older ones.
+func (u *unread) add(at int64) { u.newest = earlier(u.newest, at) }
+
+// ask notes that a health check was queued. Numbers rise.
+func (u *unread) ask(number uint64) {
+	if u.newest == 0 {
+		return
+	}
+	if len(u.checks) == maxChecks {
+		u.checks[1].oldest = earlier(u.checks[0].oldest, u.checks[1].oldest)
+		u.checks = slices.Delete(u.checks, 0, 1)
+	}
+	u.checks, u.newest = append(u.checks, check{number, u.newest}), 0
+}
+
+// confirm takes the answer to a check: all that was queued before it has been read.
+func (u *unread) confirm(number uint64) {
+	n := sort.Search(len(u.checks), func(i int) bool { return u.checks[i].number > number })
+	u.checks = slices.Delete(u.checks, 0, n)
+}
+
+// oldest returns the time of the oldest unconfirmed event, or 0 if there is none.
+func (u *unread) oldest() int64 {
+	at := u.newest
+	for _, c := range u.checks {
+		at = earlier(at, c.oldest)
+	}
+	return at
+}
+
+// earlier returns the earlier of two times, of which 0 is none.
+func earlier(a, b int64) int64 {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}
