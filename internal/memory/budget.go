@@ -41,6 +41,7 @@ type Budget struct {
 	peak atomic.Int64 // the most of used since takePeak
 
 	windows windows
+	turns   turns
 
 	mu       sync.Mutex // guards accounts
 	accounts map[string]*Account
@@ -111,8 +112,9 @@ func (a *Account) Used() int64 { return a.used.Load() }
 
 // Add counts bytes as held, or as given back if negative. It never blocks and may be called under
 // any lock. It writes two shared counters, so hot paths call it once for a read, not for a message.
+// A nil account counts nothing.
 func (a *Account) Add(bytes int64) {
-	if bytes == 0 {
+	if bytes == 0 || a == nil {
 		return
 	}
 	b := a.budget

@@ -15,6 +15,7 @@ type Reader struct {
 
 	bufp       *[]byte // nil while idle with nothing kept
 	start, end int
+	most       int     // a read ends here in the buffer; 0: at its end
 	moved      int     // bytes that Room has moved in this buffer
 	one        [1]byte // the first byte after a pause
 	n          int
@@ -99,6 +100,46 @@ func (r *Reader) Fill() (int, error) {
 	return 0, err
 }
 
+// FillFor is Fill for a long message of need bytes. It reads little beyond that message's end, so
+// that Shrink can give the large buffer back.
+func (r *Reader) FillFor(need int) (int, error) {
+	r.most = max(r.start+need, r.end) + r.size
+	n, err := r.Fill()
+	r.most = 0
+	return n, err
+}
+
+// space is the part of the buffer that the next read fills.
+func (r *Reader) space() []byte {
+	buf := *r.bufp
+	if r.most > 0 {
+		buf = buf[:min(r.most, len(buf))]
+	}
+	return buf[r.end:]
+}
+
+// Large is the size of the buffer if a long message has made it grow, else 0.
+func (r *Reader) Large() int {
+	if r.bufp == nil || len(*r.bufp) <= r.size<<1 {
+		return 0
+	}
+	return len(*r.bufp)
+}
+
+// Shrink moves Bytes to the smallest buffer that holds them.
+func (r *Reader) Shrink() {
+	old, rest := r.bufp, r.Bytes()
+	if len(rest) == 0 {
+		r.Free()
+		return
+	}
+	if len(rest) <= len(*old)/2 {
+		r.moved = 0
+		r.Push(rest)
+		Put(old)
+	}
+}
+
 func (r *Reader) fill() (int, error) {
 	if r.raw == nil {
 		return r.fillLayered()
@@ -125,7 +166,7 @@ func (r *Reader) fillLayered() (int, error) {
 		(*r.bufp)[0] = r.one[0]
 		first = 1
 	}
-	n, err := r.nc.Read((*r.bufp)[r.end+first:])
+	n, err := r.nc.Read(r.space()[first:])
 	if n+first > 0 {
 		err = nil // it comes again
 	}
@@ -137,7 +178,7 @@ func (r *Reader) readOnce(fd uintptr) bool {
 		r.bufp = Get(r.size)
 	}
 	for {
-		r.n, r.err = read(int(fd), (*r.bufp)[r.end:])
+		r.n, r.err = read(int(fd), r.space())
 		switch r.err {
 		case syscall.EINTR:
 			continue

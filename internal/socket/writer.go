@@ -32,6 +32,8 @@ type Trimmer interface {
 // Writer is the sending side of a connection: one buffer is written while the Source fills another. Who holds the lock and calls Flush writes what
 // the socket takes at once; the rest is left to a goroutine that lives while the peer is slower than we are. All is guarded by the lock.
 type Writer struct {
+	MaxSpare int // the largest buffer that comes back as a spare; 0 is any. Set before the first Flush
+
 	nc      net.Conn
 	raw     syscall.RawConn // nil where bytes do not go straight to a socket (TLS)
 	mu      *sync.Mutex
@@ -91,7 +93,14 @@ func (w *Writer) try() (more bool) {
 			w.out, w.rest = out, rest
 			return true
 		}
-		w.spare = out[:0]
+		w.keep(out)
+	}
+}
+
+// keep makes a buffer that is written out the next spare.
+func (w *Writer) keep(b []byte) {
+	if w.MaxSpare == 0 || cap(b) <= w.MaxSpare {
+		w.spare = b[:0]
 	}
 }
 
@@ -126,7 +135,7 @@ func (w *Writer) run() {
 			return
 		}
 		if w.out != nil {
-			w.spare = w.out[:0]
+			w.keep(w.out)
 		}
 		n := len(w.rest)
 		w.out, w.rest = nil, nil

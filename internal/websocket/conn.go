@@ -11,6 +11,7 @@ import (
 
 	"github.com/gobwas/ws"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
@@ -36,7 +37,14 @@ type Options struct {
 	// Aborted is called with the lock where the connection has failed but for what Next found itself: an owner that does not read for a while is to read
 	// again, and hears why. Nil: nothing is called.
 	Aborted func()
+
+	// Memory counts the buffers of long messages that come in, and what Append was given. While its
+	// budget is tight, Next reads a long message only in its turn. Nil: nothing is counted.
+	Memory *memory.Account
 }
+
+// MaxSpare is the capacity up to which a buffer that was written out is used again.
+const MaxSpare = 256 << 10
 
 // ErrSilent ends a connection whose peer answered no ping.
 var ErrSilent = errors.New("websocket: the peer is silent, and answers no ping")
@@ -64,8 +72,9 @@ type Conn struct {
 
 	// Owned by who reads.
 	in         socket.Reader
-	used       int     // of in: the frame of the last message
-	whole      *[]byte // the message that comes in fragments, as far as it is here
+	intake     memory.Intake // counts in and whole
+	used       int           // of in: the frame of the last message
+	whole      *[]byte       // the message that comes in fragments, as far as it is here
 	wholeLen   int
 	fragmented bool
 	text       bool // the fragments are
@@ -77,8 +86,10 @@ type Conn struct {
 
 	// Guarded by mu.
 	w       socket.Writer
-	pending []byte // frames that Append was given
-	kept    []byte // the buffer that pending becomes next
+	pending []byte       // frames that Append was given
+	kept    []byte       // the buffer that pending becomes next
+	writing int          // the size of the pending that the writer has
+	meter   memory.Meter // counts pending and writing
 	control control
 	cause   error // why we end it
 	timer   *time.Timer
@@ -99,6 +110,7 @@ func New(nc net.Conn, already []byte, client bool, o Options) *Conn {
 	}
 	c.in.Init(nc, readSize)
 	c.in.Push(already)
+	c.intake.Account, c.meter.Account, c.w.MaxSpare = o.Memory, o.Memory, MaxSpare
 	c.w.Init(nc, c.mu, c.source())
 	if o.PingEvery > 0 {
 		c.mu.Lock()
@@ -120,9 +132,7 @@ func (c *Conn) Next() (m Message, more bool, err error) {
 	if c.err != nil {
 		return m, false, c.err
 	}
-	c.in.Use(c.used)
-	c.used = 0
-	c.forget()
+	c.Done()
 	for {
 		done, err := c.frame(&m)
 		if err != nil {
@@ -132,6 +142,46 @@ func (c *Conn) Next() (m Message, more bool, err error) {
 			return m, c.another(), nil
 		}
 	}
+}
+
+// Done gives back the memory of the last message, whose Data is no longer valid then. Next does so
+// too: an owner calls Done before it waits for something else.
+func (c *Conn) Done() {
+	c.in.Use(c.used)
+	c.used = 0
+	c.forget()
+	if c.in.Large() > 0 && (len(c.in.Bytes()) == 0 || c.o.Memory.Tight()) {
+		c.in.Shrink()
+	}
+	c.intake.Finish(c.in.Large())
+}
+
+// admit waits until the budget lets the buffers grow for a message of which size bytes are known.
+// The length of a message in fragments is not known before its end.
+func (c *Conn) admit(size int, whole bool) error {
+	if size <= memory.Light {
+		return nil
+	}
+	if !whole {
+		size = c.o.MaxMessage
+	}
+	var cause error
+	c.intake.Await(size, func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		cause = c.cause
+		return cause != nil
+	})
+	return cause
+}
+
+// count tells the budget what the reader's buffers hold.
+func (c *Conn) count() {
+	size := c.in.Large()
+	if c.whole != nil {
+		size += len(*c.whole)
+	}
+	c.intake.Set(size)
 }
 
 // frame takes a frame, or waits for more of it.
@@ -147,6 +197,11 @@ func (c *Conn) frame(m *Message) (done bool, err error) {
 			return false, &CloseError{Code: TooBig, Text: "the message is too long"}
 		}
 		size += int(h.Length)
+		if !h.OpCode.IsControl() && (len(b) < size || c.fragmented) {
+			if err := c.admit(c.wholeLen+size, h.Fin && !c.fragmented); err != nil {
+				return false, err
+			}
+		}
 	}
 	if len(b) < size {
 		return false, c.fill(size)
@@ -189,6 +244,7 @@ func (c *Conn) gather(p []byte) {
 			socket.Put(c.whole)
 		}
 		c.whole = bigger
+		c.count()
 	}
 	c.wholeLen += copy((*c.whole)[c.wholeLen:], p)
 }
@@ -218,8 +274,15 @@ func (c *Conn) another() bool {
 
 func (c *Conn) fill(need int) error {
 	c.in.Room(need)
+	c.count()
 	c.waiting.Store(true)
-	n, err := c.in.Fill()
+	var n int
+	var err error
+	if need > memory.Light {
+		n, err = c.in.FillFor(need)
+	} else {
+		n, err = c.in.Fill()
+	}
 	c.waiting.Store(false)
 	switch {
 	case n > 0:
@@ -394,6 +457,11 @@ func (c *Conn) End(code int, text string) {
 	c.nc.Close()
 	c.forget()
 	c.in.Free()
+	c.intake.Finish(0)
+	c.mu.Lock()
+	c.pending, c.writing = nil, 0
+	c.meter.Close()
+	c.mu.Unlock()
 }
 
 // linger has a last frame reach the peer before the socket goes. A peer that is in the middle of a message that is too long has to get to its end

@@ -6,13 +6,14 @@ import (
 
 	"github.com/gobwas/ws"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
 // Line is what an owner has to write. Its methods are called with the lock.
 type Line interface {
 	// Output gives the next frames, made by AppendText and the like, nil where there are none. spare is an empty buffer to append them to; one of
-	// the owner's own, given instead, comes back as the next spare.
+	// the owner's own, given instead, comes back as the next spare unless it is larger than MaxSpare.
 	Output(spare []byte) []byte
 
 	// Wrote is told that the socket took n bytes more of what Output gave: in its order, and frames of the connection itself not counted.
@@ -40,12 +41,14 @@ func (c *Conn) Client() bool { return c.client }
 // It is for connections without a Line. How much waits, Pending tells.
 func (c *Conn) Append(text bool, payload []byte) {
 	c.pending = appendFrame(c.grown(len(payload)), kind(text), payload, c.client)
+	c.countPending()
 }
 
 // AppendWith is Append of a payload that write appends to what it is given.
 func (c *Conn) AppendWith(text bool, write func([]byte) []byte) {
 	b, at := BeginFrame(c.grown(0), c.client)
 	c.pending = EndFrame(write(b), at, text, c.client)
+	c.countPending()
 }
 
 func (c *Conn) grown(n int) []byte {
@@ -57,6 +60,11 @@ func (c *Conn) grown(n int) []byte {
 
 // Pending is how many bytes of Append the writer has not begun with. Called with the lock.
 func (c *Conn) Pending() int { return len(c.pending) }
+
+// Held is the memory of all that Append was given and the socket has not taken. Called with the lock.
+func (c *Conn) Held() int { return memory.SizeOf(c.pending) + c.writing }
+
+func (c *Conn) countPending() { c.meter.Set(c.Held()) }
 
 func (c *Conn) release() {
 	if c.o.Release != nil {
@@ -185,6 +193,8 @@ func (c *Conn) source() socket.Source {
 }
 
 func (s *source) Output(spare []byte) []byte {
+	s.writing = 0 // the socket has taken the previous output
+	s.countPending()
 	k := &s.control
 	if k.closing && !k.closed && len(s.pending) > 0 { // what was said before the close
 		return s.said(spare)
@@ -212,6 +222,7 @@ func (s *source) Output(spare []byte) []byte {
 func (s *source) said(spare []byte) []byte {
 	out := s.pending
 	s.own, s.pending, s.kept = true, nil, spare
+	s.writing = memory.SizeOf(out)
 	return out
 }
 
