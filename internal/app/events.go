@@ -317,6 +317,7 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 		ID: id, Window: time.Duration(c.Window), WindowBytes: int(c.WindowBytes), Soft: c.Soft, Hard: c.Hard, Stall: time.Duration(c.Stall),
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
 		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Log: a.log,
+		Memory: a.Budget().Account("events"),
 	})
 	a.events.Attach(a.node)
 	for _, l := range links {

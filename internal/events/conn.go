@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
@@ -112,15 +113,19 @@ var (
 	errDone     = &websocket.CloseError{Code: websocket.Normal, Text: "done"}
 )
 
-// push queues an event. Called under Router.mu.
-func (c *conn) push(frame []byte, at int64, d *dirty) {
+// push queues an event: shared if that is not nil, else a copy of frame. Called under Router.mu.
+func (c *conn) push(frame []byte, shared *sharedFrame, at int64, d *dirty) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
 		c.missed = cmp.Or(c.missed, at)
 		return
 	}
-	c.out.push(frame, at)
+	if shared != nil {
+		c.out.pushShared(shared, at)
+	} else {
+		c.out.push(frame, at)
+	}
 	c.r.copies++
 	d.note(c)
 	c.bound()
@@ -143,19 +148,26 @@ func (c *conn) pushLink(payload []byte, at int64, d *dirty) {
 // bound holds the backlog to its limits. Called under the lock.
 func (c *conn) bound() {
 	o := &c.r.o
-	if c.out.depth >= o.Soft && !c.slow { // one read of a sender may bring as many as that: the socket is asked first
+	if c.out.depth >= o.Soft && !c.slow || !o.Memory.Fits(c.out.held()) { // one read of a sender may bring as many as that: the socket is asked first
 		c.ws.Flush()
 	}
 	switch {
-	case c.out.depth >= o.Hard || c.out.bytes >= o.HardBytes:
-		c.over = true
-		c.r.counters.disconnects.Add(1)
-		c.log.Warn("a component is disconnected: too many events wait for it", "events", c.out.depth, "bytes", c.out.bytes)
+	case c.out.depth >= o.Hard || c.out.bytes >= o.HardBytes || !o.Memory.Fits(c.out.held()):
+		c.overflow()
 	case c.out.depth >= o.Soft && !c.slow:
 		c.slow = true
 		c.r.counters.slow.Add(1)
 		c.log.Warn("a component is slow", "events", c.out.depth)
 	}
+}
+
+// overflow gives up a receiver that holds too much. The next flush of a list that has it closes it.
+// Called under the lock.
+func (c *conn) overflow() {
+	c.r.counters.disconnects.Add(1)
+	c.log.Warn("a component is disconnected: too many events wait for it", "events", c.out.depth, "bytes", c.out.bytes)
+	c.over = true
+	c.out.drop()
 }
 
 // release lets go of the lock, after something may have been written: a component may be slow no more, or done.
@@ -223,7 +235,9 @@ func (c *conn) subscribed(ref []byte, v view, d *dirty) {
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.out.replay(v)
+	if !c.over {
+		c.out.replay(v)
+	}
 }
 
 // Handler takes components at /router/manager.
@@ -260,6 +274,7 @@ func (r *Router) Serve(nc net.Conn, already []byte, account *Account) {
 	c := r.newConn(account, nc.RemoteAddr())
 	c.ws = websocket.New(nc, already, false, websocket.Options{
 		MaxMessage: maxFrameBytes, PingEvery: pingEvery, PongWait: pongWait, Mutex: &c.mu, Line: &c.out, Release: c.release,
+		Memory: r.o.Memory,
 	})
 	if !r.enter(c) {
 		c.ws.End(closeGoingAway, "the router stops")
@@ -273,6 +288,7 @@ func (r *Router) Serve(nc net.Conn, already []byte, account *Account) {
 
 func (r *Router) newConn(account *Account, remote net.Addr) *conn {
 	c := &conn{r: r, account: account, log: r.log, left: make(chan struct{})}
+	c.out.meter.Account = r.o.Memory
 	if remote != nil {
 		c.remote = remote.String()
 	}
@@ -390,7 +406,9 @@ func (c *conn) claim(name, key, kind string) bool {
 	c.name, c.key = name, key
 	c.origin, c.address = "event:"+key, "event-conn:"+key
 	c.caller = admin.Caller{User: c.account.Name, Remote: c.remote, Via: c.origin}
+	c.mu.Lock() // the clock may log under it
 	c.log = r.log.With(kind, name)
+	c.mu.Unlock()
 	r.keepEvents()
 	r.conns[key], c.since = c, time.Now()
 	r.counters.connects.Add(1)
@@ -443,9 +461,15 @@ func (c *conn) read() error {
 		}
 		if !more {
 			c.subscribeAsked()
-			c.dirty.flush()
+			c.drained()
 		}
 	}
+}
+
+// drained writes what a read has led to, and lets go of the slices of the read buffer.
+func (c *conn) drained() {
+	c.dirty.flush()
+	c.f, c.e = frame{}, event{}
 }
 
 // asked is a subscription that is to be made.
@@ -508,7 +532,14 @@ func (c *conn) handleEvent() {
 		return
 	}
 	c.received.Add(1)
+	large := e.bodySize() > memory.Light
+	if large {
+		c.r.large.Lock()
+	}
 	at := c.r.publish(e, &c.dirty)
+	if large {
+		c.r.large.Unlock()
+	}
 	if ref := c.f.ref; ref != nil {
 		c.say(&c.dirty, func(b []byte) []byte {
 			return append(appendTime(append(appendAnswer(b, "accepted", ref), `,"time":`...), at), '}')

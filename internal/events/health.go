@@ -202,6 +202,7 @@ func (r *Router) loop() {
 		}
 		now := r.now()
 		r.sweep(now)
+		r.trim()
 		if now >= check {
 			check += int64(r.o.HealthEvery)
 			r.checkHealth(n)

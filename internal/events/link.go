@@ -84,7 +84,7 @@ func (r *Router) ServeLink(nc net.Conn, already []byte, account *Account) {
 }
 
 func (c *conn) linkOptions() websocket.Options {
-	return websocket.Options{MaxMessage: 16 << 20, PingEvery: pingEvery, Mutex: &c.mu, Line: &c.out, Release: c.release}
+	return websocket.Options{MaxMessage: 16 << 20, PingEvery: pingEvery, Mutex: &c.mu, Line: &c.out, Release: c.release, Memory: c.r.o.Memory}
 }
 
 // Dial keeps a link to another router, until the router closes.
@@ -184,7 +184,7 @@ func (c *conn) readLink() error {
 			c.refuse(&c.dirty, c.f.ref, "bad_request", firstLine(err))
 		}
 		if !more {
-			c.dirty.flush()
+			c.drained()
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
@@ -13,6 +14,8 @@ const segmentBytes = 32 << 10
 // segment is a part of what waits for a component: frames, or a replay whose frames are made when their turn comes.
 type segment struct {
 	frames []byte
+	size   int          // its part of outbox.own
+	shared *sharedFrame // frames is its bytes; nil: frames is the outbox's own
 	events int
 	replay view
 	link   *linkView // a replay for another router
@@ -31,6 +34,10 @@ type outbox struct {
 	since   time.Time // the socket took something last, or was given something when it had nothing
 	sent    uint64    // events that the socket has taken
 	unread  unread
+
+	own   int          // memory of the frames in queue and writing that are not shared
+	meter memory.Meter // counts own
+	span  span         // of the ring, what the replays in queue refer to
 }
 
 // tail gives the segment that frames are appended to.
@@ -51,7 +58,65 @@ func (o *outbox) push(frame []byte, at int64) {
 	s := o.tail()
 	s.frames = append(s.frames, frame...)
 	o.bytes += len(frame)
+	o.measure(s)
 	o.count(at)
+}
+
+// pushShared puts a large event behind the rest, without copying it.
+func (o *outbox) pushShared(f *sharedFrame, at int64) {
+	f.refs.Add(1)
+	o.queue = append(o.queue, segment{frames: f.bytes, shared: f})
+	o.bytes += len(f.bytes)
+	o.count(at)
+}
+
+// measure counts the memory of a segment that has grown. A full one counts with its capacity.
+func (o *outbox) measure(s *segment) {
+	size := len(s.frames)
+	if size >= segmentBytes {
+		size = cap(s.frames)
+	}
+	o.own += size - s.size
+	s.size = size
+	o.meter.Set(o.own)
+}
+
+// free gives back the memory of a segment that is written or dropped.
+func (o *outbox) free(s *segment) {
+	o.own -= s.size
+	o.meter.Set(o.own)
+	s.shared.release()
+	*s = segment{}
+}
+
+// held is the bytes that the socket has not taken, replays not counted.
+func (o *outbox) held() int { return o.bytes + o.left }
+
+// drop forgets all that waits. What the socket is writing is no longer counted: it goes with the
+// connection.
+func (o *outbox) drop() {
+	for i := range o.queue {
+		o.free(&o.queue[i])
+	}
+	o.free(&o.writing)
+	o.queue, o.spares, o.depth, o.bytes, o.span = nil, nil, 0, 0, span{}
+}
+
+// pin notes that a replay refers to chunks of the ring.
+func (o *outbox) pin(chunks []*chunk) {
+	s := spanOf(chunks)
+	if o.span != (span{}) {
+		s.from = min(s.from, o.span.from)
+	}
+	o.span = s
+}
+
+// replaySpan returns the part of the ring that unfinished replays refer to.
+func (o *outbox) replaySpan() span {
+	if o.span != (span{}) && !slices.ContainsFunc(o.queue, func(s segment) bool { return s.isReplay() }) {
+		o.span = span{}
+	}
+	return o.span
 }
 
 // count says that what was put last is an event.
@@ -68,6 +133,7 @@ func (o *outbox) say(write func([]byte) []byte, client bool) {
 	b, at := websocket.BeginFrame(s.frames, client)
 	s.frames = websocket.EndFrame(write(b), at, true, client)
 	o.bytes += len(s.frames) - n
+	o.measure(s)
 }
 
 // replay puts a replay behind the rest.
@@ -75,11 +141,15 @@ func (o *outbox) replay(v view) {
 	if len(v.places) > 0 {
 		o.queue = append(o.queue, segment{replay: v})
 		o.unread.add(v.at(0).at)
+		o.pin(v.chunks)
 	}
 }
 
 // replayLink queues a replay for a link. It takes the place of one that is not done.
 func (o *outbox) replayLink(v *linkView) {
+	if len(v.chunks) > 0 {
+		o.pin(v.chunks)
+	}
 	for i := range o.queue {
 		if l := o.queue[i].link; l != nil {
 			*l = *v
@@ -147,7 +217,7 @@ func (o *outbox) Wrote(n int) {
 	if o.left == 0 {
 		o.depth -= o.writing.events
 		o.sent += uint64(o.writing.events)
-		o.writing = segment{}
+		o.free(&o.writing)
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sort"
+
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 const (
@@ -17,7 +19,8 @@ const (
 
 // chunk is a piece of the ring's memory. What was used of it never changes, so that a replay reads it without the lock.
 type chunk struct {
-	b []byte // all of it; set when it is made
+	b     []byte // all of it; set when it is made
+	start int64  // the bytes of all chunks before it
 
 	// The ring's.
 	used   int   // bytes
@@ -62,9 +65,11 @@ type ring struct {
 	max    int         // bytes
 	forget func(*kind) // is told of a kind whose last event went; nil: nobody is
 
-	chunks []*chunk // the oldest first
-	first  uint64   // the number of chunks[0]
-	bytes  int      // of memory, by count
+	meter  memory.Meter // counts bytes
+	end    int64        // the bytes of all chunks that there ever were
+	chunks []*chunk     // the oldest first
+	first  uint64       // the number of chunks[0]
+	bytes  int          // of memory, by count
 	count  int
 	kinds  []*kind // by id; nil is a free id
 	free   []uint32
@@ -138,6 +143,7 @@ func (r *ring) add(k *kind, at int64, origin uint32, seq uint64, n int, write fu
 	k.places = append(k.places, place((r.first+uint64(len(r.chunks))-1)<<32|uint64(from)))
 	r.count++
 	r.bytes += refCost
+	r.meter.Set(r.bytes)
 	return b[from+headBytes:]
 }
 
@@ -146,13 +152,28 @@ func (r *ring) room(n int) *chunk {
 	if last := len(r.chunks) - 1; last >= 0 && len(r.chunks[last].b)-r.chunks[last].used >= n {
 		return r.chunks[last]
 	}
-	c := &chunk{b: make([]byte, max(n, chunkBytes))}
-	for r.bytes+len(c.b) > r.max && len(r.chunks) > 0 {
-		r.dropped += uint64(r.dropFirst())
-	}
+	c := &chunk{b: make([]byte, max(n, chunkBytes)), start: r.end}
+	r.makeRoom(len(c.b))
+	r.end += int64(len(c.b))
 	r.chunks = append(r.chunks, c)
 	r.bytes += len(c.b)
 	return c
+}
+
+// makeRoom drops the oldest chunks until n more bytes are within the ring's limit and the budget's.
+func (r *ring) makeRoom(n int) {
+	most := r.meter.WindowLimit(r.max)
+	for r.bytes+n > most && len(r.chunks) > 0 && (n > 0 || len(r.chunks) > 1) {
+		r.dropped += uint64(r.dropFirst())
+	}
+}
+
+// start returns the bytes of all chunks that were dropped.
+func (r *ring) start() int64 {
+	if len(r.chunks) == 0 {
+		return r.end
+	}
+	return r.chunks[0].start
 }
 
 func (r *ring) nameKind(k *kind) {
@@ -188,6 +209,7 @@ func (r *ring) dropFirst() (n int) {
 	r.first++
 	r.count -= n
 	r.bytes -= len(c.b) + n*refCost + len(c.runs)*runCost
+	r.meter.Set(r.bytes)
 	return n
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -35,6 +36,8 @@ type Options struct {
 
 	// Authorize tells who a request is, and what it may. Nil: whoever asks from this machine may everything, nobody else may anything.
 	Authorize func(r *http.Request) (*Account, error)
+
+	Memory *memory.Account // counts the events that are held; nil: only the limits above apply
 
 	Log *slog.Logger // nil: no log
 }
@@ -88,11 +91,15 @@ type Router struct {
 	demands chan struct{} // what is demanded may have changed
 	dialer  func(ctx context.Context, url string, o websocket.DialOptions) (*websocket.Conn, error)
 	unwatch func()
+	untrim  func()       // ends the budget's calls of trim
 	links   atomic.Int32 // routers that are linked
 	present sync.Map     // the keys of conns
 
 	running  sync.WaitGroup
 	counters counters
+
+	// large is taken before mu for a large event, so that a small one waits behind one at most.
+	large sync.Mutex
 
 	mu        sync.Mutex // the sequencer: an event is stamped, kept, looked up and queued under it, and a subscription made
 	last      int64      // the last stamp
@@ -100,6 +107,7 @@ type Router struct {
 	nowhere   uint64     // events that nobody had subscribed to
 	copies    uint64     // queued for components and routers; what the node sends on is the node's
 	ring      ring
+	pinned    memory.Meter        // chunks that the ring has dropped and replays still read
 	kinds     [2]map[string]*kind // requests and responses that are in the ring, by type
 	leading   map[*kind]struct{}  // of these, those that rows lead on to other names
 	open      map[*conn]struct{}  // connections, whether or not they have a name
@@ -138,6 +146,8 @@ func New(core *admin.Core, o Options) *Router {
 	}
 	r.unwatch = r.table.OnChange(r.noteChange)
 	r.ring.forget = r.forgetKind
+	r.ring.meter.Account, r.pinned.Account = o.Memory, o.Memory
+	r.untrim = o.Memory.OnTight(r.trim)
 	r.running.Go(r.loop)
 	return r
 }
@@ -173,6 +183,11 @@ func (r *Router) Close() {
 	}
 	r.running.Wait()
 	r.unwatch()
+	r.untrim()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ring.meter.Close()
+	r.pinned.Close()
 }
 
 // noteChange has links told where a change of the table may change what is demanded here.
@@ -224,6 +239,10 @@ func (r *Router) enter(c *conn) bool {
 
 // exit is the last that a connection does.
 func (r *Router) exit(c *conn) {
+	c.mu.Lock()
+	c.over = true
+	c.out.drop()
+	c.mu.Unlock()
 	r.mu.Lock()
 	delete(r.open, c)
 	r.mu.Unlock()

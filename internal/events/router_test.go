@@ -15,6 +15,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/house/journal"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -52,6 +53,9 @@ func (w *world) start(o Options) {
 	if o.ID == "" {
 		o.ID = "R"
 	}
+	if o.Memory == nil {
+		o.Memory = memory.New(1 << 40).Account("events")
+	}
 	w.r = New(admin.New(routetable.New(), admin.Options{}), o)
 }
 
@@ -60,6 +64,9 @@ func (w *world) check() {
 	w.t.Helper()
 	if n := w.r.table.Snapshot().Len(); n > 1 { // that of the ring
 		w.t.Errorf("%d rows are left", n)
+	}
+	if n := w.r.o.Memory.Used(); n != 0 {
+		w.t.Errorf("%d bytes are still counted", n)
 	}
 	if len(w.r.conns) != 0 {
 		w.t.Errorf("%d components are left", len(w.r.conns))

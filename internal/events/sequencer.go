@@ -75,11 +75,16 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	sent := seq != 0 && r.sendLinks(from, origin, seq, p, payload, at, d)
 	b = websocket.EndFrame(append(b, '}'), frameAt, true, false)
 	r.frame = b
+	var shared *sharedFrame
+	if len(b) > websocket.MaxSpare { // too large to stay the scratch buffer
+		shared = shareFrame(b, r.o.Memory)
+		defer shared.release()
+	}
 	for _, c := range p.to {
-		c.push(b, at, d)
+		c.push(b, shared, at, d)
 	}
 	for i := range p.oneOf {
-		p.oneOf[i].choose().push(b, at, d)
+		p.oneOf[i].choose().push(b, shared, at, d)
 	}
 	if p.others && r.inlet != nil {
 		r.sendOn(k, e, at) // it counts for all rows
