@@ -157,7 +157,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	})
 	a.relay = relay.New(core, relay.Options{
 		Busy: time.Duration(c.Relay.Busy), MaxData: int(c.Relay.MaxData), MaxMessage: int(c.Relay.MaxMessage), Connections: c.Limits.Connections,
-		Origins: c.HTTP.Origins, Log: log,
+		Origins: c.HTTP.Origins, Memory: a.Budget().Account("relay"), Log: log,
 	})
 	if err := a.startMesh(core, name); err != nil {
 		a.Stop()

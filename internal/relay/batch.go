@@ -222,6 +222,7 @@ func (c *Conn) answered(x *outbox, list []answer) bool {
 		}
 		c.line.buf = websocket.EndFrame(append(buf, ']'), at, true, false)
 		c.line.end += uint64(len(c.line.buf) - before)
+		c.meter.Set(c.line.size())
 	}
 	isNew := rests && c.rest()
 	c.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -27,6 +28,8 @@ type Options struct {
 	Connections int           // at most; 0 is 20,000
 	PingEvery   time.Duration // silence before a peer is asked whether it is there; 0 is 30 s. One that says nothing for twice as long more is closed
 	Origins     []string      // web pages that may connect: see websocket.Gate
+
+	Memory *memory.Account // counts the ops that are held; nil: only the relay's own limits apply
 
 	Log *slog.Logger // nil: no log
 
@@ -250,9 +253,10 @@ func (b *Broker) newConn(nc net.Conn, already []byte, key *Key, secure bool) *Co
 	name := b.prefix + strconv.FormatUint(c.serial, 10)
 	c.address, c.origin = "relay-conn:"+name, "relay:"+name
 	c.caller = admin.Caller{Remote: c.remote, Via: "relay"}
-	c.line.layered = secure
+	c.line.layered, c.meter.Account = secure, b.o.Memory
 	c.ws = websocket.New(nc, already, false, websocket.Options{
 		MaxMessage: b.o.MaxMessage, PingEvery: b.o.PingEvery, PongWait: 2 * b.o.PingEvery, Mutex: &c.mu, Line: c, Release: c.release, Aborted: c.aborted,
+		Memory: b.o.Memory,
 	})
 	b.mu.Lock()
 	if b.stopping {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
@@ -53,6 +54,7 @@ type Conn struct {
 
 	mu             sync.Mutex // guards what follows, and the writing side of ws; a leaf
 	line           line
+	meter          memory.Meter    // counts line
 	told           map[string]told // by what its topics are looked up by
 	toldGeneration uint64          // of told
 	served         int             // topics
@@ -72,6 +74,7 @@ func (c *Conn) name() string { return c.origin[len("relay:"):] }
 func (c *Conn) Output(spare []byte) []byte {
 	c.wakeRest()
 	out := c.line.output(spare)
+	c.meter.Set(c.line.size())
 	if c.line.layered {
 		c.line.handOver(len(out), func(w *waiting) { c.note(w, codeNone) })
 	}
@@ -133,6 +136,7 @@ func (c *Conn) run() {
 			w.free()
 			w = nil
 		}
+		c.ws.Done()
 		c.waitForRoom()
 	}
 	if w != nil {
@@ -236,7 +240,15 @@ func (c *Conn) awaitRoom() {
 func (c *Conn) answersWait() (took uint64, tooMuch bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.line.took, !c.over && c.line.own() >= maxOwnBytes
+	return c.line.took, !c.over && c.line.own() >= c.ownLimit()
+}
+
+// ownLimit is how many bytes of answers the connection may leave unread before it is not read itself.
+func (c *Conn) ownLimit() int {
+	if c.b.o.Memory.Tight() {
+		return memory.Light
+	}
+	return maxOwnBytes
 }
 
 func (c *Conn) hasNoRoom() bool {
@@ -285,6 +297,7 @@ func (c *Conn) end(err error) {
 		c.note(w, reason)
 	}
 	c.line = line{}
+	c.meter.Close()
 	topics := make([]string, 0, len(c.told))
 	for t := range c.told {
 		topics = append(topics, t)
@@ -342,6 +355,7 @@ func (c *Conn) expire(before int64) (more bool) {
 		l.drop(func(w *waiting) bool {
 			return w.at <= before && (w.from != nil || w.settle != nil || w.kind == kindCancel)
 		}, func(w *waiting) { c.note(w, busy) })
+		c.meter.Set(l.size())
 	}
 	more = !c.over && l.first < len(l.ops)
 	c.late = more
@@ -356,4 +370,5 @@ func (c *Conn) dropFrom(from *Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.line.drop(func(w *waiting) bool { return w.from == from }, func(*waiting) {})
+	c.meter.Set(c.line.size())
 }

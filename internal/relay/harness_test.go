@@ -16,6 +16,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/house/leaks"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -42,6 +43,9 @@ func newHarness(t testing.TB, o Options) *harness {
 	t.Helper()
 	h := &harness{TB: t, table: routetable.New(), ops: admin.Caller{User: "op", Role: admin.RoleOperator}}
 	h.core = admin.New(h.table, admin.Options{})
+	if o.Memory == nil {
+		o.Memory = memory.New(1 << 40).Account("relay")
+	}
 	h.b = New(h.core, o)
 	h.keys(testKeys)
 	mux := http.NewServeMux()
@@ -53,6 +57,9 @@ func newHarness(t testing.TB, o Options) *harness {
 		defer cancel()
 		h.b.Stop(ctx)
 		srv.Close()
+		if n := o.Memory.Used(); n != 0 {
+			t.Errorf("%d bytes are still counted", n)
+		}
 		if n := h.table.Snapshot().Len(); n > 0 {
 			for r := range h.table.Snapshot().Routes() {
 				if routetable.Learned(r.Origin) {

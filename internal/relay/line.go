@@ -1,6 +1,9 @@
 package relay
 
-import "github.com/fingerpost/fingerpost/internal/websocket"
+import (
+	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/websocket"
+)
 
 // line is what is on its way to a connection: frames, in the order in which they are to be there, and for each op among them who waits to
 // hear that the socket took it. An op is taken when the socket took the last byte of its frame; one is begun when it took the first.
@@ -9,10 +12,11 @@ import "github.com/fingerpost/fingerpost/internal/websocket"
 //
 // Invariant: end - took is what the writer has, and back, and buf.
 type line struct {
-	back []byte // what the writer gave back: it goes out before buf
-	buf  []byte
-	took uint64 // up to here the socket has taken
-	end  uint64
+	back  []byte // what the writer gave back: it goes out before buf
+	buf   []byte
+	given int    // the memory of the last buf that went to the writer, of which back is a part
+	took  uint64 // up to here the socket has taken
+	end   uint64
 
 	layered bool // between us and the socket is something (TLS) that takes bytes on its own account
 
@@ -48,6 +52,9 @@ func (w *waiting) size() int { return int(w.end - w.begin) }
 
 // own are the bytes on their way that are no ops of others.
 func (l *line) own() int { return int(l.end-l.took) + len(l.held) - l.bytes }
+
+// size is the memory of the frames on their way.
+func (l *line) size() int { return l.given + memory.SizeOf(l.buf) + memory.SizeOf(l.held) }
 
 // empty tells whether nothing is on its way.
 func (l *line) empty() bool { return l.end == l.took && len(l.held) == 0 }
@@ -148,11 +155,10 @@ func (l *line) output(spare []byte) []byte {
 		l.back = nil // spare is a part of the same memory, and is dropped
 	} else {
 		if len(l.buf) == 0 {
+			l.given = 0
 			return nil
 		}
-		if cap(spare) > keepBuffer {
-			spare = nil
-		}
+		l.given = memory.SizeOf(l.buf)
 		out, l.buf = l.buf, spare
 	}
 	if l.layered && len(out) > layeredBytes {

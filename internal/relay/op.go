@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -259,7 +260,7 @@ func (c *Conn) pass(w *work, o *op, p *plan, to *Conn) bool {
 }
 
 // Bounds of what is on its way to one connection, of all senders together: from crowdedLine on each sender is read again only when nothing of
-// its own is on its way, and beyond maxLine ops are busy at once.
+// its own is on its way, and beyond maxLine ops are busy at once. A tight memory budget lowers both.
 const (
 	crowdedLine = 16 << 20
 	maxLine     = 256 << 20
@@ -277,7 +278,7 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 		return 0, clientGone, false, false
 	case c.over:
 		return 0, serverGone, false, false
-	case l.bytes+len(o.data) > maxLine:
+	case l.bytes+len(o.data) > maxLine, !c.b.o.Memory.Fits(l.bytes + len(o.data)):
 		return 0, busy, false, false
 	}
 	if !response && p.told != c.toldGeneration {
@@ -296,8 +297,9 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 		entry.from = from
 	}
 	l.add(entry, place, n, o)
+	c.meter.Set(l.size())
 	c.sent++
-	return n, codeNone, told, l.bytes >= crowdedLine
+	return n, codeNone, told, l.bytes >= crowdedLine || l.bytes > memory.Light && c.b.o.Memory.Tight()
 }
 
 // appendPushed appends the frame of an op as the other side gets it: a request op with from, a response op without anything of that.
