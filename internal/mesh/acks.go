@@ -185,6 +185,7 @@ func (m *Mesh) loadAcks(t *twin) {
 		x.out.waiting[i].sent = true
 	}
 	t.boxes, t.noted = x, x.mark
+	t.charge()
 	t.log.changed = true // it is written anew before it grows: its last line may have no end
 }
 

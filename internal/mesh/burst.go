@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -12,7 +13,12 @@ type burst struct {
 	to   []byte // topic:T
 	all  []publish
 	data []byte // the payloads, one behind the other
+
+	pooled *[]byte // where data goes back to
 }
+
+// burstData are buffers for payloads, so that a link between two bursts holds none.
+var burstData = sync.Pool{New: func() any { return new([]byte) }}
 
 // publish is one of a burst.
 type publish struct {
@@ -37,6 +43,8 @@ func (b *burst) takes(topic []byte) bool {
 // add adds a publish that the burst takes.
 func (b *burst) add(f *Frame, stamp int64) *publish {
 	if len(b.all) == 0 {
+		b.pooled = burstData.Get().(*[]byte)
+		b.data = *b.pooled
 		b.to = append(append(b.to[:0], "topic:"...), f.Name...)
 	}
 	b.all = append(b.all, publish{})
@@ -66,9 +74,11 @@ func (l *link) flushNode() {
 	if !l.in.SendStraight(b.to, len(b.all), l.giveBurst) {
 		l.sendEnvelopes()
 	}
-	if b.all, b.data = b.all[:0], b.data[:0]; cap(b.data) > 4*maxBurst {
-		b.data = nil
+	if cap(b.data) <= 4*maxBurst {
+		*b.pooled = b.data[:0]
+		burstData.Put(b.pooled)
 	}
+	b.all, b.data, b.pooled = b.all[:0], nil, nil
 }
 
 // giveBurst gives a subscriber the burst.

@@ -1,9 +1,9 @@
 package mesh
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -90,11 +90,15 @@ func (g *gateway) maxBody() int { return min(g.m.o.MaxMessage, 1<<20) }
 func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok bool) {
 	slow := http.NewResponseController(w)
 	slow.SetReadDeadline(time.Now().Add(handshakeWait))
-	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(g.maxBody())))
+	ctx, cancel := context.WithTimeout(r.Context(), handshakeWait)
+	defer cancel()
+	b, err := g.m.o.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.maxBody())), r.ContentLength, g.maxBody())
 	if err != nil {
 		status := http.StatusBadRequest
 		if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
 			status = http.StatusRequestEntityTooLarge
+		} else if errors.Is(err, context.DeadlineExceeded) { // it waited for memory
+			status = http.StatusServiceUnavailable
 		}
 		w.WriteHeader(status)
 		return nil, false

@@ -74,6 +74,13 @@ func (l *link) handlePublish(f *Frame) error {
 	if f.QoS() == 0 {
 		return l.passOn(t, f)
 	}
+	if l.m.mayOverflow(len(f.Data)) {
+		if !l.awaitSubscribers(f) {
+			l.m.count.refused.Add(1)
+			return nil // without an ack the peer sends it again
+		}
+		defer l.m.admitting.Unlock()
+	}
 	if f.QoS() == flagQoS1 || l.isNew(t, id) {
 		if err := l.passOn(t, f); err != nil {
 			return err

@@ -155,6 +155,7 @@ func (l *link) read() error {
 		}
 		if !more || l.burst.size() > maxBurst {
 			l.flushAll()
+			l.taken = Frame{} // it refers to the read buffer
 		}
 		if l.ending {
 			l.flushAll()

@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -65,6 +66,8 @@ type Options struct {
 	Origins []string // web pages that may connect; see websocket.Gate
 
 	Log *slog.Logger // nil: no log
+
+	memory *memory.Account // of the node's budget; set by New
 }
 
 // maxMessage is a little less than what an inlet takes, for the envelope.
@@ -115,6 +118,11 @@ type Mesh struct {
 	roster  *roster
 	kin     *kin
 	unwatch func() // ends the feed of names
+	untrim  func() // ends the budget's calls of the window's trimmer
+
+	// admitting is held from finding space for a publish with QoS until its copies are queued.
+	// It is taken before all other locks.
+	admitting sync.Mutex
 
 	admins   atomic.Pointer[map[string]bool] // names; the map is not changed
 	private  atomic.Bool                     // some topic is
@@ -163,11 +171,14 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	if err != nil {
 		panic(err)
 	}
+	m.o.memory = node.Budget().Account("mesh")
 	m.account = &admin.Account{Name: "mesh", Send: schemes}
 	m.grants = admin.New(m.o.Grants, admin.Options{})
 	m.keys = newKeyring(m.o.Keys)
 	if m.o.Retention > 0 {
 		m.rest = openRest(m.o.Rest, m.o.Retention, m.o.RetentionBytes, m.o.Log)
+		m.rest.meter.Account = m.o.memory
+		m.untrim = m.o.memory.OnTight(func() { m.rest.sweep(time.Now()) })
 		m.rest.salt, _ = strconv.ParseUint(node.ID(), 16, 64)
 	}
 	cleanMarks(m.o.Acks, time.Unix(0, m.oldest()))
@@ -397,7 +408,13 @@ func (m *Mesh) release() {
 		m.saveAcks(t)
 		t.giveUp()
 	}
+	for _, t := range append(twins, m.busyTwins()...) { // those that have gone may still be asked
+		t.mu.Lock()
+		t.meter.Close()
+		t.mu.Unlock()
+	}
 	if m.rest != nil {
+		m.untrim()
 		m.rest.close()
 	}
 }

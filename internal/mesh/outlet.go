@@ -199,6 +199,10 @@ func (l *lane) send(c *forwarder.Copy, e *envelope, from *twin, stamp int64, now
 		return false, nil, false
 	}
 	full = t.full() || t.link != nil && t.clogged()
+	admitted := from != nil && e.flags&qosMask != 0 // by awaitSubscribers
+	if !full && !admitted && t.m.mayOverflow(len(e.data)) && t.reactive {
+		full = !t.fits(len(e.data))
+	}
 	if full && stamp != 0 && t.fallsBehind() {
 		full = false // it is at rest, and goes out from there
 	}

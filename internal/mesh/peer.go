@@ -209,7 +209,7 @@ func (p *peer) dial(text string) (transport, error) {
 	o := &p.m.o
 	if scheme[0] == 'w' {
 		c, err := websocket.Dial(ctx, scheme+"://"+address+"/", websocket.DialOptions{
-			TLS: p.o.TLS, Conn: websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery},
+			TLS: p.o.TLS, Conn: websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory},
 		})
 		if err != nil {
 			return nil, err

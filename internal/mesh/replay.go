@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
+
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // A component that becomes reactive gets what it has missed from what is kept (rest.go): of the last msg_from nanoseconds, what is newer than its mark, the
@@ -95,6 +97,7 @@ func (t *twin) leaveToReplay(since int64) {
 			t.note(lineAcked, p.id.Bytes())
 		}
 	}
+	t.charge()
 	t.commit()
 }
 
@@ -187,6 +190,9 @@ func (t *twin) catchUp() {
 		t.mu.Lock()
 	}
 	r.busy = false
+	if cap(r.room) > memory.Light { // the twin may take nothing more for long
+		r.room, r.at.buf = nil, nil
+	}
 	t.alarmed = t.replay != nil
 	t.mu.Unlock()
 	t.flush(nil)
@@ -197,7 +203,7 @@ func (t *twin) catchUp() {
 
 // hasRoom tells whether a twin can be sent what it has missed: half of what may wait is left for what comes otherwise. Called under the lock.
 func (t *twin) hasRoom() bool {
-	if t.link == nil || len(t.out.waiting) > t.m.o.HardCount/2 || t.out.bytes > t.m.o.HardQueue/2 {
+	if t.link == nil || len(t.out.waiting) > t.m.o.HardCount/2 || t.out.bytes > t.m.o.HardQueue/2 || !t.fits(0) {
 		return false
 	}
 	t.link.t.Lock()

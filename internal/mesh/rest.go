@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // Data at rest: every publish that is taken is kept for a while, so that a component that comes later, or comes back, gets what it has missed (rembus.md, 7.2).
@@ -40,6 +42,8 @@ type rest struct {
 	past    *past           // nil: nobody asks
 	parts   []*part         // the oldest first
 	size    int             // of all parts
+	held    int             // memory of the parts that are not files
+	meter   memory.Meter    // counts held
 	last    int64           // stamp of the last line
 	lines   []byte          // that are to be written
 	frame   []byte          // scratch
@@ -369,7 +373,9 @@ func (s *rest) flush() {
 	s.forget(s.last, len(s.lines))
 	err := s.grow()
 	if err == nil {
+		before := cap(s.growing.text)
 		err = s.growing.append(s.lines)
+		s.hold(cap(s.growing.text) - before)
 	}
 	if err == nil {
 		s.growing.last = s.last
@@ -386,12 +392,13 @@ func (s *rest) flush() {
 // grow has a part that takes lines.
 func (s *rest) grow() error {
 	first, _ := stampOf(s.lines)
-	if p := s.growing; p != nil && p.size < s.max/partsAtMost && first-p.first < int64(s.age)/partsAtMost {
+	if p := s.growing; p != nil && p.size < s.limit()/partsAtMost && first-p.first < int64(s.age)/partsAtMost {
 		return nil
 	}
 	p := &part{first: first, last: first}
 	if s.dir == "" {
-		p.text = make([]byte, 0, s.max/partsAtMost+readSize)
+		p.text = make([]byte, 0, s.limit()/partsAtMost+readSize)
+		s.hold(cap(p.text))
 	} else {
 		err := os.MkdirAll(s.dir, 0o700)
 		if err == nil {
@@ -415,11 +422,25 @@ func (p *part) append(lines []byte) error {
 	return nil
 }
 
+// hold counts the memory by which the parts have grown.
+func (s *rest) hold(bytes int) {
+	s.held += bytes
+	s.meter.Set(s.held)
+}
+
+// limit is how many bytes may be kept now. The memory budget does not bound files.
+func (s *rest) limit() int {
+	if s.dir != "" {
+		return s.max
+	}
+	return s.meter.WindowLimit(s.max)
+}
+
 // forget drops parts that are too old, or too much with more bytes.
 func (s *rest) forget(now int64, more int) {
 	for len(s.parts) > 0 {
 		p := s.parts[0]
-		if p.last >= now-int64(s.age) && s.size+more <= s.max {
+		if p.last >= now-int64(s.age) && s.size+more <= s.limit() {
 			return
 		}
 		if p.file != nil {
@@ -430,6 +451,7 @@ func (s *rest) forget(now int64, more int) {
 			s.growing = nil
 		}
 		s.size -= p.size
+		s.hold(-cap(p.text))
 		s.parts[0] = nil
 		s.parts = s.parts[1:]
 		s.forgotten++
@@ -465,6 +487,7 @@ func (s *rest) close() {
 		}
 	}
 	s.parts, s.growing = nil, nil
+	s.meter.Close()
 }
 
 // cursor is a place in what is kept.

@@ -151,6 +151,7 @@ func (t *twin) retire() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.boxes, t.noted, t.log.lines = boxes{}, 0, nil
+	t.charge()
 	if t.m.o.Acks != "" {
 		t.report(t.rewrite())
 	}

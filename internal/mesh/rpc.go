@@ -103,7 +103,7 @@ func (m *Mesh) await(q *question) (id ID, ok bool) {
 
 func (t *twin) await(q *question) (id ID, ok bool) {
 	t.mu.Lock()
-	ok = !t.isOverasked()
+	ok = !t.isOverasked() && t.fits(q.size())
 	if ok {
 		id.n = maxID
 		rand.Read(id.b[:])

@@ -102,6 +102,9 @@ func (r *router) stop() {
 	defer cancel()
 	r.m.Stop(ctx)
 	r.node.Stop(ctx)
+	if n := r.m.o.memory.Used(); n != 0 {
+		r.t.Errorf("%d bytes are still counted", n)
+	}
 }
 
 // client is a component that says what the test has it say.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/socket"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
@@ -23,6 +24,7 @@ type transport interface {
 	append(text bool, message []byte) // with the lock
 	Flush()                           // with the lock
 	Pending() int                     // with the lock: bytes that are not written
+	Held() int                        // with the lock: the memory of those, and of what is being written
 
 	Abort(err error)
 	close(code int, text string) // in order; code is for a WebSocket
@@ -32,7 +34,7 @@ type transport interface {
 type webTransport struct{ *websocket.Conn }
 
 func newWebTransport(nc net.Conn, already []byte, client bool, o *Options) transport {
-	return webTransport{websocket.New(nc, already, client, websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery})}
+	return webTransport{websocket.New(nc, already, client, websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory})}
 }
 
 func (t webTransport) next() (data []byte, text, more bool, err error) {
@@ -52,20 +54,24 @@ type tcpTransport struct {
 	limit int
 
 	// Owned by who reads.
-	in   socket.Reader
-	used int
-	door doorKey // not zero: the connection is for AMQP, and lives on
+	in     socket.Reader
+	intake memory.Intake // counts in
+	used   int
+	door   doorKey // not zero: the connection is for AMQP, and lives on
 
 	sync.Mutex // guards what follows
 	w          socket.Writer
 	pending    []byte
 	kept       []byte
+	writing    int          // the size of the pending that the writer has
+	meter      memory.Meter // counts pending and writing
 	cause      error
 }
 
 func newTCPTransport(nc net.Conn, o *Options) *tcpTransport {
 	t := &tcpTransport{nc: nc, limit: o.MaxMessage}
 	t.in.Init(nc, tcpReadSize)
+	t.intake.Account, t.meter.Account, t.w.MaxSpare = o.memory, o.memory, websocket.MaxSpare
 	t.w.Init(nc, &t.Mutex, (*tcpSource)(t))
 	return t
 }
@@ -75,6 +81,10 @@ func (t *tcpTransport) remote() net.Addr { return t.nc.RemoteAddr() }
 func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 	t.in.Use(t.used)
 	t.used = 0
+	if t.in.Large() > 0 && (len(t.in.Bytes()) == 0 || t.intake.Account.Tight()) {
+		t.in.Shrink()
+	}
+	t.intake.Finish(t.in.Large())
 	for {
 		b := t.in.Bytes()
 		size, n, ok, err := parseTCPHeader(b, t.limit)
@@ -85,11 +95,29 @@ func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 			t.used = size + n
 			return b[size : size+n], false, t.another(), nil
 		}
-		t.in.Room(size + n)
-		if got, err := t.in.Fill(); got == 0 {
+		if got, err := t.fill(size + n); got == 0 {
 			return nil, false, false, t.failed(err)
 		}
 	}
+}
+
+// fill reads more of a message of need bytes; a long one waits for its turn in the memory budget.
+func (t *tcpTransport) fill(need int) (int, error) {
+	if !t.intake.Await(need, t.isAborted) {
+		return 0, errClosed
+	}
+	t.in.Room(need)
+	t.intake.Set(t.in.Large())
+	if need > memory.Light {
+		return t.in.FillFor(need)
+	}
+	return t.in.Fill()
+}
+
+func (t *tcpTransport) isAborted() bool {
+	t.Lock()
+	defer t.Unlock()
+	return t.cause != nil
 }
 
 // another tells whether a whole message follows.
@@ -118,10 +146,12 @@ func (t *tcpTransport) append(_ bool, message []byte) {
 		t.pending, t.kept = t.kept[:0], nil
 	}
 	t.pending = append(appendTCPHeader(t.pending, len(message)), message...)
+	t.meter.Set(t.Held())
 }
 
 func (t *tcpTransport) Flush()       { t.w.Flush() }
 func (t *tcpTransport) Pending() int { return len(t.pending) }
+func (t *tcpTransport) Held() int    { return memory.SizeOf(t.pending) + t.writing }
 
 func (t *tcpTransport) Abort(err error) {
 	t.Lock()
@@ -156,6 +186,11 @@ func (t *tcpTransport) end() {
 		t.nc.Close()
 	}
 	t.in.Free()
+	t.intake.Finish(0)
+	t.Lock()
+	t.pending = nil
+	t.meter.Close()
+	t.Unlock()
 }
 
 var errClosed = errors.New("the connection was closed here")
@@ -164,6 +199,8 @@ var errClosed = errors.New("the connection was closed here")
 type tcpSource tcpTransport
 
 func (s *tcpSource) Output(spare []byte) []byte {
+	s.writing = memory.SizeOf(s.pending) // the socket has taken the previous output
+	s.meter.Set(s.writing)
 	if len(s.pending) == 0 {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // twin stands for who is, or was, at the other end of a connection: a component or a router. A named one outlives its connections.
@@ -35,6 +36,7 @@ type twin struct {
 	covered    int64            // up to here it has got what it was to get, by a replay
 	asked      map[ID]*question // requests that it has not answered, by the id that it knows
 	askedBytes int              // of their arguments
+	meter      memory.Meter     // counts out and asked
 	told       map[thing]bool   // what a router knows to be here (foreign.go); nil: it is told nothing
 	lanes      map[laneKey]*lane
 	alarmed    bool // something has begun to wait, and the clock does not know
@@ -45,7 +47,7 @@ type twin struct {
 }
 
 func newTwin(m *Mesh, name string) *twin {
-	return &twin{m: m, name: name, tenant: tenantOf(name), named: isNamed(name), line: escapeName(name)}
+	return &twin{m: m, name: name, tenant: tenantOf(name), named: isNamed(name), line: escapeName(name), meter: memory.Meter{Account: m.o.memory}}
 }
 
 // question is a request that waits for its answer.
@@ -68,10 +70,16 @@ func (t *twin) send(by *link, f *Frame) {
 
 // sendLocked is send without the flush. Called under the lock.
 func (t *twin) sendLocked(f *Frame) {
+	if f.Type == Response {
+		f = t.fitAnswer(f)
+	}
 	t.frame = AppendFrame(t.frame[:0], f)
 	t.write(f, t.frame)
 	t.trim()
 }
+
+// cloggedEarly is the least that a peer has left unread when the memory budget has it closed.
+const cloggedEarly = 1 << 20
 
 // write puts a frame on the wire; text is the same, as CBOR. Called under the lock.
 func (t *twin) write(f *Frame, text []byte) {
@@ -81,7 +89,9 @@ func (t *twin) write(f *Frame, text []byte) {
 	}
 	l.t.Lock()
 	l.write(f, text)
-	clogged := l.t.Pending() > 2*t.m.o.HardQueue // publishes are dropped before that: these are answers
+	// Publishes are dropped long before either bound: what grows beyond is answers.
+	pending := l.t.Pending()
+	clogged := pending > 2*t.m.o.HardQueue || f.Type == Response && pending > cloggedEarly && !t.m.o.memory.Fits(pending/2)
 	l.t.Unlock()
 	if clogged {
 		l.t.Abort(errClogged)
@@ -124,6 +134,7 @@ func (t *twin) push(p parcel, now time.Time) {
 
 // pump sends what may go. Called under the lock.
 func (t *twin) pump(now time.Time) {
+	defer t.charge()
 	if t.link == nil || !t.reactive {
 		return
 	}
@@ -241,7 +252,7 @@ func (t *twin) waitsLocked() bool { return len(t.asked) > 0 || t.out.tries > 0 |
 // twin is away, or has too much to answer: then it is who asks that is refused, and not the twin that is closed.
 func (t *twin) ask(by *link, f *Frame, q *question) (ok bool) {
 	t.mu.Lock()
-	if t.link == nil || t.isOverasked() || t.clogged() {
+	if t.link == nil || t.isOverasked() || t.clogged() || t.m.mayOverflow(q.size()) && !t.fits(2*q.size()) {
 		t.mu.Unlock()
 		return false
 	}
@@ -270,12 +281,14 @@ func (t *twin) keep(id ID, q *question) {
 	q.until = time.Now().Add(t.m.o.RequestTimeout)
 	t.asked[id] = q
 	t.askedBytes += q.size()
+	t.charge()
 	t.outstanding.Add(1)
 }
 
 // drop forgets a question. Called under the lock.
 func (t *twin) drop(id ID) {
 	t.askedBytes -= t.asked[id].size()
+	t.charge()
 	delete(t.asked, id)
 	t.outstanding.Add(-1)
 }
@@ -336,6 +349,7 @@ func (t *twin) setReactive(on bool) {
 func (t *twin) giveUp() {
 	t.mu.Lock()
 	parcels := t.out.clear()
+	t.charge()
 	t.mu.Unlock()
 	for _, p := range parcels {
 		if p.copy != nil {

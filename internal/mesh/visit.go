@@ -145,6 +145,7 @@ func (x *exchange) append(_ bool, message []byte) {
 
 func (x *exchange) Flush()            {}
 func (x *exchange) Pending() int      { return 0 }
+func (x *exchange) Held() int         { return 0 }
 func (x *exchange) Abort(error)       {}
 func (x *exchange) close(int, string) {}
 func (x *exchange) end()              {}

@@ -1,0 +1,69 @@
+package mesh
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/memory"
+)
+
+// fill has another protocol use the whole budget, until free is called.
+func (r *router) fill() (free func()) {
+	b := r.node.Budget()
+	b.Account("other").Add(b.Limit())
+	return func() { b.Account("other").Add(-b.Limit()) }
+}
+
+func bytesArgument(n int) []byte { return appendBytes([]byte{majorArray<<5 | 1}, make([]byte, n)) }
+
+func TestAtTheBoundAPublishIsNotAcknowledgedBeforeItsCopiesFit(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"ws", "tcp"} {
+		r := startRouter(t, Options{RequestTimeout: 100 * time.Millisecond})
+		sub, pub := r.component("sub", "t"), r.dial("pub", kind)
+		large := &Frame{Type: Publish, Flags: flagQoS2, HasID: true, ID: newID(), Name: []byte("t"), Data: bytesArgument(200 << 10)}
+		free := r.fill()
+		pub.send(large)
+		pub.send(&Frame{Type: Publish, Name: []byte("t"), Data: bytesArgument(200 << 10)})
+		pub.send(&Frame{Type: Publish, Name: []byte("t"), Data: bytesArgument(10)})
+		if frames, _ := pub.barrier(); len(frames) > 0 {
+			t.Errorf("%s: the publisher is told %s", kind, show(frames[0]))
+		}
+		if f := sub.publish(); len(f.Data) > 100 && f.QoS() != 0 {
+			t.Errorf("%s: a publish came that was not acknowledged", kind)
+		}
+		free()
+		pub.send(large)
+		if f := pub.next(); f.Type != Ack {
+			t.Errorf("%s: sent again, it is answered %+v", kind, f)
+		}
+		f := sub.publish()
+		for f.QoS() == 0 {
+			f = sub.publish()
+		}
+		sub.send(&Frame{Type: Ack, ID: f.ID})
+		r.until("the window alone is counted", func() bool {
+			r.m.rest.mu.Lock()
+			defer r.m.rest.mu.Unlock()
+			return r.m.o.memory.Used() == memory.Round(r.m.rest.held)
+		})
+	}
+}
+
+func TestAtTheBoundLargeRequestsAndAnswersAreErrors(t *testing.T) {
+	t.Parallel()
+	r := startRouter(t, Options{})
+	server, asker := r.component("server"), r.dial("asker", "ws")
+	server.admin("m", "expose")
+	defer r.fill()()
+	if f := asker.ask(&Frame{Type: Request, Name: []byte("m"), Data: bytesArgument(200 << 10)}); f.Status != StatusMethodAway {
+		t.Errorf("a large request is answered %d", f.Status)
+	}
+	for size, want := range map[int]Status{10: StatusOK, 200 << 10: StatusError} {
+		asker.send(&Frame{Type: Request, ID: asker.id(), HasID: true, Name: []byte("m"), Data: noArguments})
+		server.send(&Frame{Type: Response, ID: server.next().ID, Data: bytesArgument(size)})
+		if f := asker.next(); f.Status != want {
+			t.Errorf("an answer of %d bytes has the status %d", size, f.Status)
+		}
+	}
+}
