@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/components/proto"
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // adapterSpec is an HTTPAdapter with its templates resolved: the value spec of an event.
@@ -106,11 +107,14 @@ func (b *bound) resolveText(text string) (string, error) {
 
 // call makes the request of an event outside, and sends what comes back to its source. It has a goroutine of its own, up to the event's life.
 func (b *Broker) call(a *adapterCall, e *proto.Event, from sender) {
+	held := memory.Round(len(e.Content))
+	b.memory.Add(held)
 	started := b.start(func() {
+		defer b.memory.Add(-held)
 		ctx, cancel := context.WithTimeout(b.ctx, time.Duration(e.TTL))
 		defer cancel()
 		start := b.o.Now()
-		answer, err := a.do(ctx, e, b.o.MaxEvent)
+		answer, err := a.do(ctx, e, b.o.MaxEvent, b.memory)
 		if e.Category != proto.Request {
 			from.answer(e, nil)
 			return
@@ -127,6 +131,7 @@ func (b *Broker) call(a *adapterCall, e *proto.Event, from sender) {
 		b.answerCall(e, answer, left, from)
 	})
 	if !started {
+		b.memory.Add(-held)
 		from.answer(e, fail(codeBrokerUnavailable, ""))
 	}
 }
@@ -153,7 +158,7 @@ type done struct {
 func (d done) answer(*proto.Event, *Failure) { d.from.answer(d.e, nil) }
 
 // do makes the request.
-func (a *adapterCall) do(ctx context.Context, e *proto.Event, most int) (*proto.Event, error) {
+func (a *adapterCall) do(ctx context.Context, e *proto.Event, most int, account *memory.Account) (*proto.Event, error) {
 	r, err := a.request(ctx, e)
 	if err != nil {
 		return nil, fail(codeInvalid, "%v", err)
@@ -164,7 +169,7 @@ func (a *adapterCall) do(ctx context.Context, e *proto.Event, most int) (*proto.
 		return nil, fail(codeUnexpected, "http request failed: %v", plainURLError(err))
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, int64(most)+1))
+	body, err := account.ReadAll(ctx, io.LimitReader(resp.Body, int64(most)+1), resp.ContentLength, most+1)
 	switch {
 	case err != nil:
 		return nil, fail(codeUnexpected, "http request failed: %v", plainURLError(err))

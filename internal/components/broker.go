@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/components/proto"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -71,6 +72,8 @@ type Broker struct {
 
 	webKey string // its key
 
+	memory *memory.Account // of the node's budget
+
 	inlets   sync.Pool // of *inlet
 	finders  sync.Pool // of *Finder
 	tickets  tickets
@@ -125,6 +128,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	b := &Broker{o: o, log: o.Log, node: node, core: core, later: later{wake: make(chan struct{}, 1)}}
 	b.id = proto.Component{Type: typeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
 	b.id.BrokerID = b.id.ID
+	b.memory = node.Budget().Account("components")
 	b.web = proto.Component{Type: typeHTTPAdapter, Name: "genesis", Hash: o.Hash, ID: randomID(), BrokerID: b.id.ID}
 	b.UseVerifiers(o.Verifiers)
 	b.webKey = b.web.Key()
@@ -149,6 +153,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	}
 	b.start(b.forget)
 	b.start(b.goOn)
+	b.start(b.expire)
 	return b, nil
 }
 

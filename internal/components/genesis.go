@@ -18,6 +18,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 	"github.com/fingerpost/fingerpost/internal/http1"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/silent"
 )
 
@@ -144,17 +145,21 @@ func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	e := b.requestEvent(&q, r, body)
-	answer := make(handled, 1)
-	b.waiting.add(e.ID, answer)
-	defer b.waiting.take(e.ID)
+	id, answer := e.ID, make(handled, 1) // e is not used after begin, so that the body can be collected
+	b.waiting.add(id, answer)
+	defer b.waiting.take(id)
 	b.begin(e, deadline.Sub(b.o.Now()))
 	timer := time.NewTimer(deadline.Sub(b.o.Now()))
 	defer timer.Stop()
 	select {
 	case x := <-answer:
-		write(w, b.answerOf(nil, e.ID, &x))
+		a := b.answerOf(nil, id, &x)
+		held := memory.Round(len(a.Body)) // a client may take its time to read it
+		b.memory.Add(held)
+		defer b.memory.Add(-held)
+		write(w, a)
 	case <-timer.C:
-		write(w, b.answerOf(nil, e.ID, &reply{failure: fail(codeTimeout, "")}))
+		write(w, b.answerOf(nil, id, &reply{failure: fail(codeTimeout, "")}))
 	case <-r.Context().Done():
 		panic(http.ErrAbortHandler) // a handler that returns is a 200
 	}
@@ -181,9 +186,11 @@ func (b *Broker) body(w http.ResponseWriter, r *http.Request) ([]byte, *Failure)
 	}
 	c, end := http.NewResponseController(w), time.Now().Add(b.o.TTL)
 	c.SetReadDeadline(end)
-	body, err := io.ReadAll(io.LimitReader(r.Body, int64(b.o.MaxEvent)+1))
+	ctx, cancel := context.WithDeadline(r.Context(), end)
+	defer cancel()
+	body, err := b.memory.ReadAll(ctx, io.LimitReader(r.Body, int64(b.o.MaxEvent)+1), r.ContentLength, b.o.MaxEvent+1)
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
 		return nil, fail(codeTimeout, "")
 	case err != nil:
 		return nil, fail(codeInvalid, "the body could not be read")
@@ -381,7 +388,7 @@ func (b *Broker) ListenHTTP(address string, t *tls.Config) (*Gateway, error) {
 	g := &Gateway{ln: ln, srv: srv}
 	if t == nil {
 		g.plain = http1.New(ln, http1.Options{
-			Handle: b.handle, Over: b.over, Life: b.o.TTL, MaxBody: b.o.MaxEvent, Idle: srv.IdleTimeout, Other: srv, Log: b.log,
+			Handle: b.handle, Over: b.over, Life: b.o.TTL, MaxBody: b.o.MaxEvent, Idle: srv.IdleTimeout, Other: srv, Memory: b.memory, Log: b.log,
 		})
 	}
 	return g, nil

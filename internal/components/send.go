@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/components/proto"
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // via is where an event came from.
@@ -39,6 +40,12 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
 		become(e, failure)
 		r, failure = b.route(e, how, f, start)
+	}
+	if failure == nil && !b.memory.Fits(len(e.Content)) {
+		if failure = fail(codeBrokerUnavailable, "the router has no memory for the event"); e.Category == proto.Response {
+			become(e, failure)
+			failure = nil
+		}
 	}
 	took := int64(b.o.Now().Sub(start))
 	if failure == nil && e.TTL <= took {
@@ -128,6 +135,9 @@ func (x *inlet) wrote(s *stream) {
 
 // flush brings what was sent on its way.
 func (x *inlet) flush() {
+	if cap(x.msg) > 2*memory.Light { // scratch buffers are not counted, and a write may yield
+		x.msg, x.buf = nil, nil
+	}
 	if x.sent {
 		x.sent = false
 		x.in.Flush()
@@ -159,6 +169,7 @@ const inlineEvent = 512 << 10
 func (x *inlet) send(e *proto.Event, r routed, from sender) {
 	x.msg = proto.AppendMatched(x.msg[:0], e, r.id, r.env, proto.D4)
 	data, ticket := x.msg, ""
+	held := heldBy(e, len(data))
 	if len(data) > inlineEvent {
 		ticket = x.b.tickets.put(bytes.Clone(data))
 		data = nil
@@ -166,19 +177,28 @@ func (x *inlet) send(e *proto.Event, r routed, from sender) {
 	h := wire.Header{TTL: uint32(min(e.TTL/int64(time.Millisecond)+1, 1<<32-1)), HasTTL: true}
 	p := wire.Properties{To: "comp:" + e.Target.Address(), Subject: ticket, ContentType: contentType}
 	x.buf = appendData(p.Append(h.Append(x.buf[:0])), data)
+	x.b.memory.Add(held)
 	err := x.in.Send(x.buf, func(o forwarder.Outcome) {
+		x.b.memory.Add(-held)
 		x.b.tickets.drop(ticket)
 		from.answer(e, failureOfOutcome(o))
 	})
 	if err != nil {
+		x.b.memory.Add(-held)
 		x.b.tickets.drop(ticket)
 		from.answer(e, asFailure(err))
 		return
 	}
 	x.sent = true
-	if cap(x.msg) > inlineEvent {
-		x.msg, x.buf = nil, nil
+}
+
+// heldBy is the memory that an event of so many encoded bytes holds until its outcome: its content,
+// and its encoding if that is kept for a ticket.
+func heldBy(e *proto.Event, encoded int) int64 {
+	if encoded <= inlineEvent {
+		encoded = 0
 	}
+	return memory.Round(len(e.Content) + encoded)
 }
 
 // appendData appends a data section (AMQP 1.0 part 3, 3.2.6).

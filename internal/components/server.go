@@ -29,7 +29,7 @@ func (b *Broker) Listen(address string, t *tls.Config) (*Server, error) {
 		methods[name] = b.handleReflection
 	}
 	s, err := grpc.Listen(address, grpc.Options{
-		Methods: methods, MaxMessage: b.maxMessage(), TLS: t, Bound: b.seated, Log: b.log,
+		Methods: methods, MaxMessage: b.maxMessage(), TLS: t, Bound: b.seated, Memory: b.memory, Log: b.log,
 	})
 	if err != nil {
 		return nil, err
@@ -52,6 +52,7 @@ var errUnauthorized = &grpc.Status{Code: grpc.PermissionDenied, Message: "compon
 // handleSubscribe has a component's stream, from its metadata to its end.
 func (b *Broker) handleSubscribe(g *grpc.Stream) {
 	s := newStream(b, g)
+	defer s.closeMeter()
 	remote := g.RemoteAddr().String()
 	if err := b.admit(g, s); err != nil {
 		b.count.refused.Add(1)

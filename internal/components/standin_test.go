@@ -69,6 +69,9 @@ func startBrokerOn(t testing.TB, table *routetable.Table, o Options) *testBroker
 		s.Close(ctx)
 		node.Stop(ctx)
 		serving.Wait()
+		if n := b.memory.Used(); n != 0 {
+			t.Errorf("%d bytes are still counted", n)
+		}
 		if n := len(b.waiting.all) + len(b.tickets.kept) + len(b.streams.all); n > 0 {
 			t.Errorf("left: %d requests, %d tickets, %d streams", len(b.waiting.all), len(b.tickets.kept), len(b.streams.all))
 		}

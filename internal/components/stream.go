@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/components/proto"
 	"github.com/fingerpost/fingerpost/internal/grpc"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -56,8 +57,9 @@ type stream struct {
 	queue          []outgoing
 	next           int // of queue
 	bytes          int
-	sending        outgoing  // is with gRPC
-	begun          time.Time // since then
+	meter          memory.Meter // counts bytes
+	sending        outgoing     // is with gRPC
+	begun          time.Time    // since then
 	owed           owed
 	received, sent uint64    // events
 	done           []settled // copies whose senders are to be told
@@ -79,7 +81,7 @@ type settled struct {
 }
 
 func newStream(b *Broker, g conduit) *stream {
-	return &stream{b: b, grpc: g, since: b.o.Now(), over: make(chan struct{})}
+	return &stream{b: b, grpc: g, since: b.o.Now(), over: make(chan struct{}), meter: memory.Meter{Account: b.memory}}
 }
 
 // outgoing is a MatchedEvent on its way to a component.
@@ -150,12 +152,13 @@ func (s *stream) put(x outgoing) error {
 		return forwarder.ErrGone
 	case s.isTooLarge(x.msg):
 		return errTooLarge
-	case len(s.queue)-s.next >= s.b.o.Queue || s.bytes+len(x.msg) > maxQueueBytes && s.bytes > 0:
+	case len(s.queue)-s.next >= s.b.o.Queue || s.bytes+len(x.msg) > maxQueueBytes && s.bytes > 0, !s.b.memory.Fits(s.bytes + len(x.msg)):
 		return forwarder.ErrBusy
 	}
 	x.msg = append([]byte(nil), x.msg...)
 	s.queue = append(s.queue, x)
 	s.bytes += len(x.msg)
+	s.meter.Set(s.bytes)
 	return nil
 }
 
@@ -202,6 +205,7 @@ func (s *stream) Next() (m []byte, ok bool) {
 // finish notes what became of an event. mu is held.
 func (s *stream) finish(x outgoing, o forwarder.Outcome) {
 	s.bytes -= len(x.msg)
+	s.meter.Set(s.bytes)
 	if x.copy != nil {
 		s.done = append(s.done, settled{x.copy, o})
 	}
@@ -253,6 +257,13 @@ func (s *stream) giveBack() {
 	s.queue, s.next, s.sending = nil, 0, outgoing{}
 	s.mu.Unlock()
 	s.Settle()
+}
+
+// closeMeter gives the budget back what a stream that ended before it began still counts.
+func (s *stream) closeMeter() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.meter.Close()
 }
 
 // end ends the stream; the first reason counts.

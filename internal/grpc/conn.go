@@ -390,6 +390,7 @@ func (c *conn) bounded() error {
 
 func (c *conn) begin(id uint32, serve func(*Stream)) {
 	s := &Stream{c: c, id: id, fields: c.head.fields, room: window, peerRoom: c.initial, halfClosed: c.ended, first: make(chan []byte, 1), done: make(chan struct{})}
+	s.intake.Account = c.s.o.Memory
 	c.head.fields = nil
 	c.streams[id] = s
 	c.active++
@@ -554,11 +555,14 @@ func (c *conn) leave() {
 	}
 }
 
+// maxOutput is about how much is copied for one write, however long the messages are.
+const maxOutput = 64 << 10
+
 // Output gives frames for the socket: answers first, then a message of each stream in turn. It is the writer's part of socket.Source.
 func (c *conn) Output(b []byte) []byte {
 	b = append(b, c.out...)
 	c.out = c.out[:0]
-	for len(c.ready) > 0 && len(b) < 64<<10 && c.window > 0 {
+	for len(c.ready) > 0 && len(b) < maxOutput && c.window > 0 {
 		s := c.ready[0]
 		c.ready = append(c.ready[:0], c.ready[1:]...)
 		s.isReady = false

@@ -8,10 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
-// Options of a server. All but TLS and Log are needed.
+// Options of a server. Methods and MaxMessage are needed.
 type Options struct {
 	// Methods have the streams of /package.Service/Method, each in a goroutine of its own. A stream ends when its method returns: with End, or else as
 	// unavailable.
@@ -19,6 +20,8 @@ type Options struct {
 	MaxMessage int         // bytes of a message that comes
 	TLS        *tls.Config // nil: without
 	Log        *slog.Logger
+
+	Memory *memory.Account // counts messages that have come in part; nil: nothing is counted
 
 	Bound func(net.Listener) net.Listener // limits the connections; nil: they have no limit
 

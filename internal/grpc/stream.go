@@ -8,6 +8,9 @@ import (
 	"io"
 	"net"
 	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // Owner is what takes the messages of a stream, and gives those to write.
@@ -60,12 +63,14 @@ type Stream struct {
 	first  chan []byte   // of room one: the first message
 	done   chan struct{} // closed with err
 
-	reading  sync.Mutex // guards what follows; held by the reader while it hands messages over
-	in       []byte     // of a message that is not complete, and before Start what comes after the first
-	waited   bool       // somebody waits for the first message, or did
-	began    bool       // it was given
-	withheld int        // bytes of the window that the peer gets back when First or Start is called
-	touched  bool       // owned by the reader
+	reading  sync.Mutex    // guards what follows; held by the reader while it hands messages over
+	in       []byte        // of a message that is not complete, and before Start what comes after the first
+	intake   memory.Intake // counts in
+	retry    *time.Timer   // runs while the window is withheld for lack of memory
+	waited   bool          // somebody waits for the first message, or did
+	began    bool          // it was given
+	withheld int           // bytes of the window that the peer gets back when First or Start is called
+	touched  bool          // owned by the reader
 
 	// Guarded by the connection's lock.
 	owner      Owner // nil before Start
@@ -142,11 +147,46 @@ func (s *Stream) Start(o Owner) {
 	s.Flush()
 }
 
-// releaseWindow gives the peer back what was withheld. reading is held.
+// releaseWindow gives the peer back what was withheld. The rest of a message that is longer than half
+// the window comes only in its turn in the memory budget. reading is held.
 func (s *Stream) releaseWindow() {
+	if size := s.partial(); size > window/2 && !s.intake.Admit(size) {
+		if s.retry == nil {
+			s.retry = time.AfterFunc(memory.RetryEvery, s.retryWindow)
+		}
+		return
+	}
 	n := s.withheld
 	s.withheld = 0
 	s.giveBack(n)
+}
+
+// partial is the length of the message that has come in part, or 0. reading is held.
+func (s *Stream) partial() int {
+	if len(s.in) < 5 {
+		return 0
+	}
+	return int(binary.BigEndian.Uint32(s.in[1:]))
+}
+
+// retryWindow runs on the timer.
+func (s *Stream) retryWindow() {
+	s.reading.Lock()
+	defer s.reading.Unlock()
+	s.retry = nil
+	s.releaseWindow()
+	s.Flush()
+}
+
+// forget gives back the memory of a stream that has ended.
+func (s *Stream) forget() {
+	s.reading.Lock()
+	defer s.reading.Unlock()
+	if s.retry != nil {
+		s.retry.Stop()
+	}
+	s.in = nil
+	s.intake.Finish(0)
 }
 
 // data takes what came of the stream; size is what it takes of the window.
@@ -180,11 +220,15 @@ func (s *Stream) data(b []byte, size int) {
 func (s *Stream) consume() {
 	rest := s.messages(s.in)
 	switch {
-	case len(rest) == 0 && cap(s.in) > 64<<10:
-		s.in = nil
-	case len(rest) < len(s.in): // not mostly, of a long message
+	case len(rest) == len(s.in): // mostly, of a long message
+		s.intake.Set(memory.SizeOf(s.in))
+		return
+	case cap(s.in) > memory.Light:
+		s.in = append([]byte(nil), rest...)
+	default:
 		s.in = append(s.in[:0], rest...)
 	}
+	s.intake.Finish(len(s.in))
 }
 
 // messages hands over the messages that are complete in b, and gives the rest. reading is held.
@@ -311,6 +355,7 @@ func (s *Stream) end(code int, message string) {
 // leave is called when Serve has returned.
 func (s *Stream) leave() {
 	c := s.c
+	defer s.forget() // once it is closed, so that nothing more comes
 	c.mu.Lock()
 	defer c.unlock()
 	switch {
@@ -344,8 +389,8 @@ func (s *Stream) fill(b []byte) []byte {
 	}
 	for s.left+len(s.rest) > 0 {
 		n := int(min(int64(s.left+len(s.rest)), int64(s.c.most), s.peerRoom, s.c.window))
-		if n <= 0 {
-			if s.peerRoom > 0 { // the connection has none: the stream goes on with it
+		if n <= 0 || len(b) >= maxOutput {
+			if s.peerRoom > 0 { // the stream goes on when the connection does
 				s.isReady = true
 				s.c.ready = append(s.c.ready, s)
 			}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
@@ -46,11 +47,12 @@ type conn struct {
 	w        socket.Writer
 	turn     sync.Cond // state is another
 	state    state
-	handling bool   // Handle has not returned: the reader writes what there is afterwards
-	id       string // of the exchange
-	late     bool   // the reader was told that it has waited long enough for the rest of a request
-	out      []byte // an answer
-	left     int    // bytes of it that the socket has not taken
+	handling bool         // Handle has not returned: the reader writes what there is afterwards
+	id       string       // of the exchange
+	late     bool         // the reader was told that it has waited long enough for the rest of a request
+	out      []byte       // an answer
+	left     int          // bytes of it that the socket has not taken
+	meter    memory.Meter // counts the answer until the socket has taken it
 	isHead   bool
 	leaving  bool // it ends with this answer
 	isCut    bool // it ends without
@@ -63,6 +65,7 @@ type conn struct {
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{s: s, nc: nc}
 	c.x.c, c.x.header = c, http.Header{}
+	c.meter.Account = s.o.Memory
 	c.turn.L = &c.mu
 	c.r.Init(nc, maxHead)
 	c.w.Init(nc, &c.mu, c)
@@ -81,6 +84,7 @@ func (c *conn) serve() {
 	c.mu.Lock()
 	c.timer.Stop()
 	c.w.Stop()
+	c.meter.Close()
 	if !hand {
 		c.nc.Close()
 	}
@@ -300,6 +304,7 @@ func (c *conn) put(a *Answer) bool {
 	c.out = a.append(c.out[:0], c.s.date(now), c.isHead, c.leaving)
 	clear(c.x.Fields[:cap(c.x.Fields)]) // their texts may be parts of something large
 	c.left = len(c.out)
+	c.meter.Set(c.left)
 	c.large = c.large || c.left > maxBody
 	c.lasts(now, reading)
 	return true
@@ -336,6 +341,7 @@ func (c *conn) Wrote(n int) {
 		return
 	}
 	now := time.Now()
+	c.meter.Set(0)
 	c.state = idle
 	c.turn.Signal()
 	if !c.leaving {

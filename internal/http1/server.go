@@ -10,10 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
-// Options of a server. All are needed.
+// Options of a server. All but Memory are needed.
 type Options struct {
 	// Handle takes a request, in the goroutine that reads the connection: it must not wait. It has it answered once, by whom it likes: Exchange.Answer.
 	Handle func(x *Exchange)
@@ -22,10 +23,11 @@ type Options struct {
 	// request's already: id is that of Exchange.Begin.
 	Over func(x *Exchange, id string, gone bool)
 
-	Life    time.Duration // of an exchange
-	MaxBody int           // a larger body is for Other
-	Idle    time.Duration // after which a connection without a request is closed
-	Other   *http.Server  // has the connections that are not for us. It is shut down here
+	Life    time.Duration   // of an exchange
+	MaxBody int             // a larger body is for Other
+	Idle    time.Duration   // after which a connection without a request is closed
+	Other   *http.Server    // has the connections that are not for us. It is shut down here
+	Memory  *memory.Account // counts answers that their clients have not taken
 	Log     *slog.Logger
 }
 
