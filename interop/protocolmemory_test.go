@@ -1,0 +1,315 @@
+//go:build heavy
+
+package interop
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/mesh"
+	"github.com/fingerpost/fingerpost/internal/websocket"
+)
+
+// The load of these tests: senders of 256 to 900 KiB, and receivers that have stopped reading.
+const (
+	floodSenders   = 120
+	floodReceivers = 40
+	floodTime      = 8 * time.Second
+)
+
+// boundedRouter is a router of all protocols with limits.memory: 256MiB.
+type boundedRouter struct {
+	*process
+	t     *testing.T
+	at    map[string]string // HOST:PORT by scheme
+	stops []func()          // end the load's connections
+}
+
+// Each protocol is flooded while one client makes small round trips. The router is built without
+// the race detector, which multiplies resident memory.
+func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "router")
+	if out, err := exec.Command("go", "build", "-o", program, "../cmd/router").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for _, c := range []struct {
+		name, account string
+		prepare       func(*boundedRouter) flooder
+	}{
+		{"events of many types", "events", func(r *boundedRouter) flooder { return r.events(floodReceivers) }},
+		{"events of one type", "events", func(r *boundedRouter) flooder { return r.events(1) }},
+		{"relay", "relay", (*boundedRouter).relay},
+		{"mesh with many topics", "mesh", func(r *boundedRouter) flooder { return r.mesh(floodReceivers, 0) }},
+		{"mesh with one topic and QoS", "mesh", func(r *boundedRouter) flooder { return r.mesh(1, 0x10) }},
+		{"components", "components", (*boundedRouter).components},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := startBoundedRouter(t, program)
+			r.flood(c.prepare(r))
+			peak := r.peakMiB()
+			t.Logf("resident memory peaked at %d MiB", peak)
+			if peak >= 384 {
+				t.Errorf("resident memory reached %d MiB", peak)
+			}
+			used := func() int {
+				return scrape(t, "http://"+r.at["http"]+"/metrics", `fingerpost_memory_used_bytes{protocol="`+c.account+`"}`)
+			}
+			end := time.Now().Add(time.Minute)
+			for residentKiB(t, r.cmd.Process.Pid) > 80<<10 || used() > 20<<20 { // the mesh retains 16 MiB
+				if time.Now().After(end) {
+					t.Fatalf("a minute after the load %d KiB are resident and %d bytes counted", residentKiB(t, r.cmd.Process.Pid), used())
+				}
+				time.Sleep(500 * time.Millisecond)
+			}
+		})
+	}
+}
+
+func startBoundedRouter(t *testing.T, program string) *boundedRouter {
+	dir := t.TempDir()
+	for file, text := range map[string]string{
+		"components.yaml": strings.NewReplacer("'", "`", "FRONTEND", "D4", "BACKEND", "D4").Replace(labObjects),
+		"router.yaml": "limits: {memory: 256MiB}\nevents: {window: 10s}\nhttp: {listen: '127.0.0.1:0'}\n" +
+			"listeners: [" + listener("rembus+ws", "") + "]\n" + brokerKeys("10s"),
+	} {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := &boundedRouter{t: t, at: map[string]string{}}
+	r.process = start(t, "router", program, "--config", filepath.Join(dir, "router.yaml"), "--relay-keys", filepath.Join(relayFiles(t), "keys.json"))
+	for r.at["genesis+http"] == "" {
+		scheme, at, _ := strings.Cut(strings.TrimPrefix(r.line(), "ready "), "://")
+		r.at[scheme] = at
+	}
+	return r
+}
+
+func (r *boundedRouter) peakMiB() int {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.cmd.Process.Pid))
+	_, rest, _ := strings.Cut(string(text), "VmHWM:")
+	var kib int
+	if _, bad := fmt.Sscan(rest, &kib); bad != nil {
+		r.t.Fatal(err, bad)
+	}
+	return kib >> 10
+}
+
+// flooder is one protocol's part of a flood.
+type flooder struct {
+	sender    func(i int) (send func(payload []byte) error)
+	roundTrip func()
+}
+
+func (r *boundedRouter) flood(f flooder) {
+	text := bytes.Repeat([]byte("x"), 900<<10)
+	var sends []func([]byte) error
+	for i := range floodSenders {
+		sends = append(sends, f.sender(i))
+	}
+	var senders sync.WaitGroup
+	var sent atomic.Int64
+	for i, send := range sends {
+		senders.Go(func() {
+			for n := i; send(text[:(256+n*97%645)<<10]) == nil; n++ {
+				sent.Add(1)
+			}
+		})
+	}
+	defer senders.Wait()
+	defer func() {
+		for _, stop := range r.stops {
+			stop()
+		}
+	}()
+	var slowest time.Duration
+	for end := time.Now().Add(floodTime); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		began := time.Now()
+		f.roundTrip()
+		slowest = max(slowest, time.Since(began))
+	}
+	r.t.Logf("%d messages were sent; the slowest round trip took %v", sent.Load(), slowest)
+}
+
+// floodSocket is a WebSocket that reads only when asked, and whose writes wait for the router.
+type floodSocket struct {
+	*websocket.Conn
+	t    *testing.T
+	text bool
+	over atomic.Bool
+}
+
+func (r *boundedRouter) dial(url string, text bool) *floodSocket {
+	c, err := websocket.Dial(r.t.Context(), url, websocket.DialOptions{Conn: websocket.Options{MaxMessage: 16 << 20}})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	s := &floodSocket{Conn: c, t: r.t, text: text}
+	r.stops = append(r.stops, func() {
+		s.over.Store(true)
+		go c.End(0, "") // each may wait two seconds for its writer
+	})
+	return s
+}
+
+func (s *floodSocket) send(parts ...[]byte) error {
+	s.Lock()
+	defer s.Unlock()
+	s.AppendWith(s.text, func(b []byte) []byte { return append(b, bytes.Join(parts, nil)...) })
+	for s.Flush(); !s.over.Load(); {
+		if s.Held() == 0 {
+			return nil
+		}
+		s.Unlock()
+		time.Sleep(5 * time.Millisecond)
+		s.Lock()
+	}
+	return context.Canceled
+}
+
+// ask sends a message, and reads until one comes that has want in it.
+func (s *floodSocket) ask(message, want string) {
+	s.send([]byte(message))
+	late := time.AfterFunc(patience, func() { s.Abort(context.DeadlineExceeded) })
+	defer late.Stop()
+	for {
+		m, _, err := s.Next()
+		if err != nil {
+			s.t.Fatalf("no %q came: %v", want, err)
+		}
+		if bytes.Contains(m.Data, []byte(want)) {
+			return
+		}
+	}
+}
+
+func (r *boundedRouter) events(types int) flooder {
+	join := func(name, typ string) *floodSocket {
+		s := r.dial(managerURL(r.at["http"]), true)
+		s.ask(fmt.Sprintf(`{"op":"hello","name":%q}`, name), "welcome")
+		s.ask(fmt.Sprintf(`{"op":"subscribe","type":%q,"direction":"request"}`, typ), "subscribed")
+		return s
+	}
+	for i := range floodReceivers {
+		join(fmt.Sprint("stalled", i), fmt.Sprint("T", i%types))
+	}
+	good := join("good", "Ping")
+	return flooder{
+		sender: func(i int) func([]byte) error {
+			s, head := join(fmt.Sprint("sender", i), "None"), fmt.Appendf(nil, `{"op":"event","id":"1","type":"T%d","data":"`, i%types)
+			return func(p []byte) error { return s.send(head, p, []byte(`"}`)) }
+		},
+		roundTrip: func() { good.ask(`{"op":"event","id":"1","type":"Ping","data":1}`, "Ping") },
+	}
+}
+
+func (r *boundedRouter) relay() flooder {
+	url := "ws://" + r.at["http"] + "/api/acme/relay/connect?token=" + relayToken(r.t, "full")
+	serve := func(topic string) *floodSocket {
+		s := r.dial(url, true)
+		s.ask(fmt.Sprintf(`[{"op":"serve","topic":%q}]`, topic), "serve:ok")
+		return s
+	}
+	for i := range floodReceivers {
+		serve(fmt.Sprint("t", i))
+	}
+	good := serve("ping")
+	return flooder{
+		sender: func(i int) func([]byte) error {
+			s, head := r.dial(url, true), fmt.Appendf(nil, `[{"op":"body","topic":"t%d","id":"1","data":"`, i%floodReceivers)
+			return func(p []byte) error { return s.send(head, p, []byte(`"}]`)) }
+		},
+		roundTrip: func() { good.ask(`[{"op":"body","topic":"ping","id":"1","data":1}]`, "body:ok") },
+	}
+}
+
+func (r *boundedRouter) mesh(topics int, flags byte) flooder {
+	url := "ws://" + r.at["rembus+ws"] + "/"
+	const idText = "an-id-00"
+	id, _ := mesh.MakeID([]byte(idText))
+	frame := func(f mesh.Frame, name, data string) string {
+		f.ID, f.HasID, f.Name, f.Data = id, f.Type != mesh.Publish || f.Flags != 0, []byte(name), []byte(data)
+		return string(mesh.AppendFrame(nil, &f))
+	}
+	subscribe := func(topic string) *floodSocket {
+		s := r.dial(url, false)
+		s.ask(frame(mesh.Frame{Type: mesh.Admin}, topic, "\xa1\x63cmd\x69subscribe"), idText)
+		s.ask(frame(mesh.Frame{Type: mesh.Admin}, "__config__", "\xa2\x63cmd\x68reactive\x66status\xf5"), idText)
+		return s
+	}
+	for i := range floodReceivers {
+		subscribe(fmt.Sprint("t", i%topics))
+	}
+	good, publisher := subscribe("ping"), r.dial(url, false)
+	return flooder{
+		sender: func(i int) func([]byte) error {
+			s := r.dial(url, false)
+			head := strings.TrimSuffix(frame(mesh.Frame{Type: mesh.Publish, Flags: flags}, fmt.Sprint("t", i%topics), "\x80"), "\x80")
+			return func(p []byte) error { // an array of one byte string
+				return s.send(binary.BigEndian.AppendUint32([]byte(head+"\x81\x5a"), uint32(len(p))), p)
+			}
+		},
+		roundTrip: func() {
+			publisher.ask(frame(mesh.Frame{Type: mesh.Publish, Flags: 0x10}, "ping", "\x80"), idText)
+			m, _, err := good.Next()
+			var f mesh.Frame
+			if err != nil || mesh.ParseFrame(m.Data, &f) != nil {
+				r.t.Fatalf("no publish came: %v", err)
+			}
+			good.send(mesh.AppendFrame(nil, &mesh.Frame{Type: mesh.Ack, ID: f.ID, HasID: true}))
+		},
+	}
+}
+
+func (r *boundedRouter) components() flooder {
+	frontend, backend := helloKits("D4", "D4", nil)
+	for range floodReceivers {
+		k := newKit(r.t, r.at["grpc"], frontend)
+		k.write(object{
+			"id": kitUUID(), "type": "io.kubefox.register", "category": "REQUEST", "ttl": int64(time.Second), "context": object{"platform": "lab"},
+			"source": k.id, "content_type": "application/json", "content": []byte(`{"type":"KubeFox"}`),
+		})
+		if _, err := k.read(); err != nil {
+			r.t.Fatal(err)
+		}
+		r.stops = append(r.stops, func() { k.stream.CloseSend() })
+	}
+	good := connectKit(r.t, r.at["grpc"], backend)
+	ctx, cancel := context.WithCancel(r.t.Context())
+	r.stops = append(r.stops, cancel)
+	post := func(p []byte) {
+		q, _ := http.NewRequestWithContext(ctx, "POST", "http://"+r.at["genesis+http"]+"/hello/x", bytes.NewReader(p))
+		if answer, err := http.DefaultClient.Do(q); err == nil {
+			answer.Body.Close()
+		}
+	}
+	return flooder{
+		sender: func(int) func([]byte) error {
+			return func(p []byte) error { // a request waits for its answer, so each sender makes five
+				var requests sync.WaitGroup
+				for range 5 {
+					requests.Go(func() { post(p) })
+				}
+				requests.Wait()
+				return ctx.Err()
+			}
+		},
+		roundTrip: func() {
+			of := object{"id": kitUUID(), "ttl": int64(patience), "context": object{"platform": "lab", "virtual_environment": "prod", "app_deployment": "main"}}
+			if got := body(good.call(of, "backend")); got != "Universe" {
+				r.t.Fatalf("the good component was answered %q", got)
+			}
+		},
+	}
+}
