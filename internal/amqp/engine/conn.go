@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -44,6 +45,7 @@ type Conn struct {
 
 	out      output
 	stalled  []*Link    // links that could not send for want of window or output room
+	spoiled  []*Link    // see Spoiled
 	dirty    []*Session // sessions with dispositions or flows to be written before output is taken
 	freeIn   []*InDelivery
 	resuming bool
@@ -401,6 +403,9 @@ func (c *Conn) Terminate(err error) {
 // Done tells whether no more input will be looked at: the owner may close the transport.
 func (c *Conn) Done() bool { return c.phase == phaseClosed }
 
+// Heard restarts the idle time-out. It is for an owner that has stopped reading, and so cannot hear the peer.
+func (c *Conn) Heard() { c.heard = true }
+
 // Tick looks after the idle timeouts (AMQP 1.0 part 2, 2.4.5). It returns how long to wait before the next call; an error
 // means that the peer has been silent for too long.
 func (c *Conn) Tick(now time.Time) (time.Duration, error) {
@@ -414,9 +419,9 @@ func (c *Conn) Tick(now time.Time) (time.Duration, error) {
 	if c.cfg.IdleTimeout > 0 {
 		limit := 2 * c.cfg.IdleTimeout
 		if now.Sub(c.lastHeard) >= limit {
-			return 0, c.fail(connErr(wire.CondResourceLimitExceeded, "no frame for %v", limit))
+			return 0, c.fail(&ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: fmt.Sprintf("no frame for %v", limit), Silent: true})
 		}
-		next = c.cfg.IdleTimeout / 2
+		next = c.cfg.IdleTimeout / 4
 	}
 	if c.phase == phaseOpened && c.remote.IdleTimeout > 0 {
 		every := max(time.Duration(c.remote.IdleTimeout)*time.Millisecond/4, time.Millisecond)

@@ -15,6 +15,7 @@ type ConnectionError struct {
 	Condition wire.Symbol
 	Text      string
 	Remote    bool
+	Silent    bool // the peer sent nothing for twice the idle time-out
 }
 
 // SessionError ends a session; the connection lives on.
@@ -57,6 +58,22 @@ var ErrNoMechanism = errors.New("the peer offers no SASL mechanism that can be u
 
 // ErrAuthentication tells either side that SASL ended without success.
 var ErrAuthentication = errors.New("authentication failed")
+
+// LoginError tells a client that the server refused its login. It wraps ErrAuthentication.
+type LoginError struct {
+	Mechanism wire.Symbol
+	Code      uint8 // of the SASL outcome (AMQP 1.0 part 5, 5.3.3.6)
+}
+
+func (e *LoginError) Error() string {
+	reason := "an error of the peer's own"
+	if e.Code == saslAuth {
+		reason = "the credentials were refused"
+	}
+	return fmt.Sprintf("%v: SASL %s outcome %d: %s", ErrAuthentication, e.Mechanism, e.Code, reason)
+}
+
+func (e *LoginError) Unwrap() error { return ErrAuthentication }
 
 // ErrProtocolHeader tells that the peer does not speak AMQP 1.0.
 var ErrProtocolHeader = errors.New("the peer does not speak AMQP 1.0")

@@ -47,6 +47,9 @@ type Link struct {
 	isDry     bool // sender: what follows of out has not come yet
 	abortDue  bool // sender: the peer is to be told that what had begun is taken back, and takes no transfer now
 
+	neverAborts bool // sender: see NeverAbort
+	spoiled     bool // sender: it ends in a partial delivery, and can only be detached
+
 	granted uint32 // receiver: the delivery-count up to which credit was ever given; a sender may not have heard of less
 	remote  uint32 // the peer's handle
 

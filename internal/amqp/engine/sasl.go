@@ -147,7 +147,7 @@ func (c *Conn) handleSASLClient(code uint64, body []byte) error {
 			return decodeErr("sasl-outcome", err)
 		}
 		if o.Code != saslOK {
-			return ErrAuthentication
+			return &LoginError{Mechanism: c.mech, Code: o.Code}
 		}
 		if f, ok := c.cfg.SASL.(SASLFinisher); ok {
 			if err := f.Finish(o.AdditionalData); err != nil {

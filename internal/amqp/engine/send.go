@@ -14,12 +14,6 @@ type OutDelivery struct {
 	settled bool
 }
 
-// outRun is what is left to encode of Link.out: most messages go in one frame.
-type outRun struct {
-	parts [2][]byte
-	rest  Source // what follows them; nil where they are all
-}
-
 // Link is the link that the delivery is on; nil before Send and when it is over.
 func (d *OutDelivery) Link() *Link { return d.link }
 
@@ -35,7 +29,7 @@ const (
 
 // CanSend tells whether Send would be refused.
 func (l *Link) CanSend() bool {
-	return l.credit > 0 && l.out == nil && !l.isStalled && l.answered && !l.gone
+	return l.credit > 0 && l.out == nil && !l.isStalled && l.answered && !l.gone && !l.spoiled
 }
 
 // Fits tells whether a message of n bytes is sent in one frame, so that Send never answers Partial for it.
@@ -84,7 +78,7 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 		Handle: l.handle, DeliveryID: id, HasDeliveryID: true, Tag: c.tag[:], HasTag: true,
 		MessageFormat: format, HasMessageFormat: true, Settled: settled, HasSettled: settled,
 	}
-	l.beginOut(d, outRun{[2][]byte{head, body}, rest})
+	l.beginOut(d, outRun{parts: [2][]byte{head, body}, rest: rest})
 	if l.pushFrames(d, true) {
 		l.endOut()
 		return Complete
@@ -107,48 +101,6 @@ func (l *Link) endOut() {
 
 // frameOverhead is what a transfer frame needs beyond its payload at most: header, and a transfer of our making.
 const frameOverhead = 64
-
-// pushFrames encodes as much of a delivery as window and room allow; true when it is whole. For the first frame
-// c.sendFrame is filled in already.
-func (l *Link) pushFrames(d *OutDelivery, first bool) bool {
-	if l.run.left.rest != nil {
-		return l.pushStream(d, first)
-	}
-	s, c, r := l.s, l.s.c, &l.run.left
-	room := c.frameRoom()
-	for s.remoteWindow > 0 && c.out.pending() < c.cfg.OutLimit {
-		if !first {
-			c.sendFrame = wire.Transfer{Handle: l.handle}
-		}
-		first = false
-		left := len(r.parts[0]) + len(r.parts[1])
-		c.sendFrame.More = left > room
-		s.remoteWindow--
-		s.nextOut++
-		start := len(c.out.buf)
-		buf := wire.AppendTransferHeader(c.out.buf, s.local, &c.sendFrame)
-		buf = r.take(buf, room)
-		c.out.buf = wire.EndFrame(buf, start)
-		if left <= room {
-			if d.settled {
-				d.link = nil
-			}
-			return true
-		}
-	}
-	return false
-}
-
-// take moves up to n bytes of what is left to dst.
-func (r *outRun) take(dst []byte, n int) []byte {
-	for i, p := range r.parts {
-		k := min(len(p), n)
-		dst = append(dst, p[:k]...)
-		r.parts[i] = p[k:]
-		n -= k
-	}
-	return dst
-}
 
 // stall notes that the link waits for window or room.
 func (l *Link) stall() {
@@ -202,6 +154,11 @@ func (l *Link) forgetOut(d *OutDelivery) {
 // sendAbort tells the peer that what has begun to arrive is taken back: at once, or when it takes a transfer again.
 func (l *Link) sendAbort() {
 	l.isDry = false
+	if l.neverAborts {
+		l.spoiled = true
+		l.s.c.spoiled = append(l.s.c.spoiled, l)
+		return
+	}
 	if l.s.remoteWindow == 0 {
 		l.abortDue = true
 		l.stall()

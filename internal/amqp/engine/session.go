@@ -23,7 +23,7 @@ type Session struct {
 	nextIn         uint32
 	window         uint32 // transfers that the peer may be told to send from now on; at most cfg.Window
 	told           uint32 // the transfer id that the peer was last told to stop before
-	most           uint32 // the highest one it was ever told: it may not have heard of less
+	most           uint32 // the transfer id that is a violation; a peer may miss or miscompute a narrower window
 	expectDelivery uint32
 	hasDelivery    bool
 	unsettledIn    window[InDelivery]
@@ -312,9 +312,7 @@ func (s *Session) opens() bool {
 // sendFlow writes the session's state, and that of a link where one is given (2.7.4).
 func (s *Session) sendFlow(l *Link, echo bool) {
 	s.told = s.nextIn + s.window
-	if int32(s.told-s.most) > 0 {
-		s.most = s.told
-	}
+	s.most = s.nextIn + s.c.cfg.Window
 	f := &s.c.flow
 	*f = wire.Flow{
 		NextIncomingID: s.nextIn, HasNextIncomingID: s.hasRemote,

@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/fingerpost/fingerpost/internal/amqp/wire"
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
 
 // Source gives what follows of a message that is sent while it is still coming in. It is asked under the owner's lock.
 type Source interface {
@@ -24,15 +28,26 @@ func (l *Link) Continue(d *OutDelivery) {
 	}
 }
 
-// pushStream is pushFrames for a delivery with more to come. Where the rest has not come yet, the link is dry.
-func (l *Link) pushStream(d *OutDelivery, first bool) (whole bool) {
+// outRun is what is left to encode of Link.out: most messages go in one frame.
+type outRun struct {
+	parts [2][]byte
+	rest  Source // what follows them; nil where they are all
+
+	// Some receivers take an aborted delivery for a whole one. So that its bytes never form a valid
+	// message, a frame that would end with a section leaves its last byte to the next frame.
+	sections wire.SectionTracker
+	withheld [1]byte
+	held     int // bytes in withheld
+}
+
+// pushFrames encodes as much of a delivery as window and room allow; true when it is whole. For the first frame
+// c.sendFrame is filled in already. Where the rest of a stream has not come yet, the link is dry.
+func (l *Link) pushFrames(d *OutDelivery, first bool) (whole bool) {
 	s, c, r := l.s, l.s.c, &l.run.left
-	room := c.frameRoom()
 	l.isDry = false
 	for s.remoteWindow > 0 && c.out.pending() < c.cfg.OutLimit {
-		head := min(len(r.parts[0]), room)
-		n, more := r.rest.Ready(room - head)
-		if more && n == 0 && head == 0 {
+		fromParts, fromRest, more := r.next(c.frameRoom() - r.held)
+		if more && fromParts+fromRest == 0 {
 			l.isDry = true
 			return false
 		}
@@ -40,16 +55,13 @@ func (l *Link) pushStream(d *OutDelivery, first bool) (whole bool) {
 			c.sendFrame = wire.Transfer{Handle: l.handle}
 		}
 		first = false
-		c.sendFrame.More = more || head < len(r.parts[0])
+		c.sendFrame.More = more
 		s.remoteWindow--
 		s.nextOut++
 		start := len(c.out.buf)
 		buf := wire.AppendTransferHeader(c.out.buf, s.local, &c.sendFrame)
-		buf = append(buf, r.parts[0][:head]...)
-		r.parts[0] = r.parts[0][head:]
-		buf = r.rest.Append(buf, n)
-		c.out.buf = wire.EndFrame(buf, start)
-		if !c.sendFrame.More {
+		c.out.buf = wire.EndFrame(r.appendPayload(buf, fromParts, fromRest, more), start)
+		if !more {
 			if d.settled {
 				d.link = nil
 			}
@@ -58,3 +70,51 @@ func (l *Link) pushStream(d *OutDelivery, first bool) (whole bool) {
 	}
 	return false
 }
+
+// next returns how many bytes go into a frame that takes n, and whether the message continues.
+func (r *outRun) next(n int) (fromParts, fromRest int, more bool) {
+	left := len(r.parts[0]) + len(r.parts[1])
+	if left > n || r.rest == nil {
+		return min(left, n), 0, left > n
+	}
+	fromRest, more = r.rest.Ready(n - left)
+	return left, fromRest, more
+}
+
+// appendPayload moves the bytes that next counted to dst.
+func (r *outRun) appendPayload(dst []byte, fromParts, fromRest int, more bool) []byte {
+	dst = append(dst, r.withheld[:r.held]...)
+	r.held = 0
+	start := len(dst)
+	for i, p := range r.parts {
+		k := min(len(p), fromParts)
+		dst = append(dst, p[:k]...)
+		r.parts[i], fromParts = p[k:], fromParts-k
+	}
+	if r.rest != nil {
+		dst = r.rest.Append(dst, fromRest)
+	}
+	if r.sections.Advance(dst[start:]); more && r.sections.AtBoundary() {
+		last := len(dst) - 1
+		r.withheld[0], r.held = dst[last], 1
+		return dst[:last]
+	}
+	return dst
+}
+
+// NeverAbort is for a sending link whose receiver may ignore the aborted flag. Where a delivery
+// that has begun is taken back, the link sends nothing more and is listed by Conn.Spoiled, for the
+// owner to detach it.
+func (l *Link) NeverAbort() { l.neverAborts = true }
+
+// Spoiled returns the links that are still attached and end in a partial delivery: see NeverAbort.
+// The slice is valid until the next call.
+func (c *Conn) Spoiled() []*Link {
+	if len(c.spoiled) > 0 {
+		c.spoiled = slices.DeleteFunc(c.spoiled, (*Link).Gone)
+	}
+	return c.spoiled
+}
+
+// HasUnsettled reports whether any delivery on the link awaits its outcome.
+func (l *Link) HasUnsettled() bool { return l.unsettled.n > 0 }

@@ -220,3 +220,26 @@ func TestLinksTakeTurnsAtANarrowWindow(t *testing.T) {
 		t.Errorf("%d messages came, and the short one not first", len(p.server.got))
 	}
 }
+
+func TestWhatWasSentOfAStreamIsNeverAValidMessage(t *testing.T) {
+	p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 512})
+	l := p.sender(t, 100)
+	section := "\x00\x53\x75\xa0\x03abc"
+	x := &trickle{b: []byte(strings.Repeat(section, 5)), come: 1}
+	var d engine.OutDelivery
+	l.SendStream(&d, true, 0, nil, x)
+	for ; x.come < len(x.b); x.come++ {
+		l.Continue(&d)
+		p.mustRun(t)
+		for _, got := range p.server.partial {
+			if len(got)%len(section) == 0 || len(got) < x.come-1 {
+				t.Fatalf("of %d bytes, %d were sent", x.come, len(got))
+			}
+		}
+	}
+	l.Continue(&d)
+	p.mustRun(t)
+	if len(p.server.got) != 1 || !bytes.Equal(p.server.got[0], x.b) {
+		t.Errorf("got %q", p.server.got)
+	}
+}
