@@ -15,6 +15,11 @@ func (c *conn) mayUse(l *inlink, d *delivery, p *plan) bool {
 	if l.isNeighbour() && !c.mayPass(l, p.askedFor(l, d)) {
 		return false
 	}
+	if d.had().byTarget && c.isClient && p.onward {
+		if to, ok := d.To(); ok && !allowsNameIn(c.account.Send, string(to)) { // the next node may go by it
+			return false
+		}
+	}
 	if p.allowed.Load() == c.account {
 		return true
 	}
@@ -62,7 +67,7 @@ func (p *plan) askedFor(l *inlink, d *delivery) string {
 	if as := d.had().as; as != "" {
 		return as
 	}
-	if to, ok := d.To(); ok {
+	if to, ok := d.routedTo(); ok {
 		return string(to)
 	}
 	return l.target

@@ -94,6 +94,7 @@ type inlink struct {
 	door      bool   // target $management
 	replies   bool   // attached by us at another node, for what comes back from there
 	limited   bool   // nothing matches the target: one message at a time
+	waitedOut bool   // while limited: one message has waited in vain for a receiver that left, so no other does
 	watched   bool   // it is on Node.limited
 	thirsty   bool   // on conn.thirsty
 	inlet     bool   // what an Inlet sends by: no link, and no credit
@@ -279,9 +280,7 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 	if l.replies && !c.takeReply(d) {
 		return
 	}
-	if d.passed(c.n.id) {
-		c.n.count.loops.Add(1)
-		c.refuse(d, condLoop, "the message has been at this node before")
+	if d.marked && !c.checkReturn(l, d) {
 		return
 	}
 	if d.lives(); d.until != 0 && d.until <= d.born {
@@ -342,13 +341,15 @@ func (c *conn) forward(l *inlink, d *delivery) {
 		return
 	}
 	if l.hasTarget && !d.Settled && !c.n.isDead(l.addressOf(d)) {
-		l.wait(d)
+		if l.wait(d); !l.mayWait(d) {
+			c.n.poke()
+		}
 		return
 	}
 	if l.hasTarget {
 		l.limit()
 	}
-	c.refuseUnrouted(l, d, p)
+	c.endUnrouted(l, d, p)
 }
 
 // toTopic tells whether a message goes to a topic: that nobody subscribes to one is no fault of whoever publishes.
@@ -363,6 +364,8 @@ func (l *inlink) counts(p *plan) bool { return p.found && !(p.tapsOnly && l.hasT
 // send does what a plan that was found says, by way of b; true where the message got copies. Called under the lock.
 func (c *conn) send(l *inlink, d *delivery, p *plan, b *batch) bool {
 	switch {
+	case d.had().returned && d.wasRouted(c.n.id, p.address):
+		c.refuseLoop(d, "this node has routed the message by this address before")
 	case d.stream != nil && p.foreign:
 		c.use(p)
 		c.refuse(d, wire.CondMessageSizeExceeded, "a hop of this address takes no message of more than 1 MiB")
@@ -388,7 +391,9 @@ func (c *conn) send(l *inlink, d *delivery, p *plan, b *batch) bool {
 		} else {
 			l.found()
 		}
-		l.last = p
+		if l.counts(p) {
+			l.last = p
+		}
 		if b == &c.batch && !c.handing.Load() {
 			c.handing.Store(true)
 		}
@@ -422,13 +427,6 @@ func (c *conn) tapped(l *inlink, d *delivery, p *plan) {
 func (c *conn) expired(d *delivery) {
 	c.n.count.expired.Add(1)
 	d.answer(expiredOutcome())
-}
-
-// refuseUnrouted rejects a message whose address matches nothing, and tallies the address.
-func (c *conn) refuseUnrouted(l *inlink, d *delivery, p *plan) {
-	c.use(p)
-	c.n.notFound(l, d, p)
-	c.refuse(d, wire.CondNotFound, l.noRoute(d, p))
 }
 
 // refuse rejects a message with a named reason; a pre-settled one is dropped and counted.

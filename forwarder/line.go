@@ -380,7 +380,7 @@ func (ln *line) offer(cp *Copy) bool {
 	m := &cp.in.Message
 	head, body := []byte(nil), m.Payload
 	if id, ok := ln.router(); ok {
-		if m.passed(id) {
+		if m.marked && ln.wouldCircle(m) {
 			ln.over(cp, rejected(condLoop, "the message has been at the next node before"))
 			return true
 		}

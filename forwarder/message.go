@@ -49,8 +49,13 @@ type more struct {
 	stamp  stamp  // by which nodes know it again; zero: it has none yet
 	way    way    // by which it came, of a message that may come by another; zero: none
 
-	told    func(Outcome) // of the node's own messages: gets the outcome, under the lock of conn; nil where nobody asks
-	waiting int64         // Unix nanoseconds: on the link's waiting list until then
+	routed   string // the address that this node has routed it by
+	returned bool   // it has been at this node before
+	byTarget bool   // it has returned, and the link's target outranks its own address
+
+	told     func(Outcome) // of the node's own messages: gets the outcome, under the lock of conn; nil where nobody asks
+	orphaned bool          // it was queued for a receiver that left
+	waiting  int64         // Unix nanoseconds: on the link's waiting list until then
 }
 
 var noMore more // never written

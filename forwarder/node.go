@@ -41,6 +41,7 @@ type Options struct {
 	HardQueue       int           // messages in a hop's line beyond which what does not count is dropped; 0 is 5000
 	HardQueueBytes  int           // the same in bytes; 0 is 64 MiB
 	DeliveryTimeout time.Duration // for copies not yet sent; 0 is 30 s
+	RouteWait       time.Duration // how long a message on a link with a target waits for a route; 0 is DeliveryTimeout, negative not at all
 	FanOutTimeout   time.Duration // for a copy with its receiver, where it is not the only one; 0 is 5 minutes
 	StalledAfter    time.Duration // a copy of a large message is ended when its receiver takes nothing of it for so long; 0 is 5 s
 	ReturnEvery     time.Duration // how often a hop that another place stands in for is looked for in its own; 0 is 15 s
@@ -80,6 +81,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.DeliveryTimeout == 0 {
 		o.DeliveryTimeout = 30 * time.Second
+	}
+	if o.RouteWait == 0 {
+		o.RouteWait = o.DeliveryTimeout
 	}
 	if o.StalledAfter == 0 {
 		o.StalledAfter = 5 * time.Second

@@ -164,7 +164,7 @@ func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
 			l.sweepPlans(s)
 		}
 	}
-	to, hasTo := m.To()
+	to, hasTo := m.routedTo()
 	if as := m.had().as; as != "" {
 		to, hasTo = []byte(as), true
 	}

@@ -152,11 +152,12 @@ func (l *inlink) withRoom(free, have int) int {
 
 // ofTarget is the plan of the link's target, as the table is; nil where nothing matches it. Called under the lock.
 func (l *inlink) ofTarget() *plan {
-	l.last = nil
-	if p := l.c.n.route(l, &Message{}, new([]routetable.Group)); p.found {
-		l.last = p
+	p := l.c.n.route(l, &Message{}, new([]routetable.Group))
+	if !l.counts(p) {
+		return nil // l.last still says who served the link
 	}
-	return l.last
+	l.last = p
+	return p
 }
 
 // wantsRoom has the link looked at when the line has room again. Called without the line's lock.

@@ -93,7 +93,7 @@ func masked(address string) string {
 }
 
 func (l *inlink) wholeAddress(d *delivery) []byte {
-	if to, ok := d.To(); ok {
+	if to, ok := d.routedTo(); ok {
 		return to
 	}
 	return []byte(l.target)

@@ -1,24 +1,8 @@
 package forwarder
 
 import (
-	"bytes"
-
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
-
-// The loop guard: a message annotation with the ids of the nodes that a message has passed, toward dialled and mesh hops only.
-const viaKey = "x-opt-via"
-
-// passed tells whether the message has been at a node.
-func (m *Message) passed(node string) bool {
-	s := m.scan.MessageAnnotations
-	if node == "" || s.End == s.Start {
-		return false
-	}
-	raw, ok, err := wire.LookupAnnotation(s.Of(m.Payload), viaKey)
-	// Ids are of fixed length and unguessable: one that is in the list's bytes is in the list.
-	return err == nil && ok && bytes.Contains(raw, []byte(node))
-}
 
 // scanOpaque finds in a message of another format than AMQP's what another node has put in front of it: annotations with x-opt-via. Nothing else
 // of it is looked at or changed, and it has no address of its own.
@@ -45,6 +29,7 @@ func (d *delivery) makeHead(node string) {
 		d.has().stamp = d.conn.n.newStamp()
 	}
 	x := d.has()
+	x.routed = d.plan.address
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node)
 }
 
@@ -54,11 +39,9 @@ func (m *Message) appendAnnotations(dst []byte, node string) []byte {
 	dst = m.appendToward(dst)
 	var ids wire.List
 	section := s.MessageAnnotations.Of(m.Payload)
-	if len(section) > 0 {
-		if raw, ok, err := wire.LookupAnnotation(section, viaKey); err == nil && ok {
-			if v, _, err := wire.ParseValue(raw, nil); err == nil {
-				ids, _ = v.(wire.List)
-			}
+	if raw := m.annotation(viaKey); raw != nil {
+		if v, _, err := wire.ParseValue(raw, nil); err == nil {
+			ids, _ = v.(wire.List)
 		}
 	}
 	raw, err := wire.AppendValue(nil, append(ids, node))
@@ -68,6 +51,7 @@ func (m *Message) appendAnnotations(dst []byte, node string) []byte {
 	if x := m.had(); x.stamp != (stamp{}) {
 		section = appendWith(nil, section, wire.CodeMessageAnnotations, stampKey, x.stamp.encoded())
 	}
+	section = appendWith(nil, section, wire.CodeMessageAnnotations, passesKey, m.passesWith(node, m.had().routed))
 	return appendWith(dst, section, wire.CodeMessageAnnotations, viaKey, raw)
 }
 
@@ -109,8 +93,10 @@ func (m *Message) appendPlain(dst []byte) []byte {
 	}
 	dst = appendWith(dst, s.DeliveryAnnotations.Of(m.Payload), wire.CodeDeliveryAnnotations, towardKey, nil)
 	annotations := s.MessageAnnotations.Of(m.Payload)
-	if hasAnnotation(annotations, stampKey) {
-		annotations = appendWith(nil, annotations, wire.CodeMessageAnnotations, stampKey, nil)
+	for _, key := range []string{stampKey, passesKey} {
+		if hasAnnotation(annotations, key) {
+			annotations = appendWith(nil, annotations, wire.CodeMessageAnnotations, key, nil)
+		}
 	}
 	return appendWith(dst, annotations, wire.CodeMessageAnnotations, viaKey, nil)
 }

@@ -3,16 +3,19 @@ package forwarder
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A link whose target matches no row has one credit. Its message waits for a row until the delivery timeout, then it is rejected. The
-// same holds for what is in flight when the rows of a target vanish (DESIGN §4).
+// A link whose target matches no route has one credit. Its message waits for a route for
+// Options.RouteWait, and so does what is in flight when the routes of a target vanish. Then it is
+// rejected, unless the route was that of a receiver that has left: a sender may try that again, so
+// the message is released.
 
 // wait puts a message on the link's waiting list. Called under the connection's lock.
 func (l *inlink) wait(d *delivery) {
 	d.keep()
-	until := now() + int64(l.c.n.options.DeliveryTimeout)
+	until := now() + int64(l.c.n.options.RouteWait)
 	if d.until != 0 {
 		until = min(until, d.until)
 	}
@@ -25,12 +28,56 @@ func (l *inlink) wait(d *delivery) {
 // connection's lock.
 func (l *inlink) waitInTurn(d *delivery) {
 	l.wait(d)
+	d.more.orphaned = true
 	i := len(l.waiting) - 1
 	for ; i > 0 && l.waiting[i-1].seq > d.seq; i-- {
 		l.waiting[i] = l.waiting[i-1]
 	}
 	l.waiting[i] = d
 	l.c.n.poke()
+}
+
+// isOrphaned reports whether a message lacks a route because a receiver has left: one that the
+// message was queued for, or one that served its address on this link.
+func (l *inlink) isOrphaned(d *delivery) bool {
+	if d.had().orphaned {
+		return true
+	}
+	p := l.last
+	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.c.n.isDead(l.addressOf(d)) {
+		return false
+	}
+	to, _ := d.routedTo()
+	return p.address == l.target || p.name == string(to)
+}
+
+// hasLostReceiver reports whether a receiver that counts in the plan has detached.
+func (p *plan) hasLostReceiver() bool {
+	for i := range p.groups {
+		for j := range p.groups[i].targets {
+			if t := &p.groups[i].targets[j]; !t.optional && t.line != nil && t.line.dialled == nil && t.line.gone.Load() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayWait reports whether an unrouted message waits for a route.
+func (l *inlink) mayWait(d *delivery) bool {
+	return l.c.n.options.RouteWait > 0 && !(l.waitedOut && l.isOrphaned(d))
+}
+
+// endUnrouted gives a message that found no route its outcome. Called under the lock.
+func (c *conn) endUnrouted(l *inlink, d *delivery, p *plan) {
+	c.use(p)
+	c.n.notFound(l, d, p)
+	if d.Settled || !l.isOrphaned(d) {
+		c.refuse(d, wire.CondNotFound, l.noRoute(d, p))
+		return
+	}
+	l.waitedOut = true
+	d.answer(Outcome{Kind: wire.Released})
 }
 
 // limit takes the link down to one message at a time.
@@ -42,12 +89,12 @@ func (l *inlink) limit() {
 // found: a message of the link was routed, so it has its full credit.
 func (l *inlink) found() {
 	if l.limited {
-		l.limited = false
+		l.limited, l.waitedOut = false, false
 		l.look()
 	}
 }
 
-// recheck looks at the waiting messages again: those that match a row now go on, those that waited too long are rejected. While
+// recheck looks at the waiting messages again: those that match a row now go on, those that waited too long are ended. While
 // it has messages that are not with their outlets yet, what comes in waits behind them, so that order is kept. A link that waits for
 // nothing any more is not watched any more. Called by the node's loop without a lock.
 func (l *inlink) recheck(at int64) {
@@ -89,7 +136,7 @@ func (l *inlink) replay(b *batch, at int64) (sent bool) {
 			c.refuseUnauthorized(d)
 			continue
 		}
-		if !l.counts(p) && d.had().waiting > at {
+		if !l.counts(p) && d.had().waiting > at && l.mayWait(d) {
 			break
 		}
 		l.take()
@@ -99,8 +146,8 @@ func (l *inlink) replay(b *batch, at int64) (sent bool) {
 				c.n.notFound(l, d, p) // that is why it grew too old
 			}
 			c.expired(d)
-		case !p.found:
-			c.refuseUnrouted(l, d, p)
+		case !p.found, !l.counts(p) && !d.Settled && l.isOrphaned(d):
+			c.endUnrouted(l, d, p)
 		case c.send(l, d, p, b):
 			sent = true
 		}
@@ -108,6 +155,7 @@ func (l *inlink) replay(b *batch, at int64) (sent bool) {
 	l.expireWaiting(at)
 	if len(l.waiting) == 0 && l.limited && l.matches() {
 		l.found()
+		l.ofTarget() // who serves the link now
 	}
 	return sent
 }

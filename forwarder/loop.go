@@ -1,0 +1,130 @@
+package forwarder
+
+import (
+	"bytes"
+	"encoding/hex"
+	"hash/fnv"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message may return to a router under another address, for example after waiting in a broker's
+// queue. It is in a loop if the router has routed it by the same address before, or if it keeps
+// returning under new ones. Two message annotations, added toward dialled hops, record its way.
+const (
+	// viaKey holds a list of node ids, one for each pass.
+	viaKey = "x-opt-via"
+
+	// passesKey holds a string with 16 hexadecimal digits for each pass: a hash of node id and
+	// address. It is a string because some other types break RabbitMQ's AMQP 0-9-1 consumers.
+	passesKey = "x-opt-fingerpost-passes"
+
+	// maxPasses is how often one router forwards a message.
+	maxPasses = 4
+)
+
+// annotation returns the encoded value of a message annotation, or nil.
+func (m *Message) annotation(key string) []byte {
+	section := m.scan.MessageAnnotations.Of(m.Payload)
+	if len(section) == 0 {
+		return nil
+	}
+	raw, ok, err := wire.LookupAnnotation(section, key)
+	if !ok || err != nil {
+		return nil
+	}
+	return raw
+}
+
+// passMark returns the entry of passesKey for a node that routes a message by an address.
+func passMark(node, address string) []byte {
+	h := fnv.New64a()
+	h.Write([]byte(node))
+	h.Write([]byte(address))
+	return hex.AppendEncode(nil, h.Sum(nil))
+}
+
+// wasRouted reports whether a node has routed the message by an address before.
+func (m *Message) wasRouted(node, address string) bool {
+	return bytes.Contains(m.annotation(passesKey), passMark(node, address))
+}
+
+// passesWith returns the encoded value of passesKey with one more pass.
+func (m *Message) passesWith(node, address string) []byte {
+	before, _ := textOf(m.annotation(passesKey))
+	raw, err := wire.AppendValue(nil, string(before)+string(passMark(node, address)))
+	if err != nil {
+		return nil // the sender wrote something that is no text: the passes are still counted
+	}
+	return raw
+}
+
+// passedInMesh reports whether a message has been at a node since it entered the mesh. Mesh
+// neighbours keep a message's name, so for them any return is a loop.
+func (m *Message) passedInMesh(node string) bool {
+	via := m.annotation(viaKey)
+	if s := m.had().stamp; s != (stamp{}) {
+		via = via[max(bytes.LastIndex(via, hex.AppendEncode(nil, s[:8])), 0):]
+	}
+	return node != "" && bytes.Contains(via, []byte(node))
+}
+
+// wouldCircle reports whether the queue leads to a mesh neighbour that has had the message.
+func (ln *line) wouldCircle(m *Message) bool {
+	p := ln.dialled
+	if p == nil || p.neighbour == nil {
+		return false
+	}
+	s := m.had().stamp
+	return !s.isOf(ln.n.id) && m.passedInMesh(p.nodeID)
+}
+
+// checkReturn notes whether a message has been here before, and rejects it if that was too often.
+// It reports whether the message goes on. Called under the lock.
+func (c *conn) checkReturn(l *inlink, d *delivery) bool {
+	// Ids have a fixed length and are random, so one that is in the list's bytes is in the list.
+	passes := bytes.Count(d.annotation(viaKey), []byte(c.n.id))
+	if passes == 0 {
+		return true
+	}
+	if l.isNeighbour() {
+		d.readStamp()
+	}
+	if passes >= maxPasses || l.isNeighbour() && d.passedInMesh(c.n.id) {
+		c.refuseLoop(d, "the message keeps returning to this node")
+		return false
+	}
+	x := d.has()
+	x.returned, x.byTarget = true, c.targetWins(l, d)
+	return true
+}
+
+// targetWins reports whether a returning message is routed by its link's target, as its own address
+// is usually the one that it left by. If the target has no route, a new address of its own is used.
+// An old one is used only between routers, to reject the loop at once; a message from a queue waits
+// for the target's route instead.
+func (c *conn) targetWins(l *inlink, d *delivery) bool {
+	if !l.hasTarget || l.door || l.isNeighbour() {
+		return false
+	}
+	if l.matches() {
+		return true
+	}
+	p := c.n.route(l, &d.Message, new([]routetable.Group))
+	return !p.found || c.peerID == "" && d.wasRouted(c.n.id, p.address)
+}
+
+// refuseLoop rejects a message that is in a loop.
+func (c *conn) refuseLoop(d *delivery, text string) {
+	c.n.count.loops.Add(1)
+	c.refuse(d, condLoop, text)
+}
+
+// routedTo returns the message's own address, unless its link's target outranks that.
+func (m *Message) routedTo() (to []byte, ok bool) {
+	if m.had().byTarget {
+		return nil, false
+	}
+	return m.To()
+}
