@@ -8,6 +8,7 @@ listeners:                          # default: amqp://127.0.0.1:5672
     allowInsecurePlain: false       # PLAIN without TLS beyond loopback
     direct: false                   # an address that matches no row and is an amqp URL is dialled
     shared: false                   # receivers share a plain name, each message going to one of them, where they do not ask for copies (capability topic, distribution mode copy)
+    streaming: true                 # false: receivers get a message of more than 1 MiB only when all of it has arrived; it waits in the spool
   # - {url: "amqps://0.0.0.0:5671", tls: {cert: tls.crt, key: tls.key, clientCA: ca.crt}, sasl: [EXTERNAL, SCRAM-SHA-256, PLAIN]}
   # - {url: "ws://127.0.0.1:5673"}  # AMQP over WebSocket; wss with tls
   # - {url: "rembus+ws://127.0.0.1:8338"}   # Rembus over WebSocket; rembus+wss with tls; rembus+tcp, rembus+tls
@@ -100,6 +101,10 @@ hops:                               # how peers are dialled that rows name; the 
     key: ""
     sasl: []                        # the mechanisms to use; default: the best that the peer has
     failover: ["amqps://b2.example"]   # dialled in this order while the peer is away
+    virtualHost: ""                 # the hostname of the open frame, verbatim (RabbitMQ: "vhost:NAME"); default: the host of url
+    serverName: ""                  # the name that TLS asks for and checks in the certificate; default: the host dialled
+    idleTimeout: 60s                # the peer is asked for heartbeats at this interval, and counts as away after twice as long a silence
+    streaming: true                 # false: a message of more than 1 MiB is sent only when all of it has arrived; it waits in the spool
     insecureSkipVerify: false       # takes any certificate
     allowInsecurePlain: false       # PLAIN without TLS beyond loopback
 tableCredentials: false             # users and passwords in the addresses of rows are used
@@ -119,4 +124,5 @@ limits:
   connectionsPerHost: 0             # of one address; 0: no limit of its own
   sessions: 1024                    # of a connection
   links: 65536                      # of a connection
-  deliveryTimeout: 30s              # for a message that cannot be sent on, or that has no route yet
+  deliveryTimeout: 30s              # for a message that cannot be sent on
+  routeWait: 30s                    # for a message that has no route, on a link with a target; default: deliveryTimeout; 0s: no wait

@@ -27,10 +27,7 @@ func (a *alarms) set(ln *line, at int64) {
 	first := a.list[0] == ln
 	a.mu.Unlock()
 	if first {
-		select {
-		case a.sooner <- struct{}{}:
-		default:
-		}
+		signal(a.sooner)
 	}
 }
 

@@ -23,6 +23,7 @@ func (ln *line) check(at int64) {
 		})
 	}
 	over = ln.checkLater(at, over)
+	over = ln.checkSuspects(at, over)
 	over = ln.checkStuck(at, over)
 	over = ln.checkLeft(over)
 	over = ln.yield(over)
@@ -40,7 +41,7 @@ func (ln *line) check(at int64) {
 	ln.n.settle(over)
 	setAside(unanswered)
 	if refused {
-		ln.handOver()
+		ln.handOver(false)
 	}
 }
 

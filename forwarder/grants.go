@@ -167,6 +167,6 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 	p.address, p.found, p.dialled = address, true, true
 	p.onward = true
 	p.noteTarget(hop.Name, "")
-	ln := n.lineFor(hop, l.keyTo(hop, address, hasTo))
+	ln := n.lineFor(hop, l.keyTo(hop, p, hasTo))
 	p.only(ln, hop, n.options.DeliveryTimeout)
 }

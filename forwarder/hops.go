@@ -32,6 +32,16 @@ type Hop struct {
 
 	AllowInsecurePlain bool              // PLAIN without TLS beyond loopback
 	Failover           []*routetable.Hop // to be dialled, in order, while the hop itself is away
+
+	VirtualHost string // the hostname of the open frame, verbatim; empty: the host dialled
+
+	// IdleTimeout is announced to the hop, which counts as away after twice as long without a
+	// frame. Where it is set, copies that a silent hop has not answered go to a standby route.
+	// 0 is 60 s.
+	IdleTimeout time.Duration
+
+	// WholeOnly keeps a large message in the spool until all of it has arrived.
+	WholeOnly bool
 }
 
 // HopKey is the key of an amqp: or amqps: hop: its scheme, host and port.
@@ -75,7 +85,7 @@ func (n *Node) ways(e *routetable.Hop) ([]amqp.DialOptions, error) {
 			Address: addressOf(at), User: h.User, Password: h.Password, PLAIN: h.HasPassword,
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(),
 		}
-		o.Engine.Hostname = at.Host
+		o.Engine.Hostname, o.Engine.IdleTimeout = cmp.Or(h.VirtualHost, at.Host), h.IdleTimeout
 		if at.Scheme == "amqps" {
 			o.TLS = &tls.Config{}
 			if h.TLS != nil {
@@ -91,14 +101,33 @@ func (n *Node) ways(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	return ways, nil
 }
 
+// settings returns the entry of Hops.By for the peer, or the defaults.
+func (p *peer) settings() *Hop {
+	if h := p.n.hops.Load().By[HopKey(&p.endpoint)]; h != nil {
+		return h
+	}
+	return &Hop{}
+}
+
+// minDialTimeout lets a refused login be heard: RabbitMQ delays that answer by 3 s.
+const minDialTimeout = 4 * time.Second
+
+// dialTimeout is how long a hop may take to open: no longer than it may be silent afterwards.
+func dialTimeout(o *amqp.DialOptions) time.Duration {
+	if idle := o.Engine.IdleTimeout; idle > 0 {
+		return min(amqp.HandshakeTimeout, max(2*idle, minDialTimeout))
+	}
+	return amqp.HandshakeTimeout
+}
+
 // connectBy dials one of the ways and stays until the connection is over. opened tells whether the peer took us.
 func (p *peer) connectBy(ways []amqp.DialOptions, i int) (opened bool, err error) {
-	ctx, cancel := context.WithTimeout(p.n.ctx, amqp.HandshakeTimeout)
-	defer cancel()
 	o := ways[i]
+	ctx, cancel := context.WithTimeout(p.n.ctx, dialTimeout(&o))
+	defer cancel()
 	o.Lock = &p.mu
 	c, err := amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
-		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p}
+		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &ways[i]}
 	})
 	if err != nil {
 		if i > 0 || len(ways) > 1 {

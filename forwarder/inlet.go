@@ -18,9 +18,12 @@ type conn struct {
 	c  *amqp.Conn // nil for the node's own inlet
 	id uint64
 
-	isClient bool // it came by a listener
-	direct   bool // that dials what matches nothing
-	shared   bool // whose receivers share an address where they do not say
+	isClient  bool // it came by a listener
+	direct    bool // that dials what matches nothing
+	shared    bool // whose receivers share an address where they do not say
+	wholeOnly bool // whose receivers get only whole messages
+
+	dialledBy *amqp.DialOptions // how the node opened it; nil if it did not
 
 	handing atomic.Bool // the reader has copies that are not with their outlets yet
 	missed  atomic.Bool // somebody wants to look at the waiting messages when it has none
@@ -298,6 +301,11 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 	if c.gather(l, d) {
 		return
 	}
+	c.forwardInOrder(l, d)
+}
+
+// forwardInOrder sends a message on, behind those that came before it. Called by the reader, under the lock.
+func (c *conn) forwardInOrder(l *inlink, d *delivery) {
 	if len(c.gathered) > 0 {
 		c.forwardGathered()
 	}
@@ -372,6 +380,8 @@ func (c *conn) send(l *inlink, d *delivery, p *plan, b *batch) bool {
 	case d.Format != 0 && p.foreign:
 		c.use(p)
 		c.refuse(d, wire.CondNotImplemented, "a hop of this address takes AMQP messages only, of message-format 0")
+	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
+		d.stream.deferUntilWhole()
 	case p.refuses:
 		c.use(p)
 		c.n.unrouted(l, d, p.problem)
@@ -479,6 +489,12 @@ func (c *conn) TakeWork() amqp.Work {
 // BeforeFlush writes the rows of links that came or went, adds what was counted to the rows, and gives new credit to the links that have room.
 func (c *conn) BeforeFlush() {
 	c.pickUp()
+	if len(c.c.Engine.Spoiled()) > 0 {
+		c.detachSpoiled()
+	}
+	if p := c.dialled; p != nil && p.attachDue {
+		p.attachLost(c)
+	}
 	if len(c.rows) > 0 {
 		c.writeRows()
 	}
@@ -670,6 +686,9 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	cp, ok := d.Context.(*Copy)
 	if !ok {
 		return
+	}
+	if p := c.dialled; p != nil && kind == wire.Accepted {
+		p.noteAccepted(cp.line)
 	}
 	isTail := cp.had().tail != nil
 	if kind == wire.Accepted && !isTail { // mostly

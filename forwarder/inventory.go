@@ -48,13 +48,14 @@ type Link struct {
 
 // HopState is a peer that the table names and the node dials, for people.
 type HopState struct {
-	Hop     string
-	State   string // connected; away: it is tried again and again; failed: it was not there, and nothing waits for it now; idle
-	Reason  string // of one that is away or failed: what the last try said
-	NodeID  string // of one of our kind
-	Links   int
-	Waiting int    // copies queued, and sent without an outcome
-	Copies  uint64 // that were handed to it; of hops beyond the hundredth, of all of those
+	Hop       string
+	State     string // connected; refused: it is connected and refuses a link; away: it is tried again and again; failed: it was not there, and nothing waits for it now; idle
+	Reason    string // of one that is refused, away or failed: what the last try said
+	Condition string // the AMQP error condition in Reason; empty where the hop gave none
+	NodeID    string // of one of our kind
+	Links     int
+	Waiting   int    // copies queued, and sent without an outcome
+	Copies    uint64 // that were handed to it; of hops beyond the hundredth, of all of those
 	Backlog
 }
 
@@ -200,16 +201,18 @@ func (n *Node) Hops() []HopState {
 func (p *peer) state() HopState {
 	x := HopState{Hop: endpointText(&p.endpoint), State: "idle", Copies: p.count.copies.Load()}
 	p.mu.Lock()
-	x.NodeID, x.Reason = p.nodeID, p.failure
+	x.NodeID, x.Reason, x.Condition = p.nodeID, p.failure.reason, string(p.failure.condition)
 	switch {
 	case p.c != nil:
 		x.State = "connected"
 	case p.running:
 		x.State = "away"
-	case p.failure != "":
+	case p.failure.reason != "":
 		x.State = "failed"
 	}
 	p.mu.Unlock()
+	var refused *line
+	var why refusal
 	for _, ln := range p.all() {
 		x.Waiting += ln.Busy()
 		ln.mu.Lock()
@@ -217,7 +220,13 @@ func (p *peer) state() HopState {
 			x.Links++
 		}
 		x.add(ln.backlog())
+		if ln.refused.Load() && (refused == nil || ln.target < refused.target) {
+			refused, why = ln, ln.refusal
+		}
 		ln.mu.Unlock()
+	}
+	if refused != nil {
+		x.State, x.Reason, x.Condition = "refused", refused.describe()+": "+why.reason, string(why.condition)
 	}
 	return x
 }

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"hash/crc32"
 	"slices"
 	"sync"
@@ -13,14 +14,23 @@ import (
 // maxLanes for links with a target, by the target; then maxLanes that links without one have to themselves, until there are more.
 const maxLanes = 255
 
-// keyTo tells by which line the link's messages go to a hop. Where the hop has no name and the message no address, the target is what it was
-// routed by here. Called under the lock.
-func (l *inlink) keyTo(hop *routetable.Hop, routed string, hasTo bool) lineKey {
+// keyTo tells by which line the link's messages go to a hop, where p is their plan. Where the hop has no name and the message no address, the
+// target is what it was routed by here. Called under the lock.
+func (l *inlink) keyTo(hop *routetable.Hop, p *plan, hasTo bool) lineKey {
 	switch {
 	case hop.HasName:
 		return lineKey{target: hop.Name}
 	case !hasTo:
-		return lineKey{target: routed}
+		return lineKey{target: p.address}
+	case l.c.n.peerFor(hop).noRelay.Load():
+		return lineKey{target: p.ownTarget()}
+	}
+	return l.laneKey()
+}
+
+// laneKey names the link's lane. Called under the lock.
+func (l *inlink) laneKey() lineKey {
+	switch {
 	case l.l == nil: // an inlet, or gone
 	case l.hasTarget:
 		return lineKey{noName: true, lane: uint16(1 + crc32.ChecksumIEEE([]byte(l.target))%maxLanes)}
@@ -41,7 +51,7 @@ func (l *inlink) lineTo(t *planTarget) *line {
 
 // ownLanes are the lanes of one link, as of a value of Node.pruned.
 type ownLanes struct {
-	to     map[*peer]*line
+	to     map[*line]*line // by the lane in the plan
 	pruned uint64
 }
 
@@ -51,12 +61,14 @@ func (l *inlink) laneTo(t *planTarget) *line {
 	}
 	n := l.c.n
 	if pruned := n.pruned.Load(); l.lanes == nil || l.lanes.pruned != pruned {
-		l.lanes = &ownLanes{map[*peer]*line{}, pruned}
+		l.lanes = &ownLanes{map[*line]*line{}, pruned}
 	}
-	ln := l.lanes.to[t.line.dialled]
+	ln := l.lanes.to[t.line]
 	if ln == nil {
-		ln = n.lineFor(t.hop, l.keyTo(t.hop, "", true))
-		l.lanes.to[t.line.dialled] = ln
+		key := l.laneKey()
+		key.terminus = t.line.terminus
+		ln = n.lineFor(t.hop, key)
+		l.lanes.to[t.line] = ln
 	}
 	return ln
 }
@@ -98,11 +110,12 @@ func (ln *line) isLane() bool { return ln.toHop != nil && ln.noName }
 func (p *peer) lanes() (all []*line) {
 	p.linesMu.Lock()
 	defer p.linesMu.Unlock()
-	for i := range uint16(1 + 2*maxLanes) {
-		if ln := p.lines[lineKey{noName: true, lane: i}]; ln != nil {
+	for _, ln := range p.lines {
+		if ln.noName {
 			all = append(all, ln)
 		}
 	}
+	slices.SortFunc(all, func(a, b *line) int { return cmp.Compare(a.lane, b.lane) })
 	return all
 }
 
@@ -125,11 +138,13 @@ func (ln *line) noteRefusal() {
 // join has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it
 // stays apart, as its message may be why. Copies that end by it are added to over. Called under the lock.
 func (ln *line) join(over []*Copy) []*Copy {
-	if !ln.isLane() || !ln.refused.Load() || ln.l != nil || ln.sent != ln.sentBefore {
+	if !ln.isLane() || !ln.refused.Load() || ln.l != nil || ln.sent != ln.sentBefore || ln.suspects != nil {
 		return over
 	}
 	p := ln.dialled
-	others := slices.DeleteFunc(p.lanes(), func(x *line) bool { return x.l == nil || x.l.Credit() == 0 && x.sent == x.sentBefore })
+	others := slices.DeleteFunc(p.lanes(), func(x *line) bool {
+		return x.l == nil || x.terminus != ln.terminus || x.l.Credit() == 0 && x.sent == x.sentBefore
+	})
 	if len(others) == 0 {
 		p.refusedLane.Store(ln)
 		return over
@@ -140,13 +155,24 @@ func (ln *line) join(over []*Copy) []*Copy {
 	p.linesMu.Unlock()
 	ln.refused.Store(false)
 	p.n.pruned.Add(1)
+	return other.adopt(ln.takeAll(), over)
+}
+
+// takeAll empties the queue and returns its copies. Called under the lock.
+func (ln *line) takeAll() []*Copy {
 	copies := append(ln.takeOut(nil, func(*Copy) bool { return true }), ln.later...)
 	ln.addBusy(-int32(len(ln.later)))
 	ln.later = nil
 	ln.tellRoom()
-	over, _ = other.take(copies, over) // it has a link, so it is neither gone nor retired
-	other.taken()
-	other.tellRoom()
+	return copies
+}
+
+// adopt takes copies from another queue of the same peer, and adds those that end to over. The queue
+// must be neither gone nor retired. Called under the lock.
+func (ln *line) adopt(copies, over []*Copy) []*Copy {
+	over, _ = ln.take(copies, over)
+	ln.taken()
+	ln.tellRoom()
 	return over
 }
 

@@ -60,12 +60,17 @@ type toHop struct {
 	refused atomic.Bool // the peer refused or closed the link, and has given no credit to another since
 
 	// Guarded by the lock of the line.
-	s        *engine.Session // its own, where the lines of the peer are apart
-	resend   []*Copy         // of a link that just broke
-	attachAt int64           // a refused link is attached again after that
-	used     bool            // since the last tick
-	usedAt   int64           // when a tick last saw it used
-	retired  bool            // off the peer's list
+	s         *engine.Session       // its own, where the lines of the peer are apart
+	resend    []*Copy               // of a link that just broke
+	attachAt  int64                 // a refused link is attached again after that
+	used      bool                  // since the last tick
+	usedAt    int64                 // when a tick last saw it used
+	retired   bool                  // off the peer's list
+	linked    bool                  // the peer has taken the link that was last asked for
+	refusal   refusal               // what the peer said, while refused
+	brokeAt   int64                 // when the peer last ended a link that had carried messages
+	spoiledAt int64                 // since when the link waits to be replaced; 0 it does not
+	suspects  map[*inlink]*suspects // copies in quarantine, by the link that they came by
 
 	overLimit  bool   // while it has no link: the peer had too many
 	sentBefore uint64 // line.sent, when a link was last asked for
@@ -154,6 +159,9 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 	if ln.dialled != nil {
 		if ln.retired {
 			return back, errMoved
+		}
+		if ln.noName && ln.dialled.noRelay.Load() {
+			return ln.takeByAddress(copies, back), nil
 		}
 		ln.used = true
 		ln.attach()
@@ -373,6 +381,11 @@ func (ln *line) resume() {
 
 // offer sends one copy if the link takes it now; false leaves it for later.
 func (ln *line) offer(cp *Copy) bool {
+	if ln.toHop != nil && ln.suspects != nil {
+		if s := ln.suspects[cp.in.link]; s != nil && s.holdsBack(cp) {
+			return s.park(cp)
+		}
+	}
 	l := ln.l
 	if l == nil || !l.CanSend() {
 		return false
@@ -479,11 +492,11 @@ func (ln *line) over(cp *Copy, o Outcome) {
 }
 
 // handOver gives back, from the line to a hop that went away, the copies that another row of their group could take now. The rest
-// waits for the hop to return. Called without the lock.
-func (ln *line) handOver() {
+// waits for the hop to return, and so do copies that the hop may have, unless inDoubtToo. Called without the lock.
+func (ln *line) handOver(inDoubtToo bool) {
 	ln.mu.Lock()
 	moved := ln.takeOut(nil, func(cp *Copy) bool {
-		if cp.inDoubt || !cp.hasAlternative() {
+		if cp.inDoubt && !inDoubtToo || !cp.hasAlternative() {
 			return false
 		}
 		cp.outcome = Outcome{Kind: wire.Released}

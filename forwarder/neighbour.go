@@ -86,7 +86,7 @@ func (p *peer) serve(nc net.Conn) {
 	p.mu.Unlock()
 	p.down.Store(true)
 	for _, ln := range p.all() {
-		ln.handOver()
+		ln.handOver(false)
 	}
 }
 

@@ -380,12 +380,7 @@ func (n *Node) ring(t *time.Timer) {
 const maxRest = 100 * time.Millisecond
 
 // poke has the loop look at the waiting messages.
-func (n *Node) poke() {
-	select {
-	case n.changed <- struct{}{}:
-	default:
-	}
-}
+func (n *Node) poke() { signal(n.changed) }
 
 func (n *Node) tick(at int64) {
 	n.mu.Lock()

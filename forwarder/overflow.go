@@ -33,7 +33,7 @@ type overflow struct {
 // holdsUpOthers tells whether other links are about to wait for the stream, by how many bytes it is ahead, and its session: those of the session
 // for their window, or those of the connection for its reader. Called under the lock of c.
 func (s *stream) holdsUpOthers(own, ofSession int) bool {
-	if s.session.Receivers() > 1 {
+	if s.session.Receivers() > 1 || s.deferred.Load() {
 		return ofSession >= overflowFrom || s.l.overflows.Load() > 0
 	}
 	return own > streamMost && s.c.links > 1
@@ -44,9 +44,7 @@ func (s *stream) beginOverflow() {
 	n := s.c.n
 	queue, err := n.spool.Open()
 	if err != nil {
-		if n.spool.Limit >= spool.FileSize { // else no spool is wanted
-			s.warnOfSpool(err)
-		}
+		s.warnOfSpool(err)
 		return
 	}
 	if !n.start() {
@@ -62,7 +60,7 @@ func (s *stream) beginOverflow() {
 
 // warnOfSpool logs that the spool does not take the stream, once.
 func (s *stream) warnOfSpool(err error) {
-	if !s.warned.Swap(true) {
+	if !s.warned.Swap(true) && s.c.n.spool.Limit >= spool.FileSize && !s.deferred.Load() { // with less, no spool is wanted
 		s.c.n.log.Warn("a large message holds up its sender's session: see to limits.spool and TMPDIR", "error", err)
 	}
 }
@@ -89,12 +87,8 @@ func (o *overflow) add(p []byte, last bool, at int64) {
 
 // look has run see what it can do now. A nil overflow does nothing.
 func (o *overflow) look() {
-	if o == nil {
-		return
-	}
-	select {
-	case o.wake <- struct{}{}:
-	default:
+	if o != nil {
+		signal(o.wake)
 	}
 }
 

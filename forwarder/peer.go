@@ -25,6 +25,7 @@ type peer struct {
 	count    *hopCount
 	up       atomic.Bool // connected
 	down     atomic.Bool // the last try failed, or the connection broke
+	noRelay  atomic.Bool // it has no anonymous terminus: see norelay.go
 	named    atomic.Bool // a row names its host: it is not only where clients have chosen to send
 
 	busyLanes   atomic.Int32         // the sum of line.busy over its lanes
@@ -37,18 +38,24 @@ type peer struct {
 	lines   map[lineKey]*line
 	over    bool // given up, and off the node's list
 
-	mu      sync.Mutex // the lock of its connections and lines; guards what follows
-	c       *conn      // nil while away
-	s       *engine.Session
-	held    bool // lines wait for the peer to begin its session
-	apart   bool // each line has a session of its own
-	served  bool // on the last connection the peer began a session: one that turns us away opens too, to say why
-	nodeID  string
-	running bool   // a goroutine keeps the connection
-	failure string // why the last try failed, or the connection broke; empty: it did not
-	taken   bool   // of a neighbour: the other end has opened one
-	leaving int64  // of a neighbour that leaves: at the latest then
-	lastUse int64
+	mu          sync.Mutex // the lock of its connections and lines; guards what follows
+	c           *conn      // nil while away
+	s           *engine.Session
+	held        bool // lines wait for the peer to begin its session
+	apart       bool // each line has a session of its own
+	served      bool // on the last connection the peer began a session: one that turns us away opens too, to say why
+	nodeID      string
+	running     bool        // a goroutine keeps the connection
+	failure     refusal     // why the last try failed, or the connection broke; zero: it did not
+	relayed     bool        // an anonymous link has carried messages
+	attachDue   bool        // links that were lost are to be attached before the next flush
+	rerouteDue  bool        // likewise, what waits for anonymous links is to be moved
+	unexplained wire.Symbol // the condition that a message failed with when an outage was not ruled out, until the hop accepts one
+	rejoin      bool        // a message may have ended the connection, so the next one is dialled without back-off
+	quarantine  *quarantine // nil: no copy is retried singly
+	taken       bool        // of a neighbour: the other end has opened one
+	leaving     int64       // of a neighbour that leaves: at the latest then
+	lastUse     int64
 
 	queued, queuedBytes   int // in all lines, as last published
 	inLanes, inLanesBytes int // queued in all lines without a target, as last published
@@ -62,6 +69,7 @@ type lineKey struct {
 	target string
 	noName bool   // null target
 	lane   uint16 // where noName: see lanes.go
+	terminus
 }
 
 // idlePeer is how long a connection to a peer is kept without traffic.
@@ -227,12 +235,13 @@ func (p *peer) run() {
 	for {
 		started := time.Now()
 		opened, err := p.connect()
-		if time.Since(started) > stableAfter {
+		if p.takeRejoin() || time.Since(started) > stableAfter {
 			pause = 0
 		}
 		wasDown := p.down.Swap(true)
+		inDoubtToo := isSilence(err) && p.settings().IdleTimeout > 0
 		for _, ln := range p.all() {
-			ln.handOver()
+			ln.handOver(inDoubtToo)
 		}
 		if p.stopped(err) {
 			return
@@ -251,13 +260,19 @@ func (p *peer) run() {
 	}
 }
 
+// takeRejoin returns p.rejoin and clears it.
+func (p *peer) takeRejoin() (rejoin bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	rejoin, p.rejoin = p.rejoin, false
+	return rejoin
+}
+
 // stopped notes how the connection ended, and ends the keeping of a peer that nothing waits for.
 func (p *peer) stopped(err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.failure = ""; err != nil {
-		p.failure = fmt.Sprintf("%.300s", err)
-	}
+	p.failure = refusalOf(err)
 	if p.n.ctx.Err() == nil {
 		for _, ln := range p.all() {
 			if ln.busy.Load() > 0 {
@@ -280,7 +295,7 @@ func reasonOf(err error) string {
 	if err == nil {
 		return "closed by the peer"
 	}
-	return err.Error()
+	return refusalOf(err).reason
 }
 
 // connect dials, first the hop's own place and then those that stand in for it, and stays until the connection is over. opened tells whether there was one.
@@ -302,7 +317,10 @@ func (p *peer) opened(c *conn) {
 		return
 	}
 	p.c, p.s, p.nodeID = c, s, c.peerID
-	p.failure = ""
+	p.failure = refusal{}
+	if p.offersRelay() && p.noRelay.Swap(false) {
+		p.n.pruned.Add(1)
+	}
 	p.up.Store(true)
 	c.account = p.grants()
 	p.down.Store(false)
@@ -325,129 +343,6 @@ func (p *peer) closed(c *conn, err error) {
 		ln.c, ln.s, ln.attachAt = nil, nil, 0
 		ln.refused.Store(false)
 	}
-}
-
-// sessionFor gives the session for a line's link: one for all, until the peer ends it. It may have done so because of one link (RabbitMQ
-// before 4 does where it refuses one), so from then on each line has its own, as long as there are channels. Called under the lock.
-func (p *peer) sessionFor(ln *line) (s *engine.Session, err error) {
-	if p.s.Ended() {
-		if s, err = p.c.c.Engine.Begin(); err != nil {
-			return nil, err
-		}
-		p.s, p.apart = s, true
-	}
-	if !p.apart {
-		return p.s, nil
-	}
-	if ln.s == nil || ln.s.Ended() {
-		if s, err = p.c.c.Engine.Begin(); err != nil {
-			return p.s, nil
-		}
-		ln.s = s
-	}
-	return ln.s, nil
-}
-
-// attach asks the peer for the line's link, where the peer is there and the link is not. Called under the lock.
-func (ln *line) attach() {
-	c := ln.dialled.c
-	if c == nil || ln.l != nil || ln.joined != nil || ln.attachAt > now() || !c.c.Engine.IsOpen() {
-		return
-	}
-	s, err := ln.dialled.sessionFor(ln)
-	if err != nil {
-		return
-	}
-	if !s.Begun() && s.Links() > 0 { // there may be no room for a second link: wait for the peer's word
-		ln.dialled.held = true
-		return
-	}
-	ln.c, ln.sentBefore = c, ln.sent
-	l, err := s.Attach(ln.attachOptions())
-	if ln.overLimit = isLimit(err); ln.overLimit { // the session has no handle left: another has
-		if s, err = c.c.Engine.Begin(); err == nil {
-			ln.dialled.s = s
-			l, err = s.Attach(ln.attachOptions())
-		}
-	}
-	if err != nil {
-		ln.n.log.Warn("link to hop cannot be attached", "hop", fmt.Sprintf("%.200s", ln.hop.Text), "error", err)
-		ln.refused.Store(true)
-		ln.attachAt = now() + int64(time.Second)
-		return
-	}
-	ln.l = l
-}
-
-func (ln *line) attachOptions() engine.AttachOptions {
-	return engine.AttachOptions{
-		Name: fmt.Sprintf("%s/%d", ln.n.name, ln.n.nextID.Add(1)), Role: engine.RoleSender,
-		Source:     &wire.Source{Address: ln.target, HasAddress: !ln.noName},
-		Target:     &wire.Target{Address: ln.target, HasAddress: !ln.noName},
-		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
-		Context: ln,
-	}
-}
-
-// attachHeld attaches the lines that waited for the peer to begin its session. Called under the lock.
-func (p *peer) attachHeld() {
-	if !p.held || !p.s.Begun() {
-		return
-	}
-	p.held = false
-	for _, ln := range p.all() {
-		ln.attach()
-	}
-}
-
-// attached: the peer took the link.
-func (ln *line) attached(l *engine.Link) {
-	ln.pump()
-	ln.dialled.attachHeld()
-}
-
-// detached: the link is gone; what waits stays in line for the next one. Called under the lock.
-func (ln *line) detached(err error) {
-	for i := len(ln.resend) - 1; i >= 0; i-- {
-		ln.queue.pushFront(ln.resend[i])
-		ln.bytes += len(ln.resend[i].in.Payload)
-		ln.earliest = min(ln.earliest, ln.resend[i].expires)
-	}
-	if ln.queue.n == len(ln.resend) && ln.queue.n > 0 {
-		ln.earliest = ln.queue.front().expires
-	}
-	clear(ln.resend)
-	ln.resend = ln.resend[:0]
-	ln.l, ln.overLimit = nil, isLimit(err) && ln.sent == ln.sentBefore
-	if err != nil && ln.c.c.Engine.IsOpen() { // refused, or closed by the peer: try again in a while
-		ln.refused.Store(!ln.retired)
-		ln.noteRefusal()
-		ln.n.log.Warn("link to hop refused or closed", "hop", ln.hop.Text, "error", err)
-	}
-	ln.attachAt = now() + int64(time.Second)
-	if ln.c.c.Engine.IsOpen() {
-		ln.dialled.attachHeld()
-	}
-}
-
-// again takes back a copy that was on a link that broke. It goes out first when the peer is back; in doubt, so with a higher delivery-count.
-func (ln *line) again(cp *Copy) {
-	t := cp.planned()
-	switch {
-	case cp.in.Settled:
-		cp.fate = fateGone
-		ln.over(cp, Outcome{Kind: wire.Released})
-		return
-	case t.retry >= 0 && int(cp.had().attempts) >= t.retry, cp.inDoubt && cp.expires <= now():
-		ln.over(cp, modifiedFailed())
-		return
-	}
-	cp.has().attempts++
-	if !cp.inDoubt { // one that breaks its hop each time is not sent for ever
-		cp.expires = cp.in.expiry(now(), t)
-	}
-	cp.inDoubt, cp.acquired = true, true
-	ln.resend = append(ln.resend, cp)
 }
 
 // tick attaches links that were refused a while ago, takes lines off the list that nobody has used for long, and then closes the

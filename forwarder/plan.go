@@ -397,6 +397,7 @@ type planner struct {
 	property func(string) (string, bool)
 
 	all      map[Outlet]*planTarget // targets of all groups that get a copy in any case: one for each distinct hop
+	termini  map[hopTarget]terminus // of the dialled targets so far
 	counted  int                    // targets that are not optional
 	optional int
 	nulls    int // rows that discard and are not optional
@@ -517,7 +518,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			b.p.own = true
 			break
 		}
-		ln := b.n.lineFor(m.Hop, b.from.keyTo(m.Hop, b.p.address, b.hasTo))
+		ln := b.dialled(m)
 		if t.outlet = ln; !m.Route.DynamicHost {
 			ln.dialled.named.Store(true)
 		}
@@ -557,6 +558,28 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	t.leadTo(t.outlet)
 	b.tally(&t)
 	return t, true
+}
+
+// hopTarget is a target at a dialled hop.
+type hopTarget struct {
+	peer *peer
+	key  lineKey
+}
+
+// dialled returns the send queue of a route to an amqp: hop. Of several routes to one target, the
+// first gives the terminus, so that the target gets one copy.
+func (b *planner) dialled(m *routetable.Match) *line {
+	key := b.from.keyTo(m.Hop, b.p, b.hasTo)
+	target := hopTarget{b.n.peerFor(m.Hop), key}
+	var seen bool
+	if key.terminus, seen = b.termini[target]; !seen {
+		key.terminus = terminus{m.Route.Capabilities, m.Route.Durability}
+		if b.termini == nil {
+			b.termini = map[hopTarget]terminus{}
+		}
+		b.termini[target] = key.terminus
+	}
+	return b.n.lineFor(m.Hop, key)
 }
 
 // neighbour gives the line to a hop that is one, nil for others. What its own adapter sends goes by its outlet.

@@ -81,6 +81,9 @@ func (c *conn) attachReceiver(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 		return
 	}
+	if c.wholeOnly {
+		l.NeverAbort()
+	}
 	r.unless = defaultOutcome(src)
 	r.id = c.n.nextID.Add(1)
 	r.line = line{n: c.n, mu: c.c.Mutex(), c: c, l: l}

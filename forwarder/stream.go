@@ -39,8 +39,9 @@ type stream struct {
 	verdict *Outcome  // the outcome, told when all of it has come
 	arrived bool      // whole, for who holds that lock
 
-	fullAt atomic.Int64 // Unix nanoseconds: since then the rest waits for room, at the sender or in overflow; 0 it does not
-	warned atomic.Bool  // the log has that the spool does not take it
+	fullAt   atomic.Int64 // Unix nanoseconds: since then the rest waits for room, at the sender or in overflow; 0 it does not
+	deferred atomic.Bool  // it is not sent on until all of it has arrived: see whole.go
+	warned   atomic.Bool  // the spool has refused some of it
 
 	overflow *overflow // nil: none; set once, under both the lock of c and mu
 
@@ -153,6 +154,8 @@ func (s *stream) take(in *engine.InDelivery, payload []byte, last bool) {
 	}
 	if last && s.verdict != nil {
 		d.answer(*s.verdict)
+	} else if last && s.deferred.Swap(false) {
+		s.c.forwardInOrder(s.l, d)
 	}
 }
 
@@ -275,10 +278,7 @@ func (c *conn) rewindow(session *engine.Session) {
 			s.mayCome(window > 0, at)
 		}
 	}
-	select {
-	case c.room <- struct{}{}:
-	default:
-	}
+	signal(c.room)
 }
 
 // mayCome notes whether the sender may send.
@@ -583,6 +583,11 @@ func (ln *line) offerStream(cp *Copy, settled bool, head []byte, from int) bool 
 		ln.over(cp, Outcome{Kind: wire.Released})
 		return true
 	}
+	if limit := ln.l.MaxMessage(); limit > 0 && uint64(len(head)+t.s.size()-from) > limit {
+		t.refused()
+		ln.over(cp, tooLarge())
+		return true
+	}
 	cp.out.Context = cp
 	r := ln.l.SendStream(&cp.out, settled, cp.in.Format, head, t)
 	switch r {
@@ -634,6 +639,7 @@ func (s *stream) stop(owed bool) {
 	s.mu.Lock()
 	s.dead, s.owed = true, owed
 	s.mu.Unlock()
+	s.deferred.Store(false)
 	s.over()
 	s.wantAttention(s.c)
 }
@@ -677,7 +683,7 @@ func (s *stream) check(at int64) (over bool) {
 	}
 	dead := s.dead
 	over = (dead || s.whole) && !s.owed && len(s.tails) == 0
-	silent := !dead && !s.whole && full == 0 && at-s.cameAt >= int64(s.c.n.options.DeliveryTimeout)
+	silent := !dead && !s.whole && (full == 0 || s.deferred.Load()) && at-s.cameAt >= int64(s.c.n.options.DeliveryTimeout)
 	shut := !dead && !s.whole && full != 0 && s.overflow == nil
 	late := s.owed && at-s.cameAt >= int64(s.c.n.options.StalledAfter)
 	s.mu.Unlock()
@@ -690,6 +696,11 @@ func (s *stream) check(at int64) (over bool) {
 	}
 	if shut {
 		s.tellRoom() // it may find room in the spool now
+	}
+	if s.deferred.Load() && s.warned.Load() {
+		s.c.lock()
+		s.refuseUnspooled()
+		s.c.release()
 	}
 	if silent || late {
 		s.c.lock()

@@ -100,10 +100,13 @@ type halfCloser interface {
 
 // lingerClose gives a last frame (a close, mostly) a chance to reach the peer before the socket goes: where it still sends, a reset would overtake it.
 func (c *Conn) lingerClose() {
-	c.nc.SetWriteDeadline(time.Now().Add(closeWait))
 	c.mu.Lock()
-	told := c.cause == nil
+	told, wait := c.cause == nil, closeWait
+	if e, ok := c.cause.(*engine.ConnectionError); ok && e.Silent {
+		wait = closeWait / 10 // a standby is waiting to take over
+	}
 	c.mu.Unlock()
+	c.nc.SetWriteDeadline(time.Now().Add(wait))
 	c.w.Wait() // bounded by the deadline
 	if half, ok := c.nc.(halfCloser); ok && told {
 		half.CloseWrite()

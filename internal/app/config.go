@@ -60,8 +60,9 @@ type Listener struct {
 	TLS                TLS      `yaml:"tls"`  // of amqps, wss, rembus+wss and rembus+tls
 	SASL               []string `yaml:"sasl"` // empty: ANONYMOUS, with users SCRAM and PLAIN, with clientCA EXTERNAL
 	AllowInsecurePlain bool     `yaml:"allowInsecurePlain"`
-	Direct             bool     `yaml:"direct"` // an address that matches nothing and is an amqp URL is dialled
-	Shared             bool     `yaml:"shared"` // receivers share a plain name where they ask for neither that nor copies
+	Direct             bool     `yaml:"direct"`    // an address that matches nothing and is an amqp URL is dialled
+	Shared             bool     `yaml:"shared"`    // receivers share a plain name where they ask for neither that nor copies
+	Streaming          *bool    `yaml:"streaming"` // false: receivers get a large message only when all of it has arrived
 }
 
 // HTTP is the HTTP listener; an empty Listen or "off" is none.
@@ -96,16 +97,17 @@ const maxRelayMessage = 256 << 20
 
 // Limits bound what the router holds. Zero is the default of each.
 type Limits struct {
-	Memory          Size     `yaml:"memory"` // for the messages of all protocols
-	MaxFrame        Size     `yaml:"maxFrame"`
-	MaxMessage      Size     `yaml:"maxMessage"`
-	LinkCredit      int      `yaml:"linkCredit"`
-	SoftQueue       int      `yaml:"softQueue"`
-	SoftQueueBytes  Size     `yaml:"softQueueBytes"`
-	HardQueue       int      `yaml:"hardQueue"`
-	HardQueueBytes  Size     `yaml:"hardQueueBytes"`
-	DeliveryTimeout Duration `yaml:"deliveryTimeout"`
-	Spool           *Size    `yaml:"spool"` // nil is the default, zero none
+	Memory          Size      `yaml:"memory"` // for the messages of all protocols
+	MaxFrame        Size      `yaml:"maxFrame"`
+	MaxMessage      Size      `yaml:"maxMessage"`
+	LinkCredit      int       `yaml:"linkCredit"`
+	SoftQueue       int       `yaml:"softQueue"`
+	SoftQueueBytes  Size      `yaml:"softQueueBytes"`
+	HardQueue       int       `yaml:"hardQueue"`
+	HardQueueBytes  Size      `yaml:"hardQueueBytes"`
+	DeliveryTimeout Duration  `yaml:"deliveryTimeout"`
+	RouteWait       *Duration `yaml:"routeWait"` // nil is deliveryTimeout
+	Spool           *Size     `yaml:"spool"`     // nil is the default, zero none
 
 	Connections        int `yaml:"connections"`        // of clients
 	ConnectionsPerHost int `yaml:"connectionsPerHost"` // of one address
@@ -119,6 +121,14 @@ func (l *Limits) spool() int64 {
 		return 0
 	}
 	return max(int64(*l.Spool), 1)
+}
+
+// routeWait is the limit as forwarder.Options has it.
+func (l *Limits) routeWait() time.Duration {
+	if l.RouteWait == nil {
+		return 0
+	}
+	return cmp.Or(time.Duration(*l.RouteWait), -1)
 }
 
 // Duration is a time, written as 30s or 500ms.
@@ -528,6 +538,9 @@ func (c *Config) validateLimits() error {
 	all.add(c.validateQueues())
 	if l.DeliveryTimeout < 0 {
 		all.add(c.at("limits.deliveryTimeout", errors.New("it cannot be negative")))
+	}
+	if l.RouteWait != nil && *l.RouteWait < 0 {
+		all.add(c.at("limits.routeWait", errors.New("it cannot be negative")))
 	}
 	if c.ShutdownGrace < 0 {
 		all.add(c.at("shutdownGrace", errors.New("it cannot be negative")))

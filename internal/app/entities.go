@@ -57,7 +57,7 @@ func registerNode(core *admin.Core, n *forwarder.Node, r *relay.Broker, ev *even
 		func() []admin.Entity { return listLinks(n) },
 	})
 	core.Register(nodeEntities{
-		"hop", []string{"state", "reason", "nodeId", "links", "waiting", "copies"},
+		"hop", []string{"state", "reason", "nodeId", "links", "waiting", "copies", "condition"},
 		func() []admin.Entity { return listHops(n) },
 	})
 	core.Register(nodeEntities{
@@ -165,7 +165,7 @@ func listHops(n *forwarder.Node) []admin.Entity {
 	for _, h := range n.Hops() {
 		list = append(list, admin.Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID, "links": uint64(h.Links),
-			"waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies,
+			"waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 		})
 	}
 	return list

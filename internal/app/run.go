@@ -153,7 +153,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		SoftQueue: c.Limits.SoftQueue, SoftQueueBytes: int(c.Limits.SoftQueueBytes),
 		HardQueue: c.Limits.HardQueue, HardQueueBytes: int(c.Limits.HardQueueBytes), Spool: c.Limits.spool(),
 		DeliveryTimeout: time.Duration(c.Limits.DeliveryTimeout), MaxFrame: uint32(c.Limits.MaxFrame), MaxMessage: uint64(c.Limits.MaxMessage),
-		Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
+		RouteWait: c.Limits.routeWait(), Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
 	a.relay = relay.New(core, relay.Options{
 		Busy: time.Duration(c.Relay.Busy), MaxData: int(c.Relay.MaxData), MaxMessage: int(c.Relay.MaxMessage), Connections: c.Limits.Connections,
@@ -250,6 +250,7 @@ func (a *App) listen() (lines []string, err error) {
 		}
 		o := forwarder.ListenOptions{
 			Address: address, TLS: a.secret.listenerTLS(listenerPath(i)), SASL: l.SASL, AllowInsecurePlain: l.AllowInsecurePlain, Direct: l.Direct, Shared: l.Shared,
+			WholeOnly: isOff(l.Streaming),
 		}
 		if scheme[0] == 'w' {
 			o.WebSocket = &amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}

@@ -39,7 +39,22 @@ type Hop struct {
 	Failover           []string `yaml:"failover"` // dialled in this order while the peer is away
 	InsecureSkipVerify bool     `yaml:"insecureSkipVerify"`
 	AllowInsecurePlain bool     `yaml:"allowInsecurePlain"`
+
+	VirtualHost string   `yaml:"virtualHost"` // the hostname of the open frame, verbatim; empty: the host dialled
+	ServerName  string   `yaml:"serverName"`  // asked for in TLS, and checked in the certificate; empty: the host dialled
+	IdleTimeout Duration `yaml:"idleTimeout"` // announced to the peer, which is away after twice as long a silence; 0 is 60 s
+	Streaming   *bool    `yaml:"streaming"`   // false: a large message is sent only when all of it has arrived
 }
+
+// The bounds of a hop's settings.
+const (
+	minIdleTimeout = Duration(time.Second) // RabbitMQ refuses less
+	maxIdleTimeout = Duration(24 * time.Hour)
+	maxVirtualHost = 255 // bytes: the open frame has to fit into 512
+)
+
+// isOff reports whether a setting that is on by default was set to false.
+func isOff(setting *bool) bool { return setting != nil && !*setting }
 
 // secured is what a configuration says of logins and TLS, with all files read.
 type secured struct {
@@ -288,7 +303,10 @@ func (c *Config) hops() (forwarder.Hops, error) {
 			wrong.add(c.at(path+".url", fmt.Errorf("%s is there already", at.Text)))
 			continue
 		}
-		o := &forwarder.Hop{User: h.User, SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain}
+		o := &forwarder.Hop{
+			User: h.User, SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain,
+			VirtualHost: h.VirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
+		}
 		if h.PasswordFile != "" {
 			o.HasPassword = true
 			if o.Password, err = readPassword(h.PasswordFile); err != nil {
@@ -318,7 +336,7 @@ func (c *Config) hops() (forwarder.Hops, error) {
 }
 
 func (h *Hop) tlsConfig() (c *tls.Config, key string, err error) {
-	c = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: h.InsecureSkipVerify}
+	c = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: h.InsecureSkipVerify, ServerName: h.ServerName}
 	if h.CA != "" {
 		if c.RootCAs, err = readAuthorities(h.CA); err != nil {
 			return nil, ".ca", err
@@ -386,6 +404,9 @@ func (l *Listener) check(hasUsers bool) (key string, err error) {
 	case isRembus(l.URL) && (len(l.SASL) > 0 || l.AllowInsecurePlain || l.Direct || l.Shared):
 		return ".url", fmt.Errorf("%s: sasl, allowInsecurePlain, direct and shared are for AMQP", l.URL)
 	}
+	if isRembus(l.URL) && l.Streaming != nil {
+		return ".streaming", fmt.Errorf("%s: streaming is for AMQP", l.URL)
+	}
 	host, _, _ := net.SplitHostPort(address)
 	for i, m := range l.SASL {
 		at := fmt.Sprintf(".sasl[%d]", i)
@@ -435,6 +456,12 @@ func (h *Hop) check() (key string, err error) {
 		return ".cert", errors.New("cert and key go together")
 	case at.Scheme == "amqp" && (h.CA != "" || h.Cert != "" || h.InsecureSkipVerify):
 		return ".url", fmt.Errorf("%s has no TLS: ca, cert, key and insecureSkipVerify are for amqps", at.Text)
+	case at.Scheme == "amqp" && h.ServerName != "":
+		return ".serverName", fmt.Errorf("%s has no TLS: write amqps://, or virtualHost for the hostname of the open frame", at.Text)
+	case len(h.VirtualHost) > maxVirtualHost:
+		return ".virtualHost", fmt.Errorf("%d bytes are too many: up to %d", len(h.VirtualHost), maxVirtualHost)
+	case h.IdleTimeout != 0 && (h.IdleTimeout < minIdleTimeout || h.IdleTimeout > maxIdleTimeout):
+		return ".idleTimeout", fmt.Errorf("%v is out of range: 1s to 24h", time.Duration(h.IdleTimeout))
 	case h.PasswordFile != "" && h.User == "":
 		return ".passwordFile", errors.New("a password, and no user")
 	case h.User != "" && h.PasswordFile == "":

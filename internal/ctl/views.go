@@ -90,8 +90,16 @@ message at a time: no row matches its target.`,
 func hopsCommand(r *run) *cobra.Command {
 	return r.viewCommand(&view{
 		verb: "hops", kind: "hop", short: "list the peers that the router dials",
-		long: `Hops lists the peers that rows of the table name and the router dials: connected; away (it tries again and again); failed (it
-was not there, and nothing waits for it now); idle (nothing to send). Reason is what the last try said. Waiting are copies that are queued, or sent without an outcome.`,
+		long: `Hops lists the peers that routes name and the router dials. Their states:
+
+  connected  the connection is open
+  refused    the connection is open, and the peer refuses a link
+  away       the connection or the login failed, and the router keeps trying
+  failed     the last attempt failed, and no message waits for the peer
+  idle       there was nothing to send
+
+REASON is the error of the last attempt, with the peer's condition and text. WAITING counts the
+copies that are queued, or sent without an outcome.`,
 		columns: []viewColumn{
 			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false}, {"WAITING", "waiting", false}, {"COPIES", "copies", false},
 			{"REASON", "reason", false}, {"NODE-ID", "nodeId", true},

@@ -100,6 +100,7 @@ type peerView struct {
 type hopView struct {
 	Hop     string `json:"hop"`
 	State   string `json:"state"`
+	Reason  string `json:"reason,omitempty"` // of a hop that is refused, away or failed
 	Waiting int    `json:"waiting"`
 	Copies  uint64 `json:"copies"`
 
@@ -205,8 +206,8 @@ func (v *view) readNode(t *Topology) {
 	}
 	for _, h := range n.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
-		o.Failed = h.State == "away"
-		v.Hops = append(v.Hops, hopView{h.Hop, h.State, h.Waiting, h.Copies, o})
+		o.Failed = h.State == "away" || h.State == "refused"
+		v.Hops = append(v.Hops, hopView{h.Hop, h.State, h.Reason, h.Waiting, h.Copies, o})
 	}
 	for _, x := range n.Unrouted() {
 		v.Lost = append(v.Lost, lostView{routetable.MaskUserinfo(x.Address), strings.ToUpper(x.Reason), x.Count, stampOf(x.Last)})
@@ -311,7 +312,7 @@ func (v *view) findUnread(n *forwarder.Node) {
 		}
 	}
 	for _, h := range v.Hops {
-		if h.State == "away" || h.Outbound.StalledSeconds != nil {
+		if h.Outbound.Failed || h.Outbound.StalledSeconds != nil {
 			v.Unread = append(v.Unread, h.Hop)
 		}
 	}

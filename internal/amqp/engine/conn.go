@@ -89,6 +89,9 @@ func (c *Conn) User() string { return c.user }
 // Mechanism is the SASL mechanism that was used; empty without SASL.
 func (c *Conn) Mechanism() wire.Symbol { return c.mech }
 
+// LoggedIn reports whether a client's SASL exchange has succeeded.
+func (c *Conn) LoggedIn() bool { return c.cfg.SASL != nil && c.openSent }
+
 // IsOpen tells whether both ends have opened and neither has closed.
 func (c *Conn) IsOpen() bool { return c.phase == phaseOpened }
 

@@ -1,0 +1,71 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A hop without a name is reached by anonymous links. Some peers, such as Service Bus, have no
+// anonymous terminus. Others have one and do not say so, so the node tries first. A peer that
+// neither offers one nor takes such a link gets one link for each address instead.
+
+// offersRelay reports whether the peer has offered an anonymous terminus. Called under the lock.
+func (p *peer) offersRelay() bool {
+	return slices.Contains(p.c.c.Engine.Remote().OfferedCapabilities, capAnonymous)
+}
+
+// lacksRelay reports whether the end of an unused link shows that the peer has no anonymous
+// terminus. Called under the lock.
+func (ln *line) lacksRelay(err error) bool {
+	p := ln.dialled
+	if !ln.noName || !p.s.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
+		return false
+	}
+	if slices.ContainsFunc(p.lanes(), func(x *line) bool { return x.l != nil && x.l.Credit() > 0 }) {
+		return false
+	}
+	return refusalOf(err).mayBeMessage() || err == nil && !ln.linked && p.c.c.Engine.IsOpen()
+}
+
+// giveUpRelay has the peer's copies go by one link for each address. Called under the lock.
+func (p *peer) giveUpRelay() {
+	if !p.noRelay.Swap(true) {
+		p.n.log.Info("hop takes no anonymous link: each address gets a link of its own", "hop", p.endpoint.Text)
+		p.n.pruned.Add(1)
+	}
+	p.rerouteDue, p.attachDue = true, true
+}
+
+// rerouteLanes moves what waits for anonymous links to the links of its addresses. Called under the lock.
+func (p *peer) rerouteLanes(c *conn) {
+	p.rerouteDue = false
+	for _, ln := range p.lanes() {
+		ln.refused.Store(false)
+		for _, cp := range ln.takeByAddress(ln.takeAll(), nil) {
+			c.done(cp, cp.outcome)
+		}
+	}
+}
+
+// takeByAddress gives each copy to the queue of its own address, behind any that the lane still
+// has, and adds those that end to over. Called under the lock.
+func (ln *line) takeByAddress(copies, over []*Copy) []*Copy {
+	if ln.queue.n > 0 {
+		copies = append(ln.takeAll(), copies...)
+	}
+	for _, cp := range copies {
+		key := lineKey{target: cp.in.plan.ownTarget(), terminus: ln.terminus}
+		over = ln.dialled.line(cp.Hop(), key).adopt([]*Copy{cp}, over) // the lane keeps the peer from being given up
+	}
+	return over
+}
+
+// ownTarget is the link target that stands for the message's own address.
+func (p *plan) ownTarget() string {
+	if name, ok := routetable.URLName(p.name); ok {
+		return name
+	}
+	return cmp.Or(p.name, p.address)
+}

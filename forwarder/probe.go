@@ -1,0 +1,219 @@
+package forwarder
+
+import (
+	"context"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+const (
+	// probePoll is how often an idle prober looks for a copy that has become due.
+	probePoll = 20 * time.Millisecond
+
+	// probeCreditWait is how long a prober waits for its link and for credit.
+	probeCreditWait = 5 * time.Second
+)
+
+// prober is a goroutine that sends the copies of a quarantine one at a time. It is started by
+// line.isolate, and Node.Stop waits for it.
+type prober struct {
+	q    *quarantine
+	conn *probeConn // nil: none is open
+}
+
+// probe is one copy, made ready under the peer's lock.
+type probe struct {
+	dial       amqp.DialOptions
+	link       engine.AttachOptions // its Context is the send queue
+	format     uint32
+	head, body []byte
+	timeout    time.Duration // for the outcome
+}
+
+// probeResult is what became of a probe.
+type probeResult struct {
+	sent    bool    // the hop gave a link and credit
+	outcome Outcome // zero if the hop gave none
+	refusal refusal // why it gave none
+}
+
+func (w *prober) run() {
+	q, p := w.q, w.q.p
+	defer p.n.running.Done()
+	defer w.hangUp()
+	for p.n.ctx.Err() == nil {
+		p.mu.Lock()
+		if len(q.groups) < q.probers {
+			if q.probers--; q.probers == 0 {
+				p.quarantine = nil
+			}
+			p.mu.Unlock()
+			return
+		}
+		s := q.next(now())
+		if s == nil {
+			p.mu.Unlock()
+			time.Sleep(probePoll)
+			continue
+		}
+		pr := q.prepare(s)
+		p.mu.Unlock()
+
+		result := w.send(&pr)
+
+		p.mu.Lock()
+		over := q.judge(s, result, now())
+		s.ln.unlock()
+		p.n.settle(over)
+	}
+}
+
+// prepare encodes the copy that a group probes next. Called under the peer's lock.
+func (q *quarantine) prepare(s *suspects) probe {
+	cp := s.probing.cp
+	m := &cp.in.Message
+	pr := probe{dial: q.dial, link: s.ln.attachOptions(), format: m.Format, body: m.Payload[m.scan.Bare:], timeout: cp.planned().timeout}
+	if m.Format == 0 {
+		pr.head = s.ln.ownHead(nil, cp, now())
+	}
+	return pr
+}
+
+// send sends a probe and waits for its result. After any failure the next probe gets a new
+// connection, so that no late error is taken for its own.
+func (w *prober) send(pr *probe) (r probeResult) {
+	n := w.q.p.n
+	if w.conn != nil && !w.conn.isUsable() {
+		w.hangUp()
+	}
+	if w.conn == nil {
+		ctx, cancel := context.WithTimeout(n.ctx, dialTimeout(&pr.dial))
+		defer cancel()
+		var pc *probeConn
+		_, err := amqp.Dial(ctx, pr.dial, func(c *amqp.Conn) amqp.Owner {
+			pc = &probeConn{c: c, changed: make(chan struct{}, 1)}
+			return pc
+		})
+		if err != nil {
+			return r
+		}
+		w.conn = pc
+	}
+	if r = w.conn.send(n.ctx, pr); r.outcome.Kind == wire.StateNone {
+		w.hangUp()
+	}
+	return r
+}
+
+// hangUp closes the connection. The next probe does not wait for the hop's answer to that.
+func (w *prober) hangUp() {
+	if pc := w.conn; pc != nil {
+		pc.c.Close(nil)
+		w.q.p.n.running.Go(func() { <-pc.c.Done() })
+		w.conn = nil
+	}
+}
+
+// probeConn is a prober's connection, with at most one link and one delivery.
+type probeConn struct {
+	visitor
+	c       *amqp.Conn
+	changed chan struct{}
+
+	// Guarded by the connection's lock.
+	session *engine.Session
+	link    *engine.Link
+	out     engine.OutDelivery
+	outcome Outcome
+	ended   error // why the link did
+}
+
+// isUsable reports whether the connection and its link have lasted since the last probe.
+func (pc *probeConn) isUsable() (ok bool) {
+	pc.c.Do(func() { ok = !pc.link.Gone() })
+	return ok
+}
+
+func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
+	var err error
+	if pc.c.Do(func() { err = pc.attach(pr.link) }); err != nil {
+		return r
+	}
+	pc.await(ctx, probeCreditWait, func() bool {
+		if limit := pc.link.MaxMessage(); limit > 0 && uint64(len(pr.head)+len(pr.body)) > limit {
+			pc.outcome, r.sent = tooLarge(), true
+		} else {
+			pc.outcome = Outcome{}
+			r.sent = pc.link.Send(&pc.out, false, pr.format, pr.head, pr.body) != engine.Refused
+		}
+		return r.sent
+	})
+	if r.sent {
+		pc.await(ctx, pr.timeout, func() bool { return pc.outcome.Kind != wire.StateNone })
+		pc.c.Do(func() { r.outcome, r.refusal = pc.outcome, refusalOf(pc.ended) })
+	}
+	return r
+}
+
+// attach makes the connection's link one to the probe's target. Called under the lock.
+func (pc *probeConn) attach(o engine.AttachOptions) (err error) {
+	if pc.link != nil && pc.link.Context == o.Context {
+		return nil
+	}
+	if pc.link != nil {
+		pc.link.Detach(nil)
+	} else if pc.session, err = pc.c.Engine.Begin(); err != nil {
+		return err
+	}
+	if pc.link, err = pc.session.Attach(o); err == nil {
+		pc.link.NeverAbort()
+	}
+	return err
+}
+
+// await calls done under the lock whenever something has happened, until it returns true, the link
+// ends, or the time is over.
+func (pc *probeConn) await(ctx context.Context, timeout time.Duration, done func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for over := false; ctx.Err() == nil; {
+		if pc.c.Do(func() { over = pc.link.Gone() || done() }); over {
+			return
+		}
+		select {
+		case <-pc.changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (pc *probeConn) Attached(l *engine.Link) {
+	if !l.Local() {
+		pc.visitor.Attached(l)
+	}
+}
+
+func (pc *probeConn) Flow(*engine.Link) { signal(pc.changed) }
+
+func (pc *probeConn) Settled(_ *engine.OutDelivery, kind wire.StateKind, state []byte) {
+	pc.outcome = remoteOutcome(kind, state)
+	signal(pc.changed)
+}
+
+func (pc *probeConn) Detached(l *engine.Link, err error) {
+	if l == pc.link {
+		pc.ended = err
+		signal(pc.changed)
+	}
+}
+
+// signal leaves a wake-up in a channel with room for one. It does not block.
+func signal(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,323 @@
+package forwarder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Some brokers answer one bad message by ending the link, the session or the connection. All copies
+// in flight are then in doubt, and to send them again together would repeat the failure and store
+// the good ones once more each time. So they go into quarantine: probers (probe.go) send them one at
+// a time on connections of their own, while other senders go on by the usual link.
+//
+// An outage looks like a bad message, and must not become a rejection. A copy is therefore rejected
+// only if, alone in flight, it draws an error twice, and the target accepted another message right
+// before the second time. Where there is no other message to compare with, time stands in for it.
+//
+// The peer's lock guards everything here.
+
+const (
+	// maxProbers bounds the extra connections to one peer.
+	maxProbers = 4
+
+	// retestAfter is when a copy that failed is sent again, unless another message succeeds sooner.
+	retestAfter = 2 * time.Second
+
+	// loneAfter is how long the only copy in doubt has to keep failing to be rejected, where the
+	// error's condition could also be that of an outage.
+	loneAfter = 8 * time.Second
+
+	// outageFrom is the number of failures in a row from which a target is taken to be out of order.
+	outageFrom = 4
+)
+
+// quarantine is a peer's copies in doubt. It exists while there are any.
+type quarantine struct {
+	p       *peer
+	dial    amqp.DialOptions
+	groups  []*suspects // in the order of their turns
+	targets map[string]*targetRecord
+	probers int
+}
+
+// targetRecord is what has lately become of the messages for one target.
+type targetRecord struct {
+	accepted int   // messages
+	failures int   // since the last of these
+	probeAt  int64 // Unix nanoseconds: no probe begins before
+}
+
+// suspects are the copies in doubt that came by one link and go to one send queue. They still count
+// as making that queue busy.
+type suspects struct {
+	ln     *line
+	from   *inlink
+	target *targetRecord
+
+	list   []*suspect // in the order that they came in
+	parked []*Copy    // later copies from the link, which wait so that the order holds
+
+	probing     *suspect // is with a prober; nil: none is
+	unreachable int      // probes in a row that got no link
+	movedAt     int64    // Unix nanoseconds: when the hop last answered one; the others do not time out meanwhile
+}
+
+// suspect is one copy in doubt.
+type suspect struct {
+	cp        *Copy
+	failedAt  int64       // Unix nanoseconds: when it last failed alone; 0 never
+	accepted  int         // targetRecord.accepted at that time
+	condition wire.Symbol // of that failure
+	errors    int         // failures in a row that a message may be blamed for
+	firstAt   int64       // Unix nanoseconds: the first of these
+	compared  bool        // the target accepted another message between its last failure and this probe
+}
+
+// isolate takes the copies of a link that ended by err into quarantine, and reports whether it did.
+// It does where a message may be the cause: the hop said so, or a copy is lost for the second time.
+func (ln *line) isolate(copies []*Copy, err error) bool {
+	p, c := ln.dialled, ln.c
+	if q := p.quarantine; q != nil && len(copies) > 0 {
+		q.record(ln).failures++
+	}
+	lostTwice := slices.ContainsFunc(copies, func(cp *Copy) bool { return cp.had().attempts > 1 })
+	if len(copies) == 0 || !lostTwice && !refusalOf(err).mayBeMessage() {
+		return false
+	}
+	if c.peerID != "" || c.dialledBy == nil || p.n.draining.Load() { // a router of our kind rejects a bad message
+		return false
+	}
+	if p.quarantine == nil {
+		p.quarantine = &quarantine{p: p, targets: map[string]*targetRecord{}}
+	}
+	q := p.quarantine
+	q.dial = *c.dialledBy
+	for _, cp := range copies {
+		s := q.groupOf(ln, cp.in.link)
+		s.list = append(s.list, &suspect{cp: cp})
+	}
+	for q.probers < min(len(q.groups), maxProbers) && p.n.start() {
+		q.probers++
+		go (&prober{q: q}).run()
+	}
+	return true
+}
+
+func (q *quarantine) record(ln *line) *targetRecord {
+	if q.targets[ln.target] == nil {
+		q.targets[ln.target] = &targetRecord{}
+	}
+	return q.targets[ln.target]
+}
+
+func (q *quarantine) groupOf(ln *line, from *inlink) *suspects {
+	s := ln.suspects[from]
+	if s == nil {
+		s = &suspects{ln: ln, from: from, target: q.record(ln)}
+		if ln.suspects == nil {
+			ln.suspects = map[*inlink]*suspects{}
+		}
+		ln.suspects[from] = s
+		q.groups = append(q.groups, s)
+	}
+	return s
+}
+
+// noteAccepted records that the hop accepted a message for the target of a send queue.
+func (p *peer) noteAccepted(ln *line) {
+	if p.unexplained != "" {
+		p.unexplained = ""
+	}
+	if p.quarantine == nil {
+		return
+	}
+	if t := p.quarantine.targets[ln.target]; t != nil {
+		*t = targetRecord{accepted: t.accepted + 1}
+	}
+}
+
+// keepsOrder reports whether the link's later copies wait for the suspects. They do not once every
+// suspect has failed, as it takes their outcomes to judge those, nor during an outage, as they may
+// have a standby to go to.
+func (s *suspects) keepsOrder() bool {
+	return s.unreachable == 0 && s.target.failures < outageFrom &&
+		slices.ContainsFunc(s.list, func(x *suspect) bool { return x.failedAt == 0 })
+}
+
+// holdsBack reports whether a later copy has to wait. One that no credit bounds does not.
+func (s *suspects) holdsBack(cp *Copy) bool { return !cp.droppable && s.keepsOrder() }
+
+// park takes a copy that has to wait, and reports whether it did. A large message stays at the head
+// of its queue, where its stream looks for it.
+func (s *suspects) park(cp *Copy) bool {
+	if cp.in.stream != nil {
+		return false
+	}
+	cp.in.keep()
+	s.parked = append(s.parked, cp)
+	return true
+}
+
+// tidy lets parked copies go on when they may, and forgets a group that is empty.
+func (s *suspects) tidy() {
+	ln := s.ln
+	if len(s.list) == 0 {
+		if delete(ln.suspects, s.from); len(ln.suspects) == 0 {
+			ln.suspects = nil
+		}
+		q := ln.dialled.quarantine
+		q.groups = slices.DeleteFunc(q.groups, func(x *suspects) bool { return x == s })
+	}
+	if !s.keepsOrder() {
+		ln.requeue(s.parked)
+		s.parked = nil
+		ln.attach()
+		ln.pump()
+	}
+}
+
+// next returns the group whose turn it is, with the copy to probe in its field probing. It returns
+// nil if no copy is due.
+func (q *quarantine) next(at int64) *suspects {
+	for i, s := range q.groups {
+		if s.probing != nil || at < s.target.probeAt {
+			continue
+		}
+		if s.probing = s.due(at); s.probing != nil {
+			q.groups = append(slices.Delete(q.groups, i, i+1), s)
+			return s
+		}
+	}
+	return nil
+}
+
+// due returns the first copy that is untried or can be compared with a success, else the first
+// whose pause is over.
+func (s *suspects) due(at int64) (rested *suspect) {
+	for _, x := range s.list {
+		x.compared = x.failedAt != 0 && s.target.failures == 0 && s.target.accepted > x.accepted
+		if x.failedAt == 0 || x.compared {
+			return x
+		}
+		if rested == nil && at-x.failedAt >= int64(retestAfter) {
+			rested = x
+		}
+	}
+	return rested
+}
+
+// judge takes the result of a probe. It returns the copy if that has its outcome now.
+func (q *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) {
+	x, t := s.probing, s.target
+	s.probing = nil
+	defer s.tidy()
+	if !r.sent {
+		s.noteUnreachable(at)
+		return nil
+	}
+	s.unreachable = 0
+	switch {
+	case r.outcome.Kind == wire.Accepted:
+		q.p.noteAccepted(s.ln)
+		fallthrough
+	case r.outcome.Kind != wire.StateNone:
+		s.movedAt = at
+		return s.end(x, r.outcome)
+	}
+	t.failures++
+	t.probeAt = at + int64(min(time.Duration(t.failures-1)*100*time.Millisecond, time.Second))
+	x.noteFailure(r.refusal, t, at)
+	if x.errors >= 2 && (x.compared || q.convictsAlone(x, r.refusal, at)) {
+		s.ln.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.ln.hop.Text, "error", r.refusal.reason)
+		return s.end(x, rejected(r.refusal.condition, r.refusal.text))
+	}
+	if !x.cp.hasAttemptLeft() {
+		q.p.unexplained = x.condition
+		return s.end(x, modifiedFailed())
+	}
+	x.cp.has().attempts++
+	return nil
+}
+
+func (x *suspect) noteFailure(why refusal, t *targetRecord, at int64) {
+	x.failedAt, x.accepted, x.condition = at, t.accepted, why.condition
+	if !why.mayBlame() {
+		x.errors = 0
+	} else if x.errors++; x.errors == 1 {
+		x.firstAt = at
+	}
+}
+
+// convictsAlone reports whether a copy is rejected although no other message shows that the hop
+// works. It must be the only copy that waits for the peer, and the message before it must not have
+// failed alike. If the error could be that of an outage, it must also have lasted for loneAfter.
+func (q *quarantine) convictsAlone(x *suspect, why refusal, at int64) bool {
+	p := q.p
+	if len(q.groups) > 1 || len(q.groups[0].list) > 1 || q.groups[0].ln.Busy() > 1 || p.unexplained == why.condition {
+		return false
+	}
+	if why.namesMessage() {
+		return true
+	}
+	if at-x.firstAt < int64(loneAfter) {
+		return false
+	}
+	p.unexplained = why.condition
+	return true
+}
+
+// noteUnreachable takes a probe that got no link. A peer that keeps refusing the second connection
+// while the first one works gets the copies by that one.
+func (s *suspects) noteUnreachable(at int64) {
+	s.unreachable++
+	s.target.probeAt = at + int64(min(time.Duration(s.unreachable)*250*time.Millisecond, time.Second))
+	ln := s.ln
+	if ln.attach(); s.unreachable < 3 || ln.l == nil || ln.l.Credit() == 0 {
+		return
+	}
+	var copies []*Copy
+	for _, x := range s.list {
+		copies = append(copies, x.cp)
+	}
+	s.list, s.parked = nil, append(copies, s.parked...)
+}
+
+// end takes a copy out of quarantine with its outcome.
+func (s *suspects) end(x *suspect, o Outcome) []*Copy {
+	s.list = slices.DeleteFunc(s.list, func(y *suspect) bool { return y == x })
+	s.ln.lessBusy()
+	x.cp.outcome = o
+	return []*Copy{x.cp}
+}
+
+// checkSuspects ends the copies in quarantine whose time is over, and adds them to over.
+func (ln *line) checkSuspects(at int64, over []*Copy) []*Copy {
+	if ln.dialled == nil {
+		return over
+	}
+	for _, s := range ln.suspects {
+		ends := func(cp *Copy) bool {
+			outlived := cp.in.until != 0 && cp.in.until <= at
+			if cp.expires > at || !outlived && at-s.movedAt < int64(cp.planned().timeout) {
+				return false
+			}
+			ln.lessBusy()
+			cp.late(at)
+			over = append(over, cp)
+			return true
+		}
+		s.list = slices.DeleteFunc(s.list, func(x *suspect) bool {
+			ended := x != s.probing && ends(x.cp)
+			if ended && x.errors > 0 {
+				ln.dialled.unexplained = x.condition
+			}
+			return ended
+		})
+		s.parked = slices.DeleteFunc(s.parked, ends)
+		s.tidy()
+	}
+	return over
+}

@@ -1,0 +1,69 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/spool"
+)
+
+// A hop or a listener with WholeOnly gets no part of a large message before all of it has arrived.
+// Such a message is not dispatched when it is first looked up. It overflows into the spool, and is
+// looked up again after its last frame. Until then it holds up no send queue.
+
+// wantsWhole reports whether any hop of the plan takes only whole messages.
+func (p *plan) wantsWhole() bool {
+	for i := range p.groups {
+		for j := range p.groups[i].targets {
+			if ln := p.groups[i].targets[j].line; ln != nil && ln.wantsWhole() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// wantsWhole needs no lock: the connection of a receiver never changes.
+func (ln *line) wantsWhole() bool {
+	if ln.dialled != nil {
+		return ln.dialled.settings().WholeOnly
+	}
+	return ln.c.wholeOnly
+}
+
+// deferUntilWhole leaves the message where it is until its last frame. Called under the lock of c.
+func (s *stream) deferUntilWhole() {
+	s.mu.Lock()
+	s.cameAt = now() // it may have waited for a route with its window closed
+	s.mu.Unlock()
+	s.warned.Store(false)
+	s.deferred.Store(true)
+	s.c.rewindow(s.session)
+}
+
+// size returns the bytes that have arrived.
+func (s *stream) size() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.overflow != nil {
+		return s.end + s.overflow.bytes
+	}
+	return s.end
+}
+
+// refuseUnspooled ends a deferred message that the spool does not take, since it could never arrive
+// whole. It is released where other messages may be the reason. Called under the lock of c.
+func (s *stream) refuseUnspooled() {
+	if !s.deferred.Load() || s.fullAt.Load() == 0 {
+		return
+	}
+	n, d := s.c.n, s.d
+	n.log.Warn("a large message for a hop with streaming: false does not fit into the spool: see to limits.spool and TMPDIR", "bytes", s.size())
+	switch {
+	case int64(s.size()) >= n.spool.Limit/spool.FileSize*spool.FileSize:
+		s.c.refuse(d, wire.CondMessageSizeExceeded, "a hop of this address takes only whole messages, and this one is larger than the spool")
+	case d.Settled:
+		n.count.droppedBusy.Add(1)
+		fallthrough
+	default:
+		d.answer(Outcome{Kind: wire.Released})
+	}
+}
