@@ -97,6 +97,7 @@ func (in *Inlet) SendAs(address string, payload []byte, told func(Outcome)) erro
 	if !d.Settled {
 		d.keep()
 	}
+	d.charge(deliveryBytes + d.bufferBytes())
 	l.used++
 	l.seq++
 	d.seq, d.born, l.settled = l.seq, c.clock(), d.Settled

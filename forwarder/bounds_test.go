@@ -147,29 +147,6 @@ func TestHalfSentMessagesAreBounded(t *testing.T) {
 	s.until("the link is closed", func() bool { return strings.Contains(fmt.Sprint(s.detached), "resource-limit-exceeded") })
 }
 
-func TestTheLinksOfAConnectionHaveOneBudget(t *testing.T) {
-	const size, linkBytes = 10_000, 40_000
-	r := start(t, forwarder.Options{LinkBytes: linkBytes}, "free --> null")
-	to, s := r.recv("A"), r.send("")
-	var last *dispatch
-	for range 100 { // the credit that a link begins with
-		last = s.put(body("A", size), false)
-	}
-	if got, bytes := s.outcome(last), r.node.Kept()["bytes"]; got != "released" || bytes > 16*linkBytes {
-		t.Errorf("the last is %s, and %d bytes are kept", got, bytes)
-	}
-	sibling := s.sibling()
-	s.until("another link has one credit", func() bool { return sibling.Credit() == 1 })
-	if other := r.send(""); other.outcome(other.put(body("free", size), false)) != "accepted" {
-		t.Error("another connection is refused too")
-	}
-	to.close()
-	r.until("nothing is kept", func() bool { return r.node.Kept()["bytes"] == 0 })
-	if got := s.outcome(s.put(body("free", size), false)); got != "accepted" {
-		t.Errorf("afterwards: got %s", got)
-	}
-}
-
 func TestWhatSendersLeaveInAQueueIsBounded(t *testing.T) {
 	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20})
 	r.recv("A")

@@ -1,50 +1,132 @@
 package forwarder
 
 import (
+	"math/bits"
 	"unsafe"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
-// Credit bounds what one link has in flight. A client may have many links, and may leave them with their messages here: what a connection has in
-// flight is bounded too, in multiples of Options.LinkBytes.
+// The node counts the memory of its messages in the router's budget, and keeps to it in three steps:
+//
+//  1. Credit. A link gets credit for its share of the budget, judged by the size of its messages.
+//  2. The session window (throttle.go), for senders that have credit from a better time.
+//  3. Not reading (throttle.go), for senders that go on although their window is closed.
+//
+// Copies that no sender's credit covers are bounded by the hard limit (limit.go) instead.
+
+// pressure is how much of the budget is used.
+type pressure uint8
+
 const (
-	tightFrom  = 4  // beyond it each link has credit for a part of its bytes, which links of small messages do not notice
-	tightShare = 64 // which part
-	spentFrom  = 16 // beyond it what comes by credit that was given before is given back, unless it is pre-settled and would be lost
+	relaxed   pressure = iota
+	tight              // half
+	full               // three quarters
+	exhausted          // seven eighths; the rest is for finishing messages that have begun
 )
 
-// cost is about the memory of a message.
-func (d *delivery) cost() int64 { return int64(len(d.Payload)) + int64(unsafe.Sizeof(*d)) }
-
-// hasOver tells whether the connection has more in flight than so many links may. Called under the lock.
-func (c *conn) hasOver(links int) bool { return c.inFlight > int64(links)*int64(c.n.options.LinkBytes) }
-
-// turnAway gives a message back because its connection has too much in flight. Called under the lock.
-func (c *conn) turnAway(d *delivery) {
-	c.n.log.Warn("messages are given back: their connection has too many bytes in flight", "from", c.caller.Remote)
-	d.answer(Outcome{Kind: wire.Released})
+func pressureOf(b *memory.Budget) pressure {
+	switch {
+	case !b.Tight():
+		return relaxed
+	case !b.Full():
+		return tight
+	case b.Used() < b.Limit()/8*7:
+		return full
+	}
+	return exhausted
 }
 
-// isLeft tells whether the link that the message came by is gone. From any goroutine that has a copy.
-func (d *delivery) isLeft() bool { return d.link != nil && d.link.gone.Load() }
+// The bounds of a fair share, as fractions of the budget.
+const (
+	largestShare  = 256
+	smallestShare = 4096
+)
 
-// checkLeft takes out what senders that are gone have left beyond the hard limit of a line that does not keep up, and adds it to over. They were
-// promised nothing, and no credit bounds it. Called under the lock.
-func (ln *line) checkLeft(over []*Copy) []*Copy {
-	copies, bytes := ln.n.options.HardQueue, ln.n.options.HardQueueBytes
-	if !ln.lags() || ln.queue.n <= copies && ln.bytes <= bytes {
-		return over
+// fairShare returns the bytes that one sender may hold under pressure. It falls from the largest
+// share to the smallest while use grows from 4/8 to 5/8 of the budget, so that those who hold the
+// most are the first to be slowed and the others always have some.
+func (n *Node) fairShare() int64 {
+	limit := n.budget.Limit()
+	share := (limit/8*5 - n.budget.Used()) / (largestShare / 8)
+	return max(min(share, limit/largestShare), limit/smallestShare)
+}
+
+// linkShare returns the bytes that a link may have in flight: its part of what is free before the
+// budget is tight, and at least the fair share.
+func (n *Node) linkShare() int64 {
+	links := n.count.by.links[linkSender].Load() + n.count.by.links[linkAnonymous].Load()
+	return max((n.budget.Limit()/2-n.budget.Used())/max(links, 1), n.fairShare())
+}
+
+// firstCredit is what a link gets at most before it is known how large its messages are.
+const firstCredit = 100
+
+// most returns how many messages the link may have in flight.
+func (l *inlink) most() int {
+	n := l.c.n
+	o := &n.options
+	switch {
+	case l.limited, l.size == 0 && n.budget.Tight():
+		return 1
+	case l.size == 0: // the budget has to hold a hundred new links whose messages turn out large
+		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/100/streamFrom)))
 	}
-	return ln.takeOut(over, func(cp *Copy) bool {
-		if !cp.in.isLeft() || cp.in.wantsNoOutcome() && ln.stuckAt == 0 { // that is not lost while the hop takes any
-			return false
-		}
-		if copies > 0 && bytes > 0 {
-			copies, bytes = copies-1, bytes-len(cp.in.Payload)
-			return false
-		}
-		cp.refuse(ErrBusy)
-		return true
-	})
+	return max(1, min(o.LinkCredit, o.LinkBytes/l.size, int(n.linkShare()/(int64(l.size)+deliveryBytes))))
+}
+
+// The memory of a message besides its payload.
+const (
+	deliveryBytes = int64(unsafe.Sizeof(delivery{}))
+	copyBytes     = int64(unsafe.Sizeof(Copy{}))
+)
+
+// bufferBytes returns the size of the buffer that the payload has, or will have when it is kept.
+func (m *Message) bufferBytes() int64 {
+	switch n := len(m.Payload); {
+	case m.owned:
+		return int64(cap(m.Payload))
+	case n > maxKeptBuffer:
+		return 1 << bits.Len(uint(n-1))
+	default:
+		return int64(n)
+	}
+}
+
+// charge counts more memory of the message until it is recycled. Until it is answered, that memory
+// also counts against its sender. Called under the lock of d.conn.
+func (d *delivery) charge(bytes int64) {
+	d.charged += bytes
+	d.conn.uncounted += bytes
+	d.chargeSender(bytes)
+}
+
+// chargeSender changes what the message's connection and session hold. Inlets keep no such count.
+func (d *delivery) chargeSender(bytes int64) {
+	if l := d.link; l != nil && l.flow != nil {
+		d.conn.inFlight += bytes
+		l.flow.held += bytes
+	}
+}
+
+// countMemory adds to the budget what the connection has charged since the last call. Called under the lock.
+func (c *conn) countMemory() {
+	if c.uncounted != 0 {
+		c.n.account.Add(c.uncounted)
+		c.uncounted = 0
+	}
+}
+
+// countMemory brings the budget up to date with what the stream holds behind its first part. Called
+// under the stream's mutex.
+func (s *stream) countMemory() {
+	bytes := len(s.chunks) * chunkSize
+	if s.overflow != nil {
+		bytes += s.overflow.inMemory
+	}
+	if s.forgotten {
+		bytes = 0
+	}
+	s.c.n.account.Add(int64(bytes - s.charged))
+	s.charged = bytes
 }

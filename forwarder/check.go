@@ -25,11 +25,10 @@ func (ln *line) check(at int64) {
 	over = ln.checkLater(at, over)
 	over = ln.checkSuspects(at, over)
 	over = ln.checkStuck(at, over)
-	over = ln.checkLeft(over)
+	over = ln.checkHardLimit(over)
 	over = ln.yield(over)
 	ln.passSettled()
 	ln.checkOverdue(at)
-	ln.checkOwed()
 	ln.forgetGone()
 	unanswered := ln.unanswered(at)
 	over = ln.join(over)
@@ -187,32 +186,6 @@ func (ln *line) checkOverdue(at int64) {
 		}
 	})
 	ln.giveUp(overdue)
-}
-
-// checkOwed ends the copies that a receiver has beyond the hard limit, has not answered, and no sender waits for: nobody's credit bounds
-// the memory that they hold. Called under the lock.
-func (ln *line) checkOwed() {
-	if ln.l == nil {
-		return
-	}
-	var beyond []*Copy
-	copies, bytes := ln.n.options.HardQueue, ln.n.options.HardQueueBytes
-	ln.l.Unsettled(func(d *engine.OutDelivery) {
-		cp, ok := d.Context.(*Copy)
-		if !ok || !ln.isUnbounded(cp) || cp.mayNotMiss() || !ln.l.Whole(d) {
-			return
-		}
-		if copies <= 0 || bytes <= 0 {
-			beyond = append(beyond, cp)
-		}
-		copies, bytes = copies-1, bytes-len(cp.in.Payload)
-	})
-	ln.giveUp(beyond)
-}
-
-// isUnbounded tells whether no sender's credit bounds a copy that is with the receiver.
-func (ln *line) isUnbounded(cp *Copy) bool {
-	return cp.droppable && ln.overdueAt != 0 || cp.in.isLeft()
 }
 
 // forgetGone lets go of links that are gone: a line may be full for as long as its receiver likes. Called under the lock.

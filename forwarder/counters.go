@@ -39,14 +39,16 @@ type counters struct {
 	aborted  atomic.Uint64 // of these, those that their sender took back, or did not send to the end
 	stalled  atomic.Uint64 // copies of them that were ended because their receiver took nothing
 
-	droppedBusy    atomic.Uint64 // pre-settled or a tap's, the hop's line was full
-	droppedGone    atomic.Uint64 // pre-settled or a tap's, the hop was gone
-	droppedLate    atomic.Uint64 // pre-settled or a tap's, not sent by the delivery timeout
-	droppedRefused atomic.Uint64 // pre-settled, no row, not allowed, or more than the hop takes
-	behind         atomic.Uint64 // receivers that were detached because too many events waited for them
-	eventsMissed   atomic.Uint64 // copies of events that did not reach a hop, which cannot be told
-	expired        atomic.Uint64 // messages, or copies, whose time to live was over
-	overdue        atomic.Uint64 // copies of a fan-out that their receiver had for too long
+	droppedBusy       dropCounter   // pre-settled or a tap's, the hop's line was full
+	droppedGone       dropCounter   // pre-settled or a tap's, the hop was gone
+	droppedLate       dropCounter   // pre-settled or a tap's, not sent by the delivery timeout
+	droppedRefused    dropCounter   // pre-settled, no row, not allowed, or more than the hop takes
+	droppedExpired    dropCounter   // those of expired that are pre-settled or a tap's
+	droppedUnfinished dropCounter   // those of overdue and stalled that are
+	behind            atomic.Uint64 // receivers that were detached because too many events waited for them
+	eventsMissed      atomic.Uint64 // copies of events that did not reach a hop, which cannot be told
+	expired           atomic.Uint64 // messages, or copies, whose time to live was over
+	overdue           atomic.Uint64 // copies of a fan-out that their receiver had for too long
 
 	// What the door does is in these, and in none above.
 	management           atomic.Uint64 // requests
@@ -56,7 +58,14 @@ type counters struct {
 
 // ended counts a copy that came to an end without its receiver's word, where that is nobody's outcome, or has a name of its own.
 func (c *counters) ended(cp *Copy) {
-	switch quiet := cp.in.Settled || cp.tap; {
+	quiet := cp.in.Settled || cp.tap
+	switch {
+	case quiet && cp.fate == fateExpired:
+		c.droppedExpired.addCopy(cp)
+	case quiet && (cp.fate == fateOverdue || cp.fate == fateStalled):
+		c.droppedUnfinished.addCopy(cp)
+	}
+	switch {
 	case cp.fate == fateExpired:
 		c.expired.Add(1)
 	case cp.fate == fateOverdue:
@@ -65,13 +74,13 @@ func (c *counters) ended(cp *Copy) {
 		c.stalled.Add(1)
 	case cp.fate == fateAborted:
 	case cp.fate == fateBusy && quiet:
-		c.droppedBusy.Add(1)
+		c.droppedBusy.addCopy(cp)
 	case cp.fate == fateGone && quiet:
-		c.droppedGone.Add(1)
+		c.droppedGone.addCopy(cp)
 	case cp.fate == fateLate && quiet:
-		c.droppedLate.Add(1)
+		c.droppedLate.addCopy(cp)
 	case cp.in.Settled:
-		c.droppedRefused.Add(1)
+		c.droppedRefused.addCopy(cp)
 	}
 }
 

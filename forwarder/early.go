@@ -68,7 +68,7 @@ func (ln *line) settlesEarly(cp *Copy) bool {
 		if !cp.timed || from == nil || from.inlet || ln.busy.Load()+ln.arriving <= from.window.Load()/4 {
 			return false
 		}
-		if ln.l.ReceiverMode() == engine.ReceiverSecond { // it speaks first, but is not waited for: checkOwed bounds what it holds
+		if ln.l.ReceiverMode() == engine.ReceiverSecond { // it speaks first, but is not waited for: checkHardLimit bounds what it holds
 			cp.droppable = true
 			w := ln.c.toDo()
 			w.eased = append(w.eased, refTo(cp))

@@ -172,7 +172,7 @@ func (n *Node) Tick() { n.inTurn(func() { n.tick(now()) }) }
 
 // Kept counts what the node keeps for connections and links, by kind; kinds of which it keeps none are left out.
 func (n *Node) Kept() map[string]int {
-	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches(), "plans": int(n.kept.Load())}
+	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches(), "plans": int(n.kept.Load()), "memory": int(n.account.Used())}
 	for class, links := range n.Stats().Links {
 		kept["links: "+class] = int(links)
 	}
@@ -234,7 +234,7 @@ func (n *Node) Wants() (links int) {
 func (n *Node) FillParts(left int) {
 	for _, c := range n.connections() {
 		c.lock()
-		c.partBytes += maxBegun - left
+		c.partBytes += int(min(maxBegun, n.budget.Limit())) - left
 		c.release()
 	}
 }

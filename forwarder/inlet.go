@@ -54,12 +54,19 @@ type conn struct {
 	run            run           // not tallied yet
 	counts         connCounts    // as the tallies, of the node
 	streams        []*stream     // that come in
-	room           chan struct{} // one of them may have gone on; nil before there was one
+	room           chan struct{} // wakes the reader in AwaitRoom; nil before it first may wait
 	inFlight       int64         // bytes of the messages that came by its links and have no answer; not kept for inlets
 	partBytes      int           // memory of the parts of all its links
 	lying          *inlink       // whose message has come in part, which lies in the reader's buffer
 
-	ahead atomic.Bool // one of them is too far ahead of its copies, perhaps
+	// Memory; under the connection's lock.
+	uncounted int64     // bytes charged and not yet added to the budget
+	flows     []*inflow // its sessions that have inbound links
+	throttled bool      // the budget was tight at the last flush
+	ignores   *inflow   // a session whose transfers came with its window closed; nil: none
+	unreadAt  int64     // Unix nanoseconds: since when the connection is not read for that; 0 it is
+
+	mayWait atomic.Bool // the reader may have to wait: see AwaitRoom
 
 	// Owned by the reader; Transfer and AfterInput run there.
 	batch    batch
@@ -107,6 +114,7 @@ type inlink struct {
 	inside    string // of an inlet: names of this scheme are looked up here, though they have an outlet
 	own       string // of an inlet: hops of this scheme are its adapter's, and reached by their outlets
 
+	flow  *inflow // of its session; nil for an inlet
 	plans plans
 	lanes *ownLanes // nil: it has needed none
 
@@ -212,6 +220,7 @@ func (c *conn) attachSender(l *engine.Link) {
 	}
 	c.writeRows()
 	l.Context = in
+	in.joinSession()
 	in.door = in.target == managementAddress
 	in.limited = in.hasTarget && !in.door && !in.matches()
 	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
@@ -229,6 +238,9 @@ func (c *conn) attachSender(l *engine.Link) {
 // Transfer takes a part of a message.
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l := d.Link().Context.(*inlink)
+	if c.throttled {
+		c.noteTransfer(l)
+	}
 	switch {
 	case d.First && last:
 		c.message(l, d, payload, false, nil)
@@ -269,7 +281,10 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 		l.size += (len(payload) - l.size) / 8
 	}
 	l.countMessages(1)
-	if c.inFlight += d.cost(); !d.Settled && c.hasOver(spentFrom) {
+	if c.throttled {
+		l.hasCompleted()
+	}
+	if d.charge(deliveryBytes + d.bufferBytes()); c.ignores == l.flow && c.hasWaitedOut() {
 		c.turnAway(d)
 		return
 	}
@@ -435,7 +450,9 @@ func (c *conn) tapped(l *inlink, d *delivery, p *plan) {
 
 // expired rejects a message whose life is over before it went anywhere.
 func (c *conn) expired(d *delivery) {
-	c.n.count.expired.Add(1)
+	if c.n.count.expired.Add(1); d.Settled {
+		c.n.count.droppedExpired.Add(1)
+	}
 	d.answer(expiredOutcome())
 }
 
@@ -499,6 +516,7 @@ func (c *conn) BeforeFlush() {
 		c.writeRows()
 	}
 	c.addTallies()
+	c.throttle()
 	c.giveBack()
 	c.at = 0
 	for _, l := range c.thirsty {
@@ -524,23 +542,6 @@ func (l *inlink) look() {
 		l.thirsty = true
 		l.c.thirsty = append(l.c.thirsty, l)
 	}
-}
-
-// firstCredit is what a link gets before it is known how large its messages are.
-const firstCredit = 100
-
-// most is how many messages the link may have in flight: the limit in messages, less where its messages are so large that they would be too many bytes.
-func (l *inlink) most() int {
-	o, tight := &l.c.n.options, l.c.hasOver(tightFrom)
-	switch {
-	case l.limited, l.size == 0 && tight:
-		return 1
-	case tight:
-		return max(1, min(o.LinkCredit, o.LinkBytes/tightShare/l.size))
-	case l.size == 0:
-		return min(firstCredit, o.LinkCredit)
-	}
-	return max(1, min(o.LinkCredit, o.LinkBytes/l.size))
 }
 
 // carriesOthers tells whether the link has carried messages to more than one hop lately. From any goroutine.
@@ -572,6 +573,9 @@ func (l *inlink) grant() {
 	}
 	free := most - l.used + l.aside
 	have := int(l.l.Credit())
+	if free <= 0 && l.c.throttled {
+		l.c.n.hold(l) // its share may grow without any of its messages ending
+	}
 	if free <= have || have > 0 && free-have < max(most/4, 1) {
 		return
 	}
@@ -687,8 +691,8 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if !ok {
 		return
 	}
-	if p := c.dialled; p != nil && kind == wire.Accepted {
-		p.noteAccepted(cp.line)
+	if c.dialled != nil && kind == wire.Accepted && cp.line.dialled != nil {
+		c.dialled.noteAccepted(cp.line)
 	}
 	isTail := cp.had().tail != nil
 	if kind == wire.Accepted && !isTail { // mostly

@@ -196,14 +196,3 @@ func (p *peer) retireJoined(ln *line) {
 		}
 	}
 }
-
-// isFull tells whether the line is at the hard limit. That is the hop's: a lane that does not keep up counts what waits in the others too. Called
-// under the lock.
-func (ln *line) isFull() bool {
-	copies, bytes := ln.queue.n+len(ln.later), ln.bytes
-	if ln.isLane() && ln.lags() {
-		copies += ln.dialled.inLanes - int(ln.published)
-		bytes += ln.dialled.inLanesBytes - int(ln.queuedBytes.Load())
-	}
-	return copies >= ln.n.options.HardQueue || bytes >= ln.n.options.HardQueueBytes
-}

@@ -173,15 +173,8 @@ func (ln *line) take(copies, back []*Copy) ([]*Copy, error) {
 		if ln.tells() && cp.mayNotMiss() {
 			cp.expires = cp.lastsUntil()
 		}
-		switch {
-		case ln.mustWait(cp):
+		if ln.mustWait(cp) || !ln.offer(cp) {
 			back = ln.enqueue(cp, back)
-		case ln.offer(cp):
-		case ln.isCrowdedOut(cp):
-			back = ln.turnAway(cp, back)
-		default:
-			cp.in.keep()
-			ln.push(cp)
 		}
 	}
 	return back, nil
@@ -296,37 +289,6 @@ func (ln *line) turnAway(cp *Copy, back []*Copy) []*Copy {
 	ln.lessBusy()
 	cp.refuse(ErrBusy)
 	return append(back, cp)
-}
-
-// peerQueues is how many times the hard limit may wait in all lines of a peer.
-const peerQueues = 4
-
-// isCrowdedOut tells whether a copy that no credit bounds would wait for a peer that has too many, in a line that is not known to keep up.
-func (ln *line) isCrowdedOut(cp *Copy) bool {
-	p, o := ln.dialled, &ln.n.options
-	if p == nil || !cp.droppable || !ln.lags() && ln.sent > 0 {
-		return false
-	}
-	return p.queued/peerQueues >= o.HardQueue || p.queuedBytes/peerQueues >= o.HardQueueBytes
-}
-
-// lags tells whether the line does not keep up.
-func (ln *line) lags() bool { return ln.l == nil || ln.stuckAt != 0 || ln.slow.Load() }
-
-// hasPlace tells whether the line takes a copy. What counts is bounded by its sender's credit, and waits; at the hard limit it goes to
-// another row where it can, and a hop that takes nothing drops what is pre-settled.
-func (ln *line) hasPlace(cp *Copy) bool {
-	if ln.stuckAt != 0 && cp.had().due == 0 && !ln.hasShare(cp) || ln.behind && cp.isOrdered() || ln.isCrowdedOut(cp) {
-		return false
-	}
-	if !ln.isFull() {
-		return true
-	}
-	switch {
-	case cp.droppable, cp.in.Settled && (ln.stuckAt != 0 || ln.l == nil):
-		return false
-	}
-	return !cp.hasAlternative()
 }
 
 func (ln *line) push(cp *Copy) {

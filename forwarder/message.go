@@ -209,6 +209,7 @@ type delivery struct {
 	isAside  bool          // it holds none of its link's credit, though it is not answered
 	behind   uint8         // while it is free: how many follow it in its chain
 
+	charged  int64 // bytes that the budget counts for it
 	nextFree *delivery
 
 	Message
@@ -275,8 +276,8 @@ func newMemory() *delivery {
 // recycle gives the memory back. Nothing may point to the delivery or its copies any more. Called under the lock of d.conn.
 func (d *delivery) recycle() {
 	c := d.conn
-	if s := d.stream; s != nil && s.overflow != nil {
-		s.stop(false)
+	if d.stream != nil {
+		d.stream.discard()
 	}
 	clear(d.copies)
 	if d.copies = d.copies[:0]; cap(d.copies) > 64 {
@@ -287,6 +288,8 @@ func (d *delivery) recycle() {
 		putBig(d.buf)
 		d.buf = nil
 	}
+	c.uncounted -= d.charged
+	d.charged = 0
 	d.Message.reset()
 	d.conn, d.link, d.in, d.plan = nil, nil, nil, nil
 	d.pending, d.counting, d.answered, d.isAside, d.behind = 0, 0, false, false, 0

@@ -117,24 +117,26 @@ const capAnonymous = wire.Symbol("ANONYMOUS-RELAY")
 
 // Node is a router: listeners, the links of their clients, and the lines to the hops that the table names.
 type Node struct {
-	options Options
-	name    string
-	id      string
-	log     *slog.Logger
-	table   *routetable.Table
-	core    *admin.Core
-	budget  *Budget
-	self    *conn // the inlet of the node's own messages
-	door    *door
-	nextID  atomic.Uint64
-	count   counters
-	rows    rowCounts
-	shared  sharedPlans
-	kept    atomic.Int64  // plans that links keep for themselves
-	stamps  atomic.Uint64 // messages that were sent to neighbours first from here
-	repeats repeats
-	lanes   lanes
-	pruned  atomic.Uint64 // times that lines of peers were given up or replaced: plans that point to such lines are made anew
+	options  Options
+	name     string
+	id       string
+	log      *slog.Logger
+	table    *routetable.Table
+	core     *admin.Core
+	budget   *Budget
+	account  *memory.Account // of AMQP messages, in budget
+	wasShort atomic.Bool     // a connection may be throttled
+	self     *conn           // the inlet of the node's own messages
+	door     *door
+	nextID   atomic.Uint64
+	count    counters
+	rows     rowCounts
+	shared   sharedPlans
+	kept     atomic.Int64  // plans that links keep for themselves
+	stamps   atomic.Uint64 // messages that were sent to neighbours first from here
+	repeats  repeats
+	lanes    lanes
+	pruned   atomic.Uint64 // times that lines of peers were given up or replaced: plans that point to such lines are made anew
 
 	alarms  alarms
 	spool   spool.Store
@@ -190,6 +192,7 @@ func New(core *admin.Core, o Options) *Node {
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
 		rows: rowCounts{of: map[uint64]*rowCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
 	}
+	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
 	n.spool.Limit = o.Spool
 	n.guard = amqp.NewGuard()
@@ -399,6 +402,7 @@ func (n *Node) tick(at int64) {
 		ln.check(at)
 	}
 	n.checkStreams(at)
+	n.throttleAll(at)
 	n.recheckHeld()
 	n.replies.sweep(at)
 	for _, p := range peers {
@@ -406,6 +410,7 @@ func (n *Node) tick(at int64) {
 	}
 	n.rows.sweep(n.table)
 	n.tellMissed()
+	n.warnOfDrops(at)
 	n.shared.sweep(n, at)
 }
 

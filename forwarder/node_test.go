@@ -38,6 +38,9 @@ func start(t testing.TB, o forwarder.Options, rows ...string) *router {
 			t.Fatal(err)
 		}
 	}
+	if o.Memory == 0 {
+		o.Memory = 16 << 30 // whatever the machine has
+	}
 	n := forwarder.New(admin.New(table, admin.Options{}), o)
 	addr, err := n.Listen("127.0.0.1:0")
 	if err != nil {

@@ -7,10 +7,7 @@ import (
 // AMQP can pace a sender within a message only by the window of its session (part 2, 2.5.6), which holds up all links of that. So where a
 // session has other senders, a stream that is ahead of its copies overflows: the rest of it is taken as it comes and waits in the node's spool.
 // Where that is full, or cannot be written, it waits in memory and the window closes after all.
-const (
-	overflowFrom  = streamRoom * 3 / 4 // bytes that the streams of a session are ahead
-	overflowAhead = 1 << 20            // bytes that the stream is filled to, ahead of its slowest copy
-)
+const overflowAhead = 1 << 20 // bytes that the stream is filled to, ahead of its slowest copy
 
 // overflow is what has come of a stream behind its end: first what is in the queue, then piece, then came. A goroutine of its own moves it
 // on, so that nobody else waits for the disk.
@@ -32,9 +29,9 @@ type overflow struct {
 
 // holdsUpOthers tells whether other links are about to wait for the stream, by how many bytes it is ahead, and its session: those of the session
 // for their window, or those of the connection for its reader. Called under the lock of c.
-func (s *stream) holdsUpOthers(own, ofSession int) bool {
+func (s *stream) holdsUpOthers(own, ofSession, room int) bool {
 	if s.session.Receivers() > 1 || s.deferred.Load() {
-		return ofSession >= overflowFrom || s.l.overflows.Load() > 0
+		return ofSession >= room*3/4 || s.l.overflows.Load() > 0
 	}
 	return own > streamMost && s.c.links > 1
 }
@@ -68,6 +65,7 @@ func (s *stream) warnOfSpool(err error) {
 // add keeps a part. Called under the mutex.
 func (o *overflow) add(p []byte, last bool, at int64) {
 	defer o.look()
+	defer o.s.countMemory()
 	if o.last = last; o.s.unwanted() {
 		o.s.whole = last
 		return
@@ -177,6 +175,7 @@ func (o *overflow) used(n int) {
 	o.s.mu.Lock()
 	o.piece = o.piece[n:]
 	o.inMemory -= n
+	o.s.countMemory()
 	o.s.mu.Unlock()
 }
 

@@ -43,6 +43,9 @@ func (c *conn) nextPart(l *inlink, in *engine.InDelivery, payload []byte, last b
 func (c *conn) pickUp() {
 	if l := c.lying; l != nil {
 		likely := max(len(l.lies), min(l.size, streamFrom))
+		if c.throttled { // it may be paused for long
+			likely = len(l.lies)
+		}
 		l.setParts(append(getBig(likely), l.lies...))
 		c.lying, l.lies = nil, nil
 	}
@@ -66,21 +69,27 @@ func joins(a, b []byte) bool {
 	return gap <= frameHead && cap(a)-len(a) >= int(gap)+len(b)
 }
 
-// maxBegun bounds the memory of the messages that one connection has begun and not ended. Credit cannot: each link may begin one.
+// maxBegun bounds the memory of the messages that one connection has begun and not ended, as the budget does where that is less. Credit cannot:
+// each link may begin one.
 const maxBegun = 1 << 30
 
 // setParts changes what has come of a message, and counts it. Called under the lock.
 func (l *inlink) setParts(parts []byte) {
-	l.c.partBytes += cap(parts) - cap(l.parts)
+	grown := cap(parts) - cap(l.parts)
+	l.c.partBytes += grown
+	l.c.uncounted += int64(grown)
+	if !l.door {
+		l.flow.begun += int64(grown)
+	}
 	l.parts = parts
 }
 
 // endsOverBegun closes the link where its connection has begun too much, and tells whether it did. Called under the lock.
 func (l *inlink) endsOverBegun() bool {
-	if l.c.partBytes+len(l.c.streams)*streamFrom <= maxBegun {
+	if int64(l.c.partBytes+len(l.c.streams)*streamFrom) <= min(maxBegun, l.c.n.budget.Limit()) {
 		return false
 	}
 	l.c.forwardGathered() // while their link is there
-	l.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take more than 1 GiB"})
+	l.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take too much memory"})
 	return true
 }

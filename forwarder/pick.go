@@ -35,7 +35,9 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 			d.oneOf(gi, b, at)
 		}
 	}
-	d.pending = int32(len(d.copies))
+	if d.pending = int32(len(d.copies)); d.pending > 1 {
+		d.charge(int64(d.pending) * copyBytes)
+	}
 	d.count(at)
 	if d.stream != nil {
 		d.stream.makeTails(d)

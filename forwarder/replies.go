@@ -143,6 +143,7 @@ func (p *peer) askReplies(at int64) {
 		return
 	}
 	in.l, p.back = l, in
+	in.joinSession()
 }
 
 // capPattern is the source capability of a receiver whose address is a pattern.

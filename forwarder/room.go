@@ -237,9 +237,9 @@ func (d *delivery) ease(c *Copy, ln *line, at int64) {
 	}
 }
 
-// goesOnWithout tells whether the link has sent to another hop, which was not slow, within the last second.
+// goesOnWithout tells whether the link has sent to another hop within the last second, which is still there and not slow.
 func (l *inlink) goesOnWithout(ln *line, at int64) bool {
-	return l.free != nil && l.free != ln && at-l.freeAt < int64(stuckAfter)
+	return l.free != nil && l.free != ln && !l.free.slow.Load() && !l.free.gone.Load() && at-l.freeAt < int64(stuckAfter)
 }
 
 // easeMany lets the copies of a pre-settled message for slow hops not count. Where all are slow, the one with the shortest queue does.

@@ -260,6 +260,7 @@ func (c *conn) ended(cp *Copy) {
 // addTallies adds what was tallied since the last time to the rows, and what was counted to the node's counters. Called under the lock, before it is released.
 func (c *conn) addTallies() {
 	c.addCounts()
+	c.countMemory()
 	c.endRun()
 	if x := c.tallies; x != nil && x.used > 0 {
 		c.addToRows()

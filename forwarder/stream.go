@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -45,20 +46,22 @@ type stream struct {
 
 	overflow *overflow // nil: none; set once, under both the lock of c and mu
 
-	mu     sync.Mutex // a leaf; guards what follows
-	first  []byte     // Message.Payload
-	chunks []*chunk
-	base   int // where chunks[0] begins in the message
-	end    int // as far as it has come
-	pace   int // as far as all copies that count are
-	tails  []*tail
-	made   bool // the copies are made: what all of them have is let go
-	whole  bool
-	dead   bool  // taken back, or with an outcome other than accepted before it was whole
-	owed   bool  // it is dead, and the sender is told when it has sent the rest, or stops
-	cameAt int64 // Unix nanoseconds: when the last of it came
-	freed  int   // bytes that the pace has gone on since the sender was told of room
-	due    bool  // attend is going to be called
+	mu        sync.Mutex // a leaf; guards what follows
+	first     []byte     // Message.Payload
+	chunks    []*chunk
+	base      int // where chunks[0] begins in the message
+	end       int // as far as it has come
+	pace      int // as far as all copies that count are
+	tails     []*tail
+	made      bool // the copies are made: what all of them have is let go
+	whole     bool
+	dead      bool  // taken back, or with an outcome other than accepted before it was whole
+	owed      bool  // it is dead, and the sender is told when it has sent the rest, or stops
+	cameAt    int64 // Unix nanoseconds: when the last of it came
+	freed     int   // bytes that the pace has gone on since the sender was told of room
+	charged   int   // bytes that the budget counts for chunks and overflow
+	forgotten bool  // the node's clock has let go of it
+	due       bool  // attend is going to be called
 }
 
 type chunk [chunkSize]byte
@@ -95,13 +98,14 @@ func (c *conn) cutsThrough(l *inlink, in *engine.InDelivery) bool {
 		return false
 	}
 	first := l.parts
+	if c.throttled { // half of its buffer is empty
+		first = slices.Clone(first)
+		putBig(l.parts)
+	}
 	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.frame, cameAt: c.clock()}
 	l.setParts(nil)
 	l.stream = s
 	c.streams = append(c.streams, s)
-	if c.room == nil {
-		c.room = make(chan struct{}, 1)
-	}
 	c.n.addStream(s)
 	c.n.count.streamed.Add(1)
 	c.message(l, in, first, true, s)
@@ -202,6 +206,7 @@ func (s *stream) extend(p []byte, last bool, at int64) (attend bool) {
 
 // letGo lets go of what all copies have, and says whether the sender can go on by it. Called under the mutex.
 func (s *stream) letGo() (room bool) {
+	defer s.countMemory()
 	s.overflow.look()
 	if len(s.tails) == 0 && (s.dead || s.whole && s.made) {
 		for _, c := range s.chunks {
@@ -246,38 +251,58 @@ func (s *stream) held() int {
 	return s.end - s.pace
 }
 
+// streamRoom returns how far the streams of one session may be ahead of their copies.
+func (n *Node) streamRoom() int {
+	if n.budget.Tight() {
+		return max(min(streamRoom, int(n.fairShare())), chunkSize)
+	}
+	return streamRoom
+}
+
+// isFarAhead reports whether the reader has to wait for the copies of a stream. Called under the lock.
+func (c *conn) isFarAhead() bool {
+	most := streamMost
+	if pressureOf(c.n.budget) == exhausted {
+		most = 2 * streamFrom // one that waits for its turn holds its first part
+	}
+	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.held() > most })
+}
+
 // rewindow sets how much a session's sender may send. Called under the lock.
 func (c *conn) rewindow(session *engine.Session) {
-	held, frame, streams := 0, 512, 0
+	held, frame, streams, room := 0, 512, 0, c.n.streamRoom()
 	for _, s := range c.streams {
 		if s.session == session {
 			streams++
 			h := s.held()
-			if s.overflow == nil && s.holdsUpOthers(h, held+h) {
+			if s.overflow == nil && s.holdsUpOthers(h, held+h, room) {
 				s.beginOverflow()
 				h = s.held()
 			}
 			held += h
 			frame = max(frame, s.frame)
-			if h > streamMost {
-				c.ahead.Store(true)
+			if h > 2*streamFrom {
+				c.mayWait.Store(true)
 			}
 		}
 	}
 	window := uint32(math.MaxUint32)
 	if streams > 0 {
-		window = uint32(max(streamRoom-held, 0) / frame)
-		if window == 0 && held < streamRoom {
+		window = uint32(max(room-held, 0) / frame)
+		if window == 0 && held < room {
 			window = 1
 		}
 	}
-	session.SetWindow(window)
 	at := c.clock()
 	for _, s := range c.streams {
 		if s.session == session {
 			s.mayCome(window > 0, at)
 		}
 	}
+	if isPaused(session) {
+		window = 0
+	}
+	session.SetWindow(window)
 	signal(c.room)
 }
 
@@ -294,27 +319,6 @@ func (s *stream) mayCome(may bool, at int64) {
 		s.mu.Unlock()
 	case !may && full == 0:
 		s.fullAt.Store(at)
-	}
-}
-
-// AwaitRoom has the reader wait where a sender is too far ahead of the slowest copy. What it waits for comes within Options.StalledAfter.
-func (c *conn) AwaitRoom(quit <-chan struct{}) {
-	for c.ahead.Load() {
-		far := false
-		c.lock()
-		for _, s := range c.streams {
-			far = far || s.held() > streamMost
-		}
-		c.ahead.Store(far)
-		c.release()
-		if !far {
-			return
-		}
-		select {
-		case <-c.room:
-		case <-quit:
-			return
-		}
 	}
 }
 
@@ -644,6 +648,18 @@ func (s *stream) stop(owed bool) {
 	s.wantAttention(s.c)
 }
 
+// discard frees what is left of a stream whose message is over. Called under the lock of c.
+func (s *stream) discard() {
+	if s.overflow != nil {
+		s.stop(false)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.made = true // also where it never had copies
+	s.letGo()
+}
+
 // abort: the sender took the message back, or is gone. Copies that have begun are aborted, the others vanish. Called under the lock of c.
 func (s *stream) abort() {
 	d, l := s.d, s.l
@@ -682,7 +698,9 @@ func (s *stream) check(at int64) (over bool) {
 		}
 	}
 	dead := s.dead
-	over = (dead || s.whole) && !s.owed && len(s.tails) == 0
+	over = (dead || s.whole && s.made) && !s.owed && len(s.tails) == 0
+	s.forgotten = over
+	s.countMemory()
 	silent := !dead && !s.whole && (full == 0 || s.deferred.Load()) && at-s.cameAt >= int64(s.c.n.options.DeliveryTimeout)
 	shut := !dead && !s.whole && full != 0 && s.overflow == nil
 	late := s.owed && at-s.cameAt >= int64(s.c.n.options.StalledAfter)

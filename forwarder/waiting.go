@@ -197,6 +197,7 @@ func (l *inlink) close() {
 	l.gone.Store(true)
 	l.leaveLane()
 	l.dropParts()
+	l.leaveSession()
 	if l.stream != nil {
 		l.stream.abort()
 	}
@@ -204,7 +205,7 @@ func (l *inlink) close() {
 		if d.Settled {
 			l.c.n.count.droppedGone.Add(1)
 		}
-		l.c.inFlight -= d.cost()
+		d.chargeSender(-d.charged)
 		d.recycle()
 	}
 	if l.waiting = nil; l.watched { // who comes and goes often is not to leave many until the table changes

@@ -1,0 +1,186 @@
+package forwarder_test
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// broker is a scripted hop with RabbitMQ's habits: it stores a message at once and confirms it
+// later, confirms nothing when it fails, and takes an aborted message for a whole one.
+type broker struct {
+	t   *testing.T
+	url string
+
+	mu      sync.Mutex // also the lock of its connections
+	script  brokerScript
+	stored  []stored
+	targets []wire.Target
+	hosts   []string // of the open frames
+	open    int      // connections
+	partial int      // bytes of the last message that is not whole
+}
+
+type brokerScript struct {
+	config      engine.Config
+	connections int                                  // that it takes at once; 0 is any number
+	refuses     func(*wire.Target) *engine.LinkError // nil or a nil result takes the link
+	fails       func(*wire.Message) failure          // nil or a nil result stores the message
+	mute        bool                                 // it confirms nothing
+}
+
+type stored struct {
+	target  string
+	message *wire.Message // nil: truncated
+}
+
+// failure is how a broker answers a message that it does not store.
+type failure func(*amqp.Conn, *engine.Link)
+
+func endsLink(cond wire.Symbol) failure {
+	return func(_ *amqp.Conn, l *engine.Link) { l.Detach(&engine.LinkError{Condition: cond, Text: "no\nthanks"}) }
+}
+
+func endsSession(cond wire.Symbol) failure {
+	return func(_ *amqp.Conn, l *engine.Link) {
+		l.Session().End(&engine.SessionError{Condition: cond, Text: "no\nthanks"})
+	}
+}
+
+func endsConnection(cond wire.Symbol, text string) failure {
+	return func(c *amqp.Conn, _ *engine.Link) {
+		c.CloseLocked(&engine.ConnectionError{Condition: cond, Text: text})
+	}
+}
+
+func startBroker(t *testing.T, script brokerScript) *broker {
+	ln, err := amqp.Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &broker{t: t, url: "amqp://" + ln.Addr().String(), script: script}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		ln.Serve(b.take, func(*amqp.Conn, error) { b.do(func() { b.open-- }) })
+	})
+	t.Cleanup(func() { ln.Close(context.Background()); serving.Wait() })
+	return b
+}
+
+func (b *broker) take(nc net.Conn) *amqp.Conn {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	config := b.script.config
+	if b.open++; b.script.connections > 0 && b.open > b.script.connections {
+		config.Refuse = &engine.ConnectionError{Condition: wire.CondResourceLimitExceeded}
+	}
+	return amqp.NewConn(nc, config, &b.mu, func(c *amqp.Conn) amqp.Owner { return &brokerConn{b: b, c: c} })
+}
+
+func (b *broker) do(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f()
+}
+
+// bodies gives the bodies of what is stored, in order; that of a large message is cut short.
+func (b *broker) bodies() (all []string) {
+	b.do(func() {
+		for _, s := range b.stored {
+			if s.message == nil {
+				all = append(all, "truncated")
+			} else {
+				all = append(all, string(s.message.Data[0][:min(len(s.message.Data[0]), 20)]))
+			}
+		}
+	})
+	return all
+}
+
+// settings gives the options of a node that dials the broker with them.
+func (b *broker) settings(h forwarder.Hop) forwarder.Options {
+	return forwarder.Options{Hops: forwarder.Hops{By: map[string]*forwarder.Hop{b.url: &h}}}
+}
+
+type brokerConn struct {
+	engine.NoHandler
+	b           *broker
+	c           *amqp.Conn
+	unconfirmed []*engine.InDelivery
+}
+
+type brokerLink struct {
+	target string
+	parts  []byte
+}
+
+func (c *brokerConn) Opened() { c.b.hosts = append(c.b.hosts, c.c.Engine.Remote().Hostname) }
+
+func (c *brokerConn) Attached(l *engine.Link) {
+	target := l.Remote().Target
+	c.b.targets = append(c.b.targets, *target)
+	if refuses := c.b.script.refuses; refuses != nil && refuses(target) != nil {
+		l.Refuse(refuses(target))
+		return
+	}
+	l.Context = &brokerLink{target: target.Address}
+	l.Accept(l.Remote().Source, target, 1<<20, engine.AttachOptions{})
+}
+
+func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
+	l := d.Link().Context.(*brokerLink)
+	l.parts = append(l.parts, payload...)
+	if c.b.partial = len(l.parts); !last {
+		return
+	}
+	m := &wire.Message{}
+	if err := m.Parse(l.parts); err != nil {
+		c.b.t.Error(err)
+	}
+	l.parts, c.b.partial = nil, 0
+	if fails := c.b.script.fails; fails != nil {
+		if fail := fails(m); fail != nil {
+			fail(c.c, d.Link())
+			return
+		}
+	}
+	c.b.stored = append(c.b.stored, stored{l.target, m})
+	if !d.Settled {
+		c.unconfirmed = append(c.unconfirmed, d)
+	}
+}
+
+func (c *brokerConn) Aborted(d *engine.InDelivery) {
+	l := d.Link().Context.(*brokerLink)
+	c.b.stored, l.parts = append(c.b.stored, stored{target: l.target}), nil
+}
+
+func (c *brokerConn) InDropped(d *engine.InDelivery) {
+	c.unconfirmed = slices.DeleteFunc(c.unconfirmed, func(x *engine.InDelivery) bool { return x == d })
+}
+
+func (c *brokerConn) BeforeFlush() {
+	if c.b.script.mute || !c.c.Engine.IsOpen() {
+		return
+	}
+	for _, d := range c.unconfirmed {
+		d.Settle(isAccepted)
+	}
+	c.unconfirmed = nil
+}
+
+func (*brokerConn) AfterInput(bool)     {}
+func (*brokerConn) TakeWork() amqp.Work { return nil }
+
+func text(to, s string) *wire.Message {
+	m := body(to, 0)
+	m.Data[0] = []byte(s)
+	return m
+}

@@ -1,0 +1,162 @@
+package forwarder_test
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// occupy has another protocol hold some sixteenths of the budget, until free is called.
+func (r *router) occupy(sixteenths int64) (free func()) {
+	budget := r.node.Budget()
+	account, bytes := budget.Account("test"), budget.Limit()/16*sixteenths
+	account.Add(bytes)
+	return func() { account.Add(-bytes) }
+}
+
+// passes checks that a small message of a new client gets through.
+func (r *router) passes() {
+	r.t.Helper()
+	if s := r.send("free"); s.outcome(s.put(body("", 100), false)) != "accepted" {
+		r.t.Error("another client is not served")
+	}
+}
+
+func TestManySendersStayWithinTheBudget(t *testing.T) {
+	const limit, senders, each = 16 << 20, 24, 6
+	for name, warmUp := range map[string]bool{"their messages are large from the first": false, "they have credit for small messages": true} {
+		t.Run(name, func(t *testing.T) {
+			r := start(t, forwarder.Options{Memory: limit, DeliveryTimeout: time.Minute}, "free --> null")
+			to := r.recv("A")
+			for range senders {
+				s := r.send("")
+				if warmUp {
+					s.outcome(s.put(body("free", 1), false))
+				}
+				r.floodBy(s, body("A", 250_000), false, each)
+			}
+			r.until("the budget is short", func() bool { return r.node.Budget().Used() > limit/3 })
+			r.passes()
+			if used := r.node.Budget().Used(); used > limit*5/4 {
+				t.Errorf("%d bytes are used of %d", used, limit)
+			}
+			to.conn.Do(func() { to.auto = func(a *arrival) { a.d.Settle(isAccepted); a.message.Data = nil } })
+			to.credit(senders * each)
+			to.message(senders*each - 1)
+			r.until("no memory is counted", func() bool { return r.node.Budget().Used() == 0 })
+		})
+	}
+}
+
+func TestAPausedSessionGoesOnWhenOthersFreeMemory(t *testing.T) {
+	r := start(t, forwarder.Options{Memory: 256 << 20, DeliveryTimeout: time.Minute}, "free --> null")
+	r.recv("A")
+	s := r.send("")
+	s.outcome(s.put(body("free", 1), false))
+	free := r.occupy(12)
+	for range 3 {
+		s.put(body("A", 30_000), false)
+	}
+	r.until("its window is closed", func() bool { return s.try(body("free", 1), true) == nil && s.credits() > 0 })
+	r.passes()
+	free()
+	if got := s.outcome(s.put(body("free", 1), false)); got != "accepted" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestPartialMessagesFinishInAFullBudget(t *testing.T) {
+	r := start(t, forwarder.Options{Memory: 64 << 20}, "free --> null")
+	r.occupy(14)
+	for _, size := range []int{900_000, 3 * mib} {
+		s := r.send("free")
+		x := s.begin(body("", size), false, 100_000)
+		r.until("it has begun", func() bool { return r.node.Kept()["memory"] > 0 })
+		x.rest()
+		if got := s.outcome(x.d); got != "accepted" {
+			t.Errorf("%d bytes: got %s", size, got)
+		}
+	}
+}
+
+func TestAPartialMessageThatNeverEndsLosesItsLinkInAFullBudget(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{Memory: 64 << 20, DeliveryTimeout: 100 * time.Millisecond}, "free --> null")
+	r.occupy(13)
+	s := r.send("free")
+	s.begin(body("", 900_000), false, 100_000)
+	s.until("the link is closed", func() bool { return s.detached != nil })
+	r.until("no memory is counted", func() bool { return r.node.Kept()["memory"] == 0 })
+}
+
+func TestTheHardLimitFallsWhenMemoryIsShort(t *testing.T) {
+	r := start(t, forwarder.Options{Memory: 256 << 20, DeliveryTimeout: time.Hour}, "A --> null")
+	r.rows(row{"A", "route:TAP", optional})
+	r.recv("TAP")
+	s := r.send("A")
+	for range 50 {
+		s.outcome(s.put(body("", 10_000), false))
+	}
+	r.occupy(10)
+	queued := r.later()
+	r.until("the tap keeps a fair share", func() bool { return queued() == 7 })
+}
+
+// lockedBuffer is a log that a test may read while the node writes.
+type lockedBuffer struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lockedBuffer) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lockedBuffer) count(s string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Count(l.b.String(), s)
+}
+
+func TestPreSettledMessagesWaitForAPausedReceiverBeyondTheHardLimit(t *testing.T) {
+	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20, DeliveryTimeout: time.Hour})
+	var senders []*hand
+	to := r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderSettled })
+	for range 5 {
+		senders = append(senders, r.send(""))
+	}
+	queued := r.later()
+	for round := 1; round <= 4; round++ {
+		for _, s := range senders {
+			for range 10 {
+				s.put(body("A", 1), true)
+			}
+		}
+		r.until("all are queued", func() bool { return queued() == 50*round })
+	}
+	to.credit(200)
+	to.message(199)
+}
+
+func TestDropsAreLoggedOnceInAWhile(t *testing.T) {
+	var log lockedBuffer
+	r := start(t, forwarder.Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	s := r.send("")
+	s.put(body("nowhere", 1), true)
+	r.until("the drop is logged", func() bool { r.node.Tick(); return log.count("were dropped: they have no route") == 1 })
+	s.put(body("nowhere", 1), true)
+	r.until("another is dropped", func() bool { return r.counter("droppedRefused") == 2 })
+	r.node.Tick()
+	s.outcome(s.put(body("nowhere", 1), false))
+	if got := log.count("level=WARN"); got != 1 {
+		t.Errorf("%d warnings", got)
+	}
+}

@@ -1,0 +1,65 @@
+package forwarder_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// last returns the message that was stored last.
+func (b *broker) last() (m *wire.Message) {
+	b.do(func() { m = b.stored[len(b.stored)-1].message })
+	return m
+}
+
+func TestAMessageMayRestInAQueueAndComeBack(t *testing.T) {
+	for _, to := range []string{"STORE", ""} {
+		b := startBroker(t, brokerScript{})
+		r := start(t, patient, "STORE --> "+b.url+"/q")
+		s := r.send("STORE")
+		s.outcome(s.put(text(to, "x"), false))
+		rested := b.last()
+		if via, _ := rested.MessageAnnotations.Get("x-opt-via"); fmt.Sprint(via) != "["+r.node.ID()+"]" {
+			t.Errorf("x-opt-via is %v", via)
+		}
+
+		shovel := r.send("LATER")
+		x := shovel.put(rested, false) // waits for a route, though its own address has one
+		later := r.recv("LATER")
+		later.credit(1)
+		got := later.message(0)
+		later.accept(got)
+		if outcome := shovel.outcome(x); outcome != "accepted" || len(got.message.MessageAnnotations) != 0 {
+			t.Errorf("to %q: got %s, with annotations %v", to, outcome, got.message.MessageAnnotations)
+		}
+		if got := s.outcome(s.put(rested, false)); got != "rejected fingerpost:loop" {
+			t.Errorf("to %q, by the same address: got %s", to, got)
+		}
+	}
+}
+
+func TestTheFifthPassThroughARouterIsALoop(t *testing.T) {
+	b := startBroker(t, brokerScript{})
+	r := start(t, patient, "* --> "+b.url+"/q")
+	m := text("first", "x")
+	for pass, want := range []string{"accepted", "accepted", "accepted", "accepted", "rejected fingerpost:loop"} {
+		s := r.send(fmt.Sprint("name", pass))
+		if got := s.outcome(s.put(m, false)); got != want {
+			t.Fatalf("pass %d: got %s, want %s", pass+1, got, want)
+		}
+		m = b.last()
+	}
+}
+
+func TestAMessageMayComeBackFromAnotherRouterUnderAnotherAddress(t *testing.T) {
+	a := start(t, patient, "DONE --> null")
+	b := start(t, patient, "WORK --> "+a.url+"/DONE", "CIRCLE --> "+a.url+"/unknown")
+	a.rows(row{"WORK", b.url, nil}, row{"CIRCLE", b.url, nil})
+	s := a.send("")
+	for to, want := range map[string]string{"WORK": "accepted", "CIRCLE": "rejected fingerpost:loop"} {
+		if got := s.outcome(s.put(text(to, "x"), false)); got != want {
+			t.Errorf("%s: got %s, want %s", to, got, want)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package forwarder_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// failsOnBad fails for the messages whose body begins with "bad".
+func failsOnBad(how failure) brokerScript {
+	return brokerScript{fails: func(m *wire.Message) failure {
+		if strings.HasPrefix(string(m.Data[0]), "bad") {
+			return how
+		}
+		return nil
+	}}
+}
+
+// putAll sends messages without waiting for outcomes: "good N", and "bad N" at the given places.
+func (h *hand) putAll(n int, bad ...int) (sent []*dispatch) {
+	for i := range n {
+		kind := "good"
+		if slices.Contains(bad, i) {
+			kind = "bad"
+		}
+		sent = append(sent, h.put(text("", fmt.Sprintf("%s %02d", kind, i)), false))
+	}
+	return sent
+}
+
+func TestOneBadMessageHurtsOnlyItself(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		how failure
+		bad []int
+	}{
+		"the hop ends the link":             {endsLink(wire.CondInternalError), []int{10}},
+		"the hop ends the session":          {endsSession(wire.CondInternalError), []int{10}},
+		"the hop ends the connection":       {endsConnection(wire.CondInternalError, "no\nthanks"), []int{10}},
+		"two are bad, one after the other":  {endsSession(wire.CondInternalError), []int{10, 11}},
+		"the first and a later one are bad": {endsSession(wire.CondInternalError), []int{0, 15}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := startBroker(t, failsOnBad(c.how))
+			s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
+			for i, x := range s.putAll(21, c.bad...) {
+				want := "accepted"
+				if slices.Contains(c.bad, i) {
+					want = "rejected amqp:internal-error"
+				}
+				if got := s.outcome(x); got != want || want != "accepted" && x.state.Error.Description != "no\nthanks" {
+					t.Errorf("message %d: got %s, want %s", i, got, want)
+				}
+			}
+			times := map[string]int{}
+			var first []string
+			for _, body := range b.bodies() {
+				if times[body]++; times[body] == 1 {
+					first = append(first, body)
+				} else if times[body] > 2 {
+					t.Errorf("%s is stored %d times", body, times[body])
+				}
+			}
+			if len(first) != 21-len(c.bad) || !slices.IsSorted(first) {
+				t.Errorf("stored: %v", first)
+			}
+		})
+	}
+}
+
+func TestALoneBadMessageIsJudgedByAnotherSendersSuccess(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, failsOnBad(endsSession(wire.CondInternalError)))
+	r := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q")
+	s, other := r.send("JOBS"), r.send("JOBS")
+	bad := s.put(text("", "bad"), false)
+	r.until("it has its outcome", func() (done bool) {
+		if got := other.outcome(other.put(text("", "good"), false)); got != "accepted" {
+			t.Fatalf("the other sender: got %s", got)
+		}
+		s.conn.Do(func() { done = bad.answers > 0 })
+		return done
+	})
+	if got := s.outcome(bad); got != "rejected amqp:internal-error" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestALoneMessageIsRejectedForAnErrorThatNamesIt(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, failsOnBad(endsLink(wire.CondDecodeError)))
+	s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
+	if got := s.outcome(s.put(text("", "bad"), false)); got != "rejected amqp:decode-error" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestNoMessageIsBlamedForTheStateOfItsHop(t *testing.T) {
+	t.Parallel()
+	for name, how := range map[string]failure{
+		"a forced close":            endsConnection(wire.CondConnectionForced, ""),
+		"RabbitMQ's forced close":   endsConnection(wire.CondInternalError, `Connection forced: "shutdown"`),
+		"a queue that was deleted":  endsLink(wire.CondResourceDeleted),
+		"a permission that is gone": endsSession(wire.CondUnauthorizedAccess),
+		"a resource limit":          endsLink(wire.CondResourceLimitExceeded),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := startBroker(t, failsOnBad(how))
+			s := start(t, forwarder.Options{DeliveryTimeout: 2 * time.Second}, "JOBS --> "+b.url+"/q").send("JOBS")
+			for i, x := range s.putAll(4, 1) {
+				if got := s.outcome(x); strings.HasPrefix(got, "rejected") || i == 1 && got != "modified failed" {
+					t.Errorf("message %d: got %s", i, got)
+				}
+			}
+		})
+	}
+}
+
+func TestAHopThatFailsEveryMessageRejectsNone(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, failsOnBad(endsLink(wire.CondDecodeError)))
+	s := start(t, forwarder.Options{DeliveryTimeout: 3 * time.Second}, "JOBS --> "+b.url+"/q").send("JOBS")
+	for i, x := range s.putAll(3, 0, 1, 2) {
+		if got := s.outcome(x); strings.HasPrefix(got, "rejected") {
+			t.Errorf("message %d: got %s", i, got)
+		}
+	}
+}
+
+func TestMessagesThatFailedInAnOutageAreAcceptedAfterIt(t *testing.T) {
+	t.Parallel()
+	failures := 0
+	b := startBroker(t, brokerScript{fails: func(*wire.Message) failure {
+		if failures++; failures <= 4 {
+			return endsSession(wire.CondInternalError)
+		}
+		return nil
+	}})
+	s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
+	for i, x := range s.putAll(6) {
+		if got := s.outcome(x); got != "accepted" {
+			t.Errorf("message %d: got %s", i, got)
+		}
+	}
+}
+
+func TestAHopThatTakesOneConnectionGetsItsCopiesAgainByThat(t *testing.T) {
+	t.Parallel()
+	failed := false
+	b := startBroker(t, brokerScript{connections: 1, fails: func(*wire.Message) failure {
+		if !failed {
+			failed = true
+			return endsSession(wire.CondInternalError)
+		}
+		return nil
+	}})
+	s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
+	for i, x := range s.putAll(3) {
+		if got := s.outcome(x); got != "accepted" {
+			t.Errorf("message %d: got %s", i, got)
+		}
+	}
+}
+
+func TestAPreSettledBadMessageIsSentOnce(t *testing.T) {
+	t.Parallel()
+	seen := 0
+	b := startBroker(t, brokerScript{fails: func(m *wire.Message) failure {
+		if string(m.Data[0]) != "bad" {
+			return nil
+		}
+		seen++
+		return endsSession(wire.CondInternalError)
+	}})
+	s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
+	s.put(text("", "bad"), true)
+	if got := s.outcome(s.put(text("", "good"), false)); got != "accepted" {
+		t.Errorf("got %s", got)
+	}
+	b.do(func() {
+		if seen != 1 {
+			t.Errorf("the hop saw it %d times", seen)
+		}
+	})
+}

@@ -1,0 +1,246 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Credit counts messages, and cannot safely be taken back. When the budget runs short, a sender
+// that holds too much is therefore paused by closing its session's window. Outcomes and other
+// sessions of its connection go on. Windows are either open or closed, because some clients (rhea)
+// send nothing of a message unless the window takes all of it.
+//
+// Partial messages hold memory that only their completion frees. From a full budget on they are
+// paused too, and the node's clock lets as many finish as the rest of the budget has room for.
+
+// inflow is a session by which messages come in. The lock of its connection guards it.
+type inflow struct {
+	session *engine.Session
+	links   int
+
+	held  int64 // bytes of its messages that have no outcome yet
+	begun int64 // bytes of its partial messages, except requests to the management endpoint
+
+	overdrawn *inlink // a link that has credit for far more than its share; nil: none
+	pausedAt  int64   // Unix nanoseconds: since when its window is closed; 0 it is open
+	finishBy  int64   // Unix nanoseconds: it may finish a partial message, and has to by then; 0 it may not
+}
+
+// joinSession makes the link one of its session's. Called under the lock.
+func (l *inlink) joinSession() {
+	s := l.l.Session()
+	f, _ := s.Context.(*inflow)
+	if f == nil {
+		f = &inflow{session: s}
+		s.Context = f
+	}
+	if f.links++; f.links == 1 {
+		l.c.flows = append(l.c.flows, f)
+	}
+	l.flow = f
+}
+
+// leaveSession undoes joinSession. What the link has left still counts against the session.
+func (l *inlink) leaveSession() {
+	c, f := l.c, l.flow
+	if f.links--; f.links == 0 {
+		c.flows = slices.DeleteFunc(c.flows, func(x *inflow) bool { return x == f })
+		c.setPaused(f, false)
+	}
+}
+
+// isOverdrawn reports whether the link holds much more than its share and may still send more.
+func (l *inlink) isOverdrawn() bool {
+	return l.l != nil && !l.door && l.l.Credit() > 0 && l.used > 2 && int64(l.used)*int64(l.size) > 2*l.c.n.fairShare()
+}
+
+// hasCompleted notes that a whole message has arrived, or the first part of a stream, before it is
+// charged. Called under the lock, while the connection is throttled.
+func (l *inlink) hasCompleted() {
+	f := l.flow
+	f.finishBy = 0
+	if f.held == 0 { // the outcome of its only message may come by this very connection
+		l.c.ignores = nil
+	}
+	if l.isOverdrawn() {
+		f.overdrawn = l
+	}
+}
+
+// throttle opens and closes the windows of the connection's sessions. Called under the lock, before a flush.
+func (c *conn) throttle() {
+	level := pressureOf(c.n.budget)
+	if level == relaxed && !c.throttled {
+		return
+	}
+	if c.throttled = level != relaxed; c.throttled && !c.n.wasShort.Load() {
+		c.n.wasShort.Store(true)
+	}
+	for _, f := range c.flows {
+		c.setPaused(f, c.mustPause(f, level))
+	}
+	if c.ignores != nil && (c.ignores.pausedAt == 0 || level != exhausted) {
+		c.ignores, c.unreadAt = nil, 0
+		signal(c.room)
+	}
+}
+
+func (c *conn) mustPause(f *inflow, level pressure) bool {
+	if f.overdrawn != nil && (level == relaxed || !f.overdrawn.isOverdrawn()) {
+		f.overdrawn = nil
+	}
+	if level < full {
+		f.finishBy = 0
+	}
+	if level < exhausted && c.hasStream(f) {
+		return false // its other messages may be queued behind that one, which has a window of its own
+	}
+	return f.overdrawn != nil || level >= full && (c.holdsTooMuch(f) || f.begun > 0 && f.finishBy == 0)
+}
+
+func (c *conn) hasStream(f *inflow) bool {
+	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.session == f.session })
+}
+
+// holdsTooMuch reports whether a session holds more than the fair share, besides large messages
+// that are still arriving: to pause those would free nothing.
+func (c *conn) holdsTooMuch(f *inflow) bool {
+	held := f.held
+	for _, s := range c.streams {
+		if s.session == f.session && s.d != nil {
+			held -= s.d.charged
+		}
+	}
+	return held > c.n.fairShare()
+}
+
+func (c *conn) setPaused(f *inflow, paused bool) {
+	if paused == (f.pausedAt != 0) {
+		return
+	}
+	if f.pausedAt = 0; paused {
+		f.pausedAt = now()
+	}
+	c.rewindow(f.session)
+}
+
+// isPaused reports whether the budget has closed a session's window.
+func isPaused(s *engine.Session) bool {
+	f, _ := s.Context.(*inflow)
+	return f != nil && f.pausedAt != 0
+}
+
+// noteTransfer finds a sender that goes on with its window closed. Called by the reader, under the
+// lock, while the connection is throttled.
+func (c *conn) noteTransfer(l *inlink) {
+	if l.flow.pausedAt != 0 && !l.door {
+		c.ignores = l.flow
+		c.mayWait.Store(true)
+	}
+}
+
+// hasWaitedOut reports whether the connection has gone unread for the delivery timeout. The outcomes
+// that would free its memory may be among what is unread, so it is read again, and the messages that
+// it should not have sent are given back.
+func (c *conn) hasWaitedOut() bool {
+	return c.unreadAt != 0 && now()-c.unreadAt >= int64(c.n.options.DeliveryTimeout)
+}
+
+// turnAway gives a message back because there is no memory for it. Called under the lock.
+func (c *conn) turnAway(d *delivery) {
+	c.n.log.Warn("messages are given back: their sender ignores its session window, and limits.memory is used up", "from", c.caller.Remote)
+	if d.Settled {
+		c.n.count.droppedBusy.Add(1)
+	}
+	d.answer(Outcome{Kind: wire.Released})
+}
+
+// AwaitRoom has the reader wait where a closed window does not stop a sender: it is too far ahead
+// of the copies of a large message, or the budget is exhausted.
+func (c *conn) AwaitRoom(quit <-chan struct{}) {
+	for c.mayWait.Load() {
+		c.lock()
+		c.throttle()
+		if c.ignores != nil && c.unreadAt == 0 {
+			c.unreadAt = now()
+		}
+		wait := c.c.Engine.IsOpen() && (c.ignores != nil && !c.hasWaitedOut() || c.isFarAhead())
+		c.mayWait.Store(wait)
+		if c.room == nil {
+			c.room = make(chan struct{}, 1)
+		}
+		c.c.Engine.Heard()
+		c.release()
+		if !wait {
+			return
+		}
+		select {
+		case <-c.room:
+		case <-quit:
+			return
+		}
+	}
+}
+
+// pausedPart is a session that waits for nothing but the room to finish a partial message.
+type pausedPart struct {
+	c     *conn
+	f     *inflow
+	since int64
+}
+
+// finishBytes is what one partial message may still need: beyond streamFrom it is a stream.
+const finishBytes = streamFrom
+
+// throttleAll looks at every connection while memory is short, and once more afterwards: what others
+// have freed reaches a paused sender in no other way. Called by the node's clock.
+func (n *Node) throttleAll(at int64) {
+	if !n.wasShort.Swap(false) && !n.budget.Tight() {
+		return
+	}
+	var waiting []pausedPart
+	var finishing, begun int64
+	for _, c := range n.connections() {
+		c.lock()
+		c.throttle()
+		for _, f := range slices.Clone(c.flows) {
+			begun += f.begun
+			switch {
+			case f.begun == 0:
+				f.finishBy = 0
+			case f.finishBy == 0 && f.pausedAt != 0 && f.overdrawn == nil && !c.holdsTooMuch(f):
+				waiting = append(waiting, pausedPart{c, f, f.pausedAt})
+			case f.finishBy != 0 && at >= f.finishBy:
+				c.endUnfinished(f)
+			case f.finishBy != 0:
+				finishing++
+			}
+		}
+		signal(c.room)
+		c.release()
+	}
+	places := (n.budget.Limit()-n.budget.Used())/finishBytes/2 - finishing
+	if finishing == 0 && begun > n.budget.Used()/2 { // nothing else is going to free memory
+		places = max(places, 1)
+	}
+	slices.SortFunc(waiting, func(a, b pausedPart) int { return cmp.Compare(a.since, b.since) })
+	for _, w := range waiting[:max(min(int(places), len(waiting)), 0)] {
+		w.c.lock()
+		w.f.finishBy = at + int64(n.options.DeliveryTimeout)
+		w.c.release()
+	}
+}
+
+// endUnfinished closes the links of a session that was given room to finish a partial message and
+// has not. Called under the lock.
+func (c *conn) endUnfinished(f *inflow) {
+	f.finishBy = 0
+	c.c.Engine.Links(func(l *engine.Link) {
+		if in, ok := l.Context.(*inlink); ok && in.flow == f && in.parts != nil && !in.door {
+			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message was begun and not finished while the router is short of memory"})
+		}
+	})
+}

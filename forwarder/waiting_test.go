@@ -1,0 +1,51 @@
+package forwarder_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+func TestWhatTheLastReceiverLeavesIsReleased(t *testing.T) {
+	t.Parallel()
+	for name, wait := range map[string]time.Duration{"after a wait": 500 * time.Millisecond, "at once": -1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := start(t, forwarder.Options{DeliveryTimeout: time.Hour, RouteWait: wait})
+			to, s, idle := r.recv("A"), r.send("A"), r.send("A")
+			sent := s.putAll(20)
+			r.until("they are queued", func() bool { return r.waiting() == 20 })
+			to.close()
+			sent = append(sent, s.putAll(60)...) // each with a wait of its own, these would outlast the test
+			for i, x := range sent {
+				if got := s.outcome(x); got != "released" {
+					t.Fatalf("message %d: got %s", i, got)
+				}
+			}
+			if got := idle.outcome(idle.put(body("", 1), false)); got != "released" {
+				t.Errorf("on a link that had sent nothing: got %s", got)
+			}
+			if late := r.send("A"); late.outcome(late.put(body("", 1), false)) != "rejected amqp:not-found" {
+				t.Error("a link that the receiver never served is not told not-found")
+			}
+			r.quick("A")
+			if got := s.outcome(s.put(body("", 1), false)); got != "accepted" {
+				t.Errorf("with a new receiver: got %s", got)
+			}
+		})
+	}
+}
+
+func TestADeletedRouteIsStillNotFound(t *testing.T) {
+	r := start(t, forwarder.Options{RouteWait: -1}, "ALIAS --> route:A")
+	r.quick("A")
+	s := r.send("ALIAS")
+	s.outcome(s.put(body("", 1), false))
+	if _, err := r.table.DeletePattern("ALIAS"); err != nil {
+		t.Fatal(err)
+	}
+	if got := s.outcome(s.put(body("", 1), false)); got != "rejected amqp:not-found" {
+		t.Errorf("got %s", got)
+	}
+}
