@@ -1,7 +1,6 @@
 package components
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -99,7 +98,7 @@ func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (s
 
 // sendTo brings an event to a replica here, where that has room.
 func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
-	x.msg = proto.AppendMatched(x.msg[:0], e, r.id, r.env, proto.D4)
+	x.encode(e, r)
 	switch err := s.put(outgoing{msg: x.msg, at: x.b.o.Now()}); {
 	case err == errTooLarge && e.Category == proto.Response && e.Type != proto.TypeError:
 		become(e, fail(codeContentTooLarge, "%v", err))
@@ -126,6 +125,12 @@ type inlet struct {
 	sent   bool      // into the node
 }
 
+// encode writes the MatchedEvent to msg. Space is made first, so that a large content is copied once.
+func (x *inlet) encode(e *proto.Event, r routed) {
+	const besideContent = 2 << 10 // enough for the other fields of most events
+	x.msg = proto.AppendMatched(slices.Grow(x.msg[:0], len(e.Content)+besideContent), e, r.id, r.env, proto.D4)
+}
+
 // wrote notes that a stream is to be flushed.
 func (x *inlet) wrote(s *stream) {
 	if !slices.Contains(x.direct, s) {
@@ -135,7 +140,7 @@ func (x *inlet) wrote(s *stream) {
 
 // flush brings what was sent on its way.
 func (x *inlet) flush() {
-	if cap(x.msg) > 2*memory.Light { // scratch buffers are not counted, and a write may yield
+	if max(cap(x.msg), cap(x.buf)) > 2*memory.Light { // scratch buffers are not counted, and a write may yield
 		x.msg, x.buf = nil, nil
 	}
 	if x.sent {
@@ -167,12 +172,12 @@ const inlineEvent = 512 << 10
 
 // send has the table find the target's replicas.
 func (x *inlet) send(e *proto.Event, r routed, from sender) {
-	x.msg = proto.AppendMatched(x.msg[:0], e, r.id, r.env, proto.D4)
+	x.encode(e, r)
 	data, ticket := x.msg, ""
 	held := heldBy(e, len(data))
 	if len(data) > inlineEvent {
-		ticket = x.b.tickets.put(bytes.Clone(data))
-		data = nil
+		ticket = x.b.tickets.put(data)
+		data, x.msg = nil, nil
 	}
 	h := wire.Header{TTL: uint32(min(e.TTL/int64(time.Millisecond)+1, 1<<32-1)), HasTTL: true}
 	p := wire.Properties{To: "comp:" + e.Target.Address(), Subject: ticket, ContentType: contentType}

@@ -121,6 +121,9 @@ func (a *Account) ReadAll(ctx context.Context, r io.Reader, declared int64, size
 			return nil, ctx.Err()
 		}
 		next := 2 * len(b)
+		if declared >= 0 {
+			next = 16 * len(b) // fewer steps leave less garbage, and a false length still costs little
+		}
 		if len(b) <= size {
 			next = min(next, size+1) // one byte more, in which to read the end
 		}
