@@ -78,15 +78,15 @@ func TestAnIdleWindowGivesWayToAnotherProtocol(t *testing.T) {
 	})
 }
 
-func TestMemoryIsReleasedOnceAfterALoad(t *testing.T) {
+func TestMemoryIsReleasedAfterALoadAndThenLeftAlone(t *testing.T) {
 	for name, c := range map[string]struct {
 		samples []sample // in MiB
-		want    int      // the index of the one release, or -1
+		want    int      // the index of the first of two releases, or -1
 	}{
 		"an idle router":          {[]sample{{0, 10, 0}, {0, 10, 0}, {0, 11, 1}, {0, 11, 1}}, -1},
 		"a steady load":           {[]sample{{90, 200, 100}, {80, 200, 200}, {90, 200, 300}, {70, 200, 400}}, -1},
 		"a short lull":            {[]sample{{90, 200, 100}, {1, 200, 110}, {90, 200, 300}, {1, 200, 310}}, -1},
-		"a light load stays":      {[]sample{{90, 200, 100}, {1, 200, 110}, {1, 200, 120}, {1, 20, 130}, {1, 20, 140}}, 2},
+		"a light load stays":      {[]sample{{90, 200, 100}, {1, 200, 110}, {1, 200, 120}, {1, 20, 130}, {1, 20, 140}, {1, 20, 150}, {1, 20, 160}}, 2},
 		"garbage beside messages": {[]sample{{0, 200, 300}, {0, 200, 300}, {0, 200, 300}, {0, 200, 300}, {0, 200, 300}}, 2},
 	} {
 		var e ebb
@@ -94,7 +94,7 @@ func TestMemoryIsReleasedOnceAfterALoad(t *testing.T) {
 		for i, s := range c.samples {
 			s = sample{s.peak * mib, s.retained * mib, s.allocated * mib}
 			got := e.observe(s)
-			if got != (i == c.want) {
+			if got != (c.want >= 0 && (i == c.want || i == c.want+2)) {
 				t.Errorf("%s: sample %d: release is %v", name, i, got)
 			}
 			if got {

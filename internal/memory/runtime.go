@@ -76,21 +76,29 @@ type ebb struct {
 	retained  int64 // the least that was retained since the last release
 	allocated int64 // of the previous sample
 	low       int   // samples in a row that found the load gone
+	again     bool  // the last release is to be repeated, for what connections still held as they closed
 }
 
-func (e *ebb) reset(s sample) { *e = ebb{high: s.peak, retained: s.retained, allocated: s.allocated} }
+func (e *ebb) reset(s sample) {
+	*e = ebb{high: s.peak, retained: s.retained, allocated: s.allocated, again: e.again}
+}
 
 // observe reports whether to release memory now. That takes two samples in a row in which messages
-// hold half of what they did, or in which the process has grown but hardly allocates.
+// hold half of what they did, or in which the process has grown but hardly allocates. Such a
+// release is repeated once, two samples later.
 func (e *ebb) observe(s sample) bool {
 	e.high, e.retained = max(e.high, s.peak), min(e.retained, s.retained)
 	fallen := s.peak <= e.high/2 && e.high-s.peak >= worthReleasing
 	quiet := s.allocated-e.allocated < quietAllocation && s.retained-e.retained >= worthReleasing
 	e.allocated = s.allocated
-	if fallen || quiet {
+	if fallen || quiet || e.again {
 		e.low++
 	} else {
 		e.low = 0
 	}
-	return e.low >= 2
+	if e.low < 2 {
+		return false
+	}
+	e.again = fallen || quiet
+	return true
 }
