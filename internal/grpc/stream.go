@@ -364,6 +364,7 @@ func (s *Stream) leave() {
 	default:
 		s.end(Unavailable, "unavailable")
 	}
+	s.rest = nil // the connection's lists may refer to the stream for long
 	delete(c.streams, s.id)
 	c.active--
 	c.leave()
