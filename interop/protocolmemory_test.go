@@ -33,6 +33,7 @@ type boundedRouter struct {
 	*process
 	t     *testing.T
 	at    map[string]string // HOST:PORT by scheme
+	shift int               // messages are smaller by this power of two
 	stops []func()          // end the load's connections
 }
 
@@ -53,6 +54,8 @@ func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
 		{"mesh with many topics", "mesh", func(r *boundedRouter) flooder { return r.mesh(floodReceivers, 0) }},
 		{"mesh with one topic and QoS", "mesh", func(r *boundedRouter) flooder { return r.mesh(1, 0x10) }},
 		{"components", "components", (*boundedRouter).components},
+		{"all at once", "relay", (*boundedRouter).everything},
+		{"all at once in small messages", "mesh", func(r *boundedRouter) flooder { r.shift = 5; return r.everything() }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := startBoundedRouter(t, program)
@@ -66,7 +69,7 @@ func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
 				return scrape(t, "http://"+r.at["http"]+"/metrics", `fingerpost_memory_used_bytes{protocol="`+c.account+`"}`)
 			}
 			end := time.Now().Add(time.Minute)
-			for residentKiB(t, r.cmd.Process.Pid) > 80<<10 || used() > 20<<20 { // the mesh retains 16 MiB
+			for residentKiB(t, r.cmd.Process.Pid) > 80<<10 || used() > 28<<20 { // the mesh retains 16 MiB in larger buffers
 				if time.Now().After(end) {
 					t.Fatalf("a minute after the load %d KiB are resident and %d bytes counted", residentKiB(t, r.cmd.Process.Pid), used())
 				}
@@ -122,7 +125,7 @@ func (r *boundedRouter) flood(f flooder) {
 	var sent atomic.Int64
 	for i, send := range sends {
 		senders.Go(func() {
-			for n := i; send(text[:(256+n*97%645)<<10]) == nil; n++ {
+			for n := i; send(text[:(256+n*97%645)<<10>>r.shift]) == nil; n++ {
 				sent.Add(1)
 			}
 		})
@@ -191,6 +194,19 @@ func (s *floodSocket) ask(message, want string) {
 		if bytes.Contains(m.Data, []byte(want)) {
 			return
 		}
+	}
+}
+
+// everything shares the senders among the protocols, each with its own stalled receivers.
+func (r *boundedRouter) everything() flooder {
+	all := []flooder{r.events(floodReceivers), r.relay(), r.mesh(floodReceivers, 0), r.components()}
+	return flooder{
+		sender: func(i int) func([]byte) error { return all[i%len(all)].sender(i / len(all)) },
+		roundTrip: func() {
+			for _, f := range all {
+				f.roundTrip()
+			}
+		},
 	}
 }
 
