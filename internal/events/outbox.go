@@ -35,7 +35,7 @@ type outbox struct {
 	sent    uint64    // events that the socket has taken
 	unread  unread
 
-	own   int          // memory of the frames in queue and writing that are not shared
+	own   int          // memory of the full segments in queue and writing that are not shared
 	meter memory.Meter // counts own
 	span  span         // of the ring, what the replays in queue refer to
 }
@@ -70,14 +70,16 @@ func (o *outbox) pushShared(f *sharedFrame, at int64) {
 	o.count(at)
 }
 
-// measure counts the memory of a segment that has grown. A full one counts with its capacity.
+// measure counts the memory of a segment that has grown, once it is full and so grows no more.
 func (o *outbox) measure(s *segment) {
-	size := len(s.frames)
-	if size >= segmentBytes {
-		size = cap(s.frames)
+	if len(s.frames) >= segmentBytes {
+		o.charge(s)
 	}
-	o.own += size - s.size
-	s.size = size
+}
+
+func (o *outbox) charge(s *segment) {
+	s.size = cap(s.frames)
+	o.own += s.size
 	o.meter.Set(o.own)
 }
 
