@@ -37,13 +37,18 @@ type boundedRouter struct {
 	stops []func()          // end the load's connections
 }
 
-// Each protocol is flooded while one client makes small round trips. The router is built without
-// the race detector, which multiplies resident memory.
-func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "router")
+// buildWithoutRace builds a router without the race detector, which multiplies resident memory.
+func buildWithoutRace(t *testing.T) (program string) {
+	program = filepath.Join(t.TempDir(), "router")
 	if out, err := exec.Command("go", "build", "-o", program, "../cmd/router").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	return program
+}
+
+// Each protocol is flooded while one client makes small round trips.
+func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
+	program := buildWithoutRace(t)
 	for _, c := range []struct {
 		name, account string
 		prepare       func(*boundedRouter) flooder
@@ -60,22 +65,28 @@ func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := startBoundedRouter(t, program)
 			r.flood(c.prepare(r))
-			peak := r.peakMiB()
-			t.Logf("resident memory peaked at %d MiB", peak)
-			if peak >= 384 {
-				t.Errorf("resident memory reached %d MiB", peak)
-			}
-			used := func() int {
-				return scrape(t, "http://"+r.at["http"]+"/metrics", `fingerpost_memory_used_bytes{protocol="`+c.account+`"}`)
-			}
-			end := time.Now().Add(time.Minute)
-			for residentKiB(t, r.cmd.Process.Pid) > 80<<10 || used() > 28<<20 { // the mesh retains 16 MiB in larger buffers
-				if time.Now().After(end) {
-					t.Fatalf("a minute after the load %d KiB are resident and %d bytes counted", residentKiB(t, r.cmd.Process.Pid), used())
-				}
-				time.Sleep(500 * time.Millisecond)
-			}
+			r.checkMemory(c.account)
 		})
+	}
+}
+
+// checkMemory checks the peak of a load that is over, and that the memory returns.
+func (r *boundedRouter) checkMemory(account string) {
+	t := r.t
+	peak := r.peakMiB()
+	t.Logf("resident memory peaked at %d MiB", peak)
+	if peak >= 384 {
+		t.Errorf("resident memory reached %d MiB", peak)
+	}
+	used := func() int {
+		return scrape(t, "http://"+r.at["http"]+"/metrics", `fingerpost_memory_used_bytes{protocol="`+account+`"}`)
+	}
+	end := time.Now().Add(time.Minute)
+	for residentKiB(t, r.cmd.Process.Pid) > 80<<10 || used() > 28<<20 { // the mesh retains 16 MiB in larger buffers
+		if time.Now().After(end) {
+			t.Fatalf("a minute after the load %d KiB are resident and %d bytes counted", residentKiB(t, r.cmd.Process.Pid), used())
+		}
+		time.Sleep(500 * time.Millisecond)
 	}
 }
 
@@ -84,7 +95,7 @@ func startBoundedRouter(t *testing.T, program string) *boundedRouter {
 	for file, text := range map[string]string{
 		"components.yaml": strings.NewReplacer("'", "`", "FRONTEND", "D4", "BACKEND", "D4").Replace(labObjects),
 		"router.yaml": "limits: {memory: 256MiB}\nevents: {window: 10s}\nhttp: {listen: '127.0.0.1:0'}\n" +
-			"listeners: [" + listener("rembus+ws", "") + "]\n" + brokerKeys("10s"),
+			"listeners: [" + listener("amqp", "") + ", " + listener("rembus+ws", "") + "]\n" + brokerKeys("10s"),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
