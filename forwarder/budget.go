@@ -22,8 +22,10 @@ const (
 	relaxed   pressure = iota
 	tight              // half
 	full               // three quarters
-	exhausted          // seven eighths; the rest is for finishing messages that have begun
+	exhausted          // the rest is for what is already in the sockets, and for finishing partial messages
 )
+
+func exhaustedFrom(b *memory.Budget) int64 { return b.Limit() / 16 * 13 }
 
 func pressureOf(b *memory.Budget) pressure {
 	switch {
@@ -31,7 +33,7 @@ func pressureOf(b *memory.Budget) pressure {
 		return relaxed
 	case !b.Full():
 		return tight
-	case b.Used() < b.Limit()/8*7:
+	case b.Used() < exhaustedFrom(b):
 		return full
 	}
 	return exhausted
@@ -62,6 +64,10 @@ func (n *Node) linkShare() int64 {
 // firstCredit is what a link gets at most before it is known how large its messages are.
 const firstCredit = 100
 
+// firstCreditBytes is the budget behind each of these credits: enough for 128 new links whose
+// messages turn out to be the largest that are held whole.
+const firstCreditBytes = 128 * (streamFrom + chunkSize)
+
 // most returns how many messages the link may have in flight.
 func (l *inlink) most() int {
 	n := l.c.n
@@ -69,8 +75,8 @@ func (l *inlink) most() int {
 	switch {
 	case l.limited, l.size == 0 && n.budget.Tight():
 		return 1
-	case l.size == 0: // the budget has to hold a hundred new links whose messages turn out large
-		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/100/streamFrom)))
+	case l.size == 0:
+		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/firstCreditBytes)))
 	}
 	return max(1, min(o.LinkCredit, o.LinkBytes/l.size, int(n.linkShare()/(int64(l.size)+deliveryBytes))))
 }
@@ -98,14 +104,19 @@ func (m *Message) bufferBytes() int64 {
 func (d *delivery) charge(bytes int64) {
 	d.charged += bytes
 	d.conn.uncounted += bytes
-	d.chargeSender(bytes)
-}
-
-// chargeSender changes what the message's connection and session hold. Inlets keep no such count.
-func (d *delivery) chargeSender(bytes int64) {
-	if l := d.link; l != nil && l.flow != nil {
+	if l := d.link; l != nil && l.flow != nil { // inlets keep no such count
+		d.ofSender += bytes
 		d.conn.inFlight += bytes
 		l.flow.held += bytes
+	}
+}
+
+// relieveSender stops counting the message against its connection and session. Called under the lock of d.conn.
+func (d *delivery) relieveSender() {
+	if d.ofSender != 0 {
+		d.conn.inFlight -= d.ofSender
+		d.link.flow.held -= d.ofSender
+		d.ofSender = 0
 	}
 }
 

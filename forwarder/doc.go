@@ -6,7 +6,8 @@
 // than 1 MiB, of which the rest is still to come, and overflow.go has that rest wait on disk where it would hold up other links. ring.go is
 // the order in which copies wait for a line, ahead.go looks many addresses up at once, among the plans of shared.go; rows.go counts.
 // check.go and idle.go are what the clock does about receivers that take or answer nothing; lanes.go keeps senders apart on their way to another node.
-// budget.go bounds what credit does not; early.go is for copies whose outcome nobody waits for.
+// budget.go and throttle.go keep senders within the memory budget, and limit.go bounds the copies that no credit covers; early.go is for copies
+// whose outcome nobody waits for. outbound.go attaches and replaces the links to dialled hops, and quarantine.go finds the message that breaks one.
 // adapter.go is what other protocols see of the node. The rest is for what happens rarely.
 //
 // Locks: every AMQP connection (and every dialled endpoint with all its connections) has one lock. It guards the engine, the

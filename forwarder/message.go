@@ -210,6 +210,7 @@ type delivery struct {
 	behind   uint8         // while it is free: how many follow it in its chain
 
 	charged  int64 // bytes that the budget counts for it
+	ofSender int64 // of these, those that count against its sender
 	nextFree *delivery
 
 	Message

@@ -80,6 +80,9 @@ func (l *inlink) setParts(parts []byte) {
 	l.c.uncounted += int64(grown)
 	if !l.door {
 		l.flow.begun += int64(grown)
+		if grown > 0 {
+			l.flow.lastBegun = l
+		}
 	}
 	l.parts = parts
 }

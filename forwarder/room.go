@@ -109,9 +109,14 @@ func (p *plan) targetRoom(t *planTarget, size int, pastSlow bool) int {
 
 // hasFree tells whether a hop that counts is not slow.
 func (p *plan) hasFree() bool {
+	return p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.line.slow.Load() })
+}
+
+// hasQueue reports whether f holds for any target of the plan that has a send queue.
+func (p *plan) hasQueue(f func(*planTarget) bool) bool {
 	for i := range p.groups {
 		for j := range p.groups[i].targets {
-			if t := &p.groups[i].targets[j]; t.line != nil && !t.optional && !t.line.slow.Load() {
+			if t := &p.groups[i].targets[j]; t.line != nil && f(t) {
 				return true
 			}
 		}

@@ -274,7 +274,7 @@ func (d *delivery) answer(o Outcome) {
 		return
 	}
 	d.answered = true
-	d.chargeSender(-d.charged)
+	d.relieveSender()
 	held := false
 	if d.in != nil {
 		d.conn.countOutcome(d.link, o.Kind)

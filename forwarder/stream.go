@@ -17,9 +17,10 @@ import (
 // ahead in spite of it (what was on its way when it was told), its connection is not read for a while. An optional copy that lags by more
 // is aborted, and so is any that takes nothing for Options.StalledAfter. overflow.go keeps the window open for the session's other links.
 const (
-	streamFrom = 1 << 20
-	streamRoom = 4 << 20  // of all streams of a session
-	streamMost = 24 << 20 // of one: what the buffers of two sockets hold comes in any case
+	streamFrom  = 1 << 20
+	streamRoom  = 4 << 20                   // of all streams of a session
+	streamMost  = 24 << 20                  // of one: what the buffers of two sockets hold comes in any case
+	streamLeast = streamFrom + streamFrom/4 // the same in an exhausted budget: a little more than its first part
 
 	// maxWhole bounds what has to be held whole: requests to the door, and what routing looks at of any message.
 	maxWhole = 16 << 20
@@ -98,7 +99,7 @@ func (c *conn) cutsThrough(l *inlink, in *engine.InDelivery) bool {
 		return false
 	}
 	first := l.parts
-	if c.throttled { // half of its buffer is empty
+	if c.n.budget.Tight() { // half of its buffer is empty
 		first = slices.Clone(first)
 		putBig(l.parts)
 	}
@@ -263,7 +264,7 @@ func (n *Node) streamRoom() int {
 func (c *conn) isFarAhead() bool {
 	most := streamMost
 	if pressureOf(c.n.budget) == exhausted {
-		most = 2 * streamFrom // one that waits for its turn holds its first part
+		most = streamLeast
 	}
 	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.held() > most })
 }
@@ -281,7 +282,7 @@ func (c *conn) rewindow(session *engine.Session) {
 			}
 			held += h
 			frame = max(frame, s.frame)
-			if h > 2*streamFrom {
+			if h > streamLeast {
 				c.mayWait.Store(true)
 			}
 		}
@@ -616,6 +617,7 @@ func (s *stream) holdsBack(o Outcome) bool {
 	}
 	s.verdict = &o
 	if o.Kind != wire.Accepted || dead {
+		s.d.relieveSender() // who has to send the rest to hear the outcome
 		s.stop(true)
 		return true
 	}
@@ -722,10 +724,21 @@ func (s *stream) check(at int64) (over bool) {
 	}
 	if silent || late {
 		s.c.lock()
-		s.giveUp()
+		if late && isPaused(s.session) { // the sender cannot send the rest
+			s.resetSilence()
+		} else {
+			s.giveUp()
+		}
 		s.c.release()
 	}
 	return over
+}
+
+// resetSilence restarts the time in which more of the message has to come.
+func (s *stream) resetSilence() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cameAt = now()
 }
 
 // giveUp tells the sender of a message that does not go on. Called under the lock of c.

@@ -24,6 +24,7 @@ type inflow struct {
 	held  int64 // bytes of its messages that have no outcome yet
 	begun int64 // bytes of its partial messages, except requests to the management endpoint
 
+	lastBegun *inlink // the link whose partial message grew last
 	overdrawn *inlink // a link that has credit for far more than its share; nil: none
 	pausedAt  int64   // Unix nanoseconds: since when its window is closed; 0 it is open
 	finishBy  int64   // Unix nanoseconds: it may finish a partial message, and has to by then; 0 it may not
@@ -98,7 +99,10 @@ func (c *conn) mustPause(f *inflow, level pressure) bool {
 	if level < exhausted && c.hasStream(f) {
 		return false // its other messages may be queued behind that one, which has a window of its own
 	}
-	return f.overdrawn != nil || level >= full && (c.holdsTooMuch(f) || f.begun > 0 && f.finishBy == 0)
+	if f.overdrawn != nil || level >= full && c.holdsTooMuch(f) {
+		return true
+	}
+	return f.begun > 0 && f.finishBy == 0 && (level == exhausted || level == full && f.lastBegun.wouldQueue())
 }
 
 func (c *conn) hasStream(f *inflow) bool {
@@ -111,7 +115,7 @@ func (c *conn) holdsTooMuch(f *inflow) bool {
 	held := f.held
 	for _, s := range c.streams {
 		if s.session == f.session && s.d != nil {
-			held -= s.d.charged
+			held -= s.d.ofSender
 		}
 	}
 	return held > c.n.fairShare()
@@ -187,13 +191,14 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 
 // pausedPart is a session that waits for nothing but the room to finish a partial message.
 type pausedPart struct {
-	c     *conn
-	f     *inflow
-	since int64
+	c      *conn
+	f      *inflow
+	since  int64
+	queues bool // the message would wait behind others
 }
 
-// finishBytes is what one partial message may still need: beyond streamFrom it is a stream.
-const finishBytes = streamFrom
+// finishBytes is what one partial message may still need, with its buffer's slack: beyond streamFrom it is a stream.
+const finishBytes = streamFrom * 3 / 2
 
 // throttleAll looks at every connection while memory is short, and once more afterwards: what others
 // have freed reaches a paused sender in no other way. Called by the node's clock.
@@ -211,27 +216,39 @@ func (n *Node) throttleAll(at int64) {
 			switch {
 			case f.begun == 0:
 				f.finishBy = 0
-			case f.finishBy == 0 && f.pausedAt != 0 && f.overdrawn == nil && !c.holdsTooMuch(f):
-				waiting = append(waiting, pausedPart{c, f, f.pausedAt})
-			case f.finishBy != 0 && at >= f.finishBy:
+			case f.finishBy == 0 && (f.pausedAt == 0 || f.overdrawn != nil || c.holdsTooMuch(f)):
+			case f.finishBy == 0:
+				waiting = append(waiting, pausedPart{c, f, f.pausedAt, f.lastBegun.wouldQueue()})
+			case at >= f.finishBy:
 				c.endUnfinished(f)
-			case f.finishBy != 0:
+			default:
 				finishing++
 			}
 		}
 		signal(c.room)
 		c.release()
 	}
-	places := (n.budget.Limit()-n.budget.Used())/finishBytes/2 - finishing
-	if finishing == 0 && begun > n.budget.Used()/2 { // nothing else is going to free memory
-		places = max(places, 1)
-	}
 	slices.SortFunc(waiting, func(a, b pausedPart) int { return cmp.Compare(a.since, b.since) })
-	for _, w := range waiting[:max(min(int(places), len(waiting)), 0)] {
+	used := n.budget.Used()
+	deadlocked := begun > used/2 // nothing else is going to free memory
+	for _, w := range waiting {
+		ceiling := n.budget.Limit()
+		if w.queues { // the last of the budget is for messages that will leave
+			ceiling = exhaustedFrom(n.budget)
+		}
+		if used+(finishing+1)*finishBytes > ceiling && !(deadlocked && finishing == 0) {
+			continue
+		}
+		finishing++
 		w.c.lock()
 		w.f.finishBy = at + int64(n.options.DeliveryTimeout)
 		w.c.release()
 	}
+}
+
+// wouldQueue reports whether a message that goes where the link's last one did would wait behind others.
+func (l *inlink) wouldQueue() bool {
+	return l.last != nil && l.last.hasQueue(func(t *planTarget) bool { return !t.optional && t.line.queued.Load() > 0 })
 }
 
 // endUnfinished closes the links of a session that was given room to finish a partial message and

@@ -53,14 +53,7 @@ func (l *inlink) isOrphaned(d *delivery) bool {
 
 // hasLostReceiver reports whether a receiver that counts in the plan has detached.
 func (p *plan) hasLostReceiver() bool {
-	for i := range p.groups {
-		for j := range p.groups[i].targets {
-			if t := &p.groups[i].targets[j]; !t.optional && t.line != nil && t.line.dialled == nil && t.line.gone.Load() {
-				return true
-			}
-		}
-	}
-	return false
+	return p.hasQueue(func(t *planTarget) bool { return !t.optional && t.line.dialled == nil && t.line.gone.Load() })
 }
 
 // mayWait reports whether an unrouted message waits for a route.
@@ -205,7 +198,7 @@ func (l *inlink) close() {
 		if d.Settled {
 			l.c.n.count.droppedGone.Add(1)
 		}
-		d.chargeSender(-d.charged)
+		d.relieveSender()
 		d.recycle()
 	}
 	if l.waiting = nil; l.watched { // who comes and goes often is not to leave many until the table changes

@@ -11,14 +11,7 @@ import (
 
 // wantsWhole reports whether any hop of the plan takes only whole messages.
 func (p *plan) wantsWhole() bool {
-	for i := range p.groups {
-		for j := range p.groups[i].targets {
-			if ln := p.groups[i].targets[j].line; ln != nil && ln.wantsWhole() {
-				return true
-			}
-		}
-	}
-	return false
+	return p.hasQueue(func(t *planTarget) bool { return t.line.wantsWhole() })
 }
 
 // wantsWhole needs no lock: the connection of a receiver never changes.
@@ -31,9 +24,7 @@ func (ln *line) wantsWhole() bool {
 
 // deferUntilWhole leaves the message where it is until its last frame. Called under the lock of c.
 func (s *stream) deferUntilWhole() {
-	s.mu.Lock()
-	s.cameAt = now() // it may have waited for a route with its window closed
-	s.mu.Unlock()
+	s.resetSilence() // it may have waited for a route with its window closed
 	s.warned.Store(false)
 	s.deferred.Store(true)
 	s.c.rewindow(s.session)

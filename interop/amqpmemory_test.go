@@ -19,16 +19,17 @@ type amqpLoad struct {
 	oneSession bool // all are links of one session
 	preSettled bool
 	warmUp     bool // a small message first earns each the credit of small messages
+	ping       int  // bytes of the other client's messages
 	scale      int  // of the sizes 256 to 900 KiB
 }
 
 func TestAMQPStaysWithinTheMemoryBound(t *testing.T) {
 	program := buildWithoutRace(t)
 	for name, load := range map[string]amqpLoad{
-		"a connection each":          {scale: 1},
+		"a connection each":          {scale: 1, ping: 300 << 10},
 		"one session":                {scale: 1, oneSession: true},
 		"pre-settled":                {scale: 1, preSettled: true},
-		"small messages first":       {scale: 1, warmUp: true},
+		"small messages first":       {scale: 1, warmUp: true, ping: 300 << 10},
 		"small first on one session": {scale: 1, warmUp: true, oneSession: true},
 		"messages that stream":       {scale: 8},
 	} {
@@ -73,7 +74,7 @@ func (r *boundedRouter) floodAMQP(load amqpLoad) {
 	session := func(gate *sync.RWMutex) *amqp.Session {
 		nc, err := net.Dial("tcp", r.at["amqp"])
 		must(err)
-		c, err := amqp.NewConn(ctx, pausedConn{nc, gate}, &amqp.ConnOptions{WriteTimeout: -1})
+		c, err := amqp.NewConn(ctx, pausedConn{nc, gate}, &amqp.ConnOptions{WriteTimeout: time.Minute})
 		must(err)
 		connections = append(connections, c)
 		s, err := c.NewSession(ctx, nil)
@@ -156,7 +157,7 @@ func (r *boundedRouter) floodAMQP(load amqpLoad) {
 	var slowest time.Duration
 	for end := time.Now().Add(floodTime); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		began := time.Now()
-		if err := ping.Send(ctx, amqp.NewMessage([]byte("ping")), nil); err != nil {
+		if err := ping.Send(ctx, amqp.NewMessage(payload[:load.ping]), nil); err != nil {
 			t.Errorf("the other client: %v", err)
 			break
 		}
