@@ -60,9 +60,7 @@ func TestAPausedSessionGoesOnWhenOthersFreeMemory(t *testing.T) {
 	s := r.send("")
 	s.outcome(s.put(body("free", 1), false))
 	free := r.occupy(12)
-	for range 3 {
-		s.put(body("A", 30_000), false)
-	}
+	s.put(body("A", 60_000), false) // more than the smallest share
 	r.until("its window is closed", func() bool { return s.try(body("free", 1), true) == nil && s.credits() > 0 })
 	r.passes()
 	free()

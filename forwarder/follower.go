@@ -151,10 +151,7 @@ func (n *Node) inTurn(f func()) {
 	n.mu.Lock()
 	n.turns = append(n.turns, f)
 	n.mu.Unlock()
-	select {
-	case n.turn <- struct{}{}:
-	default:
-	}
+	signal(n.turn)
 }
 
 func (n *Node) takeTurns() {
