@@ -54,7 +54,7 @@ func (n *Node) Unread(address string) bool {
 	if hop.IsName() {
 		for _, g := range n.table.Snapshot().Inner(nil, hop, nil) {
 			for i := range g.Matches {
-				if m := &g.Matches[i]; m.Problem == "" && !m.Route.Optional {
+				if m := &g.Matches[i]; m.Problem == "" && !m.Route.Optional && !(g.Fallback && m.Hop.Key == hop.Key) {
 					return false
 				}
 			}

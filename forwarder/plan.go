@@ -400,8 +400,9 @@ type planner struct {
 	termini  map[hopTarget]terminus // of the dialled targets so far
 	counted  int                    // targets that are not optional
 	optional int
-	nulls    int // rows that discard and are not optional
-	quiet    int // topics without a subscriber, likewise
+	nulls    int      // rows that discard and are not optional
+	quiet    int      // topics without a subscriber, likewise
+	through  []uint64 // the ids of the routes that led to the name being looked up
 	deep     bool
 	lookups  int
 	problem  string
@@ -422,6 +423,9 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		rows := b.n.rows.find(g.Matches)
 		certain := g.Pick == routetable.PickAll && !outer.maybe
 		for j := range g.Matches {
+			if g.Fallback && slices.Contains(b.through, g.Matches[j].Route.ID) { // not the fallback of the names that it leads to
+				continue
+			}
 			if g.Matches[j].Hop == nil {
 				b.p.problems++
 				b.problem = g.Matches[j].Problem
@@ -528,7 +532,10 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		}
 	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":
 		if t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inside); t.outlet == nil {
-			return b.name(t, used, depth)
+			b.through = append(b.through[:depth-1], m.Route.ID)
+			t, ok := b.name(t, used, depth)
+			b.through = b.through[:depth-1]
+			return t, ok
 		}
 		b.p.foreign, b.p.onward = true, true
 	default:

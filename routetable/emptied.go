@@ -34,6 +34,7 @@ type wildEmptied struct {
 }
 
 // Emptied reports whether addr, which finds nothing, found rows once: the last pattern that fits it and whose rows are all gone.
+// Optional routes and patterns that fit everything are not remembered.
 func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 	m := s.emptied
 	if m == nil || len(addr) > MaxTextBytes {
@@ -65,12 +66,29 @@ func (m *emptied) note(s *Snapshot, c *Change) {
 	}
 	now := time.Now()
 	for _, r := range c.Removed[max(0, len(c.Removed)-maxEmptied):] {
-		// The product's own names, such as reply addresses, come and go all the time.
-		if !strings.HasPrefix(r.Pattern, "$") && !s.hasPattern(r.Pattern) {
+		if wasHandler(r) && !s.hasPattern(r.Pattern) {
 			m.forget(r)
 			m.add(r, Emptied{r.Pattern, c.Revision, now.Round(0)})
 		}
 	}
+}
+
+// wasHandler reports whether a route that is gone tells that its addresses were once served. A tap
+// does not, nor a catch-all, which fits addresses that nobody ever meant. The product's own names,
+// such as reply addresses, come and go all the time.
+func wasHandler(r *Route) bool {
+	return !strings.HasPrefix(r.Pattern, "$") && !r.Optional && (r.c.pattern.literal() || !isCatchAll(r.Pattern))
+}
+
+// isCatchAll reports whether a wildcard pattern names nothing but a scheme: "*", "%/*", "event:req/*".
+func isCatchAll(pattern string) bool {
+	name := strings.TrimPrefix(pattern, globPrefix)
+	if scheme, ok := ReservedScheme(name); ok {
+		if name = name[len(scheme)+1:]; scheme == "event" {
+			name = strings.TrimPrefix(strings.TrimPrefix(name, "req/"), "res/")
+		}
+	}
+	return strings.Trim(name, "*%?/.") == ""
 }
 
 func (m *emptied) forget(r *Route) {

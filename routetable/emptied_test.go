@@ -71,3 +71,17 @@ func TestEmptiedPatternsAreBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestCatchAllsAndTapsLeaveNoAddressHandlerGone(t *testing.T) {
+	do, table := must(t), New()
+	for _, pattern := range []string{"*", "%", "%/*", "glob:**", "topic:*", "event:req/*"} {
+		do(table.Add(pattern, "h"))
+	}
+	do(table.Add("watched", "h", WithOptional(true)))
+	do(table.Clear())
+	for _, addr := range []string{"new", "a/b", "topic:new", "event:req/New", "watched"} {
+		if e, ok := table.Snapshot().Emptied(addr); ok {
+			t.Errorf("%s: got %+v", addr, e)
+		}
+	}
+}

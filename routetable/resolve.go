@@ -51,7 +51,8 @@ func (s *Snapshot) Inner(dst []Group, h *Hop, property func(string) (string, boo
 // allows. A row that names another name is always present, so a node picks among rows first, and a name picked is then looked up.
 //
 // A row outside overrides those inside: an optional row makes what it leads to optional, its timeout and retry hold where it sets
-// them. A name that was followed is not followed again with the same overrides.
+// them. A name that was followed is not followed again with the same overrides. A fallback route is not the fallback of the names that it
+// leads to.
 func (s *Snapshot) Resolve(dst []Candidate, groups []Group, choose func(*Group) []Match, property func(string) (string, bool)) []Candidate {
 	r := resolver{s: s, choose: choose, property: property, dst: dst, limit: len(dst) + maxCandidates}
 	for i := range groups {
@@ -70,6 +71,7 @@ type resolver struct {
 	index    int
 	lookups  int
 	path     [MaxDepth]string // the names on the way to here
+	by       [MaxDepth]uint64 // the ids of the routes that led to them
 	seen     map[followed]int // at which depth
 }
 
@@ -91,6 +93,9 @@ func (r *resolver) group(g *Group, outer *Candidate, name string, depth int) {
 		m := &matches[i]
 		if len(r.dst) >= r.limit {
 			return
+		}
+		if r.isSpent(m, depth) {
+			continue
 		}
 		c := Candidate{
 			Hop: m.Hop, Route: m.Route, Outer: m.Route, Name: name, Group: r.index, Depth: depth,
@@ -117,12 +122,23 @@ func (r *resolver) group(g *Group, outer *Candidate, name string, depth int) {
 	}
 }
 
+// isSpent reports whether a match is of a fallback route that has led here.
+func (r *resolver) isSpent(m *Match, depth int) bool {
+	return m.Route.Fallback && slices.Contains(r.by[:depth], m.Route.ID)
+}
+
+func (r *resolver) hasUnspent(g *Group, depth int) bool {
+	return slices.ContainsFunc(g.Matches, func(m Match) bool { return !r.isSpent(&m, depth) })
+}
+
 // follow looks up the name that c's hop is.
 func (r *resolver) follow(c *Candidate, depth int) {
 	h := c.Hop
 	c.Hop, c.Name, c.Depth = nil, h.LookupName(), depth+1
 	if depth == MaxDepth || slices.Contains(r.path[:depth], c.Name) {
-		c.End = EndTooDeep
+		if c.End = EndTooDeep; c.Route.Fallback && depth > 0 && r.path[depth-1] == c.Name {
+			c.End = EndEmpty // the name has only this fallback, which leads to itself
+		}
 		r.dst = append(r.dst, *c)
 		return
 	}
@@ -136,7 +152,8 @@ func (r *resolver) follow(c *Candidate, depth int) {
 	r.seen[key] = depth
 	r.lookups++
 	groups := r.s.Inner(nil, h, r.property)
-	if len(groups) == 0 {
+	r.by[depth] = c.Route.ID
+	if !slices.ContainsFunc(groups, func(g Group) bool { return r.hasUnspent(&g, depth+1) }) {
 		c.End = EndEmpty
 		r.dst = append(r.dst, *c)
 		return
