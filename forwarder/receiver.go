@@ -20,6 +20,7 @@ type receiver struct {
 	address    string
 	private    bool // the address was made for it
 	isPattern  bool // the address is a pattern
+	isTap      bool // it only watches: its route is optional
 	pick       routetable.Pick
 	isAnswered bool // a client took the link that we attached
 	isReturn   bool // attached by us, for the replies to a client's container id
@@ -45,6 +46,10 @@ const capQueue = wire.Symbol("queue")
 // capTopic is that of receivers that get a copy each, which all do that do not share.
 const capTopic = wire.Symbol("topic")
 
+// capTap is that of receivers that only watch. The answer has it as a link property too, which more
+// client libraries can read.
+const capTap = wire.Symbol("fingerpost:tap")
+
 // attachReceiver answers a peer that wants to receive: a row leads its address to the link.
 func (c *conn) attachReceiver(l *engine.Link) {
 	src := l.Remote().Source
@@ -68,7 +73,8 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	}
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
 	isSource := address == src.Address
-	shares := c.shared && isSource && sharesByDefault(src, address)
+	r.isTap = isSource && slices.Contains(src.Capabilities, capTap)
+	shares := c.shared && isSource && !r.isTap && sharesByDefault(src, address)
 	if shares {
 		r.pick = routetable.PickAny
 	}
@@ -114,7 +120,11 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	if shares {
 		answer.DistributionMode = "move"
 	}
-	l.Accept(answer, l.Remote().Target, 0, engine.AttachOptions{}) // leaves with the next flush, when the row is there
+	var options engine.AttachOptions
+	if r.isTap {
+		answer.Capabilities, options.Properties = append(answer.Capabilities, capTap), wire.Map{{Key: capTap, Value: true}}
+	}
+	l.Accept(answer, l.Remote().Target, 0, options) // leaves with the next flush, when the row is there
 }
 
 // answerTo gives the source that is there, whatever more was asked for (AMQP 1.0 part 3, 3.5.3): nothing is durable, all goes with the
@@ -163,7 +173,12 @@ func (ln *line) unsaid() (o Outcome, ok bool) {
 
 // checkReceivable says why an address cannot be received from.
 func (n *Node) checkReceivable(r *receiver) error {
+	ordered, _ := n.replayer(r.address)
 	switch {
+	case r.isTap && r.pick != routetable.PickAll:
+		return errors.New("a tap gets a copy of every message: it cannot be a competing consumer too")
+	case r.isTap && ordered != nil:
+		return fmt.Errorf("%.200q: every receiver of events gets its own copy: attach without the tap", r.address)
 	case r.address == routetable.NullAddress: // a row that leads there discards: a receiver would wait for ever
 		return errors.New("nothing is received from null: it is where rows discard")
 	case !r.isPattern:
@@ -172,7 +187,7 @@ func (n *Node) checkReceivable(r *receiver) error {
 		}
 		return nil
 	}
-	if scheme, _ := n.replayer(r.address); scheme != nil {
+	if ordered != nil {
 		return fmt.Errorf("%.200q: what comes in an order is received by its name, not by a pattern", r.address)
 	}
 	return routetable.ValidatePattern(r.address)
@@ -237,7 +252,7 @@ func (n *Node) commandsOf(list []*receiver) []admin.Command {
 		r.row = rowThere
 		n.receivers[r.id] = r
 		origin := r.origin()
-		commands[i] = admin.Subscribe{Origin: origin, Pattern: r.pattern(), Address: origin, Pick: r.pick}
+		commands[i] = admin.Subscribe{Origin: origin, Pattern: r.pattern(), Address: origin, Pick: r.pick, Optional: r.isTap}
 	}
 	return commands
 }

@@ -82,11 +82,12 @@ type Apply struct {
 // Subscribe says that messages to Pattern go to Address from now on: an attached receiver, a peer, a component. The
 // row lasts until its Origin is withdrawn.
 type Subscribe struct {
-	Origin  string
-	Pattern string // of its space, wildcards and all: a name goes through routetable.QuotePattern first
-	Address string
-	Pick    routetable.Pick
-	Order   int
+	Origin   string
+	Pattern  string // of its space, wildcards and all: a name goes through routetable.QuotePattern first
+	Address  string
+	Pick     routetable.Pick
+	Order    int
+	Optional bool // a tap: it gets copies and does not count
 }
 
 // Unsubscribe takes a row of Subscribe away.
@@ -215,7 +216,7 @@ func (c Subscribe) op() (routetable.Op, error) {
 		return routetable.Op{}, refuse(StatusBadRequest, "SUBSCRIBE: origin %q is not one of learned rows", c.Origin)
 	}
 	r := routetable.NewRoute(c.Pattern, c.Address)
-	r.Origin, r.Pick, r.Order = c.Origin, c.Pick, c.Order
+	r.Origin, r.Pick, r.Order, r.Optional = c.Origin, c.Pick, c.Order, c.Optional
 	return routetable.Op{Verb: routetable.VerbAdd, Route: r, Columns: routetable.ColPick}, nil
 }
 

@@ -17,10 +17,14 @@ import (
 // recvCredit is the most that is asked for at once where there is no count.
 const recvCredit = 100
 
+// tapCapability asks the router for an optional route. Its answer has a link property of that name.
+const tapCapability = "fingerpost:tap"
+
 type recvOptions struct {
 	address string
 	pattern bool // the address is one
-	count   int  // 0 is until stopped
+	tap     bool
+	count   int // 0 is until stopped
 	timeout time.Duration
 }
 
@@ -29,8 +33,17 @@ func recvCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recv ADDRESS",
 		Short: "receive messages, accept them and print their bodies",
-		Long: `Recv attaches a receiver to ADDRESS, accepts what comes and prints the bodies, one a line; "-o json" prints the
-whole message. With --pattern it gets what fits ADDRESS, such as "eu/*"; that needs role operator. An ADDRESS such as "amqp://~127.0.0.1:7001" listens there instead, for routers to dial. Exit status 1 says that the timeout ended with fewer than --count messages.`,
+		Long: `Recv attaches a receiver to ADDRESS, accepts what comes and prints the bodies, one a line; "-o json"
+prints the whole message. With --pattern, ADDRESS is a pattern such as "eu/*"; that needs role operator.
+
+To consume messages, use recv as it is. It is then a route: senders hear "accepted" because of it,
+and fallback routes get nothing that it matches. To watch a live system, add --tap. A tap changes no
+outcome and slows no sender, and it misses messages if it cannot keep up:
+
+  routectl recv --tap --pattern '*' --count 0
+
+An ADDRESS such as "amqp://~127.0.0.1:7001" listens there instead, for routers to dial. Exit status 1
+says that the timeout ended with fewer than --count messages.`,
 		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			if err := carried("recv", argv[0]); err != nil {
@@ -43,6 +56,9 @@ whole message. With --pattern it gets what fits ADDRESS, such as "eu/*"; that ne
 			if o.pattern && listens(o.address) {
 				return usage("--pattern is for names at a router: %s listens here", o.address)
 			}
+			if o.tap && listens(o.address) {
+				return usage("--tap is for names at a router: %s listens here; give its route the column optional instead", o.address)
+			}
 			if err := onWire("recv", o.address); err != nil {
 				return err
 			}
@@ -50,6 +66,7 @@ whole message. With --pattern it gets what fits ADDRESS, such as "eu/*"; that ne
 		},
 	}
 	c.Flags().BoolVar(&o.pattern, "pattern", false, "ADDRESS is a pattern")
+	c.Flags().BoolVar(&o.tap, "tap", false, "only watch: do not count as a receiver")
 	c.Flags().IntVar(&o.count, "count", 1, "how many `messages`; 0 is until --timeout or Ctrl-C")
 	c.Flags().DurationVar(&o.timeout, "timeout", 0, "give up after this `time`, all in all; 0 is never")
 	return c
@@ -73,10 +90,16 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 	if o.pattern {
 		options.SourceCapabilities = []string{"fingerpost:pattern"}
 	}
+	if o.tap {
+		options.SourceCapabilities = append(options.SourceCapabilities, tapCapability)
+	}
 	receiver, err := session.NewReceiver(openCtx, o.address, options)
 	cancel()
 	if err != nil {
 		return linkFailed(at, "receive from "+o.address, err)
+	}
+	if o.tap && receiver.Properties()[tapCapability] != true {
+		return no("receive from %s: %s offers no taps, and would count this receiver: upgrade it, or leave out --tap", o.address, at.addr)
 	}
 	fmt.Fprintf(r.env.Stderr, "attached to %s\n", o.address)
 	p := r.stream()

@@ -1,0 +1,71 @@
+package forwarder_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+var fallback = []routetable.Column{routetable.WithFallback(true)}
+
+func TestAFallbackWithoutAConsumerIsNoRoute(t *testing.T) {
+	for name, c := range map[string]struct {
+		addresses []string
+		consumer  string
+	}{
+		"one name":          {[]string{"route:dlq"}, "dlq"},
+		"two names":         {[]string{"route:dlq", "route:audit"}, "dlq"},
+		"a name by capture": {[]string{"route:dlq/$1"}, "dlq/lost"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := start(t, forwarder.Options{}, "ALIAS --> route:lost")
+			for _, address := range c.addresses {
+				r.rows(row{"*", address, fallback})
+			}
+			s := r.send("")
+			for _, to := range []string{"lost", "ALIAS", "dlq"} {
+				if got := s.outcome(s.put(body(to, 1), false)); got != "rejected amqp:not-found" {
+					t.Errorf("%s: got %s", to, got)
+				}
+				snapshot := r.table.Snapshot()
+				ends := snapshot.Resolve(nil, snapshot.LookupInto(nil, to, nil), nil, nil)
+				if len(c.addresses) == 1 && (len(ends) != 1 || ends[0].End != routetable.EndEmpty) {
+					t.Errorf("%s resolves to %+v", to, ends)
+				}
+			}
+			r.quick(c.consumer)
+			for _, to := range []string{"lost", "ALIAS"} {
+				if got := s.outcome(s.put(body(to, 1), false)); got != "accepted" {
+					t.Errorf("%s, with a consumer: got %s", to, got)
+				}
+			}
+		})
+	}
+}
+
+func TestATapChangesNoOutcomeAndStarvesNoFallback(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	r.rows(row{"eu/*", "route:dlq", fallback})
+	dlq := r.quick("dlq")
+	tap := r.recv("*", func(o *engine.AttachOptions) {
+		o.Source.Capabilities = []wire.Symbol{"fingerpost:pattern", "fingerpost:tap"}
+	})
+	if !slices.Contains(tap.source.Capabilities, "fingerpost:tap") {
+		t.Errorf("the answer has the capabilities %v", tap.source.Capabilities)
+	}
+	tap.credit(2) // and it answers nothing
+	s := r.send("")
+	for i, c := range []struct{ to, want string }{{"nowhere", "rejected amqp:not-found"}, {"eu/1", "accepted"}} {
+		if got := s.outcome(s.put(body(c.to, 1), false)); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.to, got, c.want)
+		}
+		if got := tap.message(i).message.Properties.To; got != c.to {
+			t.Errorf("the tap got %s, want %s", got, c.to)
+		}
+	}
+	r.until("the fallback has its message", func() bool { return dlq.Load() == 1 })
+}
