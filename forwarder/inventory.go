@@ -50,7 +50,7 @@ type Link struct {
 type HopState struct {
 	Hop       string
 	State     string // connected; refused: it is connected and refuses a link; away: it is tried again and again; failed: it was not there, and nothing waits for it now; idle
-	Reason    string // of one that is refused, away or failed: what the last try said
+	Reason    string // the last error, of one that is refused, away or failed, or has messages in doubt
 	Condition string // the AMQP error condition in Reason; empty where the hop gave none
 	NodeID    string // of one of our kind
 	Links     int
@@ -205,6 +205,9 @@ func (p *peer) state() HopState {
 	switch {
 	case p.c != nil:
 		x.State = "connected"
+		if q := p.quarantine; q != nil && q.last.byFrame {
+			x.Reason, x.Condition = "messages in doubt are sent one at a time: "+q.last.reason, string(q.last.condition)
+		}
 	case p.running:
 		x.State = "away"
 	case p.failure.reason != "":

@@ -41,6 +41,7 @@ type quarantine struct {
 	groups  []*suspects // in the order of their turns
 	targets map[string]*targetRecord
 	probers int
+	last    refusal // the hop's latest error, for operators
 }
 
 // targetRecord is what has lately become of the messages for one target.
@@ -94,7 +95,7 @@ func (ln *line) isolate(copies []*Copy, err error) bool {
 		p.quarantine = &quarantine{p: p, targets: map[string]*targetRecord{}}
 	}
 	q := p.quarantine
-	q.dial = *c.dialledBy
+	q.dial, q.last = *c.dialledBy, refusalOf(err)
 	for _, cp := range copies {
 		s := q.groupOf(ln, cp.in.link)
 		s.list = append(s.list, &suspect{cp: cp})
@@ -227,6 +228,7 @@ func (q *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) 
 		s.movedAt = at
 		return s.end(x, r.outcome)
 	}
+	q.last = r.refusal
 	t.failures++
 	t.probeAt = at + int64(min(time.Duration(t.failures-1)*100*time.Millisecond, time.Second))
 	x.noteFailure(r.refusal, t, at)
