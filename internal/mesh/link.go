@@ -45,6 +45,7 @@ type link struct {
 	burst  burst
 	ending bool // what is left is not read
 	alarm  *time.Timer
+	greet  *time.Timer // sends the challenge to a peer that does not ask for it
 
 	mu      sync.Mutex // guards what follows
 	reading bool       // the reader is at it, and flushes what is dirty
@@ -79,6 +80,7 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 		l.demand()
 	}
 	err := l.read()
+	l.cancelGreeting()
 	if l.alarm != nil {
 		l.alarm.Stop()
 	}
@@ -187,6 +189,9 @@ func (l *link) take(data []byte, text bool) error {
 		l.m.count.badFrames.Add(1)
 		return err
 	}
+	if f.Type == Identity || f.ID.n == maxID {
+		l.cancelGreeting()
+	}
 	return l.handle(f)
 }
 
@@ -264,12 +269,21 @@ func (l *link) flushAll() {
 	l.mu.Unlock()
 }
 
-// demand sends the challenge that a router sends first that takes nobody without, and gives the peer a while.
+// demand gives the peer a while to prove a name. Rembus.jl waits to be greeted with the challenge,
+// while rembus.js crashes on the greeting's id of 8 bytes. So the greeting is sent after a wait,
+// and only if the peer has sent neither an identity nor an id of 16 bytes.
 func (l *link) demand() {
 	l.login.demand(nonce())
-	l.reply(&Frame{Type: Response, ID: connectionID, Status: StatusChallenge, Data: appendBytes(nil, l.login.challenge)})
-	l.flush()
+	challenge := appendBytes(nil, l.login.challenge)
+	l.greet = time.AfterFunc(l.m.o.GreetingWait, func() { l.respond(connectionID, StatusChallenge, challenge) })
 	l.alarm = time.AfterFunc(l.m.o.ChallengeTimeout, func() { l.t.Abort(errChallenge) })
+}
+
+func (l *link) cancelGreeting() {
+	if l.greet != nil {
+		l.greet.Stop()
+		l.greet = nil
+	}
 }
 
 var errChallenge = errors.New("the peer has not answered the challenge in time")

@@ -53,6 +53,7 @@ type Options struct {
 	SendRetries      int           // how often one is sent again; 0 is 10, -1 never
 	RequestTimeout   time.Duration // for the answer of a method; 0 is 20 s
 	ChallengeTimeout time.Duration // for the answer of a challenge; 0 is 3 s
+	GreetingWait     time.Duration // for an identity, before the challenge is sent unasked; 0 is 500 ms
 	PingEvery        time.Duration // over WebSocket; 0 is 30 s
 
 	Connections int // of peers; 0 is 10000
@@ -80,6 +81,7 @@ func (o Options) withDefaults(n *forwarder.Node) Options {
 	o.SendRetries = max(cmp.Or(o.SendRetries, 10), 0)
 	o.RequestTimeout = cmp.Or(o.RequestTimeout, 20*time.Second)
 	o.ChallengeTimeout = cmp.Or(o.ChallengeTimeout, 3*time.Second)
+	o.GreetingWait = cmp.Or(o.GreetingWait, 500*time.Millisecond) // rembus.js needs about 100 ms
 	o.PingEvery = cmp.Or(o.PingEvery, 30*time.Second)
 	o.MaxMessage = min(cmp.Or(o.MaxMessage, maxMessage), maxMessage)
 	o.Connections = cmp.Or(o.Connections, 10_000)

@@ -494,7 +494,7 @@ func converse(t *testing.T, file string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := Options{Tenants: map[string]string{".": "11223344", "org": "55"}, AckTimeout: time.Hour}
+	o := Options{Tenants: map[string]string{".": "11223344", "org": "55"}, AckTimeout: time.Hour, GreetingWait: time.Hour}
 	s := &stage{clients: map[string]*client{}, keys: provers(t), nonces: map[string][]byte{}}
 	var out strings.Builder
 	for block := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
