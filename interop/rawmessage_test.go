@@ -40,11 +40,14 @@ func gotRaw(t testing.TB, payload []byte) got {
 	return g
 }
 
-// via is the annotation that a router adds toward dialled hops.
-const via = "x-opt-via"
+// The annotations that a router adds toward dialled hops.
+const (
+	via    = "x-opt-via"
+	passes = "x-opt-fingerpost-passes"
+)
 
-// sameMessage checks that a message arrived as it was sent, byte for byte but for the annotation x-opt-via, and that this
-// is there only where a router may add it. vias is how many routers it must name.
+// sameMessage checks that a message arrived as it was sent, byte for byte but for the annotations of routers, and that these
+// are there only where a router may add them. vias is how many routers they must name.
 func sameMessage(t testing.TB, where string, sent, have []byte, vias int) {
 	t.Helper()
 	if vias == 0 && bytes.Equal(sent, have) {
@@ -81,10 +84,11 @@ func sameMessage(t testing.TB, where string, sent, have []byte, vias int) {
 
 func window(b []byte, at int) []byte { return b[max(0, at-8):min(len(b), at+40)] }
 
-// withoutVia takes x-opt-via out of the message annotations, which are then compared by the bytes of keys and values: the
+// withoutVia takes those of routers out of the message annotations, which are then compared by the bytes of keys and values: the
 // map around them is written anew by whoever adds to it. Annotations that are left empty are none.
 func withoutVia(t testing.TB, all []section) (rest []section, ids int) {
 	t.Helper()
+	marks := ""
 	for _, s := range all {
 		if s.code != messageAnnotationsSect {
 			rest = append(rest, s)
@@ -116,6 +120,9 @@ func withoutVia(t testing.TB, all []section) (rest []section, ids int) {
 					t.Errorf("%s is no list: %v", via, value)
 				}
 				ids = len(list)
+			} else if key == symbol(passes) {
+				value, _, _ := decode(v[k:])
+				marks, _ = value.(string)
 			} else {
 				kept = append(kept, v[:k+n]...)
 			}
@@ -124,6 +131,9 @@ func withoutVia(t testing.TB, all []section) (rest []section, ids int) {
 		if len(kept) > 0 {
 			rest = append(rest, section{s.code, kept})
 		}
+	}
+	if marks != "" && len(marks) != 16*ids {
+		t.Errorf("%s is %q for %d routers", passes, marks, ids)
 	}
 	return rest, ids
 }
