@@ -31,6 +31,7 @@ mesh:                               # Rembus: listeners rembus+ws, rembus+wss, r
   server: false                     # nothing is relayed between components and routers: they reach what is here by other wires, and that reaches them
   authenticated: false              # nobody is taken who has not proven a name
   overwrite: false                  # a second connection of a name ends the first; else it is refused
+  reactive: asked                   # a subscriber gets publishes after its command reactive; always: also without it
   allowShutdown: false              # the command shutdown ends the router; else its listeners and connections of Rembus alone
   ackTimeout: 2s                    # for an ack of a publish
   sendRetries: 10                   # how often one is sent again; -1: never

@@ -31,6 +31,7 @@ type Mesh struct {
 	Server         bool              `yaml:"server"`         // nothing is relayed between components and routers: they reach what is here by other wires, and that reaches them
 	Authenticated  bool              `yaml:"authenticated"`  // nobody is taken who has not proven a name
 	Overwrite      bool              `yaml:"overwrite"`      // a second connection of a name ends the first; else it is refused
+	Reactive       string            `yaml:"reactive"`       // when a subscriber gets publishes: asked (empty), after its command reactive; or always
 	AllowShutdown  bool              `yaml:"allowShutdown"`  // shutdown ends the router; else the listeners of Rembus alone
 	AckTimeout     Duration          `yaml:"ackTimeout"`     // for an ack of a publish; 0 is 2 s
 	SendRetries    int               `yaml:"sendRetries"`    // how often one is sent again; 0 is 10, -1 never
@@ -89,6 +90,8 @@ func (m *Mesh) checkValues() (key string, err error) {
 		return ".eid", err
 	case !slices.Contains(policies, m.Policy):
 		return ".policy", fmt.Errorf("no policy %q: there are %s", m.Policy, strings.Join(policies[1:], ", "))
+	case !slices.Contains([]string{"", "asked", "always"}, m.Reactive):
+		return ".reactive", fmt.Errorf("%q is not known: write asked or always", m.Reactive)
 	case m.AckTimeout < 0:
 		return ".ackTimeout", errors.New("it cannot be negative")
 	case m.RequestTimeout < 0:
@@ -288,6 +291,7 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 		MaxMessage: int(c.MaxMessage), Retention: time.Duration(c.Retention), RetentionBytes: int(c.RetentionBytes), Names: c.Names, Topics: c.Topics,
 		RequestTimeout: time.Duration(c.RequestTimeout), Connections: a.config.Limits.Connections, Origins: a.config.HTTP.Origins, Log: a.log,
 	}
+	o.AlwaysReactive = c.Reactive == "always"
 	o.Admins, o.People = c.Admins, func() ([]string, map[string]string, error) {
 		now, err := a.load()
 		return now.Mesh.Admins, now.Mesh.Tenants, err

@@ -1,7 +1,6 @@
 package mesh
 
 import (
-	"math"
 	"slices"
 	"strings"
 
@@ -108,9 +107,14 @@ func (l *link) propagated(f *Frame, c *command, change func(t *twin, topic strin
 
 func (l *link) handleSubscribe(f *Frame, c *command) (Status, []byte) {
 	if c.LookBack == nil {
-		c.LookBack = new(float64) // flooded with it: clients fail without (rembus.md, 6.2)
+		c.LookBack = new(numeric) // flooded with it: clients fail without (rembus.md, 6.2)
 	}
-	return l.propagated(f, c, func(t *twin, topic string) bool { return l.m.subscribe(t, topic, *c.LookBack) }, "not subscribed")
+	return l.propagated(f, c, func(t *twin, topic string) bool {
+		if *c.LookBack > 0 {
+			l.postponeDelivery()
+		}
+		return l.m.subscribe(t, topic, float64(*c.LookBack))
+	}, "not subscribed")
 }
 
 func (l *link) handleUnsubscribe(f *Frame, c *command) (Status, []byte) {
@@ -173,20 +177,6 @@ func (l *link) handleSetup(_ *Frame, c *command) (Status, []byte) {
 	t.setReactive(true)
 	t.flush(l)
 	return done(refusal == "", refusal)
-}
-
-func (l *link) handleReactive(_ *Frame, c *command) (Status, []byte) {
-	t := l.twin.Load()
-	switch {
-	case c.Status != nil && !*c.Status:
-		t.setReactive(false)
-	case c.LookBack == nil: // rembus.python says no more than that: it gets what its subscriptions want
-		l.m.react(t, math.Inf(1))
-	default:
-		l.m.react(t, *c.LookBack)
-	}
-	t.flush(l)
-	return StatusOK, nil
 }
 
 // private does a command of the table of private topics.

@@ -93,8 +93,8 @@ func installsCode(method string) bool {
 
 // finite is a command as JSON can say it: infinity would be null there, on which rembus.python fails.
 func (c command) finite() *command {
-	if c.LookBack != nil && math.IsInf(*c.LookBack, 1) {
-		far := math.MaxFloat64
+	if c.LookBack != nil && math.IsInf(float64(*c.LookBack), 1) {
+		far := numeric(math.MaxFloat64)
 		c.LookBack = &far
 	}
 	return &c

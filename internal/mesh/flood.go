@@ -131,7 +131,7 @@ func appendCommand(b []byte, c *command) []byte {
 	}
 	b = appendText(appendText(appendHead(b, majorMap, pairs), "cmd"), *c.Cmd)
 	if c.LookBack != nil {
-		b = appendFloat(appendText(b, "msg_from"), *c.LookBack)
+		b = appendFloat(appendText(b, "msg_from"), float64(*c.LookBack))
 	}
 	b = appendHead(appendText(b, "rmark"), majorArray, uint64(len(c.Marks)))
 	for _, mark := range c.Marks {

@@ -86,7 +86,7 @@ func commandOf(kind thingKind, alive bool) *command {
 	}
 	c := &command{Cmd: &name}
 	if name == "subscribe" {
-		c.LookBack = new(float64)
+		c.LookBack = new(numeric)
 	}
 	return c
 }

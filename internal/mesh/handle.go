@@ -469,6 +469,7 @@ func (l *link) step(f *Frame, r reply) {
 			l.alarm.Stop()
 		}
 		l.respond(f.ID, StatusOK, l.m.exports(l.twin.Load()))
+		l.assumeReactive()
 		l.m.arrived(l.twin.Load(), l)
 	case r.status == StatusChallenge:
 		l.respond(f.ID, StatusChallenge, appendBytes(nil, r.proof))

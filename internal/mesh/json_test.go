@@ -12,7 +12,7 @@ func TestJSONIsReadAsTheCBORThatItMeans(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"identity of rembus.python", `{"jsonrpc":"2.0","id":7,"method":"__identity__","params":{"type":0,"cid":"foo"}}`, `830048070000000000000063666f6f`},
 		{"identity of Rembus.jl", `{"jsonrpc":"2.0","id":"7","method":"__identity__","params":{"__type__":0,"cid":"foo","meta":{"ws":9}}}`, `840048070000000000000063666f6fa162777309`},
-		{"publish", `{"jsonrpc":"2.0","method":"news","params":["x"]}`, `8301646e657773816178`},
+		{"publish", `{"jsonrpc":"2.0","method":"news","params":["x"],"data":["x"]}`, `8301646e657773816178`},
 		{"publish of nothing", `{"jsonrpc":"2.0","method":"news"}`, `8301646e657773f6`},
 		{"publish with QoS 1", `{"jsonrpc":"2.0","id":7,"method":"news","params":{"type":16,"data":["x"]}}`, `8411480700000000000000646e657773816178`},
 		{"publish with QoS 2", `{"jsonrpc":"2.0","id":7,"method":"news","params":{"__type__":48,"data":[1,-1,1.5,true,null]}}`, `841831480700000000000000646e657773850120fb3ff8000000000000f5f6`},
@@ -86,8 +86,8 @@ func TestCBORIsWrittenAsJSON(t *testing.T) {
 
 func TestMessagesAreWrittenAsJSON(t *testing.T) {
 	for _, c := range []struct{ hex, want string }{
-		{"8301646e657773816178", `{"jsonrpc":"2.0","method":"news","params":["x"]}`},
-		{"8411480700000000000000646e657773816178", `{"jsonrpc":"2.0","id":"7","method":"news","params":{"__type__":16,"type":16,"data":["x"]}}`},
+		{"8301646e657773816178", `{"jsonrpc":"2.0","method":"news","params":["x"],"data":["x"]}`},
+		{"8411480700000000000000646e657773816178", `{"jsonrpc":"2.0","id":"7","method":"news","params":{"__type__":16,"type":16,"data":["x"]},"data":["x"]}`},
 		{"850248070000000000000063616464f6820102", `{"jsonrpc":"2.0","id":"7","method":"add","params":[1,2]}`},
 		{"840448070000000000000000" + "8103", `{"jsonrpc":"2.0","id":"7","result":{"__type__":4,"type":4,"sts":0,"data":[3]}}`},
 		{"8404480700000000000000182a61" + "61", `{"jsonrpc":"2.0","id":"7","error":{"__type__":4,"type":4,"sts":42,"data":"a"}}`},

@@ -35,6 +35,8 @@ type link struct {
 	longIDs atomic.Bool // its ids have 16 bytes
 	noFlags atomic.Bool // it passes over publishes with QoS or a slot, and acknowledges none
 
+	unasked unasked // has its own lock
+
 	// Owned by the reader.
 	taken  Frame // the message that is handled
 	login  login
@@ -79,6 +81,8 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 	case m.o.Authenticated:
 		l.demand()
 	}
+	l.assumeReactive()
+	defer l.endUnasked()
 	err := l.read()
 	l.cancelGreeting()
 	if l.alarm != nil {

@@ -28,15 +28,16 @@ type Options struct {
 
 	EID uint64 // marks commands that were seen, 2^32 or more; 0: drawn by lot
 
-	Policy        string            // how one of several exposers is chosen: first_up (empty), round_robin, less_busy
-	Admins        []string          // names that may give privileged commands; nil: boss
-	Tenants       map[string]string // pins by tenant ("." for names without one): with it a name may be registered
-	Server        bool              // it relays nothing between peers: they reach what is here by other wires, and that reaches them (relay_rule)
-	Authenticated bool              // nobody is taken who has not proven a name
-	Overwrite     bool              // a second connection of a name ends the first; else it is refused
-	AllowShutdown bool              // shutdown ends the process; else the listeners of the mesh alone
-	Shutdown      func()            // ends the process
-	Debug         func(on bool)     // sets the level of the log; nil: it stays
+	Policy         string            // how one of several exposers is chosen: first_up (empty), round_robin, less_busy
+	Admins         []string          // names that may give privileged commands; nil: boss
+	Tenants        map[string]string // pins by tenant ("." for names without one): with it a name may be registered
+	Server         bool              // it relays nothing between peers: they reach what is here by other wires, and that reaches them (relay_rule)
+	Authenticated  bool              // nobody is taken who has not proven a name
+	Overwrite      bool              // a second connection of a name ends the first; else it is refused
+	AlwaysReactive bool              // components get publishes without the command reactive
+	AllowShutdown  bool              // shutdown ends the process; else the listeners of the mesh alone
+	Shutdown       func()            // ends the process
+	Debug          func(on bool)     // sets the level of the log; nil: it stays
 
 	// People reads admins and tenants as they are configured now; nil: they stay.
 	People func() (admins []string, tenants map[string]string, err error)

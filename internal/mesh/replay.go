@@ -50,7 +50,8 @@ func (r *replay) wants(stamp int64) bool {
 const maxLate = 1 << 12
 
 // react has publishes sent to a twin, and what it has missed, as far as it looks back.
-func (m *Mesh) react(t *twin, lookBack float64) {
+// Whatever was published after the stamp heldSince is sent too; notHeld is no such stamp.
+func (m *Mesh) react(t *twin, lookBack float64, heldSince int64) {
 	far := 0.0
 	if m.rest != nil && t.named && t.kin.Load() == 0 && lookBack > 0 {
 		far = min(lookBack, m.farthest(t))
@@ -58,9 +59,9 @@ func (m *Mesh) react(t *twin, lookBack float64) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if far > 0 && t.replay == nil && t.link != nil {
-		r := &replay{after: t.mark, late: t.late, began: now.UnixNano(), live: m.rest.low()}
-		r.since = r.began - int64(min(far, float64(r.began)))
+	if (far > 0 || heldSince != notHeld) && t.replay == nil && t.link != nil {
+		r := &replay{after: t.mark, late: t.late, began: now.UnixNano(), live: min(m.rest.low(), heldSince)}
+		r.since = min(r.began-int64(min(far, float64(r.began))), heldSince)
 		t.late = nil
 		t.begin(r)
 	}
@@ -131,6 +132,7 @@ func (t *twin) isDue(stamp int64, wanted bool) bool {
 	switch {
 	case !t.reactive:
 		t.miss(stamp)
+		t.noteWithheld()
 		return false
 	case stamp == 0:
 		return true

@@ -541,6 +541,8 @@ func set(t *testing.T, o *Options, words []string) (subscribe bool) {
 			o.Policy = value
 		case "authenticated":
 			o.Authenticated = true
+		case "reactive":
+			o.AlwaysReactive = value == "always"
 		case "overwrite":
 			o.Overwrite = true
 		case "admins":

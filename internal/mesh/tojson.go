@@ -269,13 +269,21 @@ func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 			name = append(append(append([]byte{}, f.Target...), '/'), f.Name...)
 		}
 		method(name)
-		if f.Flags == 0 {
-			b, err = appendJSON(b, data)
-			break
+		if f.Flags != 0 {
+			kind(uint64(f.Flags))
+			b = append(b, `,"data":`...)
 		}
-		kind(uint64(f.Flags))
-		b, err = appendJSON(append(b, `,"data":`...), data)
-		b = append(b, '}')
+		start := len(b)
+		if b, err = appendJSON(b, data); err != nil {
+			return b, err
+		}
+		arguments := b[start:]
+		if f.Flags != 0 {
+			b = append(b, '}')
+		}
+		if f.Type == Publish { // rembus.python reads the arguments of a publish here, not in params
+			b = append(append(b, `,"data":`...), arguments...)
+		}
 	case Admin:
 		method(f.Name)
 		kind(uint64(Admin))

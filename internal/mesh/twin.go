@@ -26,9 +26,10 @@ type twin struct {
 	outstanding atomic.Int64                        // requests that it has not answered
 	neighbour   atomic.Pointer[forwarder.Neighbour] // by which AMQP goes there; nil: it is no router of our kind, or takes none
 
-	mu       sync.Mutex // guards what follows; the lock of link's transport may be taken under it
-	link     *link      // nil: it is away
-	reactive bool       // it wants publishes
+	mu       sync.Mutex  // guards what follows; the lock of link's transport may be taken under it
+	link     *link       // nil: it is away
+	reactive bool        // it wants publishes
+	withheld withholding // how far the log has been told that it is not reactive
 	boxes
 	log        boxLog           // of the boxes
 	noted      int64            // the mark that log has
@@ -90,8 +91,11 @@ func (t *twin) write(f *Frame, text []byte) {
 	l.t.Lock()
 	l.write(f, text)
 	// Publishes are dropped long before either bound: what grows beyond is answers.
-	pending := l.t.Pending()
-	clogged := pending > 2*t.m.o.HardQueue || f.Type == Response && pending > cloggedEarly && !t.m.o.memory.Fits(pending/2)
+	pending, most := l.t.Pending(), 2*t.m.o.HardQueue
+	if l.json.Load() {
+		most *= 2 // a publish has its arguments twice
+	}
+	clogged := pending > most || f.Type == Response && pending > cloggedEarly && !t.m.o.memory.Fits(pending/2)
 	l.t.Unlock()
 	if clogged {
 		l.t.Abort(errClogged)
@@ -113,7 +117,11 @@ func (t *twin) flush(by *link) {
 	t.mu.Lock()
 	l, alarmed := t.link, t.alarmed
 	t.alarmed = false
+	warn := t.takeWarning()
 	t.mu.Unlock()
+	if warn {
+		t.warnWithheld()
+	}
 	if l != nil {
 		l.flush()
 	}

@@ -79,7 +79,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		}
 		up.answer(f, StatusOK, nil)
 		f = up.next()
-		if c, err = parseCommand(f.Data); err != nil || *c.Cmd != "reactive" || c.Status == nil || !*c.Status {
+		if c, err = parseCommand(f.Data); err != nil || *c.Cmd != "reactive" || c.Status == nil || *c.Status != 1 {
 			t.Fatalf("round %d: got %+v, %v", round, c, err)
 		}
 		up.answer(f, StatusOK, nil)
@@ -117,7 +117,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		up.send(&f)
 		up.answer(f, StatusOK, nil)
 		cmd := "subscribe"
-		flood := Frame{Type: Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &cmd, LookBack: new(float64), Marks: []rmark{{low: 1 << 63}}})}
+		flood := Frame{Type: Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &cmd, LookBack: new(numeric), Marks: []rmark{{low: 1 << 63}}})}
 		up.send(&flood)
 		up.send(&flood)
 		passed := 0

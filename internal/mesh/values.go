@@ -12,8 +12,8 @@ import (
 // command is the map of an admin message, as far as it is known here.
 type command struct {
 	Cmd         *string  `cbor:"cmd"`
-	LookBack    *float64 `cbor:"msg_from"` // nanoseconds
-	Status      *bool    `cbor:"status"`
+	LookBack    *numeric `cbor:"msg_from"` // nanoseconds
+	Status      *numeric `cbor:"status"`   // 0 is false
 	CID         string   `cbor:"cid"`
 	Exposers    []string `cbor:"exposers"`
 	Subscribers []string `cbor:"subscribers"`
@@ -24,6 +24,22 @@ type command struct {
 	Kin  uint64     `cbor:"fingerpost"` // of setup and fingerpost: who says it
 	Door []byte     `cbor:"amqp"`       // of setup: the key by which a connection for AMQP comes
 	News []newsItem `cbor:"news"`       // of fingerpost
+}
+
+// numeric is a number or a boolean of a command. As in Python and Julia, true is 1 and false is 0.
+type numeric float64
+
+// UnmarshalCBOR reads a number or a boolean.
+func (n *numeric) UnmarshalCBOR(item []byte) error {
+	switch item[0] {
+	case cborTrue:
+		*n = 1
+	case cborFalse:
+		*n = 0
+	default:
+		return values.Unmarshal(item, (*float64)(n))
+	}
+	return nil
 }
 
 // rmark is what a router marks commands with: 64 bits, and 128 of rembus.python 0.8.

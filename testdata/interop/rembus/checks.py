@@ -228,7 +228,7 @@ async def as_json():
         assert (await ask(id=4, method="t", params={"type": 3, "cmd": "subscribe"}))["result"]["sts"] == 0
         assert (await ask(id=5, method="__config__", params={"type": 3, "cmd": "reactive", "status": True}))["result"]["sts"] == 0
         await b.publish("t", {"a": [1, None]}, "x")
-        assert json.loads(await ws.recv()) == {"jsonrpc": "2.0", "method": "t", "params": [{"a": [1, None]}, "x"]}
+        assert json.loads(await ws.recv()) == {"jsonrpc": "2.0", "method": "t", "params": [{"a": [1, None]}, "x"], "data": [{"a": [1, None]}, "x"]}
         await ask(id=6, method="t", params={"type": 3, "cmd": "unsubscribe"})
     await b.admin("add", "unexpose")
     await b.close()

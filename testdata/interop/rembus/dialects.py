@@ -156,7 +156,7 @@ async def in_json():
     await c.subscribe("t11", math.inf)
     assert json.loads(await ws.recv())["params"]["data"]["msg_from"] > 1e300
     await c.send(PUBLISH | SLOT, c.new_id(), "t11", [1])
-    assert json.loads(await ws.recv()) == {"jsonrpc": "2.0", "method": "t11", "params": [1]}
+    assert json.loads(await ws.recv()) == {"jsonrpc": "2.0", "method": "t11", "params": [1], "data": [1]}
 
 
 CHECKS = [
