@@ -79,6 +79,20 @@ func TestPasswordLogins(t *testing.T) {
 }
 
 // A server that takes any password, and does not know it, is not who it should be.
+// A SCRAM client normalises its name; a users file of release 0.1.0 may hold it as it was typed.
+func TestSCRAMFindsANameThatIsNotNormalised(t *testing.T) {
+	const stored = "e\u0301ve"
+	v, err := amqp.MakeVerifiers(stored, "secret", amqp.MinIterations)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := amqp.NewLogins(nil, map[string][]amqp.Verifier{stored: v})
+	address, _ := serve(t, engine.Config{Mechanisms: mechanisms(t, l, "SCRAM-SHA-256"), RequireSASL: true})
+	if _, err := dial(t, amqp.DialOptions{Address: address, PLAIN: true, User: stored, Password: "secret"}); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAServerThatDoesNotKnowThePasswordIsNoServer(t *testing.T) {
 	impostor := engine.Mechanism{Name: "SCRAM-SHA-256", Start: func() engine.Exchange { return &yesMan{} }}
 	address, _ := serve(t, engine.Config{Mechanisms: []engine.Mechanism{impostor}, RequireSASL: true})

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -32,11 +33,19 @@ func (anonymous) Step([]byte) ([]byte, string, bool, error) { return nil, "", tr
 
 // Plain is the server side of PLAIN (RFC 4616). verify tells whether the password is that of the user.
 func Plain(verify func(user, password string) bool) engine.Mechanism {
-	return engine.Mechanism{Name: mechPlain, Start: func() engine.Exchange { return plain{verify} }}
+	return plain{verify, func(user string) string { return user }}.mechanism()
 }
+
+// Plain is the server side of PLAIN for these users.
+func (l *Logins) Plain() engine.Mechanism { return plain{l.Check, l.Name}.mechanism() }
 
 type plain struct {
 	verify func(user, password string) bool
+	name   func(given string) string // returns the name that the connection is known by
+}
+
+func (p plain) mechanism() engine.Mechanism {
+	return engine.Mechanism{Name: mechPlain, Start: func() engine.Exchange { return p }}
 }
 
 func (p plain) Step(response []byte) ([]byte, string, bool, error) {
@@ -58,7 +67,7 @@ func (p plain) Step(response []byte) ([]byte, string, bool, error) {
 	if !p.verify(user, string(parts[2])) {
 		return nil, "", false, fmt.Errorf("%w: user %q", engine.ErrAuthentication, clip(user))
 	}
-	return nil, user, true, nil
+	return nil, p.name(user), true, nil
 }
 
 // External is the server side of EXTERNAL (RFC 4422, appendix A): the user is known already, by a certificate.
@@ -93,7 +102,15 @@ func CertificateUser(nc net.Conn) string {
 	if t == nil {
 		return ""
 	}
-	chains := t.ConnectionState().VerifiedChains
+	return VerifiedUser(new(t.ConnectionState()))
+}
+
+// VerifiedUser is CertificateUser for the TLS state of an HTTP request, which may be nil.
+func VerifiedUser(state *tls.ConnectionState) string {
+	if state == nil {
+		return ""
+	}
+	chains := state.VerifiedChains
 	if len(chains) == 0 || len(chains[0]) == 0 {
 		return ""
 	}

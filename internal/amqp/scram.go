@@ -71,6 +71,9 @@ func MakeVerifiers(user, password string, iterations int) ([]Verifier, error) {
 	if password == "" {
 		return nil, errors.New("the password is empty")
 	}
+	if _, err := PrepareName(user); err != nil {
+		return nil, err
+	}
 	var all []Verifier
 	for _, h := range scramHashes() {
 		salt := make([]byte, saltBytes)
@@ -144,6 +147,7 @@ func ParseVerifier(text string) (Verifier, error) {
 // name and a secret, and the iterations that most others have.
 type Logins struct {
 	users      map[string]*login
+	spellings  map[string]string // stored names that are not normalised, by their normalised form
 	secret     []byte
 	iterations int
 	gate       chan struct{} // bounds how many passwords are hashed at once
@@ -161,7 +165,7 @@ func NewLogins(secret []byte, verifiers map[string][]Verifier) *Logins {
 		secret = make([]byte, 32)
 		rand.Read(secret)
 	}
-	l := &Logins{users: map[string]*login{}, secret: secret, gate: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+	l := &Logins{users: map[string]*login{}, spellings: map[string]string{}, secret: secret, gate: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
 	counts := map[int]int{}
 	for user, list := range verifiers {
 		u := &login{byMechanism: map[string]Verifier{}}
@@ -171,6 +175,7 @@ func NewLogins(secret []byte, verifiers map[string][]Verifier) *Logins {
 		}
 		if len(list) > 0 {
 			l.users[user] = u
+			l.addSpelling(user)
 		}
 	}
 	l.iterations = DefaultIterations
@@ -208,6 +213,7 @@ func (l *Logins) verifier(user string, h scramHash) Verifier {
 
 // Check tells whether a password is that of a user. It takes the time of the iterations, but for a password that was right before.
 func (l *Logins) Check(user, password string) bool {
+	user = l.Name(user)
 	u := l.users[user]
 	mac := l.mac("proven", user, password)
 	if u != nil {
@@ -250,7 +256,7 @@ func (l *Logins) SCRAM(mechanism string) (engine.Mechanism, bool) {
 	}
 	return engine.Mechanism{Name: h.mechanism, Start: func() engine.Exchange {
 		server, err := h.generator.NewServer(func(user string) (scram.StoredCredentials, error) {
-			v := l.verifier(user, h)
+			v := l.verifier(l.Name(user), h)
 			return scram.StoredCredentials{
 				KeyFactors: scram.KeyFactors{Salt: string(v.Salt), Iters: v.Iterations}, StoredKey: v.StoredKey, ServerKey: v.ServerKey,
 			}, nil
@@ -258,7 +264,7 @@ func (l *Logins) SCRAM(mechanism string) (engine.Mechanism, bool) {
 		if err != nil {
 			return failing{err}
 		}
-		return &scramServer{conv: server.NewConversation()}
+		return &scramServer{logins: l, conv: server.NewConversation()}
 	}}, true
 }
 
@@ -267,6 +273,7 @@ type failing struct{ err error }
 func (f failing) Step([]byte) ([]byte, string, bool, error) { return nil, "", false, f.err }
 
 type scramServer struct {
+	logins  *Logins
 	conv    *scram.ServerConversation
 	started bool
 }
@@ -293,7 +300,7 @@ func (s *scramServer) Step(response []byte) ([]byte, string, bool, error) {
 	case s.conv.AuthzID() != "" && s.conv.AuthzID() != user:
 		return nil, "", false, fmt.Errorf("%w: acting for another user is not offered: user %q", engine.ErrAuthentication, clip(user))
 	}
-	return []byte(out), user, true, nil
+	return []byte(out), s.logins.Name(user), true, nil
 }
 
 // reasonText is what a SCRAM error says, without what it repeats of the peer's.

@@ -41,6 +41,7 @@ var dependencies = map[string][]string{
 	"github.com/gobwas/glob":                {"routetable"},
 	"gopkg.in/yaml.v3":                      {"routetable", "internal/users", "internal/app", "internal/ctl", "internal/mesh", "internal/components"},
 	"github.com/xdg-go/scram":               {"internal/amqp"},
+	"github.com/xdg-go/stringprep":          {"internal/amqp"},
 	"github.com/gobwas/ws":                  {"internal/websocket"},
 	"github.com/nats-io":                    {"internal/nats"},
 	"github.com/fxamacker/cbor/v2":          {"internal/mesh"},

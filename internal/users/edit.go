@@ -9,10 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 )
 
 // ErrNoSuchUser tells that a file has no such user.
@@ -28,11 +30,17 @@ type Edit struct {
 }
 
 // Put adds a user to a file, or changes the one of that name; a file that is not there is made. Comments stay.
+//
+// A new user with a password is stored under the name that SCRAM clients send (amqp.PrepareName).
+// One without keeps the name as given, because a certificate has to match it exactly.
 func Put(path string, e Edit) (added bool, err error) {
 	err = edit(path, func(top *yaml.Node) error {
 		users := child(top, "users", yaml.SequenceNode)
 		u := find(users, e.Name)
 		if added = u == nil; added {
+			if len(e.Verifiers) > 0 {
+				e.Name = normalise(e.Name)
+			}
 			u = &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 			set(u, "name", scalar(e.Name))
 			users.Style &^= yaml.FlowStyle
@@ -63,13 +71,12 @@ func Remove(path, name string) error {
 	}
 	return edit(path, func(top *yaml.Node) error {
 		users := child(top, "users", yaml.SequenceNode)
-		for i, u := range users.Content {
-			if nameOf(u) == name {
-				users.Content = append(users.Content[:i:i], users.Content[i+1:]...)
-				return nil
-			}
+		i := slices.Index(users.Content, find(users, name))
+		if i < 0 {
+			return ErrNoSuchUser
 		}
-		return ErrNoSuchUser
+		users.Content = slices.Delete(users.Content, i, i+1)
+		return nil
 	})
 }
 
@@ -175,13 +182,26 @@ func child(m *yaml.Node, key string, kind yaml.Kind) *yaml.Node {
 	return n
 }
 
-func find(users *yaml.Node, name string) *yaml.Node {
+// find returns the user with exactly that name, or else one whose name is the same after SASLprep.
+func find(users *yaml.Node, name string) (similar *yaml.Node) {
+	normalised := normalise(name)
 	for _, u := range users.Content {
 		if nameOf(u) == name {
 			return u
 		}
+		if similar == nil && normalise(nameOf(u)) == normalised {
+			similar = u
+		}
 	}
-	return nil
+	return similar
+}
+
+// normalise applies SASLprep to a name. It leaves a name that SASLprep refuses as it is.
+func normalise(name string) string {
+	if prepared, err := amqp.PrepareName(name); err == nil {
+		return prepared
+	}
+	return name
 }
 
 func nameOf(u *yaml.Node) string {
