@@ -5,7 +5,7 @@ listeners:                          # default: amqp://127.0.0.1:5672
   - url: "amqp://127.0.0.1:5672"
     tls: {cert: "", key: "", clientCA: ""}   # of amqps: files in PEM, relative to this file; clientCA signs the certificates of clients
     sasl: []                        # default: ANONYMOUS; SCRAM-SHA-256, -512, -1 and PLAIN where there are users; EXTERNAL where there is a clientCA
-    allowInsecurePlain: false       # PLAIN without TLS beyond loopback
+    allowInsecurePlain: false       # PLAIN without TLS for clients that are not local
     direct: false                   # an address that matches no row and is an amqp URL is dialled
     shared: false                   # receivers share a plain name, each message going to one of them, where they do not ask for copies (capability topic, distribution mode copy)
     streaming: true                 # false: receivers get a message of more than 1 MiB only when all of it has arrived; it waits in the spool
@@ -16,7 +16,12 @@ users: ""                           # file of those who may log in (routectl use
 http:                               # default with --config or --listen: off
   listen: "127.0.0.1:8080"          # /healthz, /readyz, /metrics, /amqp: AMQP over WebSocket, and /api/{domain}/relay/connect: the relay
   tls: {cert: "", key: "", clientCA: ""}   # as of a listener; nothing in it: plain HTTP
-  origins: []                       # web pages that may connect there (/amqp, relay) and to ws listeners: https://app.example, or *; programs may anyway, and pages of the address itself
+  sasl: []                          # as of a listener, for /amqp; without ANONYMOUS the pages need a login too. Default: ANONYMOUS only without users, or if an AMQP listener allows it
+  allowInsecurePlain: false         # as of a listener, for /amqp
+  streaming: true                   # as of a listener, for /amqp
+  metrics: open                     # login: /metrics needs a user with the role viewer
+  hosts: []                         # names that HTTP and WebSocket listeners on loopback answer to, besides IP addresses and localhost: router.example, or *
+  origins: []                       # web pages that may use WebSockets and the Rembus gateway: https://app.example, or *; programs may anyway, and pages of the address itself
 relay:                              # clients ask and servers serve topics, over WebSockets of the HTTP listener
   keys: ""                          # file of keys, relative to this file, read again when it changes; default: there is no relay
   busy: 30s                         # an op that the other side's connection does not take by then fails with busy
@@ -29,7 +34,7 @@ mesh:                               # Rembus: listeners rembus+ws, rembus+wss, r
   tenants: {}                       # pins by tenant, "." for names without one: with the pin a component may register a key for its name
   keys: ""                          # directory of public keys and secrets; default: mesh/keys in the state directory, without one in memory
   server: false                     # nothing is relayed between components and routers: they reach what is here by other wires, and that reaches them
-  authenticated: false              # nobody is taken who has not proven a name
+  authenticated: false              # every connection has to prove a name within 3 s; until then only local clients are served
   overwrite: false                  # a second connection of a name ends the first; else it is refused
   reactive: asked                   # a subscriber gets publishes after its command reactive; always: also without it
   allowShutdown: false              # the command shutdown ends the router; else its listeners and connections of Rembus alone
@@ -109,7 +114,8 @@ hops:                               # how peers are dialled that rows name; the 
     insecureSkipVerify: false       # takes any certificate
     allowInsecurePlain: false       # PLAIN without TLS beyond loopback
 tableCredentials: false             # users and passwords in the addresses of rows are used
-anonymousRole: none                 # what clients beyond loopback may do at $management: none, viewer, operator, admin
+trustLoopback: true                 # false: clients from loopback get no rights without a login; set it behind a proxy that sends no Forwarded header or the like
+anonymousRole: none                 # what ANONYMOUS clients that are not local may do at $management: none, viewer, operator, admin
 shutdownGrace: 10s                  # on SIGTERM, for what is in flight
 limits:
   memory: 0                         # for the messages of all protocols, such as 256MiB; 0: 60 % of the cgroup's or the machine's memory

@@ -1,10 +1,12 @@
 package forwarder
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"maps"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
@@ -15,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // ListenOptions say how clients come in. Only the address is needed.
@@ -28,10 +31,18 @@ type ListenOptions struct {
 	// client has shown a certificate. Without ANONYMOUS among them every client has to log in.
 	SASL []string
 
-	AllowInsecurePlain bool // PLAIN without TLS beyond loopback
+	AllowInsecurePlain bool // PLAIN without TLS for clients that are not local
 	Direct             bool // an address that matches nothing and is an amqp URL is dialled
 	Shared             bool // receivers share a plain name (pick any) where they ask for neither that nor copies
 	WholeOnly          bool // receivers get a large message only when all of it has arrived; it waits in the spool
+}
+
+// mechanisms returns the names of the SASL mechanisms that the listener may offer.
+func (o *ListenOptions) mechanisms() []string {
+	if len(o.SASL) == 0 {
+		return Mechanisms()
+	}
+	return o.SASL
 }
 
 // Mechanisms are the names of all SASL mechanisms, the one to be preferred first.
@@ -74,20 +85,31 @@ func courtesy(limit int) int { return min(100, max(8, limit/4)) }
 // Access is who may come in and what they may do. It can be changed while the node runs.
 type Access struct {
 	Users         Users      // nil: nobody has a name, but by a certificate
-	AnonymousRole admin.Role // for ANONYMOUS beyond loopback
+	AnonymousRole admin.Role // for ANONYMOUS clients that are not local
 	Limits        Limits
+
+	// DistrustLoopback makes no client local. Otherwise a client is local if it connects from
+	// loopback and shows no sign of a proxy. A local ANONYMOUS client is admin.
+	DistrustLoopback bool
+
+	HTTP *HTTPAccess // nil is the zero value; the node keeps it, and it must not be changed
 }
 
 // access is an Access made ready.
 type access struct {
 	Access
 	local, remote *admin.Account // of ANONYMOUS
+	trust         trust.Policy
+	http          ListenOptions // of the handler of Node.WebSocket
 }
 
 func newAccess(a Access) *access {
 	a.Limits = a.Limits.WithDefaults()
+	h := cmp.Or(a.HTTP, &HTTPAccess{})
 	return &access{
 		Access: a,
+		trust:  trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
+		http:   ListenOptions{SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly},
 		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfSchemes("topic", "event"), Receive: admin.GrantsOfSchemes("topic", "event")},
 		remote: &admin.Account{Role: a.AnonymousRole},
 	}
@@ -107,17 +129,41 @@ func (p *peer) grants() *admin.Account {
 	return &admin.Account{Send: nobody(), Receive: nobody()}
 }
 
-// account gives what a client may do, nil where it is nobody any more.
-func (a *access) account(user string, from net.Addr) *admin.Account {
-	switch {
-	case user == "" && isLoopback(from):
-		return a.local
-	case user == "":
-		return a.remote
-	case a.Users == nil:
-		return &admin.Account{Name: user} // by a certificate
+// options returns the options of a listener. Nil stands for the HTTP listener, whose options are
+// part of the access and may change.
+func (a *access) options(listener *ListenOptions) *ListenOptions { return cmp.Or(listener, &a.http) }
+
+var (
+	errUserGone      = errors.New("this user may not log in any more")
+	errLoginRequired = errors.New("this listener requires a login")
+)
+
+// account returns what a client may do, or why it is refused. An empty user is ANONYMOUS.
+func (a *access) account(user string, from trust.Peer, listener *ListenOptions) (*admin.Account, error) {
+	if user != "" {
+		if account := a.user(user); account != nil {
+			return account, nil
+		}
+		return nil, errUserGone
 	}
-	return a.Users.Account(user)
+	if !slices.Contains(a.options(listener).mechanisms(), "ANONYMOUS") {
+		return nil, errLoginRequired
+	}
+	if err := a.trust.CheckHost(from); err != nil {
+		return nil, err
+	}
+	if a.trust.Local(from) {
+		return a.local, nil
+	}
+	return a.remote, nil
+}
+
+// user returns the account of a user who has logged in, or nil if there is no such user.
+func (a *access) user(name string) *admin.Account {
+	if a.Users == nil {
+		return &admin.Account{Name: name} // by a certificate
+	}
+	return a.Users.Account(name)
 }
 
 // hosts counts the connections of each address.
@@ -155,6 +201,7 @@ func (n *Node) Listen(address string) (net.Addr, error) {
 func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	ln, err := amqp.ListenWith(o.Address, amqp.ListenOptions{
 		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected,
+		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },
 		Failing: func(err error) {
 			n.log.Error("connections cannot be accepted for now", "listener", o.Address, "error", err)
 		},
@@ -232,10 +279,14 @@ func (n *Node) disconnected(nc net.Conn, err error) {
 	n.log.Debug("no TLS with a client", "from", nc.RemoteAddr().String(), "reason", err)
 }
 
-// take makes the connection of a client's socket.
-func (n *Node) take(nc net.Conn, o *ListenOptions) *amqp.Conn {
+// take makes the connection of a client's socket. A nil listener is the HTTP listener.
+func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	a := n.access.Load()
-	owner := &conn{n: n, id: n.nextID.Add(1), direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly, isClient: true}
+	o := a.options(listener)
+	owner := &conn{
+		n: n, id: n.nextID.Add(1), direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly, isClient: true,
+		from: amqp.PeerOf(nc), listener: listener,
+	}
 	cfg := n.engineConfig()
 	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(nc, o)
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)
@@ -253,10 +304,7 @@ func (n *Node) take(nc net.Conn, o *ListenOptions) *amqp.Conn {
 
 // mechanisms are those that a client is offered, and whether it has to use one.
 func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
-	names := o.SASL
-	if len(names) == 0 {
-		names = Mechanisms()
-	}
+	names := o.mechanisms()
 	isTLS := amqp.Secured(nc) != nil
 	for _, name := range names {
 		switch name {
@@ -264,11 +312,11 @@ func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechan
 			list = append(list, amqp.Anonymous())
 		case "EXTERNAL":
 			if user := amqp.CertificateUser(nc); user != "" {
-				list = append(list, amqp.External(user, func() bool { return a.account(user, nc.RemoteAddr()) != nil }))
+				list = append(list, amqp.External(user, func() bool { return a.user(user) != nil }))
 			}
 		case "PLAIN":
-			if a.Users != nil && (isTLS || o.AllowInsecurePlain || isLoopback(nc.RemoteAddr())) {
-				list = append(list, amqp.Plain(a.Users.Logins().Check))
+			if a.Users != nil && (isTLS || o.AllowInsecurePlain || a.trust.Local(amqp.PeerOf(nc))) {
+				list = append(list, a.Users.Logins().Plain())
 			}
 		default:
 			if a.Users == nil {
@@ -289,16 +337,21 @@ func (n *Node) connEnded(c *amqp.Conn, err error) {
 	}
 	from := c.RemoteAddr()
 	if errors.Is(err, engine.ErrAuthentication) || errors.Is(err, amqp.ErrTooManyLogins) {
-		n.count.loginsFailed.Add(1)
-		if failures, tell := n.guard.Tell(from, time.Now()); tell {
-			n.log.Warn("login failed", "from", from.String(), "reason", err, "failures", failures)
-		}
+		n.reportFailedLogin(from, err)
 		return
 	}
 	n.log.Info("connection ended", "from", from.String(), "reason", err)
 }
 
-// admit says who a client is and what it may do. ANONYMOUS from loopback is admin. Called under the lock.
+// reportFailedLogin counts a failed login, and logs it as often as the guard allows.
+func (n *Node) reportFailedLogin(from net.Addr, reason error) {
+	n.count.loginsFailed.Add(1)
+	if failures, tell := n.guard.Tell(from, time.Now()); tell {
+		n.log.Warn("login failed", "from", from.String(), "reason", reason, "failures", failures)
+	}
+}
+
+// admit says who a client is and what it may do. Called under the lock.
 func (n *Node) admit(c *conn) {
 	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.c.Engine.User()
 	c.recognise(n.access.Load()) // SetAccess sees it on the list, or has changed access before
@@ -306,15 +359,23 @@ func (n *Node) admit(c *conn) {
 
 // recognise takes what the client may do from a, and closes the connection of one who is nobody any more. Called under the lock.
 func (c *conn) recognise(a *access) {
-	account := a.account(c.caller.User, c.c.RemoteAddr())
-	if account == nil {
+	account, err := a.account(c.caller.User, c.from, c.listener)
+	if err != nil {
 		c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
 		c.caller.Role = admin.RoleNone
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user may not log in any more"})
+		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: err.Error()})
 		return
 	}
 	c.account, c.caller.Role = account, account.Role
 	c.checkWatchRole()
+}
+
+// arrival describes the other end of a connection, whichever side dialled.
+func (c *conn) arrival() trust.Peer {
+	if c.isClient {
+		return c.from
+	}
+	return trust.SocketPeer(c.c.RemoteAddr())
 }
 
 // nobody may name no address.

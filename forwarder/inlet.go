@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -18,10 +19,12 @@ type conn struct {
 	c  *amqp.Conn // nil for the node's own inlet
 	id uint64
 
-	isClient  bool // it came by a listener
-	direct    bool // that dials what matches nothing
-	shared    bool // whose receivers share an address where they do not say
-	wholeOnly bool // whose receivers get only whole messages
+	isClient  bool           // it came by a listener
+	from      trust.Peer     // how a client arrived
+	listener  *ListenOptions // that accepted a client; nil is the HTTP listener
+	direct    bool           // that dials what matches nothing
+	shared    bool           // whose receivers share an address where they do not say
+	wholeOnly bool           // whose receivers get only whole messages
 
 	dialledBy *amqp.DialOptions // how the node opened it; nil if it did not
 

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"log/slog"
-	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -237,11 +236,6 @@ func (n *Node) engineConfig() engine.Config {
 			{Key: wire.Symbol(nodeIDProperty), Value: n.id},
 		},
 	}
-}
-
-func isLoopback(a net.Addr) bool {
-	t, ok := a.(*net.TCPAddr)
-	return ok && t.IP.IsLoopback()
 }
 
 // start takes a place in the list of goroutines that Stop waits for; false when the node is stopping.

@@ -366,7 +366,8 @@ func (c *conn) attachReplies(l *engine.Link) {
 
 // isRouter tells whether what says that it is a node is treated as one: where there are users it has to be one of them.
 func (c *conn) isRouter() bool {
-	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || c.n.access.Load().Users == nil || isLoopback(c.c.RemoteAddr()))
+	a := c.n.access.Load()
+	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || a.Users == nil || a.trust.Local(c.arrival()))
 }
 
 // claim gives a node's own link its replies, and those that went by older links of that node.

@@ -3,15 +3,37 @@ package forwarder
 import (
 	"net"
 	"net/http"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-// WebSocket is an http.Handler that takes AMQP connections over WebSocket. They end with the node, not with the HTTP server.
+// WebSocket returns a handler that accepts AMQP connections over WebSocket, under the rules of
+// Access.HTTP. The connections end with the node, not with the HTTP server.
 func (n *Node) WebSocket(o amqp.WebSocketOptions) http.Handler {
-	ln := amqp.NewListener(amqp.ListenOptions{Accept: n.mayConnect, Over: n.disconnected})
+	ln := amqp.NewListener(amqp.ListenOptions{
+		Accept: n.mayConnect, Over: n.disconnected,
+		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, nil) },
+	})
 	n.mu.Lock()
 	n.listeners = append(n.listeners, ln)
 	n.mu.Unlock()
-	return ln.WebSocket(o, func(nc net.Conn) *amqp.Conn { return n.take(nc, &ListenOptions{}) }, n.connEnded)
+	return ln.WebSocket(o, func(nc net.Conn) *amqp.Conn { return n.take(nc, nil) }, n.connEnded)
+}
+
+// checkUpgrade refuses a WebSocket under an unknown host name, unless the client could still log
+// in by SASL. If it then stays anonymous, access.account refuses it.
+func (n *Node) checkUpgrade(r *http.Request, listener *ListenOptions) error {
+	a := n.access.Load()
+	canLogIn := slices.ContainsFunc(a.options(listener).mechanisms(), func(name string) bool {
+		if name == "EXTERNAL" {
+			return amqp.VerifiedUser(r.TLS) != ""
+		}
+		return name != "ANONYMOUS" && a.Users != nil
+	})
+	if canLogIn {
+		return nil
+	}
+	return a.trust.CheckHost(trust.RequestPeer(r))
 }

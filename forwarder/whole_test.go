@@ -1,12 +1,16 @@
 package forwarder_test
 
 import (
+	"io"
+	"net"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -20,9 +24,42 @@ func (r *router) wholeOnly() *router {
 	return &router{t: r.t, node: r.node, table: r.table, url: "amqp://" + addr.String(), hop: addr.String()}
 }
 
+// wholeOnlyOverHTTP is wholeOnly for the handler of Node.WebSocket. It takes one connection, which
+// it relays from TCP to a WebSocket.
+func (r *router) wholeOnlyOverHTTP() *router {
+	r.node.SetAccess(forwarder.Access{HTTP: &forwarder.HTTPAccess{WholeOnly: true}})
+	web := httptest.NewServer(r.node.WebSocket(transport.WebSocketOptions{}))
+	r.t.Cleanup(web.Close)
+	host := web.Listener.Addr().String()
+	ws, err := net.Dial("tcp", host)
+	if err == nil {
+		ws, err = transport.DialWebSocket(r.t.Context(), ws, host, "/amqp")
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { ln.Close(); ws.Close() })
+	go func() {
+		if nc, err := ln.Accept(); err == nil {
+			go func() { io.Copy(nc, ws); nc.Close() }()
+			io.Copy(ws, nc)
+		}
+	}()
+	return &router{t: r.t, node: r.node, table: r.table, url: "amqp://" + ln.Addr().String(), hop: ln.Addr().String()}
+}
+
 func TestAListenerThatDoesNotStreamDeliversOnlyWholeMessages(t *testing.T) {
+	t.Run("TCP", func(t *testing.T) { deliversOnlyWholeMessages(t, (*router).wholeOnly) })
+	t.Run("HTTP", func(t *testing.T) { deliversOnlyWholeMessages(t, (*router).wholeOnlyOverHTTP) })
+}
+
+func deliversOnlyWholeMessages(t *testing.T, listen func(*router) *router) {
 	r := start(t, patient)
-	to, s, other := r.wholeOnly().recv("A"), r.send("A"), r.send("A")
+	to, s, other := listen(r).recv("A"), r.send("A"), r.send("A")
 	to.credit(10)
 	m := large("", 6*mib)
 	x := s.begin(m, false, 5*mib)

@@ -144,7 +144,7 @@ func TestAStalledWebSocketIsCutOff(t *testing.T) {
 	r := startRouter(t, "patient", "", "--listen", "ws://127.0.0.1:0", "--http", "127.0.0.1:0")
 	listener := strings.TrimPrefix(r.line(), "ready ws://")
 	page := strings.TrimPrefix(r.line(), "ready http://")
-	upgrade := "GET /amqp HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n" +
+	upgrade := "GET /amqp HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n" +
 		"Sec-WebSocket-Protocol: amqp\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
 	for _, addr := range []string{listener, page} {
 		for name, said := range map[string]string{

@@ -238,21 +238,11 @@ func (c *Conn) guarded() error {
 	if c.guard == nil || !c.guesses() {
 		return nil
 	}
-	pause, ok := c.guard.Pause(c.nc.RemoteAddr(), time.Now())
-	if !ok {
-		return ErrTooManyLogins
+	err := c.guard.Wait(c.nc.RemoteAddr(), c.quit)
+	if err == io.EOF {
+		return c.readError(err)
 	}
-	if pause == 0 {
-		return nil
-	}
-	t := time.NewTimer(pause)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-c.quit:
-		return c.readError(io.EOF)
-	}
+	return err
 }
 
 // guesses tells whether what was read may hold a guess.

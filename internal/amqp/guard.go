@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -77,6 +78,26 @@ func (g *Guard) Pause(from net.Addr, now time.Time) (time.Duration, bool) {
 	}
 	h.next = h.next.Add(guardStep)
 	return wait, true
+}
+
+// Wait sleeps for as long as Pause says. It returns ErrTooManyLogins if that is too long, and
+// io.EOF if cancel is closed first.
+func (g *Guard) Wait(from net.Addr, cancel <-chan struct{}) error {
+	pause, ok := g.Pause(from, time.Now())
+	if !ok {
+		return ErrTooManyLogins
+	}
+	if pause == 0 {
+		return nil
+	}
+	t := time.NewTimer(pause)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-cancel:
+		return io.EOF
+	}
 }
 
 // Failed notes a login that failed.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"sync"
 	"time"
@@ -21,6 +22,9 @@ type ListenOptions struct {
 
 	// Accept tells whether a socket is taken; it is asked before anything is read. Nil takes all.
 	Accept func(net.Conn) bool
+
+	// CheckUpgrade may refuse a WebSocket handshake; the client gets the error with status 403. Nil refuses none.
+	CheckUpgrade func(*http.Request) error
 
 	// Over is called once for each socket that Accept took, when it is closed. err tells that TLS was not agreed on.
 	Over func(nc net.Conn, err error)

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 
+	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
@@ -19,6 +20,14 @@ func (c *Conn) Transport() string {
 		return "tls"
 	}
 	return "tcp"
+}
+
+// PeerOf describes how an accepted connection arrived.
+func PeerOf(nc net.Conn) trust.Peer {
+	if w, ok := nc.(*websocket.Stream); ok {
+		return w.Peer
+	}
+	return trust.SocketPeer(nc.RemoteAddr())
 }
 
 // Secured is the TLS that carries a connection, or nil.

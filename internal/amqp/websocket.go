@@ -9,11 +9,15 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
 // wsProtocol is the WebSocket subprotocol of AMQP (AMQP WebSocket binding 1.0, 2.1).
 const wsProtocol = "amqp"
+
+// wsProtocolAzure is the name that Azure's SDKs offer instead.
+const wsProtocolAzure = "AMQPWSB10"
 
 // WebSocketOptions of a server end. The zero value is usable.
 type WebSocketOptions struct {
@@ -22,10 +26,18 @@ type WebSocketOptions struct {
 
 // WebSocket makes an http.Handler whose connections are those of l: newConn and ended are as in Serve.
 func (l *Listener) WebSocket(o WebSocketOptions, newConn func(net.Conn) *Conn, ended func(*Conn, error)) http.Handler {
-	gate := websocket.Gate{Origins: o.Origins, Protocol: wsProtocol, Speaks: "AMQP 1.0"}
+	gate := websocket.Gate{Origins: o.Origins, Protocol: wsProtocol, Alias: wsProtocolAzure, Speaks: "AMQP 1.0"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if check := l.o.CheckUpgrade; check != nil {
+			if err := check(r); err != nil {
+				http.Error(w, err.Error(), http.StatusForbidden)
+				return
+			}
+		}
 		if nc, already := gate.Upgrade(w, r); nc != nil {
-			l.serve(websocket.NewStream(nc, already, false), nil, newConn, ended)
+			s := websocket.NewStream(nc, already, false)
+			s.Peer = trust.RequestPeer(r)
+			l.serve(s, nil, newConn, ended)
 		}
 	})
 }
@@ -37,6 +49,7 @@ const maxUpgradeHeader = 16 << 10
 func (l *Listener) serveWeb(newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
 	srv := &http.Server{
 		Handler:           l.WebSocket(*l.o.WebSocket, newConn, ended),
+		BaseContext:       trust.BaseContext,
 		ReadHeaderTimeout: HandshakeTimeout, IdleTimeout: HandshakeTimeout, MaxHeaderBytes: maxUpgradeHeader,
 		ErrorLog: log.New(io.Discard, "", 0), // what strangers do wrong is answered, not logged
 	}

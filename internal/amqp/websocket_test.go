@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,6 +91,7 @@ func TestWebSocketHandshakes(t *testing.T) {
 	}{
 		{"a program", "GET", "websocket", "amqp", "", host, 101},
 		{"one protocol of many", "GET", "WebSocket", "mqtt, amqp", "", host, 101},
+		{"the name that Azure uses", "GET", "websocket", "AMQPWSB10", "", host, 101},
 		{"no WebSocket", "GET", "", "", "", host, 426},
 		{"no subprotocol", "GET", "websocket", "", "", host, 400},
 		{"another subprotocol", "GET", "websocket", "amqps", "", host, 400},
@@ -126,7 +128,7 @@ func TestWebSocketHandshakes(t *testing.T) {
 		if answer.StatusCode != c.want {
 			t.Errorf("%s: got %s, want %d", c.name, answer.Status, c.want)
 		}
-		if c.want == 101 && answer.Header.Get("Sec-WebSocket-Protocol") != "amqp" {
+		if c.want == 101 && answer.Header.Get("Sec-WebSocket-Protocol") != strings.TrimPrefix(c.protocol, "mqtt, ") {
 			t.Errorf("%s: no subprotocol in the answer", c.name)
 		}
 	}

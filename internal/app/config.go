@@ -33,7 +33,8 @@ type Config struct {
 	Listeners     []Listener `yaml:"listeners"`
 	HTTP          HTTP       `yaml:"http"`
 	Tables        []string   `yaml:"tables"`        // relative to the file that names them
-	AnonymousRole string     `yaml:"anonymousRole"` // for ANONYMOUS beyond loopback: none, viewer, operator, admin
+	AnonymousRole string     `yaml:"anonymousRole"` // for ANONYMOUS clients that are not local: none, viewer, operator, admin
+	TrustLoopback *bool      `yaml:"trustLoopback"` // false: no client is local
 	Limits        Limits     `yaml:"limits"`
 	ShutdownGrace Duration   `yaml:"shutdownGrace"` // for what is in flight on SIGTERM; 0 is 10 s
 
@@ -69,7 +70,14 @@ type Listener struct {
 type HTTP struct {
 	Listen  string   `yaml:"listen"`
 	TLS     TLS      `yaml:"tls"`     // nothing in it: plain HTTP
-	Origins []string `yaml:"origins"` // web pages that may connect to /amqp, to the relay and to ws listeners; see websocket.Gate
+	Origins []string `yaml:"origins"` // web pages that may use WebSockets and the Rembus gateway; see trust.Origins
+
+	// A reload changes the following at once.
+	Hosts              []string `yaml:"hosts"` // DNS names that listeners on loopback answer to
+	SASL               []string `yaml:"sasl"`  // as of a listener, for /amqp and the pages; empty: see Config.httpSASL
+	AllowInsecurePlain bool     `yaml:"allowInsecurePlain"`
+	Streaming          *bool    `yaml:"streaming"` // as of a listener, for /amqp
+	Metrics            string   `yaml:"metrics"`   // open (empty), or login
 }
 
 // Relay is the relay protocol, on the HTTP listener.
@@ -399,7 +407,7 @@ func (c *Config) validate() (admin.Role, error) {
 		all.add(c.at("anonymousRole", err))
 	}
 	for i := range c.Listeners {
-		if key, err := c.Listeners[i].check(c.Users != ""); err != nil {
+		if key, err := c.checkListener(&c.Listeners[i]); err != nil {
 			all.add(c.at(fmt.Sprintf("listeners[%d]%s", i, key), err))
 		}
 	}
@@ -412,6 +420,9 @@ func (c *Config) validate() (admin.Role, error) {
 		}
 	}
 	if key, err := c.HTTP.check(); err != nil {
+		all.add(c.at("http"+key, err))
+	}
+	if key, err := c.checkHTTPAccess(); err != nil {
 		all.add(c.at("http"+key, err))
 	}
 	if key, err := c.Relay.check(); err != nil {

@@ -259,8 +259,11 @@ func (t *token) prepare() error {
 	return nil
 }
 
-// authorizer tells who a request is: by its token where there are tokens.
+// authorizer identifies requests by their tokens. It is nil if there are none, which admits local peers.
 func authorizer(tokens []token) func(*http.Request) (*events.Account, error) {
+	if len(tokens) == 0 {
+		return nil
+	}
 	return func(r *http.Request) (*events.Account, error) {
 		given, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		if !isBearer {
@@ -273,12 +276,8 @@ func authorizer(tokens []token) func(*http.Request) (*events.Account, error) {
 				found = tokens[i].account
 			}
 		}
-		host, _, _ := net.SplitHostPort(r.RemoteAddr)
-		switch {
-		case found != nil:
+		if found != nil {
 			return found, nil
-		case len(tokens) == 0 && isLoopbackHost(host):
-			return &events.Account{Link: true}, nil
 		}
 		return nil, errors.New("a token is wanted: Authorization: Bearer TOKEN, or ?token=TOKEN")
 	}
@@ -316,7 +315,7 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 	a.events = events.New(core, events.Options{
 		ID: id, Window: time.Duration(c.Window), WindowBytes: int(c.WindowBytes), Soft: c.Soft, Hard: c.Hard, Stall: time.Duration(c.Stall),
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
-		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Log: a.log,
+		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.node.Trust, Log: a.log,
 		Memory: a.Budget().Account("events"),
 	})
 	a.events.Attach(a.node)

@@ -129,8 +129,4 @@ func TestTokensOfComponents(t *testing.T) {
 	if a.Names.Allow("Other") || !a.Names.Allow("Mail") || !a.Subscribe.Allow("event:req/MailSent") || a.Subscribe.Allow("event:res/MailSent") || a.Send != nil {
 		t.Errorf("%+v", a)
 	}
-	who = authorizer(nil)
-	if ask("", "", "[::1]:5") == "nobody" || ask("", "", "192.0.2.1:5") != "nobody" {
-		t.Error("without tokens this machine may, and nobody else")
-	}
 }

@@ -196,6 +196,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	for _, text := range c.unused() {
 		log.Warn(text)
 	}
+	a.warnOfExposures()
 	a.ready.Store(true)
 	log.Info("ready", "name", name, "node", id, "version", Version, "rows", a.table.Snapshot().Len(), "listeners", len(lines))
 	for _, l := range lines {
@@ -264,6 +265,7 @@ func (a *App) listen() (lines []string, err error) {
 	if h := &a.config.HTTP; h.on() {
 		a.http, err = web.Listen(h.Listen, web.Options{
 			Seats: a.node.Seats(), Ready: a.ready.Load, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
+			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin,
 			Relay: a.relay, Topology: a.topology(), Rembus: a.gateway(),
 			Events: a.events.Handler(), EventLinks: a.events.LinkHandler(),
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),
@@ -286,8 +288,8 @@ func (a *App) listen() (lines []string, err error) {
 	return lines, nil
 }
 
-// Reload reads the configuration and the table files again. Tables, users, hops, certificates, the role of
-// ANONYMOUS and the limits of connections, sessions and links change at once, all or nothing; what else changed needs a restart, and the
+// Reload reads the configuration and the table files again. Tables, users, hops, certificates, the access
+// policy and the limits of connections, sessions and links change at once, all or nothing; what else changed needs a restart, and the
 // log names it. A bad file changes nothing, and a table file that has not changed is not loaded again.
 func (a *App) Reload() error {
 	c, err := a.load()
@@ -318,6 +320,7 @@ func (a *App) Reload() error {
 	}
 	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits)
 	a.secret.use(c, secured)
+	a.events.CloseUntrusted()
 	a.mesh.SetPeople(c.Mesh.Admins, c.Mesh.Tenants)
 	a.config.Tables, a.config.ShutdownGrace, a.config.Listeners, a.config.HTTP = c.Tables, c.ShutdownGrace, c.Listeners, c.HTTP
 	return nil

@@ -28,6 +28,8 @@ type secrets struct {
 
 	refusedUsers, refusedCertificates, refusedHops, refusedKeys atomic.Uint64
 
+	metricsLogin atomic.Bool // http.metrics is login
+
 	mu     sync.Mutex // guards what follows
 	config Config
 	tls    map[string]*atomic.Pointer[tls.Config] // what is in force, by where the configuration has it
@@ -68,6 +70,7 @@ func (s *secrets) use(c Config, now *secured) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.config, s.access = c, now.access
+	s.metricsLogin.Store(c.HTTP.Metrics == "login")
 	for path, t := range now.listeners {
 		if s.tls[path] == nil {
 			s.tls[path] = &atomic.Pointer[tls.Config]{}
@@ -161,6 +164,9 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 	}
 	return groups
 }
+
+// metricsNeedLogin reports whether the current configuration closes /metrics.
+func (s *secrets) metricsNeedLogin() bool { return s.metricsLogin.Load() }
 
 // listenerTLS gives the TLS of the listener whose certificate is at a path of the configuration: always what is in force when a client comes.
 // Nil for plain TCP.
@@ -289,7 +295,7 @@ func needRestart(old, now *Config) (keys []string) {
 	add("name", old.Name, now.Name)
 	add("state", old.State, now.State)
 	add("listeners", withoutFiles(old.Listeners), withoutFiles(now.Listeners))
-	add("http", withoutCertificate(old.HTTP), withoutCertificate(now.HTTP))
+	add("http", fixedHTTP(old.HTTP), fixedHTTP(now.HTTP))
 	before, after := old.Relay, now.Relay
 	before.Keys, after.Keys = "", "" // changes at once
 	add("relay", before, after)
@@ -335,12 +341,18 @@ func keepListeners(open, wanted []Listener) []Listener {
 	return open
 }
 
-// keepHTTP gives the HTTP listener that is open, with the files that a new configuration names for it.
+// keepHTTP returns the wanted HTTP settings, except those that the open listener cannot change.
 func keepHTTP(open, wanted HTTP) HTTP {
-	if open.Listen == wanted.Listen && (open.TLS == TLS{}) == (wanted.TLS == TLS{}) {
-		open.TLS = wanted.TLS
+	if open.Listen != wanted.Listen || (open.TLS == TLS{}) != (wanted.TLS == TLS{}) {
+		wanted.Listen, wanted.TLS = open.Listen, open.TLS
 	}
-	return open
+	wanted.Origins = open.Origins
+	return wanted
+}
+
+// fixedHTTP returns the HTTP settings that change only with a restart.
+func fixedHTTP(h HTTP) HTTP {
+	return withoutCertificate(HTTP{Listen: h.Listen, TLS: h.TLS, Origins: h.Origins})
 }
 
 // withoutCertificate leaves out what changes without a restart: with TLS, the files.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -102,7 +101,7 @@ func (c *Config) secure() (*secured, error) {
 	var all faults
 	role, err := c.validate()
 	all.add(err)
-	s.access = forwarder.Access{AnonymousRole: role, Limits: forwarder.Limits{
+	s.access = forwarder.Access{AnonymousRole: role, DistrustLoopback: isOff(c.TrustLoopback), HTTP: c.httpAccess(), Limits: forwarder.Limits{
 		Connections: c.Limits.Connections, ConnectionsPerHost: c.Limits.ConnectionsPerHost, Sessions: c.Limits.Sessions, Links: c.Limits.Links,
 	}}
 	if s.access.Users, err = c.users(); err != nil {
@@ -390,8 +389,8 @@ func (l *Listener) secure() bool {
 	return slices.Contains([]string{"amqps", "wss", "rembus+wss", "rembus+tls"}, scheme)
 }
 
-// check says what is wrong with a listener, and under which of its keys, without reading files.
-func (l *Listener) check(hasUsers bool) (key string, err error) {
+// checkListener says what is wrong with a listener, and under which of its keys, without reading files.
+func (c *Config) checkListener(l *Listener) (key string, err error) {
 	address, err := listenAddress(l.URL)
 	if err != nil {
 		return ".url", err
@@ -407,28 +406,7 @@ func (l *Listener) check(hasUsers bool) (key string, err error) {
 	if isRembus(l.URL) && l.Streaming != nil {
 		return ".streaming", fmt.Errorf("%s: streaming is for AMQP", l.URL)
 	}
-	host, _, _ := net.SplitHostPort(address)
-	for i, m := range l.SASL {
-		at := fmt.Sprintf(".sasl[%d]", i)
-		switch {
-		case !slices.Contains(forwarder.Mechanisms(), m):
-			return at, fmt.Errorf("no mechanism %q: there are %s", m, strings.Join(forwarder.Mechanisms(), ", "))
-		case slices.Contains(l.SASL[:i], m):
-			return at, fmt.Errorf("%s is there twice", m)
-		case m == "EXTERNAL" && l.TLS.ClientCA == "":
-			return at, errors.New("EXTERNAL needs tls: {clientCA: FILE}, which says whose certificates count")
-		case m != "EXTERNAL" && m != "ANONYMOUS" && !hasUsers:
-			return at, fmt.Errorf("%s needs users: FILE", m)
-		case m == "PLAIN" && !l.secure() && !l.AllowInsecurePlain && !isLoopbackHost(host):
-			return at, errors.New("PLAIN would show passwords to whoever listens: use amqps, or say allowInsecurePlain: true")
-		}
-	}
-	return "", nil
-}
-
-func isLoopbackHost(host string) bool {
-	ip := net.ParseIP(host)
-	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
+	return c.checkSASL(l.SASL, l.TLS, l.AllowInsecurePlain || c.isTrusted(address))
 }
 
 // check says what is wrong with a hop, and under which of its keys, without reading files.

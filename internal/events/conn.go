@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -238,35 +237,6 @@ func (c *conn) subscribed(ref []byte, v view, d *dirty) {
 	if !c.over {
 		c.out.replay(v)
 	}
-}
-
-// Handler takes components at /router/manager.
-func (r *Router) Handler() http.Handler {
-	gate := websocket.Gate{Origins: r.o.Origins, Speaks: "edri.v1"}
-	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		account, err := r.authorize(q)
-		if err != nil {
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, err.Error(), http.StatusUnauthorized)
-			return
-		}
-		if nc, already := gate.Upgrade(w, q); nc != nil {
-			r.Serve(nc, already, account)
-		}
-	})
-}
-
-var errStranger = errors.New("a token is wanted: Authorization: Bearer TOKEN, or ?token=TOKEN")
-
-func (r *Router) authorize(q *http.Request) (*Account, error) {
-	if r.o.Authorize != nil {
-		return r.o.Authorize(q)
-	}
-	host, _, err := net.SplitHostPort(q.RemoteAddr)
-	if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsLoopback() {
-		return nil, errStranger
-	}
-	return &Account{Link: true}, nil
 }
 
 // Serve speaks edri.v1 with a component, on a goroutine of its own, until it has gone. already is what was read from it.

@@ -52,22 +52,6 @@ const (
 // LeastLinkWindow is how long events have to be kept where routers are linked, so that a link that breaks, and is dialled again, loses none.
 const LeastLinkWindow = 2 * redialMost
 
-// LinkHandler takes routers at /router/link.
-func (r *Router) LinkHandler() http.Handler {
-	gate := websocket.Gate{Speaks: "edri.v1 between routers", Origins: []string{}}
-	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		account, err := r.authorize(q)
-		if err != nil || !account.Link {
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, errStranger.Error(), http.StatusUnauthorized)
-			return
-		}
-		if nc, already := gate.Upgrade(w, q); nc != nil {
-			r.ServeLink(nc, already, account)
-		}
-	})
-}
-
 // ServeLink speaks with another router, on a goroutine of its own, until it has gone. already is what was read from it.
 func (r *Router) ServeLink(nc net.Conn, already []byte, account *Account) {
 	c := r.newConn(account, nc.RemoteAddr())

@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -34,8 +35,10 @@ type Options struct {
 	Restart map[string][]string // by name of a component: the command that starts it again, with its arguments; no shell is asked
 	Origins []string            // web pages that may connect: see websocket.Gate
 
-	// Authorize tells who a request is, and what it may. Nil: whoever asks from this machine may everything, nobody else may anything.
+	// Authorize tells who a request is, and what it may. Nil: local peers may do everything, and others are refused.
 	Authorize func(r *http.Request) (*Account, error)
+
+	Trust func() trust.Policy // returns the current policy on local peers; nil: the zero policy
 
 	Memory *memory.Account // counts the events that are held; nil: only the limits above apply
 
@@ -50,6 +53,8 @@ type Account struct {
 	Send      *admin.Grants // the same
 	Shareable *admin.Grants // types that it may have cross to other routers, as addresses event:req/TYPE
 	Link      bool          // it may be another router
+
+	local *trust.Peer // set if the peer was admitted for being local, without a token
 }
 
 func (o Options) withDefaults() Options {

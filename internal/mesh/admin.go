@@ -70,7 +70,7 @@ func (l *link) command(f *Frame) (Status, []byte) {
 
 // isBoss tells whether the peer may give privileged commands: it has the name of an admin, and has proven it or is on this machine (isadmin).
 func (l *link) isBoss() bool {
-	return l.dialled == nil && l.login.name != "" && l.m.isAdmin(l.login.name) && (l.login.attested || l.loopback)
+	return l.dialled == nil && l.login.name != "" && l.m.isAdmin(l.login.name) && (l.login.attested || l.isLocal())
 }
 
 func done(ok bool, refusal string) (Status, []byte) {

@@ -3,9 +3,6 @@ package mesh
 import (
 	"crypto/subtle"
 	"encoding/base64"
-	"net"
-	"net/http"
-	"net/netip"
 	"strings"
 )
 
@@ -58,23 +55,4 @@ func (m *Mesh) authenticate(header string) (name string, attested bool, refusal 
 		return "", false, "already connected"
 	}
 	return name, secret != "", ""
-}
-
-// isOfThisMachine tells whether a request was made by a program of this machine: not by a page in a browser here, nor passed on by a proxy.
-func isOfThisMachine(r *http.Request) bool {
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil || !from.Addr().Unmap().IsLoopback() {
-		return false
-	}
-	for _, h := range []string{"Origin", "Referer", "Sec-Fetch-Site", "Forwarded", "X-Forwarded-For", "Via"} {
-		if r.Header.Get(h) != "" {
-			return false
-		}
-	}
-	host := r.Host // a page may have had its name lead here
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	_, err = netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil || host == "localhost"
 }

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 func number(n uint64) ID {
@@ -145,10 +148,14 @@ func TestNames(t *testing.T) {
 
 // Who has to prove a name may say nothing before, unless it is on this machine.
 func TestPermitted(t *testing.T) {
+	node := startRouter(t, Options{}).m.node
 	for _, c := range []struct{ strict, attested, loopback, want bool }{
 		{false, false, false, true}, {true, false, false, false}, {true, true, false, true}, {true, false, true, true},
 	} {
-		l := &link{m: &Mesh{o: Options{Authenticated: c.strict}}, loopback: c.loopback, login: login{attested: c.attested}}
+		l := &link{m: &Mesh{node: node, o: Options{Authenticated: c.strict}}, login: login{attested: c.attested}}
+		if c.loopback {
+			l.arrival = trust.SocketPeer(&net.TCPAddr{IP: net.IPv6loopback})
+		}
 		if got := l.permitted(); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}

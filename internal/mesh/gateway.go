@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // gateway is Rembus over HTTP (rembus.md, 1.6): each request is a visit.
@@ -48,7 +50,9 @@ func (m *Mesh) Gateway(subscribe bool) http.Handler {
 
 // ServeHTTP bounds what is answered at one time, and has Stop wait for it.
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Access-Control-Allow-Origin", "*")
+	if g.handleCORS(w, r) {
+		return
+	}
 	if r.Method == http.MethodHead { // it would call a method
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return
@@ -80,7 +84,7 @@ func (g *gateway) visitor(r *http.Request) (v *visit, refusal string) {
 		g.m.count.refused.Add(1)
 		return nil, refusal
 	}
-	return g.m.visit(name, attested, isOfThisMachine(r), r.RemoteAddr), ""
+	return g.m.visit(name, attested, visitArrival(r), r.RemoteAddr), ""
 }
 
 // maxBody bounds a body, and what becomes of it: it is held several times over.
@@ -226,7 +230,7 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 		return
 	}
 	defer g.m.roster.release(cid)
-	v := g.m.visit(cid, false, false, r.RemoteAddr)
+	v := g.m.visit(cid, false, trust.Peer{}, r.RemoteAddr)
 	defer v.end()
 	status, data := adminCommands[name].run(v.l, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name})
 	if status != StatusOK {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // gatewayOf serves a router's gateway, and gives what makes requests of it.
@@ -29,7 +31,7 @@ func gatewayOf(t *testing.T, r *router) (ask func(method, path, body string) (st
 			return 0, ""
 		}
 		defer w.Body.Close()
-		if got := w.Header.Get("Access-Control-Allow-Origin"); got != "*" {
+		if got := w.Header.Get("Access-Control-Allow-Origin"); got != "" {
 			t.Errorf("%s %s: pages may read it: %q", method, path, got)
 		}
 		b, err := io.ReadAll(w.Body)
@@ -199,7 +201,7 @@ func TestWhoIsOfThisMachine(t *testing.T) {
 		if key, value, ok := strings.Cut(c.header, ": "); ok {
 			q.Header.Set(key, value)
 		}
-		if got := isOfThisMachine(q); got != c.want {
+		if got := (trust.Policy{Hosts: []string{"*"}}).Local(visitArrival(q)); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

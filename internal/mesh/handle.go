@@ -46,7 +46,7 @@ func (l *link) handle(f *Frame) error {
 
 // permitted tells whether the peer may say anything but who it is: command_permitted.
 func (l *link) permitted() bool {
-	return !l.m.o.Authenticated || l.login.attested || l.loopback || l.dialled != nil
+	return !l.m.o.Authenticated || l.login.attested || l.isLocal() || l.dialled != nil
 }
 
 // mayUse tells whether a twin may use a topic: it is public, or the twin is among those that are allowed. Every router asks its own table.

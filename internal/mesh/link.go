@@ -4,13 +4,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
@@ -23,11 +23,11 @@ const (
 // link is one connection. Its reader does everything that comes by it.
 type link struct {
 	// Set at construction, never changed.
-	m        *Mesh
-	t        transport
-	loopback bool
-	dialled  *peer // we opened it
-	from     string
+	m       *Mesh
+	t       transport
+	arrival trust.Peer
+	dialled *peer // we opened it
+	from    string
 
 	twin    atomic.Pointer[twin]
 	json    atomic.Bool // the last message that came was JSON
@@ -64,7 +64,7 @@ type source struct {
 
 // serve reads a connection until it ends.
 func (m *Mesh) serve(t transport, dialled *peer) error {
-	l := &link{m: m, t: t, dialled: dialled, from: t.remote().String(), loopback: isLoopback(t.remote())}
+	l := &link{m: m, t: t, dialled: dialled, from: t.remote().String(), arrival: arrivalOf(t)}
 	l.source.link, l.copyOf.link = l, l
 	l.in, l.copies = m.inlet(&l.source, false), m.inlet(&l.copyOf, true)
 	if !m.join(l) {
@@ -94,11 +94,6 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 // inlet makes a way into the node: of what peers publish, or of what the router has to say of them (asides), which nobody may want to hear.
 func (m *Mesh) inlet(s *source, asides bool) *forwarder.Inlet {
 	return m.node.NewInlet(forwarder.InletOptions{Account: m.account, Source: s, Asides: asides, Own: "peer", MaxMessage: m.o.MaxMessage + 16<<10})
-}
-
-func isLoopback(a net.Addr) bool {
-	t, ok := a.(*net.TCPAddr)
-	return ok && t.IP.IsLoopback()
 }
 
 // join takes a connection in, with a twin that has no name yet; false where the router ends.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
@@ -52,7 +53,7 @@ func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 	}
 	l.web = &http.Server{
 		Handler: l, ReadHeaderTimeout: handshakeWait, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(discard{}, "", 0),
-		TLSConfig: o.TLS,
+		TLSConfig: o.TLS, BaseContext: trust.BaseContext,
 	}
 	m.running.Go(func() {
 		if o.TLS != nil {
@@ -147,12 +148,19 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if l.m.takeWeb(w, r) {
 		return
 	}
+	arrival := trust.RequestPeer(r)
+	// With Authenticated, a peer under an unknown host name is not local and has to log in.
+	if err := l.m.node.Trust().CheckHost(arrival); err != nil && !l.m.o.Authenticated {
+		http.Error(w, err.Error(), http.StatusForbidden)
+		return
+	}
 	gate := websocket.Gate{Origins: l.m.o.Origins, Speaks: "Rembus"}
 	nc, already := gate.Upgrade(w, r)
 	if nc == nil {
 		return
 	}
-	l.m.start(func() { l.m.ended(nc.RemoteAddr(), l.m.serve(newWebTransport(nc, already, false, &l.m.o), nil)) })
+	t := acceptedWebSocket{newWebTransport(nc, already, false, &l.m.o), arrival}
+	l.m.start(func() { l.m.ended(nc.RemoteAddr(), l.m.serve(t, nil)) })
 }
 
 // ended logs why a connection is over, where there is something to be said.

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // visit is a component that is there for one request of HTTP. It has a link and a twin like others, so that what it says is treated as what they say; but
@@ -18,9 +20,9 @@ type visit struct {
 }
 
 // visit begins one; end ends it. name is empty where nobody says who asks; attested tells that the name was proven.
-func (m *Mesh) visit(name string, attested, loopback bool, from string) *visit {
+func (m *Mesh) visit(name string, attested bool, arrival trust.Peer, from string) *visit {
 	x := &exchange{limit: m.o.HardQueue}
-	l := &link{m: m, t: x, loopback: loopback, from: from, login: login{name: name, attested: attested}}
+	l := &link{m: m, t: x, arrival: arrival, from: from, login: login{name: name, attested: attested}}
 	if name == "" {
 		name = newName()
 	}

@@ -203,6 +203,12 @@ func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.start(nc, already, key, r.TLS != nil)
 }
 
+// Authenticates reports whether a request carries the token of a key.
+func (b *Broker) Authenticates(r *http.Request) bool {
+	keys := b.keys.Load()
+	return keys != nil && keys.find(r.URL.Query().Get("token")) != nil
+}
+
 // admit finds the key of a connection, or tells why it may not come in.
 func (b *Broker) admit(domain, token string) (key *Key, status int, text string) {
 	keys := b.keys.Load()

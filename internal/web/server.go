@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/silent"
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // Server answers HTTP.
@@ -37,6 +37,9 @@ type Options struct {
 
 	Topology *Topology // of /topology and /health; nil: they are not there
 
+	Node         *forwarder.Node // its access policy governs pages and host names; nil: everything is open
+	MetricsLogin func() bool     // reports whether /metrics needs a login; nil: it does not
+
 	Seats *forwarder.Seats // how many sockets there may be, with those that become WebSockets; nil: no limit
 }
 
@@ -57,7 +60,7 @@ func Listen(address string, o Options) (*Server, error) {
 	}
 	srv := &http.Server{
 		Handler: handler(o), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
-		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
+		BaseContext: trust.BaseContext, ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
 	}
 	if s := o.Seats; s != nil {
 		srv.Handler = refuseTooMany(srv.Handler)
@@ -77,7 +80,7 @@ func refuseTooMany(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if over, _ := r.Context().Value(tooMany{}).(bool); over {
 			w.Header().Set("Connection", "close")
-			if !slices.Contains([]string{"/healthz", "/readyz", "/metrics"}, r.URL.Path) {
+			if !isProbe(r) {
 				http.Error(w, "this router has as many connections as it takes (limits.connections)", http.StatusServiceUnavailable)
 				return
 			}
@@ -96,7 +99,8 @@ func handler(o Options) http.Handler {
 		}
 		fmt.Fprintln(w, "ready")
 	})
-	mux.Handle("GET /metrics", o.Metrics.handler())
+	metricsAreOpen := func(*http.Request) bool { return o.MetricsLogin == nil || !o.MetricsLogin() }
+	mux.Handle("GET /metrics", forViewers(o.Node, metricsAreOpen, o.Metrics.handler()))
 	if o.AMQP != nil {
 		mux.Handle("/amqp", o.AMQP)
 	}
@@ -113,9 +117,15 @@ func handler(o Options) http.Handler {
 		mux.Handle("/", o.Rembus)
 	}
 	if o.Topology != nil {
-		o.Topology.register(mux)
+		allowsAnonymous := func(r *http.Request) bool { return o.Node.Anonymous(r) != nil }
+		o.Topology.register(func(pattern string, page http.HandlerFunc) {
+			mux.Handle(pattern, forViewers(o.Node, allowsAnonymous, page))
+		})
 	}
-	return mux
+	if o.Node == nil {
+		return mux
+	}
+	return checkHosts(o.Node, mux)
 }
 
 // Addr is the address that was bound.

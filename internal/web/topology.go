@@ -327,7 +327,7 @@ func (v *view) findUnread(n *forwarder.Node) {
 var topologyPage string
 
 // register adds the pages.
-func (t *Topology) register(mux *http.ServeMux) {
+func (t *Topology) register(handle func(pattern string, page http.HandlerFunc)) {
 	topology := func(w http.ResponseWriter, r *http.Request) {
 		if t.Hidden {
 			http.NotFound(w, r)
@@ -335,7 +335,7 @@ func (t *Topology) register(mux *http.ServeMux) {
 		}
 		answer(w, r, topologyPage, func() any { return t.view() })
 	}
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
+	handle("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		if t.Hidden {
 			http.NotFound(w, r)
 			return
@@ -346,10 +346,10 @@ func (t *Topology) register(mux *http.ServeMux) {
 		answer(w, r, strings.Replace(topologyPage, `data-page="topology"`, `data-page="health"`, 1), func() any { return t.health() })
 	}
 	for _, path := range []string{"/topology", "/edri/topology"} {
-		mux.HandleFunc("GET "+path, topology)
+		handle("GET "+path, topology)
 	}
 	for _, path := range []string{"/health", "/edri/health", "/edri/health-check-status"} {
-		mux.HandleFunc("GET "+path, health)
+		handle("GET "+path, health)
 	}
 }
 

@@ -11,12 +11,16 @@ import (
 	"time"
 
 	"github.com/gobwas/ws"
+
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // Stream is a WebSocket as a stream of bytes: the payloads of its binary frames, one after the other, whatever their borders (AMQP WebSocket
 // binding 1.0, 2.1). It answers pings and the close. One goroutine reads; others may write meanwhile. Source: RFC 6455, 5.
 type Stream struct {
 	net.Conn
+	Peer trust.Peer // describes the handshake that a server accepted; set before the first use
+
 	client bool // we mask, the peer does not
 
 	rmu sync.Mutex // guards the receiving side: who reads, and Close

@@ -1,0 +1,88 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+// allowsAnonymous reports whether a sasl setting admits clients that do not log in.
+func allowsAnonymous(sasl []string) bool { return len(sasl) == 0 || slices.Contains(sasl, "ANONYMOUS") }
+
+// hasAnonymousListener reports whether an AMQP listener allows ANONYMOUS.
+func (c *Config) hasAnonymousListener() bool {
+	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return !isRembus(l.URL) && allowsAnonymous(l.SASL) })
+}
+
+// httpSASL returns the mechanisms of the HTTP listener. By default it requires a login if there
+// are users and every AMQP listener requires one.
+func (c *Config) httpSASL() []string {
+	if len(c.HTTP.SASL) > 0 || c.Users == "" || c.hasAnonymousListener() {
+		return c.HTTP.SASL
+	}
+	return slices.DeleteFunc(forwarder.Mechanisms(), func(m string) bool { return m == "ANONYMOUS" })
+}
+
+func (c *Config) httpAccess() *forwarder.HTTPAccess {
+	h := &c.HTTP
+	return &forwarder.HTTPAccess{Hosts: h.Hosts, SASL: c.httpSASL(), AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: isOff(h.Streaming)}
+}
+
+var hostPattern = regexp.MustCompile(`^(\*|[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*\.?)$`)
+
+// checkHTTPAccess returns what is wrong with the access settings of http, and under which key.
+func (c *Config) checkHTTPAccess() (key string, err error) {
+	h := &c.HTTP
+	for i, name := range h.Hosts {
+		if _, err := netip.ParseAddr(name); err != nil && !hostPattern.MatchString(name) {
+			return fmt.Sprintf(".hosts[%d]", i), fmt.Errorf("%q: write a host name without scheme or port, such as router.example, or * for every name", name)
+		}
+	}
+	switch {
+	case h.Metrics != "" && h.Metrics != "open" && h.Metrics != "login":
+		return ".metrics", fmt.Errorf("%q: write open or login", h.Metrics)
+	case h.Metrics == "login" && c.Users == "":
+		return ".metrics", errors.New("login needs users: FILE")
+	case h.Metrics == "login" && slices.Equal(h.SASL, []string{"ANONYMOUS"}):
+		return ".metrics", errors.New("nobody could log in: add a mechanism to http.sasl, such as SCRAM-SHA-256")
+	}
+	return c.checkSASL(h.SASL, h.TLS, !h.on() || h.AllowInsecurePlain || c.isTrusted(h.Listen))
+}
+
+// checkSASL returns what is wrong with the mechanisms of a listener, and under which key.
+// plainIsSafe reports whether the listener may offer PLAIN even without TLS.
+func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe bool) (key string, err error) {
+	for i, m := range sasl {
+		at := fmt.Sprintf(".sasl[%d]", i)
+		switch {
+		case !slices.Contains(forwarder.Mechanisms(), m):
+			return at, fmt.Errorf("no mechanism %q: there are %s", m, strings.Join(forwarder.Mechanisms(), ", "))
+		case slices.Contains(sasl[:i], m):
+			return at, fmt.Errorf("%s is there twice", m)
+		case m == "EXTERNAL" && t.ClientCA == "":
+			return at, errors.New("EXTERNAL needs tls: {clientCA: FILE}, which says whose certificates count")
+		case m != "EXTERNAL" && m != "ANONYMOUS" && c.Users == "":
+			return at, fmt.Errorf("%s needs users: FILE", m)
+		case m == "PLAIN" && t == TLS{} && !plainIsSafe:
+			return at, errors.New("PLAIN would show passwords to whoever listens: use TLS, or say allowInsecurePlain: true")
+		}
+	}
+	return "", nil
+}
+
+// isTrusted reports whether the clients of a listener at host:port can be local.
+func (c *Config) isTrusted(address string) bool {
+	return isLoopbackAddress(address) && !isOff(c.TrustLoopback)
+}
+
+func isLoopbackAddress(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	ip := net.ParseIP(host)
+	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
+}
