@@ -39,7 +39,7 @@ type Components struct {
 type JWKS struct {
 	File      string `yaml:"file"`      // empty: there are none
 	Namespace string `yaml:"namespace"` // of the accounts of components; empty: that of TokenReview
-	Audience  string `yaml:"audience"`  // that a token has to name; empty: any
+	Audience  string `yaml:"audience"`  // that a token has to name; empty: that of TokenReview, else any
 }
 
 // UnmarshalYAML reads a text, or all keys.
@@ -57,6 +57,7 @@ type TokenReview struct {
 	CA        string `yaml:"ca"`        // who signs its certificate; empty: the system's authorities, in a cluster the cluster's
 	TokenFile string `yaml:"tokenFile"` // the router's own token; read again for each question
 	Namespace string `yaml:"namespace"` // of the accounts of components; empty: any
+	Audience  string `yaml:"audience"`  // that a token has to be for; empty: that of JWKS, else the API server's
 }
 
 // check says what is wrong, and under which key.
@@ -156,11 +157,13 @@ func (c *Components) options() (o components.Options, key string, err error) {
 		if err != nil {
 			return o, ".jwks", err
 		}
-		keys.Namespace, keys.Audience = cmp.Or(c.JWKS.Namespace, c.TokenReview.Namespace), c.JWKS.Audience
+		keys.Namespace, keys.Audience = cmp.Or(c.JWKS.Namespace, c.TokenReview.Namespace), cmp.Or(c.JWKS.Audience, c.TokenReview.Audience)
 		o.Verifiers = append(o.Verifiers, keys)
 	}
 	if r := c.TokenReview; r.URL != "" {
-		review, err := components.NewTokenReview(components.TokenReviewOptions{URL: r.URL, CA: r.CA, TokenFile: r.TokenFile, Namespace: r.Namespace})
+		review, err := components.NewTokenReview(components.TokenReviewOptions{
+			URL: r.URL, CA: r.CA, TokenFile: r.TokenFile, Namespace: r.Namespace, Audience: cmp.Or(r.Audience, c.JWKS.Audience),
+		})
 		if err != nil {
 			return o, ".tokenReview", err
 		}
@@ -194,6 +197,7 @@ func (a *App) startComponents(core *admin.Core) error {
 		return &ConfigError{a.config.at("components"+key, err)}
 	}
 	o.Log = a.log
+	a.warnOfIgnoredKeys(o.Verifiers)
 	if a.config.NATS.URL != "off" {
 		if o.NATS, err = a.openNATS(); err != nil {
 			return err
@@ -208,6 +212,17 @@ func (a *App) startComponents(core *admin.Core) error {
 	}
 	a.components = &broker{Broker: b, nats: o.NATS}
 	return nil
+}
+
+// warnOfIgnoredKeys logs the keys of components.jwks that verify no token.
+func (a *App) warnOfIgnoredKeys(verifiers []components.Verifier) {
+	for _, v := range verifiers {
+		if keys, ok := v.(*components.KeySet); ok {
+			for _, err := range keys.Ignored {
+				a.log.Warn("a key of components.jwks is ignored", "error", err)
+			}
+		}
+	}
 }
 
 // listenComponents opens the broker's listeners.
@@ -269,6 +284,7 @@ func (a *App) reloadComponents(c *Config) (use func() error, err error) {
 			return err
 		}
 		a.components.UseVerifiers(o.Verifiers)
+		a.warnOfIgnoredKeys(o.Verifiers)
 		return nil
 	}, nil
 }

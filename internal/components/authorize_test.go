@@ -80,7 +80,11 @@ func signers(t *testing.T) []signer {
 // token makes a token of an account.
 func (s *signer) token(account string, expires time.Time, alg string) string {
 	head := fmt.Sprintf(`{"alg":%q,"kid":%q}`, alg, s.alg)
-	body := fmt.Sprintf(`{"exp":%d,"kubernetes.io":{"serviceaccount":{"name":%q}}}`, expires.Unix(), account)
+	return s.compact(head, fmt.Sprintf(`{"exp":%d,"kubernetes.io":{"serviceaccount":{"name":%q}}}`, expires.Unix(), account))
+}
+
+// compact signs a header and claims.
+func (s *signer) compact(head, body string) string {
 	signed := b64.EncodeToString([]byte(head)) + "." + b64.EncodeToString([]byte(body))
 	return signed + "." + b64.EncodeToString(s.sign([]byte(signed)))
 }

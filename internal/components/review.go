@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,13 +23,14 @@ type TokenReviewOptions struct {
 	CA        string // file of who signs its certificate; empty: the system's authorities, in a cluster the cluster's
 	TokenFile string // our own token, read for each question; empty: none, in a cluster that of the pod
 	Namespace string // of the accounts of components; empty: any
+	Audience  string // that a token must be for; empty: the API server's own
 }
 
 // TokenReview has the Kubernetes API judge tokens.
 type TokenReview struct {
-	url, tokenFile string
-	users          string // what the names of users end with, in front of their account
-	client         *http.Client
+	url, tokenFile      string
+	namespace, audience string
+	client              *http.Client
 }
 
 // serviceAccount is where a pod finds what it needs to ask.
@@ -62,11 +64,7 @@ func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 		transport.TLSClientConfig.RootCAs = pool
 	}
 	url := strings.TrimSuffix(o.URL, "/") + "/apis/authentication.k8s.io/v1/tokenreviews"
-	users := ":"
-	if o.Namespace != "" {
-		users = ":" + o.Namespace + ":"
-	}
-	return &TokenReview{url, o.TokenFile, users, &http.Client{Transport: transport, Timeout: 10 * time.Second}}, nil
+	return &TokenReview{url, o.TokenFile, o.Namespace, o.Audience, &http.Client{Transport: transport, Timeout: 10 * time.Second}}, nil
 }
 
 // tokenReview is the API's object.
@@ -74,39 +72,55 @@ type tokenReview struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
 	Spec       struct {
-		Token string `json:"token"`
+		Token     string   `json:"token"`
+		Audiences []string `json:"audiences,omitempty"`
 	} `json:"spec"`
 	Status struct {
-		Authenticated bool   `json:"authenticated"`
-		Error         string `json:"error,omitempty"`
+		Authenticated bool     `json:"authenticated"`
+		Audiences     []string `json:"audiences,omitempty"`
+		Error         string   `json:"error,omitempty"`
 		User          struct {
 			Username string `json:"username,omitempty"`
 		} `json:"user"`
 	} `json:"status"`
 }
 
-// Verify asks. The account is the one that the token claims, which has to be the one that the API knows it by.
+// Verify asks the API server, and returns the service account that its answer names. A text that
+// does not have the form of a JWT may be the secret of an identity, and is not sent.
 func (r *TokenReview) Verify(ctx context.Context, text string) (account string, err error) {
-	t, err := parseToken(text)
-	if err != nil {
+	if len(text) > maxToken || strings.Count(text, ".") != 2 || !strings.HasPrefix(text, jwtPrefix) {
+		return "", ErrPass
+	}
+	if _, err := parseToken(text); errors.Is(err, errCritical) {
 		return "", err
 	}
-	account = t.claims.Kubernetes.ServiceAccount.Name
 	answer, err := r.ask(ctx, text)
-	switch {
-	case err != nil:
+	if err != nil {
 		return "", fmt.Errorf("token review: %w", err)
-	case !answer.Status.Authenticated:
-		return "", fmt.Errorf("token review: not authenticated: %s", answer.Status.Error)
-	case !strings.HasSuffix(answer.Status.User.Username, r.users+account):
-		return "", fmt.Errorf("token review: the token is that of %q", answer.Status.User.Username)
+	}
+	status := &answer.Status
+	name, isAccount := strings.CutPrefix(status.User.Username, "system:serviceaccount:")
+	namespace, account, _ := strings.Cut(name, ":")
+	switch {
+	case !status.Authenticated:
+		return "", fmt.Errorf("token review: not authenticated: %s", status.Error)
+	case r.audience != "" && !slices.Contains(status.Audiences, r.audience):
+		return "", fmt.Errorf("token review: the token is not for the audience %q", r.audience)
+	case !isAccount || account == "" || r.namespace != "" && namespace != r.namespace:
+		return "", fmt.Errorf("token review: the token is that of %q", status.User.Username)
 	}
 	return account, nil
 }
 
+// jwtPrefix is how a JSON object begins in base64.
+const jwtPrefix = "ey"
+
 func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error) {
 	q := tokenReview{APIVersion: "authentication.k8s.io/v1", Kind: "TokenReview"}
 	q.Spec.Token = text
+	if r.audience != "" {
+		q.Spec.Audiences = []string{r.audience}
+	}
 	body, err := json.Marshal(&q)
 	if err != nil {
 		return nil, err

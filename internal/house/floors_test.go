@@ -43,6 +43,7 @@ var dependencies = map[string][]string{
 	"github.com/xdg-go/scram":               {"internal/amqp"},
 	"github.com/xdg-go/stringprep":          {"internal/amqp"},
 	"github.com/gobwas/ws":                  {"internal/websocket"},
+	"github.com/go-jose/go-jose/v4":         {"internal/components"},
 	"github.com/nats-io":                    {"internal/nats"},
 	"github.com/fxamacker/cbor/v2":          {"internal/mesh"},
 	"golang.org/x/net":                      {"internal/grpc"},
