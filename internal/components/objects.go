@@ -47,14 +47,14 @@ type Identity struct {
 // Environment is a set of variables.
 type Environment struct {
 	Policy  string            `yaml:"policy"` // testing or stable; empty is testing
-	Vars    map[string]any    `yaml:"vars"`
+	Vars    WrittenVars       `yaml:"vars"`
 	Secrets map[string]Secret `yaml:"secrets"`
 }
 
 // VirtualEnvironment is an environment with changes, and what is released to it.
 type VirtualEnvironment struct {
 	Environment string             `yaml:"environment"`
-	Vars        map[string]any     `yaml:"vars"`
+	Vars        WrittenVars        `yaml:"vars"`
 	Secrets     map[string]Secret  `yaml:"secrets"`
 	Release     map[string]Release `yaml:"release"`  // by app
 	Manifest    string             `yaml:"manifest"` // whose variables and adapters what is released has, and no others; empty: those of the environment
@@ -62,7 +62,7 @@ type VirtualEnvironment struct {
 
 // Manifest is what a release was made with.
 type Manifest struct {
-	Vars         map[string]any          `yaml:"vars"`
+	Vars         WrittenVars             `yaml:"vars"`
 	Secrets      map[string]Secret       `yaml:"secrets"`
 	HTTPAdapters map[string]*HTTPAdapter `yaml:"httpAdapters"`
 }

@@ -36,8 +36,8 @@ func (f *RuleFile) Compile() ([]*Rule, error) {
 // ParseRuleFile reads {vars: {...}, routes: [{id: 0, rule: "..."}]}. Other keys are not looked at.
 func ParseRuleFile(text []byte) (*RuleFile, error) {
 	var file struct {
-		Vars   map[string]any `yaml:"vars"`
-		Routes []RuleText     `yaml:"routes"`
+		Vars   WrittenVars `yaml:"vars"`
+		Routes []RuleText  `yaml:"routes"`
 	}
 	if err := yaml.Unmarshal(text, &file); err != nil {
 		return nil, err

@@ -1,0 +1,52 @@
+package components
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"gopkg.in/yaml.v3"
+)
+
+// WrittenVars are variables as a YAML file has them. A scalar that would not read back as it was
+// written is text: 01234, 1.10, 1234e56, 2026-01-02. An explicit tag (!!float 1.10) overrides that.
+type WrittenVars map[string]any
+
+// UnmarshalYAML reads the variables.
+func (v *WrittenVars) UnmarshalYAML(n *yaml.Node) error {
+	s := splitting{room: maxVarNodes}
+	if n = s.plain(n); s.err != nil {
+		return fmt.Errorf("line %d: vars: %w", n.Line, s.err)
+	}
+	keepSpelling(n)
+	return n.Decode((*map[string]any)(v))
+}
+
+// maxVarNodes bounds what aliases, which may be cyclic, make of one set of variables.
+const maxVarNodes = 1 << 17
+
+// keepSpelling makes strings of the scalars that YAML would alter. A list has one type, so one such
+// scalar makes strings of all numbers in its list.
+func keepSpelling(n *yaml.Node) {
+	textList := n.Kind == yaml.SequenceNode && slices.ContainsFunc(n.Content, isAltered)
+	for _, x := range n.Content {
+		if isAltered(x) || textList && isNumber(x) {
+			x.Tag = "!!str"
+		}
+		keepSpelling(x)
+	}
+}
+
+func isNumber(n *yaml.Node) bool { return n.ShortTag() == "!!int" || n.ShortTag() == "!!float" }
+
+// isAltered reports whether a node is an untagged date, or a number that prints differently.
+func isAltered(n *yaml.Node) bool {
+	if n.Style&yaml.TaggedStyle != 0 {
+		return false
+	}
+	if !isNumber(n) {
+		return n.ShortTag() == "!!timestamp"
+	}
+	var f float64
+	return n.Decode(&f) != nil || strconv.FormatFloat(f, 'f', -1, 64) != n.Value
+}
