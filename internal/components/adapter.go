@@ -32,6 +32,8 @@ type adapterCall struct{ spec adapterSpec }
 func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	kind, name := e.Target.Type, e.Target.Name
 	switch {
+	case kind != typeHTTPAdapter && kind != typeDBAdapter: // Only components and adapters have routes.
+		return routed{}, fail(codeRouteNotFound, "")
 	case !c.dependsOn(kind, name):
 		return routed{}, fail(codeComponentMismatch, "")
 	case kind != typeHTTPAdapter:

@@ -151,6 +151,12 @@ func TestEventsOfComponents(t *testing.T) {
 		{"half a context", func(e *proto.Event) { e.Context.Environment = "" }, "400 invalid: event context is invalid"},
 		{"half a target", func(e *proto.Event) { e.Target.Hash = "x" }, "400 invalid: event target is invalid"},
 		{"a target that is not deployed", func(e *proto.Event) { e.Target.Name = "other" }, "502 component mismatch"},
+		{"a target of this app", func(e *proto.Event) { e.Target.App = "hello" }, "ok -1"},
+		{"a target of another app", func(e *proto.Event) { e.Target.App = "other" }, "502 component mismatch"},
+		{"a target of another app whose name has routes here", func(e *proto.Event) {
+			e.Target.App, e.Target.Name, e.Values = "other", "frontend", []proto.Entry{{Key: "path", Value: []byte(`"/qa/hello"`)}}
+		}, "502 component mismatch"},
+		{"the broker as target", func(e *proto.Event) { e.Target = proto.Component{Type: typeBroker, Name: "broker"} }, "404 route not found"},
 		{"an adapter that nobody depends on", func(e *proto.Event) { e.Target = proto.Component{Type: typeHTTPAdapter, Name: "none"} }, "502 component mismatch"},
 		{"an environment that is not there", func(e *proto.Event) { e.Context.Environment = "none" }, `404 not found: VirtualEnvironment "none" not found`},
 		{"no target, and no route", func(e *proto.Event) { e.HasTarget = false }, "404 route not found"},

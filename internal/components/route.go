@@ -100,6 +100,9 @@ func (b *Broker) find(e *proto.Event, f *Finder, now time.Time) (routed, *Failur
 	if e.HasTarget && e.Target.Type != typeKubeFox {
 		return b.routeAdapter(e, c)
 	}
+	if app := e.Target.App; e.HasTarget && app != "" && app != c.app && cleanName(app) != c.app {
+		return routed{}, fail(codeComponentMismatch, "")
+	}
 	r, failure := b.routeRules(e, c, f, now)
 	if failure == nil {
 		failure = c.partners(b, e)
