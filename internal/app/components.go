@@ -211,6 +211,9 @@ func (a *App) startComponents(core *admin.Core) error {
 		return err
 	}
 	a.components = &broker{Broker: b, nats: o.NATS}
+	if o.NATS != nil {
+		a.followNATS()
+	}
 	return nil
 }
 
@@ -279,13 +282,17 @@ func (a *App) reloadComponents(c *Config) (use func() error, err error) {
 	if err != nil {
 		return nil, c.at("components"+key, err)
 	}
+	useNATS, err := a.rereadNATS()
+	if err != nil {
+		return nil, err
+	}
 	return func() error {
 		if err := a.components.Use(o.Objects); err != nil {
 			return err
 		}
 		a.components.UseVerifiers(o.Verifiers)
 		a.warnOfIgnoredKeys(o.Verifiers)
-		return nil
+		return useNATS()
 	}, nil
 }
 

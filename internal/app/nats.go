@@ -7,7 +7,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"unicode"
 
 	"gopkg.in/yaml.v3"
 
@@ -21,6 +23,8 @@ type NATS struct {
 	Cluster  string   `yaml:"cluster"` // HOST:PORT where servers of other routers connect, that are one with it; empty: it is alone
 	Routes   []string `yaml:"routes"`  // nats://HOST:PORT of those
 	Replicas int      `yaml:"replicas"`
+
+	ServerName string `yaml:"serverName"` // by which the cluster knows this member; empty: see serverName
 
 	User         string  `yaml:"user"` // of the connection, and what the server of its own asks for
 	PasswordFile string  `yaml:"passwordFile"`
@@ -85,6 +89,8 @@ func (n *NATS) check() (key string, err error) {
 		return ".routes", errors.New("they need cluster: where the others connect")
 	case n.Listen != "" && strings.HasPrefix(n.URL, "embedded://"):
 		return ".listen", errors.New("url says it")
+	case strings.ContainsFunc(n.ServerName, unicode.IsSpace):
+		return ".serverName", fmt.Errorf("%q: write it without spaces", n.ServerName)
 	case n.Replicas < 0 || n.Replicas > 5:
 		return ".replicas", fmt.Errorf("%d is out of range: 1 to 5", n.Replicas)
 	}
@@ -196,11 +202,56 @@ func (a *App) openNATS() (*nats.Conn, error) {
 	if err != nil {
 		return nil, &ConfigError{a.config.at("nats"+key, err)}
 	}
-	o.Name, o.Log = "broker-"+a.node.ID(), a.log
+	o.Name, o.Log = a.config.serverName(a.node.ID()), a.log
 	o.MaxMessage = int(a.config.Components.MaxEvent) * 3 / 2
 	o.Impatient = strings.HasPrefix(a.config.Components.Subjects, "current") // nothing else tells there of a broker that hangs
 	if a.config.State != "" {
 		o.Dir = filepath.Join(a.config.State, "nats")
 	}
 	return nats.Open(o)
+}
+
+// serverName returns the name of the embedded server. A cluster knows its members by name, so the
+// name must survive a restart. The node id does that only in a state directory; without one the
+// name is the cluster address, with the host's name if other hosts may have the same address.
+func (c *Config) serverName(nodeID string) string {
+	host, port, err := net.SplitHostPort(c.NATS.Cluster)
+	switch ip := net.ParseIP(host); {
+	case c.NATS.ServerName != "":
+		return c.NATS.ServerName
+	case c.State != "" || err != nil || port == "0":
+		return "broker-" + nodeID
+	case host == "" || host == "localhost" || ip.IsUnspecified() || ip.IsLoopback():
+		machine, err := os.Hostname()
+		if err != nil {
+			return "broker-" + nodeID
+		}
+		return "broker-" + strings.Join(strings.Fields(machine), "-") + "-" + c.NATS.Cluster
+	}
+	return "broker-" + c.NATS.Cluster
+}
+
+// rereadNATS reads the passwords and certificates of the running NATS again; use puts them in force.
+func (a *App) rereadNATS() (use func() error, err error) {
+	if a.components == nil || a.components.nats == nil {
+		return func() error { return nil }, nil
+	}
+	o, key, err := a.config.NATS.options()
+	if err != nil {
+		return nil, fmt.Errorf("nats%s: %w", key, err)
+	}
+	return func() error { return a.components.nats.UseSecrets(o.Login, o.TLS) }, nil
+}
+
+// followNATS has the files of NATS read again when they change.
+func (a *App) followNATS() {
+	n := &a.config.NATS
+	paths := slices.DeleteFunc([]string{n.PasswordFile, n.TokenFile, n.TLS.CA, n.TLS.Cert, n.TLS.Key}, func(p string) bool { return p == "" })
+	a.secret.nats = &secretGroup{what: "password and certificates of NATS", paths: paths, refused: &a.secret.refusedCertificates, read: func() error {
+		use, err := a.rereadNATS()
+		if err != nil {
+			return err
+		}
+		return use()
+	}}
 }

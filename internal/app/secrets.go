@@ -24,6 +24,7 @@ type secrets struct {
 	// Set at construction, never changed.
 	node  *forwarder.Node
 	relay *relay.Broker
+	nats  *secretGroup // nil: there is no NATS
 	log   *slog.Logger
 
 	refusedUsers, refusedCertificates, refusedHops, refusedKeys atomic.Uint64
@@ -118,6 +119,9 @@ func (s *secrets) relayGroups(c *Config) (groups []*secretGroup) {
 // groupsOf names the files of a configuration.
 func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 	groups = s.relayGroups(c)
+	if s.nats != nil {
+		groups = append(groups, s.nats)
+	}
 	if c.Users != "" {
 		groups = append(groups, &secretGroup{what: "users", paths: []string{c.Users}, refused: &s.refusedUsers, read: func() error {
 			u, err := c.users()

@@ -1,6 +1,7 @@
 package components
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,8 +23,9 @@ const (
 	currentSubjects = "evt.cmp." // of the same, with Options.Current: nothing is kept
 	brokerSubjects  = "evt.brk."
 	eventStream     = "EVENTS"
-	registrations   = "COMPONENTS" // bucket: what components registered
-	servings        = "SERVING"    // bucket: which groups each broker has replicas of
+	spareStream     = "FINGERPOST_EVENTS" // in place of eventStream, if another application has that name
+	registrations   = "COMPONENTS"        // bucket: what components registered
+	servings        = "SERVING"           // bucket: which groups each broker has replicas of
 )
 
 // registrationLife is how long the bucket keeps a registration that is not told again.
@@ -44,6 +46,7 @@ type others struct {
 	b       *Broker
 	nc      *nats.Conn
 	changed chan struct{} // of room one: the groups here are others
+	echoed  chan struct{} // of capacity one: this broker has heard its own heartbeat
 	awaited awaited
 
 	// Owned by run.
@@ -52,6 +55,7 @@ type others struct {
 	mu     sync.Mutex // guards what follows; never held while NATS or the table is asked
 	groups map[string]*group
 	begun  bool            // the stream was there once: groups are taken as they come
+	stream string          // the name of the stream, once begun is set
 	ending bool            // no group is taken any more
 	seen   map[string]word // by broker
 	echo   time.Time       // when this broker last heard itself
@@ -82,7 +86,7 @@ type natsSource struct{}
 
 // joinNATS connects the broker to others, when NATS is there.
 func (b *Broker) joinNATS(nc *nats.Conn) error {
-	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
+	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), echoed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
 	o.awaited = awaited{wake: make(chan struct{}, 1), all: map[string]published{}}
 	in, f, mu := b.newInletOf(natsSource{}), NewFinder(), &sync.Mutex{}
 	// In no queue: it would share that with its own old subscription, at a server that hangs.
@@ -163,27 +167,47 @@ func (o *others) session() error {
 			cancel()
 		}
 	})
-	if err := o.open(ctx); err != nil {
+	stream, err := o.open(ctx)
+	if err != nil {
 		return err
 	}
 	watching.Go(func() { o.watch(ctx, o.serving, o.noteServing) })
 	watching.Go(func() { o.watch(ctx, o.known, o.noteRegistration) })
-	o.takeAll()
+	if err := o.compareClocks(ctx); err != nil {
+		return err
+	}
+	o.takeAll(stream)
 	return o.tell(ctx)
 }
 
-// open finds the stream and the buckets.
-func (o *others) open(ctx context.Context) (err error) {
+// open finds the stream and the buckets. Events hold the headers and bodies of requests, so the
+// stream retains one no longer than a request lives.
+func (o *others) open(ctx context.Context) (stream string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
-	if err = o.nc.EnsureStream(ctx, nats.Stream{Name: eventStream, Subjects: []string{groupSubjects + ">"}, MaxAge: 72 * time.Hour, MaxBytes: 1 << 30}); err != nil {
-		return fmt.Errorf("stream %s: %w", eventStream, err)
+	events := nats.Stream{Names: []string{eventStream, spareStream}, Subject: groupSubjects + ">", MaxAge: max(o.b.o.TTL, time.Second), MaxBytes: 1 << 30}
+	if stream, err = o.nc.EnsureStream(ctx, events); err != nil {
+		return "", fmt.Errorf("stream %s: %w", cmp.Or(stream, eventStream), err)
 	}
 	if o.known, err = o.nc.Bucket(ctx, registrations, registrationLife); err != nil {
-		return fmt.Errorf("bucket %s: %w", registrations, err)
+		return "", fmt.Errorf("bucket %s: %w", registrations, err)
 	}
 	if o.serving, err = o.nc.Bucket(ctx, servings, lifeless); err != nil {
-		return fmt.Errorf("bucket %s: %w", servings, err)
+		return "", fmt.Errorf("bucket %s: %w", servings, err)
+	}
+	return stream, nil
+}
+
+// compareClocks sends a heartbeat and waits for its echo, so that the skew of the server's clock is
+// known before the age of the first event is computed.
+func (o *others) compareClocks(ctx context.Context) error {
+	if err := o.put(ctx); err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-o.echoed:
+	case <-time.After(beat):
 	}
 	return nil
 }
@@ -202,10 +226,10 @@ func (o *others) watch(ctx context.Context, bucket *nats.Bucket, changed func(ke
 }
 
 // takeAll takes the events of all groups anew, and has others told of them again.
-func (o *others) takeAll() {
+func (o *others) takeAll(stream string) {
 	var stop []*nats.Subscription
 	o.mu.Lock()
-	o.begun = true
+	o.begun, o.stream = true, stream
 	for _, g := range o.groups {
 		if g.sub != nil {
 			stop = append(stop, g.sub)
@@ -300,7 +324,7 @@ func (o *others) put(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
-	if err := o.serving.Put(ctx, o.b.id.ID, text); err != nil {
+	if err := o.serving.Heartbeat(ctx, o.b.id.ID, text); err != nil {
 		return err
 	}
 	for _, g := range served {
@@ -315,6 +339,10 @@ func (o *others) noteServing(broker string, value []byte) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.echo = time.Now()
+		select {
+		case o.echoed <- struct{}{}:
+		default:
+		}
 		return
 	}
 	var list []serves

@@ -350,3 +350,24 @@ func TestTooLargeForNATS(t *testing.T) {
 		})
 	}
 }
+
+// JetStream's answer decides whether an event is on its way.
+func TestARefusalOfJetStreamIsAnsweredAtOnce(t *testing.T) {
+	t.Parallel()
+	list := together(t, 2, Options{TTL: 20 * time.Second})
+	web, f := list[0], list[1].connect(frontend)
+	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
+	web.until("the frontend is there", func() bool { return web.get("/prod/hello") == "200 ok" })
+	for limit, want := range map[string]int{`"max_msg_size":10000`: 413, `"max_bytes":10000,"discard":"new"`: 502} {
+		updated := make(chan error, 1)
+		config := `{"name":"EVENTS","subjects":["evt.js.>"],"retention":"interest","storage":"memory",` + limit + `}`
+		web.must(web.b.o.NATS.Store("$JS.API.STREAM.UPDATE.EVENTS", "", []byte(config), func(err error) { updated <- err }))
+		web.must(<-updated)
+		if code, text, _ := web.do("POST", "/prod/hello", strings.Repeat("x", 20_000)); code != want {
+			t.Errorf("%s: got %d %s, want %d", limit, code, text, want)
+		}
+		if got := web.get("/prod/hello"); got != "200 ok" {
+			t.Errorf("%s: a small request got %s", limit, got)
+		}
+	}
+}

@@ -30,7 +30,10 @@ func (o *others) handle(in *inlet, f *Finder, m *nats.Message) {
 		o.awaited.drop(e.ID)
 	}
 	if !m.At.IsZero() {
-		e.TTL -= int64(max(o.b.o.Now().Sub(m.At), 0))
+		e.TTL -= int64(max(o.b.o.Now().Sub(m.At)+o.nc.Skew(), 0))
+		if e.TTL <= 0 {
+			o.b.warn(m.Subject, "nats: an event expired before it arrived", "subject", m.Subject)
+		}
 	}
 	o.b.send(in, f, e, viaNATS, natsSender{o, m})
 	in.flush()
@@ -125,7 +128,9 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	if !s.Present() {
 		return 0, forwarder.ErrGone
 	}
-	defer s.o.nc.Ask()
+	if s.o.b.o.Current {
+		defer s.o.nc.Ask()
+	}
 	for _, c := range batch {
 		if _, back := c.Message().Source().(natsSource); back {
 			return taken, forwarder.ErrGone
@@ -159,11 +164,12 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	return taken, nil
 }
 
-// publish publishes a copy. It is accepted when somebody takes the subject: a broker, or JetStream, which does not while its stream has no leader.
+// publish publishes a copy. It is accepted when a broker takes the subject, or JetStream has stored it.
 func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 	id = strings.Clone(id) // it lies in memory that is used again
+	size := len(event)
 	c.Keep()
-	return s.o.nc.Post(s.name, id, [2]string{}, event, func(err error) {
+	settle := func(err error) {
 		if err != nil {
 			s.o.awaited.drop(id)
 		}
@@ -172,10 +178,20 @@ func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
 		case errors.Is(err, nats.ErrNobody) && s.o.b.o.Current:
 			c.Settle(forwarder.Rejected(wire.CondNotFound, err.Error()))
+		case errors.Is(err, nats.ErrTooLarge):
+			s.o.b.warn(s.name+err.Error(), "nats: an event is too large for JetStream", "subject", s.name, "bytes", size, "error", err)
+			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, "more than the stream of NATS takes"))
+		case errors.Is(err, nats.ErrRefused):
+			s.o.b.warn(s.name+err.Error(), "nats: an event was not stored", "subject", s.name, "error", err)
+			fallthrough
 		default:
 			c.Settle(forwarder.Outcome{Kind: wire.Released})
 		}
-	})
+	}
+	if s.o.b.o.Current {
+		return s.o.nc.Post(s.name, id, [2]string{}, event, settle)
+	}
+	return s.o.nc.Store(s.name, id, event, settle)
 }
 
 // Present tells whether NATS is there.

@@ -74,7 +74,10 @@ func (o *others) subscribe(g *group, handle func(*nats.Message)) (*nats.Subscrip
 	ctx, cancel := context.WithTimeout(o.b.ctx, opening)
 	defer cancel()
 	durable := strings.ReplaceAll(g.id.Group(), ".", "=") // it may have no dots
-	return o.nc.Consume(ctx, eventStream, durable, o.subject(&g.id), 5*o.b.o.TTL, handle)
+	o.mu.Lock()
+	stream := o.stream
+	o.mu.Unlock()
+	return o.nc.Consume(ctx, stream, durable, o.subject(&g.id), 5*o.b.o.TTL, handle)
 }
 
 // mayTake tells whether nobody takes the group's events or is about to; then the caller is.

@@ -1,7 +1,13 @@
 package components
 
 import (
+	"bufio"
 	"context"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -170,6 +176,55 @@ func TestTheSubjectOfABrokerIsNotShared(t *testing.T) {
 	for range 20 {
 		if got := web.get("/prod/hello"); got != "200 ok" {
 			t.Fatalf("got %s", got)
+		}
+	}
+}
+
+// shiftStamps relays connections to a NATS server, and moves the time stamps of its messages.
+func shiftStamps(t *testing.T, server string, by time.Duration) (url string) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	stamp := regexp.MustCompile(`\.\d{19}\.`)
+	shift := func(text []byte) []byte {
+		n, _ := strconv.ParseInt(string(text[1:20]), 10, 64)
+		return fmt.Appendf(nil, ".%d.", n+int64(by))
+	}
+	relay := func(client net.Conn) {
+		defer client.Close()
+		s, err := net.Dial("tcp", strings.TrimPrefix(server, "nats://"))
+		if err != nil {
+			return
+		}
+		go func() { io.Copy(s, client); s.Close() }()
+		for lines := bufio.NewReader(s); err == nil; {
+			var line []byte
+			line, err = lines.ReadBytes('\n')
+			client.Write(stamp.ReplaceAllFunc(line, shift))
+		}
+	}
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			go relay(c)
+		}
+	}()
+	return "nats://" + l.Addr().String()
+}
+
+func TestTheClockOfNATSDoesNotShortenRequests(t *testing.T) {
+	t.Parallel()
+	for _, skew := range []time.Duration{-time.Hour, time.Hour} {
+		web := together(t, 1, Options{TTL: 20 * time.Second})[0]
+		nc, err := nats.Open(nats.Options{URL: shiftStamps(t, web.b.o.NATS.URL(), skew)})
+		web.must(err)
+		t.Cleanup(nc.Close)
+		f := startBroker(t, Options{NATS: nc, TTL: 20 * time.Second}).connect(frontend)
+		f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
+		web.knows("hello/frontend@aaaaaaa", 1)
+		if got := web.get("/prod/hello"); got != "200 ok" || (nc.Skew()-skew).Abs() > time.Minute {
+			t.Errorf("a skew of %v: got %s, and measured %v", skew, got, nc.Skew())
 		}
 	}
 }

@@ -1,9 +1,7 @@
 package nats
 
 import (
-	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -51,7 +49,7 @@ type Options struct {
 	// Impatient has a server in this process drop a client that hangs within seconds, and so also one that takes as long to send a message.
 	Impatient bool
 
-	// Replicas is how many servers keep each stream and bucket; 0 is 1, and 3 in a cluster with routes to two others or more.
+	// Replicas is how many servers keep each stream and bucket; 0 is 1, and 3 in a cluster with two other servers or more.
 	Replicas int
 }
 
@@ -61,13 +59,6 @@ type Login struct {
 	Token          string
 	Credentials    string // file of a JWT and its seed
 	NKey           string // file of a seed
-}
-
-// Cluster makes servers one. Three of them go on without any one of them; two wait for each other.
-type Cluster struct {
-	Listen string   // HOST:PORT for other servers; empty: no cluster
-	Routes []string // nats://HOST:PORT of others; one's own among them does no harm
-	Name   string   // empty is "fingerpost"
 }
 
 // CheckURL says what is wrong with Options.URL.
@@ -89,20 +80,23 @@ func isEmbedded(url string) bool {
 
 // Conn is a connection. It connects, and connects again, by itself.
 type Conn struct {
-	nc       *nats.Conn
-	js       jetstream.JetStream
-	server   *embedded // nil: another's
-	second   *Conn     // see Lanes; nil where the server is ours
-	memory   bool
-	replicas int
-	log      *slog.Logger
-	posts    posts
-	recent   recent
-	away     atomic.Bool    // the connection was lost, and is not back
-	upsets   chan struct{}  // of room one
-	ending   sync.WaitGroup // watches that are being ended
-	endMu    sync.Mutex     // guards what follows, and that nothing is added to ending behind it
-	closed   bool
+	nc            *nats.Conn
+	js            jetstream.JetStream
+	server        *embedded // nil: another's
+	second        *Conn     // see Lanes; nil where the server is ours
+	memory        bool
+	cluster       Cluster
+	fixedReplicas int // Options.Replicas
+	secrets       atomic.Pointer[secrets]
+	skew          atomic.Int64 // see Skew
+	log           *slog.Logger
+	posts         posts
+	recent        recent
+	away          atomic.Bool    // the connection was lost, and is not back
+	upsets        chan struct{}  // of room one
+	ending        sync.WaitGroup // watches that are being ended
+	endMu         sync.Mutex     // guards what follows, and that nothing is added to ending behind it
+	closed        bool
 }
 
 // Open starts the server, where it is ours, and connects. A server of others that is away is waited for.
@@ -132,13 +126,8 @@ func connect(o Options) (*Conn, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Conn{log: o.Log, replicas: o.Replicas, upsets: make(chan struct{}, 1)}
-	if c.replicas == 0 {
-		c.replicas = 1
-		if o.Cluster.Listen != "" && len(o.Cluster.Routes) >= 2 {
-			c.replicas = 3
-		}
-	}
+	c := &Conn{log: o.Log, cluster: o.Cluster, fixedReplicas: o.Replicas, upsets: make(chan struct{}, 1)}
+	c.secrets.Store(&secrets{o.Login, o.TLS})
 	options, err := o.options(c)
 	if err != nil {
 		return nil, err
@@ -154,7 +143,7 @@ func connect(o Options) (*Conn, error) {
 		options = append(options, nats.InProcessServer(c.server.srv))
 		url = ""
 	} else if o.TLS != nil {
-		options = append(options, nats.Secure(o.TLS))
+		options = append(options, c.tlsOption())
 	}
 	if c.nc, err = nats.Connect(url, options...); err == nil {
 		c.js, err = jetstream.New(c.nc)
@@ -205,10 +194,12 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 		nats.ErrorHandler(func(_ *nats.Conn, s *nats.Subscription, err error) { log.Warn("nats: " + err.Error()) }),
 	}
 	switch l := &o.Login; {
+	case (l.User != "" || l.Token != "") && strings.Contains(o.URL, "@"): // The login in a URL comes first, and excludes a handler.
+		list = append(list, nats.UserInfo(l.User, l.Password), nats.Token(l.Token))
 	case l.User != "":
-		list = append(list, nats.UserInfo(l.User, l.Password))
+		list = append(list, nats.UserInfoHandler(func() (string, string) { return l.User, c.secrets.Load().login.Password }))
 	case l.Token != "":
-		list = append(list, nats.Token(l.Token))
+		list = append(list, nats.TokenHandler(func() string { return c.secrets.Load().login.Token }))
 	case l.Credentials != "":
 		list = append(list, nats.UserCredentials(l.Credentials))
 	case l.NKey != "":
@@ -284,7 +275,7 @@ type Message struct {
 	Subject string
 	Header  func(name string) string
 	Data    []byte
-	At      time.Time // when the server took it; zero where it does not tell
+	At      time.Time // when the server took it, by the server's clock (see Skew); zero where it does not tell
 	Tries   int       // how often it was delivered, with this time
 
 	done func(ok bool)
@@ -297,7 +288,7 @@ func (m *Message) Done(ok bool) {
 	}
 }
 
-// ErrTooLarge is what Publish and Post give for a message that is over the limit of the server.
+// ErrTooLarge is the error for a message that is over the limit of the server or of its stream.
 var ErrTooLarge = nats.ErrMaxPayload
 
 // Publish sends a message with the header ce_id, and does not wait for anybody to have it.
@@ -335,117 +326,4 @@ func (c *Conn) Subscribe(subject, queue string, handle func(*Message)) (*Subscri
 		err = c.nc.FlushTimeout(5 * time.Second)
 	}
 	return &Subscription{func() { s.Drain() }}, err
-}
-
-// Stream is a stream of messages that are kept until they were taken, or are too old.
-type Stream struct {
-	Name     string
-	Subjects []string
-	MaxAge   time.Duration
-	MaxBytes int64
-}
-
-// maxMemory is how much a stream holds that is in memory.
-const maxMemory = 64 << 20
-
-// EnsureStream makes a stream, where there is none of the name.
-func (c *Conn) EnsureStream(ctx context.Context, s Stream) error {
-	if _, err := c.js.Stream(ctx, s.Name); errors.Is(err, nats.ErrNoResponders) {
-		return fmt.Errorf("%w: does the server run with JetStream (nats-server -js)?", err)
-	} else if !errors.Is(err, jetstream.ErrStreamNotFound) {
-		return err
-	}
-	storage := jetstream.FileStorage
-	if c.memory {
-		storage, s.MaxBytes = jetstream.MemoryStorage, min(s.MaxBytes, maxMemory)
-	}
-	_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{
-		Name: s.Name, Subjects: s.Subjects, Storage: storage, Retention: jetstream.LimitsPolicy, Discard: jetstream.DiscardOld,
-		MaxAge: s.MaxAge, MaxBytes: s.MaxBytes, Replicas: c.replicas, Duplicates: min(s.MaxAge, 100*time.Millisecond),
-	})
-	return err
-}
-
-// Consume has handle called with each new message of a subject of a stream; of those with the same group one gets it, and another where it is not Done in time. A
-// connection is in one group of a subject at most. The group is forgotten when nobody was in it for idle.
-func (c *Conn) Consume(ctx context.Context, stream, group, subject string, idle time.Duration, handle func(*Message)) (*Subscription, error) {
-	consumer, err := c.js.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
-		Durable: group, FilterSubject: subject, DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy,
-		AckWait: 10 * time.Second, MaxDeliver: 5, InactiveThreshold: idle,
-	})
-	if err != nil {
-		return nil, err
-	}
-	x, err := consumer.Consume(func(m jetstream.Msg) {
-		if msg := c.recent.take(m); msg != nil {
-			handle(msg)
-		}
-	}, jetstream.PullMaxMessages(100), jetstream.PullExpiry(5*time.Second), jetstream.ConsumeErrHandler(c.consumeFailed))
-	if err != nil {
-		return nil, err
-	}
-	return &Subscription{x.Drain}, nil
-}
-
-// consumeFailed tells of a consumer that may be gone: the client library does not make it again.
-func (c *Conn) consumeFailed(_ jetstream.ConsumeContext, err error) {
-	if errors.Is(err, jetstream.ErrConsumerDeleted) || errors.Is(err, jetstream.ErrNoHeartbeat) || errors.Is(err, nats.ErrNoResponders) {
-		c.upset()
-	}
-}
-
-// Bucket is keys with values, which whoever watches it is told of.
-type Bucket struct {
-	c  *Conn
-	kv jetstream.KeyValue
-}
-
-// Bucket gives a bucket, which it makes where there is none; a value goes when it is ttl old.
-func (c *Conn) Bucket(ctx context.Context, name string, ttl time.Duration) (*Bucket, error) {
-	storage := jetstream.FileStorage
-	if c.memory {
-		storage = jetstream.MemoryStorage
-	}
-	kv, err := c.js.KeyValue(ctx, name)
-	if errors.Is(err, jetstream.ErrBucketNotFound) {
-		kv, err = c.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, TTL: ttl, Storage: storage, History: 1, MaxBytes: maxMemory / 4, Replicas: c.replicas})
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &Bucket{c, kv}, nil
-}
-
-// Put sets a value.
-func (b *Bucket) Put(ctx context.Context, key string, value []byte) error {
-	_, err := b.kv.Put(ctx, key, value)
-	return err
-}
-
-// Delete takes a key away.
-func (b *Bucket) Delete(ctx context.Context, key string) error { return b.kv.Delete(ctx, key) }
-
-// Watch calls changed with each key that is there, then with those that change; value nil is a key that is gone. It returns when ctx ends.
-func (b *Bucket) Watch(ctx context.Context, changed func(key string, value []byte)) error {
-	w, err := b.kv.WatchAll(ctx)
-	if err != nil {
-		return err
-	}
-	defer b.c.end(func() { w.Stop() }) // it asks the server, which may be away
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case x, ok := <-w.Updates():
-			switch {
-			case !ok:
-				return nil
-			case x == nil: // all that is there has come
-			case x.Operation() == jetstream.KeyValuePut:
-				changed(x.Key(), x.Value())
-			default:
-				changed(x.Key(), nil)
-			}
-		}
-	}
 }

@@ -249,3 +249,37 @@ func TestCluster(t *testing.T) {
 		return err
 	})
 }
+
+// A server takes other secrets while it runs, and so does a client.
+func TestUseSecrets(t *testing.T) {
+	t.Parallel()
+	tlsOf := func(ca *certs.Authority) *tls.Config {
+		return &tls.Config{RootCAs: ca.Pool, ClientCAs: ca.Pool, ClientAuth: tls.RequireAndVerifyClientCert, Certificates: []tls.Certificate{ca.Pair(t, "x")}}
+	}
+	for name, logins := range map[string][2]nats.Login{
+		"a password": {{User: "u", Password: "old"}, {User: "u", Password: "new"}},
+		"a token":    {{Token: "old"}, {Token: "new"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old, next := tlsOf(certs.New(t)), tlsOf(certs.New(t))
+			s := open(t, nats.Options{URL: "embedded://127.0.0.1:0", Login: logins[0], TLS: old})
+			client := open(t, nats.Options{URL: s.URL(), Login: logins[0], TLS: old})
+			for _, c := range []*nats.Conn{client, s} {
+				if err := c.UseSecrets(logins[1], next); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, c := range []*nats.Conn{client, s} {
+				select {
+				case <-c.Upsets():
+				case <-time.After(20 * time.Second):
+					t.Fatal("it does not connect again")
+				}
+			}
+			if !refused(t, nats.Options{URL: s.URL(), Login: logins[0], TLS: next}) || !refused(t, nats.Options{URL: s.URL(), Login: logins[1], TLS: old}) {
+				t.Error("an old secret is accepted")
+			}
+		})
+	}
+}

@@ -33,8 +33,8 @@ func TestStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := Stream{Name: "S", Subjects: []string{"s.>"}, MaxAge: time.Hour, MaxBytes: 1 << 20}
-	if err := c.EnsureStream(ctx, s); err != nil {
+	s := Stream{Names: []string{"S"}, Subject: "s.>", MaxAge: time.Hour, MaxBytes: 1 << 20}
+	if _, err := c.EnsureStream(ctx, s); err != nil {
 		t.Fatal(err)
 	}
 	got := make(chan *Message, 10)
@@ -117,7 +117,7 @@ func TestAServerWithoutJetStream(t *testing.T) {
 	s.Start()
 	t.Cleanup(s.Shutdown)
 	s.ReadyForConnections(time.Minute)
-	err = open(t, Options{URL: s.ClientURL()}).EnsureStream(t.Context(), Stream{Name: "S"})
+	_, err = open(t, Options{URL: s.ClientURL()}).EnsureStream(t.Context(), Stream{Names: []string{"S"}})
 	if !strings.Contains(fmt.Sprint(err), "nats-server -js") {
 		t.Errorf("got %v", err)
 	}
@@ -218,7 +218,7 @@ func TestLargestMessage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	c := open(t, Options{Name: "a", MaxMessage: most})
-	if err := c.EnsureStream(ctx, Stream{Name: "S", Subjects: []string{"s.>"}, MaxAge: time.Hour, MaxBytes: 4 * most}); err != nil {
+	if _, err := c.EnsureStream(ctx, Stream{Names: []string{"S"}, Subject: "s.>", MaxAge: time.Hour, MaxBytes: 4 * most}); err != nil {
 		t.Fatal(err)
 	}
 	got := make(chan int, 1)

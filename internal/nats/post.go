@@ -1,19 +1,25 @@
 package nats
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 )
 
 // Why nobody has a message that was posted.
 var (
-	ErrNobody = errors.New("nobody takes the subject")
-	ErrLost   = errors.New("the connection was lost: whether anybody has it is not known")
+	ErrNobody  = errors.New("nobody takes the subject")
+	ErrRefused = errors.New("JetStream refused the message")
+	ErrLost    = errors.New("the connection was lost: whether anybody has it is not known")
 )
 
 // posts are messages of which is not known yet whether anybody takes them.
@@ -26,8 +32,9 @@ type posts struct {
 	mu      sync.Mutex // guards what follows
 	inbox   string     // subject of answers, up to the number of the message
 	sub     *nats.Subscription
-	last    uint64        // number of the last message
-	waiting []func(error) // those up to last, in order
+	last    uint64                 // number of the last message
+	waiting []func(error)          // those up to last, in order
+	stored  map[uint64]func(error) // those that wait for the answer of JetStream; they are nil in waiting
 	watched bool
 	timer   *time.Timer
 }
@@ -38,11 +45,21 @@ const postLife = 5 * time.Second
 // Post sends a message with the header ce_id, and another one where it is not empty. Where Post gives no error taken is called once: with nil, ErrNobody or
 // ErrLost, soon after the next Ask.
 func (c *Conn) Post(subject, id string, header [2]string, data []byte, taken func(error)) error {
-	p := &c.posts
 	m := message(subject, id, data)
 	if header[0] != "" {
 		m.Header.Set(header[0], header[1])
 	}
+	return c.post(m, false, taken)
+}
+
+// Store is Post for the subject of a stream, and needs no Ask. taken gets the answer of JetStream,
+// which may also be an error that wraps ErrTooLarge or ErrRefused.
+func (c *Conn) Store(subject, id string, data []byte, taken func(error)) error {
+	return c.post(message(subject, id, data), true, taken)
+}
+
+func (c *Conn) post(m *nats.Msg, toStream bool, taken func(error)) error {
+	p := &c.posts
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.begin(c.nc); err != nil {
@@ -53,6 +70,9 @@ func (c *Conn) Post(subject, id string, header [2]string, data []byte, taken fun
 		return err
 	}
 	p.last++
+	if toStream {
+		p.stored[p.last], taken = taken, nil
+	}
 	p.waiting = append(p.waiting, taken)
 	if !p.watched {
 		p.watch()
@@ -78,7 +98,7 @@ func (p *posts) begin(nc *nats.Conn) (err error) {
 	if p.sub != nil {
 		return nil
 	}
-	p.nc, p.inbox = nc, nats.NewInbox()+"."
+	p.nc, p.inbox, p.stored = nc, nats.NewInbox()+".", map[uint64]func(error){}
 	p.sub, err = nc.Subscribe(p.inbox+"*", p.answered)
 	return err
 }
@@ -89,13 +109,55 @@ func (p *posts) answered(m *nats.Msg) {
 	if err != nil {
 		return
 	}
-	nobody := m.Header.Get("Status") == "503"
-	if nobody {
+	switch {
+	case m.Header.Get("Status") == "503":
 		p.tell(n-1, nil)
 		p.tell(n, ErrNobody)
-		return
+		p.tellStored(n, ErrNobody)
+	case len(m.Data) == 0: // the echo of Ask, which may overtake the answer of a stream
+		p.tell(n, nil)
+	default:
+		p.tell(n, nil)
+		p.tellStored(n, refusalIn(m.Data))
 	}
-	p.tell(n, nil)
+}
+
+// refusalIn returns the error in JetStream's answer to a message, or nil.
+func refusalIn(pubAck []byte) error {
+	var ack server.JSPubAckResponse
+	if json.Unmarshal(pubAck, &ack) != nil || ack.Error == nil {
+		return nil
+	}
+	kind := ErrRefused
+	if server.IsNatsErr(ack.Error, server.JSStreamMessageExceedsMaximumErr, server.JSStreamHeaderExceedsMaximumErr) ||
+		strings.HasSuffix(ack.Error.Description, " large") { // A store has one code for all its errors.
+		kind = ErrTooLarge
+	}
+	return fmt.Errorf("%w: %s", kind, ack.Error.Description)
+}
+
+// tellStored tells what became of one message to a stream.
+func (p *posts) tellStored(n uint64, what error) {
+	p.mu.Lock()
+	taken := p.stored[n]
+	delete(p.stored, n)
+	p.mu.Unlock()
+	if taken != nil {
+		taken(what)
+	}
+}
+
+// giveUp tells of all messages up to a number, without waiting any longer for the server.
+func (p *posts) giveUp(upTo uint64, what error) {
+	p.tell(upTo, what)
+	p.mu.Lock()
+	numbers := slices.Sorted(maps.Keys(p.stored))
+	p.mu.Unlock()
+	for _, n := range numbers {
+		if n <= upTo {
+			p.tellStored(n, what)
+		}
+	}
 }
 
 // tell tells what became of the messages up to a number.
@@ -112,7 +174,9 @@ func (p *posts) tell(upTo uint64, what error) {
 	}
 	p.mu.Unlock()
 	for _, taken := range done {
-		taken(what)
+		if taken != nil {
+			taken(what)
+		}
 	}
 }
 
@@ -121,10 +185,10 @@ func (p *posts) watch() {
 	upTo := p.last
 	p.watched = true
 	p.timer = time.AfterFunc(postLife, func() {
-		p.tell(upTo, nil)
+		p.giveUp(upTo, nil)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.watched = len(p.waiting) > 0; p.watched {
+		if p.watched = len(p.waiting)+len(p.stored) > 0; p.watched {
 			p.watch()
 		}
 	})
@@ -138,5 +202,5 @@ func (p *posts) lost() {
 	}
 	last := p.last
 	p.mu.Unlock()
-	p.tell(last, ErrLost)
+	p.giveUp(last, ErrLost)
 }

@@ -8,7 +8,7 @@ import (
 // consumed gives what a group takes from a new stream of the subject s.
 func consumed(t *testing.T, c *Conn) <-chan *Message {
 	t.Helper()
-	if err := c.EnsureStream(t.Context(), Stream{Name: "S", Subjects: []string{"s"}, MaxAge: time.Hour, MaxBytes: 1 << 20}); err != nil {
+	if _, err := c.EnsureStream(t.Context(), Stream{Names: []string{"S"}, Subject: "s", MaxAge: time.Hour, MaxBytes: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	got := make(chan *Message, 10)

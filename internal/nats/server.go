@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -19,11 +20,16 @@ import (
 type embedded struct {
 	srv *server.Server
 	dir string // of JetStream, where it is not to be kept; removed at the end
+
+	mu        sync.Mutex  // guards what follows
+	options   Options     // in force; Dir is never empty
+	compactor *time.Timer // see compactLog
+	closed    bool
 }
 
 // startServer starts a server. One without listeners only this process reaches.
 func startServer(o *Options) (*embedded, error) {
-	e := &embedded{}
+	e := &embedded{options: *o}
 	so, err := o.server()
 	if err != nil {
 		return nil, err
@@ -32,7 +38,7 @@ func startServer(o *Options) (*embedded, error) {
 		if e.dir, err = os.MkdirTemp("", "fingerpost-nats-"); err != nil {
 			return nil, err
 		}
-		so.StoreDir = e.dir
+		so.StoreDir, e.options.Dir = e.dir, e.dir
 	}
 	if e.srv, err = server.NewServer(so); err != nil {
 		return nil, errors.Join(err, e.clean())
@@ -76,7 +82,8 @@ func (o *Options) server() (so *server.Options, err error) {
 	if c.Listen == "" {
 		return so, nil
 	}
-	so.Cluster = server.ClusterOpts{Name: cmp.Or(c.Name, "fingerpost"), Username: o.Login.User, Password: o.Login.Password, AuthTimeout: 5, TLSConfig: o.TLS, TLSTimeout: 5}
+	user, password := o.Login.ofRoutes()
+	so.Cluster = server.ClusterOpts{Name: cmp.Or(c.Name, "fingerpost"), Username: user, Password: password, AuthTimeout: 5, TLSConfig: o.TLS, TLSTimeout: 5}
 	so.Cluster.MaxPingsOut = fewPings
 	if so.Cluster.Host, so.Cluster.Port, err = hostPort(c.Listen); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
@@ -86,8 +93,8 @@ func (o *Options) server() (so *server.Options, err error) {
 		if err != nil || u.Host == "" {
 			return nil, fmt.Errorf("route %q: write nats://HOST:PORT", r)
 		}
-		if u.User == nil && o.Login.User != "" {
-			u.User = url.UserPassword(o.Login.User, o.Login.Password)
+		if user != "" && (u.User == nil || o.Login.Token != "") {
+			u.User = url.UserPassword(user, password)
 		}
 		so.Routes = append(so.Routes, u)
 	}
@@ -115,7 +122,36 @@ func (e *embedded) clean() error {
 	return os.RemoveAll(e.dir)
 }
 
+// compactEvery is how often the Raft log of a replicated stream is compacted.
+const compactEvery = 2 * time.Second
+
+// compactLog compacts the Raft log of a stream from now on. The log has a copy of each message,
+// also of deleted ones, and by itself the server would compact it only after minutes.
+func (e *embedded) compactLog(stream string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.compactor != nil {
+		e.compactor.Stop()
+	}
+	if e.closed || e.options.Cluster.Listen == "" || e.dir != "" {
+		return
+	}
+	e.compactor = time.AfterFunc(compactEvery, func() {
+		defer e.compactLog(stream)
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if !e.closed { // It fails if the log is empty or a peer is catching up. The next turn tries again.
+			e.srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, stream)
+		}
+	})
+}
+
 func (e *embedded) close() {
+	e.mu.Lock()
+	if e.closed = true; e.compactor != nil {
+		e.compactor.Stop()
+	}
+	e.mu.Unlock()
 	e.await(lull)
 	e.srv.Shutdown()
 	e.srv.WaitForShutdown()
