@@ -1,133 +1,23 @@
 package routetable
 
 import (
-	"bufio"
-	"io"
-	"slices"
-	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
 // The arrow form:
 //
 //	file    = { line }
-//	line    = [ row | match | expect ] [ comment ]
-//	match   = "match:" ( "all" | "first" )                    before the first row
-//	row     = field "-->" field { ";" column }
-//	expect  = "expect:" field "-->" { field } { ";" column }  the columns are target and, as often as needed, property="k=v"
+//	line    = [ row | match | expect ] [ comment ] | title | rule
+//	match   = "match:" ( "all" | "first" )                    before the first row; in any case
+//	row     = field arrow field { ";" column }
+//	expect  = "expect:" field arrow { field } { ";" column }  the columns are target and, as often as needed, property="k=v"
 //	column  = key [ "=" field ]
-//	field   = Go quoted string | text without blanks, ";", quotes and "-->"
+//	field   = Go quoted string | text without blanks, ";", quotes and "-->" (see field.go)
+//	arrow   = dashes or "=" signs, and ">" | one of arrowSigns
 //	comment = "#" at the start of a line or after a blank
+//	title   = text above a rule, which is a line of dashes (see form.go)
 
 const arrow = "-->"
-
-// arrowField is a field as the arrow form writes it.
-func arrowField(s string) string {
-	if needsQuotes(s) {
-		return strconv.Quote(s)
-	}
-	return s
-}
-
-// arrowPattern is the first field of a line. One that would read as YAML or as a line of another kind is quoted.
-func arrowPattern(s string) string {
-	for _, word := range [...]string{"match:", "routes:", "expect:", "%YAML", "-", "[", "{", "&", "!"} {
-		if strings.HasPrefix(s, word) {
-			return strconv.Quote(s)
-		}
-	}
-	return arrowField(s)
-}
-
-func needsQuotes(s string) bool {
-	if s == "" || strings.Contains(s, arrow) {
-		return true
-	}
-	ascii := true
-	for i := 0; i < len(s); i++ {
-		switch c := s[i]; {
-		case c <= ' ', c == ';', c == '#', c == '"', c == '\'', c == '`', c == '\\', c == 0x7f:
-			return true
-		case c > 0x7f:
-			ascii = false
-		}
-	}
-	if ascii {
-		return false
-	}
-	if !utf8.ValidString(s) {
-		return true
-	}
-	return strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) || c == 0xfeff })
-}
-
-// arrowLine reads one line.
-type arrowLine struct {
-	text string
-	line int
-	at   int
-}
-
-func (l *arrowLine) place() place {
-	return place{l.line, utf8.RuneCountInString(l.text[:l.at]) + 1}
-}
-
-// blank skips blanks and a comment, and returns the comment.
-func (l *arrowLine) blank() (comment string) {
-	for l.at < len(l.text) && (l.text[l.at] == ' ' || l.text[l.at] == '\t') {
-		l.at++
-	}
-	if l.at < len(l.text) && l.text[l.at] == '#' && (l.at == 0 || l.text[l.at-1] == ' ' || l.text[l.at-1] == '\t') {
-		comment = clean(l.text[l.at:])
-		l.at = len(l.text)
-	}
-	return comment
-}
-
-func (l *arrowLine) end() bool { return l.at >= len(l.text) }
-
-func (l *arrowLine) take(token string) bool {
-	if !strings.HasPrefix(l.text[l.at:], token) {
-		return false
-	}
-	l.at += len(token)
-	return true
-}
-
-// field reads a field; equals is whether "=" ends it.
-func (l *arrowLine) field(what string, equals bool) (string, error) {
-	rest := l.text[l.at:]
-	if rest != "" && strings.IndexByte("\"`", rest[0]) >= 0 {
-		quoted, err := strconv.QuotedPrefix(rest)
-		if err == nil {
-			var s string
-			if s, err = strconv.Unquote(quoted); err == nil {
-				l.at += len(quoted)
-				return s, nil
-			}
-		}
-		return "", l.place().errorf("%s: the quoted string is not closed, or not one of Go", what)
-	}
-	n := 0
-	for n < len(rest) {
-		c := rest[n]
-		if c == ' ' || c == '\t' || c == ';' || equals && c == '=' || c == '-' && strings.HasPrefix(rest[n:], arrow) {
-			break
-		}
-		if c == '"' || c == '\'' || c == '`' {
-			l.at += n
-			return "", l.place().errorf("%s: a quote inside: write the whole field as a quoted string", what)
-		}
-		n++
-	}
-	if n == 0 {
-		return "", l.place().errorf("%s is missing", what)
-	}
-	l.at += n
-	return rest[:n], nil
-}
 
 func (f *File) parseArrow(text string) error {
 	f.Routes = make([]Route, 0, min(strings.Count(text, "\n")+1, 1<<20))
@@ -144,38 +34,36 @@ func (f *File) parseArrow(text string) error {
 			pending = append(pending, comment)
 			continue
 		}
-		switch rest := l.text[l.at:]; {
-		case isMatchLine(rest):
+		rest := l.text[l.at:]
+		switch word, isMatch := cutMatch(rest); {
+		case isMatch:
 			if begun {
 				return l.place().errorf("match stands before the rows")
 			}
-			if f.HasMatch {
-				return l.place().errorf("match is there twice")
-			}
-			l.at += len("match:")
-			l.blank()
-			word, err := l.field("match", false)
-			if err != nil {
+			if err := f.arrowMatch(l, word); err != nil {
 				return err
-			}
-			f.Match, err = ParseMatchMode(word)
-			if err != nil {
-				return l.place().errorf("%s", err)
-			}
-			f.HasMatch = true
-			if l.blank(); !l.end() {
-				return l.place().errorf("match stands alone on its line")
 			}
 			f.comments.head, pending = append(f.comments.head, pending...), nil
 			continue
-		case strings.HasPrefix(rest, "expect: ") || strings.HasPrefix(rest, "expect:\t"):
+		case isExpect(rest):
 			if err := f.arrowExpect(l); err != nil {
-				return err
+				return l.explain(err)
 			}
 			if len(f.Expect) == 1 {
 				f.comments.expect, pending = pending, nil
 			}
 			// Comments among the expect lines come behind them.
+			continue
+		}
+		comment, err := f.arrowRow(l)
+		if err != nil {
+			if !isRule(rest) && !isTitle(rest, text) {
+				return l.explain(err)
+			}
+			if err := f.checkHeading(number - 1); err != nil && isRule(rest) {
+				return err
+			}
+			pending = append(pending, clean("# "+trimBlanks(rest)))
 			continue
 		}
 		if !begun {
@@ -185,15 +73,55 @@ func (f *File) parseArrow(text string) error {
 			}
 		}
 		begun = true
-		comment, err := f.arrowRow(l)
-		if err != nil {
-			return err
-		}
 		f.keepComments(pending, comment)
 		pending = nil
 	}
 	f.comments.tail = pending
 	return nil
+}
+
+// arrowMatch reads a match line, whose text after the colon is rest.
+func (f *File) arrowMatch(l *arrowLine, rest string) (err error) {
+	if f.HasMatch {
+		return l.place().errorf("match is there twice")
+	}
+	l.at = strings.LastIndex(l.text, rest)
+	at := l.place()
+	word, err := l.field("match", false)
+	if err != nil {
+		return err
+	}
+	if f.Match, err = ParseMatchMode(strings.ToLower(word)); err != nil {
+		return at.errorf("%s", err)
+	}
+	f.HasMatch = true
+	if l.blank(); !l.end() {
+		return l.place().errorf("match stands alone on its line")
+	}
+	return nil
+}
+
+// checkHeading refuses an underlined line that was read as the first row and may as well be a
+// heading, such as "pattern --> address".
+func (f *File) checkHeading(line int) error {
+	if len(f.Routes) != 1 {
+		return nil
+	}
+	r := &f.Routes[0]
+	if r.line != line || r.Address == NullAddress || strings.ContainsAny(r.Address, ":/.") {
+		return nil
+	}
+	return place{r.line, r.column}.errorf("found an underlined line with an arrow: put # before it if it is a title, or remove the dashes if it is a row")
+}
+
+// arrowValue reads the field of that name with next, and applies the rules for unquoted fields.
+func (f *File) arrowValue(l *arrowLine, name string, next func() (string, error)) (string, error) {
+	begin := l.at
+	text, err := next()
+	if err != nil || !l.odd && !isNull(text) || l.text[begin] == '"' || l.text[begin] == '`' {
+		return text, err
+	}
+	return f.readField(name, text, l.placeOf(begin))
 }
 
 func lastBlank(lines []string) int {
@@ -222,27 +150,32 @@ func (f *File) keepComments(before []string, after string) {
 // arrowRow reads a row.
 func (f *File) arrowRow(l *arrowLine) (comment string, err error) {
 	begin := l.place()
-	pattern, err := l.field("the pattern", false)
+	pattern, err := f.arrowValue(l, "pattern", l.pattern)
 	if err != nil {
 		return "", err
 	}
+	touches := l.text[l.at-1] == '-' && strings.HasPrefix(l.text[l.at:], arrow)
 	if err := l.arrow(); err != nil {
 		return "", err
 	}
+	if touches {
+		f.pending = append(f.pending, "the first dash of ---> is a part of the pattern: put a space before the arrow")
+	}
 	at := l.at
-	address, err := l.field("the address", false)
+	address, err := f.arrowValue(l, "address", l.address)
 	if err != nil {
 		return "", err
 	}
 	if comment = l.blank(); l.end() && f.later != nil { // nothing that needs more care
 		f.Routes = append(f.Routes, Route{Pattern: pattern, Address: address, Retry: -1, line: begin.line, column: begin.column})
+		f.noteRow()
 		f.compileMore(laterRows)
 		return comment, nil
 	}
 	r := &fileRow{op: Op{Route: NewRoute(pattern, address)}, pattern: begin, hasPattern: true, hasAddress: true}
-	r.address = (&arrowLine{l.text, l.line, at}).place()
+	r.address = l.placeOf(at)
 	if !l.end() {
-		comment, err = l.columns(r.column)
+		comment, err = f.arrowColumns(l, r.column)
 	}
 	if err != nil {
 		return "", err
@@ -250,28 +183,23 @@ func (f *File) arrowRow(l *arrowLine) (comment string, err error) {
 	return comment, f.addRow(r, begin)
 }
 
-func (l *arrowLine) arrow() error {
-	if l.blank(); !l.take(arrow) {
-		return l.place().errorf("expected -->")
-	}
-	l.blank()
-	return nil
-}
-
-// columns reads { ";" key [ "=" value ] } to the end of the line.
-func (l *arrowLine) columns(set func(name, value string, at place) error) (comment string, err error) {
+// arrowColumns reads { ";" key [ "=" value ] } to the end of the line.
+func (f *File) arrowColumns(l *arrowLine, set func(name, value string, at place) error) (comment string, err error) {
 	for {
 		if comment = l.blank(); l.end() {
 			return comment, nil
 		}
 		if !l.take(";") {
-			return "", l.place().errorf("expected ; and a column, or the end of the line")
+			return "", l.place().errorf("expected ; and a column, or the end of the line; found %s (%s)", l.found(), oneRouteEach)
 		}
 		l.blank()
 		at := l.place()
 		name, err := l.field("a column", true)
 		if err != nil {
 			return "", err
+		}
+		if looksAddress(name) {
+			return "", at.errorf("found a second address where a column belongs: %s", oneRouteEach)
 		}
 		value := ""
 		mark := l.at
@@ -280,7 +208,7 @@ func (l *arrowLine) columns(set func(name, value string, at place) error) (comme
 		}
 		if l.take("=") {
 			l.blank()
-			if value, err = l.field(name, false); err != nil {
+			if value, err = f.arrowValue(l, name, func() (string, error) { return l.field(name, false) }); err != nil {
 				return "", err
 			}
 		} else if c := findColumn(name); c != nil && c.set&(ColFallback|ColOptional|ColDynamicHost) == 0 {
@@ -297,21 +225,21 @@ func (f *File) arrowExpect(l *arrowLine) (err error) {
 	e := Expect{Line: l.line}
 	l.take("expect:")
 	l.blank()
-	if e.Address, err = l.field("the address", false); err != nil {
+	if e.Address, err = f.arrowValue(l, "expected address", l.pattern); err != nil {
 		return err
 	}
 	if err := l.arrow(); err != nil {
 		return err
 	}
 	for !l.end() && l.text[l.at] != ';' {
-		hop, err := l.field("a hop", false)
+		hop, err := f.arrowValue(l, "hop", l.address)
 		if err != nil {
 			return err
 		}
 		e.Hops = append(e.Hops, hop)
 		l.blank()
 	}
-	_, err = l.columns(func(name, value string, at place) error {
+	_, err = f.arrowColumns(l, func(name, value string, at place) error {
 		switch name {
 		case "target":
 			e.Target = value
@@ -329,113 +257,6 @@ func (f *File) arrowExpect(l *arrowLine) (err error) {
 		}
 		return at.errorf("unknown column %q of an expect line, the columns are target and property", name)
 	})
-	f.Expect = append(f.Expect, e)
+	f.Expect, f.pending = append(f.Expect, e), nil
 	return err
-}
-
-// WriteRows writes what a load takes of f, in the arrow form: the match mode, where f says one, and each row on a line of its own. Comments and
-// expectations are not written, so the line of a row tells which it is (see [File.RowAt]).
-func (f *File) WriteRows(w io.Writer) error {
-	b := bufio.NewWriter(w)
-	if f.HasMatch {
-		b.WriteString("match: " + f.Match.String() + "\n")
-	}
-	for i := range f.Routes {
-		b.WriteString(arrowText(&f.Routes[i], 0) + "\n")
-	}
-	return b.Flush()
-}
-
-// RowAt gives the place in f's own text, from 1, of the row that WriteRows writes on that line. There is none where ok is false.
-func (f *File) RowAt(line int) (at, column int, ok bool) {
-	i := line - 1
-	if f.HasMatch {
-		i--
-	}
-	if i < 0 || i >= len(f.Routes) || f.Routes[i].line == 0 {
-		return 0, 0, false
-	}
-	return f.Routes[i].line, f.Routes[i].column, true
-}
-
-// WriteArrow writes the arrow form.
-func (f *File) WriteArrow(w io.Writer) error {
-	if text, ok := f.edited(false); ok {
-		_, err := io.WriteString(w, text)
-		return err
-	}
-	b := bufio.NewWriter(w)
-	lines := func(lines []string) {
-		for _, line := range lines {
-			b.WriteString(line + "\n")
-		}
-	}
-	lines(f.comments.head)
-	if f.HasMatch {
-		b.WriteString("match: " + f.Match.String() + "\n")
-	}
-	lines(f.comments.routes)
-	width := 0
-	for i := range f.Routes {
-		if n := utf8.RuneCountInString(arrowPattern(f.Routes[i].Pattern)); n <= 32 {
-			width = max(width, n)
-		}
-	}
-	for i := range f.Routes {
-		r := &f.Routes[i]
-		lines(f.comments.before[keyOf(r)])
-		b.WriteString(arrowText(r, width))
-		if c := f.trailing(r); c != "" {
-			b.WriteString("  " + c)
-		}
-		b.WriteByte('\n')
-	}
-	for i := range f.live {
-		b.WriteString("# " + arrowText(&f.live[i], width) + "  " + f.trailing(&f.live[i]) + "\n")
-	}
-	lines(f.comments.expect)
-	for i := range f.Expect {
-		b.WriteString(arrowExpectText(&f.Expect[i]) + "\n")
-	}
-	lines(f.comments.tail)
-	return b.Flush()
-}
-
-// arrowText is a row as a line.
-func arrowText(r *Route, width int) string {
-	pattern := arrowPattern(r.Pattern)
-	if n := width - utf8.RuneCountInString(pattern); n > 0 {
-		pattern += strings.Repeat(" ", n)
-	}
-	line := pattern + " " + arrow + " " + arrowField(r.Address)
-	for _, kv := range FormatColumns(r) {
-		line += " ; " + kv.Key
-		if c := findColumn(kv.Key); c.set&(ColFallback|ColOptional|ColDynamicHost) == 0 {
-			line += "=" + arrowField(kv.Value)
-		}
-	}
-	return line
-}
-
-func arrowExpectText(e *Expect) string {
-	line := "expect: " + arrowField(e.Address) + " " + arrow
-	for _, hop := range e.Hops {
-		line += " " + arrowField(hop)
-	}
-	if e.Target != "" {
-		line += " ; target=" + arrowField(e.Target)
-	}
-	for _, k := range sortedKeys(e.Properties) {
-		line += " ; property=" + strconv.Quote(k+"="+e.Properties[k])
-	}
-	return line
-}
-
-func sortedKeys(m map[string]string) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

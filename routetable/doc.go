@@ -25,7 +25,11 @@
 //	history.go, command.go  who changed what, and when
 //	undo.go, diff.go, rollback.go   earlier revisions: how they are remembered, compared, brought back
 //	explain.go, lint.go     for people
-//	file.go, yaml.go, arrow.go, expect.go   table files and their own tests
+//	file.go, expect.go      table files and their own tests
+//	decode.go, form.go, field.go    a file as a person saved it: its encoding, its form, its unquoted fields
+//	arrow.go, arrowline.go, arrowwrite.go   the arrow form: its lines, their tokens, its writer
+//	yamlscan.go, yaml.go, yamlwrite.go      the YAML form: a pass before the parser, its reader, its writer
+//	released.go             how a file that release 0.1.0 stored is recognised
 //	keep.go, keepyaml.go, keeparrow.go      edits of a table file that leave the rest of its text alone
 //
 // A lookup asks the match cache (cache.go). What is not there it asks of the index: rows are filed under hashes in one multimap (a literal

@@ -38,11 +38,20 @@ type File struct {
 	live     []Route // rows of live connections, written as comments
 	comments comments
 
-	text string     // of ParseFile: what was read
+	text string     // of ParseFile: what was read, decoded
 	yaml bool       // in the YAML form
 	list bool       // it has a key that only the YAML form has
 	doc  *yaml.Node // of it, nil where there is none
 	old  *File      // of Keep: the file whose text is kept
+
+	order     byteOrder // of a file in UTF-16, else nil
+	hasRoutes bool      // it has a YAML list of rows, which may be empty
+	listing   bool      // that list is the whole document
+
+	verbatim bool      // unquoted fields are taken as they stand: see released.go
+	doubted  bool      // verbatim makes a difference to some field
+	pending  []string  // notices about the row that is being read
+	notices  []Warning // see Notices
 }
 
 // comments are the comments of a file, without "#" signs taken off: lines begin with "#", or are empty.
@@ -107,8 +116,8 @@ func readFile(name string, r io.Reader, size, limit int64) (*File, error) {
 	if _, err := b.ReadFrom(io.LimitReader(r, min(limit, MaxYAMLBytes)+1)); err != nil {
 		return nil, err
 	}
-	if b.Len() > MaxYAMLBytes && looksYAML(strings.TrimPrefix(b.String(), bom)) {
-		return nil, &FileError{Name: name, Line: 1, Column: 1, Msg: yamlTooLong}
+	if err := CheckFileSize(name, b.Bytes(), max(size, int64(b.Len()))); err != nil {
+		return nil, err
 	}
 	if rest := size - int64(b.Len()); rest > 0 {
 		b.Grow(int(rest) + bytes.MinRead)
@@ -122,84 +131,64 @@ func readFile(name string, r io.Reader, size, limit int64) (*File, error) {
 	return ParseFile(name, b.Bytes())
 }
 
-// ParseFile reads a table file in either form, by its content: the arrow form where the first line that is neither blank, comment nor
-// "match:" is a row, else YAML. It checks all that a load would refuse. The error is a *FileError with name in it.
+// ParseFile reads a table file in either form, by its content, and checks all that a load would
+// refuse. It decodes data as [DecodeText] does, and holds unquoted fields to [CheckField] and
+// [ReadAddress]. The error is a *FileError with name in it.
 func ParseFile(name string, data []byte) (*File, error) {
 	if len(data) > MaxFileBytes {
 		return nil, &FileError{Name: name, Line: 1, Column: 1, Msg: "a table file is at most 512 MiB"}
 	}
-	f := newFile(string(data))
-	text := strings.TrimPrefix(f.text, bom)
-	var err error
-	if f.yaml = looksYAML(text); f.yaml {
-		err = f.parseYAML(data[len(f.text)-len(text):])
-	} else {
-		if len(text) > manyFileBytes {
-			f.later = new(later)
-		}
-		if err = f.parseArrow(text); f.later != nil && (!f.compileLater() || err != nil) {
-			// Row by row, so that the first error is told, and where.
-			f = newFile(f.text)
-			err = f.parseArrow(text)
+	text, order, err := decode(data)
+	if err != nil {
+		return nil, inFile(name, err)
+	}
+	f, err := parseText(text, false)
+	if f.doubted && mayBeReleased(text) {
+		if stored, storedErr := parseText(text, true); storedErr == nil && stored.isReleased(data) {
+			f, err = stored, nil
 		}
 	}
 	if err == nil {
 		err = f.check()
 	}
-	f.later = nil
 	if err != nil {
-		var fe *FileError
-		if !errors.As(err, &fe) {
-			fe = &FileError{Line: 1, Column: 1, Msg: err.Error()}
-		}
-		fe.Name = name
-		return nil, fe
+		return nil, inFile(name, err)
 	}
+	f.order, f.later = order, nil
 	return f, nil
 }
 
-func newFile(text string) *File {
-	return &File{text: text, comments: comments{before: map[rowKey][]string{}, after: map[rowKey]string{}}}
+// parseText reads the rows of a decoded file. It returns a File even with an error.
+func parseText(whole string, verbatim bool) (*File, error) {
+	f := newFile(whole, verbatim)
+	text := strings.TrimPrefix(whole, bom)
+	if f.yaml = looksYAML(text); f.yaml {
+		return f, f.parseYAML(text)
+	}
+	if len(text) > manyFileBytes {
+		f.later = new(later)
+	}
+	err := f.parseArrow(text)
+	if f.later != nil && (!f.compileLater() || err != nil) {
+		// Row by row, so that the first error is told, and where.
+		f = newFile(whole, verbatim)
+		err = f.parseArrow(text)
+	}
+	return f, err
 }
 
-// looksYAML decides on the form.
-func looksYAML(text string) bool {
-	for text != "" {
-		var line string
-		line, text, _ = strings.Cut(text, "\n")
-		line = strings.Trim(line, " \t\r")
-		switch {
-		case line == "" || line[0] == '#':
-			continue
-		case line == "---" || line[0] == '%' && strings.HasPrefix(line, "%YAML") || line[0] == '{' && !strings.Contains(line, "-->"):
-			return true
-		case isMatchLine(line):
-			continue
-		}
-		for _, key := range [...]string{"routes:", "expect:", "match:"} {
-			if strings.HasPrefix(line, key) {
-				rest := line[len(key):]
-				return (rest == "" || rest[0] == ' ' || rest[0] == '\t') && !strings.Contains(line, "-->")
-			}
-		}
-		if strings.Contains(line, "-->") {
-			return false
-		}
-		colon := strings.IndexByte(line, ':')
-		return line[0] == '-' || line[0] == '[' || line[0] == '{' || line[0] == '&' || line[0] == '!' ||
-			colon > 0 && (colon == len(line)-1 || line[colon+1] == ' ')
+// inFile returns err as a *FileError of the file of that name.
+func inFile(name string, err error) error {
+	fe, ok := errors.AsType[*FileError](err)
+	if !ok {
+		fe = &FileError{Line: 1, Column: 1, Msg: err.Error()}
 	}
-	return true
+	fe.Name = name
+	return fe
 }
 
-func isMatchLine(line string) bool {
-	rest, ok := strings.CutPrefix(line, "match:")
-	if !ok || rest == "" || rest[0] != ' ' && rest[0] != '\t' {
-		return false
-	}
-	rest, _, _ = strings.Cut(rest, "#")
-	rest = strings.Trim(rest, " \t")
-	return rest == "all" || rest == "first"
+func newFile(text string, verbatim bool) *File {
+	return &File{text: text, verbatim: verbatim, comments: comments{before: map[rowKey][]string{}, after: map[rowKey]string{}}}
 }
 
 // fileRow is a row while it is read, with the place of its parts.
@@ -247,8 +236,12 @@ func (f *File) addRow(r *fileRow, at place) error {
 	}
 	route := r.op.Route
 	route.line, route.column = at.line, at.column
+	if r.op.Columns&ColWeight != 0 && route.Weight == 0 {
+		f.pending = append(f.pending, ZeroWeight)
+	}
 	if f.later != nil {
 		f.Routes = append(f.Routes, route)
+		f.noteRow()
 		f.compileMore(laterRows)
 		return nil
 	}
@@ -264,6 +257,7 @@ func (f *File) addRow(r *fileRow, at place) error {
 		return at.errorf("%s", err)
 	}
 	f.Routes, f.compiled = append(f.Routes, route), append(f.compiled, c)
+	f.noteRow()
 	return nil
 }
 
@@ -386,7 +380,7 @@ func (f *File) check() error {
 		}
 		return at.errorf("%s", err)
 	}
-	f.Warnings = e.warn
+	f.Warnings = append(e.warn, f.notices...)
 	loose := f.looseRows()
 	var mu sync.Mutex
 	inParts(len(f.Routes), func(from, to int) {

@@ -16,7 +16,7 @@ import (
 func TestFileErrors(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"yaml syntax", "match: all\nroutes:\n  - {pattern: a, address: h\n  - x", "t: line"},
-		{"yaml root", "- a\n- b", "line 1, column 1: the table is not a mapping"},
+		{"yaml root", "- a\n- b", "line 1, column 3: a row is not a mapping"},
 		{"yaml unknown key", "routes: []\nroute: []\n", `line 2, column 1: unknown key "route"`},
 		{"yaml unknown column", "routes:\n  - {pattern: a, address: h, wieght: 3}", `line 2, column 30: unknown key "wieght"`},
 		{"yaml twice", "routes:\n  - {pattern: a, pattern: h}", `line 2, column 18: the key "pattern" is there twice`},

@@ -314,6 +314,10 @@ func (p *parsedHop) readHost(text string, at int) (port string, hasPort bool, er
 	p.Host = lower(host)
 	if strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
 		p.warning = "the host holds a blank or a control character"
+	} else if strings.IndexByte(host, ',') >= 0 {
+		p.warning = "the host holds a comma: " + oneRouteEach
+	} else if at == 0 && isNull(text) {
+		p.warning = nullHost
 	}
 	return port, hasPort, nil
 }

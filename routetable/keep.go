@@ -76,7 +76,7 @@ type slot struct {
 // taken apart, or what comes of it would not be read as f: then all of it is to be written anew.
 func (f *File) edited(yaml bool) (text string, ok bool) {
 	old := f.old
-	if old == nil || old.text == "" || len(f.live) > 0 || !sameExpects(f.Expect, old.Expect) {
+	if old == nil || old.text == "" || old.verbatim || old.listing || len(f.live) > 0 || !sameExpects(f.Expect, old.Expect) {
 		return "", false
 	}
 	for i := range f.Routes {
@@ -106,14 +106,12 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 	}
 	text = old.text[:len(old.text)-len(body)] + text
 	back, err := ParseFile("", []byte(text))
-	if err != nil || back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0 ||
+	if err != nil || back.verbatim || back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0 ||
 		back.Match != f.Match || !sameExpects(back.Expect, f.Expect) || !sameTables(back.Routes, f.Routes) {
 		return "", false
 	}
 	return text, true
 }
-
-const bom = "\xef\xbb\xbf"
 
 func sameExpects(a, b []Expect) bool {
 	return slices.EqualFunc(a, b, func(a, b Expect) bool {

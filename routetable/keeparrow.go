@@ -17,11 +17,10 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 			continue
 		}
 		rest := l.text[l.at:]
-		if isMatchLine(rest) {
-			matchFrom = y.lines[n] + l.at + len("match:")
-			matchFrom += len(y.text[matchFrom:]) - len(strings.TrimLeft(y.text[matchFrom:], " \t"))
+		if word, ok := cutMatch(rest); ok {
+			matchFrom = y.lines[n] + strings.LastIndex(l.text, word)
 			matchTo = matchFrom + len(f.Match.String())
-			if !strings.HasPrefix(y.text[matchFrom:], f.Match.String()) {
+			if matchTo > len(y.text) || !strings.EqualFold(y.text[matchFrom:matchTo], f.Match.String()) {
 				return nil, false
 			}
 			continue
@@ -29,11 +28,8 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 		if begin < 0 {
 			begin = y.lines[n]
 		}
-		if strings.HasPrefix(rest, "expect: ") || strings.HasPrefix(rest, "expect:\t") {
-			continue
-		}
-		if rows == len(f.Routes) {
-			return nil, false
+		if rows == len(f.Routes) || f.Routes[rows].line != l.line {
+			continue // An expectation, a title or a rule.
 		}
 		p, ok := arrowPiece(l)
 		if !ok {
@@ -79,7 +75,7 @@ func arrowPiece(l *arrowLine) (p piece, ok bool) {
 	begin := l.at
 	p.pre = l.text[:begin]
 	f := field{name: "pattern"}
-	if _, err := l.field("", false); err != nil {
+	if _, err := l.pattern(); err != nil {
 		return p, false
 	}
 	f.end = l.at - begin

@@ -188,6 +188,8 @@ func (p *piece) value(f *field, r *Route) string {
 		switch {
 		case f.name == "pattern":
 			return arrowPattern(text)
+		case f.name == "address":
+			return arrowAddress(text)
 		case isFlag(f.name) && old == "" && text == "true":
 			return ""
 		case isFlag(f.name) && old == "":
@@ -327,13 +329,13 @@ func (p *piece) freshArrow(r *Route) string {
 		return arrowText(r, 0)
 	}
 	pattern, address := &p.fields[0], &p.fields[1]
-	at := pattern.end + strings.Index(p.item[pattern.end:address.value], arrow)
+	at := pattern.end + blankLen(p.item[pattern.end:])
 	blanks := at - pattern.end
 	text := arrowPattern(r.Pattern)
 	if pad := utf8.RuneCountInString(p.item[:at]) - utf8.RuneCountInString(text); blanks > 0 {
 		text += strings.Repeat(" ", max(1, pad))
 	}
-	text += p.item[at:address.value] + arrowField(r.Address)
+	text += p.item[at:address.value] + arrowAddress(r.Address)
 	for i, kv := range FormatColumns(r) {
 		column := p.added(kv.Key, r, "")
 		if i == 0 && len(p.fields) > 2 {

@@ -101,6 +101,9 @@ func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
 	if r.Pattern == "" {
 		say("the pattern is empty: it matches only messages without an address")
 	}
+	if sign, system := foreignWildcard(r.Pattern); sign != "" {
+		say(sign + " is a wildcard in " + system + ", and literal text here: write * to match any text")
+	}
 	if t.highest > p.groups {
 		n := "$" + strconv.Itoa(t.highest)
 		if t.highest >= maxGroup {
@@ -136,6 +139,22 @@ func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
 		say("balance has no effect without pick any")
 	}
 	return warnTarget(dst, r)
+}
+
+// foreignWildcard finds a segment of a pattern that another broker would take for a wildcard.
+func foreignWildcard(pattern string) (sign, system string) {
+	if strings.IndexByte(pattern, '#') < 0 && strings.IndexByte(pattern, '>') < 0 {
+		return "", ""
+	}
+	for segment := range strings.FieldsFuncSeq(pattern, func(c rune) bool { return c == '.' || c == '/' || c == ':' }) {
+		switch segment {
+		case "#":
+			return segment, "RabbitMQ"
+		case ">":
+			return segment, "NATS"
+		}
+	}
+	return "", ""
 }
 
 // manyLoose is the number of loose patterns that an edit and the reader of a file bear without a word. Each costs a lookup that the cache does

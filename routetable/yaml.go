@@ -1,16 +1,14 @@
 package routetable
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
@@ -19,30 +17,38 @@ import (
 const yamlTooLong = "a YAML table is at most 16 MiB (use the arrow form)"
 
 // parseYAML reads the YAML form. Scalars are read as text; aliases and unknown keys are errors.
-func (f *File) parseYAML(data []byte) (err error) {
-	if len(data) > MaxYAMLBytes {
+func (f *File) parseYAML(text string) (err error) {
+	if len(text) > MaxYAMLBytes {
 		return place{1, 1}.errorf(yamlTooLong)
 	}
+	if err := checkUTF8(text, 1); err != nil {
+		return err
+	}
+	mark := f.text[:len(f.text)-len(text)]
+	if text, err = prepareYAML(text); err != nil {
+		return err
+	}
+	f.text = mark + text
 	// The parser is not ours; what it does to a hostile file must not end the process.
 	defer func() {
 		if p := recover(); p != nil {
 			err = place{1, 1}.errorf("not YAML: %v", p)
 		}
 	}()
-	dec := yaml.NewDecoder(bytes.NewReader(data))
+	dec := yaml.NewDecoder(strings.NewReader(text))
 	var doc yaml.Node
 	if err := dec.Decode(&doc); err != nil {
 		if errors.Is(err, io.EOF) {
-			f.comments.head = commentLines(string(data))
+			f.comments.head = commentLines(text)
 			return nil
 		}
-		return yamlError(err, data)
+		return yamlError(err, text)
 	}
 	var second yaml.Node
 	if err := dec.Decode(&second); err == nil {
 		return placeOf(&second).errorf("a table is one YAML document")
 	} else if !errors.Is(err, io.EOF) {
-		return yamlError(err, data)
+		return yamlError(err, text)
 	}
 	if doc.Kind != yaml.DocumentNode || len(doc.Content) != 1 {
 		return place{1, 1}.errorf("a table is one YAML document")
@@ -54,27 +60,37 @@ func (f *File) parseYAML(data []byte) (err error) {
 	if root.Kind == yaml.ScalarNode && root.Tag == "!!null" {
 		return nil
 	}
+	if root.Kind == yaml.SequenceNode {
+		f.list, f.hasRoutes, f.listing = true, true, true
+		return eachItem(root, "the table", MaxYAMLRows, tooManyRows, f.yamlRow)
+	}
 	return f.yamlRoot(root)
 }
 
 func (f *File) yamlRoot(root *yaml.Node) error {
 	return eachKey(root, "the table", func(key string, k, v *yaml.Node) error {
 		head := commentLines(k.HeadComment)
+		if strings.EqualFold(key, "match") {
+			key = "match"
+		}
 		switch key {
 		case "match":
+			if f.HasMatch {
+				return placeOf(k).errorf("match is there twice")
+			}
 			text, err := scalar(v, "match")
 			if err != nil {
 				return err
 			}
-			if f.Match, err = ParseMatchMode(text); err != nil {
+			if f.Match, err = ParseMatchMode(strings.ToLower(text)); err != nil {
 				return placeOf(v).errorf("%s", err)
 			}
 			f.HasMatch = true
 			f.comments.head = append(f.comments.head, head...)
 		case "routes":
-			f.list = true
+			f.list, f.hasRoutes = true, true
 			f.comments.routes = head
-			return eachItem(v, "routes", MaxYAMLRows, "at most 100000 rows in YAML (use the arrow form)", f.yamlRow)
+			return eachItem(v, "routes", MaxYAMLRows, tooManyRows, f.yamlRow)
 		case "expect":
 			f.list = true
 			f.comments.expect = head
@@ -90,6 +106,13 @@ func (f *File) yamlRow(n *yaml.Node) error {
 	r := &fileRow{op: Op{Route: NewRoute("", "")}}
 	before := commentLines(n.HeadComment)
 	after := ""
+	origin, listed := listedOrigin(n)
+	if listed && (Live(origin) && strings.Contains(origin, ":") || origin == OriginSystem) {
+		return nil // A store leaves these out too: the router makes them.
+	}
+	if n.Kind == yaml.ScalarNode {
+		return placeOf(n).errorf("a row is not a mapping: %s", tableForms)
+	}
 	err := eachKey(n, "a row", func(key string, k, v *yaml.Node) error {
 		if n.Style&yaml.FlowStyle == 0 {
 			before = append(before, commentLines(k.HeadComment)...)
@@ -100,7 +123,16 @@ func (f *File) yamlRow(n *yaml.Node) error {
 		if key == "capabilities" && v.Kind == yaml.SequenceNode {
 			return placeOf(v).errorf(`capabilities: write one text with commas, such as "topic,shared"`)
 		}
-		text, err := scalar(v, key)
+		if err := CheckField(key); err != nil {
+			return placeOf(k).errorf("a key: %v", err)
+		}
+		if key == "address" && v.Kind == yaml.SequenceNode {
+			return placeOf(v).errorf("the address: found a list: %s", oneRouteEach)
+		}
+		if listed && slices.Contains(listedKeys, key) {
+			return nil
+		}
+		text, err := f.yamlField(key, v, listed)
 		if err != nil {
 			return err
 		}
@@ -147,6 +179,47 @@ func (f *File) yamlRow(n *yaml.Node) error {
 	return nil
 }
 
+// listedKeys are what routectl list prints of a row beside its columns.
+var listedKeys = []string{"origin", "matched", "copied", "delivered", "released", "dropped", "lastUsed"}
+
+// listedOrigin returns the origin of a row that routectl list printed. Only such a row has one.
+func listedOrigin(n *yaml.Node) (origin string, listed bool) {
+	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+		if n.Content[i].Value == "origin" {
+			return n.Content[i+1].Value, true
+		}
+	}
+	return "", false
+}
+
+// verbatimTag marks an address that is to be taken as it stands. Quotes cannot say so in YAML,
+// where people quote most addresses.
+const verbatimTag = "!!str "
+
+// yamlField returns the text of a scalar under the rules of field.go. A listed row was in a table
+// already, so its address is kept whatever it is.
+func (f *File) yamlField(name string, v *yaml.Node, listed bool) (string, error) {
+	text, err := scalar(v, name)
+	switch {
+	case err != nil || v.Style&yaml.TaggedStyle != 0:
+		return text, err
+	case listed && name != "note" && strings.ContainsRune(text, utf8.RuneError):
+		return "", placeOf(v).errorf("the %s: found U+FFFD, which a list prints for bytes that are not UTF-8: use routectl store", name)
+	case listed && v.Style != 0:
+		if name == "address" && isOddAddress(text) {
+			_, err := readAddress(text)
+			f.keepField(name, err)
+		}
+		return text, nil
+	case v.Style == 0 && v.Tag != "!!null":
+		return f.readField(name, text, placeOf(v))
+	case v.Style != 0 && (name == "address" || name == "hop"):
+		read, err := readAddress(text)
+		return f.settleField(name, text, read, err, placeOf(v))
+	}
+	return text, nil
+}
+
 func (f *File) yamlExpect(n *yaml.Node) error {
 	e := Expect{Line: n.Line}
 	hasAddress, hasHops := false, false
@@ -154,16 +227,16 @@ func (f *File) yamlExpect(n *yaml.Node) error {
 		switch key {
 		case "address":
 			hasAddress = true
-			e.Address, err = scalar(v, key)
+			e.Address, err = f.yamlField("expected address", v, false)
 		case "target":
-			e.Target, err = scalar(v, key)
+			e.Target, err = f.yamlField(key, v, false)
 		case "hops":
 			hasHops = true
 			if v.Kind == yaml.ScalarNode && v.Tag == "!!null" {
 				return nil
 			}
 			return eachItem(v, "hops", MaxYAMLRows, "too many hops", func(h *yaml.Node) error {
-				text, err := scalar(h, "a hop")
+				text, err := f.yamlField("hop", h, false)
 				if h.Tag == "!!null" {
 					text = NullAddress
 				}
@@ -173,7 +246,7 @@ func (f *File) yamlExpect(n *yaml.Node) error {
 		case "properties":
 			e.Properties = map[string]string{}
 			return eachKey(v, "properties", func(key string, k, v *yaml.Node) (err error) {
-				e.Properties[key], err = scalar(v, key)
+				e.Properties[key], err = f.yamlField("property", v, false)
 				return err
 			})
 		default:
@@ -189,7 +262,7 @@ func (f *File) yamlExpect(n *yaml.Node) error {
 	case !hasHops:
 		return placeOf(n).errorf("the expect line has no hops (write [] for none)")
 	}
-	f.Expect = append(f.Expect, e)
+	f.Expect, f.pending = append(f.Expect, e), nil
 	return nil
 }
 
@@ -259,7 +332,7 @@ func scalar(n *yaml.Node, what string) (string, error) {
 var yamlLine = regexp.MustCompile(`(?s)^yaml: (?:line (\d+): )?(.*)$`)
 
 // yamlError gives a syntax error a place. The parser tells the line alone: the column is that of the line's first character.
-func yamlError(err error, data []byte) error {
+func yamlError(err error, text string) error {
 	at := place{1, 1}
 	msg := err.Error()
 	if m := yamlLine.FindStringSubmatch(msg); m != nil {
@@ -267,10 +340,14 @@ func yamlError(err error, data []byte) error {
 		at.line = max(1, at.line)
 		msg = m[2]
 	}
-	lines := bytes.Split(data, []byte("\n"))
+	lines := strings.Split(text, "\n")
 	at.line = min(at.line, len(lines))
 	line := lines[at.line-1]
-	at.column = len(line) - len(bytes.TrimLeft(line, " \t")) + 1
+	at.column = len(line) - len(strings.TrimLeft(line, " \t")) + 1
+	if i := strings.IndexAny(line, curlyDouble); i >= 0 {
+		c, _ := utf8.DecodeRuneInString(line[i:])
+		msg += fmt.Sprintf(`; the line has curly quotes (%c): write straight quotes (")`, c)
+	}
 	return at.errorf("not YAML: %s", msg)
 }
 
@@ -287,164 +364,4 @@ func commentLines(text string) []string {
 		lines = lines[:len(lines)-1]
 	}
 	return lines
-}
-
-// WriteYAML writes the YAML form, a row a line. It may write more than ParseFile reads: MaxYAMLRows.
-func (f *File) WriteYAML(w io.Writer) error {
-	if text, ok := f.edited(true); ok {
-		_, err := io.WriteString(w, text)
-		return err
-	}
-	b := bufio.NewWriter(w)
-	lines := func(indent string, lines []string) {
-		for _, line := range lines {
-			if line != "" {
-				line = indent + line
-			}
-			b.WriteString(line + "\n")
-		}
-	}
-	lines("", f.comments.head)
-	if f.HasMatch {
-		b.WriteString("match: " + f.Match.String() + "\n")
-	}
-	lines("", f.comments.routes)
-	if len(f.Routes) == 0 {
-		b.WriteString("routes: []\n")
-	} else {
-		b.WriteString("routes:\n")
-	}
-	for i := range f.Routes {
-		r := &f.Routes[i]
-		lines("  ", f.comments.before[keyOf(r)])
-		b.WriteString("  - " + yamlText(r))
-		if c := f.trailing(r); c != "" {
-			b.WriteString("  " + c)
-		}
-		b.WriteByte('\n')
-	}
-	for i := range f.live {
-		b.WriteString("  # - " + yamlText(&f.live[i]) + "  " + f.trailing(&f.live[i]) + "\n")
-	}
-	lines("", f.comments.expect)
-	if len(f.Expect) > 0 {
-		b.WriteString("expect:\n")
-	}
-	for i := range f.Expect {
-		b.WriteString("  - " + yamlExpectText(&f.Expect[i]) + "\n")
-	}
-	lines("", f.comments.tail)
-	return b.Flush()
-}
-
-// yamlText is a row as a flow mapping.
-func yamlText(r *Route) string {
-	address := "null"
-	if r.Address != NullAddress {
-		address = yamlScalar(r.Address)
-	}
-	line := "{pattern: " + yamlScalar(r.Pattern) + ", address: " + address
-	for _, kv := range FormatColumns(r) {
-		value := kv.Value
-		switch kv.Key {
-		case "hash-key", "when", "capabilities", "note", "name":
-			value = yamlScalar(value)
-		}
-		line += ", " + kv.Key + ": " + value
-	}
-	return line + "}"
-}
-
-func yamlExpectText(e *Expect) string {
-	hops := make([]string, len(e.Hops))
-	for i, hop := range e.Hops {
-		hops[i] = "null"
-		if hop != NullAddress {
-			hops[i] = yamlScalar(hop)
-		}
-	}
-	line := "{address: " + yamlScalar(e.Address) + ", hops: [" + strings.Join(hops, ", ") + "]"
-	if e.Target != "" {
-		line += ", target: " + yamlScalar(e.Target)
-	}
-	if len(e.Properties) > 0 {
-		var pairs []string
-		for _, k := range sortedKeys(e.Properties) {
-			pairs = append(pairs, yamlScalar(k)+": "+yamlScalar(e.Properties[k]))
-		}
-		line += ", properties: {" + strings.Join(pairs, ", ") + "}"
-	}
-	return line + "}"
-}
-
-// plainScalar is text that every YAML reader takes for a string, or for a number or word that we read as text.
-var plainScalar = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_./@+-]*$`)
-
-// yamlWord are plain scalars that other readers do not take for text.
-var yamlWord = regexp.MustCompile(`(?i)^(null|true|false|yes|no|on|off|y|n)$`)
-
-// yamlScalar is text as a YAML scalar: plain, quoted, or binary where it is not UTF-8.
-func yamlScalar(s string) string {
-	if plainScalar.MatchString(s) && !yamlWord.MatchString(s) {
-		return s
-	}
-	if !utf8.ValidString(s) {
-		return yamlBinary(s)
-	}
-	return yamlQuoted(s)
-}
-
-func yamlBinary(s string) string {
-	return `!!binary "` + base64.StdEncoding.EncodeToString([]byte(s)) + `"`
-}
-
-func yamlQuoted(s string) string {
-	var b strings.Builder
-	b.WriteByte('"')
-	for _, c := range s {
-		switch {
-		case c == '"' || c == '\\':
-			b.WriteByte('\\')
-			b.WriteRune(c)
-		case c == '\n':
-			b.WriteString(`\n`)
-		case c == '\t':
-			b.WriteString(`\t`)
-		case c < 0x80 && c >= ' ' && c != 0x7f || c >= 0x80 && unicode.IsPrint(c):
-			b.WriteRune(c)
-		case c <= 0xffff:
-			fmt.Fprintf(&b, `\u%04X`, c)
-		default:
-			fmt.Fprintf(&b, `\U%08X`, c)
-		}
-	}
-	b.WriteByte('"')
-	return b.String()
-}
-
-// looseScalar is text that is one plain scalar wherever it stands, though other readers may not take it for text.
-var looseScalar = regexp.MustCompile(`^[A-Za-z0-9_/$][A-Za-z0-9_./@+$%:-]*[A-Za-z0-9_/$]$`)
-
-// yamlValue is the value of a key of a row, quoted as the value like is. An empty like is the writers' own way.
-func yamlValue(name, text, like string) string {
-	own := false // it may be any text
-	switch name {
-	case "pattern", "address", "hash-key", "when", "capabilities", "note", "name":
-		own = true
-	}
-	switch {
-	case name == "address" && text == NullAddress:
-		return "null"
-	case !utf8.ValidString(text):
-		return yamlBinary(text)
-	case strings.HasPrefix(like, `"`):
-		return yamlQuoted(text)
-	case strings.HasPrefix(like, "'") && !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsPrint(c) || c == 0xfeff }):
-		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
-	case own && looseScalar.MatchString(like) && !yamlWord.MatchString(like) && yamlScalar(like) != like && looseScalar.MatchString(text):
-		return text // the hand leaves out quotes that the writers would put
-	case own:
-		return yamlScalar(text)
-	}
-	return text
 }

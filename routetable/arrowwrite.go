@@ -1,0 +1,176 @@
+package routetable
+
+import (
+	"bufio"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// maxAligned is the length of the longest pattern that the others are padded to.
+const maxAligned = 32
+
+// arrowField is a field as the arrow form writes it.
+func arrowField(s string) string {
+	if needsQuotes(s) || CheckField(s) != nil {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
+// arrowAddress is an address as the arrow form writes it.
+func arrowAddress(s string) string {
+	if isOddAddress(s) {
+		return strconv.Quote(s)
+	}
+	return arrowField(s)
+}
+
+// arrowPattern is the first field of a line. One that would read as YAML or as a line of another kind is quoted.
+func arrowPattern(s string) string { return quotePattern(s, arrowField) }
+
+func quotePattern(s string, field func(string) string) string {
+	for _, word := range [...]string{"match:", "routes:", "expect:", "%YAML", "-", "[", "{", "&", "!"} {
+		if strings.HasPrefix(s, word) {
+			return strconv.Quote(s)
+		}
+	}
+	return field(s)
+}
+
+// needsQuotes reports whether the grammar cannot hold s without quotes. isReleased depends on it.
+func needsQuotes(s string) bool {
+	if s == "" || strings.Contains(s, arrow) {
+		return true
+	}
+	ascii := true
+	for i := 0; i < len(s); i++ {
+		switch c := s[i]; {
+		case c <= ' ', c == ';', c == '#', c == '"', c == '\'', c == '`', c == '\\', c == 0x7f:
+			return true
+		case c > 0x7f:
+			ascii = false
+		}
+	}
+	if ascii {
+		return false
+	}
+	if !utf8.ValidString(s) {
+		return true
+	}
+	return strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) || c == 0xfeff })
+}
+
+// WriteRows writes what a load takes of f, in the arrow form: the match mode, where f says one, and each row on a line of its own. Comments and
+// expectations are not written, so the line of a row tells which it is (see [File.RowAt]).
+func (f *File) WriteRows(w io.Writer) error {
+	b := bufio.NewWriter(w)
+	if f.HasMatch {
+		b.WriteString("match: " + f.Match.String() + "\n")
+	}
+	for i := range f.Routes {
+		b.WriteString(arrowText(&f.Routes[i], 0) + "\n")
+	}
+	return b.Flush()
+}
+
+// RowAt gives the place in f's own text, from 1, of the row that WriteRows writes on that line. There is none where ok is false.
+func (f *File) RowAt(line int) (at, column int, ok bool) {
+	i := line - 1
+	if f.HasMatch {
+		i--
+	}
+	if i < 0 || i >= len(f.Routes) || f.Routes[i].line == 0 {
+		return 0, 0, false
+	}
+	return f.Routes[i].line, f.Routes[i].column, true
+}
+
+// WriteArrow writes the arrow form.
+func (f *File) WriteArrow(w io.Writer) error {
+	if text, ok := f.edited(false); ok {
+		_, err := io.WriteString(w, text)
+		return err
+	}
+	b := bufio.NewWriter(w)
+	lines := func(lines []string) {
+		for _, line := range lines {
+			b.WriteString(line + "\n")
+		}
+	}
+	lines(f.comments.head)
+	if f.HasMatch {
+		b.WriteString("match: " + f.Match.String() + "\n")
+	}
+	lines(f.comments.routes)
+	width := 0
+	for i := range f.Routes {
+		if n := utf8.RuneCountInString(arrowPattern(f.Routes[i].Pattern)); n <= maxAligned {
+			width = max(width, n)
+		}
+	}
+	for i := range f.Routes {
+		r := &f.Routes[i]
+		lines(f.comments.before[keyOf(r)])
+		b.WriteString(arrowText(r, width))
+		if c := f.trailing(r); c != "" {
+			b.WriteString("  " + c)
+		}
+		b.WriteByte('\n')
+	}
+	for i := range f.live {
+		b.WriteString("# " + arrowText(&f.live[i], width) + "  " + f.trailing(&f.live[i]) + "\n")
+	}
+	lines(f.comments.expect)
+	for i := range f.Expect {
+		b.WriteString(arrowExpectText(&f.Expect[i]) + "\n")
+	}
+	lines(f.comments.tail)
+	return b.Flush()
+}
+
+// arrowText is a row as a line.
+func arrowText(r *Route, width int) string {
+	return arrowJoin(r, arrowPattern(r.Pattern), arrowAddress(r.Address), width, arrowField)
+}
+
+// arrowJoin joins a row's pattern and address, as written, with its columns, as field writes them.
+func arrowJoin(r *Route, pattern, address string, width int, field func(string) string) string {
+	if n := width - utf8.RuneCountInString(pattern); n > 0 {
+		pattern += strings.Repeat(" ", n)
+	}
+	line := pattern + " " + arrow + " " + address
+	for _, kv := range FormatColumns(r) {
+		line += " ; " + kv.Key
+		if c := findColumn(kv.Key); c.set&(ColFallback|ColOptional|ColDynamicHost) == 0 {
+			line += "=" + field(kv.Value)
+		}
+	}
+	return line
+}
+
+func arrowExpectText(e *Expect) string {
+	line := "expect: " + arrowField(e.Address) + " " + arrow
+	for _, hop := range e.Hops {
+		line += " " + arrowAddress(hop)
+	}
+	if e.Target != "" {
+		line += " ; target=" + arrowField(e.Target)
+	}
+	for _, k := range sortedKeys(e.Properties) {
+		line += " ; property=" + strconv.Quote(k+"="+e.Properties[k])
+	}
+	return line
+}
+
+func sortedKeys(m map[string]string) []string {
+	keys := make([]string, 0, len(m))
+	for k := range m {
+		keys = append(keys, k)
+	}
+	slices.Sort(keys)
+	return keys
+}

@@ -1,0 +1,215 @@
+package routetable
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// This file has the rules for a field that a person wrote without quotes, in a table file or on a
+// command line. A table itself holds any bytes, so a quoted field is taken as it stands.
+
+// isBlank reports whether c separates fields: a tab or any space, including the no-break ones.
+func isBlank(c rune) bool { return c == '\t' || unicode.Is(unicode.Zs, c) }
+
+func trimBlanks(s string) string {
+	return strings.TrimFunc(s, func(c rune) bool { return isBlank(c) || c == '\r' || c == '\n' })
+}
+
+// TrimPasted removes what copying leaves around a word: no-break spaces, byte order marks and
+// carriage returns.
+func TrimPasted(word string) string {
+	return strings.TrimFunc(word, func(c rune) bool { return c > unicode.MaxASCII && isBlank(c) || c == 0xfeff || c == '\r' })
+}
+
+const (
+	curlySingle = "‘’‚‛‹›"
+	curlyDouble = "“”„‟«»"
+)
+
+// CheckField says why an unquoted field is unlikely to be what its writer meant: it is not UTF-8,
+// stands in curly quotes, or holds an invisible character. It returns nil for an ordinary field.
+func CheckField(text string) error {
+	var before rune
+	for i, c := range text {
+		switch {
+		case c >= ' ' && c < unicode.MaxASCII:
+		case c == utf8.RuneError && !strings.HasPrefix(text[i:], string(utf8.RuneError)):
+			return errors.New(notUTF8(text[i]) + ": write the text in UTF-8")
+		case c == utf8.RuneError:
+			return errors.New("found U+FFFD, which stands for a character that was lost in a conversion: write that character")
+		case isInvisible(c, before):
+			return fmt.Errorf("found the invisible character %U after %q: remove it", c, shown(MaskUserinfo(text[:i])))
+		}
+		before = c
+	}
+	// A single quote at the end alone is an apostrophe.
+	if first, _ := utf8.DecodeRuneInString(text); strings.ContainsRune(curlySingle+curlyDouble, first) {
+		return curlyError(first)
+	} else if strings.ContainsRune(curlyDouble, before) {
+		return curlyError(before)
+	}
+	return nil
+}
+
+func curlyError(c rune) error {
+	return fmt.Errorf(`found curly quotes (%c) around it: write straight quotes (") or none`, c)
+}
+
+// isInvisible reports whether c, following the character before, leaves no mark on a screen.
+func isInvisible(c, before rune) bool {
+	const brailleBlank = 0x2800
+	if unicode.Is(unicode.Variation_Selector, c) {
+		return before <= unicode.MaxASCII // Otherwise it chooses the glyph, as of an emoji.
+	}
+	return !unicode.IsPrint(c) || c == brailleBlank || unicode.Is(unicode.Other_Default_Ignorable_Code_Point, c)
+}
+
+// checkNote is CheckField for a note. A note is free text, so only quotes at both ends count.
+func checkNote(text string) error {
+	first, _ := utf8.DecodeRuneInString(text)
+	last, _ := utf8.DecodeLastRuneInString(text)
+	if curly := curlySingle + curlyDouble; strings.ContainsRune(curly, first) && strings.ContainsRune(curly, last) {
+		return curlyError(first)
+	}
+	return nil
+}
+
+// ReadAddress returns the address that an unquoted field stands for: "null" for that word in any
+// case, otherwise the text. It refuses what CheckField does, and two addresses in one field.
+func ReadAddress(text string) (string, error) {
+	if err := CheckField(text); err != nil {
+		return text, err
+	}
+	return readAddress(text)
+}
+
+// readAddress is ReadAddress without CheckField.
+func readAddress(text string) (string, error) {
+	if isNull(text) {
+		return NullAddress, nil
+	}
+	if mayBeSeveral(text) {
+		return text, checkOneAddress(text)
+	}
+	return text, nil
+}
+
+func isNull(text string) bool {
+	return len(text) == len(NullAddress) && strings.EqualFold(text, NullAddress)
+}
+
+// mayBeSeveral is the fast test that spares most addresses checkOneAddress.
+func mayBeSeveral(text string) bool {
+	for i := range len(text) {
+		if c := text[i]; c <= ' ' || c == ',' || c == ';' || c == '>' || c >= '|' {
+			return true
+		}
+	}
+	return false
+}
+
+const oneRouteEach = "each address needs its own row: repeat the pattern for each"
+
+// nextAddress finds a second address in the name of the first. A name may hold commas, so what
+// follows the separator has to look like an address: a URL, host:port, or a name with a scheme.
+var nextAddress = regexp.MustCompile(`(?i)[,;| ] *(amqps?://|(route|topic|rpc|relay|event|node):[^:]|([a-z0-9.-]+|\[[0-9a-f:]+\]):\d{2,5}($|[/,;| ]))|[,;|] *null$`)
+
+// checkOneAddress refuses a list of addresses, and a host that a word processor has changed.
+func checkOneAddress(text string) error {
+	host, name := "", text
+	if _, ok := ReservedScheme(text); !ok {
+		if i := strings.Index(text, "://"); i >= 0 && !strings.ContainsAny(text[:i], "/,;| ") {
+			text = text[i+len("://"):]
+		}
+		host, name, _ = strings.Cut(text, "/")
+		host = host[strings.IndexByte(host, '@')+1:]
+	}
+	found := ""
+	if i := strings.IndexAny(strings.Trim(host, " "), ",;| "); i >= 0 {
+		found = strings.Trim(host, " ")[i:][:1]
+	} else if at := nextAddress.FindStringIndex(name); at != nil {
+		found = name[at[0]:][:1]
+	}
+	if found != "" {
+		return fmt.Errorf("found two addresses in one field, separated by %q: %s", found, oneRouteEach)
+	}
+	for _, c := range host {
+		switch {
+		case c == ' ':
+			return errors.New("found a space beside the host: remove it")
+		case c == '>' || strings.ContainsRune(arrowSigns, c):
+			return fmt.Errorf("found %q in the host: a row is PATTERN --> ADDRESS, with one arrow", c)
+		case c != '-' && isDash(c):
+			return fmt.Errorf("found the dash %c (%U) in the host: write a hyphen (-)", c, c)
+		}
+	}
+	return nil
+}
+
+// isOddAddress reports whether an address needs quotes, or a tag in YAML, to be read as itself.
+func isOddAddress(address string) bool {
+	read, err := readAddress(address)
+	return err != nil || read != address
+}
+
+// readField applies the rules to the unquoted field of that name, in the row that is being read.
+// In a file that release 0.1.0 stored, the field stays as it is and gets a notice instead.
+func (f *File) readField(name, text string, at place) (string, error) {
+	read, err := text, error(nil)
+	switch name {
+	case "address", "hop":
+		read, err = ReadAddress(text)
+	case "note":
+		err = checkNote(text)
+	default:
+		err = CheckField(text)
+	}
+	return f.settleField(name, text, read, err, at)
+}
+
+// settleField decides between a field's text and what the rules made of it.
+func (f *File) settleField(name, text, read string, err error, at place) (string, error) {
+	if err == nil && read == text {
+		return text, nil
+	}
+	f.doubted = true
+	if f.verbatim {
+		f.keepField(name, err)
+		return text, nil
+	}
+	if err != nil {
+		return "", at.errorf("the %s: %v", name, err)
+	}
+	return read, nil
+}
+
+// keepField adds the notice for a field that is kept against the rules. The rule that it breaks is
+// err, or nil for NULL.
+func (f *File) keepField(name string, err error) {
+	if err == nil {
+		err = errors.New(nullHost)
+	}
+	f.pending = append(f.pending, fmt.Sprintf("the %s is kept as it was stored, but: %v", name, err))
+}
+
+const nullHost = "this is a host named null: write null in lower case to discard"
+
+// noteRow turns what is pending into notices about the row that was read last.
+func (f *File) noteRow() {
+	for _, what := range f.pending {
+		f.notices = append(f.notices, warning(&f.Routes[len(f.Routes)-1], what))
+	}
+	f.pending = nil
+}
+
+// Notices returns those of the Warnings that are about how the file was read, and that every reader
+// of the file should show: fields of a stored table that would be refused if a person had typed
+// them, and text that means something else than it seems to, such as a weight of 0.
+func (f *File) Notices() []Warning { return f.notices }
+
+// ZeroWeight is the warning for a weight that is given as 0.
+const ZeroWeight = "weight 0 counts as 1 and does not stop traffic: delete the row to stop it"

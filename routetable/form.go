@@ -1,0 +1,131 @@
+package routetable
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// This file tells the forms of a table file apart, and the kinds of line in the arrow form.
+
+const tableForms = "a table is lines of PATTERN --> ADDRESS, YAML or JSON with a list under routes, or the output of routectl list -o json or -o yaml"
+
+// looksYAML decides on the form, by the first line that only one of the forms can have.
+func looksYAML(text string) bool {
+	titled := false
+	for text != "" {
+		var line string
+		line, text, _ = strings.Cut(text, "\n")
+		line = trimBlanks(line)
+		switch {
+		case line == "" || line[0] == '#' || line == "---":
+			continue
+		case beginsRow(line) || arrowLen(line) > 0:
+			return false
+		case isRule(line) || isTitle(line, text):
+			titled = true
+			continue
+		}
+		if word, ok := cutMatch(line); ok && word != "" {
+			continue
+		}
+		if strings.HasPrefix(line, "expect:") && beginsRow(trimBlanks(line[len("expect:"):])) {
+			return false
+		}
+		if strings.HasPrefix(line, "%YAML") || strings.IndexByte("-[{&!", line[0]) >= 0 {
+			return true
+		}
+		key, rest, ok := strings.Cut(line, ":")
+		first, _ := utf8.DecodeRuneInString(rest)
+		return ok && (rest == "" || isBlank(first)) && !strings.ContainsAny(key, ",;\t>")
+	}
+	return !titled
+}
+
+// beginsRow reports whether a line begins with a pattern and an arrow.
+func beginsRow(line string) bool {
+	l := &arrowLine{text: line}
+	_, err := l.pattern()
+	return err == nil && l.arrow() == nil
+}
+
+// cutMatch returns what follows "match:", in any case, on a line that sets the match mode.
+func cutMatch(line string) (rest string, ok bool) {
+	const key = "match"
+	if len(line) <= len(key) || line[0]|0x20 != 'm' || !strings.EqualFold(line[:len(key)], key) {
+		return "", false
+	}
+	rest, ok = strings.CutPrefix(trimBlanks(line[len(key):]), ":")
+	return trimBlanks(rest), ok && !beginsRow(line)
+}
+
+// isExpect reports whether a line of the arrow form is an expectation.
+func isExpect(line string) bool {
+	rest, ok := strings.CutPrefix(line, "expect:")
+	if !ok {
+		return false
+	}
+	c, _ := utf8.DecodeRuneInString(rest)
+	return isBlank(c)
+}
+
+// isDash reports whether c is a hyphen, or what a word processor makes of one or two.
+func isDash(c rune) bool { return c == '−' || c == '─' || unicode.Is(unicode.Pd, c) }
+
+// isRule reports whether a line is a row of dashes or the like, as under a title.
+func isRule(line string) bool {
+	line = trimBlanks(line)
+	return len(line) >= 3 && strings.TrimLeftFunc(line, func(c rune) bool { return isDash(c) || strings.ContainsRune("=_~═", c) }) == ""
+}
+
+// isTitle reports whether a line is a title, given the text that follows it. A title is underlined.
+// A line that may be a mistyped row or the start of YAML is none, so that it is not dropped.
+func isTitle(line, following string) bool {
+	next, _, _ := strings.Cut(following, "\n")
+	if !isRule(next) || strings.ContainsAny(line, ">"+arrowSigns) || strings.IndexByte("-[{%", line[0]) >= 0 {
+		return false
+	}
+	if _, ok := cutMatch(line); ok || strings.HasPrefix(line, "routes:") || strings.HasPrefix(line, "expect:") {
+		return false
+	}
+	words := strings.FieldsFunc(line, func(c rune) bool { return isBlank(c) || c == ',' || c == ';' })
+	for i, word := range words {
+		// In a row the address is the second word, or follows what was meant as the arrow.
+		if looksAddress(word) && (i <= 1 || !strings.ContainsFunc(words[i-1], unicode.IsLetter)) {
+			return false
+		}
+	}
+	return true
+}
+
+// looksAddress reports whether a word is an address and could hardly be anything else.
+func looksAddress(word string) bool {
+	return isNull(word) || strings.Contains(word, ":") && ValidateLiteral(word) == nil
+}
+
+// CheckFileSize refuses a table file of size bytes that is too large for its form, so that it need
+// not be read. head is its beginning, of any length. The error is a *FileError with name in it.
+func CheckFileSize(name string, head []byte, size int64) error {
+	if size > MaxFileBytes {
+		return inFile(name, place{1, 1}.errorf("a table file is at most %d MiB", MaxFileBytes>>20))
+	}
+	if size <= MaxYAMLBytes {
+		return nil
+	}
+	text, order, err := decode(head[:len(head)&^1])
+	if order != nil {
+		size /= 2
+	}
+	if err == nil && size > MaxYAMLBytes && looksYAML(strings.TrimPrefix(text, bom)) {
+		return inFile(name, place{1, 1}.errorf(yamlTooLong))
+	}
+	return nil
+}
+
+// Empty reports whether the file holds no table at all. A table without rows says so, by
+// "routes: []" or a match line; a file that has neither was more likely cut short.
+func (f *File) Empty() bool { return len(f.Routes) == 0 && !f.HasMatch && !f.hasRoutes }
+
+// Listing reports whether the file is a bare list of rows, as routectl list prints it in JSON or
+// YAML. Such a file cannot say a match mode.
+func (f *File) Listing() bool { return f.listing }

@@ -1,0 +1,141 @@
+package routetable
+
+import (
+	"strings"
+	"unicode/utf8"
+)
+
+const tooManyRows = "at most 100000 rows in YAML (use the arrow form)"
+
+// yamlScan is one pass over a YAML text before the parser gets it. The parser builds the whole
+// tree first, at some 400 bytes a node, so a list that is too long has to be found here.
+type yamlScan struct {
+	blocks []yamlBlock // the open block collections, outermost first
+	flows  []int       // the commas so far in each open flow collection
+}
+
+// yamlBlock counts the entries of a block collection. Its level is twice its indentation, plus one for
+// a list, because a list may stand at the indentation of its key.
+type yamlBlock struct{ level, entries int }
+
+// prepareYAML refuses a collection of more than MaxYAMLRows entries. It returns the text with plain
+// spaces for the no-break spaces that separate tokens, and with a title turned into a comment.
+// Every token stays on its line and in its column.
+func prepareYAML(text string) (string, error) {
+	var s yamlScan
+	var out strings.Builder
+	out.Grow(len(text))
+	begun, underline := false, false
+	for number, rest := 1, text; rest != ""; number++ {
+		end := strings.IndexByte(rest, '\n') + 1
+		if end == 0 {
+			end = len(rest)
+		}
+		line := rest[:end]
+		rest = rest[end:]
+		if content := trimBlanks(line); !begun && content != "" && content[0] != '#' {
+			title := !underline && isTitle(content, rest)
+			if title || underline || content != "---" && isRule(content) {
+				line = "# " + line
+			} else {
+				begun = true
+			}
+			underline = title
+		}
+		if !s.line(&out, line) {
+			return "", place{number, len(line) - len(strings.TrimLeft(line, " ")) + 1}.errorf(tooManyRows)
+		}
+	}
+	return out.String(), nil
+}
+
+// line copies a line to out and reports whether all collections are still within the limit. A
+// scalar that goes on over several lines is taken for more tokens, which can only add to a count.
+func (s *yamlScan) line(out *strings.Builder, line string) bool {
+	content := strings.TrimLeftFunc(line, isBlank)
+	if len(s.flows) == 0 && trimBlanks(content) != "" && content[0] != '#' {
+		level := 2 * utf8.RuneCountInString(line[:len(line)-len(content)])
+		if content[0] == '-' {
+			level++
+		}
+		if !s.countEntry(level) {
+			return false
+		}
+	}
+	plain := false // The position is inside a plain scalar.
+	for line != "" {
+		n := 1
+		switch c, flow := line[0], len(s.flows) > 0; {
+		case c == ' ' || c == '\t' || c >= utf8.RuneSelf && blankLen(line) > 0:
+			n = blankLen(line)
+			next := line[n:]
+			comment := strings.HasPrefix(next, "#")
+			if !plain || comment || next == "" || strings.IndexByte("\r\n:", next[0]) >= 0 || flow && strings.IndexByte(",]}", next[0]) >= 0 {
+				out.WriteString(strings.Map(plainBlank, line[:n]))
+				line, n = next, 0
+			}
+			if comment {
+				n = len(line)
+			}
+		case !plain && c == '#':
+			n = len(line)
+		case !plain && (c == '"' || c == '\''):
+			n = quotedLen(line)
+		case (!plain || flow) && (c == '[' || c == '{'):
+			s.flows, plain = append(s.flows, 0), false
+		case flow && (c == ']' || c == '}'):
+			s.flows, plain = s.flows[:len(s.flows)-1], false
+		case flow && c == ',':
+			plain = false
+			if s.flows[len(s.flows)-1]++; s.flows[len(s.flows)-1] > MaxYAMLRows {
+				return false
+			}
+		case c == ':' && !plain && flow, (c == ':' || c == '-' && !plain) && blankLen(line[1:]) > 0:
+			plain = false
+		case !plain && (c == '!' || c == '&'): // A tag or an anchor comes before the scalar.
+			n = max(1, strings.IndexAny(line[:min(len(line), 64)], " ,]}"))
+		default:
+			plain = true
+		}
+		out.WriteString(line[:n])
+		line = line[n:]
+	}
+	return true
+}
+
+// countEntry counts an entry of the block collection at a level, and closes those inside it.
+func (s *yamlScan) countEntry(level int) bool {
+	for len(s.blocks) > 0 && s.blocks[len(s.blocks)-1].level > level {
+		s.blocks = s.blocks[:len(s.blocks)-1]
+	}
+	if len(s.blocks) == 0 || s.blocks[len(s.blocks)-1].level < level {
+		s.blocks = append(s.blocks, yamlBlock{level: level})
+	}
+	b := &s.blocks[len(s.blocks)-1]
+	b.entries++
+	return b.entries <= MaxYAMLRows
+}
+
+func plainBlank(c rune) rune {
+	if c == '\t' {
+		return c
+	}
+	return ' '
+}
+
+// blankLen is the length of the blanks that text begins with.
+func blankLen(text string) int { return len(text) - len(strings.TrimLeftFunc(text, isBlank)) }
+
+// quotedLen is the length of the quoted scalar that a line begins with, or of the line if the
+// scalar does not end on it.
+func quotedLen(line string) int {
+	for i := 1; i < len(line); i++ {
+		if line[i] == line[0] {
+			return i + 1
+		}
+		if line[i] == '\\' && line[0] == '"' {
+			i++
+		}
+	}
+	return len(line)
+}

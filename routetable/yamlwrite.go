@@ -1,0 +1,179 @@
+package routetable
+
+import (
+	"bufio"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// WriteYAML writes the YAML form, a row a line. It may write more than ParseFile reads: MaxYAMLRows.
+func (f *File) WriteYAML(w io.Writer) error {
+	if text, ok := f.edited(true); ok {
+		_, err := io.WriteString(w, text)
+		return err
+	}
+	b := bufio.NewWriter(w)
+	lines := func(indent string, lines []string) {
+		for _, line := range lines {
+			if line != "" {
+				line = indent + line
+			}
+			b.WriteString(line + "\n")
+		}
+	}
+	lines("", f.comments.head)
+	if f.HasMatch {
+		b.WriteString("match: " + f.Match.String() + "\n")
+	}
+	lines("", f.comments.routes)
+	if len(f.Routes) == 0 {
+		b.WriteString("routes: []\n")
+	} else {
+		b.WriteString("routes:\n")
+	}
+	for i := range f.Routes {
+		r := &f.Routes[i]
+		lines("  ", f.comments.before[keyOf(r)])
+		b.WriteString("  - " + yamlText(r))
+		if c := f.trailing(r); c != "" {
+			b.WriteString("  " + c)
+		}
+		b.WriteByte('\n')
+	}
+	for i := range f.live {
+		b.WriteString("  # - " + yamlText(&f.live[i]) + "  " + f.trailing(&f.live[i]) + "\n")
+	}
+	lines("", f.comments.expect)
+	if len(f.Expect) > 0 {
+		b.WriteString("expect:\n")
+	}
+	for i := range f.Expect {
+		b.WriteString("  - " + yamlExpectText(&f.Expect[i]) + "\n")
+	}
+	lines("", f.comments.tail)
+	return b.Flush()
+}
+
+// yamlText is a row as a flow mapping.
+func yamlText(r *Route) string { return yamlMapping(r, yamlAddress(r.Address)) }
+
+// yamlAddress is an address as a YAML scalar.
+func yamlAddress(address string) string {
+	switch {
+	case address == NullAddress:
+		return "null"
+	case isOddAddress(address) && utf8.ValidString(address):
+		return verbatimTag + yamlScalar(address)
+	}
+	return yamlScalar(address)
+}
+
+// yamlMapping is yamlText with the address as given.
+func yamlMapping(r *Route, address string) string {
+	line := "{pattern: " + yamlScalar(r.Pattern) + ", address: " + address
+	for _, kv := range FormatColumns(r) {
+		value := kv.Value
+		switch kv.Key {
+		case "hash-key", "when", "capabilities", "note", "name":
+			value = yamlScalar(value)
+		}
+		line += ", " + kv.Key + ": " + value
+	}
+	return line + "}"
+}
+
+func yamlExpectText(e *Expect) string {
+	hops := make([]string, len(e.Hops))
+	for i, hop := range e.Hops {
+		hops[i] = yamlAddress(hop)
+	}
+	line := "{address: " + yamlScalar(e.Address) + ", hops: [" + strings.Join(hops, ", ") + "]"
+	if e.Target != "" {
+		line += ", target: " + yamlScalar(e.Target)
+	}
+	if len(e.Properties) > 0 {
+		var pairs []string
+		for _, k := range sortedKeys(e.Properties) {
+			pairs = append(pairs, yamlScalar(k)+": "+yamlScalar(e.Properties[k]))
+		}
+		line += ", properties: {" + strings.Join(pairs, ", ") + "}"
+	}
+	return line + "}"
+}
+
+// plainScalar is text that every YAML reader takes for a string, or for a number or word that we read as text.
+var plainScalar = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_./@+-]*$`)
+
+// yamlWord are plain scalars that other readers do not take for text.
+var yamlWord = regexp.MustCompile(`(?i)^(null|true|false|yes|no|on|off|y|n)$`)
+
+// yamlScalar is text as a YAML scalar: plain, quoted, or binary where it is not UTF-8.
+func yamlScalar(s string) string {
+	if plainScalar.MatchString(s) && !yamlWord.MatchString(s) {
+		return s
+	}
+	if !utf8.ValidString(s) {
+		return yamlBinary(s)
+	}
+	return yamlQuoted(s)
+}
+
+func yamlBinary(s string) string {
+	return `!!binary "` + base64.StdEncoding.EncodeToString([]byte(s)) + `"`
+}
+
+func yamlQuoted(s string) string {
+	var b strings.Builder
+	b.WriteByte('"')
+	for _, c := range s {
+		switch {
+		case c == '"' || c == '\\':
+			b.WriteByte('\\')
+			b.WriteRune(c)
+		case c == '\n':
+			b.WriteString(`\n`)
+		case c == '\t':
+			b.WriteString(`\t`)
+		case c < 0x80 && c >= ' ' && c != 0x7f || c >= 0x80 && unicode.IsPrint(c):
+			b.WriteRune(c)
+		case c <= 0xffff:
+			fmt.Fprintf(&b, `\u%04X`, c)
+		default:
+			fmt.Fprintf(&b, `\U%08X`, c)
+		}
+	}
+	b.WriteByte('"')
+	return b.String()
+}
+
+// looseScalar is text that is one plain scalar wherever it stands, though other readers may not take it for text.
+var looseScalar = regexp.MustCompile(`^[A-Za-z0-9_/$][A-Za-z0-9_./@+$%:-]*[A-Za-z0-9_/$]$`)
+
+// yamlValue is the value of a key of a row, quoted as the value like is. An empty like is the writers' own way.
+func yamlValue(name, text, like string) string {
+	own := false // it may be any text
+	switch name {
+	case "pattern", "address", "hash-key", "when", "capabilities", "note", "name":
+		own = true
+	}
+	switch {
+	case name == "address" && (text == NullAddress || isOddAddress(text)):
+		return yamlAddress(text)
+	case !utf8.ValidString(text):
+		return yamlBinary(text)
+	case strings.HasPrefix(like, `"`):
+		return yamlQuoted(text)
+	case strings.HasPrefix(like, "'") && !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsPrint(c) || c == 0xfeff }):
+		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	case own && looseScalar.MatchString(like) && !yamlWord.MatchString(like) && yamlScalar(like) != like && looseScalar.MatchString(text):
+		return text // the hand leaves out quotes that the writers would put
+	case own:
+		return yamlScalar(text)
+	}
+	return text
+}
