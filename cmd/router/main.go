@@ -194,6 +194,7 @@ func run(f *flags) (int, error) {
 		if err != nil {
 			return exitUsage, err
 		}
+		app.WarnOfTables(c, log)
 		fmt.Println("good: " + f.read(c))
 		return 0, nil
 	}

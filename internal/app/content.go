@@ -86,9 +86,6 @@ const headBytes = 1 << 20
 
 // checkSize refuses a file by its size, before it is read.
 func checkSize(f io.ReaderAt, path string, size int64) error {
-	if size > maxTableBytes {
-		return tooLarge(path)
-	}
 	if size <= routetable.MaxYAMLBytes {
 		return nil
 	}
@@ -96,8 +93,5 @@ func checkSize(f io.ReaderAt, path string, size int64) error {
 	if _, err := f.ReadAt(head, 0); err != nil && err != io.EOF {
 		return fileError(path, err)
 	}
-	if !bytes.Contains(head, []byte("-->")) {
-		return fmt.Errorf("%s: a YAML table is at most %d MiB (use the arrow form)", path, routetable.MaxYAMLBytes>>20)
-	}
-	return nil
+	return routetable.CheckFileSize(path, head, size)
 }

@@ -212,7 +212,7 @@ func (t *tableFiles) read(files []tableFile, wanted func(*tableFile) bool) (load
 		case t.inForce(f, c.hash):
 			t.good(f)
 			continue
-		case len(c.text) == 0 && f.rows > 0:
+		case f.rows > 0 && isBlank(c.text):
 			err = fmt.Errorf("%s: the file is empty (a table without rows has a line: routes: [])", f.path)
 		default:
 			file, err = routetable.ParseFile(f.path, c.text)
@@ -303,9 +303,46 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 			t.log.Warn("a table file has rows that are in the table already, of another origin or by another line of it: those stay as they are",
 				"file", f.path, "rows", len(c.file.Routes), "own", f.rows)
 		}
+		logNotices(t.log, f.path, c.file)
 		t.good(f)
 	}
 	return nil
+}
+
+// isBlank reports whether a file has nothing but white space, as an editor saves an empty one.
+func isBlank(data []byte) bool {
+	const most = 1 << 10 // This spares a large file being decoded twice.
+	if len(data) > most {
+		return len(bytes.TrimSpace(data)) == 0
+	}
+	text, err := routetable.DecodeText("", data)
+	return err == nil && strings.TrimSpace(text) == ""
+}
+
+// maxNotices bounds the lines that one load of a file adds to the log.
+const maxNotices = 20
+
+// logNotices warns of a file that is empty, and of what is to be said of how it was read.
+func logNotices(log *slog.Logger, path string, f *routetable.File) {
+	if f.Empty() {
+		log.Warn("the table file is empty and gives no rows (a table without rows has a line: routes: [])", "file", path)
+	}
+	notices := f.Notices()
+	for _, w := range notices[:min(len(notices), maxNotices)] {
+		log.Warn("a row of a table file is probably not as it was meant", "file", path, "warning", w.String())
+	}
+	if len(notices) > maxNotices {
+		log.Warn("the table file has more such rows: routectl lint lists them", "file", path, "more", len(notices)-maxNotices)
+	}
+}
+
+// WarnOfTables logs the warnings that a start would log about the table files, which Check has passed.
+func WarnOfTables(c Config, log *slog.Logger) {
+	for _, path := range c.Tables {
+		if f, err := routetable.ReadFile(path); err == nil {
+			logNotices(log, path, f)
+		}
+	}
 }
 
 // withShadowed adds the files some of whose rows another one had: it may not have them any more.

@@ -567,3 +567,26 @@ func TestRowsThatAFileDoesNotGetAreLogged(t *testing.T) {
 		t.Errorf("got %s", d.log)
 	}
 }
+
+func TestAFollowedFileIsReadAsItWasSaved(t *testing.T) {
+	d := newDesk(t)
+	d.write("a.routes", "")
+	if err := d.use("a.routes"); err != nil || !strings.Contains(d.log.String(), "the table file is empty") {
+		t.Fatalf("got %v and the log\n%s", err, d.log)
+	}
+	d.watch()
+	saved, err := os.ReadFile("../../testdata/saved-files/utf-16.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.replace("a.routes", string(saved))
+	d.wantRows("orders>127.0.0.1:7001 audit>null")
+	d.replace("a.routes", "“a” --> h\n")
+	d.wantError("curly quotes")
+	d.replace("a.routes", "\xff\xfe\r\x00\n\x00")
+	d.wantError("the file is empty")
+	d.wantRows("orders>127.0.0.1:7001 audit>null")
+	d.replace("a.routes", "match: all\n“a” --> h\n")
+	d.wantRows("“a”>h")
+	d.eventually("a warning", func() bool { return strings.Contains(d.log.String(), "kept as it was stored") })
+}

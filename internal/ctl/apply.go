@@ -12,10 +12,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // maxScriptLine bounds one line of an apply file; maxInput bounds any file that is read whole.
@@ -31,22 +32,37 @@ func applyCommand(r *run) *cobra.Command {
 		Use:   "apply FILE",
 		Short: "run the writing verbs of a file, a line each, as one change",
 		Long: `Apply reads a file of writing verbs, one with its arguments a line ("-" is standard input), and makes them one
-change: all of them, or none. "#" starts a comment; an argument with blanks is quoted.`,
+change: all of them, or none. "#" starts a comment; an argument with blanks is quoted. The file is decoded as
+a table file is, and a quoted argument is taken as it stands.`,
 		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
-			script, err := r.readInput(argv[0])
+			data, err := r.readInput(argv[0])
 			if err != nil {
 				return err
+			}
+			script, err := routetable.DecodeText(inputName(argv[0]), data)
+			if err != nil {
+				return usage("%v", err)
 			}
 			edits, lines, err := parseScript(inputName(argv[0]), script)
 			if err != nil {
 				return err
 			}
-			ed, err := r.editor(c.Context(), false)
+			p := &pasteReader{r: r}
+			defer p.close()
+			var warnings []string
+			for i, e := range edits {
+				if err := p.read(c.Context(), e); statusOf(err) == exitUsage {
+					return usage("%s: line %d: %v", inputName(argv[0]), lines[i], err)
+				} else if err != nil {
+					return err
+				}
+				warnings = append(warnings, e.warnings()...)
+			}
+			ed, err := p.open(c.Context())
 			if err != nil {
 				return err
 			}
-			defer ed.close()
 			if c.Flags().Changed("if-revision") {
 				o.ifRevision = &ifRevision
 			}
@@ -54,6 +70,7 @@ change: all of them, or none. "#" starts a comment; an argument with blanks is q
 			if err != nil {
 				return atScriptLine(err, inputName(argv[0]), lines)
 			}
+			x.Warnings = append(x.Warnings, warnings...)
 			return r.printResult(x)
 		},
 	}
@@ -128,16 +145,13 @@ func atScriptLine(err error, name string, lines []int) error {
 }
 
 // parseScript turns an apply file into edits, each with its line. An error names file and line.
-func parseScript(name string, script []byte) (edits []edit, at []int, err error) {
-	lines := bufio.NewScanner(bytes.NewReader(script))
+func parseScript(name, script string) (edits []edit, at []int, err error) {
+	lines := bufio.NewScanner(strings.NewReader(script))
 	lines.Buffer(nil, maxScriptLine)
 	parser := newEditParser()
 	n := 1
 	for ; lines.Scan(); n++ {
-		words, err := splitWords(lines.Text())
-		if !utf8.Valid(lines.Bytes()) {
-			err = errors.New(`not UTF-8 (other bytes are written as in "\xff")`)
-		}
+		words, quoted, err := splitLine(lines.Text())
 		if err != nil {
 			return nil, nil, usage("%s: line %d: %v", name, n, err)
 		}
@@ -145,6 +159,7 @@ func parseScript(name string, script []byte) (edits []edit, at []int, err error)
 			continue
 		}
 		e, err := parser.parse(words)
+		e.quoted = quoted
 		if err == nil && e.dryRun {
 			err = usage("--dry-run is for the whole file: routectl apply --dry-run")
 		}

@@ -126,11 +126,11 @@ commands. Exit status: 0 done, also where there was nothing to do; 1 the answer 
 	}
 	root.AddCommand(edits...)
 	root.AddCommand(
-		listCommand(r), explainCommand(r),
+		listCommand(r), r.warnOfPasted(explainCommand(r)),
 		loadCommand(r), storeCommand(r), applyCommand(r),
 		diffCommand(r), historyCommand(r), rollbackCommand(r), watchCommand(r),
 		testCommand(r), lintCommand(r), ruleCommand(r), componentCommand(r),
-		sendCommand(r), recvCommand(r), statusCommand(r), stateCommand(r), userCommand(r),
+		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
 		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
 		versionCommand(r),
 	)
@@ -221,7 +221,7 @@ func (r *run) editor(ctx context.Context, mustExist bool) (editor, error) {
 		return r.open(ctx)
 	}
 	if r.file != "" {
-		return openLocal(r.file, mustExist)
+		return r.openLocal(r.file, mustExist)
 	}
 	m, err := r.manager(ctx)
 	if err != nil {

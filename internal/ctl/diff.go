@@ -84,6 +84,10 @@ func (r *run) diff(ctx context.Context, argv []string) error {
 	defer ed.close()
 	var x difference
 	if f != nil {
+		r.printNotices(argv[0], f)
+		if err := keepMatchMode(ctx, ed, f); err != nil {
+			return err
+		}
 		x, err = ed.diffFile(ctx, argv[0], f)
 	} else {
 		x, err = ed.diff(ctx, revisions)

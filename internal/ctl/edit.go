@@ -22,7 +22,7 @@ type columnFlag struct {
 var columnFlags = []columnFlag{
 	{name: "pick", argument: "all|any|first", usage: "how the rows of the group are used"},
 	{name: "balance", argument: "MODE", usage: "for pick any: least-busy, round-robin, weighted or hash"},
-	{name: "weight", argument: "N", usage: "for balance weighted: parts; 0, as where none is given, counts as 1"},
+	{name: "weight", argument: "N", usage: "for balance weighted: parts; 0 counts as 1 and does not stop traffic"},
 	{name: "hash-key", argument: "PROPERTY", usage: "for balance hash: the property that is hashed"},
 	{name: "order", argument: "N", usage: "table order is order, then position"},
 	{name: "fallback", usage: "use the row only where no other matches", bare: true},
@@ -228,15 +228,20 @@ func (e edit) wrong(err error) error {
 
 // edit applies one edit and prints what it did.
 func (r *run) edit(ctx context.Context, e edit) error {
-	ed, err := r.editor(ctx, false)
+	p := &pasteReader{r: r}
+	defer p.close()
+	if err := p.read(ctx, e); err != nil {
+		return err
+	}
+	ed, err := p.open(ctx)
 	if err != nil {
 		return err
 	}
-	defer ed.close()
 	x, err := ed.apply(ctx, []edit{e}, applyOptions{dryRun: e.dryRun})
 	if err != nil {
 		return err
 	}
+	x.Warnings = append(x.Warnings, e.warnings()...)
 	return r.printResult(x)
 }
 

@@ -28,6 +28,9 @@ type editor interface {
 	// lint says what in the table is probably not meant, and how much more of it there is.
 	lint(ctx context.Context) (warnings []routetable.Warning, more int, err error)
 
+	// matchMode gives the table's match mode.
+	matchMode(ctx context.Context) (routetable.MatchMode, error)
+
 	rows(ctx context.Context, f filter) ([]row, error)
 	explain(ctx context.Context, q question) (explanation, error)
 	close()
@@ -37,7 +40,8 @@ type editor interface {
 type edit struct {
 	operation string
 	arguments map[string]any
-	dryRun    bool // asked for by the verb itself
+	dryRun    bool     // asked for by the verb itself
+	quoted    []string // the words that an apply file has in quotes, which are taken as they stand
 }
 
 // applyOptions say how edits are made.

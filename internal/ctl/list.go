@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +43,7 @@ type rowCount struct {
 // MarshalJSON gives the columns of the row, and behind them its counters where there are any.
 func (x row) MarshalJSON() ([]byte, error) {
 	text, err := x.Route.MarshalJSON()
-	if err != nil || x.count == nil {
+	if text = escapeControls(text); err != nil || x.count == nil {
 		return text, err
 	}
 	count, err := json.Marshal(x.count)
@@ -50,6 +51,20 @@ func (x row) MarshalJSON() ([]byte, error) {
 		return nil, err
 	}
 	return slices.Concat(bytes.TrimSuffix(text, []byte("}")), []byte(","), count[1:]), nil
+}
+
+// escapeControls escapes the characters that JSON may hold as they are, and a YAML parser refuses or
+// takes for a line break.
+func escapeControls(text []byte) []byte {
+	escaped := make([]byte, 0, len(text))
+	for _, c := range string(text) {
+		if c >= 0x7f && c <= 0x9f || c == 0xfeff || c == 0xfffe || c == 0xffff {
+			escaped = fmt.Appendf(escaped, `\u%04x`, c)
+		} else {
+			escaped = utf8.AppendRune(escaped, c)
+		}
+	}
+	return escaped
 }
 
 func originOf(x *routetable.Route) string {
@@ -72,7 +87,8 @@ func listCommand(r *run) *cobra.Command {
 		Short: "print the rows in table order",
 		Long: `List prints the rows in table order. With -o wide, json and yaml a running router's rows come with what it counted for each since it made
 the row, or started: messages matched; copies of them that were copied to the hop; of these, delivered (accepted), released (or gone on to
-another row) and dropped (rejected, not taken, not sent in time); and when it was last used.`,
+another row) and dropped (rejected, not taken, not sent in time); and when it was last used.
+Load reads what -o json and -o yaml print.`,
 		Args: arguments(cobra.ExactArgs(0)),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if f.Space != "" && f.Space != admin.PlainSpace && !slices.Contains(reservedSchemes, f.Space) {
@@ -87,6 +103,16 @@ another row) and dropped (rejected, not taken, not sent in time); and when it wa
 			rows, err := ed.rows(c.Context(), f)
 			if err != nil {
 				return err
+			}
+			if len(rows) == 0 && f.OfPattern { // No route has this very text, so it is read as a pasted one.
+				if read, err := readPasted(f.Pattern, false); err != nil {
+					return usage("list: --pattern: %v", err)
+				} else if read != f.Pattern {
+					f.Pattern = read
+					if rows, err = ed.rows(c.Context(), f); err != nil {
+						return err
+					}
+				}
 			}
 			if rows == nil {
 				rows = []row{}

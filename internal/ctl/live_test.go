@@ -268,11 +268,12 @@ func TestLoginsAndPorts(t *testing.T) {
 // Words that are no UTF-8 are bytes of a row, which is listed and found again, and no words of a message; nothing that is not to be seen
 // reaches a terminal.
 func TestWordsThatAreNoText(t *testing.T) {
+	const script = `add "a\xffb" null --note "n\xff\x1b[31m"` + "\n" + `add "\u202ec" null`
 	_, host := startRouter(t)
 	ctl := func(argv ...string) (int, string) {
 		var out bytes.Buffer
 		status := Run(context.Background(), append([]string{"--url", "amqp://operator:secret@" + host}, argv...), Env{
-			Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" },
+			Stdin: strings.NewReader(script), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" },
 		})
 		return status, out.String()
 	}
@@ -281,8 +282,8 @@ func TestWordsThatAreNoText(t *testing.T) {
 		status int
 		want   string
 	}{
-		{"add a\xffb null --note n\xff\x1b[31m", exitDone, "1 added"},
-		{"add \u202ec null", exitDone, "1 added"},
+		{"add a\xffb null", exitUsage, "not UTF-8"},
+		{"apply -", exitDone, "2 added"},
 		{"list", exitDone, "PATTERN  ADDRESS  PICK  ORIGIN    NOTE\na\\xffb   null     all   operator  n\\xff\\x1b[31m\n\\u202ec  null     all   operator\n"},
 		{"explain a\xffb", exitDone, "null"},
 		{"explain x --property k=\xff", exitUsage, "not UTF-8"},

@@ -19,7 +19,8 @@ func loadCommand(r *run) *cobra.Command {
 		Short: "load a table file, all of it or nothing",
 		Long: `Load puts the rows of FILE ("-" is standard input; YAML or arrow form, by content) in place of the configured rows,
 as one change, and the match mode with them: all, where FILE does not say. With --merge they join what is there, and the mode stays where FILE
-does not say another.`,
+does not say another. FILE may also be what list -o json or -o yaml printed; then the mode stays too.
+An empty FILE is refused: clear deletes all rows.`,
 		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			return r.load(c.Context(), argv[0], o)
@@ -54,11 +55,17 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 	if err != nil {
 		return err
 	}
+	if f.Empty() && !o.merge {
+		return no("load: %s is empty, so the table stays as it is: to delete all rows, use routectl clear", inputName(name))
+	}
 	ed, err := r.editor(ctx, false)
 	if err != nil {
 		return err
 	}
 	defer ed.close()
+	if err := keepMatchMode(ctx, ed, f); err != nil {
+		return err
+	}
 	x, err := ed.load(ctx, f, o)
 	if err != nil {
 		return ofFile("load", err, inputName(name))
@@ -67,6 +74,15 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 		o.progress("done")
 	}
 	return r.printResult(x)
+}
+
+// keepMatchMode gives a listing the table's match mode, which list does not print.
+func keepMatchMode(ctx context.Context, ed editor, f *routetable.File) (err error) {
+	if f.Listing() {
+		f.Match, err = ed.matchMode(ctx)
+		f.HasMatch = true
+	}
+	return err
 }
 
 // ofFile names the file in an error that tells a line alone: what is wrong shows only in the table that the file joins.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 
@@ -17,13 +18,16 @@ type local struct {
 	file  *routetable.File // as read; it keeps comments and the expect list
 	yaml  bool             // the form of the file, which an edit keeps
 	table *routetable.Table
+
+	read *routetable.File // the file as it was opened, whose encoding an edit keeps
+	json bool             // it is a listing in JSON
 }
 
 // openLocal reads a table file. One that is not there is an empty table, unless mustExist.
-func openLocal(name string, mustExist bool) (editor, error) {
+func (r *run) openLocal(name string, mustExist bool) (editor, error) {
 	f, err := routetable.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) && !mustExist {
-		return &local{name: name, file: &routetable.File{}, yaml: isYAML(name), table: routetable.New()}, nil
+		return &local{name: name, file: &routetable.File{}, read: &routetable.File{}, yaml: isYAML(name), table: routetable.New()}, nil
 	}
 	if err != nil {
 		return nil, usage("--file: %v", err)
@@ -32,7 +36,19 @@ func openLocal(name string, mustExist bool) (editor, error) {
 	if _, err := t.LoadFile(f, routetable.LoadReplace); err != nil {
 		return nil, usage("--file: %s: %v", name, err)
 	}
-	return &local{name: name, file: f, yaml: f.InYAML(isYAML(name)), table: t}, nil
+	r.printNotices(name, f)
+	return &local{name: name, file: f, read: f, yaml: f.InYAML(isYAML(name)), json: f.Listing() && isJSON(name), table: t}, nil
+}
+
+// printNotices prints on standard error what is to be said of how a file was read.
+func (r *run) printNotices(name string, f *routetable.File) {
+	for _, w := range f.Notices() {
+		fmt.Fprintf(r.env.Stderr, "warning: %s: %s\n", inputName(name), w)
+	}
+}
+
+func (t *local) matchMode(context.Context) (routetable.MatchMode, error) {
+	return t.table.Snapshot().Match(), nil
 }
 
 func (t *local) close() {}
@@ -91,10 +107,16 @@ func (t *local) save() error {
 	f := t.table.Snapshot().File(false)
 	f.Keep(t.file)
 	var text bytes.Buffer
-	if err := writeForm(&text, f, t.yaml); err != nil {
+	var err error
+	if t.json {
+		err = writeListing(&text, f)
+	} else {
+		err = writeForm(&text, f, t.yaml)
+	}
+	if err != nil {
 		return no("%s: %v", t.name, err)
 	}
-	if err := writeFileAtomic(t.name, text.Bytes()); err != nil {
+	if err := writeFileAtomic(t.name, t.read.Encode(text.Bytes())); err != nil {
 		return no("%v", err)
 	}
 	t.file = f

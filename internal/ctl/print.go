@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // print writes one value in the form of -o: table calls draw, the others encode value.
@@ -154,12 +156,18 @@ func writeYAML(w io.Writer, value any) error {
 	return e.Close()
 }
 
-// blockStyle takes JSON's brackets and quotes away where YAML does not need them.
+// blockStyle takes JSON's brackets and quotes away where YAML does not need them. Text keeps its quotes
+// if a table file needs them, so that a list can be loaded.
 func blockStyle(n *yaml.Node) {
-	if n.Kind == yaml.ScalarNode || len(n.Content) > 0 {
+	if n.Kind == yaml.ScalarNode && routetable.CheckField(strings.ReplaceAll(n.Value, "\n", "")) == nil || len(n.Content) > 0 {
 		n.Style = 0
 	}
-	for _, c := range n.Content {
+	for i, c := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[i-1].Value == "address" {
+			if read, err := routetable.ReadAddress(c.Value); err != nil || read != c.Value {
+				continue
+			}
+		}
 		blockStyle(c)
 	}
 }

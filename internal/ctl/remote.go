@@ -144,7 +144,18 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 	for i, text := range x.Warnings {
 		x.Warnings[i] = lineOfFile(text, f)
 	}
+	for _, w := range f.Notices() { // The router got the rows written anew, so it has seen none of this.
+		x.Warnings = append(x.Warnings, w.String())
+	}
 	return x, err
+}
+
+func (t *remote) matchMode(ctx context.Context) (routetable.MatchMode, error) {
+	a, err := t.do(ctx, call{operation: "READ", kind: "table", name: "main"})
+	if err != nil {
+		return 0, err
+	}
+	return routetable.ParseMatchMode(stringOf(a.body, "match"))
 }
 
 // sentLine is how the router begins to say where something is in the text of a load.

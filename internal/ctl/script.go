@@ -4,9 +4,13 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// splitWords splits one line of an apply file.
+// splitLine splits one line of an apply file. verbatim has the texts that were in quotes.
 //
 //	line    = { word } [ comment ]
 //	comment = "#" at the start of the line or after a blank, to the end
@@ -14,18 +18,18 @@ import (
 //	          "…" a Go string with its escapes, '…' verbatim
 //
 // A backslash outside of "…" is itself, since patterns use it.
-func splitWords(line string) ([]string, error) {
-	var words []string
+func splitLine(line string) (words, verbatim []string, err error) {
 	i := 0
 	for {
-		for i < len(line) && (line[i] == ' ' || line[i] == '\t' || line[i] == '\r') {
-			i++
+		for blankAt(line, i) > 0 {
+			i += blankAt(line, i)
 		}
 		if i == len(line) || line[i] == '#' {
-			return words, nil
+			return words, verbatim, nil
 		}
 		var w strings.Builder
-		for start := i; i < len(line) && line[i] != ' ' && line[i] != '\t' && line[i] != '\r'; {
+		start, bare := i, true
+		for i < len(line) && blankAt(line, i) == 0 {
 			if (line[i] != '"' && line[i] != '\'') || (i > start && line[i-1] != '=') {
 				w.WriteByte(line[i])
 				i++
@@ -33,13 +37,32 @@ func splitWords(line string) ([]string, error) {
 			}
 			text, n, err := quoted(line[i:])
 			if err != nil {
-				return nil, fmt.Errorf("column %d: %w", i+1, err)
+				return nil, nil, fmt.Errorf("column %d: %w", i+1, err)
 			}
 			w.WriteString(text)
+			verbatim, bare = append(verbatim, text), false
 			i += n
 		}
-		words = append(words, w.String())
+		word := w.String()
+		if words = append(words, word); !bare {
+			verbatim = append(verbatim, word)
+			continue
+		}
+		if _, value, ok := strings.Cut(word, "="); ok && strings.HasPrefix(word, "--") {
+			word = value
+		}
+		if err := routetable.CheckField(word); err != nil {
+			return nil, nil, fmt.Errorf("column %d: %w", utf8.RuneCountInString(line[:start])+1, err)
+		}
 	}
+}
+
+// blankAt is the length of the blank at an offset, or 0. No-break spaces are blanks too.
+func blankAt(line string, i int) int {
+	if c, size := utf8.DecodeRuneInString(line[i:]); c == '\t' || c == '\r' || unicode.Is(unicode.Zs, c) {
+		return size
+	}
+	return 0
 }
 
 // quoted reads the quoted text at the start of s and says how long it is with its quotes.

@@ -5,6 +5,11 @@ import (
 	"testing"
 )
 
+func splitWords(line string) ([]string, error) {
+	words, _, err := splitLine(line)
+	return words, err
+}
+
 func TestSplitWords(t *testing.T) {
 	for _, c := range []struct {
 		name, line string

@@ -69,6 +69,24 @@ func isYAML(name string) bool {
 	return false
 }
 
+func isJSON(name string) bool { return strings.EqualFold(filepath.Ext(name), ".json") }
+
+// writeListing writes a table as list -o json does. It refuses what that form cannot hold.
+func writeListing(w *bytes.Buffer, f *routetable.File) error {
+	rows := make([]row, len(f.Routes))
+	for i := range rows {
+		rows[i].Route = &f.Routes[i]
+	}
+	if err := writeJSON(w, rows, "  "); err != nil {
+		return err
+	}
+	_, err := routetable.ParseFile("", w.Bytes())
+	if err != nil || f.Match != routetable.MatchAll || len(f.Expect) > 0 {
+		return errors.New("a JSON list cannot hold this table: store it as a table file first, and edit that")
+	}
+	return nil
+}
+
 // writeForm writes a table in one of the forms. It refuses what would not be read again.
 func writeForm(w *bytes.Buffer, f *routetable.File, yaml bool) error {
 	if !yaml {

@@ -29,6 +29,7 @@ Exit status 1 says that one differs. It needs no router. With --file TABLE the r
 			if err != nil {
 				return err
 			}
+			r.printNotices(name, f)
 			if r.file != "" && r.file != name {
 				if _, t, err = r.openTable(r.file); err != nil {
 					return err
