@@ -5,6 +5,9 @@ import (
 	"crypto/ed25519"
 	"encoding/base64"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -19,14 +22,14 @@ func (i issuer) key() ed25519.PrivateKey {
 }
 
 func (i issuer) jwks() string {
-	return fmt.Sprintf(`{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": %q}]}`, base64.RawURLEncoding.EncodeToString(i.key().Public().(ed25519.PublicKey)))
+	return fmt.Sprintf(`{"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "%d", "x": %q}]}`, i, base64.RawURLEncoding.EncodeToString(i.key().Public().(ed25519.PublicKey)))
 }
 
 // token has audience as JSON.
 func (i issuer) token(namespace, audience string) string {
 	text := base64.RawURLEncoding.EncodeToString
 	claims := fmt.Appendf(nil, `{"exp": 1e11, "aud": %s, "kubernetes.io": {"namespace": %q, "serviceaccount": {"name": "hello-web-aaaa"}}}`, audience, namespace)
-	signed := text([]byte(`{"alg": "EdDSA"}`)) + "." + text(claims)
+	signed := text(fmt.Appendf(nil, `{"alg": "EdDSA", "kid": "%d"}`, i)) + "." + text(claims)
 	return signed + "." + text(ed25519.Sign(i.key(), []byte(signed)))
 }
 
@@ -94,6 +97,26 @@ func TestNamespaceAndAudienceOfSignedTokens(t *testing.T) {
 		}
 		if got := admits(t, a, cluster.token(c.namespace, c.audience)); got != c.want {
 			t.Errorf("got %v for %+v", got, c)
+		}
+	}
+}
+
+// After a rotation the file lacks the signing key, and TokenReview must check the same audience.
+func TestTokenReviewIsAskedForTheAudience(t *testing.T) {
+	t.Parallel()
+	const known, rotated issuer = 1, 2
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		question, _ := io.ReadAll(r.Body)
+		fmt.Fprintf(w, `{"status": {"authenticated": %v, "audiences": ["fp"], "user": {"username": "system:serviceaccount:lab:hello-web-aaaa"}}}`,
+			bytes.Contains(question, []byte(`"audiences":["fp"]`)))
+	}))
+	defer api.Close()
+	for _, settings := range []string{"jwks: {file: keys.json, audience: fp}, tokenReview: {url: %q}", "jwks: keys.json, tokenReview: {url: %q, audience: fp}"} {
+		d := newDesk(t)
+		d.write("keys.json", known.jwks())
+		a, _ := d.start(d.writeBroker(fmt.Sprintf(settings, api.URL)))
+		if !admits(t, a, rotated.token("lab", `"fp"`)) || admits(t, a, known.token("lab", `"api"`)) {
+			t.Errorf("%s: the audience does not hold for both", settings)
 		}
 	}
 }

@@ -48,6 +48,7 @@ func TestTimesHeadersAndKeysOfTokens(t *testing.T) {
 		want        string
 	}{
 		{"keys of other kinds do no harm", s.compact(head, valid(0, 99)), nil, "a"},
+		{"a token without kid is tried with every key", s.compact(`{"alg":"EdDSA"}`, valid(0, 99)), nil, "a"},
 		{"nbf may be a minute ahead", s.compact(head, valid(60, 99)), nil, "a"},
 		{"nbf may not be further ahead", s.compact(head, valid(61, 99)), nil, "refused"},
 		{"exp has no leeway", s.compact(head, valid(-9, 0)), nil, "refused"},
