@@ -81,18 +81,19 @@ components:                         # components over gRPC streams, and HTTP req
   maxEvent: 5MiB                    # of an event's content; a larger one is answered 413
   queue: 1000                       # events that wait for one replica; the next goes to another
   subjects: jetstream               # of NATS: evt.js., whose events are kept until a replica has them; current: evt.cmp., as brokers have it today; current-D3: those of v0.6 and v0.7
-  jwks: {file: "", namespace: "", audience: ""}   # keys that sign the tokens of components (RS256, ES256, EdDSA), and what a token has to name; default: the namespace of tokenReview, any audience; a text alone is the file
-  tokenReview: {url: "", ca: "", tokenFile: "", namespace: ""}   # a Kubernetes API that judges tokens: its URL, or in-cluster; whose accounts components have, any where that is empty
+  jwks: {file: "", namespace: "", audience: ""}   # keys that sign the tokens of components (RSA, EC, Ed25519), and what a token has to name; default: as tokenReview, else any; a text alone is the file
+  tokenReview: {url: "", ca: "", tokenFile: "", namespace: "", audience: ""}   # a Kubernetes API that judges tokens: its URL, or in-cluster; whose accounts components have, any where that is empty; the audience of their tokens, by default that of jwks, else the API server's
 nats:                               # between brokers of components; a text alone is its url
   url: embedded                     # a server in this process; nats://HOST:PORT,…: that of others; off
   listen: ""                        # of the server in this process: HOST:PORT where others connect; default: it is for this router alone
   cluster: ""                       # HOST:PORT where the servers of other routers connect: together they are one, which three can be without any one of them
-  routes: []                        # nats://HOST:PORT of the cluster of each of them
-  replicas: 0                       # servers that keep each stream and bucket; default: 3 in a cluster with two routes or more, else 1
+  routes: []                        # nats://HOST:PORT of the cluster of each of them; this router's own may be among them
+  serverName: ""                    # by which the cluster knows this router; default: from the node id, without state from the cluster address
+  replicas: 0                       # servers that keep each stream and bucket; default: 3 in a cluster of three routers or more, else 1
   user: ""                          # of the connection; of a server in this process: what it asks for
   passwordFile: ""                  # its first line
   passwordEnv: ""                   # or a variable of the environment
-  tokenFile: ""                     # instead of a user
+  tokenFile: ""                     # instead of a user; the cluster port asks for it too
   tokenEnv: ""
   credentials: ""                   # file of a JWT and its seed, with the server of others
   nkey: ""                          # file of a seed
