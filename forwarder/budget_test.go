@@ -71,7 +71,7 @@ func TestAPausedSessionGoesOnWhenOthersFreeMemory(t *testing.T) {
 
 func TestPartialMessagesFinishInAFullBudget(t *testing.T) {
 	r := start(t, forwarder.Options{Memory: 64 << 20}, "free --> null")
-	r.occupy(14)
+	r.occupy(16)
 	for _, size := range []int{900_000, 3 * mib} {
 		s := r.send("free")
 		x := s.begin(body("", size), false, 100_000)

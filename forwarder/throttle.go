@@ -155,7 +155,7 @@ func (c *conn) hasWaitedOut() bool {
 
 // turnAway gives a message back because there is no memory for it. Called under the lock.
 func (c *conn) turnAway(d *delivery) {
-	c.n.log.Warn("messages are given back: their sender ignores its session window, and limits.memory is used up", "from", c.caller.Remote)
+	c.n.log.Warn("messages are given back: they came after their session window was closed, and limits.memory is used up", "from", c.caller.Remote)
 	if d.Settled {
 		c.n.count.droppedBusy.Add(1)
 	}
@@ -236,7 +236,9 @@ func (n *Node) throttleAll(at int64) {
 		if w.queues { // the last of the budget is for messages that will leave
 			ceiling = exhaustedFrom(n.budget)
 		}
-		if used+(finishing+1)*finishBytes > ceiling && !(deadlocked && finishing == 0) {
+		// What was in the sockets may have overrun the limit. One at a time still goes on.
+		alone := finishing == 0 && (deadlocked || !w.queues && used < ceiling+ceiling/8)
+		if used+(finishing+1)*finishBytes > ceiling && !alone {
 			continue
 		}
 		finishing++

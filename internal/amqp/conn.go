@@ -287,7 +287,9 @@ func (c *Conn) tick() {
 		return
 	}
 	next, err := c.Engine.Tick(time.Now())
-	c.w.Idle()
+	if c.w.Idle() {
+		c.Engine.Shrink()
+	}
 	if err != nil {
 		c.flush()
 		c.fail(err)

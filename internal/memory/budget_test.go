@@ -94,7 +94,7 @@ func TestMemoryIsReleasedAfterALoadAndThenLeftAlone(t *testing.T) {
 		for i, s := range c.samples {
 			s = sample{s.peak * mib, s.retained * mib, s.allocated * mib}
 			got := e.observe(s)
-			if got != (c.want >= 0 && (i == c.want || i == c.want+2)) {
+			if got != (c.want >= 0 && i >= c.want && i <= c.want+2*repeats && (i-c.want)%2 == 0) {
 				t.Errorf("%s: sample %d: release is %v", name, i, got)
 			}
 			if got {

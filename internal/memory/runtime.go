@@ -16,6 +16,9 @@ const (
 	// worthReleasing is the least memory for which two collections are run.
 	worthReleasing = 8 << 20
 
+	// repeats covers the 30 s in which connections that have become idle let go of their buffers.
+	repeats = 3
+
 	// quietAllocation is the most that a process without load allocates between two samples.
 	quietAllocation = 2 << 20
 
@@ -76,7 +79,7 @@ type ebb struct {
 	retained  int64 // the least that was retained since the last release
 	allocated int64 // of the previous sample
 	low       int   // samples in a row that found the load gone
-	again     bool  // the last release is to be repeated, for what connections still held as they closed
+	again     int   // how often the last release is still to be repeated
 }
 
 func (e *ebb) reset(s sample) {
@@ -85,13 +88,13 @@ func (e *ebb) reset(s sample) {
 
 // observe reports whether to release memory now. That takes two samples in a row in which messages
 // hold half of what they did, or in which the process has grown but hardly allocates. Such a
-// release is repeated once, two samples later.
+// release is repeated every two samples for a while.
 func (e *ebb) observe(s sample) bool {
 	e.high, e.retained = max(e.high, s.peak), min(e.retained, s.retained)
 	fallen := s.peak <= e.high/2 && e.high-s.peak >= worthReleasing
 	quiet := s.allocated-e.allocated < quietAllocation && s.retained-e.retained >= worthReleasing
 	e.allocated = s.allocated
-	if fallen || quiet || e.again {
+	if fallen || quiet || e.again > 0 {
 		e.low++
 	} else {
 		e.low = 0
@@ -99,6 +102,8 @@ func (e *ebb) observe(s sample) bool {
 	if e.low < 2 {
 		return false
 	}
-	e.again = fallen || quiet
+	if e.again--; fallen || quiet {
+		e.again = repeats
+	}
 	return true
 }

@@ -49,7 +49,7 @@ type Writer struct {
 	rest    []byte // of out: owned by the goroutine
 	running bool   // the goroutine owns the socket's sending side
 	over    bool   // Stop was called
-	busy    bool   // something was written since Idle
+	written int    // bytes, since Idle
 	writers sync.WaitGroup
 }
 
@@ -77,7 +77,7 @@ func (w *Writer) try() (more bool) {
 		if out == nil {
 			return false
 		}
-		w.spare, w.busy = nil, true
+		w.spare, w.written = nil, w.written+len(out)
 		n := w.write(out)
 		if n > 0 {
 			w.src.Wrote(n) // may give the source room to go on
@@ -146,12 +146,17 @@ func (w *Writer) run() {
 	}
 }
 
-// Idle forgets the spare buffer where nothing was written since the last call: it is for a clock. Called with the lock.
-func (w *Writer) Idle() {
-	if !w.busy {
+// idleBytes is what a connection may write between two calls of Idle and still count as idle: heartbeats do.
+const idleBytes = 256
+
+// Idle forgets the spare buffer where next to nothing was written since the last call, and reports
+// whether that was so. It is for a clock. Called with the lock.
+func (w *Writer) Idle() (idle bool) {
+	if idle = w.written <= idleBytes; idle {
 		w.spare = nil
 	}
-	w.busy = false
+	w.written = 0
+	return idle
 }
 
 // Stop has Flush write no more. What a goroutine is at goes on. Called with the lock.

@@ -84,3 +84,11 @@ func (c *Conn) resume() {
 	c.stalled = append(c.stalled[:kept], c.stalled[i:]...)
 	c.resuming = false
 }
+
+// Shrink lets go of buffers, and of what points into the owner's. It is for a connection that is idle.
+func (c *Conn) Shrink() {
+	c.transfer, c.flow = wire.Transfer{}, wire.Flow{}
+	if len(c.out.buf) == 0 {
+		c.out.buf = nil
+	}
+}

@@ -160,7 +160,7 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		l.discard(t)
 		return nil
 	}
-	d.First = false
+	d.First, d.Tag = false, nil // the tag would keep the reader's buffer alive
 	if !t.More && d.Settled && d.link != nil {
 		l.overIn(d)
 	}
