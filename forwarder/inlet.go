@@ -107,7 +107,7 @@ type inlink struct {
 	door      bool   // target $management
 	replies   bool   // attached by us at another node, for what comes back from there
 	limited   bool   // nothing matches the target: one message at a time
-	waitedOut bool   // while limited: one message has waited in vain for a receiver that left, so no other does
+	waitedOut bool   // one message has waited in vain for a receiver that left, so no other does
 	watched   bool   // it is on Node.limited
 	thirsty   bool   // on conn.thirsty
 	inlet     bool   // what an Inlet sends by: no link, and no credit

@@ -81,7 +81,7 @@ func (l *inlink) limit() {
 
 // found: a message of the link was routed, so it has its full credit.
 func (l *inlink) found() {
-	if l.limited {
+	if l.limited || l.waitedOut {
 		l.limited, l.waitedOut = false, false
 		l.look()
 	}
@@ -147,8 +147,9 @@ func (l *inlink) replay(b *batch, at int64) (sent bool) {
 	}
 	l.expireWaiting(at)
 	if len(l.waiting) == 0 && l.limited && l.matches() {
+		unserved := l.ofTarget() == nil && l.waitedOut // its route may lead to a name that has none
 		l.found()
-		l.ofTarget() // who serves the link now
+		l.waitedOut = unserved
 	}
 	return sent
 }

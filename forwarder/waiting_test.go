@@ -37,6 +37,19 @@ func TestWhatTheLastReceiverLeavesIsReleased(t *testing.T) {
 	}
 }
 
+func TestMessagesToAnAliasOfTheLastReceiverWaitOnlyOnce(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{RouteWait: 300 * time.Millisecond}, "ALIAS --> route:A")
+	to, s := r.recv("A"), r.send("ALIAS")
+	to.close()
+	within := within(t)
+	for i := 0; i < 100; i++ { // each with a wait of its own, these would outlast the test
+		if got := s.outcome(s.put(body("", 1), false)); got != "released" || within.Err() != nil {
+			t.Fatalf("message %d: got %s, %v", i, got, within.Err())
+		}
+	}
+}
+
 func TestADeletedRouteIsStillNotFound(t *testing.T) {
 	r := start(t, forwarder.Options{RouteWait: -1}, "ALIAS --> route:A")
 	r.quick("A")
