@@ -241,3 +241,6 @@ func (n *Node) FillParts(left int) {
 
 // HoldClock has the clock stand still until ctx ends.
 func (n *Node) HoldClock(ctx context.Context) { n.inTurn(func() { <-ctx.Done() }) }
+
+// JudgeLoneCopiesAfter sets how long the only copy in doubt has to fail. Before any message comes.
+func (n *Node) JudgeLoneCopiesAfter(d time.Duration) { n.loneAfter = d }

@@ -149,6 +149,8 @@ type Node struct {
 	sockets atomic.Int64 // of clients, with those that have not opened yet
 	hosts   hosts
 
+	loneAfter time.Duration // the constant of that name; tests shorten it
+
 	// changedSince is routetable.Snapshot.ChangedSince; tests put another in its place.
 	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
 
@@ -189,7 +191,7 @@ func New(core *admin.Core, o Options) *Node {
 		receivers: map[uint64]*receiver{}, followers: map[string]*follower{}, peers: map[string]*peer{}, lines: map[*line]struct{}{},
 		limited: map[*inlink]struct{}{}, held: map[*inlink]struct{}{}, streams: map[*stream]struct{}{},
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
-		rows: rowCounts{of: map[uint64]*rowCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
+		rows: rowCounts{of: map[uint64]*rowCount{}}, changedSince: (*routetable.Snapshot).ChangedSince, loneAfter: loneAfter,
 	}
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())

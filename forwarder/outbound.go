@@ -171,7 +171,7 @@ func (ln *line) detached(err error) {
 	carried, spoiled := ln.sent != ln.sentBefore, ln.spoiledAt != 0 && err == nil
 	ln.l, ln.spoiledAt, ln.overLimit = nil, 0, isLimit(err) && !carried
 	p.relayed = p.relayed || ln.noName && carried
-	if spoiled || !ln.isolate(ln.resend, err) {
+	if spoiled || ln.retired || !ln.isolate(ln.resend, err) {
 		ln.requeue(ln.resend)
 	}
 	clear(ln.resend)
@@ -185,7 +185,7 @@ func (ln *line) detached(err error) {
 		ln.attachAt, p.attachDue = 0, true
 	case !carried && ln.lacksRelay(err):
 		p.giveUpRelay()
-	case carried && why.mayBeMessage():
+	case carried && (why.mayBeMessage() || open && ln.suspects != nil):
 		ln.noteBreak(why, at)
 	case open && (err != nil || !ln.linked):
 		ln.refuseFor(why)

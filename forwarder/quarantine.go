@@ -26,8 +26,8 @@ const (
 	// retestAfter is when a copy that failed is sent again, unless another message succeeds sooner.
 	retestAfter = 2 * time.Second
 
-	// loneAfter is how long the only copy in doubt has to keep failing to be rejected, where the
-	// error's condition could also be that of an outage.
+	// loneAfter is how long the only copy in doubt has to keep failing to be rejected. It is
+	// longer than a short outage, and within the patience of a sender that waits for each outcome.
 	loneAfter = 8 * time.Second
 
 	// outageFrom is the number of failures in a row from which a target is taken to be out of order.
@@ -78,14 +78,16 @@ type suspect struct {
 }
 
 // isolate takes the copies of a link that ended by err into quarantine, and reports whether it did.
-// It does where a message may be the cause: the hop said so, or a copy is lost for the second time.
+// It does where a message may be the cause: the hop said so, or ended the link without a word while
+// the connection stays, or a copy is lost for the second time.
 func (ln *line) isolate(copies []*Copy, err error) bool {
 	p, c := ln.dialled, ln.c
 	if q := p.quarantine; q != nil && len(copies) > 0 {
 		q.record(ln).failures++
 	}
 	lostTwice := slices.ContainsFunc(copies, func(cp *Copy) bool { return cp.had().attempts > 1 })
-	if len(copies) == 0 || !lostTwice && !refusalOf(err).mayBeMessage() {
+	wordless := err == nil && c.c.Engine.IsOpen()
+	if len(copies) == 0 || !lostTwice && !wordless && !refusalOf(err).mayBeMessage() {
 		return false
 	}
 	if c.peerID != "" || c.dialledBy == nil || p.n.draining.Load() { // a router of our kind rejects a bad message
@@ -199,7 +201,7 @@ func (q *quarantine) next(at int64) *suspects {
 // whose pause is over.
 func (s *suspects) due(at int64) (rested *suspect) {
 	for _, x := range s.list {
-		x.compared = x.failedAt != 0 && s.target.failures == 0 && s.target.accepted > x.accepted
+		x.compared = x.errors > 0 && s.target.failures == 0 && s.target.accepted > x.accepted
 		if x.failedAt == 0 || x.compared {
 			return x
 		}
@@ -254,17 +256,14 @@ func (x *suspect) noteFailure(why refusal, t *targetRecord, at int64) {
 }
 
 // convictsAlone reports whether a copy is rejected although no other message shows that the hop
-// works. It must be the only copy that waits for the peer, and the message before it must not have
-// failed alike. If the error could be that of an outage, it must also have lasted for loneAfter.
+// works. It must be the only copy that waits for the peer and have failed for Node.loneAfter, and
+// the message before it must not have failed alike.
 func (q *quarantine) convictsAlone(x *suspect, why refusal, at int64) bool {
-	p := q.p
-	if len(q.groups) > 1 || len(q.groups[0].list) > 1 || q.groups[0].ln.Busy() > 1 || p.unexplained == why.condition {
+	p, s := q.p, q.groups[0]
+	if len(q.groups) > 1 || len(s.list) > 1 || s.ln.Busy() > 1 {
 		return false
 	}
-	if why.namesMessage() {
-		return true
-	}
-	if at-x.firstAt < int64(loneAfter) {
+	if at-x.firstAt < int64(p.n.loneAfter) || p.unexplained == why.condition || why.suggestsOutage() {
 		return false
 	}
 	p.unexplained = why.condition

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // failsOnBad fails for the messages whose body begins with "bad".
@@ -92,12 +95,31 @@ func TestALoneBadMessageIsJudgedByAnotherSendersSuccess(t *testing.T) {
 	}
 }
 
-func TestALoneMessageIsRejectedForAnErrorThatNamesIt(t *testing.T) {
+func TestOfMessagesThatFailAloneOneAfterTheOtherOnlyTheFirstIsRejected(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, failsOnBad(endsLink(wire.CondDecodeError)))
+	r := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q")
+	r.rows(row{"BRIEF", b.url + "/q", []routetable.Column{routetable.WithTimeout(2500 * time.Millisecond)}})
+	r.node.JudgeLoneCopiesAfter(0)
+	s := r.send("")
+	for _, c := range []struct{ to, want string }{{"JOBS", "rejected amqp:decode-error"}, {"BRIEF", "modified failed"}} {
+		if got := s.outcome(s.put(text(c.to, "bad"), false)); got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
+func TestAHopThatDetachesWithoutAnErrorStoresNothingThreeTimes(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, failsOnBad(func(_ *amqp.Conn, l *engine.Link) { l.Detach(nil) }))
 	s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
-	if got := s.outcome(s.put(text("", "bad"), false)); got != "rejected amqp:decode-error" {
-		t.Errorf("got %s", got)
+	for i, x := range s.putAll(8, 5) {
+		if i != 5 && s.outcome(x) != "accepted" {
+			t.Errorf("message %d: got %s", i, s.outcome(x))
+		}
+	}
+	if got := b.bodies(); len(got) > 2*5+2 {
+		t.Errorf("stored: %q", got)
 	}
 }
 
@@ -113,7 +135,7 @@ func TestNoMessageIsBlamedForTheStateOfItsHop(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := startBroker(t, failsOnBad(how))
-			s := start(t, forwarder.Options{DeliveryTimeout: 2 * time.Second}, "JOBS --> "+b.url+"/q").send("JOBS")
+			s := start(t, forwarder.Options{DeliveryTimeout: time.Second}, "JOBS --> "+b.url+"/q").send("JOBS")
 			for i, x := range s.putAll(4, 1) {
 				if got := s.outcome(x); strings.HasPrefix(got, "rejected") || i == 1 && got != "modified failed" {
 					t.Errorf("message %d: got %s", i, got)
@@ -126,7 +148,9 @@ func TestNoMessageIsBlamedForTheStateOfItsHop(t *testing.T) {
 func TestAHopThatFailsEveryMessageRejectsNone(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, failsOnBad(endsLink(wire.CondDecodeError)))
-	s := start(t, forwarder.Options{DeliveryTimeout: 3 * time.Second}, "JOBS --> "+b.url+"/q").send("JOBS")
+	r := start(t, forwarder.Options{DeliveryTimeout: 3 * time.Second}, "JOBS --> "+b.url+"/q")
+	r.node.JudgeLoneCopiesAfter(0)
+	s := r.send("JOBS")
 	for i, x := range s.putAll(3, 0, 1, 2) {
 		if got := s.outcome(x); strings.HasPrefix(got, "rejected") {
 			t.Errorf("message %d: got %s", i, got)

@@ -66,7 +66,8 @@ func (r refusal) mayBlame() bool {
 	return r.mayBeMessage()
 }
 
-// namesMessage reports whether the condition itself says that the message is at fault.
-func (r refusal) namesMessage() bool {
-	return r.condition == wire.CondDecodeError || r.condition == wire.CondInvalidField || r.condition == wire.CondMessageSizeExceeded
+// suggestsOutage reports whether the condition is more often an operator's doing than a message's.
+// A message is rejected for it only if others succeed beside it.
+func (r refusal) suggestsOutage() bool {
+	return r.condition == wire.CondDetachForced || r.condition == wire.CondStolen || r.condition == wire.CondNotFound
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -436,6 +437,8 @@ func (h *Hop) check() (key string, err error) {
 		return ".url", fmt.Errorf("%s has no TLS: ca, cert, key and insecureSkipVerify are for amqps", at.Text)
 	case at.Scheme == "amqp" && h.ServerName != "":
 		return ".serverName", fmt.Errorf("%s has no TLS: write amqps://, or virtualHost for the hostname of the open frame", at.Text)
+	case strings.ContainsAny(h.ServerName, " \t/:") && net.ParseIP(h.ServerName) == nil:
+		return ".serverName", fmt.Errorf("%q: write a host name alone, such as broker.example", h.ServerName)
 	case len(h.VirtualHost) > maxVirtualHost:
 		return ".virtualHost", fmt.Errorf("%d bytes are too many: up to %d", len(h.VirtualHost), maxVirtualHost)
 	case h.IdleTimeout != 0 && (h.IdleTimeout < minIdleTimeout || h.IdleTimeout > maxIdleTimeout):
