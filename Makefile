@@ -59,10 +59,12 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 		done; \
 	done
 
-lint: ## go vet, gofmt, staticcheck
+lint: ## gofmt, go vet (the programs also for Windows and macOS), staticcheck
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 	go vet -tags heavy,soak ./...
+	@# Without optimisation and debug information the dependencies compile much faster.
+	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
 	go run $(STATICCHECK) -tags heavy,soak ./...
 
 # What the tests need beside Go. A part that cannot be had is an error: no test is left out for want of it.

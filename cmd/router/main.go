@@ -224,7 +224,13 @@ func run(f *flags) (int, error) {
 // once: a line like the one before is held back.
 func untilEnd(signals <-chan os.Signal, a *app.App, log *slog.Logger) {
 	for reload := 1; ; reload++ {
-		if s := <-signals; s != syscall.SIGHUP {
+		var s os.Signal
+		select {
+		case s = <-signals:
+		case <-a.ShutdownAsked():
+			s = syscall.SIGTERM
+		}
+		if s != syscall.SIGHUP {
 			log.Info("the end has begun: what is in flight may settle", "signal", s.String(), "grace", a.Grace())
 			return
 		}

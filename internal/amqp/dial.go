@@ -8,9 +8,9 @@ import (
 	"io"
 	"net"
 	"sync"
-	"syscall"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
 // DialOptions say where to and how.
@@ -55,7 +55,7 @@ func wantsSASL(err error) bool {
 	return errors.Is(err, engine.ErrSASLRequired) || isHangUp(err)
 }
 
-func isHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
+func isHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, socket.ErrReset) }
 
 func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*Conn) Owner) (*Conn, error) {
 	if o.Open == nil {

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
+	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -287,7 +287,7 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 	}
 	o := mesh.Options{
 		Name: name, Version: Version, EID: eid, Policy: c.Policy, Tenants: c.Tenants, Server: c.Server, Authenticated: c.Authenticated, Overwrite: c.Overwrite, AllowShutdown: c.AllowShutdown,
-		Shutdown: endProcess, Keys: keys, Acks: acks, Rest: rest, Grants: a.grants, AckTimeout: time.Duration(c.AckTimeout), SendRetries: c.SendRetries,
+		Shutdown: sync.OnceFunc(func() { close(a.shutdown) }), Keys: keys, Acks: acks, Rest: rest, Grants: a.grants, AckTimeout: time.Duration(c.AckTimeout), SendRetries: c.SendRetries,
 		MaxMessage: int(c.MaxMessage), Retention: time.Duration(c.Retention), RetentionBytes: int(c.RetentionBytes), Names: c.Names, Topics: c.Topics,
 		RequestTimeout: time.Duration(c.RequestTimeout), Connections: a.config.Limits.Connections, Origins: a.config.HTTP.Origins, Log: a.log,
 	}
@@ -303,12 +303,9 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 	return nil
 }
 
-// endProcess ends the program as a SIGTERM does.
-func endProcess() {
-	if p, err := os.FindProcess(os.Getpid()); err == nil {
-		p.Signal(syscall.SIGTERM)
-	}
-}
+// ShutdownAsked is closed when an admin of the mesh has asked the program to end, and
+// mesh.allowShutdown lets it.
+func (a *App) ShutdownAsked() <-chan struct{} { return a.shutdown }
 
 // listenMesh opens a listener of Rembus, whose certificate is at a path of the configuration.
 func (a *App) listenMesh(url, address, path string) (line string, err error) {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -20,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/events"
 	"github.com/fingerpost/fingerpost/internal/mesh"
 	"github.com/fingerpost/fingerpost/internal/relay"
+	"github.com/fingerpost/fingerpost/internal/socket"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -52,6 +52,8 @@ type App struct {
 	ready   atomic.Bool        // tables are loaded, listeners are open, and the end has not begun
 	cancel  context.CancelFunc // of the watch
 	running sync.WaitGroup
+
+	shutdown chan struct{} // see ShutdownAsked
 }
 
 // Check reads the configuration and every table, with what the tables expect, without starting anything. It gives all that is wrong, see Each.
@@ -125,7 +127,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		return nil, &ConfigError{err}
 	}
 	secured.access.Limits = boundByDescriptors(log, secured.access.Limits)
-	a := &App{config: c, load: load, log: log, secret: newSecrets(log)}
+	a := &App{config: c, load: load, log: log, secret: newSecrets(log), shutdown: make(chan struct{})}
 	id, err := a.openTable()
 	if err != nil {
 		return nil, err
@@ -227,7 +229,7 @@ func (a *App) openTable() (id string, err error) {
 
 // notBound says why there is no listener on a URL, where the configuration asks for it, and what to do where somebody else has the port.
 func (a *App) notBound(path, url string, err error) error {
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if errors.Is(err, socket.ErrAddressInUse) {
 		err = fmt.Errorf("the port is taken, by another router or program: stop that, or choose another (%w)", err)
 	}
 	return a.config.at(path, fmt.Errorf("listen %s: %w", url, err))

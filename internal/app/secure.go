@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -160,6 +161,9 @@ func (c *Config) relayKeys() (*relay.Keys, error) {
 
 // openFiles are the files with secrets that not only their owner can read.
 func (c *Config) openFiles() (open []string) {
+	if runtime.GOOS == "windows" { // its modes do not say who may read a file
+		return nil
+	}
 	names := []string{c.Users, c.Relay.Keys, c.Events.Tokens}
 	for _, l := range c.withTLS() {
 		names = append(names, l.TLS.Key)

@@ -12,13 +12,13 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/Azure/go-amqp"
 
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/socket"
 )
 
 // DefaultURL is where a router listens when nothing else is said.
@@ -220,7 +220,7 @@ func (e endpoint) explain(ctx context.Context, err error) error {
 	var record tls.RecordHeaderError
 	text := err.Error()
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, socket.ErrRefused):
 		return unreachable("%s: connection refused: is the router running, and listening there? (--url or ROUTECTL_URL)", e.addr)
 	case errors.As(err, &dns):
 		return unreachable("%s: no such host: check --url", e.addr)
@@ -234,7 +234,7 @@ func (e endpoint) explain(ctx context.Context, err error) error {
 		return unreachable("%s: %s: %s", e.addr, text, e.credentialHint())
 	case errors.Is(err, engine.ErrAuthentication):
 		return unreachable("%s: authentication failed: %s", e.addr, e.credentialHint())
-	case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, engine.ErrProtocolHeader),
+	case errors.Is(err, io.EOF) || errors.Is(err, socket.ErrReset) || errors.Is(err, engine.ErrProtocolHeader),
 		strings.Contains(text, "bad HTTP protocol"): // the alert of a server with TLS, read as HTTP
 		return unreachable("%s: the peer hung up: %s", e.addr, e.portHint())
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(ctx.Err(), context.DeadlineExceeded):

@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin && !windows
 
 package ctl
 
@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// hideInput is offered on Linux only: elsewhere a password is read as from any other input.
+// hideInput is not offered on these systems: a password is read as from any other input.
 func hideInput(*os.File) (restore func(), err error) {
 	return nil, errors.New("not offered here")
 }

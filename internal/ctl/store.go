@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 
@@ -149,7 +150,10 @@ func writeFileAtomic(name string, content []byte) error {
 		os.Remove(tmp.Name())
 		return fail(err)
 	}
-	// The file is replaced; a directory that cannot be opened or synced (some file systems) does not undo that.
+	// The file is replaced; a directory that cannot be opened or synced (Windows, some file systems) does not undo that.
+	if runtime.GOOS == "windows" {
+		return nil
+	}
 	if d, err := os.Open(dir); err == nil {
 		defer d.Close()
 		if err := d.Sync(); err != nil && !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EINVAL) {

@@ -46,6 +46,7 @@ var dependencies = map[string][]string{
 	"github.com/go-jose/go-jose/v4":         {"internal/components"},
 	"github.com/nats-io":                    {"internal/nats"},
 	"github.com/fxamacker/cbor/v2":          {"internal/mesh"},
+	"golang.org/x/sys":                      {"internal/ctl", "internal/journal", "internal/socket", "internal/spool", "internal/users"},
 	"golang.org/x/net":                      {"internal/grpc"},
 	"google.golang.org/grpc":                {"messenger/component", "messenger/component/brokerpb"},
 	"google.golang.org/protobuf":            {"internal/components/proto", "messenger/component/brokerpb"},

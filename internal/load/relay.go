@@ -144,7 +144,9 @@ func (c *child) pid() int { return c.cmd.Process.Pid }
 // stop asks the program to end and waits for it.
 func (c *child) stop() {
 	c.stdin.Close()
-	c.cmd.Process.Signal(os.Interrupt)
+	if c.cmd.Process.Signal(os.Interrupt) != nil { // Windows cannot send it
+		c.cmd.Process.Kill()
+	}
 	for c.lines.Scan() {
 	}
 	c.cmd.Wait()

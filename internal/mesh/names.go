@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"net/url"
+	"path/filepath"
+	"runtime"
 	"strings"
 )
 
@@ -86,7 +88,11 @@ const maxFileName = 245
 
 // fileName is a name as that of a file: percent-encoded, or its hash where that is too long.
 func fileName(name string) string {
-	if escaped := url.PathEscape(name); len(escaped) <= maxFileName {
+	escaped := url.PathEscape(name)
+	if runtime.GOOS == "windows" { // a colon names a stream of a file there
+		escaped = strings.ReplaceAll(escaped, ":", "%3A")
+	}
+	if len(escaped) <= maxFileName && filepath.IsLocal(escaped) { // devices of Windows, such as NUL, are not
 		return escaped
 	}
 	sum := sha256.Sum256([]byte(name))

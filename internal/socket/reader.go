@@ -31,7 +31,7 @@ func (r *Reader) Init(nc net.Conn, size int) {
 // Raw is the socket below nc, where bytes go straight to one; else nil.
 func Raw(nc net.Conn) syscall.RawConn {
 	tcp, ok := nc.(syscall.Conn)
-	if !ok {
+	if !ok || !nonblocking {
 		return nil
 	}
 	raw, err := tcp.SyscallConn()

@@ -104,18 +104,6 @@ func (q *Queue) giveBack() {
 	}
 }
 
-// nameless makes a file that is gone when it is closed.
-func nameless() (*os.File, error) {
-	f, err := os.CreateTemp("", "fingerpost-spool-")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(f.Name()); err != nil { // a system that removes no open file
-		return nil, errors.Join(err, f.Close(), os.Remove(f.Name()))
-	}
-	return f, nil
-}
-
 // Next moves the oldest bytes into buf, as many as fit or fewer, and gives them; none only where the queue or buf is empty.
 func (q *Queue) Next(buf []byte) ([]byte, error) {
 	buf = buf[:min(int64(len(buf)), q.Len(), FileSize-q.read)]

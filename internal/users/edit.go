@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 
 	"gopkg.in/yaml.v3"
@@ -152,6 +153,9 @@ func replace(path string, text []byte) (err error) {
 	}
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
+	}
+	if runtime.GOOS == "windows" { // it cannot sync a directory
+		return nil
 	}
 	d, err := os.Open(dir)
 	if err != nil {

@@ -1,0 +1,20 @@
+//go:build !windows
+
+package spool
+
+import (
+	"errors"
+	"os"
+)
+
+// nameless makes a file that is gone when it is closed.
+func nameless() (*os.File, error) {
+	f, err := os.CreateTemp("", "fingerpost-spool-")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil { // a system that removes no open file
+		return nil, errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	return f, nil
+}
