@@ -162,6 +162,7 @@ func (m *Mesh) loadAcks(t *twin) {
 	if m.o.Acks == "" || !t.named {
 		return
 	}
+	defer m.loadUnsent(t)
 	name := m.ackFile(t.name)
 	info, err := os.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {

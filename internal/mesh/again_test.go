@@ -163,6 +163,12 @@ func (a *apart) restart(i int) {
 		}
 	}
 	a.routers[i].stopOnce()
+	for b := range a.subs[i].got { // a neighbour's publishes may have come since; those of QoS 0 come only once
+		var f Frame
+		if parseEither(b, &f) == nil && f.Type == Publish && f.QoS() == 0 {
+			a.take(i, f)
+		}
+	}
 	a.begin(i)
 	a.join(i)
 	a.attach(i)

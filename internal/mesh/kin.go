@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"encoding/binary"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -24,6 +23,7 @@ type kin struct {
 	near   map[uint64][]*twin // neighbours, by their mark; the first is used
 	placed map[uint64]place   // where rows of other routers lead
 	missed missed             // who has missed something
+	held   []heldReplay       // replays that wait for their rows; empty while mu is free
 
 	wake      chan struct{}
 	regranted atomic.Bool // who may use private topics has changed
@@ -166,9 +166,9 @@ func (k *kin) up(t *twin, mark uint64) {
 		list = append(list, n)
 	}
 	k.send(t, k.atlas.all())
-	reached := k.place(nil, true)
+	k.place(nil, true)
 	k.tell(t, list)
-	k.resend(reached)
+	k.releaseReplays()
 }
 
 // down forgets a neighbour that has gone.
@@ -193,7 +193,8 @@ func (k *kin) down(t *twin) {
 			k.tell(nil, []news{n})
 		}
 	}
-	k.resend(k.place(nil, true))
+	k.place(nil, true)
+	k.releaseReplays()
 	if since := k.missed.since[node]; since != 0 {
 		t.leaveToReplay(since)
 	}
@@ -211,25 +212,24 @@ func (k *kin) hear(t *twin, list []news) {
 	for _, n := range fresh {
 		graph = graph || n.kind == thingLink || n.kind == thingFloor
 	}
-	reached := k.place(fresh, graph)
+	k.place(fresh, graph)
 	k.tell(t, fresh)
 	k.tell(nil, renewed)
-	k.resend(reached)
+	k.releaseReplays()
 }
 
-// place writes the rows of other routers: all of those whose way is another now, where the graph may have changed, and of the others what fresh tells. It gives the
-// routers that may have missed something, for resend. Called under the lock.
-func (k *kin) place(fresh []news, graph bool) (reached []uint64) {
+// place writes the rows of other routers: all of those whose way is another now, where the graph may have changed, and of the others what fresh tells.
+// Called under the lock, and followed by releaseReplays.
+func (k *kin) place(fresh []news, graph bool) {
 	moved := map[uint64]bool{}
 	if graph {
 		moved = k.move()
-		reached = slices.Collect(maps.Keys(moved))
 	}
 	var commands []admin.Command
 	for _, n := range fresh {
 		if p, ok := k.placed[n.origin]; ok && !moved[n.origin] {
 			if n.kind == thingNode {
-				reached = append(reached, n.origin)
+				k.holdReplay(n.origin)
 			}
 			if n.kind == thingFloor {
 				moved[n.origin] = true
@@ -241,7 +241,6 @@ func (k *kin) place(fresh []news, graph bool) (reached []uint64) {
 	if len(commands) > 0 {
 		k.m.do("", admin.Together{Commands: commands})
 	}
-	return reached
 }
 
 // move finds the ways anew, and writes the rows of routers whose way is another. It tells which those are.
@@ -261,6 +260,7 @@ func (k *kin) move() (moved map[uint64]bool) {
 		if _, ok := k.placed[origin]; !ok && k.near[w.by] != nil {
 			p := place{k.near[w.by][0].name, w.hops}
 			k.placed[origin], moved[origin] = p, true
+			k.holdReplay(origin)
 			k.placeAll(p, origin)
 		}
 	}
@@ -281,17 +281,35 @@ func (k *kin) isNear(name string) bool {
 	return false
 }
 
-// resend has routers that can be reached be sent what they have missed. The neighbour on the way has to keep what it is sent, to know what it has had.
-func (k *kin) resend(origins []uint64) {
-	for _, origin := range origins {
-		node, t := k.atlas.nodes[origin], k.m.twinOf(k.placed[origin].name)
-		if node == "" || t == nil || k.atlas.nodes[t.kin.Load()] == "" {
-			continue
-		}
-		if since := k.missed.of(node); since != 0 {
-			t.again(since, origin)
-		}
+// heldReplay is a replay to a neighbour that has begun and sends nothing yet.
+type heldReplay struct {
+	to     *twin
+	replay *replay
+}
+
+// holdReplay begins to replay what a reachable router has missed. It is called before that router's
+// rows are written, or a new publish could follow them and overtake the missed ones. The replay
+// needs those rows itself, so it waits for releaseReplays. The neighbour on the way must retain
+// publishes, because it recognises repeated ones by them.
+func (k *kin) holdReplay(origin uint64) {
+	node, t := k.atlas.nodes[origin], k.m.twinOf(k.placed[origin].name)
+	if node == "" || t == nil || k.atlas.nodes[t.kin.Load()] == "" {
+		return
 	}
+	if since := k.missed.of(node); since != 0 {
+		k.held = append(k.held, heldReplay{t, t.again(since, origin)})
+	}
+}
+
+// releaseReplays lets the held replays run.
+func (k *kin) releaseReplays() {
+	for _, h := range k.held {
+		h.to.mu.Lock()
+		h.replay.busy, h.to.alarmed = false, true
+		h.to.mu.Unlock()
+		h.to.flush(nil)
+	}
+	k.held = nil
 }
 
 // caughtUp notes that routers behind a twin have got what they missed. Called without the lock.

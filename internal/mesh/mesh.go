@@ -384,6 +384,7 @@ func (m *Mesh) Stop(ctx context.Context) {
 	m.cancel()
 	m.unwatch()
 	for _, l := range links {
+		l.twin.Load().stopSending()
 		l.t.close(goingAway, "the router is going away")
 	}
 	over := make(chan struct{})
@@ -409,6 +410,7 @@ func (m *Mesh) release() {
 	m.mu.Unlock()
 	for _, t := range twins {
 		m.saveAcks(t)
+		m.saveUnsent(t)
 		t.giveUp()
 	}
 	for _, t := range append(twins, m.busyTwins()...) { // those that have gone may still be asked

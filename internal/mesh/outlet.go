@@ -302,7 +302,7 @@ func (l *lane) frame(f *Frame, c *forwarder.Copy, e *envelope, from *twin, wante
 // put sends a publish: on the wire, or behind what waits. c has its outcome; nil: nobody asks. Called under the lock.
 func (t *twin) put(l *lane, f *Frame, e *envelope, c *forwarder.Copy, stamp int64, now *time.Time) {
 	t.frame = l.appendPublish(t.frame[:0], f, e)
-	if f.QoS() == 0 && len(t.out.waiting) == 0 {
+	if f.QoS() == 0 && len(t.out.waiting) == 0 && !t.closing {
 		t.writeOwn()
 		return
 	}

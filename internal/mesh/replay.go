@@ -70,8 +70,9 @@ func (m *Mesh) react(t *twin, lookBack float64, heldSince int64) {
 }
 
 // again has a router be sent what one behind it, or itself, has missed since a time. It knows by its own log what it has had.
-func (t *twin) again(since int64, origin uint64) {
-	r := &replay{since: since, live: t.m.rest.low(), origins: map[uint64]bool{origin: true}}
+// The replay is returned busy: it sends nothing until the caller clears that.
+func (t *twin) again(since int64, origin uint64) *replay {
+	r := &replay{busy: true, since: since, live: t.m.rest.low(), origins: map[uint64]bool{origin: true}}
 	t.mu.Lock()
 	if old := t.replay; old != nil {
 		if r.live = min(r.live, old.live); old.origins != nil {
@@ -83,7 +84,7 @@ func (t *twin) again(since int64, origin uint64) {
 		t.begin(r)
 	}
 	t.mu.Unlock()
-	t.flush(nil)
+	return r
 }
 
 // leaveToReplay has what waits for a router that has gone, and is kept since a time, be sent from there when it is back.

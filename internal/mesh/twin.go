@@ -30,6 +30,7 @@ type twin struct {
 	link     *link       // nil: it is away
 	reactive bool        // it wants publishes
 	withheld withholding // how far the log has been told that it is not reactive
+	closing  bool        // the router is shutting down: publishes are queued, not written
 	boxes
 	log        boxLog           // of the boxes
 	noted      int64            // the mark that log has
@@ -143,7 +144,7 @@ func (t *twin) push(p parcel, now time.Time) {
 // pump sends what may go. Called under the lock.
 func (t *twin) pump(now time.Time) {
 	defer t.charge()
-	if t.link == nil || !t.reactive {
+	if t.link == nil || !t.reactive || t.closing {
 		return
 	}
 	for p := t.out.next(now, t.m.retries()); p != nil; p = t.out.next(now, t.m.retries()) {
@@ -351,6 +352,14 @@ func (t *twin) setReactive(on bool) {
 	} else {
 		t.replay = nil
 	}
+}
+
+// stopSending has publishes queued from now on. A closing connection would drop them, although they
+// count as sent.
+func (t *twin) stopSending() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closing = true
 }
 
 // giveUp gives back what waits for the twin.

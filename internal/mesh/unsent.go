@@ -1,0 +1,127 @@
+package mesh
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+)
+
+// A publish of QoS 0 waits in a component's send queue while one before it is not acknowledged. The
+// component's mark is already past it, so no replay would send it. At shutdown such publishes are
+// therefore written to a file beside that of acks.go, which has the rest of the queue:
+//
+//	version 1
+//	COUNT HEX    a frame, which waits behind COUNT publishes of the other file
+//
+// The file is removed when it is read, so that a crash cannot repeat its publishes.
+
+const unsentHeader = "version 1\n"
+
+// unsentDir is a name that fileName gives to no component.
+const unsentDir = "%%unsent"
+
+func (m *Mesh) unsentFile(name string) string {
+	return filepath.Join(m.o.Acks, unsentDir, fileName(name))
+}
+
+// appendUnsent appends the lines of a send queue.
+func appendUnsent(b []byte, queue []parcel) []byte {
+	persisted := 0
+	for i := range queue {
+		switch p := &queue[i]; {
+		case p.isKept():
+			persisted++
+		case p.qos == 0 && !p.kin:
+			b = fmt.Appendf(b, "%d %x\n", persisted, p.frame)
+		}
+	}
+	return b
+}
+
+// mergeUnsent returns a send queue with the publishes of a file in their places.
+func mergeUnsent(persisted []parcel, text []byte) ([]parcel, error) {
+	text, ok := bytes.CutPrefix(text, []byte(unsentHeader))
+	if !ok {
+		return nil, fmt.Errorf("the first line is not %q", unsentHeader)
+	}
+	var queue []parcel
+	placed, number := 0, 1
+	for line := range bytes.Lines(text) {
+		number++
+		digits, encoded, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" "))
+		count, badCount := strconv.Atoi(string(digits))
+		frame, badFrame := hex.AppendDecode(nil, encoded)
+		var f Frame
+		if badCount != nil || badFrame != nil || ParseFrame(frame, &f) != nil || f.Type != Publish || f.QoS() != 0 {
+			return nil, fmt.Errorf("line %d: not a count and a publish of QoS 0", number)
+		}
+		for ; placed < min(count, len(persisted)); placed++ {
+			queue = append(queue, persisted[placed])
+		}
+		queue = append(queue, parcel{frame: frame, id: f.ID})
+	}
+	return append(queue, persisted[placed:]...), nil
+}
+
+// saveUnsent writes the file of a twin at shutdown, if anything waits.
+func (m *Mesh) saveUnsent(t *twin) {
+	if m.o.Acks == "" || !t.named {
+		return
+	}
+	t.mu.Lock()
+	text := appendUnsent([]byte(unsentHeader), t.out.waiting)
+	t.mu.Unlock()
+	if len(text) == len(unsentHeader) {
+		return
+	}
+	name := m.unsentFile(t.name)
+	err := os.MkdirAll(filepath.Dir(name), 0o700)
+	if err == nil {
+		err = writeFile(name, text)
+	}
+	if err != nil {
+		m.o.Log.Error("queued publishes of QoS 0 cannot be persisted", "component", t.name, "file", name, "error", err)
+	}
+}
+
+// loadUnsent adds the publishes of a new twin's file to the queue that loadAcks has read.
+func (m *Mesh) loadUnsent(t *twin) {
+	name := m.unsentFile(t.name)
+	queue, err := m.takeUnsent(name, t.out.waiting)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		m.o.Log.Error("queued publishes of QoS 0 cannot be read, and are not sent", "component", t.name, "file", name, "error", err)
+	default:
+		t.out.clear()
+		for _, p := range queue {
+			t.out.push(p)
+		}
+		t.charge()
+	}
+}
+
+// takeUnsent reads a file as mergeUnsent does, and removes it.
+func (m *Mesh) takeUnsent(name string, persisted []parcel) ([]parcel, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > int64(m.maxAckFile()) {
+		return nil, errors.New("not a file of publishes")
+	}
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	queue, err := mergeUnsent(persisted, text)
+	if err != nil {
+		return nil, err
+	}
+	return queue, os.Remove(name)
+}
