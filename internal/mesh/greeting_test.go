@@ -44,7 +44,7 @@ func TestWhatCancelsTheGreeting(t *testing.T) {
 			r.m.mu.Lock()
 			defer r.m.mu.Unlock()
 			for l := range r.m.links {
-				if pending := l.greet != nil; pending != c.greeted {
+				if pending := l.greet.Stop(); pending != c.greeted {
 					t.Errorf("a greeting is pending: %v, want %v", pending, c.greeted)
 				}
 			}

@@ -281,7 +281,6 @@ func (l *link) demand() {
 func (l *link) cancelGreeting() {
 	if l.greet != nil {
 		l.greet.Stop()
-		l.greet = nil
 	}
 }
 
