@@ -7,7 +7,7 @@ import (
 // The arrow form:
 //
 //	file    = { line }
-//	line    = [ row | match | expect ] [ comment ] | title | rule
+//	line    = [ row | match | expect ] [ comment ] | title | rule | Markdown fence
 //	match   = "match:" ( "all" | "first" )                    before the first row; in any case
 //	row     = field arrow field { ";" column }
 //	expect  = "expect:" field arrow { field } { ";" column }  the columns are target and, as often as needed, property="k=v"
@@ -57,7 +57,7 @@ func (f *File) parseArrow(text string) error {
 		}
 		comment, err := f.arrowRow(l)
 		if err != nil {
-			if !isRule(rest) && !isTitle(rest, text) {
+			if !isRule(rest) && !isFence(rest) && !isTitle(rest, text) {
 				return l.explain(err)
 			}
 			if err := f.checkHeading(number - 1); err != nil && isRule(rest) {

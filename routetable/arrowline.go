@@ -51,6 +51,11 @@ var ordinary = func() (is [256]bool) {
 	return is
 }()
 
+// isCommonLetter spares fields in Latin, Cyrillic and Han script the look at Unicode's tables.
+func isCommonLetter(c rune) bool {
+	return c >= 0xc0 && c < 0x250 || c >= 0x400 && c < 0x480 || c >= 0x4e00 && c < 0x9fa0
+}
+
 func (l *arrowLine) end() bool { return l.at >= len(l.text) }
 
 func (l *arrowLine) take(token string) bool {
@@ -89,8 +94,15 @@ scan:
 		case c == '"' || c == '\'' || c == '`':
 			l.at += n
 			return "", l.place().errorf("%s: a quote inside: write the whole field as a quoted string", what)
-		case c >= utf8.RuneSelf && blankLen(rest[n:]) > 0:
-			break scan
+		case c >= utf8.RuneSelf:
+			r, size := utf8.DecodeRuneInString(rest[n:])
+			if !isCommonLetter(r) {
+				if isBlank(r) {
+					break scan
+				}
+				l.odd = true
+			}
+			n += size - 1
 		case c != '-' && c != '=':
 			l.odd = true
 		}
@@ -113,6 +125,9 @@ func (l *arrowLine) address() (string, error) { return l.field("the address", fa
 func (l *arrowLine) pattern() (string, error) {
 	begin := l.at
 	text, err := l.field("the pattern", false)
+	if err == nil && strings.HasPrefix(l.text[l.at:], " "+arrow) {
+		return text, nil // Most rows end here.
+	}
 	if err == nil && (l.text[begin] == '"' || l.text[begin] == '`' || arrowLen(strings.TrimLeftFunc(l.text[l.at:], isBlank)) > 0) {
 		return text, nil
 	}

@@ -68,7 +68,7 @@ func nameOf(names []string, n int) string {
 
 func readName(column string, names []string, text string) (int, error) {
 	for i, name := range names {
-		if name == text {
+		if strings.EqualFold(name, text) {
 			return i, nil
 		}
 	}
@@ -275,7 +275,7 @@ func parseInt(column, text string, low, high int) (int, error) {
 }
 
 func parseBool(column, text string) (bool, error) {
-	switch text {
+	switch strings.ToLower(text) {
 	case "", "true":
 		return true, nil
 	case "false":

@@ -53,7 +53,7 @@ func decode(data []byte) (text string, order byteOrder, err error) {
 	} else if text, err = decodeUTF16(data, order); err != nil {
 		return "", nil, err
 	}
-	if strings.Count(text, "\r") != strings.Count(text, "\r\n") {
+	if n := strings.Count(text, "\r"); n > 0 && n != strings.Count(text, "\r\n") {
 		text = strings.NewReplacer("\r\n", "\r\n", "\r", "\n").Replace(text)
 	}
 	// Files that were joined bring their marks along, and so do empty ones among them.

@@ -13,7 +13,9 @@ import (
 // command line. A table itself holds any bytes, so a quoted field is taken as it stands.
 
 // isBlank reports whether c separates fields: a tab or any space, including the no-break ones.
-func isBlank(c rune) bool { return c == '\t' || unicode.Is(unicode.Zs, c) }
+func isBlank(c rune) bool {
+	return c == ' ' || c == '\t' || c > unicode.MaxASCII && unicode.Is(unicode.Zs, c)
+}
 
 func trimBlanks(s string) string {
 	return strings.TrimFunc(s, func(c rune) bool { return isBlank(c) || c == '\r' || c == '\n' })
@@ -47,9 +49,9 @@ func CheckField(text string) error {
 		before = c
 	}
 	// A single quote at the end alone is an apostrophe.
-	if first, _ := utf8.DecodeRuneInString(text); strings.ContainsRune(curlySingle+curlyDouble, first) {
+	if first, _ := utf8.DecodeRuneInString(text); first > unicode.MaxASCII && strings.ContainsRune(curlySingle+curlyDouble, first) {
 		return curlyError(first)
-	} else if strings.ContainsRune(curlyDouble, before) {
+	} else if before > unicode.MaxASCII && strings.ContainsRune(curlyDouble, before) {
 		return curlyError(before)
 	}
 	return nil
@@ -62,6 +64,9 @@ func curlyError(c rune) error {
 // isInvisible reports whether c, following the character before, leaves no mark on a screen.
 func isInvisible(c, before rune) bool {
 	const brailleBlank = 0x2800
+	if c <= unicode.MaxLatin1 {
+		return !unicode.IsPrint(c)
+	}
 	if unicode.Is(unicode.Variation_Selector, c) {
 		return before <= unicode.MaxASCII // Otherwise it chooses the glyph, as of an emoji.
 	}
@@ -131,8 +136,8 @@ func checkOneAddress(text string) error {
 	found := ""
 	if i := strings.IndexAny(strings.Trim(host, " "), ",;| "); i >= 0 {
 		found = strings.Trim(host, " ")[i:][:1]
-	} else if at := nextAddress.FindStringIndex(name); at != nil {
-		found = name[at[0]:][:1]
+	} else if i := strings.IndexAny(name, ",;| "); i >= 0 && nextAddress.MatchString(name[i:]) {
+		found = nextAddress.FindString(name[i:])[:1]
 	}
 	if found != "" {
 		return fmt.Errorf("found two addresses in one field, separated by %q: %s", found, oneRouteEach)
@@ -141,9 +146,9 @@ func checkOneAddress(text string) error {
 		switch {
 		case c == ' ':
 			return errors.New("found a space beside the host: remove it")
-		case c == '>' || strings.ContainsRune(arrowSigns, c):
+		case c == '>' || c > unicode.MaxASCII && strings.ContainsRune(arrowSigns, c):
 			return fmt.Errorf("found %q in the host: a row is PATTERN --> ADDRESS, with one arrow", c)
-		case c != '-' && isDash(c):
+		case c > unicode.MaxASCII && isDash(c):
 			return fmt.Errorf("found the dash %c (%U) in the host: write a hyphen (-)", c, c)
 		}
 	}

@@ -194,7 +194,6 @@ func newFile(text string, verbatim bool) *File {
 // fileRow is a row while it is read, with the place of its parts.
 type fileRow struct {
 	op                     Op
-	seen                   map[string]bool
 	pattern, address       place
 	hasPattern, hasAddress bool
 }
@@ -208,13 +207,9 @@ func (p place) errorf(format string, args ...any) error {
 
 // column sets a column of the row.
 func (r *fileRow) column(name, value string, at place) error {
-	if r.seen[name] {
+	if c := findColumn(name); c != nil && r.op.Columns&c.set != 0 {
 		return at.errorf("%s is there twice", name)
 	}
-	if r.seen == nil {
-		r.seen = map[string]bool{}
-	}
-	r.seen[name] = true
 	if err := SetColumn(&r.op, name, value); err != nil {
 		return at.errorf("%s", err)
 	}

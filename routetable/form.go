@@ -18,7 +18,7 @@ func looksYAML(text string) bool {
 		line, text, _ = strings.Cut(text, "\n")
 		line = trimBlanks(line)
 		switch {
-		case line == "" || line[0] == '#' || line == "---":
+		case line == "" || line[0] == '#' || line == "---" || isFence(line):
 			continue
 		case beginsRow(line) || arrowLen(line) > 0:
 			return false
@@ -76,6 +76,12 @@ func isDash(c rune) bool { return c == '−' || c == '─' || unicode.Is(unicode
 func isRule(line string) bool {
 	line = trimBlanks(line)
 	return len(line) >= 3 && strings.TrimLeftFunc(line, func(c rune) bool { return isDash(c) || strings.ContainsRune("=_~═", c) }) == ""
+}
+
+// isFence reports whether a line opens or closes a block of code in Markdown.
+func isFence(line string) bool {
+	language, ok := strings.CutPrefix(line, "```")
+	return ok && !strings.ContainsFunc(trimBlanks(language), func(c rune) bool { return !unicode.IsLetter(c) })
 }
 
 // isTitle reports whether a line is a title, given the text that follows it. A title is underlined.

@@ -64,6 +64,9 @@ func TestSavedFilesGiveTheCleanTable(t *testing.T) {
 		{`[{"pattern": "a-->b", "address": "null", "origin": "file:x", "matched": 3}, {"pattern": "q", "address": "link:7", "origin": "link:7"}]`, "\"a-->b\" --> null\n"},
 		{"a->b --> h\nc=>d -> h\ne->\"h\"\n", "a->b --> h\nc=>d --> h\ne --> h\n"},
 		{"it’s --> amqp://u:p,w@h/a,b\n❤️ --> topic:a,b\n", "it’s --> amqp://u:p,w@h/a,b\n❤️ --> topic:a,b\n"},
+		{"```\n" + twoRows + "```\n", twoRows},
+		{"```yaml\nroutes:\n- {pattern: a, address: h, pick: ANY, optional: TRUE, note: null}\n```\n", "a --> h ; pick=any ; optional\n"},
+		{`{"routes": [{"pattern": "\ud83e\udd8a", "address": "h", "note": "\\ud83e\\udd8a"}]}`, `🦊 --> h ; note="\\ud83e\\udd8a"` + "\n"},
 		{"a ---> h\n", "a --> h\n"},
 		{`"“a”" --> "NULL"`, "\"“a”\" --> \"NULL\"\n"},
 	}

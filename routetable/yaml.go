@@ -160,6 +160,9 @@ func (f *File) yamlRow(n *yaml.Node) error {
 		if text == "" && findColumn(key).set&(ColFallback|ColOptional|ColDynamicHost) != 0 {
 			return placeOf(v).errorf("%s: write true or false", key)
 		}
+		if v.Tag == "!!null" && !missing {
+			return nil // The column has its default, and not the text "null".
+		}
 		return r.column(key, text, placeOf(v))
 	})
 	if err != nil {

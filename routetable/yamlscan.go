@@ -1,6 +1,8 @@
 package routetable
 
 import (
+	"encoding/json"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -20,7 +22,7 @@ type yamlBlock struct{ level, entries int }
 
 // prepareYAML refuses a collection of more than MaxYAMLRows entries. It returns the text with plain
 // spaces for the no-break spaces that separate tokens, and with a title turned into a comment.
-// Every token stays on its line and in its column.
+// Every token stays on its line.
 func prepareYAML(text string) (string, error) {
 	var s yamlScan
 	var out strings.Builder
@@ -33,6 +35,9 @@ func prepareYAML(text string) (string, error) {
 		}
 		line := rest[:end]
 		rest = rest[end:]
+		if isFence(line) {
+			line = "# " + line
+		}
 		if content := trimBlanks(line); !begun && content != "" && content[0] != '#' {
 			title := !underline && isTitle(content, rest)
 			if title || underline || content != "---" && isRule(content) {
@@ -81,6 +86,10 @@ func (s *yamlScan) line(out *strings.Builder, line string) bool {
 			n = len(line)
 		case !plain && (c == '"' || c == '\''):
 			n = quotedLen(line)
+			if c == '"' && strings.Contains(line[:n], `\u`) {
+				out.WriteString(jsonEscape.ReplaceAllStringFunc(line[:n], joinSurrogates))
+				line, n = line[n:], 0
+			}
 		case (!plain || flow) && (c == '[' || c == '{'):
 			s.flows, plain = append(s.flows, 0), false
 		case flow && (c == ']' || c == '}'):
@@ -114,6 +123,19 @@ func (s *yamlScan) countEntry(level int) bool {
 	b := &s.blocks[len(s.blocks)-1]
 	b.entries++
 	return b.entries <= MaxYAMLRows
+}
+
+// jsonEscape matches a surrogate pair, which is how JSON escapes an emoji and which the YAML parser
+// refuses. It matches an escaped backslash too, so that none is taken for the start of a pair.
+var jsonEscape = regexp.MustCompile(`\\\\|\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}`)
+
+// joinSurrogates returns the character of a surrogate pair, and any other match as it is.
+func joinSurrogates(escape string) string {
+	var character string
+	if escape == `\\` || json.Unmarshal([]byte(`"`+escape+`"`), &character) != nil {
+		return escape
+	}
+	return character
 }
 
 func plainBlank(c rune) rune {
