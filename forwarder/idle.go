@@ -53,13 +53,17 @@ func (d *delivery) toRival(c *Copy) {
 	d.move(c, to, c.had().tried)
 }
 
-// unanswered are the copies with the receiver that came more than stuckAfter ago, by anonymous links that carry messages for others. Called under the lock.
+// unanswered are the copies with the receiver that came more than stuckAfter ago, by anonymous links that carry messages for others. It also
+// sets line.owing. Called under the lock.
 func (ln *line) unanswered(at int64) (refs []copyRef) {
+	owing := false
+	defer func() { ln.owing.Store(owing) }()
 	if ln.l == nil {
 		return nil
 	}
 	ln.l.Unsettled(func(out *engine.OutDelivery) {
 		cp, ok := out.Context.(*Copy)
+		owing = owing || ok && at-cp.in.born >= int64(slowAfter)
 		if !ok || at-cp.in.born < int64(stuckAfter) {
 			return
 		}

@@ -242,7 +242,7 @@ func (c *conn) attachSender(l *engine.Link) {
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l := d.Link().Context.(*inlink)
 	if c.throttled {
-		c.noteTransfer(l)
+		c.noteTransfer(l, last)
 	}
 	switch {
 	case d.First && last:

@@ -45,6 +45,7 @@ type line struct {
 	node string // where toRouter: the other node's id
 
 	queued      atomic.Int32 // copies queued, as of the last publish
+	owing       atomic.Bool  // at the last tick its receiver had left a copy unanswered for slowAfter
 	wanted      atomic.Bool  // there are wants
 	queuedBytes atomic.Int64
 

@@ -83,7 +83,7 @@ func (c *conn) throttle() {
 	for _, f := range c.flows {
 		c.setPaused(f, c.mustPause(f, level))
 	}
-	if c.ignores != nil && (c.ignores.pausedAt == 0 || level != exhausted) {
+	if c.ignores != nil && (c.ignores.pausedAt == 0 || level != exhausted) || c.ignores == nil && c.unreadAt != 0 {
 		c.ignores, c.unreadAt = nil, 0
 		signal(c.room)
 	}
@@ -137,12 +137,17 @@ func isPaused(s *engine.Session) bool {
 	return f != nil && f.pausedAt != 0
 }
 
-// noteTransfer finds a sender that goes on with its window closed. Called by the reader, under the
-// lock, while the connection is throttled.
-func (c *conn) noteTransfer(l *inlink) {
-	if l.flow.pausedAt != 0 && !l.door {
+// noteTransfer finds a sender that goes on with its window closed, or is about to: the rest of a
+// partial message is usually in the socket already. The next flush decides whether that matters.
+// Called by the reader, under the lock, while the connection is throttled.
+func (c *conn) noteTransfer(l *inlink, last bool) {
+	switch {
+	case l.door:
+	case l.flow.pausedAt != 0 || !last && l.stream == nil:
 		c.ignores = l.flow
 		c.mayWait.Store(true)
+	case c.ignores == l.flow:
+		c.ignores = nil
 	}
 }
 
@@ -200,6 +205,9 @@ type pausedPart struct {
 // finishBytes is what one partial message may still need, with its buffer's slack: beyond streamFrom it is a stream.
 const finishBytes = streamFrom * 3 / 2
 
+// fewFinishers is how many partial messages may be finishing beyond the limit.
+const fewFinishers = 4
+
 // throttleAll looks at every connection while memory is short, and once more afterwards: what others
 // have freed reaches a paused sender in no other way. Called by the node's clock.
 func (n *Node) throttleAll(at int64) {
@@ -236,9 +244,10 @@ func (n *Node) throttleAll(at int64) {
 		if w.queues { // the last of the budget is for messages that will leave
 			ceiling = exhaustedFrom(n.budget)
 		}
-		// What was in the sockets may have overrun the limit. One at a time still goes on.
-		alone := finishing == 0 && (deadlocked || !w.queues && used < ceiling+ceiling/8)
-		if used+(finishing+1)*finishBytes > ceiling && !alone {
+		if !w.queues && finishing < fewFinishers { // what was in the sockets may have overrun the limit
+			ceiling += ceiling / 8
+		}
+		if used+(finishing+1)*finishBytes > ceiling && !(deadlocked && finishing == 0) {
 			continue
 		}
 		finishing++
@@ -250,7 +259,9 @@ func (n *Node) throttleAll(at int64) {
 
 // wouldQueue reports whether a message that goes where the link's last one did would wait behind others.
 func (l *inlink) wouldQueue() bool {
-	return l.last != nil && l.last.hasQueue(func(t *planTarget) bool { return !t.optional && t.line.queued.Load() > 0 })
+	return l.last != nil && l.last.hasQueue(func(t *planTarget) bool {
+		return !t.optional && (t.line.queued.Load() > 0 || t.line.Busy() > 0 && t.line.owing.Load())
+	})
 }
 
 // endUnfinished closes the links of a session that was given room to finish a partial message and
