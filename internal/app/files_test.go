@@ -319,7 +319,7 @@ func TestConfigurationIsLoadedWholeOrNotAtAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.write("a.routes", "A --> amqp://changed\n")
-	d.write("c.routes", "C -> nonsense\n")
+	d.write("c.routes", "C --> amqp://host:99999\n")
 	if err := d.use("a.routes", "c.routes"); err == nil || !strings.Contains(err.Error(), "c.routes: line 1") {
 		t.Errorf("got %v", err)
 	}
