@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -68,4 +69,10 @@ func TestATapChangesNoOutcomeAndStarvesNoFallback(t *testing.T) {
 		}
 	}
 	r.until("the fallback has its message", func() bool { return dlq.Load() == 1 })
+	r.rows(row{"us/*", "route:gone", fallback})
+	r.recv("gone").close()
+	r.until("it has no route", func() bool { return s.outcome(s.put(body("us/1", 1), false)) == "rejected amqp:not-found" })
+	if got := tallied(r)[0]; !strings.HasPrefix(got, "us/1 not wired") {
+		t.Errorf("an address that was never served: got %s", got)
+	}
 }

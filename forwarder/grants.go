@@ -87,7 +87,7 @@ func (c *conn) mayName(in *inlink) *engine.LinkError {
 	case in.target == managementAddress:
 		if c.caller.Role == admin.RoleNone {
 			c.n.count.unauthorized.Add(1)
-			return unauthorized("this client has no role at the door")
+			return unauthorized("this client has no role at $management: log in as a user who has one (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
 		}
 		return nil
 	case !c.account.Send.Allow(in.target) || !c.mayPass(in, in.target):

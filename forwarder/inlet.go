@@ -441,7 +441,7 @@ func (c *conn) tapped(l *inlink, d *delivery, p *plan) {
 		reason = reasonNobodyReads
 	} else if p.unserved != "" {
 		reason = reasonNotWired
-		if _, ok := c.n.table.Snapshot().Emptied(p.unserved); ok {
+		if _, ok := c.n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
 			reason = reasonHandlerGone
 		}
 	}

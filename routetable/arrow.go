@@ -57,7 +57,8 @@ func (f *File) parseArrow(text string) error {
 		}
 		comment, err := f.arrowRow(l)
 		if err != nil {
-			if !isRule(rest) && !isFence(rest) && !isTitle(rest, text) {
+			underRow := len(f.Routes) > 0 && f.Routes[len(f.Routes)-1].line == number-1 // more likely a mistyped row than a title
+			if !isRule(rest) && !isFence(rest) && (underRow || !isTitle(rest, text)) {
 				return l.explain(err)
 			}
 			if err := f.checkHeading(number - 1); err != nil && isRule(rest) {

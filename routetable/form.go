@@ -95,6 +95,9 @@ func isTitle(line, following string) bool {
 		return false
 	}
 	words := strings.FieldsFunc(line, func(c rune) bool { return isBlank(c) || c == ',' || c == ';' })
+	if len(words) == 3 && strings.EqualFold(words[0], "match") && words[1] == "=" {
+		return false
+	}
 	for i, word := range words {
 		// In a row the address is the second word, or follows what was meant as the arrow.
 		if looksAddress(word) && (i <= 1 || !strings.ContainsFunc(words[i-1], unicode.IsLetter)) {
@@ -106,7 +109,8 @@ func isTitle(line, following string) bool {
 
 // looksAddress reports whether a word is an address and could hardly be anything else.
 func looksAddress(word string) bool {
-	return isNull(word) || strings.Contains(word, ":") && ValidateLiteral(word) == nil
+	hostLike := strings.Contains(word, ":") || strings.Count(strings.TrimRight(word, "."), ".") >= 2
+	return isNull(word) || hostLike && ValidateLiteral(word) == nil
 }
 
 // CheckFileSize refuses a table file of size bytes that is too large for its form, so that it need

@@ -130,6 +130,9 @@ func TestAmbiguousFilesAreRefused(t *testing.T) {
 		{"Match: fist\na --> h\n", "1", "match mode"},
 		{"orders 127.0.0.1:7001\n-----\na --> h\n", "1", "expected -->"},
 		{"a --> h\nb -- null\n-----\n", "2", `found "--"`},
+		{"a --> h\nb – broker\n-----\n", "2", "-->"},
+		{"COLOSSUS 5.6.7.8\n-----\na --> h\n", "1", "expected -->"},
+		{"match = first\n-----\na --> h\n", "1", "-->"},
 		{"pattern --> address\n-----\na --> h\n", "1", "if it is a title"},
 		{"Title\n\na --> h\n", "1", "expected -->"},
 		{`[{"pattern": "b\ufffdro", "address": "h", "origin": "operator"}]`, "1", "routectl store"},
@@ -192,6 +195,14 @@ func TestOddFieldsOfTheReleaseOpen(t *testing.T) {
 			if back := parse(t, b.String()); rowsText(back) != want || back.verbatim {
 				t.Errorf("%s, stored again, is\n%s", name, b.String())
 			}
+		}
+	}
+}
+
+func TestAFileCutShortBehindItsKeyIsEmpty(t *testing.T) {
+	for text, want := range map[string]bool{"routes:\n": true, "routes: []\n": false} {
+		if f, err := ParseFile("t", []byte(text)); err != nil || f.Empty() != want {
+			t.Errorf("%q: want empty %v; error %v", text, want, err)
 		}
 	}
 }

@@ -88,7 +88,7 @@ func (f *File) yamlRoot(root *yaml.Node) error {
 			f.HasMatch = true
 			f.comments.head = append(f.comments.head, head...)
 		case "routes":
-			f.list, f.hasRoutes = true, true
+			f.list, f.hasRoutes = true, v.Kind == yaml.SequenceNode // a bare key is a file cut short
 			f.comments.routes = head
 			return eachItem(v, "routes", MaxYAMLRows, tooManyRows, f.yamlRow)
 		case "expect":

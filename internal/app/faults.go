@@ -54,7 +54,7 @@ func (c *Config) unused() (all []string) {
 		all = append(all, "nats has no effect without components: give components.file")
 	}
 	if c.Users != "" && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return len(l.SASL) == 0 && !strings.HasPrefix(l.URL, "rembus") }) {
-		all = append(all, "users have no effect on clients that come as ANONYMOUS: give each listener sasl, with that or without")
+		all = append(all, "users is set, but a listener without sasl also lets clients in as ANONYMOUS: set sasl on each listener, and list ANONYMOUS only where you want that")
 	}
 	return all
 }

@@ -42,6 +42,8 @@ outcome and slows no sender, and it misses messages if it cannot keep up:
 
   routectl recv --tap --pattern '*' --count 0
 
+"*" does not fit names with a scheme: watch those with a pattern such as "topic:*".
+
 An ADDRESS such as "amqp://~127.0.0.1:7001" listens there instead, for routers to dial. Exit status 1
 says that the timeout ended with fewer than --count messages.`,
 		Args: arguments(cobra.ExactArgs(1)),
