@@ -67,7 +67,7 @@ type toHop struct {
 	used      bool                  // since the last tick
 	usedAt    int64                 // when a tick last saw it used
 	retired   bool                  // off the peer's list
-	linked    bool                  // the peer has taken the link that was last asked for
+	askedIn   *engine.Session       // where its link was asked for, until the peer takes the link or refuses it alone
 	refusal   refusal               // what the peer said, while refused
 	brokeAt   int64                 // when the peer last ended a link that had carried messages
 	spoiledAt int64                 // since when the link waits to be replaced; 0 it does not

@@ -18,7 +18,7 @@ func (p *peer) offersRelay() bool {
 
 // lacksRelay reports whether the end of an unused link shows that the peer has no anonymous
 // terminus. Called under the lock.
-func (ln *line) lacksRelay(err error) bool {
+func (ln *line) lacksRelay(err error, unanswered bool) bool {
 	p := ln.dialled
 	if !ln.noName || !p.s.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
 		return false
@@ -26,7 +26,7 @@ func (ln *line) lacksRelay(err error) bool {
 	if slices.ContainsFunc(p.lanes(), func(x *line) bool { return x.l != nil && x.l.Credit() > 0 }) {
 		return false
 	}
-	return refusalOf(err).mayBeMessage() || err == nil && !ln.linked && p.c.c.Engine.IsOpen()
+	return refusalOf(err).mayBeMessage() || err == nil && unanswered && p.c.c.Engine.IsOpen()
 }
 
 // giveUpRelay has the peer's copies go by one link for each address. Called under the lock.

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -59,7 +60,7 @@ func (ln *line) attach() {
 		ln.dialled.held = true
 		return
 	}
-	ln.c, ln.sentBefore, ln.linked = c, ln.sent, false
+	ln.c, ln.sentBefore = c, ln.sent
 	l, err := s.Attach(ln.attachOptions())
 	if ln.overLimit = isLimit(err); ln.overLimit { // the session has no handle left: another has
 		if s, err = c.c.Engine.Begin(); err == nil {
@@ -76,7 +77,7 @@ func (ln *line) attach() {
 	if c.peerID == "" { // only routers of our kind are known to honour the aborted flag
 		l.NeverAbort()
 	}
-	ln.l = l
+	ln.l, ln.askedIn = l, s
 }
 
 func (ln *line) attachOptions() engine.AttachOptions {
@@ -120,7 +121,7 @@ func (p *peer) attachLost(c *conn) {
 
 // attached: the peer took the link.
 func (ln *line) attached(l *engine.Link) {
-	ln.linked = true
+	ln.askedIn = nil
 	ln.pump()
 	ln.dialled.attachHeld()
 }
@@ -169,9 +170,13 @@ func (ln *line) requeue(copies []*Copy) {
 func (ln *line) detached(err error) {
 	p, at := ln.dialled, now()
 	carried, spoiled := ln.sent != ln.sentBefore, ln.spoiledAt != 0 && err == nil
+	session, unanswered := ln.l.Session(), ln.askedIn != nil
+	if !session.Ended() {
+		ln.askedIn = nil
+	}
 	ln.l, ln.spoiledAt, ln.overLimit = nil, 0, isLimit(err) && !carried
 	p.relayed = p.relayed || ln.noName && carried
-	if spoiled || ln.retired || !ln.isolate(ln.resend, err) {
+	if spoiled || ln.retired || !ln.isolate(ln.resend, session, err) {
 		ln.requeue(ln.resend)
 	}
 	clear(ln.resend)
@@ -183,16 +188,22 @@ func (ln *line) detached(err error) {
 	case ln.retired:
 	case spoiled, why.condition == wire.CondUnattachedHandle: // the echo of frames that crossed a detach
 		ln.attachAt, p.attachDue = 0, true
-	case !carried && ln.lacksRelay(err):
+	case !carried && ln.lacksRelay(err, unanswered):
 		p.giveUpRelay()
 	case carried && (why.mayBeMessage() || open && ln.suspects != nil):
 		ln.noteBreak(why, at)
-	case open && (err != nil || !ln.linked):
+	case open && (err != nil || unanswered):
 		ln.refuseFor(why)
 	}
 	if open {
 		p.attachHeld()
 	}
+}
+
+// endedForLink reports whether the peer ended a session to refuse a link that it was asked for.
+// Called under the lock.
+func (p *peer) endedForLink(s *engine.Session, why refusal) bool {
+	return why.mayRefuseLink() && s.Ended() && slices.ContainsFunc(p.all(), func(ln *line) bool { return ln.askedIn == s })
 }
 
 // noteBreak has a link replaced at once that a message may have broken: the other messages are not

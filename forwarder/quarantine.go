@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -80,14 +81,14 @@ type suspect struct {
 // isolate takes the copies of a link that ended by err into quarantine, and reports whether it did.
 // It does where a message may be the cause: the hop said so, or ended the link without a word while
 // the connection stays, or a copy is lost for the second time.
-func (ln *line) isolate(copies []*Copy, err error) bool {
+func (ln *line) isolate(copies []*Copy, session *engine.Session, err error) bool {
 	p, c := ln.dialled, ln.c
 	if q := p.quarantine; q != nil && len(copies) > 0 {
 		q.record(ln).failures++
 	}
 	lostTwice := slices.ContainsFunc(copies, func(cp *Copy) bool { return cp.had().attempts > 1 })
-	wordless := err == nil && c.c.Engine.IsOpen()
-	if len(copies) == 0 || !lostTwice && !wordless && !refusalOf(err).mayBeMessage() {
+	why, wordless := refusalOf(err), err == nil && c.c.Engine.IsOpen()
+	if len(copies) == 0 || !lostTwice && !wordless && (!why.mayBeMessage() || p.endedForLink(session, why)) {
 		return false
 	}
 	if c.peerID != "" || c.dialledBy == nil || p.n.draining.Load() { // a router of our kind rejects a bad message
@@ -97,7 +98,7 @@ func (ln *line) isolate(copies []*Copy, err error) bool {
 		p.quarantine = &quarantine{p: p, targets: map[string]*targetRecord{}}
 	}
 	q := p.quarantine
-	q.dial, q.last = *c.dialledBy, refusalOf(err)
+	q.dial, q.last = *c.dialledBy, why
 	for _, cp := range copies {
 		s := q.groupOf(ln, cp.in.link)
 		s.list = append(s.list, &suspect{cp: cp})

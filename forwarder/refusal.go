@@ -71,3 +71,12 @@ func (r refusal) mayBlame() bool {
 func (r refusal) suggestsOutage() bool {
 	return r.condition == wire.CondDetachForced || r.condition == wire.CondStolen || r.condition == wire.CondNotFound
 }
+
+// mayRefuseLink reports whether the condition is one that brokers answer an attach with.
+func (r refusal) mayRefuseLink() bool {
+	switch r.condition {
+	case wire.CondNotFound, wire.CondUnauthorizedAccess, wire.CondNotAllowed, wire.CondPreconditionFailed:
+		return true
+	}
+	return false
+}
