@@ -102,10 +102,9 @@ func (m *Message) bufferBytes() int64 {
 // charge counts more memory of the message until it is recycled. Until it is answered, that memory
 // also counts against its sender. Called under the lock of d.conn.
 func (d *delivery) charge(bytes int64) {
-	d.charged += bytes
+	d.charged += int32(bytes)
 	d.conn.uncounted += bytes
-	if l := d.link; l != nil && l.flow != nil { // inlets keep no such count
-		d.ofSender += bytes
+	if l := d.link; l != nil && l.flow != nil && !d.relieved { // inlets keep no such count
 		d.conn.inFlight += bytes
 		l.flow.held += bytes
 	}
@@ -113,10 +112,10 @@ func (d *delivery) charge(bytes int64) {
 
 // relieveSender stops counting the message against its connection and session. Called under the lock of d.conn.
 func (d *delivery) relieveSender() {
-	if d.ofSender != 0 {
-		d.conn.inFlight -= d.ofSender
-		d.link.flow.held -= d.ofSender
-		d.ofSender = 0
+	if l := d.link; l != nil && l.flow != nil && !d.relieved {
+		d.conn.inFlight -= int64(d.charged)
+		l.flow.held -= int64(d.charged)
+		d.relieved = true
 	}
 }
 

@@ -15,7 +15,7 @@ func (c *conn) mayUse(l *inlink, d *delivery, p *plan) bool {
 	if l.isNeighbour() && !c.mayPass(l, p.askedFor(l, d)) {
 		return false
 	}
-	if d.had().byTarget && c.isClient && p.onward {
+	if d.marked && d.had().byTarget && c.isClient && p.onward {
 		if to, ok := d.To(); ok && !allowsNameIn(c.account.Send, string(to)) { // the next node may go by it
 			return false
 		}

@@ -18,7 +18,7 @@ func (m *Message) lives() {
 		var header wire.Header
 		if _, err := header.Parse(h.Of(m.Payload)); err == nil {
 			m.urgent = int8(min(header.Priority, highestPriority)) - wire.DefaultPriority
-			if m.first, m.tries = header.FirstAcquirer, header.DeliveryCount; header.TTL > 0 {
+			if m.first, m.resent = header.FirstAcquirer, header.DeliveryCount > 0; header.TTL > 0 {
 				m.ttl, m.until = header.TTL, m.born+int64(header.TTL)*1e6
 			}
 		}

@@ -45,7 +45,6 @@ type line struct {
 	node string // where toRouter: the other node's id
 
 	queued      atomic.Int32 // copies queued, as of the last publish
-	owing       atomic.Bool  // at the last tick its receiver had left a copy unanswered for slowAfter
 	wanted      atomic.Bool  // there are wants
 	queuedBytes atomic.Int64
 
@@ -96,6 +95,9 @@ type traffic struct {
 	shares    map[*inlink]int // while stuck: the copies in the queue, by the link they came by
 	toSettle  int             // copies whose senders have settled since passSettled
 	overdueAt int64           // no copy with the receiver is overdue before; 0 none ever
+
+	// owing is set if at the last tick the receiver had left a copy unanswered for slowAfter. It may be read without the lock while the line is busy.
+	owing atomic.Bool
 
 	alarmAt    int64 // guarded by alarms.mu; 0 none
 	alarmIndex int

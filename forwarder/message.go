@@ -28,11 +28,13 @@ type Message struct {
 	born  int64  // Unix nanoseconds: when it came
 	until int64  // Unix nanoseconds: its life ends then; 0 never
 	ttl   uint32 // of the header, milliseconds; 0 none
-	tries uint32 // of the header: how often it was sent before
+
+	charged int32 // bytes that the budget counts for it
 
 	settledLate atomic.Bool // the sender has settled it after sending: it wants no outcome any more
 
 	urgent int8 // by how much its priority is above the default; below it, negative
+	resent bool // the header says that it was sent before
 
 	scan wire.Sections
 }
@@ -193,6 +195,7 @@ type Outcome struct {
 // come by Node.self.
 //
 // There are as many as are in flight, and one that ends is in no cache: what its end touches comes first, in a line with the outcome's ways.
+// It fills six cache lines exactly; with one field more the allocator would not align it to them.
 type delivery struct {
 	conn   *conn
 	link   *inlink
@@ -208,9 +211,8 @@ type delivery struct {
 	answered bool          // the sender has its outcome
 	isAside  bool          // it holds none of its link's credit, though it is not answered
 	behind   uint8         // while it is free: how many follow it in its chain
+	relieved bool          // its memory no longer counts against its sender
 
-	charged  int64 // bytes that the budget counts for it
-	ofSender int64 // of these, those that count against its sender
 	nextFree *delivery
 
 	Message
@@ -289,8 +291,8 @@ func (d *delivery) recycle() {
 		putBig(d.buf)
 		d.buf = nil
 	}
-	c.uncounted -= d.charged
-	d.charged = 0
+	c.uncounted -= int64(d.charged)
+	d.charged, d.relieved = 0, false
 	d.Message.reset()
 	d.conn, d.link, d.in, d.plan = nil, nil, nil, nil
 	d.pending, d.counting, d.answered, d.isAside, d.behind = 0, 0, false, false, 0
@@ -306,7 +308,7 @@ func (d *delivery) recycle() {
 func (m *Message) reset() {
 	m.Payload, m.stream = nil, nil
 	m.Settled, m.owned, m.marked, m.first = false, false, false, false
-	m.Format, m.born, m.until, m.ttl, m.tries, m.urgent = 0, 0, 0, 0, 0, 0
+	m.Format, m.born, m.until, m.ttl, m.resent, m.urgent = 0, 0, 0, 0, false, 0
 	if m.settledLate.Load() {
 		m.settledLate.Store(false)
 	}

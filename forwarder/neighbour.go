@@ -251,7 +251,7 @@ func (c *conn) isRepeat(l *inlink, d *delivery) bool {
 	} else if to, ok := d.To(); ok {
 		w.name = maphash.Bytes(planSeed, to)
 	}
-	if d.tries == 0 && !c.n.repeats.take(w) {
+	if !d.resent && !c.n.repeats.take(w) {
 		c.n.count.repeats.Add(1)
 		return true
 	}

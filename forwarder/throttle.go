@@ -115,7 +115,7 @@ func (c *conn) holdsTooMuch(f *inflow) bool {
 	held := f.held
 	for _, s := range c.streams {
 		if s.session == f.session && s.d != nil {
-			held -= s.d.ofSender
+			held -= int64(s.d.charged)
 		}
 	}
 	return held > c.n.fairShare()
