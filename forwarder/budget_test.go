@@ -1,15 +1,14 @@
 package forwarder_test
 
 import (
-	"bytes"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/house/journal"
 )
 
 // occupy has another protocol hold some sixteenths of the budget, until free is called.
@@ -106,24 +105,6 @@ func TestTheHardLimitFallsWhenMemoryIsShort(t *testing.T) {
 	r.until("the tap keeps a fair share", func() bool { return queued() == 7 })
 }
 
-// lockedBuffer is a log that a test may read while the node writes.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) count(s string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.b.String(), s)
-}
-
 func TestPreSettledMessagesWaitForAPausedReceiverBeyondTheHardLimit(t *testing.T) {
 	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20, DeliveryTimeout: time.Hour})
 	var senders []*hand
@@ -145,16 +126,19 @@ func TestPreSettledMessagesWaitForAPausedReceiverBeyondTheHardLimit(t *testing.T
 }
 
 func TestDropsAreLoggedOnceInAWhile(t *testing.T) {
-	var log lockedBuffer
+	var log journal.Journal
 	r := start(t, forwarder.Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	s := r.send("")
 	s.put(body("nowhere", 1), true)
-	r.until("the drop is logged", func() bool { r.node.Tick(); return log.count("were dropped: they have no route") == 1 })
+	r.until("the drop is logged", func() bool {
+		r.node.Tick()
+		return strings.Count(log.String(), "were dropped: they have no route") == 1
+	})
 	s.put(body("nowhere", 1), true)
 	r.until("another is dropped", func() bool { return r.counter("droppedRefused") == 2 })
 	r.node.Tick()
 	s.outcome(s.put(body("nowhere", 1), false))
-	if got := log.count("level=WARN"); got != 1 {
+	if got := strings.Count(log.String(), "level=WARN"); got != 1 {
 		t.Errorf("%d warnings", got)
 	}
 }
