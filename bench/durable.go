@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/internal/house/mix"
+	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/mix"
+	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

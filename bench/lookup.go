@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/mix"
+	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
-	"github.com/fingerpost/fingerpost/internal/house/mix"
+	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -1,6 +1,6 @@
 package main
 
-import "github.com/fingerpost/fingerpost/internal/house/mix"
+import "github.com/fingerpost/fingerpost/internal/testutil/mix"
 
 // yardstick is a lookup in NATS's list of subjects, of the exact and topic rows of a table of one size. The goals were set with other rows on
 // another machine: how much longer it takes here says what both of that make of a goal.

@@ -18,8 +18,8 @@ import (
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/house/journal"
-	"github.com/fingerpost/fingerpost/internal/house/ports"
+	"github.com/fingerpost/fingerpost/internal/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 	"github.com/fingerpost/fingerpost/internal/users"
 	"github.com/fingerpost/fingerpost/routetable"
 )

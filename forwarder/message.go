@@ -7,8 +7,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
-	"github.com/fingerpost/fingerpost/internal/socket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

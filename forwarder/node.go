@@ -16,7 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
-	"github.com/fingerpost/fingerpost/internal/spool"
+	"github.com/fingerpost/fingerpost/internal/store/spool"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -1,7 +1,7 @@
 package forwarder
 
 import (
-	"github.com/fingerpost/fingerpost/internal/spool"
+	"github.com/fingerpost/fingerpost/internal/store/spool"
 )
 
 // AMQP can pace a sender within a message only by the window of its session (part 2, 2.5.6), which holds up all links of that. So where a

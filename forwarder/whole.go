@@ -2,7 +2,7 @@ package forwarder
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/spool"
+	"github.com/fingerpost/fingerpost/internal/store/spool"
 )
 
 // A hop or a listener with WholeOnly gets no part of a large message before all of it has arrived.

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/certs"
-	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
 // loadResult is what became of requests.

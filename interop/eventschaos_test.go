@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/tube"
+	"github.com/fingerpost/fingerpost/internal/testutil/tube"
 	events "github.com/fingerpost/fingerpost/messenger/event"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/house/tube"
+	"github.com/fingerpost/fingerpost/internal/testutil/tube"
 	events "github.com/fingerpost/fingerpost/messenger/event"
 )
 

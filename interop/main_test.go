@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/house/leaks"
+	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 )
 
 // What the tests run, made or found by TestMain.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/ports"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
 // openRaw connects, opens and begins a session, without a test that it could end.

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/mesh"
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // The load of these tests: senders of 256 to 900 KiB, and receivers that have stopped reading.

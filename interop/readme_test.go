@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/ports"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
 // outcomeAtStart is what "routectl send" prints, and what the README says of it.

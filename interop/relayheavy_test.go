@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // The slow cases too, and nothing of what was sent is in the log or in the state directory.

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// This test needs the built program. The other tests of the release are in internal/house/compat.
+// This test needs the built program. The other tests of the release are in internal/archtest/compat.
 func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 	t.Parallel()
 	released, err := os.ReadFile("../testdata/surface-59a7cde/router.txt")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/house/certs"
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 	"github.com/fingerpost/fingerpost/messenger"
 )
 

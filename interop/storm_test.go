@@ -18,7 +18,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/house/ports"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
 // strait is a way to an address that can be cut.

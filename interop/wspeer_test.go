@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // The library ws, of node, as the client of our end of a WebSocket: all sizes, fragments, pings, compression that is not taken, a close.

@@ -478,7 +478,7 @@ func TestManyLoosePatternsAreWarnedAbout(t *testing.T) {
 	}
 }
 
-// The predicates of HTTP requests read properties too; their vectors are tests of internal/components.
+// The predicates of HTTP requests read properties too; their vectors are tests of internal/adapter/components.
 func TestWhenOfRequests(t *testing.T) {
 	properties := map[string]string{
 		"type": "io.kubefox.http", "method": "GET", "host": "a.example:80", "path": "/shop/jobs/a17/", "header:X-A": JoinValues([]string{"1\n2", `b\n`}), "query:q": "",

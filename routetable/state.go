@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/journal"
+	"github.com/fingerpost/fingerpost/internal/store/journal"
 )
 
 // state is where a table is kept: a journal of its changes, and a snapshot of the whole now and then. What is in it are the rows that

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/journal"
+	"github.com/fingerpost/fingerpost/internal/store/journal"
 	"pgregory.net/rapid"
 )
 

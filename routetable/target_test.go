@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/journal"
+	"github.com/fingerpost/fingerpost/internal/store/journal"
 )
 
 func TestCapabilitiesAreNormalisedOrRefused(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/socket"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // HandshakeTimeout is how long a peer may take from connect to open.

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/socket"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // DialOptions say where to and how.

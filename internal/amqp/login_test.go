@@ -13,7 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/house/certs"
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 )
 
 // logins are alice's, made with few iterations.

@@ -9,8 +9,8 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/trust"
-	"github.com/fingerpost/fingerpost/internal/websocket"
 )
 
 // wsProtocol is the WebSocket subprotocol of AMQP (AMQP WebSocket binding 1.0, 2.1).

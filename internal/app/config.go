@@ -23,7 +23,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
-	"github.com/fingerpost/fingerpost/internal/spool"
+	"github.com/fingerpost/fingerpost/internal/store/spool"
 )
 
 // Config is the router's configuration. The yaml names are the keys of router.yaml.

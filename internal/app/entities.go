@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/events"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
+	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/events"
-	"github.com/fingerpost/fingerpost/internal/mesh"
-	"github.com/fingerpost/fingerpost/internal/relay"
 )
 
 // nodeEntities are entities that the node lists afresh each time: connection, link, hop and unrouted.

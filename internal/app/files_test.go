@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/journal"
-	"github.com/fingerpost/fingerpost/internal/house/leaks"
+	"github.com/fingerpost/fingerpost/internal/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

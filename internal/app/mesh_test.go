@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/mesh"
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // Listeners of Rembus are ready like the others; a port that has to be chosen is told.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/certs"
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 )
 
 func TestTheServerNameSurvivesARestart(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/house/journal"
+	"github.com/fingerpost/fingerpost/internal/testutil/journal"
 )
 
 // A whole router: it is started, its table file changes, its configuration is read again, and it ends.

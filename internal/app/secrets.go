@@ -14,7 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/relay"
+	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 )
 
 // secrets are the users, the certificates and the passwords that the router uses, which are files. They are looked at now and then; what

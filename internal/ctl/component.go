@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/internal/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components"
 )
 
 func componentCommand(r *run) *cobra.Command {

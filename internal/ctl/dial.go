@@ -18,7 +18,7 @@ import (
 
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/socket"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // DefaultURL is where a router listens when nothing else is said.

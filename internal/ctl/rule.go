@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components"
 )
 
 func ruleCommand(r *run) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/journal"
+	"github.com/fingerpost/fingerpost/internal/store/journal"
 )
 
 func TestStateCheckAndRepair(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/net/http2/hpack"
 
-	"github.com/fingerpost/fingerpost/internal/socket"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // Types of frames (RFC 9113, 6).

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/memory"
-	"github.com/fingerpost/fingerpost/internal/socket"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // Options of a server. Methods and MaxMessage are needed.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/memory"
-	"github.com/fingerpost/fingerpost/internal/socket"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // state is what a connection waits for.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/house/leaks"
-	"github.com/fingerpost/fingerpost/internal/silent"
+	"github.com/fingerpost/fingerpost/internal/net/listen"
+	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -151,7 +151,7 @@ func open(t *testing.T, life time.Duration) *door {
 		body, _ := io.ReadAll(r.Body)
 		fmt.Fprintf(w, "other %s %s %s", r.Method, r.URL, body)
 	})}
-	silent.Close(other)
+	listen.CloseUnused(other)
 	d.Server = New(ln, Options{Handle: d.handle, Over: d.end, Life: life, MaxBody: 1000, Idle: time.Minute, Other: other, Log: slog.New(slog.DiscardHandler)})
 	served := make(chan error, 1)
 	go func() { served <- d.Serve() }()

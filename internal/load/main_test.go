@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/house/leaks"
+	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 )
 
 // TestMain is also the relay of the tests: the test program started again.

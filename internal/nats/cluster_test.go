@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/house/ports"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
 func TestTheClusterPortAsksForALogin(t *testing.T) {

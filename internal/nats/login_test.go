@@ -16,9 +16,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nkeys"
 
-	"github.com/fingerpost/fingerpost/internal/house/certs"
-	"github.com/fingerpost/fingerpost/internal/house/ports"
 	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
 // open opens a connection until the test ends.

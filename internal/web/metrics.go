@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/events"
-	"github.com/fingerpost/fingerpost/internal/relay"
+	"github.com/fingerpost/fingerpost/internal/adapter/events"
+	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

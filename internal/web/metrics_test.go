@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/events"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/events"
-	"github.com/fingerpost/fingerpost/internal/house/leaks"
-	"github.com/fingerpost/fingerpost/internal/mesh"
+	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/silent"
+	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
@@ -68,7 +68,7 @@ func Listen(address string, o Options) (*Server, error) {
 			return context.WithValue(ctx, tooMany{}, s.Full())
 		}
 	}
-	silent.Close(srv)
+	listen.CloseUnused(srv)
 	return &Server{ln: ln, srv: srv}, nil
 }
 

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/components"
-	"github.com/fingerpost/fingerpost/internal/events"
-	"github.com/fingerpost/fingerpost/internal/mesh"
-	"github.com/fingerpost/fingerpost/internal/relay"
+	"github.com/fingerpost/fingerpost/internal/adapter/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/events"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
+	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

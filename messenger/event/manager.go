@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // Event is a request, or with a Response an answer: the Router tells them apart by that alone.

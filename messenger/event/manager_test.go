@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/events"
-	"github.com/fingerpost/fingerpost/internal/house/leaks"
+	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 	"github.com/fingerpost/fingerpost/messenger/event"
 	"github.com/fingerpost/fingerpost/routetable"
 )

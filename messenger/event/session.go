@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // frame is what the Router says.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // Options of a Client. URL and Domain are needed, mostly Token too.

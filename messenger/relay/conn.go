@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/websocket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // op is what the relay sends, answers and pushes.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	router "github.com/fingerpost/fingerpost/internal/components/proto"
+	router "github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/messenger/component/brokerpb"
 )
 
@@ -38,7 +38,7 @@ func TestTheRouterReadsAndWritesEveryField(t *testing.T) {
 }
 
 func TestItIsOfTheFileThatTheRouterTellsOf(t *testing.T) {
-	b, err := os.ReadFile("../../../internal/components/proto/broker.descriptor")
+	b, err := os.ReadFile("../../../internal/adapter/components/proto/broker.descriptor")
 	if err != nil {
 		t.Fatal(err)
 	}

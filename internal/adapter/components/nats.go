@@ -1,0 +1,480 @@
+package components
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Names in NATS.
+const (
+	groupSubjects   = "evt.js."  // of component groups: kept until a replica of the group has the event
+	currentSubjects = "evt.cmp." // of the same, with Options.Current: nothing is kept
+	brokerSubjects  = "evt.brk."
+	eventStream     = "EVENTS"
+	spareStream     = "FINGERPOST_EVENTS" // in place of eventStream, if another application has that name
+	registrations   = "COMPONENTS"        // bucket: what components registered
+	servings        = "SERVING"           // bucket: which groups each broker has replicas of
+)
+
+// registrationLife is how long the bucket keeps a registration that is not told again.
+const registrationLife = 12 * time.Hour
+
+// Times of the bucket of servings: a broker that says nothing for so long serves nothing.
+const (
+	beat     = 2 * time.Second
+	lifeless = 5 * beat
+	opening  = 4 * time.Second        // for an answer of NATS: servers that have no leader yet give none
+	unheard  = 3 * beat / 2           // a broker that has not heard itself for so long hears nobody
+	respite  = 100 * time.Millisecond // before the next session; it doubles, up to a beat, while they are short
+)
+
+// others is what other brokers are told, and tell. It keeps no routes: the groups that they serve are rows. With Options.Current nobody tells anything: there is
+// a row for every group, and the server of NATS says when nobody takes its events.
+type others struct {
+	b       *Broker
+	nc      *nats.Conn
+	changed chan struct{} // of room one: the groups here are others
+	echoed  chan struct{} // of capacity one: this broker has heard its own heartbeat
+	awaited awaited
+
+	// Owned by run.
+	known, serving *nats.Bucket
+
+	mu     sync.Mutex // guards what follows; never held while NATS or the table is asked
+	groups map[string]*group
+	begun  bool            // the stream was there once: groups are taken as they come
+	stream string          // the name of the stream, once begun is set
+	ending bool            // no group is taken any more
+	seen   map[string]word // by broker
+	echo   time.Time       // when this broker last heard itself
+}
+
+// word is what a broker said last, and when.
+type word struct {
+	groups []serves
+	at     time.Time
+}
+
+// group is a component group with replicas here.
+type group struct {
+	id       proto.Component
+	def      *Component // what the last one registered
+	told     time.Time  // when others were told of it
+	replicas int
+	taking   bool               // its subscription is made
+	served   bool               // others are told so; also while the subscription is made anew
+	sub      *nats.Subscription // nil: there is none
+
+	announced <-chan struct{} // closed by announce: other brokers can reach it
+	announce  func()
+}
+
+// natsSource marks what came by NATS: it does not go back there.
+type natsSource struct{}
+
+// joinNATS connects the broker to others, when NATS is there.
+func (b *Broker) joinNATS(nc *nats.Conn) error {
+	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), echoed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
+	o.awaited = awaited{wake: make(chan struct{}, 1), all: map[string]published{}}
+	in, f, mu := b.newInletOf(natsSource{}), NewFinder(), &sync.Mutex{}
+	// In no queue: it would share that with its own old subscription, at a server that hangs.
+	sub, err := nc.Subscribe(brokerSubjects+b.id.ID, "", func(m *nats.Message) {
+		mu.Lock()
+		defer mu.Unlock()
+		o.handle(in, f, m)
+	})
+	if err != nil {
+		return fmt.Errorf("nats: %w", err)
+	}
+	subs := []*nats.Subscription{sub}
+	stop := func() {
+		for _, s := range subs {
+			s.Stop()
+		}
+	}
+	for _, lane := range nc.Lanes() {
+		knocks, err := lane.Subscribe(door(b.id.ID), "", func(m *nats.Message) { o.handleDoor(lane, m) })
+		if err != nil {
+			stop()
+			return fmt.Errorf("nats: %w", err)
+		}
+		subs = append(subs, knocks)
+	}
+	b.others = o
+	b.node.Handle("nats", o)
+	b.start(func() { defer stop(); o.run() })
+	b.start(o.await)
+	return nil
+}
+
+// run tells others, and is told, until the broker ends. What fails is begun anew: NATS may have lost what it kept.
+func (o *others) run() {
+	for said, pause := "", respite; !o.b.o.Current; pause = min(2*pause, beat) {
+		began := time.Now()
+		err := o.session()
+		if o.b.ctx.Err() != nil {
+			break
+		}
+		if err != nil && !errors.Is(err, context.Canceled) && err.Error() != said {
+			said = err.Error()
+			o.b.log.Warn("nats: other brokers cannot be told", "error", err)
+		}
+		if !o.nc.Connected() {
+			o.forgetLifeless(time.Now())
+		}
+		if time.Since(began) > beat {
+			pause = respite
+		}
+		select {
+		case <-o.b.ctx.Done():
+		case <-time.After(pause):
+		}
+	}
+	<-o.b.ctx.Done()
+	o.stopAll()
+	if o.serving == nil || !o.nc.Connected() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	if err := o.serving.Delete(ctx, o.b.id.ID); err != nil {
+		o.b.log.Debug("nats: others could not be told of the end", "error", err)
+	}
+}
+
+// session makes what is not there, takes the events of all groups here, and tells and listens until something fails or may be lost.
+func (o *others) session() error {
+	ctx, cancel := context.WithCancel(o.b.ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-o.nc.Upsets():
+			cancel()
+		}
+	})
+	stream, err := o.open(ctx)
+	if err != nil {
+		return err
+	}
+	watching.Go(func() { o.watch(ctx, o.serving, o.noteServing) })
+	watching.Go(func() { o.watch(ctx, o.known, o.noteRegistration) })
+	if err := o.compareClocks(ctx); err != nil {
+		return err
+	}
+	o.takeAll(stream)
+	return o.tell(ctx)
+}
+
+// open finds the stream and the buckets. Events hold the headers and bodies of requests, so the
+// stream retains one no longer than a request lives.
+func (o *others) open(ctx context.Context) (stream string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, opening)
+	defer cancel()
+	events := nats.Stream{Names: []string{eventStream, spareStream}, Subject: groupSubjects + ">", MaxAge: max(o.b.o.TTL, time.Second), MaxBytes: 1 << 30}
+	if stream, err = o.nc.EnsureStream(ctx, events); err != nil {
+		return "", fmt.Errorf("stream %s: %w", cmp.Or(stream, eventStream), err)
+	}
+	if o.known, err = o.nc.Bucket(ctx, registrations, registrationLife); err != nil {
+		return "", fmt.Errorf("bucket %s: %w", registrations, err)
+	}
+	if o.serving, err = o.nc.Bucket(ctx, servings, lifeless); err != nil {
+		return "", fmt.Errorf("bucket %s: %w", servings, err)
+	}
+	return stream, nil
+}
+
+// compareClocks sends a heartbeat and waits for its echo, so that the skew of the server's clock is
+// known before the age of the first event is computed.
+func (o *others) compareClocks(ctx context.Context) error {
+	if err := o.put(ctx); err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-o.echoed:
+	case <-time.After(beat):
+	}
+	return nil
+}
+
+// watch follows a bucket.
+func (o *others) watch(ctx context.Context, bucket *nats.Bucket, changed func(key string, value []byte)) {
+	for ctx.Err() == nil {
+		if err := bucket.Watch(ctx, changed); err != nil && ctx.Err() == nil {
+			o.b.log.Warn("nats: a bucket cannot be watched", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(beat):
+		}
+	}
+}
+
+// takeAll takes the events of all groups anew, and has others told of them again.
+func (o *others) takeAll(stream string) {
+	var stop []*nats.Subscription
+	o.mu.Lock()
+	o.begun, o.stream = true, stream
+	for _, g := range o.groups {
+		if g.sub != nil {
+			stop = append(stop, g.sub)
+		}
+		g.sub, g.told = nil, time.Time{}
+		o.b.start(func() { o.take(g) })
+	}
+	o.mu.Unlock()
+	for _, s := range stop {
+		s.Stop()
+	}
+}
+
+// tell tells others, now and then and when that changes, which groups have replicas here, and forgets brokers that say nothing. It returns when that fails.
+func (o *others) tell(ctx context.Context) error {
+	listening, tick := time.Now(), time.NewTicker(beat)
+	defer tick.Stop()
+	for {
+		if err := o.putRegistrations(ctx); err != nil {
+			return err
+		}
+		if err := o.put(ctx); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-o.changed:
+		case <-tick.C:
+			if err := o.judgeSilence(listening, time.Now()); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// subject is that of a group.
+func (o *others) subject(c *proto.Component) string { return o.b.groupSubjects() + c.Subject() }
+
+func (b *Broker) groupSubjects() string {
+	if b.o.Current {
+		return currentSubjects
+	}
+	return groupSubjects
+}
+
+// groupRows are the rows of all groups that there may be, where no broker tells of its own.
+func (b *Broker) groupRows(o *Objects) (rows []routetable.Route) {
+	if b.o.NATS == nil || !b.o.Current {
+		return nil
+	}
+	for _, id := range o.groups() {
+		if r, ok := groupRow(id.Address(), currentSubjects+id.Subject(), groupsOrigin); ok {
+			rows = append(rows, r)
+		}
+	}
+	return rows
+}
+
+// groupsOrigin is the origin of groupRows.
+const groupsOrigin = "nats:groups"
+
+// groupRow is the row of a group's subject.
+func groupRow(address, subject, origin string) (r routetable.Route, ok bool) {
+	pattern, ok := routetable.QuotePattern("comp:" + address)
+	r = routetable.NewRoute(pattern, "nats:"+subject)
+	r.Origin, r.Pick, r.Order = origin, routetable.PickAny, 10
+	return r, ok
+}
+
+// serves is a group as brokers tell of it.
+type serves struct {
+	Address string `json:"address"`
+	Subject string `json:"subject"`
+}
+
+func (o *others) put(ctx context.Context) error {
+	o.mu.Lock()
+	list := []serves{}
+	var served []*group
+	for _, g := range o.groups {
+		if g.served {
+			served = append(served, g)
+			list = append(list, serves{g.id.Address(), o.subject(&g.id)})
+		}
+	}
+	o.mu.Unlock()
+	slices.SortFunc(list, func(a, b serves) int { return strings.Compare(a.Address, b.Address) })
+	text, err := json.Marshal(list)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, opening)
+	defer cancel()
+	if err := o.serving.Heartbeat(ctx, o.b.id.ID, text); err != nil {
+		return err
+	}
+	for _, g := range served {
+		g.announce()
+	}
+	return nil
+}
+
+// noteServing makes rows of what another broker serves.
+func (o *others) noteServing(broker string, value []byte) {
+	if broker == o.b.id.ID {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.echo = time.Now()
+		select {
+		case o.echoed <- struct{}{}:
+		default:
+		}
+		return
+	}
+	var list []serves
+	if value != nil && (len(value) > 1<<20 || json.Unmarshal(value, &list) != nil) {
+		return
+	}
+	origin := "nats:" + broker
+	command := admin.Renew{Withdraw: []string{origin}}
+	for _, s := range list {
+		if !strings.HasPrefix(s.Subject, groupSubjects) {
+			continue
+		}
+		if r, ok := groupRow(s.Address, s.Subject, origin); ok {
+			command.Rows = append(command.Rows, r)
+		}
+	}
+	o.mu.Lock()
+	if o.seen[broker] = (word{list, time.Now()}); value == nil {
+		delete(o.seen, broker)
+	}
+	o.mu.Unlock()
+	if o.isAsserted(&command) {
+		return
+	}
+	if _, err := o.b.core.Do(caller, command); err != nil {
+		o.b.log.Warn("rows of another broker could not be made", "broker", broker, "error", err)
+	}
+}
+
+// isAsserted tells whether the rows are there already.
+func (o *others) isAsserted(command *admin.Renew) bool {
+	s := o.b.core.Table().Snapshot()
+	for _, r := range command.Rows {
+		if s.Find(r.Pattern, r.Address, r.Origin) == nil {
+			return false
+		}
+	}
+	return s.Origins()[command.Withdraw[0]] == len(command.Rows)
+}
+
+var errDeaf = errors.New("this broker does not hear what it tells")
+
+// judgeSilence forgets brokers that have said nothing for long, where this one has been listening for as long. It fails where the silence is that of its own watch.
+func (o *others) judgeSilence(listening, now time.Time) error {
+	o.mu.Lock()
+	echo := o.echo
+	o.mu.Unlock()
+	switch {
+	case now.Sub(listening) > unheard && now.Sub(echo) > unheard:
+		return errDeaf
+	case now.Sub(listening) > lifeless:
+		o.forgetLifeless(now)
+	}
+	return nil
+}
+
+// forgetLifeless takes away the rows of brokers that have said nothing for long.
+func (o *others) forgetLifeless(now time.Time) {
+	var gone []string
+	o.mu.Lock()
+	for broker, w := range o.seen {
+		if now.Sub(w.at) > lifeless {
+			gone = append(gone, broker)
+		}
+	}
+	o.mu.Unlock()
+	o.forget(gone)
+}
+
+// forget takes away the rows of brokers, until they say something again.
+func (o *others) forget(gone []string) {
+	for _, broker := range gone {
+		o.b.log.Warn("another broker has gone", "broker", broker)
+		o.noteServing(broker, nil)
+	}
+}
+
+// registered is a registration as the bucket has it.
+type registered struct {
+	App        string     `json:"app,omitempty"`
+	Name       string     `json:"name"`
+	Hash       string     `json:"hash"`
+	Definition *Component `json:"definition"`
+}
+
+// putRegistrations keeps for all brokers what the components here registered, again before the bucket forgets it.
+func (o *others) putRegistrations(ctx context.Context) error {
+	var due []group
+	o.mu.Lock()
+	for _, g := range o.groups {
+		if time.Since(g.told) > registrationLife/2 {
+			due = append(due, group{id: g.id, def: g.def})
+			g.told = time.Now()
+		}
+	}
+	o.mu.Unlock()
+	for _, g := range due {
+		text, err := json.Marshal(registered{g.id.App, g.id.Name, g.id.Hash, g.def})
+		if err != nil {
+			return err
+		}
+		kind := "component/"
+		if g.id.Type != typeKubeFox {
+			kind = "adapter/"
+		}
+		ctx, cancel := context.WithTimeout(ctx, opening)
+		err = o.known.Put(ctx, kind+g.id.Group(), text)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("registration of %s: %w", g.id.Group(), err)
+		}
+	}
+	return nil
+}
+
+// noteRegistration takes up what a component registered at another broker.
+func (o *others) noteRegistration(_ string, value []byte) {
+	var r registered
+	if value == nil || len(value) > 1<<20 || json.Unmarshal(value, &r) != nil || r.Definition == nil {
+		return
+	}
+	id := proto.Component{App: r.App, Name: r.Name, Hash: r.Hash}
+	if o.b.registry.note(&id, r.Definition) {
+		if err := o.b.refresh(); err != nil {
+			o.b.log.Warn("routes of a registration could not be used", "component", id.Group(), "error", err)
+		}
+	}
+}
+
+func (o *others) poke() {
+	select {
+	case o.changed <- struct{}{}:
+	default:
+	}
+}

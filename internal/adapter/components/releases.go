@@ -1,0 +1,61 @@
+package components
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// withReleases gives the releases of a list their state, and adds those that are written inside a virtual environment.
+func (b *Broker) withReleases(s *situation, list []Object) []Object {
+	for name, app := range s.released.apps {
+		i := slices.IndexFunc(list, func(o Object) bool { return o.Name == name })
+		if i < 0 {
+			origin := "file"
+			if s.held["virtualEnvironment/"+app.at.Name] != "" {
+				origin = routetable.OriginOperator
+			}
+			text, _ := yaml.Marshal(app.Release) // texts are never refused
+			i, list = len(list), append(list, Object{Name: name, Origin: origin, Text: string(text)})
+		}
+		if app.err != nil {
+			list[i].Why = app.err.Error()
+			continue
+		}
+		list[i].State = app.in.deployment
+		if absent := b.absent(app); len(absent) > 0 {
+			list[i].State += ", not connected: " + strings.Join(absent, " ")
+		}
+	}
+	return list
+}
+
+// absent are the components of a release that no row leads to a replica of, here or at another broker.
+func (b *Broker) absent(app releasedApp) (addresses []string) {
+	if app.err != nil {
+		return nil
+	}
+	for _, name := range sortedKeys(app.in.d.Components) {
+		c := proto.Component{App: app.in.app, Name: cleanName(name), Hash: app.in.d.Components[name].Hash}
+		if !b.hasRows(&c) {
+			addresses = append(addresses, c.Address())
+		}
+	}
+	return addresses
+}
+
+// absences are a warning for each component that is released and absent.
+func (b *Broker) absences(s *situation) (list []Problem) {
+	for _, name := range sortedKeys(s.released.apps) {
+		app := s.released.apps[name]
+		for _, address := range b.absent(app) {
+			list = append(list, Problem{[]Cause{app.at}, fmt.Sprintf("%s is not connected: its requests fail until it is", address), "ComponentAbsent"})
+		}
+	}
+	return list
+}

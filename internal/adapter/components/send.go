@@ -1,0 +1,297 @@
+package components
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
+)
+
+// via is where an event came from.
+type via uint8
+
+const (
+	viaStream via = iota
+	viaRequest
+	viaNATS
+)
+
+// sender takes what became of an event.
+type sender interface {
+	// answer is called once, from any goroutine, perhaps under a lock of the node: it may only enqueue. f is nil where the event is with its target.
+	answer(e *proto.Event, f *Failure)
+}
+
+// send routes an event and brings it on its way. e and all that it aliases stay as they are until from has its answer.
+func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender) {
+	start := b.o.Now()
+	b.count.events.Add(1)
+	r, failure := b.route(e, how, f, start)
+	if failure != nil && failure.Code == codeContentTooLarge && e.Category == proto.Response {
+		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
+		become(e, failure)
+		r, failure = b.route(e, how, f, start)
+	}
+	if failure == nil && !b.memory.Fits(len(e.Content)) {
+		if failure = fail(codeBrokerUnavailable, "the router has no memory for the event"); e.Category == proto.Response {
+			become(e, failure)
+			failure = nil
+		}
+	}
+	took := int64(b.o.Now().Sub(start))
+	if failure == nil && e.TTL <= took {
+		failure = fail(codeTimeout, "")
+	}
+	if failure != nil {
+		b.warnOfEvent(&e.Source, failure)
+		if failure.Code == codeComponentMismatch { // the wire's answer names nobody
+			b.warn(e.Source.Group()+failure.Msg, "an event's source or target is not in its deployment, or not of that type",
+				"source", e.Source.Address(), "target", cleanName(e.Target.Name), "deployment", e.Context.Deployment)
+		}
+		from.answer(e, failure)
+		return
+	}
+	e.TTL -= took
+	if r.adapter != nil {
+		b.call(r.adapter, e, from)
+		return
+	}
+	if r.only != nil {
+		if !in.sendTo(r.only, e, r, from) {
+			from.answer(e, fail(codeBrokerUnavailable, "the adapter takes no more"))
+		}
+		return
+	}
+	if e.Category == proto.Response || e.Target.IsComplete() {
+		if b.sendDirect(in, e, r, from) {
+			return
+		}
+	}
+	in.send(e, r, from)
+}
+
+// sendDirect brings an event to the replica that it names, where that is here. Such addresses are made for one request.
+func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (sent bool) {
+	if e.Target.BrokerID == b.id.ID && e.Target.ID == b.web.ID && e.Category == proto.Response {
+		b.waiting.answer(e)
+		from.answer(e, nil)
+		return true
+	}
+	if o := b.others; o != nil && e.Category == proto.Response && e.Target.BrokerID != b.id.ID {
+		if o.publish(brokerSubjects+e.Target.BrokerID, e) != nil {
+			return false
+		}
+		from.answer(e, nil)
+		return true
+	}
+	s := b.streams.get(e.Target.Key())
+	return s != nil && in.sendTo(s, e, r, from)
+}
+
+// sendTo brings an event to a replica here, where that has room.
+func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
+	x.encode(e, r)
+	switch err := s.put(outgoing{msg: x.msg, at: x.b.o.Now()}); {
+	case err == errTooLarge && e.Category == proto.Response && e.Type != proto.TypeError:
+		become(e, fail(codeContentTooLarge, "%v", err))
+		return x.sendTo(s, e, r, from)
+	case err == errTooLarge:
+		from.answer(e, fail(codeContentTooLarge, "%v", err))
+		return true
+	case err != nil:
+		return false
+	}
+	x.wrote(s)
+	from.answer(e, nil)
+	return true
+}
+
+// inlet is a way into the node, with its room. Not for concurrent use.
+type inlet struct {
+	b   *Broker
+	in  *forwarder.Inlet
+	msg []byte // a MatchedEvent
+	buf []byte // a message
+
+	direct []*stream // have events that are not written yet
+	sent   bool      // into the node
+}
+
+// encode writes the MatchedEvent to msg. Space is made first, so that a large content is copied once.
+func (x *inlet) encode(e *proto.Event, r routed) {
+	const besideContent = 2 << 10 // enough for the other fields of most events
+	x.msg = proto.AppendMatched(slices.Grow(x.msg[:0], len(e.Content)+besideContent), e, r.id, r.env, proto.D4)
+}
+
+// wrote notes that a stream is to be flushed.
+func (x *inlet) wrote(s *stream) {
+	if !slices.Contains(x.direct, s) {
+		x.direct = append(x.direct, s)
+	}
+}
+
+// flush brings what was sent on its way.
+func (x *inlet) flush() {
+	if max(cap(x.msg), cap(x.buf)) > 2*memory.Light { // scratch buffers are not counted, and a write may yield
+		x.msg, x.buf = nil, nil
+	}
+	if x.sent {
+		x.sent = false
+		x.in.Flush()
+	}
+	for i, s := range x.direct {
+		s.write()
+		x.direct[i] = nil
+	}
+	x.direct = x.direct[:0]
+}
+
+func (b *Broker) newInlet(window int) *inlet { return b.makeInlet(window, nil) }
+
+// newInletOf is the way in for what came from elsewhere.
+func (b *Broker) newInletOf(source any) *inlet { return b.makeInlet(b.o.Queue, source) }
+
+func (b *Broker) makeInlet(window int, source any) *inlet {
+	account := &admin.Account{Name: "components", Send: admin.GrantsOfSchemes("comp")}
+	return &inlet{b: b, in: b.node.NewInlet(forwarder.InletOptions{Account: account, Window: window, Source: source})}
+}
+
+// contentType is that of a message whose data is a MatchedEvent in dialect D4.
+const contentType = "application/vnd.kubefox.matched-event"
+
+// inlineEvent is up to which size an event is in its message. A larger one is kept here, and the message has a ticket for it.
+const inlineEvent = 512 << 10
+
+// send has the table find the target's replicas.
+func (x *inlet) send(e *proto.Event, r routed, from sender) {
+	x.encode(e, r)
+	data, ticket := x.msg, ""
+	held := heldBy(e, len(data))
+	if len(data) > inlineEvent {
+		ticket = x.b.tickets.put(data)
+		data, x.msg = nil, nil
+	}
+	h := wire.Header{TTL: uint32(min(e.TTL/int64(time.Millisecond)+1, 1<<32-1)), HasTTL: true}
+	p := wire.Properties{To: "comp:" + e.Target.Address(), Subject: ticket, ContentType: contentType}
+	x.buf = appendData(p.Append(h.Append(x.buf[:0])), data)
+	x.b.memory.Add(held)
+	err := x.in.Send(x.buf, func(o forwarder.Outcome) {
+		x.b.memory.Add(-held)
+		x.b.tickets.drop(ticket)
+		from.answer(e, failureOfOutcome(o))
+	})
+	if err != nil {
+		x.b.memory.Add(-held)
+		x.b.tickets.drop(ticket)
+		from.answer(e, asFailure(err))
+		return
+	}
+	x.sent = true
+}
+
+// heldBy is the memory that an event of so many encoded bytes holds until its outcome: its content,
+// and its encoding if that is kept for a ticket.
+func heldBy(e *proto.Event, encoded int) int64 {
+	if encoded <= inlineEvent {
+		encoded = 0
+	}
+	return memory.Round(len(e.Content) + encoded)
+}
+
+// appendData appends a data section (AMQP 1.0 part 3, 3.2.6).
+func appendData(b, data []byte) []byte {
+	b = append(b, 0x00, 0x53, 0x75)
+	if len(data) < 256 {
+		b = append(b, 0xa0, byte(len(data)))
+	} else {
+		n := len(data)
+		b = append(b, 0xb0, byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
+	}
+	return append(b, data...)
+}
+
+// failureOfOutcome is what an outcome means for the sender of an event.
+func failureOfOutcome(o forwarder.Outcome) *Failure {
+	switch {
+	case o.Kind == wire.Accepted:
+		return nil
+	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == "fingerpost:expired":
+		return fail(codeTimeout, "")
+	case o.State != nil && o.State.Error != nil && o.State.Error.Condition == wire.CondMessageSizeExceeded:
+		return fail(codeContentTooLarge, "%s", o.State.Error.Description)
+	case o.Kind == wire.Rejected:
+		return fail(codeComponentGone, "")
+	}
+	return fail(codeBrokerUnavailable, "")
+}
+
+// tickets are events that are too large for a message of the node, until they have their outcome.
+type tickets struct {
+	next atomic.Uint64
+	mu   sync.Mutex
+	kept map[string][]byte
+}
+
+func (t *tickets) put(msg []byte) (ticket string) {
+	ticket = strconv.FormatUint(t.next.Add(1), 10)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.kept == nil {
+		t.kept = map[string][]byte{}
+	}
+	t.kept[ticket] = msg
+	return ticket
+}
+
+func (t *tickets) drop(ticket string) {
+	if ticket == "" {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.kept, ticket)
+}
+
+// data is the MatchedEvent of a message.
+func (t *tickets) data(m *forwarder.Message) (msg []byte, ok bool) {
+	data, kind, ok := m.Data()
+	if !ok || kind != contentType {
+		return nil, false
+	}
+	if len(data) > 0 {
+		return data, proto.EventOf(data) != nil
+	}
+	ticket, _ := m.Property("subject")
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	data, ok = t.kept[ticket]
+	return data, ok
+}
+
+// errorEvent is the answer to a request that failed.
+func (b *Broker) errorEvent(e *proto.Event, f *Failure) *proto.Event {
+	b.count.fail(f)
+	answer := &proto.Event{
+		ID: proto.NewID(), ParentID: e.ID, Span: e.Span, Category: proto.Response, CreateTime: b.o.Now().UnixNano(), TTL: e.TTL,
+		HasContext: e.HasContext, Context: e.Context, HasSource: true, Source: b.id, HasTarget: true, Target: e.Source,
+	}
+	become(answer, f)
+	return answer
+}
+
+// become makes an event one that tells of a failure.
+func become(e *proto.Event, f *Failure) {
+	body, err := json.Marshal(f)
+	if err != nil {
+		body = nil
+	}
+	e.Type, e.Values, e.ContentType, e.Content = proto.TypeError, nil, "application/json; charset=UTF-8", body
+}

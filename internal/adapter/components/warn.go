@@ -1,0 +1,51 @@
+package components
+
+import (
+	"hash/maphash"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+)
+
+// warned is what the log was told lately: a component that is wrong is so again and again.
+type warned struct {
+	mu    sync.Mutex // a leaf
+	since time.Time
+	seed  maphash.Seed
+	said  map[uint64]bool
+}
+
+// Bounds of warnings: each once in so long, and so many different ones.
+const (
+	warnAgain   = time.Minute
+	maxWarnings = 1000
+)
+
+// warn logs a message, unless it did lately for the same cause.
+func (b *Broker) warn(cause, message string, args ...any) {
+	if b.warned.isNew(message+cause, b.o.Now()) {
+		b.log.Warn(message, args...)
+	}
+}
+
+// warnOfEvent logs a failure that says that an event, or its context, is wrong.
+func (b *Broker) warnOfEvent(source *proto.Component, f *Failure) {
+	if f.Code == codeInvalid || f.Code == codeContentTooLarge {
+		b.warn(source.Group()+f.Error(), "event refused", "source", source.Key(), "error", f)
+	}
+}
+
+func (w *warned) isNew(text string, now time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.said == nil || now.Sub(w.since) > warnAgain {
+		w.since, w.seed, w.said = now, maphash.MakeSeed(), map[uint64]bool{}
+	}
+	key := maphash.String(w.seed, text) // the text is a stranger's, of any length
+	if w.said[key] || len(w.said) >= maxWarnings {
+		return false
+	}
+	w.said[key] = true
+	return true
+}

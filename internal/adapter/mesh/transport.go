@@ -1,0 +1,213 @@
+package mesh
+
+import (
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
+)
+
+// transport carries whole messages. One goroutine calls next, and at last end; the rest is for any, what is marked so with the lock held.
+type transport interface {
+	// next waits for a message; data is valid until the next call. more tells that another whole one is at hand already.
+	next() (data []byte, text, more bool, err error)
+	remote() net.Addr
+	end() // closes at once, once next gave an error
+
+	Lock()
+	Unlock()
+	append(text bool, message []byte) // with the lock
+	Flush()                           // with the lock
+	Pending() int                     // with the lock: bytes that are not written
+	Held() int                        // with the lock: the memory of those, and of what is being written
+
+	Abort(err error)
+	close(code int, text string) // in order; code is for a WebSocket
+}
+
+// webTransport is a WebSocket: a binary message is CBOR, one of text JSON.
+type webTransport struct{ *websocket.Conn }
+
+func newWebTransport(nc net.Conn, already []byte, client bool, o *Options) transport {
+	return webTransport{websocket.New(nc, already, client, websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory})}
+}
+
+func (t webTransport) next() (data []byte, text, more bool, err error) {
+	m, more, err := t.Next()
+	return m.Data, m.Text, more, err
+}
+func (t webTransport) remote() net.Addr                 { return t.RemoteAddr() }
+func (t webTransport) append(text bool, message []byte) { t.Append(text, message) }
+func (t webTransport) close(code int, text string)      { t.Close(code, text) }
+func (t webTransport) end()                             { t.End(0, "") }
+
+const tcpReadSize = 32 << 10
+
+// tcpTransport is a TCP or TLS connection: CBOR, each message behind a header.
+type tcpTransport struct {
+	nc    net.Conn
+	limit int
+
+	// Owned by who reads.
+	in     socket.Reader
+	intake memory.Intake // counts in
+	used   int
+	door   doorKey // not zero: the connection is for AMQP, and lives on
+
+	sync.Mutex // guards what follows
+	w          socket.Writer
+	pending    []byte
+	kept       []byte
+	writing    int          // the size of the pending that the writer has
+	meter      memory.Meter // counts pending and writing
+	cause      error
+}
+
+func newTCPTransport(nc net.Conn, o *Options) *tcpTransport {
+	t := &tcpTransport{nc: nc, limit: o.MaxMessage}
+	t.in.Init(nc, tcpReadSize)
+	t.intake.Account, t.meter.Account, t.w.MaxSpare = o.memory, o.memory, websocket.MaxSpare
+	t.w.Init(nc, &t.Mutex, (*tcpSource)(t))
+	return t
+}
+
+func (t *tcpTransport) remote() net.Addr { return t.nc.RemoteAddr() }
+
+func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
+	t.in.Use(t.used)
+	t.used = 0
+	if t.in.Large() > 0 && (len(t.in.Bytes()) == 0 || t.intake.Account.Tight()) {
+		t.in.Shrink()
+	}
+	t.intake.Finish(t.in.Large())
+	for {
+		b := t.in.Bytes()
+		size, n, ok, err := parseTCPHeader(b, t.limit)
+		if err != nil {
+			return nil, false, false, err
+		}
+		if ok && len(b) >= size+n {
+			t.used = size + n
+			return b[size : size+n], false, t.another(), nil
+		}
+		if got, err := t.fill(size + n); got == 0 {
+			return nil, false, false, t.failed(err)
+		}
+	}
+}
+
+// fill reads more of a message of need bytes; a long one waits for its turn in the memory budget.
+func (t *tcpTransport) fill(need int) (int, error) {
+	if !t.intake.Await(need, t.isAborted) {
+		return 0, errClosed
+	}
+	t.in.Room(need)
+	t.intake.Set(t.in.Large())
+	if need > memory.Light {
+		return t.in.FillFor(need)
+	}
+	return t.in.Fill()
+}
+
+func (t *tcpTransport) isAborted() bool {
+	t.Lock()
+	defer t.Unlock()
+	return t.cause != nil
+}
+
+// another tells whether a whole message follows.
+func (t *tcpTransport) another() bool {
+	b := t.in.Bytes()[t.used:]
+	size, n, ok, err := parseTCPHeader(b, t.limit)
+	return err != nil || ok && len(b) >= size+n
+}
+
+func (t *tcpTransport) failed(err error) error {
+	t.Lock()
+	defer t.Unlock()
+	switch {
+	case t.cause != nil:
+		return t.cause
+	case (err == nil || errors.Is(err, io.EOF)) && len(t.in.Bytes()) > 0:
+		return io.ErrUnexpectedEOF
+	case err == nil:
+		return io.EOF
+	}
+	return err
+}
+
+func (t *tcpTransport) append(_ bool, message []byte) {
+	if t.pending == nil {
+		t.pending, t.kept = t.kept[:0], nil
+	}
+	t.pending = append(appendTCPHeader(t.pending, len(message)), message...)
+	t.meter.Set(t.Held())
+}
+
+func (t *tcpTransport) Flush()       { t.w.Flush() }
+func (t *tcpTransport) Pending() int { return len(t.pending) }
+func (t *tcpTransport) Held() int    { return memory.SizeOf(t.pending) + t.writing }
+
+func (t *tcpTransport) Abort(err error) {
+	t.Lock()
+	defer t.Unlock()
+	t.abort(err)
+}
+
+func (t *tcpTransport) abort(err error) {
+	if t.cause == nil {
+		t.cause = err
+	}
+	t.nc.SetReadDeadline(time.Unix(1, 0))
+}
+
+const closeWait = 2 * time.Second // for a peer to take what was written last
+
+func (t *tcpTransport) close(int, string) {
+	t.Lock()
+	defer t.Unlock()
+	t.w.Flush()
+	t.abort(errClosed)
+}
+
+func (t *tcpTransport) end() {
+	t.Lock()
+	t.w.Flush()
+	t.w.Stop()
+	t.Unlock()
+	t.nc.SetWriteDeadline(time.Now().Add(closeWait))
+	t.w.Wait()
+	if t.door == (doorKey{}) {
+		t.nc.Close()
+	}
+	t.in.Free()
+	t.intake.Finish(0)
+	t.Lock()
+	t.pending = nil
+	t.meter.Close()
+	t.Unlock()
+}
+
+var errClosed = errors.New("the connection was closed here")
+
+// tcpSource is the transport as its writer sees it.
+type tcpSource tcpTransport
+
+func (s *tcpSource) Output(spare []byte) []byte {
+	s.writing = memory.SizeOf(s.pending) // the socket has taken the previous output
+	s.meter.Set(s.writing)
+	if len(s.pending) == 0 {
+		return nil
+	}
+	out := s.pending
+	s.pending, s.kept = nil, spare
+	return out
+}
+func (s *tcpSource) Wrote(int)        {}
+func (s *tcpSource) Failed(err error) { (*tcpTransport)(s).abort(err) }
+func (s *tcpSource) Release()         { s.Mutex.Unlock() }
