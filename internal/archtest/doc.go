@@ -1,3 +1,4 @@
-// Package archtest holds the rules of this repository as tests: which package may import which, which may use a dependency,
-// and what every package says of itself. Read first: floors in floors_test.go. No other package imports it.
+// Package archtest holds the rules of this repository as tests: which package may import which,
+// which may use a dependency, and that links in the manual lead somewhere. Read first:
+// TestImportsGoDownOnly. No other package imports it.
 package archtest

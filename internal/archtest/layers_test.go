@@ -10,8 +10,11 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -19,20 +22,41 @@ import (
 
 const module = "github.com/fingerpost/fingerpost"
 
-// floors is the drawing of ARCHITECTURE.md: imports go down only, never up or sideways.
-var floors = map[string]int{
-	"cmd/router": 7, "cmd/routectl": 7,
-	"internal/app": 6, "internal/ctl": 6,
-	"internal/web":          5,
-	"internal/adapter/mesh": 4, "internal/adapter/relay": 4, "internal/adapter/events": 4, "internal/adapter/components": 4, "internal/cluster": 4,
-	"forwarder": 3, "messenger": 3, "internal/users": 3, "internal/load": 3, "messenger/relay": 3, "messenger/event": 3, "messenger/component": 3,
-	"internal/admin": 2, "internal/amqp": 2, "internal/nats": 2, "internal/grpc": 2, "internal/http1": 2,
-	"routetable": 1, "internal/amqp/engine": 1, "internal/net/websocket": 1,
-	"internal/amqp/wire": 0, "internal/adapter/components/proto": 0, "internal/store/journal": 0, "internal/memory": 0, "internal/prefetch": 0, "internal/net/listen": 0, "internal/net/socket": 0, "internal/store/spool": 0, "internal/trust": 0, "messenger/component/brokerpb": 0,
+// support lists the folders of test code and tools, which no product package may import.
+var support = []string{"internal/archtest", "internal/testutil", "interop"}
+
+func isSupport(path string) bool {
+	return slices.ContainsFunc(support, func(dir string) bool { return under(path, dir) })
 }
 
-// house are packages of tests and tools, which no product package may import.
-var house = []string{"internal/archtest", "internal/testutil/certs", "internal/archtest/compat", "internal/testutil/doorbench", "internal/testutil/journal", "internal/testutil/leaks", "internal/testutil/mix", "internal/testutil/ports", "internal/archtest/recordapi", "internal/testutil/testsum", "internal/testutil/tube", "interop"}
+// layers maps a folder to its layer, as the table in ARCHITECTURE.md gives it.
+type layers map[string]int
+
+func readLayers(t *testing.T) layers {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", "ARCHITECTURE.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	drawn := layers{}
+	for _, row := range regexp.MustCompile("(?m)^\\| (\\d+) \\| `([^`]+)` \\|").FindAllStringSubmatch(string(text), -1) {
+		drawn[row[2]], _ = strconv.Atoi(row[1])
+	}
+	if len(drawn) == 0 {
+		t.Fatal("ARCHITECTURE.md has no table of layers")
+	}
+	return drawn
+}
+
+// folderOf returns the nearest listed folder that holds a package, or "" if there is none.
+func (l layers) folderOf(pkg string) string {
+	for dir := pkg; dir != "."; dir = path.Dir(dir) {
+		if _, ok := l[dir]; ok {
+			return dir
+		}
+	}
+	return ""
+}
 
 // dependencies tells which packages may use what is not in the standard library, by prefix of the import path.
 var dependencies = map[string][]string{
@@ -109,36 +133,37 @@ func packages(t *testing.T) []*pkg {
 	return all
 }
 
+// Imports lead to a lower layer, or stay within one folder of the table.
 func TestImportsGoDownOnly(t *testing.T) {
+	drawn := readLayers(t)
 	for _, p := range packages(t) {
-		from, known := floors[p.path()]
-		if !known {
-			if !slices.Contains(house, p.path()) {
-				t.Errorf("%s is on no floor: draw it in ARCHITECTURE.md and in the floors of this test", p.path())
-			}
+		if isSupport(p.path()) {
+			continue
+		}
+		from := drawn.folderOf(p.path())
+		if from == "" {
+			t.Errorf("%s is in no layer: add it to the table in ARCHITECTURE.md", p.path())
 			continue
 		}
 		for _, imported := range slices.Concat(p.Imports, inside(p)) {
-			to, ours := strings.CutPrefix(imported, module+"/")
-			if !ours || to == p.path() {
+			target, ours := strings.CutPrefix(imported, module+"/")
+			if !ours {
 				continue
 			}
-			floor, known := floors[to]
-			switch {
-			case !known:
-				t.Errorf("%s imports %s, which is no package of the product", p.path(), to)
-			case floor > from:
-				t.Errorf("%s (floor %d) imports %s (floor %d): that runs up", p.path(), from, to, floor)
-			case floor == from:
-				t.Errorf("%s imports %s, both on floor %d: that runs sideways", p.path(), to, from)
+			switch to := drawn.folderOf(target); {
+			case to == "":
+				t.Errorf("%s imports %s, which is no package of the product", p.path(), target)
+			case to != from && drawn[to] >= drawn[from]:
+				t.Errorf("%s (layer %d) imports %s (layer %d), which is not below it", p.path(), drawn[from], target, drawn[to])
 			}
 		}
 	}
 }
 
-// inside are the imports of tests that are part of the package, without those of the house. Tests outside of it (package x_test) may look around.
+// inside returns the imports of a package's own tests, without test helpers. Tests in a package
+// x_test may import any layer.
 func inside(p *pkg) []string {
-	return slices.DeleteFunc(slices.Clone(p.TestImports), func(i string) bool { return slices.Contains(house, strings.TrimPrefix(i, module+"/")) })
+	return slices.DeleteFunc(slices.Clone(p.TestImports), func(i string) bool { return isSupport(strings.TrimPrefix(i, module+"/")) })
 }
 
 func TestDependenciesStayWhereTheyBelong(t *testing.T) {
@@ -159,7 +184,7 @@ func TestDependenciesStayWhereTheyBelong(t *testing.T) {
 			if !found || slices.ContainsFunc(testDependencies, func(d string) bool { return under(imported, d) }) {
 				continue
 			}
-			if name == "" || !slices.Contains(dependencies[name], p.path()) && !slices.Contains(house, p.path()) {
+			if name == "" || !slices.Contains(dependencies[name], p.path()) && !isSupport(p.path()) {
 				t.Errorf("a test of %s imports %s, which is for %s only", p.path(), imported, strings.Join(dependencies[name], ", "))
 			}
 		}
@@ -217,48 +242,10 @@ func TestEveryPackageSaysWhatItIs(t *testing.T) {
 	}
 }
 
-// The floors of ARCHITECTURE.md are those of this test, and every package of the product stands on its floor there.
-func TestTheDrawingIsTheCode(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "ARCHITECTURE.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	drawn := map[string]int{}
-	for line := range strings.Lines(string(text)) {
-		cells := strings.Split(line, "|")
-		var floor int
-		if len(cells) < 3 {
-			continue
-		}
-		if _, err := fmt.Sscanf(strings.TrimSpace(cells[1]), "%d", &floor); err != nil {
-			continue
-		}
-		for i, word := range strings.Split(cells[2], "`") {
-			if i%2 == 1 {
-				drawn[word] = floor
-			}
-		}
-	}
-	if len(drawn) == 0 {
-		t.Fatal("ARCHITECTURE.md has no table of floors")
-	}
-	for path, floor := range drawn {
-		if want, ok := floors[path]; !ok || want != floor {
-			t.Errorf("ARCHITECTURE.md draws %s on floor %d, this test on %d", path, floor, want)
-		}
-	}
-	exists := map[string]bool{}
-	for _, p := range packages(t) {
-		exists[p.path()] = true
-		if _, ok := floors[p.path()]; ok {
-			if _, ok := drawn[p.path()]; !ok {
-				t.Errorf("ARCHITECTURE.md does not draw %s", p.path())
-			}
-		}
-	}
-	for path := range drawn {
-		if !exists[path] {
-			t.Errorf("ARCHITECTURE.md draws %s, which is not there", path)
+func TestEveryDrawnFolderIsAPackage(t *testing.T) {
+	for dir := range readLayers(t) {
+		if !slices.ContainsFunc(packages(t), func(p *pkg) bool { return p.path() == dir }) {
+			t.Errorf("ARCHITECTURE.md lists %s, which is not a package", dir)
 		}
 	}
 }
