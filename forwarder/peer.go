@@ -3,7 +3,6 @@ package forwarder
 import (
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -231,12 +231,12 @@ func (p *peer) want() {
 // run keeps the peer connected while it is wanted.
 func (p *peer) run() {
 	defer p.n.running.Done()
-	pause := time.Duration(0)
+	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {
 		started := time.Now()
 		opened, err := p.connect()
 		if p.takeRejoin() || time.Since(started) > stableAfter {
-			pause = 0
+			retry.Reset()
 		}
 		wasDown := p.down.Swap(true)
 		inDoubtToo := isSilence(err) && p.settings().IdleTimeout > 0
@@ -247,13 +247,12 @@ func (p *peer) run() {
 			return
 		}
 		level := slog.LevelDebug // said once, until the hop is back
-		if opened && pause == 0 || !wasDown {
+		if opened && !retry.Failing() || !wasDown {
 			level = slog.LevelWarn
 		}
 		p.n.log.Log(p.n.ctx, level, "hop away", "hop", p.endpoint.Text, "reason", reasonOf(err))
-		pause = min(max(2*pause, 100*time.Millisecond), 5*time.Second)
 		select {
-		case <-time.After(pause/2 + rand.N(pause)):
+		case <-time.After(retry.Next()):
 		case <-p.n.hops.Load().changed:
 		case <-p.n.ctx.Done():
 		}

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -55,12 +55,6 @@ func (k lineKey) wireTarget() *wire.Target {
 	}
 	return t
 }
-
-// The back-off between tries.
-const (
-	firstPause = 50 * time.Millisecond
-	mostPause  = 5 * time.Second
-)
 
 // maxLines is how many lines an endpoint keeps for later when they have nothing to do.
 const maxLines = 1000
@@ -158,7 +152,7 @@ func (ep *endpoint) wanted() bool {
 // run keeps the endpoint connected while something waits for it. It is started by want.
 func (ep *endpoint) run() {
 	defer ep.m.running.Done()
-	pause := time.Duration(0)
+	retry := backoff.Backoff{First: 50 * time.Millisecond, Max: 5 * time.Second}
 	for {
 		connected, err := ep.connect()
 		ep.mu.Lock()
@@ -177,15 +171,9 @@ func (ep *endpoint) run() {
 		}
 		ep.mu.Unlock()
 		if connected {
-			pause = 0
+			retry.Reset()
 		}
-		pause = min(max(2*pause, firstPause), mostPause)
-		timer := time.NewTimer(pause/2 + rand.N(pause))
-		select {
-		case <-timer.C:
-		case <-ep.m.ctx.Done():
-		}
-		timer.Stop()
+		retry.Wait(ep.m.ctx)
 	}
 }
 

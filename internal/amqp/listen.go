@@ -13,6 +13,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
 
 // ListenOptions of a listener. The zero value takes everybody on plain TCP.
@@ -82,22 +83,21 @@ func (l *Listener) Serve(newConn func(net.Conn) *Conn, ended func(*Conn, error))
 	if l.o.WebSocket != nil {
 		return l.serveWeb(newConn, ended)
 	}
-	pause := time.Duration(0)
+	retry := backoff.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
 		nc, err := l.ln.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return nil
 			}
-			if pause == 0 && l.o.Failing != nil {
+			if !retry.Failing() && l.o.Failing != nil {
 				l.o.Failing(err)
 			}
 			// Out of descriptors, mostly: wait for some to come back.
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			time.Sleep(pause)
+			time.Sleep(retry.Next())
 			continue
 		}
-		pause = 0
+		retry.Reset()
 		l.serve(nc, l.o.TLS, newConn, ended)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -166,7 +167,7 @@ func (m *Manager) Ready(ctx context.Context) error {
 // the Router's window goes. It returns an error where the Router refuses what no retry mends.
 func (m *Manager) Run(ctx context.Context) error {
 	defer m.workers.Wait()
-	pause := 50 * time.Millisecond
+	retry := backoff.Backoff{First: 50 * time.Millisecond, Max: m.o.Redial}
 	for {
 		began := time.Now()
 		err := m.session(ctx)
@@ -179,16 +180,11 @@ func (m *Manager) Run(ctx context.Context) error {
 		}
 		m.log.Warn("the connection to the router is lost", "error", err)
 		if time.Since(began) > m.o.Redial {
-			pause = 50 * time.Millisecond
+			retry.Reset()
 		}
-		wait := time.NewTimer(pause)
-		select {
-		case <-wait.C:
-		case <-ctx.Done():
-			wait.Stop()
+		if !retry.Wait(ctx) {
 			return nil
 		}
-		pause = min(2*pause, m.o.Redial)
 	}
 }
 

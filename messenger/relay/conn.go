@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -132,14 +132,8 @@ func (c *Client) failAll(gone *Error) {
 
 // reconnect connects again, and serves the topics again. Nil: the client is closed.
 func (c *Client) reconnect() *websocket.Conn {
-	for pause := c.o.RetryAfter; ; pause = min(2*pause, c.o.RetryMost) {
-		t := time.NewTimer(pause/2 + rand.N(pause)) // many that lost one relay do not come back as one
-		select {
-		case <-t.C:
-		case <-c.ctx.Done():
-			t.Stop()
-			return nil
-		}
+	retry := backoff.Backoff{First: c.o.RetryAfter, Max: c.o.RetryMost}
+	for retry.Wait(c.ctx) {
 		ctx, cancel := context.WithTimeout(c.ctx, 10*time.Second)
 		conn, err := c.again(ctx)
 		cancel()
@@ -150,6 +144,7 @@ func (c *Client) reconnect() *websocket.Conn {
 		c.tellError(fmt.Errorf("connect again: %w", err))
 		c.release()
 	}
+	return nil
 }
 
 // again tries once to connect again. Nil and no error: the client is closed.

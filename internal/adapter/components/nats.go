@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -35,9 +36,8 @@ const registrationLife = 12 * time.Hour
 const (
 	beat     = 2 * time.Second
 	lifeless = 5 * beat
-	opening  = 4 * time.Second        // for an answer of NATS: servers that have no leader yet give none
-	unheard  = 3 * beat / 2           // a broker that has not heard itself for so long hears nobody
-	respite  = 100 * time.Millisecond // before the next session; it doubles, up to a beat, while they are short
+	opening  = 4 * time.Second // for an answer of NATS: servers that have no leader yet give none
+	unheard  = 3 * beat / 2    // a broker that has not heard itself for so long hears nobody
 )
 
 // others is what other brokers are told, and tell. It keeps no routes: the groups that they serve are rows. With Options.Current nobody tells anything: there is
@@ -121,7 +121,8 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 
 // run tells others, and is told, until the broker ends. What fails is begun anew: NATS may have lost what it kept.
 func (o *others) run() {
-	for said, pause := "", respite; !o.b.o.Current; pause = min(2*pause, beat) {
+	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: beat}
+	for said := ""; !o.b.o.Current; {
 		began := time.Now()
 		err := o.session()
 		if o.b.ctx.Err() != nil {
@@ -135,12 +136,9 @@ func (o *others) run() {
 			o.forgetLifeless(time.Now())
 		}
 		if time.Since(began) > beat {
-			pause = respite
+			retry.Reset()
 		}
-		select {
-		case <-o.b.ctx.Done():
-		case <-time.After(pause):
-		}
+		retry.Wait(o.b.ctx)
 	}
 	<-o.b.ctx.Done()
 	o.stopAll()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -87,16 +88,12 @@ func (r *Router) Dial(l Link) {
 			case <-ctx.Done():
 			}
 		}()
-		for pause := 100 * time.Millisecond; ctx.Err() == nil; pause = min(2*pause, redialMost) {
+		retry := backoff.Backoff{First: 100 * time.Millisecond, Max: redialMost}
+		for ctx.Err() == nil {
 			if r.dial(ctx, l) {
-				pause = 100 * time.Millisecond
+				retry.Reset()
 			}
-			wait := time.NewTimer(pause)
-			select {
-			case <-wait.C:
-			case <-ctx.Done():
-				wait.Stop()
-			}
+			retry.Wait(ctx)
 		}
 	}()
 }

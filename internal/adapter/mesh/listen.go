@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
@@ -85,33 +86,20 @@ func (l *listener) stop() {
 
 // accept takes TCP connections.
 func (l *listener) accept(secure *tls.Config) {
-	pause := time.Duration(0)
+	retry := backoff.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
 		nc, err := l.ln.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil { // out of descriptors, mostly
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			if !l.m.pause(pause) {
+			if !retry.Wait(l.m.ctx) {
 				return
 			}
 			continue
 		}
-		pause = 0
+		retry.Reset()
 		l.m.start(func() { l.serve(nc, secure) })
-	}
-}
-
-// pause waits; false where the mesh ends.
-func (m *Mesh) pause(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-m.ctx.Done():
-		return false
 	}
 }
 

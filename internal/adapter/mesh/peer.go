@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -27,7 +28,7 @@ type PeerOptions struct {
 	URL       string        // ws://, wss://, tcp:// or tls://HOST:PORT
 	As        string        // the name that is said there
 	Failovers []string      // URLs that are tried in turn while the first is away
-	Period    time.Duration // between two tries; 0 is 1 s
+	Period    time.Duration // the longest delay between two tries; 0 is 1 s
 
 	TLS    *tls.Config   // of wss and tls; nil: the system's authorities
 	Key    crypto.Signer // proves the name: RSA or ECDSA; nil: Secret
@@ -167,9 +168,10 @@ func peerAddress(text string) (scheme, address string, err error) {
 func (p *peer) run() {
 	p.m.roster.hold(p.name, true)
 	told := false
+	retry := backoff.Backoff{First: p.o.Period, Max: p.o.Period}
 	for first := true; ; {
 		for i, u := range append([]string{p.o.URL}, p.o.Failovers...) {
-			if !first && !p.m.pause(p.o.Period) {
+			if !first && !retry.Wait(p.m.ctx) {
 				return
 			}
 			first = false
