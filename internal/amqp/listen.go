@@ -104,7 +104,7 @@ func (l *Listener) Serve(newConn func(net.Conn) *Conn, ended func(*Conn, error))
 
 // serve takes one socket, on which TLS is to be agreed on unless secure is nil. Its goroutine is waited for by Close.
 func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) {
-	if l.o.Accept != nil && !l.isSeated() && !l.o.Accept(nc) {
+	if l.o.Accept != nil && !l.limitsSockets() && !l.o.Accept(nc) {
 		nc.Close()
 		return
 	}
@@ -133,12 +133,13 @@ func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn)
 	}()
 }
 
-// isSeated tells whether connections are asked for, and told over, as sockets: those of a port for WebSockets are none yet when they come.
-func (l *Listener) isSeated() bool { return l.ln != nil && l.o.WebSocket != nil }
+// limitsSockets reports whether the connection limit is applied by listen.Limit. A WebSocket port
+// counts its sockets from the start, before they are AMQP connections.
+func (l *Listener) limitsSockets() bool { return l.ln != nil && l.o.WebSocket != nil }
 
 // gone is over, for a connection that is not told of as a socket.
 func (l *Listener) gone(nc net.Conn, err error) {
-	if !l.isSeated() {
+	if !l.limitsSockets() {
 		l.over(nc, err)
 	}
 }

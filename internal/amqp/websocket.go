@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
@@ -58,7 +59,7 @@ func (l *Listener) serveWeb(newConn func(net.Conn) *Conn, ended func(*Conn, erro
 	if accept == nil {
 		accept = func(net.Conn) bool { return true }
 	}
-	ln = Seated(ln, accept, func(nc net.Conn) { l.over(nc, nil) })
+	ln = listen.Limit(ln, accept, func(nc net.Conn) { l.over(nc, nil) })
 	if l.o.TLS != nil {
 		ln = tls.NewListener(ln, l.o.TLS)
 	}

@@ -50,7 +50,7 @@ func Listen(address string, o Options) (*Server, error) {
 		return nil, err
 	}
 	if o.Seats != nil {
-		ln = amqp.Seated(ln, o.Seats.Take, o.Seats.Leave)
+		ln = listen.Limit(ln, o.Seats.Take, o.Seats.Leave)
 	}
 	if o.TLS != nil {
 		ln = tls.NewListener(ln, o.TLS)

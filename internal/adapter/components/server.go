@@ -14,8 +14,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/grpc"
+	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -43,7 +43,7 @@ func (b *Broker) maxMessage() int { return b.o.MaxEvent + b.o.MaxEvent/2 }
 // seated bounds the connections of a listener by the node's limit.
 func (b *Broker) seated(ln net.Listener) net.Listener {
 	seats := b.node.Seats()
-	return amqp.Seated(ln, seats.Take, seats.Leave)
+	return listen.Limit(ln, seats.Take, seats.Leave)
 }
 
 // errUnauthorized is all that a component learns that may not connect.

@@ -1,2 +1,3 @@
-// Package listen closes what a client opened to an HTTP server and sent nothing on, when the server ends. Read first: CloseUnused.
+// Package listen has helpers for listeners: Limit bounds the number of connections, and CloseUnused
+// keeps unused connections from delaying the shutdown of an HTTP server. Read first: Limit.
 package listen
