@@ -7,7 +7,6 @@ import (
 	"hash/maphash"
 	"math/rand/v2"
 	"net"
-	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -199,39 +198,8 @@ type way struct {
 	name  uint64 // its hash
 }
 
-// repeats remembers what neighbours have brought, the latest of it.
-type repeats struct {
-	mu       sync.Mutex // guards what follows; a leaf
-	new, old map[way]struct{}
-}
-
-// maxRepeats is how many are remembered at least.
+// maxRepeats is the number of recent messages from neighbours that the node recognises as repeats.
 const maxRepeats = 1 << 16
-
-// take tells whether a message is new to a name.
-func (r *repeats) take(w way) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if _, ok := r.new[w]; ok {
-		return false
-	}
-	if _, ok := r.old[w]; ok {
-		return false
-	}
-	if r.new == nil || len(r.new) >= maxRepeats {
-		r.old, r.new = r.new, map[way]struct{}{}
-	}
-	r.new[w] = struct{}{}
-	return true
-}
-
-// forget has a message that was not taken be new when it comes again.
-func (r *repeats) forget(w way) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.new, w)
-	delete(r.old, w)
-}
 
 // isRepeat tells whether a message has come by another way already, to the same name: of a neighbour's, or by an amqp: hop of the node where it was
 // stamped, which is a neighbour of some node then. One that is sent again may be one that was lost.
@@ -251,7 +219,7 @@ func (c *conn) isRepeat(l *inlink, d *delivery) bool {
 	} else if to, ok := d.To(); ok {
 		w.name = maphash.Bytes(planSeed, to)
 	}
-	if !d.resent && !c.n.repeats.take(w) {
+	if !d.resent && !c.n.repeats.Add(w) {
 		c.n.count.repeats.Add(1)
 		return true
 	}

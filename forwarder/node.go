@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dedup"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/store/spool"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -131,9 +132,9 @@ type Node struct {
 	count    counters
 	rows     rowCounts
 	shared   sharedPlans
-	kept     atomic.Int64  // plans that links keep for themselves
-	stamps   atomic.Uint64 // messages that were sent to neighbours first from here
-	repeats  repeats
+	kept     atomic.Int64       // plans that links keep for themselves
+	stamps   atomic.Uint64      // messages that were sent to neighbours first from here
+	repeats  *dedup.Window[way] // messages that neighbours have delivered
 	lanes    lanes
 	pruned   atomic.Uint64 // times that lines of peers were given up or replaced: plans that point to such lines are made anew
 
@@ -195,6 +196,7 @@ func New(core *admin.Core, o Options) *Node {
 	}
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
+	n.repeats = dedup.NewWindow[way](maxRepeats)
 	n.spool.Limit = o.Spool
 	n.guard = amqp.NewGuard()
 	n.replies.init()

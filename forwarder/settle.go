@@ -280,7 +280,7 @@ func (d *delivery) answer(o Outcome) {
 		d.conn.countOutcome(d.link, o.Kind)
 		held = d.tell(o)
 		if w := d.had().way; o.Kind != wire.Accepted && w != (way{}) {
-			d.conn.n.repeats.forget(w)
+			d.conn.n.repeats.Remove(w)
 		}
 		d.in = nil
 	}

@@ -5,34 +5,15 @@ import (
 	"strings"
 )
 
-// recent remembers commands that were handled, by their id and the first router that marked them: on a graph with a ring they come by more than one
-// way (rembus.md, 6.3).
-type recent struct {
-	new, old map[floodKey]struct{}
-}
-
+// floodKey identifies a flooded command by its id and the first router that marked it. In a mesh
+// with a cycle, a command arrives by more than one path.
 type floodKey struct {
 	id    ID
 	first uint64
 }
 
-// maxRecent is how many of the latest are remembered at least.
+// maxRecent is the size of the mesh's de-duplication windows.
 const maxRecent = 1 << 14
-
-// take tells whether a command is new.
-func (r *recent) take(k floodKey) bool {
-	if _, ok := r.new[k]; ok {
-		return false
-	}
-	if _, ok := r.old[k]; ok {
-		return false
-	}
-	if r.new == nil || len(r.new) >= maxRecent {
-		r.old, r.new = r.new, map[floodKey]struct{}{}
-	}
-	r.new[k] = struct{}{}
-	return true
-}
 
 // markAndBroadcast passes a command on to every neighbour, marked; false where this router has handled it already: then it is not to be done again
 // (mark_and_broadcast).
@@ -45,10 +26,7 @@ func (m *Mesh) markAndBroadcast(by *link, t *twin, f *Frame, c *command) bool {
 	if len(c.Marks) > 0 {
 		first = c.Marks[0].low
 	}
-	m.seenMu.Lock()
-	isNew := len(c.Marks) == 0 || m.seen.take(floodKey{f.ID.usual(), first})
-	m.seenMu.Unlock()
-	if !isNew {
+	if len(c.Marks) > 0 && !m.seenCommands.Add(floodKey{f.ID.usual(), first}) {
 		m.count.floodedTwice.Add(1)
 		return false
 	}

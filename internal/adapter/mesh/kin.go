@@ -364,11 +364,7 @@ func (k *kin) row(p place, origin uint64, t thing) (r routetable.Route, ok bool)
 }
 
 // passes tells whether a publish with an id has not been here before.
-func (m *Mesh) passes(id ID) bool {
-	m.passedMu.Lock()
-	defer m.passedMu.Unlock()
-	return m.passed.take(floodKey{id: id.bare()})
-}
+func (m *Mesh) passes(id ID) bool { return m.seenPublishes.Add(id.bare()) }
 
 // randomID is an id for a publish between routers: it tells publishes apart, and is no secret.
 func randomID() ID {

@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dedup"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -152,11 +153,8 @@ type Mesh struct {
 	copies   *forwarder.Inlet // of requests that others than peers have answered
 	copyOf   source           // of copies
 
-	seenMu sync.Mutex // guards what follows
-	seen   recent     // commands that were flooded
-
-	passedMu sync.Mutex // guards what follows
-	passed   recent     // publishes of other routers
+	seenCommands  *dedup.Window[floodKey] // flooded commands
+	seenPublishes *dedup.Window[ID]       // publishes that travel between routers
 }
 
 // counters are told by Counters.
@@ -177,6 +175,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.o.memory = node.Budget().Account("mesh")
 	m.account = &admin.Account{Name: "mesh", Send: schemes}
 	m.grants = admin.New(m.o.Grants, admin.Options{})
+	m.seenCommands, m.seenPublishes = dedup.NewWindow[floodKey](maxRecent), dedup.NewWindow[ID](maxRecent)
 	m.keys = newKeyring(m.o.Keys)
 	if m.o.Retention > 0 {
 		m.rest = openRest(m.o.Rest, m.o.Retention, m.o.RetentionBytes, m.o.Log)

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/dedup"
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
@@ -38,19 +39,19 @@ type rest struct {
 
 	salt uint64 // of this router: see idAt
 
-	mu      sync.Mutex      // guards what follows; a leaf
-	past    *past           // nil: nobody asks
-	parts   []*part         // the oldest first
-	size    int             // of all parts
-	held    int             // memory of the parts that are not files
-	meter   memory.Meter    // counts held
-	last    int64           // stamp of the last line
-	lines   []byte          // that are to be written
-	frame   []byte          // scratch
-	flights map[*link]int64 // the stamp of the first publish of each link that may not have reached who gets it
-	copies  recentStamps    // of what did not come by a link
-	growing *part           // the last part, where it takes more
-	failed  bool            // that was logged
+	mu      sync.Mutex                // guards what follows; a leaf
+	past    *past                     // nil: nobody asks
+	parts   []*part                   // the oldest first
+	size    int                       // of all parts
+	held    int                       // memory of the parts that are not files
+	meter   memory.Meter              // counts held
+	last    int64                     // stamp of the last line
+	lines   []byte                    // that are to be written
+	frame   []byte                    // scratch
+	flights map[*link]int64           // the stamp of the first publish of each link that may not have reached who gets it
+	copies  dedup.Map[copyKey, int64] // of what did not come by a link
+	growing *part                     // the last part, where it takes more
+	failed  bool                      // that was logged
 
 	recorded, tooLarge, forgotten, failures uint64 // lines; lines; parts; writes
 }
@@ -75,6 +76,7 @@ const (
 // openRest takes what a directory has.
 func openRest(dir string, age time.Duration, max int, log *slog.Logger) *rest {
 	s := &rest{dir: dir, age: age, max: max, log: log, flights: map[*link]int64{}}
+	s.copies.Size = maxRecent
 	if dir == "" {
 		return s
 	}
@@ -194,11 +196,11 @@ func (s *rest) add(from string, f *Frame, id ID) int64 {
 func (s *rest) recordCopy(k copyKey, from string, f func() (*Frame, ID)) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stamp := s.copies.of(k)
+	stamp, _ := s.copies.Get(k)
 	if stamp == 0 {
 		frame, id := f()
 		stamp = s.add(from, frame, id)
-		s.copies.put(k, stamp)
+		s.copies.Put(k, stamp)
 	}
 	return stamp
 }
@@ -574,25 +576,4 @@ func (p *part) read(c *cursor) ([]byte, error) {
 			return b[:end+1], nil
 		}
 	}
-}
-
-// recentStamps remembers the stamps of the latest messages.
-type recentStamps struct{ new, old map[copyKey]int64 }
-
-func (r *recentStamps) of(k copyKey) int64 {
-	if stamp := r.new[k]; stamp != 0 {
-		return stamp
-	}
-	return r.old[k]
-}
-
-func (r *recentStamps) put(k copyKey, stamp int64) {
-	if len(r.new) >= maxRecent || r.new == nil {
-		r.new, r.old = r.old, r.new
-		clear(r.new)
-		if r.new == nil {
-			r.new = map[copyKey]int64{}
-		}
-	}
-	r.new[k] = stamp
 }
