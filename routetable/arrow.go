@@ -2,6 +2,8 @@ package routetable
 
 import (
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // The arrow form:
@@ -119,7 +121,7 @@ func (f *File) checkHeading(line int) error {
 func (f *File) arrowValue(l *arrowLine, name string, next func() (string, error)) (string, error) {
 	begin := l.at
 	text, err := next()
-	if err != nil || !l.odd && !isNull(text) || l.text[begin] == '"' || l.text[begin] == '`' {
+	if err != nil || !l.odd && !address.IsNull(text) || l.text[begin] == '"' || l.text[begin] == '`' {
 		return text, err
 	}
 	return f.readField(name, text, l.placeOf(begin))
@@ -191,7 +193,7 @@ func (f *File) arrowColumns(l *arrowLine, set func(name, value string, at place)
 			return comment, nil
 		}
 		if !l.take(";") {
-			return "", l.place().errorf("expected ; and a column, or the end of the line; found %s (%s)", l.found(), oneRouteEach)
+			return "", l.place().errorf("expected ; and a column, or the end of the line; found %s (%s)", l.found(), address.OneRouteEach)
 		}
 		l.blank()
 		at := l.place()
@@ -200,7 +202,7 @@ func (f *File) arrowColumns(l *arrowLine, set func(name, value string, at place)
 			return "", err
 		}
 		if looksAddress(name) {
-			return "", at.errorf("found a second address where a column belongs: %s", oneRouteEach)
+			return "", at.errorf("found a second address where a column belongs: %s", address.OneRouteEach)
 		}
 		value := ""
 		mark := l.at

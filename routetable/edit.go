@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // edit is a batch of ops on its way from one snapshot to the next. Nothing of it shows before it is published.
@@ -179,13 +181,13 @@ func (c *compiled) compile(r *Route, p *pattern) error {
 		return nil
 	}
 	value := c.template.of(r.Address)
-	var h parsedHop
-	if err := h.parse(value); err != nil {
+	var h address.Parsed
+	if err := h.Parse(value); err != nil {
 		return err
 	}
-	c.key, c.hop, c.warning = h.Key, h.Hop, h.warning
-	c.match[0] = Match{Result: value, Problem: h.problem}
-	if h.problem == "" {
+	c.key, c.hop, c.warning = h.Key, h.Hop, h.Warning
+	c.match[0] = Match{Result: value, Problem: h.Problem}
+	if h.Problem == "" {
 		c.match[0].Hop = &c.hop
 	}
 	return nil

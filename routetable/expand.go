@@ -3,6 +3,8 @@ package routetable
 import (
 	"strconv"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // template is a row's address, taken apart once.
@@ -219,12 +221,12 @@ func (t *template) judge(result string, ok bool, addr string, ends []int, dynami
 			return nil, problem
 		}
 	}
-	p, err := parseHop(result)
+	p, err := address.Parse(result)
 	if err != nil {
 		return nil, err.Error()
 	}
-	if p.problem != "" {
-		return nil, p.problem
+	if p.Problem != "" {
+		return nil, p.Problem
 	}
 	return &p.Hop, ""
 }

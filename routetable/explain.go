@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // Explanation is the answer of Explain.
@@ -197,12 +199,12 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 	case r.Optional:
 		return "optional: the search ended before it, at " + first
 	}
-	switch s.space(addr) {
-	case spaceFirst:
+	switch s.mode(addr) {
+	case address.FirstPattern:
 		if r.Pattern != winner.Pattern {
 			return "match first: another pattern comes first: " + first
 		}
-	case spaceGroup:
+	case address.FirstGroup:
 		return "one group only: another one comes first: " + first
 	}
 	return "order: " + first + " comes first"

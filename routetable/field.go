@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // This file has the rules for a field that a person wrote without quotes, in a table file or on a
@@ -94,17 +96,13 @@ func ReadAddress(text string) (string, error) {
 
 // readAddress is ReadAddress without CheckField.
 func readAddress(text string) (string, error) {
-	if isNull(text) {
+	if address.IsNull(text) {
 		return NullAddress, nil
 	}
 	if mayBeSeveral(text) {
 		return text, checkOneAddress(text)
 	}
 	return text, nil
-}
-
-func isNull(text string) bool {
-	return len(text) == len(NullAddress) && strings.EqualFold(text, NullAddress)
 }
 
 // mayBeSeveral is the fast test that spares most addresses checkOneAddress.
@@ -116,8 +114,6 @@ func mayBeSeveral(text string) bool {
 	}
 	return false
 }
-
-const oneRouteEach = "each address needs its own row: repeat the pattern for each"
 
 // nextAddress finds a second address in the name of the first. A name may hold commas, so what
 // follows the separator has to look like an address: a URL, host:port, or a name with a scheme.
@@ -140,7 +136,7 @@ func checkOneAddress(text string) error {
 		found = nextAddress.FindString(name[i:])[:1]
 	}
 	if found != "" {
-		return fmt.Errorf("found two addresses in one field, separated by %q: %s", found, oneRouteEach)
+		return fmt.Errorf("found two addresses in one field, separated by %q: %s", found, address.OneRouteEach)
 	}
 	for _, c := range host {
 		switch {
@@ -196,12 +192,10 @@ func (f *File) settleField(name, text, read string, err error, at place) (string
 // err, or nil for NULL.
 func (f *File) keepField(name string, err error) {
 	if err == nil {
-		err = errors.New(nullHost)
+		err = errors.New(address.NullHost)
 	}
 	f.pending = append(f.pending, fmt.Sprintf("the %s is kept as it was stored, but: %v", name, err))
 }
-
-const nullHost = "this is a host named null: write null in lower case to discard"
 
 // noteRow turns what is pending into notices about the row that was read last.
 func (f *File) noteRow() {

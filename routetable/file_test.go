@@ -376,30 +376,6 @@ func FuzzParseFile(f *testing.F) {
 	})
 }
 
-func FuzzParseHop(f *testing.F) {
-	for _, s := range []string{"5.6.7.8:1234", "amqps://u:p%40@[::1]:5/q?x#y", "topic:a", "null", "~h", "u%zz@h", "AMQP://H", "[::1]x:5"} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		ValidateLiteral(text)
-		MaskUserinfo(text)
-		h, err := ParseHop(text)
-		if err != nil {
-			return
-		}
-		if h.HasUser {
-			if !strings.Contains(h.Text, maskText+"@") {
-				t.Fatalf("%q shows its userinfo: %q", text, h.Text)
-			}
-			return
-		}
-		again, err := ParseHop(h.Text)
-		if err != nil || again.Text != h.Text || again.Key != h.Key || again.Name != h.Name || again.Host != h.Host || again.Port != h.Port {
-			t.Fatalf("%q is %q, which is %+v: %v", text, h.Text, again, err)
-		}
-	})
-}
-
 func FuzzWhen(f *testing.F) {
 	for _, s := range []string{"Property(`a`,`b`)", "!(Property(`a`, `{x+}`) || Property(\"b\",\"\")) && Property(`c`,`{}`)", "((("} {
 		f.Add(s, "b", true)

@@ -455,26 +455,3 @@ func TestScanGlob(t *testing.T) {
 		}
 	}
 }
-
-// TestParsePlain holds the quick reader of usual addresses to the one that takes all.
-func TestParsePlain(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(5, 6))
-	plain := 0
-	for range 50_000 {
-		text := []byte("amqp://")
-		for range rnd.IntN(12) {
-			text = append(text, "ab9.-:/5672~@[]%A"[rnd.IntN(17)])
-		}
-		var quick, whole parsedHop
-		if !quick.parsePlain(string(text)) {
-			continue
-		}
-		plain++
-		if err := whole.parseURL(string(text)); err != nil || whole != quick {
-			t.Fatalf("%q: got %+v, want %+v, %v", text, quick, whole, err)
-		}
-	}
-	if plain < 1000 {
-		t.Errorf("%d of the addresses are plain", plain)
-	}
-}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // Lint says what in the table is allowed and probably not meant: what an add warns about, rows that can never be used, names that lead
@@ -270,8 +272,8 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 			return append(dst, warning(r, "never used: "+arrowField(o.Pattern)+" matches all that this fallback does"))
 		}
 	}
-	mode := l.s.space(r.Pattern)
-	if mode == spaceAll || r.Optional && mode != spaceFirst {
+	mode := l.s.mode(r.Pattern)
+	if mode == address.AllRoutes || r.Optional && mode != address.FirstPattern {
 		return dst
 	}
 	if o := l.covering(r, func(o *Route) bool { return o.Fallback == r.Fallback && o.before(r) && o.Pattern != r.Pattern }); o != nil {

@@ -1,48 +1,28 @@
 package routetable
 
-import "slices"
+import (
+	"slices"
 
-// space says how patterns compete for an address.
-type space uint8
-
-const (
-	spaceAll   space = iota // every matching row
-	spaceFirst              // the rows of the first matching pattern
-	spaceGroup              // the first matching group
-	spaceRow                // the first matching row
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
-// space returns the mode of the name space that addr is in. Reserved schemes that are not name spaces of their own go by the table's.
-func (s *Snapshot) space(addr string) space {
-	if mode, ok := spaceOf(addr); ok {
+// mode returns how routes compete for addr: by the mode of its scheme, else by the table's.
+func (s *Snapshot) mode(addr string) address.Mode {
+	if mode := address.ModeOf(addr); mode != address.TableMode {
 		return mode
 	}
 	if s.match == MatchFirst {
-		return spaceFirst
+		return address.FirstPattern
 	}
-	return spaceAll
-}
-
-// spaceOf is the mode of the name space that addr, or the beginning of one, is in, where that has one of its own.
-func spaceOf(addr string) (mode space, ok bool) {
-	scheme, _ := ReservedScheme(addr)
-	switch scheme {
-	case "topic", "event":
-		return spaceAll, true
-	case "web":
-		return spaceRow, true
-	case "relay", "rpc", "comp", "node":
-		return spaceGroup, true
-	}
-	return spaceAll, false
+	return address.AllRoutes
 }
 
 // competes reports whether the pattern fits addresses of which not every row is used, in whatever match mode: a pattern fits names of a
 // reserved scheme only where it holds all of it.
 func (p *pattern) competes() bool {
 	one := func(text string) bool {
-		mode, _ := spaceOf(text)
-		return mode != spaceAll
+		mode := address.ModeOf(text)
+		return mode != address.TableMode && mode != address.AllRoutes
 	}
 	for _, lit := range p.lits {
 		if one(lit) {
@@ -141,7 +121,7 @@ func (s *Snapshot) apart(addr string, rows []*Route) bool {
 			}
 		}
 	}
-	return s.match == MatchAll || len(rows) == 1 || s.space(addr) == spaceAll
+	return s.match == MatchAll || len(rows) == 1 || s.mode(addr) == address.AllRoutes
 }
 
 // cand is a group on its way to the result: rows of one pattern with one pick.
@@ -209,7 +189,7 @@ func (s *Snapshot) pass(dst []Group, base int, addr string, rows []*Route, fallb
 	if len(cands) == 0 {
 		return dst, false
 	}
-	if mode := s.space(addr); mode != spaceAll {
+	if mode := s.mode(addr); mode != address.AllRoutes {
 		cands = restrict(cands, mode)
 	}
 	found := false
@@ -253,7 +233,7 @@ func (c *cand) firstCounting() *Route {
 
 // restrict keeps the rows of the pattern, the group or the row that is first, and the optional rows before it. Where every row is
 // optional it keeps all.
-func restrict(cands []cand, mode space) []cand {
+func restrict(cands []cand, mode address.Mode) []cand {
 	winner := -1
 	var end *Route
 	for i := range cands {
@@ -266,11 +246,13 @@ func restrict(cands []cand, mode space) []cand {
 	}
 	out := cands[:0]
 	for i, c := range cands {
-		if mode == spaceFirst && c.first().Pattern == end.Pattern || mode == spaceGroup && i == winner {
+		if mode == address.FirstPattern && c.first().Pattern == end.Pattern || mode == address.FirstGroup && i == winner {
 			out = append(out, c)
 			continue
 		}
-		keep := func(r *Route) bool { return r.ID == end.ID && mode == spaceRow || r.Optional && r.before(end) }
+		keep := func(r *Route) bool {
+			return r.ID == end.ID && mode == address.FirstRoute || r.Optional && r.before(end)
+		}
 		n := 0
 		for j := range c.matches {
 			if keep(c.matches[j].Route) {
@@ -360,21 +342,4 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 	}
 	dst, _, _ = s.look(dst[:base], names[rest], property)
 	return dst, names[rest], false
-}
-
-// URLName is the name part of an address that is an amqp URL.
-func URLName(to string) (string, bool) {
-	const least = len("amqp://")
-	if len(to) < least || to[0]|0x20 != 'a' {
-		return "", false
-	}
-	var p parsedHop
-	if err := p.parseURL(to); err != nil {
-		// A host that Messenger would not have liked either still has a name behind it.
-		return "", false
-	}
-	if p.authority == 0 || p.Scheme != "amqp" && p.Scheme != "amqps" || !p.HasName {
-		return "", false
-	}
-	return p.Name, true
 }

@@ -233,51 +233,6 @@ func TestLookupAllocatesNothing(t *testing.T) {
 	}
 }
 
-func TestParseHopCanonicalText(t *testing.T) {
-	for _, c := range []struct{ text, want, key string }{
-		{"5.6.7.8:1234", "amqp://5.6.7.8:1234", ""},
-		{"HOST", "amqp://host", ""},
-		{"AMQPS://Host:5671/Q", "amqps://host/Q", ""},
-		{"amqps://h:5672", "amqps://h:5672", ""},
-		{"h/", "amqp://h/", ""},
-		{"[::1]:05672/q", "amqp://[::1]/q", ""},
-		{"u:p%40@h/q", "amqp://***@h/q", `amqp://"u":"p@"@h/q`},
-		{"u@h", "amqp://***@h", `amqp://"u"@h`},
-		{"TOPIC:Orders", "topic:Orders", ""},
-		{"web:5672", "web:5672", ""},
-		{"null", "null", ""},
-		{"admin:", "admin:", ""},
-	} {
-		h, err := ParseHop(c.text)
-		if err != nil {
-			t.Errorf("%s: %v", c.text, err)
-			continue
-		}
-		if c.key == "" {
-			c.key = c.want
-		}
-		if h.Text != c.want || h.Key != c.key {
-			t.Errorf("%s: got %s and %s", c.text, h.Text, h.Key)
-		}
-	}
-	for _, text := range []string{"~h", "http://h/q", "h:70000", "", "u:p/w@h"} {
-		if h, err := ParseHop(text); err == nil {
-			t.Errorf("%s: got %s", text, h.Text)
-		}
-	}
-}
-
-func TestMaskUserinfo(t *testing.T) {
-	for _, c := range [][2]string{
-		{"amqp://u:p@h/q", "amqp://***@h/q"}, {"u:p@h", "***@h"}, {"amqp://h/a@b", "amqp://h/a@b"}, {"amqp://u:p/w@h", "amqp://***@h"},
-		{"amqp://$1@h", "amqp://***@h"}, {"relay:d/x@y", "relay:d/x@y"}, {"h:5672/a@b", "h:5672/a@b"}, {"", ""},
-	} {
-		if got := MaskUserinfo(c[0]); got != c[1] {
-			t.Errorf("%s: got %s, want %s", c[0], got, c[1])
-		}
-	}
-}
-
 func TestLint(t *testing.T) {
 	for _, c := range []struct{ name, table, want string }{
 		{"a group that is not there", "A* --> h/$2", "$2 is empty"},

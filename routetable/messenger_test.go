@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // vectors is testdata/messenger/vectors.yaml.
@@ -114,7 +116,7 @@ var refusedHere = map[string]string{
 func TestMessengerParse(t *testing.T) {
 	for _, v := range loadVectors(t).Parse {
 		t.Run(v.Address, func(t *testing.T) {
-			p, err := parseHop(v.Address)
+			p, err := address.Parse(v.Address)
 			if _, ok := refusedHere[v.Address]; ok || v.Fails {
 				if err == nil {
 					t.Fatalf("got host %q, want a refusal", p.Host)
@@ -125,7 +127,7 @@ func TestMessengerParse(t *testing.T) {
 				t.Fatal(err)
 			}
 			if v.Listens {
-				if p.problem == "" {
+				if p.Problem == "" {
 					t.Error("a listening address has no problem")
 				}
 				return

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
 )
 
 // Verb is what an Op does to the table.
@@ -129,23 +131,10 @@ func (c Change) Changed() bool {
 // ErrNotFound says that the row that was to be set, or the anchor of an insert, is not there: list the table.
 var ErrNotFound = errors.New("no such row")
 
-// RefusedError says that an edit asks for something that no table may hold. The table is as it was.
-type RefusedError struct {
-	What  string // what is wrong
-	Where string // in which field, or at which line and column; may be empty
-	Hint  string // what to do; may be empty
-}
-
-func (e *RefusedError) Error() string {
-	s := e.What
-	if e.Where != "" {
-		s = e.Where + ": " + s
-	}
-	if e.Hint != "" {
-		s += " (" + e.Hint + ")"
-	}
-	return s
-}
+// RefusedError reports an edit that asks for something no table may hold. The table is unchanged.
+// Its fields are the strings What (the fault), Where (the field, or the line and column) and Hint
+// (what to do); the last two may be empty. *RefusedError implements error.
+type RefusedError = refusal.Error
 
 // ConflictError says that the edit would be fine on another table: the row exists with other columns, or the revision
 // that the caller saw has passed. Read the table again.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // do plans one op into the edit. The verbs are described at the Table methods of the same names.
@@ -79,18 +81,18 @@ func (r *Route) fill(op *Op) ColumnSet {
 }
 
 // key returns the address in the form that rows are told apart by, whether or not it is a good one.
-func key(address string) string {
-	value := address
-	if strings.IndexByte(address, '$') >= 0 {
-		t := compileTemplate(address)
+func key(text string) string {
+	value := text
+	if strings.IndexByte(text, '$') >= 0 {
+		t := compileTemplate(text)
 		if !t.literal {
-			return templateKey(address)
+			return templateKey(text)
 		}
 		value = t.value
 	}
-	h, err := parseHop(value)
+	h, err := address.Parse(value)
 	if err != nil {
-		return "!" + address
+		return "!" + text
 	}
 	return h.Key
 }

@@ -5,6 +5,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/gobwas/glob"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // Limits of a glob: pattern.
@@ -265,7 +267,7 @@ func (p *pattern) match(addr string) bool {
 		return false
 	}
 	for i := range p.forms {
-		if f := &p.forms[i]; f.fits(addr) && (len(f.prefix) > longestReserved || len(f.prefix) >= guard(addr)) {
+		if f := &p.forms[i]; f.fits(addr) && (len(f.prefix) > address.MaxSchemeBytes || len(f.prefix) >= guard(addr)) {
 			return true
 		}
 	}

@@ -3,6 +3,8 @@ package routetable
 import (
 	"strings"
 	"time"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // Pick says how the rows of a group are used.
@@ -25,9 +27,6 @@ const (
 	Weighted
 	Hash
 )
-
-// NullAddress is the address text of a row that discards.
-const NullAddress = "null"
 
 // The origins that have no name inside. Rows of files have "file:NAME", learned ones "link:7", "peer:NAME/3/s2" and so on.
 const (
@@ -117,14 +116,14 @@ func Live(origin string) bool {
 
 // anonymousPeer reports whether a peer's name is a UUID, all digits, or none: Rembus gives such peers no state.
 func anonymousPeer(name string) bool {
-	if name == "" || allDigits(name) {
+	if name == "" || address.AllDigits(name) {
 		return true
 	}
 	if len(name) != 36 {
 		return false
 	}
 	for i := 0; i < len(name); i++ {
-		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (name[i] == '-') || !dash && !isHex(name[i]) {
+		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (name[i] == '-') || !dash && !address.IsHex(name[i]) {
 			return false
 		}
 	}
@@ -150,19 +149,4 @@ func compareRoutes(a, b *Route) int {
 		return -1
 	}
 	return 1
-}
-
-// Hop is an address that an outlet can reach, parsed and normalised.
-type Hop struct {
-	Scheme   string // lower case: amqp, amqps, link, peer, relay-conn, event-conn, grpc, nats, replay, admin, null, …, or a name scheme (route, topic, …)
-	User     string // percent-decoded
-	Password string // percent-decoded
-	HasUser  bool
-	HasPass  bool
-	Host     string // amqp and amqps: lower case, brackets off
-	Port     uint16 // amqp and amqps: the default filled in
-	Name     string // amqp: what follows the first slash, raw; other schemes: all after "scheme:"
-	HasName  bool   // an absent name is not an empty one
-	Text     string // canonical: lower-case scheme and host, port unless it is the default, userinfo masked
-	Key      string // canonical with userinfo: equal keys are the same hop; never shown
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // rowTexts lists the rows of a table, columns included.
@@ -545,7 +547,7 @@ func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (w
 
 // naiveMatches is the documented meaning of a lookup, row by row.
 func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)) (groups [][]*Route) {
-	mode := s.space(addr)
+	mode := s.mode(addr)
 	for _, fallback := range []bool{false, true} {
 		var rows []*Route
 		var end *Route
@@ -562,11 +564,11 @@ func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)
 			rows = slices.DeleteFunc(rows, func(r *Route) bool {
 				tap := r.Optional && r.before(end)
 				switch mode {
-				case spaceFirst:
+				case address.FirstPattern:
 					return r.Pattern != end.Pattern && !tap
-				case spaceGroup:
+				case address.FirstGroup:
 					return (r.Pattern != end.Pattern || r.Pick != end.Pick) && !tap
-				case spaceRow:
+				case address.FirstRoute:
 					return r.ID != end.ID && !tap
 				}
 				return false

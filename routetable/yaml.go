@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 const yamlTooLong = "a YAML table is at most 16 MiB (use the arrow form)"
@@ -127,7 +129,7 @@ func (f *File) yamlRow(n *yaml.Node) error {
 			return placeOf(k).errorf("a key: %v", err)
 		}
 		if key == "address" && v.Kind == yaml.SequenceNode {
-			return placeOf(v).errorf("the address: found a list: %s", oneRouteEach)
+			return placeOf(v).errorf("the address: found a list: %s", address.OneRouteEach)
 		}
 		if listed && slices.Contains(listedKeys, key) {
 			return nil

@@ -1,117 +1,48 @@
-package routetable
+package address
 
 import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
 )
 
-// MaxTextBytes is the longest pattern, address and expansion. A longer address of a message matches nothing.
-const MaxTextBytes = 64 << 10
+// Messages that the parsers of table files use too.
+const (
+	OneRouteEach = "each address needs its own row: repeat the pattern for each"
+	NullHost     = "this is a host named null: write null in lower case to discard"
+)
 
-// reserved reports whether a scheme, in lower case, belongs to the product: DESIGN §3.
-func reserved(scheme string) bool {
-	switch scheme {
-	case "link", "peer", "relay-conn", "event-conn", "grpc", "nats", "replay", "admin",
-		"route", "topic", "rpc", "relay", "event", "web", "comp", "node":
-		return true
-	}
-	return false
-}
-
-// longestReserved is the length of the longest reserved scheme ("relay-conn", "event-conn").
-const longestReserved = 10
-
-// ReservedScheme returns the reserved scheme that name begins with, in lower case: "topic" of "topic:orders".
-func ReservedScheme(name string) (scheme string, ok bool) {
-	for i := 0; i < len(name) && i <= longestReserved; i++ {
-		switch c := name[i]; {
-		case c|0x20 >= 'a' && c|0x20 <= 'z' || c == '-':
-		case c == ':' && i > 0:
-			scheme = lower(name[:i])
-			if reserved(scheme) {
-				return scheme, true
-			}
-			return "", false
-		default:
-			return "", false
-		}
-	}
-	return "", false
-}
-
-// IsName reports whether the hop is a name: an address that is looked up again, not one that an outlet reaches.
-func (h *Hop) IsName() bool {
-	switch h.Scheme {
-	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":
-		return true
-	}
-	return false
-}
-
-// LookupName is the name that a name hop is looked up by: the plain name of route:NAME, else the canonical text.
-func (h *Hop) LookupName() string {
-	if h.Scheme == "route" {
-		return h.Name
-	}
-	return h.Text
-}
-
-// parsedHop is an address taken apart, with what is to be said of it.
-type parsedHop struct {
+// Parsed is a well-formed address with its diagnostics.
+type Parsed struct {
 	Hop
-	problem   string // why a node has no use for it although it is well formed
-	warning   string // what is probably not meant
+	Problem   string // why a node has no use for it although it is well formed
+	Warning   string // what is probably not meant
 	authority int    // offset of the authority in the text
 	slash     int    // offset of the slash after the authority, or the length of the text
 }
 
-// ParseHop takes an address apart:
-//
-//	null
-//	scheme:name                                          a reserved scheme
-//	[amqp[s]://][user[:password]@]host[:port][/name]     every other
-//
-// The rules are Messenger's: the scheme ends at a "://" before any other slash, the name begins at the first slash after it and is
-// raw, userinfo ends at the first "@" and is percent-decoded, the port begins at the last colon, brackets hold an IPv6 address.
-// Unlike Messenger it refuses an empty host or port, a port that is not a number up to 65535, an IPv6 address without brackets
-// where one of its groups could be a port, schemes that no outlet has, and "~". The error is a *RefusedError.
-func ParseHop(text string) (*Hop, error) {
-	p, err := parseHop(text)
-	if err != nil {
-		return nil, err
-	}
-	if p.problem != "" {
-		return nil, &RefusedError{What: p.problem, Where: "address"}
-	}
-	return &p.Hop, nil
-}
-
-// ValidateLiteral says what is wrong with a literal address, as an add does. An unknown scheme or a "~" is not wrong in this sense.
-func ValidateLiteral(address string) error {
-	_, err := parseHop(address)
-	return err
-}
-
 func badAddress(offset int, what, hint string) error {
-	return &RefusedError{What: what, Where: "address, column " + strconv.Itoa(offset+1), Hint: hint}
+	return &refusal.Error{What: what, Where: "address, column " + strconv.Itoa(offset+1), Hint: hint}
 }
 
-func parseHop(text string) (*parsedHop, error) {
-	p := &parsedHop{}
-	if err := p.parse(text); err != nil {
+// Parse splits an address into its parts. The error is a *refusal.Error.
+func Parse(text string) (*Parsed, error) {
+	p := &Parsed{}
+	if err := p.Parse(text); err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
-// parse is parseHop into p, which is empty.
-func (p *parsedHop) parse(text string) error {
-	if len(text) > MaxTextBytes {
+// Parse parses text into p, which must be zero. It does not allocate for a canonical address.
+func (p *Parsed) Parse(text string) error {
+	if len(text) > MaxBytes {
 		return badAddress(0, "the address is longer than 64 KiB", "")
 	}
-	if text == NullAddress {
-		p.Hop = Hop{Scheme: NullAddress, Text: NullAddress, Key: NullAddress}
+	if text == Null {
+		p.Hop = Hop{Scheme: Null, Text: Null, Key: Null}
 		p.slash = len(text)
 		return nil
 	}
@@ -127,8 +58,9 @@ func (p *parsedHop) parse(text string) error {
 	return p.parseURL(text)
 }
 
-// parsePlain reads what most addresses are, amqp://host[:port][/name] in canonical form, and reports whether text is that.
-func (p *parsedHop) parsePlain(text string) bool {
+// parsePlain is the fast path for amqp://host[:port][/name] in canonical form. It reports whether
+// text has that form.
+func (p *Parsed) parsePlain(text string) bool {
 	const start = len("amqp://")
 	if !strings.HasPrefix(text, "amqp://") {
 		return false
@@ -159,7 +91,7 @@ func (p *parsedHop) parsePlain(text string) bool {
 }
 
 // parseName reads scheme:name. The scheme is reserved, so it wins over a reading as host and port.
-func (p *parsedHop) parseName(text, scheme string) error {
+func (p *Parsed) parseName(text, scheme string) error {
 	name := text[len(scheme)+1:]
 	if name == "" && scheme != "admin" {
 		return badAddress(len(scheme)+1, scheme+": without a name", "")
@@ -170,22 +102,22 @@ func (p *parsedHop) parseName(text, scheme string) error {
 	}
 	p.Hop = Hop{Scheme: scheme, Name: name, HasName: true, Text: canonical, Key: canonical}
 	p.authority, p.slash = len(text), len(text)
-	if allDigits(name) && len(name) <= 5 && scheme != "link" {
-		p.warning = scheme + ": is a scheme, not a host: write amqp://" + text + " if a host and port is meant"
+	if AllDigits(name) && len(name) <= 5 && scheme != "link" {
+		p.Warning = scheme + ": is a scheme, not a host: write amqp://" + text + " if a host and port is meant"
 	} else if scheme == "event" && !isEvent(name) {
-		p.warning = "there is no such event: write event:req/TYPE, or event:res/TYPE"
+		p.Warning = "there is no such event: write event:req/TYPE, or event:res/TYPE"
 	}
 	return nil
 }
 
-// isEvent tells whether a name of event: may be that of events.
+// isEvent reports whether name has the form req/TYPE or res/TYPE.
 func isEvent(name string) bool {
 	direction, typ, _ := strings.Cut(name, "/")
 	return (direction == "req" || direction == "res") && typ != ""
 }
 
 // parseURL reads [scheme://][user[:password]@]host[:port][/name].
-func (p *parsedHop) parseURL(text string) error {
+func (p *Parsed) parseURL(text string) error {
 	h := &p.Hop
 	h.Scheme = "amqp"
 	slash := strings.IndexByte(text, '/')
@@ -228,7 +160,7 @@ func (p *parsedHop) parseURL(text string) error {
 		switch {
 		case port == "":
 			return badAddress(at, "the port is empty", hint)
-		case !allDigits(port):
+		case !AllDigits(port):
 			// The text is not repeated: it may be a part of a password.
 			return badAddress(at, "the port is not a number", hint)
 		case err != nil || n > 65535:
@@ -238,16 +170,17 @@ func (p *parsedHop) parseURL(text string) error {
 	}
 	switch {
 	case strings.HasPrefix(h.Host, "~"):
-		p.problem = "an address with ~ listens, which is not what a route can do"
+		p.Problem = "an address with ~ listens, which is not what a route can do"
 	case h.Scheme != "amqp" && h.Scheme != "amqps":
-		p.problem = "no outlet has the scheme " + strconv.Quote(h.Scheme)
+		p.Problem = "no outlet has the scheme " + strconv.Quote(h.Scheme)
 	}
 	p.canonical(text)
 	return nil
 }
 
-// readUserinfo decodes user[:password]. As in Messenger, "%" and two more characters are one byte, and a NUL ends the text.
-func (p *parsedHop) readUserinfo(info string) {
+// readUserinfo decodes user[:password]. As in Qpid Messenger, "%" and the next two characters are
+// one byte, and a NUL ends the text.
+func (p *Parsed) readUserinfo(info string) {
 	user, pass, has := strings.Cut(info, ":")
 	p.User, p.HasUser = p.decode(user), true
 	if has {
@@ -255,7 +188,7 @@ func (p *parsedHop) readUserinfo(info string) {
 	}
 }
 
-func (p *parsedHop) decode(s string) string {
+func (p *Parsed) decode(s string) string {
 	if strings.IndexByte(s, '%') < 0 && strings.IndexByte(s, 0) < 0 {
 		return s
 	}
@@ -264,13 +197,13 @@ func (p *parsedHop) decode(s string) string {
 		c := s[i]
 		if c == '%' && i+2 < len(s) {
 			n := 0
-			for n < 2 && isHex(s[i+1+n]) {
+			for n < 2 && IsHex(s[i+1+n]) {
 				n++
 			}
 			v, _ := strconv.ParseUint("0"+s[i+1:i+1+n], 16, 8)
 			c = byte(v)
 			if n < 2 {
-				p.warning = "the userinfo holds a % without two hex digits: write %25"
+				p.Warning = "the userinfo holds a % without two hex digits: write %25"
 			}
 			i += 2
 		}
@@ -283,7 +216,7 @@ func (p *parsedHop) decode(s string) string {
 }
 
 // readHost splits host[:port]. The offset of text in the address is at.
-func (p *parsedHop) readHost(text string, at int) (port string, hasPort bool, err error) {
+func (p *Parsed) readHost(text string, at int) (port string, hasPort bool, err error) {
 	host := text
 	if end := strings.IndexByte(text, ']'); strings.HasPrefix(text, "[") && end > 0 {
 		host = text[1:end]
@@ -292,7 +225,7 @@ func (p *parsedHop) readHost(text string, at int) (port string, hasPort bool, er
 			port, hasPort, rest = rest[i+1:], true, rest[:i]
 		}
 		if rest != "" {
-			p.warning = "what is between ] and the port is not read"
+			p.Warning = "what is between ] and the port is not read"
 		}
 	} else {
 		if strings.IndexByte(text, ':') != strings.LastIndexByte(text, ':') {
@@ -308,24 +241,24 @@ func (p *parsedHop) readHost(text string, at int) (port string, hasPort bool, er
 		return "", false, badAddress(at, "the host is empty", "")
 	}
 	if i := strings.IndexAny(host, "@[]"); i >= 0 {
-		// Such a host has no canonical text that reads as itself, and what is before an "@" is likely a part of the userinfo.
+		// Such a host has no canonical text, and what precedes an "@" is probably userinfo.
 		return "", false, badAddress(at, "the host holds "+strconv.QuoteRune(rune(host[i])), "an @ in a user name is written %40")
 	}
 	p.Host = lower(host)
 	if strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
-		p.warning = "the host holds a blank or a control character"
+		p.Warning = "the host holds a blank or a control character"
 	} else if strings.IndexByte(host, ',') >= 0 {
-		p.warning = "the host holds a comma: " + oneRouteEach
-	} else if at == 0 && isNull(text) {
-		p.warning = nullHost
+		p.Warning = "the host holds a comma: " + OneRouteEach
+	} else if at == 0 && IsNull(text) {
+		p.Warning = NullHost
 	}
 	return port, hasPort, nil
 }
 
 // canonical fills Text and Key of an amqp hop that was read from text.
-func (p *parsedHop) canonical(text string) {
-	var room [128]byte
-	b := append(append(room[:0], p.Scheme...), "://"...)
+func (p *Parsed) canonical(text string) {
+	var scratch [128]byte
+	b := append(append(scratch[:0], p.Scheme...), "://"...)
 	start := len(b)
 	if strings.IndexByte(p.Host, ':') >= 0 {
 		b = append(append(append(b, '['), p.Host...), ']')
@@ -346,7 +279,7 @@ func (p *parsedHop) canonical(text string) {
 		return
 	}
 	end := string(b[start:])
-	p.Text = p.Scheme + "://" + maskText + "@" + end
+	p.Text = p.Scheme + "://" + Mask + "@" + end
 	key := p.Scheme + "://" + strconv.Quote(p.User)
 	if p.HasPass {
 		key += ":" + strconv.Quote(p.Password)
@@ -354,33 +287,7 @@ func (p *parsedHop) canonical(text string) {
 	p.Key = key + "@" + end
 }
 
-// maskText stands for userinfo wherever people can see it.
-const maskText = "***"
-
-// MaskUserinfo replaces the userinfo of an address, or of a template of one, by "***". It errs on the side of hiding: a password with
-// a raw slash in it is hidden too.
-func MaskUserinfo(address string) string {
-	if strings.IndexByte(address, '@') < 0 {
-		return address
-	}
-	if _, ok := ReservedScheme(address); ok {
-		return address
-	}
-	start := 0
-	if i := strings.Index(address, "://"); i >= 0 && strings.IndexByte(address, '/') == i+1 {
-		start = i + 3
-	}
-	authority, _, _ := strings.Cut(address[start:], "/")
-	if i := strings.IndexByte(authority, '@'); i >= 0 {
-		return address[:start] + maskText + address[start+i:]
-	}
-	if i := strings.LastIndexByte(authority, ':'); i >= 0 && !allDigits(authority[i+1:]) && !strings.HasPrefix(authority, "[") {
-		return address[:start] + maskText + address[strings.LastIndexByte(address, '@'):]
-	}
-	return address
-}
-
-// lower folds ASCII letters, as names of hosts and schemes are compared; other bytes stay as they are.
+// lower folds ASCII letters, which is how hosts and schemes are compared. Other bytes stay.
 func lower(s string) string {
 	for i := 0; i < len(s); i++ {
 		if s[i] >= 'A' && s[i] <= 'Z' {
@@ -396,7 +303,8 @@ func lower(s string) string {
 	return s
 }
 
-func allDigits(s string) bool {
+// AllDigits reports whether s consists of one or more decimal digits.
+func AllDigits(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if s[i] < '0' || s[i] > '9' {
 			return false
@@ -405,9 +313,35 @@ func allDigits(s string) bool {
 	return s != ""
 }
 
-func isHex(c byte) bool {
+// IsHex reports whether c is a hexadecimal digit.
+func IsHex(c byte) bool {
 	return c >= '0' && c <= '9' || c >= 'a' && c <= 'f' || c >= 'A' && c <= 'F'
 }
 
-// String gives the canonical text, with userinfo masked: a hop can be printed.
-func (h Hop) String() string { return h.Text }
+// URLName returns the name part of an amqp or amqps URL.
+func URLName(to string) (string, bool) {
+	const least = len("amqp://")
+	if len(to) < least || to[0]|0x20 != 'a' {
+		return "", false
+	}
+	var p Parsed
+	if err := p.parseURL(to); err != nil {
+		return "", false
+	}
+	if p.authority == 0 || p.Scheme != "amqp" && p.Scheme != "amqps" || !p.HasName {
+		return "", false
+	}
+	return p.Name, true
+}
+
+// ParseHop is Parse for a caller that needs a usable hop: a Problem is an error too.
+func ParseHop(text string) (*Hop, error) {
+	p, err := Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	if p.Problem != "" {
+		return nil, &refusal.Error{What: p.Problem, Where: "address"}
+	}
+	return &p.Hop, nil
+}

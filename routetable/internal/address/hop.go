@@ -1,0 +1,67 @@
+package address
+
+import "strings"
+
+// MaxBytes is the length limit of an address.
+const MaxBytes = 64 << 10
+
+// Null is the address of a route that discards.
+const Null = "null"
+
+// IsNull reports whether text is Null in any letter case.
+func IsNull(text string) bool { return len(text) == len(Null) && strings.EqualFold(text, Null) }
+
+// Hop is a parsed and normalised address.
+type Hop struct {
+	Scheme   string // lower case: amqp, amqps, null or a reserved scheme
+	User     string // percent-decoded
+	Password string // percent-decoded
+	HasUser  bool
+	HasPass  bool
+	Host     string // amqp and amqps: lower case, brackets off
+	Port     uint16 // amqp and amqps: the default filled in
+	Name     string // amqp: what follows the first slash, raw; other schemes: all after "scheme:"
+	HasName  bool   // an absent name is not an empty one
+	Text     string // canonical: lower-case scheme and host, port unless it is the default, userinfo masked
+	Key      string // canonical with userinfo: equal keys are the same hop; never shown
+}
+
+// IsName reports whether the hop is looked up in the table again instead of reached by an outlet.
+func (h *Hop) IsName() bool { return TraitsOf(h.Scheme).Name }
+
+// LookupName returns what a name is looked up by: NAME for route:NAME, else the canonical text.
+func (h *Hop) LookupName() string {
+	if h.Scheme == "route" {
+		return h.Name
+	}
+	return h.Text
+}
+
+// String gives the canonical text, with userinfo masked: a hop can be printed.
+func (h Hop) String() string { return h.Text }
+
+// Mask replaces userinfo wherever an address is shown.
+const Mask = "***"
+
+// MaskUserinfo replaces the userinfo of an address or template by Mask. In doubt it hides more: a
+// password with a raw slash in it is hidden too.
+func MaskUserinfo(address string) string {
+	if strings.IndexByte(address, '@') < 0 {
+		return address
+	}
+	if _, ok := ReservedScheme(address); ok {
+		return address
+	}
+	start := 0
+	if i := strings.Index(address, "://"); i >= 0 && strings.IndexByte(address, '/') == i+1 {
+		start = i + 3
+	}
+	authority, _, _ := strings.Cut(address[start:], "/")
+	if i := strings.IndexByte(authority, '@'); i >= 0 {
+		return address[:start] + Mask + address[start+i:]
+	}
+	if i := strings.LastIndexByte(authority, ':'); i >= 0 && !AllDigits(authority[i+1:]) && !strings.HasPrefix(authority, "[") {
+		return address[:start] + Mask + address[strings.LastIndexByte(address, '@'):]
+	}
+	return address
+}
