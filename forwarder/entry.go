@@ -110,7 +110,7 @@ func newAccess(a Access) *access {
 		Access: a,
 		trust:  trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
 		http:   ListenOptions{SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly},
-		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfSchemes("topic", "event"), Receive: admin.GrantsOfSchemes("topic", "event")},
+		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
 		remote: &admin.Account{Role: a.AnonymousRole},
 	}
 }
@@ -122,7 +122,7 @@ func (p *peer) grants() *admin.Account {
 	case p.account != nil:
 		return p.account
 	case p.named.Load() || p.n.hops.Load().By[HopKey(&p.endpoint)] != nil:
-		return &admin.Account{Send: admin.GrantsOfSchemes("topic", "event"), Receive: admin.GrantsOfSchemes("topic", "event")}
+		return &admin.Account{Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()}
 	case p.n.access.Load().Users == nil:
 		return &admin.Account{}
 	}

@@ -360,7 +360,7 @@ func (c *conn) forward(l *inlink, d *delivery) {
 		return
 	}
 	c.n.count.unrouted.Add(1)
-	if l.toTopic(d) && !p.found {
+	if l.allowsNoSubscriber(d) && !p.found {
 		c.use(p)
 		c.n.notFound(l, d, p)
 		d.answer(Outcome{Kind: wire.Accepted})
@@ -378,10 +378,10 @@ func (c *conn) forward(l *inlink, d *delivery) {
 	c.endUnrouted(l, d, p)
 }
 
-// toTopic tells whether a message goes to a topic: that nobody subscribes to one is no fault of whoever publishes.
-func (l *inlink) toTopic(d *delivery) bool {
+// allowsNoSubscriber reports whether the message goes to a name that may lack subscribers.
+func (l *inlink) allowsNoSubscriber(d *delivery) bool {
 	scheme, ok := routetable.ReservedScheme(l.addressOf(d))
-	return ok && scheme == "topic"
+	return ok && routetable.AllowsNoSubscriber(scheme)
 }
 
 // counts tells whether a plan leads somewhere that counts: for a link with a target, taps alone do not.

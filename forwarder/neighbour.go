@@ -22,9 +22,12 @@ type Neighbour struct{ p *peer }
 
 // NeighbourOptions of a Neighbour. Name is needed.
 type NeighbourOptions struct {
-	Name string                                      // of its hop: that of peer:NAME
+	Name string                                      // its hop is Scheme:Name
 	Dial func(ctx context.Context) (net.Conn, error) // opens a connection; nil: the other end does, and Take is given it
 	May  func(address string) bool                   // whether messages from there may be sent to an address; nil: to all
+
+	Scheme  string   // the scheme of the adapter's hops
+	Carries []string // the schemes whose names the neighbour may send to, besides plain names
 }
 
 // Neighbourly is a Scheme some of whose hops are neighbours.
@@ -35,10 +38,10 @@ type Neighbourly interface {
 
 // NewNeighbour makes a neighbour; Leave ends it.
 func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
-	hop := routetable.Hop{Scheme: "peer", Name: o.Name, Text: "peer:" + o.Name}
+	hop := routetable.Hop{Scheme: o.Scheme, Name: o.Name, Text: o.Scheme + ":" + o.Name}
 	p := &peer{
 		n: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), lines: map[lineKey]*line{},
-		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes("topic"), Receive: nobody()},
+		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes(o.Carries...), Receive: nobody()},
 	}
 	n.mu.Lock()
 	p.count = n.hopCountFor(endpointText(&hop))

@@ -495,8 +495,8 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	if outer.retry >= 0 {
 		t.retry = outer.retry
 	}
-	switch m.Hop.Scheme {
-	case "null":
+	switch scheme := m.Hop.Scheme; {
+	case scheme == "null":
 		t.outlet, t.isNull = discard{b.n}, true
 		if !t.optional {
 			b.nulls++
@@ -504,7 +504,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			b.optional++
 		}
 		return t, pick != routetable.PickAll
-	case "link":
+	case scheme == "link":
 		if r := b.n.receiver(m.Hop.Name); r != nil {
 			t.outlet = &r.line
 			if r.toRouter {
@@ -516,7 +516,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 				b.p.links = append(b.p.links, &r.line)
 			}
 		}
-	case "amqp", "amqps":
+	case scheme == "amqp" || scheme == "amqps":
 		if capturesPeer(m.Route.Address) && !b.n.mayChoose(m.Hop) {
 			b.p.problems++
 			b.p.own = true
@@ -530,7 +530,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
 			b.p.noteTarget(m.Hop.Name, m.Route.Address)
 		}
-	case "route", "topic", "rpc", "relay", "event", "web", "comp", "node":
+	case m.Hop.IsName():
 		if t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inside); t.outlet == nil {
 			b.through = append(b.through[:depth-1], m.Route.ID)
 			t, ok := b.name(t, used, depth)
@@ -636,8 +636,8 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 			outer.rows = append(outer.rows, used.rows...)
 		}
 		switch {
-		case t.hop.Scheme == "topic" && t.optional: // says nothing of the message
-		case t.hop.Scheme == "topic":
+		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional: // says nothing of the message
+		case routetable.AllowsNoSubscriber(t.hop.Scheme):
 			b.quiet++
 		case b.p.unserved == "":
 			b.p.unserved = t.hop.LookupName()

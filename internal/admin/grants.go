@@ -21,6 +21,7 @@ type Account struct {
 type Grants struct {
 	table   *routetable.Table // a row for each pattern; nil: plain names
 	schemes []string          // all of whose names are allowed
+	pubSub  bool              // the names of every publish-subscribe scheme are allowed
 }
 
 // NewGrants makes grants of patterns, in the dialects of the table: "orders/*", "topic:orders.#", "glob:eu/{a,b}". As in the table, a pattern fits names of a
@@ -37,6 +38,9 @@ func NewGrants(patterns []string) (*Grants, error) {
 
 // GrantsOfSchemes are all plain names, and all names of some schemes.
 func GrantsOfSchemes(schemes ...string) *Grants { return &Grants{schemes: schemes} }
+
+// GrantsOfPubSub returns grants of all plain names and all names of publish-subscribe schemes.
+func GrantsOfPubSub() *Grants { return &Grants{pubSub: true} }
 
 // Allow tells whether an address may be named. Addresses made for replies always may: nobody can guess them.
 func (g *Grants) Allow(address string) bool {
@@ -56,7 +60,7 @@ func (g *Grants) Cover(address string) bool {
 		return true
 	}
 	scheme, reserved := routetable.ReservedScheme(address)
-	return !reserved || g != nil && slices.Contains(g.schemes, scheme)
+	return !reserved || g != nil && (slices.Contains(g.schemes, scheme) || g.pubSub && routetable.IsPubSub(scheme))
 }
 
 // replyPrefix begins the addresses that are made for dynamic sources.

@@ -44,7 +44,7 @@ func be(b []byte) (n uint64) {
 
 // neighbourTo makes the neighbour that a twin is. open is nil where it connects to us.
 func (m *Mesh) neighbourTo(t *twin, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
-	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: t.name, Dial: open, May: func(address string) bool {
+	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: t.name, Scheme: "peer", Carries: []string{"topic"}, Dial: open, May: func(address string) bool {
 		topic, ok := strings.CutPrefix(address, "topic:")
 		return ok && badName(topic) == "" && m.mayUse(t, topic)
 	}})
