@@ -23,9 +23,10 @@ type broker struct {
 	script  brokerScript
 	stored  []stored
 	targets []wire.Target
-	hosts   []string // of the open frames
-	open    int      // connections
-	partial int      // bytes of the last message that is not whole
+	hosts   []string      // of the open frames
+	open    int           // connections
+	partial int           // bytes of the last message that is not whole
+	fail    func(failure) // ends the link of that message
 }
 
 type brokerScript struct {
@@ -138,6 +139,8 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l := d.Link().Context.(*brokerLink)
 	l.parts = append(l.parts, payload...)
 	if c.b.partial = len(l.parts); !last {
+		link := d.Link()
+		c.b.fail = func(how failure) { c.c.Do(func() { how(c.c, link) }) }
 		return
 	}
 	m := &wire.Message{}

@@ -244,3 +244,15 @@ func (n *Node) HoldClock(ctx context.Context) { n.inTurn(func() { <-ctx.Done() }
 
 // JudgeLoneCopiesAfter sets how long the only copy in doubt has to fail. Before any message comes.
 func (n *Node) JudgeLoneCopiesAfter(d time.Duration) { n.loneAfter = d }
+
+// HasQuarantine reports whether copies for some peer are in quarantine.
+func (n *Node) HasQuarantine() bool {
+	n.mu.Lock()
+	peers := slices.Collect(maps.Values(n.peers))
+	n.mu.Unlock()
+	return slices.ContainsFunc(peers, func(p *peer) bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.quarantine != nil
+	})
+}

@@ -348,7 +348,8 @@ func (ln *line) resume() {
 func (ln *line) offer(cp *Copy) bool {
 	if ln.toHop != nil && ln.suspects != nil {
 		if s := ln.suspects[cp.in.link]; s != nil && s.holdsBack(cp) {
-			return s.park(cp)
+			s.park(cp)
+			return true
 		}
 	}
 	l := ln.l

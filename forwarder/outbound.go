@@ -155,6 +155,9 @@ func (c *Copy) hasAttemptLeft() bool {
 func (ln *line) requeue(copies []*Copy) {
 	for i := len(copies) - 1; i >= 0; i-- {
 		cp := copies[i]
+		if t := cp.had().tail; t != nil {
+			t.queuedIn(ln)
+		}
 		ln.queue.pushFront(cp)
 		ln.bytes += len(cp.in.Payload)
 		if ln.queue.n == 1 || cp.expires < ln.earliest {

@@ -21,7 +21,7 @@ func TestAPartlySentMessageIsTakenBackFromABrokerByADetach(t *testing.T) {
 	before := s.put(text("", "before"), false)
 	r.until("the first is stored", func() bool { return len(b.bodies()) == 1 })
 	dying.begin(large("", 3*mib), false, 2*mib)
-	r.until("a part is at the broker", func() (ok bool) { b.do(func() { ok = b.partial > mib }); return ok })
+	r.awaitPart(b)
 	behind := s.put(text("", "behind"), false)
 	b.do(func() { b.script.mute = false })
 	dying.cut()

@@ -75,7 +75,7 @@ func (w *prober) run() {
 func (q *quarantine) prepare(s *suspects) probe {
 	cp := s.probing.cp
 	m := &cp.in.Message
-	pr := probe{dial: q.dial, link: s.ln.attachOptions(), format: m.Format, body: m.Payload[m.scan.Bare:], timeout: cp.planned().timeout}
+	pr := probe{dial: q.dial, link: s.ln.attachOptions(), format: m.Format, body: cp.bareMessage(), timeout: cp.planned().timeout}
 	if m.Format == 0 {
 		pr.head = s.ln.ownHead(nil, cp, now())
 	}

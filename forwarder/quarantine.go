@@ -100,6 +100,7 @@ func (ln *line) isolate(copies []*Copy, session *engine.Session, err error) bool
 	q := p.quarantine
 	q.dial, q.last = *c.dialledBy, why
 	for _, cp := range copies {
+		cp.noteQuarantined()
 		s := q.groupOf(ln, cp.in.link)
 		s.list = append(s.list, &suspect{cp: cp})
 	}
@@ -154,15 +155,10 @@ func (s *suspects) keepsOrder() bool {
 // holdsBack reports whether a later copy has to wait. One that no credit bounds does not.
 func (s *suspects) holdsBack(cp *Copy) bool { return !cp.droppable && s.keepsOrder() }
 
-// park takes a copy that has to wait, and reports whether it did. A large message stays at the head
-// of its queue, where its stream looks for it.
-func (s *suspects) park(cp *Copy) bool {
-	if cp.in.stream != nil {
-		return false
-	}
+// park takes a copy that has to wait.
+func (s *suspects) park(cp *Copy) {
 	cp.in.keep()
 	s.parked = append(s.parked, cp)
-	return true
 }
 
 // tidy lets parked copies go on when they may, and forgets a group that is empty.
@@ -202,6 +198,9 @@ func (q *quarantine) next(at int64) *suspects {
 // whose pause is over.
 func (s *suspects) due(at int64) (rested *suspect) {
 	for _, x := range s.list {
+		if ready, _ := x.cp.probeState(); !ready {
+			continue
+		}
 		x.compared = x.errors > 0 && s.target.failures == 0 && s.target.accepted > x.accepted
 		if x.failedAt == 0 || x.compared {
 			return x
@@ -300,18 +299,25 @@ func (ln *line) checkSuspects(at int64, over []*Copy) []*Copy {
 	if ln.dialled == nil {
 		return over
 	}
+	end := func(cp *Copy) {
+		ln.lessBusy()
+		cp.late(at)
+		over = append(over, cp)
+	}
 	for _, s := range ln.suspects {
 		ends := func(cp *Copy) bool {
 			outlived := cp.in.until != 0 && cp.in.until <= at
 			if cp.expires > at || !outlived && at-s.movedAt < int64(cp.planned().timeout) {
 				return false
 			}
-			ln.lessBusy()
-			cp.late(at)
-			over = append(over, cp)
+			end(cp)
 			return true
 		}
 		s.list = slices.DeleteFunc(s.list, func(x *suspect) bool {
+			if _, lost := x.cp.probeState(); lost {
+				end(x.cp)
+				return true
+			}
 			ended := x != s.probing && ends(x.cp)
 			if ended && x.errors > 0 {
 				ln.dialled.unexplained = x.condition

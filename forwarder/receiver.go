@@ -322,7 +322,7 @@ func (r *receiver) close() {
 
 // dropped: the link went with a copy on it. Nobody can tell whether the receiver had it, so it is not sent again here.
 func (ln *line) dropped(cp *Copy) {
-	if ln.dialled != nil && cp.had().tail == nil {
+	if t := cp.had().tail; ln.dialled != nil && (t == nil || ln.rewind(t)) {
 		ln.again(cp)
 		return
 	}

@@ -84,6 +84,9 @@ type tail struct {
 	cut     bool   // it lags too far
 	limit   uint64 // bytes that its receiver takes; 0 no limit
 	large   bool   // there are more than that
+
+	retains     bool // the copy may have to be sent again: see retain.go
+	quarantined bool
 }
 
 var _ engine.Source = (*tail)(nil)
@@ -221,8 +224,8 @@ func (s *stream) letGo() (room bool) {
 	}
 	least, pace := s.end, s.end
 	for _, t := range s.tails {
-		least = min(least, t.at)
-		if !t.tap {
+		least = min(least, t.firstNeeded())
+		if t.setsPace() {
 			pace = min(pace, t.at)
 		}
 	}
@@ -432,25 +435,29 @@ func (t *tail) Ready(n int) (k int, more bool) {
 func (t *tail) Append(dst []byte, k int) []byte {
 	s := t.s
 	s.mu.Lock()
-	if t.at < len(s.first) {
-		n := min(k, len(s.first)-t.at)
-		dst = append(dst, s.first[t.at:t.at+n]...)
-		t.at += n
-		k -= n
-	}
-	for k > 0 {
-		i := t.at - s.base
-		n := min(k, chunkSize-i%chunkSize)
-		dst = append(dst, s.chunks[i/chunkSize][i%chunkSize:][:n]...)
-		t.at += n
-		k -= n
-	}
+	dst = s.appendRange(dst, t.at, t.at+k)
+	t.at += k
 	t.ln.sent++
 	t.movedAt = t.ln.c.clock()
 	room := s.letGo()
 	s.mu.Unlock()
 	if room {
 		s.wantAttention(t.ln.c)
+	}
+	return dst
+}
+
+// appendRange appends the bytes between two offsets of the message. Called under the mutex.
+func (s *stream) appendRange(dst []byte, from, to int) []byte {
+	if from < len(s.first) {
+		dst = append(dst, s.first[from:min(to, len(s.first))]...)
+		from = len(s.first)
+	}
+	for from < to {
+		i := from - s.base
+		n := min(to-from, chunkSize-i%chunkSize)
+		dst = append(dst, s.chunks[i/chunkSize][i%chunkSize:][:n]...)
+		from += n
 	}
 	return dst
 }
@@ -471,6 +478,7 @@ func (t *tail) begin(ln *line, from int) bool {
 	}
 	t.ln, t.begun, t.at, t.movedAt, t.limit = ln, true, from, ln.c.clock(), ln.l.MaxMessage()
 	t.begunAt = t.movedAt
+	t.retains, t.quarantined = ln.dialled != nil && ln.c.peerID == "" && !t.cp.in.wantsNoOutcome(), false
 	return true
 }
 
@@ -534,7 +542,7 @@ func (t *tail) feed() {
 	ln := t.ln
 	t.s.mu.Unlock()
 	ln.mu.Lock()
-	if cp := t.copy(); cp != nil && ln.l != nil {
+	if cp := t.copy(); cp != nil && ln.l != nil && ln.sending == t {
 		ln.l.Continue(&cp.out)
 	}
 	ln.unlock()
@@ -687,7 +695,7 @@ func tooLarge() Outcome {
 func (s *stream) check(at int64) (over bool) {
 	var stalled []*tail
 	s.mu.Lock()
-	s.overflow.look() // others may have left room in the spool
+	s.letGo() // the budget may have become tight, or the spool may have space again
 	waitedFor := false
 	for _, t := range s.tails {
 		waitedFor = waitedFor || t.begun && at-t.begunAt >= int64(s.c.n.options.StalledAfter)

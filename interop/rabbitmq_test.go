@@ -32,6 +32,7 @@ func TestRabbitMQ4(t *testing.T) {
 	run("plain/outcomes come back", rabbitOutcomes)
 
 	runOnQueues("poison/one among 21", rabbitPoisonAmongGood)
+	runOnQueues("poison/one among 21 large ones", rabbitLargePoisonAmongGood)
 	runOnQueues("poison/two in a row", rabbitTwoPoisons)
 	runOnQueues("poison/alone", rabbitLonePoison)
 

@@ -28,9 +28,9 @@ func wantBlamed(t *testing.T, state amqp.DeliveryState) {
 	}
 }
 
-// sendWithPoison sends 21 messages, with poison at the given places, while another sender uses the
+// sendWithPoison sends 21 messages of a size, with poison at the given places, while another sender uses the
 // same queue. It checks the good messages of both and returns the outcomes of the poison.
-func sendWithPoison(t *testing.T, b *rabbit, q *rabbitQueue, places ...int) (poisoned []amqp.DeliveryState) {
+func sendWithPoison(t *testing.T, b *rabbit, q *rabbitQueue, size int, places ...int) (poisoned []amqp.DeliveryState) {
 	t.Helper()
 	r := b.router(t, "JOBS", q.url())
 	other := startSteady(t, r, "JOBS")
@@ -39,6 +39,7 @@ func sendWithPoison(t *testing.T, b *rabbit, q *rabbitQueue, places ...int) (poi
 		if messages[n] = messageWithID(fmt.Sprint(n)); slices.Contains(places, n) {
 			messages[n] = poisonWithID(fmt.Sprint(n))
 		}
+		messages[n].Data = [][]byte{make([]byte, size)}
 	}
 	states := sendAll(t, senderTo(t, r, "JOBS"), messages...)()
 	copies := other.wantAllStored(t, q, 2)
@@ -54,12 +55,17 @@ func sendWithPoison(t *testing.T, b *rabbit, q *rabbitQueue, places ...int) (poi
 }
 
 func rabbitPoisonAmongGood(t *testing.T, b *rabbit, q *rabbitQueue) {
-	wantBlamed(t, sendWithPoison(t, b, q, 10)[0])
+	wantBlamed(t, sendWithPoison(t, b, q, 10, 10)[0])
+}
+
+// Messages of more than 1 MiB are streamed, and have to be retained to be sent again.
+func rabbitLargePoisonAmongGood(t *testing.T, b *rabbit, q *rabbitQueue) {
+	wantBlamed(t, sendWithPoison(t, b, q, 3<<19, 10)[0])
 }
 
 // Two messages that fail alike could be an outage, but the good ones around them show that it is none.
 func rabbitTwoPoisons(t *testing.T, b *rabbit, q *rabbitQueue) {
-	for _, state := range sendWithPoison(t, b, q, 10, 11) {
+	for _, state := range sendWithPoison(t, b, q, 10, 10, 11) {
 		wantBlamed(t, state)
 	}
 }

@@ -1,0 +1,77 @@
+package forwarder
+
+// A stream normally frees each chunk as soon as all copies have sent it. A broker may end a link
+// because of any one message, though, and every copy in flight then has to be sent again (see
+// quarantine.go). So a copy for a broker retains its stream's chunks until the outcome, as long as
+// the message is no larger than maxRetained and the memory budget is not tight.
+
+// maxRetained is the largest message that can be sent again: the most that RabbitMQ 4 takes by default.
+const maxRetained = 16 << 20
+
+// firstNeeded returns the offset of the first byte that the copy may still send. Called under the
+// stream's mutex.
+func (t *tail) firstNeeded() int {
+	s := t.s
+	if t.retains && s.isRetained() && !s.c.n.budget.Tight() {
+		return 0
+	}
+	return t.at
+}
+
+// isRetained reports whether the stream has all its bytes so far and may keep them. Called under
+// its mutex.
+func (s *stream) isRetained() bool { return s.base == len(s.first) && s.end <= maxRetained }
+
+// setsPace reports whether the sender has to wait for the copy. It does not wait for one in
+// quarantine, which is sent only when the whole message has arrived. Called under the stream's mutex.
+func (t *tail) setsPace() bool { return !t.tap && !(t.quarantined && t.s.isRetained()) }
+
+// rewind prepares a copy whose link was lost to be sent from its beginning, and reports whether
+// that is possible. Called under the lock of the send queue.
+func (ln *line) rewind(t *tail) bool {
+	s := t.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !t.retains || !s.isRetained() || s.dead || t.cut {
+		return false
+	}
+	t.at, t.begun, t.dry, t.done, t.large = 0, false, false, false, false
+	if ln.sending == t {
+		ln.sending, ln.freeAt = nil, ln.c.clock()
+	}
+	return true
+}
+
+// noteQuarantined lets the rest of the copy's message arrive although nothing sends it.
+func (c *Copy) noteQuarantined() {
+	if t := c.had().tail; t != nil {
+		t.s.mu.Lock()
+		t.quarantined = true
+		t.s.mu.Unlock()
+	}
+}
+
+// probeState reports whether all of a quarantined copy's message has arrived, and whether it never will.
+func (c *Copy) probeState() (ready, lost bool) {
+	t := c.had().tail
+	if t == nil {
+		return true, false
+	}
+	s := t.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lost = s.dead || t.cut || !s.isRetained()
+	return s.whole && !lost, lost
+}
+
+// bareMessage returns the bare message of a quarantined copy that is ready.
+func (c *Copy) bareMessage() []byte {
+	m := &c.in.Message
+	s := m.stream
+	if s == nil {
+		return m.Payload[m.scan.Bare:]
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.appendRange(make([]byte, 0, s.end-m.scan.Bare), m.scan.Bare, s.end)
+}
