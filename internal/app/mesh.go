@@ -287,12 +287,12 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 	}
 	o := mesh.Options{
 		Name: name, Version: Version, EID: eid, Policy: c.Policy, Tenants: c.Tenants, Server: c.Server, Authenticated: c.Authenticated, Overwrite: c.Overwrite, AllowShutdown: c.AllowShutdown,
-		Shutdown: sync.OnceFunc(func() { close(a.shutdown) }), Keys: keys, Acks: acks, Rest: rest, Grants: a.grants, AckTimeout: time.Duration(c.AckTimeout), SendRetries: c.SendRetries,
+		Shutdown: sync.OnceFunc(func() { close(a.shutdown) }), Keys: keys, Acks: acks, RetentionDir: rest, Grants: a.grants, AckTimeout: time.Duration(c.AckTimeout), SendRetries: c.SendRetries,
 		MaxMessage: int(c.MaxMessage), Retention: time.Duration(c.Retention), RetentionBytes: int(c.RetentionBytes), Names: c.Names, Topics: c.Topics,
 		RequestTimeout: time.Duration(c.RequestTimeout), Connections: a.config.Limits.Connections, Origins: a.config.HTTP.Origins, Log: a.log,
 	}
 	o.AlwaysReactive = c.Reactive == "always"
-	o.Admins, o.People = c.Admins, func() ([]string, map[string]string, error) {
+	o.Admins, o.ReloadAdmins = c.Admins, func() ([]string, map[string]string, error) {
 		now, err := a.load()
 		return now.Mesh.Admins, now.Mesh.Tenants, err
 	}

@@ -323,7 +323,7 @@ func (a *App) Reload() error {
 	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits)
 	a.secret.use(c, secured)
 	a.events.CloseUntrusted()
-	a.mesh.SetPeople(c.Mesh.Admins, c.Mesh.Tenants)
+	a.mesh.SetAdmins(c.Mesh.Admins, c.Mesh.Tenants)
 	a.config.Tables, a.config.ShutdownGrace, a.config.Listeners, a.config.HTTP = c.Tables, c.ShutdownGrace, c.Listeners, c.HTTP
 	return nil
 }

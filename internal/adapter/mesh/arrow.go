@@ -234,8 +234,8 @@ type arrowValues struct {
 	valid, at, raw []byte
 }
 
-// batch gives the values of columns, and how many rows there are.
-func batch(columns []*arrowColumn, t flat, body []byte) (all []arrowValues, rows int, err error) {
+// readBatch gives the values of columns, and how many rows there are.
+func readBatch(columns []*arrowColumn, t flat, body []byte) (all []arrowValues, routes int, err error) {
 	if _, compressed := t.table(3); compressed {
 		return nil, 0, errArrow
 	}
@@ -284,7 +284,7 @@ func (a *arrowFrame) dictionary(t flat, body []byte) error {
 			continue
 		}
 		c.index = nil
-		all, n, err := batch([]*arrowColumn{&c}, records, body)
+		all, n, err := readBatch([]*arrowColumn{&c}, records, body)
 		if t.get(2, 1, 0) == 0 { // not what is to be added
 			a.dictionaries[id] = nil
 		}
@@ -310,7 +310,7 @@ func (a *arrowFrame) records(b []byte, t flat, body []byte) ([]byte, error) {
 			columns[i] = columns[i].index
 		}
 	}
-	all, n, err := batch(columns, t, body)
+	all, n, err := readBatch(columns, t, body)
 	for i := 0; i < n && err == nil; i++ {
 		if a.rows++; a.rows > 1 {
 			b = append(b, ',')

@@ -34,22 +34,22 @@ func TestDataFrames(t *testing.T) {
 		if err := json.Unmarshal(text, &got); err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
-		rows := got.([]any)
+		routes := got.([]any)
 		if item[0] == 0x82 {
-			rows = rows[1].([]any)
+			routes = routes[1].([]any)
 		}
 		want := map[int]string{
 			1: `{"b":null,"bytes":"Af8=","d":"1942-08-16","d64":"2024-10-04","dict":null,"f16":1.5,"f32":1.1,"f64":null,"i64":null,"i8":null,"large":"","none":null,"t":null,"te\"xt":null,"u64":9223372036854775809}`,
 			4: `{"b":true,"bytes":"BP8=","d":"1696-03-17","d64":"2024-10-04","dict":"red","f16":1.5,"f32":1.1,"f64":4.1,"i64":-4398046511104,"i8":-4,"large":"","none":null,"t":"2023-11-14T22:13:20.123","te\"xt":"é4\n","u64":9223372036854775812}`,
 		}
-		if len(rows) != 6 {
-			t.Fatalf("%d rows: %s", len(rows), text)
+		if len(routes) != 6 {
+			t.Fatalf("%d rows: %s", len(routes), text)
 		}
 		for i, w := range want {
-			var row any
-			json.Unmarshal([]byte(w), &row)
-			got, _ := json.Marshal(rows[i])
-			wanted, _ := json.Marshal(row)
+			var route any
+			json.Unmarshal([]byte(w), &route)
+			got, _ := json.Marshal(routes[i])
+			wanted, _ := json.Marshal(route)
 			if !bytes.Equal(got, wanted) {
 				t.Errorf("row %d:\ngot  %s\nwant %s", i, got, wanted)
 			}

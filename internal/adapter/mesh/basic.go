@@ -12,14 +12,14 @@ import (
 //
 // An empty secret is none.
 func credentials(header string) (name, secret string, ok bool) {
-	words := strings.Fields(header)
-	if len(words) == 2 && strings.EqualFold(words[0], "Basic") {
-		words = words[1:]
+	reason := strings.Fields(header)
+	if len(reason) == 2 && strings.EqualFold(reason[0], "Basic") {
+		reason = reason[1:]
 	}
-	if len(words) != 1 {
+	if len(reason) != 1 {
 		return "", "", false
 	}
-	text, err := base64.StdEncoding.DecodeString(words[0])
+	text, err := base64.StdEncoding.DecodeString(reason[0])
 	if err != nil {
 		return "", "", false
 	}
@@ -31,7 +31,7 @@ func credentials(header string) (name, secret string, ok bool) {
 // without, the name must have no key, and the router take those who have proven nothing. A public key cannot be proven by HTTP.
 func (m *Mesh) authenticate(header string) (name string, attested bool, refusal string) {
 	if header == "" {
-		if m.o.Authenticated {
+		if m.opts.Authenticated {
 			return "", false, "authentication failed"
 		}
 		return "", false, ""
@@ -44,14 +44,14 @@ func (m *Mesh) authenticate(header string) (name string, attested bool, refusal 
 	key, err := m.keys.find(name)
 	switch {
 	case err != nil:
-		m.o.Log.Error("the key of a component cannot be read", "component", name, "error", err)
+		m.opts.Log.Error("the key of a component cannot be read", "component", name, "error", err)
 		return "", false, "authentication failed"
-	case secret == "" && (key != nil || m.o.Authenticated):
+	case secret == "" && (key != nil || m.opts.Authenticated):
 		return "", false, "authentication failed"
 	case secret != "" && (key == nil || key.secret == "" || subtle.ConstantTimeCompare([]byte(key.secret), []byte(secret)) != 1):
 		return "", false, "authentication failed"
 	}
-	if t := m.twinOf(name); t != nil && t.open.Load() {
+	if s := m.findSession(name); s != nil && s.connected.Load() {
 		return "", false, "already connected"
 	}
 	return name, secret != "", ""

@@ -48,49 +48,49 @@ func benchPublish(b *testing.B, n int) {
 // BenchmarkCopy is what a copy costs in the router alone: from the parsed frame to the buffer of the peer's socket, which nothing takes.
 func BenchmarkCopy(b *testing.B) {
 	for _, n := range []int{1, 16} {
-		b.Run(fmt.Sprintf("%d subscribers", n), func(b *testing.B) { deliverTo(b, n, func(l *link, f *Frame) { run(b, l, f) }) })
+		b.Run(fmt.Sprintf("%d subscribers", n), func(b *testing.B) { deliverTo(b, n, func(c *conn, f *Frame) { run(b, c, f) }) })
 	}
 }
 
-func run(b *testing.B, l *link, f *Frame) {
+func run(b *testing.B, c *conn, f *Frame) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		if err := l.handlePublish(f); err != nil {
+		if err := c.handlePublish(f); err != nil {
 			b.Fatal(err)
 		}
 		if i%64 == 63 {
-			l.flushNode()
+			c.flushBatch()
 		}
 	}
-	l.flushNode()
+	c.flushBatch()
 }
 
 // deliverTo has n subscribers whose frames go nowhere, and a link to publish by.
-func deliverTo(t testing.TB, n int, do func(l *link, f *Frame)) {
+func deliverTo(t testing.TB, n int, do func(c *conn, f *Frame)) {
 	r := startRouter(t, Options{})
-	var twins []*twin
+	var sessions []*session
 	for i := range n {
 		c := r.component(fmt.Sprintf("sub%d", i), "t")
 		c.barrier()
-		tw := r.m.twinOf(c.name)
-		tw.mu.Lock()
-		tw.link = &link{m: r.m, t: &sink{transport: tw.link.t}}
-		tw.mu.Unlock()
-		twins = append(twins, tw)
+		s := r.m.findSession(c.name)
+		s.mu.Lock()
+		s.conn = &conn{m: r.m, transport: &sink{transport: s.conn.transport}}
+		s.mu.Unlock()
+		sessions = append(sessions, s)
 	}
 	pub := r.component("pub")
 	pub.barrier()
-	l := r.m.twinOf("pub").current()
-	l.setReading() // nobody is flushed: the reader is at it
+	c := r.m.findSession("pub").currentConn()
+	c.setReading() // nobody is flushed: the reader is at it
 	var f Frame
 	frame := AppendFrame(nil, &Frame{Type: Publish, Name: []byte("t"), Data: append([]byte{0x81, 0x58, 98}, make([]byte, 98)...)})
 	if err := ParseFrame(frame, &f); err != nil {
 		t.Fatal(err)
 	}
-	do(l, &f)
-	for _, tw := range twins {
-		if tw.current().t.(*sink).frames == 0 {
+	do(c, &f)
+	for _, s := range sessions {
+		if s.currentConn().transport.(*sink).frames == 0 {
 			t.Error("nothing was sent")
 		}
 	}
@@ -116,14 +116,14 @@ func TestACopyAllocatesNothing(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector allocates")
 	}
-	deliverTo(t, 4, func(l *link, f *Frame) {
+	deliverTo(t, 4, func(c *conn, f *Frame) {
 		one := func() {
 			for range 64 {
-				if err := l.handlePublish(f); err != nil {
+				if err := c.handlePublish(f); err != nil {
 					t.Fatal(err)
 				}
 			}
-			l.flushNode()
+			c.flushBatch()
 		}
 		one()
 		if n := testing.AllocsPerRun(50, one); n > 1 {

@@ -18,13 +18,13 @@ func (r *router) leave(c *client) {
 }
 
 func (r *router) keeps(name string) bool {
-	return r.m.twinOf(name) != nil || len(r.table.Snapshot().OfOrigin(originOf(name))) > 0
+	return r.m.findSession(name) != nil || len(r.table.Snapshot().OfOrigin(originOf(name))) > 0
 }
 
-func wantRefusal(t *testing.T, f Frame, words string) {
+func wantRefusal(t *testing.T, f Frame, reason string) {
 	t.Helper()
-	if text, _, _ := readText(f.Data); f.Status == StatusOK || string(text) != words {
-		t.Fatalf("got %d %q, want %q", f.Status, text, words)
+	if text, _, _ := readText(f.Data); f.Status == StatusOK || string(text) != reason {
+		t.Fatalf("got %d %q, want %q", f.Status, text, reason)
 	}
 }
 
@@ -48,14 +48,14 @@ func TestNamesAreBounded(t *testing.T) {
 	r = startRouterOn(t, table, o)
 	r.component("d")
 	r.component("e")
-	late := r.dial("late", "ws")
-	wantRefusal(t, late.identify("late"), tooManyNames)
+	expired := r.dial("late", "ws")
+	wantRefusal(t, expired.identify("late"), tooManyNames)
 	r.component("subscriber")
 	if _, err := table.Withdraw(originOf("publisher")); err != nil {
 		t.Fatal(err)
 	}
 	r.until("it is forgotten", func() bool { return !r.keeps("publisher") })
-	if f := late.identify("late"); f.Status != StatusOK {
+	if f := expired.identify("late"); f.Status != StatusOK {
 		t.Errorf("status %d", f.Status)
 	}
 	if _, err := os.Stat(r.m.ackFile("publisher")); err == nil {
@@ -106,7 +106,7 @@ func TestTopicsAreBounded(t *testing.T) {
 	wantRefusal(t, c.admin("__config__", "setup", "subscribers", `["a","b","c"]`), tooManyTopics)
 	c.admin("a", "unsubscribe")
 	wantRefusal(t, c.admin(strings.Repeat("x", 64), "subscribe"), tooManyTopics)
-	for i := range fullShares - 1 {
+	for i := range fullQuotas - 1 {
 		r.component(fmt.Sprint("c", i), "a", "b")
 	}
 	wantRefusal(t, r.component("last", "a").admin("b", "subscribe"), tooManyTopics)
@@ -156,9 +156,9 @@ func TestAFloorTakesRowsAway(t *testing.T) {
 	r := startRouter(t, Options{})
 	east := r.neighbour("east")
 	tell := func(list ...news) {
-		east.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendNews(nil, 7, list)})
+		east.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, list)})
 	}
-	tell(news{7, thing{thingTopic, "t"}, version{1, true}}, news{7, thing{thingLink, linkName(r.m.mark)}, version{3, true}})
+	tell(news{7, thing{thingTopic, "t"}, version{1, true}}, news{7, thing{thingLink, linkName(r.m.routerID)}, version{3, true}})
 	r.knows("topic:t", 1)
 	tell(news{7, floor, version{2, true}})
 	r.knows("topic:t", 0)

@@ -176,7 +176,7 @@ func TestSlowMethod(t *testing.T) {
 	alice.admin("add", "expose")
 	bob.send(&Frame{Type: Request, ID: number(100), Name: []byte("add"), Data: []byte{0x80}})
 	slow := alice.next()
-	r.until("the request is forgotten", func() bool { return r.m.twinOf("alice").outstanding.Load() == 0 })
+	r.until("the request is forgotten", func() bool { return r.m.findSession("alice").pendingCount.Load() == 0 })
 	alice.send(&Frame{Type: Response, ID: slow.ID, Data: []byte{1}})
 	alice.barrier()
 	bob.send(&Frame{Type: Request, ID: number(101), Name: []byte("add"), Data: []byte{0x80}})
@@ -349,7 +349,7 @@ func TestRestart(t *testing.T) {
 	if f := alice.publish(); f.ID != number(4711) {
 		t.Errorf("got %+v", f)
 	}
-	r.end(r.m.o.Grants)
+	r.end(r.m.opts.Grants)
 
 	r = begin()
 	bob := r.component("bob")
@@ -380,12 +380,12 @@ func TestRestart(t *testing.T) {
 	if f := bob.admin("secret", "subscribe"); f.Status != StatusError {
 		t.Errorf("a private topic is not private any more: %d", f.Status)
 	}
-	rows := 0
+	routes := 0
 	for range r.table.Snapshot().Routes() {
-		rows++
+		routes++
 	}
-	if rows != 6 { // three names, two topics, a method
-		t.Errorf("%d rows", rows)
+	if routes != 6 { // three names, two topics, a method
+		t.Errorf("%d rows", routes)
 	}
 }
 
@@ -473,7 +473,7 @@ func TestFilesOfAcksStayShort(t *testing.T) {
 		sub.send(&Frame{Type: Ack, ID: sub.publish().ID})
 		sub.next()
 		info, err := os.Stat(filepath.Join(dir, "sub"))
-		if err == nil && info.Size() > longLog+4*int64(len(data)) {
+		if err == nil && info.Size() > compactAbove+4*int64(len(data)) {
 			t.Fatalf("%d bytes", info.Size())
 		}
 	}
@@ -525,7 +525,7 @@ func TestLargeMessages(t *testing.T) {
 // load_config takes admins and pins as they are configured now; where the configuration is bad, all stays.
 func TestLoadConfig(t *testing.T) {
 	var bad error
-	r := startRouter(t, Options{People: func() ([]string, map[string]string, error) {
+	r := startRouter(t, Options{ReloadAdmins: func() ([]string, map[string]string, error) {
 		return []string{"carol"}, map[string]string{".": "77"}, bad
 	}})
 	boss, carol := r.component("boss"), r.component("carol")

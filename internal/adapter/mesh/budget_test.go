@@ -43,9 +43,9 @@ func TestAtTheBoundAPublishIsNotAcknowledgedBeforeItsCopiesFit(t *testing.T) {
 		}
 		sub.send(&Frame{Type: Ack, ID: f.ID})
 		r.until("the window alone is counted", func() bool {
-			r.m.rest.mu.Lock()
-			defer r.m.rest.mu.Unlock()
-			return r.m.o.memory.Used() == memory.Round(r.m.rest.held)
+			r.m.retained.mu.Lock()
+			defer r.m.retained.mu.Unlock()
+			return r.m.opts.memory.Used() == memory.Round(r.m.retained.held)
 		})
 	}
 }

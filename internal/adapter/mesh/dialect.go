@@ -16,35 +16,35 @@ const usualID = 8
 // overwritten is the code that closes a WebSocket whose name has connected again. With any other rembus.python comes back, and ends its successor.
 const overwritten = 4000
 
-// learn notes what a command tells of the client that gives it. rembus.js is known by long ids together with its encoder's maps, whose length has two bytes
+// detectDialect notes what a command tells of the client that gives it. rembus.js is known by long ids together with its encoder's maps, whose length has two bytes
 // however short they are.
-func (l *link) learn(f *Frame) {
+func (c *conn) detectDialect(f *Frame) {
 	if f.ID.n != maxID || f.ID.kind != idBytes {
 		return
 	}
-	l.longIDs.Store(true)
+	c.longIDs.Store(true)
 	if f.Data[0] == majorMap<<5|25 {
-		l.noFlags.Store(true)
+		c.noFlags.Store(true)
 	}
 }
 
-// fit gives another's id as the twin can answer to it. Called under the lock.
-func (t *twin) fit(id ID) ID {
-	if t.kin.Load() != 0 || id.n == maxID && t.link != nil && t.link.longIDs.Load() {
+// adaptID gives another's id as the twin can answer to it. Called under the lock.
+func (s *session) adaptID(id ID) ID {
+	if s.nativeID.Load() != 0 || id.n == maxID && s.conn != nil && s.conn.longIDs.Load() {
 		return id
 	}
 	return id.usual()
 }
 
-// fitHead makes the flags and the id of a publish what the twin can take. Called under the lock.
-func (t *twin) fitHead(f *Frame) {
-	switch l := t.link; {
-	case l != nil && l.noFlags.Load():
+// adaptHeader makes the flags and the id of a publish what the twin can take. Called under the lock.
+func (s *session) adaptHeader(f *Frame) {
+	switch c := s.conn; {
+	case c != nil && c.noFlags.Load():
 		f.Flags = 0
-	case l != nil && l.json.Load(): // no client reads a slot there
+	case c != nil && c.json.Load(): // no client reads a slot there
 		f.Flags &^= flagSlot
 	}
-	f.ID, f.HasID = t.fit(f.ID), f.Flags != 0
+	f.ID, f.HasID = s.adaptID(f.ID), f.Flags != 0
 }
 
 // usual is the id cut, or filled with zeros, to the usual length.
@@ -92,10 +92,10 @@ func installsCode(method string) bool {
 }
 
 // finite is a command as JSON can say it: infinity would be null there, on which rembus.python fails.
-func (c command) finite() *command {
-	if c.LookBack != nil && math.IsInf(float64(*c.LookBack), 1) {
+func (cmd command) finite() *command {
+	if cmd.LookBack != nil && math.IsInf(float64(*cmd.LookBack), 1) {
 		far := numeric(math.MaxFloat64)
-		c.LookBack = &far
+		cmd.LookBack = &far
 	}
-	return &c
+	return &cmd
 }

@@ -26,8 +26,8 @@ type envelope struct {
 	data        []byte
 }
 
-// envelopeRoom is more than the envelope of a publish adds to topic and payload.
-const envelopeRoom = 128
+// envelopeOverhead is more than the envelope of a publish adds to topic and payload.
+const envelopeOverhead = 128
 
 const (
 	contentCBOR   = "application/cbor"
@@ -153,9 +153,9 @@ func (e *envelope) appendPayload(b []byte) []byte {
 	return append(b, e.data...)
 }
 
-// appendSpacePayload appends the payload of a delivery to a pattern: the topic, then the arguments (rembus.md, 6.5). A payload that is no array is one
+// appendPatternPayload appends the payload of a delivery to a pattern: the topic, then the arguments (rembus.md, 6.5). A payload that is no array is one
 // argument.
-func (e *envelope) appendSpacePayload(b []byte, topic string) []byte {
+func (e *envelope) appendPatternPayload(b []byte, topic string) []byte {
 	if e.raw {
 		return appendBytes(appendText(append(b, majorArray<<5|2), topic), e.data)
 	}

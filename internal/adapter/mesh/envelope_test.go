@@ -53,7 +53,7 @@ func TestPayloadsForPatterns(t *testing.T) {
 		if err := e.open(appendEnvelope(nil, "topic:", []byte("a/b"), &envelope{data: unhex(t, c.payload)})); err != nil {
 			t.Fatal(err)
 		}
-		got := e.appendSpacePayload(nil, "a/b")
+		got := e.appendPatternPayload(nil, "a/b")
 		if n, err := skipItem(got); hex.EncodeToString(got) != c.want || err != nil || n != len(got) {
 			t.Errorf("%s: got %x, %v, want %s", c.payload, got, err, c.want)
 		}

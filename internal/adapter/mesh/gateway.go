@@ -58,7 +58,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer g.busy.Add(-1)
-	if g.busy.Add(1) > int64(g.m.o.Connections) || !g.m.enter() {
+	if g.busy.Add(1) > int64(g.m.opts.Connections) || !g.m.enter() {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
@@ -77,18 +77,18 @@ func (m *Mesh) enter() bool {
 	return true
 }
 
-// visitor begins the visit of who asks; nil where it is refused, with why. Its name must not be that of a component that is connected.
-func (g *gateway) visitor(r *http.Request) (v *visit, refusal string) {
+// authenticate begins the visit of who asks; nil where it is refused, with why. Its name must not be that of a component that is connected.
+func (g *gateway) authenticate(r *http.Request) (v *httpSession, refusal string) {
 	name, attested, refusal := g.m.authenticate(r.Header.Get("Authorization"))
 	if refusal != "" {
 		g.m.count.refused.Add(1)
 		return nil, refusal
 	}
-	return g.m.visit(name, attested, visitArrival(r), r.RemoteAddr), ""
+	return g.m.newHTTPSession(name, attested, httpArrival(r), r.RemoteAddr), ""
 }
 
 // maxBody bounds a body, and what becomes of it: it is held several times over.
-func (g *gateway) maxBody() int { return min(g.m.o.MaxMessage, 1<<20) }
+func (g *gateway) maxBody() int { return min(g.m.opts.MaxMessage, 1<<20) }
 
 // body reads the body; false where it is refused, and that is said.
 func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok bool) {
@@ -96,7 +96,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok boo
 	slow.SetReadDeadline(time.Now().Add(handshakeWait))
 	ctx, cancel := context.WithTimeout(r.Context(), handshakeWait)
 	defer cancel()
-	b, err := g.m.o.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.maxBody())), r.ContentLength, g.maxBody())
+	b, err := g.m.opts.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.maxBody())), r.ContentLength, g.maxBody())
 	if err != nil {
 		status := http.StatusBadRequest
 		if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
@@ -129,10 +129,10 @@ func (g *gateway) arguments(body []byte) (data []byte, err error) {
 var noArguments = []byte{majorArray << 5}
 
 // enter is visitor, and refuses with the status who may not come in: then it is nil.
-func (g *gateway) enter(w http.ResponseWriter, r *http.Request, status int) *visit {
-	v, refusal := g.visitor(r)
+func (g *gateway) enter(w http.ResponseWriter, r *http.Request, status int) *httpSession {
+	v, refusal := g.authenticate(r)
 	if v == nil {
-		reason(w, status, refusal)
+		writeRefusal(w, status, refusal)
 	}
 	return v
 }
@@ -152,7 +152,7 @@ func (g *gateway) handlePublish(w http.ResponseWriter, r *http.Request) {
 		err = v.publish(r.PathValue("topic"), data)
 	}
 	if err != nil {
-		reason(w, http.StatusForbidden, err.Error())
+		writeRefusal(w, http.StatusForbidden, err.Error())
 	}
 }
 
@@ -168,17 +168,17 @@ func (g *gateway) handleCall(w http.ResponseWriter, r *http.Request) {
 	defer v.end()
 	data, err := g.arguments(body)
 	if err != nil {
-		reason(w, http.StatusForbidden, err.Error())
+		writeRefusal(w, http.StatusForbidden, err.Error())
 		return
 	}
 	f := &Frame{Type: Request, ID: newID(), HasID: true, Name: []byte(r.PathValue("topic")), Data: data}
-	v.x.expect(f.ID)
-	if err := v.ask(f); err != nil {
-		reason(w, http.StatusForbidden, "the request cannot be sent")
+	v.exchange.expect(f.ID)
+	if err := v.request(f); err != nil {
+		writeRefusal(w, http.StatusForbidden, "the request cannot be sent")
 		return
 	}
-	v.wait(r.Context(), g.m.o.RequestTimeout)
-	a := v.x.answer(f.ID)
+	v.wait(r.Context(), g.m.opts.RequestTimeout)
+	a := v.exchange.answer(f.ID)
 	respond(w, statusOf(a.status), a.data)
 }
 
@@ -202,17 +202,17 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 	}
 	known, refusal := adminCommands[name], ""
 	switch {
-	case !v.l.isBoss():
+	case !v.conn.isAdmin():
 		refusal = "unauthorized"
-	case !known.boss:
+	case !known.privileged:
 		refusal = "no privileged command: " + name
 	}
 	if refusal != "" {
 		g.m.count.refused.Add(1)
-		reason(w, http.StatusForbidden, refusal)
+		writeRefusal(w, http.StatusForbidden, refusal)
 		return
 	}
-	status, data := known.run(v.l, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name, CID: r.PathValue("cid")})
+	status, data := known.run(v.conn, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name, CID: r.PathValue("cid")})
 	respond(w, statusOf(status), data)
 }
 
@@ -221,18 +221,18 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 	cid, topic := cleanName(r.PathValue("cid")), r.PathValue("topic")
 	if badName(cid) != "" || !isNamed(cid) {
 		g.m.count.refused.Add(1)
-		reason(w, http.StatusForbidden, "bad cid")
+		writeRefusal(w, http.StatusForbidden, "bad cid")
 		return
 	}
-	if !g.m.roster.hold(cid, false) {
+	if !g.m.names.hold(cid, false) {
 		g.m.count.refused.Add(1)
-		reason(w, http.StatusForbidden, tooManyNames)
+		writeRefusal(w, http.StatusForbidden, tooManyNames)
 		return
 	}
-	defer g.m.roster.release(cid)
-	v := g.m.visit(cid, false, trust.Peer{}, r.RemoteAddr)
+	defer g.m.names.release(cid)
+	v := g.m.newHTTPSession(cid, false, trust.Peer{}, r.RemoteAddr)
 	defer v.end()
-	status, data := adminCommands[name].run(v.l, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name})
+	status, data := adminCommands[name].run(v.conn, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name})
 	if status != StatusOK {
 		g.m.count.refused.Add(1)
 	}
@@ -247,18 +247,18 @@ func respond(w http.ResponseWriter, status int, data []byte) {
 	}
 	text, err := appendJSON(nil, data)
 	if err != nil {
-		reason(w, http.StatusForbidden, "the answer has no form in JSON")
+		writeRefusal(w, http.StatusForbidden, "the answer has no form in JSON")
 		return
 	}
-	write(w, status, text)
+	writeJSON(w, status, text)
 }
 
-// reason refuses with words, a text of JSON.
-func reason(w http.ResponseWriter, status int, words string) {
-	write(w, status, appendJSONText(nil, words))
+// writeRefusal refuses with words, a text of JSON.
+func writeRefusal(w http.ResponseWriter, status int, reason string) {
+	writeJSON(w, status, appendJSONText(nil, reason))
 }
 
-func write(w http.ResponseWriter, status int, text []byte) {
+func writeJSON(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)

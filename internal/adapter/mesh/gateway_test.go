@@ -162,7 +162,7 @@ func TestRequestsByHTTPEndWithTheRouter(t *testing.T) {
 }
 
 // Who goes away is not waited for.
-func TestAVisitorThatLeaves(t *testing.T) {
+func TestAnHTTPClientThatLeaves(t *testing.T) {
 	r := startRouter(t, Options{})
 	exposer := r.component("exposer")
 	exposer.admin("slow", "expose")
@@ -201,7 +201,7 @@ func TestWhoIsOfThisMachine(t *testing.T) {
 		if key, value, ok := strings.Cut(c.header, ": "); ok {
 			q.Header.Set(key, value)
 		}
-		if got := (trust.Policy{Hosts: []string{"*"}}).Local(visitArrival(q)); got != c.want {
+		if got := (trust.Policy{Hosts: []string{"*"}}).Local(httpArrival(q)); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

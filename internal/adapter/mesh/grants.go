@@ -23,8 +23,8 @@ func grantPattern(topic string) string {
 
 // allowed tells whether the table of grants lets a component use a topic.
 func (m *Mesh) allowed(name, topic string) bool {
-	var room [1]routetable.Group
-	groups := m.o.Grants.Snapshot().LookupInto(room[:0], "@"+topic, nil)
+	var scratch [1]routetable.Group
+	groups := m.opts.Grants.Snapshot().LookupInto(scratch[:0], "@"+topic, nil)
 	if len(groups) == 0 {
 		return true
 	}
@@ -43,7 +43,7 @@ func (m *Mesh) grant(by string, commands ...admin.Command) bool {
 	caller := admin.Caller{User: by, Via: "mesh", Role: admin.RoleOperator}
 	_, err := m.grants.Do(caller, admin.Apply{Commands: commands})
 	if err != nil {
-		m.o.Log.Error("a private topic could not be changed", "by", by, "error", err)
+		m.opts.Log.Error("a private topic could not be changed", "by", by, "error", err)
 	}
 	return err == nil
 }
@@ -69,7 +69,7 @@ func (m *Mesh) unauthorize(by, topic, name string) bool {
 // privateTopics is what private_topics_config tells: the private topics, and who may use each.
 func (m *Mesh) privateTopics() []byte {
 	lists := map[string][]string{}
-	for r := range m.o.Grants.Snapshot().Routes() {
+	for r := range m.opts.Grants.Snapshot().Routes() {
 		topic, ok := unquoted(strings.TrimPrefix(r.Pattern, "@"))
 		if !ok {
 			continue

@@ -43,8 +43,8 @@ func TestWhatCancelsTheGreeting(t *testing.T) {
 			}
 			r.m.mu.Lock()
 			defer r.m.mu.Unlock()
-			for l := range r.m.links {
-				if pending := l.greet.Stop(); pending != c.greeted {
+			for peer := range r.m.conns {
+				if pending := peer.greetTimer.Stop(); pending != c.greeted {
 					t.Errorf("a greeting is pending: %v, want %v", pending, c.greeted)
 				}
 			}

@@ -74,10 +74,10 @@ func TestASlowSubscriber(t *testing.T) {
 func (r *router) hasReactive(behind bool) bool {
 	r.m.mu.Lock()
 	defer r.m.mu.Unlock()
-	for _, tw := range r.m.twins {
-		tw.mu.Lock()
-		is := tw.reactive && (!behind && !tw.named || behind && tw.replay != nil)
-		tw.mu.Unlock()
+	for _, s := range r.m.sessions {
+		s.mu.Lock()
+		is := s.reactive && (!behind && !s.named || behind && s.replay != nil)
+		s.mu.Unlock()
 		if is {
 			return true
 		}
@@ -105,9 +105,9 @@ func TestAPeerThatClaimsEverything(t *testing.T) {
 }
 
 // What is forged in the name of a router does not last.
-func TestForgedNews(t *testing.T) {
+func TestForgedAdvertisements(t *testing.T) {
 	routers := meshOf(t, 2, [2]int{0, 1})
-	r, victim := routers[0], routers[1].m.mark
+	r, victim := routers[0], routers[1].m.routerID
 	routers[1].component("sub", "t")
 	r.knows("topic:t", 1)
 	forger := r.neighbour("forger")
@@ -115,9 +115,9 @@ func TestForgedNews(t *testing.T) {
 		{victim, thing{thingTopic, "t"}, version{1 << 40, false}},
 		{victim, thing{thingTopic, "forged"}, version{1 << 41, true}},
 		{victim, floor, version{1 << 50, true}},
-		{victim, thing{thingLink, linkName(r.m.mark)}, version{1<<64 - 1, false}},
+		{victim, thing{thingLink, linkName(r.m.routerID)}, version{1<<64 - 1, false}},
 	} {
-		forger.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendNews(nil, 7, []news{n})})
+		forger.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, []news{n})})
 		r.knows("topic:t", 1)
 		r.knows("topic:forged", 0)
 	}

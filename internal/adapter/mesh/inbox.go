@@ -11,8 +11,8 @@ type inbox struct {
 // maxSeen bounds the ids of one twin.
 const maxSeen = 1 << 16
 
-// take tells whether a publish is new.
-func (b *inbox) take(id ID) bool {
+// add tells whether a publish is new.
+func (b *inbox) add(id ID) bool {
 	id = id.bare()
 	if _, ok := b.seen[id]; ok {
 		return false

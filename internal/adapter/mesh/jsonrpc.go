@@ -79,15 +79,15 @@ func (g *gateway) handleRPC(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if len(bytes.TrimSpace(body)) == 0 {
-		write(w, http.StatusOK, appendRPCError(nil, nil, codeInvalidRequest, "Invalid Request"))
+		writeJSON(w, http.StatusOK, appendRPCError(nil, nil, codeInvalidRequest, "Invalid Request"))
 		return
 	}
 	calls, batch, err := parseCalls(body)
 	if err != nil {
-		write(w, http.StatusOK, appendRPCError(nil, nil, codeFailed, err.Error()))
+		writeJSON(w, http.StatusOK, appendRPCError(nil, nil, codeFailed, err.Error()))
 		return
 	}
-	v, refusal := g.visitor(r)
+	v, refusal := g.authenticate(r)
 	if v == nil {
 		for i := range calls {
 			calls[i].err = errors.New(refusal)
@@ -101,11 +101,11 @@ func (g *gateway) handleRPC(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
 		return
 	}
-	write(w, http.StatusOK, text)
+	writeJSON(w, http.StatusOK, text)
 }
 
 // run makes the calls, all at once, and waits for their answers.
-func (g *gateway) run(v *visit, r *http.Request, calls []rpcCall) {
+func (g *gateway) run(v *httpSession, r *http.Request, calls []rpcCall) {
 	for i := range calls {
 		c := &calls[i]
 		if c.err == nil && len(c.frame.Data) > g.maxBody() {
@@ -116,17 +116,17 @@ func (g *gateway) run(v *visit, r *http.Request, calls []rpcCall) {
 		case c.frame.Type == Publish:
 			v.publish(string(c.frame.Name), c.frame.Data)
 		default:
-			v.x.expect(c.frame.ID)
-			if v.ask(&c.frame) != nil {
+			v.exchange.expect(c.frame.ID)
+			if v.request(&c.frame) != nil {
 				c.err = errors.New("the request cannot be sent")
 			}
 		}
 	}
-	v.wait(r.Context(), g.m.o.RequestTimeout)
+	v.wait(r.Context(), g.m.opts.RequestTimeout)
 }
 
 // answers are those of the calls, nil where they are notifications all.
-func (g *gateway) answers(v *visit, calls []rpcCall, batch bool) []byte {
+func (g *gateway) answers(v *httpSession, calls []rpcCall, batch bool) []byte {
 	var b []byte
 	for i := range calls {
 		c := &calls[i]
@@ -142,7 +142,7 @@ func (g *gateway) answers(v *visit, calls []rpcCall, batch bool) []byte {
 			b = appendRPCError(b, c.id, codeFailed, c.err.Error())
 			continue
 		}
-		b = appendRPCAnswer(b, c.id, v.x.answer(c.frame.ID))
+		b = appendRPCAnswer(b, c.id, v.exchange.answer(c.frame.ID))
 	}
 	if b != nil && batch {
 		b = append(b, ']')
@@ -162,8 +162,8 @@ func appendRPCAnswer(b []byte, id json.RawMessage, a answer) []byte {
 	case a.status == StatusOK:
 		return append(append(append(appendRPCHead(b, id), `,"result":`...), text...), '}')
 	}
-	if words, _, err := readText(data); err == nil {
-		return appendRPCError(b, id, codeFailed, string(words))
+	if reason, _, err := readText(data); err == nil {
+		return appendRPCError(b, id, codeFailed, string(reason))
 	}
 	return appendRPCError(b, id, codeFailed, string(text))
 }
@@ -175,8 +175,8 @@ func appendRPCHead(b []byte, id json.RawMessage) []byte {
 	return append(append(b, `{"jsonrpc":"2.0","id":`...), id...)
 }
 
-func appendRPCError(b []byte, id json.RawMessage, code int64, words string) []byte {
+func appendRPCError(b []byte, id json.RawMessage, code int64, reason string) []byte {
 	b = append(appendRPCHead(b, id), `,"error":{"code":`...)
 	b = append(strconv.AppendInt(b, code, 10), `,"message":`...)
-	return append(appendJSONText(b, words), "}}"...)
+	return append(appendJSONText(b, reason), "}}"...)
 }

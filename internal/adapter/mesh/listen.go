@@ -122,38 +122,38 @@ func (l *listener) serve(nc net.Conn, secure *tls.Config) {
 		}
 		nc = t
 	}
-	t := newTCPTransport(nc, &l.m.o)
+	t := newTCPTransport(nc, &l.m.opts)
 	err := l.m.serve(t, nil)
-	if err == errDoor {
-		l.m.takeTCP(nc, t.door)
+	if err == errSwitchToAMQP {
+		l.m.acceptAMQPTCP(nc, t.token)
 		return
 	}
-	l.m.ended(nc.RemoteAddr(), err)
+	l.m.logClose(nc.RemoteAddr(), err)
 }
 
 // ServeHTTP takes WebSockets.
 func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if l.m.takeWeb(w, r) {
+	if l.m.acceptAMQPWebSocket(w, r) {
 		return
 	}
 	arrival := trust.RequestPeer(r)
 	// With Authenticated, a peer under an unknown host name is not local and has to log in.
-	if err := l.m.node.Trust().CheckHost(arrival); err != nil && !l.m.o.Authenticated {
+	if err := l.m.node.Trust().CheckHost(arrival); err != nil && !l.m.opts.Authenticated {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
-	gate := websocket.Gate{Origins: l.m.o.Origins, Speaks: "Rembus"}
+	gate := websocket.Gate{Origins: l.m.opts.Origins, Speaks: "Rembus"}
 	nc, already := gate.Upgrade(w, r)
 	if nc == nil {
 		return
 	}
-	t := acceptedWebSocket{newWebTransport(nc, already, false, &l.m.o), arrival}
-	l.m.start(func() { l.m.ended(nc.RemoteAddr(), l.m.serve(t, nil)) })
+	t := acceptedWebSocket{newWebTransport(nc, already, false, &l.m.opts), arrival}
+	l.m.start(func() { l.m.logClose(nc.RemoteAddr(), l.m.serve(t, nil)) })
 }
 
-// ended logs why a connection is over, where there is something to be said.
-func (m *Mesh) ended(from net.Addr, err error) {
-	if !isGone(err) {
-		m.o.Log.Info("a connection of the mesh ended", "from", from.String(), "error", err)
+// logClose logs why a connection is over, where there is something to be said.
+func (m *Mesh) logClose(from net.Addr, err error) {
+	if !isNormalClose(err) {
+		m.opts.Log.Info("a connection of the mesh ended", "from", from.String(), "error", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // isLocal reports whether the peer is a program on this machine, by the node's current policy.
-func (l *link) isLocal() bool { return l.m.node.Trust().Local(l.arrival) }
+func (c *conn) isLocal() bool { return c.m.node.Trust().Local(c.arrival) }
 
 // acceptedWebSocket is a transport that remembers what its handshake showed.
 type acceptedWebSocket struct {
@@ -23,9 +23,9 @@ func arrivalOf(t transport) trust.Peer {
 	return trust.SocketPeer(t.remote())
 }
 
-// visitArrival describes a request to the gateway. One request is enough for a privileged command,
+// httpArrival describes a request to the gateway. One request is enough for a privileged command,
 // so those from browsers and those under a DNS name count as remote.
-func visitArrival(r *http.Request) trust.Peer {
+func httpArrival(r *http.Request) trust.Peer {
 	if trust.FromBrowser(r) || !trust.IsFixedHost(r.Host) {
 		return trust.Peer{}
 	}
@@ -41,11 +41,11 @@ func (g *gateway) Authenticates(r *http.Request) bool {
 // handleCORS refuses web pages that are not allowed, lets the others read the response, and
 // answers their preflight requests. It reports whether it has answered the request.
 func (g *gateway) handleCORS(w http.ResponseWriter, r *http.Request) (answered bool) {
-	h, origins, origin := w.Header(), trust.Origins(g.m.o.Origins), r.Header.Get("Origin")
+	h, origins, origin := w.Header(), trust.Origins(g.m.opts.Origins), r.Header.Get("Origin")
 	h.Set("Vary", "Origin, Sec-Fetch-Site")
 	if err := origins.CheckFetch(r); err != nil {
 		g.m.count.refused.Add(1)
-		reason(w, http.StatusForbidden, err.Error())
+		writeRefusal(w, http.StatusForbidden, err.Error())
 		return true
 	}
 	if origins.Any() {

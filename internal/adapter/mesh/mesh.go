@@ -40,13 +40,13 @@ type Options struct {
 	Shutdown       func()            // ends the process
 	Debug          func(on bool)     // sets the level of the log; nil: it stays
 
-	// People reads admins and tenants as they are configured now; nil: they stay.
-	People func() (admins []string, tenants map[string]string, err error)
+	// ReloadAdmins reads admins and tenants as they are configured now; nil: they stay.
+	ReloadAdmins func() (admins []string, tenants map[string]string, err error)
 
-	Keys   string            // directory of public keys and secrets; empty: those that are registered are kept in memory
-	Acks   string            // directory that keeps what is not acknowledged; empty: it is forgotten with the router
-	Rest   string            // directory that keeps what is published; empty: memory
-	Grants *routetable.Table // who may use private topics; nil: a table in memory
+	Keys         string            // directory of public keys and secrets; empty: those that are registered are kept in memory
+	Acks         string            // directory that keeps what is not acknowledged; empty: it is forgotten with the router
+	RetentionDir string            // directory that keeps what is published; empty: memory
+	Grants       *routetable.Table // who may use private topics; nil: a table in memory
 
 	Retention      time.Duration // how long publishes are kept for components that come later; 0 is 24 h, negative not at all
 	RetentionBytes int           // and how many bytes of them at most; 0 is 256 MiB. In memory at most 16 MiB
@@ -90,7 +90,7 @@ func (o Options) withDefaults(n *forwarder.Node) Options {
 	o.Names = cmp.Or(o.Names, 2*o.Connections)
 	o.Topics = cmp.Or(o.Topics, 100_000)
 	o.Retention = cmp.Or(o.Retention, 24*time.Hour)
-	if o.RetentionBytes = cmp.Or(o.RetentionBytes, 256<<20); o.Rest == "" {
+	if o.RetentionBytes = cmp.Or(o.RetentionBytes, 256<<20); o.RetentionDir == "" {
 		o.RetentionBytes = min(o.RetentionBytes, 16<<20)
 	}
 	o.HardQueue = cmp.Or(o.HardQueue, 16<<20)
@@ -107,47 +107,47 @@ func (o Options) withDefaults(n *forwarder.Node) Options {
 // Mesh is this router as Rembus sees it.
 type Mesh struct {
 	// Set at construction, never changed.
-	o       Options
-	node    *forwarder.Node
-	core    *admin.Core
-	table   *routetable.Table
-	grants  *admin.Core // of the second table
-	keys    *keyring
-	rest    *rest  // nil: nothing is kept
-	eid     uint64 // what this router marks commands with that it has seen
-	mark    uint64 // what routers of our kind know it by, in this life
-	started time.Time
-	account *admin.Account
-	names   names
-	roster  *roster
-	kin     *kin
-	unwatch func() // ends the feed of names
-	untrim  func() // ends the budget's calls of the window's trimmer
+	opts      Options
+	node      *forwarder.Node
+	core      *admin.Core
+	table     *routetable.Table
+	grants    *admin.Core // of the second table
+	keys      *keyring
+	retained  *rest  // nil: nothing is kept
+	floodMark uint64 // what this router marks commands with that it has seen
+	routerID  uint64 // what routers of our kind know it by, in this life
+	started   time.Time
+	account   *admin.Account
+	patterns  patternIndex
+	names     *nameRegistry
+	native    *nativePeers
+	unwatch   func() // ends the feed of names
+	untrim    func() // ends the budget's calls of the window's trimmer
 
 	// admitting is held from finding space for a publish with QoS until its copies are queued.
 	// It is taken before all other locks.
 	admitting sync.Mutex
 
-	admins   atomic.Pointer[map[string]bool] // names; the map is not changed
-	private  atomic.Bool                     // some topic is
-	kinCount atomic.Int32                    // links to routers of our kind
-	count    counters
+	admins           atomic.Pointer[map[string]bool] // names; the map is not changed
+	hasPrivateTopics atomic.Bool                     // some topic is
+	nativeCount      atomic.Int32                    // links to routers of our kind
+	count            counters
 
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	mu        sync.Mutex // guards what follows
-	twins     map[string]*twin
-	links     map[*link]struct{}
-	busy      map[*twin]struct{} // that the clock has to look at
-	listeners []*listener
-	tenants   map[string]string
-	peers     map[string]bool                  // names of routers that we connect to
-	doors     map[doorKey]*forwarder.Neighbour // that are to connect for AMQP
-	stopping  bool
+	mu           sync.Mutex // guards what follows
+	sessions     map[string]*session
+	conns        map[*conn]struct{}
+	timed        map[*session]struct{} // that the clock has to look at
+	listeners    []*listener
+	tenants      map[string]string
+	dialledNames map[string]bool                    // names of routers that we connect to
+	tokens       map[amqpToken]*forwarder.Neighbour // that are to connect for AMQP
+	stopping     bool
 
-	own      *twin            // this router, as who answers for others than peers
+	own      *session         // this router, as who answers for others than peers
 	ownRow   sync.Once        // its row is there
 	copiesMu sync.Mutex       // guards what follows
 	copies   *forwarder.Inlet // of requests that others than peers have answered
@@ -165,49 +165,49 @@ type counters struct {
 // New makes the mesh of a node. It handles the node's peer: hops from now on; Stop ends it.
 func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m := &Mesh{
-		o: o.withDefaults(node), node: node, core: core, table: core.Table(), eid: cmp.Or(o.EID, newEID()), mark: newEID(), started: time.Now(),
-		twins: map[string]*twin{}, links: map[*link]struct{}{}, busy: map[*twin]struct{}{}, peers: map[string]bool{}, doors: map[doorKey]*forwarder.Neighbour{},
+		opts: o.withDefaults(node), node: node, core: core, table: core.Table(), floodMark: cmp.Or(o.EID, newRouterID()), routerID: newRouterID(), started: time.Now(),
+		sessions: map[string]*session{}, conns: map[*conn]struct{}{}, timed: map[*session]struct{}{}, dialledNames: map[string]bool{}, tokens: map[amqpToken]*forwarder.Neighbour{},
 	}
 	schemes, err := admin.NewGrants([]string{"topic:*", "rpc:*", "node:*"})
 	if err != nil {
 		panic(err)
 	}
-	m.o.memory = node.Budget().Account("mesh")
+	m.opts.memory = node.Budget().Account("mesh")
 	m.account = &admin.Account{Name: "mesh", Send: schemes}
-	m.grants = admin.New(m.o.Grants, admin.Options{})
+	m.grants = admin.New(m.opts.Grants, admin.Options{})
 	m.seenCommands, m.seenPublishes = dedup.NewWindow[floodKey](maxRecent), dedup.NewWindow[ID](maxRecent)
-	m.keys = newKeyring(m.o.Keys)
-	if m.o.Retention > 0 {
-		m.rest = openRest(m.o.Rest, m.o.Retention, m.o.RetentionBytes, m.o.Log)
-		m.rest.meter.Account = m.o.memory
-		m.untrim = m.o.memory.OnTight(func() { m.rest.sweep(time.Now()) })
-		m.rest.salt, _ = strconv.ParseUint(node.ID(), 16, 64)
+	m.keys = newKeyring(m.opts.Keys)
+	if m.opts.Retention > 0 {
+		m.retained = openRest(m.opts.RetentionDir, m.opts.Retention, m.opts.RetentionBytes, m.opts.Log)
+		m.retained.meter.Account = m.opts.memory
+		m.untrim = m.opts.memory.OnTight(func() { m.retained.sweep(time.Now()) })
+		m.retained.salt, _ = strconv.ParseUint(node.ID(), 16, 64)
 	}
-	cleanMarks(m.o.Acks, time.Unix(0, m.oldest()))
+	removeExpiredAckLogs(m.opts.Acks, time.Unix(0, m.oldestStamp()))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.private.Store(m.o.Grants.Snapshot().Len() > 0)
-	m.SetPeople(m.o.Admins, m.o.Tenants)
-	m.kin = newKin(m)
-	m.kin.keeps()
-	m.o.Grants.OnChange(func(routetable.Change) {
-		m.private.Store(m.o.Grants.Snapshot().Len() > 0)
-		m.kin.regrant()
+	m.hasPrivateTopics.Store(m.opts.Grants.Snapshot().Len() > 0)
+	m.SetAdmins(m.opts.Admins, m.opts.Tenants)
+	m.native = newNativePeers(m)
+	m.native.advertiseRetention()
+	m.opts.Grants.OnChange(func(routetable.Change) {
+		m.hasPrivateTopics.Store(m.opts.Grants.Snapshot().Len() > 0)
+		m.native.regrant()
 	})
-	m.kin.clean()
-	m.repick()
-	m.roster = newRoster(m)
-	m.own = newTwin(m, ownName)
-	m.copies = m.inlet(&m.copyOf, true)
-	m.names.wake, m.names.here = m.kin.wake, m.o.Server
-	m.unwatch = m.names.watch(m.table)
+	m.native.withdrawStaleRoutes()
+	m.applyPolicy()
+	m.names = newNameRegistry(m)
+	m.own = newSession(m, responderName)
+	m.copies = m.newInlet(&m.copyOf, true)
+	m.patterns.wake, m.patterns.ignorePeers = m.native.wake, m.opts.Server
+	m.unwatch = m.patterns.watch(m.table)
 	node.Handle("peer", m)
-	m.running.Go(m.clock)
-	m.running.Go(m.kin.run)
+	m.running.Go(m.runClock)
+	m.running.Go(m.native.run)
 	return m
 }
 
-// SetPeople says who may give privileged commands from now on (nil: boss), and the pins by tenant with which names may be registered.
-func (m *Mesh) SetPeople(admins []string, tenants map[string]string) {
+// SetAdmins says who may give privileged commands from now on (nil: boss), and the pins by tenant with which names may be registered.
+func (m *Mesh) SetAdmins(admins []string, tenants map[string]string) {
 	if admins == nil {
 		admins = []string{"boss"}
 	}
@@ -221,8 +221,8 @@ func (m *Mesh) SetPeople(admins []string, tenants map[string]string) {
 	m.tenants = tenants
 }
 
-// newEID draws the mark of a router. Its top bit is set: Rembus.jl wants marks of eight bytes (rembus.md, 6.2).
-func newEID() uint64 {
+// newRouterID draws the mark of a router. Its top bit is set: Rembus.jl wants marks of eight bytes (rembus.md, 6.2).
+func newRouterID() uint64 {
 	var b [8]byte
 	rand.Read(b[:])
 	return binary.LittleEndian.Uint64(b[:]) | 1<<63
@@ -244,8 +244,8 @@ func (m *Mesh) Counters() map[string]uint64 {
 		"meshGaveUp": c.gaveUp.Load(), "meshDropped": c.dropped.Load(), "meshFlooded": c.flooded.Load(), "meshFloodedTwice": c.floodedTwice.Load(),
 		"meshReplayed": c.replayed.Load(), "meshBehind": c.behind.Load(),
 	}
-	if m.rest != nil {
-		m.rest.counters(all)
+	if m.retained != nil {
+		m.retained.counters(all)
 	}
 	return all
 }
@@ -264,66 +264,66 @@ type Peer struct {
 // Peers gives those that are connected, and those that are away and have something coming, by name; at most so many.
 func (m *Mesh) Peers(most int) []Peer {
 	m.mu.Lock()
-	twins := slices.Collect(maps.Values(m.twins))
+	sessions := slices.Collect(maps.Values(m.sessions))
 	m.mu.Unlock()
-	slices.SortFunc(twins, func(a, b *twin) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(sessions, func(a, b *session) int { return strings.Compare(a.name, b.name) })
 	var all []Peer
-	for _, t := range twins {
-		if p := t.state(); len(all) < most && (p.Connected || p.Waiting > 0) {
+	for _, s := range sessions {
+		if p := s.describe(); len(all) < most && (p.Connected || p.Waiting > 0) {
 			all = append(all, p)
 		}
 	}
 	return all
 }
 
-func (t *twin) state() Peer {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	p := Peer{Name: t.name, Hop: hopOf(t.name), Router: t.relays.Load(), Connected: t.link != nil, Waiting: len(t.out.waiting), Asked: int(t.outstanding.Load())}
-	if t.link != nil {
-		p.Remote = t.link.from
+func (s *session) describe() Peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := Peer{Name: s.name, Hop: hopOf(s.name), Router: s.isRouter.Load(), Connected: s.conn != nil, Waiting: len(s.out.waiting), Asked: int(s.pendingCount.Load())}
+	if s.conn != nil {
+		p.Remote = s.conn.from
 	}
 	return p
 }
 
-// oldest is the stamp before which nothing is kept.
-func (m *Mesh) oldest() int64 {
-	if m.rest == nil {
+// oldestStamp is the stamp before which nothing is kept.
+func (m *Mesh) oldestStamp() int64 {
+	if m.retained == nil {
 		return time.Now().UnixNano()
 	}
-	return time.Now().Add(-m.o.Retention).UnixNano()
+	return time.Now().Add(-m.opts.Retention).UnixNano()
 }
 
 // caller is who commands of the mesh come from.
 func (m *Mesh) caller(from string) admin.Caller { return admin.Caller{User: from, Via: "mesh"} }
 
-// twinOf gives the twin of a name, nil where there is none.
-func (m *Mesh) twinOf(name string) *twin {
+// findSession gives the twin of a name, nil where there is none.
+func (m *Mesh) findSession(name string) *session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.twins[name]
+	return m.sessions[name]
 }
 
-// known gives the twin of a name; one that keeps what it has is made where it is not here, as after a restart.
-func (m *Mesh) known(name string) *twin {
+// loadSession gives the twin of a name; one that keeps what it has is made where it is not here, as after a restart.
+func (m *Mesh) loadSession(name string) *session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if t := m.twins[name]; t != nil || !isNamed(name) || badName(name) != "" {
-		return t
+	if s := m.sessions[name]; s != nil || !isNamed(name) || badName(name) != "" {
+		return s
 	}
-	t := newTwin(m, name)
-	if m.roster.entries[name] == nil { // an operator's row leads to a name that has not been here
-		t.standIn.Store(true)
-		return t
+	s := newSession(m, name)
+	if m.names.entries[name] == nil { // an operator's row leads to a name that has not been here
+		s.placeholder.Store(true)
+		return s
 	}
-	m.loadAcks(t)
-	m.twins[name] = t
-	return t
+	m.loadAcks(s)
+	m.sessions[name] = s
+	return s
 }
 
-// clock looks at what has waited long enough: publishes without an ack, requests without an answer.
-func (m *Mesh) clock() {
-	every := max(min(m.o.AckTimeout, m.o.RequestTimeout)/8, time.Millisecond)
+// runClock looks at what has waited long enough: publishes without an ack, requests without an answer.
+func (m *Mesh) runClock() {
+	every := max(min(m.opts.AckTimeout, m.opts.RequestTimeout)/8, time.Millisecond)
 	t := time.NewTicker(min(every, 250*time.Millisecond))
 	defer t.Stop()
 	for {
@@ -331,42 +331,42 @@ func (m *Mesh) clock() {
 		case <-m.ctx.Done():
 			return
 		case now := <-t.C:
-			if m.rest != nil {
-				m.rest.sweep(now)
+			if m.retained != nil {
+				m.retained.sweep(now)
 			}
-			for _, tw := range m.busyTwins() {
-				if !tw.tick(now) {
-					m.idle(tw)
+			for _, s := range m.timedSessions() {
+				if !s.tick(now) {
+					m.stopTicking(s)
 				}
 			}
 		}
 	}
 }
 
-func (m *Mesh) busyTwins() []*twin {
+func (m *Mesh) timedSessions() []*session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	list := make([]*twin, 0, len(m.busy))
-	for t := range m.busy {
-		list = append(list, t)
+	list := make([]*session, 0, len(m.timed))
+	for s := range m.timed {
+		list = append(list, s)
 	}
 	return list
 }
 
-// wake has the clock look at a twin. Called without its lock.
-func (m *Mesh) wake(t *twin) {
+// startTicking has the clock look at a twin. Called without its lock.
+func (m *Mesh) startTicking(s *session) {
 	m.mu.Lock()
-	m.busy[t] = struct{}{}
+	m.timed[s] = struct{}{}
 	m.mu.Unlock()
 }
 
-// idle has the clock leave a twin alone, unless it has something to wait for by now.
-func (m *Mesh) idle(t *twin) {
+// stopTicking has the clock leave a twin alone, unless it has something to wait for by now.
+func (m *Mesh) stopTicking(s *session) {
 	m.mu.Lock()
-	delete(m.busy, t)
+	delete(m.timed, s)
 	m.mu.Unlock()
-	if t.waits() {
-		m.wake(t)
+	if s.hasTimers() {
+		m.startTicking(s)
 	}
 }
 
@@ -375,51 +375,51 @@ func (m *Mesh) Stop(ctx context.Context) {
 	m.stopListening()
 	m.mu.Lock()
 	m.stopping = true
-	links := make([]*link, 0, len(m.links))
-	for l := range m.links {
-		links = append(links, l)
+	conns := make([]*conn, 0, len(m.conns))
+	for c := range m.conns {
+		conns = append(conns, c)
 	}
 	m.mu.Unlock()
 	m.cancel()
 	m.unwatch()
-	for _, l := range links {
-		l.twin.Load().stopSending()
-		l.t.close(goingAway, "the router is going away")
+	for _, c := range conns {
+		c.session.Load().stopSending()
+		c.transport.close(goingAway, "the router is going away")
 	}
 	over := make(chan struct{})
 	go func() { m.running.Wait(); close(over) }()
 	select {
 	case <-over:
 	case <-ctx.Done():
-		for _, l := range links {
-			l.t.Abort(ctx.Err())
+		for _, c := range conns {
+			c.transport.Abort(ctx.Err())
 		}
 		<-over
 	}
-	m.release()
+	m.closeSessions()
 }
 
-// release gives back the copies that wait for peers.
-func (m *Mesh) release() {
+// closeSessions gives back the copies that wait for peers.
+func (m *Mesh) closeSessions() {
 	m.mu.Lock()
-	twins := make([]*twin, 0, len(m.twins))
-	for _, t := range m.twins {
-		twins = append(twins, t)
+	sessions := make([]*session, 0, len(m.sessions))
+	for _, s := range m.sessions {
+		sessions = append(sessions, s)
 	}
 	m.mu.Unlock()
-	for _, t := range twins {
-		m.saveAcks(t)
-		m.saveUnsent(t)
-		t.giveUp()
+	for _, s := range sessions {
+		m.saveAcks(s)
+		m.saveUnsent(s)
+		s.releaseQueue()
 	}
-	for _, t := range append(twins, m.busyTwins()...) { // those that have gone may still be asked
-		t.mu.Lock()
-		t.meter.Close()
-		t.mu.Unlock()
+	for _, s := range append(sessions, m.timedSessions()...) { // those that have gone may still be asked
+		s.mu.Lock()
+		s.meter.Close()
+		s.mu.Unlock()
 	}
-	if m.rest != nil {
+	if m.retained != nil {
 		m.untrim()
-		m.rest.close()
+		m.retained.close()
 	}
 }
 

@@ -35,34 +35,34 @@ func (r *router) join(o *router, as string) {
 // whole waits until every router has its links, and a way to every other.
 func whole(routers []*router, edges [][2]int) {
 	for i, r := range routers {
-		links := 0
+		conns := 0
 		for _, e := range edges {
 			if e[0] == i || e[1] == i {
-				links++
+				conns++
 			}
 		}
 		r.until(fmt.Sprintf("router %d has its links and a way to all", i), func() bool {
-			r.m.kin.mu.Lock()
-			n := len(r.m.kin.near)
-			r.m.kin.mu.Unlock()
-			return n == links && r.ways() == len(routers)-1
+			r.m.native.mu.Lock()
+			n := len(r.m.native.adjacent)
+			r.m.native.mu.Unlock()
+			return n == conns && r.ways() == len(routers)-1
 		})
 	}
 }
 
 func (r *router) ways() int {
-	r.m.kin.mu.Lock()
-	defer r.m.kin.mu.Unlock()
-	return len(r.m.kin.atlas.ways())
+	r.m.native.mu.Lock()
+	defer r.m.native.mu.Unlock()
+	return len(r.m.native.db.ways())
 }
 
 // knows waits until n rows have a pattern.
 func (r *router) knows(pattern string, n int) {
 	r.t.Helper()
 	r.until(fmt.Sprintf("%s has %d rows", pattern, n), func() bool {
-		r.m.names.mu.Lock()
-		defer r.m.names.mu.Unlock()
-		return r.m.names.rows[pattern] == n
+		r.m.patterns.mu.Lock()
+		defer r.m.patterns.mu.Unlock()
+		return r.m.patterns.routes[pattern] == n
 	})
 }
 
@@ -225,15 +225,15 @@ func TestPartitionAndRejoin(t *testing.T) {
 	}
 	for range 3 {
 		// The link between 2 and 0, which 2 made, is cut; it comes back by itself.
-		twin := routers[0].m.twinOf("r2")
-		cut := twin.current()
-		cut.t.Abort(errClosed)
+		twin := routers[0].m.findSession("r2")
+		cut := twin.currentConn()
+		cut.transport.Abort(errClosed)
 		var since []string
 		routers[2].until("there is a way", func() bool {
 			since = append(since, publish())
 			return slices.ContainsFunc(since, hasCome)
 		})
-		routers[0].until("the link is back", func() bool { l := twin.current(); return l != nil && l != cut })
+		routers[0].until("the link is back", func() bool { c := twin.currentConn(); return c != nil && c != cut })
 		whole(routers, edges)
 	}
 	routers[1].stopOnce()
@@ -261,9 +261,9 @@ func TestManyTopicsAreKnown(t *testing.T) {
 	knows := func(r *router) {
 		t.Helper()
 		r.until("all are known", func() bool {
-			r.m.names.mu.Lock()
-			defer r.m.names.mu.Unlock()
-			return len(r.m.names.rows) >= topics
+			r.m.patterns.mu.Lock()
+			defer r.m.patterns.mu.Unlock()
+			return len(r.m.patterns.routes) >= topics
 		})
 	}
 	began := time.Now()
@@ -271,16 +271,16 @@ func TestManyTopicsAreKnown(t *testing.T) {
 	answered := time.Since(began)
 	knows(routers[2])
 	t.Logf("%d topics: answered in %v, known at the third router in %v", topics, answered, time.Since(began))
-	late := startRouter(t, Options{Name: "late"})
+	expired := startRouter(t, Options{Name: "late"})
 	began = time.Now()
-	late.join(routers[2], "late")
-	knows(late)
+	expired.join(routers[2], "late")
+	knows(expired)
 	t.Logf("a router that comes later knows them in %v", time.Since(began))
 }
 
-// TestCommandsOfOneOfOurKind has a router say by commands what it has, before it is known for one of our kind and after: that is gone then, here and where it was
+// TestCommandsOfANativePeer has a router say by commands what it has, before it is known for one of our kind and after: that is gone then, here and where it was
 // passed on to.
-func TestCommandsOfOneOfOurKind(t *testing.T) {
+func TestCommandsOfANativePeer(t *testing.T) {
 	r := startRouter(t, Options{})
 	foreign := r.dial("foreign", "ws")
 	foreign.ask(&Frame{Type: Identity, Name: []byte("foreign"), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
@@ -296,11 +296,11 @@ func TestCommandsOfOneOfOurKind(t *testing.T) {
 	var told []string
 	for len(told) < 2 {
 		f := foreign.next()
-		c, err := parseCommand(f.Data)
+		cmd, err := parseCommand(f.Data)
 		if f.Type != Admin || err != nil {
 			t.Fatalf("foreign got %v: %v", f, err)
 		}
-		told = append(told, *c.Cmd+" "+string(f.Name))
+		told = append(told, *cmd.Cmd+" "+string(f.Name))
 	}
 	if want := []string{"subscribe before", "unsubscribe before"}; !slices.Equal(told, want) {
 		t.Errorf("told %q, want %q", told, want)
@@ -308,7 +308,7 @@ func TestCommandsOfOneOfOurKind(t *testing.T) {
 }
 
 // Who has a row for a subscriber may send at once: the routers on the way have theirs.
-func TestARowIsWrittenBeforeItsNewsGoOn(t *testing.T) {
+func TestARouteIsWrittenBeforeItsAdvertisementIsForwarded(t *testing.T) {
 	routers := meshOf(t, 3, [2]int{0, 1}, [2]int{1, 2})
 	defer routers[0].table.OnChange(func(c routetable.Change) {
 		between := slices.Collect(routers[1].table.Snapshot().Routes())

@@ -21,19 +21,19 @@ import (
 // is drawn for each link and told in setup, so that who has it is who has proven the link's name.
 
 const (
-	doorKeySize = 16
-	doorByte    = 0xa0 // begins the message by which a TCP connection is for AMQP, and is the answer; no frame begins so
-	doorPath    = "/amqp/"
+	tokenSize   = 16
+	tokenMarker = 0xa0 // begins the message by which a TCP connection is for AMQP, and is the answer; no frame begins so
+	amqpPath    = "/amqp/"
 )
 
-type doorKey [doorKeySize]byte
+type amqpToken [tokenSize]byte
 
-func newDoorKey() (k doorKey) {
+func newToken() (k amqpToken) {
 	rand.Read(k[:])
 	return k
 }
 
-func (k doorKey) text() string { return linkName(be(k[:8])) + linkName(be(k[8:])) }
+func (k amqpToken) text() string { return linkName(be(k[:8])) + linkName(be(k[8:])) }
 
 func be(b []byte) (n uint64) {
 	for _, c := range b {
@@ -42,64 +42,64 @@ func be(b []byte) (n uint64) {
 	return n
 }
 
-// neighbourTo makes the neighbour that a twin is. open is nil where it connects to us.
-func (m *Mesh) neighbourTo(t *twin, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
-	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: t.name, Scheme: "peer", Carries: []string{"topic"}, Dial: open, May: func(address string) bool {
+// newNeighbour makes the neighbour that a twin is. open is nil where it connects to us.
+func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
+	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Scheme: "peer", Carries: []string{"topic"}, Dial: open, May: func(address string) bool {
 		topic, ok := strings.CutPrefix(address, "topic:")
-		return ok && badName(topic) == "" && m.mayUse(t, topic)
+		return ok && badName(topic) == "" && m.mayUse(s, topic)
 	}})
 }
 
 // Neighbour tells whether a hop is a router that takes AMQP. A topic goes there as such, and an operator's name as the topic of that name; requests do not.
 func (m *Mesh) Neighbour(hop *routetable.Hop, name string) (*forwarder.Neighbour, string) {
-	t := m.twinOf(hop.Name)
-	if t == nil {
+	s := m.findSession(hop.Name)
+	if s == nil {
 		return nil, ""
 	}
-	k := keyOf("", name, true)
-	if k.kind != laneTopic {
+	k := subscriptionKeyOf("", name, true)
+	if k.kind != toTopic {
 		return nil, ""
 	}
-	return t.neighbour.Load(), "topic:" + k.name
+	return s.neighbour.Load(), "topic:" + k.name
 }
 
-// lets has a router connect for AMQP by a key that it has drawn; false where that is none, or in use.
-func (m *Mesh) lets(t *twin, key []byte) bool {
-	if len(key) != doorKeySize || t.neighbour.Load() != nil || m.expected(doorKey(key)) != nil {
+// expectNeighbour has a router connect for AMQP by a key that it has drawn; false where that is none, or in use.
+func (m *Mesh) expectNeighbour(s *session, key []byte) bool {
+	if len(key) != tokenSize || s.neighbour.Load() != nil || m.neighbourByToken(amqpToken(key)) != nil {
 		return false
 	}
-	nb := m.neighbourTo(t, nil)
-	t.neighbour.Store(nb)
+	nb := m.newNeighbour(s, nil)
+	s.neighbour.Store(nb)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.doors[doorKey(key)] = nb
+	m.tokens[amqpToken(key)] = nb
 	return true
 }
 
-func (m *Mesh) expected(key doorKey) *forwarder.Neighbour {
+func (m *Mesh) neighbourByToken(key amqpToken) *forwarder.Neighbour {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.doors[key]
+	return m.tokens[key]
 }
 
-// leaves ends what a twin was as a neighbour.
-func (m *Mesh) leaves(t *twin) {
-	nb := t.neighbour.Swap(nil)
+// closeNeighbour ends what a twin was as a neighbour.
+func (m *Mesh) closeNeighbour(s *session) {
+	nb := s.neighbour.Swap(nil)
 	if nb == nil {
 		return
 	}
 	m.mu.Lock()
-	for key, n := range m.doors {
+	for key, n := range m.tokens {
 		if n == nb {
-			delete(m.doors, key)
+			delete(m.tokens, key)
 		}
 	}
 	m.mu.Unlock()
 	nb.Leave()
 }
 
-// openDoor opens the connection for AMQP at a router's port.
-func (p *peer) openDoor(ctx context.Context, text string, key doorKey) (net.Conn, error) {
+// dialAMQP opens the connection for AMQP at a router's port.
+func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Conn, error) {
 	scheme, address, err := peerAddress(text)
 	if err != nil {
 		return nil, err
@@ -109,14 +109,14 @@ func (p *peer) openDoor(ctx context.Context, text string, key doorKey) (net.Conn
 		return nil, err
 	}
 	if scheme[0] == 'w' {
-		return websocket.DialStream(ctx, nc, address, doorPath+key.text(), "amqp")
+		return websocket.DialStream(ctx, nc, address, amqpPath+key.text(), "amqp")
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		nc.SetDeadline(deadline)
 	}
-	_, err = nc.Write(append(append(appendTCPHeader(nil, 1+doorKeySize), doorByte), key[:]...))
+	_, err = nc.Write(append(append(appendTCPHeader(nil, 1+tokenSize), tokenMarker), key[:]...))
 	if err == nil {
-		err = awaitDoor(nc)
+		err = awaitTokenAccepted(nc)
 	}
 	if err != nil {
 		nc.Close()
@@ -126,18 +126,18 @@ func (p *peer) openDoor(ctx context.Context, text string, key doorKey) (net.Conn
 	return nc, nil
 }
 
-// awaitDoor reads the answer to a key. A router that takes nobody without a proof has sent a challenge before it.
-func awaitDoor(nc io.Reader) error {
+// awaitTokenAccepted reads the answer to a key. A router that takes nobody without a proof has sent a challenge before it.
+func awaitTokenAccepted(nc io.Reader) error {
 	var b [256]byte
 	for range 2 {
 		if _, err := io.ReadFull(nc, b[:1]); err != nil {
 			return err
 		}
-		if b[0] == doorByte {
+		if b[0] == tokenMarker {
 			return nil
 		}
 		if b[0] != tcpShort {
-			return errNoDoor
+			return errAMQPRefused
 		}
 		_, err := io.ReadFull(nc, b[:1])
 		if err == nil {
@@ -147,10 +147,10 @@ func awaitDoor(nc io.Reader) error {
 			return err
 		}
 	}
-	return errNoDoor
+	return errAMQPRefused
 }
 
-var errNoDoor = errors.New("the router takes no AMQP here")
+var errAMQPRefused = errors.New("the router takes no AMQP here")
 
 // dialPlain opens a TCP connection, with TLS where the scheme has it.
 func (p *peer) dialPlain(ctx context.Context, scheme, address string) (net.Conn, error) {
@@ -159,8 +159,8 @@ func (p *peer) dialPlain(ctx context.Context, scheme, address string) (net.Conn,
 		return nc, err
 	}
 	config := &tls.Config{}
-	if p.o.TLS != nil {
-		config = p.o.TLS.Clone()
+	if p.opts.TLS != nil {
+		config = p.opts.TLS.Clone()
 	}
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(address)
@@ -173,32 +173,32 @@ func (p *peer) dialPlain(ctx context.Context, scheme, address string) (net.Conn,
 	return t, nil
 }
 
-// takeWeb takes a WebSocket for AMQP, where the request is for one.
-func (m *Mesh) takeWeb(w http.ResponseWriter, r *http.Request) bool {
-	text, ok := strings.CutPrefix(r.URL.Path, doorPath)
+// acceptAMQPWebSocket takes a WebSocket for AMQP, where the request is for one.
+func (m *Mesh) acceptAMQPWebSocket(w http.ResponseWriter, r *http.Request) bool {
+	text, ok := strings.CutPrefix(r.URL.Path, amqpPath)
 	if !ok {
 		return false
 	}
-	nb := m.expected(parseDoorKey(text))
+	nb := m.neighbourByToken(parseToken(text))
 	if nb == nil {
 		http.Error(w, "no router is expected here", http.StatusNotFound)
 		return true
 	}
-	gate := websocket.Gate{Origins: m.o.Origins, Protocol: "amqp", Speaks: "AMQP 1.0"}
+	gate := websocket.Gate{Origins: m.opts.Origins, Protocol: "amqp", Speaks: "AMQP 1.0"}
 	if nc, already := gate.Upgrade(w, r); nc != nil {
 		nb.Take(websocket.NewStream(nc, already, false))
 	}
 	return true
 }
 
-func parseDoorKey(text string) (k doorKey) {
+func parseToken(text string) (k amqpToken) {
 	if len(text) != 32 {
 		return k
 	}
 	for i := range 2 {
 		n, ok := parseLinkName(text[16*i : 16*i+16])
 		if !ok {
-			return doorKey{}
+			return amqpToken{}
 		}
 		for j := range 8 {
 			k[8*i+j] = byte(n >> (56 - 8*j))
@@ -207,28 +207,28 @@ func parseDoorKey(text string) (k doorKey) {
 	return k
 }
 
-// errDoor says that a TCP connection is for AMQP.
-var errDoor = errors.New("the connection is for AMQP")
+// errSwitchToAMQP says that a TCP connection is for AMQP.
+var errSwitchToAMQP = errors.New("the connection is for AMQP")
 
-// isDoor takes note that a connection is for AMQP, by a key that somebody has been told.
-func (l *link) isDoor(key []byte) bool {
-	t, ok := l.t.(*tcpTransport)
-	if !ok || l.m.expected(doorKey(key)) == nil {
+// acceptToken takes note that a connection is for AMQP, by a key that somebody has been told.
+func (c *conn) acceptToken(key []byte) bool {
+	t, ok := c.transport.(*tcpTransport)
+	if !ok || c.m.neighbourByToken(amqpToken(key)) == nil {
 		return false
 	}
-	t.door = doorKey(key)
+	t.token = amqpToken(key)
 	return true
 }
 
-// takeTCP takes a TCP connection for AMQP whose key has come.
-func (m *Mesh) takeTCP(nc net.Conn, key doorKey) {
-	nb := m.expected(key)
+// acceptAMQPTCP takes a TCP connection for AMQP whose key has come.
+func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken) {
+	nb := m.neighbourByToken(key)
 	if nb == nil {
 		nc.Close()
 		return
 	}
 	nc.SetDeadline(time.Time{})
-	if _, err := nc.Write([]byte{doorByte}); err != nil {
+	if _, err := nc.Write([]byte{tokenMarker}); err != nil {
 		nc.Close()
 		return
 	}

@@ -264,9 +264,9 @@ func TestGrantsAtEveryHop(t *testing.T) {
 	first.send(&Frame{Type: Publish, Name: []byte("secret"), Data: []byte{0x81, 5}})
 	first.admin("secret", "expose")
 	routers[1].until("it is known", func() bool {
-		routers[1].m.kin.mu.Lock()
-		defer routers[1].m.kin.mu.Unlock()
-		for _, things := range routers[1].m.kin.atlas.origins {
+		routers[1].m.native.mu.Lock()
+		defer routers[1].m.native.mu.Unlock()
+		for _, things := range routers[1].m.native.db.origins {
 			if things[thing{thingMethod, "secret"}].alive {
 				return true
 			}
@@ -349,7 +349,7 @@ func TestMessagesAfterARestart(t *testing.T) {
 			t.Error(err)
 		}
 		r.stopOnce()
-		far.until("it has gone", func() bool { return !far.m.twinOf("near").open.Load() })
+		far.until("it has gone", func() bool { return !far.m.findSession("near").connected.Load() })
 	}
 }
 
@@ -364,13 +364,13 @@ func (r *router) stopNow() {
 }
 
 // Whatever answers a key, little of it is read.
-func FuzzDoor(f *testing.F) {
-	f.Add([]byte{doorByte})
-	f.Add([]byte{tcpShort, 1, 0x80, doorByte})
+func FuzzToken(f *testing.F) {
+	f.Add([]byte{tokenMarker})
+	f.Add([]byte{tcpShort, 1, 0x80, tokenMarker})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bytes.NewReader(b)
-		err := awaitDoor(r)
-		if read := len(b) - r.Len(); read > 2*257 || err == nil && b[read-1] != doorByte {
+		err := awaitTokenAccepted(r)
+		if read := len(b) - r.Len(); read > 2*257 || err == nil && b[read-1] != tokenMarker {
 			t.Fatalf("%x: %d bytes are read, %v", b, read, err)
 		}
 	})

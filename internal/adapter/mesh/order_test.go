@@ -27,7 +27,7 @@ func TestAPublishAtReconnectionWaitsForTheMissedOnes(t *testing.T) {
 	pause := sync.OnceFunc(func() { close(routed); <-published })
 	defer a.tables[0].OnChange(func(routetable.Change) {
 		for r := range a.tables[0].Snapshot().Routes() {
-			if isPlaced(r.Origin) {
+			if isLearned(r.Origin) {
 				pause()
 			}
 		}
@@ -71,7 +71,7 @@ func (c *client) expectNumbers(want ...int) {
 
 func TestQueuedPublishesOfQoS0SurviveAShutdown(t *testing.T) {
 	t.Parallel()
-	o := restOptions(t.TempDir())
+	o := retentionOptions(t.TempDir())
 	r := startRouter(t, o)
 	r.component("alice", "t")
 	bob := r.component("bob")
@@ -108,12 +108,12 @@ func TestUnsentFilesAreReadByVersion(t *testing.T) {
 func FuzzUnsent(f *testing.F) {
 	f.Add([]byte(unsentHeader + "0 830161748101\n7 830161748102\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		queue, err := mergeUnsent([]parcel{{qos: flagQoS1}}, text)
+		queue, err := mergeUnsent([]queuedPublish{{qos: flagQoS1}}, text)
 		if err != nil {
 			return
 		}
-		again, err := mergeUnsent([]parcel{{qos: flagQoS1}}, append([]byte(unsentHeader), appendUnsent(nil, queue)...))
-		if err != nil || !slices.EqualFunc(queue, again, func(a, b parcel) bool { return slices.Equal(a.frame, b.frame) }) {
+		again, err := mergeUnsent([]queuedPublish{{qos: flagQoS1}}, append([]byte(unsentHeader), appendUnsent(nil, queue)...))
+		if err != nil || !slices.EqualFunc(queue, again, func(a, b queuedPublish) bool { return slices.Equal(a.frame, b.frame) }) {
 			t.Fatalf("%v, then %v, %v", queue, again, err)
 		}
 	})

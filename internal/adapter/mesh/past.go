@@ -90,8 +90,8 @@ func (s *rest) idOf(line []byte) (id ID, ok bool) {
 	if len(known) > 0 {
 		return readID(known)
 	}
-	var room [2 * maxHead]byte
-	head, _ := unescape(room[:0], text[:min(len(text), len(room))])
+	var scratch [2 * maxHead]byte
+	head, _ := unescape(scratch[:0], text[:min(len(text), len(scratch))])
 	p := parser{b: head, left: 3}
 	if h, err := readHead(p.b); err == nil {
 		p.at = h.length

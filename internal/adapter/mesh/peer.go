@@ -37,37 +37,37 @@ type PeerOptions struct {
 
 // peer is a router that we connect to, again and again.
 type peer struct {
-	m    *Mesh
-	o    PeerOptions
-	name string // of its twin here
-	away bool   // it was lost, or never there
+	m       *Mesh
+	opts    PeerOptions
+	name    string // of its twin here
+	wasLost bool   // it was lost, or never there
 
 	url string // that is connected to
 
 	// Owned by the reader of its link.
-	door    doorKey
-	proven  []byte // the challenge that was answered
-	known   bool   // the name is taken
-	waiting map[ID]func(l *link, f *Frame)
-	exports []byte
-	later   map[string]map[string]bool // by subscribe and expose: what commands told of since the exports, until the setup is answered
+	token        amqpToken
+	proven       []byte // the challenge that was answered
+	identifiedOK bool   // the name is taken
+	waiting      map[ID]func(c *conn, f *Frame)
+	exports      []byte
+	superseded   map[string]map[string]bool // by subscribe and expose: what commands told of since the exports, until the setup is answered
 }
 
-// told notes that a command has told of a topic.
-func (p *peer) told(kind, topic string) {
+// noteCommand notes that a command has told of a topic.
+func (p *peer) noteCommand(kind, topic string) {
 	if p.exports == nil {
 		return
 	}
-	if p.later[kind] == nil {
-		p.later[kind] = map[string]bool{}
+	if p.superseded[kind] == nil {
+		p.superseded[kind] = map[string]bool{}
 	}
-	p.later[kind][topic] = true
+	p.superseded[kind][topic] = true
 }
 
-// still leaves out of what was exported what commands have told of since, and adds of that what is there.
-func (p *peer) still(kind string, exported []string, is func(topic string) bool) []string {
-	exported = slices.DeleteFunc(exported, func(topic string) bool { return p.later[kind][topic] })
-	for topic := range p.later[kind] {
+// mergeExports leaves out of what was exported what commands have told of since, and adds of that what is there.
+func (p *peer) mergeExports(kind string, exported []string, is func(topic string) bool) []string {
+	exported = slices.DeleteFunc(exported, func(topic string) bool { return p.superseded[kind][topic] })
+	for topic := range p.superseded[kind] {
 		if is(topic) {
 			exported = append(exported, topic)
 		}
@@ -90,17 +90,17 @@ func (m *Mesh) Connect(o PeerOptions) error {
 	if o.Period == 0 {
 		o.Period = time.Second
 	}
-	p := &peer{m: m, o: o, name: o.As}
+	p := &peer{m: m, opts: o, name: o.As}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	rid := o.As + "@" + o.URL
-	if m.peers[rid] {
+	if m.dialledNames[rid] {
 		return fmt.Errorf("%s is connected to already, as %s", o.URL, o.As)
 	}
-	if m.peers[p.name] { // one of several
+	if m.dialledNames[p.name] { // one of several
 		p.name = rid
 	}
-	m.peers[p.name], m.peers[rid] = true, true
+	m.dialledNames[p.name], m.dialledNames[rid] = true, true
 	m.running.Go(p.run)
 	return nil
 }
@@ -166,29 +166,29 @@ func peerAddress(text string) (scheme, address string, err error) {
 
 // run is the reconnection loop: the first URL, then the failovers, and again.
 func (p *peer) run() {
-	p.m.roster.hold(p.name, true)
+	p.m.names.hold(p.name, true)
 	told := false
-	retry := backoff.Backoff{First: p.o.Period, Max: p.o.Period}
+	retry := backoff.Backoff{First: p.opts.Period, Max: p.opts.Period}
 	for first := true; ; {
-		for i, u := range append([]string{p.o.URL}, p.o.Failovers...) {
+		for i, u := range append([]string{p.opts.URL}, p.opts.Failovers...) {
 			if !first && !retry.Wait(p.m.ctx) {
 				return
 			}
 			first = false
 			t, err := p.dial(u)
 			if err == nil {
-				p.m.o.Log.Info("connected to a router", "url", u, "as", p.o.As)
-				if i == 0 && p.away && len(p.o.Failovers) > 0 {
-					p.m.shed()
+				p.m.opts.Log.Info("connected to a router", "url", u, "as", p.opts.As)
+				if i == 0 && p.wasLost && len(p.opts.Failovers) > 0 {
+					p.m.disconnectClients()
 				}
 				err, told = p.m.serve(t, p), false
 			}
-			p.away = true
+			p.wasLost = true
 			if p.m.ctx.Err() != nil {
 				return
 			}
 			if !told { // once for each outage
-				p.m.o.Log.Warn("a router is away", "url", u, "error", err)
+				p.m.opts.Log.Warn("a router is away", "url", u, "error", err)
 				told = true
 			}
 			if i > 0 && err == nil {
@@ -208,10 +208,10 @@ func (p *peer) dial(text string) (transport, error) {
 	p.url = text
 	ctx, cancel := context.WithTimeout(p.m.ctx, dialWait)
 	defer cancel()
-	o := &p.m.o
+	o := &p.m.opts
 	if scheme[0] == 'w' {
 		c, err := websocket.Dial(ctx, scheme+"://"+address+"/", websocket.DialOptions{
-			TLS: p.o.TLS, Conn: websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory},
+			TLS: p.opts.TLS, Conn: websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory},
 		})
 		if err != nil {
 			return nil, err
@@ -225,28 +225,28 @@ func (p *peer) dial(text string) (transport, error) {
 	return newTCPTransport(nc, o), nil
 }
 
-// shed ends the connections of others, where this router has been their failover: they go back to the first too.
-func (m *Mesh) shed() {
+// disconnectClients ends the connections of others, where this router has been their failover: they go back to the first too.
+func (m *Mesh) disconnectClients() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for l := range m.links {
-		if l.dialled == nil {
-			defer l.t.close(goingAway, "the first router is back")
+	for c := range m.conns {
+		if c.dialled == nil {
+			defer c.transport.close(goingAway, "the first router is back")
 		}
 	}
 }
 
 var errTaken = errors.New("a component has the name by which a router is connected to")
 
-// begin says who we are. Called by the link's reader before it reads.
-func (p *peer) begin(l *link) error {
-	p.waiting, p.exports, p.proven, p.known = map[ID]func(*link, *Frame){}, nil, nil, false
-	l.login.name = p.name
-	if _, _, reason := p.m.bind(l, true); reason != "" {
+// identify says who we are. Called by the link's reader before it reads.
+func (p *peer) identify(c *conn) error {
+	p.waiting, p.exports, p.proven, p.identifiedOK = map[ID]func(*conn, *Frame){}, nil, nil, false
+	c.login.name = p.name
+	if _, _, reason := p.m.swapSession(c, true); reason != "" {
 		return errTaken
 	}
-	p.ask(l, &Frame{Type: Identity, Name: []byte(p.o.As), Data: p.m.ports()}, p.identified)
-	l.flush()
+	p.request(c, &Frame{Type: Identity, Name: []byte(p.opts.As), Data: p.m.ports()}, p.handleLoginResponse)
+	c.flush()
 	return nil
 }
 
@@ -276,43 +276,43 @@ func (m *Mesh) ports() []byte {
 	return b
 }
 
-// ask sends a request of our own; answer gets what comes back.
-func (p *peer) ask(l *link, f *Frame, answer func(l *link, f *Frame)) {
-	p.askBy(newID(), l, f, answer)
+// request sends a request of our own; answer gets what comes back.
+func (p *peer) request(c *conn, f *Frame, answer func(c *conn, f *Frame)) {
+	p.requestWithID(newID(), c, f, answer)
 }
 
-// askBy is ask with an id.
-func (p *peer) askBy(id ID, l *link, f *Frame, answer func(l *link, f *Frame)) {
+// requestWithID is ask with an id.
+func (p *peer) requestWithID(id ID, c *conn, f *Frame, answer func(c *conn, f *Frame)) {
 	f.ID, f.HasID = id, true
 	p.waiting[id] = answer
-	l.reply(f)
+	c.reply(f)
 }
 
-// answer takes the answer to one of ours; false where it is none (sendto_origin).
-func (p *peer) answer(l *link, f *Frame) bool {
+// handleResponse takes the answer to one of ours; false where it is none (sendto_origin).
+func (p *peer) handleResponse(c *conn, f *Frame) bool {
 	take := p.waiting[f.ID.bare()]
 	if take == nil && f.ID.bare() == connectionID && f.Status == StatusChallenge {
-		take = p.identified // the router takes nobody without a proof (await_challenge)
+		take = p.handleLoginResponse // the router takes nobody without a proof (await_challenge)
 	}
 	if take == nil {
 		return false
 	}
 	delete(p.waiting, f.ID.bare())
-	take(l, f)
+	take(c, f)
 	return true
 }
 
-// identified goes on when the name is taken: it proves it, or tells what we have. A router that takes nobody without a proof challenges first, and may
+// handleLoginResponse goes on when the name is taken: it proves it, or tells what we have. A router that takes nobody without a proof challenges first, and may
 // answer the identity with the same challenge, or when that is answered; or not at all.
-func (p *peer) identified(l *link, f *Frame) {
+func (p *peer) handleLoginResponse(c *conn, f *Frame) {
 	switch f.Status {
 	case StatusOK:
-		if p.known {
+		if p.identifiedOK {
 			return
 		}
-		p.known = true
-		p.exports, p.later, p.door = append([]byte{}, f.Data...), map[string]map[string]bool{}, newDoorKey()
-		p.ask(l, &Frame{Type: Admin, Name: []byte("__config__"), Data: p.m.setupOf(l.twin.Load(), p.door)}, p.setUp)
+		p.identifiedOK = true
+		p.exports, p.superseded, p.token = append([]byte{}, f.Data...), map[string]map[string]bool{}, newToken()
+		p.request(c, &Frame{Type: Admin, Name: []byte("__config__"), Data: p.m.setupCommand(c.session.Load(), p.token)}, p.handleSetupResponse)
 	case StatusChallenge:
 		challenge, _, err := readBytes(f.Data)
 		if err == nil && p.proven != nil && bytes.Equal(challenge, p.proven) {
@@ -321,18 +321,18 @@ func (p *peer) identified(l *link, f *Frame) {
 		p.proven = bytes.Clone(challenge)
 		proof, err2 := p.prove(challenge)
 		if err = cmpErr(err, err2); err != nil {
-			p.m.o.Log.Error("a router wants a proof", "url", p.o.URL, "as", p.o.As, "error", err)
-			l.ending = true
+			p.m.opts.Log.Error("a router wants a proof", "url", p.opts.URL, "as", p.opts.As, "error", err)
+			c.ending = true
 			return
 		}
 		id := newID()
 		if f.ID.bare() == connectionID {
 			id = connectionID
 		}
-		p.askBy(id, l, &Frame{Type: Attestation, Name: []byte(p.o.As), Key: proof, Data: p.m.ports()}, p.identified)
+		p.requestWithID(id, c, &Frame{Type: Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.m.ports()}, p.handleLoginResponse)
 	default:
-		p.m.o.Log.Error("a router refuses our name", "url", p.o.URL, "as", p.o.As, "status", uint64(f.Status), "answer", short(f.Data))
-		l.ending = true
+		p.m.opts.Log.Error("a router refuses our name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
+		c.ending = true
 	}
 }
 
@@ -351,65 +351,65 @@ func short(item []byte) string {
 
 // prove answers a challenge (attestate).
 func (p *peer) prove(challenge []byte) ([]byte, error) {
-	if p.o.Key == nil {
-		if p.o.Secret == "" {
+	if p.opts.Key == nil {
+		if p.opts.Secret == "" {
 			return nil, errors.New("there is neither key nor secret")
 		}
-		h := sha256.Sum256(plainText(challenge, p.o.Secret))
+		h := sha256.Sum256(plainText(challenge, p.opts.Secret))
 		return h[:], nil
 	}
-	h := sha256.Sum256(plainText(challenge, p.o.As))
-	if k, ok := p.o.Key.(*ecdsa.PrivateKey); ok {
+	h := sha256.Sum256(plainText(challenge, p.opts.As))
+	if k, ok := p.opts.Key.(*ecdsa.PrivateKey); ok {
 		return ecdsa.SignASN1(rand.Reader, k, h[:])
 	}
-	return p.o.Key.Sign(rand.Reader, h[:], crypto.SHA256)
+	return p.opts.Key.Sign(rand.Reader, h[:], crypto.SHA256)
 }
 
-// setupOf is the command setup: all that others than the peer have here, and the key by which we come for AMQP.
-func (m *Mesh) setupOf(t *twin, door doorKey) []byte {
-	exposed, subscribed := m.tellAll(t)
+// setupCommand is the command setup: all that others than the peer have here, and the key by which we come for AMQP.
+func (m *Mesh) setupCommand(s *session, token amqpToken) []byte {
+	exposed, subscribed := m.initialAnnouncement(s)
 	b := appendText(appendText([]byte{majorMap<<5 | 3}, "cmd"), "setup")
 	b = appendTexts(appendText(b, "exposers"), exposed)
 	b = appendTexts(appendText(b, "subscribers"), subscribed)
-	if m.o.Server { // no router that others could reach anything by
+	if m.opts.Server { // no router that others could reach anything by
 		return b
 	}
 	b[0] += 2
-	b = appendBytes(appendText(b, "amqp"), door[:])
-	return appendWide(appendText(b, newsCommand), m.mark)
+	b = appendBytes(appendText(b, "amqp"), token[:])
+	return appendWide(appendText(b, advertiseCommand), m.routerID)
 }
 
-// setUp takes the answer of setup: a router of our kind gives its mark in it. Of another kind, what it has said to the identity are its topics (update_tables),
+// handleSetupResponse takes the answer of setup: a router of our kind gives its mark in it. Of another kind, what it has said to the identity are its topics (update_tables),
 // and it is asked for its publishes.
-func (p *peer) setUp(l *link, f *Frame) {
-	t := l.twin.Load()
+func (p *peer) handleSetupResponse(c *conn, f *Frame) {
+	s := c.session.Load()
 	if f.Status != StatusOK {
-		p.m.o.Log.Error("a router refuses our topics", "url", p.o.URL, "as", p.o.As, "status", uint64(f.Status))
-		l.ending = true
+		p.m.opts.Log.Error("a router refuses our topics", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status))
+		c.ending = true
 		return
 	}
-	if mark, door := kinOf(f.Data); mark != 0 {
-		if door {
-			url, key := p.url, p.door
-			t.neighbour.Store(p.m.neighbourTo(t, func(ctx context.Context) (net.Conn, error) { return p.openDoor(ctx, url, key) }))
+	if mark, token := parseSetupResponse(f.Data); mark != 0 {
+		if token {
+			url, key := p.url, p.token
+			s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, url, key) }))
 		}
-		p.m.kin.up(t, mark)
+		p.m.native.addNeighbour(s, mark)
 		return
 	}
 	exposed, subscribed, err := parseExports(p.exports)
 	if err != nil {
-		p.m.o.Log.Warn("a router's topics cannot be read", "url", p.o.URL, "error", err)
+		p.m.opts.Log.Warn("a router's topics cannot be read", "url", p.opts.URL, "error", err)
 	}
-	exposed = p.still("expose", exposed, func(topic string) bool {
-		r, ok := p.m.implementation(t.name, topic)
-		return ok && p.m.has(r)
+	exposed = p.mergeExports("expose", exposed, func(topic string) bool {
+		r, ok := p.m.methodRoute(s.name, topic)
+		return ok && p.m.hasRoute(r)
 	})
-	subscribed = p.still("subscribe", subscribed, func(topic string) bool { return p.m.has(interest(t.name, topic, 0)) })
-	p.exports, p.later = nil, nil
-	if refusal := p.m.setup(t, exposed, subscribed); refusal != "" {
-		p.m.o.Log.Warn("a router's topics are not taken", "url", p.o.URL, "reason", refusal)
+	subscribed = p.mergeExports("subscribe", subscribed, func(topic string) bool { return p.m.hasRoute(topicRoute(s.name, topic, 0)) })
+	p.exports, p.superseded = nil, nil
+	if refusal := p.m.replaceRoutes(s, exposed, subscribed); refusal != "" {
+		p.m.opts.Log.Warn("a router's topics are not taken", "url", p.opts.URL, "reason", refusal)
 	}
-	p.ask(l, adminOf("reactive"), func(*link, *Frame) {})
+	p.request(c, adminOf("reactive"), func(*conn, *Frame) {})
 }
 
 // adminOf makes a command of no arguments but status.

@@ -17,92 +17,92 @@ const handlerWait = 250 * time.Millisecond
 // notHeld is later than every stamp.
 const notHeld = math.MaxInt64
 
-// unasked is the state of a connection's delivery under Options.AlwaysReactive.
-type unasked struct {
+// autoReactive is the state of a connection's delivery under Options.AlwaysReactive.
+type autoReactive struct {
 	mu    sync.Mutex  // guards what follows; it is taken before the twin's lock
 	over  bool        // the component has sent reactive itself, or the connection has ended
 	timer *time.Timer // resumes delivery; nil: nothing is held
 	since int64       // publishes after this stamp are held
 }
 
-func (l *link) handleReactive(_ *Frame, c *command) (Status, []byte) {
-	t, heldSince := l.twin.Load(), l.endUnasked()
+func (c *conn) handleReactive(_ *Frame, cmd *command) (Status, []byte) {
+	s, heldSince := c.session.Load(), c.endAutoReactive()
 	switch {
-	case c.Status != nil && *c.Status == 0:
-		t.setReactive(false)
-	case c.LookBack == nil: // rembus.python says no more than that: it gets what its subscriptions want
-		l.m.react(t, math.Inf(1), heldSince)
+	case cmd.Status != nil && *cmd.Status == 0:
+		s.setReactive(false)
+	case cmd.LookBack == nil: // rembus.python says no more than that: it gets what its subscriptions want
+		c.m.startDelivery(s, math.Inf(1), heldSince)
 	default:
-		l.m.react(t, float64(*c.LookBack), heldSince)
+		c.m.startDelivery(s, float64(*cmd.LookBack), heldSince)
 	}
-	t.mu.Lock()
-	t.withheld = withholdingKnown // the component knows the command
-	t.mu.Unlock()
-	t.flush(l)
+	s.mu.Lock()
+	s.withheld = withholdingKnown // the component knows the command
+	s.mu.Unlock()
+	s.flush(c)
 	return StatusOK, nil
 }
 
 // assumeReactive starts delivery to a component that has connected or named itself, under
 // Options.AlwaysReactive. If it may have missed publishes, delivery starts after handlerWait.
-func (l *link) assumeReactive() {
-	t := l.twin.Load()
-	if !l.m.o.AlwaysReactive || t.relays.Load() {
+func (c *conn) assumeReactive() {
+	s := c.session.Load()
+	if !c.m.opts.AlwaysReactive || s.isRouter.Load() {
 		return
 	}
-	if (t.state().Waiting > 0 || l.m.farthest(t) > 0) && l.postponeDelivery() {
+	if (s.describe().Waiting > 0 || c.m.maxLookBack(s) > 0) && c.postponeDelivery() {
 		return
 	}
-	l.unasked.mu.Lock()
-	defer l.unasked.mu.Unlock()
-	if !l.unasked.over {
-		t.setReactive(true)
+	c.auto.mu.Lock()
+	defer c.auto.mu.Unlock()
+	if !c.auto.over {
+		s.setReactive(true)
 	}
 }
 
 // postponeDelivery holds a component's publishes for handlerWait, and then replays them behind
 // those that it has missed. It reports false if nothing can be replayed to this component.
-func (l *link) postponeDelivery() bool {
-	t, u := l.twin.Load(), &l.unasked
-	if !l.m.o.AlwaysReactive || l.m.rest == nil || !t.named || t.relays.Load() {
+func (c *conn) postponeDelivery() bool {
+	s, u := c.session.Load(), &c.auto
+	if !c.m.opts.AlwaysReactive || c.m.retained == nil || !s.named || s.isRouter.Load() {
 		return false
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
-	case u.over || t.current() != l:
+	case u.over || s.currentConn() != c:
 		return false
 	case u.timer != nil:
 		u.timer.Reset(handlerWait)
 		return true
 	}
-	u.since, u.timer = l.m.rest.low(), time.AfterFunc(handlerWait, l.resumeDelivery)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.replay != nil {
-		u.since = min(u.since, t.replay.live)
+	u.since, u.timer = c.m.retained.low(), time.AfterFunc(handlerWait, c.resumeDelivery)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.replay != nil {
+		u.since = min(u.since, s.replay.live)
 	}
-	t.reactive, t.replay = false, nil
+	s.reactive, s.replay = false, nil
 	return true
 }
 
 // resumeDelivery ends the wait that postponeDelivery began.
-func (l *link) resumeDelivery() {
-	t, u := l.twin.Load(), &l.unasked
+func (c *conn) resumeDelivery() {
+	s, u := c.session.Load(), &c.auto
 	u.mu.Lock()
 	defer u.mu.Unlock() // endUnasked waits for the replay
-	if u.timer == nil || t.current() != l {
+	if u.timer == nil || s.currentConn() != c {
 		return
 	}
 	u.timer = nil
-	l.m.react(t, math.Inf(1), u.since)
-	t.catchUp()
-	t.flush(nil)
+	c.m.startDelivery(s, math.Inf(1), u.since)
+	s.catchUp()
+	s.flush(nil)
 }
 
-// endUnasked stops acting on the component's behalf. It returns the stamp after which publishes
+// endAutoReactive stops acting on the component's behalf. It returns the stamp after which publishes
 // were being held, or notHeld.
-func (l *link) endUnasked() (heldSince int64) {
-	u := &l.unasked
+func (c *conn) endAutoReactive() (heldSince int64) {
+	u := &c.auto
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.over = true; u.timer == nil {
@@ -124,22 +124,22 @@ const (
 
 // noteWithheld records that a publish did not go to a twin that is not reactive. Called under the
 // lock.
-func (t *twin) noteWithheld() {
-	if t.link != nil && t.withheld == withholdingUnseen && !t.m.o.AlwaysReactive {
-		t.withheld = withholdingToLog
+func (s *session) noteWithheld() {
+	if s.conn != nil && s.withheld == withholdingUnseen && !s.m.opts.AlwaysReactive {
+		s.withheld = withholdingToLog
 	}
 }
 
 // takeWarning reports once that warnWithheld is due. Called under the lock.
-func (t *twin) takeWarning() bool {
-	if t.withheld != withholdingToLog {
+func (s *session) takeWarning() bool {
+	if s.withheld != withholdingToLog {
 		return false
 	}
-	t.withheld = withholdingKnown
+	s.withheld = withholdingKnown
 	return true
 }
 
-func (t *twin) warnWithheld() {
-	t.m.o.Log.Warn("publishes are withheld from a subscriber that has not sent the command reactive: "+
-		"call reactive() in the component, or set mesh.reactive: always", "component", t.name)
+func (s *session) warnWithheld() {
+	s.m.opts.Log.Warn("publishes are withheld from a subscriber that has not sent the command reactive: "+
+		"call reactive() in the component, or set mesh.reactive: always", "component", s.name)
 }

@@ -48,7 +48,7 @@ type rest struct {
 	last    int64                     // stamp of the last line
 	lines   []byte                    // that are to be written
 	frame   []byte                    // scratch
-	flights map[*link]int64           // the stamp of the first publish of each link that may not have reached who gets it
+	flights map[*conn]int64           // the stamp of the first publish of each link that may not have reached who gets it
 	copies  dedup.Map[copyKey, int64] // of what did not come by a link
 	growing *part                     // the last part, where it takes more
 	failed  bool                      // that was logged
@@ -75,7 +75,7 @@ const (
 
 // openRest takes what a directory has.
 func openRest(dir string, age time.Duration, max int, log *slog.Logger) *rest {
-	s := &rest{dir: dir, age: age, max: max, log: log, flights: map[*link]int64{}}
+	s := &rest{dir: dir, age: age, max: max, log: log, flights: map[*conn]int64{}}
 	s.copies.Size = maxRecent
 	if dir == "" {
 		return s
@@ -152,7 +152,7 @@ func (s *rest) report(err error) {
 
 // record keeps a publish, and gives its stamp. write has it written. by is the link whose reader sends it on, and says landed when that is done. from is the
 // name of who sent it, escaped, id by which routers know it where the frame has none, if any.
-func (s *rest) record(by *link, from string, f *Frame, id ID) int64 {
+func (s *rest) record(by *conn, from string, f *Frame, id ID) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stamp := s.add(from, f, id)
@@ -310,22 +310,22 @@ func cutRecord(line []byte) (name, id, text []byte, ok bool) {
 }
 
 // parseRecord reads a line, with its end or without. The frame is put into room, and f has slices of it.
-func parseRecord(line, room []byte, f *Frame) (stamp int64, from string, frame []byte, err error) {
+func parseRecord(line, scratch []byte, f *Frame) (stamp int64, from string, frame []byte, err error) {
 	stamp, ok := stampOf(line)
 	if !ok {
-		return 0, "", room, errRecord
+		return 0, "", scratch, errRecord
 	}
 	name, id, text, ok := cutRecord(line)
 	if len(id) > 0 && ok {
 		_, ok = readID(id)
 	}
 	if !ok {
-		return 0, "", room, errRecord
+		return 0, "", scratch, errRecord
 	}
 	if from, err = url.PathUnescape(string(name)); err != nil {
-		return 0, "", room, err
+		return 0, "", scratch, err
 	}
-	if frame, ok = unescape(room[:0], text); !ok {
+	if frame, ok = unescape(scratch[:0], text); !ok {
 		return 0, "", frame, errRecord
 	}
 	err = ParseFrame(frame, f)
@@ -343,7 +343,7 @@ func (s *rest) write() {
 }
 
 // landed tells that what a link's reader has sent on is with who gets it.
-func (s *rest) landed(by *link) {
+func (s *rest) landed(by *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.flights, by)

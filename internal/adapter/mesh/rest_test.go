@@ -57,7 +57,7 @@ func TestRestIsReadAsItWasRecorded(t *testing.T) {
 		s := openRest(dir, time.Hour, 4<<20, slog.New(slog.DiscardHandler))
 		var want []string
 		var stamps []int64
-		by := &link{}
+		by := &conn{}
 		follower := cursor{}
 		s.from(&follower, 0)
 		var followed []string
@@ -135,7 +135,7 @@ func TestRestIsBounded(t *testing.T) {
 		s.from(&c, 0)
 		data := append([]byte{0x59, 0x40, 0}, make([]byte, 0x4000)...)
 		for i := range 400 {
-			s.record(&link{}, "bob", &Frame{Type: Publish, Name: []byte("t"), Data: data}, ID{})
+			s.record(&conn{}, "bob", &Frame{Type: Publish, Name: []byte("t"), Data: data}, ID{})
 			s.write()
 			if s.size > most || i%20 == 0 && onDisk(t, dir) > most {
 				t.Fatalf("in %q: %d bytes, %d on disk", dir, s.size, onDisk(t, dir))
@@ -217,22 +217,22 @@ func FuzzRestFile(f *testing.F) {
 		if n != whole {
 			t.Fatalf("%d bytes of %d", n, whole)
 		}
-		s.record(&link{}, "", publishOf("t", 1), ID{})
+		s.record(&conn{}, "", publishOf("t", 1), ID{})
 		if lines, _ := s.read(&c); len(bytes.Split(lines, []byte("\n"))) != 2 {
 			t.Fatalf("behind it: %q", lines)
 		}
 	})
 }
 
-// restOptions keep everything below a directory.
-func restOptions(dir string) Options {
-	return Options{Acks: filepath.Join(dir, "acks"), Rest: filepath.Join(dir, "rest"), AckTimeout: time.Hour}
+// retentionOptions keep everything below a directory.
+func retentionOptions(dir string) Options {
+	return Options{Acks: filepath.Join(dir, "acks"), RetentionDir: filepath.Join(dir, "rest"), AckTimeout: time.Hour}
 }
 
 // A component gets what it has missed over the end of the router, once: also where that was no orderly end (A55).
 func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 	dir := t.TempDir()
-	r := startRouter(t, restOptions(dir))
+	r := startRouter(t, retentionOptions(dir))
 	bob := r.component("bob")
 	for i := range 2 {
 		bob.send(publishOf("t", i))
@@ -246,7 +246,7 @@ func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir = copied
-		r = startRouter(t, restOptions(dir))
+		r = startRouter(t, retentionOptions(dir))
 		alice := r.dial("alice", "ws")
 		alice.identify("alice")
 		alice.admin("t", "subscribe", "msg_from", "1e18")
@@ -269,8 +269,8 @@ func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 	bob.barrier()
 	again() // it was there
 	bob = r.component("bob")
-	r.m.twinOf("alice").current().t.Abort(errClosed)
-	r.until("alice has gone", func() bool { return !r.m.twinOf("alice").open.Load() })
+	r.m.findSession("alice").currentConn().transport.Abort(errClosed)
+	r.until("alice has gone", func() bool { return !r.m.findSession("alice").connected.Load() })
 	bob.send(publishOf("t", 4))
 	bob.barrier()
 	again(4)
@@ -279,7 +279,7 @@ func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 // While others publish without pause, a component comes and goes: it gets every publish of each once, in order.
 func TestMissedInOrderAndOnce(t *testing.T) {
 	dir := t.TempDir()
-	o := restOptions(dir)
+	o := retentionOptions(dir)
 	o.HardQueue = 256 << 10
 	r := startRouter(t, o)
 	const publishers, each = 3, 3000
@@ -324,7 +324,7 @@ func TestMissedInOrderAndOnce(t *testing.T) {
 			left -= c.counts(got, b)
 		}
 		c.close()
-		r.until("it has gone", func() bool { return !r.m.twinOf("sub").open.Load() })
+		r.until("it has gone", func() bool { return !r.m.findSession("sub").connected.Load() })
 	}
 	running.Wait()
 	t.Logf("%d publishes in %d turns, %d of them again", sent.Load(), turns, r.m.count.replayed.Load())
@@ -385,7 +385,7 @@ func TestFallsBehind(t *testing.T) {
 	say(1, &Frame{Type: Identity, Name: []byte("slow")})
 	say(2, adminFrame("t", "subscribe"))
 	say(3, adminFrame("__config__", "reactive", "status", "true"))
-	r.until("it is reactive", func() bool { tw := r.m.twinOf("slow"); return tw != nil && tw.isReactive() })
+	r.until("it is reactive", func() bool { s := r.m.findSession("slow"); return s != nil && s.isReactive() })
 	bob := r.component("bob")
 	n := 0
 	for ; !r.hasReactive(true) || n%100 != 0; n++ {
@@ -420,43 +420,43 @@ func TestFallsBehind(t *testing.T) {
 	}
 }
 
-func (t *twin) isReactive() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.reactive
+func (s *session) isReactive() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reactive
 }
 
 // What was on its way when a component went, behind a newer publish of another sender that it got, it gets when it is back.
 func TestMissedOnItsWay(t *testing.T) {
 	dir := t.TempDir()
-	r := startRouter(t, restOptions(dir))
+	r := startRouter(t, retentionOptions(dir))
 	bob, alice := r.component("bob"), r.dial("alice", "ws")
 	alice.identify("alice")
 	alice.admin("t", "subscribe", "msg_from", "1e18")
 	alice.admin("__config__", "reactive", "status", "true")
 	alice.barrier() // it has caught up
-	on := &link{}
-	stamp := r.m.rest.record(on, "bob", publishOf("t", 1), ID{})
+	on := &conn{}
+	stamp := r.m.retained.record(on, "bob", publishOf("t", 1), ID{})
 	bob.send(publishOf("t", 2))
 	if f := alice.publish(); f.Data[1] != 2 {
 		t.Errorf("got %x", f.Data)
 	}
 	alice.close()
-	tw := r.m.twinOf("alice")
-	r.until("it has gone", func() bool { return !tw.open.Load() })
-	tw.mu.Lock()
-	if tw.isDue(stamp, false) {
+	s := r.m.findSession("alice")
+	r.until("it has gone", func() bool { return !s.connected.Load() })
+	s.mu.Lock()
+	if s.shouldSendLive(stamp, false) {
 		t.Error("it goes out")
 	}
-	tw.noteMark()
-	tw.commit()
-	tw.mu.Unlock()
-	r.m.rest.landed(on)
+	s.logPosition()
+	s.commitLog()
+	s.mu.Unlock()
+	r.m.retained.landed(on)
 	copied := t.TempDir()
 	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range []*router{r, startRouter(t, restOptions(copied))} {
+	for _, r := range []*router{r, startRouter(t, retentionOptions(copied))} {
 		alice := r.dial("alice", "ws")
 		alice.identify("alice")
 		alice.admin("t", "subscribe", "msg_from", "1e18")
@@ -502,7 +502,7 @@ func TestMissedOfAMQP(t *testing.T) {
 // Where nothing is to be kept, nothing is.
 func TestNothingIsKept(t *testing.T) {
 	dir := t.TempDir()
-	o := restOptions(dir)
+	o := retentionOptions(dir)
 	o.Retention = -1
 	r := startRouter(t, o)
 	bob, alice := r.component("bob"), r.dial("alice", "ws")
@@ -516,7 +516,7 @@ func TestNothingIsKept(t *testing.T) {
 	if f := alice.publish(); f.Data[1] != 2 {
 		t.Errorf("got %x", f.Data)
 	}
-	if _, err := os.Stat(o.Rest); err == nil {
+	if _, err := os.Stat(o.RetentionDir); err == nil {
 		t.Error("there is a directory")
 	}
 }

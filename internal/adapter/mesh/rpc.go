@@ -24,37 +24,37 @@ const statusProperty = "rembus-status"
 // StatusTimeout is what those are told over AMQP whose request nobody has answered in time. In Rembus it is never sent.
 const StatusTimeout Status = 70
 
-// askFor sends the request that a message of AMQP is; false where the twin is away.
-func (l *lane) askFor(c *forwarder.Copy) (taken bool, bad string) {
+// sendAMQPRequest sends the request that a message of AMQP is; false where the twin is away.
+func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad string) {
 	var e envelope
-	_, bad = e.openCopy(c)
+	_, bad = e.openCopy(cp)
 	if bad != "" {
 		return true, bad
 	}
 	var m wire.Message
-	if err := m.Parse(c.Message().Payload); err != nil {
+	if err := m.Parse(cp.Message().Payload); err != nil {
 		return true, "the message cannot be read"
 	}
-	f := Frame{Type: Request, ID: newID(), Name: []byte(l.name), Data: e.appendPayload(nil)}
-	if l.kind == laneNode {
+	f := Frame{Type: Request, ID: newID(), Name: []byte(sub.name), Data: e.appendPayload(nil)}
+	if sub.kind == toComponent {
 		if m.Properties == nil || badName(m.Properties.Subject) != "" {
 			return true, "a request to a component has the method as its subject"
 		}
 		f.Target, f.Name = f.Name, []byte(m.Properties.Subject)
 	}
-	q := &question{topic: string(f.Name), data: f.Data, answers: func(*Frame) {}}
+	q := &pendingRequest{topic: string(f.Name), data: f.Data, onResponse: func(*Frame) {}}
 	if p := m.Properties; p != nil && p.HasReplyTo {
 		to, correlation := p.ReplyTo, p.CorrelationID
 		if correlation == nil {
 			correlation = p.MessageID
 		}
-		q.answers = func(f *Frame) { l.t.m.answer(to, correlation, f) }
+		q.onResponse = func(f *Frame) { sub.session.m.sendAMQPResponse(to, correlation, f) }
 	}
-	return l.t.ask(nil, &f, q), ""
+	return sub.session.sendRequest(nil, &f, q), ""
 }
 
-// answer sends the answer to a request of AMQP.
-func (m *Mesh) answer(to string, correlation any, f *Frame) {
+// sendAMQPResponse sends the answer to a request of AMQP.
+func (m *Mesh) sendAMQPResponse(to string, correlation any, f *Frame) {
 	a := wire.Message{
 		Properties:            &wire.Properties{To: to, HasTo: true, CorrelationID: correlation, ContentType: contentCBOR},
 		ApplicationProperties: wire.Map{{Key: statusProperty, Value: uint32(f.Status)}},
@@ -69,18 +69,18 @@ func (m *Mesh) answer(to string, correlation any, f *Frame) {
 }
 
 // What others than peers are asked is answered by this router, a twin of no component's name: its row is that of the addresses for answers.
-const ownName = "."
+const responderName = "."
 
-// maxAwaited bounds the answers that are waited for.
-const maxAwaited = 100_000
+// maxPending bounds the answers that are waited for.
+const maxPending = 100_000
 
-// answerPrefix begins the addresses for answers; an id of ours ends them, which nobody can guess.
-func (m *Mesh) answerPrefix() string { return "$reply/" + m.node.ID() + "/rembus/" }
+// replyPrefix begins the addresses for answers; an id of ours ends them, which nobody can guess.
+func (m *Mesh) replyPrefix() string { return "$reply/" + m.node.ID() + "/rembus/" }
 
-// isForeign tells whether an address leads to others than peers too.
-func (m *Mesh) isForeign(address string) bool {
-	var room [4]routetable.Group
-	groups := m.table.Snapshot().LookupInto(room[:0], address, nil)
+// leadsToOtherProtocol tells whether an address leads to others than peers too.
+func (m *Mesh) leadsToOtherProtocol(address string) bool {
+	var scratch [4]routetable.Group
+	groups := m.table.Snapshot().LookupInto(scratch[:0], address, nil)
 	for i := range groups {
 		for j := range groups[i].Matches {
 			if hop := groups[i].Matches[j].Hop; hop != nil && hop.Scheme != "peer" && hop.Scheme != "null" {
@@ -91,75 +91,75 @@ func (m *Mesh) isForeign(address string) bool {
 	return false
 }
 
-// await notes a request that goes to others than peers, and gives the id that its answer has; ok is false where too many wait.
-func (m *Mesh) await(q *question) (id ID, ok bool) {
+// awaitReply notes a request that goes to others than peers, and gives the id that its answer has; ok is false where too many wait.
+func (m *Mesh) awaitReply(q *pendingRequest) (id ID, ok bool) {
 	m.ownRow.Do(func() {
-		pattern, _ := routetable.QuotePattern(m.answerPrefix())
-		row := routetable.NewRoute(pattern+"*", hopOf(ownName))
-		m.do("", admin.Setup{Origin: originOf(ownName) + "n", Routes: []routetable.Route{row}})
+		pattern, _ := routetable.QuotePattern(m.replyPrefix())
+		route := routetable.NewRoute(pattern+"*", hopOf(responderName))
+		m.apply("", admin.Setup{Origin: originOf(responderName) + "n", Routes: []routetable.Route{route}})
 	})
-	return m.own.await(q)
+	return m.own.addReplyAddress(q)
 }
 
-func (t *twin) await(q *question) (id ID, ok bool) {
-	t.mu.Lock()
-	ok = !t.isOverasked() && t.fits(q.size())
+func (s *session) addReplyAddress(q *pendingRequest) (id ID, ok bool) {
+	s.mu.Lock()
+	ok = !s.isPendingFull() && s.fits(q.size())
 	if ok {
 		id.n = maxID
 		rand.Read(id.b[:])
-		t.keep(id, q)
+		s.addPending(id, q)
 	}
-	t.mu.Unlock()
+	s.mu.Unlock()
 	if ok {
-		t.m.wake(t)
+		s.m.startTicking(s)
 	}
 	return id, ok
 }
 
-// answers is the outlet of one address for answers.
-type answers struct {
+// replyOutlet is the outlet of one address for answers.
+type replyOutlet struct {
 	m  *Mesh
 	id ID
 }
 
-func (m *Mesh) answersTo(name string) forwarder.Outlet {
-	text, ok := strings.CutPrefix(name, m.answerPrefix())
+func (m *Mesh) replyOutletFor(name string) forwarder.Outlet {
+	text, ok := strings.CutPrefix(name, m.replyPrefix())
 	raw, err := hex.DecodeString(text)
 	if !ok || err != nil || len(raw) != maxID {
 		return nil
 	}
 	id, _ := MakeID(raw)
-	return answers{m, id}
+	return replyOutlet{m, id}
 }
 
-func (answers) Present() bool { return true }
-func (answers) Busy() int     { return 0 }
+func (replyOutlet) Present() bool { return true }
+func (replyOutlet) Busy() int     { return 0 }
 
 // Deliver takes an answer: the first is the one, and who asked gets it.
-func (a answers) Deliver(batch []*forwarder.Copy) (int, error) {
-	for _, c := range batch {
-		f, bad := readAnswer(c.Message())
+func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
+	for _, cp := range copies {
+		f, bad := parseAMQPResponse(cp.Message())
 		if bad != "" {
-			defer c.Settle(forwarder.Rejected(wire.CondNotAllowed, bad))
+			defer cp.Settle(forwarder.Rejected(wire.CondNotAllowed, bad))
 			continue
 		}
-		q := a.m.own.answered(a.id)
+		q := a.m.own.takePending(a.id)
 		if q == nil {
-			defer c.Settle(forwarder.Rejected(wire.CondNotFound, "nobody waits for this answer"))
+			defer cp.Settle(forwarder.Rejected(wire.CondNotFound, "nobody waits for this answer"))
 			continue
 		}
 		f.ID = q.id
 		q.from.send(nil, f)
-		if q.isCopied(f) {
-			a.m.copyRequest(q)
+		if q.notifiesSubscribers(f) {
+			a.m.notifySubscribers(q)
 		}
-		defer c.Settle(accepted)
+		defer cp.Settle(accepted)
 	}
-	return len(batch), nil
+	return len(copies), nil
 }
 
-// readAnswer makes the answer of Rembus that a message is.
-func readAnswer(m *forwarder.Message) (f *Frame, bad string) {
+// parseAMQPResponse makes the answer of Rembus that a message is.
+func parseAMQPResponse(m *forwarder.Message) (f *Frame, bad string) {
 	data, kind, ok := m.Data()
 	if !ok {
 		return nil, "an answer of Rembus is one data section"
@@ -183,15 +183,15 @@ func readAnswer(m *forwarder.Message) (f *Frame, bad string) {
 	return f, ""
 }
 
-// isCopied tells whether the subscribers of the topic get the arguments, by the answer. One router of our kind sees to it, that where the request was made.
-func (q *question) isCopied(f *Frame) bool {
-	return f.Status == StatusOK && (q.from == nil || q.from.kin.Load() == 0)
+// notifiesSubscribers tells whether the subscribers of the topic get the arguments, by the answer. One router of our kind sees to it, that where the request was made.
+func (q *pendingRequest) notifiesSubscribers(f *Frame) bool {
+	return f.Status == StatusOK && (q.from == nil || q.from.nativeID.Load() == 0)
 }
 
-// copyRequest sends the arguments of a request that was done to the subscribers of its topic, as a link does.
-func (m *Mesh) copyRequest(q *question) {
+// notifySubscribers sends the arguments of a request that was done to the subscribers of its topic, as a link does.
+func (m *Mesh) notifySubscribers(q *pendingRequest) {
 	m.copiesMu.Lock()
 	defer m.copiesMu.Unlock()
-	m.copyOf.twin = q.from
-	m.sayBy(m.copies, nil, q.from, q.topic, q.data)
+	m.copyOf.session = q.from
+	m.publishAs(m.copies, nil, q.from, q.topic, q.data)
 }

@@ -83,7 +83,7 @@ func (r *router) forgets(n int) {
 	r.until("connections are forgotten", func() bool {
 		r.m.mu.Lock()
 		defer r.m.mu.Unlock()
-		return len(r.m.links) <= n
+		return len(r.m.conns) <= n
 	})
 }
 
@@ -102,7 +102,7 @@ func (r *router) stop() {
 	defer cancel()
 	r.m.Stop(ctx)
 	r.node.Stop(ctx)
-	if n := r.m.o.memory.Used(); n != 0 {
+	if n := r.m.opts.memory.Used(); n != 0 {
 		r.t.Errorf("%d bytes are still counted", n)
 	}
 }
@@ -296,14 +296,14 @@ type stage struct {
 
 // run does a line of a conversation: NAME VERB ARGUMENTS. It tells what every client got.
 func (s *stage) run(t *testing.T, line string) (out []string) {
-	words := fields(line)
-	switch words[0] {
+	reason := fields(line)
+	switch reason[0] {
 	case "router":
 		return s.rows()
 	case "http":
-		return s.http(words[1:])
+		return s.http(reason[1:])
 	}
-	name, verb, args := words[0], words[1], append(words[2:], "", "", "")
+	name, verb, args := reason[0], reason[1], append(reason[2:], "", "", "")
 	c := s.clients[name]
 	if c == nil && verb != "connect" {
 		return []string{name + " is not connected"}
@@ -318,12 +318,12 @@ func (s *stage) run(t *testing.T, line string) (out []string) {
 }
 
 // http makes a request of HTTP, from this machine: METHOD PATH NAME[:SECRET] BODY, where - is none.
-func (s *stage) http(words []string) (out []string) {
-	words = append(words, "-", "-")
-	r := httptest.NewRequest(words[0], words[1], strings.NewReader(strings.TrimPrefix(words[3], "-")))
+func (s *stage) http(reason []string) (out []string) {
+	reason = append(reason, "-", "-")
+	r := httptest.NewRequest(reason[0], reason[1], strings.NewReader(strings.TrimPrefix(reason[3], "-")))
 	r.RemoteAddr, r.Host = "127.0.0.1:1", "localhost:8080"
-	if words[2] != "-" {
-		r.Header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(words[2])))
+	if reason[2] != "-" {
+		r.Header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(reason[2])))
 	}
 	w := httptest.NewRecorder()
 	s.r.m.Gateway(s.subscribe).ServeHTTP(w, r)
@@ -531,8 +531,8 @@ func converse(t *testing.T, file string) {
 	}
 }
 
-func set(t *testing.T, o *Options, words []string) (subscribe bool) {
-	for _, w := range words {
+func set(t *testing.T, o *Options, reason []string) (subscribe bool) {
+	for _, w := range reason {
 		key, value, _ := strings.Cut(w, "=")
 		switch key {
 		case "server":

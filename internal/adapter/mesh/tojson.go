@@ -191,8 +191,8 @@ func transcodeTag(b, item []byte, h head, depth int) ([]byte, int, error) {
 	if h.arg == tagFrame {
 		if s, err := readHead(rest); err == nil && s.major == majorBytes {
 			stream, n := stringOf(rest, s)
-			if rows, err := appendRows(b, stream); err == nil {
-				return rows, h.length + n, nil
+			if routes, err := appendRows(b, stream); err == nil {
+				return routes, h.length + n, nil
 			}
 		}
 	}

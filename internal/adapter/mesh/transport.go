@@ -57,7 +57,7 @@ type tcpTransport struct {
 	in     socket.Reader
 	intake memory.Intake // counts in
 	used   int
-	door   doorKey // not zero: the connection is for AMQP, and lives on
+	token  amqpToken // not zero: the connection is for AMQP, and lives on
 
 	sync.Mutex // guards what follows
 	w          socket.Writer
@@ -182,7 +182,7 @@ func (t *tcpTransport) end() {
 	t.Unlock()
 	t.nc.SetWriteDeadline(time.Now().Add(closeWait))
 	t.w.Wait()
-	if t.door == (doorKey{}) {
+	if t.token == (amqpToken{}) {
 		t.nc.Close()
 	}
 	t.in.Free()

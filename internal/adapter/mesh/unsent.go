@@ -26,17 +26,17 @@ const unsentHeader = "version 1\n"
 const unsentDir = "%%unsent"
 
 func (m *Mesh) unsentFile(name string) string {
-	return filepath.Join(m.o.Acks, unsentDir, fileName(name))
+	return filepath.Join(m.opts.Acks, unsentDir, fileName(name))
 }
 
 // appendUnsent appends the lines of a send queue.
-func appendUnsent(b []byte, queue []parcel) []byte {
+func appendUnsent(b []byte, queue []queuedPublish) []byte {
 	persisted := 0
 	for i := range queue {
 		switch p := &queue[i]; {
-		case p.isKept():
+		case p.isPersisted():
 			persisted++
-		case p.qos == 0 && !p.kin:
+		case p.qos == 0 && !p.native:
 			b = fmt.Appendf(b, "%d %x\n", persisted, p.frame)
 		}
 	}
@@ -44,12 +44,12 @@ func appendUnsent(b []byte, queue []parcel) []byte {
 }
 
 // mergeUnsent returns a send queue with the publishes of a file in their places.
-func mergeUnsent(persisted []parcel, text []byte) ([]parcel, error) {
+func mergeUnsent(persisted []queuedPublish, text []byte) ([]queuedPublish, error) {
 	text, ok := bytes.CutPrefix(text, []byte(unsentHeader))
 	if !ok {
 		return nil, fmt.Errorf("the first line is not %q", unsentHeader)
 	}
-	var queue []parcel
+	var queue []queuedPublish
 	placed, number := 0, 1
 	for line := range bytes.Lines(text) {
 		number++
@@ -63,51 +63,51 @@ func mergeUnsent(persisted []parcel, text []byte) ([]parcel, error) {
 		for ; placed < min(count, len(persisted)); placed++ {
 			queue = append(queue, persisted[placed])
 		}
-		queue = append(queue, parcel{frame: frame, id: f.ID})
+		queue = append(queue, queuedPublish{frame: frame, id: f.ID})
 	}
 	return append(queue, persisted[placed:]...), nil
 }
 
 // saveUnsent writes the file of a twin at shutdown, if anything waits.
-func (m *Mesh) saveUnsent(t *twin) {
-	if m.o.Acks == "" || !t.named {
+func (m *Mesh) saveUnsent(s *session) {
+	if m.opts.Acks == "" || !s.named {
 		return
 	}
-	t.mu.Lock()
-	text := appendUnsent([]byte(unsentHeader), t.out.waiting)
-	t.mu.Unlock()
+	s.mu.Lock()
+	text := appendUnsent([]byte(unsentHeader), s.out.waiting)
+	s.mu.Unlock()
 	if len(text) == len(unsentHeader) {
 		return
 	}
-	name := m.unsentFile(t.name)
+	name := m.unsentFile(s.name)
 	err := os.MkdirAll(filepath.Dir(name), 0o700)
 	if err == nil {
 		err = writeFile(name, text)
 	}
 	if err != nil {
-		m.o.Log.Error("queued publishes of QoS 0 cannot be persisted", "component", t.name, "file", name, "error", err)
+		m.opts.Log.Error("queued publishes of QoS 0 cannot be persisted", "component", s.name, "file", name, "error", err)
 	}
 }
 
 // loadUnsent adds the publishes of a new twin's file to the queue that loadAcks has read.
-func (m *Mesh) loadUnsent(t *twin) {
-	name := m.unsentFile(t.name)
-	queue, err := m.takeUnsent(name, t.out.waiting)
+func (m *Mesh) loadUnsent(s *session) {
+	name := m.unsentFile(s.name)
+	queue, err := m.takeUnsent(name, s.out.waiting)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		m.o.Log.Error("queued publishes of QoS 0 cannot be read, and are not sent", "component", t.name, "file", name, "error", err)
+		m.opts.Log.Error("queued publishes of QoS 0 cannot be read, and are not sent", "component", s.name, "file", name, "error", err)
 	default:
-		t.out.clear()
+		s.out.clear()
 		for _, p := range queue {
-			t.out.push(p)
+			s.out.push(p)
 		}
-		t.charge()
+		s.updateMeter()
 	}
 }
 
 // takeUnsent reads a file as mergeUnsent does, and removes it.
-func (m *Mesh) takeUnsent(name string, persisted []parcel) ([]parcel, error) {
+func (m *Mesh) takeUnsent(name string, persisted []queuedPublish) ([]queuedPublish, error) {
 	info, err := os.Stat(name)
 	if err != nil {
 		return nil, err

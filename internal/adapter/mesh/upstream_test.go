@@ -73,14 +73,14 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		}
 		up.answer(f, StatusOK, appendTexts(appendTexts([]byte{0x82}, []string{"theirs"}), []string{"news", "mine"}))
 		f = up.next()
-		c, err := parseCommand(f.Data)
-		if err != nil || *c.Cmd != "setup" || !slices.Contains(c.Subscribers, "mine") || slices.Contains(c.Subscribers, "news") && round == 0 || c.Kin == 0 {
-			t.Fatalf("round %d: got %+v, %v", round, c, err)
+		cmd, err := parseCommand(f.Data)
+		if err != nil || *cmd.Cmd != "setup" || !slices.Contains(cmd.Subscribers, "mine") || slices.Contains(cmd.Subscribers, "news") && round == 0 || cmd.RouterID == 0 {
+			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
 		up.answer(f, StatusOK, nil)
 		f = up.next()
-		if c, err = parseCommand(f.Data); err != nil || *c.Cmd != "reactive" || c.Status == nil || *c.Status != 1 {
-			t.Fatalf("round %d: got %+v, %v", round, c, err)
+		if cmd, err = parseCommand(f.Data); err != nil || *cmd.Cmd != "reactive" || cmd.Status == nil || *cmd.Status != 1 {
+			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
 		up.answer(f, StatusOK, nil)
 		r.knows("rpc:theirs", 1)
@@ -107,17 +107,17 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		// A command is passed on with our mark; one that has it comes back to be dropped, as does one that came before by another way.
 		local.admin("x", "subscribe")
 		f = up.next()
-		c, err = parseCommand(f.Data)
-		if err != nil || *c.Cmd != "subscribe" || c.LookBack == nil || !slices.Equal(c.Marks, []rmark{{low: r.m.eid}}) || !slices.Equal(c.Touched, []string{"us"}) {
-			t.Errorf("got %+v, %v", c, err)
+		cmd, err = parseCommand(f.Data)
+		if err != nil || *cmd.Cmd != "subscribe" || cmd.LookBack == nil || !slices.Equal(cmd.Marks, []routerMark{{low: r.m.floodMark}}) || !slices.Equal(cmd.Touched, []string{"us"}) {
+			t.Errorf("got %+v, %v", cmd, err)
 		}
 		if !strings.Contains(string(f.Data), "\x1b") {
 			t.Errorf("the mark is not eight bytes wide: %x", f.Data)
 		}
 		up.send(&f)
 		up.answer(f, StatusOK, nil)
-		cmd := "subscribe"
-		flood := Frame{Type: Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &cmd, LookBack: new(numeric), Marks: []rmark{{low: 1 << 63}}})}
+		name := "subscribe"
+		flood := Frame{Type: Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &name, LookBack: new(numeric), Marks: []routerMark{{low: 1 << 63}}})}
 		up.send(&flood)
 		up.send(&flood)
 		passed := 0
@@ -140,8 +140,8 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 			t.Errorf("counters: %v", r.m.Counters())
 		}
 		local.admin("x", "unsubscribe")
-		if c, _ := parseCommand(up.next().Data); c.Cmd == nil || *c.Cmd != "unsubscribe" {
-			t.Errorf("got %+v", c)
+		if cmd, _ := parseCommand(up.next().Data); cmd.Cmd == nil || *cmd.Cmd != "unsubscribe" {
+			t.Errorf("got %+v", cmd)
 		}
 		up.tr.Abort(errClosed)
 	}
@@ -158,7 +158,7 @@ func TestCommandsOvertakeSetup(t *testing.T) {
 	up.answer(up.next(), StatusOK, appendTexts(appendTexts([]byte{0x82}, []string{"m1", "m2"}), []string{"t1", "t2"}))
 	setup := up.next()
 	for i, c := range [][2]string{{"subscribe", "t3"}, {"unsubscribe", "t1"}, {"expose", "m3"}, {"unexpose", "m1"}} {
-		up.send(&Frame{Type: Admin, ID: number(uint64(900 + i)), Name: []byte(c[1]), Data: appendCommand(nil, &command{Cmd: &c[0], Marks: []rmark{{low: 1 << 63}}})})
+		up.send(&Frame{Type: Admin, ID: number(uint64(900 + i)), Name: []byte(c[1]), Data: appendCommand(nil, &command{Cmd: &c[0], Marks: []routerMark{{low: 1 << 63}}})})
 		up.next()
 	}
 	up.answer(setup, StatusOK, nil)
@@ -216,7 +216,10 @@ func TestFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	there := func(r *router) func() bool {
-		return func() bool { t := r.m.twinOf("us"); return t != nil && t.open.Load() && t.kin.Load() != 0 }
+		return func() bool {
+			s := r.m.findSession("us")
+			return s != nil && s.connected.Load() && s.nativeID.Load() != 0
+		}
 	}
 	first.until("we are there", there(first))
 	guest := us.component("guest", "news")
@@ -232,7 +235,7 @@ func TestFailover(t *testing.T) {
 	if _, err := again.m.Listen(ListenOptions{Address: address, WebSocket: true}); err != nil {
 		t.Skipf("the port is somebody else's by now: %v", err)
 	}
-	second.m.twinOf("us").current().t.Abort(errClosed)
+	second.m.findSession("us").currentConn().transport.Abort(errClosed)
 	again.until("we are back", there(again))
 	if _, over := guest.barrier(); !over {
 		t.Error("our guests are kept")
@@ -262,13 +265,13 @@ func TestUpstreamThatChallengesFirst(t *testing.T) {
 			up.answer(identity, StatusOK, nil)
 		}
 		f = up.next()
-		if c, err := parseCommand(f.Data); err != nil || *c.Cmd != "setup" || !slices.Contains(c.Subscribers, "mine") {
-			t.Fatalf("round %d: got %+v, %v", round, c, err)
+		if cmd, err := parseCommand(f.Data); err != nil || *cmd.Cmd != "setup" || !slices.Contains(cmd.Subscribers, "mine") {
+			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
 		up.answer(f, StatusOK, nil)
 		f = up.next()
-		if c, err := parseCommand(f.Data); err != nil || *c.Cmd != "reactive" {
-			t.Fatalf("round %d: got %+v, %v", round, c, err)
+		if cmd, err := parseCommand(f.Data); err != nil || *cmd.Cmd != "reactive" {
+			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
 		up.answer(f, StatusOK, nil)
 		up.tr.Abort(errClosed)
@@ -305,8 +308,8 @@ func TestLinkWithAProof(t *testing.T) {
 				}
 				alice.close()
 				bob.close()
-				hub.m.twinOf("us").current().t.Abort(errClosed)
-				us.until("it has gone", func() bool { tw := us.m.twinOf("us"); return tw.kin.Load() == 0 })
+				hub.m.findSession("us").currentConn().transport.Abort(errClosed)
+				us.until("it has gone", func() bool { s := us.m.findSession("us"); return s.nativeID.Load() == 0 })
 			}
 		})
 	}

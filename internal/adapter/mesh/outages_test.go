@@ -50,7 +50,7 @@ func newApart(t *testing.T, n int, edges ...[2]int) *apart {
 
 // begin starts a router, anew where it was there.
 func (a *apart) begin(i int) {
-	o := restOptions(a.dirs[i])
+	o := retentionOptions(a.dirs[i])
 	o.Name = fmt.Sprintf("r%d", i)
 	a.routers[i] = startRouterAs(a.t, a.tables[i], o, fmt.Sprintf("%016x", i+1))
 	for k, e := range a.edges {
@@ -232,7 +232,7 @@ func TestMissedOnARing(t *testing.T) {
 // A publish that a row has led to another topic is kept for that one too.
 func TestMissedOfATopicThatARowLeadsTo(t *testing.T) {
 	dir := t.TempDir()
-	r := startRouter(t, restOptions(dir))
+	r := startRouter(t, retentionOptions(dir))
 	r.table.Add("topic:a", "topic:b")
 	bob, alice, carol := r.component("bob"), r.dial("alice", "ws"), r.component("carol", "a", "b")
 	alice.identify("alice")
@@ -258,11 +258,11 @@ func TestMissedOfATopicThatARowLeadsTo(t *testing.T) {
 	}
 }
 
-func FuzzMissed(f *testing.F) {
+func FuzzOutages(f *testing.F) {
 	f.Add([]byte("0 00000000000000aa\n1700000000000000000 b\n-1 c\nrubbish\n5 d"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		all := parseMissed(text)
-		if again := parseMissed(appendMissed(nil, all)); !maps.Equal(all, again) {
+		all := parseOutages(text)
+		if again := parseOutages(appendOutages(nil, all)); !maps.Equal(all, again) {
 			t.Fatalf("%v, then %v", all, again)
 		}
 	})

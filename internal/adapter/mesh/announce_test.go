@@ -16,7 +16,7 @@ func TestAForeignRouterIsToldOfEveryChange(t *testing.T) {
 	told := func(want string) {
 		t.Helper()
 		f := foreign.next()
-		if c, err := parseCommand(f.Data); err != nil || *c.Cmd+" "+string(f.Name) != want {
+		if cmd, err := parseCommand(f.Data); err != nil || *cmd.Cmd+" "+string(f.Name) != want {
 			t.Fatalf("got %s, want %s", show(AppendFrame(nil, &f)), want)
 		}
 	}
@@ -38,7 +38,7 @@ func TestARouterThatIsOverwritten(t *testing.T) {
 	for _, mark := range []string{"7", "8"} {
 		r.neighbour("east").admin("__config__", "setup", "fingerpost", mark)
 	}
-	if n := r.m.kinCount.Load(); n != 1 {
+	if n := r.m.nativeCount.Load(); n != 1 {
 		t.Errorf("%d neighbours", n)
 	}
 }

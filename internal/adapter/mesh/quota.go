@@ -7,49 +7,49 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// share is how much of the table is a peer's.
-type share struct {
-	rows   int
+// routeUsage is how much of the table is a peer's.
+type routeUsage struct {
+	routes int
 	weight int // of its subscriptions and methods
 }
 
-// fullShares is how many peers can have Options.Topics at once: it bounds what all have together.
-const fullShares = 4
+// fullQuotas is how many peers can have Options.Topics at once: it bounds what all have together.
+const fullQuotas = 4
 
 const tooManyTopics = "too many subscriptions and methods (mesh.topics)"
 
 // weightOf is for how many a name counts, so that a bound on their number bounds their bytes.
 func weightOf(name string) int { return 1 + len(name)/64 }
 
-func rowWeight(r *routetable.Route) int { return weightOf(r.Pattern) + weightOf(r.Origin) - 1 }
+func routeWeight(r *routetable.Route) int { return weightOf(r.Pattern) + weightOf(r.Origin) - 1 }
 
 // charge counts a row for the peer that it is of. Called under the lock.
-func (n *names) charge(by int, r *routetable.Route) {
+func (n *patternIndex) charge(by int, r *routetable.Route) {
 	name, err := url.PathUnescape(peerOf(r.Origin))
 	if err != nil || name == "" {
 		return
 	}
-	s := n.shares[name]
+	s := n.usage[name]
 	if strings.HasSuffix(r.Origin, "/c") {
-		s.weight += by * rowWeight(r)
-		n.weight += by * rowWeight(r)
+		s.weight += by * routeWeight(r)
+		n.weight += by * routeWeight(r)
 	}
-	if s.rows += by; s.rows > 0 {
-		n.shares[name] = s
+	if s.routes += by; s.routes > 0 {
+		n.usage[name] = s
 		return
 	}
-	delete(n.shares, name)
+	delete(n.usage, name)
 	n.cleared = append(n.cleared, name)
 }
 
-func (n *names) shareOf(name string) share {
+func (n *patternIndex) usageOf(name string) routeUsage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.shares[name]
+	return n.usage[name]
 }
 
 // takeCleared gives the peers that have lost their last row since it was last called.
-func (n *names) takeCleared() (cleared []string) {
+func (n *patternIndex) takeCleared() (cleared []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	cleared, n.cleared = n.cleared, nil
@@ -57,9 +57,9 @@ func (n *names) takeCleared() (cleared []string) {
 }
 
 // mayGrow tells whether a twin may have more subscriptions and methods, of a weight.
-func (m *Mesh) mayGrow(t *twin, more int) bool {
-	n := &m.names
+func (m *Mesh) mayGrow(s *session, more int) bool {
+	n := &m.patterns
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return more <= 0 || n.shares[t.name].weight+more <= m.o.Topics && n.weight+more <= fullShares*m.o.Topics
+	return more <= 0 || n.usage[s.name].weight+more <= m.opts.Topics && n.weight+more <= fullQuotas*m.opts.Topics
 }

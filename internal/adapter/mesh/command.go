@@ -11,19 +11,19 @@ import (
 
 // command is the map of an admin message, as far as it is known here.
 type command struct {
-	Cmd         *string  `cbor:"cmd"`
-	LookBack    *numeric `cbor:"msg_from"` // nanoseconds
-	Status      *numeric `cbor:"status"`   // 0 is false
-	CID         string   `cbor:"cid"`
-	Exposers    []string `cbor:"exposers"`
-	Subscribers []string `cbor:"subscribers"`
-	Marks       []rmark  `cbor:"rmark"` // of routers that have handled it
-	Touched     []string `cbor:"touch"` // names of links that it went by
+	Cmd         *string      `cbor:"cmd"`
+	LookBack    *numeric     `cbor:"msg_from"` // nanoseconds
+	Status      *numeric     `cbor:"status"`   // 0 is false
+	CID         string       `cbor:"cid"`
+	Exposers    []string     `cbor:"exposers"`
+	Subscribers []string     `cbor:"subscribers"`
+	Marks       []routerMark `cbor:"rmark"` // of routers that have handled it
+	Touched     []string     `cbor:"touch"` // names of links that it went by
 
 	// Between routers of our kind.
-	Kin  uint64     `cbor:"fingerpost"` // of setup and fingerpost: who says it
-	Door []byte     `cbor:"amqp"`       // of setup: the key by which a connection for AMQP comes
-	News []newsItem `cbor:"news"`       // of fingerpost
+	RouterID       uint64                 `cbor:"fingerpost"` // of setup and fingerpost: who says it
+	Token          []byte                 `cbor:"amqp"`       // of setup: the key by which a connection for AMQP comes
+	Advertisements []encodedAdvertisement `cbor:"news"`       // of fingerpost
 }
 
 // numeric is a number or a boolean of a command. As in Python and Julia, true is 1 and false is 0.
@@ -37,18 +37,18 @@ func (n *numeric) UnmarshalCBOR(item []byte) error {
 	case cborFalse:
 		*n = 0
 	default:
-		return values.Unmarshal(item, (*float64)(n))
+		return decoder.Unmarshal(item, (*float64)(n))
 	}
 	return nil
 }
 
-// rmark is what a router marks commands with: 64 bits, and 128 of rembus.python 0.8.
-type rmark struct{ high, low uint64 }
+// routerMark is what a router marks commands with: 64 bits, and 128 of rembus.python 0.8.
+type routerMark struct{ high, low uint64 }
 
 // UnmarshalCBOR reads an integer, small or big.
-func (r *rmark) UnmarshalCBOR(item []byte) error {
+func (r *routerMark) UnmarshalCBOR(item []byte) error {
 	var n big.Int
-	if err := values.Unmarshal(item, &n); err != nil {
+	if err := decoder.Unmarshal(item, &n); err != nil {
 		return err
 	}
 	if n.Sign() < 0 || n.BitLen() > 128 {
@@ -60,7 +60,7 @@ func (r *rmark) UnmarshalCBOR(item []byte) error {
 }
 
 // append appends the mark eight bytes wide at least: Rembus.jl wants it so.
-func (r rmark) append(b []byte) []byte {
+func (r routerMark) append(b []byte) []byte {
 	if r.high == 0 {
 		return appendWide(b, r.low)
 	}
@@ -68,8 +68,8 @@ func (r rmark) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, r.high), r.low)
 }
 
-// newsItem is news on the wire.
-type newsItem struct {
+// encodedAdvertisement is news on the wire.
+type encodedAdvertisement struct {
 	_      struct{} `cbor:",toarray"`
 	Origin uint64
 	Number uint64
@@ -78,11 +78,11 @@ type newsItem struct {
 	Name   string
 }
 
-// newsCommand is the command by which routers of our kind tell news.
-const newsCommand = "fingerpost"
+// advertiseCommand is the command by which routers of our kind tell news.
+const advertiseCommand = "fingerpost"
 
-// newsOf gives the news of a command, without names that cannot be. The highest number grows with the time, so that a forged one can be outdone.
-func newsOf(items []newsItem) []news {
+// decodeAdvertisements gives the news of a command, without names that cannot be. The highest number grows with the time, so that a forged one can be outdone.
+func decodeAdvertisements(items []encodedAdvertisement) []news {
 	list := make([]news, 0, len(items))
 	highest := 1<<62 + uint64(time.Now().UnixNano())
 	for _, i := range items {
@@ -93,9 +93,9 @@ func newsOf(items []newsItem) []news {
 	return list
 }
 
-// appendNews appends the map of a command of news, that the router self tells.
-func appendNews(b []byte, self uint64, list []news) []byte {
-	b = appendText(appendText(appendHead(b, majorMap, 3), "cmd"), newsCommand)
+// appendAdvertisements appends the map of a command of news, that the router self tells.
+func appendAdvertisements(b []byte, self uint64, list []news) []byte {
+	b = appendText(appendText(appendHead(b, majorMap, 3), "cmd"), advertiseCommand)
 	b = appendWide(appendText(b, "fingerpost"), self)
 	b = appendHead(appendText(b, "news"), majorArray, uint64(len(list)))
 	for _, n := range list {
@@ -110,20 +110,20 @@ func appendNews(b []byte, self uint64, list []news) []byte {
 	return b
 }
 
-// kinOf reads the answer of setup: who gives it, where that is one of our kind, and whether it takes AMQP.
-func kinOf(item []byte) (mark uint64, door bool) {
-	var c command
-	if len(item) == 0 || item[0]>>5 != majorMap || values.Unmarshal(item, &c) != nil {
+// parseSetupResponse reads the answer of setup: who gives it, where that is one of our kind, and whether it takes AMQP.
+func parseSetupResponse(item []byte) (mark uint64, token bool) {
+	var cmd command
+	if len(item) == 0 || item[0]>>5 != majorMap || decoder.Unmarshal(item, &cmd) != nil {
 		return 0, false
 	}
-	return c.Kin, len(c.Door) == doorKeySize
+	return cmd.RouterID, len(cmd.Token) == tokenSize
 }
 
 // maxListed is how many topics a map or an answer may list.
 const maxListed = 1 << 17
 
-// values decodes what has structure. A length is checked against what came before anything is made for it.
-var values = func() cbor.DecMode {
+// decoder decodes what has structure. A length is checked against what came before anything is made for it.
+var decoder = func() cbor.DecMode {
 	mode, err := cbor.DecOptions{
 		DupMapKey: cbor.DupMapKeyEnforcedAPF, FieldNameMatching: cbor.FieldNameMatchingCaseSensitive, MaxNestedLevels: 16, MaxArrayElements: maxListed, MaxMapPairs: 1024,
 	}.DecMode()
@@ -134,9 +134,9 @@ var values = func() cbor.DecMode {
 }()
 
 // parseCommand reads the map of an admin message.
-func parseCommand(item []byte) (c command, err error) {
-	err = values.Unmarshal(item, &c)
-	return c, err
+func parseCommand(item []byte) (cmd command, err error) {
+	err = decoder.Unmarshal(item, &cmd)
+	return cmd, err
 }
 
 // parseExports reads the data of an identity's answer: what the peer exposes or can reach, and what it subscribes to. Null is nothing.
@@ -145,7 +145,7 @@ func parseExports(item []byte) (exposed, subscribed []string, err error) {
 		return nil, nil, nil
 	}
 	var lists [][]string
-	if err := values.Unmarshal(item, &lists); err != nil {
+	if err := decoder.Unmarshal(item, &lists); err != nil {
 		return nil, nil, err
 	}
 	if len(lists) > 0 {

@@ -11,62 +11,62 @@ import (
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-// visit is a component that is there for one request of HTTP. It has a link and a twin like others, so that what it says is treated as what they say; but
+// httpSession is a component that is there for one request of HTTP. It has a link and a twin like others, so that what it says is treated as what they say; but
 // the twin is in no register: nothing leads to it, and nobody is told that it came.
-type visit struct {
-	m *Mesh
-	l *link
-	x *exchange
+type httpSession struct {
+	m        *Mesh
+	conn     *conn
+	exchange *exchange
 }
 
-// visit begins one; end ends it. name is empty where nobody says who asks; attested tells that the name was proven.
-func (m *Mesh) visit(name string, attested bool, arrival trust.Peer, from string) *visit {
-	x := &exchange{limit: m.o.HardQueue}
-	l := &link{m: m, t: x, arrival: arrival, from: from, login: login{name: name, attested: attested}}
+// newHTTPSession begins one; end ends it. name is empty where nobody says who asks; attested tells that the name was proven.
+func (m *Mesh) newHTTPSession(name string, attested bool, arrival trust.Peer, from string) *httpSession {
+	x := &exchange{limit: m.opts.HardQueue}
+	c := &conn{m: m, transport: x, arrival: arrival, from: from, login: login{name: name, attested: attested}}
 	if name == "" {
 		name = newName()
 	}
-	t := newTwin(m, name)
-	t.attach(l, false, false)
-	l.use(t)
-	l.source.link, l.copyOf.link = l, l
-	l.in, l.copies = m.inlet(&l.source, false), m.inlet(&l.copyOf, true)
-	return &visit{m, l, x}
+	s := newSession(m, name)
+	s.attach(c, false, false)
+	c.setSession(s)
+	c.source.conn, c.noticeSource.conn = c, c
+	c.inlet, c.noticeInlet = m.newInlet(&c.source, false), m.newInlet(&c.noticeSource, true)
+	return &httpSession{m, c, x}
 }
 
-func (v *visit) end() { v.l.twin.Load().detach(v.l) }
+func (v *httpSession) end() { v.conn.session.Load().detach(v.conn) }
 
 // publish sends a publish without QoS. An error says why it is refused, or cannot be sent.
-func (v *visit) publish(topic string, data []byte) error {
+func (v *httpSession) publish(topic string, data []byte) error {
 	bad := badName(topic)
 	switch {
 	case bad != "":
 		bad = "bad topic: " + bad
-	case !v.m.mayUse(v.l.twin.Load(), topic):
+	case !v.m.mayUse(v.conn.session.Load(), topic):
 		bad = "unauthorized"
 	}
 	if bad != "" {
 		v.m.count.refused.Add(1)
 		return errors.New(bad)
 	}
-	err := v.l.handlePublish(&Frame{Type: Publish, Name: []byte(topic), Data: data})
-	v.l.flushAll()
+	err := v.conn.handlePublish(&Frame{Type: Publish, Name: []byte(topic), Data: data})
+	v.conn.flushAll()
 	return err
 }
 
-// ask makes a request. wait has the answer.
-func (v *visit) ask(f *Frame) error {
-	err := v.l.handleRequest(f)
-	v.l.flushAll()
+// request makes a request. wait has the answer.
+func (v *httpSession) request(f *Frame) error {
+	err := v.conn.handleRequest(f)
+	v.conn.flushAll()
 	return err
 }
 
 // wait waits until what was expected is answered, ctx or the router ends, or d is over.
-func (v *visit) wait(ctx context.Context, d time.Duration) {
+func (v *httpSession) wait(ctx context.Context, d time.Duration) {
 	alarm := time.NewTimer(d)
 	defer alarm.Stop()
 	select {
-	case <-v.x.complete():
+	case <-v.exchange.complete():
 	case <-alarm.C:
 	case <-ctx.Done():
 	case <-v.m.ctx.Done():
@@ -86,13 +86,13 @@ type exchange struct {
 
 // answer is what came for a request.
 type answer struct {
-	status Status
-	data   []byte
-	came   bool
+	status  Status
+	data    []byte
+	arrived bool
 }
 
-// errTooMuch is an answer that there is no room for.
-var errTooMuch = appendText(nil, "the answers are too long")
+// tooLong is an answer that there is no room for.
+var tooLong = appendText(nil, "the answers are too long")
 
 // expect has the answer of a request be kept.
 func (x *exchange) expect(id ID) {
@@ -120,7 +120,7 @@ func (x *exchange) complete() <-chan struct{} {
 func (x *exchange) answer(id ID) answer {
 	x.Lock()
 	defer x.Unlock()
-	if a := x.answers[id.bare()]; a != nil && a.came {
+	if a := x.answers[id.bare()]; a != nil && a.arrived {
 		return *a
 	}
 	return answer{status: StatusError, data: appendText(nil, "request timeout")}
@@ -133,12 +133,12 @@ func (x *exchange) append(_ bool, message []byte) {
 		return
 	}
 	a := x.answers[f.ID.bare()]
-	if a == nil || a.came {
+	if a == nil || a.arrived {
 		return
 	}
 	*a = answer{f.Status, bytes.Clone(f.Data), true}
 	if x.size += len(f.Data); x.size > x.limit {
-		a.status, a.data = StatusError, errTooMuch
+		a.status, a.data = StatusError, tooLong
 	}
 	if x.left--; x.left == 0 && x.done != nil {
 		close(x.done)

@@ -28,8 +28,8 @@ func hopOf(name string) string { return "peer:" + strings.ReplaceAll(name, "$", 
 
 const notePrefix = "msg_from="
 
-// interest is the row of a subscription. lookBack is in nanoseconds.
-func interest(name, topic string, lookBack float64) routetable.Route {
+// topicRoute is the row of a subscription. lookBack is in nanoseconds.
+func topicRoute(name, topic string, lookBack float64) routetable.Route {
 	r := routetable.NewRoute("topic:"+topic, hopOf(name))
 	r.Origin = originOf(name) + "c"
 	if lookBack > 0 {
@@ -38,8 +38,8 @@ func interest(name, topic string, lookBack float64) routetable.Route {
 	return r
 }
 
-// implementation is the row of an exposed method; ok is false where no row can have the name.
-func (m *Mesh) implementation(name, topic string) (r routetable.Route, ok bool) {
+// methodRoute is the row of an exposed method; ok is false where no row can have the name.
+func (m *Mesh) methodRoute(name, topic string) (r routetable.Route, ok bool) {
 	pattern, ok := routetable.QuotePattern("rpc:" + topic)
 	r = routetable.NewRoute(pattern, hopOf(name))
 	r.Origin = originOf(name) + "c"
@@ -49,7 +49,7 @@ func (m *Mesh) implementation(name, topic string) (r routetable.Route, ok bool) 
 
 // pick is how one of several exposers is chosen.
 func (m *Mesh) pick() (routetable.Pick, routetable.Balance) {
-	switch m.o.Policy {
+	switch m.opts.Policy {
 	case "round_robin":
 		return routetable.PickAny, routetable.RoundRobin
 	case "less_busy":
@@ -58,117 +58,117 @@ func (m *Mesh) pick() (routetable.Pick, routetable.Balance) {
 	return routetable.PickFirst, routetable.LeastBusy
 }
 
-// repick has the rows of methods and pools that are there already chosen by the policy of now.
-func (m *Mesh) repick() {
+// applyPolicy has the rows of methods and pools that are there already chosen by the policy of now.
+func (m *Mesh) applyPolicy() {
 	pick, balance := m.pick()
 	var commands []admin.Command
 	for r := range m.table.Snapshot().Routes() {
 		chosen := strings.HasPrefix(r.Pattern, "rpc:") || strings.HasPrefix(r.Pattern, "node:") && r.Fallback
 		if chosen && strings.HasPrefix(r.Origin, "peer:") && (r.Pick != pick || r.Balance != balance) {
-			row := *r
-			row.Pick, row.Balance = pick, balance
-			commands = append(commands, admin.Assert{Route: row})
+			route := *r
+			route.Pick, route.Balance = pick, balance
+			commands = append(commands, admin.Assert{Route: route})
 		}
 	}
 	if len(commands) > 0 {
-		m.do("", admin.Together{Commands: commands})
+		m.apply("", admin.Together{Commands: commands})
 	}
 }
 
-// call are the rows by which a twin is named in a direct request.
-func (m *Mesh) call(name string) []routetable.Route {
-	var rows []routetable.Route
+// nameRoutes are the rows by which a twin is named in a direct request.
+func (m *Mesh) nameRoutes(name string) []routetable.Route {
+	var routes []routetable.Route
 	if pattern, ok := routetable.QuotePattern("node:" + name); ok {
 		r := routetable.NewRoute(pattern, hopOf(name))
 		r.Pick = routetable.PickFirst
-		rows = append(rows, r)
+		routes = append(routes, r)
 	}
 	if group, _, ok := strings.Cut(name, "@"); ok && group != "" {
 		if pattern, ok := routetable.QuotePattern("node:" + group); ok {
 			r := routetable.NewRoute(pattern, hopOf(name))
 			r.Pick, r.Balance = m.pick()
 			r.Fallback = true
-			rows = append(rows, r)
+			routes = append(routes, r)
 		}
 	}
-	return rows
+	return routes
 }
 
-// arrivedRows writes the rows by which a twin is called. They stay where it keeps what it has.
-func (m *Mesh) arrivedRows(t *twin) {
-	m.do(t.name, admin.Setup{Origin: originOf(t.name) + "n", Routes: m.call(t.name)})
+// writeNameRoutes writes the rows by which a twin is called. They stay where it keeps what it has.
+func (m *Mesh) writeNameRoutes(s *session) {
+	m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "n", Routes: m.nameRoutes(s.name)})
 }
 
-// do gives a command of a peer to the table. What the table does not do is logged: the peer has done nothing wrong.
-func (m *Mesh) do(from string, cmd admin.Command) (routetable.Change, bool) {
+// apply gives a command of a peer to the table. What the table does not do is logged: the peer has done nothing wrong.
+func (m *Mesh) apply(from string, cmd admin.Command) (routetable.Change, bool) {
 	ch, err := m.core.Do(m.caller(from), cmd)
 	if err != nil {
-		m.o.Log.Warn("a peer's rows could not be written", "peer", from, "error", err)
+		m.opts.Log.Warn("a peer's rows could not be written", "peer", from, "error", err)
 	}
 	return ch, err == nil
 }
 
 // subscribe writes a row; false where it cannot be.
-func (m *Mesh) subscribe(t *twin, topic string, lookBack float64) bool {
-	_, ok := m.do(t.name, admin.Assert{Route: interest(t.name, topic, lookBack)})
+func (m *Mesh) subscribe(s *session, topic string, lookBack float64) bool {
+	_, ok := m.apply(s.name, admin.Assert{Route: topicRoute(s.name, topic, lookBack)})
 	return ok
 }
 
 // expose is subscribe for a method.
-func (m *Mesh) expose(t *twin, topic string) bool {
-	r, ok := m.implementation(t.name, topic)
+func (m *Mesh) expose(s *session, topic string) bool {
+	r, ok := m.methodRoute(s.name, topic)
 	if !ok {
 		return false
 	}
-	_, ok = m.do(t.name, admin.Assert{Route: r})
+	_, ok = m.apply(s.name, admin.Assert{Route: r})
 	return ok
 }
 
 // unsubscribe takes a row away; false where there was none.
-func (m *Mesh) unsubscribe(t *twin, topic string) bool {
-	return m.retract(t, interest(t.name, topic, 0))
+func (m *Mesh) unsubscribe(s *session, topic string) bool {
+	return m.retract(s, topicRoute(s.name, topic, 0))
 }
 
 // unexpose is unsubscribe for a method.
-func (m *Mesh) unexpose(t *twin, topic string) bool {
-	r, ok := m.implementation(t.name, topic)
-	return ok && m.retract(t, r)
+func (m *Mesh) unexpose(s *session, topic string) bool {
+	r, ok := m.methodRoute(s.name, topic)
+	return ok && m.retract(s, r)
 }
 
-func (m *Mesh) has(r routetable.Route) bool {
+func (m *Mesh) hasRoute(r routetable.Route) bool {
 	return m.table.Snapshot().Find(r.Pattern, r.Address, r.Origin) != nil
 }
 
-func (m *Mesh) retract(t *twin, r routetable.Route) bool {
-	ch, ok := m.do(t.name, admin.Unsubscribe{Origin: r.Origin, Pattern: r.Pattern, Address: r.Address})
+func (m *Mesh) retract(s *session, r routetable.Route) bool {
+	ch, ok := m.apply(s.name, admin.Unsubscribe{Origin: r.Origin, Pattern: r.Pattern, Address: r.Address})
 	return ok && len(ch.Removed) > 0
 }
 
-// setup puts what a twin says that it has in the place of what it had, or says why not.
-func (m *Mesh) setup(t *twin, exposers, subscribers []string) (refusal string) {
-	var rows []routetable.Route
+// replaceRoutes puts what a twin says that it has in the place of what it had, or says why not.
+func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusal string) {
+	var routes []routetable.Route
 	for _, topic := range distinct(subscribers) {
-		if badName(topic) == "" && m.mayUse(t, topic) {
-			r := interest(t.name, topic, 0)
+		if badName(topic) == "" && m.mayUse(s, topic) {
+			r := topicRoute(s.name, topic, 0)
 			if old := m.table.Snapshot().Find(r.Pattern, r.Address, r.Origin); old != nil {
 				r.Note = old.Note // how far it looks back is said by subscribe alone
 			}
-			rows = append(rows, r)
+			routes = append(routes, r)
 		}
 	}
 	for _, topic := range distinct(exposers) {
-		if r, ok := m.implementation(t.name, topic); ok && badName(topic) == "" && m.mayUse(t, topic) && !installsCode(topic) {
-			rows = append(rows, r)
+		if r, ok := m.methodRoute(s.name, topic); ok && badName(topic) == "" && m.mayUse(s, topic) && !installsCode(topic) {
+			routes = append(routes, r)
 		}
 	}
-	more := -m.names.shareOf(t.name).weight
-	for i := range rows {
-		more += rowWeight(&rows[i])
+	more := -m.patterns.usageOf(s.name).weight
+	for i := range routes {
+		more += routeWeight(&routes[i])
 	}
-	if !m.mayGrow(t, more) {
+	if !m.mayGrow(s, more) {
 		return tooManyTopics
 	}
-	if _, ok := m.do(t.name, admin.Setup{Origin: originOf(t.name) + "c", Routes: rows}); !ok {
+	if _, ok := m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c", Routes: routes}); !ok {
 		return "the rows cannot be written"
 	}
 	return ""
@@ -181,9 +181,9 @@ func distinct(list []string) []string {
 }
 
 // topicsOf gives the methods and topics that a twin has said it has.
-func (m *Mesh) topicsOf(t *twin) (exposed, subscribed []string) {
-	for _, r := range m.table.Snapshot().OfOrigin(originOf(t.name) + "c") {
-		if x, ok := thingOf(r.Pattern); ok && x.kind == thingTopic {
+func (m *Mesh) topicsOf(s *session) (exposed, subscribed []string) {
+	for _, r := range m.table.Snapshot().OfOrigin(originOf(s.name) + "c") {
+		if x, ok := keyOfPattern(r.Pattern); ok && x.kind == thingTopic {
 			subscribed = append(subscribed, x.name)
 		} else if ok {
 			exposed = append(exposed, x.name)
@@ -193,26 +193,26 @@ func (m *Mesh) topicsOf(t *twin) (exposed, subscribed []string) {
 }
 
 // withdraw takes all rows of a twin away.
-func (m *Mesh) withdraw(t *twin) {
-	if len(m.table.Snapshot().OfOrigin(originOf(t.name))) > 0 {
-		m.do(t.name, admin.Withdraw{Origin: originOf(t.name)})
+func (m *Mesh) withdraw(s *session) {
+	if len(m.table.Snapshot().OfOrigin(originOf(s.name))) > 0 {
+		m.apply(s.name, admin.Withdraw{Origin: originOf(s.name)})
 	}
 }
 
-// names counts the rows of each topic and method, so that who connects can be told all of them without a look at the whole table.
-type names struct {
-	mu      sync.Mutex          // guards what follows; a leaf
-	rows    map[string]int      // by pattern: topic:T, rpc:T
-	own     map[string]int      // those that no other router of our kind has told of
-	changed map[string]bool     // patterns of which own began or ended
-	touched map[string]bool     // patterns of which any row came or went
-	shares  map[string]share    // by the name of the peer
-	weight  int                 // of all shares
-	cleared []string            // peers that have lost their last row
-	wake    chan struct{}       // there are some
-	early   []routetable.Change // that came before the table was looked at
-	started bool
-	here    bool // what peers have is not counted: nobody is told of it (Options.Server)
+// patternIndex counts the rows of each topic and method, so that who connects can be told all of them without a look at the whole table.
+type patternIndex struct {
+	mu          sync.Mutex            // guards what follows; a leaf
+	routes      map[string]int        // by pattern: topic:T, rpc:T
+	local       map[string]int        // those that no other router of our kind has told of
+	changed     map[string]bool       // patterns of which own began or ended
+	touched     map[string]bool       // patterns of which any row came or went
+	usage       map[string]routeUsage // by the name of the peer
+	weight      int                   // of all shares
+	cleared     []string              // peers that have lost their last row
+	wake        chan struct{}         // there are some
+	early       []routetable.Change   // that came before the table was looked at
+	started     bool
+	ignorePeers bool // what peers have is not counted: nobody is told of it (Options.Server)
 }
 
 // isAnnounced tells whether peers are told of a row's pattern.
@@ -220,15 +220,15 @@ func isAnnounced(pattern string) bool {
 	return strings.HasPrefix(pattern, "topic:") || strings.HasPrefix(pattern, "rpc:")
 }
 
-func (n *names) add(by int, rows ...*routetable.Route) {
-	for _, r := range rows {
+func (n *patternIndex) add(by int, routes ...*routetable.Route) {
+	for _, r := range routes {
 		n.charge(by, r)
-		if !isAnnounced(r.Pattern) || n.here && strings.HasPrefix(r.Address, "peer:") {
+		if !isAnnounced(r.Pattern) || n.ignorePeers && strings.HasPrefix(r.Address, "peer:") {
 			continue
 		}
-		tally(n.rows, r.Pattern, by)
+		tally(n.routes, r.Pattern, by)
 		n.touched[r.Pattern] = true
-		if !isPlaced(r.Origin) && tally(n.own, r.Pattern, by) {
+		if !isLearned(r.Origin) && tally(n.local, r.Pattern, by) {
 			n.changed[r.Pattern] = true
 		}
 	}
@@ -244,26 +244,26 @@ func tally(counts map[string]int, pattern string, by int) bool {
 }
 
 // changes gives the patterns of our own that began (true) or ended.
-func (n *names) changes() (own map[string]bool) {
+func (n *patternIndex) changes() (own map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	own, n.changed = n.changed, map[string]bool{}
 	for p := range own {
-		own[p] = n.own[p] > 0
+		own[p] = n.local[p] > 0
 	}
 	return own
 }
 
 // takeTouched gives the patterns whose rows have changed since it was last called.
-func (n *names) takeTouched() (touched map[string]bool) {
+func (n *patternIndex) takeTouched() (touched map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	touched, n.touched = n.touched, map[string]bool{}
 	return touched
 }
 
-// note takes a change of the table.
-func (n *names) note(ch routetable.Change) {
+// applyChange takes a change of the table.
+func (n *patternIndex) applyChange(ch routetable.Change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.started {
@@ -281,13 +281,13 @@ func (n *names) note(ch routetable.Change) {
 }
 
 // watch keeps names as the table is.
-func (n *names) watch(t *routetable.Table) (stop func()) {
-	stop = t.OnChange(n.note)
-	s := t.Snapshot()
+func (n *patternIndex) watch(t *routetable.Table) (stop func()) {
+	stop = t.OnChange(n.applyChange)
+	snap := t.Snapshot()
 	n.mu.Lock()
-	n.rows, n.own, n.started = map[string]int{}, map[string]int{}, true
-	n.changed, n.touched, n.shares = map[string]bool{}, map[string]bool{}, map[string]share{}
-	for r := range s.Routes() {
+	n.routes, n.local, n.started = map[string]int{}, map[string]int{}, true
+	n.changed, n.touched, n.usage = map[string]bool{}, map[string]bool{}, map[string]routeUsage{}
+	for r := range snap.Routes() {
 		n.add(1, r)
 	}
 	early := n.early
@@ -298,23 +298,23 @@ func (n *names) watch(t *routetable.Table) (stop func()) {
 	default:
 	}
 	for _, ch := range early {
-		if ch.Generation > s.Generation() {
-			n.note(ch)
+		if ch.Generation > snap.Generation() {
+			n.applyChange(ch)
 		}
 	}
 	return stop
 }
 
 // topicsFor gives the methods and topics that somebody other than a twin has, sorted (get_topics).
-func (m *Mesh) topicsFor(t *twin) (exposed, subscribed []string) {
+func (m *Mesh) topicsFor(s *session) (exposed, subscribed []string) {
 	own := map[string]int{}
-	if !m.o.Server {
-		for _, r := range m.table.Snapshot().OfOrigin(originOf(t.name)) {
+	if !m.opts.Server {
+		for _, r := range m.table.Snapshot().OfOrigin(originOf(s.name)) {
 			own[r.Pattern]++
 		}
 	}
-	m.names.mu.Lock()
-	for pattern, n := range m.names.rows {
+	m.patterns.mu.Lock()
+	for pattern, n := range m.patterns.routes {
 		if n <= own[pattern] {
 			continue
 		}
@@ -324,7 +324,7 @@ func (m *Mesh) topicsFor(t *twin) (exposed, subscribed []string) {
 			exposed = append(exposed, topic)
 		}
 	}
-	m.names.mu.Unlock()
+	m.patterns.mu.Unlock()
 	slices.Sort(exposed)
 	slices.Sort(subscribed)
 	return exposed, subscribed
@@ -350,8 +350,8 @@ func unquoted(pattern string) (topic string, ok bool) {
 }
 
 // exports is the data of an identity's answer: what somebody other than the twin exposes, and what somebody other subscribes to.
-func (m *Mesh) exports(t *twin) []byte {
-	exposed, subscribed := m.tellAll(t)
+func (m *Mesh) exports(s *session) []byte {
+	exposed, subscribed := m.initialAnnouncement(s)
 	return appendTexts(appendTexts([]byte{majorArray<<5 | 2}, exposed), subscribed)
 }
 
@@ -372,8 +372,8 @@ func appendLists(b []byte, lists map[string][]string) []byte {
 	return b
 }
 
-// config is what broker_config tells: who exposes and who subscribes.
-func (m *Mesh) config() []byte {
+// brokerConfig is what broker_config tells: who exposes and who subscribes.
+func (m *Mesh) brokerConfig() []byte {
 	exposers, subscribers := map[string][]string{}, map[string][]string{}
 	for r := range m.table.Snapshot().Routes() {
 		hop, err := routetable.ParseHop(r.Address)

@@ -42,7 +42,7 @@ func TestOutbox(t *testing.T) {
 			fmt.Sscanf(arg, "%d:%d", &n, &qos)
 			switch verb {
 			case "push":
-				o.push(parcel{frame: make([]byte, 10), id: number(uint64(n)), qos: byte([]int{0, flagQoS1, flagQoS2}[qos])})
+				o.push(queuedPublish{frame: make([]byte, 10), id: number(uint64(n)), qos: byte([]int{0, flagQoS1, flagQoS2}[qos])})
 			case "next":
 				got = append(got, parcelName(o.next(now, r)))
 			case "ack":
@@ -64,7 +64,7 @@ func TestOutbox(t *testing.T) {
 					got = append(got, "-")
 				}
 			case "back":
-				o.interrupted()
+				o.resetRetries()
 			}
 			if o.bytes != 10*len(o.waiting) {
 				t.Errorf("%s: %d bytes for %d publishes", c.name, o.bytes, len(o.waiting))
@@ -76,7 +76,7 @@ func TestOutbox(t *testing.T) {
 	}
 }
 
-func parcelName(p *parcel) string {
+func parcelName(p *queuedPublish) string {
 	if p == nil {
 		return "-"
 	}
@@ -100,7 +100,7 @@ func TestInbox(t *testing.T) {
 			}
 			continue
 		}
-		if got, want := b.take(id), !simple[id]; got != want {
+		if got, want := b.add(id), !simple[id]; got != want {
 			t.Fatalf("%s: got %v, want %v", id, got, want)
 		}
 		if !simple[id] {
@@ -117,11 +117,11 @@ func TestInbox(t *testing.T) {
 func TestInboxIsBounded(t *testing.T) {
 	var b inbox
 	for i := range uint64(3 * maxSeen) {
-		if !b.take(number(i)) {
+		if !b.add(number(i)) {
 			t.Fatalf("%d is not new", i)
 		}
 	}
-	if len(b.seen) > maxSeen || len(b.order) > maxSeen || b.take(number(3*maxSeen-1)) || !b.take(number(0)) {
+	if len(b.seen) > maxSeen || len(b.order) > maxSeen || b.add(number(3*maxSeen-1)) || !b.add(number(0)) {
 		t.Errorf("%d ids, %d in order", len(b.seen), len(b.order))
 	}
 }
@@ -152,11 +152,11 @@ func TestPermitted(t *testing.T) {
 	for _, c := range []struct{ strict, attested, loopback, want bool }{
 		{false, false, false, true}, {true, false, false, false}, {true, true, false, true}, {true, false, true, true},
 	} {
-		l := &link{m: &Mesh{node: node, o: Options{Authenticated: c.strict}}, login: login{attested: c.attested}}
+		peer := &conn{m: &Mesh{node: node, opts: Options{Authenticated: c.strict}}, login: login{attested: c.attested}}
 		if c.loopback {
-			l.arrival = trust.SocketPeer(&net.TCPAddr{IP: net.IPv6loopback})
+			peer.arrival = trust.SocketPeer(&net.TCPAddr{IP: net.IPv6loopback})
 		}
-		if got := l.permitted(); got != c.want {
+		if got := peer.permitted(); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

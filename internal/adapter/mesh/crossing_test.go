@@ -10,12 +10,12 @@ import (
 // What was kept while the router was a broker does not go from one component to another when it is a server.
 func TestAServerGivesNothingOfWhatABrokerKept(t *testing.T) {
 	dir := t.TempDir()
-	r := startRouter(t, restOptions(dir))
+	r := startRouter(t, retentionOptions(dir))
 	bob := r.component("bob")
 	bob.send(publishOf("t", 1))
 	bob.barrier()
 	r.stopOnce()
-	o := restOptions(dir)
+	o := retentionOptions(dir)
 	o.Server = true
 	r = startRouter(t, o)
 	alice := r.dial("alice", "ws")
@@ -111,7 +111,7 @@ func TestComponentsComeAndGoAcrossRouters(t *testing.T) {
 			}
 			c.close()
 		}
-		routers[0].until("it has gone", func() bool { return !routers[0].m.twinOf("other").open.Load() })
+		routers[0].until("it has gone", func() bool { return !routers[0].m.findSession("other").connected.Load() })
 	}
 }
 

@@ -1,0 +1,122 @@
+package mesh
+
+import (
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+// batch is the publishes of one topic that followed each other on a link and are not sent on yet. They are looked up once; only where the table
+// leads them to others than peers, or picks among rows, does each cross the node in an envelope.
+type batch struct {
+	to   []byte // topic:T
+	all  []batchedPublish
+	data []byte // the payloads, one behind the other
+
+	pooled *[]byte // where data goes back to
+}
+
+// batchBuffers are buffers for payloads, so that a link between two bursts holds none.
+var batchBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// batchedPublish is one of a burst.
+type batchedPublish struct {
+	stamp      int64 // as it is kept; 0: it is not
+	begin, end int   // in data
+	id         ID
+	hasID      bool
+	flags      byte
+}
+
+// maxBatchBytes is how much is collected before it is sent on, in bytes.
+const maxBatchBytes = 128 << 10
+
+// size is about the memory that the burst takes.
+func (b *batch) size() int { return len(b.data) + 48*len(b.all) }
+
+// accepts tells whether a publish of a topic may join the burst.
+func (b *batch) accepts(topic []byte) bool {
+	return len(b.all) == 0 || string(b.to[len("topic:"):]) == string(topic)
+}
+
+// add adds a publish that the burst takes.
+func (b *batch) add(f *Frame, stamp int64) *batchedPublish {
+	if len(b.all) == 0 {
+		b.pooled = batchBuffers.Get().(*[]byte)
+		b.data = *b.pooled
+		b.to = append(append(b.to[:0], "topic:"...), f.Name...)
+	}
+	b.all = append(b.all, batchedPublish{})
+	p := &b.all[len(b.all)-1]
+	p.stamp, p.begin, p.end = stamp, len(b.data), len(b.data)+len(f.Data)
+	p.id, p.hasID, p.flags = f.ID, f.HasID, f.Flags
+	b.data = append(b.data, f.Data...)
+	return p
+}
+
+// fillEnvelope has e be one of the publishes.
+func (b *batch) fillEnvelope(p *batchedPublish, e *envelope) {
+	e.to, e.data, e.id, e.hasID, e.flags = b.to, b.data[p.begin:p.end], p.id.Bytes(), p.hasID, p.flags
+}
+
+// flushBatch sends on what was published.
+func (c *conn) flushBatch() {
+	b := &c.batch
+	if len(b.all) == 0 {
+		return
+	}
+	if s := c.m.retained; s != nil {
+		s.write()
+		defer s.landed(c)
+	}
+	c.m.count.published.Add(uint64(len(b.all)))
+	if !c.inlet.SendStraight(b.to, len(b.all), c.deliverBatch) {
+		c.sendEnvelopes()
+	}
+	if cap(b.data) <= 4*maxBatchBytes {
+		*b.pooled = b.data[:0]
+		batchBuffers.Put(b.pooled)
+	}
+	b.all, b.data, b.pooled = b.all[:0], nil, nil
+}
+
+// deliverBatch gives a subscriber the burst.
+func (c *conn) deliverBatch(o forwarder.Outlet) (taken int, err error) {
+	to, ok := o.(*subscription)
+	if ok {
+		to = to.current()
+	}
+	if !ok || !to.session.beginPublishes() {
+		return 0, forwarder.ErrGone
+	}
+	var e envelope
+	var now time.Time
+	for b := &c.batch; taken < len(b.all); taken++ {
+		b.fillEnvelope(&b.all[taken], &e)
+		if _, _, full := to.send(nil, &e, c.source.session, b.all[taken].stamp, &now); full {
+			err = forwarder.ErrBusy
+			break
+		}
+	}
+	to.session.endPublishes()
+	to.session.flush(c)
+	return taken, err
+}
+
+// sendEnvelopes sends the burst into the node, a message for each publish. They lie behind the payloads until the flush.
+func (c *conn) sendEnvelopes() {
+	b := &c.batch
+	var e envelope
+	for i := range b.all {
+		b.fillEnvelope(&b.all[i], &e)
+		at := len(b.data)
+		b.data = appendEnvelope(b.data, "", b.to, &e)
+		c.inlet.Tag = b.all[i].stamp
+		if err := c.inlet.Send(b.data[at:len(b.data):len(b.data)], nil); err != nil {
+			c.transport.Abort(err)
+			break
+		}
+	}
+	c.inlet.Flush()
+}
