@@ -17,10 +17,13 @@ export PYTHON RABBITMQ
 # go test, with the summary line "N passed, M failed" at the end.
 SUMMED = go build -o bin/testsum ./internal/testutil/testsum && bin/testsum -- go test -json -race -vet=off -count=1
 
-.PHONY: build test interop soak bench bench-table bench-router bench-relay bench-events bench-mesh fuzz lint parts broker
+.PHONY: build docs test interop soak bench bench-table bench-router bench-relay bench-events bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
+
+docs: ## regenerate docs/commands.md, docs/configuration.md and docs/metrics.md
+	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs
 
 test: parts ## the whole suite
 	@$(SUMMED) -timeout 14m ./...

@@ -18,28 +18,49 @@ import (
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
-// Components is the broker of components.
+// Components configures the component broker.
 type Components struct {
-	File          string   `yaml:"file"`    // components.yaml; relative to the file that names it; empty: there is no broker
-	GRPC          string   `yaml:"grpc"`    // HOST:PORT where components connect; empty or "off": nowhere
-	TLS           TLS      `yaml:"tls"`     // of grpc; without it the connections of components are not protected
-	Genesis       string   `yaml:"genesis"` // HOST:PORT of the HTTP requests that become events; empty or "off": nowhere
-	GenesisTLS    TLS      `yaml:"genesisTLS"`
-	TTL           Duration `yaml:"ttl"`           // of a request; 0 is 60 s
-	ExpiredStatus int      `yaml:"expiredStatus"` // of a request that is not answered by then; 0 is 503
-	MaxEvent      Size     `yaml:"maxEvent"`      // of an event's content; 0 is 5 MiB
-	Queue         int      `yaml:"queue"`         // events that wait for one replica; 0 is 1000
-	Subjects      string   `yaml:"subjects"`      // of NATS: "jetstream", or empty, keeps events until a replica has them; "current" is how today's brokers do it, "current-D3" those of v0.6 and v0.7
-
-	JWKS        JWKS        `yaml:"jwks"`
+	// File is `components.yaml`, which holds deployments, environments, releases and tokens.
+	// Without it the broker is off. Turning the broker on or off needs a restart.
+	File string `yaml:"file"`
+	// GRPC is the `HOST:PORT` where components connect, or `off`. Default: `off`.
+	GRPC string `yaml:"grpc"`
+	// TLS turns on TLS for `grpc`. With `clientCA` a component may log in by a certificate for its
+	// account, `APP-NAME-HASH7`.
+	TLS TLS `yaml:"tls"`
+	// Genesis is the `HOST:PORT` for the HTTP requests that become events, or `off`. Default:
+	// `off`.
+	Genesis string `yaml:"genesis"`
+	// GenesisTLS turns on HTTPS for `genesis`.
+	GenesisTLS TLS `yaml:"genesisTLS"`
+	// TTL is how long a request may wait for its response.
+	TTL Duration `yaml:"ttl"`
+	// ExpiredStatus is the HTTP status of a request that gets no response within `ttl`, from 400 to
+	// 599.
+	ExpiredStatus int `yaml:"expiredStatus"`
+	// MaxEvent limits the content of an event. A larger request is answered with 413. At most
+	// `64MiB`.
+	MaxEvent Size `yaml:"maxEvent"`
+	// Queue is how many events may wait for one replica. Further events go to another replica.
+	Queue int `yaml:"queue"`
+	// Subjects selects how events cross NATS. `jetstream` (`evt.js.…`) stores an event until a
+	// replica has it. `current` (`evt.cmp.…`) works with KubeFox's own broker, and `current-D3`
+	// with its v0.6 and v0.7. Default: `jetstream`.
+	Subjects string `yaml:"subjects"`
+	// JWKS lets components log in with a JWT. A plain string is short for `{file: STRING}`.
+	JWKS JWKS `yaml:"jwks"`
+	// TokenReview lets components log in with a service account token, which Kubernetes verifies.
 	TokenReview TokenReview `yaml:"tokenReview"`
 }
 
-// JWKS are keys that sign the tokens of components. A text alone is the file.
+// JWKS names the keys that sign the tokens of components.
 type JWKS struct {
-	File      string `yaml:"file"`      // empty: there are none
-	Namespace string `yaml:"namespace"` // of the accounts of components; empty: that of TokenReview
-	Audience  string `yaml:"audience"`  // that a token has to name; empty: that of TokenReview, else any
+	// File is a JSON Web Key Set with RSA, EC or Ed25519 keys.
+	File string `yaml:"file"`
+	// Namespace is the namespace that a token must name. Default: that of `tokenReview`, else any.
+	Namespace string `yaml:"namespace"`
+	// Audience is the audience that a token must name. Default: that of `tokenReview`, else any.
+	Audience string `yaml:"audience"`
 }
 
 // UnmarshalYAML reads a text, or all keys.
@@ -51,13 +72,21 @@ func (j *JWKS) UnmarshalYAML(node *yaml.Node) error {
 	return node.Decode((*keys)(j))
 }
 
-// TokenReview is a Kubernetes API that judges the tokens of service accounts.
+// TokenReview names a Kubernetes API server that verifies the tokens of service accounts.
 type TokenReview struct {
-	URL       string `yaml:"url"`       // https://HOST:PORT, or "in-cluster"; empty: none is asked
-	CA        string `yaml:"ca"`        // who signs its certificate; empty: the system's authorities, in a cluster the cluster's
-	TokenFile string `yaml:"tokenFile"` // the router's own token; read again for each question
-	Namespace string `yaml:"namespace"` // of the accounts of components; empty: any
-	Audience  string `yaml:"audience"`  // that a token has to be for; empty: that of JWKS, else the API server's
+	// URL is the API server's `https://HOST:PORT`, or `in-cluster`.
+	URL string `yaml:"url"`
+	// CA is the PEM file of the CAs that verify the API server. Default: the system's CAs; with
+	// `in-cluster`, the cluster's.
+	CA string `yaml:"ca"`
+	// TokenFile holds the router's own token, and is read for each review. Default: none; with
+	// `in-cluster`, the pod's token.
+	TokenFile string `yaml:"tokenFile"`
+	// Namespace is the namespace of the components' service accounts. Default: any.
+	Namespace string `yaml:"namespace"`
+	// Audience is the audience that a token must name. Default: that of `jwks`, else the API
+	// server's.
+	Audience string `yaml:"audience"`
 }
 
 // check says what is wrong, and under which key.

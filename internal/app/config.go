@@ -26,66 +26,130 @@ import (
 	"github.com/fingerpost/fingerpost/internal/store/spool"
 )
 
-// Config is the router's configuration. The yaml names are the keys of router.yaml.
+// Config is the router's configuration; the yaml tags are the keys of its file. The comments on the
+// fields, here and in the structs below it, are the text of docs/configuration.md: each begins with
+// the field's name, and ends with "Default: ..." unless the default is empty, false or a fixed
+// number.
 type Config struct {
-	Name          string     `yaml:"name"`
-	State         string     `yaml:"state"` // directory that keeps the table; relative to the file that names it; empty is none
-	Listeners     []Listener `yaml:"listeners"`
-	HTTP          HTTP       `yaml:"http"`
-	Tables        []string   `yaml:"tables"`        // relative to the file that names them
-	AnonymousRole string     `yaml:"anonymousRole"` // for ANONYMOUS clients that are not local: none, viewer, operator, admin
-	TrustLoopback *bool      `yaml:"trustLoopback"` // false: no client is local
-	Limits        Limits     `yaml:"limits"`
-	ShutdownGrace Duration   `yaml:"shutdownGrace"` // for what is in flight on SIGTERM; 0 is 10 s
+	// Name is the router's name in logs and status pages, and its AMQP container id. Default:
+	// `fingerpost-` and the start of the node id.
+	Name string `yaml:"name"`
+	// State is the directory that persists the route table, its history and the node id. Without it
+	// nothing survives a restart.
+	State string `yaml:"state"`
+	// Listeners are the ports on which AMQP and Rembus clients connect. Default: one listener,
+	// `amqp://127.0.0.1:5672`.
+	Listeners []Listener `yaml:"listeners"`
+	// HTTP configures the listener for the console, health probes, metrics, AMQP over WebSocket
+	// (`/amqp`), the relay, events and the Rembus gateway.
+	HTTP HTTP `yaml:"http"`
+	// Tables are the table files to load. A file is loaded again when it changes.
+	Tables []string `yaml:"tables"`
+	// AnonymousRole is the role at `$management` of ANONYMOUS clients that are not local: `none`,
+	// `viewer`, `operator` or `admin`. Default: `none`.
+	AnonymousRole string `yaml:"anonymousRole"`
+	// TrustLoopback treats clients on loopback as local, which gives them administrator rights
+	// without a login. Turn it off behind a proxy that adds no `Forwarded` header or the like.
+	// Default: `true`.
+	TrustLoopback *bool `yaml:"trustLoopback"`
+	// Limits are the bounds on the router's memory, queues, connections and waiting times.
+	Limits Limits `yaml:"limits"`
+	// ShutdownGrace is how long the router waits after SIGTERM for messages in flight to settle.
+	ShutdownGrace Duration `yaml:"shutdownGrace"`
+	// Users is the users file, as `routectl user add` writes it. It is read again when it changes.
+	Users string `yaml:"users"`
+	// Relay configures the Thuum relay: requests and responses on topics, over WebSockets at
+	// `/api/{domain}/relay/connect` of the HTTP listener.
+	Relay Relay `yaml:"relay"`
+	// Mesh configures Rembus. Its ports are the `listeners` whose scheme begins with `rembus+`.
+	Mesh Mesh `yaml:"mesh"`
+	// Hops are the settings for dialling brokers and routers that routes name. A hop that is not listed
+	// is dialled without a login. Password and certificate files are read again when they change.
+	Hops []Hop `yaml:"hops"`
+	// Events configures the EDRI event router. Its components connect by WebSocket at
+	// `/router/manager` of the HTTP listener.
+	Events Events `yaml:"events"`
+	// Components configures the KubeFox component broker. Its components connect by gRPC, and HTTP
+	// requests become their events.
+	Components Components `yaml:"components"`
+	// NATS configures the NATS that connects the component brokers of several routers. It is used
+	// only with `components.file`. A plain string is short for `{url: STRING}`.
+	NATS NATS `yaml:"nats"`
+	// TableCredentials lets the router log in with a user and password written in a route's
+	// address.
+	TableCredentials bool `yaml:"tableCredentials"`
 
-	Users            string     `yaml:"users"` // file of those who may log in; relative to the file that names it; empty is nobody
-	Relay            Relay      `yaml:"relay"`
-	Mesh             Mesh       `yaml:"mesh"`
-	Hops             []Hop      `yaml:"hops"`
-	Events           Events     `yaml:"events"`
-	Components       Components `yaml:"components"`
-	NATS             NATS       `yaml:"nats"`
-	TableCredentials bool       `yaml:"tableCredentials"` // users and passwords in the addresses of rows are used
-
-	file  string            // that it was read from
-	where map[string]pos    // of its keys, by path: listeners[0].tls.cert
-	flags map[string]string // that stand for what the file says, by path
+	file  string            // the file that it was read from
+	where map[string]pos    // positions of keys, by path: listeners[0].tls.cert
+	flags map[string]string // flags that override the file, by path
 }
 
 // pos is a place in a file.
 type pos struct{ line, column int }
 
-// Listener is one place where AMQP clients connect.
+// Listener is a port on which clients connect.
 type Listener struct {
-	URL                string   `yaml:"url"`  // amqp://HOST:PORT or amqps://…; ws:// or wss:// for AMQP over WebSocket; rembus+ws, +wss, +tcp or +tls for Rembus
-	TLS                TLS      `yaml:"tls"`  // of amqps, wss, rembus+wss and rembus+tls
-	SASL               []string `yaml:"sasl"` // empty: ANONYMOUS, with users SCRAM and PLAIN, with clientCA EXTERNAL
-	AllowInsecurePlain bool     `yaml:"allowInsecurePlain"`
-	Direct             bool     `yaml:"direct"`    // an address that matches nothing and is an amqp URL is dialled
-	Shared             bool     `yaml:"shared"`    // receivers share a plain name where they ask for neither that nor copies
-	Streaming          *bool    `yaml:"streaming"` // false: receivers get a large message only when all of it has arrived
+	// URL is where to listen, as `SCHEME://HOST:PORT`. The schemes are `amqp` and `amqps`; `ws` and
+	// `wss` for AMQP over WebSocket; and `rembus+ws`, `rembus+wss`, `rembus+tcp` and `rembus+tls`.
+	// Port 0 picks a free port. Default: required.
+	URL string `yaml:"url"`
+	// TLS is the certificate of an `amqps`, `wss`, `rembus+wss` or `rembus+tls` listener.
+	TLS TLS `yaml:"tls"`
+	// SASL lists the login mechanisms to offer (AMQP only). Without `ANONYMOUS` every client must
+	// log in. Default: `ANONYMOUS`; with `users` also `SCRAM-SHA-256`, `SCRAM-SHA-512`,
+	// `SCRAM-SHA-1` and `PLAIN`; with `tls.clientCA` also `EXTERNAL`.
+	SASL []string `yaml:"sasl"`
+	// AllowInsecurePlain offers `PLAIN` without TLS to clients that are not local (AMQP only).
+	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
+	// Direct lets senders use an AMQP URL as the address: if no route matches, the router dials it.
+	Direct bool `yaml:"direct"`
+	// Shared makes AMQP receivers on a plain name compete, so that each message goes to one of
+	// them. A receiver can still ask for copies, by the capability `topic` or the distribution mode
+	// `copy`.
+	Shared bool `yaml:"shared"`
+	// Streaming forwards a message over 1 MiB to AMQP receivers while it is still arriving. If
+	// false, the message waits in the spool until it is complete. Default: `true`.
+	Streaming *bool `yaml:"streaming"`
 }
 
-// HTTP is the HTTP listener; an empty Listen or "off" is none.
+// HTTP configures the HTTP listener.
 type HTTP struct {
-	Listen  string   `yaml:"listen"`
-	TLS     TLS      `yaml:"tls"`     // nothing in it: plain HTTP
-	Origins []string `yaml:"origins"` // web pages that may use WebSockets and the Rembus gateway; see trust.Origins
-
-	// A reload changes the following at once.
-	Hosts              []string `yaml:"hosts"` // DNS names that listeners on loopback answer to
-	SASL               []string `yaml:"sasl"`  // as of a listener, for /amqp and the pages; empty: see Config.httpSASL
-	AllowInsecurePlain bool     `yaml:"allowInsecurePlain"`
-	Streaming          *bool    `yaml:"streaming"` // as of a listener, for /amqp
-	Metrics            string   `yaml:"metrics"`   // open (empty), or login
+	// Listen is `HOST:PORT`, or `off`. Default: `off`; `127.0.0.1:8080` if the router is started
+	// with neither `--config` nor `--listen`.
+	Listen string `yaml:"listen"`
+	// TLS turns on HTTPS.
+	TLS TLS `yaml:"tls"`
+	// Origins lists the web origins that may open WebSockets and use the Rembus gateway, such as
+	// `https://app.example`, or `*`. Clients other than browsers are always allowed, and so are the
+	// router's own pages under an IP address or `localhost`.
+	Origins []string `yaml:"origins"`
+	// Hosts lists the `Host` names that HTTP and WebSocket listeners on loopback accept, or `*`. IP
+	// addresses and `localhost` are always accepted.
+	Hosts []string `yaml:"hosts"`
+	// SASL lists the login mechanisms of `/amqp`. Without `ANONYMOUS` the console needs a login
+	// too. Default: as for a listener, but without `ANONYMOUS` if `users` is set and no AMQP
+	// listener allows it.
+	SASL []string `yaml:"sasl"`
+	// AllowInsecurePlain offers `PLAIN` at `/amqp` without TLS to clients that are not local.
+	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
+	// Streaming is the same as `listeners[].streaming`, for `/amqp`. Default: `true`.
+	Streaming *bool `yaml:"streaming"`
+	// Metrics is `open`, or `login` to require the role `viewer` for `/metrics`. Default: `open`.
+	Metrics string `yaml:"metrics"`
 }
 
-// Relay is the relay protocol, on the HTTP listener.
+// Relay configures the relay protocol, which the HTTP listener serves.
 type Relay struct {
-	Keys       string   `yaml:"keys"` // file of keys; relative to the file that names it; empty is no relay
-	Busy       Duration `yaml:"busy"` // until an op that its destination does not take fails; 0 is 30 s
-	MaxData    Size     `yaml:"maxData"`
-	MaxMessage Size     `yaml:"maxMessage"`
+	// Keys is the file of access keys, which is read again when it changes. Without it the relay is
+	// off.
+	Keys string `yaml:"keys"`
+	// Busy is how long an op may wait for the receiving connection before it fails with `busy`.
+	Busy Duration `yaml:"busy"`
+	// MaxData limits the data in one op. A larger op fails with `bad_request`.
+	MaxData Size `yaml:"maxData"`
+	// MaxMessage limits a WebSocket message, which holds up to 100 ops. A larger one closes the
+	// connection with code 1009. At most `256MiB`.
+	MaxMessage Size `yaml:"maxMessage"`
 }
 
 // check says what is wrong, and under which key.
@@ -103,24 +167,46 @@ func (r *Relay) check() (key string, err error) {
 
 const maxRelayMessage = 256 << 20
 
-// Limits bound what the router holds. Zero is the default of each.
+// Limits bound what the router holds. Zero selects the default, except in the pointer fields.
 type Limits struct {
-	Memory          Size      `yaml:"memory"` // for the messages of all protocols
-	MaxFrame        Size      `yaml:"maxFrame"`
-	MaxMessage      Size      `yaml:"maxMessage"`
-	LinkCredit      int       `yaml:"linkCredit"`
-	SoftQueue       int       `yaml:"softQueue"`
-	SoftQueueBytes  Size      `yaml:"softQueueBytes"`
-	HardQueue       int       `yaml:"hardQueue"`
-	HardQueueBytes  Size      `yaml:"hardQueueBytes"`
-	DeliveryTimeout Duration  `yaml:"deliveryTimeout"`
-	RouteWait       *Duration `yaml:"routeWait"` // nil is deliveryTimeout
-	Spool           *Size     `yaml:"spool"`     // nil is the default, zero none
-
-	Connections        int `yaml:"connections"`        // of clients
-	ConnectionsPerHost int `yaml:"connectionsPerHost"` // of one address
-	Sessions           int `yaml:"sessions"`           // of a connection
-	Links              int `yaml:"links"`              // of a connection
+	// Memory limits the memory that the messages of all protocols occupy. At least `16MiB`.
+	// Default: 60 % of the cgroup's or the machine's memory.
+	Memory Size `yaml:"memory"`
+	// MaxFrame is the largest AMQP frame, from 512 bytes to `16MiB`. Default: `64KiB`.
+	MaxFrame Size `yaml:"maxFrame"`
+	// MaxMessage is the largest AMQP message. A larger one closes its link. Default: no limit.
+	MaxMessage Size `yaml:"maxMessage"`
+	// LinkCredit is how many messages a sender may have in flight on one link. Senders of large
+	// messages get less credit.
+	LinkCredit int `yaml:"linkCredit"`
+	// SoftQueue is the length of a hop's send queue at which its senders get no more credit.
+	SoftQueue int `yaml:"softQueue"`
+	// SoftQueueBytes is the same limit in bytes.
+	SoftQueueBytes Size `yaml:"softQueueBytes"`
+	// HardQueue is the length of a hop's send queue beyond which the router drops, and counts,
+	// copies that credit cannot hold back: those of taps, and pre-settled ones whose other hops are
+	// faster.
+	HardQueue int `yaml:"hardQueue"`
+	// HardQueueBytes is the same limit in bytes.
+	HardQueueBytes Size `yaml:"hardQueueBytes"`
+	// DeliveryTimeout is how long a message may wait to be sent to a hop.
+	DeliveryTimeout Duration `yaml:"deliveryTimeout"`
+	// RouteWait is how long a message on a link with a target waits for a route to appear. `0s`
+	// turns waiting off. Default: `deliveryTimeout`.
+	RouteWait *Duration `yaml:"routeWait"`
+	// Spool limits the temporary files in `$TMPDIR` that hold large messages which would otherwise
+	// block other links of their session. At least `16MiB`; `0` turns the spool off.
+	Spool *Size `yaml:"spool"`
+	// Connections limits client connections. One more is refused with an error. A reload applies it
+	// to AMQP and the HTTP listener; the mesh and the relay also keep the limit that they started
+	// with.
+	Connections int `yaml:"connections"`
+	// ConnectionsPerHost limits the connections from one IP address. Default: no limit.
+	ConnectionsPerHost int `yaml:"connectionsPerHost"`
+	// Sessions limits the sessions of one connection.
+	Sessions int `yaml:"sessions"`
+	// Links limits the links of one connection.
+	Links int `yaml:"links"`
 }
 
 // spool is the limit as forwarder.Options has it.

@@ -22,32 +22,57 @@ import (
 	"github.com/fingerpost/fingerpost/internal/web"
 )
 
-// Events is the event router: components at /router/manager of the HTTP listener.
+// Events configures the event router.
 type Events struct {
-	Window      Duration       `yaml:"window"`      // how long events are kept for replay; 0 is 30 s
-	WindowBytes Size           `yaml:"windowBytes"` // and how many bytes of them at most; 0 is 256 MiB
-	Soft        int            `yaml:"soft"`        // events that wait for a component from which it is slow; 0 is 800, or hard where that is less
-	Hard        int            `yaml:"hard"`        // at which it is disconnected; 0 is 5000
-	Stall       Duration       `yaml:"stall"`       // a send that takes longer is shown; 0 is 5 s
-	HealthEvery Duration       `yaml:"healthEvery"` // between health checks; 0 is 10 s
-	HealthLimit int            `yaml:"healthLimit"` // checks without an answer before a component is in ERROR; 0 is 3
-	InfoEvery   Duration       `yaml:"infoEvery"`   // between log lines that count the window; 0 is a minute
-	Topology    *bool          `yaml:"topology"`    // /topology is served; nil: unless ENVIRONMENT is production
-	Tokens      string         `yaml:"tokens"`      // file of tokens; relative to the file that names it; empty: this machine only, and no token
-	Restart     []EventRestart `yaml:"restart"`
-	Links       []EventLink    `yaml:"links"`
+	// Window is how long events are retained for replay. With `links` it must be at least `10s`.
+	Window Duration `yaml:"window"`
+	// WindowBytes limits the size of the retained events. At least `1MiB`.
+	WindowBytes Size `yaml:"windowBytes"`
+	// Soft is the length of a component's send queue at which it is reported as slow. The default
+	// is lowered to `hard` if that is less.
+	Soft int `yaml:"soft"`
+	// Hard is the queue length at which a component is disconnected. If it reconnects within
+	// `window`, it can replay what it missed.
+	Hard int `yaml:"hard"`
+	// Stall is how long a write to a component may take before `/topology` shows it as stalled.
+	Stall Duration `yaml:"stall"`
+	// HealthEvery is the interval between health checks.
+	HealthEvery Duration `yaml:"healthEvery"`
+	// HealthLimit is how many health checks a component may miss. One more puts it in ERROR, and
+	// half as many in WARNING.
+	HealthLimit int `yaml:"healthLimit"`
+	// InfoEvery is the interval between log lines that count the retained events.
+	InfoEvery Duration `yaml:"infoEvery"`
+	// Topology serves the page `/topology`. Default: `true`, unless the variable `ENVIRONMENT` is
+	// `production`.
+	Topology *bool `yaml:"topology"`
+	// Tokens is a YAML file that lists bearer tokens. An entry has a `token`; a `name` for the log;
+	// the pattern lists `names` (of components), `subscribe`, `send` and `shareable`, which allow
+	// everything if left out; and `link: true` for a router. Without the file only local clients
+	// may connect.
+	Tokens string `yaml:"tokens"`
+	// Restart lists the commands that restart lost components. One is run only if its component
+	// asked for `restart: router`.
+	Restart []EventRestart `yaml:"restart"`
+	// Links lists other routers with which to exchange events of shareable types. The
+	// environment can add one, by default `localhost:8899`, if it gives its host or port.
+	Links []EventLink `yaml:"links"`
 }
 
-// EventLink is another router that is dialled.
+// EventLink is another event router to connect to.
 type EventLink struct {
-	URL       string `yaml:"url"`       // ws://HOST:PORT/router/link
-	TokenFile string `yaml:"tokenFile"` // its first line is the token; relative to the file that names it; empty: none
+	// URL is `ws://HOST:PORT/router/link`, or the same with `wss`. Default: required.
+	URL string `yaml:"url"`
+	// TokenFile is a file whose first line is the token to log in with.
+	TokenFile string `yaml:"tokenFile"`
 }
 
-// EventRestart is how a component is started again.
+// EventRestart says how to start a component again.
 type EventRestart struct {
-	Name    string   `yaml:"name"`
-	Command []string `yaml:"command"` // a program and its arguments; no shell is asked
+	// Name is the component's name. Default: required.
+	Name string `yaml:"name"`
+	// Command is the program and its arguments. It is run without a shell. Default: required.
+	Command []string `yaml:"command"`
 }
 
 const (

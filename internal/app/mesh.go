@@ -21,38 +21,82 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Mesh is the router as Rembus sees it. Its listeners are among the others, by their scheme.
+// Mesh configures Rembus. Its listeners are those of Config whose scheme begins with "rembus+".
 type Mesh struct {
-	EID            string            `yaml:"eid"`            // marks commands that this router has seen: auto (empty), or a number from 2^32 on
-	Policy         string            `yaml:"policy"`         // how one of several exposers is chosen: first_up (empty), round_robin, less_busy
-	Admins         []string          `yaml:"admins"`         // names that may give privileged commands; without it boss, [] nobody
-	Tenants        map[string]string `yaml:"tenants"`        // pins by tenant, "." for names without one: with it a name may be registered
-	Keys           string            `yaml:"keys"`           // directory of public keys and secrets; empty: mesh/keys in the state directory, or in memory
-	Server         bool              `yaml:"server"`         // nothing is relayed between components and routers: they reach what is here by other wires, and that reaches them
-	Authenticated  bool              `yaml:"authenticated"`  // nobody is taken who has not proven a name
-	Overwrite      bool              `yaml:"overwrite"`      // a second connection of a name ends the first; else it is refused
-	Reactive       string            `yaml:"reactive"`       // when a subscriber gets publishes: asked (empty), after its command reactive; or always
-	AllowShutdown  bool              `yaml:"allowShutdown"`  // shutdown ends the router; else the listeners of Rembus alone
-	AckTimeout     Duration          `yaml:"ackTimeout"`     // for an ack of a publish; 0 is 2 s
-	SendRetries    int               `yaml:"sendRetries"`    // how often one is sent again; 0 is 10, -1 never
-	RequestTimeout Duration          `yaml:"requestTimeout"` // for the answer of a method; 0 is 20 s
-	MaxMessage     Size              `yaml:"maxMessage"`     // of a message; 0 is 16 MiB less 16 KiB, which is the most
-	Retention      Duration          `yaml:"retention"`      // how long publishes are kept for components that come later; 0 is 24 h, negative not at all
-	RetentionBytes Size              `yaml:"retentionBytes"` // and how many bytes of them at most; 0 is 256 MiB; 16 MiB without a state directory
-	Names          int               `yaml:"names"`          // of components that something is kept for; 0 is twice limits.connections
-	Topics         int               `yaml:"topics"`         // subscriptions and methods of one peer, and a quarter of those of all; 0 is 100000
-	HTTPSubscribe  bool              `yaml:"httpSubscribe"`  // anybody may say by HTTP what a component subscribes to and exposes
-	Peers          []MeshPeer        `yaml:"peers"`          // routers that this one connects to
+	// EID is the id with which this router marks the commands that it has seen: `auto` for a random
+	// one, or a number from 2^32 up. Default: `auto`.
+	EID string `yaml:"eid"`
+	// Policy chooses among the components that expose a method: `first_up`, `round_robin` or
+	// `less_busy`. Default: `first_up`.
+	Policy string `yaml:"policy"`
+	// Admins lists the components that may give privileged commands, if they are local or have
+	// authenticated. `[]` allows nobody. Default: `[boss]`.
+	Admins []string `yaml:"admins"`
+	// Tenants maps each tenant to its PIN, which lets a component register a key for its name. The
+	// tenant of names without one is `"."`.
+	Tenants map[string]string `yaml:"tenants"`
+	// Keys is the directory of the components' public keys and secrets. Default: `mesh/keys` in
+	// `state`; without `state`, memory.
+	Keys string `yaml:"keys"`
+	// Server stops the router from forwarding between Rembus components and routers. They can still
+	// exchange messages with its other protocols.
+	Server bool `yaml:"server"`
+	// Authenticated requires every connection to prove its name within 3 s. Until then only local
+	// clients are served.
+	Authenticated bool `yaml:"authenticated"`
+	// Overwrite lets a second connection with the same name replace the first. If false, the second
+	// is refused.
+	Overwrite bool `yaml:"overwrite"`
+	// Reactive says when a subscriber starts to get publishes: `asked` (after its command
+	// `reactive`) or `always`. Default: `asked`.
+	Reactive string `yaml:"reactive"`
+	// AllowShutdown lets the command `shutdown` stop the whole router. If false, it closes only the
+	// Rembus listeners and connections.
+	AllowShutdown bool `yaml:"allowShutdown"`
+	// AckTimeout is how long to wait for the acknowledgement of a publish.
+	AckTimeout Duration `yaml:"ackTimeout"`
+	// SendRetries is how often an unacknowledged publish is sent again, at most 1000. `-1` means
+	// never.
+	SendRetries int `yaml:"sendRetries"`
+	// RequestTimeout is how long to wait for the response of a method.
+	RequestTimeout Duration `yaml:"requestTimeout"`
+	// MaxMessage is the largest message, from `1KiB` to `16MiB`. The router needs the last 16 KiB
+	// of that maximum for its envelope. Default: `16MiB`.
+	MaxMessage Size `yaml:"maxMessage"`
+	// Retention is how long publishes are retained for components that subscribe or reconnect
+	// later. `-1s` retains nothing.
+	Retention Duration `yaml:"retention"`
+	// RetentionBytes limits the retained publishes; each byte of a message counts twice. At least
+	// `4MiB`. Without `state` at most 16 MiB are retained.
+	RetentionBytes Size `yaml:"retentionBytes"`
+	// Names limits the component names for which the router keeps state. `routectl clear --origin
+	// peer:NAME/` forgets one. Default: twice `limits.connections`.
+	Names int `yaml:"names"`
+	// Topics limits the subscriptions and methods of one peer; all peers together may have four
+	// times as many. A name counts once more for every 64 bytes.
+	Topics int `yaml:"topics"`
+	// HTTPSubscribe lets anybody set a component's subscriptions and methods through the HTTP
+	// gateway.
+	HTTPSubscribe bool `yaml:"httpSubscribe"`
+	// Peers lists the routers to connect to. A lost connection is opened again.
+	Peers []MeshPeer `yaml:"peers"`
 }
 
 // MeshPeer is another router of the mesh.
 type MeshPeer struct {
-	URL        string   `yaml:"url"`        // ws://HOST:PORT, wss://, tcp:// or tls://
-	As         string   `yaml:"as"`         // the name that is said there; empty: this router's
-	Failovers  []string `yaml:"failovers"`  // tried in turn while the first is away
-	KeyFile    string   `yaml:"keyFile"`    // private key that proves the name, PEM; relative to the file that names it
-	SecretFile string   `yaml:"secretFile"` // or a secret: its first line
-	CA         string   `yaml:"ca"`         // of wss and tls: who signs the peer's certificate; empty: the system's authorities
+	// URL is the peer's address, with the scheme `ws`, `wss`, `tcp` or `tls`. Default: required.
+	URL string `yaml:"url"`
+	// As is the name under which this router connects. Both ends call the link `peer:NAME`.
+	// Default: the router's `name`.
+	As string `yaml:"as"`
+	// Failovers lists URLs to try in turn while `url` is unreachable.
+	Failovers []string `yaml:"failovers"`
+	// KeyFile is the PEM file of the private key that proves the name.
+	KeyFile string `yaml:"keyFile"`
+	// SecretFile is a file whose first line is a shared secret, in place of `keyFile`.
+	SecretFile string `yaml:"secretFile"`
+	// CA is the PEM file of the CAs that verify a `wss` or `tls` peer. Default: the system's CAs.
+	CA string `yaml:"ca"`
 }
 
 var policies = []string{"", "first_up", "round_robin", "less_busy"}

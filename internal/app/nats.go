@@ -16,31 +16,55 @@ import (
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
-// NATS is what is between the brokers of components. In a file a text alone is its URL.
+// NATS configures the NATS between component brokers.
 type NATS struct {
-	URL      string   `yaml:"url"`     // empty or "embedded": a server of its own, where there are components; nats://HOST:PORT,…: others; "off": none
-	Listen   string   `yaml:"listen"`  // of the server of its own: HOST:PORT where others connect; embedded://HOST:PORT is the same; empty: nowhere
-	Cluster  string   `yaml:"cluster"` // HOST:PORT where servers of other routers connect, that are one with it; empty: it is alone
-	Routes   []string `yaml:"routes"`  // nats://HOST:PORT of those
-	Replicas int      `yaml:"replicas"`
-
-	ServerName string `yaml:"serverName"` // by which the cluster knows this member; empty: see serverName
-
-	User         string  `yaml:"user"` // of the connection, and what the server of its own asks for
-	PasswordFile string  `yaml:"passwordFile"`
-	PasswordEnv  string  `yaml:"passwordEnv"`
-	TokenFile    string  `yaml:"tokenFile"`
-	TokenEnv     string  `yaml:"tokenEnv"`
-	Credentials  string  `yaml:"credentials"` // file of a JWT and its seed
-	NKey         string  `yaml:"nkey"`        // file of a seed
-	TLS          NATSTLS `yaml:"tls"`
+	// URL is `embedded` for a server inside the router, `nats://HOST:PORT` for external servers
+	// (separate several by commas), or `off`. Default: `embedded`.
+	URL string `yaml:"url"`
+	// Listen is the `HOST:PORT` where other routers connect to the embedded server. `url:
+	// embedded://HOST:PORT` means the same. Without it the server is private.
+	Listen string `yaml:"listen"`
+	// Cluster is the `HOST:PORT` where the embedded servers of other routers connect to form a
+	// cluster. A cluster of three survives the loss of any one.
+	Cluster string `yaml:"cluster"`
+	// Routes lists the `cluster` addresses of the other routers, as `nats://HOST:PORT`. The
+	// router's own may be among them.
+	Routes []string `yaml:"routes"`
+	// Replicas is how many servers hold each stream and bucket, from 1 to 5. Default: 3 in a
+	// cluster of three or more routers, else 1.
+	Replicas int `yaml:"replicas"`
+	// ServerName identifies the embedded server in its cluster. Default: derived from the node id;
+	// without `state`, from `cluster`.
+	ServerName string `yaml:"serverName"`
+	// User is the user to log in as. An embedded server requires this login of others.
+	User string `yaml:"user"`
+	// PasswordFile is a file whose first line is the password. It is read again when it changes.
+	PasswordFile string `yaml:"passwordFile"`
+	// PasswordEnv names an environment variable that holds the password.
+	PasswordEnv string `yaml:"passwordEnv"`
+	// TokenFile is a file whose first line is a token, in place of `user`. The cluster port
+	// requires it too. It is read again when it changes.
+	TokenFile string `yaml:"tokenFile"`
+	// TokenEnv names an environment variable that holds the token.
+	TokenEnv string `yaml:"tokenEnv"`
+	// Credentials is a file with a user JWT and its seed, for an external server.
+	Credentials string `yaml:"credentials"`
+	// NKey is a file with an NKey seed, for an external server.
+	NKey string `yaml:"nkey"`
+	// TLS turns on TLS to an external server, or on the ports of the embedded one. Its files are
+	// read again when they change.
+	TLS NATSTLS `yaml:"tls"`
 }
 
-// NATSTLS is TLS to the server; of a server of its own, that of its listeners.
+// NATSTLS names the certificate files of NATS.
 type NATSTLS struct {
-	CA   string `yaml:"ca"`   // who signs the other's certificate
-	Cert string `yaml:"cert"` // our own
-	Key  string `yaml:"key"`
+	// CA is the PEM file of the CAs that verify the other side. With it an embedded server requires
+	// client certificates.
+	CA string `yaml:"ca"`
+	// Cert is the PEM file of this router's certificate. An embedded server with TLS needs one.
+	Cert string `yaml:"cert"`
+	// Key is the PEM file of the certificate's private key.
+	Key string `yaml:"key"`
 }
 
 // UnmarshalYAML reads a text, or all keys.

@@ -21,30 +21,51 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// TLS names the files of a listener's certificate.
+// TLS names the certificate files of a listener.
 type TLS struct {
-	Cert     string `yaml:"cert"`
-	Key      string `yaml:"key"`
-	ClientCA string `yaml:"clientCA"` // who signs the certificates of clients; empty: they are not asked for one
+	// Cert is the PEM file of the server certificate. It is read again when it changes.
+	Cert string `yaml:"cert"`
+	// Key is the PEM file of the certificate's private key.
+	Key string `yaml:"key"`
+	// ClientCA is the PEM file of the CAs that sign client certificates. Without it clients are not
+	// asked for one.
+	ClientCA string `yaml:"clientCA"`
 }
 
-// Hop says how a peer is dialled that routes name. Those that are not listed are dialled without a login.
+// Hop says how to connect to a broker or router that routes name.
 type Hop struct {
-	URL                string   `yaml:"url"`
-	User               string   `yaml:"user"`
-	PasswordFile       string   `yaml:"passwordFile"` // its first line
-	CA                 string   `yaml:"ca"`           // who signs the peer's certificate; empty: the system's authorities
-	Cert               string   `yaml:"cert"`         // ours; without a user it is the login
-	Key                string   `yaml:"key"`
-	SASL               []string `yaml:"sasl"`     // the mechanisms to use; empty: the best that the peer has
-	Failover           []string `yaml:"failover"` // dialled in this order while the peer is away
-	InsecureSkipVerify bool     `yaml:"insecureSkipVerify"`
-	AllowInsecurePlain bool     `yaml:"allowInsecurePlain"`
-
-	VirtualHost string   `yaml:"virtualHost"` // the hostname of the open frame, verbatim; empty: the host dialled
-	ServerName  string   `yaml:"serverName"`  // asked for in TLS, and checked in the certificate; empty: the host dialled
-	IdleTimeout Duration `yaml:"idleTimeout"` // announced to the peer, which is away after twice as long a silence; 0 is 60 s
-	Streaming   *bool    `yaml:"streaming"`   // false: a large message is sent only when all of it has arrived
+	// URL is the hop as routes name it: `amqp://HOST:PORT` or `amqps://HOST:PORT`. Default:
+	// required.
+	URL string `yaml:"url"`
+	// User is the user to log in as, by SCRAM, or by `PLAIN` under TLS. It needs `passwordFile`.
+	User string `yaml:"user"`
+	// PasswordFile is a file whose first line is the password.
+	PasswordFile string `yaml:"passwordFile"`
+	// CA is the PEM file of the CAs that verify the hop's certificate. Default: the system's CAs.
+	CA string `yaml:"ca"`
+	// Cert is the PEM file of a client certificate. Without `user` it is the login (`EXTERNAL`).
+	Cert string `yaml:"cert"`
+	// Key is the PEM file of the client certificate's private key.
+	Key string `yaml:"key"`
+	// SASL lists the login mechanisms to use. Default: the strongest that the hop offers.
+	SASL []string `yaml:"sasl"`
+	// Failover lists URLs to dial, in this order, while the hop is unreachable.
+	Failover []string `yaml:"failover"`
+	// InsecureSkipVerify accepts any certificate from the hop.
+	InsecureSkipVerify bool `yaml:"insecureSkipVerify"`
+	// AllowInsecurePlain allows `PLAIN` without TLS to a hop that is not on loopback.
+	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
+	// VirtualHost is sent verbatim as the `hostname` of the open frame. RabbitMQ expects
+	// `vhost:NAME`. Default: the dialled host.
+	VirtualHost string `yaml:"virtualHost"`
+	// ServerName is the name that TLS asks for and verifies. Default: the dialled host.
+	ServerName string `yaml:"serverName"`
+	// IdleTimeout is the heartbeat interval that the router asks of the hop, from `1s` to `24h`. A
+	// hop that is silent for twice as long counts as unreachable. Default: `60s`.
+	IdleTimeout Duration `yaml:"idleTimeout"`
+	// Streaming forwards a message over 1 MiB while it is still arriving. If false, the message
+	// waits in the spool until it is complete. Default: `true`.
+	Streaming *bool `yaml:"streaming"`
 }
 
 // The bounds of a hop's settings.
