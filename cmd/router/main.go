@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,50 +35,61 @@ type flags struct {
 	check               bool
 }
 
+const help = `Router is an AMQP 1.0 message router. It looks up the address of each message in a route table, and
+sends a copy to every destination that matches. Use routectl to change the table while it runs.
+
+Without flags it listens on amqp://127.0.0.1:5672 and http://127.0.0.1:8080, and loads
+tables/default.yaml if that file exists. SIGHUP reloads the configuration. SIGTERM or Ctrl-C shuts
+the router down gracefully.
+
+Every flag but --check has an environment variable, such as FINGERPOST_LISTEN for --listen and
+FINGERPOST_LOG_LEVEL for --log-level. Separate the values of a list by commas. Flags override the
+environment, which overrides the configuration file.
+
+The exit status is 0 after a shutdown, 1 after a failure at run time, and 2 for a mistake in the
+command line, the configuration or a table file.`
+
 func main() {
-	var f flags
 	status := 0
+	if err := command(&status).Execute(); err != nil {
+		for _, e := range app.Each(err) {
+			fmt.Fprintln(os.Stderr, "router: "+e.Error())
+		}
+		status = cmp.Or(status, exitUsage)
+	}
+	os.Exit(status)
+}
+
+// command returns the router's command line. Running it stores the exit status in status.
+func command(status *int) *cobra.Command {
+	var f flags
 	cmd := &cobra.Command{
-		Use: "router", Short: "Route messages by a live table of names",
-		Long: `Router takes AMQP 1.0 messages and sends a copy of each to every place that the route table has for its address.
-
-Without flags it listens on amqp://127.0.0.1:5672 and http://127.0.0.1:8080 and loads tables/default.yaml if that is there. With --listen or
---config there is no HTTP listener but where --http, or the file, says so. Flags win over the environment (FINGERPOST_LISTEN, FINGERPOST_TABLE, ...; lists with commas), which wins over the file of --config.
-
-Exit status: 0; 1 a failure while running; 2 bad usage, configuration or tables.`,
-		Version: app.Version,
-		Args:    noArguments, SilenceUsage: true, SilenceErrors: true,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use: "router", Short: "run an AMQP 1.0 message router", Long: help, Version: app.Version,
+		Example: `  router --listen amqp://127.0.0.1:5673 --table tables/router.yaml --state ./state
+  router --config router.example.yaml --check`,
+		Args: noArguments, SilenceUsage: true, SilenceErrors: true,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := noneEmpty(cmd.Flags()); err != nil {
 				return err
 			}
 			f.environment(cmd)
-			var err error
-			status, err = run(&f)
+			*status, err = run(&f)
 			return err
 		},
 	}
 	cmd.SetFlagErrorFunc(badFlag)
 	fl := cmd.Flags()
-	fl.StringVar(&f.config, "config", "", "configuration `FILE`; none is read by default")
-	fl.StringVar(&f.name, "name", "", "`NAME` of this router")
-	fl.StringArrayVar(&f.listen, "listen", nil, "`URL` where clients connect, amqp://127.0.0.1:5672 or ws://127.0.0.1:5673 (WebSocket); may be repeated; port 0 takes a free one")
-	fl.StringVar(&f.http, "http", "", "`HOST:PORT` of the HTTP listener (console, /metrics, WebSockets), or off; by default 127.0.0.1:8080 where neither --listen nor --config is given, else off")
-	fl.StringArrayVar(&f.tables, "table", nil, "table `FILE`; may be repeated")
-	fl.StringVar(&f.state, "state", "", "`DIR` that keeps the table, its history and the node's id over a restart; nothing is kept by default")
-	fl.StringVar(&f.relayKeys, "relay-keys", "", "`FILE` of the keys of the relay, which is at /api/DOMAIN/relay/connect of the HTTP listener; without one there is no relay")
-	fl.StringVar(&f.logLevel, "log-level", "info", "`LEVEL`: debug, info, warn or error")
-	fl.StringVar(&f.logFormat, "log-format", "text", "`FORMAT`: text or json")
-	fl.BoolVar(&f.check, "check", false, "check configuration and tables, and end")
-	if err := cmd.Execute(); err != nil {
-		for _, e := range app.Each(err) {
-			fmt.Fprintln(os.Stderr, "router: "+e.Error())
-		}
-		if status == 0 {
-			status = exitUsage
-		}
-	}
-	os.Exit(status)
+	fl.StringVar(&f.config, "config", "", "read the configuration from this YAML `FILE`")
+	fl.StringVar(&f.name, "name", "", "`NAME` of this router in logs and status pages")
+	fl.StringArrayVar(&f.listen, "listen", nil, "listen on this `URL`, such as amqp://127.0.0.1:5672 or ws://127.0.0.1:5673 (WebSocket); port 0 picks a free port; may be repeated")
+	fl.StringVar(&f.http, "http", "", "`HOST:PORT` of the HTTP listener (console, /metrics, WebSockets), or off (default: 127.0.0.1:8080, but off with --listen or --config)")
+	fl.StringArrayVar(&f.tables, "table", nil, "load this table `FILE`, and again when it changes; may be repeated")
+	fl.StringVar(&f.state, "state", "", "persist the route table, its history and the node id in `DIR` (default: nothing is persisted)")
+	fl.StringVar(&f.relayKeys, "relay-keys", "", "serve the relay at /api/DOMAIN/relay/connect of the HTTP listener, with the access keys in `FILE`")
+	fl.StringVar(&f.logLevel, "log-level", "info", "log `LEVEL`: debug, info, warn or error")
+	fl.StringVar(&f.logFormat, "log-format", "text", "log `FORMAT`: text or json")
+	fl.BoolVar(&f.check, "check", false, "validate the configuration and the table files, and exit")
+	return cmd
 }
 
 // noArguments refuses what is no flag, and says which flags files are given by.

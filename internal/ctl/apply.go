@@ -30,11 +30,8 @@ func applyCommand(r *run) *cobra.Command {
 	var o applyOptions
 	c := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "run the writing verbs of a file, a line each, as one change",
-		Long: `Apply reads a file of writing verbs, one with its arguments a line ("-" is standard input), and makes them one
-change: all of them, or none. "#" starts a comment; an argument with blanks is quoted. The file is decoded as
-a table file is, and a quoted argument is taken as it stands.`,
-		Args: arguments(cobra.ExactArgs(1)),
+		Short: "run a file of editing commands as one change",
+		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			data, err := r.readInput(argv[0])
 			if err != nil {
@@ -74,8 +71,8 @@ a table file is, and a quoted argument is taken as it stands.`,
 			return r.printResult(x)
 		},
 	}
-	c.Flags().Uint64Var(&ifRevision, "if-revision", 0, "refuse where the table is not at this `REVISION`")
-	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "say what would change, and change nothing")
+	c.Flags().Uint64Var(&ifRevision, "if-revision", 0, "refuse the change unless the table is at this `REVISION`")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "show what would change, and change nothing")
 	return c
 }
 

@@ -14,12 +14,8 @@ import (
 func componentCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "component",
-		Short: "what the broker of components goes by: deployments, environments, releases",
-		Long: `Component edits the objects of the router's broker of components: ` + strings.Join(components.Kinds(), ", ") + `
-(AppDeployment, VirtualEnvironment and the like are understood too). A release is named VIRTUAL-ENVIRONMENT/APP. What is put here is kept with the table,
-in its history, and lies over what components.yaml says under the same name until it is deleted; a reload of the file leaves it alone. An edit is
-done whole, with the routes that follow from it, or refused with all that is wrong.`,
-		Args: arguments(cobra.NoArgs),
+		Short: "manage the deployments, environments and releases of components",
+		Args:  arguments(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			return usage("component: give list, get, put, delete or release")
 		},
@@ -38,8 +34,8 @@ type objectEdit struct {
 }
 
 func (x *objectEdit) flags(c *cobra.Command) {
-	c.Flags().BoolVar(&x.dryRun, "dry-run", false, "say what would be done")
-	c.Flags().Uint64Var(&x.ifRevision, "if-revision", 0, "refuse where the table is not at this `REVISION`")
+	c.Flags().BoolVar(&x.dryRun, "dry-run", false, "show what would change, and change nothing")
+	c.Flags().Uint64Var(&x.ifRevision, "if-revision", 0, "refuse the change unless the table is at this `REVISION`")
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, argv []string) error {
 		x.atRevision = c.Flags().Changed("if-revision")
@@ -119,14 +115,8 @@ func componentPutCommand(r *run) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "put -f FILE",
-		Short: "put the objects of a file, in the form of components.yaml, as one change",
-		Long: `Put makes all objects of FILE (- is standard input) those of the router, in one step. The form is that of components.yaml, without the platform:
-
-  deployments: {hello-v2: {app: hello, components: {frontend: {hash: aaaa, routes: [{id: 0, rule: "PathPrefix(` + "`/hello`" + `)"}]}}}}
-  releases: {prod: {hello: {appDeployment: hello-v2}}}
-
-Secrets and tokens are {file: NAME} or {env: NAME}, of the router's machine, and need the role admin.`,
-		Args: arguments(cobra.NoArgs),
+		Short: "add or replace the objects of a file, as one change",
+		Args:  arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if file == "" {
 				return usage("component put: give -f FILE")
@@ -139,7 +129,7 @@ Secrets and tokens are {file: NAME} or {env: NAME}, of the router's machine, and
 			return r.editObjects(c.Context(), &x)
 		},
 	}
-	c.Flags().StringVarP(&file, "from", "f", "", "the objects, a `FILE`; - is standard input")
+	c.Flags().StringVarP(&file, "from", "f", "", "`FILE` of objects; - is standard input")
 	x.flags(c)
 	return c
 }
@@ -169,10 +159,8 @@ func componentReleaseCommand(r *run) *cobra.Command {
 	var x objectEdit
 	c := &cobra.Command{
 		Use:   "release VIRTUAL-ENVIRONMENT APP=DEPLOYMENT[@VERSION]...",
-		Short: "release deployments of apps to an environment, in one step",
-		Long: `Release has requests that name no deployment go to DEPLOYMENT from now on; requests that are under way go on by what they began with. "APP=" takes
-the app's release away. "component delete release VIRTUAL-ENVIRONMENT/APP" brings back what components.yaml releases.`,
-		Args: arguments(cobra.MinimumNArgs(2)),
+		Short: "release deployments to a virtual environment, as one change",
+		Args:  arguments(cobra.MinimumNArgs(2)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			apps := map[string]any{}
 			for _, one := range argv[1:] {
@@ -233,7 +221,7 @@ func (r *run) objects(ctx context.Context) ([]heldObject, error) {
 func componentListCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list [KIND]",
-		Short: "list the objects: those of the file, and those that were put",
+		Short: "list the objects",
 		Args:  arguments(cobra.MaximumNArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			kind := ""
@@ -281,7 +269,7 @@ func drawObjects(p *printer, list []heldObject) {
 func componentGetCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "get KIND NAME",
-		Short: "print an object, in the form that put takes; secrets that are written in components.yaml are hidden",
+		Short: "print an object",
 		Args:  arguments(cobra.ExactArgs(2)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			full, err := components.ObjectName(argv[0], argv[1])

@@ -88,10 +88,8 @@ type run struct {
 
 func (r *run) root() *cobra.Command {
 	root := &cobra.Command{
-		Use:   "routectl",
-		Short: "edit the route table of a running router, or a table file",
-		Long: `Routectl edits the route table of a running router (--url), or a table file with no router (--file), by the same
-commands. Exit status: 0 done, also where there was nothing to do; 1 the answer is no; 2 usage; 3 cannot reach the router.`,
+		Use:           "routectl",
+		Short:         "manage a running router, or edit a table file",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args: func(_ *cobra.Command, argv []string) error {
@@ -106,16 +104,16 @@ commands. Exit status: 0 done, also where there was nothing to do; 1 the answer 
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return r.checkFlags(c) },
 	}
 	f := root.PersistentFlags()
-	f.StringVar(&r.url, "url", DefaultURL, "the router's `URL`, amqp://[user:password@]host:port, amqps://…, or ws://host:port[/path] (WebSocket) and wss://… (environment: ROUTECTL_URL; so for --user, --password-file, --ca, --cert and --key)")
+	f.StringVar(&r.url, "url", DefaultURL, "the router's `URL`: amqp[s]://[user:password@]host:port, or ws[s]://host:port[/path]")
 	f.StringVar(&r.file, "file", "", "work on this table `FILE` instead of a router")
-	f.StringVarP(&r.output, "output", "o", "table", "`FORM` of what is printed: table, wide, json, yaml")
+	f.StringVarP(&r.output, "output", "o", "table", "output `FORM`: table, wide, json or yaml")
 	root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(outputForms, cobra.ShellCompDirectiveNoFileComp))
-	f.StringVar(&r.tls.ca, "ca", "", "certificates to trust for amqps, a PEM `FILE` (default: the system's)")
-	f.StringVar(&r.tls.cert, "cert", "", "client certificate for amqps, a PEM `FILE`; without a user it is the login")
-	f.StringVar(&r.tls.key, "key", "", "key of --cert, a PEM `FILE`")
-	f.StringVar(&r.user, "user", "", "log in as this user, a `NAME`, where the URL has none")
+	f.StringVar(&r.tls.ca, "ca", "", "PEM `FILE` of the CAs that verify the router (default: the system's)")
+	f.StringVar(&r.tls.cert, "cert", "", "PEM `FILE` of a client certificate; without a user it is the login")
+	f.StringVar(&r.tls.key, "key", "", "PEM `FILE` of the private key of --cert")
+	f.StringVar(&r.user, "user", "", "user `NAME` to log in as, if the URL has none")
 	f.StringVar(&r.secret, "password-file", "", "a `FILE` whose first line is the password; - is standard input")
-	f.BoolVar(&r.showing, "allow-insecure-plain", false, "show the password to a router beyond this machine that has neither TLS nor SCRAM")
+	f.BoolVar(&r.showing, "allow-insecure-plain", false, "send the password unencrypted to a remote router that has neither TLS nor SCRAM")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return usage("%s: %s --help lists the flags", flagText(err), c.CommandPath())
 	})
@@ -138,11 +136,12 @@ commands. Exit status: 0 done, also where there was nothing to do; 1 the answer 
 	root.InitDefaultCompletionCmd("completion")
 	for _, c := range root.Commands() {
 		if c.Name() == "completion" {
-			c.Short = "print what has a shell complete routectl's command lines"
+			c.Short = "print a shell completion script"
 			c.Args = nil
 			c.RunE = func(*cobra.Command, []string) error { return usage("completion: give bash, zsh or fish") }
 		}
 	}
+	addLongHelp(root)
 	return root
 }
 
@@ -150,14 +149,14 @@ commands. Exit status: 0 done, also where there was nothing to do; 1 the answer 
 func withoutGlobalFlags(template string) string {
 	head, rest, _ := strings.Cut(template, "Global Flags:\n")
 	_, tail, _ := strings.Cut(rest, "{{end}}")
-	return head + "--url, --file, --output and the flags of logins are those of all commands: routectl --help tells of them.{{end}}" + tail
+	return head + "Every command also takes --url, --file, --output and the login flags: routectl --help tells more.{{end}}" + tail
 }
 
 // helpCommand is "help COMMAND"; a command that is not there is a mistake, and not a wish to read everything.
 func helpCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND]",
-		Short: "tell how a command is used",
+		Short: "show the help of a command",
 		ValidArgsFunction: func(_ *cobra.Command, argv []string, _ string) (names []cobra.Completion, _ cobra.ShellCompDirective) {
 			of, _, err := root.Find(argv)
 			for _, c := range of.Commands() {

@@ -40,17 +40,9 @@ type differenceRow struct {
 func diffCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff FILE|REV [REV]",
-		Short: "show what differs between the table and a file, or between two revisions",
-		Long: `Diff shows what loading FILE ("-" is standard input) would change, what changed since the revision REV, or between two
-revisions. With --file it compares that table file with FILE. What is all digits is a revision (a file of that name is ./12).
-
-  - PATTERN --> ADDRESS   gone, or as it was
-  + PATTERN --> ADDRESS   new, or as it is
-  > PATTERN --> ADDRESS   in another place
-
-Exit status 1 says that there is a difference.`,
-		Args: arguments(cobra.RangeArgs(1, 2)),
-		RunE: func(c *cobra.Command, argv []string) error { return r.diff(c.Context(), argv) },
+		Short: "compare the table with a file, or compare two revisions",
+		Args:  arguments(cobra.RangeArgs(1, 2)),
+		RunE:  func(c *cobra.Command, argv []string) error { return r.diff(c.Context(), argv) },
 	}
 }
 

@@ -15,25 +15,25 @@ import (
 
 // columnFlag is one of the COLUMNS of add, insert, set and replace.
 type columnFlag struct {
-	name, argument, usage string
-	bare                  bool // may be given without a value, meaning true
+	name, usage string
+	bare        bool // may be given without a value, meaning true
 }
 
 var columnFlags = []columnFlag{
-	{name: "pick", argument: "all|any|first", usage: "how the rows of the group are used"},
-	{name: "balance", argument: "MODE", usage: "for pick any: least-busy, round-robin, weighted or hash"},
-	{name: "weight", argument: "N", usage: "for balance weighted: parts; 0 counts as 1 and does not stop traffic"},
-	{name: "hash-key", argument: "PROPERTY", usage: "for balance hash: the property that is hashed"},
-	{name: "order", argument: "N", usage: "table order is order, then position"},
-	{name: "fallback", usage: "use the row only where no other matches", bare: true},
-	{name: "optional", usage: "a tap: a copy that never counts", bare: true},
-	{name: "when", argument: "PREDICATE", usage: "use the row only for messages that satisfy this"},
-	{name: "timeout", argument: "DURATION", usage: "delivery timeout, where it differs from the node's"},
-	{name: "retry", argument: "N", usage: "retry limit, where it differs from the node's"},
-	{name: "dynamic-host", usage: "the row may take its host from the message", bare: true},
-	{name: "capabilities", argument: "NAME,...", usage: "capabilities of the dialled link's target, such as queue; empty for none"},
-	{name: "durability", argument: "MODE", usage: "durability of the dialled link's target: none, configuration or unsettled-state"},
-	{name: "note", argument: "TEXT", usage: "free text for people"},
+	{name: "pick", usage: "which routes of the pattern get a message, `all|any|first`: each (default), one, or the first reachable"},
+	{name: "balance", usage: "`MODE` of --pick any: least-busy (default), round-robin, weighted or hash"},
+	{name: "weight", usage: "with --balance weighted, get `N` shares of the messages; 0 counts as 1 and does not stop traffic"},
+	{name: "hash-key", usage: "with --balance hash, the message `PROPERTY` to hash (default: group-id)"},
+	{name: "order", usage: "sort key `N`: routes are ordered by it, and then by position"},
+	{name: "fallback", usage: "use the route only if no other route matches", bare: true},
+	{name: "optional", usage: "make the route a tap: it gets a copy, and does not affect the outcome", bare: true},
+	{name: "when", usage: "use the route only for messages that satisfy `PREDICATE`, such as 'Property(\"colour\", \"blue\")'"},
+	{name: "timeout", usage: "delivery timeout of the route, a `DURATION` (default: limits.deliveryTimeout)"},
+	{name: "retry", usage: "retry a delivery at most `N` times (default: until the timeout)"},
+	{name: "dynamic-host", usage: "allow the address to take its host from the message", bare: true},
+	{name: "capabilities", usage: "target capabilities to ask a broker for, `NAME,...`, such as queue; empty for none"},
+	{name: "durability", usage: "target durability `MODE` to ask a broker for: none, configuration or unsettled-state"},
+	{name: "note", usage: "free `TEXT` to store with the route"},
 }
 
 // bareValue is the value of a flag that may be given without one. What it may be the column says.
@@ -49,15 +49,11 @@ func (v *bareValue) Set(s string) error {
 // addColumnFlags registers the column flags; columns gives those that were set, by their management names.
 func addColumnFlags(f *pflag.FlagSet) (columns func() map[string]any) {
 	for _, c := range columnFlags {
-		usage := c.usage
-		if c.argument != "" {
-			usage += " (`" + c.argument + "`)"
-		}
 		if c.bare {
-			f.Var(new(bareValue), c.name, usage)
+			f.Var(new(bareValue), c.name, c.usage)
 			f.Lookup(c.name).NoOptDefVal = "true"
 		} else {
-			f.String(c.name, "", usage)
+			f.String(c.name, "", c.usage)
 		}
 	}
 	return func() map[string]any {
@@ -98,13 +94,13 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 	}
 
 	var addColumns, insertColumns, setColumns, replaceColumns func() map[string]any
-	add := verb("add PATTERN ADDRESS", "append a row", "ADD", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
+	add := verb("add PATTERN ADDRESS", "append a route", "ADD", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		return rowArguments(argv, addColumns()), nil
 	})
 	addColumns = addColumnFlags(add.Flags())
 
 	var before, after, anchorAddress string
-	insert := verb("insert PATTERN ADDRESS --before|--after PATTERN", "put a row before or after another", "INSERT", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
+	insert := verb("insert PATTERN ADDRESS --before|--after PATTERN", "insert a route before or after another", "INSERT", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		m := rowArguments(argv, insertColumns())
 		switch {
 		case (before == "") == (after == ""):
@@ -120,11 +116,11 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 		return m, nil
 	})
 	insertColumns = addColumnFlags(insert.Flags())
-	insert.Flags().StringVar(&before, "before", "", "put it before the first row of this `PATTERN`")
-	insert.Flags().StringVar(&after, "after", "", "put it after the last row of this `PATTERN`")
-	insert.Flags().StringVar(&anchorAddress, "address", "", "of the rows of that pattern, the one with this `ADDRESS`")
+	insert.Flags().StringVar(&before, "before", "", "insert before the first route of this `PATTERN`")
+	insert.Flags().StringVar(&after, "after", "", "insert after the last route of this `PATTERN`")
+	insert.Flags().StringVar(&anchorAddress, "address", "", "insert next to the route of that pattern that has this `ADDRESS`")
 
-	set := verb("set PATTERN ADDRESS --COLUMN VALUE...", "change columns of a row", "SET", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
+	set := verb("set PATTERN ADDRESS --COLUMN VALUE...", "change the columns of a route", "SET", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		columns := setColumns()
 		if len(columns) == 0 {
 			return nil, usage("set: no column given: name what changes, as in --pick any")
@@ -134,32 +130,32 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 	setColumns = addColumnFlags(set.Flags())
 	addOrigin(set)
 
-	replace := verb("replace PATTERN ADDRESS", "replace the first row of the pattern in place, or add one", "REPLACE", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
+	replace := verb("replace PATTERN ADDRESS", "replace the first route of a pattern in place, or add one", "REPLACE", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		return rowArguments(argv, replaceColumns()), nil
 	})
 	replaceColumns = addColumnFlags(replace.Flags())
 
-	replaceAll := verb("replace-all PATTERN ADDRESS...", "replace all rows of the pattern", "REPLACE-ALL", cobra.MinimumNArgs(2), func(argv []string) (map[string]any, error) {
+	replaceAll := verb("replace-all PATTERN ADDRESS...", "replace all routes of a pattern", "REPLACE-ALL", cobra.MinimumNArgs(2), func(argv []string) (map[string]any, error) {
 		addresses := make([]any, 0, len(argv)-1)
 		for _, a := range argv[1:] {
 			addresses = append(addresses, text(a))
 		}
 		return map[string]any{"pattern": text(argv[0]), "addresses": addresses}, nil
 	})
-	del := verb("delete PATTERN ADDRESS", "delete one row", "DELETE-ROUTE", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
+	del := verb("delete PATTERN ADDRESS", "delete one route", "DELETE-ROUTE", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		return rowArguments(argv, nil), nil
 	})
 	addOrigin(del)
-	deletePattern := verb("delete-pattern PATTERN", "delete all rows of a pattern", "DELETE-PATTERN", cobra.ExactArgs(1), func(argv []string) (map[string]any, error) {
+	deletePattern := verb("delete-pattern PATTERN", "delete all routes of a pattern", "DELETE-PATTERN", cobra.ExactArgs(1), func(argv []string) (map[string]any, error) {
 		return map[string]any{"pattern": text(argv[0])}, nil
 	})
 	addOrigin(deletePattern)
-	clearAll := verb("clear", "delete all configured rows, or those of an origin", "CLEAR", cobra.ExactArgs(0), func([]string) (map[string]any, error) {
+	clearAll := verb("clear", "delete all configured routes, or those of one origin", "CLEAR", cobra.ExactArgs(0), func([]string) (map[string]any, error) {
 		return map[string]any{}, nil
 	})
 	addOrigin(clearAll)
 	for _, c := range []*cobra.Command{deletePattern, clearAll} {
-		c.Flags().Bool("dry-run", false, "say what would go, and change nothing")
+		c.Flags().Bool("dry-run", false, "show what would be deleted, and change nothing")
 	}
 
 	return []*cobra.Command{add, insert, set, replace, replaceAll, del, deletePattern, clearAll}
@@ -182,7 +178,7 @@ var flagValues = map[string][]string{
 
 // addOrigin gives a verb the flag that turns it to the rows of one origin, learned ones too.
 func addOrigin(c *cobra.Command) {
-	c.Flags().String("origin", "", "act on the rows of this `ORIGIN`, learned ones too")
+	c.Flags().String("origin", "", "act on the routes of this `ORIGIN`, even if they are learned")
 }
 
 // text is an argument as management takes it: a string, or binary where it is not UTF-8 (patterns are bytes).

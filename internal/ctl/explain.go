@@ -90,12 +90,8 @@ func explainCommand(r *run) *cobra.Command {
 	var q question
 	c := &cobra.Command{
 		Use:   "explain ADDRESS",
-		Short: "show which rows match an address, and where it would go",
-		Long: `Explain shows the rows whose pattern fits ADDRESS, what they capture, what their address becomes, and which of them
-are used. An address web:ENVIRONMENT/DEPLOYMENT/PATH is that of a request to components, web://PATH of one that names neither: where no --property
-says otherwise it is a GET of the path; others are host, header:NAME and query:NAME. Exit status 1 says that nothing matches; optional rows, rows whose address becomes a problem, and rows that name what
-leads nowhere do not count.`,
-		Args: arguments(cobra.ExactArgs(1)),
+		Short: "show which routes match an address, and where a message would go",
+		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			q.address = argv[0]
 			q.properties = map[string]string{}
@@ -128,8 +124,8 @@ leads nowhere do not count.`,
 			return nil
 		},
 	}
-	c.Flags().StringArrayVar(&properties, "property", nil, "message property `K=V` that predicates see (may be repeated)")
-	c.Flags().StringVar(&q.target, "target", "", "the link's `TARGET`, used where the address matches nothing")
+	c.Flags().StringArrayVar(&properties, "property", nil, "message property `K=V` for the routes' --when predicates; may be repeated")
+	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which is used if the address matches no route")
 	return c
 }
 

@@ -51,11 +51,7 @@ func historyCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "history",
 		Short: "list the changes of the table, newest first",
-		Long: `History lists the changes of configured rows and of objects, newest first: the revision that each made, when, who asked for it and from where, how many rows it added (+), removed (-) and updated (~) and how many objects it made others,
-and how.
-The router keeps 10 000 of them, or 30 days. "diff REV" shows what changed since one of them, "rollback REV" goes back to it; those behind
-whose number there is an "x" were followed by changes too large to be kept, and are listed only.`,
-		Args: arguments(cobra.NoArgs),
+		Args:  arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if limit < 1 || limit > 10_000 {
 				return usage("--limit %d: a number from 1 to 10000", limit)
@@ -75,7 +71,7 @@ whose number there is an "x" were followed by changes too large to be kept, and 
 			return r.print(list, func(p *printer) { drawHistory(p, list) })
 		},
 	}
-	c.Flags().IntVar(&limit, "limit", limit, "at most `N` changes")
+	c.Flags().IntVar(&limit, "limit", limit, "list at most `N` changes")
 	return c
 }
 
@@ -147,7 +143,7 @@ func rollbackCommand(r *run) *cobra.Command {
 	var ifRevision uint64
 	c := &cobra.Command{
 		Use:   "rollback REV",
-		Short: "make configured rows and objects those of an earlier revision, as a new change",
+		Short: "restore an earlier revision of the table",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			to, err := strconv.ParseUint(argv[0], 10, 64)
@@ -173,7 +169,7 @@ func rollbackCommand(r *run) *cobra.Command {
 			return r.printResult(x)
 		},
 	}
-	c.Flags().Uint64Var(&ifRevision, "if-revision", 0, "refuse where the table is not at this `REVISION`")
+	c.Flags().Uint64Var(&ifRevision, "if-revision", 0, "refuse the change unless the table is at this `REVISION`")
 	return c
 }
 

@@ -12,11 +12,8 @@ import (
 func lintCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "lint [FILE]",
-		Short: "point out what is allowed in a table and probably not meant",
-		Long: `Lint points out shadowed rows, rows that lead to one hop twice, $N without a group, unreachable fallbacks, name cycles, open hosts,
-the wildcards of other brokers (orders.#, orders.>) and patterns that are looked at for every address.
-Exit status 1 says that there is something. With FILE, or with --file, it needs no router; else it looks at the running table.`,
-		Args: arguments(cobra.MaximumNArgs(1)),
+		Short: "warn of likely mistakes in a table",
+		Args:  arguments(cobra.MaximumNArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			warnings, more, err := r.lint(c.Context(), argv)
 			if err != nil {

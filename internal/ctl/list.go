@@ -84,12 +84,8 @@ func listCommand(r *run) *cobra.Command {
 	var f filter
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "print the rows in table order",
-		Long: `List prints the rows in table order. With -o wide, json and yaml a running router's rows come with what it counted for each since it made
-the row, or started: messages matched; copies of them that were copied to the hop; of these, delivered (accepted), released (or gone on to
-another row) and dropped (rejected, not taken, not sent in time); and when it was last used.
-Load reads what -o json and -o yaml print.`,
-		Args: arguments(cobra.ExactArgs(0)),
+		Short: "list the routes in table order",
+		Args:  arguments(cobra.ExactArgs(0)),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if f.Space != "" && f.Space != admin.PlainSpace && !slices.Contains(reservedSchemes, f.Space) {
 				return usage("--space %q: plain, %s", f.Space, strings.Join(reservedSchemes, ", "))
@@ -121,9 +117,9 @@ Load reads what -o json and -o yaml print.`,
 			return r.print(rows, func(p *printer) { drawRows(p, rows) })
 		},
 	}
-	c.Flags().StringVar(&f.Pattern, "pattern", "", "only rows of this `PATTERN`, as text")
-	c.Flags().StringVar(&f.Origin, "origin", "", "only rows of this `ORIGIN`, or of those below it")
-	c.Flags().StringVar(&f.Space, "space", "", "only names of this `SPACE`: a scheme such as topic, or plain")
+	c.Flags().StringVar(&f.Pattern, "pattern", "", "list only the routes whose pattern is exactly `PATTERN`")
+	c.Flags().StringVar(&f.Origin, "origin", "", "list only the routes of this `ORIGIN` and those below it: file includes file:NAME")
+	c.Flags().StringVar(&f.Space, "space", "", "list only the patterns of this name `SPACE`: a scheme such as topic, or plain for none")
 	return c
 }
 

@@ -16,18 +16,14 @@ func loadCommand(r *run) *cobra.Command {
 	var o loadOptions
 	c := &cobra.Command{
 		Use:   "load FILE",
-		Short: "load a table file, all of it or nothing",
-		Long: `Load puts the rows of FILE ("-" is standard input; YAML or arrow form, by content) in place of the configured rows,
-as one change, and the match mode with them: all, where FILE does not say. With --merge they join what is there, and the mode stays where FILE
-does not say another. FILE may also be what list -o json or -o yaml printed; then the mode stays too.
-An empty FILE is refused: clear deletes all rows.`,
-		Args: arguments(cobra.ExactArgs(1)),
+		Short: "replace the configured routes with those of a file",
+		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			return r.load(c.Context(), argv[0], o)
 		},
 	}
-	c.Flags().BoolVar(&o.merge, "merge", false, "keep the rows that are there")
-	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "say what would change, and change nothing")
+	c.Flags().BoolVar(&o.merge, "merge", false, "add to the existing routes instead of replacing them")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "show what would change, and change nothing")
 	return c
 }
 

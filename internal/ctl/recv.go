@@ -33,20 +33,7 @@ func recvCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recv ADDRESS",
 		Short: "receive messages, accept them and print their bodies",
-		Long: `Recv attaches a receiver to ADDRESS, accepts what comes and prints the bodies, one a line; "-o json"
-prints the whole message. With --pattern, ADDRESS is a pattern such as "eu/*"; that needs role operator.
-
-To consume messages, use recv as it is. It is then a route: senders hear "accepted" because of it,
-and fallback routes get nothing that it matches. To watch a live system, add --tap. A tap changes no
-outcome and slows no sender, and it misses messages if it cannot keep up:
-
-  routectl recv --tap --pattern '*' --count 0
-
-"*" does not fit names with a scheme: watch those with a pattern such as "topic:*".
-
-An ADDRESS such as "amqp://~127.0.0.1:7001" listens there instead, for routers to dial. Exit status 1
-says that the timeout ended with fewer than --count messages.`,
-		Args: arguments(cobra.ExactArgs(1)),
+		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			if err := carried("recv", argv[0]); err != nil {
 				return err
@@ -67,10 +54,10 @@ says that the timeout ended with fewer than --count messages.`,
 			return r.recv(c.Context(), o)
 		},
 	}
-	c.Flags().BoolVar(&o.pattern, "pattern", false, "ADDRESS is a pattern")
+	c.Flags().BoolVar(&o.pattern, "pattern", false, "treat ADDRESS as a pattern")
 	c.Flags().BoolVar(&o.tap, "tap", false, "only watch: do not count as a receiver")
-	c.Flags().IntVar(&o.count, "count", 1, "how many `messages`; 0 is until --timeout or Ctrl-C")
-	c.Flags().DurationVar(&o.timeout, "timeout", 0, "give up after this `time`, all in all; 0 is never")
+	c.Flags().IntVar(&o.count, "count", 1, "stop after this many `messages`; 0 is until --timeout or Ctrl-C")
+	c.Flags().DurationVar(&o.timeout, "timeout", 0, "give up after this total `time`; 0 is never")
 	return c
 }
 

@@ -27,17 +27,13 @@ func relayVerbs(r *run) *cobra.Command {
 	var a relayAccess
 	c := &cobra.Command{
 		Use:   "relay",
-		Short: "serve a topic of the relay by a command, and send requests",
-		Long: `Relay speaks the relay protocol to the HTTP listener of a router: --url is ws://host:port, wss://…, http://… or https://… (default
-` + defaultRelayURL + `; environment: ROUTECTL_RELAY_URL). The token comes from --token-file or from the environment, ROUTECTL_RELAY_TOKEN; one in
---token is seen by everybody who can list processes. Parts are JSON: text is a string, bytes that are no UTF-8 are {"base64":"…"}; other JSON that
-comes is passed as its own text, with a line end.`,
-		Args: arguments(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error { return usage("relay: give serve or request") },
+		Short: "serve a relay topic, or send a request to one",
+		Args:  arguments(cobra.NoArgs),
+		RunE:  func(*cobra.Command, []string) error { return usage("relay: give serve or request") },
 	}
 	f := c.PersistentFlags()
 	f.StringVar(&a.domain, "domain", "", "the `DOMAIN` of the topics (environment: ROUTECTL_RELAY_DOMAIN)")
-	f.StringVar(&a.token, "token", "", "the `TOKEN` of a key (environment, which nobody else sees: ROUTECTL_RELAY_TOKEN)")
+	f.StringVar(&a.token, "token", "", "the `TOKEN` of a relay key (environment, which is safer: ROUTECTL_RELAY_TOKEN)")
 	f.StringVar(&a.tokenFile, "token-file", "", "a `FILE` whose first line is the token")
 	c.AddCommand(relayServeCommand(r, &a), relayRequestCommand(r, &a))
 	return c

@@ -24,9 +24,7 @@ func relayRequestCommand(r *run, a *relayAccess) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "request TOPIC [FILE]",
 		Short: "send a request, and print the response's body",
-		Long: `Request sends a request to a topic, its body from FILE or standard input in parts of up to 32 KiB, and writes the body of the response to
-standard output as it comes. Exit status 1 says that there was no whole response, or that it is a failure.`,
-		Args: arguments(cobra.RangeArgs(1, 2)),
+		Args:  arguments(cobra.RangeArgs(1, 2)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			q.topic = argv[0]
 			if len(argv) == 2 {
@@ -47,10 +45,10 @@ standard output as it comes. Exit status 1 says that there was no whole response
 			return r.relayRequest(c.Context(), o, q)
 		},
 	}
-	c.Flags().StringVar(&q.head, "head", "", "the head's data, `JSON`")
-	c.Flags().BoolVar(&q.noBody, "no-body", false, "send the head alone")
-	c.Flags().BoolVar(&q.showHead, "show-head", false, "print the data of the response's head, where it has any, as a line of JSON before the body")
-	c.Flags().DurationVar(&q.timeout, "timeout", 30*time.Second, "give up when nothing has come for this long")
+	c.Flags().StringVar(&q.head, "head", "", "`JSON` data for the head of the request")
+	c.Flags().BoolVar(&q.noBody, "no-body", false, "send only the head")
+	c.Flags().BoolVar(&q.showHead, "show-head", false, "print the data of the response's head, if any, as a line of JSON before the body")
+	c.Flags().DurationVar(&q.timeout, "timeout", 30*time.Second, "give up if nothing arrives for this long")
 	return c
 }
 

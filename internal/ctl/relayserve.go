@@ -36,10 +36,6 @@ func relayServeCommand(r *run, a *relayAccess) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "serve TOPIC -- COMMAND [ARGUMENT]...",
 		Short: "run a command for each request of a topic",
-		Long: `Serve runs COMMAND for each request of a topic, many at a time. Standard input is the data of the head, where it has any, as one line of JSON, and
-behind it the body; standard output is the body of the response as it comes. RELAY_TOPIC and RELAY_HEAD are in its environment. Where the exit status is
-not 0, the response is a failure: its head is {"error":{"code":"failed","message":…}}, or its last part where something was written before. The command is
-killed when the client gives up, and when serve ends. Serve says its role, now and when it changes, on standard output, and runs until it is interrupted.`,
 		Args: func(c *cobra.Command, argv []string) error {
 			if c.ArgsLenAtDash() != 1 || len(argv) < 2 {
 				return usage("relay serve: give TOPIC -- COMMAND [ARGUMENT]...")
@@ -61,7 +57,7 @@ killed when the client gives up, and when serve ends. Serve says its role, now a
 			return s.run(c.Context(), o)
 		},
 	}
-	c.Flags().IntVar(&s.commands, "commands", 16, "the most commands at a time, a `NUMBER`; more requests are answered with the failure busy")
+	c.Flags().IntVar(&s.commands, "commands", 16, "run at most this `NUMBER` of commands at a time; further requests fail with busy")
 	return c
 }
 

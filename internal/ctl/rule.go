@@ -14,7 +14,7 @@ import (
 func ruleCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rule",
-		Short: "try the rules of components' routes",
+		Short: "test the routing rules of components",
 		Args:  arguments(cobra.ExactArgs(0)),
 		RunE: func(*cobra.Command, []string) error {
 			return usage("rule: give match: routectl rule match --help tells more")
@@ -34,19 +34,15 @@ func ruleMatchCommand(r *run) *cobra.Command {
 	var q ruleQuestion
 	c := &cobra.Command{
 		Use:   "match --rules FILE (--request 'GET http://host/path' [--header 'K: V']... | --event FILE)",
-		Short: "tell which component route takes a request or an event",
-		Long: `Match compiles the rules of a file, {vars: {...}, routes: [{id: 0, rule: "..."}]}, and tells which route takes a request, or the event of a
-file: {method, url, host, headers: [[k, v]], type} or {type, values}. It needs no router. The rule with the highest priority is tried first, of
-equal ones the first of the file. A rule whose required variable is missing takes part in nothing; that is said on standard error, and so are equal rules.
-Exit status: 0 a route takes it, 1 none does, 2 a rule is refused.`,
-		Args: arguments(cobra.ExactArgs(0)),
-		RunE: func(*cobra.Command, []string) error { return r.ruleMatch(&q) },
+		Short: "show which rule matches a request or an event",
+		Args:  arguments(cobra.ExactArgs(0)),
+		RunE:  func(*cobra.Command, []string) error { return r.ruleMatch(&q) },
 	}
 	f := c.Flags()
-	f.StringVar(&q.rules, "rules", "", "the rules, a `FILE`; - is standard input")
-	f.StringVar(&q.request, "request", "", "a `REQUEST`: method and URL")
+	f.StringVar(&q.rules, "rules", "", "`FILE` of rules; - is standard input")
+	f.StringVar(&q.request, "request", "", "the `REQUEST` to match: a method and a URL")
 	f.StringArrayVar(&q.headers, "header", nil, "a header of the request, `'K: V'`; may be repeated")
-	f.StringVar(&q.event, "event", "", "the event, a `FILE`; - is standard input")
+	f.StringVar(&q.event, "event", "", "`FILE` of the event to match; - is standard input")
 	return c
 }
 

@@ -54,10 +54,7 @@ func sendCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "send ADDRESS [BODY]",
 		Short: "send small messages and print each outcome",
-		Long: `Send sends messages to ADDRESS, on a link without a target (the message says where it goes) or, with --link, on
-a link with that target, and prints one line for each: accepted, rejected with the reason, released or modified.
-BODY is one data section; "-" reads it from standard input. Exit status 1 says that a message was not accepted.`,
-		Args: arguments(cobra.RangeArgs(1, 2)),
+		Args:  arguments(cobra.RangeArgs(1, 2)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			if err := carried("send", argv[0]); err != nil {
 				return err
@@ -84,12 +81,12 @@ BODY is one data section; "-" reads it from standard input. Exit status 1 says t
 			return r.send(c.Context(), o)
 		},
 	}
-	c.Flags().IntVar(&o.count, "count", 1, "how many `times`")
-	c.Flags().StringVar(&o.link, "link", "", "attach to this `TARGET` instead of the anonymous terminus")
-	c.Flags().BoolVar(&o.settled, "settled", false, "send settled: there is no outcome")
-	c.Flags().StringArrayVar(&properties, "property", nil, "application property `K=V` (may be repeated)")
-	c.Flags().StringVar(&o.contentType, "content-type", "", "`TYPE` of the body: application/json for the relay, application/cbor for Rembus")
-	c.Flags().StringVar(&o.replyTo, "reply-to", "", "`ADDRESS` for answers, where a routectl recv waits")
+	c.Flags().IntVar(&o.count, "count", 1, "send the message this many `times`")
+	c.Flags().StringVar(&o.link, "link", "", "send on a link with this `TARGET`")
+	c.Flags().BoolVar(&o.settled, "settled", false, "send pre-settled (at most once), without waiting for an outcome")
+	c.Flags().StringArrayVar(&properties, "property", nil, "application property `K=V`; may be repeated")
+	c.Flags().StringVar(&o.contentType, "content-type", "", "content `TYPE` of the body: application/json for the relay, application/cbor for Rembus")
+	c.Flags().StringVar(&o.replyTo, "reply-to", "", "`ADDRESS` for replies; receive them with routectl recv")
 	c.Flags().DurationVar(&o.timeout, "timeout", time.Minute, "wait this long for each outcome")
 	return c
 }

@@ -15,7 +15,7 @@ import (
 func stateCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "state check|repair DIR",
-		Short: "look after a router's state directory",
+		Short: "check or repair a router's state directory",
 		Args:  arguments(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			return usage("state: give check DIR or repair DIR")
@@ -24,19 +24,15 @@ func stateCommand(r *run) *cobra.Command {
 	c.AddCommand(
 		&cobra.Command{
 			Use:   "check DIR",
-			Short: "read a state directory and say whether a router starts from it; changes nothing",
-			Long: `Check reads all files of the directory that a router's --state names, and changes nothing. Exit status 1 says that something is damaged;
-"state repair" makes what is left of it usable.`,
-			Args: arguments(cobra.ExactArgs(1)),
-			RunE: func(_ *cobra.Command, argv []string) error { return r.state(argv[0], journal.Check) },
+			Short: "check a state directory for damage",
+			Args:  arguments(cobra.ExactArgs(1)),
+			RunE:  func(_ *cobra.Command, argv []string) error { return r.state(argv[0], journal.Check) },
 		},
 		&cobra.Command{
 			Use:   "repair DIR",
-			Short: "make a damaged state directory usable, with what can be read of it",
-			Long: `Repair keeps what can be read of a damaged state directory, puts the rest aside, and says what it did. The router that uses the directory
-has to be stopped.`,
-			Args: arguments(cobra.ExactArgs(1)),
-			RunE: func(_ *cobra.Command, argv []string) error { return r.state(argv[0], journal.Repair) },
+			Short: "make a damaged state directory usable",
+			Args:  arguments(cobra.ExactArgs(1)),
+			RunE:  func(_ *cobra.Command, argv []string) error { return r.state(argv[0], journal.Repair) },
 		},
 	)
 	return c

@@ -14,17 +14,9 @@ var statusFirst = [...]string{"name", "nodeId", "version", "uptime", "revision",
 func statusCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show the router: name, revision of the table, what became of messages",
-		Long: `Status prints the attributes of the router. Its counters: received, copies (handed to a hop); accepted, rejected, released, modified
-(outcomes told to senders); discarded (the route is null); unrouted (no route), of those
-refused handlerGone (there was one) and notWired; loops; problems (rows that cannot be reached); and pre-settled copies that
-were dropped, by reason: droppedBusy, droppedGone, droppedLate, droppedRefused. Of events: events (taken), eventsUnrouted (of these, without a subscriber), eventCopies (queued for components
-and routers), eventsKept and eventBytesKept (for replay; memory, by pages of 256 KiB), eventsEvicted (their window was over), eventsForgotten (for want of memory);
-components and eventLinks (connected), componentsSlowed and componentsDisconnected (by the limits of what waits); behind (receivers
-detached for that), eventsMissed (by hops, which cannot be told) and replayed (events that receivers got again). What $management does is in none of these: management
-(requests), managementAnswers and managementUnanswered. Uptime is in seconds. Counters at 0 are shown with -o wide, json and yaml.`,
-		Args: arguments(cobra.NoArgs),
-		RunE: func(c *cobra.Command, _ []string) error { return r.status(c.Context()) },
+		Short: "show the router's name, table revision and counters",
+		Args:  arguments(cobra.NoArgs),
+		RunE:  func(c *cobra.Command, _ []string) error { return r.status(c.Context()) },
 	}
 }
 

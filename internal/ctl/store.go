@@ -22,10 +22,7 @@ func storeCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "store FILE",
 		Short: "write the table to a file",
-		Long: `Store writes the configured and the named learned rows to FILE, whole or not at all: YAML where it ends in .yaml or
-.yml, else the arrow form; "-" is standard output, in YAML. With --all rows that are bound to a live connection are there as
-comments.`,
-		Args: arguments(cobra.ExactArgs(1)),
+		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {
@@ -53,7 +50,7 @@ comments.`,
 			return r.print(x, func(p *printer) { p.line("stored " + plural(x.Rows, "row") + " in " + x.File) })
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "also the rows bound to a live connection, as comments")
+	c.Flags().BoolVar(&all, "all", false, "also write the routes of live connections, as comments")
 	return c
 }
 

@@ -14,9 +14,7 @@ func testCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "test FILE",
 		Short: "check the expect list of a table file",
-		Long: `Test looks the addresses of FILE's expect list up in FILE's rows and compares the hops, as sets of canonical text.
-Exit status 1 says that one differs. It needs no router. With --file TABLE the rows are those of TABLE, and FILE may be left out.`,
-		Args: arguments(cobra.MaximumNArgs(1)),
+		Args:  arguments(cobra.MaximumNArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			name := r.file
 			if len(argv) > 0 {

@@ -53,10 +53,8 @@ func topCommand(r *run) *cobra.Command {
 	var count int
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "show what the router does, again and again",
-		Long: `Top shows, until Ctrl-C, messages and outcomes by the second, the busiest connections, the hops, and addresses whose messages went
-nowhere. With -o json it prints an object a line.`,
-		Args: arguments(cobra.NoArgs),
+		Short: "show live message rates",
+		Args:  arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if every < 100*time.Millisecond {
 				return usage("--interval %v: at least 100ms", every)
@@ -67,8 +65,8 @@ nowhere. With -o json it prints an object a line.`,
 			return r.top(c.Context(), every, count)
 		},
 	}
-	c.Flags().DurationVar(&every, "interval", time.Second, "how long to wait between two looks")
-	c.Flags().IntVar(&count, "count", 0, "end after `N` times; 0 is never")
+	c.Flags().DurationVar(&every, "interval", time.Second, "time between refreshes")
+	c.Flags().IntVar(&count, "count", 0, "exit after `N` refreshes; 0 is never")
 	return c
 }
 

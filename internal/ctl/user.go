@@ -37,10 +37,8 @@ func userCommand(r *run) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "user add|remove|list",
-		Short: "look after a router's users file",
-		Long: `User edits the file that a router's users: key names. A router that runs takes the change within about a second. The file keeps
-no password: only what tells a right one, for SCRAM-SHA-1, -256 and -512 and for PLAIN.`,
-		Args: arguments(cobra.NoArgs),
+		Short: "manage a router's users file",
+		Args:  arguments(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			return usage("user: give add NAME, remove NAME or list")
 		},
@@ -49,28 +47,25 @@ no password: only what tells a right one, for SCRAM-SHA-1, -256 and -512 and for
 	var f userFlags
 	add := &cobra.Command{
 		Use:   "add NAME",
-		Short: "add a user, or change one: what is not named stays",
-		Long: `Add asks for a password, or reads a line of standard input where that is no terminal. A user that is there already keeps the password with --no-password; a new
-one without a password logs in by certificate only, whose common name is NAME. Without --send (--receive) a new user may send to (receive from) every plain
-name; with them, only to addresses that fit one of the patterns.`,
-		Args: arguments(cobra.ExactArgs(1)),
-		RunE: func(c *cobra.Command, argv []string) error { return r.userAdd(c, file, argv[0], &f) },
+		Short: "add a user, or change one",
+		Args:  arguments(cobra.ExactArgs(1)),
+		RunE:  func(c *cobra.Command, argv []string) error { return r.userAdd(c, file, argv[0], &f) },
 	}
 	fl := add.Flags()
-	fl.StringVar(&f.role, "role", "none", "what the user may do at $management, a `ROLE`: none, viewer, operator, admin")
-	fl.StringArrayVar(&f.send, "send", nil, "a `PATTERN` of addresses to send to; may be repeated")
-	fl.StringArrayVar(&f.receive, "receive", nil, "a `PATTERN` of addresses to receive from; may be repeated")
-	fl.BoolVar(&f.noSend, "no-send", false, "the user may send to nothing")
-	fl.BoolVar(&f.noReceive, "no-receive", false, "the user may receive from nothing")
-	fl.BoolVar(&f.noPassword, "no-password", false, "ask for no password")
-	fl.IntVar(&f.iterations, "iterations", amqp.DefaultIterations, "how often a password is hashed, a `NUMBER`")
+	fl.StringVar(&f.role, "role", "none", "management `ROLE`: none, viewer (reads), operator (edits routes) or admin")
+	fl.StringArrayVar(&f.send, "send", nil, "allow sending to the addresses that match `PATTERN`; may be repeated")
+	fl.StringArrayVar(&f.receive, "receive", nil, "allow receiving from the addresses that match `PATTERN`; may be repeated")
+	fl.BoolVar(&f.noSend, "no-send", false, "allow no sending")
+	fl.BoolVar(&f.noReceive, "no-receive", false, "allow no receiving")
+	fl.BoolVar(&f.noPassword, "no-password", false, "do not set or change the password")
+	fl.IntVar(&f.iterations, "iterations", amqp.DefaultIterations, "`NUMBER` of SCRAM hash iterations")
 	c.AddCommand(add,
 		&cobra.Command{
-			Use: "remove NAME", Short: "take a user out of the file", Args: arguments(cobra.ExactArgs(1)),
+			Use: "remove NAME", Short: "remove a user", Args: arguments(cobra.ExactArgs(1)),
 			RunE: func(_ *cobra.Command, argv []string) error { return r.userRemove(file, argv[0]) },
 		},
 		&cobra.Command{
-			Use: "list", Short: "list the users of the file", Args: arguments(cobra.NoArgs),
+			Use: "list", Short: "list the users", Args: arguments(cobra.NoArgs),
 			RunE: func(*cobra.Command, []string) error { return r.userList(file) },
 		},
 	)

@@ -25,10 +25,10 @@ func (e entity) number(name string) float64 { return float64(wholeOr(e[name], 0)
 
 // view is a verb that lists the entities of one type.
 type view struct {
-	verb, kind, short, long string
-	columns                 []viewColumn
-	keeps                   func(e entity) bool
-	limit                   int // 0 is none
+	verb, kind, short string
+	columns           []viewColumn
+	keeps             func(e entity) bool
+	limit             int // 0 is none
 }
 
 // viewColumn is a column of the table form; wide ones are left out of the narrow form.
@@ -40,9 +40,6 @@ type viewColumn struct {
 func connectionsCommand(r *run) *cobra.Command {
 	v := &view{
 		verb: "connections", kind: "connection", short: "list the connections of the router",
-		long: `Connections lists the open connections, oldest first. Class: client; websocket (a client by WebSocket); router (another Fingerpost
-router, which dialled); hop (this router dialled, for a row of its table); relay; component and event-router (of events); grpc (the
-stream of a component). Received counts messages, sent copies.`,
 		columns: []viewColumn{
 			{"ID", "name", false}, {"CLASS", "class", false}, {"CONTAINER", "container", false}, {"REMOTE", "remote", false}, {"USER", "user", false},
 			{"ROLE", "role", false}, {"LINKS", "links", false}, {"RECEIVED", "received", false}, {"SENT", "sent", false}, {"SINCE", "since", false},
@@ -51,7 +48,7 @@ stream of a component). Received counts messages, sent copies.`,
 	}
 	var class, closing string
 	c := r.viewCommand(v)
-	c.Flags().StringVar(&class, "class", "", "only those of this `CLASS`")
+	c.Flags().StringVar(&class, "class", "", "list only this `CLASS`")
 	c.Flags().StringVar(&closing, "close", "", "close the connection with this `ID`")
 	v.keeps = func(e entity) bool { return class == "" || e.text("class") == class }
 	list := c.RunE
@@ -67,9 +64,6 @@ stream of a component). Received counts messages, sent copies.`,
 func linksCommand(r *run) *cobra.Command {
 	v := &view{
 		verb: "links", kind: "link", short: "list the links of the router's connections",
-		long: `Links lists attached links, at most 10,000. Class: sender (with a target), anonymous (messages say where to), management,
-receiver, hop. In flight are messages that a sender waits for, and copies that a receiver or hop has not settled. A limited sender has one
-message at a time: no row matches its target.`,
 		columns: []viewColumn{
 			{"CONNECTION", "connection", false}, {"CLASS", "class", false}, {"ADDRESS", "address", false}, {"CREDIT", "credit", false},
 			{"IN-FLIGHT", "inFlight", false}, {"MESSAGES", "messages", false}, {"LIMITED", "limited", false}, {"NAME", "name", false}, {"CONTAINER", "container", true},
@@ -77,9 +71,9 @@ message at a time: no row matches its target.`,
 	}
 	var class, connection, address string
 	c := r.viewCommand(v)
-	c.Flags().StringVar(&class, "class", "", "only those of this `CLASS`")
-	c.Flags().StringVar(&connection, "connection", "", "only those of the connection with this `ID`")
-	c.Flags().StringVar(&address, "address", "", "only those on this `ADDRESS`")
+	c.Flags().StringVar(&class, "class", "", "list only this `CLASS`")
+	c.Flags().StringVar(&connection, "connection", "", "list only the links of the connection with this `ID`")
+	c.Flags().StringVar(&address, "address", "", "list only the links on this `ADDRESS`")
 	v.keeps = func(e entity) bool {
 		return (class == "" || e.text("class") == class) && (connection == "" || e.text("connection") == connection) &&
 			(address == "" || e.text("address") == address)
@@ -89,17 +83,7 @@ message at a time: no row matches its target.`,
 
 func hopsCommand(r *run) *cobra.Command {
 	return r.viewCommand(&view{
-		verb: "hops", kind: "hop", short: "list the peers that the router dials",
-		long: `Hops lists the peers that routes name and the router dials. Their states:
-
-  connected  the connection is open
-  refused    the connection is open, and the peer refuses a link
-  away       the connection or the login failed, and the router keeps trying
-  failed     the last attempt failed, and no message waits for the peer
-  idle       there was nothing to send
-
-REASON is the error of the last attempt, with the peer's condition and text. WAITING counts the
-copies that are queued, or sent without an outcome.`,
+		verb: "hops", kind: "hop", short: "list the brokers and routers that this router connects to",
 		columns: []viewColumn{
 			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false}, {"WAITING", "waiting", false}, {"COPIES", "copies", false},
 			{"REASON", "reason", false}, {"NODE-ID", "nodeId", true},
@@ -109,10 +93,7 @@ copies that are queued, or sent without an outcome.`,
 
 func peersCommand(r *run) *cobra.Command {
 	return r.viewCommand(&view{
-		verb: "peers", kind: "peer", short: "list the neighbours: other routers, and components of the mesh",
-		long: `Peers lists the neighbours of the router. Class: router (another Fingerpost router, at the other end of a connection of AMQP, whoever dialled);
-rembus-router and rembus (a router, a component of the mesh); event-router (a router that events are linked with). Hop is what rows name it by; with routers
-of the mesh it is the link's name, the same at both ends. Those of the mesh that are away are listed while something waits for them.`,
+		verb: "peers", kind: "peer", short: "list neighbouring routers and Rembus components",
 		columns: []viewColumn{
 			{"NAME", "name", false}, {"CLASS", "class", false}, {"HOP", "hop", false}, {"STATE", "state", false}, {"REMOTE", "remote", false},
 			{"WAITING", "waiting", false}, {"NODE-ID", "nodeId", true},
@@ -122,22 +103,20 @@ of the mesh it is the link's name, the same at both ends. Those of the mesh that
 
 func unroutedCommand(r *run) *cobra.Command {
 	v := &view{
-		verb: "unrouted", kind: "unrouted", short: "list addresses whose messages went nowhere, and why",
-		long: `Unrouted lists the addresses of messages that went nowhere, that of the latest message first, how often, and why the last of them did. The
-router remembers the 1,000 addresses that were seen last.`,
+		verb: "unrouted", kind: "unrouted", short: "list the addresses of unrouted messages, with the reason",
 		columns: []viewColumn{
 			{"COUNT", "count", false}, {"ADDRESS", "address", false}, {"REASON", "reason", false}, {"LAST", "last", false}, {"FIRST", "first", true},
 		},
 	}
 	c := r.viewCommand(v)
-	c.Flags().IntVar(&v.limit, "limit", 0, "no more than `N`; 0 is all")
+	c.Flags().IntVar(&v.limit, "limit", 0, "list at most `N` addresses; 0 is all")
 	return c
 }
 
 // viewCommand makes the verb of a view.
 func (r *run) viewCommand(v *view) *cobra.Command {
 	return &cobra.Command{
-		Use: v.verb, Short: v.short, Long: v.long, Args: arguments(cobra.NoArgs),
+		Use: v.verb, Short: v.short, Args: arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			m, err := r.caller(c.Context())
 			if err != nil {

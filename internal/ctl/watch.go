@@ -37,19 +37,10 @@ func watchCommand(r *run) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch",
 		Short: "print the changes of the running table as they happen",
-		Long: `Watch prints each change of the table, rows that are learned from links and peers included, until it is interrupted (rows that only bring
-answers to calls, $reply/…, with -o wide and json only):
-
-  REVISION  + PATTERN --> ADDRESS   new, or as it is
-  REVISION  - PATTERN --> ADDRESS   gone, or as it was
-  REVISION  = PATTERN --> ADDRESS   a row of the table as it is (--snapshot, and after "missed")
-
-It never holds the router up. Where it falls behind, it says what it missed from, prints the table as it is, and goes on. With -o wide each
-change says who asked for it, and how; -o json gives an object a line.`,
-		Args: arguments(cobra.NoArgs),
-		RunE: func(c *cobra.Command, _ []string) error { return r.watch(c.Context(), snapshot) },
+		Args:  arguments(cobra.NoArgs),
+		RunE:  func(c *cobra.Command, _ []string) error { return r.watch(c.Context(), snapshot) },
 	}
-	c.Flags().BoolVar(&snapshot, "snapshot", false, "print the rows that are there first")
+	c.Flags().BoolVar(&snapshot, "snapshot", false, "print the existing routes first")
 	return c
 }
 

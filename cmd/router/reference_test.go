@@ -1,0 +1,119 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/fingerpost/fingerpost/internal/ctl"
+	"github.com/fingerpost/fingerpost/internal/testutil/refpage"
+)
+
+const commandsIntro = `# Command reference
+
+Every command and flag of the two programs, as their help prints them. The keys of the configuration
+file are in the [configuration reference](configuration.md). The flags of a command also apply to
+the commands below it.
+
+| command | what it does |
+|---|---|
+`
+
+// TestCommandsReferencePage generates docs/commands.md from the command trees of both programs.
+func TestCommandsReferencePage(t *testing.T) {
+	t.Parallel()
+	router := command(new(int))
+	router.InitDefaultVersionFlag()
+	routectl := ctl.Command()
+	routectl.InitDefaultHelpCmd()
+	var index, sections strings.Builder
+	for _, c := range slices.Concat(withSubcommands(router), withSubcommands(routectl)) {
+		path := c.CommandPath()
+		if c.Short == "" {
+			t.Errorf("%s has no short help", path)
+		}
+		if strings.HasPrefix(path, "routectl completion ") {
+			c.Long = "" // cobra's own instructions for each shell are left to --help
+		} else {
+			fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", path, strings.ReplaceAll(path, " ", "-"), c.Short)
+		}
+		writeCommand(t, &sections, c)
+	}
+	refpage.Check(t, "../../docs/commands.md", commandsIntro+index.String()+sections.String())
+}
+
+// withSubcommands returns c and all commands below it that are not hidden.
+func withSubcommands(c *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{c}
+	for _, sub := range c.Commands() {
+		if !sub.Hidden {
+			all = append(all, withSubcommands(sub)...)
+		}
+	}
+	return all
+}
+
+func writeCommand(t *testing.T, w *strings.Builder, c *cobra.Command) {
+	level := "##"
+	if c.HasParent() {
+		level = "###"
+	}
+	flags := c.LocalFlags() // before UseLine, which then knows of the persistent ones
+	fmt.Fprintf(w, "\n%s %s\n\n```text\n%s\n```\n", level, c.CommandPath(), c.UseLine())
+	text := strings.TrimSpace(c.Long)
+	if text == "" && c.Short != "" {
+		text = strings.ToUpper(c.Short[:1]) + c.Short[1:] + "."
+	}
+	for paragraph := range strings.SplitSeq(text, "\n\n") {
+		if strings.HasPrefix(paragraph, "  ") {
+			fmt.Fprintf(w, "\n```text\n%s\n```\n", unindent(paragraph))
+		} else {
+			fmt.Fprintf(w, "\n%s\n", markCode(paragraph))
+		}
+	}
+	if c.Example != "" {
+		fmt.Fprintf(w, "\n```sh\n%s\n```\n", unindent(c.Example))
+	}
+	head := "\n| flag | default | meaning |\n|---|---|---|\n"
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
+		if f.Usage == "" {
+			t.Errorf("%s --%s has no help", c.CommandPath(), f.Name)
+		}
+		w.WriteString(head + flagRow(f))
+		head = ""
+	})
+}
+
+var statedDefault = regexp.MustCompile(` \(default: (.*)\)$`)
+
+func flagRow(f *pflag.Flag) string {
+	argument, meaning := pflag.UnquoteUsage(f)
+	name, value := strings.TrimSpace("--"+f.Name+" "+argument), ""
+	if f.Shorthand != "" {
+		name = "-" + f.Shorthand + ", " + name
+	}
+	if m := statedDefault.FindStringSubmatch(meaning); m != nil {
+		meaning, value = strings.TrimSuffix(meaning, m[0]), markCode(m[1])
+	} else if !slices.Contains([]string{"", "false", "[]", "0", "0s"}, f.DefValue) {
+		value = "`" + f.DefValue + "`"
+	}
+	escape := strings.NewReplacer("|", `\|`).Replace
+	return fmt.Sprintf("| `%s` | %s | %s |\n", escape(name), value, escape(markCode(meaning)))
+}
+
+func unindent(text string) string { return strings.ReplaceAll("\n"+text, "\n  ", "\n")[1:] }
+
+// code matches flags, quoted words, URLs, and the words that Markdown would take for markup.
+var code = regexp.MustCompile(`--(?:pick|balance) [a-z]+|--[a-z][a-z-]*|\B-o [a-z]+|'[^' ]*\(.*\)'|"[^" ]+(?: --> [A-Z]+)?"|[^\s("]*(?:[*$<~_]|://)(?:[^\s,;)]*[^\s,;).])?`)
+
+func markCode(text string) string {
+	return code.ReplaceAllStringFunc(text, func(s string) string { return "`" + strings.Trim(s, `"'`) + "`" })
+}
