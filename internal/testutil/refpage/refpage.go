@@ -1,4 +1,3 @@
-// Package refpage keeps the generated pages under docs/ in step with the code.
 package refpage
 
 import (

@@ -1,0 +1,2 @@
+// Package refpage keeps the generated pages under docs/ in step with the code.
+package refpage
