@@ -4,7 +4,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // What becomes of a copy that came back released, and when waiting is over (DESIGN §5, waiting and retrying, failures).
@@ -39,7 +39,7 @@ func (d *delivery) next(c *Copy, more *[]*Copy) step {
 	}
 	picked := false // some group picked one of its rows for the copy
 	for gi, tried := range c.around() {
-		if d.plan.groups[gi].pick == routetable.PickAll {
+		if d.plan.groups[gi].rule.All() {
 			continue
 		}
 		picked = true
@@ -62,13 +62,13 @@ func (d *delivery) next(c *Copy, more *[]*Copy) step {
 
 // around gives the copy's group and the rows of it that were tried, and then those around it: of a name that is nothing but the copy's way to its
 // hop, the group that it is a row of.
-func (c *Copy) around() iter.Seq2[int32, uint64] {
-	return func(yield func(int32, uint64) bool) {
+func (c *Copy) around() iter.Seq2[int32, pick.Tried] {
+	return func(yield func(int32, pick.Tried) bool) {
 		groups := c.in.plan.groups
-		gi, tried := c.group, c.had().tried|1<<min(c.target, 63)
+		gi, tried := c.group, c.had().tried.With(c.target)
 		for yield(gi, tried) && groups[gi].isOnly {
 			o := groups[gi].outer
-			gi, tried = o.group, c.triedIn(o.group)|1<<min(o.target, 63)
+			gi, tried = o.group, c.triedIn(o.group).With(o.target)
 		}
 	}
 }
@@ -76,10 +76,10 @@ func (c *Copy) around() iter.Seq2[int32, uint64] {
 // triedOf is the rows of a group around the copy's own that were tried.
 type triedOf struct {
 	group int32
-	tried uint64
+	tried pick.Tried
 }
 
-func (c *Copy) triedIn(group int32) uint64 {
+func (c *Copy) triedIn(group int32) pick.Tried {
 	for _, x := range c.had().triedAround {
 		if x.group == group {
 			return x.tried
@@ -88,7 +88,7 @@ func (c *Copy) triedIn(group int32) uint64 {
 	return 0
 }
 
-func (c *Copy) noteTried(group int32, tried uint64) {
+func (c *Copy) noteTried(group int32, tried pick.Tried) {
 	x := c.has()
 	for i := range x.triedAround {
 		if x.triedAround[i].group == group {
@@ -100,7 +100,7 @@ func (c *Copy) noteTried(group int32, tried uint64) {
 }
 
 // nextRow sends a copy on to another row of its group, or of one around it.
-func (d *delivery) nextRow(c *Copy, gi int32, tried uint64, more *[]*Copy) step {
+func (d *delivery) nextRow(c *Copy, gi int32, tried pick.Tried, more *[]*Copy) step {
 	g := &d.plan.groups[gi]
 	ti := d.choose(g, nil, tried)
 	if ti < 0 {
@@ -108,7 +108,7 @@ func (d *delivery) nextRow(c *Copy, gi int32, tried uint64, more *[]*Copy) step 
 	}
 	t := &g.targets[ti]
 	if t.outlet == nil {
-		c.noteTried(gi, tried|1<<min(ti, 63))
+		c.noteTried(gi, tried.With(int32(ti)))
 		return d.nextName(c, t, more)
 	}
 	if other := d.copyTo(t.outlet); other != nil && other != c {
@@ -120,7 +120,7 @@ func (d *delivery) nextRow(c *Copy, gi int32, tried uint64, more *[]*Copy) step 
 }
 
 // move has a copy that came back go to another target.
-func (d *delivery) move(c *Copy, to leaf, tried uint64) {
+func (d *delivery) move(c *Copy, to leaf, tried pick.Tried) {
 	t := to.in(d.plan)
 	d.conn.tally(c.row).released++
 	c.group, c.target, c.row = to.group, to.target, t.row
@@ -152,11 +152,9 @@ func (d *delivery) leaves(all []leaf, groups []int32) []leaf {
 	for _, gi := range groups {
 		g := &d.plan.groups[gi]
 		from, to := 0, len(g.targets)
-		if g.pick != routetable.PickAll {
+		if !g.rule.All() {
 			from = d.choose(g, nil, 0)
-			if to = from + 1; from < 0 {
-				continue
-			}
+			to = from + 1
 		}
 		for ti := from; ti < to; ti++ {
 			if t := &g.targets[ti]; t.outlet == nil {

@@ -1,51 +1,100 @@
 package forwarder
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Choose marks in an explanation the rows that a message would go to now: of a group with pick all every row whose hop can be
-// reached, of the others the one that would be taken if nothing changed.
+// Choose marks the routes of an explanation that the next such message would take. In a group with
+// pick all, those are the routes whose hop is up. In other groups it is the route that the group's
+// balance picks, if its hop is up. Choose does not advance any rotation.
 func (n *Node) Choose(x *routetable.Explanation) {
-	var best *routetable.Explained
-	bestBusy := 0
+	table, groups, property := x.Lookup()
+	address := cmp.Or(x.Routed, x.Address)
+	space, _ := routetable.ReservedScheme(address)
+	explained := map[uint64]*routetable.Explained{}
 	for i := range x.Matches {
 		m := &x.Matches[i]
-		m.Chosen = new(bool)
-		if i == 0 || x.Matches[i-1].Group != m.Group {
-			best = nil
+		if m.Chosen = new(bool); m.Route != nil {
+			explained[m.Route.ID] = m
 		}
-		present, busy := n.state(m)
-		switch {
-		case !m.Used || !present:
-		case m.Pick == routetable.PickAll:
-			*m.Chosen = true
-		case best == nil || m.Pick == routetable.PickAny && m.Route.Order == best.Route.Order && busy < bestBusy:
-			if best != nil {
-				*best.Chosen = false
+	}
+	r := pick.Resolver{
+		Table:    table,
+		Property: property,
+		Hop: func(m *routetable.Match) pick.Hop {
+			if explained[m.Route.ID] == nil { // The route was found under another name.
+				return n.describe(m.Hop, space, "")
 			}
-			best, bestBusy = m, busy
-			*m.Chosen = true
+			return n.describe(m.Hop, space, address)
+		},
+		Cursor: func(first *routetable.Route) *pick.Cursor { return &n.CounterOf(first).row.cursor },
+		DryRun: true,
+	}
+	r.Resolve(nil, groups)
+	for i := range groups {
+		for _, m := range groups[i].Matches {
+			if m.Hop != nil && (pick.All(&groups[i]) || slices.Contains(r.Picked, m.Route)) {
+				status := r.Hop(&m).Status
+				*explained[m.Route.ID].Chosen = status == pick.Up || status == pick.Name
+			}
 		}
 	}
 }
 
-// state tells whether the hop of a row can be expected to take a copy, and how many it has.
-func (n *Node) state(m *routetable.Explained) (present bool, busy int) {
-	if m.Hop == "" {
-		return false, 0
+// describe reports the state of a hop as a plan would find it. The message is routed from inside
+// the given name space, and address is the name that led to the hop, if that is known.
+func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
+	var outlet Outlet
+	switch {
+	case hop.Scheme == routetable.NullAddress:
+		outlet = discard{n}
+	case hop.IsName():
+		if outlet, _ = n.owned(hop.Text, space); outlet == nil {
+			return pick.Hop{Status: pick.Name}
+		}
+	case hop.Scheme == "link":
+		if r := n.receiver(hop.Name); r != nil {
+			outlet = &r.line
+		}
+	case hop.Scheme == "amqp" || hop.Scheme == "amqps":
+		return n.peerFor(hop).describe(hop)
+	case n.schemes[hop.Scheme] != nil:
+		outlet = n.schemes[hop.Scheme].Outlet(hop, nil, address)
 	}
-	hop, err := routetable.ParseHop(m.Result)
-	if err != nil {
-		return false, 0
+	switch {
+	case outlet == nil:
+		return pick.Hop{Status: pick.Missing}
+	case !outlet.Present():
+		return pick.Hop{Status: pick.Down, PreferFirst: prefersFirst(outlet)}
 	}
-	return n.stateOf(hop)
+	return pick.Hop{Status: pick.Up, Busy: outlet.Busy(), PreferFirst: prefersFirst(outlet)}
 }
 
-// Unread tells whether nobody is at an address that a row leads to: a receiver, component, peer or client that is not there, or a name without a row. Of
-// hops that are dialled Hops tells.
+// describe reports the state of a hop at the peer, without opening a link to it.
+func (p *peer) describe(hop *routetable.Hop) pick.Hop {
+	h := pick.Hop{Status: pick.Up}
+	for _, ln := range p.all() {
+		if hop.HasName && (ln.noName || ln.lineKey.target != hop.Name) {
+			continue
+		}
+		h.Busy += ln.Busy()
+		if hop.HasName && !ln.Present() {
+			h.Status = pick.Down
+		}
+	}
+	if p.down.Load() {
+		h.Status = pick.Down
+	}
+	return h
+}
+
+// Unread reports whether nobody is at an address: it is a receiver, component, peer or client that
+// is not connected, or a name without a route. Hops reports on addresses that are dialled.
 func (n *Node) Unread(address string) bool {
 	hop, err := routetable.ParseHop(address)
 	if err != nil || strings.Contains(address, "$") || hop.Scheme == "amqp" || hop.Scheme == "amqps" {
@@ -61,27 +110,5 @@ func (n *Node) Unread(address string) bool {
 		}
 		return true
 	}
-	present, _ := n.stateOf(hop)
-	return !present
-}
-
-func (n *Node) stateOf(hop *routetable.Hop) (present bool, busy int) {
-	switch hop.Scheme {
-	case "link":
-		if r := n.receiver(hop.Name); r != nil {
-			return r.Present(), r.Busy()
-		}
-		return false, 0
-	case "amqp", "amqps":
-		p := n.peerFor(hop)
-		for _, ln := range p.all() {
-			busy += ln.Busy()
-		}
-		return !p.down.Load(), busy
-	}
-	if s := n.schemes[hop.Scheme]; s != nil {
-		o := s.Outlet(hop, nil, "")
-		return o != nil && o.Present(), 0
-	}
-	return true, 0 // null, or a name, which is looked up again
+	return n.describe(hop, "", "").Status != pick.Up
 }

@@ -3,7 +3,6 @@ package forwarder
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A receiver that idles, taking nothing or answering nothing, keeps neither work from consumers that compete with it nor credit from other addresses.
@@ -28,13 +27,13 @@ func (ln *line) yield(out []*Copy) []*Copy {
 // freeRival is a row that competes with the copy's for the least busy, has not released it, and is free; where there is none, its own.
 func (c *Copy) freeRival() int32 {
 	g := &c.in.plan.groups[c.group]
-	if g.pick != routetable.PickAny || g.balance != routetable.LeastBusy {
+	if !g.rule.ByLoad() {
 		return c.target
 	}
 	own, n := c.planned(), int32(len(g.targets))
 	for i := (c.target + 1) % n; i != c.target; i = (i + 1) % n {
 		t := &g.targets[i]
-		if t.line != nil && t.order == own.order && t.optional == own.optional && c.had().tried&(1<<min(i, 63)) == 0 && t.line.isFree() {
+		if t.line != nil && g.rule.SameTier(int(i), int(c.target)) && t.optional == own.optional && !c.had().tried.Has(int(i)) && t.line.isFree() {
 			return i
 		}
 	}

@@ -493,11 +493,11 @@ func (ln *line) takeOut(out []*Copy, f func(*Copy) bool) []*Copy {
 func (c *Copy) hasAlternative() bool {
 	for gi, tried := range c.around() {
 		g := &c.in.plan.groups[gi]
-		if g.pick == routetable.PickAll {
+		if g.rule.All() {
 			continue
 		}
 		for i := range g.targets {
-			if tried&(1<<min(i, 63)) == 0 && c.in.plan.reaches(&g.targets[i]) {
+			if !tried.Has(i) && c.in.plan.reaches(&g.targets[i]) {
 				return true
 			}
 		}

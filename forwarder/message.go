@@ -8,6 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -131,12 +132,12 @@ type Copy struct {
 
 // rarely is what few copies have.
 type rarely struct {
-	tail        *tail     // of a message that cuts through
-	due         int64     // Unix nanoseconds: a receiver released it, it is tried again then; 0 at once
-	releases    uint32    // times that it was tried again because it was released
-	attempts    uint32    // times it was sent before, to a peer that went away
-	tried       uint64    // any and first groups: the rows tried before the copy's own, of the first 63
-	triedAround []triedOf // what tried is, of groups around the copy's own
+	tail        *tail      // of a message that cuts through
+	due         int64      // Unix nanoseconds: a receiver released it, it is tried again then; 0 at once
+	releases    uint32     // times that it was tried again because it was released
+	attempts    uint32     // times it was sent before, to a peer that went away
+	tried       pick.Tried // any and first groups: the rows tried before the copy's own, of the first 63
+	triedAround []triedOf  // what tried is, of groups around the copy's own
 }
 
 // had is what the copy has of it, to be read.

@@ -1,13 +1,11 @@
 package forwarder
 
 import (
-	"hash/fnv"
-
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
-// dispatch gives each hop that the plan picks a copy, by way of b, and returns how many copies there are. Called under the lock of
-// d.conn, where there is one.
+// dispatch adds to b a copy for each hop that the plan picks, and returns the number of copies. The
+// caller holds the lock of d.conn, if there is one.
 func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 	d.plan = p
 	b.messages++
@@ -18,7 +16,7 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 		x := d.has()
 		x.plain = d.appendPlain(append(x.plain[:0], d.scan.Header.Of(d.Payload)...))
 	}
-	// The copies are pointed at once they are in the batch, so their slice gets its full size first.
+	// The batch points into d.copies, so the slice must never grow afterwards.
 	if most := p.copies(); cap(d.copies) < most {
 		d.copies = make([]Copy, 0, most)
 	}
@@ -32,7 +30,7 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 			d.makeCopy(x.to, x.group, x.target, at)
 		}
 		for _, gi := range p.picking {
-			d.oneOf(gi, b, at)
+			d.copyToGroup(gi, b, at)
 		}
 	}
 	if d.pending = int32(len(d.copies)); d.pending > 1 {
@@ -48,17 +46,17 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 	made := len(d.copies)
 	b.width = made
 	if made > 0 && d.counting == 0 {
-		d.finish() // taps alone: nobody waits for them
+		d.finish() // All copies are optional, so the sender waits for none.
 	}
 	return made
 }
 
-// count says which copies the sender waits for.
+// count works out which copies the sender waits for, and which may time out or be dropped.
 func (d *delivery) count(at int64) {
 	switch len(d.copies) {
 	case 0:
 		return
-	case 1: // mostly
+	case 1:
 		c := &d.copies[0]
 		ln := c.line
 		if d.counting = 1; c.tap {
@@ -95,10 +93,10 @@ func (d *delivery) countMany(at int64) {
 	}
 }
 
-// isLoose tells whether neither an outcome nor credit holds the message's sender back.
+// isLoose reports whether the sender is held back neither by an outcome nor by credit.
 func (d *delivery) isLoose() bool { return d.Settled && d.link != nil && d.link.inlet }
 
-// copies is the most copies that a message can have.
+// copies returns the largest number of copies that a message can have.
 func (p *plan) copies() int {
 	if p.sole {
 		return 1
@@ -110,33 +108,34 @@ func (p *plan) copies() int {
 	return n
 }
 
-// oneOf picks a row of a group and makes its copy; where the row is a name, those of its groups.
-func (d *delivery) oneOf(gi int32, b *batch, at int64) {
+// copyToGroup makes the copies of a group: one for each target, or one for the target that it picks.
+func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 	g := &d.plan.groups[gi]
-	if g.pick == routetable.PickAll {
+	if g.rule.All() {
 		for ti := range g.targets {
-			d.unlessThere(gi, int32(ti), b, at)
+			d.copyToTarget(gi, int32(ti), b, at)
 		}
 		return
 	}
-	for ti := range g.targets { // a group one of whose members has a copy is satisfied
-		if c := d.copyTo(g.targets[ti].outlet); c != nil && g.pick == routetable.PickAny {
-			c.tap = c.tap && g.targets[ti].optional
-			return
+	if len(d.copies) > 0 && g.rule.Competing() {
+		for ti := range g.targets {
+			if c := d.copyTo(g.targets[ti].outlet); c != nil {
+				c.tap = c.tap && g.targets[ti].optional
+				return
+			}
 		}
 	}
-	if ti := d.choose(g, b, 0); ti >= 0 {
-		d.unlessThere(gi, int32(ti), b, at)
-	}
+	d.copyToTarget(gi, int32(d.choose(g, b, 0)), b, at)
 }
 
-// unlessThere makes a copy unless its hop has one already, which then counts if this one would.
-func (d *delivery) unlessThere(gi, ti int32, b *batch, at int64) {
+// copyToTarget makes a copy for a hop, or the copies for a name. A hop that has a copy gets no
+// second one, but its copy stops being optional if this target is not.
+func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 	t := &d.plan.groups[gi].targets[ti]
 	if t.outlet == nil {
 		d.conn.lookedUp(t.lookup, 1)
 		for _, inner := range t.inner {
-			d.oneOf(inner, b, at)
+			d.copyToGroup(inner, b, at)
 		}
 		return
 	}
@@ -147,7 +146,7 @@ func (d *delivery) unlessThere(gi, ti int32, b *batch, at int64) {
 	d.addCopy(gi, ti, at)
 }
 
-// copyTo is the copy that a hop gets, nil if it gets none.
+// copyTo returns the copy that goes to an outlet, or nil.
 func (d *delivery) copyTo(o Outlet) *Copy {
 	if o == nil {
 		return nil
@@ -160,7 +159,7 @@ func (d *delivery) copyTo(o Outlet) *Copy {
 	return nil
 }
 
-// addCopy makes a copy that not every message of the plan has, and tallies it.
+// addCopy makes and counts a copy that not every message of the plan has.
 func (d *delivery) addCopy(group, target int32, at int64) {
 	t := d.plan.at(group, target)
 	d.makeCopy(t, group, target, at)
@@ -169,231 +168,41 @@ func (d *delivery) addCopy(group, target int32, at int64) {
 
 func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	n := len(d.copies)
-	d.copies = d.copies[:n+1] // there is room, and it is all zero: see dispatch and recycle
+	d.copies = d.copies[:n+1] // dispatch reserved the element, and recycle zeroed it.
 	c := &d.copies[n]
 	c.in, c.group, c.target, c.tap = d, group, target, t.optional
 	c.line, c.row, c.expires = d.link.lineTo(t), t.row, d.expiry(at, t)
 }
 
-// copied tallies a copy that goes to a target; discarding is none.
+// copied counts a copy for the route of a target, unless the route discards.
 func (d *delivery) copied(t *planTarget) {
 	if !t.isNull {
 		d.conn.tally(t.row).copied++
 	}
 }
 
-// planned is the target that the copy goes to.
+// planned returns the target that the copy goes to.
 func (c *Copy) planned() *planTarget { return c.in.plan.at(c.group, c.target) }
 
 func (c *Copy) outlet() Outlet { return c.planned().outlet }
 
-// choose picks one row of an any or first group, without the rows in the bit set tried; -1 if none is left.
-func (d *delivery) choose(g *planGroup, b *batch, tried uint64) int {
-	if g.pick == routetable.PickFirst {
-		return firstPresent(g, tried)
+// choose returns the target of an any or first group that gets the message, or -1 if all that could
+// take it were tried. The batch may be nil.
+func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
+	i := g.rule.Choose(&pick.Input{
+		Up:       func(i int) bool { return g.targets[i].present() },
+		Busy:     func(i int) int { return g.targets[i].busy() + b.count(&g.targets[i]) },
+		Property: d.property,
+		Tried:    tried,
+	})
+	if i >= 0 && g.rule.ByLoad() {
+		b.choose(&g.targets[i])
 	}
-	return d.balance(g, b, tried)
+	return i
 }
 
-// firstPresent gives the first row whose hop is present; where none is, the first row, which waits.
-func firstPresent(g *planGroup, tried uint64) int {
-	fallback := -1
-	for i := range g.targets {
-		if tried&(1<<min(i, 63)) != 0 {
-			continue
-		}
-		if g.targets[i].present() {
-			return i
-		}
-		if fallback < 0 && tried == 0 {
-			fallback = i
-		}
-	}
-	return fallback
-}
-
-// balance gives a row of the lowest order that has a live one.
-func (d *delivery) balance(g *planGroup, b *batch, tried uint64) int {
-	lo, hi := 0, 0 // rows are in table order: those of one order are neighbours
-	for lo = 0; lo < len(g.targets); lo = hi {
-		hi = lo + 1
-		for hi < len(g.targets) && g.targets[hi].order == g.targets[lo].order {
-			hi++
-		}
-		if i := d.balanceAmong(g, b, lo, hi, tried); i >= 0 {
-			return i
-		}
-	}
-	if tried == 0 {
-		return 0 // none is live: the first row waits
-	}
-	return -1
-}
-
-func (d *delivery) balanceAmong(g *planGroup, b *batch, lo, hi int, tried uint64) int {
-	usable := func(i int) bool { return tried&(1<<min(i, 63)) == 0 && g.targets[i].present() }
-	switch g.balance {
-	case routetable.Weighted:
-		return g.weighted(lo, hi, usable)
-	case routetable.LeastBusy:
-		best, bestBusy, turn := -1, 0, 0
-		if !g.inOrder {
-			turn = int(g.turn.Add(1))
-		}
-		for k := range hi - lo {
-			i := lo + (turn+k)%(hi-lo)
-			if !usable(i) {
-				continue
-			}
-			if busy := g.targets[i].busy() + b.count(&g.targets[i]); best < 0 || busy < bestBusy {
-				best, bestBusy = i, busy
-			}
-		}
-		if best >= 0 {
-			b.choose(&g.targets[best])
-		}
-		return best
-	case routetable.Hash:
-		return d.byHash(g, lo, hi, usable)
-	}
-	live := 0
-	for i := lo; i < hi; i++ {
-		if usable(i) {
-			live++
-		}
-	}
-	if live == 0 {
-		return -1
-	}
-	nth := int((g.turn.Add(1) - 1) % uint32(live)) // the first row has the first turn
-	for i := lo; i < hi; i++ {
-		if usable(i) {
-			if nth == 0 {
-				return i
-			}
-			nth--
-		}
-	}
-	return -1
-}
-
-// maxSchedule bounds the schedule of a weighted group; where the weights add up to more, they are rounded.
-const maxSchedule = 1024
-
-// prepare makes what picking needs.
-func (g *planGroup) prepare() {
-	if g.pick != routetable.PickAny {
-		return
-	}
-	g.inOrder = true
-	for i := range g.targets {
-		a, ok := g.targets[i].outlet.(Asked)
-		g.inOrder = g.inOrder && ok && a.IsAsked()
-		h := fnv.New64a()
-		h.Write([]byte(g.targets[i].hop.Key))
-		g.targets[i].seed = h.Sum64()
-	}
-	if g.balance == routetable.Weighted {
-		hi := 1
-		for hi < len(g.targets) && g.targets[hi].order == g.targets[0].order {
-			hi++
-		}
-		g.schedule = spread(g.targets[:hi])
-	}
-}
-
-// spread gives each target as many turns as its weight says, those of each as far apart as can be (smooth weighted round robin).
-func spread(targets []planTarget) []int32 {
-	sum, common := 0, 0
-	for i := range targets {
-		w := max(targets[i].weight, 1)
-		sum += w
-		for a := w; a != 0; {
-			common, a = a, common%a
-		}
-	}
-	sum /= common
-	weights := make([]int, len(targets))
-	turns := 0
-	for i := range targets {
-		weights[i] = max(targets[i].weight, 1) / common
-		if sum > maxSchedule {
-			weights[i] = max(1, weights[i]*maxSchedule/sum)
-		}
-		turns += weights[i]
-	}
-	order := make([]int32, 0, turns)
-	due := make([]int, len(targets))
-	for range turns {
-		best := 0
-		for i := range due {
-			if due[i] += weights[i]; due[i] > due[best] {
-				best = i
-			}
-		}
-		due[best] -= turns
-		order = append(order, int32(best))
-	}
-	return order
-}
-
-// weighted takes the row whose turn it is; where that is not there, those that are share its turns by their weights.
-func (g *planGroup) weighted(lo, hi int, usable func(int) bool) int {
-	turn := g.turn.Add(1)
-	if lo == 0 && len(g.schedule) > 0 {
-		if i := int(g.schedule[turn%uint32(len(g.schedule))]); usable(i) {
-			return i
-		}
-	}
-	weights := 0
-	for i := lo; i < hi; i++ {
-		if usable(i) {
-			weights += max(g.targets[i].weight, 1)
-		}
-	}
-	if weights == 0 {
-		return -1
-	}
-	left := int(mix(uint64(turn)) % uint64(weights))
-	for i := lo; i < hi; i++ {
-		if usable(i) {
-			if left -= max(g.targets[i].weight, 1); left < 0 {
-				return i
-			}
-		}
-	}
-	return -1
-}
-
-// byHash takes the row that the message's key likes best (rendezvous hashing): a row that goes or comes moves its own share alone.
-func (d *delivery) byHash(g *planGroup, lo, hi int, usable func(int) bool) int {
-	key := d.hash(g.hashKey)
-	best, most := -1, uint64(0)
-	for i := lo; i < hi; i++ {
-		if usable(i) {
-			if likes := mix(key ^ g.targets[i].seed); best < 0 || likes > most {
-				best, most = i, likes
-			}
-		}
-	}
-	return best
-}
-
-// mix spreads the bits of x (the finalizer of MurmurHash3).
-func mix(x uint64) uint64 {
-	x ^= x >> 33
-	x *= 0xff51afd7ed558ccd
-	x ^= x >> 33
-	x *= 0xc4ceb9fe1a85ec53
-	return x ^ x>>33
-}
-
-func (d *delivery) hash(key string) uint64 {
-	if key == "" {
-		key = "group-id"
-	}
-	v, _ := d.property(key)
-	h := fnv.New64a()
-	h.Write([]byte(v))
-	return h.Sum64()
+// prefersFirst reports whether an outlet wants requests to go to the first of equally busy hops.
+func prefersFirst(o Outlet) bool {
+	a, ok := o.(Asked)
+	return ok && a.IsAsked()
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -72,16 +73,12 @@ type certainCopy struct {
 	to *planTarget
 }
 
+// planGroup is a group of routes. Target i is member i of the rule.
 type planGroup struct {
-	targets  []planTarget
-	pick     routetable.Pick
-	balance  routetable.Balance
-	hashKey  string
-	turn     *atomic.Uint32 // round robin: of the group's first row
-	inOrder  bool           // least busy: of equals the first, not each in turn
-	outer    leaf           // the row, a name, that led here
-	isOnly   bool           // what that row leads to is one hop of this group
-	schedule []int32        // weighted: the targets of the lowest order in the turns that they get, spread evenly
+	targets []planTarget
+	rule    pick.Group
+	outer   leaf // the row, a name, that led here
+	isOnly  bool // what that row leads to is one hop of this group
 }
 
 // planTarget is a row: a hop's outlet, or a name with the groups that it leads to. What every message asks comes first.
@@ -98,10 +95,7 @@ type planTarget struct {
 
 	hop    *routetable.Hop
 	inner  []int32
-	weight int
-	order  int
 	retry  int     // times that a copy is tried again; -1 no limit
-	seed   uint64  // of balance hash
 	lookup *lookup // of a name that is maybe followed: the rows that are used with it
 }
 
@@ -122,7 +116,12 @@ func (p *plan) only(o Outlet, hop *routetable.Hop, timeout time.Duration) {
 }
 
 // present tells whether the target can be expected to take a copy; a name always is.
-func (t *planTarget) present() bool { return t.outlet == nil || t.outlet.Present() }
+func (t *planTarget) present() bool {
+	if t.line != nil {
+		return t.line.Present()
+	}
+	return t.outlet == nil || t.outlet.Present()
+}
 
 func (t *planTarget) busy() int {
 	if t.outlet == nil {
@@ -130,6 +129,9 @@ func (t *planTarget) busy() int {
 	}
 	if t.isLane { // the hop is busy with what all senders gave it
 		return int(t.line.dialled.busyLanes.Load())
+	}
+	if t.line != nil {
+		return t.line.Busy()
 	}
 	return t.outlet.Busy()
 }
@@ -354,7 +356,7 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 func (p *plan) list(groups []int32) {
 	for _, gi := range groups {
 		g := &p.groups[gi]
-		if g.pick != routetable.PickAll {
+		if !g.rule.All() {
 			p.picking = append(p.picking, gi)
 			continue
 		}
@@ -374,7 +376,7 @@ func (p *plan) findSole() {
 		return
 	}
 	g := &p.groups[0]
-	if len(g.targets) == 1 && g.pick == routetable.PickAll && g.targets[0].outlet != nil && g.targets[0].row == p.lookup.rows[0] {
+	if len(g.targets) == 1 && g.rule.All() && g.targets[0].outlet != nil && g.targets[0].row == p.lookup.rows[0] {
 		p.sole, p.target = true, g.targets[0]
 	}
 }
@@ -415,13 +417,14 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 	for i := range groups {
 		g := &groups[i]
 		place := int32(len(b.p.groups))
-		b.p.groups = append(b.p.groups, planGroup{pick: g.Pick, balance: g.Balance, hashKey: g.HashKey})
+		b.p.groups = append(b.p.groups, planGroup{})
 		var targets []planTarget
-		if g.Pick == routetable.PickAll {
+		members := make([]routetable.Match, 0, 8) // the matches of the targets, if the group picks one
+		if pick.All(g) {
 			targets = make([]planTarget, 0, len(g.Matches)) // pointed at by b.all: must not move
 		}
 		rows := b.n.rows.find(g.Matches)
-		certain := g.Pick == routetable.PickAll && !outer.maybe
+		certain := pick.All(g) && !outer.maybe
 		for j := range g.Matches {
 			if g.Fallback && slices.Contains(b.through, g.Matches[j].Route.ID) { // not the fallback of the names that it leads to
 				continue
@@ -432,7 +435,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 				continue
 			}
 			used.rows = append(used.rows, rows[j])
-			t, ok := b.target(&g.Matches[j], used, outer, depth, g.Pick)
+			t, ok := b.target(&g.Matches[j], used, outer, depth, !pick.All(g))
 			t.row = rows[j]
 			if !ok && t.isNull {
 				used.nulls = append(used.nulls, rows[j])
@@ -441,6 +444,9 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 				continue
 			}
 			targets = append(targets, t)
+			if !pick.All(g) {
+				members = append(members, g.Matches[j])
+			}
 			b.nest(&t, leaf{place, int32(len(targets) - 1)})
 			if certain && t.outlet != nil {
 				b.all[t.outlet] = &targets[len(targets)-1]
@@ -449,11 +455,9 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		if len(targets) == 0 {
 			continue
 		}
-		if g.Pick != routetable.PickAll {
-			b.p.groups[place].turn = &rows[0].turn
-		}
-		b.p.groups[place].targets = targets
-		b.p.groups[place].prepare()
+		rule := pick.New(g, members, &rows[0].cursor)
+		rule.PreferFirst = !slices.ContainsFunc(targets, func(t planTarget) bool { return !prefersFirst(t.outlet) })
+		b.p.groups[place].targets, b.p.groups[place].rule = targets, rule
 		at = append(at, place)
 	}
 	return at
@@ -465,7 +469,7 @@ func (b *planner) nest(t *planTarget, at leaf) {
 		return
 	}
 	g := &b.p.groups[t.inner[0]]
-	g.outer, g.isOnly = at, g.pick != routetable.PickAll || len(g.targets) == 1
+	g.outer, g.isOnly = at, !g.rule.All() || len(g.targets) == 1
 }
 
 // merge makes one copy of rows that lead to one hop: not optional beats optional, the first row gives the rest.
@@ -486,9 +490,9 @@ func (b *planner) merge(t *planTarget) bool {
 }
 
 // target makes a row's target; false where the row leads nowhere.
-func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, depth int, pick routetable.Pick) (planTarget, bool) {
-	t := planTarget{hop: m.Hop, optional: m.Route.Optional || outer.optional, weight: m.Route.Weight, order: m.Route.Order, timeout: m.Route.Timeout, retry: m.Route.Retry}
-	t.maybe = outer.maybe || pick != routetable.PickAll
+func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, depth int, picksOne bool) (planTarget, bool) {
+	t := planTarget{hop: m.Hop, optional: m.Route.Optional || outer.optional, timeout: m.Route.Timeout, retry: m.Route.Retry}
+	t.maybe = outer.maybe || picksOne
 	if outer.timeout != 0 {
 		t.timeout = outer.timeout
 	}
@@ -500,10 +504,10 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		t.outlet, t.isNull = discard{b.n}, true
 		if !t.optional {
 			b.nulls++
-		} else if pick != routetable.PickAll {
+		} else if picksOne {
 			b.optional++
 		}
-		return t, pick != routetable.PickAll
+		return t, picksOne
 	case scheme == "link":
 		if r := b.n.receiver(m.Hop.Name); r != nil {
 			t.outlet = &r.line

@@ -55,14 +55,8 @@ func (p *plan) room(groups []int32, size int, pastSlow bool) int {
 }
 
 func (p *plan) groupRoom(g *planGroup, size int, pastSlow bool) int {
-	switch g.pick {
-	case routetable.PickFirst:
-		if i := firstPresent(g, 0); i >= 0 {
-			return p.targetRoom(&g.targets[i], size, pastSlow)
-		}
-		return unlimited
-	case routetable.PickAny:
-		return p.anyRoom(g, size, pastSlow)
+	if !g.rule.All() {
+		return p.tierRoom(g, size, pastSlow)
 	}
 	least := unlimited
 	for i := range g.targets {
@@ -73,23 +67,16 @@ func (p *plan) groupRoom(g *planGroup, size int, pastSlow bool) int {
 	return least
 }
 
-// anyRoom is the sum over the live rows of the lowest order that has one.
-func (p *plan) anyRoom(g *planGroup, size int, pastSlow bool) int {
-	sum, live, order := 0, false, 0
-	for i := range g.targets {
-		t := &g.targets[i]
-		if live && t.order != order {
-			break
-		}
-		if t.present() {
-			live, order = true, t.order
+// tierRoom adds up the capacity of the targets that the group picks from now.
+func (p *plan) tierRoom(g *planGroup, size int, pastSlow bool) int {
+	lo, hi := g.rule.ActiveTier(func(i int) bool { return g.targets[i].present() })
+	sum := 0
+	for i := lo; i < hi; i++ {
+		if t := &g.targets[i]; hi-lo == 1 || t.present() {
 			if sum += p.targetRoom(t, size, pastSlow); sum >= unlimited {
 				return unlimited
 			}
 		}
-	}
-	if !live && len(g.targets) > 0 {
-		return p.targetRoom(&g.targets[0], size, pastSlow)
 	}
 	return sum
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -22,7 +23,7 @@ type rowCount struct {
 	released  atomic.Uint64 // copies that a receiver released or modified, or that went on to another row
 	dropped   atomic.Uint64 // copies rejected, not taken, not sent in time; pre-settled ones that nobody took
 	lastUsed  atomic.Int64  // Unix nanoseconds of the batch; 0 never
-	turn      atomic.Uint32 // round robin of the group whose first row it is
+	cursor    pick.Cursor   // of the group that begins with this route
 
 	isOther bool // it has no series of its own: what it counts is counted in rowCounts.other too
 }

@@ -1,9 +1,5 @@
 package forwarder
 
-import (
-	"github.com/fingerpost/fingerpost/routetable"
-)
-
 // SendStraight is Send and Flush of n pre-settled messages to one address, where they need not become AMQP messages: the table gives a copy of
 // each, whatever is in it, to hops of the adapter's own scheme and to nobody else. give is called for each of these hops, without a lock, and
 // answers as Outlet.Deliver does; what it took is delivered. Rows and counters count as with Send.
@@ -54,7 +50,7 @@ func (p *plan) isStraight(scheme string) bool {
 	for i := range p.groups {
 		g := &p.groups[i]
 		for j := range g.targets {
-			if g.pick != routetable.PickAll || g.targets[j].hop.Scheme != scheme {
+			if !g.rule.All() || g.targets[j].hop.Scheme != scheme {
 				return false
 			}
 		}

@@ -18,6 +18,16 @@ type Explanation struct {
 	Routed   string      `json:"routed,omitempty"`  // the routing address, where it is not Address
 	Emptied  *Emptied    `json:"emptied,omitempty"` // where no row matches: the pattern that did, and has no row any more
 	Near     []string    `json:"near,omitempty"`    // patterns that nearly fit, and why they do not: at most maxNear
+
+	table    *Snapshot
+	groups   []Group
+	property func(string) (string, bool)
+}
+
+// Lookup returns what Explain worked from: the table, the groups of routes that are used, and the
+// properties of the message.
+func (x *Explanation) Lookup() (*Snapshot, []Group, func(string) (string, bool)) {
+	return x.table, x.groups, x.property
 }
 
 // Explained is one row whose pattern fits the address.
@@ -57,6 +67,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 	if routed != addr {
 		x.Routed = routed
 	}
+	x.table, x.groups, x.property = s, groups, property
 	used := map[uint64]int{}
 	for i := range groups {
 		for _, m := range groups[i].Matches {

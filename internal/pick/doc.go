@@ -1,0 +1,13 @@
+// Package pick decides which of the routes that match a message get a copy of it.
+//
+// The table finds the routes: it matches patterns, tests `when` against the properties that its
+// caller supplies, and adds fallback routes where nothing else matched. It returns them in groups.
+// This package is the only code that reads a group's `pick`, `balance`, `hash-key`, `weight` and
+// `order`. It does no I/O, and learns from its caller which hops are up and how busy they are.
+//
+// Read [Group.Choose] first. The forwarder keeps a [Group] in each cached plan and calls Choose for
+// every message, without allocating. Callers that have no plan use a [Resolver], which applies the
+// same choice at every name on the way.
+//
+// A new route column that affects the choice is read in [New] and used in Choose.
+package pick

@@ -1,0 +1,159 @@
+package pick
+
+import (
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Group is the rule by which a group of routes shares messages. Its members are numbered from 0,
+// in table order. Neighbours with the same `order` form a tier. The zero Group gives every member
+// a copy. A Group is safe for concurrent use.
+type Group struct {
+	pick    routetable.Pick
+	balance routetable.Balance
+
+	// PreferFirst makes least-busy take the first of equally idle members, instead of each in turn.
+	PreferFirst bool
+
+	members  []member
+	cursor   *Cursor
+	schedule []int32 // weighted: the member of the first tier that has each turn
+	hashKey  string
+}
+
+type member struct {
+	tierEnd int // the index behind the last member of the same tier
+	weight  int
+	seed    uint64 // hash: identifies the member's hop
+}
+
+// Cursor is a group's position in its rotation. The caller keeps one for the first route of each
+// group, so that all senders and all plans share the rotation. The zero Cursor is ready for use.
+type Cursor struct {
+	turn     atomic.Uint32
+	schedule atomic.Pointer[schedule] // saves New from computing the same schedule again
+}
+
+// Tried is a set of members that have refused a message. Members from 63 on count as one.
+type Tried uint64
+
+// Has reports whether member i is in the set.
+func (t Tried) Has(i int) bool { return t&(1<<min(uint(i), 63)) != 0 }
+
+// With returns the set with member i added.
+func (t Tried) With(i int32) Tried { return t | 1<<min(uint(i), 63) }
+
+// All reports whether every route of g gets a copy. Otherwise one route does.
+func All(g *routetable.Group) bool { return g.Pick == routetable.PickAll }
+
+// New returns the rule of g. The members are the matches of g that lead to a hop; there must be at
+// least one, unless All(g).
+func New(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group {
+	if All(g) {
+		return Group{}
+	}
+	p := Group{pick: g.Pick, cursor: cursor, members: make([]member, len(members))}
+	if g.Pick == routetable.PickAny {
+		p.balance, p.hashKey = g.Balance, g.HashKey
+	}
+	end := len(members)
+	for i := end - 1; i >= 0; i-- {
+		r := members[i].Route
+		// A first group is an any group in which every member is a tier of its own.
+		if g.Pick == routetable.PickFirst || r.Order != members[end-1].Route.Order {
+			end = i + 1
+		}
+		p.members[i] = member{tierEnd: end, weight: max(r.Weight, 1)}
+		if p.balance == routetable.Hash {
+			p.members[i].seed = hashText(members[i].Hop.Key)
+		}
+	}
+	if p.balance == routetable.Weighted {
+		p.schedule = cursor.scheduleFor(p.members[:end])
+	}
+	return p
+}
+
+// All reports whether every member gets a copy. Otherwise Choose names the one that does.
+func (g *Group) All() bool { return g.pick == routetable.PickAll }
+
+// Competing reports whether the members are interchangeable. Such a group makes no copy of a
+// message that one of its members already gets by another route.
+func (g *Group) Competing() bool { return g.pick == routetable.PickAny }
+
+// ByLoad reports whether the choice depends on how busy the members are.
+func (g *Group) ByLoad() bool { return g.Competing() && g.balance == routetable.LeastBusy }
+
+// SameTier reports whether members i and j have the same priority.
+func (g *Group) SameTier(i, j int) bool { return g.members[i].tierEnd == g.members[j].tierEnd }
+
+// ActiveTier returns the members, lo up to but not including hi, among which Choose would pick now.
+func (g *Group) ActiveTier(up func(member int) bool) (lo, hi int) {
+	for ; lo < len(g.members); lo = hi {
+		hi = g.members[lo].tierEnd
+		for i := lo; i < hi; i++ {
+			if up(i) {
+				return lo, hi
+			}
+		}
+	}
+	return 0, 1
+}
+
+// Input is what a choice depends on besides the routes. No function is called unless the group's
+// rule needs it, and none is retained.
+type Input struct {
+	Up       func(member int) bool // whether the member's hop can take a copy now
+	Busy     func(member int) int  // how many unsettled copies the member's hop has
+	Property func(name string) (string, bool)
+	Tried    Tried
+	DryRun   bool // leaves the rotation where it is, so that the next real choice is the same
+}
+
+// Choose returns the member that gets a message: one of the first tier that has a member which is
+// up and was not tried. If there is none, a new message goes to member 0 and waits there, and for
+// a message that was tried the result is -1. Choose does not allocate.
+func (g *Group) Choose(in *Input) int {
+	var n uint64 // the message's turn, counted from 1, or the hash of its key
+	switch {
+	case g.balance == routetable.Hash:
+		key := ""
+		if in.Property != nil {
+			key, _ = in.Property(g.hashKey)
+		}
+		n = hashText(key)
+	case !g.Competing() || g.PreferFirst && g.ByLoad():
+	case in.DryRun:
+		n = uint64(g.cursor.turn.Load() + 1)
+	default:
+		n = uint64(g.cursor.turn.Add(1))
+	}
+	for lo, hi := 0, 0; lo < len(g.members); lo = hi {
+		hi = g.members[lo].tierEnd
+		i := -1
+		switch {
+		case hi-lo == 1:
+			if in.usable(lo) {
+				i = lo
+			}
+		case g.balance == routetable.LeastBusy:
+			i = leastBusy(in, lo, hi, uint32(n))
+		case g.balance == routetable.RoundRobin:
+			i = roundRobin(in, lo, hi, uint32(n))
+		case g.balance == routetable.Weighted:
+			i = g.weighted(in, lo, hi, uint32(n))
+		default:
+			i = g.byHash(in, lo, hi, n)
+		}
+		if i >= 0 {
+			return i
+		}
+	}
+	if in.Tried != 0 {
+		return -1
+	}
+	return 0
+}
+
+func (in *Input) usable(i int) bool { return !in.Tried.Has(i) && in.Up(i) }

@@ -1,0 +1,128 @@
+package pick
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Status is what a caller knows about the address of a route.
+type Status uint8
+
+// The statuses.
+const (
+	Missing Status = iota // The caller has no such hop. The route counts as absent.
+	Down                  // The hop cannot take a copy now, but a copy can wait for it.
+	Up                    // The hop can take a copy.
+	Name                  // The address is a name. It is up if it leads to a hop that is not missing.
+)
+
+// Hop describes the address of a route.
+type Hop struct {
+	Status      Status
+	Busy        int
+	PreferFirst bool // see Group.PreferFirst, which holds if all members ask for it
+}
+
+// Resolver finds the hops of one message, for callers that keep no plan. It chooses as the
+// forwarder does, but allocates where a group picks one of its routes. Use it once.
+type Resolver struct {
+	Table    *routetable.Snapshot
+	Property func(name string) (string, bool)
+	Hop      func(*routetable.Match) Hop
+	Cursor   func(first *routetable.Route) *Cursor
+	DryRun   bool // see Input.DryRun
+
+	// Picked lists, after Resolve, the routes that any and first groups have chosen.
+	Picked []*routetable.Route
+
+	roots  []routetable.Group
+	copied map[string]bool // the keys of the hops that get a copy; nil until a group picks
+}
+
+// Resolve appends to dst the ends of the routes that the message takes from groups, which are the
+// result of its first lookup. A hop may be listed more than once, and still gets one copy.
+func (r *Resolver) Resolve(dst []routetable.Candidate, groups []routetable.Group) []routetable.Candidate {
+	r.roots = groups
+	return r.Table.Resolve(dst, groups, r.choose, r.Property)
+}
+
+// Certain is a choice function for Snapshot.Resolve that follows only the routes which get a copy
+// whatever the state of the hops is.
+func Certain(g *routetable.Group) []routetable.Match {
+	if All(g) {
+		return g.Matches
+	}
+	return nil
+}
+
+func (r *Resolver) choose(g *routetable.Group) []routetable.Match {
+	chosen := r.existing(g)
+	if !All(g) && len(chosen) > 0 {
+		chosen = r.chooseOne(g, chosen)
+		r.Picked = append(r.Picked, chosen[0].Route)
+	}
+	if r.copied != nil {
+		for i := range chosen {
+			r.copied[chosen[i].Hop.Key] = !chosen[i].Hop.IsName()
+		}
+	}
+	return chosen
+}
+
+// existing returns the matches of g whose hop is not missing.
+func (r *Resolver) existing(g *routetable.Group) []routetable.Match {
+	missing := func(m routetable.Match) bool { return m.Hop == nil || r.Hop(&m).Status == Missing }
+	for i := range g.Matches {
+		if m := &g.Matches[i]; m.Hop == nil || r.Hop(m).Status == Missing {
+			return slices.DeleteFunc(slices.Clone(g.Matches), missing)
+		}
+	}
+	return g.Matches
+}
+
+func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []routetable.Match {
+	members := make([]routetable.Match, 0, len(matches))
+	hops := make([]Hop, 0, len(matches))
+	preferFirst := true
+	for i := range matches {
+		if hop := r.Hop(&matches[i]); hop.Status != Name || r.leadsToHop(matches[i:i+1]) {
+			members, hops = append(members, matches[i]), append(hops, hop)
+			preferFirst = preferFirst && hop.PreferFirst
+		}
+	}
+	if len(members) == 0 {
+		return matches[:1] // Snapshot.Resolve reports why the name leads nowhere.
+	}
+	rule := New(g, members, r.Cursor(g.Matches[0].Route))
+	rule.PreferFirst = preferFirst
+	r.findCertainCopies()
+	i := slices.IndexFunc(members, func(m routetable.Match) bool { return r.copied[m.Hop.Key] })
+	if i < 0 || !rule.Competing() {
+		i = rule.Choose(&Input{
+			Up:       func(i int) bool { return hops[i].Status != Down },
+			Busy:     func(i int) int { return hops[i].Busy },
+			Property: r.Property,
+			DryRun:   r.DryRun,
+		})
+	}
+	return members[i : i+1]
+}
+
+// leadsToHop reports whether a name leads to a hop that is not missing.
+func (r *Resolver) leadsToHop(name []routetable.Match) bool {
+	ends := r.Table.Resolve(nil, []routetable.Group{{Matches: name}}, r.existing, r.Property)
+	return slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.End == routetable.EndHop })
+}
+
+func (r *Resolver) findCertainCopies() {
+	if r.copied != nil {
+		return
+	}
+	r.copied = map[string]bool{}
+	for _, c := range r.Table.Resolve(nil, r.roots, Certain, r.Property) {
+		if c.End == routetable.EndHop {
+			r.copied[c.Hop.Key] = true
+		}
+	}
+}
