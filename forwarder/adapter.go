@@ -27,6 +27,12 @@ type InletOptions struct {
 	Window     int            // messages without an outcome that the adapter lets its connection have; 0 is Options.LinkCredit
 }
 
+// PropertySource is an InletOptions.Source that gives its messages further properties, for `when`
+// and `hash-key`. It is asked for names that the message itself lacks, from any goroutine.
+type PropertySource interface {
+	MessageProperty(m *Message, name string) (text string, ok bool)
+}
+
 // Inlet is the way in for the messages of one connection of another protocol. Its methods are not safe for concurrent use, as those of a
 // connection's reader need not be. What it sends goes out in the order that it was sent in, to each hop.
 //

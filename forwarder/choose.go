@@ -32,7 +32,7 @@ func (n *Node) Choose(x *routetable.Explanation) {
 			}
 			return n.describe(m.Hop, space, address)
 		},
-		Cursor: func(first *routetable.Route) *pick.Cursor { return &n.CounterOf(first).row.cursor },
+		Cursor: func(first *routetable.Route) *pick.Cursor { return n.CounterOf(first).Cursor() },
 		DryRun: true,
 	}
 	r.Resolve(nil, groups)

@@ -68,6 +68,13 @@ func (n *Node) CounterOf(route *routetable.Route) RowCounter {
 	return RowCounter{n.rows.one(route), &n.rows.other}
 }
 
+// Cursor is the position of a group of routes in its rotation.
+type Cursor = pick.Cursor
+
+// Cursor returns the cursor of the group that begins with the route. An adapter that picks routes
+// itself uses it, so that it shares the rotation with the node and with Choose.
+func (c RowCounter) Cursor() *Cursor { return &c.row.cursor }
+
 // Add counts, without a lock. LastUsed is not the zero time.
 func (c RowCounter) Add(x admin.RowCounters) {
 	t := rowTally{row: c.row, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}

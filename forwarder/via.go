@@ -137,5 +137,8 @@ func (m *Message) property(name string) (string, bool) {
 			return v, true
 		}
 	}
+	if source, ok := m.had().source.(PropertySource); ok {
+		return source.MessageProperty(m, name)
+	}
 	return "", false
 }
