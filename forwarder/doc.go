@@ -1,6 +1,8 @@
 // Package forwarder is the node: it looks up the address of every message, picks hops, hands a copy to the outlet of each,
 // and settles the message with its sender by what became of the copies.
 //
+// A program embeds a node with [NewNode].
+//
 // The way of a message, file by file: inlet.go takes it from a link, plan.go looks its address up, pick.go chooses, outlet.go and
 // line.go carry the copies to a link of another connection, settle.go brings the outcomes back. stream.go does the same for a message of more
 // than 1 MiB, of which the rest is still to come, and overflow.go has that rest wait on disk where it would hold up other links. ring.go is

@@ -183,7 +183,8 @@ type Node struct {
 	lacking missedTally
 }
 
-// New makes a node on a table whose commands go through core. Stop ends it.
+// New starts a node whose commands go through core, and does not check the options. Most programs
+// want NewNode. Stop ends the node.
 func New(core *admin.Core, o Options) *Node {
 	o = o.withDefaults()
 	n := &Node{
@@ -207,6 +208,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.self = &conn{n: n}
 	n.door = newDoor(n)
 	n.doorPlan = doorPlanOf(n.door)
+	n.registerEntities()
 	unwatch := n.table.OnChange(func(c routetable.Change) {
 		n.rows.forget(c.Removed)
 		n.rows.rename(c.Updated)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -258,7 +257,10 @@ func startRouter(row string) (n *forwarder.Node, addr string) {
 			log.Fatal(err)
 		}
 	}
-	n = forwarder.New(admin.New(table, admin.Options{}), forwarder.Options{})
+	n, err := forwarder.NewNode(table, forwarder.Options{})
+	if err != nil {
+		log.Fatal(err)
+	}
 	at, err := n.Listen("127.0.0.1:0")
 	if err != nil {
 		log.Fatal(err)

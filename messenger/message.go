@@ -21,6 +21,10 @@ type (
 	KV        = wire.KV  // one entry of a Map
 	Described = wire.Described
 	Array     = wire.Array
+
+	Decimal32  = wire.Decimal32 // IEEE 754-2008, as on the wire
+	Decimal64  = wire.Decimal64
+	Decimal128 = wire.Decimal128
 )
 
 // Message is a message to put, or one that came. Put does not change it and keeps nothing of it.

@@ -10,8 +10,9 @@ import (
 
 // Core is the door to one table. Its methods are safe for concurrent use.
 type Core struct {
-	table *routetable.Table
-	o     Options
+	table   *routetable.Table
+	o       Options
+	unwatch func()
 
 	batches sync.Pool // of *batch
 
@@ -54,9 +55,24 @@ func New(t *routetable.Table, o Options) *Core {
 	}
 	c := &Core{table: t, o: o}
 	c.born.base = t.Revision()
-	t.OnChange(c.noteChange)
+	c.unwatch = t.OnChange(c.noteChange)
 	c.providers = []Provider{&tableEntity{c}, &routerEntity{c: c, started: o.Now()}}
 	return c
+}
+
+// Close stops following the table, which stays open.
+func (c *Core) Close() { c.unwatch() }
+
+// Provider returns the registered Provider of an entity type, or nil.
+func (c *Core) Provider(kind string) Provider {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.providers {
+		if p.Type() == kind {
+			return p
+		}
+	}
+	return nil
 }
 
 // Table gives the table behind the door.

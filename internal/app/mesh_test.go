@@ -210,7 +210,7 @@ func TestPeersAreListed(t *testing.T) {
 	hub, url := start("name: hub\nlisteners: [{url: 'rembus+ws://127.0.0.1:0'}]")
 	leaf, _ := start("name: leaf\nlisteners: [{url: 'rembus+ws://127.0.0.1:0'}]\nmesh: {peers: [{url: '" + url + "'}]}")
 	for at, name := range map[*App]string{hub: "leaf", leaf: "hub"} {
-		list := func() []admin.Entity { return listPeers(at.mesh, at.node, at.events) }
+		list := func() []admin.Entity { return at.core.Provider("peer").List() }
 		is := func(e admin.Entity) bool { // the hop is the link's name, at both ends
 			return e["class"] == "rembus-router" && e["name"] == name && e["state"] == "connected" && e["hop"] == "peer:leaf" && e["nodeId"] != ""
 		}

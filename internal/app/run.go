@@ -35,6 +35,7 @@ func (e *ConfigError) Unwrap() error { return e.Err }
 
 // App is a running router.
 type App struct {
+	core       *admin.Core
 	config     Config
 	load       func() (Config, error) // reads the configuration again
 	log        *slog.Logger
@@ -149,6 +150,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		Choose:      func(x *routetable.Explanation) { a.node.Choose(x) },
 		RowCounters: func(r *routetable.Route) admin.RowCounters { return a.node.RowCounters(r) },
 	})
+	a.core = core
 	core.Register(fileEntity{a.files})
 	a.node = forwarder.New(core, forwarder.Options{
 		Name: name, ID: id, LinkCredit: c.Limits.LinkCredit, Memory: int64(c.Limits.Memory),
@@ -177,7 +179,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		a.Stop()
 		return nil, err
 	}
-	registerNode(core, a.node, a.relay, a.events, a.mesh, a.components)
+	registerAdapters(core, a.node, a.relay, a.events, a.mesh, a.components)
 	lines, err := a.listen()
 	if err == nil {
 		var more []string

@@ -1,0 +1,70 @@
+package forwarder
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// registerEntities lists the node's connections, links, hops, peers and unrouted addresses at the
+// management endpoint.
+func (n *Node) registerEntities() {
+	n.core.Register(admin.Connections(n.connectionEntities, n.CloseConnection))
+	n.core.Register(admin.Peers(n.peerEntities))
+	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
+	n.core.Register(admin.Listing("link", n.linkEntities,
+		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited"))
+	n.core.Register(admin.Listing("hop", n.hopEntities,
+		"state", "reason", "nodeId", "links", "waiting", "copies", "condition"))
+}
+
+func (n *Node) connectionEntities() (list []Entity) {
+	for _, c := range n.Connections() {
+		list = append(list, admin.Connection{
+			Name: strconv.FormatUint(c.ID, 10), Class: c.Class, Container: c.Container,
+			Remote: c.Remote, Transport: c.Transport, User: c.User, Mechanism: c.Mechanism, Role: c.Role,
+			NodeID: c.NodeID, Since: c.Since, Links: c.Links, Received: c.Received, Sent: c.Sent,
+		}.Entity())
+	}
+	return list
+}
+
+// peerEntities lists the other routers among the connections.
+func (n *Node) peerEntities() (list []Entity) {
+	for _, c := range n.Connections() {
+		if c.NodeID != "" {
+			id := strconv.FormatUint(c.ID, 10)
+			list = append(list, admin.PeerEntity(id, c.Container, "router", c.Hop, "connected", c.Remote, c.NodeID, 0))
+		}
+	}
+	return list
+}
+
+func (n *Node) unroutedEntities() (list []Entity) {
+	for _, u := range n.Unrouted() {
+		list = append(list, admin.UnroutedEntity(u.Address, u.Reason, u.Count, u.First, u.Last))
+	}
+	return list
+}
+
+func (n *Node) linkEntities() (list []Entity) {
+	for _, l := range n.Links() {
+		list = append(list, Entity{
+			"name": l.Name, "identity": fmt.Sprintf("link/%d/%s", l.Connection, l.Name),
+			"connection": l.Connection, "container": l.Container, "class": l.Class, "address": l.Address,
+			"credit": uint64(l.Credit), "inFlight": uint64(max(l.InFlight, 0)), "messages": l.Messages, "limited": l.Limited,
+		})
+	}
+	return list
+}
+
+func (n *Node) hopEntities() (list []Entity) {
+	for _, h := range n.Hops() {
+		list = append(list, Entity{
+			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
+			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
+		})
+	}
+	return list
+}

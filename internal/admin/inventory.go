@@ -1,0 +1,89 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Several protocols contribute connections, peers and unrouted addresses. This file gives each of
+// those entity types its one shape.
+
+// Listing returns a Provider that calls list for every request.
+func Listing(kind string, list func() []Entity, attributes ...string) Provider {
+	return listing{kind, attributes, list}
+}
+
+type listing struct {
+	kind       string
+	attributes []string
+	list       func() []Entity
+}
+
+func (l listing) Type() string         { return l.kind }
+func (l listing) Attributes() []string { return l.attributes }
+func (l listing) List() []Entity       { return l.list() }
+
+// Connections returns the Provider of connections. Deleting one calls end with its name, and end
+// reports whether the connection was still open.
+func Connections(list func() []Entity, end func(name string) bool) Provider {
+	return connections{Listing("connection", list, "class", "container", "remote", "transport",
+		"user", "mechanism", "role", "nodeId", "since", "links", "received", "sent"), end}
+}
+
+type connections struct {
+	Provider
+	end func(name string) bool
+}
+
+func (c connections) Delete(identity string) error {
+	if !c.end(strings.TrimPrefix(identity, "connection/")) {
+		return fmt.Errorf("connection %s: %w", identity, refuse(StatusNotFound, "it is gone"))
+	}
+	return nil
+}
+
+// Connection is a connection of any protocol.
+type Connection struct {
+	Name, Class, Container, Remote, Transport string
+	User, Mechanism, Role, NodeID             string
+	Since                                     time.Time
+	Links                                     int
+	Received, Sent                            uint64
+}
+
+// Entity returns the attributes of the connection.
+func (c Connection) Entity() Entity {
+	return Entity{
+		"name": c.Name, "identity": "connection/" + c.Name, "class": c.Class, "container": c.Container,
+		"remote": c.Remote, "transport": c.Transport, "user": c.User, "mechanism": c.Mechanism, "role": c.Role,
+		"nodeId": c.NodeID, "since": c.Since.UTC().Format(time.RFC3339),
+		"links": uint64(c.Links), "received": c.Received, "sent": c.Sent,
+	}
+}
+
+// Peers returns the Provider of other routers and of mesh components.
+func Peers(list func() []Entity) Provider {
+	return Listing("peer", list, "class", "hop", "state", "remote", "nodeId", "waiting")
+}
+
+// PeerEntity describes a peer. The hop is the address that routes use for it, if there is one.
+func PeerEntity(id, name, class, hop, state, remote, nodeID string, waiting int) Entity {
+	return Entity{
+		"name": name, "identity": "peer/" + id, "class": class, "hop": hop, "state": state,
+		"remote": remote, "nodeId": nodeID, "waiting": uint64(max(waiting, 0)),
+	}
+}
+
+// UnroutedAddresses returns the Provider of addresses whose messages went nowhere.
+func UnroutedAddresses(list func() []Entity) Provider {
+	return Listing("unrouted", list, "address", "reason", "count", "first", "last")
+}
+
+// UnroutedEntity describes one such address.
+func UnroutedEntity(address, reason string, count uint64, first, last time.Time) Entity {
+	return Entity{
+		"name": address, "identity": "unrouted/" + address, "address": address, "reason": reason, "count": count,
+		"first": first.UTC().Format(time.RFC3339), "last": last.UTC().Format(time.RFC3339),
+	}
+}
