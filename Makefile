@@ -9,6 +9,7 @@ SOAK        ?= 10m
 SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
 BENCH       ?= .
+RELEASE     ?= 59a7cde
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 
@@ -17,7 +18,13 @@ export PYTHON RABBITMQ
 # go test, with the summary line "N passed, M failed" at the end.
 SUMMED = go build -o bin/testsum ./internal/testutil/testsum && bin/testsum -- go test -json -race -vet=off -count=1
 
-.PHONY: build docs test interop soak bench bench-table bench-router bench-relay bench-events bench-mesh fuzz lint parts broker
+HARNESS = go run -C bench .
+
+# Builds the router of commit RELEASE in $$release, a temporary directory that is removed when the recipe line ends.
+BUILD_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && git archive $(RELEASE) | tar -x -C "$$release" && \
+	go build -C "$$release" -o router ./cmd/router
+
+.PHONY: build docs test interop soak bench bench-all bench-release bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -37,20 +44,23 @@ soak: parts ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakCha
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
-bench-table: ## the routing table against its goals and against other matchers
-	cd bench && go run .
+bench-all: ## every suite of bench/, in under ten minutes; BENCHFLAGS='-update ../docs/speed.md' refreshes that page
+	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" $(BENCHFLAGS)
 
-bench-router: build ## a router against its goals: CPU, latency, memory (about ten minutes)
-	@bin/routectl bench --goals $(BENCHFLAGS) || [ $$? = 1 ]
+bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, in alternating turns
+	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -only release $(BENCHFLAGS)
 
-bench-relay: build ## the relay against its goals: CPU and memory of a router (about two minutes)
-	@go build -o bin/ ./internal/testutil/doorbench && bin/doorbench -door relay $(BENCHFLAGS)
+bench-table: ## the routing table, beside a map and other matchers
+	@$(HARNESS) -only 'load|memory|hot|uniform|peers|edit|durable' $(BENCHFLAGS)
 
-bench-events: build ## the event router against its goals: CPU, memory, replay, latency beside a stalled component (about two minutes)
-	@go build -o bin/ ./internal/testutil/doorbench && bin/doorbench -door events $(BENCHFLAGS)
+bench-router: ## AMQP: CPU, latency and memory
+	@$(HARNESS) -only amqp $(BENCHFLAGS)
 
-bench-mesh: build ## the mesh of Rembus against its goals: CPU, latency, how soon routers know (about two minutes), and the frames of a flood
-	@go build -o bin/ ./internal/testutil/doorbench && bin/doorbench -door mesh $(BENCHFLAGS)
+bench-relay bench-events bench-components: ## one adapter
+	@$(HARNESS) -only $(@:bench-%=%) $(BENCHFLAGS)
+
+bench-mesh: ## the Rembus mesh, and the number of frames in a flood
+	@$(HARNESS) -only mesh $(BENCHFLAGS)
 	@go test -count=1 -run 'FloodOnFiftyRouters' -v ./internal/adapter/mesh | grep 'links,'
 
 fuzz: ## every fuzz target in turn, FUZZTIME=60s each
@@ -69,6 +79,9 @@ lint: ## gofmt, go vet (the programs also for Windows and macOS), staticcheck
 	@# Without optimisation and debug information the dependencies compile much faster.
 	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
 	go run $(STATICCHECK) -tags heavy,soak ./...
+	@# bench is a module of its own.
+	go vet -C bench ./...
+	go run -C bench $(STATICCHECK) ./...
 
 # What the tests need beside Go. A part that cannot be had is an error: no test is left out for want of it.
 parts:

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -24,9 +23,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/messenger/component"
 )
-
-// componentGoal is the CPU time of the router for a request from one component to another and its response, in ns.
-const componentGoal = 15e3
 
 // ttl of a request, with the router as with the peer.
 const ttl = time.Minute
@@ -55,19 +51,15 @@ components:
 // measureComponents has a router bring HTTP requests to a component and its responses back, and beside it the simplest Go programs that do the
 // same by a unary gRPC call: a reverse proxy and, for information, a handler. What counts is the CPU time of the router and of each of those; client and
 // component are others.
-func measureComponents(s settings) []line {
+func measureComponents(s settings) []figure {
 	dir, err := os.MkdirTemp(s.dir, "bench")
 	check(err)
 	defer os.RemoveAll(dir)
-	program := filepath.Join(dir, "router")
-	build := exec.Command("go", "build", "-o", program, "./cmd/router")
-	build.Dir, build.Stderr = "..", os.Stderr
-	check(build.Run())
 	check(os.WriteFile(filepath.Join(dir, "components.yaml"), []byte(strings.ReplaceAll(lab, "'", "`")), 0o600))
 	config := "components: {file: components.yaml, grpc: 127.0.0.1:0, genesis: 127.0.0.1:0}\nnats: off\nlisteners: [{url: \"amqp://127.0.0.1:0\"}]\n"
 	check(os.WriteFile(filepath.Join(dir, "router.yaml"), []byte(config), 0o600))
 
-	router := startPart(program, "--config", filepath.Join(dir, "router.yaml"))
+	router := startPart(s.router(), "--config", filepath.Join(dir, "router.yaml"))
 	defer router.end()
 	grpcAt, webAt := router.ready("ready grpc://"), router.ready("ready genesis+http://")
 	components := startPart(os.Args[0], "part-components", grpcAt+","+grpcAt)
@@ -82,8 +74,8 @@ func measureComponents(s settings) []line {
 	defer handler.end()
 	proxyAt, handlerAt := proxy.ready("ready "), handler.ready("ready ")
 
-	count := int(s.turn.Milliseconds()) * 20
-	var lines []line
+	count := max(int(s.turn.Milliseconds())*5, 64)
+	var lines []figure
 	for _, clients := range []int{1, 8, 64} {
 		turn := func(p *part, at string) func() float64 {
 			get(at, "/hello", 200, clients)
@@ -94,9 +86,8 @@ func measureComponents(s settings) []line {
 			}
 		}
 		took := interleave(s.count, turn(router, webAt), turn(proxy, proxyAt), turn(handler, handlerAt))
-		l := newLine(fmt.Sprintf("HTTP request, component, response: CPU of the router, %d clients", clients), ns, took[0])
-		proxied := l.against("reverse proxy and unary call", took[1])
-		lines = append(lines, proxied.note("%s", verdict(2*l.Value <= median(took[1]))), l.against("handler and unary call", took[2]))
+		what := fmt.Sprintf("HTTP request to a component, %d in flight: CPU per request", clients)
+		lines = append(lines, compare(what, ns, took[0], "reverse proxy and unary call", took[1]).against("handler and unary call", took[2]))
 	}
 	components.end()
 	return append(lines, measureCalls(s, router, grpcAt, webAt)...)
@@ -104,12 +95,12 @@ func measureComponents(s settings) []line {
 
 // measureCalls has one component call another through the router. Beside it is a program that only copies their bytes, in turns of its own: it stands
 // between the backend and the router, and so reads and writes once for the request and once for the response, as the router does.
-func measureCalls(s settings, router *part, grpcAt, webAt string) (lines []line) {
+func measureCalls(s settings, router *part, grpcAt, webAt string) (lines []figure) {
 	relay := startPart(os.Args[0], "part-relay", grpcAt)
 	defer relay.end()
 	relayAt := relay.ready("ready ")
 	for _, clients := range []int{1, 8, 64} {
-		calls := int(s.turn.Milliseconds()) * 200 / clients // for each of the requests
+		calls := 1 + int(s.turn.Milliseconds())*10/clients // for each of the requests
 		turn := func(p *part, backendAt string) func() float64 {
 			return func() float64 {
 				components := startPart(os.Args[0], "part-components", grpcAt+","+backendAt)
@@ -122,8 +113,8 @@ func measureCalls(s settings, router *part, grpcAt, webAt string) (lines []line)
 			}
 		}
 		took := interleave(s.count, turn(router, grpcAt), turn(relay, relayAt))
-		l := newLine(fmt.Sprintf("component to component and back: CPU of the router, %d at a time", clients), ns, took[0])
-		lines = append(lines, l.atMost(componentGoal), l.against("plain relay of bytes", took[1]))
+		what := fmt.Sprintf("Call between components, %d in flight: CPU per call", clients)
+		lines = append(lines, compare(what, ns, took[0], "byte relay", took[1]))
 	}
 	return lines
 }
@@ -148,43 +139,6 @@ func partRelay(server string) {
 	}()
 	fmt.Println("ready " + ln.Addr().String())
 	whileRead()
-}
-
-// part is a running program.
-type part struct {
-	cmd *exec.Cmd
-	in  io.Closer
-	out *bufio.Scanner
-}
-
-func startPart(program string, args ...string) *part {
-	cmd := exec.Command(program, args...)
-	in, err := cmd.StdinPipe()
-	check(err)
-	out, err := cmd.StdoutPipe()
-	check(err)
-	check(cmd.Start())
-	return &part{cmd, in, bufio.NewScanner(out)}
-}
-
-// ready waits for a line and gives what follows the prefix.
-func (p *part) ready(prefix string) string {
-	for p.out.Scan() {
-		if rest, ok := strings.CutPrefix(p.out.Text(), prefix); ok {
-			return rest
-		}
-	}
-	check(fmt.Errorf("%s ended before it was ready", p.cmd.Path))
-	return ""
-}
-
-// cpu is the CPU time that the program has used, in ns.
-func (p *part) cpu() int64 { return processTime(p.cmd.Process.Pid) }
-
-func (p *part) end() {
-	p.in.Close()
-	p.cmd.Process.Kill()
-	p.cmd.Wait()
 }
 
 // get makes requests over so many connections, the next on each when the last is answered.

@@ -6,17 +6,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// threadTime is the CPU time of the thread that calls it: what others do on the machine meanwhile does not count.
-func threadTime() time.Duration {
-	var ts unix.Timespec
-	check(unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts))
-	return time.Duration(ts.Nano())
+// threadTime returns the CPU time of the calling thread.
+func threadTime() time.Duration { return time.Duration(readClock(unix.CLOCK_THREAD_CPUTIME_ID)) }
+
+// processTime returns the CPU time of a process in ns. /proc/PID/stat has only ticks of 10 ms.
+func processTime(pid int) int64 {
+	const sched = 2 // the kernel's CPUCLOCK_SCHED
+	return readClock(int32(^pid<<3 | sched))
 }
 
-// processTime is the CPU time of a process, of all that have been its threads, in ns. Its clock has no ticks, as /proc/PID/stat does.
-func processTime(pid int) int64 {
-	const ofAll = 2 // of a process, in what the kernel calls CPUCLOCK_SCHED
+func readClock(id int32) int64 {
 	var ts unix.Timespec
-	check(unix.ClockGettime(int32(^pid<<3|ofAll), &ts))
+	check(unix.ClockGettime(id, &ts))
 	return ts.Nano()
 }

@@ -6,8 +6,8 @@ import "time"
 
 var began = time.Now()
 
-// threadTime is the time on the clock, where there is no other.
+// threadTime falls back to elapsed time.
 func threadTime() time.Duration { return time.Since(began) }
 
-// processTime is not known here.
+// processTime is available only on Linux.
 func processTime(int) int64 { return 0 }

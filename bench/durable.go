@@ -6,147 +6,105 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 const (
-	openGoal    = 3e3    // ns of each row: a million in three seconds
-	durableGoal = 10e3   // ns of each of many waiting edits
-	waiting     = 10_000 // edits
-	oneByOne    = 1_000  // edits
+	concurrentEdits = 10_000
+	serialEdits     = 1_000
+	fsyncName       = "write and fsync of 128 B"
 )
 
-// openTable opens the table that is kept in a directory. done closes it.
-func openTable(dir string) (t *routetable.Table, done func() error, err error) {
-	if t, err = routetable.Open(dir, nil); err != nil {
-		return nil, nil, err
+// measureDurable opens a persisted table, and makes edits that are on disk before they return.
+func measureDurable(s settings) []figure {
+	state := filepath.Join(s.dir, "state")
+	figures := measureOpen(s, state)
+	t := must(routetable.Open(state, nil))
+	defer t.Close()
+	log := must(os.Create(filepath.Join(s.dir, "log")))
+	defer log.Close()
+	next := s.rows
+	newRoute := func() mix.Row {
+		next++
+		return mix.Mix{Rows: s.rows}.Row(next)
 	}
-	return t, t.Close, nil
-}
-
-// measureDurable keeps a table on disk: opens it, and edits it so that every edit is on disk before it is answered.
-func measureDurable(s settings) []line {
-	dir, err := os.MkdirTemp(s.dir, "bench")
-	check(err)
-	defer os.RemoveAll(dir)
-	state := filepath.Join(dir, "state")
-	lines := measureOpen(s, state)
-
-	t, done, err := openTable(state)
-	check(err)
-	m := mix.Mix{Rows: s.rows}
-	var next atomic.Int64
-	next.Store(int64(s.rows))
-	row := func() (add func()) {
-		r := m.Row(int(next.Add(1)))
-		return func() {
-			_, err := t.Add(r.Pattern, r.Address)
-			check(err)
+	serial := func(f func()) func() float64 {
+		return func() float64 {
+			return timed(func() {
+				for range serialEdits {
+					f()
+				}
+			}) / serialEdits
 		}
 	}
-	log, err := os.Create(filepath.Join(dir, "log"))
-	check(err)
-	record := []byte(strings.Repeat("r", 128))
-	y := newYardstick(s.rows)
+	concurrent := func() float64 {
+		start := make(chan struct{})
+		var ready, done sync.WaitGroup
+		ready.Add(concurrentEdits)
+		for range concurrentEdits {
+			r := newRoute()
+			done.Go(func() {
+				ready.Done()
+				<-start
+				must(t.Add(r.Pattern, r.Address))
+			})
+		}
+		ready.Wait()
+		return timed(func() { close(start); done.Wait() }) / concurrentEdits
+	}
 	took := interleave(s.count,
-		func() float64 {
-			return timed(func() {
-				for range oneByOne {
-					row()()
-				}
-			}) / oneByOne
-		},
-		func() float64 {
-			return timed(func() {
-				for range oneByOne {
-					_, err := log.Write(record)
-					check(err)
-					check(log.Sync())
-				}
-			}) / oneByOne
-		},
-		func() float64 { return addWaiting(row) },
-		func() float64 { return y.nsPerLookup(s.turn) })
-	check(log.Close())
-	check(done())
-	return append(lines,
-		newLine("edit on disk, one at a time", ns, took[0]).against("write and fsync of 128 B", took[1]),
-		newLine("edit on disk, each of "+thousands(waiting)+" that wait", ns, took[2]).atMostHere(durableGoal, y, took[3]))
+		serial(func() { r := newRoute(); must(t.Add(r.Pattern, r.Address)) }),
+		serial(func() { must(log.Write(make([]byte, 128))); check(log.Sync()) }),
+		concurrent)
+	return append(figures,
+		compare("One edit at a time: time per edit", ns, took[0], fsyncName, took[1]),
+		compare(thousands(concurrentEdits)+" concurrent edits: time per edit", ns, took[2], fsyncName, took[1]))
 }
 
-// measureOpen makes a table in a directory and opens it, from a snapshot alone and from a snapshot with a journal behind it.
-func measureOpen(s settings, state string) []line {
-	f, err := routetable.ParseFile("bench", arrowText(s.rows))
-	check(err)
-	load := func(mode routetable.LoadMode, note string) {
+// measureOpen creates the state directory and times opening it, with and without a journal.
+func measureOpen(s settings, state string) []figure {
+	text := arrowText(s.rows)
+	f := must(routetable.ParseFile("bench", text))
+	load := func(mode routetable.LoadMode, note string) (snapshot string) {
 		for i := range f.Routes {
 			f.Routes[i].Note = note
 		}
-		t, done, err := openTable(state)
-		check(err)
-		_, err = t.LoadFile(f, mode)
-		check(err)
-		check(done())
+		t := must(routetable.Open(state, nil))
+		must(t.LoadFile(f, mode))
+		check(t.Close())
+		return filepath.Join(must(filepath.Glob(filepath.Join(state, "*.snapshot")))...)
 	}
-	open := func() (times []float64) {
-		for range s.count {
+	open := func(dir string) func() float64 {
+		return func() float64 {
 			runtime.GC()
 			var t *routetable.Table
-			var done func() error
-			times = append(times, timed(func() { t, done, err = openTable(state) }))
-			check(err)
-			if t.Snapshot().Len() != s.rows {
-				check(fmt.Errorf("opened %d rows of %d", t.Snapshot().Len(), s.rows))
+			took := timed(func() { t = must(routetable.Open(dir, nil)) })
+			if n := t.Snapshot().Len(); n != s.rows {
+				check(fmt.Errorf("opened %d routes of %d", n, s.rows))
 			}
-			check(done())
+			check(t.Close())
+			return took
 		}
-		return times
 	}
 
-	// A load that the journal has no room for makes a snapshot; of a small table it takes some.
-	for i := 0; snapshotOf(state) == ""; i++ {
-		load(routetable.LoadReplace, []string{"", "again"}[i%2])
+	// The table writes a snapshot when its journal is full. A small table needs several loads.
+	snapshot := ""
+	for i := 0; snapshot == ""; i++ {
+		snapshot = load(routetable.LoadReplace, []string{"", "again"}[i%2])
 	}
-	what := "load of " + thousands(s.rows) + " rows from a snapshot on disk"
-	lines := []line{newLine(what, ns, open()).atMost(openGoal * float64(s.rows))}
-
-	before := snapshotOf(state)
-	f.Routes = f.Routes[:len(f.Routes)/5*2]
-	load(routetable.LoadMerge, "changed")
-	if snapshotOf(state) != before {
-		check(errors.New("the journal was longer than was meant, a snapshot took its place"))
+	check(os.CopyFS(state+"-snapshot", os.DirFS(state)))
+	changed := len(f.Routes) / 5 * 2
+	f.Routes = f.Routes[:changed]
+	if load(routetable.LoadMerge, "changed") != snapshot {
+		check(errors.New("the merge wrote a snapshot, so there is no journal to measure"))
 	}
-	return append(lines, newLine(what+" and a journal of "+thousands(len(f.Routes))+" of them", ns, open()))
-}
-
-// snapshotOf is the file of the snapshot in a state directory, "" for none.
-func snapshotOf(state string) string {
-	files, err := filepath.Glob(filepath.Join(state, "*.snapshot"))
-	check(err)
-	return strings.Join(files, " ")
-}
-
-// addWaiting does as many edits at once as there are waiting, each of which row makes, and returns the time of each.
-func addWaiting(row func() (add func())) float64 {
-	start := make(chan struct{})
-	var ready, done sync.WaitGroup
-	for range waiting {
-		ready.Add(1)
-		add := row()
-		done.Go(func() {
-			ready.Done()
-			<-start
-			add()
-		})
+	took := interleave(s.count, open(state+"-snapshot"), loadTurn(text, loadTable), open(state))
+	what, yardstick := "Open "+thousands(s.rows)+" routes from a snapshot", "load from a table file"
+	return []figure{
+		compare(what, ns, took[0], yardstick, took[1]),
+		compare(what+" and a journal of "+thousands(changed), ns, took[2], yardstick, took[1]),
 	}
-	ready.Wait()
-	return timed(func() {
-		close(start)
-		done.Wait()
-	}) / waiting
 }

@@ -1,91 +1,128 @@
-// Command bench measures the routing table, alone and against two other matchers of topics, and prints one table of what it
-// found and what was asked for. Read README.md for what the lines mean.
-//
-//	go run . -quick
+// Command bench measures the router and the routing table. Every figure is reported beside a
+// yardstick from the same run. README.md describes the method and the flags.
 package main
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"sync"
 	"time"
 )
 
-// settings are the flags.
+// settings are the flags that the suites read.
 type settings struct {
-	rows  int           // of the large table
-	count int           // repetitions; the median of them is the value
-	turn  time.Duration // about how long one repetition of a lookup takes
-	dir   string        // where tables on disk are put; empty is the system's
+	count       int           // rounds
+	turn        time.Duration // length of one turn of a timed workload
+	rows        int           // routes in the large table
+	connections int           // idle connections
+	links       int           // idle links
+	dir         string        // scratch directory, removed on exit
+	router      func() string // returns the path of the router, and builds it on first use
+	against     string        // path of the router that the release suite compares with
 }
 
-// measurement is a part of the run that can be chosen by its name.
-type measurement struct {
+// suites are listed in the order of docs/speed.md, which has one table for each.
+var suites = []struct {
 	name string
-	run  func(settings) []line
-}
-
-// measurements in the order of the table. The first ones need a heap without anything else in it.
-var measurements = []measurement{
+	run  func(settings) []figure
+}{
+	{"amqp", measureAMQP},
+	{"release", measureRelease},
+	{"relay", measureRelay},
+	{"events", measureEvents},
+	{"mesh", measureMesh},
+	{"components", measureComponents},
 	{"load", measureLoad},
 	{"memory", measureMemory},
 	{"hot", measureHot},
 	{"uniform", measureUniform},
-	{"edit", measureEdits},
 	{"peers", measurePeers},
+	{"edit", measureEdits},
 	{"durable", measureDurable},
-	{"components", measureComponents},
 }
 
 func main() {
-	if len(os.Args) == 3 && parts[os.Args[1]] != nil {
-		parts[os.Args[1]](os.Args[2])
+	if runPart(os.Args[1:]) {
 		return
 	}
-	s := settings{turn: 300 * time.Millisecond}
-	flag.IntVar(&s.rows, "rows", 1_000_000, "rows of the large table")
-	flag.IntVar(&s.count, "count", 5, "repetitions; the median of them is the value")
-	flag.StringVar(&s.dir, "dir", "", "where the tables on disk are put; it tells the speed of this disk (default the system's temporary directory)")
-	quick := flag.Bool("quick", false, "10,000 rows and short turns")
-	only := flag.String("only", "", "only the measurements whose name matches this regular expression: load, memory, hot, uniform, edit, peers, durable, components")
-	asJSON := flag.Bool("json", false, "JSON instead of a markdown table")
+	var s settings
+	flag.IntVar(&s.count, "count", 5, "rounds; a figure is their median")
+	flag.DurationVar(&s.turn, "duration", 400*time.Millisecond, "length of one turn")
+	flag.IntVar(&s.rows, "rows", 1_000_000, "routes in the large table")
+	flag.IntVar(&s.connections, "idle-connections", 10_000, "number of idle connections")
+	flag.IntVar(&s.links, "idle-links", 100_000, "number of idle links")
+	flag.StringVar(&s.against, "against", "", "`path` of the router that the release suite compares with")
+	router := flag.String("router", "", "`path` of the router to measure (default: build ../cmd/router)")
+	dir := flag.String("dir", "", "`directory` on the disk to measure (default: the temporary directory)")
+	quick := flag.Bool("quick", false, "smoke test: 10,000 routes, few idle connections and short turns")
+	only := flag.String("only", "", "run the suites whose names match this `regexp`")
+	asJSON := flag.Bool("json", false, "print JSON instead of Markdown")
+	page := flag.String("update", "", "also rewrite the tables in this Markdown `file`")
 	flag.Parse()
-	chosen, err := regexp.Compile(*only)
-	if err != nil || s.rows < 100 || s.count < 1 || flag.NArg() > 0 {
-		fmt.Fprintln(os.Stderr, "bench: -only is a regular expression, -rows at least 100, -count at least 1, and there are no arguments")
-		os.Exit(2)
-	}
 	if *quick {
-		s.rows, s.turn = 10_000, 50*time.Millisecond
+		s.rows, s.turn, s.connections, s.links = 10_000, 100*time.Millisecond, 1000, 10_000
 	}
-	if !*asJSON {
-		check(writeHead(os.Stdout))
+	chosen, err := regexp.Compile(*only)
+	if err != nil || s.rows < 100 || min(s.count, s.connections, s.links) < 1 || s.turn <= 0 || flag.NArg() > 0 {
+		usage("-only takes a regular expression, -rows is at least 100, other numbers are positive, and there are no arguments")
 	}
-	var lines []line
-	for _, m := range measurements {
-		if !chosen.MatchString(m.name) {
-			continue
+	var names []string
+	run := map[string]func(settings) []figure{}
+	for _, x := range suites {
+		if chosen.MatchString(x.name) && (x.name != "release" || s.against != "") {
+			names, run[x.name] = append(names, x.name), x.run
 		}
+	}
+	if len(names) == 0 {
+		usage("-only " + *only + " selects no suite; README.md lists them, and release needs -against")
+	}
+	if *page != "" {
+		check(checkPage(*page, append(names, "machine")))
+	}
+
+	exitOnSignal()
+	s.dir = must(os.MkdirTemp(*dir, "fingerpost-bench-"))
+	atExit(func() { os.RemoveAll(s.dir) })
+	s.router = sync.OnceValue(func() string { return findRouter(*router, s.dir) })
+	emit := func(name, text string) {
+		if !*asJSON {
+			fmt.Println(block(name, text))
+		}
+		if *page != "" {
+			check(updatePage(*page, name, text))
+		}
+	}
+	emit("machine", machine())
+	results := map[string][]figure{}
+	for _, name := range names {
 		start := time.Now()
-		found := m.run(s)
-		fmt.Fprintf(os.Stderr, "%s: %.1f s\n", m.name, time.Since(start).Seconds())
-		lines = append(lines, found...)
-		for _, l := range found {
-			if !*asJSON {
-				check(writeLine(os.Stdout, l))
-			}
-		}
+		results[name] = run[name](s)
+		fmt.Fprintf(os.Stderr, "%s: %.0f s\n", name, time.Since(start).Seconds())
+		emit(name, markdown(results[name]))
 	}
 	if *asJSON {
-		check(writeJSON(os.Stdout, lines))
+		fmt.Printf("%s\n", must(json.MarshalIndent(results, "", "  ")))
 	}
+	exit(0)
 }
 
-// check ends the run: a measurement of what failed means nothing.
-func check(err error) {
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
+func usage(text string) {
+	fmt.Fprintln(os.Stderr, "bench:", text)
+	os.Exit(2)
+}
+
+// findRouter returns path, or builds this tree's router in dir if path is empty.
+func findRouter(path, dir string) string {
+	if path == "" {
+		path = must(filepath.Abs(filepath.Join(dir, "router")))
+		build := exec.Command("go", "build", "-C", "..", "-o", path, "./cmd/router")
+		build.Stderr = os.Stderr
+		check(build.Run())
 	}
+	return path
 }

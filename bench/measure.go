@@ -2,98 +2,57 @@ package main
 
 import (
 	"runtime"
-	"runtime/metrics"
+	"slices"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/load"
 )
 
-// interleave calls the functions in turn, count times each (a b a b …), so that what disturbs the machine disturbs all, and
-// returns the values of each.
-func interleave(count int, fs ...func() float64) [][]float64 {
-	values := make([][]float64, len(fs))
-	for range count {
-		for i, f := range fs {
-			values[i] = append(values[i], f())
+// interleave runs the turns in alternation for count rounds and returns the results of each.
+func interleave[T any](count int, turns ...func() T) [][]T {
+	var fallible []func() (T, error)
+	for _, turn := range turns {
+		fallible = append(fallible, func() (T, error) { return turn(), nil })
+	}
+	return must(load.Alternate(count, fallible...))
+}
+
+// column returns the i-th value of each round, for turns that measure several things.
+func column(rounds [][]float64, i int) []float64 {
+	return load.Column(rounds, func(values []float64) float64 { return values[i] })
+}
+
+// cpuPerUnit repeats step for d, after a warm-up, and returns the CPU time of p for each unit of
+// work, in ns. step returns the number of units that it completed.
+func cpuPerUnit(p *part, d time.Duration, step func() int) float64 {
+	repeat := func(d time.Duration) (units int) {
+		for start := time.Now(); units == 0 || time.Since(start) < d; {
+			units += step()
 		}
+		return units
 	}
-	return values
+	repeat(d / 4)
+	before := p.cpu()
+	units := repeat(d)
+	return float64(p.cpu()-before) / float64(units)
 }
 
-// walk looks up one address after the other, and goes on where it stopped.
-type walk struct {
-	addrs  []string
-	lookup func(addr string) int // the number of rows or groups found
-	at     int
-	found  int // keeps the lookups from being left out
-}
-
-// chunk is how many addresses are looked up between two looks at the clock.
-const chunk = 512
-
-func (w *walk) step() {
-	if w.at+chunk > len(w.addrs) {
-		w.at = 0
-	}
-	for _, addr := range w.addrs[w.at:min(w.at+chunk, len(w.addrs))] {
-		w.found += w.lookup(addr)
-	}
-	w.at += chunk
-}
-
-// nsPerLookup walks for about d and returns the CPU time of a lookup. There are at least chunk addresses.
-func (w *walk) nsPerLookup(d time.Duration) float64 {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	n := 0
-	start := threadTime()
-	for {
-		w.step()
-		n += chunk
-		if took := threadTime() - start; took >= d {
-			return float64(took.Nanoseconds()) / float64(n)
-		}
-	}
-}
-
-// allocsPerLookup counts the allocations of the whole process, so nothing else may run.
-func (w *walk) allocsPerLookup() float64 {
-	const steps = 8
-	w.step()
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range steps {
-		w.step()
-	}
-	runtime.ReadMemStats(&after)
-	return float64(after.Mallocs-before.Mallocs) / (steps * chunk)
-}
-
-// heap is the bytes of what is reachable.
-func heap() float64 {
-	runtime.GC()
-	runtime.GC() // what the first one's finalizers and pools let go
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return float64(m.HeapAlloc)
-}
-
-// gcCycle is the time of one collection of all that is reachable, on the clock and of all CPUs together, in ns.
-func gcCycle() (wall, cpu float64) {
-	before := gcCPU()
-	start := time.Now()
-	runtime.GC()
-	wall = float64(time.Since(start).Nanoseconds())
-	return wall, gcCPU() - before
-}
-
-func gcCPU() float64 {
-	sample := []metrics.Sample{{Name: "/cpu/classes/gc/total:cpu-seconds"}}
-	metrics.Read(sample)
-	return sample[0].Value.Float64() * 1e9
-}
-
-// timed calls f and returns how long it took, in ns.
+// timed calls f and returns the elapsed time in ns.
 func timed(f func()) float64 {
 	start := time.Now()
 	f()
-	return float64(time.Since(start).Nanoseconds())
+	return float64(time.Since(start))
+}
+
+func p99(values []float64) float64 {
+	return slices.Sorted(slices.Values(values))[len(values)*99/100]
+}
+
+// heap returns the number of reachable bytes.
+func heap() float64 {
+	runtime.GC()
+	runtime.GC() // collects what the first cycle's finalizers and pools released
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
 }

@@ -10,45 +10,30 @@ import (
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
 	"github.com/fingerpost/fingerpost/internal/testutil/mix"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// matcher is one of those that are compared, filled with the exact and topic rows of a mix.
+// matcher is an index of the generated routes that have no glob.
 type matcher struct {
-	name      string
-	separator string                // of the parts of an address
-	lookup    func(addr string) int // a lookup as its user does it; how many results, or groups of them
-	rows      func(addr string) int // how many rows an address finds
+	separator string                // separates the segments of an address
+	lookup    func(addr string) int // is the lookup that is timed
+	routes    func(addr string) int // returns the number of routes that match
 }
 
-// own is the routing table without its match cache.
-func own(n int) matcher {
+// tableMatcher is the routing table without its match cache.
+func tableMatcher(n int) matcher {
 	snapshot := newTable(n, mix.ExactAndTopic).Snapshot()
-	dst := make([]routetable.Group, 0, 64)
-	return matcher{
-		name: "own", separator: "/",
-		lookup: func(addr string) int {
-			dst = lookupUncached(snapshot, dst[:0], addr)
-			return len(dst)
-		},
-		rows: func(addr string) (rows int) {
-			for _, g := range lookupUncached(snapshot, nil, addr) {
-				rows += len(g.Matches)
-			}
-			return rows
-		},
-	}
+	return matcher{"/", uncached(snapshot), func(addr string) (routes int) {
+		for _, g := range snapshot.LookupUncached(nil, addr, nil) {
+			routes += len(g.Matches)
+		}
+		return routes
+	}}
 }
 
-// natsList is the list of subjects that NATS keeps of a stream's consumers. The value of a subject is the row's address.
-func natsList(n int) matcher {
-	m := mix.Mix{Rows: n}
+// natsMatcher is the subject list that NATS uses for the consumers of a stream.
+func natsMatcher(n int) matcher {
 	list := gsl.NewSublist[string]()
-	for i := range n {
-		if r := m.Row(i); mix.ExactAndTopic(r.Kind) {
-			check(list.Insert(subject(r.Pattern, ".", "*", ">"), r.Address))
-		}
-	}
+	eachRoute(n, func(r mix.Row) { check(list.Insert(subject(r.Pattern, ".", "*", ">"), r.Address)) })
 	found := 0
 	count := func(string) { found++ }
 	lookup := func(addr string) int {
@@ -56,109 +41,84 @@ func natsList(n int) matcher {
 		list.Match(addr, count)
 		return found
 	}
-	return matcher{name: "nats gsl", separator: ".", lookup: lookup, rows: lookup}
+	return matcher{".", lookup, lookup}
 }
 
-// mqttIndex is the index of an MQTT broker. The client of a subscription is the row's address.
-func mqttIndex(n int) matcher {
-	m := mix.Mix{Rows: n}
+// mqttMatcher is the topic index of an MQTT broker. The route's address serves as the client id.
+func mqttMatcher(n int) matcher {
 	index := mqtt.NewTopicsIndex()
-	for i := range n {
-		if r := m.Row(i); mix.ExactAndTopic(r.Kind) {
-			index.Subscribe(r.Address, packets.Subscription{Filter: subject(r.Pattern, "/", "+", "#")})
-		}
-	}
+	eachRoute(n, func(r mix.Row) {
+		index.Subscribe(r.Address, packets.Subscription{Filter: subject(r.Pattern, "/", "+", "#")})
+	})
 	lookup := func(addr string) int { return len(index.Subscribers(addr).Subscriptions) }
-	return matcher{name: "mochi", separator: "/", lookup: lookup, rows: lookup}
+	return matcher{"/", lookup, lookup}
 }
 
-// subject is a pattern of exact or whole-segment parts in another syntax.
-func subject(pattern, separator, one, rest string) string {
+func eachRoute(n int, f func(mix.Row)) {
+	for i := range n {
+		if r := (mix.Mix{Rows: n}).Row(i); mix.ExactAndTopic(r.Kind) {
+			f(r)
+		}
+	}
+}
+
+// subject translates a pattern, given the other syntax's wildcards for one and for many segments.
+func subject(pattern, separator, one, many string) string {
 	topic := strings.HasPrefix(pattern, "topic:")
-	parts := strings.Split(pattern, "/")
-	for i, part := range parts {
+	segments := strings.Split(pattern, "/")
+	for i, segment := range segments {
 		switch {
-		case part == "%" || part == "*" && topic:
-			parts[i] = one
-		case part == "*" || part == "**":
-			parts[i] = rest
+		case segment == "%" || segment == "*" && topic:
+			segments[i] = one
+		case segment == "*" || segment == "**":
+			segments[i] = many
 		}
 	}
-	return strings.Join(parts, separator)
+	return strings.Join(segments, separator)
 }
 
-// sampled is how many addresses are checked to find the same number of rows in all.
-const sampled = 2000
-
-// measurePeers compares the table with two others on the rows that all three can hold.
-func measurePeers(s settings) []line {
-	var lines []line
-	for _, n := range sizes(s.rows) {
-		lines = append(lines, comparePeers(s, n)...)
+// measurePeers compares the table with two other matchers on the routes that all three can hold.
+func measurePeers(s settings) (figures []figure) {
+	for _, n := range tableSizes(s.rows) {
+		figures = append(figures, comparePeers(s, n)...)
 	}
-	return lines
+	return figures
 }
 
-func comparePeers(s settings, n int) []line {
-	text, rows := textBytes(n, mix.ExactAndTopic)
+func comparePeers(s settings, n int) []figure {
+	routes := 0
+	eachRoute(n, func(mix.Row) { routes++ })
+	addrs := manyAddresses(n, mix.ExactAndTopic)
 	var matchers []matcher
-	var grown []float64 // bytes a row
-	for _, build := range []func(int) matcher{own, natsList, mqttIndex} {
-		before := heap()
-		matchers = append(matchers, build(n))
-		grown = append(grown, (heap()-before)/rows)
-	}
-	addrs := mix.Mix{Rows: n}.Addresses(manyAddresses(n), 4, mix.ExactAndTopic)
-	agree(matchers, addrs[:sampled])
-
-	// No collection from here on: it would be paid by whoever's turn it is. That is to the good of those that allocate.
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	var perRoute, perLookup [][]float64
 	var turns []func() float64
-	var perLookup []float64
-	for _, m := range matchers {
+	for _, build := range []func(int) matcher{tableMatcher, natsMatcher, mqttMatcher} {
+		before := heap()
+		m := build(n)
+		matchers, perRoute = append(matchers, m), append(perRoute, []float64{(heap() - before) / float64(routes)})
 		w := &walk{lookup: m.lookup}
-		for _, addr := range addrs {
-			w.addrs = append(w.addrs, m.address(addr))
+		for _, addr := range addrs { // Join copies, so every matcher reads addresses of its own.
+			w.addrs = append(w.addrs, strings.Join(strings.Split(addr, "/"), m.separator))
 		}
-		perLookup = append(perLookup, w.allocsPerLookup())
-		turns = append(turns, func() float64 { return w.nsPerLookup(s.turn) })
-	}
-	took := interleave(s.count, turns...)
-
-	what := func(quantity string) string { return "exact and topic, " + thousands(int(rows)) + " rows: " + quantity }
-	var lines []line
-	for i, m := range matchers[1:] {
-		lines = append(lines, newLine(what("lookup"), ns, took[0]).against(m.name, took[i+1]))
-	}
-	for i, m := range matchers[1:] {
-		lines = append(lines, newLine(what("allocations"), allocs, perLookup[:1]).against(m.name, perLookup[i+1:i+2]))
-	}
-	if n < 10_000 {
-		return lines // too small to tell the memory of a row
-	}
-	for i, m := range matchers[1:] {
-		beyond := func(j int) []float64 { return []float64{grown[j] - text/rows} }
-		lines = append(lines, newLine(what("memory of a row beyond its texts"), memory, beyond(0)).against(m.name, beyond(i+1)))
-	}
-	for i, m := range matchers[1:] {
-		lines = append(lines, newLine(what("memory of a row and its texts"), memory, grown[:1]).against(m.name, grown[i+1:i+2]))
-	}
-	return lines
-}
-
-// address is addr in the matcher's syntax, in memory of its own.
-func (m matcher) address(addr string) string {
-	return strings.Join(strings.Split(addr, "/"), m.separator)
-}
-
-// agree checks that all find the same number of rows.
-func agree(matchers []matcher, addrs []string) {
-	for _, addr := range addrs {
-		want := matchers[0].rows(addr)
-		for _, m := range matchers[1:] {
-			if got := m.rows(m.address(addr)); got != want {
-				check(fmt.Errorf("%s finds %d rows in %s, %d in the own table", addr, got, m.name, want))
+		for i, addr := range addrs[:2000] {
+			if got, want := m.routes(w.addrs[i]), matchers[0].routes(addr); got != want {
+				check(fmt.Errorf("%s matches %d routes in the table, and %d in another matcher", addr, want, got))
 			}
 		}
+		perLookup, turns = append(perLookup, w.allocs()), append(turns, w.turn(s.turn))
 	}
+
+	// A collection would be charged to whichever matcher is running, so the collector is off.
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	report := func(what string, u unit, v [][]float64) figure {
+		return compare(thousands(routes)+" routes: "+what, u, v[0], "NATS gsl", v[1]).against("mochi-mqtt", v[2])
+	}
+	figures := []figure{
+		report("CPU per lookup", ns, interleave(s.count, turns...)),
+		report("allocations per lookup", allocs, perLookup),
+	}
+	if n >= 10_000 { // fixed costs dominate a smaller table
+		figures = append(figures, report("memory per route", memory, perRoute))
+	}
+	return figures
 }

@@ -1,160 +1,146 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"io"
-	"math"
+	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/load"
 )
 
-// unit says how a value is written. Times are in ns.
 type unit string
 
 const (
-	ns     unit = "ns"
-	memory unit = "B"
-	allocs unit = "allocs"
+	ns        unit = "ns"
+	memory    unit = "B"
+	allocs    unit = "allocs"
+	perSecond unit = "/s"
 )
 
-// line is one line of the result.
-type line struct {
-	What    string    `json:"what"`
-	Value   float64   `json:"value"` // the median of the repetitions
-	Unit    unit      `json:"unit"`
-	Values  []float64 `json:"values"` // all of them, in the order measured
-	Goal    string    `json:"goal,omitempty"`
-	Verdict string    `json:"verdict,omitempty"`
+// scales lists the multiples in which a unit is printed.
+var scales = map[unit]struct {
+	step  float64
+	names []string
+}{
+	ns:        {1000, []string{" ns", " µs", " ms", " s"}},
+	memory:    {1024, []string{" B", " KiB", " MiB"}},
+	allocs:    {1, []string{""}},
+	perSecond: {1000, []string{"/s", " k/s", " M/s"}},
 }
 
-// newLine is a line without a goal.
-func newLine(what string, u unit, values []float64) line {
-	return line{What: what, Value: median(values), Unit: u, Values: values}
+// figure is one measured quantity and the yardsticks that were measured in the same rounds.
+type figure struct {
+	What       string      `json:"what"`
+	Unit       unit        `json:"unit"`
+	Value      float64     `json:"value"`  // the median of Values
+	Values     []float64   `json:"values"` // one per round
+	Yardsticks []yardstick `json:"yardsticks"`
 }
 
-// notMeasured is a line without a value.
-func notMeasured(what, why string) line {
-	return line{What: what, Value: math.NaN(), Verdict: "not measured: " + why}
+type yardstick struct {
+	Name   string    `json:"name"`
+	Value  float64   `json:"value"`
+	Values []float64 `json:"values"`
+	Ratio  float64   `json:"ratio,omitempty"` // the median of the rounds' ratios
 }
 
-// atMost judges the median against the goal.
-func (l line) atMost(goal float64) line {
-	l.Goal = "≤ " + format(goal, l.Unit)
-	l.Verdict = verdict(l.Value <= goal || l.Unit == allocs && l.Value < goal+0.005)
-	return l
+// compare returns a figure with its first yardstick. Both have one value per round.
+func compare(what string, u unit, values []float64, name string, others []float64) figure {
+	return figure{What: what, Unit: u, Value: load.Median(values), Values: values}.against(name, others)
 }
 
-// atMostHere judges the median against the goal for a machine on which the yardstick took as long as it takes here.
-func (l line) atMostHere(goal float64, y yardstick, took []float64) line {
-	here := goal * max(1, median(took)/y.there)
-	l.Goal = "≤ " + format(goal, l.Unit)
-	if here > goal {
-		l.Goal += ", here " + format(here, l.Unit)
+// against adds a yardstick.
+func (f figure) against(name string, values []float64) figure {
+	y := yardstick{name, load.Median(values), values, load.Median(load.Ratios(f.Values, values))}
+	f.Yardsticks = append(slices.Clip(f.Yardsticks), y)
+	return f
+}
+
+// markdown returns a table of the figures. A second yardstick gets a row below its figure.
+func markdown(figures []figure) string {
+	var b strings.Builder
+	b.WriteString("| Measurement | Median | Range | Yardstick | Its median | Ratio |\n|---|--:|--:|---|--:|--:|\n")
+	for _, f := range figures {
+		spread := ""
+		if len(f.Values) > 1 {
+			spread = f.Unit.format(slices.Min(f.Values)) + " – " + f.Unit.format(slices.Max(f.Values))
+		}
+		left := f.What + " | " + f.Unit.format(f.Value) + " | " + spread
+		for _, y := range f.Yardsticks {
+			ratio := ""
+			if y.Value != 0 {
+				ratio = digits(y.Ratio) + "×"
+			}
+			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", left, y.Name, f.Unit.format(y.Value), ratio)
+			left = "| |"
+		}
 	}
-	l.Verdict = verdict(l.Value <= here)
-	return l
+	return b.String()
 }
 
-// against puts the peer's median in the place of the goal and gives the ratio to it.
-func (l line) against(peer string, values []float64) line {
-	other := median(values)
-	l.Goal = peer + ": " + format(other, l.Unit)
-	switch {
-	case other > 0:
-		l.Verdict = fmt.Sprintf("%.2f ×", l.Value/other)
-	default:
-		l.Verdict = verdict(l.Value <= other)
+func (u unit) format(v float64) string {
+	scale, i := scales[u], 0
+	for ; v >= scale.step && i < len(scale.names)-1; i++ {
+		v /= scale.step
 	}
-	return l
+	return digits(v) + scale.names[i]
 }
 
-// note appends to the verdict.
-func (l line) note(format string, args ...any) line {
-	if l.Verdict != "" {
-		l.Verdict += ", "
-	}
-	l.Verdict += fmt.Sprintf(format, args...)
-	return l
-}
-
-func verdict(held bool) string {
-	if held {
-		return "held"
-	}
-	return "**missed**"
-}
-
-func median(values []float64) float64 { return quantile(values, 0.5) }
-
-// quantile is the value that a share q of the others does not exceed.
-func quantile(values []float64, q float64) float64 {
-	if len(values) == 0 {
-		return math.NaN()
-	}
-	sorted := slices.Sorted(slices.Values(values))
-	return sorted[int(math.Round(q*float64(len(sorted)-1)))]
-}
-
-func format(v float64, u unit) string {
-	switch {
-	case math.IsNaN(v):
-		return "-"
-	case u != ns:
-		return digits(v) + " " + string(u)
-	case v < 1e3:
-		return digits(v) + " ns"
-	case v < 1e6:
-		return digits(v/1e3) + " µs"
-	case v < 1e9:
-		return digits(v/1e6) + " ms"
-	}
-	return digits(v/1e9) + " s"
-}
-
-// digits is v with three digits that count.
+// digits formats v with about three significant digits.
 func digits(v float64) string {
 	switch {
 	case v == 0 || v >= 100:
-		return strconv.FormatFloat(v, 'f', 0, 64)
+		return fmt.Sprintf("%.0f", v)
 	case v >= 10:
-		return strconv.FormatFloat(v, 'f', 1, 64)
+		return fmt.Sprintf("%.1f", v)
 	}
-	return strconv.FormatFloat(v, 'f', 2, 64)
+	return fmt.Sprintf("%.2f", v)
 }
 
-// writeHead begins the markdown table, with the machine above it.
-func writeHead(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%s, %s/%s, %d CPUs\n\n| what | value | least – most | goal | verdict |\n|---|---|---|---|---|\n",
-		runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
-	return err
-}
-
-// writeLine writes a line of the markdown table.
-func writeLine(w io.Writer, l line) error {
-	spread := ""
-	if len(l.Values) > 1 {
-		spread = format(slices.Min(l.Values), l.Unit) + " – " + format(slices.Max(l.Values), l.Unit)
-	}
-	_, err := fmt.Fprintf(w, "| %s | %s | %s | %s | %s |\n", l.What, format(l.Value, l.Unit), spread, l.Goal, l.Verdict)
-	return err
-}
-
-// writeJSON writes the lines that have a value as an array.
-func writeJSON(w io.Writer, lines []line) error {
-	measured := slices.DeleteFunc(slices.Clone(lines), func(l line) bool { return math.IsNaN(l.Value) })
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	e.SetEscapeHTML(false)
-	return e.Encode(measured)
-}
-
-// thousands writes a number of rows: 1,000,000.
+// thousands formats n as in 1,000,000.
 func thousands(n int) string {
 	s := strconv.Itoa(n)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "," + s[i:]
 	}
 	return s
+}
+
+// machine describes the hardware and the toolchain.
+func machine() string {
+	model := "unknown processor"
+	info, _ := os.ReadFile("/proc/cpuinfo") // other systems than Linux have no such file
+	if m := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(info); m != nil {
+		model = string(m[1])
+	}
+	return fmt.Sprintf("Machine: %s, %d cores, %s/%s, %s.\n",
+		model, runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version())
+}
+
+// block returns text under the marker by which updatePage finds it. A blank line ends a block.
+func block(name, text string) string { return "<!-- bench: " + name + " -->\n" + text }
+
+// checkPage reports a missing marker before any time is spent on measuring.
+func checkPage(path string, names []string) error {
+	page, err := os.ReadFile(path)
+	for _, name := range names {
+		if marker := block(name, ""); err == nil && !strings.Contains(string(page), marker) {
+			err = fmt.Errorf("%s has no place for a result: add the line %s", path, strings.TrimSpace(marker))
+		}
+	}
+	return err
+}
+
+// updatePage replaces the named block of a Markdown file.
+func updatePage(path, name, text string) error {
+	page, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	old := regexp.MustCompile(regexp.QuoteMeta(block(name, "")) + `(.+\n)*`)
+	return os.WriteFile(path, old.ReplaceAllLiteral(page, []byte(block(name, text))), 0o644)
 }

@@ -3,12 +3,17 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"os"
+	"runtime"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// newTable is a table of the rows of the kinds among the first n of the mix.
+const mapName = "Go map"
+
+// newTable returns a table of those of the first n generated routes that have one of the kinds.
 func newTable(n int, kinds func(mix.Kind) bool) *routetable.Table {
 	m := mix.Mix{Rows: n}
 	op := routetable.Op{Verb: routetable.VerbLoad, Routes: make([]routetable.Route, 0, n)}
@@ -18,12 +23,11 @@ func newTable(n int, kinds func(mix.Kind) bool) *routetable.Table {
 		}
 	}
 	t := routetable.New()
-	_, err := t.Apply(op)
-	check(err)
+	must(t.Apply(op))
 	return t
 }
 
-// arrowText is the mix as a table file in the arrow form.
+// arrowText returns the first n generated routes as a table file.
 func arrowText(n int) []byte {
 	m := mix.Mix{Rows: n}
 	var b bytes.Buffer
@@ -34,19 +38,53 @@ func arrowText(n int) []byte {
 	return b.Bytes()
 }
 
-// textBytes is the length of all texts of the rows of the kinds, and how many rows they are.
-func textBytes(n int, kinds func(mix.Kind) bool) (text, rows float64) {
-	m := mix.Mix{Rows: n}
-	for i := range n {
-		if r := m.Row(i); kinds(r.Kind) {
-			text += float64(len(r.Pattern) + len(r.Address))
-			rows++
-		}
-	}
-	return text, rows
+func loadTable(text []byte) any {
+	t := routetable.New()
+	must(t.LoadFile(must(routetable.ParseFile("bench", text)), routetable.LoadReplace))
+	return t
 }
 
-// lookupUncached is a lookup that does not ask the match cache first.
-func lookupUncached(s *routetable.Snapshot, dst []routetable.Group, addr string) []routetable.Group {
-	return s.LookupUncached(dst, addr, nil)
+// loadMap is the yardstick of loadTable. It splits the lines and checks nothing.
+func loadMap(text []byte) any {
+	m := map[string]string{}
+	for line := range bytes.Lines(text) {
+		pattern, address, _ := strings.Cut(string(line), " --> ")
+		m[pattern] = address
+	}
+	return m
+}
+
+// loadTurn returns a function that times one load, starting from a collected heap.
+func loadTurn(text []byte, load func([]byte) any) func() float64 {
+	return func() float64 {
+		runtime.GC()
+		return timed(func() { load(text) })
+	}
+}
+
+func measureLoad(s settings) []figure {
+	text := arrowText(s.rows)
+	took := interleave(s.count, loadTurn(text, loadTable), loadTurn(text, loadMap))
+	return []figure{compare("Parse, check and load "+thousands(s.rows)+" routes", ns, took[0], mapName, took[1])}
+}
+
+// measureMemory measures what remains of a loaded table after its file has been collected.
+func measureMemory(s settings) []figure {
+	turn := func(load func([]byte) any) func() []float64 {
+		return func() []float64 {
+			before := heap()
+			loaded := load(arrowText(s.rows))
+			defer runtime.KeepAlive(loaded)
+			perRoute := (heap() - before) / float64(s.rows)
+			start := processTime(os.Getpid())
+			runtime.GC()
+			return []float64{perRoute, float64(processTime(os.Getpid()) - start)}
+		}
+	}
+	r := interleave(s.count, turn(loadTable), turn(loadMap))
+	what := thousands(s.rows) + " routes: "
+	return []figure{
+		compare(what+"memory per route", memory, column(r[0], 0), mapName, column(r[1], 0)),
+		compare(what+"CPU per garbage collection", ns, column(r[0], 1), mapName, column(r[1], 1)),
+	}
 }

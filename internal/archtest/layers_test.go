@@ -75,7 +75,7 @@ var dependencies = map[string][]string{
 	"google.golang.org/grpc":                {"messenger/component", "messenger/component/brokerpb"},
 	"google.golang.org/protobuf":            {"internal/adapter/components/proto", "messenger/component/brokerpb"},
 	"github.com/prometheus/client_golang":   {"internal/web"},
-	"github.com/Azure/go-amqp":              {"internal/ctl", "internal/testutil/doorbench"},
+	"github.com/Azure/go-amqp":              {"internal/ctl"},
 	"github.com/spf13/cobra":                {"cmd/router", "cmd/routectl", "internal/ctl"},
 	"go.uber.org/goleak":                    {"internal/testutil/leaks"},
 	"github.com/spf13/pflag":                {"cmd/router", "cmd/routectl", "internal/ctl"},

@@ -262,7 +262,7 @@ func times(x float64) string {
 	return fmt.Sprintf("%.2f×", x)
 }
 
-// benchGoals measures the product's table. A line is printed when it is measured.
+// benchGoals judges the standard workloads and prints each row as soon as it is measured.
 func (r *run) benchGoals(ctx context.Context, o benchOptions) error {
 	program, err := load.FindRouter()
 	if err != nil {
@@ -275,18 +275,25 @@ func (r *run) benchGoals(ctx context.Context, o benchOptions) error {
 	isTable := r.output == "table" || r.output == "wide"
 	if isTable {
 		fmt.Fprintln(r.env.Stdout, load.MarkdownHead)
-		s.Done = func(l load.Line) { fmt.Fprintln(r.env.Stdout, l.Markdown()) }
 	}
-	lines, err := s.Run(ctx)
+	var verdicts []load.Verdict
+	err = s.Run(ctx, func(c load.Comparison) {
+		if v, ok := c.Judge(); ok {
+			verdicts = append(verdicts, v)
+			if isTable {
+				fmt.Fprintln(r.env.Stdout, v.Markdown())
+			}
+		}
+	})
 	if !isTable {
-		if printed := r.print(lines, nil); printed != nil {
+		if printed := r.print(verdicts, nil); printed != nil {
 			return printed
 		}
 	}
 	switch {
 	case err != nil:
 		return no("bench: %s", oneLine(err.Error()))
-	case slices.ContainsFunc(lines, func(l load.Line) bool { return !l.Held }):
+	case slices.ContainsFunc(verdicts, func(v load.Verdict) bool { return !v.Held }):
 		return silentNo
 	}
 	return nil

@@ -1,5 +1,7 @@
-// Package load makes AMQP traffic, and measures what carries it: messages and copies a second, the CPU of each, latency, and what was lost.
+// Package load generates AMQP traffic and measures the peer that carries it: throughput, CPU per
+// message, latency and losses. It uses the router's own engine, which can saturate a router where a
+// client library cannot.
 //
-// It speaks by our own engine, which can fill a router where a client library cannot. Read first: Run in run.go, then (*sender).pump in
-// sender.go and (*receiver).Transfer in receiver.go.
+// Read Run in run.go first, then (*sender).pump and (*receiver).Transfer. The standard workloads
+// and their yardsticks are listed in suite.go.
 package load

@@ -45,3 +45,9 @@ func parseStat(text []byte) (usage, error) {
 	}
 	return usage{cpu: time.Duration(n[0]+n[1]) * time.Second / userHz, rss: n[2] * int64(os.Getpagesize())}, nil
 }
+
+// RSS returns the resident memory of a process, in bytes.
+func RSS(pid int) (float64, error) {
+	u, err := usageOf(pid)
+	return float64(u.rss), err
+}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/load"
+)
+
+// measureAMQP reports the standard workloads of the load generator.
+func measureAMQP(s settings) (figures []figure) {
+	suite := load.Suite{
+		Program: s.router(), RelayCommand: []string{os.Args[0], "part-bytes"},
+		Count: s.count, Duration: s.turn, Rows: s.rows, Connections: s.connections, Links: s.links,
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	atExit(func() { cancel(); <-done }) // Run stops its own processes
+	err := suite.Run(ctx, func(c load.Comparison) {
+		u, factor := unit(c.Unit), 1.0
+		if f, ok := map[string]float64{"µs": 1e3, "s": 1e9}[c.Unit]; ok {
+			u, factor = ns, f
+		}
+		if c.Lost > 0 {
+			c.What += fmt.Sprintf(" (%d copies lost)", c.Lost)
+		}
+		scale := func(v float64) float64 { return v * factor }
+		figures = append(figures,
+			compare(c.What, u, load.Column(c.Values, scale), c.Yardstick, load.Column(c.YardstickValues, scale)))
+	})
+	close(done)
+	check(err)
+	return figures
+}
+
+// measureRelease compares this router with another build under the same load generator. It runs
+// three times the usual rounds, because the differences of interest are small.
+func measureRelease(s settings) (figures []figure) {
+	var routers [2]*load.Router
+	for i, program := range []string{s.router(), s.against} {
+		routers[i] = must(load.StartRouter(program, 0))
+		stop := sync.OnceFunc(routers[i].Stop)
+		atExit(stop)
+		defer stop()
+	}
+	perCopy := func(f *load.Figures) float64 { return f.PerCopy * 1e3 }
+	for _, receivers := range []int{1, 16} {
+		for _, mode := range []string{"pre-settled", "unsettled"} {
+			ctx, o := context.Background(), load.Options{Size: 100, Receivers: receivers, Settled: mode == "pre-settled"}
+			r := must(load.Alternate(3*s.count, routers[0].Turn(ctx, o, s.turn), routers[1].Turn(ctx, o, s.turn)))
+			figures = append(figures, compare(fmt.Sprintf("1 → %d, 100 B, %s: CPU per copy", receivers, mode),
+				ns, load.Column(r[0], perCopy), "the other build", load.Column(r[1], perCopy)))
+		}
+	}
+	return figures
+}

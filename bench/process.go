@@ -1,0 +1,125 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/fingerpost/fingerpost/internal/load"
+)
+
+// cleanups stop child processes and remove files, however the run ends.
+var cleanups struct {
+	sync.Mutex
+	list []func()
+}
+
+func atExit(f func()) {
+	cleanups.Lock()
+	defer cleanups.Unlock()
+	cleanups.list = append(cleanups.list, f)
+}
+
+// exit prints the reasons and runs the cleanups. It never releases the lock, so goroutines that
+// fail because of a cleanup print nothing.
+func exit(status int, reasons ...error) {
+	cleanups.Lock()
+	for _, err := range reasons {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+	}
+	for _, f := range slices.Backward(cleanups.list) {
+		f()
+	}
+	os.Exit(status)
+}
+
+func exitOnSignal() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() { exit(1, fmt.Errorf("stopped by signal: %v", <-signals)) }()
+}
+
+// check ends the run on an error, because a measurement of a failed workload means nothing.
+func check(err error) {
+	if err != nil {
+		exit(1, err)
+	}
+}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+// runPart runs this program as a yardstick or a component, if the arguments ask for one. Each has
+// a process of its own so that its CPU time can be read.
+func runPart(args []string) bool {
+	switch {
+	case slices.Equal(args, []string{"part-bytes"}):
+		check(load.Relay(os.Stdin, os.Stdout))
+	case slices.Equal(args, []string{"part-websocket"}):
+		serve(&bareRelay{})
+	case len(args) == 2 && parts[args[0]] != nil:
+		parts[args[0]](args[1])
+	default:
+		return false
+	}
+	return true
+}
+
+// part is a child process: a router, a yardstick or a component.
+type part struct {
+	cmd  *exec.Cmd
+	out  *bufio.Scanner
+	addr string // host:port of the WebSocket listener, if there is one
+	end  func() // kills the process and waits for it
+}
+
+func startPart(program string, args ...string) *part {
+	cmd := exec.Command(program, args...)
+	must(cmd.StdinPipe()) // cmd holds the pipe open; a yardstick exits when it closes
+	p := &part{cmd: cmd, out: bufio.NewScanner(must(cmd.StdoutPipe()))}
+	check(cmd.Start())
+	p.end = sync.OnceFunc(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+	atExit(p.end)
+	return p
+}
+
+// startRouter starts the router with the given configuration file.
+func startRouter(s settings, config string, args ...string) *part {
+	args = append(args, "--config", writeFile(s, "*.yaml", config), "--log-level", "error")
+	return startPart(s.router(), args...)
+}
+
+func writeFile(s settings, pattern, text string) (path string) {
+	f := must(os.CreateTemp(s.dir, pattern))
+	must(f.WriteString(text))
+	check(f.Close())
+	return f.Name()
+}
+
+// ready waits for an output line with the prefix and returns the rest of that line.
+func (p *part) ready(prefix string) string {
+	for p.out.Scan() {
+		if rest, ok := strings.CutPrefix(p.out.Text(), prefix); ok {
+			return rest
+		}
+	}
+	check(fmt.Errorf("%s ended before it printed %q", p.cmd, prefix))
+	return ""
+}
+
+// cpu returns the CPU time that the process has used, in ns.
+func (p *part) cpu() int64 { return processTime(p.cmd.Process.Pid) }
+
+// rss returns the resident memory of the process, in bytes.
+func (p *part) rss() float64 { return must(load.RSS(p.cmd.Process.Pid)) }
