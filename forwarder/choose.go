@@ -72,17 +72,18 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 	case !outlet.Present():
 		return pick.Hop{Status: pick.Down, PreferFirst: prefersFirst(outlet)}
 	}
-	return pick.Hop{Status: pick.Up, Busy: outlet.Busy(), PreferFirst: prefersFirst(outlet)}
+	return pick.Hop{Status: pick.Up, Busy: outlet.Busy, PreferFirst: prefersFirst(outlet)}
 }
 
 // describe reports the state of a hop at the peer, without opening a link to it.
 func (p *peer) describe(hop *routetable.Hop) pick.Hop {
-	h := pick.Hop{Status: pick.Up}
+	busy := 0
+	h := pick.Hop{Status: pick.Up, Busy: func() int { return busy }}
 	for _, ln := range p.all() {
 		if hop.HasName && (ln.noName || ln.lineKey.target != hop.Name) {
 			continue
 		}
-		h.Busy += ln.Busy()
+		busy += ln.Busy()
 		if hop.HasName && !ln.Present() {
 			h.Status = pick.Down
 		}

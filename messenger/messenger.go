@@ -13,6 +13,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -68,7 +69,6 @@ type Messenger struct {
 
 	in       inbox
 	nextID   atomic.Uint64
-	turn     atomic.Uint32 // of round-robin groups
 	closing  atomic.Bool
 	unsent   atomic.Int64 // copies that are queued or half sent
 	drainOne sync.Once
@@ -79,6 +79,7 @@ type Messenger struct {
 	endpoints map[string]*endpoint
 	links     map[string]*line // lines of link: hops, by name
 	listeners map[*Listener]struct{}
+	cursors   map[uint64]*pick.Cursor // by the id of a group's first route
 }
 
 const (
@@ -112,7 +113,7 @@ func New(o Options) (*Messenger, error) {
 		o: o, routes: o.Routes, log: o.Log,
 		id:    random(),
 		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}), over: make(chan struct{}),
-		endpoints: map[string]*endpoint{}, links: map[string]*line{}, listeners: map[*Listener]struct{}{},
+		endpoints: map[string]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*line{}, listeners: map[*Listener]struct{}{},
 	}
 	if m.routes == nil {
 		m.routes = routetable.New(routetable.DynamicHosts())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -132,12 +133,12 @@ func (m *Messenger) route(address string, property func(string) (string, bool), 
 	s := m.routes.Snapshot()
 	var groupRoom [4]routetable.Group
 	groups := s.LookupInto(groupRoom[:0], address, property)
-	p := picker{m: m, property: property}
+	resolver := pick.Resolver{Table: s, Property: property, Hop: m.describe, Cursor: m.cursor}
 	var room [4]routetable.Candidate
 	discarded := false
 	counted := 0
 	var ways []way
-	for _, c := range s.Resolve(room[:0], groups, p.choose, property) {
+	for _, c := range resolver.Resolve(room[:0], groups) {
 		w := way{hop: c.Hop, row: c.Route, optional: c.Optional, timeout: c.Timeout}
 		switch c.End {
 		case routetable.EndProblem:

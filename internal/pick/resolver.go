@@ -20,8 +20,15 @@ const (
 // Hop describes the address of a route.
 type Hop struct {
 	Status      Status
-	Busy        int
-	PreferFirst bool // see Group.PreferFirst, which holds if all members ask for it
+	Busy        func() int // see Input.Busy; nil for a hop that is never busy
+	PreferFirst bool       // see Group.PreferFirst, which holds if all members ask for it
+}
+
+func (h Hop) busy() int {
+	if h.Busy == nil {
+		return 0
+	}
+	return h.Busy()
 }
 
 // Resolver finds the hops of one message, for callers that keep no plan. It chooses as the
@@ -33,8 +40,14 @@ type Resolver struct {
 	Cursor   func(first *routetable.Route) *Cursor
 	DryRun   bool // see Input.DryRun
 
-	// Picked lists, after Resolve, the routes that any and first groups have chosen.
-	Picked []*routetable.Route
+	// WholeTier follows every route that an any group could pick now, instead of one of them.
+	// Cursor is not used then.
+	WholeTier bool
+
+	// Resolve lists in Picked the routes that any and first groups have chosen. It sets Balanced if
+	// a group had several routes to choose from, so that the next message may go elsewhere.
+	Picked   []*routetable.Route
+	Balanced bool
 
 	roots  []routetable.Group
 	copied map[string]bool // the keys of the hops that get a copy; nil until a group picks
@@ -54,6 +67,27 @@ func Certain(g *routetable.Group) []routetable.Match {
 		return g.Matches
 	}
 	return nil
+}
+
+// Static selects the routes that every message to an address takes, whatever its properties are and
+// whichever hops are up. Look the address up with its Property, then pass each group to Choose.
+type Static struct{ tested bool }
+
+// Property stands for the properties of an unknown message.
+func (s *Static) Property(string) (string, bool) {
+	s.tested = true
+	return "", false
+}
+
+// Choose returns the matches of g that do not depend on the message.
+func (s *Static) Choose(g *routetable.Group) []routetable.Match {
+	switch {
+	case !s.tested:
+		return Certain(g)
+	case g.Fallback: // Another message may satisfy a predicate, and then not fall back.
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(Certain(g)), func(m routetable.Match) bool { return m.Route.When != "" })
 }
 
 func (r *Resolver) choose(g *routetable.Group) []routetable.Match {
@@ -94,14 +128,21 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	if len(members) == 0 {
 		return matches[:1] // Snapshot.Resolve reports why the name leads nowhere.
 	}
+	up := func(i int) bool { return hops[i].Status != Down }
+	if r.WholeTier {
+		rule := New(g, members, new(Cursor))
+		lo, hi := rule.ActiveTier(up)
+		return members[lo:hi]
+	}
 	rule := New(g, members, r.Cursor(g.Matches[0].Route))
 	rule.PreferFirst = preferFirst
+	r.Balanced = r.Balanced || rule.Competing() && len(members) > 1
 	r.findCertainCopies()
 	i := slices.IndexFunc(members, func(m routetable.Match) bool { return r.copied[m.Hop.Key] })
 	if i < 0 || !rule.Competing() {
 		i = rule.Choose(&Input{
-			Up:       func(i int) bool { return hops[i].Status != Down },
-			Busy:     func(i int) int { return hops[i].Busy },
+			Up:       up,
+			Busy:     func(i int) int { return hops[i].busy() },
 			Property: r.Property,
 			DryRun:   r.DryRun,
 		})
