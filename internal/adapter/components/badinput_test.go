@@ -159,15 +159,10 @@ func TestABadEventIsLoggedOnce(t *testing.T) {
 	}
 }
 
-// deaf is a connection that takes nothing.
-type deaf struct{ conduit }
-
-func (deaf) Flush() {}
-
 func TestAFullQueueIsLoggedOnce(t *testing.T) {
 	log := make(warnings, 100)
 	x := startBroker(t, Options{Log: log.log(), Queue: 1})
-	s := newStream(x.b, deaf{})
+	s := newStream(x.b) // without a writer
 	s.id = proto.Component{Type: typeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "deaf"}
 	s.key = s.id.Key()
 	x.b.streams.put(s)

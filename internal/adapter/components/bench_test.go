@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -16,9 +15,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	own "github.com/fingerpost/fingerpost/internal/grpc"
-
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // cpu is the processor time of this process.
@@ -30,31 +29,16 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// discard is a stream that takes what it is sent, in no time.
-type discard struct{ owner own.Owner }
-
-func (d *discard) Start(o own.Owner) { d.owner = o }
-func (d *discard) Pause()            {}
-func (d *discard) Resume()           {}
-
-func (d *discard) Flush() {
-	for _, ok := d.owner.Next(); ok; _, ok = d.owner.Next() {
-		d.owner.Sent()
-	}
-	d.owner.Settle()
-}
-
 // What the broker itself does for an event from one component to another: read, routed by the table, through the node, written for the other. The streams are
 // none: gRPC is not in it.
 func BenchmarkComponentToComponent(b *testing.B) {
 	x := startBroker(b, Options{})
 	make := func(w who) *stream {
-		s := newStream(x.b, &discard{})
+		s := newStream(x.b)
 		s.id = proto.Component{Type: typeKubeFox, App: w.app, Name: w.name, Hash: w.hash, ID: randomID()}
 		s.key = s.id.Key()
 		x.b.streams.put(s)
 		x.must(x.b.join(s))
-		s.begin()
 		return s
 	}
 	from, to := make(frontend), make(backend)
@@ -73,13 +57,18 @@ func BenchmarkComponentToComponent(b *testing.B) {
 	start := cpu()
 	n := 0
 	for b.Loop() {
-		for to.Busy() > 500 {
-			runtime.Gosched()
-		}
-		if err := from.handleEvent(in, f, m); err != nil {
+		r := incomings.Get().(*incoming)
+		r.bytes = append(r.bytes[:0], m...)
+		if err := from.handleEvent(in, f, r); err != nil {
 			b.Fatal(err)
 		}
 		in.flush()
+		sent, _, ok := to.dequeue()
+		if !ok {
+			b.Fatal("the event did not arrive")
+		}
+		to.addBytes(-len(sent.msg))
+		sent.settle(forwarder.Outcome{Kind: wire.Accepted})
 		n++
 	}
 	b.ReportMetric(float64(cpu()-start)/float64(n), "cpu-ns/op")

@@ -78,7 +78,6 @@ type Broker struct {
 	finders  sync.Pool // of *Finder
 	tickets  tickets
 	waiting  waiting
-	later    later
 	others   *others // nil: there are none
 	streams  streams
 	count    counters
@@ -125,7 +124,7 @@ type pairing struct {
 // New makes a broker on a node, which does not listen yet. Close ends it.
 func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	o = o.withDefaults()
-	b := &Broker{o: o, log: o.Log, node: node, core: core, later: later{wake: make(chan struct{}, 1)}}
+	b := &Broker{o: o, log: o.Log, node: node, core: core}
 	b.id = proto.Component{Type: typeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
 	b.id.BrokerID = b.id.ID
 	b.memory = node.Budget().Account("components")
@@ -152,7 +151,6 @@ func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 		}
 	}
 	b.start(b.forget)
-	b.start(b.goOn)
 	b.start(b.expire)
 	return b, nil
 }
@@ -198,7 +196,9 @@ func (b *Broker) Close() {
 	b.starting.Unlock()
 	b.cancel()
 	b.unwatch()
-	b.streams.end(errShutdown)
+	for _, s := range b.streams.list() {
+		s.end(errShutdown)
+	}
 	b.running.Wait()
 }
 
@@ -248,10 +248,7 @@ func (b *Broker) follow() {
 // noteChange is told of each change of the table.
 func (b *Broker) noteChange(c routetable.Change) {
 	if len(c.Objects) > 0 {
-		select {
-		case b.objectsChanged <- struct{}{}:
-		default:
-		}
+		signal(b.objectsChanged)
 	}
 }
 

@@ -35,7 +35,7 @@ func TestAtTheBoundLargeEventsFailAndSmallOnesPass(t *testing.T) {
 func TestExpiredEventsLeaveAQueueThatIsNotRead(t *testing.T) {
 	t.Parallel()
 	x := startBroker(t, Options{})
-	s, now := newStream(x.b, nil), time.Now()
+	s, now := newStream(x.b), time.Now()
 	defer s.closeMeter()
 	for _, ttl := range []time.Duration{time.Second, time.Hour, time.Second} {
 		e := &proto.Event{TTL: int64(ttl), Content: make([]byte, 1<<20)}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
-	"github.com/fingerpost/fingerpost/internal/grpc"
 )
 
 // owed are the requests that a replica was sent and has not answered, by id: when its stream ends, who waits for them is told at once.
@@ -129,8 +128,8 @@ func (b *Broker) failOwed(s *stream) {
 		}
 	}
 	failure := fail(codeComponentGone, "its stream ended before it answered")
-	if status, told := errors.AsType[*grpc.Status](s.reason); told {
-		failure = fail(codeComponentGone, "%s", status.Message)
+	if status, told := errors.AsType[*statusError](s.reason); told {
+		failure = fail(codeComponentGone, "%s", status.message)
 	}
 	b.failDebts(all, failure)
 }

@@ -111,9 +111,9 @@ func TestOwedIsBounded(t *testing.T) {
 
 // A request that did not come by the node, and was never written, is owed too: nobody else tells who waits for it.
 func TestWhatWasNotWrittenIsOwed(t *testing.T) {
-	s := newStream(startBroker(t, Options{}).b, nil)
+	s := newStream(startBroker(t, Options{}).b)
 	s.put(outgoing{msg: proto.AppendMatched(nil, &proto.Event{ID: "i", Category: proto.Request, TTL: 1}, 0, nil, proto.D4)})
-	s.giveBack()
+	s.releaseQueue()
 	if all := s.takeOwed(); len(all) != 1 {
 		t.Errorf("got %v", all)
 	}

@@ -81,7 +81,7 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 // sendDirect brings an event to the replica that it names, where that is here. Such addresses are made for one request.
 func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (sent bool) {
 	if e.Target.BrokerID == b.id.ID && e.Target.ID == b.web.ID && e.Category == proto.Response {
-		b.waiting.answer(e)
+		b.waiting.deliver(e.ParentID, reply{event: e})
 		from.answer(e, nil)
 		return true
 	}
@@ -109,7 +109,6 @@ func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent b
 	case err != nil:
 		return false
 	}
-	x.wrote(s)
 	from.answer(e, nil)
 	return true
 }
@@ -121,8 +120,7 @@ type inlet struct {
 	msg []byte // a MatchedEvent
 	buf []byte // a message
 
-	direct []*stream // have events that are not written yet
-	sent   bool      // into the node
+	sent bool // an event has gone into the node since the last flush
 }
 
 // encode writes the MatchedEvent to msg. Space is made first, so that a large content is copied once.
@@ -131,27 +129,15 @@ func (x *inlet) encode(e *proto.Event, r routed) {
 	x.msg = proto.AppendMatched(slices.Grow(x.msg[:0], len(e.Content)+besideContent), e, r.id, r.env, proto.D4)
 }
 
-// wrote notes that a stream is to be flushed.
-func (x *inlet) wrote(s *stream) {
-	if !slices.Contains(x.direct, s) {
-		x.direct = append(x.direct, s)
-	}
-}
-
 // flush brings what was sent on its way.
 func (x *inlet) flush() {
-	if max(cap(x.msg), cap(x.buf)) > 2*memory.Light { // scratch buffers are not counted, and a write may yield
+	if max(cap(x.msg), cap(x.buf)) > 2*memory.Light { // scratch buffers are not counted
 		x.msg, x.buf = nil, nil
 	}
 	if x.sent {
 		x.sent = false
 		x.in.Flush()
 	}
-	for i, s := range x.direct {
-		s.write()
-		x.direct[i] = nil
-	}
-	x.direct = x.direct[:0]
 }
 
 func (b *Broker) newInlet(window int) *inlet { return b.makeInlet(window, nil) }

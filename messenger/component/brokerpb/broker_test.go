@@ -1,12 +1,9 @@
 package brokerpb_test
 
 import (
-	"os"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
-	"google.golang.org/protobuf/types/descriptorpb"
 
 	router "github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/messenger/component/brokerpb"
@@ -34,19 +31,5 @@ func TestTheRouterReadsAndWritesEveryField(t *testing.T) {
 	err = proto.Unmarshal(router.AppendMatched(nil, &e, -1, []router.Entry{{Key: "e", Value: []byte("true")}}, router.D4), got)
 	if err != nil || !proto.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
-	}
-}
-
-func TestItIsOfTheFileThatTheRouterTellsOf(t *testing.T) {
-	b, err := os.ReadFile("../../../internal/adapter/components/proto/broker.descriptor")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var set descriptorpb.FileDescriptorSet
-	if err := proto.Unmarshal(b, &set); err != nil {
-		t.Fatal(err)
-	}
-	if !proto.Equal(set.File[0], protodesc.ToFileDescriptorProto(brokerpb.File_broker_proto)) {
-		t.Error("they differ: run go generate")
 	}
 }

@@ -1,0 +1,187 @@
+package components
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// outgoing is an entry of a stream's send queue.
+type outgoing struct {
+	copy *forwarder.Copy // nil for an event that did not pass through the node
+	msg  []byte          // a MatchedEvent in dialect D4
+	at   time.Time       // when the ttl in msg was right
+}
+
+// settle tells the node the event's outcome. The caller must not hold the stream's lock.
+func (x outgoing) settle(o forwarder.Outcome) {
+	if x.copy != nil {
+		x.copy.Settle(o)
+	}
+}
+
+// maxQueueBytes bounds a stream's send queue, beside Options.Queue and the memory budget.
+const maxQueueBytes = 64 << 20
+
+// Deliver queues copies. It implements forwarder.Outlet.
+func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
+	now := s.b.o.Now()
+	for _, c := range batch {
+		data, ok := s.b.tickets.data(c.Message())
+		if !ok {
+			c.Settle(forwarder.Rejected(wire.CondNotImplemented, "not an event of a component"))
+			taken++
+			continue
+		}
+		c.Keep()
+		if err := s.put(outgoing{copy: c, msg: data, at: now}); err == errTooLarge {
+			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
+		} else if err != nil {
+			if err == forwarder.ErrBusy {
+				s.b.warn(s.key, "a component does not keep up: its queue is full", "component", s.key)
+			}
+			return taken, err
+		}
+		taken++
+	}
+	return taken, nil
+}
+
+// put queues a copy of x.msg and wakes the writer. It never blocks.
+func (s *stream) put(x outgoing) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bytes := s.bytes + len(x.msg)
+	switch {
+	case s.reason != nil:
+		return forwarder.ErrGone
+	case s.isTooLarge(x.msg):
+		return errTooLarge
+	case len(s.queue)-s.next >= s.b.o.Queue, bytes > maxQueueBytes && s.bytes > 0, !s.b.memory.Fits(bytes):
+		return forwarder.ErrBusy
+	}
+	x.msg = slices.Clone(x.msg)
+	s.queue = append(s.queue, x)
+	s.addBytes(len(x.msg))
+	signal(s.queued)
+	return nil
+}
+
+// addBytes adjusts the size of the send queue. The caller holds mu.
+func (s *stream) addBytes(n int) {
+	s.bytes += n
+	s.meter.Set(s.bytes)
+}
+
+// Busy returns the number of events that wait to be sent.
+func (s *stream) Busy() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := len(s.queue) - s.next
+	if s.sending != nil {
+		n++
+	}
+	return n
+}
+
+// writeLoop sends queued events until the stream ends. It closes first after the first event.
+func (s *stream) writeLoop(g *grpcStream, first chan<- struct{}) {
+	s.sendNext(g)
+	close(first)
+	for s.Present() {
+		<-s.queued
+		for s.sendNext(g) {
+		}
+	}
+	s.b.failOwed(s) // the event that was being sent when the stream ended
+}
+
+// sendNext sends the first event of the queue, or drops it if it has expired. It returns false if
+// there is none.
+func (s *stream) sendNext(g *grpcStream) bool {
+	x, encoded, ok := s.dequeue()
+	if !ok {
+		return false
+	}
+	outcome := forwarder.Outcome{Kind: wire.Accepted}
+	if encoded == nil {
+		outcome = forwarder.Expired()
+	} else if err := g.send(encoded); err != nil {
+		s.end(err) // first, so that the node does not pick this stream again
+		outcome.Kind = wire.Released
+	}
+	s.mu.Lock()
+	s.finish(x, outcome.Kind)
+	s.sending, s.answeredEarly = nil, false
+	s.mu.Unlock()
+	x.settle(outcome)
+	return true
+}
+
+// dequeue takes the first event from the queue, and encodes it in the stream's dialect with what
+// is left of its ttl. encoded is nil if the event has expired.
+func (s *stream) dequeue() (x outgoing, encoded []byte, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.next == len(s.queue) || s.reason != nil {
+		return x, nil, false
+	}
+	x, s.queue[s.next] = s.queue[s.next], outgoing{}
+	if s.next++; 2*s.next >= len(s.queue) {
+		s.queue, s.next = slices.Delete(s.queue, 0, s.next), 0
+	}
+	now := s.b.o.Now()
+	if !proto.Age(x.msg, int64(now.Sub(x.at))) {
+		return x, nil, true
+	}
+	x.at, s.sending = now, x.msg
+	if x.copy != nil && s.tried.IsZero() {
+		s.tried = now
+	}
+	return x, s.inDialect(x.msg), true
+}
+
+// finish accounts for an event that has left the queue. A request that was sent becomes pending. So
+// does one that is released without a copy, because the node will not tell its sender. The caller
+// holds mu.
+func (s *stream) finish(x outgoing, outcome wire.StateKind) {
+	s.addBytes(-len(x.msg))
+	if outcome == wire.Accepted {
+		s.sent++
+	}
+	if outcome == wire.Accepted && !s.answeredEarly || outcome == wire.Released && x.copy == nil {
+		s.owed.add(x.msg, x.at)
+	}
+}
+
+// releaseQueue returns the queued events of a stream that has ended to the node.
+func (s *stream) releaseQueue() {
+	s.dropQueued(forwarder.Outcome{Kind: wire.Released}, func(outgoing) bool { return true })
+}
+
+// expire drops the queued events whose ttl is over at now.
+func (s *stream) expire(now time.Time) {
+	s.dropQueued(forwarder.Expired(), func(x outgoing) bool { return proto.TTLOf(x.msg) <= int64(now.Sub(x.at)) })
+}
+
+// dropQueued removes the queued events that match, and settles them with the outcome.
+func (s *stream) dropQueued(outcome forwarder.Outcome, match func(outgoing) bool) {
+	var dropped []outgoing
+	s.mu.Lock()
+	left := slices.DeleteFunc(s.queue[s.next:], func(x outgoing) bool {
+		if !match(x) {
+			return false
+		}
+		s.finish(x, outcome.Kind)
+		dropped = append(dropped, x)
+		return true
+	})
+	s.queue = s.queue[:s.next+len(left)]
+	s.mu.Unlock()
+	for _, x := range dropped {
+		x.settle(outcome)
+	}
+}
