@@ -61,7 +61,7 @@ bench-relay bench-events bench-components: ## one adapter
 
 bench-mesh: ## the Rembus mesh, and the number of frames in a flood
 	@$(HARNESS) -only mesh $(BENCHFLAGS)
-	@go test -count=1 -run 'FloodOnFiftyRouters' -v ./internal/adapter/mesh | grep 'links,'
+	@go test -count=1 -run 'FloodOnFiftyRouters' -v ./internal/adapter/mesh/linkstate | grep 'links,'
 
 fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 	@for p in $$(go list ./...); do \

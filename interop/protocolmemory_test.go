@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
+	rembus "github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -264,15 +264,15 @@ func (r *boundedRouter) relay() flooder {
 func (r *boundedRouter) mesh(topics int, flags byte) flooder {
 	url := "ws://" + r.at["rembus+ws"] + "/"
 	const idText = "an-id-00"
-	id, _ := mesh.MakeID([]byte(idText))
-	frame := func(f mesh.Frame, name, data string) string {
-		f.ID, f.HasID, f.Name, f.Data = id, f.Type != mesh.Publish || f.Flags != 0, []byte(name), []byte(data)
-		return string(mesh.AppendFrame(nil, &f))
+	id, _ := rembus.MakeID([]byte(idText))
+	frame := func(f rembus.Frame, name, data string) string {
+		f.ID, f.HasID, f.Name, f.Data = id, f.Type != rembus.Publish || f.Flags != 0, []byte(name), []byte(data)
+		return string(rembus.AppendFrame(nil, &f))
 	}
 	subscribe := func(topic string) *floodSocket {
 		s := r.dial(url, false)
-		s.ask(frame(mesh.Frame{Type: mesh.Admin}, topic, "\xa1\x63cmd\x69subscribe"), idText)
-		s.ask(frame(mesh.Frame{Type: mesh.Admin}, "__config__", "\xa2\x63cmd\x68reactive\x66status\xf5"), idText)
+		s.ask(frame(rembus.Frame{Type: rembus.Admin}, topic, "\xa1\x63cmd\x69subscribe"), idText)
+		s.ask(frame(rembus.Frame{Type: rembus.Admin}, "__config__", "\xa2\x63cmd\x68reactive\x66status\xf5"), idText)
 		return s
 	}
 	for i := range floodReceivers {
@@ -282,19 +282,19 @@ func (r *boundedRouter) mesh(topics int, flags byte) flooder {
 	return flooder{
 		sender: func(i int) func([]byte) error {
 			s := r.dial(url, false)
-			head := strings.TrimSuffix(frame(mesh.Frame{Type: mesh.Publish, Flags: flags}, fmt.Sprint("t", i%topics), "\x80"), "\x80")
+			head := strings.TrimSuffix(frame(rembus.Frame{Type: rembus.Publish, Flags: flags}, fmt.Sprint("t", i%topics), "\x80"), "\x80")
 			return func(p []byte) error { // an array of one byte string
 				return s.send(binary.BigEndian.AppendUint32([]byte(head+"\x81\x5a"), uint32(len(p))), p)
 			}
 		},
 		roundTrip: func() {
-			publisher.ask(frame(mesh.Frame{Type: mesh.Publish, Flags: 0x10}, "ping", "\x80"), idText)
+			publisher.ask(frame(rembus.Frame{Type: rembus.Publish, Flags: 0x10}, "ping", "\x80"), idText)
 			m, _, err := good.Next()
-			var f mesh.Frame
-			if err != nil || mesh.ParseFrame(m.Data, &f) != nil {
+			var f rembus.Frame
+			if err != nil || rembus.ParseFrame(m.Data, &f) != nil {
 				r.t.Fatalf("no publish came: %v", err)
 			}
-			good.send(mesh.AppendFrame(nil, &mesh.Frame{Type: mesh.Ack, ID: f.ID, HasID: true}))
+			good.send(rembus.AppendFrame(nil, &rembus.Frame{Type: rembus.Ack, ID: f.ID, HasID: true}))
 		},
 	}
 }

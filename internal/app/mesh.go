@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -257,7 +258,7 @@ func (p *MeshPeer) options(name string) (o mesh.PeerOptions, key string, err err
 		return o, ".secretFile", err
 	}
 	if p.KeyFile != "" {
-		o.Key, err = mesh.ReadKey(p.KeyFile)
+		o.Key, err = auth.ReadKey(p.KeyFile)
 	}
 	return o, ".keyFile", err
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
+	rembus "github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
@@ -118,20 +118,20 @@ func TestReloadChangesTheAdminsOfTheMesh(t *testing.T) {
 		}
 		defer ws.End(0, "")
 		cmd := append([]byte("\xa1\x63cmd"), byte(0x60+len(command)))
-		var f mesh.Frame
-		for _, say := range []mesh.Frame{{Type: mesh.Identity, Name: []byte(name)}, {Type: mesh.Admin, Name: []byte("x"), Data: append(cmd, command...)}} {
+		var f rembus.Frame
+		for _, say := range []rembus.Frame{{Type: rembus.Identity, Name: []byte(name)}, {Type: rembus.Admin, Name: []byte("x"), Data: append(cmd, command...)}} {
 			ws.Lock()
-			ws.Append(false, mesh.AppendFrame(nil, &say))
+			ws.Append(false, rembus.AppendFrame(nil, &say))
 			ws.Flush()
 			ws.Unlock()
-			for f = (mesh.Frame{}); f.Type != mesh.Response; {
+			for f = (rembus.Frame{}); f.Type != rembus.Response; {
 				m, _, err := ws.Next()
-				if err != nil || mesh.ParseFrame(m.Data, &f) != nil {
+				if err != nil || rembus.ParseFrame(m.Data, &f) != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		return f.Status == mesh.StatusOK
+		return f.Status == rembus.StatusOK
 	}
 	if !may("boss", "broker_config") || may("carol", "broker_config") {
 		t.Error("the admins are not as configured")

@@ -9,6 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // What a named twin's QoS is about is kept in a file of its name, so that it outlives the router, however that ends. It is lines, in the order that it happened:
@@ -47,7 +50,7 @@ var recordKinds = []byte{recordReleased, recordQueued, recordAcked, recordPositi
 const compactAbove = 1 << 20
 
 func (m *Mesh) ackFile(name string) string {
-	return filepath.Join(m.opts.Acks, fileName(name))
+	return filepath.Join(m.opts.Acks, statefile.Name(name))
 }
 
 // deliveryState are what is kept of a twin.
@@ -86,14 +89,14 @@ func (x *deliveryState) applyRecord(line []byte) error {
 		return x.applyStamp(kind, raw)
 	}
 	if kind == recordQueued {
-		var f Frame
-		if ParseFrame(raw, &f) != nil || f.Type != Publish || f.QoS() == 0 {
+		var f wire.Frame
+		if wire.ParseFrame(raw, &f) != nil || f.Type != wire.Publish || f.QoS() == 0 {
 			return errors.New("not a publish with QoS")
 		}
 		x.out.push(queuedPublish{frame: raw, id: f.ID, qos: f.QoS()})
 		return nil
 	}
-	id, ok := MakeID(raw)
+	id, ok := wire.MakeID(raw)
 	switch {
 	case !ok:
 		return errors.New("not an id")
@@ -164,16 +167,9 @@ func (m *Mesh) loadAcks(s *session) {
 	}
 	defer m.loadUnsent(s)
 	name := m.ackFile(s.name)
-	info, err := os.Stat(name)
+	text, err := statefile.Read(name, m.maxAckFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return
-	}
-	var text []byte
-	if err == nil && (!info.Mode().IsRegular() || info.Size() > int64(m.maxAckFile())) {
-		err = errors.New("not a file of ids and publishes")
-	}
-	if err == nil {
-		text, err = os.ReadFile(name)
 	}
 	x, bad := parseAcks(text)
 	if err == nil {
@@ -192,7 +188,7 @@ func (m *Mesh) loadAcks(s *session) {
 
 // maxAckFile bounds a file: what may be left, three times, and what a batch adds.
 func (m *Mesh) maxAckFile() int {
-	return 3*(2*(m.opts.HardQueue+m.opts.MaxMessage)+maxSeen*(2*maxID+1)) + 4*compactAbove
+	return 3*(2*(m.opts.HardQueue+m.opts.MaxMessage)+maxSeen*(2*wire.MaxIDSize+1)) + 4*compactAbove
 }
 
 // logRecord adds a line. commit writes it. Called under the lock.
@@ -218,7 +214,7 @@ func (s *session) commitLog() {
 	if s.log.buffered = s.log.buffered[:0]; cap(s.log.buffered) > 64<<10 {
 		s.log.buffered = nil
 	}
-	if err == nil && s.log.size > compactAbove && s.log.size/3 > 2*s.out.bytes+len(s.in.seen)*(2*maxID+1) {
+	if err == nil && s.log.size > compactAbove && s.log.size/3 > 2*s.out.bytes+len(s.in.seen)*(2*wire.MaxIDSize+1) {
 		err = s.compactLog()
 	}
 	s.reportLogError(err)
@@ -256,10 +252,7 @@ func (s *session) compactLog() error {
 		}
 		return nil
 	}
-	if err := os.MkdirAll(s.m.opts.Acks, 0o700); err != nil {
-		return err
-	}
-	return writeFile(name, text)
+	return statefile.Write(name, text)
 }
 
 // saveAcks writes a twin's file anew, as when its connection ends.

@@ -4,13 +4,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // adminCommand is one command of Rembus (rembus.md, 4).
 type adminCommand struct {
 	privileged bool // it is for admins alone
-	run        func(c *conn, f *Frame, cmd *command) (Status, []byte)
+	run        func(c *conn, f *wire.Frame, cmd *command) (wire.Status, []byte)
 }
 
 var adminCommands = map[string]adminCommand{
@@ -35,14 +37,14 @@ var adminCommands = map[string]adminCommand{
 }
 
 // handleAdmin does a command and answers it.
-func (c *conn) handleAdmin(f *Frame) error {
+func (c *conn) handleAdmin(f *wire.Frame) error {
 	if !c.permitted() {
 		return errNotPermitted
 	}
 	c.flushBatch()
 	c.detectDialect(f)
 	status, data := c.runCommand(f)
-	if status != StatusOK {
+	if status != wire.StatusOK {
 		c.m.count.refused.Add(1)
 	}
 	c.respond(f.ID, status, data)
@@ -50,54 +52,54 @@ func (c *conn) handleAdmin(f *Frame) error {
 	return nil
 }
 
-func (c *conn) runCommand(f *Frame) (Status, []byte) {
+func (c *conn) runCommand(f *wire.Frame) (wire.Status, []byte) {
 	cmd, err := parseCommand(f.Data)
 	if err != nil {
-		return StatusError, appendText(nil, "the command cannot be read")
+		return wire.StatusError, wire.AppendText(nil, "the command cannot be read")
 	}
 	if cmd.Cmd == nil {
-		return StatusError, nil
+		return wire.StatusError, nil
 	}
 	known, ok := adminCommands[*cmd.Cmd]
 	switch {
 	case !ok:
-		return StatusUnknownCommand, nil
+		return wire.StatusUnknownCommand, nil
 	case known.privileged && !c.isAdmin():
-		return StatusError, nil
+		return wire.StatusError, nil
 	}
 	return known.run(c, f, &cmd)
 }
 
 // isAdmin tells whether the peer may give privileged commands: it has the name of an admin, and has proven it or is on this machine (isadmin).
 func (c *conn) isAdmin() bool {
-	return c.dialled == nil && c.login.name != "" && c.m.isAdmin(c.login.name) && (c.login.attested || c.isLocal())
+	return c.dialled == nil && c.login.Name != "" && c.m.isAdmin(c.login.Name) && (c.login.Attested || c.isLocal())
 }
 
-func commandResult(ok bool, refusal string) (Status, []byte) {
+func commandResult(ok bool, refusal string) (wire.Status, []byte) {
 	if ok {
-		return StatusOK, nil
+		return wire.StatusOK, nil
 	}
-	return StatusError, appendText(nil, refusal)
+	return wire.StatusError, wire.AppendText(nil, refusal)
 }
 
 // runFlooded are the commands that reach every router: subscribe, unsubscribe, expose, unexpose. change does it here.
-func (c *conn) runFlooded(f *Frame, cmd *command, change func(s *session, topic string) bool, refusal string) (Status, []byte) {
+func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, topic string) bool, refusal string) (wire.Status, []byte) {
 	s, topic := c.session.Load(), string(f.Name)
-	if bad := badName(topic); bad != "" {
-		return StatusError, appendText(nil, "bad topic: "+bad)
+	if bad := wire.NameProblem(topic); bad != "" {
+		return wire.StatusError, wire.AppendText(nil, "bad topic: "+bad)
 	}
 	if !c.m.mayUse(s, topic) {
-		return StatusError, appendText(nil, "unauthorized")
+		return wire.StatusError, wire.AppendText(nil, "unauthorized")
 	}
 	if s.nativeID.Load() != 0 { // it tells by news; this it has said while it did not know us yet, and will not take back
-		return StatusOK, nil
+		return wire.StatusOK, nil
 	}
 	route := c.m.routeOf(s, cmd, topic)
 	if _, alive := cmd.target(); alive && !c.m.mayGrow(s, routeWeight(&route)) && !c.m.hasRoute(route) {
-		return StatusError, appendText(nil, tooManyTopics)
+		return wire.StatusError, wire.AppendText(nil, tooManyTopics)
 	}
 	if !c.m.markAndBroadcast(c, s, f, cmd) {
-		return StatusOK, nil
+		return wire.StatusOK, nil
 	}
 	if c.dialled != nil {
 		c.dialled.noteCommand(strings.TrimPrefix(*cmd.Cmd, "un"), topic)
@@ -105,7 +107,7 @@ func (c *conn) runFlooded(f *Frame, cmd *command, change func(s *session, topic 
 	return commandResult(change(s, topic), refusal)
 }
 
-func (c *conn) handleSubscribe(f *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleSubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	if cmd.LookBack == nil {
 		cmd.LookBack = new(numeric) // flooded with it: clients fail without (rembus.md, 6.2)
 	}
@@ -117,7 +119,7 @@ func (c *conn) handleSubscribe(f *Frame, cmd *command) (Status, []byte) {
 	}, "not subscribed")
 }
 
-func (c *conn) handleUnsubscribe(f *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleUnsubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return c.runFlooded(f, cmd, c.m.unsubscribe, string(f.Name)+": not subscribed")
 }
 
@@ -129,44 +131,44 @@ func (m *Mesh) shouldFlood(s *session, cmd *command, topic string) bool {
 
 // routeOf is the row that a flooded command is about.
 func (m *Mesh) routeOf(s *session, cmd *command, topic string) routetable.Route {
-	if kind, _ := cmd.target(); kind == thingTopic {
+	if kind, _ := cmd.target(); kind == linkstate.Topic {
 		return topicRoute(s.name, topic, 0)
 	}
 	r, _ := m.methodRoute(s.name, topic)
 	return r
 }
 
-func (c *conn) handleExpose(f *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleExpose(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return c.runFlooded(f, cmd, c.m.expose, "not exposed")
 }
 
-func (c *conn) handleUnexpose(f *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleUnexpose(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return c.runFlooded(f, cmd, c.m.unexpose, string(f.Name)+": not exposed")
 }
 
 // handleAdvertisements takes what a router of our kind tells of itself and of others.
-func (c *conn) handleAdvertisements(_ *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleAdvertisements(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	s := c.session.Load()
 	if cmd.RouterID == 0 || !s.named || !s.isRouter.Load() {
-		return StatusUnknownCommand, nil
+		return wire.StatusUnknownCommand, nil
 	}
 	c.m.native.addNeighbour(s, cmd.RouterID) // where its news come before its answer to our setup
 	c.m.native.receive(s, decodeAdvertisements(cmd.Advertisements))
-	return StatusOK, nil
+	return wire.StatusOK, nil
 }
 
-func (c *conn) handleSetup(_ *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	s := c.session.Load()
 	if cmd.RouterID != 0 && !c.m.opts.Server && s.named && s.isRouter.Load() {
-		answer := appendWide(appendText([]byte{majorMap<<5 | 1}, advertiseCommand), c.m.routerID)
+		answer := wire.AppendUint64(wire.AppendText([]byte{wire.MajorMap<<5 | 1}, advertiseCommand), c.m.routerID)
 		if c.m.expectNeighbour(s, cmd.Token) {
 			answer[0]++
-			answer = appendBytes(appendText(answer, "amqp"), cmd.Token)
+			answer = wire.AppendBytes(wire.AppendText(answer, "amqp"), cmd.Token)
 		}
 		c.m.native.addNeighbour(s, cmd.RouterID)
 		s.setReactive(true)
 		s.flush(c)
-		return StatusOK, answer
+		return wire.StatusOK, answer
 	}
 	if s.isRouter.Load() && slices.ContainsFunc(cmd.Exposers, installsCode) {
 		// Rembus.jl and rembus.python list what they run themselves, and never tell again of the components behind them.
@@ -180,78 +182,82 @@ func (c *conn) handleSetup(_ *Frame, cmd *command) (Status, []byte) {
 }
 
 // changeGrant does a command of the table of private topics.
-func (c *conn) changeGrant(f *Frame, do func(by, topic string) bool) (Status, []byte) {
+func (c *conn) changeGrant(f *wire.Frame, do func(by, topic string) bool) (wire.Status, []byte) {
 	topic := string(f.Name)
-	if bad := badName(topic); bad != "" {
-		return StatusError, appendText(nil, "bad topic: "+bad)
+	if bad := wire.NameProblem(topic); bad != "" {
+		return wire.StatusError, wire.AppendText(nil, "bad topic: "+bad)
 	}
-	return commandResult(do(c.login.name, topic), "not done")
+	return commandResult(do(c.login.Name, topic), "not done")
 }
 
-func (c *conn) handlePrivateTopic(f *Frame, _ *command) (Status, []byte) {
+func (c *conn) handlePrivateTopic(f *wire.Frame, _ *command) (wire.Status, []byte) {
 	return c.changeGrant(f, c.m.privateTopic)
 }
 
-func (c *conn) handlePublicTopic(f *Frame, _ *command) (Status, []byte) {
+func (c *conn) handlePublicTopic(f *wire.Frame, _ *command) (wire.Status, []byte) {
 	return c.changeGrant(f, c.m.publicTopic)
 }
 
 // changeAuthorization does a command that names who may use a topic.
-func (c *conn) changeAuthorization(f *Frame, cmd *command, do func(by, topic, name string) bool) (Status, []byte) {
-	if badName(cmd.CID) != "" {
-		return StatusError, nil
+func (c *conn) changeAuthorization(f *wire.Frame, cmd *command, do func(by, topic, name string) bool) (wire.Status, []byte) {
+	if wire.NameProblem(cmd.CID) != "" {
+		return wire.StatusError, nil
 	}
 	return c.changeGrant(f, func(by, topic string) bool { return do(by, topic, cmd.CID) })
 }
 
-func (c *conn) handleAuthorize(f *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleAuthorize(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return c.changeAuthorization(f, cmd, c.m.authorize)
 }
 
-func (c *conn) handleUnauthorize(f *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleUnauthorize(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return c.changeAuthorization(f, cmd, c.m.unauthorize)
 }
 
-func (c *conn) handlePrivateTopicsConfig(*Frame, *command) (Status, []byte) {
-	return StatusOK, c.m.privateTopics()
+func (c *conn) handlePrivateTopicsConfig(*wire.Frame, *command) (wire.Status, []byte) {
+	return wire.StatusOK, c.m.privateTopics()
 }
 
-func (c *conn) handleBrokerConfig(*Frame, *command) (Status, []byte) {
-	return StatusOK, c.m.brokerConfig()
+func (c *conn) handleBrokerConfig(*wire.Frame, *command) (wire.Status, []byte) {
+	return wire.StatusOK, c.m.brokerConfig()
 }
 
 // handleLoadConfig takes admins and tenants as they are configured now. Private topics are a table, kept with every change.
-func (c *conn) handleLoadConfig(*Frame, *command) (Status, []byte) {
+func (c *conn) handleLoadConfig(*wire.Frame, *command) (wire.Status, []byte) {
 	if c.m.opts.ReloadAdmins == nil {
-		return StatusOK, nil
+		return wire.StatusOK, nil
 	}
 	admins, tenants, err := c.m.opts.ReloadAdmins()
 	if err != nil {
-		c.m.opts.Log.Error("the configuration cannot be read again", "by", c.login.name, "error", err)
-		return StatusError, appendText(nil, "the configuration cannot be read")
+		c.m.opts.Log.Error("the configuration cannot be read again", "by", c.login.Name, "error", err)
+		return wire.StatusError, wire.AppendText(nil, "the configuration cannot be read")
 	}
 	c.m.SetAdmins(admins, tenants)
-	return StatusOK, nil
+	return wire.StatusOK, nil
 }
 
-func (c *conn) handleSaveConfig(*Frame, *command) (Status, []byte) { return StatusOK, nil }
+func (c *conn) handleSaveConfig(*wire.Frame, *command) (wire.Status, []byte) {
+	return wire.StatusOK, nil
+}
 
 // handleShutdown ends the listeners of the mesh and its connections; the process only where that is allowed.
-func (c *conn) handleShutdown(*Frame, *command) (Status, []byte) {
-	c.m.opts.Log.Warn("shutdown was asked for", "by", c.login.name, "from", c.from)
+func (c *conn) handleShutdown(*wire.Frame, *command) (wire.Status, []byte) {
+	c.m.opts.Log.Warn("shutdown was asked for", "by", c.login.Name, "from", c.from)
 	c.ending = true
 	c.m.shutdown(c)
-	return StatusOK, nil
+	return wire.StatusOK, nil
 }
 
-func (c *conn) handleEnableDebug(*Frame, *command) (Status, []byte)  { return c.debug(true) }
-func (c *conn) handleDisableDebug(*Frame, *command) (Status, []byte) { return c.debug(false) }
+func (c *conn) handleEnableDebug(*wire.Frame, *command) (wire.Status, []byte) { return c.debug(true) }
+func (c *conn) handleDisableDebug(*wire.Frame, *command) (wire.Status, []byte) {
+	return c.debug(false)
+}
 
-func (c *conn) debug(on bool) (Status, []byte) {
+func (c *conn) debug(on bool) (wire.Status, []byte) {
 	if c.m.opts.Debug != nil {
 		c.m.opts.Debug(on)
 	}
-	return StatusOK, nil
+	return wire.StatusOK, nil
 }
 
 // shutdown ends listeners and connections but by, which ends behind its answer.
@@ -272,12 +278,12 @@ func (m *Mesh) shutdown(by *conn) {
 
 // bindName binds a connection to the twin of the name that it has said. reason says why not.
 func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
-	if !m.names.hold(c.login.name, m.isAdmin(c.login.name)) {
+	if !m.names.hold(c.login.Name, m.isAdmin(c.login.Name)) {
 		return tooManyNames
 	}
 	s, old, reason := m.swapSession(c, isRouterMeta(meta))
 	if reason != "" {
-		m.names.release(c.login.name)
+		m.names.release(c.login.Name)
 		return reason
 	}
 	m.closeNeighbour(s) // where a router's connection is overwritten, its link begins anew
@@ -289,7 +295,7 @@ func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 }
 
 func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string) {
-	name := c.login.name
+	name := c.login.Name
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s = m.sessions[name]; s == nil {
@@ -345,6 +351,6 @@ func (m *Mesh) sessionDisconnected(s *session, c *conn) {
 
 // publishComponentInfo publishes that a component came or went, as if it had said so itself.
 func (c *conn) publishComponentInfo(event string, s *session) {
-	data := appendText(appendText([]byte{majorArray<<5 | 1, majorMap<<5 | 2}, "event"), event)
-	c.publishNotice(s, "component_info", appendText(appendText(data, "cid"), s.name))
+	data := wire.AppendText(wire.AppendText([]byte{wire.MajorArray<<5 | 1, wire.MajorMap<<5 | 2}, "event"), event)
+	c.publishNotice(s, "component_info", wire.AppendText(wire.AppendText(data, "cid"), s.name))
 }

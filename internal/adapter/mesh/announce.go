@@ -1,5 +1,10 @@
 package mesh
 
+import (
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
+
 // A router of another kind knows of the mesh only what it is told: all when the link begins, then by commands. It is to know of a topic or method as long as
 // anybody but itself has that. Commands that are flooded say most of it; announce says the rest, whatever has changed the rows.
 
@@ -12,12 +17,12 @@ func (m *Mesh) initialAnnouncement(s *session) (exposed, subscribed []string) {
 	if !s.isRouter.Load() {
 		return exposed, subscribed
 	}
-	s.announced = map[thing]bool{}
+	s.announced = map[linkstate.Key]bool{}
 	for _, name := range exposed {
-		s.announced[thing{thingMethod, name}] = true
+		s.announced[linkstate.Key{Kind: linkstate.Method, Name: name}] = true
 	}
 	for _, name := range subscribed {
-		s.announced[thing{thingTopic, name}] = true
+		s.announced[linkstate.Key{Kind: linkstate.Topic, Name: name}] = true
 	}
 	return exposed, subscribed
 }
@@ -26,7 +31,7 @@ func (m *Mesh) initialAnnouncement(s *session) (exposed, subscribed []string) {
 func truncateList(names []string) []string {
 	size := 0
 	for i, name := range names {
-		if size += len(name) + 3; size > maxMessage/3 || i == maxListed {
+		if size += len(name) + 3; size > wire.MaxMessage/3 || i == maxListed {
 			return names[:i]
 		}
 	}
@@ -34,12 +39,12 @@ func truncateList(names []string) []string {
 }
 
 // markAnnounced notes that a router is told that a thing is here, or no more; false where it knows, or is not told such things. Called under the lock.
-func (s *session) markAnnounced(x thing, alive bool) bool {
-	if s.announced == nil || s.announced[x] == alive {
+func (s *session) markAnnounced(key linkstate.Key, alive bool) bool {
+	if s.announced == nil || s.announced[key] == alive {
 		return false
 	}
-	if s.announced[x] = true; !alive {
-		delete(s.announced, x)
+	if s.announced[key] = true; !alive {
+		delete(s.announced, key)
 	}
 	return true
 }
@@ -52,11 +57,11 @@ func (m *Mesh) announce(patterns map[string]bool) {
 	for _, s := range m.floodTargets(func(s *session) bool { return s.isRouter.Load() }) {
 		s.mu.Lock()
 		for pattern := range patterns {
-			x, ok := keyOfPattern(pattern)
-			if alive := m.othersHavePattern(s, pattern); ok && s.markAnnounced(x, alive) {
-				cmd := commandOf(x.kind, alive)
+			key, ok := keyOfPattern(pattern)
+			if alive := m.othersHavePattern(s, pattern); ok && s.markAnnounced(key, alive) {
+				cmd := commandOf(key.Kind, alive)
 				cmd.Marks, cmd.Touched = []routerMark{{low: m.floodMark}}, []string{s.name}
-				s.sendCommand(newID(), x.name, cmd)
+				s.sendCommand(wire.NewID(), key.Name, cmd)
 			}
 		}
 		s.mu.Unlock()
@@ -76,9 +81,9 @@ func (m *Mesh) othersHavePattern(s *session, pattern string) bool {
 }
 
 // commandOf is the command that says that a topic or method has come or gone.
-func commandOf(kind thingKind, alive bool) *command {
+func commandOf(kind linkstate.Kind, alive bool) *command {
 	name := "subscribe"
-	if kind == thingMethod {
+	if kind == linkstate.Method {
 		name = "expose"
 	}
 	if !alive {
@@ -92,9 +97,9 @@ func commandOf(kind thingKind, alive bool) *command {
 }
 
 // target is the reverse of commandOf.
-func (cmd *command) target() (kind thingKind, alive bool) {
+func (cmd *command) target() (kind linkstate.Kind, alive bool) {
 	if *cmd.Cmd == "expose" || *cmd.Cmd == "unexpose" {
-		return thingMethod, *cmd.Cmd == "expose"
+		return linkstate.Method, *cmd.Cmd == "expose"
 	}
-	return thingTopic, *cmd.Cmd == "subscribe"
+	return linkstate.Topic, *cmd.Cmd == "subscribe"
 }

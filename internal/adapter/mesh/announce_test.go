@@ -1,11 +1,15 @@
 package mesh
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
 
 // neighbour connects as a router.
 func (r *router) neighbour(name string) *client {
 	c := r.dial(name, "ws")
-	c.ask(&Frame{Type: Identity, Name: []byte(name), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
+	c.ask(&wire.Frame{Type: wire.Identity, Name: []byte(name), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
 	return c
 }
 
@@ -17,7 +21,7 @@ func TestAForeignRouterIsToldOfEveryChange(t *testing.T) {
 		t.Helper()
 		f := foreign.next()
 		if cmd, err := parseCommand(f.Data); err != nil || *cmd.Cmd+" "+string(f.Name) != want {
-			t.Fatalf("got %s, want %s", show(AppendFrame(nil, &f)), want)
+			t.Fatalf("got %s, want %s", show(wire.AppendFrame(nil, &f)), want)
 		}
 	}
 	foreign.admin("t", "subscribe")

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // batch is the publishes of one topic that followed each other on a link and are not sent on yet. They are looked up once; only where the table
@@ -24,7 +25,7 @@ var batchBuffers = sync.Pool{New: func() any { return new([]byte) }}
 type batchedPublish struct {
 	stamp      int64 // as it is kept; 0: it is not
 	begin, end int   // in data
-	id         ID
+	id         wire.ID
 	hasID      bool
 	flags      byte
 }
@@ -41,7 +42,7 @@ func (b *batch) accepts(topic []byte) bool {
 }
 
 // add adds a publish that the burst takes.
-func (b *batch) add(f *Frame, stamp int64) *batchedPublish {
+func (b *batch) add(f *wire.Frame, stamp int64) *batchedPublish {
 	if len(b.all) == 0 {
 		b.pooled = batchBuffers.Get().(*[]byte)
 		b.data = *b.pooled
@@ -66,9 +67,9 @@ func (c *conn) flushBatch() {
 	if len(b.all) == 0 {
 		return
 	}
-	if s := c.m.retained; s != nil {
-		s.write()
-		defer s.landed(c)
+	if log := c.m.retained; log != nil {
+		log.Flush()
+		defer log.Delivered(&c.source.publisher)
 	}
 	c.m.count.published.Add(uint64(len(b.all)))
 	if !c.inlet.SendStraight(b.to, len(b.all), c.deliverBatch) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // BenchmarkPublish is one publisher of 100-byte payloads, QoS 0, through a router to subscribers, over WebSocket on loopback. The clients are part of what is
@@ -23,7 +25,7 @@ func benchPublish(b *testing.B, n int) {
 		subs = append(subs, r.component(fmt.Sprintf("sub%d", i), "t"))
 	}
 	pub := r.component("pub")
-	frame := AppendFrame(nil, &Frame{Type: Publish, Name: []byte("t"), Data: append([]byte{0x81, 0x58, 98}, make([]byte, 98)...)})
+	frame := wire.AppendFrame(nil, &wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: append([]byte{0x81, 0x58, 98}, make([]byte, 98)...)})
 	const window = 256
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -48,11 +50,11 @@ func benchPublish(b *testing.B, n int) {
 // BenchmarkCopy is what a copy costs in the router alone: from the parsed frame to the buffer of the peer's socket, which nothing takes.
 func BenchmarkCopy(b *testing.B) {
 	for _, n := range []int{1, 16} {
-		b.Run(fmt.Sprintf("%d subscribers", n), func(b *testing.B) { deliverTo(b, n, func(c *conn, f *Frame) { run(b, c, f) }) })
+		b.Run(fmt.Sprintf("%d subscribers", n), func(b *testing.B) { deliverTo(b, n, func(c *conn, f *wire.Frame) { run(b, c, f) }) })
 	}
 }
 
-func run(b *testing.B, c *conn, f *Frame) {
+func run(b *testing.B, c *conn, f *wire.Frame) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
@@ -67,7 +69,7 @@ func run(b *testing.B, c *conn, f *Frame) {
 }
 
 // deliverTo has n subscribers whose frames go nowhere, and a link to publish by.
-func deliverTo(t testing.TB, n int, do func(c *conn, f *Frame)) {
+func deliverTo(t testing.TB, n int, do func(c *conn, f *wire.Frame)) {
 	r := startRouter(t, Options{})
 	var sessions []*session
 	for i := range n {
@@ -83,9 +85,9 @@ func deliverTo(t testing.TB, n int, do func(c *conn, f *Frame)) {
 	pub.barrier()
 	c := r.m.findSession("pub").currentConn()
 	c.setReading() // nobody is flushed: the reader is at it
-	var f Frame
-	frame := AppendFrame(nil, &Frame{Type: Publish, Name: []byte("t"), Data: append([]byte{0x81, 0x58, 98}, make([]byte, 98)...)})
-	if err := ParseFrame(frame, &f); err != nil {
+	var f wire.Frame
+	frame := wire.AppendFrame(nil, &wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: append([]byte{0x81, 0x58, 98}, make([]byte, 98)...)})
+	if err := wire.ParseFrame(frame, &f); err != nil {
 		t.Fatal(err)
 	}
 	do(c, &f)
@@ -116,7 +118,7 @@ func TestACopyAllocatesNothing(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector allocates")
 	}
-	deliverTo(t, 4, func(c *conn, f *Frame) {
+	deliverTo(t, 4, func(c *conn, f *wire.Frame) {
 		one := func() {
 			for range 64 {
 				if err := c.handlePublish(f); err != nil {
@@ -141,10 +143,10 @@ func BenchmarkRequest(b *testing.B) {
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		var f Frame
+		var f wire.Frame
 		for m := range exposer.got {
-			if ParseFrame(m, &f) == nil && f.Type == Request {
-				exposer.send(&Frame{Type: Response, ID: f.ID, Data: f.Data})
+			if wire.ParseFrame(m, &f) == nil && f.Type == wire.Request {
+				exposer.send(&wire.Frame{Type: wire.Response, ID: f.ID, Data: f.Data})
 			}
 		}
 	}()
@@ -152,7 +154,7 @@ func BenchmarkRequest(b *testing.B) {
 	b.ResetTimer()
 	for i := range b.N {
 		began := time.Now()
-		caller.send(&Frame{Type: Request, ID: number(uint64(i + 1000)), Name: []byte("m"), Data: []byte{0x80}})
+		caller.send(&wire.Frame{Type: wire.Request, ID: number(uint64(i + 1000)), Name: []byte("m"), Data: []byte{0x80}})
 		<-caller.got
 		took = append(took, time.Since(began))
 	}

@@ -2,11 +2,12 @@ package mesh
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -21,9 +22,9 @@ func (r *router) keeps(name string) bool {
 	return r.m.findSession(name) != nil || len(r.table.Snapshot().OfOrigin(originOf(name))) > 0
 }
 
-func wantRefusal(t *testing.T, f Frame, reason string) {
+func wantRefusal(t *testing.T, f wire.Frame, reason string) {
 	t.Helper()
-	if text, _, _ := readText(f.Data); f.Status == StatusOK || string(text) != reason {
+	if text, _, _ := wire.ReadText(f.Data); f.Status == wire.StatusOK || string(text) != reason {
 		t.Fatalf("got %d %q, want %q", f.Status, text, reason)
 	}
 }
@@ -34,7 +35,7 @@ func TestNamesAreBounded(t *testing.T) {
 	r := startRouterOn(t, table, o)
 	r.leave(r.component("subscriber", "t"))
 	c := r.component("publisher")
-	c.send(&Frame{Type: Publish, Flags: flagQoS2, ID: number(1), Name: []byte("x")})
+	c.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, ID: number(1), Name: []byte("x")})
 	c.barrier()
 	r.leave(c)
 	for _, name := range []string{"a", "b", "a", "c"} {
@@ -55,7 +56,7 @@ func TestNamesAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.until("it is forgotten", func() bool { return !r.keeps("publisher") })
-	if f := expired.identify("late"); f.Status != StatusOK {
+	if f := expired.identify("late"); f.Status != wire.StatusOK {
 		t.Errorf("status %d", f.Status)
 	}
 	if _, err := os.Stat(r.m.ackFile("publisher")); err == nil {
@@ -70,7 +71,7 @@ func TestARowToANameThatIsNotKept(t *testing.T) {
 	if _, err := r.table.Add("topic:t", "peer:a"); err != nil {
 		t.Fatal(err)
 	}
-	pub, f := r.dial("pub", "ws"), &Frame{Type: Publish, Name: []byte("t")}
+	pub, f := r.dial("pub", "ws"), &wire.Frame{Type: wire.Publish, Name: []byte("t")}
 	for range 2 {
 		pub.send(f)
 		if pub.barrier(); r.keeps("a") {
@@ -88,7 +89,7 @@ func TestARowToANameThatIsNotKept(t *testing.T) {
 
 func TestKeysAreBounded(t *testing.T) {
 	r := startRouter(t, Options{Names: 1, Keys: t.TempDir(), Tenants: map[string]string{".": "1"}})
-	c, f := r.dial("c", "ws"), &Frame{Type: Register, Name: []byte("a"), Pin: []byte("1")}
+	c, f := r.dial("c", "ws"), &wire.Frame{Type: wire.Register, Name: []byte("a"), Pin: []byte("1")}
 	f.Key, f.KeyType = provers(t)["ecdsa"].public(t)
 	c.ask(f)
 	f.Name = []byte("b")
@@ -117,49 +118,28 @@ func TestRequestsAreBounded(t *testing.T) {
 	r := startRouter(t, Options{HardQueue: 1 << 10})
 	slow, c := r.component("slow"), r.dial("c", "ws")
 	slow.admin("m", "expose")
-	f := &Frame{Type: Request, Name: []byte("m"), Data: appendBytes(nil, make([]byte, 1<<10))}
-	var last ID
+	f := &wire.Frame{Type: wire.Request, Name: []byte("m"), Data: wire.AppendBytes(nil, make([]byte, 1<<10))}
+	var last wire.ID
 	for range 4 {
 		f.ID = c.id()
 		c.send(f)
 		last = slow.next().ID
 	}
 	wantRefusal(t, c.ask(f), "m: method unavailable")
-	slow.send(&Frame{Type: Response, ID: last})
+	slow.send(&wire.Frame{Type: wire.Response, ID: last})
 	c.next()
 	c.send(f)
 	slow.next()
 }
 
-// Topics that have come and gone leave nothing in an atlas, whether its router has heard all, or was away; and old news do not bring them back.
-func TestWhatHasEndedIsForgotten(t *testing.T) {
-	a, near, away := newAtlas(1), newAtlas(2), newAtlas(3)
-	a.tell(thing{thingTopic, "stays"}, true)
-	a.tell(thing{thingTopic, "0"}, true)
-	old := a.all()
-	away.hear(old)
-	for i := range manyEnded {
-		a.tell(thing{thingTopic, fmt.Sprint(i)}, true)
-		a.tell(thing{thingTopic, fmt.Sprint(i)}, false)
-	}
-	near.hear(a.all())
-	near.hear(a.renew())
-	away.hear(near.all())
-	for _, o := range []*atlas{a, near, away} {
-		if o.hear(old); o.things != 2 || !maps.Equal(o.origins[1], a.origins[1]) {
-			t.Errorf("router %d knows %d things", o.self, o.things)
-		}
-	}
-}
-
-func TestAFloorTakesRowsAway(t *testing.T) {
+func TestAFloorRemovesRoutes(t *testing.T) {
 	r := startRouter(t, Options{})
 	east := r.neighbour("east")
-	tell := func(list ...news) {
-		east.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, list)})
+	tell := func(list ...linkstate.Advertisement) {
+		east.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, list)})
 	}
-	tell(news{7, thing{thingTopic, "t"}, version{1, true}}, news{7, thing{thingLink, linkName(r.m.routerID)}, version{3, true}})
+	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1, Alive: true}}, linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.m.routerID)}, Version: linkstate.Version{Seq: 3, Alive: true}})
 	r.knows("topic:t", 1)
-	tell(news{7, floor, version{2, true}})
+	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Floor, Name: "floor"}, Version: linkstate.Version{Seq: 2, Alive: true}})
 	r.knows("topic:t", 0)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -44,11 +45,11 @@ func (r *router) session() *amqp.Session {
 func (r *router) component(name string, topics ...string) *client {
 	r.t.Helper()
 	c := r.dial(name, "ws")
-	if f := c.identify(name); f.Status != StatusOK {
+	if f := c.identify(name); f.Status != wire.StatusOK {
 		r.t.Fatalf("%s: %d %s", name, f.Status, f.Data)
 	}
 	for _, topic := range topics {
-		if f := c.admin(topic, "subscribe"); f.Status != StatusOK {
+		if f := c.admin(topic, "subscribe"); f.Status != wire.StatusOK {
 			r.t.Fatalf("%s: %d %s", topic, f.Status, f.Data)
 		}
 	}
@@ -72,7 +73,7 @@ func TestAMQPMeetsRembus(t *testing.T) {
 	// A publish is CBOR to a receiver of AMQP, byte for byte; one byte string alone is its bytes.
 	bob := r.component("bob")
 	for payload, want := range map[string]string{"82fa3f8ccccd01": "82fa3f8ccccd01 application/cbor", "8142dead": "dead ", "80": "80 application/cbor"} {
-		bob.send(&Frame{Type: Publish, Name: []byte("orders/new"), Data: unhex(t, payload)})
+		bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("orders/new"), Data: unhex(t, payload)})
 		m, err := rcv.Receive(within(t), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -118,7 +119,7 @@ func TestAMQPMeetsRembus(t *testing.T) {
 			continue
 		}
 		f := alice.next()
-		if fmt.Sprintf("%x", f.Data) != c.want || f.QoS() != flagQoS1 || string(f.Name) != "orders/new" {
+		if fmt.Sprintf("%x", f.Data) != c.want || f.QoS() != wire.FlagQoS1 || string(f.Name) != "orders/new" {
 			t.Errorf("got %+v, want %s", f, c.want)
 		}
 		select {
@@ -126,7 +127,7 @@ func TestAMQPMeetsRembus(t *testing.T) {
 			t.Errorf("it is accepted before the component says so: %v", err)
 		default:
 		}
-		alice.send(&Frame{Type: Ack, ID: f.ID})
+		alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		if f := alice.next(); string(f.Name) != "orders/*" || f.Flags != 0 { // in its turn
 			t.Errorf("got %+v", f)
 		}
@@ -141,10 +142,10 @@ func TestSentAgain(t *testing.T) {
 	r := startRouter(t, Options{AckTimeout: 20 * time.Millisecond, SendRetries: 3})
 	alice := r.component("alice", "t")
 	bob := r.component("bob")
-	bob.send(&Frame{Type: Publish, Flags: flagQoS1, ID: number(7), HasID: true, Name: []byte("t"), Data: []byte{0x80}})
-	bob.send(&Frame{Type: Publish, Name: []byte("t"), Data: []byte{0x81, 1}})
+	bob.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, ID: number(7), HasID: true, Name: []byte("t"), Data: []byte{0x80}})
+	bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: []byte{0x81, 1}})
 	for range 4 {
-		if f := alice.next(); f.ID != number(7) || f.Flags != flagQoS1 {
+		if f := alice.next(); f.ID != number(7) || f.Flags != wire.FlagQoS1 {
 			t.Errorf("got %+v", f)
 		}
 	}
@@ -174,16 +175,16 @@ func TestSlowMethod(t *testing.T) {
 	r := startRouter(t, Options{RequestTimeout: 3 * time.Second})
 	alice, bob := r.component("alice"), r.component("bob")
 	alice.admin("add", "expose")
-	bob.send(&Frame{Type: Request, ID: number(100), Name: []byte("add"), Data: []byte{0x80}})
+	bob.send(&wire.Frame{Type: wire.Request, ID: number(100), Name: []byte("add"), Data: []byte{0x80}})
 	slow := alice.next()
 	r.until("the request is forgotten", func() bool { return r.m.findSession("alice").pendingCount.Load() == 0 })
-	alice.send(&Frame{Type: Response, ID: slow.ID, Data: []byte{1}})
+	alice.send(&wire.Frame{Type: wire.Response, ID: slow.ID, Data: []byte{1}})
 	alice.barrier()
-	bob.send(&Frame{Type: Request, ID: number(101), Name: []byte("add"), Data: []byte{0x80}})
+	bob.send(&wire.Frame{Type: wire.Request, ID: number(101), Name: []byte("add"), Data: []byte{0x80}})
 	next := alice.next()
-	alice.send(&Frame{Type: Response, ID: next.ID, Data: []byte{2}})
+	alice.send(&wire.Frame{Type: wire.Response, ID: next.ID, Data: []byte{2}})
 	for f := bob.next(); ; f = bob.next() {
-		if f.Type != Response {
+		if f.Type != wire.Response {
 			continue
 		}
 		if f.ID != number(101) || f.Data[0] != 2 {
@@ -198,17 +199,17 @@ func TestEqualIDs(t *testing.T) {
 	r := startRouter(t, Options{})
 	exposer, a, b := r.component("exposer"), r.component("a"), r.component("b")
 	exposer.admin("add", "expose")
-	var asked []Frame
+	var asked []wire.Frame
 	for i, c := range []*client{a, b} {
 		c.barrier()
-		c.send(&Frame{Type: Request, ID: number(7), Name: []byte("add"), Data: []byte{byte(i)}})
+		c.send(&wire.Frame{Type: wire.Request, ID: number(7), Name: []byte("add"), Data: []byte{byte(i)}})
 		asked = append(asked, exposer.next())
 	}
 	if asked[0].ID == asked[1].ID {
 		t.Fatal("the exposer cannot tell them apart")
 	}
 	for i := len(asked) - 1; i >= 0; i-- {
-		exposer.send(&Frame{Type: Response, ID: asked[i].ID, Data: asked[i].Data})
+		exposer.send(&wire.Frame{Type: wire.Response, ID: asked[i].ID, Data: asked[i].Data})
 	}
 	for i, c := range []*client{a, b} {
 		if f := c.next(); f.ID != number(7) || f.Data[0] != byte(i) {
@@ -243,7 +244,7 @@ func checkPolicy(t *testing.T, policy, target, want string) {
 			asked, got = nil, got+"."
 			continue
 		}
-		f := &Frame{Type: Request, ID: number(uint64(1000 + i)), Name: []byte("m"), Data: []byte{0x80}}
+		f := &wire.Frame{Type: wire.Request, ID: number(uint64(1000 + i)), Name: []byte("m"), Data: []byte{0x80}}
 		if target != "" {
 			f.Target = []byte(target)
 		}
@@ -252,10 +253,10 @@ func checkPolicy(t *testing.T, policy, target, want string) {
 		for _, c := range exposers {
 			frames, _ := c.barrier()
 			for _, b := range frames {
-				var f Frame
-				if ParseFrame(b, &f) == nil && f.Type == Request {
+				var f wire.Frame
+				if wire.ParseFrame(b, &f) == nil && f.Type == wire.Request {
 					got += c.name[len("pool@"):]
-					asked = append(asked, func() { c.answer(f, StatusOK, []byte{1}); c.barrier() })
+					asked = append(asked, func() { c.answer(f, wire.StatusOK, []byte{1}); c.barrier() })
 				}
 			}
 		}
@@ -273,8 +274,8 @@ func TestOverwrite(t *testing.T) {
 	if _, over := first.barrier(); !over {
 		t.Error("the first lives")
 	}
-	r.component("b").send(&Frame{Type: Publish, Name: []byte("t"), Data: []byte{0x80}})
-	if f := second.next(); f.Type != Publish {
+	r.component("b").send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: []byte{0x80}})
+	if f := second.next(); f.Type != wire.Publish {
 		t.Errorf("got %+v", f)
 	}
 }
@@ -282,7 +283,7 @@ func TestOverwrite(t *testing.T) {
 // lingering is a connection that is read on after it was closed, until its frames end.
 type lingering struct {
 	exchange
-	frames chan *Frame
+	frames chan *wire.Frame
 }
 
 func (x *lingering) next() (data []byte, text, more bool, err error) {
@@ -290,7 +291,7 @@ func (x *lingering) next() (data []byte, text, more bool, err error) {
 	if !ok {
 		return nil, false, false, errClosed
 	}
-	return AppendFrame(nil, f), false, false, nil
+	return wire.AppendFrame(nil, f), false, false, nil
 }
 
 // Of what a replaced connection still says, publishes go on. Nothing of it is answered to its successor, or done in that one's name.
@@ -298,27 +299,27 @@ func TestAReplacedConnectionLeavesItsSuccessorAlone(t *testing.T) {
 	r := startRouter(t, Options{Overwrite: true})
 	other := r.component("b", "last")
 	other.admin("m", "expose")
-	first, ended := &lingering{frames: make(chan *Frame)}, make(chan error, 1)
+	first, ended := &lingering{frames: make(chan *wire.Frame)}, make(chan error, 1)
 	go func() { ended <- r.m.serve(first, nil) }()
-	first.frames <- &Frame{Type: Identity, ID: newID(), Name: []byte("a"), Data: []byte{0xa0}}
-	first.frames <- &Frame{Type: Ack, ID: newID()} // taken when the name is its own
+	first.frames <- &wire.Frame{Type: wire.Identity, ID: wire.NewID(), Name: []byte("a"), Data: []byte{0xa0}}
+	first.frames <- &wire.Frame{Type: wire.Ack, ID: wire.NewID()} // taken when the name is its own
 	second := r.component("a", "t")
 	other.barrier() // it is told of that subscription
-	unsubscribe := appendText(appendText([]byte{0xa1}, "cmd"), "unsubscribe")
-	first.frames <- &Frame{Type: Admin, ID: newID(), Name: []byte("t"), Data: unsubscribe}
-	first.frames <- &Frame{Type: Request, ID: newID(), Name: []byte("rid"), Data: []byte{0x80}}
-	first.frames <- &Frame{Type: Request, ID: newID(), Name: []byte("m"), Data: []byte{0x80}}
-	first.frames <- &Frame{Type: Publish, Flags: flagQoS1, ID: newID(), HasID: true, Name: []byte("last"), Data: []byte{0x80}}
+	unsubscribe := wire.AppendText(wire.AppendText([]byte{0xa1}, "cmd"), "unsubscribe")
+	first.frames <- &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte("t"), Data: unsubscribe}
+	first.frames <- &wire.Frame{Type: wire.Request, ID: wire.NewID(), Name: []byte("rid"), Data: []byte{0x80}}
+	first.frames <- &wire.Frame{Type: wire.Request, ID: wire.NewID(), Name: []byte("m"), Data: []byte{0x80}}
+	first.frames <- &wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, ID: wire.NewID(), HasID: true, Name: []byte("last"), Data: []byte{0x80}}
 	close(first.frames)
 	<-ended
 	frames, _ := second.barrier()
 	for _, b := range frames {
 		t.Errorf("the second gets %s", show(b))
 	}
-	if f := other.next(); f.Type != Publish {
+	if f := other.next(); f.Type != wire.Publish {
 		t.Errorf("got %+v, want the publish", f)
 	}
-	if f := second.admin("t", "unsubscribe"); f.Status != StatusOK {
+	if f := second.admin("t", "unsubscribe"); f.Status != wire.StatusOK {
 		t.Error("the second has lost its subscription")
 	}
 }
@@ -344,7 +345,7 @@ func TestRestart(t *testing.T) {
 	r.dial("nobody", "tcp").admin("news", "subscribe")
 	alice.admin("add", "expose")
 	boss.admin("secret", "authorize", "cid", `"alice"`)
-	twice := &Frame{Type: Publish, Flags: flagQoS2, ID: number(4711), HasID: true, Name: []byte("news"), Data: []byte{0x81, 7}}
+	twice := &wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, ID: number(4711), HasID: true, Name: []byte("news"), Data: []byte{0x81, 7}}
 	boss.send(twice)
 	if f := alice.publish(); f.ID != number(4711) {
 		t.Errorf("got %+v", f)
@@ -353,31 +354,31 @@ func TestRestart(t *testing.T) {
 
 	r = begin()
 	bob := r.component("bob")
-	if f := bob.ask(&Frame{Type: Request, Name: []byte("add"), Data: []byte{0x80}}); f.Status != StatusMethodAway {
+	if f := bob.ask(&wire.Frame{Type: wire.Request, Name: []byte("add"), Data: []byte{0x80}}); f.Status != wire.StatusMethodUnavailable {
 		t.Errorf("a method whose component is away: %d", f.Status)
 	}
 	alice = r.dial("alice", "ws")
-	if f := alice.identify("alice"); f.Status != StatusOK {
+	if f := alice.identify("alice"); f.Status != wire.StatusOK {
 		t.Fatal(f.Status)
 	}
 	alice.react()
 	if f := alice.publish(); f.ID != number(4711) { // it was not acknowledged
 		t.Errorf("got %+v", f)
 	}
-	alice.send(&Frame{Type: Ack, ID: number(4711)})
+	alice.send(&wire.Frame{Type: wire.Ack, ID: number(4711)})
 	again := r.component("boss")
 	again.send(twice) // its ack was lost: it is not sent on again
 	again.barrier()
-	bob.send(&Frame{Type: Publish, Name: []byte("secret"), Data: []byte{0x81, 1}})
-	bob.send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x81, 2}})
+	bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("secret"), Data: []byte{0x81, 1}})
+	bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x81, 2}})
 	if f := alice.publish(); string(f.Name) != "news" || f.Data[1] != 2 {
 		t.Errorf("got %s %x", f.Name, f.Data)
 	}
-	bob.send(&Frame{Type: Request, ID: number(9), Name: []byte("add"), Data: []byte{0x80}})
-	if f := alice.next(); f.Type != Request {
+	bob.send(&wire.Frame{Type: wire.Request, ID: number(9), Name: []byte("add"), Data: []byte{0x80}})
+	if f := alice.next(); f.Type != wire.Request {
 		t.Errorf("got %+v", f)
 	}
-	if f := bob.admin("secret", "subscribe"); f.Status != StatusError {
+	if f := bob.admin("secret", "subscribe"); f.Status != wire.StatusError {
 		t.Errorf("a private topic is not private any more: %d", f.Status)
 	}
 	routes := 0
@@ -423,24 +424,24 @@ func TestCrash(t *testing.T) {
 	o := Options{Acks: dir, AckTimeout: time.Hour}
 	r := startRouter(t, o)
 	sub, pub := r.component("sub", "t"), r.component("pub")
-	for i, qos := range []byte{flagQoS1, flagQoS2, flagQoS1, flagQoS2, 0} {
-		pub.send(&Frame{Type: Publish, Flags: qos, ID: number(uint64(i + 1)), HasID: qos != 0, Name: []byte("t"), Data: []byte{0x81, byte(i)}})
+	for i, qos := range []byte{wire.FlagQoS1, wire.FlagQoS2, wire.FlagQoS1, wire.FlagQoS2, 0} {
+		pub.send(&wire.Frame{Type: wire.Publish, Flags: qos, ID: number(uint64(i + 1)), HasID: qos != 0, Name: []byte("t"), Data: []byte{0x81, byte(i)}})
 	}
 	for i := range uint64(2) { // two are acknowledged, and the second ack2 of the publisher's is missing
 		if f := sub.publish(); f.ID != number(i+1) {
 			t.Fatalf("got %+v", f)
 		}
-		sub.send(&Frame{Type: Ack, ID: number(i + 1)})
+		sub.send(&wire.Frame{Type: wire.Ack, ID: number(i + 1)})
 	}
-	if f := sub.next(); f.Type != Ack2 || f.ID != number(2) {
+	if f := sub.next(); f.Type != wire.Ack2 || f.ID != number(2) {
 		t.Errorf("got %+v", f)
 	}
 	for range 4 {
-		if f := pub.next(); f.Type != Ack {
+		if f := pub.next(); f.Type != wire.Ack {
 			t.Errorf("got %+v", f)
 		}
 	}
-	pub.send(&Frame{Type: Ack2, ID: number(4)})
+	pub.send(&wire.Frame{Type: wire.Ack2, ID: number(4)})
 	pub.barrier()
 
 	r = crash(t, dir, o)
@@ -448,15 +449,15 @@ func TestCrash(t *testing.T) {
 	sub.identify("sub")
 	sub.admin("t", "subscribe")
 	sub.react()
-	pub.send(&Frame{Type: Publish, Flags: flagQoS2, ID: number(2), HasID: true, Name: []byte("t"), Data: []byte{0x81, 1}})
+	pub.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, ID: number(2), HasID: true, Name: []byte("t"), Data: []byte{0x81, 1}})
 	for _, want := range []uint64{3, 4} {
 		if f := sub.publish(); f.ID != number(want) || f.Data[1] != byte(want-1) {
 			t.Errorf("got %+v, want %d", f, want)
 		}
-		sub.send(&Frame{Type: Ack, ID: number(want)})
+		sub.send(&wire.Frame{Type: wire.Ack, ID: number(want)})
 	}
 	pub.barrier()
-	if f := sub.next(); f.Type != Ack2 {
+	if f := sub.next(); f.Type != wire.Ack2 {
 		t.Errorf("got %+v", f)
 	}
 	sub.quiet()
@@ -467,10 +468,10 @@ func TestFilesOfAcksStayShort(t *testing.T) {
 	dir := t.TempDir()
 	r := startRouter(t, Options{Acks: dir})
 	sub, pub := r.component("sub", "t"), r.component("pub")
-	data := appendBytes(nil, make([]byte, 100_000))
+	data := wire.AppendBytes(nil, make([]byte, 100_000))
 	for i := range uint64(30) {
-		pub.send(&Frame{Type: Publish, Flags: flagQoS2, ID: number(i), HasID: true, Name: []byte("t"), Data: data})
-		sub.send(&Frame{Type: Ack, ID: sub.publish().ID})
+		pub.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, ID: number(i), HasID: true, Name: []byte("t"), Data: data})
+		sub.send(&wire.Frame{Type: wire.Ack, ID: sub.publish().ID})
 		sub.next()
 		info, err := os.Stat(filepath.Join(dir, "sub"))
 		if err == nil && info.Size() > compactAbove+4*int64(len(data)) {
@@ -496,7 +497,7 @@ func TestLargeMessages(t *testing.T) {
 	r.knows("topic:t", 3)
 	bob := r.dial("bob", "tcp")
 	bob.identify("bob")
-	bob.send(&Frame{Type: Publish, Flags: flagQoS1, ID: number(1), HasID: true, Name: []byte("t"), Data: data})
+	bob.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, ID: number(1), HasID: true, Name: []byte("t"), Data: data})
 	later := routers[1].dial("later", "tcp")
 	for _, c := range []*client{near, far, later} {
 		if c == later {
@@ -508,7 +509,7 @@ func TestLargeMessages(t *testing.T) {
 		if !bytes.Equal(f.Data, data) {
 			t.Errorf("%s gets %d bytes", c.name, len(f.Data))
 		}
-		c.send(&Frame{Type: Ack, ID: f.ID})
+		c.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		c.barrier()
 	}
 	m, err := rcv.Receive(within(t), nil)
@@ -516,7 +517,7 @@ func TestLargeMessages(t *testing.T) {
 		t.Errorf("AMQP: %v", err)
 	}
 	bob.barrier()
-	bob.send(&Frame{Type: Publish, Name: []byte("t"), Data: append([]byte{0x5a, 1, 0, 0, 0}, make([]byte, 1<<24)...)})
+	bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: append([]byte{0x5a, 1, 0, 0, 0}, make([]byte, 1<<24)...)})
 	if _, over := bob.barrier(); !over {
 		t.Error("more than 16 MiB are taken")
 	}
@@ -529,25 +530,25 @@ func TestLoadConfig(t *testing.T) {
 		return []string{"carol"}, map[string]string{".": "77"}, bad
 	}})
 	boss, carol := r.component("boss"), r.component("carol")
-	may := func(c *client, want Status) {
+	may := func(c *client, want wire.Status) {
 		t.Helper()
 		if f := c.admin("__config__", "broker_config"); f.Status != want {
 			t.Errorf("%s: %d, want %d", c.name, f.Status, want)
 		}
 	}
 	bad = errors.New("line 7")
-	if f := boss.admin("__config__", "load_config"); f.Status != StatusError {
+	if f := boss.admin("__config__", "load_config"); f.Status != wire.StatusError {
 		t.Errorf("got %d", f.Status)
 	}
-	may(boss, StatusOK)
+	may(boss, wire.StatusOK)
 	bad = nil
 	boss.admin("__config__", "load_config")
-	may(boss, StatusError)
-	may(carol, StatusOK)
+	may(boss, wire.StatusError)
+	may(carol, wire.StatusOK)
 	key, kind := provers(t)["rsa"].public(t)
-	for pin, want := range map[string]Status{"78": StatusError, "77": StatusOK} {
+	for pin, want := range map[string]wire.Status{"78": wire.StatusError, "77": wire.StatusOK} {
 		c := r.dial("new", "ws")
-		if f := c.ask(&Frame{Type: Register, Name: []byte("new"), Pin: []byte(pin), Key: key, KeyType: kind}); f.Status != want {
+		if f := c.ask(&wire.Frame{Type: wire.Register, Name: []byte("new"), Pin: []byte(pin), Key: key, KeyType: kind}); f.Status != want {
 			t.Errorf("pin %s: %d, want %d", pin, f.Status, want)
 		}
 	}
@@ -569,11 +570,11 @@ func TestPolicyChanges(t *testing.T) {
 	caller := r.component("caller")
 	for i := range 4 {
 		id := number(uint64(100 + i))
-		caller.send(&Frame{Type: Request, ID: id, Name: []byte("m"), Data: []byte{0x80}})
-		if f := exposers[i%2].next(); f.Type != Request {
+		caller.send(&wire.Frame{Type: wire.Request, ID: id, Name: []byte("m"), Data: []byte{0x80}})
+		if f := exposers[i%2].next(); f.Type != wire.Request {
 			t.Fatalf("got %+v", f)
 		}
-		exposers[i%2].send(&Frame{Type: Response, ID: id, Data: []byte{0xf6}})
+		exposers[i%2].send(&wire.Frame{Type: wire.Response, ID: id, Data: []byte{0xf6}})
 		caller.next()
 	}
 }

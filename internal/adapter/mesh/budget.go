@@ -3,6 +3,7 @@ package mesh
 import (
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -34,7 +35,7 @@ func (m *Mesh) mayOverflow(size int) bool { return size > memory.Light || m.opts
 // awaitSubscribers holds a publish with QoS back until the budget has space for all its copies:
 // once it is acknowledged, it must not be dropped for lack of memory. It returns true with
 // Mesh.admitting locked, or false after the request timeout.
-func (c *conn) awaitSubscribers(f *Frame) bool {
+func (c *conn) awaitSubscribers(f *wire.Frame) bool {
 	m := c.m
 	name, end := "topic:"+string(f.Name), time.Now().Add(m.opts.RequestTimeout)
 	for {
@@ -102,10 +103,10 @@ const smallAnswer = 256
 
 // limitResponse returns the answer, or an error in its place if the twin cannot hold it. Called under
 // the lock.
-func (s *session) limitResponse(f *Frame) *Frame {
+func (s *session) limitResponse(f *wire.Frame) *wire.Frame {
 	if len(f.Data) <= smallAnswer || !s.m.mayOverflow(len(f.Data)) || s.fits(len(f.Data)) {
 		return f
 	}
 	s.m.count.refused.Add(1)
-	return &Frame{Type: Response, ID: f.ID, Status: StatusError, Data: appendText(nil, "the router has no memory for the answer")}
+	return &wire.Frame{Type: wire.Response, ID: f.ID, Status: wire.StatusError, Data: wire.AppendText(nil, "the router has no memory for the answer")}
 }

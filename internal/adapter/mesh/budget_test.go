@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
@@ -14,18 +15,20 @@ func (r *router) fill() (free func()) {
 	return func() { b.Account("other").Add(-b.Limit()) }
 }
 
-func bytesArgument(n int) []byte { return appendBytes([]byte{majorArray<<5 | 1}, make([]byte, n)) }
+func bytesArgument(n int) []byte {
+	return wire.AppendBytes([]byte{wire.MajorArray<<5 | 1}, make([]byte, n))
+}
 
 func TestAtTheBoundAPublishIsNotAcknowledgedBeforeItsCopiesFit(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"ws", "tcp"} {
 		r := startRouter(t, Options{RequestTimeout: 100 * time.Millisecond})
 		sub, pub := r.component("sub", "t"), r.dial("pub", kind)
-		large := &Frame{Type: Publish, Flags: flagQoS2, HasID: true, ID: newID(), Name: []byte("t"), Data: bytesArgument(200 << 10)}
+		large := &wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, HasID: true, ID: wire.NewID(), Name: []byte("t"), Data: bytesArgument(200 << 10)}
 		free := r.fill()
 		pub.send(large)
-		pub.send(&Frame{Type: Publish, Name: []byte("t"), Data: bytesArgument(200 << 10)})
-		pub.send(&Frame{Type: Publish, Name: []byte("t"), Data: bytesArgument(10)})
+		pub.send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: bytesArgument(200 << 10)})
+		pub.send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: bytesArgument(10)})
 		if frames, _ := pub.barrier(); len(frames) > 0 {
 			t.Errorf("%s: the publisher is told %s", kind, show(frames[0]))
 		}
@@ -34,18 +37,16 @@ func TestAtTheBoundAPublishIsNotAcknowledgedBeforeItsCopiesFit(t *testing.T) {
 		}
 		free()
 		pub.send(large)
-		if f := pub.next(); f.Type != Ack {
+		if f := pub.next(); f.Type != wire.Ack {
 			t.Errorf("%s: sent again, it is answered %+v", kind, f)
 		}
 		f := sub.publish()
 		for f.QoS() == 0 {
 			f = sub.publish()
 		}
-		sub.send(&Frame{Type: Ack, ID: f.ID})
+		sub.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		r.until("the window alone is counted", func() bool {
-			r.m.retained.mu.Lock()
-			defer r.m.retained.mu.Unlock()
-			return r.m.opts.memory.Used() == memory.Round(r.m.retained.held)
+			return r.m.opts.memory.Used() == memory.Round(r.m.retained.Stats().Memory)
 		})
 	}
 }
@@ -56,12 +57,12 @@ func TestAtTheBoundLargeRequestsAndAnswersAreErrors(t *testing.T) {
 	server, asker := r.component("server"), r.dial("asker", "ws")
 	server.admin("m", "expose")
 	defer r.fill()()
-	if f := asker.ask(&Frame{Type: Request, Name: []byte("m"), Data: bytesArgument(200 << 10)}); f.Status != StatusMethodAway {
+	if f := asker.ask(&wire.Frame{Type: wire.Request, Name: []byte("m"), Data: bytesArgument(200 << 10)}); f.Status != wire.StatusMethodUnavailable {
 		t.Errorf("a large request is answered %d", f.Status)
 	}
-	for size, want := range map[int]Status{10: StatusOK, 200 << 10: StatusError} {
-		asker.send(&Frame{Type: Request, ID: asker.id(), HasID: true, Name: []byte("m"), Data: noArguments})
-		server.send(&Frame{Type: Response, ID: server.next().ID, Data: bytesArgument(size)})
+	for size, want := range map[int]wire.Status{10: wire.StatusOK, 200 << 10: wire.StatusError} {
+		asker.send(&wire.Frame{Type: wire.Request, ID: asker.id(), HasID: true, Name: []byte("m"), Data: wire.NoArguments})
+		server.send(&wire.Frame{Type: wire.Response, ID: server.next().ID, Data: bytesArgument(size)})
 		if f := asker.next(); f.Status != want {
 			t.Errorf("an answer of %d bytes has the status %d", size, f.Status)
 		}

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // command is the map of an admin message, as far as it is known here.
@@ -32,9 +35,9 @@ type numeric float64
 // UnmarshalCBOR reads a number or a boolean.
 func (n *numeric) UnmarshalCBOR(item []byte) error {
 	switch item[0] {
-	case cborTrue:
+	case wire.True:
 		*n = 1
-	case cborFalse:
+	case wire.False:
 		*n = 0
 	default:
 		return decoder.Unmarshal(item, (*float64)(n))
@@ -62,9 +65,9 @@ func (r *routerMark) UnmarshalCBOR(item []byte) error {
 // append appends the mark eight bytes wide at least: Rembus.jl wants it so.
 func (r routerMark) append(b []byte) []byte {
 	if r.high == 0 {
-		return appendWide(b, r.low)
+		return wire.AppendUint64(b, r.low)
 	}
-	b = appendHead(appendHead(b, majorTag, 2), majorBytes, 16)
+	b = wire.AppendHead(wire.AppendHead(b, wire.MajorTag, 2), wire.MajorBytes, 16)
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, r.high), r.low)
 }
 
@@ -82,30 +85,30 @@ type encodedAdvertisement struct {
 const advertiseCommand = "fingerpost"
 
 // decodeAdvertisements gives the news of a command, without names that cannot be. The highest number grows with the time, so that a forged one can be outdone.
-func decodeAdvertisements(items []encodedAdvertisement) []news {
-	list := make([]news, 0, len(items))
+func decodeAdvertisements(items []encodedAdvertisement) []linkstate.Advertisement {
+	list := make([]linkstate.Advertisement, 0, len(items))
 	highest := 1<<62 + uint64(time.Now().UnixNano())
 	for _, i := range items {
-		if thingKind(i.Kind) <= thingFloor && i.Number <= highest && badName(i.Name) == "" {
-			list = append(list, news{i.Origin, thing{thingKind(i.Kind), i.Name}, version{i.Number, i.Alive}})
+		if linkstate.Kind(i.Kind) <= linkstate.Floor && i.Number <= highest && wire.NameProblem(i.Name) == "" {
+			list = append(list, linkstate.Advertisement{Origin: i.Origin, Key: linkstate.Key{Kind: linkstate.Kind(i.Kind), Name: i.Name}, Version: linkstate.Version{Seq: i.Number, Alive: i.Alive}})
 		}
 	}
 	return list
 }
 
 // appendAdvertisements appends the map of a command of news, that the router self tells.
-func appendAdvertisements(b []byte, self uint64, list []news) []byte {
-	b = appendText(appendText(appendHead(b, majorMap, 3), "cmd"), advertiseCommand)
-	b = appendWide(appendText(b, "fingerpost"), self)
-	b = appendHead(appendText(b, "news"), majorArray, uint64(len(list)))
-	for _, n := range list {
-		b = appendWide(append(b, majorArray<<5|5), n.origin)
-		b = appendHead(b, majorUint, n.number)
-		alive := byte(cborFalse)
-		if n.alive {
-			alive = cborTrue
+func appendAdvertisements(b []byte, self uint64, list []linkstate.Advertisement) []byte {
+	b = wire.AppendText(wire.AppendText(wire.AppendHead(b, wire.MajorMap, 3), "cmd"), advertiseCommand)
+	b = wire.AppendUint64(wire.AppendText(b, "fingerpost"), self)
+	b = wire.AppendHead(wire.AppendText(b, "news"), wire.MajorArray, uint64(len(list)))
+	for _, ad := range list {
+		b = wire.AppendUint64(append(b, wire.MajorArray<<5|5), ad.Origin)
+		b = wire.AppendHead(b, wire.MajorUint, ad.Seq)
+		alive := byte(wire.False)
+		if ad.Alive {
+			alive = wire.True
 		}
-		b = appendText(append(b, alive, byte(n.kind)), n.name)
+		b = wire.AppendText(append(b, alive, byte(ad.Kind)), ad.Name)
 	}
 	return b
 }
@@ -113,7 +116,7 @@ func appendAdvertisements(b []byte, self uint64, list []news) []byte {
 // parseSetupResponse reads the answer of setup: who gives it, where that is one of our kind, and whether it takes AMQP.
 func parseSetupResponse(item []byte) (mark uint64, token bool) {
 	var cmd command
-	if len(item) == 0 || item[0]>>5 != majorMap || decoder.Unmarshal(item, &cmd) != nil {
+	if len(item) == 0 || item[0]>>5 != wire.MajorMap || decoder.Unmarshal(item, &cmd) != nil {
 		return 0, false
 	}
 	return cmd.RouterID, len(cmd.Token) == tokenSize
@@ -141,7 +144,7 @@ func parseCommand(item []byte) (cmd command, err error) {
 
 // parseExports reads the data of an identity's answer: what the peer exposes or can reach, and what it subscribes to. Null is nothing.
 func parseExports(item []byte) (exposed, subscribed []string, err error) {
-	if len(item) == 0 || isNull(item) {
+	if len(item) == 0 || wire.IsNull(item) {
 		return nil, nil, nil
 	}
 	var lists [][]string
@@ -159,6 +162,6 @@ func parseExports(item []byte) (exposed, subscribed []string, err error) {
 
 // isRouterMeta tells whether the map of ports that came with an identity names any: then who sent it listens, and passes on.
 func isRouterMeta(item []byte) bool {
-	h, err := readHead(item)
-	return err == nil && h.major == majorMap && (h.arg > 0 || h.indef() && len(item) > 2)
+	h, err := wire.ReadHead(item)
+	return err == nil && h.Major == wire.MajorMap && (h.Arg > 0 || h.Indefinite() && len(item) > 2)
 }

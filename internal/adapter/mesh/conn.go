@@ -1,7 +1,6 @@
 package mesh
 
 import (
-	"crypto/rand"
 	"errors"
 	"io"
 	"slices"
@@ -10,6 +9,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
@@ -38,8 +40,8 @@ type conn struct {
 	auto autoReactive // has its own lock
 
 	// Owned by the reader.
-	frame        Frame // the message that is handled
-	login        login
+	frame        wire.Frame // the message that is handled
+	login        auth.Login
 	inlet        *forwarder.Inlet
 	source       source // of in
 	noticeInlet  *forwarder.Inlet
@@ -56,8 +58,9 @@ type conn struct {
 
 // source is where a message of an inlet came from, as our outlets see it.
 type source struct {
-	conn    *conn    // whose reader sends it
-	session *session // who said it
+	publisher retain.Publisher
+	conn      *conn    // whose reader sends it
+	session   *session // who said it
 
 	taken bool // a peer took the request that was sent last
 }
@@ -98,7 +101,7 @@ func (m *Mesh) newInlet(src *source, asides bool) *forwarder.Inlet {
 
 // addConn takes a connection in, with a twin that has no name yet; false where the router ends.
 func (m *Mesh) addConn(c *conn) bool {
-	s := newSession(m, newName())
+	s := newSession(m, wire.NewAnonymousName())
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopping || len(m.conns) >= m.opts.Connections {
@@ -156,7 +159,7 @@ func (c *conn) read() error {
 		}
 		if !more || c.batch.size() > maxBatchBytes {
 			c.flushAll()
-			c.frame = Frame{} // it refers to the read buffer
+			c.frame = wire.Frame{} // it refers to the read buffer
 		}
 		if c.ending {
 			c.flushAll()
@@ -177,18 +180,18 @@ func (c *conn) handleMessage(data []byte, text bool) error {
 		c.json.Store(text)
 	}
 	if text {
-		*f = Frame{}
-		if err = ParseJSON(data, f); err == nil && f.HasID && f.ID.kind == idNumber {
+		*f = wire.Frame{}
+		if err = wire.ParseJSON(data, f); err == nil && f.HasID && f.ID.Form == wire.IDNumber {
 			c.numbers.Store(true)
 		}
 	} else {
-		err = ParseFrame(data, f)
+		err = wire.ParseFrame(data, f)
 	}
 	if err != nil {
 		c.m.count.badFrames.Add(1)
 		return err
 	}
-	if f.Type == Identity || f.ID.n == maxID {
+	if f.Type == wire.Identity || f.ID.Len() == wire.MaxIDSize {
 		c.cancelGreeting()
 	}
 	return c.handle(f)
@@ -196,7 +199,7 @@ func (c *conn) handleMessage(data []byte, text bool) error {
 
 // fail tells a peer over WebSocket that it has done wrong.
 func (c *conn) fail(err error) {
-	var fe *FrameError
+	var fe *wire.FrameError
 	if errors.As(err, &fe) {
 		c.transport.close(badProtocol, fe.Error())
 		return
@@ -205,12 +208,12 @@ func (c *conn) fail(err error) {
 }
 
 // write puts a frame on the wire; text is the same as CBOR. Called under the transport's lock.
-func (c *conn) write(f *Frame, text []byte) {
+func (c *conn) write(f *wire.Frame, text []byte) {
 	if !c.json.Load() {
 		c.transport.append(false, text)
 		return
 	}
-	if b, err := AppendJSON(nil, f, c.numbers.Load()); err == nil {
+	if b, err := wire.AppendJSON(nil, f, c.numbers.Load()); err == nil {
 		c.transport.append(true, b)
 	}
 }
@@ -272,9 +275,8 @@ func (c *conn) flushAll() {
 // while rembus.js crashes on the greeting's id of 8 bytes. So the greeting is sent after a wait,
 // and only if the peer has sent neither an identity nor an id of 16 bytes.
 func (c *conn) requireLogin() {
-	c.login.demand(nonce())
-	challenge := appendBytes(nil, c.login.challenge)
-	c.greetTimer = time.AfterFunc(c.m.opts.GreetingWait, func() { c.respond(connectionID, StatusChallenge, challenge) })
+	challenge := wire.AppendBytes(nil, c.login.Require())
+	c.greetTimer = time.AfterFunc(c.m.opts.GreetingWait, func() { c.respond(connectionID, wire.StatusChallenge, challenge) })
 	c.loginTimer = time.AfterFunc(c.m.opts.ChallengeTimeout, func() { c.transport.Abort(errChallenge) })
 }
 
@@ -287,17 +289,10 @@ func (c *conn) cancelGreeting() {
 var errChallenge = errors.New("the peer has not answered the challenge in time")
 
 // connectionID is that of a challenge that nobody asked for (rembus.md, 2).
-var connectionID, _ = MakeID([]byte{0xef, 0xbe, 0xad, 0xde, 0x78, 0x56, 0x34, 0x12})
-
-// nonce is a challenge: four random bytes, as Rembus has it.
-func nonce() []byte {
-	b := make([]byte, 4)
-	rand.Read(b)
-	return b
-}
+var connectionID, _ = wire.MakeID([]byte{0xef, 0xbe, 0xad, 0xde, 0x78, 0x56, 0x34, 0x12})
 
 // reply sends the peer a frame, written with the next flush. It is for this connection, never for one that has replaced it.
-func (c *conn) reply(f *Frame) {
+func (c *conn) reply(f *wire.Frame) {
 	s := c.session.Load()
 	s.mu.Lock()
 	if s.conn == c {
@@ -311,14 +306,14 @@ func (c *conn) reply(f *Frame) {
 func (c *conn) isReplaced() bool { return c.m.opts.Overwrite && c.session.Load().currentConn() != c }
 
 // respond answers a message.
-func (c *conn) respond(id ID, status Status, data []byte) {
-	c.reply(&Frame{Type: Response, ID: id, Status: status, Data: data})
+func (c *conn) respond(id wire.ID, status wire.Status, data []byte) {
+	c.reply(&wire.Frame{Type: wire.Response, ID: id, Status: status, Data: data})
 }
 
 // refuse answers with a status and words.
-func (c *conn) refuse(id ID, status Status, reason string) {
+func (c *conn) refuse(id wire.ID, status wire.Status, reason string) {
 	c.m.count.refused.Add(1)
-	c.respond(id, status, appendText(nil, reason))
+	c.respond(id, status, wire.AppendText(nil, reason))
 }
 
 // isNormalClose tells whether an error says no more than that the peer went.

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // What was kept while the router was a broker does not go from one component to another when it is a server.
@@ -29,7 +31,7 @@ func TestAServerGivesNothingOfWhatABrokerKept(t *testing.T) {
 	if len(f.Data) != 3 || f.Data[2] != 7 {
 		t.Errorf("got %x", f.Data)
 	}
-	alice.send(&Frame{Type: Ack, ID: f.ID})
+	alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 	alice.quiet()
 }
 
@@ -45,15 +47,15 @@ func TestMissedArgumentsOfRequests(t *testing.T) {
 	r.table.Add("rpc:sum", "route:sums")
 	s := r.session()
 	requests := receiver(t, s, "sums")
-	caller.send(&Frame{Type: Request, ID: number(1), Name: []byte("sum"), Data: []byte{0x81, 1}})
+	caller.send(&wire.Frame{Type: wire.Request, ID: number(1), Name: []byte("sum"), Data: []byte{0x81, 1}})
 	m := next(t, requests)
 	requests.AcceptMessage(within(t), m)
 	if err := sender(t, s, *m.Properties.ReplyTo).Send(within(t), amqp.NewMessage([]byte{5}), nil); err != nil {
 		t.Fatal(err)
 	}
 	caller.response()
-	caller.send(&Frame{Type: Request, ID: number(2), Name: []byte("add"), Data: []byte{0x81, 2}})
-	adder.send(&Frame{Type: Response, ID: adder.request().ID, Data: []byte{0xf6}})
+	caller.send(&wire.Frame{Type: wire.Request, ID: number(2), Name: []byte("add"), Data: []byte{0x81, 2}})
+	adder.send(&wire.Frame{Type: wire.Response, ID: adder.request().ID, Data: []byte{0xf6}})
 	caller.response()
 	caller.barrier()
 	alice.react()
@@ -83,8 +85,8 @@ func TestArgumentsOfRequestsAcrossRouters(t *testing.T) {
 		caller := r.component("caller")
 		for range 2 {
 			n++
-			caller.send(&Frame{Type: Request, ID: number(uint64(n)), Name: []byte("add"), Data: []byte{0x81, n}})
-			adder.send(&Frame{Type: Response, ID: adder.request().ID, Data: []byte{0xf6}})
+			caller.send(&wire.Frame{Type: wire.Request, ID: number(uint64(n)), Name: []byte("add"), Data: []byte{0x81, n}})
+			adder.send(&wire.Frame{Type: wire.Response, ID: adder.request().ID, Data: []byte{0xf6}})
 			caller.response()
 			for j, c := range hears {
 				if f := c.publish(); f.Data[1] != n {
@@ -161,8 +163,8 @@ func TestOnePublishToTwoTopics(t *testing.T) {
 	}
 	routers[0].table.Add("topic:a", "topic:b")
 	pub := routers[0].component("pub")
-	for i, flags := range []byte{0, flagQoS1, flagQoS2} {
-		pub.send(&Frame{Type: Publish, Flags: flags, ID: number(uint64(50 + i)), HasID: flags != 0, Name: []byte("a"), Data: []byte{0x81, byte(i)}})
+	for i, flags := range []byte{0, wire.FlagQoS1, wire.FlagQoS2} {
+		pub.send(&wire.Frame{Type: wire.Publish, Flags: flags, ID: number(uint64(50 + i)), HasID: flags != 0, Name: []byte("a"), Data: []byte{0x81, byte(i)}})
 		for j, c := range hears {
 			got := map[string]bool{}
 			for range 2 {
@@ -172,7 +174,7 @@ func TestOnePublishToTwoTopics(t *testing.T) {
 				}
 				got[string(f.Name)] = true
 				if f.QoS() != 0 {
-					c.send(&Frame{Type: Ack, ID: f.ID})
+					c.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 				}
 			}
 			if !got["a"] || !got["b"] {

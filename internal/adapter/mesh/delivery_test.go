@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-func number(n uint64) ID {
-	id, _ := MakeID(binary.BigEndian.AppendUint64(nil, n))
+func number(n uint64) wire.ID {
+	id, _ := wire.MakeID(binary.BigEndian.AppendUint64(nil, n))
 	return id
 }
 
@@ -42,7 +44,7 @@ func TestOutbox(t *testing.T) {
 			fmt.Sscanf(arg, "%d:%d", &n, &qos)
 			switch verb {
 			case "push":
-				o.push(queuedPublish{frame: make([]byte, 10), id: number(uint64(n)), qos: byte([]int{0, flagQoS1, flagQoS2}[qos])})
+				o.push(queuedPublish{frame: make([]byte, 10), id: number(uint64(n)), qos: byte([]int{0, wire.FlagQoS1, wire.FlagQoS2}[qos])})
 			case "next":
 				got = append(got, parcelName(o.next(now, r)))
 			case "ack":
@@ -86,8 +88,8 @@ func parcelName(p *queuedPublish) string {
 // The inbox against one that remembers everything.
 func TestInbox(t *testing.T) {
 	var b inbox
-	simple := map[ID]bool{}
-	var order []ID
+	simple := map[wire.ID]bool{}
+	var order []wire.ID
 	x := uint64(1)
 	for range 20_000 {
 		x = x*6364136223846793005 + 1442695040888963407
@@ -96,7 +98,7 @@ func TestInbox(t *testing.T) {
 			b.release(id)
 			if simple[id] {
 				delete(simple, id)
-				order = slices.DeleteFunc(order, func(o ID) bool { return o == id })
+				order = slices.DeleteFunc(order, func(o wire.ID) bool { return o == id })
 			}
 			continue
 		}
@@ -126,33 +128,13 @@ func TestInboxIsBounded(t *testing.T) {
 	}
 }
 
-func TestNames(t *testing.T) {
-	for name, want := range map[string]string{
-		"foo": "foo", "/c": "c", "c/": "c", "//localhost/c": "c", "ws://h:1/c": "c", "ws://h:1/a/b/": "a/b", "a/b": "a/b", "ws://h:1": "", "": "", "://": "",
-	} {
-		if got := cleanName(name); got != want {
-			t.Errorf("%q is %q, want %q", name, got, want)
-		}
-	}
-	for name, want := range map[string]string{"foo": ".", "foo.org": "org", "a.b.c": "b.c", "a.": ".", "a@ws://127.0.0.1:1": ".", "a.b@ws://127.0.0.1:1": "b"} {
-		if got := tenantOf(name); got != want {
-			t.Errorf("the tenant of %q is %q, want %q", name, got, want)
-		}
-	}
-	for name, want := range map[string]bool{"foo": true, "123": false, "": false, newName(): false, "0123456789abcdef0123456789abcdef0123": true, "12a": true} {
-		if got := isNamed(name); got != want {
-			t.Errorf("%q is named: %v, want %v", name, got, want)
-		}
-	}
-}
-
 // Who has to prove a name may say nothing before, unless it is on this machine.
 func TestPermitted(t *testing.T) {
 	node := startRouter(t, Options{}).m.node
 	for _, c := range []struct{ strict, attested, loopback, want bool }{
 		{false, false, false, true}, {true, false, false, false}, {true, true, false, true}, {true, false, true, true},
 	} {
-		peer := &conn{m: &Mesh{node: node, opts: Options{Authenticated: c.strict}}, login: login{attested: c.attested}}
+		peer := &conn{m: &Mesh{node: node, opts: Options{Authenticated: c.strict}}, login: auth.Login{Attested: c.attested}}
 		if c.loopback {
 			peer.arrival = trust.SocketPeer(&net.TCPAddr{IP: net.IPv6loopback})
 		}
@@ -164,9 +146,9 @@ func TestPermitted(t *testing.T) {
 
 func TestFilesOfAcks(t *testing.T) {
 	publish := func(id uint64, qos byte) string {
-		return fmt.Sprintf("%x", AppendFrame(nil, &Frame{Type: Publish, Flags: qos, ID: number(id), HasID: true, Name: []byte("t"), Data: []byte{1}}))
+		return fmt.Sprintf("%x", wire.AppendFrame(nil, &wire.Frame{Type: wire.Publish, Flags: qos, ID: number(id), HasID: true, Name: []byte("t"), Data: []byte{1}}))
 	}
-	one, two := publish(1, flagQoS1), publish(2, flagQoS2)
+	one, two := publish(1, wire.FlagQoS1), publish(2, wire.FlagQoS2)
 	for text, want := range map[string]string{
 		"": "", "0000000000000001\n": "0000000000000001\n",
 		"0000000000000001\n0707070707070707\n-0000000000000001\n":                      "0707070707070707\n",
@@ -181,7 +163,7 @@ func TestFilesOfAcks(t *testing.T) {
 		"~00\n":                                                                        "error ",
 		">00\n":                                                                        "error ",
 		"<\n" + strings.Repeat("0", 34) + "\n":                                         "error ",
-		">" + publish(1, flagSlot) + "\n":                                              "error ",
+		">" + publish(1, wire.FlagSlot) + "\n":                                         "error ",
 		"0\n":                                                                          "error ",
 	} {
 		x, err := parseAcks([]byte(text))

@@ -3,6 +3,8 @@ package mesh
 import (
 	"encoding/binary"
 	"errors"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // An envelope is the AMQP message by which something of Rembus crosses the node. Its payload is verbatim:
@@ -13,7 +15,7 @@ import (
 //	data
 //
 // The content-type is application/cbor. Only an array of one byte string, written the shortest way, is those bytes without one: that is what AMQP
-// clients send and get (DESIGN §8, bodies across systems). The fields stand in this layout always, so that our own outlets need no parser.
+// clients send and get (DESIGN .8, bodies across systems). The fields stand in this layout always, so that our own outlets need no parser.
 type envelope struct {
 	to          []byte
 	subject     []byte
@@ -36,16 +38,16 @@ const (
 
 // oneByteString tells whether a payload is an array of one byte string, written the shortest way, and gives its content.
 func oneByteString(payload []byte) (content []byte, ok bool) {
-	if len(payload) < 2 || payload[0] != majorArray<<5|1 {
+	if len(payload) < 2 || payload[0] != wire.MajorArray<<5|1 {
 		return nil, false
 	}
-	h, err := readHead(payload[1:])
-	if err != nil || h.major != majorBytes || h.indef() {
+	h, err := wire.ReadHead(payload[1:])
+	if err != nil || h.Major != wire.MajorBytes || h.Indefinite() {
 		return nil, false
 	}
-	content = payload[1+h.length:]
-	shortest := h.arg < 24 && h.length == 1 || h.arg >= 24 && h.arg <= 0xff && h.length == 2 || h.arg > 0xff && h.arg <= 0xffff && h.length == 3 || h.arg > 0xffff && h.arg <= 0xffffffff && h.length == 5
-	return content, shortest && uint64(len(content)) == h.arg
+	content = payload[1+h.Size:]
+	shortest := h.Arg < 24 && h.Size == 1 || h.Arg >= 24 && h.Arg <= 0xff && h.Size == 2 || h.Arg > 0xff && h.Arg <= 0xffff && h.Size == 3 || h.Arg > 0xffff && h.Arg <= 0xffffffff && h.Size == 5
+	return content, shortest && uint64(len(content)) == h.Arg
 }
 
 // appendEnvelope appends the message of an envelope whose to is scheme and name. The payload is e.data, raw is found out.
@@ -148,7 +150,7 @@ func (e *envelope) open(b []byte) error {
 // appendPayload appends what the envelope carries as Rembus has it.
 func (e *envelope) appendPayload(b []byte) []byte {
 	if e.raw {
-		return appendBytes(append(b, majorArray<<5|1), e.data)
+		return wire.AppendBytes(append(b, wire.MajorArray<<5|1), e.data)
 	}
 	return append(b, e.data...)
 }
@@ -157,14 +159,14 @@ func (e *envelope) appendPayload(b []byte) []byte {
 // argument.
 func (e *envelope) appendPatternPayload(b []byte, topic string) []byte {
 	if e.raw {
-		return appendBytes(appendText(append(b, majorArray<<5|2), topic), e.data)
+		return wire.AppendBytes(wire.AppendText(append(b, wire.MajorArray<<5|2), topic), e.data)
 	}
-	h, err := readHead(e.data)
+	h, err := wire.ReadHead(e.data)
 	switch {
-	case err != nil || h.major != majorArray:
-		return append(appendText(append(b, majorArray<<5|2), topic), e.data...)
-	case h.indef():
-		return append(appendText(append(b, e.data[0]), topic), e.data[h.length:]...)
+	case err != nil || h.Major != wire.MajorArray:
+		return append(wire.AppendText(append(b, wire.MajorArray<<5|2), topic), e.data...)
+	case h.Indefinite():
+		return append(wire.AppendText(append(b, e.data[0]), topic), e.data[h.Size:]...)
 	}
-	return append(appendText(appendHead(b, majorArray, h.arg+1), topic), e.data[h.length:]...)
+	return append(wire.AppendText(wire.AppendHead(b, wire.MajorArray, h.Arg+1), topic), e.data[h.Size:]...)
 }

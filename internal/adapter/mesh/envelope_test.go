@@ -5,7 +5,8 @@ import (
 	"encoding/hex"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // An envelope is a message to every reader of AMQP, and gives our own outlets back what was put in, byte for byte.
@@ -33,7 +34,7 @@ func TestEnvelopes(t *testing.T) {
 			!bytes.Equal(e.id, c.e.id) || e.hasID != c.e.hasID || !bytes.Equal(e.appendPayload(nil), c.e.data) {
 			t.Errorf("%s: got %+v, %v", c.name, e, err)
 		}
-		var m wire.Message
+		var m amqpwire.Message
 		if err := m.Parse(b); err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue
@@ -54,7 +55,7 @@ func TestPayloadsForPatterns(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := e.appendPatternPayload(nil, "a/b")
-		if n, err := skipItem(got); hex.EncodeToString(got) != c.want || err != nil || n != len(got) {
+		if n, err := wire.SkipItem(got); hex.EncodeToString(got) != c.want || err != nil || n != len(got) {
 			t.Errorf("%s: got %x, %v, want %s", c.payload, got, err, c.want)
 		}
 	}

@@ -3,12 +3,15 @@ package mesh
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // floodKey identifies a flooded command by its id and the first router that marked it. In a mesh
 // with a cycle, a command arrives by more than one path.
 type floodKey struct {
-	id    ID
+	id    wire.ID
 	first uint64
 }
 
@@ -17,7 +20,7 @@ const maxRecent = 1 << 14
 
 // markAndBroadcast passes a command on to every neighbour, marked; false where this router has handled it already: then it is not to be done again
 // (mark_and_broadcast).
-func (m *Mesh) markAndBroadcast(by *conn, s *session, f *Frame, cmd *command) bool {
+func (m *Mesh) markAndBroadcast(by *conn, s *session, f *wire.Frame, cmd *command) bool {
 	if slices.Contains(cmd.Marks, routerMark{low: m.floodMark}) {
 		m.count.floodedTwice.Add(1)
 		return false
@@ -26,7 +29,7 @@ func (m *Mesh) markAndBroadcast(by *conn, s *session, f *Frame, cmd *command) bo
 	if len(cmd.Marks) > 0 {
 		first = cmd.Marks[0].low
 	}
-	if len(cmd.Marks) > 0 && !m.seenCommands.Add(floodKey{f.ID.usual(), first}) {
+	if len(cmd.Marks) > 0 && !m.seenCommands.Add(floodKey{f.ID.Short(), first}) {
 		m.count.floodedTwice.Add(1)
 		return false
 	}
@@ -42,20 +45,20 @@ const maxMarks = 256
 
 // adminBroadcast sends a command to every named neighbour that is there, but who it came from and those that it was sent to already
 // (admin_broadcast, color_admin).
-func (m *Mesh) adminBroadcast(by *conn, from *session, f *Frame, cmd *command) {
+func (m *Mesh) adminBroadcast(by *conn, from *session, f *wire.Frame, cmd *command) {
 	if m.opts.Server {
 		return
 	}
 	had := slices.Sorted(slices.Values(cmd.Touched))
 	kind, alive := cmd.target()
-	x := thing{kind, string(f.Name)}
+	key := linkstate.Key{Kind: kind, Name: string(f.Name)}
 	for _, s := range m.floodTargets(func(s *session) bool { return s.name != from.name }) {
 		s.mu.Lock()
-		s.markAnnounced(x, alive)
+		s.markAnnounced(key, alive)
 		if _, touched := slices.BinarySearch(had, s.name); !touched {
 			cmd.Touched = trimTouched(append(cmd.Touched, s.name))
 			m.count.flooded.Add(1)
-			s.sendCommand(f.ID, x.name, cmd)
+			s.sendCommand(f.ID, key.Name, cmd)
 		}
 		s.mu.Unlock()
 		s.flush(by)
@@ -63,18 +66,18 @@ func (m *Mesh) adminBroadcast(by *conn, from *session, f *Frame, cmd *command) {
 }
 
 // sendCommand sends a command that is flooded. Called under the lock.
-func (s *session) sendCommand(id ID, topic string, cmd *command) {
+func (s *session) sendCommand(id wire.ID, topic string, cmd *command) {
 	if s.conn == nil || !s.isRouter.Load() && s.isBacklogged() { // a component can do without, and is not to be closed for what others say
 		return
 	}
 	if s.conn.json.Load() {
 		cmd = cmd.finite()
 	}
-	s.sendLocked(&Frame{Type: Admin, ID: id.usual(), Name: []byte(topic), Data: appendCommand(nil, cmd)})
+	s.sendLocked(&wire.Frame{Type: wire.Admin, ID: id.Short(), Name: []byte(topic), Data: appendCommand(nil, cmd)})
 }
 
 // maxTouched is how many bytes of names a command carries. Every neighbour is sent them, and they only spare frames: it is the marks that end a flood.
-const maxTouched = maxName + 1
+const maxTouched = wire.MaxName + 1
 
 // trimTouched gives the end of a list of names, as much as a command carries.
 func trimTouched(names []string) []string {
@@ -107,13 +110,13 @@ func appendCommand(b []byte, cmd *command) []byte {
 	if cmd.LookBack != nil {
 		pairs++
 	}
-	b = appendText(appendText(appendHead(b, majorMap, pairs), "cmd"), *cmd.Cmd)
+	b = wire.AppendText(wire.AppendText(wire.AppendHead(b, wire.MajorMap, pairs), "cmd"), *cmd.Cmd)
 	if cmd.LookBack != nil {
-		b = appendFloat(appendText(b, "msg_from"), float64(*cmd.LookBack))
+		b = wire.AppendFloat(wire.AppendText(b, "msg_from"), float64(*cmd.LookBack))
 	}
-	b = appendHead(appendText(b, "rmark"), majorArray, uint64(len(cmd.Marks)))
+	b = wire.AppendHead(wire.AppendText(b, "rmark"), wire.MajorArray, uint64(len(cmd.Marks)))
 	for _, mark := range cmd.Marks {
 		b = mark.append(b)
 	}
-	return appendTexts(appendText(b, "touch"), cmd.Touched)
+	return wire.AppendTexts(wire.AppendText(b, "touch"), cmd.Touched)
 }

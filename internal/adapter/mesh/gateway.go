@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
@@ -115,18 +116,16 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok boo
 func (g *gateway) arguments(body []byte) (data []byte, err error) {
 	var text json.RawMessage
 	if len(body) == 0 {
-		return noArguments, nil
+		return wire.NoArguments, nil
 	}
 	if json.Unmarshal(body, &text) != nil || text[0] != '[' && text[0] != '{' {
 		return nil, errors.New("the body is no array or object of JSON")
 	}
-	if data, err = cborOf(text); err == nil && len(data) > g.maxBody() {
+	if data, err = wire.ItemFromJSON(text); err == nil && len(data) > g.maxBody() {
 		err = errors.New("the arguments are too long")
 	}
 	return data, err
 }
-
-var noArguments = []byte{majorArray << 5}
 
 // enter is visitor, and refuses with the status who may not come in: then it is nil.
 func (g *gateway) enter(w http.ResponseWriter, r *http.Request, status int) *httpSession {
@@ -171,7 +170,7 @@ func (g *gateway) handleCall(w http.ResponseWriter, r *http.Request) {
 		writeRefusal(w, http.StatusForbidden, err.Error())
 		return
 	}
-	f := &Frame{Type: Request, ID: newID(), HasID: true, Name: []byte(r.PathValue("topic")), Data: data}
+	f := &wire.Frame{Type: wire.Request, ID: wire.NewID(), HasID: true, Name: []byte(r.PathValue("topic")), Data: data}
 	v.exchange.expect(f.ID)
 	if err := v.request(f); err != nil {
 		writeRefusal(w, http.StatusForbidden, "the request cannot be sent")
@@ -182,8 +181,8 @@ func (g *gateway) handleCall(w http.ResponseWriter, r *http.Request) {
 	respond(w, statusOf(a.status), a.data)
 }
 
-func statusOf(s Status) int {
-	if s == StatusOK {
+func statusOf(s wire.Status) int {
+	if s == wire.StatusOK {
 		return http.StatusOK
 	}
 	return http.StatusForbidden
@@ -212,14 +211,14 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 		writeRefusal(w, http.StatusForbidden, refusal)
 		return
 	}
-	status, data := known.run(v.conn, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name, CID: r.PathValue("cid")})
+	status, data := known.run(v.conn, &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte(topic)}, &command{Cmd: &name, CID: r.PathValue("cid")})
 	respond(w, statusOf(status), data)
 }
 
 // configure writes what a component has, before it connects or while it is there. Nobody is asked who says so.
 func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string) {
-	cid, topic := cleanName(r.PathValue("cid")), r.PathValue("topic")
-	if badName(cid) != "" || !isNamed(cid) {
+	cid, topic := wire.CleanName(r.PathValue("cid")), r.PathValue("topic")
+	if wire.NameProblem(cid) != "" || !wire.IsNamed(cid) {
 		g.m.count.refused.Add(1)
 		writeRefusal(w, http.StatusForbidden, "bad cid")
 		return
@@ -232,8 +231,8 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 	defer g.m.names.release(cid)
 	v := g.m.newHTTPSession(cid, false, trust.Peer{}, r.RemoteAddr)
 	defer v.end()
-	status, data := adminCommands[name].run(v.conn, &Frame{Type: Admin, ID: newID(), Name: []byte(topic)}, &command{Cmd: &name})
-	if status != StatusOK {
+	status, data := adminCommands[name].run(v.conn, &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte(topic)}, &command{Cmd: &name})
+	if status != wire.StatusOK {
 		g.m.count.refused.Add(1)
 	}
 	respond(w, statusOf(status), data)
@@ -241,11 +240,11 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 
 // respond answers with data, as JSON; null is nothing.
 func respond(w http.ResponseWriter, status int, data []byte) {
-	if len(data) == 0 || isNull(data) && status == http.StatusOK {
+	if len(data) == 0 || wire.IsNull(data) && status == http.StatusOK {
 		w.WriteHeader(status)
 		return
 	}
-	text, err := appendJSON(nil, data)
+	text, err := wire.AppendItemJSON(nil, data)
 	if err != nil {
 		writeRefusal(w, http.StatusForbidden, "the answer has no form in JSON")
 		return
@@ -255,7 +254,7 @@ func respond(w http.ResponseWriter, status int, data []byte) {
 
 // writeRefusal refuses with words, a text of JSON.
 func writeRefusal(w http.ResponseWriter, status int, reason string) {
-	writeJSON(w, status, appendJSONText(nil, reason))
+	writeJSON(w, status, wire.AppendJSONText(nil, reason))
 }
 
 func writeJSON(w http.ResponseWriter, status int, text []byte) {

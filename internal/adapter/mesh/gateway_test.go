@@ -2,8 +2,6 @@ package mesh
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
@@ -46,13 +45,13 @@ func gatewayOf(t *testing.T, r *router) (ask func(method, path, body string) (st
 func (c *client) answers() {
 	go func() {
 		for b := range c.got {
-			var f Frame
-			if ParseFrame(b, &f) != nil || f.Type != Request || string(f.Name) == "slow" {
+			var f wire.Frame
+			if wire.ParseFrame(b, &f) != nil || f.Type != wire.Request || string(f.Name) == "slow" {
 				continue
 			}
-			a := &Frame{Type: Response, ID: f.ID, Data: f.Data}
+			a := &wire.Frame{Type: wire.Response, ID: f.ID, Data: f.Data}
 			if string(f.Name) == "fail" {
-				a.Status, a.Data = StatusException, appendText(nil, "it went wrong")
+				a.Status, a.Data = wire.StatusException, wire.AppendText(nil, "it went wrong")
 			}
 			c.send(a)
 		}
@@ -126,13 +125,13 @@ func TestLongRequestsByHTTP(t *testing.T) {
 	x := &exchange{limit: 10}
 	for i := range uint64(2) {
 		x.expect(number(i))
-		x.append(false, AppendFrame(nil, &Frame{Type: Response, ID: number(i), Data: appendText(nil, "1234567")}))
+		x.append(false, wire.AppendFrame(nil, &wire.Frame{Type: wire.Response, ID: number(i), Data: wire.AppendText(nil, "1234567")}))
 	}
-	if a, b := x.answer(number(0)), x.answer(number(1)); a.status != StatusOK || b.status != StatusError {
+	if a, b := x.answer(number(0)), x.answer(number(1)); a.status != wire.StatusOK || b.status != wire.StatusError {
 		t.Errorf("got %+v, %+v", a, b)
 	}
-	many := "[" + strings.TrimSuffix(strings.Repeat("1,", maxBatch+1), ",") + "]"
-	if _, _, err := parseCalls([]byte(many)); err == nil {
+	many := "[" + strings.TrimSuffix(strings.Repeat("1,", wire.MaxBatch+1), ",") + "]"
+	if _, _, err := wire.ParseCalls([]byte(many)); err == nil {
 		t.Error("a batch has no bound")
 	}
 }
@@ -175,8 +174,8 @@ func TestAnHTTPClientThatLeaves(t *testing.T) {
 	f := exposer.next()
 	cancel()
 	<-over
-	exposer.send(&Frame{Type: Response, ID: f.ID, Data: []byte{1}}) // nobody is there to have it
-	if f := exposer.ask(&Frame{Type: Request, Name: []byte("rid"), Data: []byte{0x80}}); f.Status != StatusOK {
+	exposer.send(&wire.Frame{Type: wire.Response, ID: f.ID, Data: []byte{1}}) // nobody is there to have it
+	if f := exposer.ask(&wire.Frame{Type: wire.Request, Name: []byte("rid"), Data: []byte{0x80}}); f.Status != wire.StatusOK {
 		t.Errorf("got %+v", f)
 	}
 }
@@ -205,48 +204,4 @@ func TestWhoIsOfThisMachine(t *testing.T) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
-}
-
-func TestCredentials(t *testing.T) {
-	for header, want := range map[string]string{
-		"Basic Zm9vOmJhcg==": "foo|bar|true", "basic Zm9vOmJhcg==": "foo|bar|true", "Zm9vOmJhcg==": "foo|bar|true", "Basic Zm9v": "foo||true", "Basic Zm9vOg==": "foo||true",
-		"Basic YTpiOmM=": "a|b:c|true", "Basic": "||false", "Bearer Zm9v": "||false", "Basic Zm9v x": "||false", "Basic %": "||false",
-	} {
-		name, secret, ok := credentials(header)
-		if got := fmt.Sprintf("%s|%s|%v", name, secret, ok); got != want {
-			t.Errorf("%q: got %s, want %s", header, got, want)
-		}
-	}
-}
-
-func FuzzCredentials(f *testing.F) {
-	f.Add("Basic Zm9vOmJhcg==")
-	f.Fuzz(func(t *testing.T, header string) {
-		if name, _, ok := credentials(header); strings.Contains(name, ":") || !ok && name != "" {
-			t.Errorf("%q: %q", header, name)
-		}
-	})
-}
-
-func FuzzCalls(f *testing.F) {
-	f.Add([]byte(`[{"jsonrpc":"2.0","id":1,"method":"a/b","params":[1,{"x":2.5}]},{"method":"t","params":{"__type__":16}}]`))
-	f.Fuzz(func(t *testing.T, body []byte) {
-		calls, batch, err := parseCalls(body)
-		if err != nil {
-			return
-		}
-		for i := range calls {
-			if c := &calls[i]; c.err == nil {
-				if n, err := skipItem(c.frame.Data); err != nil || n != len(c.frame.Data) || c.frame.HasID != (c.id != nil) {
-					t.Fatalf("%q: %+v, %v", body, c.frame, err)
-				}
-			}
-			if text := appendRPCError(nil, calls[i].id, codeFailed, "x"); !json.Valid(text) {
-				t.Fatalf("%q: the answer is %q", body, text)
-			}
-		}
-		if !batch && len(calls) != 1 {
-			t.Fatalf("%q: %d calls", body, len(calls))
-		}
-	})
 }

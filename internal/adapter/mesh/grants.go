@@ -4,11 +4,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Private topics are rows of a second table (DESIGN §8, private / public / authorize / unauthorize):
+// Private topics are rows of a second table (DESIGN .8, private / public / authorize / unauthorize):
 //
 //	@T --> null        T is private
 //	@T --> peer:NAME   NAME may use it
@@ -84,5 +85,5 @@ func (m *Mesh) privateTopics() []byte {
 	for _, l := range lists {
 		slices.Sort(l)
 	}
-	return appendLists(nil, lists)
+	return wire.AppendLists(nil, lists)
 }

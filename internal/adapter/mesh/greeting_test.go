@@ -2,37 +2,38 @@ package mesh
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 func TestASilentPeerIsGreetedAndLogsIn(t *testing.T) {
 	t.Parallel()
-	r := startRouter(t, Options{Authenticated: true, GreetingWait: time.Millisecond, ChallengeTimeout: time.Hour})
-	r.m.keys.memory["alice"] = &key{secret: "s3"}
+	r := startRouter(t, Options{Authenticated: true, GreetingWait: time.Millisecond, ChallengeTimeout: time.Hour, Keys: writeKeys(t, map[string]string{"alice": "s3"})})
 	c := r.dial("alice", "ws")
 	greeting := c.next()
-	challenge, _, err := readBytes(greeting.Data)
-	if greeting.ID != connectionID || greeting.Status != StatusChallenge || err != nil {
+	challenge, _, err := wire.ReadBytes(greeting.Data)
+	if greeting.ID != connectionID || greeting.Status != wire.StatusChallenge || err != nil {
 		t.Fatalf("the greeting is %+v", greeting)
 	}
-	proof := sha256.Sum256(plainText(challenge, "s3"))
-	if f := c.ask(&Frame{Type: Attestation, Name: []byte("alice"), Key: proof[:]}); f.Status != StatusOK {
+	proof, _ := auth.Prove(challenge, "alice", nil, "s3")
+	if f := c.ask(&wire.Frame{Type: wire.Attestation, Name: []byte("alice"), Key: proof}); f.Status != wire.StatusOK {
 		t.Errorf("the proof gets status %d", f.Status)
 	}
 }
 
 func TestWhatCancelsTheGreeting(t *testing.T) {
 	t.Parallel()
-	long, _ := MakeID(bytes.Repeat([]byte{7}, maxID))
+	long, _ := wire.MakeID(bytes.Repeat([]byte{7}, wire.MaxIDSize))
 	for name, c := range map[string]struct {
-		first   Frame
+		first   wire.Frame
 		greeted bool
 	}{
-		"an identity does":           {Frame{Type: Identity, ID: number(1), Name: []byte("alice")}, false},
-		"an id of rembus.js does":    {Frame{Type: Request, ID: long, Name: []byte("rid"), Data: []byte{0x80}}, false},
-		"an id of 8 bytes leaves it": {Frame{Type: Request, ID: number(1), Name: []byte("rid"), Data: []byte{0x80}}, true},
+		"an identity does":           {wire.Frame{Type: wire.Identity, ID: number(1), Name: []byte("alice")}, false},
+		"an id of rembus.js does":    {wire.Frame{Type: wire.Request, ID: long, Name: []byte("rid"), Data: []byte{0x80}}, false},
+		"an id of 8 bytes leaves it": {wire.Frame{Type: wire.Request, ID: number(1), Name: []byte("rid"), Data: []byte{0x80}}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := startRouter(t, Options{Authenticated: true, GreetingWait: time.Hour, ChallengeTimeout: time.Hour})

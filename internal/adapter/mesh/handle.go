@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -15,30 +17,30 @@ import (
 var errNotPermitted = errors.New("the peer has not said who it is")
 
 // handle does what a frame says. An error ends the connection; nothing is answered then.
-func (c *conn) handle(f *Frame) error {
-	if (f.Type == Request || f.Type == Admin) && c.isReplaced() { // what it has published, answered or acknowledged still counts
+func (c *conn) handle(f *wire.Frame) error {
+	if (f.Type == wire.Request || f.Type == wire.Admin) && c.isReplaced() { // what it has published, answered or acknowledged still counts
 		return nil
 	}
 	switch f.Type {
-	case Publish:
+	case wire.Publish:
 		return c.handlePublish(f)
-	case Request:
+	case wire.Request:
 		return c.handleRequest(f)
-	case Admin:
+	case wire.Admin:
 		return c.handleAdmin(f)
-	case Response:
+	case wire.Response:
 		c.handleResponse(f)
-	case Ack:
+	case wire.Ack:
 		c.session.Load().handleAck(c, f.ID)
-	case Ack2:
+	case wire.Ack2:
 		c.session.Load().handleAck2(f.ID)
-	case Identity:
+	case wire.Identity:
 		c.handleIdentity(f)
-	case Attestation:
+	case wire.Attestation:
 		c.handleAttestation(f)
-	case Register:
+	case wire.Register:
 		c.handleRegister(f)
-	case Unregister:
+	case wire.Unregister:
 		c.handleUnregister(f)
 	}
 	return nil
@@ -46,7 +48,7 @@ func (c *conn) handle(f *Frame) error {
 
 // permitted tells whether the peer may say anything but who it is: command_permitted.
 func (c *conn) permitted() bool {
-	return !c.m.opts.Authenticated || c.login.attested || c.isLocal() || c.dialled != nil
+	return !c.m.opts.Authenticated || c.login.Attested || c.isLocal() || c.dialled != nil
 }
 
 // mayUse tells whether a twin may use a topic: it is public, or the twin is among those that are allowed. Every router asks its own table.
@@ -58,18 +60,18 @@ func (m *Mesh) mayUse(s *session, topic string) bool {
 }
 
 // handlePublish acknowledges a publish and sends it to who is interested. One that is not allowed is dropped without a word.
-func (c *conn) handlePublish(f *Frame) error {
+func (c *conn) handlePublish(f *wire.Frame) error {
 	if !c.permitted() {
 		return errNotPermitted
 	}
 	s := c.session.Load()
-	if badName(f.Name) != "" || c.m.hasPrivateTopics.Load() && !c.m.mayUse(s, string(f.Name)) {
+	if wire.NameProblem(f.Name) != "" || c.m.hasPrivateTopics.Load() && !c.m.mayUse(s, string(f.Name)) {
 		c.m.count.refused.Add(1)
 		return nil
 	}
 	id := f.ID
 	if f.HasID && s.nativeID.Load() == 0 && (f.QoS() == 0 || !s.isRouter.Load()) { // what a router has acknowledged may come by two ways, and is known by its id
-		f.ID = id.unique()
+		f.ID = id.Unique()
 	}
 	if f.QoS() == 0 {
 		return c.acceptPublish(s, f)
@@ -81,7 +83,7 @@ func (c *conn) handlePublish(f *Frame) error {
 		}
 		defer c.m.admitting.Unlock()
 	}
-	if f.QoS() == flagQoS1 || c.isNewQoS2(s, id) {
+	if f.QoS() == wire.FlagQoS1 || c.isNewQoS2(s, id) {
 		if err := c.acceptPublish(s, f); err != nil {
 			return err
 		}
@@ -89,17 +91,17 @@ func (c *conn) handlePublish(f *Frame) error {
 		f.ID = id
 		s.logReceived(f)
 	}
-	c.reply(&Frame{Type: Ack, ID: id})
+	c.reply(&wire.Frame{Type: wire.Ack, ID: id})
 	return nil
 }
 
 // acceptPublish sends a publish into the node.
-func (c *conn) acceptPublish(s *session, f *Frame) error {
+func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 	if len(f.Data)+len(f.Name)+envelopeOverhead > c.inlet.MaxMessage() {
 		return forwarder.ErrTooLarge
 	}
-	again := f.Flags & flagAgain
-	if f.Flags &^= flagAgain; s.nativeID.Load() == 0 {
+	again := f.Flags & wire.FlagReplayed
+	if f.Flags &^= wire.FlagReplayed; s.nativeID.Load() == 0 {
 		again = 0 // others do not know it
 	}
 	f.HasID = f.Flags != 0
@@ -109,7 +111,7 @@ func (c *conn) acceptPublish(s *session, f *Frame) error {
 	if !c.batch.accepts(f.Name) {
 		c.flushBatch() // a peer gets what it is sent in the order that it came, whatever the topics
 	}
-	p := c.batch.add(f, c.m.retainPublish(c, s, f))
+	p := c.batch.add(f, c.m.retainPublish(&c.source.publisher, s, f))
 	if p.flags |= again; !p.hasID && c.m.nativeCount.Load() > 0 {
 		p.id, p.hasID = c.m.idOfStamp(p.stamp), true
 	}
@@ -118,7 +120,7 @@ func (c *conn) acceptPublish(s *session, f *Frame) error {
 
 // isNewToMesh tells whether a publish is to be taken: between routers each has an id, by which it is taken once, whatever the graph. again tells that it may have
 // been here long ago.
-func (c *conn) isNewToMesh(s *session, id ID, hasID, again bool) bool {
+func (c *conn) isNewToMesh(s *session, id wire.ID, hasID, again bool) bool {
 	if !hasID || c.m.nativeCount.Load() == 0 {
 		return true
 	}
@@ -126,21 +128,21 @@ func (c *conn) isNewToMesh(s *session, id ID, hasID, again bool) bool {
 	if s.nativeID.Load() == 0 {
 		return true
 	}
-	return isNew && !(again && c.m.retained != nil && c.m.retained.has(id))
+	return isNew && !(again && c.m.retained != nil && c.m.retained.Contains(id))
 }
 
 // idOfStamp gives an id to a publish that has none; 0 is the stamp of what is not kept.
-func (m *Mesh) idOfStamp(stamp int64) ID {
-	id := randomID()
+func (m *Mesh) idOfStamp(stamp int64) wire.ID {
+	id := wire.NewFastID()
 	if stamp != 0 {
-		id = m.retained.idAt(stamp)
+		id = m.retained.IDAt(stamp)
 	}
 	m.markSeen(id)
 	return id
 }
 
 // retainPublish has a publish that is sent on be kept for who comes later, and gives its stamp. by is as in record.
-func (m *Mesh) retainPublish(by *conn, s *session, f *Frame) int64 {
+func (m *Mesh) retainPublish(by *retain.Publisher, s *session, f *wire.Frame) int64 {
 	log := m.retained
 	if log == nil || m.opts.Server { // nothing goes from one component of a server to another
 		return 0
@@ -148,28 +150,28 @@ func (m *Mesh) retainPublish(by *conn, s *session, f *Frame) int64 {
 	if s.nativeID.Load() != 0 && isRoutersOnly(f.Flags, f.ID) {
 		plain := *f
 		plain.Flags, plain.HasID = 0, false
-		return log.record(by, s.escapedName, &plain, f.ID)
+		return log.Append(by, s.escapedName, &plain, f.ID)
 	}
-	return log.record(by, s.escapedName, f, ID{})
+	return log.Append(by, s.escapedName, f, wire.ID{})
 }
 
 // publishNotice publishes what the router itself has to say of a twin, as if that had said it.
 func (c *conn) publishNotice(s *session, topic string, data []byte) {
 	c.flushBatch()
 	c.noticeSource.session = s
-	c.m.publishAs(c.noticeInlet, c, s, topic, data)
+	c.m.publishAs(c.noticeInlet, &c.noticeSource.publisher, s, topic, data)
 }
 
 // publishAs publishes by an inlet, as if t had said it; of nobody it is not kept here, which the lanes do, as with what comes over AMQP. by is the link that it is
 // due to, if any.
-func (m *Mesh) publishAs(in *forwarder.Inlet, by *conn, s *session, topic string, data []byte) {
+func (m *Mesh) publishAs(in *forwarder.Inlet, by *retain.Publisher, s *session, topic string, data []byte) {
 	in.Tag = 0
 	if s != nil {
-		in.Tag = m.retainPublish(by, s, &Frame{Type: Publish, Name: []byte(topic), Data: data})
+		in.Tag = m.retainPublish(by, s, &wire.Frame{Type: wire.Publish, Name: []byte(topic), Data: data})
 	}
 	if m.retained != nil {
-		m.retained.write()
-		defer m.retained.landed(by)
+		m.retained.Flush()
+		defer m.retained.Delivered(by)
 	}
 	if in.Send(m.appendNotice(nil, topic, data, in.Tag), nil) == nil {
 		in.Flush()
@@ -187,8 +189,8 @@ func (m *Mesh) appendNotice(b []byte, topic string, data []byte, stamp int64) []
 }
 
 // logReceived keeps the id of a publish that is sent on.
-func (s *session) logReceived(f *Frame) {
-	if f.QoS() != flagQoS2 {
+func (s *session) logReceived(f *wire.Frame) {
+	if f.QoS() != wire.FlagQoS2 {
 		return
 	}
 	s.mu.Lock()
@@ -198,7 +200,7 @@ func (s *session) logReceived(f *Frame) {
 }
 
 // handleAck2 takes an ack2.
-func (s *session) handleAck2(id ID) {
+func (s *session) handleAck2(id wire.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.in.release(id) {
@@ -207,14 +209,14 @@ func (s *session) handleAck2(id ID) {
 	}
 }
 
-func (c *conn) isNewQoS2(s *session, id ID) bool {
+func (c *conn) isNewQoS2(s *session, id wire.ID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.in.add(id)
 }
 
 // handleRequest has one who exposes the method run it, or a component that is named.
-func (c *conn) handleRequest(f *Frame) error {
+func (c *conn) handleRequest(f *wire.Frame) error {
 	if !c.permitted() {
 		return errNotPermitted
 	}
@@ -226,22 +228,22 @@ func (c *conn) handleRequest(f *Frame) error {
 	}
 	s, topic := c.session.Load(), string(f.Name)
 	c.m.count.requests.Add(1)
-	if bad := badName(topic); bad != "" {
-		c.refuse(f.ID, StatusError, "bad topic: "+bad)
+	if bad := wire.NameProblem(topic); bad != "" {
+		c.refuse(f.ID, wire.StatusError, "bad topic: "+bad)
 		return nil
 	}
 	if !c.m.mayUse(s, topic) {
-		c.refuse(f.ID, StatusError, "unauthorized")
+		c.refuse(f.ID, wire.StatusError, "unauthorized")
 		return nil
 	}
 	if f.Target != nil {
 		return c.handleDirectRequest(f, s, topic)
 	}
 	if answer, ok := c.m.builtin(topic); ok {
-		c.respond(f.ID, StatusOK, answer)
+		c.respond(f.ID, wire.StatusOK, answer)
 		return nil
 	}
-	if status, reason := c.m.checkMethod(s, topic); status != StatusOK {
+	if status, reason := c.m.checkMethod(s, topic); status != wire.StatusOK {
 		c.refuse(f.ID, status, reason)
 		return nil
 	}
@@ -249,8 +251,8 @@ func (c *conn) handleRequest(f *Frame) error {
 }
 
 // forwardRequest sends a request into the node. Where nobody takes it, the asker is told.
-func (c *conn) forwardRequest(scheme string, name []byte, f *Frame) error {
-	e := &envelope{id: f.ID.Bytes(), hasID: true, flags: byte(f.ID.kind), data: f.Data}
+func (c *conn) forwardRequest(scheme string, name []byte, f *wire.Frame) error {
+	e := &envelope{id: f.ID.Bytes(), hasID: true, flags: byte(f.ID.Form), data: f.Data}
 	if f.Target != nil {
 		e.subject = f.Name
 	}
@@ -262,26 +264,26 @@ func (c *conn) forwardRequest(scheme string, name []byte, f *Frame) error {
 	err := c.inlet.Send(b, nil)
 	c.inlet.Flush()
 	if err == nil && !c.source.taken {
-		c.refuse(f.ID, StatusMethodAway, string(f.Name)+": method unavailable")
+		c.refuse(f.ID, wire.StatusMethodUnavailable, string(f.Name)+": method unavailable")
 	}
 	return err
 }
 
 // forwardToOtherProtocol is request where the rows lead to others than peers: they are given an address for the answer. Where nobody takes the message, the asker is
 // told when that is known.
-func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *Frame, e *envelope) error {
+func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame, e *envelope) error {
 	q := &pendingRequest{from: c.session.Load(), id: f.ID, topic: string(f.Name), data: append([]byte(nil), f.Data...)}
 	id, ok := c.m.awaitReply(q)
 	if !ok {
-		c.refuse(f.ID, StatusMethodAway, q.topic+": too many requests wait")
+		c.refuse(f.ID, wire.StatusMethodUnavailable, q.topic+": too many requests wait")
 		return nil
 	}
 	e.replyTo, e.correlation = c.m.replyPrefix()+hex.EncodeToString(id.Bytes()), id.Bytes()
 	c.source.taken = false
 	m, asker := c.m, q.from
 	err := c.inlet.Send(appendEnvelope(nil, scheme, name, e), func(o forwarder.Outcome) {
-		if o.Kind != wire.Accepted && m.own.takePending(id) != nil {
-			asker.send(nil, &Frame{Type: Response, ID: q.id, Status: StatusMethodAway, Data: appendText(nil, q.topic+": method unavailable")})
+		if o.Kind != amqpwire.Accepted && m.own.takePending(id) != nil {
+			asker.send(nil, &wire.Frame{Type: wire.Response, ID: q.id, Status: wire.StatusMethodUnavailable, Data: wire.AppendText(nil, q.topic+": method unavailable")})
 		}
 	})
 	c.inlet.Flush()
@@ -292,20 +294,20 @@ func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *Frame, e *e
 }
 
 // handleDirectRequest sends a request to the component that it names.
-func (c *conn) handleDirectRequest(f *Frame, s *session, topic string) error {
+func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) error {
 	target := string(f.Target)
 	switch status := c.m.checkTarget(s, target, topic); status {
-	case StatusOK:
+	case wire.StatusOK:
 		return c.forwardRequest("node:", f.Target, f)
-	case StatusNoMethod:
+	case wire.StatusNoMethod:
 		c.refuse(f.ID, status, topic+": method unknown")
-	case StatusLoopback:
+	case wire.StatusLoopback:
 		// Its own method: the router has none but the built-ins.
 		if answer, ok := c.m.builtin(topic); ok {
-			c.respond(f.ID, StatusOK, answer)
+			c.respond(f.ID, wire.StatusOK, answer)
 			return nil
 		}
-		c.refuse(f.ID, StatusNoMethod, topic+": method unknown")
+		c.refuse(f.ID, wire.StatusNoMethod, topic+": method unknown")
 	default:
 		c.refuse(f.ID, status, target)
 	}
@@ -316,21 +318,21 @@ func (c *conn) handleDirectRequest(f *Frame, s *session, topic string) error {
 func (m *Mesh) builtin(topic string) (answer []byte, ok bool) {
 	switch topic {
 	case "rid":
-		return appendText(nil, m.opts.Name), true
+		return wire.AppendText(nil, m.opts.Name), true
 	case "version":
-		return appendText(nil, "fingerpost_"+m.opts.Version), true
+		return wire.AppendText(nil, "fingerpost_"+m.opts.Version), true
 	case "uptime":
-		return appendText(nil, fmt.Sprintf("up for %d seconds", int(time.Since(m.started).Seconds()))), true
+		return wire.AppendText(nil, fmt.Sprintf("up for %d seconds", int(time.Since(m.started).Seconds()))), true
 	}
 	return nil, false
 }
 
 // checkMethod tells whether somebody can take a request for a method, else the status that its asker gets and words (find_implementor).
-func (m *Mesh) checkMethod(s *session, topic string) (Status, string) {
+func (m *Mesh) checkMethod(s *session, topic string) (wire.Status, string) {
 	var scratch [4]routetable.Group
 	groups := m.table.Snapshot().LookupInto(scratch[:0], "rpc:"+topic, nil)
 	if len(groups) == 0 || m.opts.Server && !m.leadsToOtherProtocol("rpc:"+topic) {
-		return StatusNoMethod, topic + ": method unknown"
+		return wire.StatusNoMethod, topic + ": method unknown"
 	}
 	own := false
 	for i := range groups {
@@ -340,20 +342,20 @@ func (m *Mesh) checkMethod(s *session, topic string) (Status, string) {
 				continue
 			}
 			if hop.Scheme != "peer" {
-				return StatusOK, ""
+				return wire.StatusOK, ""
 			}
 			switch other := m.findSession(hop.Name); {
 			case other == s:
 				own = true
 			case other != nil && other.connected.Load() && s.mayRelayTo(other):
-				return StatusOK, ""
+				return wire.StatusOK, ""
 			}
 		}
 	}
 	if own {
-		return StatusLoopback, topic + ": method loopback"
+		return wire.StatusLoopback, topic + ": method loopback"
 	}
-	return StatusMethodAway, topic + ": method unavailable"
+	return wire.StatusMethodUnavailable, topic + ": method unavailable"
 }
 
 // sameTenant tells whether two twins are of one tenant. A link to a router is of the tenant of its name.
@@ -363,13 +365,13 @@ func (s *session) sameTenant(o *session) bool { return s.tenant == o.tenant }
 func (s *session) mayRelayTo(o *session) bool { return !s.m.opts.Server && s.sameTenant(o) }
 
 // checkTarget tells whether a request that names a component can go there (manage_target).
-func (m *Mesh) checkTarget(s *session, target, topic string) Status {
-	if badName(target) != "" || m.opts.Server && !m.leadsToOtherProtocol("node:"+target) {
-		return StatusNoTarget
+func (m *Mesh) checkTarget(s *session, target, topic string) wire.Status {
+	if wire.NameProblem(target) != "" || m.opts.Server && !m.leadsToOtherProtocol("node:"+target) {
+		return wire.StatusNoTarget
 	}
 	var scratch [2]routetable.Group
 	groups := m.table.Snapshot().LookupInto(scratch[:0], "node:"+target, nil)
-	status := StatusNoTarget
+	status := wire.StatusNoTarget
 	for i := range groups {
 		for j := range groups[i].Matches {
 			hop := groups[i].Matches[j].Hop
@@ -379,18 +381,18 @@ func (m *Mesh) checkTarget(s *session, target, topic string) Status {
 			other := m.findSession(hop.Name)
 			switch {
 			case hop.Scheme == "peer" && (other == nil || !other.connected.Load()):
-				if status == StatusNoTarget {
-					status = StatusTargetDown
+				if status == wire.StatusNoTarget {
+					status = wire.StatusTargetDown
 				}
 			case other == s && hop.Scheme == "peer":
-				return StatusLoopback
+				return wire.StatusLoopback
 			default:
-				status = StatusOK
+				status = wire.StatusOK
 			}
 		}
 	}
-	if status == StatusOK && !m.hasMethod(topic) {
-		return StatusNoMethod
+	if status == wire.StatusOK && !m.hasMethod(topic) {
+		return wire.StatusNoMethod
 	}
 	return status
 }
@@ -405,7 +407,7 @@ func (m *Mesh) hasMethod(topic string) bool {
 }
 
 // handleResponse takes an answer to who has asked. Those to commands that were passed on have nobody who has.
-func (c *conn) handleResponse(f *Frame) {
+func (c *conn) handleResponse(f *wire.Frame) {
 	s := c.session.Load()
 	if c.dialled != nil && c.dialled.handleResponse(c, f) {
 		return
@@ -427,97 +429,4 @@ func (c *conn) handleResponse(f *Frame) {
 	if q.notifiesSubscribers(f) {
 		c.publishNotice(q.from, q.topic, q.data) // the subscribers of the topic get the arguments, but who has asked
 	}
-}
-
-// handleIdentity takes a name.
-func (c *conn) handleIdentity(f *Frame) {
-	if c.dialled != nil {
-		c.refuse(f.ID, StatusError, "already identified")
-		return
-	}
-	name := cleanName(string(f.Name))
-	key, err := c.m.keys.find(name)
-	if badName(name) != "" {
-		key, err = nil, nil
-	}
-	if err != nil {
-		c.m.opts.Log.Error("the key of a component cannot be read", "component", name, "error", err)
-	}
-	c.finishLoginStep(f, c.login.identity(name, key, err, nonce()))
-}
-
-// handleAttestation takes a proof.
-func (c *conn) handleAttestation(f *Frame) {
-	name := cleanName(string(f.Name))
-	key, err := (*key)(nil), error(nil)
-	if badName(name) == "" {
-		key, err = c.m.keys.find(name)
-	}
-	c.finishLoginStep(f, c.login.attest(name, key, err, f.Key))
-}
-
-// finishLoginStep answers a step of the login.
-func (c *conn) finishLoginStep(f *Frame, r reply) {
-	switch {
-	case r.named:
-		if reason := c.m.bindName(c, f.Data); reason != "" {
-			c.login.name, c.login.attested = "", false
-			c.refuse(f.ID, StatusError, reason)
-			return
-		}
-		if c.loginTimer != nil {
-			c.loginTimer.Stop()
-		}
-		c.respond(f.ID, StatusOK, c.m.exports(c.session.Load()))
-		c.assumeReactive()
-		c.m.componentConnected(c.session.Load(), c)
-	case r.status == StatusChallenge:
-		c.respond(f.ID, StatusChallenge, appendBytes(nil, r.proof))
-	default:
-		c.refuse(f.ID, r.status, r.reason)
-		c.ending = r.close
-	}
-}
-
-// handleRegister keeps a public key under a name.
-func (c *conn) handleRegister(f *Frame) {
-	name := cleanName(string(f.Name))
-	c.m.mu.Lock()
-	pin, known := c.m.tenants[tenantOf(name)]
-	c.m.mu.Unlock()
-	taken := false
-	if badName(name) == "" {
-		key, err := c.m.keys.find(name)
-		taken = key != nil || err != nil
-	}
-	status, reason := c.login.mayRegister(name, known, hasPin(f, pin), taken)
-	if status == StatusOK && c.m.keys.count() >= c.m.opts.Names {
-		status, reason = StatusError, tooManyNames
-	}
-	if status == StatusOK {
-		if err := c.m.keys.add(name, f.Key, f.KeyType); err != nil {
-			c.m.opts.Log.Warn("a key is not taken", "component", name, "error", err)
-			status, reason = StatusError, "the key is not taken"
-		}
-	}
-	if status != StatusOK {
-		c.refuse(f.ID, status, reason)
-		return
-	}
-	c.m.opts.Log.Info("a component is registered", "component", name, "from", c.from)
-	c.respond(f.ID, StatusOK, nil)
-}
-
-// handleUnregister forgets the key of who asks.
-func (c *conn) handleUnregister(f *Frame) {
-	if !c.login.attested {
-		c.refuse(f.ID, StatusError, "invalid operation")
-		return
-	}
-	if err := c.m.keys.remove(c.login.name); err != nil {
-		c.m.opts.Log.Error("a key cannot be removed", "component", c.login.name, "error", err)
-		c.refuse(f.ID, StatusError, "the key cannot be removed")
-		return
-	}
-	c.respond(f.ID, StatusOK, nil)
 }

@@ -5,6 +5,9 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // A peer that asks and asks and never reads its answers is closed; nobody else notices.
@@ -17,8 +20,8 @@ func TestAPeerThatDoesNotRead(t *testing.T) {
 	}
 	defer nc.Close()
 	nc.(*net.TCPConn).SetReadBuffer(4 << 10) // what it does not read is soon enough
-	request := AppendFrame(nil, &Frame{Type: Request, ID: number(1), Name: []byte("version"), Data: []byte{0x80}})
-	request = append(appendTCPHeader(nil, len(request)), request...)
+	request := wire.AppendFrame(nil, &wire.Frame{Type: wire.Request, ID: number(1), Name: []byte("version"), Data: []byte{0x80}})
+	request = append(wire.AppendTCPHeader(nil, len(request)), request...)
 	var batch []byte
 	for range 1000 {
 		batch = append(batch, request...)
@@ -45,10 +48,10 @@ func TestASlowSubscriber(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	for i, f := range []*Frame{adminFrame("t", "subscribe"), adminFrame("__config__", "reactive", "status", "true")} {
+	for i, f := range []*wire.Frame{adminFrame("t", "subscribe"), adminFrame("__config__", "reactive", "status", "true")} {
 		f.ID = number(uint64(i))
-		b := AppendFrame(nil, f)
-		if _, err := nc.Write(append(appendTCPHeader(nil, len(b)), b...)); err != nil {
+		b := wire.AppendFrame(nil, f)
+		if _, err := nc.Write(append(wire.AppendTCPHeader(nil, len(b)), b...)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -62,7 +65,7 @@ func TestASlowSubscriber(t *testing.T) {
 		if n > 10_000 {
 			t.Fatal("nothing is dropped")
 		}
-		bob.send(&Frame{Type: Publish, Name: []byte("t"), Data: payload})
+		bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: payload})
 		if f := alice.publish(); len(f.Data) != len(payload) {
 			t.Fatalf("got %d bytes", len(f.Data))
 		}
@@ -92,7 +95,7 @@ func TestAPeerThatClaimsEverything(t *testing.T) {
 	c := r.dial("claims", "tcp")
 	c.identify("claims")
 	for i := range 2000 {
-		c.send(func() *Frame {
+		c.send(func() *wire.Frame {
 			f := adminFrame(fmt.Sprintf("topic%d/*", i), "subscribe")
 			f.ID = number(uint64(i))
 			return f
@@ -100,7 +103,7 @@ func TestAPeerThatClaimsEverything(t *testing.T) {
 	}
 	c.admin("**", "subscribe")
 	c.close()
-	r.component("bob").send(&Frame{Type: Publish, Name: []byte("t"), Data: []byte{0x80}})
+	r.component("bob").send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: []byte{0x80}})
 	alice.publish()
 }
 
@@ -111,13 +114,13 @@ func TestForgedAdvertisements(t *testing.T) {
 	routers[1].component("sub", "t")
 	r.knows("topic:t", 1)
 	forger := r.neighbour("forger")
-	for _, n := range []news{
-		{victim, thing{thingTopic, "t"}, version{1 << 40, false}},
-		{victim, thing{thingTopic, "forged"}, version{1 << 41, true}},
-		{victim, floor, version{1 << 50, true}},
-		{victim, thing{thingLink, linkName(r.m.routerID)}, version{1<<64 - 1, false}},
+	for _, ad := range []linkstate.Advertisement{
+		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1 << 40, Alive: false}},
+		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Topic, Name: "forged"}, Version: linkstate.Version{Seq: 1 << 41, Alive: true}},
+		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Floor, Name: "floor"}, Version: linkstate.Version{Seq: 1 << 50, Alive: true}},
+		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.m.routerID)}, Version: linkstate.Version{Seq: 1<<64 - 1, Alive: false}},
 	} {
-		forger.ask(&Frame{Type: Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, []news{n})})
+		forger.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, []linkstate.Advertisement{ad})})
 		r.knows("topic:t", 1)
 		r.knows("topic:forged", 0)
 	}

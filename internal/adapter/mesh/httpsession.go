@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
@@ -22,9 +24,9 @@ type httpSession struct {
 // newHTTPSession begins one; end ends it. name is empty where nobody says who asks; attested tells that the name was proven.
 func (m *Mesh) newHTTPSession(name string, attested bool, arrival trust.Peer, from string) *httpSession {
 	x := &exchange{limit: m.opts.HardQueue}
-	c := &conn{m: m, transport: x, arrival: arrival, from: from, login: login{name: name, attested: attested}}
+	c := &conn{m: m, transport: x, arrival: arrival, from: from, login: auth.Login{Name: name, Attested: attested}}
 	if name == "" {
-		name = newName()
+		name = wire.NewAnonymousName()
 	}
 	s := newSession(m, name)
 	s.attach(c, false, false)
@@ -38,7 +40,7 @@ func (v *httpSession) end() { v.conn.session.Load().detach(v.conn) }
 
 // publish sends a publish without QoS. An error says why it is refused, or cannot be sent.
 func (v *httpSession) publish(topic string, data []byte) error {
-	bad := badName(topic)
+	bad := wire.NameProblem(topic)
 	switch {
 	case bad != "":
 		bad = "bad topic: " + bad
@@ -49,13 +51,13 @@ func (v *httpSession) publish(topic string, data []byte) error {
 		v.m.count.refused.Add(1)
 		return errors.New(bad)
 	}
-	err := v.conn.handlePublish(&Frame{Type: Publish, Name: []byte(topic), Data: data})
+	err := v.conn.handlePublish(&wire.Frame{Type: wire.Publish, Name: []byte(topic), Data: data})
 	v.conn.flushAll()
 	return err
 }
 
 // request makes a request. wait has the answer.
-func (v *httpSession) request(f *Frame) error {
+func (v *httpSession) request(f *wire.Frame) error {
 	err := v.conn.handleRequest(f)
 	v.conn.flushAll()
 	return err
@@ -78,7 +80,7 @@ type exchange struct {
 	limit int // bytes
 
 	sync.Mutex // guards what follows
-	answers    map[ID]*answer
+	answers    map[wire.ID]*answer
 	left       int           // that have not come
 	size       int           // of those that have
 	done       chan struct{} // closed when all have come; nil: nobody waits
@@ -86,22 +88,22 @@ type exchange struct {
 
 // answer is what came for a request.
 type answer struct {
-	status  Status
+	status  wire.Status
 	data    []byte
 	arrived bool
 }
 
 // tooLong is an answer that there is no room for.
-var tooLong = appendText(nil, "the answers are too long")
+var tooLong = wire.AppendText(nil, "the answers are too long")
 
 // expect has the answer of a request be kept.
-func (x *exchange) expect(id ID) {
+func (x *exchange) expect(id wire.ID) {
 	x.Lock()
 	defer x.Unlock()
 	if x.answers == nil {
-		x.answers = map[ID]*answer{}
+		x.answers = map[wire.ID]*answer{}
 	}
-	x.answers[id.bare()] = &answer{}
+	x.answers[id.Bare()] = &answer{}
 	x.left++
 }
 
@@ -117,28 +119,28 @@ func (x *exchange) complete() <-chan struct{} {
 }
 
 // answer gives what came for a request.
-func (x *exchange) answer(id ID) answer {
+func (x *exchange) answer(id wire.ID) answer {
 	x.Lock()
 	defer x.Unlock()
-	if a := x.answers[id.bare()]; a != nil && a.arrived {
+	if a := x.answers[id.Bare()]; a != nil && a.arrived {
 		return *a
 	}
-	return answer{status: StatusError, data: appendText(nil, "request timeout")}
+	return answer{status: wire.StatusError, data: wire.AppendText(nil, "request timeout")}
 }
 
 // append takes what the router sends. Called with the lock.
 func (x *exchange) append(_ bool, message []byte) {
-	var f Frame
-	if ParseFrame(message, &f) != nil || f.Type != Response {
+	var f wire.Frame
+	if wire.ParseFrame(message, &f) != nil || f.Type != wire.Response {
 		return
 	}
-	a := x.answers[f.ID.bare()]
+	a := x.answers[f.ID.Bare()]
 	if a == nil || a.arrived {
 		return
 	}
 	*a = answer{f.Status, bytes.Clone(f.Data), true}
 	if x.size += len(f.Data); x.size > x.limit {
-		a.status, a.data = StatusError, tooLong
+		a.status, a.data = wire.StatusError, tooLong
 	}
 	if x.left--; x.left == 0 && x.done != nil {
 		close(x.done)

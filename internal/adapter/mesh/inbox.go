@@ -1,10 +1,14 @@
 package mesh
 
+import (
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
+
 // inbox remembers the ids of QoS 2 publishes that a twin has sent and not yet said ack2 to, so that each is taken once. It is pure. The oldest are forgotten
 // where a peer never says ack2.
 type inbox struct {
-	seen  map[ID]int // its place in order, counted from the first ever
-	order []ID
+	seen  map[wire.ID]int // its place in order, counted from the first ever
+	order []wire.ID
 	first int // the count of order[0]
 }
 
@@ -12,13 +16,13 @@ type inbox struct {
 const maxSeen = 1 << 16
 
 // add tells whether a publish is new.
-func (b *inbox) add(id ID) bool {
-	id = id.bare()
+func (b *inbox) add(id wire.ID) bool {
+	id = id.Bare()
 	if _, ok := b.seen[id]; ok {
 		return false
 	}
 	if b.seen == nil {
-		b.seen = map[ID]int{}
+		b.seen = map[wire.ID]int{}
 	}
 	if len(b.order) == maxSeen {
 		b.forgetOldest(maxSeen / 4)
@@ -29,8 +33,8 @@ func (b *inbox) add(id ID) bool {
 }
 
 // release takes an ack2; false where its publish is not known.
-func (b *inbox) release(id ID) bool {
-	id = id.bare()
+func (b *inbox) release(id wire.ID) bool {
+	id = id.Bare()
 	if _, ok := b.seen[id]; !ok {
 		return false
 	}
@@ -53,8 +57,8 @@ func (b *inbox) forgetOldest(n int) {
 }
 
 // ids gives those that are remembered, oldest first.
-func (b *inbox) ids() []ID {
-	var ids []ID
+func (b *inbox) ids() []wire.ID {
+	var ids []wire.ID
 	for i, id := range b.order {
 		if at, ok := b.seen[id]; ok && at == b.first+i {
 			ids = append(ids, id)

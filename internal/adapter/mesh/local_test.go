@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -29,18 +30,18 @@ func TestOnlyLocalPeersAreServedBeforeTheyLogIn(t *testing.T) {
 			}
 			defer ws.End(0, "")
 			ws.Lock()
-			ws.Append(false, AppendFrame(nil, &Frame{Type: Request, ID: newID(), HasID: true, Name: []byte("version"), Data: noArguments}))
+			ws.Append(false, wire.AppendFrame(nil, &wire.Frame{Type: wire.Request, ID: wire.NewID(), HasID: true, Name: []byte("version"), Data: wire.NoArguments}))
 			ws.Flush()
 			ws.Unlock()
 			served := false
 			for {
 				m, _, err := ws.Next()
-				var f Frame
-				if err != nil || ParseFrame(m.Data, &f) != nil {
+				var f wire.Frame
+				if err != nil || wire.ParseFrame(m.Data, &f) != nil {
 					break
 				}
-				if f.Status != StatusChallenge {
-					served = f.Status == StatusOK
+				if f.Status != wire.StatusChallenge {
+					served = f.Status == wire.StatusOK
 					break
 				}
 			}

@@ -1,89 +1,123 @@
 package mesh
 
-import "bytes"
+import (
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
 
-// login is how far a connection has come in saying who is at its other end (rembus.md, 3). It is pure: what it needs to know it is given.
-//
-//	nobody --identity, no key--> named
-//	nobody --identity, a key--> challenged --attestation--> named and attested
-//	challenged (a router that takes nobody without) --attestation--> named and attested
-type login struct {
-	name      string // who it is; empty: nobody yet
-	attested  bool   // it has proven that
-	strict    bool   // the router takes nobody who has not
-	challenge []byte // that is to be answered
-	asked     string // who is to answer it; empty: anybody
+// handleIdentity takes a name.
+func (c *conn) handleIdentity(f *wire.Frame) {
+	if c.dialled != nil {
+		c.refuse(f.ID, wire.StatusError, "already identified")
+		return
+	}
+	name := wire.CleanName(string(f.Name))
+	key, err := c.m.findKey(name)
+	c.finishLoginStep(f, c.login.Identify(name, key, err))
 }
 
-// reply is the answer to a step of the login.
-type reply struct {
-	status Status
-	reason string // of a refusal
-	proof  []byte // of a challenge: what is to be signed
-	close  bool   // the connection ends behind the answer
-	named  bool   // it has its name now
+// handleAttestation takes a proof.
+func (c *conn) handleAttestation(f *wire.Frame) {
+	name := wire.CleanName(string(f.Name))
+	key, err := c.m.findKey(name)
+	c.finishLoginStep(f, c.login.Attest(name, key, err, f.Key))
 }
 
-func refusal(reason string) reply { return reply{status: StatusError, reason: reason} }
-
-// identity takes a name that is said. key is the name's, nil where it has none; nonce is a challenge that nobody has seen.
-func (l *login) identity(name string, key *key, keyErr error, nonce []byte) reply {
-	switch bad := badName(name); {
-	case name == "":
-		return refusal("empty cid")
-	case bad != "":
-		return refusal("bad cid: " + bad)
-	case l.name != "":
-		r := refusal("already identified")
-		r.close = true
-		return r
-	case keyErr != nil:
-		return refusal("authentication failed")
-	}
-	if key == nil && !l.strict {
-		l.name, l.challenge = name, nil
-		return reply{named: true}
-	}
-	l.asked = name
-	if l.challenge == nil {
-		l.challenge = nonce
-	}
-	return reply{status: StatusChallenge, proof: l.challenge}
-}
-
-// attest takes the answer to a challenge.
-func (l *login) attest(name string, key *key, keyErr error, proof []byte) reply {
-	challenge, asked := l.challenge, l.asked
-	if challenge == nil || l.name != "" {
-		return refusal("no challenge was sent")
-	}
-	l.challenge, l.asked = nil, "" // it is answered once
+// finishLoginStep answers a step of the login.
+func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 	switch {
-	case badName(name) != "" || asked != "" && asked != name || keyErr != nil || key == nil || !key.proves(challenge, name, proof):
-		r := refusal("authentication failed")
-		r.close = true
-		return r
+	case r.LoggedIn:
+		if reason := c.m.bindName(c, f.Data); reason != "" {
+			c.login.Name, c.login.Attested = "", false
+			c.refuse(f.ID, wire.StatusError, reason)
+			return
+		}
+		if c.loginTimer != nil {
+			c.loginTimer.Stop()
+		}
+		c.respond(f.ID, wire.StatusOK, c.m.exports(c.session.Load()))
+		c.assumeReactive()
+		c.m.componentConnected(c.session.Load(), c)
+	case r.Status == wire.StatusChallenge:
+		c.respond(f.ID, wire.StatusChallenge, wire.AppendBytes(nil, r.Challenge))
+	default:
+		c.refuse(f.ID, r.Status, r.Reason)
+		c.ending = r.Close
 	}
-	l.name, l.attested = name, true
-	return reply{named: true}
 }
 
-// demand is the challenge that a strict router sends first.
-func (l *login) demand(nonce []byte) { l.strict, l.challenge = true, bytes.Clone(nonce) }
-
-// mayRegister says whether a name may be given a key, and why not. known tells that its tenant has a pin, shown that the peer has it, taken that the name has a key.
-func (l *login) mayRegister(name string, known, shown, taken bool) (status Status, reason string) {
-	switch {
-	case l.name != "":
-		return StatusError, "invalid operation"
-	case badName(name) != "" || !isNamed(name):
-		return StatusError, "bad cid"
-	case !known:
-		return StatusError, "tenant [" + tenantOf(name) + "] not enabled"
-	case !shown:
-		return StatusError, "wrong tenant/pin"
-	case taken:
-		return StatusNameTaken, "name " + name + " not available for registration"
+// handleRegister keeps a public key under a name.
+func (c *conn) handleRegister(f *wire.Frame) {
+	name := wire.CleanName(string(f.Name))
+	c.m.mu.Lock()
+	pin, known := c.m.tenants[wire.TenantOf(name)]
+	c.m.mu.Unlock()
+	key, err := c.m.findKey(name)
+	status, reason := c.login.MayRegister(name, known, auth.HasPIN(f, pin), key != nil || err != nil)
+	if status == wire.StatusOK && c.m.keys.Count() >= c.m.opts.Names {
+		status, reason = wire.StatusError, tooManyNames
 	}
-	return StatusOK, ""
+	if status == wire.StatusOK {
+		if err := c.m.keys.Add(name, f.Key, f.KeyType); err != nil {
+			c.m.opts.Log.Warn("a key is not taken", "component", name, "error", err)
+			status, reason = wire.StatusError, "the key is not taken"
+		}
+	}
+	if status != wire.StatusOK {
+		c.refuse(f.ID, status, reason)
+		return
+	}
+	c.m.opts.Log.Info("a component is registered", "component", name, "from", c.from)
+	c.respond(f.ID, wire.StatusOK, nil)
+}
+
+// handleUnregister forgets the key of who asks.
+func (c *conn) handleUnregister(f *wire.Frame) {
+	if !c.login.Attested {
+		c.refuse(f.ID, wire.StatusError, "invalid operation")
+		return
+	}
+	if err := c.m.keys.Remove(c.login.Name); err != nil {
+		c.m.opts.Log.Error("a key cannot be removed", "component", c.login.Name, "error", err)
+		c.refuse(f.ID, wire.StatusError, "the key cannot be removed")
+		return
+	}
+	c.respond(f.ID, wire.StatusOK, nil)
+}
+
+// findKey returns the key of a component, or nil if it has none or the name is invalid.
+func (m *Mesh) findKey(name string) (*auth.Key, error) {
+	if wire.NameProblem(name) != "" {
+		return nil, nil
+	}
+	key, err := m.keys.Find(name)
+	if err != nil {
+		m.opts.Log.Error("the key of a component cannot be read", "component", name, "error", err)
+	}
+	return key, err
+}
+
+// authenticate tells who an Authorization header says that it is: empty is anybody. refusal says why it is not taken. With a secret, it must be that of the name;
+// without, the name must have no key, and the router take those who have proven nothing. A public key cannot be proven by HTTP.
+func (m *Mesh) authenticate(header string) (name string, attested bool, refusal string) {
+	if header == "" {
+		if m.opts.Authenticated {
+			return "", false, "authentication failed"
+		}
+		return "", false, ""
+	}
+	name, secret, ok := auth.ParseBasic(header)
+	name = wire.CleanName(name)
+	if !ok || wire.NameProblem(name) != "" {
+		return "", false, "authentication failed"
+	}
+	key, err := m.findKey(name)
+	needsProof := key != nil || m.opts.Authenticated
+	if err != nil || secret == "" && needsProof || secret != "" && !key.HasSecret(secret) {
+		return "", false, "authentication failed"
+	}
+	if s := m.findSession(name); s != nil && s.connected.Load() {
+		return "", false, "already connected"
+	}
+	return name, secret != "", ""
 }

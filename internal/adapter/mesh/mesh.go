@@ -15,8 +15,11 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dedup"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -73,9 +76,6 @@ type Options struct {
 	memory *memory.Account // of the node's budget; set by New
 }
 
-// maxMessage is a little less than what an inlet takes, for the envelope.
-const maxMessage = 16<<20 - 16<<10
-
 func (o Options) withDefaults(n *forwarder.Node) Options {
 	o.Name = cmp.Or(o.Name, n.Name())
 	o.Version = cmp.Or(o.Version, "devel")
@@ -85,7 +85,7 @@ func (o Options) withDefaults(n *forwarder.Node) Options {
 	o.ChallengeTimeout = cmp.Or(o.ChallengeTimeout, 3*time.Second)
 	o.GreetingWait = cmp.Or(o.GreetingWait, 500*time.Millisecond) // rembus.js needs about 100 ms
 	o.PingEvery = cmp.Or(o.PingEvery, 30*time.Second)
-	o.MaxMessage = min(cmp.Or(o.MaxMessage, maxMessage), maxMessage)
+	o.MaxMessage = min(cmp.Or(o.MaxMessage, wire.MaxMessage), wire.MaxMessage)
 	o.Connections = cmp.Or(o.Connections, 10_000)
 	o.Names = cmp.Or(o.Names, 2*o.Connections)
 	o.Topics = cmp.Or(o.Topics, 100_000)
@@ -112,10 +112,10 @@ type Mesh struct {
 	core      *admin.Core
 	table     *routetable.Table
 	grants    *admin.Core // of the second table
-	keys      *keyring
-	retained  *rest  // nil: nothing is kept
-	floodMark uint64 // what this router marks commands with that it has seen
-	routerID  uint64 // what routers of our kind know it by, in this life
+	keys      *auth.Keyring
+	retained  *retain.Log // nil: nothing is kept
+	floodMark uint64      // what this router marks commands with that it has seen
+	routerID  uint64      // what routers of our kind know it by, in this life
 	started   time.Time
 	account   *admin.Account
 	patterns  patternIndex
@@ -154,7 +154,7 @@ type Mesh struct {
 	copyOf   source           // of copies
 
 	seenCommands  *dedup.Window[floodKey] // flooded commands
-	seenPublishes *dedup.Window[ID]       // publishes that travel between routers
+	seenPublishes *dedup.Window[wire.ID]  // publishes that travel between routers
 }
 
 // counters are told by Counters.
@@ -175,13 +175,15 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.opts.memory = node.Budget().Account("mesh")
 	m.account = &admin.Account{Name: "mesh", Send: schemes}
 	m.grants = admin.New(m.opts.Grants, admin.Options{})
-	m.seenCommands, m.seenPublishes = dedup.NewWindow[floodKey](maxRecent), dedup.NewWindow[ID](maxRecent)
-	m.keys = newKeyring(m.opts.Keys)
+	m.seenCommands, m.seenPublishes = dedup.NewWindow[floodKey](maxRecent), dedup.NewWindow[wire.ID](maxRecent)
+	m.keys = auth.NewKeyring(m.opts.Keys)
 	if m.opts.Retention > 0 {
-		m.retained = openRest(m.opts.RetentionDir, m.opts.Retention, m.opts.RetentionBytes, m.opts.Log)
-		m.retained.meter.Account = m.opts.memory
-		m.untrim = m.opts.memory.OnTight(func() { m.retained.sweep(time.Now()) })
-		m.retained.salt, _ = strconv.ParseUint(node.ID(), 16, 64)
+		salt, _ := strconv.ParseUint(node.ID(), 16, 64)
+		m.retained = retain.Open(retain.Options{
+			Dir: m.opts.RetentionDir, MaxAge: m.opts.Retention, MaxBytes: m.opts.RetentionBytes,
+			Salt: salt, Memory: m.opts.memory, Logger: m.opts.Log,
+		})
+		m.untrim = m.opts.memory.OnTight(func() { m.retained.Expire(time.Now()) })
 	}
 	removeExpiredAckLogs(m.opts.Acks, time.Unix(0, m.oldestStamp()))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -228,14 +230,6 @@ func newRouterID() uint64 {
 	return binary.LittleEndian.Uint64(b[:]) | 1<<63
 }
 
-// newID makes an id of eight random bytes.
-func newID() ID {
-	var id ID
-	id.n = 8
-	rand.Read(id.b[:8])
-	return id
-}
-
 // Counters are what the mesh counts, by name.
 func (m *Mesh) Counters() map[string]uint64 {
 	c := &m.count
@@ -245,7 +239,9 @@ func (m *Mesh) Counters() map[string]uint64 {
 		"meshReplayed": c.replayed.Load(), "meshBehind": c.behind.Load(),
 	}
 	if m.retained != nil {
-		m.retained.counters(all)
+		s := m.retained.Stats()
+		all["meshKept"], all["meshKeptBytes"] = s.Appended, uint64(s.Bytes)
+		all["meshTooLargeToKeep"], all["meshForgotten"], all["meshNotKept"] = s.TooLarge, s.Dropped, s.Failures
 	}
 	return all
 }
@@ -308,7 +304,7 @@ func (m *Mesh) findSession(name string) *session {
 func (m *Mesh) loadSession(name string) *session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s := m.sessions[name]; s != nil || !isNamed(name) || badName(name) != "" {
+	if s := m.sessions[name]; s != nil || !wire.IsNamed(name) || wire.NameProblem(name) != "" {
 		return s
 	}
 	s := newSession(m, name)
@@ -332,7 +328,7 @@ func (m *Mesh) runClock() {
 			return
 		case now := <-t.C:
 			if m.retained != nil {
-				m.retained.sweep(now)
+				m.retained.Expire(now)
 			}
 			for _, s := range m.timedSessions() {
 				if !s.tick(now) {
@@ -419,7 +415,7 @@ func (m *Mesh) closeSessions() {
 	}
 	if m.retained != nil {
 		m.untrim()
-		m.retained.close()
+		m.retained.Close()
 	}
 }
 
@@ -433,4 +429,4 @@ func (m *Mesh) stopListening() {
 	}
 }
 
-var accepted = forwarder.Outcome{Kind: wire.Accepted}
+var accepted = forwarder.Outcome{Kind: amqpwire.Accepted}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -53,7 +54,7 @@ func whole(routers []*router, edges [][2]int) {
 func (r *router) ways() int {
 	r.m.native.mu.Lock()
 	defer r.m.native.mu.Unlock()
-	return len(r.m.native.db.ways())
+	return len(r.m.native.db.Paths())
 }
 
 // knows waits until n rows have a pattern.
@@ -92,20 +93,20 @@ func TestMeshOfRouters(t *testing.T) {
 			}
 			for i, r := range routers {
 				pub := r.component(fmt.Sprintf("pub%d", i))
-				for _, qos := range []byte{0, flagQoS1, flagQoS2} {
+				for _, qos := range []byte{0, wire.FlagQoS1, wire.FlagQoS2} {
 					id := number(uint64(100*i) + uint64(qos))
-					pub.send(&Frame{Type: Publish, Flags: qos, ID: id, HasID: qos != 0, Name: []byte("news"), Data: []byte{0x81, byte(i)}})
+					pub.send(&wire.Frame{Type: wire.Publish, Flags: qos, ID: id, HasID: qos != 0, Name: []byte("news"), Data: []byte{0x81, byte(i)}})
 					for j, s := range subs {
 						f := s.publish()
 						if string(f.Name) != "news" || f.Data[1] != byte(i) || f.Flags != qos {
 							t.Errorf("from %d to %d: got %+v", i, j, f)
 						}
 						if qos != 0 {
-							s.send(&Frame{Type: Ack, ID: f.ID})
+							s.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 						}
 					}
 				}
-				pub.send(&Frame{Type: Publish, Name: []byte("no/x"), Data: []byte{0x80}})
+				pub.send(&wire.Frame{Type: wire.Publish, Name: []byte("no/x"), Data: []byte{0x80}})
 				got := []string{string(spacer.publish().Name), string(spacer.publish().Name)}
 				if slices.Sort(got); !slices.Equal(got, []string{"n*/x", "no/*"}) {
 					t.Errorf("from %d: the patterns get %q", i, got)
@@ -119,10 +120,10 @@ func TestMeshOfRouters(t *testing.T) {
 }
 
 // publish gives the next publish.
-func (c *client) publish() Frame {
+func (c *client) publish() wire.Frame {
 	c.t.Helper()
 	for {
-		if f := c.next(); f.Type == Publish {
+		if f := c.next(); f.Type == wire.Publish {
 			return f
 		}
 	}
@@ -133,8 +134,8 @@ func (c *client) quiet() {
 	c.t.Helper()
 	frames, _ := c.barrier()
 	for _, b := range frames {
-		var f Frame
-		if parseEither(b, &f) == nil && f.Type == Publish {
+		var f wire.Frame
+		if parseEither(b, &f) == nil && f.Type == wire.Publish {
 			c.t.Errorf("%s: %s comes too", c.name, show(b))
 		}
 	}
@@ -152,13 +153,13 @@ func TestRequestsAcrossRouters(t *testing.T) {
 	ask := func(who *client, n uint64) {
 		t.Helper()
 		caller.barrier()
-		caller.send(&Frame{Type: Request, ID: number(n), Name: []byte("m"), Data: []byte{0x81, 1}})
+		caller.send(&wire.Frame{Type: wire.Request, ID: number(n), Name: []byte("m"), Data: []byte{0x81, 1}})
 		f := who.next()
-		for f.Type != Request {
+		for f.Type != wire.Request {
 			f = who.next()
 		}
-		who.send(&Frame{Type: Response, ID: f.ID, Data: []byte{2}})
-		if f := caller.next(); f.ID != number(n) || f.Status != StatusOK || f.Data[0] != 2 {
+		who.send(&wire.Frame{Type: wire.Response, ID: f.ID, Data: []byte{2}})
+		if f := caller.next(); f.ID != number(n) || f.Status != wire.StatusOK || f.Data[0] != 2 {
 			t.Errorf("got %+v", f)
 		}
 	}
@@ -171,7 +172,7 @@ func TestRequestsAcrossRouters(t *testing.T) {
 	ask(far, 1002)
 	far.admin("m", "unexpose")
 	routers[0].knows("rpc:m", 0)
-	if f := caller.ask(&Frame{Type: Request, Name: []byte("m"), Data: []byte{0x80}}); f.Status != StatusNoMethod {
+	if f := caller.ask(&wire.Frame{Type: wire.Request, Name: []byte("m"), Data: []byte{0x80}}); f.Status != wire.StatusNoMethod {
 		t.Errorf("status %d", f.Status)
 	}
 }
@@ -185,7 +186,7 @@ func TestOneOfTwoLeaves(t *testing.T) {
 	a.admin("news", "unsubscribe")
 	far.admin("news", "unsubscribe")
 	routers[2].knows("topic:news", 1)
-	routers[2].component("pub").send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x80}})
+	routers[2].component("pub").send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x80}})
 	b.publish()
 	b.admin("news", "unsubscribe")
 	routers[2].knows("topic:news", 0)
@@ -204,16 +205,16 @@ func TestPartitionAndRejoin(t *testing.T) {
 	sent, came := 0, map[string]bool{}
 	publish := func() string {
 		sent++
-		data := appendText([]byte{0x81}, fmt.Sprint(sent))
-		pub.send(&Frame{Type: Publish, Name: []byte("news"), Data: data})
+		data := wire.AppendText([]byte{0x81}, fmt.Sprint(sent))
+		pub.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: data})
 		pub.barrier()
 		return string(data)
 	}
 	hasCome := func(data string) bool {
 		frames, _ := sub.barrier()
 		for _, b := range frames {
-			var f Frame
-			if ParseFrame(b, &f) != nil || f.Type != Publish {
+			var f wire.Frame
+			if wire.ParseFrame(b, &f) != nil || f.Type != wire.Publish {
 				continue
 			}
 			if came[string(f.Data)] {
@@ -283,9 +284,9 @@ func TestManyTopicsAreKnown(t *testing.T) {
 func TestCommandsOfANativePeer(t *testing.T) {
 	r := startRouter(t, Options{})
 	foreign := r.dial("foreign", "ws")
-	foreign.ask(&Frame{Type: Identity, Name: []byte("foreign"), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
+	foreign.ask(&wire.Frame{Type: wire.Identity, Name: []byte("foreign"), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
 	east := r.dial("east", "ws")
-	east.ask(&Frame{Type: Identity, Name: []byte("east"), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
+	east.ask(&wire.Frame{Type: wire.Identity, Name: []byte("east"), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
 	east.admin("before", "subscribe")
 	r.knows("topic:before", 1)
 	east.admin("__config__", "setup", "exposers", "[]", "subscribers", `["before"]`, "fingerpost", "7")
@@ -297,7 +298,7 @@ func TestCommandsOfANativePeer(t *testing.T) {
 	for len(told) < 2 {
 		f := foreign.next()
 		cmd, err := parseCommand(f.Data)
-		if f.Type != Admin || err != nil {
+		if f.Type != wire.Admin || err != nil {
 			t.Fatalf("foreign got %v: %v", f, err)
 		}
 		told = append(told, *cmd.Cmd+" "+string(f.Name))

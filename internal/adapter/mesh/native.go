@@ -1,13 +1,13 @@
 package mesh
 
 import (
-	"encoding/binary"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -19,7 +19,7 @@ type nativePeers struct {
 	m *Mesh
 
 	mu       sync.Mutex // guards what follows; held while rows are written and news sent
-	db       *atlas
+	db       *linkstate.Database
 	adjacent map[uint64][]*session // neighbours, by their mark; the first is used
 	nextHops map[uint64]nextHop    // where rows of other routers lead
 	outages  outages               // who has missed something
@@ -36,14 +36,14 @@ type nextHop struct {
 }
 
 func newNativePeers(m *Mesh) *nativePeers {
-	return &nativePeers{m: m, db: newAtlas(m.routerID), adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1)}
+	return &nativePeers{m: m, db: linkstate.New(m.routerID), adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1)}
 }
 
 // advertiseRetention has others know who this router is, and that what it missed can be sent to it again.
 func (np *nativePeers) advertiseRetention() {
 	np.outages = loadOutages(np.m)
-	if s := np.m.retained; s != nil && badName(np.m.nodeName()) == "" {
-		np.db.tell(thing{thingNode, np.m.nodeName()}, true)
+	if log := np.m.retained; log != nil && wire.NameProblem(np.m.nodeName()) == "" {
+		np.db.Advertise(linkstate.Key{Kind: linkstate.Node, Name: np.m.nodeName()}, true)
 	}
 }
 
@@ -52,7 +52,7 @@ func isLearned(origin string) bool {
 	if !strings.HasPrefix(origin, "peer:") {
 		return false
 	}
-	_, ok := parseLinkName(origin[strings.LastIndexByte(origin, '/')+1:])
+	_, ok := linkstate.ParseID(origin[strings.LastIndexByte(origin, '/')+1:])
 	return ok
 }
 
@@ -93,7 +93,7 @@ func (np *nativePeers) run() {
 			}
 		}
 		np.broadcast(nil, np.localChanges())
-		np.broadcast(nil, np.db.renew())
+		np.broadcast(nil, np.db.Refresh())
 		np.mu.Unlock()
 		np.m.announce(np.m.patterns.takeTouched())
 		np.m.names.sweep()
@@ -101,11 +101,11 @@ func (np *nativePeers) run() {
 }
 
 // localChanges gives news of what has changed here. Called under the lock.
-func (np *nativePeers) localChanges() (list []news) {
+func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
 	for pattern, alive := range np.m.patterns.changes() {
-		if t, ok := keyOfPattern(pattern); ok {
-			if n, ok := np.db.tell(t, alive); ok {
-				list = append(list, n)
+		if key, ok := keyOfPattern(pattern); ok {
+			if ad, ok := np.db.Advertise(key, alive); ok {
+				list = append(list, ad)
 			}
 		}
 	}
@@ -113,16 +113,16 @@ func (np *nativePeers) localChanges() (list []news) {
 }
 
 // keyOfPattern gives the topic or method that a pattern of the table is.
-func keyOfPattern(pattern string) (t thing, ok bool) {
+func keyOfPattern(pattern string) (key linkstate.Key, ok bool) {
 	if topic, ok := strings.CutPrefix(pattern, "topic:"); ok {
-		return thing{thingTopic, topic}, badName(topic) == ""
+		return linkstate.Key{Kind: linkstate.Topic, Name: topic}, wire.NameProblem(topic) == ""
 	}
 	method, ok := unquoted(pattern)
-	return thing{thingMethod, method}, ok && badName(method) == ""
+	return linkstate.Key{Kind: linkstate.Method, Name: method}, ok && wire.NameProblem(method) == ""
 }
 
 // broadcast sends news to every neighbour but one. Called under the lock.
-func (np *nativePeers) broadcast(but *session, list []news) {
+func (np *nativePeers) broadcast(but *session, list []linkstate.Advertisement) {
 	if len(list) == 0 {
 		return
 	}
@@ -136,14 +136,14 @@ func (np *nativePeers) broadcast(but *session, list []news) {
 // maxAdvertisedBytes is how many bytes of names go into one message.
 const maxAdvertisedBytes = 256 << 10
 
-func (np *nativePeers) send(s *session, list []news) {
+func (np *nativePeers) send(s *session, list []linkstate.Advertisement) {
 	for len(list) > 0 {
 		n, size := 0, 0
 		for n < len(list) && n < maxListed && size < maxAdvertisedBytes {
-			size += len(list[n].name) + 32
+			size += len(list[n].Name) + 32
 			n++
 		}
-		s.send(nil, &Frame{Type: Admin, ID: newID(), Name: []byte("__config__"), Data: appendAdvertisements(nil, np.m.routerID, list[:n])})
+		s.send(nil, &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte("__config__"), Data: appendAdvertisements(nil, np.m.routerID, list[:n])})
 		list = list[n:]
 	}
 }
@@ -162,10 +162,10 @@ func (np *nativePeers) addNeighbour(s *session, mark uint64) {
 	np.adjacent[mark] = append(np.adjacent[mark], s)
 	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // by commands, before it knew us
 	list := np.localChanges()
-	if n, ok := np.db.tell(thing{thingLink, linkName(mark)}, true); ok {
-		list = append(list, n)
+	if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(mark)}, true); ok {
+		list = append(list, ad)
 	}
-	np.send(s, np.db.all())
+	np.send(s, np.db.All())
 	np.installRoutes(nil, true)
 	np.broadcast(s, list)
 	np.releaseReplays()
@@ -179,7 +179,7 @@ func (np *nativePeers) removeNeighbour(s *session) {
 	}
 	np.mu.Lock()
 	defer np.mu.Unlock()
-	node := np.db.nodes[mark]
+	node := np.db.NodeName(mark)
 	np.m.nativeCount.Add(-1)
 	var left []*session
 	for _, o := range np.adjacent[mark] {
@@ -189,8 +189,8 @@ func (np *nativePeers) removeNeighbour(s *session) {
 	}
 	if np.adjacent[mark] = left; len(left) == 0 {
 		delete(np.adjacent, mark)
-		if n, ok := np.db.tell(thing{thingLink, linkName(mark)}, false); ok {
-			np.broadcast(nil, []news{n})
+		if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(mark)}, false); ok {
+			np.broadcast(nil, []linkstate.Advertisement{ad})
 		}
 	}
 	np.installRoutes(nil, true)
@@ -201,16 +201,16 @@ func (np *nativePeers) removeNeighbour(s *session) {
 }
 
 // receive takes news of a neighbour, writes the rows, and only then passes on what is new: who hears it may send this way at once.
-func (np *nativePeers) receive(s *session, list []news) {
+func (np *nativePeers) receive(s *session, list []linkstate.Advertisement) {
 	np.mu.Lock()
 	defer np.mu.Unlock()
-	fresh := np.db.hear(list)
+	fresh := np.db.Receive(list)
 	np.m.count.flooded.Add(uint64(len(fresh)))
 	np.m.count.floodedTwice.Add(uint64(len(list) - len(fresh)))
-	renewed := np.db.renew()
+	renewed := np.db.Refresh()
 	graph := false
-	for _, n := range fresh {
-		graph = graph || n.kind == thingLink || n.kind == thingFloor
+	for _, ad := range fresh {
+		graph = graph || ad.Kind == linkstate.Link || ad.Kind == linkstate.Floor
 	}
 	np.installRoutes(fresh, graph)
 	np.broadcast(s, fresh)
@@ -220,22 +220,22 @@ func (np *nativePeers) receive(s *session, list []news) {
 
 // installRoutes writes the rows of other routers: all of those whose way is another now, where the graph may have changed, and of the others what fresh tells.
 // Called under the lock, and followed by releaseReplays.
-func (np *nativePeers) installRoutes(fresh []news, graph bool) {
+func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool) {
 	moved := map[uint64]bool{}
 	if graph {
 		moved = np.recomputePaths()
 	}
 	var commands []admin.Command
-	for _, n := range fresh {
-		if p, ok := np.nextHops[n.origin]; ok && !moved[n.origin] {
-			if n.kind == thingNode {
-				np.holdReplay(n.origin)
+	for _, ad := range fresh {
+		if p, ok := np.nextHops[ad.Origin]; ok && !moved[ad.Origin] {
+			if ad.Kind == linkstate.Node {
+				np.holdReplay(ad.Origin)
 			}
-			if n.kind == thingFloor {
-				moved[n.origin] = true
-				defer np.installAll(p, n.origin)
+			if ad.Kind == linkstate.Floor {
+				moved[ad.Origin] = true
+				defer np.installAll(p, ad.Origin)
 			}
-			commands = np.appendRouteChange(commands, p, n)
+			commands = np.appendRouteChange(commands, p, ad)
 		}
 	}
 	if len(commands) > 0 {
@@ -246,27 +246,27 @@ func (np *nativePeers) installRoutes(fresh []news, graph bool) {
 // recomputePaths finds the ways anew, and writes the rows of routers whose way is another. It tells which those are.
 func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 	moved = map[uint64]bool{}
-	ways := np.db.ways()
+	paths := np.db.Paths()
 	for origin, p := range np.nextHops {
-		if w, ok := ways[origin]; !ok || np.adjacent[w.by] == nil || np.adjacent[w.by][0].name != p.name || w.hops != p.hops {
+		if path, ok := paths[origin]; !ok || np.adjacent[path.Via] == nil || np.adjacent[path.Via][0].name != p.name || path.Hops != p.hops {
 			np.m.apply(p.name, admin.Withdraw{Origin: learnedOrigin(p, origin)})
 			delete(np.nextHops, origin)
 			if !ok || !np.isAdjacent(p.name) {
-				np.outages.begin(np.db.nodes[origin])
+				np.outages.begin(np.db.NodeName(origin))
 			}
 		}
 	}
-	for origin, w := range ways {
-		if _, ok := np.nextHops[origin]; !ok && np.adjacent[w.by] != nil {
-			p := nextHop{np.adjacent[w.by][0].name, w.hops}
+	for origin, path := range paths {
+		if _, ok := np.nextHops[origin]; !ok && np.adjacent[path.Via] != nil {
+			p := nextHop{np.adjacent[path.Via][0].name, path.Hops}
 			np.nextHops[origin], moved[origin] = p, true
 			np.holdReplay(origin)
 			np.installAll(p, origin)
 		}
 	}
 	np.outages.save()
-	if len(np.db.origins) > 4*len(ways)+64 {
-		np.db.forget(func(origin uint64) bool { _, ok := ways[origin]; return ok })
+	if np.db.Len() > 4*len(paths)+64 {
+		np.db.Prune(func(origin uint64) bool { _, ok := paths[origin]; return ok })
 	}
 	return moved
 }
@@ -292,8 +292,8 @@ type heldReplay struct {
 // needs those rows itself, so it waits for releaseReplays. The neighbour on the way must retain
 // publishes, because it recognises repeated ones by them.
 func (np *nativePeers) holdReplay(origin uint64) {
-	node, s := np.db.nodes[origin], np.m.findSession(np.nextHops[origin].name)
-	if node == "" || s == nil || np.db.nodes[s.nativeID.Load()] == "" {
+	node, s := np.db.NodeName(origin), np.m.findSession(np.nextHops[origin].name)
+	if node == "" || s == nil || np.db.NodeName(s.nativeID.Load()) == "" {
 		return
 	}
 	if since := np.outages.start(node); since != 0 {
@@ -318,19 +318,21 @@ func (np *nativePeers) caughtUp(s *session, origins map[uint64]bool) {
 	defer np.mu.Unlock()
 	for origin := range origins {
 		if p, ok := np.nextHops[origin]; ok && p.name == s.name {
-			np.outages.end(np.db.nodes[origin])
+			np.outages.end(np.db.NodeName(origin))
 		}
 	}
 	np.outages.save()
 }
 
-func learnedOrigin(p nextHop, origin uint64) string { return originOf(p.name) + linkName(origin) }
+func learnedOrigin(p nextHop, origin uint64) string {
+	return originOf(p.name) + linkstate.FormatID(origin)
+}
 
 // installAll writes all rows of a router.
 func (np *nativePeers) installAll(p nextHop, origin uint64) {
 	var routes []routetable.Route
-	for t, v := range np.db.origins[origin] {
-		if r, ok := np.route(p, origin, t); ok && v.alive {
+	for key, v := range np.db.Entries(origin) {
+		if r, ok := np.route(p, origin, key); ok && v.Alive {
 			routes = append(routes, r)
 		}
 	}
@@ -338,12 +340,12 @@ func (np *nativePeers) installAll(p nextHop, origin uint64) {
 }
 
 // appendRouteChange adds the command that writes one row of a router, or takes it away.
-func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, n news) []admin.Command {
-	r, ok := np.route(p, n.origin, n.thing)
+func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, ad linkstate.Advertisement) []admin.Command {
+	r, ok := np.route(p, ad.Origin, ad.Key)
 	switch {
 	case !ok:
 		return commands
-	case n.alive:
+	case ad.Alive:
 		return append(commands, admin.Assert{Route: r})
 	}
 	return append(commands, admin.Unsubscribe{Origin: r.Origin, Pattern: r.Pattern, Address: r.Address})
@@ -351,25 +353,17 @@ func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, n 
 
 // route makes the row of a thing of another router, ok is false where there is none: the neighbour on the way there has to be among those that may use a private
 // topic, by what this router knows itself.
-func (np *nativePeers) route(p nextHop, origin uint64, t thing) (r routetable.Route, ok bool) {
-	switch t.kind {
-	case thingTopic:
-		r, ok = topicRoute(p.name, t.name, 0), true
-	case thingMethod:
-		r, ok = np.m.methodRoute(p.name, t.name)
+func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r routetable.Route, ok bool) {
+	switch key.Kind {
+	case linkstate.Topic:
+		r, ok = topicRoute(p.name, key.Name, 0), true
+	case linkstate.Method:
+		r, ok = np.m.methodRoute(p.name, key.Name)
 	}
-	ok = ok && (!np.m.hasPrivateTopics.Load() || np.m.allowed(p.name, t.name))
+	ok = ok && (!np.m.hasPrivateTopics.Load() || np.m.allowed(p.name, key.Name))
 	r.Origin, r.Order = learnedOrigin(p, origin), p.hops
 	return r, ok
 }
 
 // markSeen tells whether a publish with an id has not been here before.
-func (m *Mesh) markSeen(id ID) bool { return m.seenPublishes.Add(id.bare()) }
-
-// randomID is an id for a publish between routers: it tells publishes apart, and is no secret.
-func randomID() ID {
-	var id ID
-	id.n = 8
-	binary.LittleEndian.PutUint64(id.b[:8], rand.Uint64())
-	return id
-}
+func (m *Mesh) markSeen(id wire.ID) bool { return m.seenPublishes.Add(id.Bare()) }

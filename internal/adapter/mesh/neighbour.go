@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -33,7 +35,9 @@ func newToken() (k amqpToken) {
 	return k
 }
 
-func (k amqpToken) text() string { return linkName(be(k[:8])) + linkName(be(k[8:])) }
+func (k amqpToken) text() string {
+	return linkstate.FormatID(be(k[:8])) + linkstate.FormatID(be(k[8:]))
+}
 
 func be(b []byte) (n uint64) {
 	for _, c := range b {
@@ -46,7 +50,7 @@ func be(b []byte) (n uint64) {
 func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
 	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Scheme: "peer", Carries: []string{"topic"}, Dial: open, May: func(address string) bool {
 		topic, ok := strings.CutPrefix(address, "topic:")
-		return ok && badName(topic) == "" && m.mayUse(s, topic)
+		return ok && wire.NameProblem(topic) == "" && m.mayUse(s, topic)
 	}})
 }
 
@@ -114,7 +118,7 @@ func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Co
 	if deadline, ok := ctx.Deadline(); ok {
 		nc.SetDeadline(deadline)
 	}
-	_, err = nc.Write(append(append(appendTCPHeader(nil, 1+tokenSize), tokenMarker), key[:]...))
+	_, err = nc.Write(append(append(wire.AppendTCPHeader(nil, 1+tokenSize), tokenMarker), key[:]...))
 	if err == nil {
 		err = awaitTokenAccepted(nc)
 	}
@@ -136,7 +140,7 @@ func awaitTokenAccepted(nc io.Reader) error {
 		if b[0] == tokenMarker {
 			return nil
 		}
-		if b[0] != tcpShort {
+		if b[0] != wire.TCPShort {
 			return errAMQPRefused
 		}
 		_, err := io.ReadFull(nc, b[:1])
@@ -196,7 +200,7 @@ func parseToken(text string) (k amqpToken) {
 		return k
 	}
 	for i := range 2 {
-		n, ok := parseLinkName(text[16*i : 16*i+16])
+		n, ok := linkstate.ParseID(text[16*i : 16*i+16])
 		if !ok {
 			return amqpToken{}
 		}

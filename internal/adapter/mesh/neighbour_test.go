@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -105,7 +108,7 @@ func amqpAcrossRouters(t *testing.T, scheme string, up bool) {
 	to.knows("topic:orders/new", 1)
 	told := sent(t, snd, amqp.NewMessage([]byte{0xde, 0xad}))
 	f := alice.publish()
-	if f.QoS() != flagQoS1 || fmt.Sprintf("%x", f.Data) != "8142dead" {
+	if f.QoS() != wire.FlagQoS1 || fmt.Sprintf("%x", f.Data) != "8142dead" {
 		t.Errorf("the component gets %+v", f)
 	}
 	select {
@@ -113,7 +116,7 @@ func amqpAcrossRouters(t *testing.T, scheme string, up bool) {
 		t.Errorf("it is accepted before the component says so: %v", err)
 	default:
 	}
-	alice.send(&Frame{Type: Ack, ID: f.ID})
+	alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 	if err := <-told; err != nil {
 		t.Error(err)
 	}
@@ -238,7 +241,7 @@ func TestGrantsAtEveryHop(t *testing.T) {
 		}
 		rcv.AcceptMessage(within(t), m)
 		f := first.publish()
-		first.send(&Frame{Type: Ack, ID: f.ID})
+		first.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		if !bytes.Equal(f.Data, []byte{0x81, 0x41, b}) {
 			t.Errorf("got %x, not %x", f.Data, b)
 		}
@@ -256,24 +259,21 @@ func TestGrantsAtEveryHop(t *testing.T) {
 	routers[1].knows("topic:secret", 1)
 	told := sent(t, snd, amqp.NewMessage([]byte{4}))
 	f := first.publish()
-	first.send(&Frame{Type: Ack, ID: f.ID})
+	first.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 	if err := <-told; !errors.As(err, &refused) || refused.Condition != amqp.ErrCondUnauthorizedAccess {
 		t.Errorf("what a neighbour may not send: %v", err)
 	}
 	// Frames of Rembus are dropped without a word, commands refused, methods of those who may not have them are none.
-	first.send(&Frame{Type: Publish, Name: []byte("secret"), Data: []byte{0x81, 5}})
+	first.send(&wire.Frame{Type: wire.Publish, Name: []byte("secret"), Data: []byte{0x81, 5}})
 	first.admin("secret", "expose")
 	routers[1].until("it is known", func() bool {
 		routers[1].m.native.mu.Lock()
 		defer routers[1].m.native.mu.Unlock()
-		for _, things := range routers[1].m.native.db.origins {
-			if things[thing{thingMethod, "secret"}].alive {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(routers[1].m.native.db.All(), func(ad linkstate.Advertisement) bool {
+			return ad.Kind == linkstate.Method && ad.Name == "secret" && ad.Alive
+		})
 	})
-	if f := boss.ask(&Frame{Type: Request, Name: []byte("secret"), Data: []byte{0x80}}); f.Status != StatusError {
+	if f := boss.ask(&wire.Frame{Type: wire.Request, Name: []byte("secret"), Data: []byte{0x80}}); f.Status != wire.StatusError {
 		t.Errorf("status %d", f.Status)
 	}
 	for r := range routers[1].table.Snapshot().Routes() {
@@ -281,7 +281,7 @@ func TestGrantsAtEveryHop(t *testing.T) {
 			t.Errorf("there is %s → %s", r.Pattern, r.Address)
 		}
 	}
-	last.send(&Frame{Type: Publish, Name: []byte("secret"), Data: []byte{0x81, 6}}) // comes to the receiver beside it, and to the router in between, which does not pass it on
+	last.send(&wire.Frame{Type: wire.Publish, Name: []byte("secret"), Data: []byte{0x81, 6}}) // comes to the receiver beside it, and to the router in between, which does not pass it on
 	m := next(t, rcv)
 	rcv.AcceptMessage(within(t), m)
 	if !bytes.Equal(m.GetData(), []byte{0x81, 6}) {
@@ -289,7 +289,7 @@ func TestGrantsAtEveryHop(t *testing.T) {
 	}
 	marker := routers[1].component("marker", "marker")
 	routers[2].knows("topic:marker", 1)
-	last.send(&Frame{Type: Publish, Name: []byte("marker"), Data: []byte{0x80}})
+	last.send(&wire.Frame{Type: wire.Publish, Name: []byte("marker"), Data: []byte{0x80}})
 	marker.publish() // and so what was sent before has come to the router in between
 
 	boss.admin("secret", "authorize", "cid", `"r1"`) // of the link to the first router
@@ -366,7 +366,7 @@ func (r *router) stopNow() {
 // Whatever answers a key, little of it is read.
 func FuzzToken(f *testing.F) {
 	f.Add([]byte{tokenMarker})
-	f.Add([]byte{tcpShort, 1, 0x80, tokenMarker})
+	f.Add([]byte{wire.TCPShort, 1, 0x80, tokenMarker})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bytes.NewReader(b)
 		err := awaitTokenAccepted(r)

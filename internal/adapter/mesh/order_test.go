@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -54,12 +55,12 @@ func (c *client) expectNumbers(want ...int) {
 		frames, _ := c.barrier()
 		more = false
 		for _, b := range frames {
-			var f Frame
-			if ParseFrame(b, &f) != nil || f.Type != Publish {
+			var f wire.Frame
+			if wire.ParseFrame(b, &f) != nil || f.Type != wire.Publish {
 				continue
 			}
 			if got = append(got, int(f.Data[1])); f.QoS() != 0 {
-				c.send(&Frame{Type: Ack, ID: f.ID})
+				c.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 				more = true
 			}
 		}
@@ -75,8 +76,8 @@ func TestQueuedPublishesOfQoS0SurviveAShutdown(t *testing.T) {
 	r := startRouter(t, o)
 	r.component("alice", "t")
 	bob := r.component("bob")
-	for i, qos := range []byte{flagQoS1, 0, flagQoS2, 0, 0} {
-		bob.send(&Frame{Type: Publish, Flags: qos, ID: number(uint64(i + 1)), HasID: qos != 0, Name: []byte("t"), Data: []byte{0x81, byte(i)}})
+	for i, qos := range []byte{wire.FlagQoS1, 0, wire.FlagQoS2, 0, 0} {
+		bob.send(&wire.Frame{Type: wire.Publish, Flags: qos, ID: number(uint64(i + 1)), HasID: qos != 0, Name: []byte("t"), Data: []byte{0x81, byte(i)}})
 	}
 	bob.barrier()
 	for _, want := range [][]int{{0, 1, 2, 3, 4}, nil} {
@@ -108,11 +109,11 @@ func TestUnsentFilesAreReadByVersion(t *testing.T) {
 func FuzzUnsent(f *testing.F) {
 	f.Add([]byte(unsentHeader + "0 830161748101\n7 830161748102\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		queue, err := mergeUnsent([]queuedPublish{{qos: flagQoS1}}, text)
+		queue, err := mergeUnsent([]queuedPublish{{qos: wire.FlagQoS1}}, text)
 		if err != nil {
 			return
 		}
-		again, err := mergeUnsent([]queuedPublish{{qos: flagQoS1}}, append([]byte(unsentHeader), appendUnsent(nil, queue)...))
+		again, err := mergeUnsent([]queuedPublish{{qos: wire.FlagQoS1}}, append([]byte(unsentHeader), appendUnsent(nil, queue)...))
 		if err != nil || !slices.EqualFunc(queue, again, func(a, b queuedPublish) bool { return slices.Equal(a.frame, b.frame) }) {
 			t.Fatalf("%v, then %v, %v", queue, again, err)
 		}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // outages is since when each router of our kind has not been reached, by who it is: from then on it gets what is kept when it is back (rest.go), and so do
@@ -46,22 +48,15 @@ func loadOutages(m *Mesh) outages {
 	if m.retained == nil || m.opts.RetentionDir == "" {
 		return x
 	}
-	info, err := os.Stat(x.file())
+	text, err := statefile.Read(x.file(), maxOutages*(wire.MaxName+32))
 	if errors.Is(err, fs.ErrNotExist) {
 		return x
-	}
-	if err == nil && (!info.Mode().IsRegular() || info.Size() > maxOutages*(maxName+32)) {
-		err = errors.New("no list of routers")
-	}
-	var text []byte
-	if err == nil {
-		text, err = os.ReadFile(x.file())
 	}
 	x.report(err)
 	x.since = parseOutages(text)
 	for node, since := range x.since {
 		if since == 0 {
-			x.since[node] = max(m.retained.lastStamp()-m.maxTransitTime(), 1)
+			x.since[node] = max(m.retained.LastStamp()-m.maxTransitTime(), 1)
 		}
 	}
 	return x
@@ -73,7 +68,7 @@ func parseOutages(text []byte) map[string]int64 {
 	for line := range strings.Lines(string(text)) {
 		stamp, node, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 		since, err := strconv.ParseInt(stamp, 10, 64)
-		if ok && err == nil && since >= 0 && badName(node) == "" {
+		if ok && err == nil && since >= 0 && wire.NameProblem(node) == "" {
 			all[node] = since
 		}
 	}
@@ -128,14 +123,9 @@ func (x *outages) save() {
 	for len(x.since) > maxOutages {
 		x.forgetOldest()
 	}
-	if x.m.opts.RetentionDir == "" {
-		return
+	if x.m.opts.RetentionDir != "" {
+		x.report(statefile.Write(x.file(), appendOutages(nil, x.since)))
 	}
-	err := os.MkdirAll(x.m.opts.RetentionDir, 0o700)
-	if err == nil {
-		err = writeFile(x.file(), appendOutages(nil, x.since))
-	}
-	x.report(err)
 }
 
 func (x *outages) forgetOldest() {

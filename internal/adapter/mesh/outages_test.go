@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/testutil/tube"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -91,9 +92,9 @@ func (a *apart) publish() {
 	a.t.Helper()
 	for n := range 8 {
 		for i, c := range a.pubs {
-			f := &Frame{Type: Publish, Name: []byte([]string{"a", "b/c"}[n%2]), Data: appendHead(appendHead([]byte{0x82}, majorUint, uint64(i)), majorUint, uint64(a.sent[i]))}
-			if f.Flags = []byte{0, 0, flagQoS1, 0, 0, flagQoS2, flagQoS2, flagQoS1}[n]; f.Flags != 0 {
-				f.ID, f.HasID = newID(), true
+			f := &wire.Frame{Type: wire.Publish, Name: []byte([]string{"a", "b/c"}[n%2]), Data: wire.AppendHead(wire.AppendHead([]byte{0x82}, wire.MajorUint, uint64(i)), wire.MajorUint, uint64(a.sent[i]))}
+			if f.Flags = []byte{0, 0, wire.FlagQoS1, 0, 0, wire.FlagQoS2, wire.FlagQoS2, wire.FlagQoS1}[n]; f.Flags != 0 {
+				f.ID, f.HasID = wire.NewID(), true
 			}
 			c.send(f)
 			c.barrier()
@@ -117,24 +118,24 @@ func (a *apart) expect() {
 }
 
 // take has a subscriber take a publish, which is to be the next of its publisher and topic.
-func (a *apart) take(i int, f Frame) {
+func (a *apart) take(i int, f wire.Frame) {
 	a.t.Helper()
 	c := a.subs[i]
 	if f.QoS() != 0 {
-		c.send(&Frame{Type: Ack, ID: f.ID})
+		c.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 	}
-	from, err := readHead(f.Data[1:])
-	number, err2 := readHead(f.Data[1+from.length:])
-	if err != nil || err2 != nil || f.Flags&flagAgain != 0 || f.Flags == flagSlot {
+	from, err := wire.ReadHead(f.Data[1:])
+	number, err2 := wire.ReadHead(f.Data[1+from.Size:])
+	if err != nil || err2 != nil || f.Flags&wire.FlagReplayed != 0 || f.Flags == wire.FlagSlot {
 		a.t.Fatalf("%s gets %+v", c.name, f)
 	}
-	key := fmt.Sprintf("%d %s", from.arg, f.Name)
+	key := fmt.Sprintf("%d %s", from.Arg, f.Name)
 	odd := map[string]int{"a": 0, "b/c": 1}[string(f.Name)]
-	if want := 2*a.got[i][key] + odd; a.inOrder && int(number.arg) != want {
-		a.t.Fatalf("%s gets %d of %s, want %d", c.name, number.arg, key, want)
+	if want := 2*a.got[i][key] + odd; a.inOrder && int(number.Arg) != want {
+		a.t.Fatalf("%s gets %d of %s, want %d", c.name, number.Arg, key, want)
 	}
 	if !a.inOrder {
-		key += fmt.Sprint(number.arg)
+		key += fmt.Sprint(number.Arg)
 		if a.got[i][key] > 0 {
 			a.t.Fatalf("%s gets %s again", c.name, key)
 		}
@@ -155,8 +156,8 @@ func (a *apart) restart(i int) {
 		frames, _ := a.subs[i].barrier()
 		over = true
 		for _, b := range frames {
-			var f Frame
-			if parseEither(b, &f) == nil && f.Type == Publish {
+			var f wire.Frame
+			if parseEither(b, &f) == nil && f.Type == wire.Publish {
 				a.take(i, f)
 				over = false
 			}
@@ -164,8 +165,8 @@ func (a *apart) restart(i int) {
 	}
 	a.routers[i].stopOnce()
 	for b := range a.subs[i].got { // a neighbour's publishes may have come since; those of QoS 0 come only once
-		var f Frame
-		if parseEither(b, &f) == nil && f.Type == Publish && f.QoS() == 0 {
+		var f wire.Frame
+		if parseEither(b, &f) == nil && f.Type == wire.Publish && f.QoS() == 0 {
 			a.take(i, f)
 		}
 	}
@@ -237,18 +238,18 @@ func TestMissedOfATopicThatARowLeadsTo(t *testing.T) {
 	bob, alice, carol := r.component("bob"), r.dial("alice", "ws"), r.component("carol", "a", "b")
 	alice.identify("alice")
 	alice.admin("b", "subscribe", "msg_from", "1e18")
-	for i, flags := range []byte{0, flagQoS2} {
-		bob.send(&Frame{Type: Publish, Flags: flags, ID: number(7), HasID: flags != 0, Name: []byte("a"), Data: []byte{0x81, byte(i)}})
+	for i, flags := range []byte{0, wire.FlagQoS2} {
+		bob.send(&wire.Frame{Type: wire.Publish, Flags: flags, ID: number(7), HasID: flags != 0, Name: []byte("a"), Data: []byte{0x81, byte(i)}})
 	}
 	bob.barrier()
 	alice.react()
 	for i := range 2 {
 		f := alice.publish()
-		if string(f.Name) != "b" || int(f.Data[1]) != i || f.QoS() != []byte{0, flagQoS2}[i] {
+		if string(f.Name) != "b" || int(f.Data[1]) != i || f.QoS() != []byte{0, wire.FlagQoS2}[i] {
 			t.Errorf("got %+v", f)
 		}
 		if f.QoS() != 0 {
-			alice.send(&Frame{Type: Ack, ID: f.ID})
+			alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		}
 	}
 	alice.react()

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // outbox is what is on its way to a twin: publishes, in order. One with QoS 1 or 2 is sent, and sent again, until it is acknowledged or given up; those
@@ -18,7 +19,7 @@ type outbox struct {
 // queuedPublish is a publish to be sent.
 type queuedPublish struct {
 	frame  []byte // as it goes out, CBOR
-	id     ID
+	id     wire.ID
 	qos    byte
 	copy   *forwarder.Copy // whose outcome the ack is; nil: nobody asks
 	stamp  int64           // as it is kept (rest.go); 0: it is not
@@ -64,8 +65,8 @@ func (o *outbox) pop() {
 }
 
 // acked takes an ack: what it acknowledges is done with. Another's is nobody's, as that of one that was given up.
-func (o *outbox) acked(id ID) (p queuedPublish, ok bool) {
-	if o.tries == 0 || o.waiting[0].id.bare() != id.bare() {
+func (o *outbox) acked(id wire.ID) (p queuedPublish, ok bool) {
+	if o.tries == 0 || o.waiting[0].id.Bare() != id.Bare() {
 		return p, false
 	}
 	p = o.waiting[0]
@@ -74,9 +75,9 @@ func (o *outbox) acked(id ID) (p queuedPublish, ok bool) {
 }
 
 // remove takes the first of an id away, wherever it is.
-func (o *outbox) remove(id ID) {
+func (o *outbox) remove(id wire.ID) {
 	for i := range o.waiting {
-		if o.waiting[i].id.bare() == id.bare() {
+		if o.waiting[i].id.Bare() == id.Bare() {
 			o.bytes -= len(o.waiting[i].frame)
 			o.waiting = append(o.waiting[:i], o.waiting[i+1:]...)
 			return

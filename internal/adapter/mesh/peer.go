@@ -2,14 +2,10 @@ package mesh
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -19,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
@@ -48,7 +46,7 @@ type peer struct {
 	token        amqpToken
 	proven       []byte // the challenge that was answered
 	identifiedOK bool   // the name is taken
-	waiting      map[ID]func(c *conn, f *Frame)
+	waiting      map[wire.ID]func(c *conn, f *wire.Frame)
 	exports      []byte
 	superseded   map[string]map[string]bool // by subscribe and expose: what commands told of since the exports, until the setup is answered
 }
@@ -113,36 +111,13 @@ func CheckPeer(url string) (whole string, err error) {
 
 // CheckName says why something cannot be the name of a component or router.
 func CheckName(name string) error {
-	switch bad := badName(name); {
+	switch bad := wire.NameProblem(name); {
 	case bad != "":
 		return fmt.Errorf("%q is no name: %s", name, bad)
-	case !isNamed(name):
+	case !wire.IsNamed(name):
 		return fmt.Errorf("%q is no name: digits alone, and a UUID, are of those that have none", name)
 	}
 	return nil
-}
-
-// ReadKey reads a private key, RSA or ECDSA, from a file of PEM as Rembus components keep it.
-func ReadKey(file string) (crypto.Signer, error) {
-	text, err := readSmall(file)
-	if err != nil {
-		return nil, err
-	}
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, fmt.Errorf("%s: no private key in PEM", file)
-	}
-	if k, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
-		return k, nil
-	}
-	if k, err := x509.ParseECPrivateKey(block.Bytes); err == nil {
-		return k, nil
-	}
-	any, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-	if k, ok := any.(crypto.Signer); ok && err == nil {
-		return k, nil
-	}
-	return nil, fmt.Errorf("%s: no private key of RSA or ECDSA", file)
 }
 
 // peerAddress gives scheme and host:port of a peer's URL.
@@ -240,12 +215,12 @@ var errTaken = errors.New("a component has the name by which a router is connect
 
 // identify says who we are. Called by the link's reader before it reads.
 func (p *peer) identify(c *conn) error {
-	p.waiting, p.exports, p.proven, p.identifiedOK = map[ID]func(*conn, *Frame){}, nil, nil, false
-	c.login.name = p.name
+	p.waiting, p.exports, p.proven, p.identifiedOK = map[wire.ID]func(*conn, *wire.Frame){}, nil, nil, false
+	c.login.Name = p.name
 	if _, _, reason := p.m.swapSession(c, true); reason != "" {
 		return errTaken
 	}
-	p.request(c, &Frame{Type: Identity, Name: []byte(p.opts.As), Data: p.m.ports()}, p.handleLoginResponse)
+	p.request(c, &wire.Frame{Type: wire.Identity, Name: []byte(p.opts.As), Data: p.m.ports()}, p.handleLoginResponse)
 	c.flush()
 	return nil
 }
@@ -267,123 +242,100 @@ func (m *Mesh) ports() []byte {
 	if len(ports) == 0 {
 		ports["ws"] = 0 // a router all the same
 	}
-	b := appendHead(nil, majorMap, uint64(len(ports)))
+	b := wire.AppendHead(nil, wire.MajorMap, uint64(len(ports)))
 	for _, kind := range []string{"tcp", "ws"} {
 		if port, ok := ports[kind]; ok {
-			b = appendHead(appendText(b, kind), majorUint, port)
+			b = wire.AppendHead(wire.AppendText(b, kind), wire.MajorUint, port)
 		}
 	}
 	return b
 }
 
 // request sends a request of our own; answer gets what comes back.
-func (p *peer) request(c *conn, f *Frame, answer func(c *conn, f *Frame)) {
-	p.requestWithID(newID(), c, f, answer)
+func (p *peer) request(c *conn, f *wire.Frame, answer func(c *conn, f *wire.Frame)) {
+	p.requestWithID(wire.NewID(), c, f, answer)
 }
 
 // requestWithID is ask with an id.
-func (p *peer) requestWithID(id ID, c *conn, f *Frame, answer func(c *conn, f *Frame)) {
+func (p *peer) requestWithID(id wire.ID, c *conn, f *wire.Frame, answer func(c *conn, f *wire.Frame)) {
 	f.ID, f.HasID = id, true
 	p.waiting[id] = answer
 	c.reply(f)
 }
 
 // handleResponse takes the answer to one of ours; false where it is none (sendto_origin).
-func (p *peer) handleResponse(c *conn, f *Frame) bool {
-	take := p.waiting[f.ID.bare()]
-	if take == nil && f.ID.bare() == connectionID && f.Status == StatusChallenge {
+func (p *peer) handleResponse(c *conn, f *wire.Frame) bool {
+	take := p.waiting[f.ID.Bare()]
+	if take == nil && f.ID.Bare() == connectionID && f.Status == wire.StatusChallenge {
 		take = p.handleLoginResponse // the router takes nobody without a proof (await_challenge)
 	}
 	if take == nil {
 		return false
 	}
-	delete(p.waiting, f.ID.bare())
+	delete(p.waiting, f.ID.Bare())
 	take(c, f)
 	return true
 }
 
 // handleLoginResponse goes on when the name is taken: it proves it, or tells what we have. A router that takes nobody without a proof challenges first, and may
 // answer the identity with the same challenge, or when that is answered; or not at all.
-func (p *peer) handleLoginResponse(c *conn, f *Frame) {
+func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 	switch f.Status {
-	case StatusOK:
+	case wire.StatusOK:
 		if p.identifiedOK {
 			return
 		}
 		p.identifiedOK = true
 		p.exports, p.superseded, p.token = append([]byte{}, f.Data...), map[string]map[string]bool{}, newToken()
-		p.request(c, &Frame{Type: Admin, Name: []byte("__config__"), Data: p.m.setupCommand(c.session.Load(), p.token)}, p.handleSetupResponse)
-	case StatusChallenge:
-		challenge, _, err := readBytes(f.Data)
+		p.request(c, &wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: p.m.setupCommand(c.session.Load(), p.token)}, p.handleSetupResponse)
+	case wire.StatusChallenge:
+		challenge, _, err := wire.ReadBytes(f.Data)
 		if err == nil && p.proven != nil && bytes.Equal(challenge, p.proven) {
 			return
 		}
 		p.proven = bytes.Clone(challenge)
-		proof, err2 := p.prove(challenge)
-		if err = cmpErr(err, err2); err != nil {
+		proof, err2 := auth.Prove(challenge, p.opts.As, p.opts.Key, p.opts.Secret)
+		if err = cmp.Or(err, err2); err != nil {
 			p.m.opts.Log.Error("a router wants a proof", "url", p.opts.URL, "as", p.opts.As, "error", err)
 			c.ending = true
 			return
 		}
-		id := newID()
-		if f.ID.bare() == connectionID {
+		id := wire.NewID()
+		if f.ID.Bare() == connectionID {
 			id = connectionID
 		}
-		p.requestWithID(id, c, &Frame{Type: Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.m.ports()}, p.handleLoginResponse)
+		p.requestWithID(id, c, &wire.Frame{Type: wire.Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.m.ports()}, p.handleLoginResponse)
 	default:
 		p.m.opts.Log.Error("a router refuses our name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
 		c.ending = true
 	}
 }
 
-func cmpErr(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
-}
-
 // short is the beginning of an answer, as JSON, for the log.
 func short(item []byte) string {
-	b, _ := appendJSON(nil, item)
+	b, _ := wire.AppendItemJSON(nil, item)
 	return string(b[:min(len(b), 200)])
-}
-
-// prove answers a challenge (attestate).
-func (p *peer) prove(challenge []byte) ([]byte, error) {
-	if p.opts.Key == nil {
-		if p.opts.Secret == "" {
-			return nil, errors.New("there is neither key nor secret")
-		}
-		h := sha256.Sum256(plainText(challenge, p.opts.Secret))
-		return h[:], nil
-	}
-	h := sha256.Sum256(plainText(challenge, p.opts.As))
-	if k, ok := p.opts.Key.(*ecdsa.PrivateKey); ok {
-		return ecdsa.SignASN1(rand.Reader, k, h[:])
-	}
-	return p.opts.Key.Sign(rand.Reader, h[:], crypto.SHA256)
 }
 
 // setupCommand is the command setup: all that others than the peer have here, and the key by which we come for AMQP.
 func (m *Mesh) setupCommand(s *session, token amqpToken) []byte {
 	exposed, subscribed := m.initialAnnouncement(s)
-	b := appendText(appendText([]byte{majorMap<<5 | 3}, "cmd"), "setup")
-	b = appendTexts(appendText(b, "exposers"), exposed)
-	b = appendTexts(appendText(b, "subscribers"), subscribed)
+	b := wire.AppendText(wire.AppendText([]byte{wire.MajorMap<<5 | 3}, "cmd"), "setup")
+	b = wire.AppendTexts(wire.AppendText(b, "exposers"), exposed)
+	b = wire.AppendTexts(wire.AppendText(b, "subscribers"), subscribed)
 	if m.opts.Server { // no router that others could reach anything by
 		return b
 	}
 	b[0] += 2
-	b = appendBytes(appendText(b, "amqp"), token[:])
-	return appendWide(appendText(b, advertiseCommand), m.routerID)
+	b = wire.AppendBytes(wire.AppendText(b, "amqp"), token[:])
+	return wire.AppendUint64(wire.AppendText(b, advertiseCommand), m.routerID)
 }
 
 // handleSetupResponse takes the answer of setup: a router of our kind gives its mark in it. Of another kind, what it has said to the identity are its topics (update_tables),
 // and it is asked for its publishes.
-func (p *peer) handleSetupResponse(c *conn, f *Frame) {
+func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	s := c.session.Load()
-	if f.Status != StatusOK {
+	if f.Status != wire.StatusOK {
 		p.m.opts.Log.Error("a router refuses our topics", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status))
 		c.ending = true
 		return
@@ -409,11 +361,11 @@ func (p *peer) handleSetupResponse(c *conn, f *Frame) {
 	if refusal := p.m.replaceRoutes(s, exposed, subscribed); refusal != "" {
 		p.m.opts.Log.Warn("a router's topics are not taken", "url", p.opts.URL, "reason", refusal)
 	}
-	p.request(c, adminOf("reactive"), func(*conn, *Frame) {})
+	p.request(c, adminOf("reactive"), func(*conn, *wire.Frame) {})
 }
 
 // adminOf makes a command of no arguments but status.
-func adminOf(cmd string) *Frame {
-	b := appendText(appendText([]byte{majorMap<<5 | 2}, "cmd"), cmd)
-	return &Frame{Type: Admin, Name: []byte("__config__"), Data: append(appendText(b, "status"), cborTrue)}
+func adminOf(cmd string) *wire.Frame {
+	b := wire.AppendText(wire.AppendText([]byte{wire.MajorMap<<5 | 2}, "cmd"), cmd)
+	return &wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: append(wire.AppendText(b, "status"), wire.True)}
 }

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -18,10 +19,9 @@ const fullQuotas = 4
 
 const tooManyTopics = "too many subscriptions and methods (mesh.topics)"
 
-// weightOf is for how many a name counts, so that a bound on their number bounds their bytes.
-func weightOf(name string) int { return 1 + len(name)/64 }
-
-func routeWeight(r *routetable.Route) int { return weightOf(r.Pattern) + weightOf(r.Origin) - 1 }
+func routeWeight(r *routetable.Route) int {
+	return linkstate.Weight(r.Pattern) + linkstate.Weight(r.Origin) - 1
+}
 
 // charge counts a row for the peer that it is of. Called under the lock.
 func (n *patternIndex) charge(by int, r *routetable.Route) {

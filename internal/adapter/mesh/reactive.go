@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // A component gets publishes only while it is reactive, which it asks for with a command.
@@ -25,7 +27,7 @@ type autoReactive struct {
 	since int64       // publishes after this stamp are held
 }
 
-func (c *conn) handleReactive(_ *Frame, cmd *command) (Status, []byte) {
+func (c *conn) handleReactive(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	s, heldSince := c.session.Load(), c.endAutoReactive()
 	switch {
 	case cmd.Status != nil && *cmd.Status == 0:
@@ -39,7 +41,7 @@ func (c *conn) handleReactive(_ *Frame, cmd *command) (Status, []byte) {
 	s.withheld = withholdingKnown // the component knows the command
 	s.mu.Unlock()
 	s.flush(c)
-	return StatusOK, nil
+	return wire.StatusOK, nil
 }
 
 // assumeReactive starts delivery to a component that has connected or named itself, under
@@ -75,7 +77,7 @@ func (c *conn) postponeDelivery() bool {
 		u.timer.Reset(handlerWait)
 		return true
 	}
-	u.since, u.timer = c.m.retained.low(), time.AfterFunc(handlerWait, c.resumeDelivery)
+	u.since, u.timer = c.m.retained.DeliveredUpTo(), time.AfterFunc(handlerWait, c.resumeDelivery)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.replay != nil {

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // nameRegistry bounds the names that something is kept for: rows, a twin, a file of acks. Where it is full a new name takes the place of the one that has been away
@@ -56,7 +58,7 @@ func peerOf(origin string) string {
 
 // hold keeps a name until release; false where there is no room for it. For one that is configured there always is.
 func (r *nameRegistry) hold(name string, configured bool) bool {
-	if !isNamed(name) {
+	if !wire.IsNamed(name) {
 		return true
 	}
 	r.mu.Lock()
@@ -79,7 +81,7 @@ func (r *nameRegistry) hold(name string, configured bool) bool {
 
 // release ends a hold.
 func (r *nameRegistry) release(name string) {
-	if !isNamed(name) {
+	if !wire.IsNamed(name) {
 		return
 	}
 	r.mu.Lock()

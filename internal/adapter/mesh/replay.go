@@ -16,6 +16,9 @@ import (
 
 	"github.com/fingerpost/fingerpost/routetable"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
@@ -26,7 +29,7 @@ import (
 
 // replay is how far a twin has caught up. Guarded by the twin's lock, at by who has set busy.
 type replay struct {
-	cursor  cursor
+	cursor  retain.Cursor
 	after   int64   // the mark when it began: what is newer is wanted
 	skipped []int64 // and these
 	began   int64   // from when it looks back
@@ -60,7 +63,7 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if (far > 0 || heldSince != notHeld) && s.replay == nil && s.conn != nil {
-		r := &replay{after: s.position, skipped: s.skipped, began: now.UnixNano(), live: min(m.retained.low(), heldSince)}
+		r := &replay{after: s.position, skipped: s.skipped, began: now.UnixNano(), live: min(m.retained.DeliveredUpTo(), heldSince)}
 		r.since = min(r.began-int64(min(far, float64(r.began))), heldSince)
 		s.skipped = nil
 		s.startReplay(r)
@@ -72,7 +75,7 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 // replayToRouter has a router be sent what one behind it, or itself, has missed since a time. It knows by its own log what it has had.
 // The replay is returned busy: it sends nothing until the caller clears that.
 func (s *session) replayToRouter(since int64, origin uint64) *replay {
-	r := &replay{busy: true, since: since, live: s.m.retained.low(), origins: map[uint64]bool{origin: true}}
+	r := &replay{busy: true, since: since, live: s.m.retained.DeliveredUpTo(), origins: map[uint64]bool{origin: true}}
 	s.mu.Lock()
 	if old := s.replay; old != nil {
 		if r.live = min(r.live, old.live); old.origins != nil {
@@ -112,7 +115,7 @@ func (s *session) startReplay(r *replay) {
 	if len(r.skipped) > 0 {
 		from = min(from, slices.Min(r.skipped)-1)
 	}
-	s.m.retained.from(&r.cursor, from)
+	s.m.retained.Seek(&r.cursor, from)
 	s.replay, s.needsClock = r, true
 }
 
@@ -182,7 +185,7 @@ func (s *session) catchUp() {
 	over := false
 	for s.replay == r && s.hasReplayCapacity() && s.m.ctx.Err() == nil {
 		s.mu.Unlock()
-		lines, _ := s.m.retained.read(&r.cursor)
+		lines, _ := s.m.retained.Read(&r.cursor)
 		s.mu.Lock()
 		if s.replay == r {
 			s.replayRecords(r, lines)
@@ -194,7 +197,8 @@ func (s *session) catchUp() {
 	}
 	r.busy = false
 	if cap(r.scratch) > memory.Light { // the twin may take nothing more for long
-		r.scratch, r.cursor.buf = nil, nil
+		r.scratch = nil
+		r.cursor.Release()
 	}
 	s.needsClock = s.replay != nil
 	s.mu.Unlock()
@@ -218,7 +222,7 @@ func (s *session) hasReplayCapacity() bool {
 func (s *session) replayRecords(r *replay, lines []byte) {
 	if len(lines) == 0 { // no publish is missed between this and the next: each has its stamp before it is here
 		var last int64
-		if lines, last = s.m.retained.read(&r.cursor); len(lines) == 0 {
+		if lines, last = s.m.retained.Read(&r.cursor); len(lines) == 0 {
 			s.replay, s.replayedUpTo = nil, last
 			return
 		}
@@ -229,11 +233,11 @@ func (s *session) replayRecords(r *replay, lines []byte) {
 			break
 		}
 		used += len(line)
-		if stamp, ok := stampOf(line); ok && r.wants(stamp) {
+		if stamp, ok := retain.StampOf(line); ok && r.wants(stamp) {
 			s.replayRecord(r, line)
 		}
 	}
-	r.cursor.at -= len(lines) - used
+	r.cursor.Unread(len(lines) - used)
 	s.trimScratch()
 	s.logPosition()
 	s.commitLog()
@@ -241,9 +245,9 @@ func (s *session) replayRecords(r *replay, lines []byte) {
 
 // replayRecord sends what a line has, where the twin is to get it. Called under the lock.
 func (s *session) replayRecord(r *replay, line []byte) {
-	var f Frame
-	stamp, from, frame, err := parseRecord(line, r.scratch, &f)
-	if r.scratch = frame; err != nil || from == s.name || from != "" && (s.m.opts.Server || tenantOf(from) != s.tenant) { // as reaches says
+	var f wire.Frame
+	stamp, from, frame, err := retain.ParseRecord(line, r.scratch, &f)
+	if r.scratch = frame; err != nil || from == s.name || from != "" && (s.m.opts.Server || wire.TenantOf(from) != s.tenant) { // as reaches says
 		return
 	}
 	topic := string(f.Name)
@@ -257,7 +261,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 	now := time.Time{}
 	for _, k := range s.replayKeys(r, topic, stamp) {
 		sub, e := &subscription{s, k}, envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
-		head := Frame{Type: Publish}
+		head := wire.Frame{Type: wire.Publish}
 		if native {
 			head = s.nativeHeader(r, line, &f)
 		} else {
@@ -270,11 +274,11 @@ func (s *session) replayRecord(r *replay, line []byte) {
 }
 
 // nativeHeader is the head of a publish that a router is sent again.
-func (s *session) nativeHeader(r *replay, line []byte, f *Frame) Frame {
-	head := Frame{Type: Publish, HasID: true, Flags: cmp.Or(f.Flags, flagSlot)}
-	head.ID, _ = s.m.retained.idOf(line)
+func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame {
+	head := wire.Frame{Type: wire.Publish, HasID: true, Flags: cmp.Or(f.Flags, wire.FlagSlot)}
+	head.ID, _ = s.m.retained.IDOf(line)
 	if r.origins != nil {
-		head.Flags |= flagAgain
+		head.Flags |= wire.FlagReplayed
 	}
 	return head
 }
@@ -302,7 +306,7 @@ func (r *replay) covers(route *routetable.Route, stamp int64) bool {
 	if r.origins == nil {
 		return lookBackOf(route) > float64(r.began-stamp)
 	}
-	mark, ok := parseLinkName(route.Origin[strings.LastIndexByte(route.Origin, '/')+1:])
+	mark, ok := linkstate.ParseID(route.Origin[strings.LastIndexByte(route.Origin, '/')+1:])
 	return ok && r.origins[mark]
 }
 

@@ -1,13 +1,14 @@
 package mesh
 
 import (
-	"maps"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -148,7 +149,7 @@ func (m *Mesh) retract(s *session, r routetable.Route) bool {
 func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusal string) {
 	var routes []routetable.Route
 	for _, topic := range distinct(subscribers) {
-		if badName(topic) == "" && m.mayUse(s, topic) {
+		if wire.NameProblem(topic) == "" && m.mayUse(s, topic) {
 			r := topicRoute(s.name, topic, 0)
 			if old := m.table.Snapshot().Find(r.Pattern, r.Address, r.Origin); old != nil {
 				r.Note = old.Note // how far it looks back is said by subscribe alone
@@ -157,7 +158,7 @@ func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusa
 		}
 	}
 	for _, topic := range distinct(exposers) {
-		if r, ok := m.methodRoute(s.name, topic); ok && badName(topic) == "" && m.mayUse(s, topic) && !installsCode(topic) {
+		if r, ok := m.methodRoute(s.name, topic); ok && wire.NameProblem(topic) == "" && m.mayUse(s, topic) && !installsCode(topic) {
 			routes = append(routes, r)
 		}
 	}
@@ -183,10 +184,10 @@ func distinct(list []string) []string {
 // topicsOf gives the methods and topics that a twin has said it has.
 func (m *Mesh) topicsOf(s *session) (exposed, subscribed []string) {
 	for _, r := range m.table.Snapshot().OfOrigin(originOf(s.name) + "c") {
-		if x, ok := keyOfPattern(r.Pattern); ok && x.kind == thingTopic {
-			subscribed = append(subscribed, x.name)
+		if key, ok := keyOfPattern(r.Pattern); ok && key.Kind == linkstate.Topic {
+			subscribed = append(subscribed, key.Name)
 		} else if ok {
-			exposed = append(exposed, x.name)
+			exposed = append(exposed, key.Name)
 		}
 	}
 	return exposed, subscribed
@@ -352,24 +353,7 @@ func unquoted(pattern string) (topic string, ok bool) {
 // exports is the data of an identity's answer: what somebody other than the twin exposes, and what somebody other subscribes to.
 func (m *Mesh) exports(s *session) []byte {
 	exposed, subscribed := m.initialAnnouncement(s)
-	return appendTexts(appendTexts([]byte{majorArray<<5 | 2}, exposed), subscribed)
-}
-
-func appendTexts(b []byte, list []string) []byte {
-	b = appendHead(b, majorArray, uint64(len(list)))
-	for _, s := range list {
-		b = appendText(b, s)
-	}
-	return b
-}
-
-// appendLists appends a map of lists, its keys sorted.
-func appendLists(b []byte, lists map[string][]string) []byte {
-	b = appendHead(b, majorMap, uint64(len(lists)))
-	for _, key := range slices.Sorted(maps.Keys(lists)) {
-		b = appendTexts(appendText(b, key), lists[key])
-	}
-	return b
+	return wire.AppendTexts(wire.AppendTexts([]byte{wire.MajorArray<<5 | 2}, exposed), subscribed)
 }
 
 // brokerConfig is what broker_config tells: who exposes and who subscribes.
@@ -389,6 +373,6 @@ func (m *Mesh) brokerConfig() []byte {
 			lists[topic] = append(lists[topic], name)
 		}
 	}
-	b := appendLists(appendText([]byte{majorMap<<5 | 2}, "exposers"), exposers)
-	return appendLists(appendText(b, "subscribers"), subscribers)
+	b := wire.AppendLists(wire.AppendText([]byte{wire.MajorMap<<5 | 2}, "exposers"), exposers)
+	return wire.AppendLists(wire.AppendText(b, "subscribers"), subscribers)
 }

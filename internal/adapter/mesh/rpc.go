@@ -1,14 +1,14 @@
 package mesh
 
 import (
-	"crypto/rand"
 	"encoding/hex"
 	"strconv"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,7 +22,7 @@ import (
 const statusProperty = "rembus-status"
 
 // StatusTimeout is what those are told over AMQP whose request nobody has answered in time. In Rembus it is never sent.
-const StatusTimeout Status = 70
+const StatusTimeout wire.Status = 70
 
 // sendAMQPRequest sends the request that a message of AMQP is; false where the twin is away.
 func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad string) {
@@ -31,37 +31,37 @@ func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad st
 	if bad != "" {
 		return true, bad
 	}
-	var m wire.Message
+	var m amqpwire.Message
 	if err := m.Parse(cp.Message().Payload); err != nil {
 		return true, "the message cannot be read"
 	}
-	f := Frame{Type: Request, ID: newID(), Name: []byte(sub.name), Data: e.appendPayload(nil)}
+	f := wire.Frame{Type: wire.Request, ID: wire.NewID(), Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	if sub.kind == toComponent {
-		if m.Properties == nil || badName(m.Properties.Subject) != "" {
+		if m.Properties == nil || wire.NameProblem(m.Properties.Subject) != "" {
 			return true, "a request to a component has the method as its subject"
 		}
 		f.Target, f.Name = f.Name, []byte(m.Properties.Subject)
 	}
-	q := &pendingRequest{topic: string(f.Name), data: f.Data, onResponse: func(*Frame) {}}
+	q := &pendingRequest{topic: string(f.Name), data: f.Data, onResponse: func(*wire.Frame) {}}
 	if p := m.Properties; p != nil && p.HasReplyTo {
 		to, correlation := p.ReplyTo, p.CorrelationID
 		if correlation == nil {
 			correlation = p.MessageID
 		}
-		q.onResponse = func(f *Frame) { sub.session.m.sendAMQPResponse(to, correlation, f) }
+		q.onResponse = func(f *wire.Frame) { sub.session.m.sendAMQPResponse(to, correlation, f) }
 	}
 	return sub.session.sendRequest(nil, &f, q), ""
 }
 
 // sendAMQPResponse sends the answer to a request of AMQP.
-func (m *Mesh) sendAMQPResponse(to string, correlation any, f *Frame) {
-	a := wire.Message{
-		Properties:            &wire.Properties{To: to, HasTo: true, CorrelationID: correlation, ContentType: contentCBOR},
-		ApplicationProperties: wire.Map{{Key: statusProperty, Value: uint32(f.Status)}},
+func (m *Mesh) sendAMQPResponse(to string, correlation any, f *wire.Frame) {
+	a := amqpwire.Message{
+		Properties:            &amqpwire.Properties{To: to, HasTo: true, CorrelationID: correlation, ContentType: contentCBOR},
+		ApplicationProperties: amqpwire.Map{{Key: statusProperty, Value: uint32(f.Status)}},
 		Data:                  [][]byte{append([]byte(nil), f.Data...)},
 	}
-	if h, err := readHead(f.Data); err == nil && h.major == majorBytes && !h.indef() {
-		a.Properties.ContentType, a.Data[0] = "", a.Data[0][h.length:]
+	if h, err := wire.ReadHead(f.Data); err == nil && h.Major == wire.MajorBytes && !h.Indefinite() {
+		a.Properties.ContentType, a.Data[0] = "", a.Data[0][h.Size:]
 	}
 	if payload, err := a.Append(nil); err == nil {
 		m.node.Send(to, payload)
@@ -92,7 +92,7 @@ func (m *Mesh) leadsToOtherProtocol(address string) bool {
 }
 
 // awaitReply notes a request that goes to others than peers, and gives the id that its answer has; ok is false where too many wait.
-func (m *Mesh) awaitReply(q *pendingRequest) (id ID, ok bool) {
+func (m *Mesh) awaitReply(q *pendingRequest) (id wire.ID, ok bool) {
 	m.ownRow.Do(func() {
 		pattern, _ := routetable.QuotePattern(m.replyPrefix())
 		route := routetable.NewRoute(pattern+"*", hopOf(responderName))
@@ -101,12 +101,11 @@ func (m *Mesh) awaitReply(q *pendingRequest) (id ID, ok bool) {
 	return m.own.addReplyAddress(q)
 }
 
-func (s *session) addReplyAddress(q *pendingRequest) (id ID, ok bool) {
+func (s *session) addReplyAddress(q *pendingRequest) (id wire.ID, ok bool) {
 	s.mu.Lock()
 	ok = !s.isPendingFull() && s.fits(q.size())
 	if ok {
-		id.n = maxID
-		rand.Read(id.b[:])
+		id = wire.NewLongID()
 		s.addPending(id, q)
 	}
 	s.mu.Unlock()
@@ -119,16 +118,16 @@ func (s *session) addReplyAddress(q *pendingRequest) (id ID, ok bool) {
 // replyOutlet is the outlet of one address for answers.
 type replyOutlet struct {
 	m  *Mesh
-	id ID
+	id wire.ID
 }
 
 func (m *Mesh) replyOutletFor(name string) forwarder.Outlet {
 	text, ok := strings.CutPrefix(name, m.replyPrefix())
 	raw, err := hex.DecodeString(text)
-	if !ok || err != nil || len(raw) != maxID {
+	if !ok || err != nil || len(raw) != wire.MaxIDSize {
 		return nil
 	}
-	id, _ := MakeID(raw)
+	id, _ := wire.MakeID(raw)
 	return replyOutlet{m, id}
 }
 
@@ -140,12 +139,12 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 	for _, cp := range copies {
 		f, bad := parseAMQPResponse(cp.Message())
 		if bad != "" {
-			defer cp.Settle(forwarder.Rejected(wire.CondNotAllowed, bad))
+			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotAllowed, bad))
 			continue
 		}
 		q := a.m.own.takePending(a.id)
 		if q == nil {
-			defer cp.Settle(forwarder.Rejected(wire.CondNotFound, "nobody waits for this answer"))
+			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotFound, "nobody waits for this answer"))
 			continue
 		}
 		f.ID = q.id
@@ -159,24 +158,24 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 }
 
 // parseAMQPResponse makes the answer of Rembus that a message is.
-func parseAMQPResponse(m *forwarder.Message) (f *Frame, bad string) {
+func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, bad string) {
 	data, kind, ok := m.Data()
 	if !ok {
 		return nil, "an answer of Rembus is one data section"
 	}
-	f = &Frame{Type: Response}
+	f = &wire.Frame{Type: wire.Response}
 	if text, ok := m.Property(statusProperty); ok {
 		status, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
 			return nil, statusProperty + " is no status"
 		}
-		f.Status = Status(status)
+		f.Status = wire.Status(status)
 	}
 	if kind != contentCBOR {
-		f.Data = appendBytes(nil, data)
+		f.Data = wire.AppendBytes(nil, data)
 		return f, ""
 	}
-	if n, err := skipItem(data); err != nil || n != len(data) {
+	if n, err := wire.SkipItem(data); err != nil || n != len(data) {
 		return nil, "the data is not one item of CBOR, as its content-type says"
 	}
 	f.Data = append([]byte(nil), data...)
@@ -184,8 +183,8 @@ func parseAMQPResponse(m *forwarder.Message) (f *Frame, bad string) {
 }
 
 // notifiesSubscribers tells whether the subscribers of the topic get the arguments, by the answer. One router of our kind sees to it, that where the request was made.
-func (q *pendingRequest) notifiesSubscribers(f *Frame) bool {
-	return f.Status == StatusOK && (q.from == nil || q.from.nativeID.Load() == 0)
+func (q *pendingRequest) notifiesSubscribers(f *wire.Frame) bool {
+	return f.Status == wire.StatusOK && (q.from == nil || q.from.nativeID.Load() == 0)
 }
 
 // notifySubscribers sends the arguments of a request that was done to the subscribers of its topic, as a link does.
@@ -193,5 +192,5 @@ func (m *Mesh) notifySubscribers(q *pendingRequest) {
 	m.copiesMu.Lock()
 	defer m.copiesMu.Unlock()
 	m.copyOf.session = q.from
-	m.publishAs(m.copies, nil, q.from, q.topic, q.data)
+	m.publishAs(m.copies, &m.copyOf.publisher, q.from, q.topic, q.data)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // A client of AMQP asks a method of Rembus by one row of an operator, at its own router and at another's.
@@ -36,16 +38,16 @@ func TestAMQPAsksRembus(t *testing.T) {
 		body    []byte
 		kind    *string
 		asked   string // the arguments
-		status  Status
+		status  wire.Status
 		answer  string
 		want    string // data of the answer
 		content string // and its type
 	}{
-		{"bytes both ways", "near", near, []byte{0xde, 0xad}, nil, "8142dead", StatusOK, "42beef", "beef", ""},
-		{"CBOR both ways", "near", near, []byte{0x82, 1, 2}, &kind, "820102", StatusOK, "03", "03", contentCBOR},
-		{"a method that fails", "near", near, []byte{0x80}, &kind, "80", StatusException, "636f7570", "636f7570", contentCBOR},
-		{"by the next router", "far", far, []byte{0x82, 1, 2}, &kind, "820102", StatusOK, "f6", "f6", contentCBOR},
-		{"by name", "direct", near, []byte{0x80}, &kind, "80", StatusOK, "01", "01", contentCBOR},
+		{"bytes both ways", "near", near, []byte{0xde, 0xad}, nil, "8142dead", wire.StatusOK, "42beef", "beef", ""},
+		{"CBOR both ways", "near", near, []byte{0x82, 1, 2}, &kind, "820102", wire.StatusOK, "03", "03", contentCBOR},
+		{"a method that fails", "near", near, []byte{0x80}, &kind, "80", wire.StatusException, "636f7570", "636f7570", contentCBOR},
+		{"by the next router", "far", far, []byte{0x82, 1, 2}, &kind, "820102", wire.StatusOK, "f6", "f6", contentCBOR},
+		{"by name", "direct", near, []byte{0x80}, &kind, "80", wire.StatusOK, "01", "01", contentCBOR},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := &amqp.Message{Data: [][]byte{c.body}, Properties: &amqp.MessageProperties{ReplyTo: &replyTo, MessageID: uint64(7), ContentType: c.kind, Subject: &method}}
@@ -56,7 +58,7 @@ func TestAMQPAsksRembus(t *testing.T) {
 			if got := fmt.Sprintf("%x", f.Data); got != c.asked || f.Target != nil {
 				t.Errorf("it is asked %+v", f)
 			}
-			c.who.send(&Frame{Type: Response, ID: f.ID, Status: c.status, Data: unhex(t, c.answer)})
+			c.who.send(&wire.Frame{Type: wire.Response, ID: f.ID, Status: c.status, Data: unhex(t, c.answer)})
 			a := next(t, answers)
 			answers.AcceptMessage(within(t), a)
 			content := ""
@@ -80,10 +82,10 @@ func TestAMQPAsksRembus(t *testing.T) {
 }
 
 // request gives the next request.
-func (c *client) request() Frame {
+func (c *client) request() wire.Frame {
 	c.t.Helper()
 	for {
-		if f := c.next(); f.Type == Request {
+		if f := c.next(); f.Type == wire.Request {
 			return f
 		}
 	}
@@ -124,15 +126,15 @@ func TestRembusAsksAMQP(t *testing.T) {
 		hears := r.component(fmt.Sprintf("hears%d", i), "sum")
 		for j, c := range []struct {
 			answer *amqp.Message
-			status Status
+			status wire.Status
 			want   string
 		}{
-			{amqp.NewMessage([]byte{0xbe, 0xef}), StatusOK, "42beef"},
-			{&amqp.Message{Data: [][]byte{{3}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}}, StatusOK, "03"},
-			{&amqp.Message{Data: [][]byte{{0xf6}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}, ApplicationProperties: map[string]any{statusProperty: uint32(40)}}, StatusException, "f6"},
+			{amqp.NewMessage([]byte{0xbe, 0xef}), wire.StatusOK, "42beef"},
+			{&amqp.Message{Data: [][]byte{{3}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}}, wire.StatusOK, "03"},
+			{&amqp.Message{Data: [][]byte{{0xf6}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}, ApplicationProperties: map[string]any{statusProperty: uint32(40)}}, wire.StatusException, "f6"},
 		} {
 			id := number(uint64(1000 + j))
-			caller.send(&Frame{Type: Request, ID: id, Name: []byte("sum"), Data: []byte{0x82, 1, 2}})
+			caller.send(&wire.Frame{Type: wire.Request, ID: id, Name: []byte("sum"), Data: []byte{0x82, 1, 2}})
 			m := next(t, requests)
 			requests.AcceptMessage(within(t), m)
 			if !bytes.Equal(m.GetData(), []byte{0x82, 1, 2}) || *m.Properties.ContentType != contentCBOR || m.Properties.CorrelationID == nil {
@@ -146,7 +148,7 @@ func TestRembusAsksAMQP(t *testing.T) {
 			if f.ID != id || f.Status != c.status || fmt.Sprintf("%x", f.Data) != c.want {
 				t.Errorf("got %+v", f)
 			}
-			if c.status == StatusOK {
+			if c.status == wire.StatusOK {
 				hears.publish()
 			}
 			var refused *amqp.Error
@@ -159,7 +161,7 @@ func TestRembusAsksAMQP(t *testing.T) {
 	requests.Close(within(t)) // nobody is there any more
 	routers[1].until("the receiver's row is gone", func() bool { return len(routers[1].table.Snapshot().LookupInto(nil, "sums", nil)) == 0 })
 	for i, r := range routers {
-		if f := r.component(fmt.Sprintf("late%d", i)).ask(&Frame{Type: Request, Name: []byte("sum"), Data: []byte{0x80}}); f.Status != StatusMethodAway {
+		if f := r.component(fmt.Sprintf("late%d", i)).ask(&wire.Frame{Type: wire.Request, Name: []byte("sum"), Data: []byte{0x80}}); f.Status != wire.StatusMethodUnavailable {
 			t.Errorf("status %d", f.Status)
 		}
 	}

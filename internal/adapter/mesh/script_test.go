@@ -3,7 +3,6 @@ package mesh
 import (
 	"bytes"
 	"context"
-	"crypto/rsa"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -25,8 +24,10 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -129,7 +130,7 @@ func (r *router) dial(name, kind string) *client {
 		}
 		c.tr = newTCPTransport(nc, &o)
 	} else {
-		ws, err := websocket.Dial(context.Background(), "ws://"+r.ws+"/", websocket.DialOptions{Conn: websocket.Options{MaxMessage: maxMessage}})
+		ws, err := websocket.Dial(context.Background(), "ws://"+r.ws+"/", websocket.DialOptions{Conn: websocket.Options{MaxMessage: wire.MaxMessage}})
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -163,36 +164,36 @@ func (c *client) raw(b []byte, text bool) {
 	c.tr.Unlock()
 }
 
-func (c *client) send(f *Frame) {
+func (c *client) send(f *wire.Frame) {
 	if c.json {
-		b, err := AppendJSON(nil, f, true)
+		b, err := wire.AppendJSON(nil, f, true)
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		c.raw(b, true)
 		return
 	}
-	c.raw(AppendFrame(nil, f), false)
+	c.raw(wire.AppendFrame(nil, f), false)
 }
 
-func (c *client) id() ID {
+func (c *client) id() wire.ID {
 	c.ids++
-	id, _ := MakeID(binary.BigEndian.AppendUint64(nil, c.ids))
+	id, _ := wire.MakeID(binary.BigEndian.AppendUint64(nil, c.ids))
 	return id
 }
 
 // barrier gives what the client got before the answer to a request that it makes now.
 func (c *client) barrier() (frames [][]byte, over bool) {
-	id := newID()
-	c.send(&Frame{Type: Request, ID: id, Name: []byte("rid"), Data: []byte{0x80}})
+	id := wire.NewID()
+	c.send(&wire.Frame{Type: wire.Request, ID: id, Name: []byte("rid"), Data: []byte{0x80}})
 	for {
 		select {
 		case b, ok := <-c.got:
 			if !ok {
 				return frames, true
 			}
-			var f Frame
-			if parseEither(b, &f) == nil && f.Type == Response && f.ID.bare() == id.bare() {
+			var f wire.Frame
+			if parseEither(b, &f) == nil && f.Type == wire.Response && f.ID.Bare() == id.Bare() {
 				return frames, false
 			}
 			frames = append(frames, b)
@@ -202,17 +203,17 @@ func (c *client) barrier() (frames [][]byte, over bool) {
 	}
 }
 
-func parseEither(b []byte, f *Frame) error {
+func parseEither(b []byte, f *wire.Frame) error {
 	if len(b) > 0 && b[0] == 'J' {
-		return ParseJSON(b[1:], f)
+		return wire.ParseJSON(b[1:], f)
 	}
-	return ParseFrame(b, f)
+	return wire.ParseFrame(b, f)
 }
 
 // next gives the next frame.
-func (c *client) next() Frame {
+func (c *client) next() wire.Frame {
 	c.t.Helper()
-	var f Frame
+	var f wire.Frame
 	select {
 	case b, ok := <-c.got:
 		if !ok {
@@ -228,38 +229,38 @@ func (c *client) next() Frame {
 }
 
 // ask sends a frame and gives its answer, dropping what comes before it.
-func (c *client) ask(f *Frame) Frame {
+func (c *client) ask(f *wire.Frame) wire.Frame {
 	c.t.Helper()
 	f.ID, f.HasID = c.id(), true
 	c.send(f)
 	for {
-		if got := c.next(); got.Type == Response && got.ID.bare() == f.ID.bare() {
+		if got := c.next(); got.Type == wire.Response && got.ID.Bare() == f.ID.Bare() {
 			return got
 		}
 	}
 }
 
-func (c *client) admin(topic, cmd string, more ...string) Frame {
+func (c *client) admin(topic, cmd string, more ...string) wire.Frame {
 	c.t.Helper()
 	return c.ask(adminFrame(topic, cmd, more...))
 }
 
 // adminFrame makes a command; more are keys and JSON values.
-func adminFrame(topic, cmd string, more ...string) *Frame {
+func adminFrame(topic, cmd string, more ...string) *wire.Frame {
 	text := `{"cmd":` + strconv.Quote(cmd)
 	for i := 0; i+1 < len(more) && more[i] != ""; i += 2 {
 		text += "," + strconv.Quote(more[i]) + ":" + more[i+1]
 	}
-	data, err := cborOf(json.RawMessage(text + "}"))
+	data, err := wire.ItemFromJSON(json.RawMessage(text + "}"))
 	if err != nil {
 		panic(err)
 	}
-	return &Frame{Type: Admin, Name: []byte(topic), Data: data}
+	return &wire.Frame{Type: wire.Admin, Name: []byte(topic), Data: data}
 }
 
-func (c *client) identify(name string) Frame {
+func (c *client) identify(name string) wire.Frame {
 	c.t.Helper()
-	return c.ask(&Frame{Type: Identity, Name: []byte(name)})
+	return c.ask(&wire.Frame{Type: wire.Identity, Name: []byte(name)})
 }
 
 var eids = regexp.MustCompile(`\b[0-9]{19,20}\b`)
@@ -274,11 +275,11 @@ func show(b []byte) string {
 	if err != nil {
 		return hex.EncodeToString(b)
 	}
-	var f Frame
-	if ParseFrame(b, &f) == nil && f.Type == Response && f.Status == StatusChallenge {
+	var f wire.Frame
+	if wire.ParseFrame(b, &f) == nil && f.Type == wire.Response && f.Status == wire.StatusChallenge {
 		text = strings.Replace(text, hex.EncodeToString(f.Data[1:]), "CHALLENGE", 1)
 	}
-	if ParseFrame(b, &f) == nil && f.Type == Admin && bytes.Count(f.ID.Bytes(), []byte{0}) < 4 { // drawn by the router
+	if wire.ParseFrame(b, &f) == nil && f.Type == wire.Admin && bytes.Count(f.ID.Bytes(), []byte{0}) < 4 { // drawn by the router
 		text = strings.Replace(text, "h'"+f.ID.String()+"'", "ID", 1)
 	}
 	return uuids.ReplaceAllString(eids.ReplaceAllString(text, "EID"), "UUID")
@@ -368,71 +369,71 @@ func (s *stage) settle(first *client) (out []string) {
 
 // note keeps a challenge.
 func (s *stage) note(c *client, b []byte) {
-	var f Frame
-	if ParseFrame(b, &f) == nil && f.Type == Response && f.Status == StatusChallenge {
-		s.nonces[c.name], _, _ = readBytes(f.Data)
+	var f wire.Frame
+	if wire.ParseFrame(b, &f) == nil && f.Type == wire.Response && f.Status == wire.StatusChallenge {
+		s.nonces[c.name], _, _ = wire.ReadBytes(f.Data)
 	}
 }
 
-func (s *stage) frame(t *testing.T, c *client, verb string, args []string) *Frame {
+func (s *stage) frame(t *testing.T, c *client, verb string, args []string) *wire.Frame {
 	value := func(text string) []byte {
 		if text == "" {
 			text = "[]"
 		}
-		b, err := cborOf(json.RawMessage(text))
+		b, err := wire.ItemFromJSON(json.RawMessage(text))
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
 		return b
 	}
 	id := c.id()
-	f := &Frame{ID: id, HasID: true, Name: []byte(args[0])}
+	f := &wire.Frame{ID: id, HasID: true, Name: []byte(args[0])}
 	switch verb {
 	case "identity":
-		f.Type = Identity
+		f.Type = wire.Identity
 		if args[1] != "" {
 			f.Data = value(args[1])
 		}
 	case "publish", "publish1", "publish2", "publish-again":
-		f.Type, f.Data = Publish, value(args[1])
-		f.Flags = map[string]byte{"publish": 0, "publish1": flagQoS1, "publish2": flagQoS2, "publish-again": flagQoS2}[verb]
+		f.Type, f.Data = wire.Publish, value(args[1])
+		f.Flags = map[string]byte{"publish": 0, "publish1": wire.FlagQoS1, "publish2": wire.FlagQoS2, "publish-again": wire.FlagQoS2}[verb]
 		if verb == "publish-again" {
 			c.ids--
-			f.ID, _ = MakeID(binary.BigEndian.AppendUint64(nil, c.ids))
+			f.ID, _ = wire.MakeID(binary.BigEndian.AppendUint64(nil, c.ids))
 		}
 		f.HasID = f.Flags != 0
 	case "rpc":
-		f.Type, f.Data = Request, value(args[1])
+		f.Type, f.Data = wire.Request, value(args[1])
 	case "direct":
-		f.Type, f.Target, f.Name, f.Data = Request, []byte(args[0]), []byte(args[1]), value(args[2])
+		f.Type, f.Target, f.Name, f.Data = wire.Request, []byte(args[0]), []byte(args[1]), value(args[2])
 	case "respond", "fail":
 		c.ids--
 		b, _ := hex.DecodeString(args[0])
-		f.ID, _ = MakeID(b)
-		f.Type, f.Data = Response, value(args[1])
+		f.ID, _ = wire.MakeID(b)
+		f.Type, f.Data = wire.Response, value(args[1])
 		if verb == "fail" {
-			f.Status = StatusException
+			f.Status = wire.StatusException
 		}
 	case "ack", "ack2":
 		c.ids--
 		b, _ := hex.DecodeString(args[0])
-		f.ID, _ = MakeID(b)
-		f.Type = map[string]Type{"ack": Ack, "ack2": Ack2}[verb]
+		f.ID, _ = wire.MakeID(b)
+		f.Type = map[string]wire.Type{"ack": wire.Ack, "ack2": wire.Ack2}[verb]
 	case "admin":
 		a := adminFrame(args[0], args[1], args[2:]...)
-		f.Type, f.Data = Admin, a.Data
+		f.Type, f.Data = wire.Admin, a.Data
 	case "register":
 		k := s.keys[args[0]]
-		f.Type, f.Pin = Register, []byte(args[1])
+		f.Type, f.Pin = wire.Register, []byte(args[1])
 		f.Key, f.KeyType = k.public(t)
 	case "attest":
-		f.Type = Attestation
+		f.Type = wire.Attestation
 		f.Key = s.keys[args[0]].prove(t, s.nonces[c.name], args[0])
 		if args[1] == "badly" {
 			f.Key[3] ^= 1
 		}
 	case "unregister":
-		f.Type = Unregister
+		f.Type = wire.Unregister
 	case "close":
 		c.ids--
 		c.tr.close(normalClosure, "")
@@ -496,6 +497,8 @@ func converse(t *testing.T, file string) {
 	}
 	o := Options{Tenants: map[string]string{".": "11223344", "org": "55"}, AckTimeout: time.Hour, GreetingWait: time.Hour}
 	s := &stage{clients: map[string]*client{}, keys: provers(t), nonces: map[string][]byte{}}
+	signer, _ := s.keys["rsa"].public(t)
+	o.Keys = writeKeys(t, map[string]string{"keeper": "s3", "signer.rsa.pem": string(signer)})
 	var out strings.Builder
 	for block := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
 		commands, _, _ := strings.Cut(block, "\n----")
@@ -509,8 +512,6 @@ func converse(t *testing.T, file string) {
 			default:
 				if s.r == nil {
 					s.r = startRouter(t, o)
-					s.r.m.keys.memory["keeper"] = &key{secret: "s3"}
-					s.r.m.keys.memory["signer"] = &key{rsa: &rsa.PublicKey{}}
 				}
 				got = append(got, s.run(t, line)...)
 			}
@@ -554,4 +555,15 @@ func set(t *testing.T, o *Options, reason []string) (subscribe bool) {
 		}
 	}
 	return subscribe
+}
+
+func TestMain(m *testing.M) { leaks.Main(m) }
+
+func unhex(t testing.TB, s string) []byte {
+	t.Helper()
+	b, err := hex.DecodeString(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // A server relays what it publishes itself alone: what comes by other wires goes to components and to the broker that it is connected to, and what
@@ -20,7 +22,7 @@ func TestServer(t *testing.T) {
 	rcv := receiver(t, s, "topic:news")
 	broker.knows("topic:news", 2) // it is told of the receiver
 	for i, c := range []*client{above, below} {
-		c.send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x81, byte(i)}})
+		c.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x81, byte(i)}})
 		m := next(t, rcv)
 		rcv.AcceptMessage(within(t), m)
 		if m.GetData()[1] != byte(i) {
@@ -33,8 +35,8 @@ func TestServer(t *testing.T) {
 		if f.Data[1] != 9 { // and nothing came before
 			t.Errorf("%s gets %x", c.name, f.Data)
 		}
-		if f.QoS() == flagQoS1 {
-			c.send(&Frame{Type: Ack, ID: f.ID})
+		if f.QoS() == wire.FlagQoS1 {
+			c.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		}
 	}
 	rcv.AcceptMessage(within(t), next(t, rcv))
@@ -51,13 +53,13 @@ func TestServer(t *testing.T) {
 	broker.knows("rpc:sum", 1)
 	requests := receiver(t, s, "sums")
 	for _, c := range []*client{above, below} {
-		c.send(&Frame{Type: Request, ID: number(77), Name: []byte("sum"), Data: []byte{0x80}})
+		c.send(&wire.Frame{Type: wire.Request, ID: number(77), Name: []byte("sum"), Data: []byte{0x80}})
 		m := next(t, requests)
 		requests.AcceptMessage(within(t), m)
 		if err := sender(t, s, *m.Properties.ReplyTo).Send(within(t), amqp.NewMessage([]byte{5}), nil); err != nil {
 			t.Error(err)
 		}
-		if f := c.response(); f.Status != StatusOK || f.ID != number(77) {
+		if f := c.response(); f.Status != wire.StatusOK || f.ID != number(77) {
 			t.Errorf("%s gets %+v", c.name, f)
 		}
 	}
@@ -65,10 +67,10 @@ func TestServer(t *testing.T) {
 		t.Error(err)
 	}
 	below.request()
-	if f := other.ask(&Frame{Type: Request, Name: []byte("add"), Data: []byte{0x80}}); f.Status != StatusNoMethod {
+	if f := other.ask(&wire.Frame{Type: wire.Request, Name: []byte("add"), Data: []byte{0x80}}); f.Status != wire.StatusNoMethod {
 		t.Errorf("status %d", f.Status)
 	}
-	if f := above.ask(&Frame{Type: Request, Name: []byte("add"), Data: []byte{0x80}}); f.Status != StatusNoMethod {
+	if f := above.ask(&wire.Frame{Type: wire.Request, Name: []byte("add"), Data: []byte{0x80}}); f.Status != wire.StatusNoMethod {
 		t.Errorf("the broker knows a method that is not the server's: status %d", f.Status)
 	}
 	var refused *amqp.Error
@@ -91,10 +93,10 @@ func (r *router) knowsRow(pattern, address string) {
 }
 
 // response gives the next answer.
-func (c *client) response() Frame {
+func (c *client) response() wire.Frame {
 	c.t.Helper()
 	for {
-		if f := c.next(); f.Type == Response {
+		if f := c.next(); f.Type == wire.Response {
 			return f
 		}
 	}

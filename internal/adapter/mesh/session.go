@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
@@ -32,14 +35,14 @@ type session struct {
 	withheld withholding // how far the log has been told that it is not reactive
 	closing  bool        // the router is shutting down: publishes are queued, not written
 	deliveryState
-	log            ackLog                 // of the boxes
-	loggedPosition int64                  // the mark that log has
-	replay         *replay                // it is catching up; nil: it has
-	replayedUpTo   int64                  // up to here it has got what it was to get, by a replay
-	pending        map[ID]*pendingRequest // requests that it has not answered, by the id that it knows
-	pendingBytes   int                    // of their arguments
-	meter          memory.Meter           // counts out and asked
-	announced      map[thing]bool         // what a router knows to be here (foreign.go); nil: it is told nothing
+	log            ackLog                      // of the boxes
+	loggedPosition int64                       // the mark that log has
+	replay         *replay                     // it is catching up; nil: it has
+	replayedUpTo   int64                       // up to here it has got what it was to get, by a replay
+	pending        map[wire.ID]*pendingRequest // requests that it has not answered, by the id that it knows
+	pendingBytes   int                         // of their arguments
+	meter          memory.Meter                // counts out and asked
+	announced      map[linkstate.Key]bool      // what a router knows to be here (foreign.go); nil: it is told nothing
 	subscriptions  map[subscriptionKey]*subscription
 	needsClock     bool // something has begun to wait, and the clock does not know
 
@@ -49,21 +52,21 @@ type session struct {
 }
 
 func newSession(m *Mesh, name string) *session {
-	return &session{m: m, name: name, tenant: tenantOf(name), named: isNamed(name), escapedName: escapeName(name), meter: memory.Meter{Account: m.opts.memory}}
+	return &session{m: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name), escapedName: retain.EscapeName(name), meter: memory.Meter{Account: m.opts.memory}}
 }
 
 // pendingRequest is a request that waits for its answer.
 type pendingRequest struct {
 	from       *session // who asked; nil: answer is
-	id         ID       // as it was asked
+	id         wire.ID  // as it was asked
 	topic      string
 	data       []byte // the arguments
 	deadline   time.Time
-	onResponse func(f *Frame) // takes the answer, or that there is none in time; nil: it goes to from
+	onResponse func(f *wire.Frame) // takes the answer, or that there is none in time; nil: it goes to from
 }
 
 // send has a frame written behind what was sent before. by is the connection whose reader says so: it flushes when it has no more; nil flushes at once.
-func (s *session) send(by *conn, f *Frame) {
+func (s *session) send(by *conn, f *wire.Frame) {
 	s.mu.Lock()
 	s.sendLocked(f)
 	s.mu.Unlock()
@@ -71,11 +74,11 @@ func (s *session) send(by *conn, f *Frame) {
 }
 
 // sendLocked is send without the flush. Called under the lock.
-func (s *session) sendLocked(f *Frame) {
-	if f.Type == Response {
+func (s *session) sendLocked(f *wire.Frame) {
+	if f.Type == wire.Response {
 		f = s.limitResponse(f)
 	}
-	s.frame = AppendFrame(s.frame[:0], f)
+	s.frame = wire.AppendFrame(s.frame[:0], f)
 	s.write(f, s.frame)
 	s.trimScratch()
 }
@@ -84,7 +87,7 @@ func (s *session) sendLocked(f *Frame) {
 const minBacklog = 1 << 20
 
 // write puts a frame on the wire; text is the same, as CBOR. Called under the lock.
-func (s *session) write(f *Frame, text []byte) {
+func (s *session) write(f *wire.Frame, text []byte) {
 	c := s.conn
 	if c == nil {
 		return
@@ -96,7 +99,7 @@ func (s *session) write(f *Frame, text []byte) {
 	if c.json.Load() {
 		most *= 2 // a publish has its arguments twice
 	}
-	clogged := pending > most || f.Type == Response && pending > minBacklog && !s.m.opts.memory.Fits(pending/2)
+	clogged := pending > most || f.Type == wire.Response && pending > minBacklog && !s.m.opts.memory.Fits(pending/2)
 	c.transport.Unlock()
 	if clogged {
 		c.transport.Abort(errBacklog)
@@ -155,12 +158,12 @@ func (s *session) pump(now time.Time) {
 
 // transmit writes a parcel. Called under the lock.
 func (s *session) transmit(p *queuedPublish) {
-	var f Frame
-	if ParseFrame(p.frame, &f) != nil {
+	var f wire.Frame
+	if wire.ParseFrame(p.frame, &f) != nil {
 		return
 	}
 	if p.sent && s.out.tries == 1 && (p.native || s.nativeID.Load() != 0) { // it is long since, maybe
-		f.Flags |= flagAgain
+		f.Flags |= wire.FlagReplayed
 		s.sendLocked(&f)
 		return
 	}
@@ -173,13 +176,13 @@ func (s *session) isQueueFull() bool {
 }
 
 // handleAck takes an ack.
-func (s *session) handleAck(by *conn, id ID) {
+func (s *session) handleAck(by *conn, id wire.ID) {
 	s.mu.Lock()
 	p, ok := s.out.acked(id)
 	if ok {
 		s.logAcked(&p)
-		if p.qos == flagQoS2 {
-			s.sendLocked(&Frame{Type: Ack2, ID: p.id})
+		if p.qos == wire.FlagQoS2 {
+			s.sendLocked(&wire.Frame{Type: wire.Ack2, ID: p.id})
 		}
 		s.pump(time.Now())
 	}
@@ -237,7 +240,7 @@ func (s *session) tick(now time.Time) (waits bool) {
 	}
 	s.flush(nil)
 	for _, q := range expired {
-		q.onResponse(&Frame{Type: Response, Status: StatusTimeout, Data: appendText(nil, q.topic+": no answer in time")})
+		q.onResponse(&wire.Frame{Type: wire.Response, Status: StatusTimeout, Data: wire.AppendText(nil, q.topic+": no answer in time")})
 	}
 	if lost != nil && lost.copy != nil {
 		lost.copy.Settle(inDoubt)
@@ -246,7 +249,7 @@ func (s *session) tick(now time.Time) (waits bool) {
 }
 
 // inDoubt is the outcome of what was sent and never acknowledged: the peer may have had it.
-var inDoubt = forwarder.Outcome{Kind: wire.Modified, State: &wire.State{Kind: wire.Modified, DeliveryFailed: true}}
+var inDoubt = forwarder.Outcome{Kind: amqpwire.Modified, State: &amqpwire.State{Kind: amqpwire.Modified, DeliveryFailed: true}}
 
 // hasTimers tells whether the clock has something to do for the twin.
 func (s *session) hasTimers() bool {
@@ -261,15 +264,15 @@ func (s *session) hasTimersLocked() bool {
 
 // sendRequest sends a request, and keeps who is to have the answer. An id that is out already is another's: then it goes by one of ours. ok is false where the
 // twin is away, or has too much to answer: then it is who asks that is refused, and not the twin that is closed.
-func (s *session) sendRequest(by *conn, f *Frame, q *pendingRequest) (ok bool) {
+func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bool) {
 	s.mu.Lock()
 	if s.conn == nil || s.isPendingFull() || s.isBacklogged() || s.m.mayOverflow(q.size()) && !s.fits(2*q.size()) {
 		s.mu.Unlock()
 		return false
 	}
-	id := s.adaptID(f.ID.bare())
-	if _, taken := s.pending[id]; taken || id.b == [maxID]byte{} { // rembus.python takes 0 for none
-		id = newID()
+	id := s.adaptID(f.ID.Bare())
+	if _, taken := s.pending[id]; taken || id.IsZero() { // rembus.python takes 0 for none
+		id = wire.NewID()
 	}
 	s.needsClock = s.needsClock || len(s.pending) == 0
 	s.addPending(id, q)
@@ -285,9 +288,9 @@ func (s *session) sendRequest(by *conn, f *Frame, q *pendingRequest) (ok bool) {
 }
 
 // addPending notes a question under the id of its answer. Called under the lock.
-func (s *session) addPending(id ID, q *pendingRequest) {
+func (s *session) addPending(id wire.ID, q *pendingRequest) {
 	if s.pending == nil {
-		s.pending = map[ID]*pendingRequest{}
+		s.pending = map[wire.ID]*pendingRequest{}
 	}
 	q.deadline = time.Now().Add(s.m.opts.RequestTimeout)
 	s.pending[id] = q
@@ -297,7 +300,7 @@ func (s *session) addPending(id ID, q *pendingRequest) {
 }
 
 // removePending forgets a question. Called under the lock.
-func (s *session) removePending(id ID) {
+func (s *session) removePending(id wire.ID) {
 	s.pendingBytes -= s.pending[id].size()
 	s.updateMeter()
 	delete(s.pending, id)
@@ -312,12 +315,12 @@ func (s *session) isPendingFull() bool {
 }
 
 // takePending takes the question that an answer is for, nil where nobody has asked.
-func (s *session) takePending(id ID) *pendingRequest {
+func (s *session) takePending(id wire.ID) *pendingRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	q := s.pending[id.bare()]
+	q := s.pending[id.Bare()]
 	if q != nil {
-		s.removePending(id.bare())
+		s.removePending(id.Bare())
 	}
 	return q
 }
@@ -372,7 +375,7 @@ func (s *session) releaseQueue() {
 	s.mu.Unlock()
 	for _, p := range parcels {
 		if p.copy != nil {
-			p.copy.Settle(forwarder.Outcome{Kind: wire.Released})
+			p.copy.Settle(forwarder.Outcome{Kind: amqpwire.Released})
 		}
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -57,7 +59,7 @@ func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string)
 func subscriptionKeyOf(pattern, name string, byTopic bool) subscriptionKey {
 	if topic, ok := strings.CutPrefix(name, "topic:"); ok {
 		space := strings.TrimPrefix(pattern, "topic:")
-		if space != pattern && space != "*" && isSpace(space) && !byTopic {
+		if space != pattern && space != "*" && wire.IsPattern(space) && !byTopic {
 			return subscriptionKey{toPattern, topic, space, true}
 		}
 		return subscriptionKey{kind: toTopic, name: topic, isTopic: true}
@@ -164,7 +166,7 @@ func (s *session) beginPublishes() bool {
 func (s *session) endPublishes() {
 	s.trimScratch()
 	if s.m.retained != nil {
-		s.m.retained.write()
+		s.m.retained.Flush()
 		s.logPosition()
 	}
 	s.commitLog()
@@ -185,7 +187,7 @@ func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (keeps boo
 	var e envelope
 	from, err := e.openCopy(cp)
 	if err != "" {
-		o := forwarder.Rejected(wire.CondNotAllowed, err)
+		o := forwarder.Rejected(amqpwire.CondNotAllowed, err)
 		return false, &o, false
 	}
 	return sub.send(cp, &e, from, sub.retainCopy(cp, &e, from), now)
@@ -199,7 +201,7 @@ func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, st
 		return false, nil, false
 	}
 	full = s.isQueueFull() || s.conn != nil && s.isBacklogged()
-	admitted := from != nil && e.flags&qosMask != 0 // by awaitSubscribers
+	admitted := from != nil && e.flags&wire.QoSMask != 0 // by awaitSubscribers
 	if !full && !admitted && s.m.mayOverflow(len(e.data)) && s.reactive {
 		full = !s.fits(len(e.data))
 	}
@@ -212,12 +214,12 @@ func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, st
 		return false, nil, true
 	case s.shouldSendLive(stamp, wanted):
 	case wanted && stamp == 0: // nobody has it, and it is not kept
-		return false, &forwarder.Outcome{Kind: wire.Released}, false
+		return false, &forwarder.Outcome{Kind: amqpwire.Released}, false
 	default:
 		return false, nil, false
 	}
 	s.advancePosition(stamp)
-	f := Frame{Type: Publish}
+	f := wire.Frame{Type: wire.Publish}
 	sub.setHeader(&f, cp, e, from, wanted)
 	if wanted = wanted && f.QoS() != 0; !wanted {
 		cp = nil
@@ -231,64 +233,64 @@ func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, st
 // retainCopy is that of a copy as it is kept, 0 where it is not: what is found by a name that is no topic is no publish for those who come later. What rows have led
 // to another topic is kept for that as well.
 func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *session) int64 {
-	s := sub.session.m.retained
+	log := sub.session.m.retained
 	switch {
-	case s == nil || !sub.isTopic:
+	case log == nil || !sub.isTopic:
 		return 0
 	case from == nil:
-		return s.recordCopy(copyKey{cp.Serial(), sub.name}, "", func() (*Frame, ID) {
-			f := &Frame{Type: Publish, Name: []byte(sub.name), Data: e.appendPayload(nil)}
+		return log.AppendOnce(retain.CopyKey{Message: cp.Serial(), Topic: sub.name}, "", func() (*wire.Frame, wire.ID) {
+			f := &wire.Frame{Type: wire.Publish, Name: []byte(sub.name), Data: e.appendPayload(nil)}
 			if !cp.Message().Settled {
-				f.Flags, f.HasID, f.ID = flagQoS1, true, serialID(cp)
+				f.Flags, f.HasID, f.ID = wire.FlagQoS1, true, serialID(cp)
 			}
-			return f, ID{}
+			return f, wire.ID{}
 		})
 	}
 	if topic, ok := bytes.CutPrefix(e.to, []byte("topic:")); ok && string(topic) == sub.name || cp.Message().Tag() == 0 {
 		return cp.Message().Tag()
 	}
-	return s.recordCopy(copyKey{cp.Serial(), sub.name}, from.escapedName, func() (*Frame, ID) { return sub.redirectedFrame(e, from) })
+	return log.AppendOnce(retain.CopyKey{Message: cp.Serial(), Topic: sub.name}, from.escapedName, func() (*wire.Frame, wire.ID) { return sub.redirectedFrame(e, from) })
 }
 
 // redirectedFrame is how a publish is kept that rows have led to another topic, and by which id routers know it there.
-func (sub *subscription) redirectedFrame(e *envelope, from *session) (f *Frame, id ID) {
-	f = &Frame{Type: Publish, Flags: e.flags &^ flagAgain, Name: []byte(sub.name), Data: e.appendPayload(nil)}
+func (sub *subscription) redirectedFrame(e *envelope, from *session) (f *wire.Frame, id wire.ID) {
+	f = &wire.Frame{Type: wire.Publish, Flags: e.flags &^ wire.FlagReplayed, Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	if e.hasID {
-		id, _ = MakeID(e.id)
+		id, _ = wire.MakeID(e.id)
 		id = sub.session.m.idForTopic(id, sub.name)
 	}
 	if from.nativeID.Load() != 0 && isRoutersOnly(f.Flags, id) {
 		f.Flags = 0
 	}
 	if f.Flags != 0 {
-		f.HasID, f.ID, id = true, id, ID{}
+		f.HasID, f.ID, id = true, id, wire.ID{}
 	}
 	return f, id
 }
 
 // setHeader gives f the flags and the id of what a subscriber gets. Called under the twin's lock.
-func (sub *subscription) setHeader(f *Frame, cp *forwarder.Copy, e *envelope, from *session, wanted bool) {
+func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelope, from *session, wanted bool) {
 	if sub.kind == toTopic {
-		f.ID.n = uint8(copy(f.ID.b[:], e.id))
+		f.ID, _ = wire.MakeID(e.id)
 		f.Flags, f.HasID = e.flags, e.hasID
 		if from != nil && f.HasID && string(e.to[min(len("topic:"), len(e.to)):]) != sub.name { // a row has led here from another topic
 			f.ID = sub.session.m.idForTopic(f.ID, sub.name)
 		}
 	}
-	native, again := sub.session.nativeID.Load() != 0, f.Flags&flagAgain
-	f.Flags &^= flagAgain
+	native, again := sub.session.nativeID.Load() != 0, f.Flags&wire.FlagReplayed
+	f.Flags &^= wire.FlagReplayed
 	if from != nil && from.nativeID.Load() != 0 && isRoutersOnly(f.Flags, f.ID) && !native {
 		f.Flags, f.HasID = 0, false
 	}
 	if native && sub.kind == toTopic && f.Flags == 0 {
-		f.Flags, f.HasID = flagSlot, true
+		f.Flags, f.HasID = wire.FlagSlot, true
 	}
 	if native && from == nil {
 		f.ID = sub.session.m.idForTopic(serialID(cp), sub.name)
 	}
 	if wanted {
-		if f.Flags, f.HasID = flagQoS1, true; !native {
-			f.ID = newID()
+		if f.Flags, f.HasID = wire.FlagQoS1, true; !native {
+			f.ID = wire.NewID()
 		}
 	}
 	if native && f.HasID {
@@ -300,7 +302,7 @@ func (sub *subscription) setHeader(f *Frame, cp *forwarder.Copy, e *envelope, fr
 }
 
 // sendPublish sends a publish: on the wire, or behind what waits. c has its outcome; nil: nobody asks. Called under the lock.
-func (s *session) sendPublish(sub *subscription, f *Frame, e *envelope, cp *forwarder.Copy, stamp int64, now *time.Time) {
+func (s *session) sendPublish(sub *subscription, f *wire.Frame, e *envelope, cp *forwarder.Copy, stamp int64, now *time.Time) {
 	s.frame = sub.appendPublish(s.frame[:0], f, e)
 	if f.QoS() == 0 && len(s.out.waiting) == 0 && !s.closing {
 		s.writeScratch()
@@ -313,41 +315,38 @@ func (s *session) sendPublish(sub *subscription, f *Frame, e *envelope, cp *forw
 }
 
 // idForTopic is the id by which routers know a message that has reached one topic of several, whichever of them it is sent to.
-func (m *Mesh) idForTopic(id ID, topic string) ID {
+func (m *Mesh) idForTopic(id wire.ID, topic string) wire.ID {
 	h := uint64(14695981039346656037) // FNV-1a, the same everywhere
 	for i := range len(topic) {
 		h = (h ^ uint64(topic[i])) * 1099511628211
 	}
-	for i := range min(8, int(id.n)) {
-		id.b[i] ^= byte(h >> (8 * i))
+	b := id.Bytes()
+	for i := range min(8, len(b)) {
+		b[i] ^= byte(h >> (8 * i))
 	}
 	m.markSeen(id)
 	return id
 }
 
-func serialID(cp *forwarder.Copy) (id ID) {
-	id, _ = MakeID(binary.LittleEndian.AppendUint64(nil, cp.Serial()))
+func serialID(cp *forwarder.Copy) (id wire.ID) {
+	id, _ = wire.MakeID(binary.LittleEndian.AppendUint64(nil, cp.Serial()))
 	return id
 }
 
 // appendPublish appends what the subscriber gets.
-func (sub *subscription) appendPublish(b []byte, f *Frame, e *envelope) []byte {
-	if f.Flags == 0 {
-		b = appendType(b, 3, Publish, 0)
-	} else {
-		b = appendBytes(appendType(b, 4, Publish, f.Flags), f.ID.Bytes())
-	}
+func (sub *subscription) appendPublish(b []byte, f *wire.Frame, e *envelope) []byte {
+	b = wire.AppendPublishHeader(b, f)
 	if sub.kind == toPattern {
-		return e.appendPatternPayload(appendText(b, sub.pattern), sub.name)
+		return e.appendPatternPayload(wire.AppendText(b, sub.pattern), sub.name)
 	}
-	return e.appendPayload(appendText(b, sub.name))
+	return e.appendPayload(wire.AppendText(b, sub.name))
 }
 
 // writeScratch puts the frame of the scratch buffer on the wire. Called under the lock.
 func (s *session) writeScratch() {
 	if s.conn.json.Load() {
-		var f Frame
-		if ParseFrame(s.frame, &f) == nil {
+		var f wire.Frame
+		if wire.ParseFrame(s.frame, &f) == nil {
 			s.write(&f, s.frame)
 		}
 		return
@@ -372,7 +371,7 @@ func (e *envelope) openCopy(cp *forwarder.Copy) (from *session, bad string) {
 	}
 	e.data, e.raw = data, kind != contentCBOR
 	if !e.raw {
-		if n, err := skipItem(data); err != nil || n != len(data) {
+		if n, err := wire.SkipItem(data); err != nil || n != len(data) {
 			return nil, "the data is not one item of CBOR, as its content-type says"
 		}
 	}
@@ -394,7 +393,7 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 			taken, bad := sub.sendAMQPRequest(cp)
 			switch {
 			case bad != "":
-				defer cp.Settle(forwarder.Rejected(wire.CondNotAllowed, bad))
+				defer cp.Settle(forwarder.Rejected(amqpwire.CondNotAllowed, bad))
 			case !taken:
 				return i, forwarder.ErrGone
 			default:
@@ -404,7 +403,7 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 		}
 		var e envelope
 		if e.open(cp.Message().Payload) != nil {
-			defer cp.Settle(forwarder.Rejected(wire.CondDecodeError, "the message cannot be read"))
+			defer cp.Settle(forwarder.Rejected(amqpwire.CondDecodeError, "the message cannot be read"))
 			continue
 		}
 		if src.session == sub.session && sub.kind == toMethod || !src.session.mayRelayTo(sub.session) || !sub.sendRembusRequest(src, &e) {
@@ -418,12 +417,12 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 
 // sendRembusRequest sends one; false where the twin is away.
 func (sub *subscription) sendRembusRequest(src *source, e *envelope) bool {
-	id, _ := MakeID(e.id)
-	f := Frame{Type: Request, ID: id, Name: []byte(sub.name), Data: e.appendPayload(nil)}
+	id, _ := wire.MakeID(e.id)
+	f := wire.Frame{Type: wire.Request, ID: id, Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	if sub.kind == toComponent {
 		f.Target, f.Name = f.Name, e.subject
 	}
 	asked := id
-	asked.kind = idKind(e.flags)
+	asked.Form = wire.IDForm(e.flags)
 	return sub.session.sendRequest(src.conn, &f, &pendingRequest{from: src.session, id: asked, topic: string(f.Name), data: f.Data})
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -87,7 +88,7 @@ func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 	t.intake.Finish(t.in.Large())
 	for {
 		b := t.in.Bytes()
-		size, n, ok, err := parseTCPHeader(b, t.limit)
+		size, n, ok, err := wire.ParseTCPHeader(b, t.limit)
 		if err != nil {
 			return nil, false, false, err
 		}
@@ -123,7 +124,7 @@ func (t *tcpTransport) isAborted() bool {
 // another tells whether a whole message follows.
 func (t *tcpTransport) another() bool {
 	b := t.in.Bytes()[t.used:]
-	size, n, ok, err := parseTCPHeader(b, t.limit)
+	size, n, ok, err := wire.ParseTCPHeader(b, t.limit)
 	return err != nil || ok && len(b) >= size+n
 }
 
@@ -145,7 +146,7 @@ func (t *tcpTransport) append(_ bool, message []byte) {
 	if t.pending == nil {
 		t.pending, t.kept = t.kept[:0], nil
 	}
-	t.pending = append(appendTCPHeader(t.pending, len(message)), message...)
+	t.pending = append(wire.AppendTCPHeader(t.pending, len(message)), message...)
 	t.meter.Set(t.Held())
 }
 

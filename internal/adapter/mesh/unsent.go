@@ -9,6 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
 // A publish of QoS 0 waits in a component's send queue while one before it is not acknowledged. The
@@ -26,7 +29,7 @@ const unsentHeader = "version 1\n"
 const unsentDir = "%%unsent"
 
 func (m *Mesh) unsentFile(name string) string {
-	return filepath.Join(m.opts.Acks, unsentDir, fileName(name))
+	return filepath.Join(m.opts.Acks, unsentDir, statefile.Name(name))
 }
 
 // appendUnsent appends the lines of a send queue.
@@ -56,8 +59,8 @@ func mergeUnsent(persisted []queuedPublish, text []byte) ([]queuedPublish, error
 		digits, encoded, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" "))
 		count, badCount := strconv.Atoi(string(digits))
 		frame, badFrame := hex.AppendDecode(nil, encoded)
-		var f Frame
-		if badCount != nil || badFrame != nil || ParseFrame(frame, &f) != nil || f.Type != Publish || f.QoS() != 0 {
+		var f wire.Frame
+		if badCount != nil || badFrame != nil || wire.ParseFrame(frame, &f) != nil || f.Type != wire.Publish || f.QoS() != 0 {
 			return nil, fmt.Errorf("line %d: not a count and a publish of QoS 0", number)
 		}
 		for ; placed < min(count, len(persisted)); placed++ {
@@ -80,11 +83,7 @@ func (m *Mesh) saveUnsent(s *session) {
 		return
 	}
 	name := m.unsentFile(s.name)
-	err := os.MkdirAll(filepath.Dir(name), 0o700)
-	if err == nil {
-		err = writeFile(name, text)
-	}
-	if err != nil {
+	if err := statefile.Write(name, text); err != nil {
 		m.opts.Log.Error("queued publishes of QoS 0 cannot be persisted", "component", s.name, "file", name, "error", err)
 	}
 }
@@ -108,14 +107,7 @@ func (m *Mesh) loadUnsent(s *session) {
 
 // takeUnsent reads a file as mergeUnsent does, and removes it.
 func (m *Mesh) takeUnsent(name string, persisted []queuedPublish) ([]queuedPublish, error) {
-	info, err := os.Stat(name)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() || info.Size() > int64(m.maxAckFile()) {
-		return nil, errors.New("not a file of publishes")
-	}
-	text, err := os.ReadFile(name)
+	text, err := statefile.Read(name, m.maxAckFile())
 	if err != nil {
 		return nil, err
 	}

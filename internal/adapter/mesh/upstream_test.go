@@ -2,9 +2,9 @@ package mesh
 
 import (
 	"bytes"
+	"crypto/ecdsa"
 	"crypto/sha256"
 	"fmt"
-	"github.com/Azure/go-amqp"
 	"net"
 	"net/http"
 	"os"
@@ -14,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -25,7 +28,7 @@ func upstream(t *testing.T) (url string, conns chan *client) {
 		t.Fatal(err)
 	}
 	conns = make(chan *client, 10)
-	o := Options{MaxMessage: maxMessage}
+	o := Options{MaxMessage: wire.MaxMessage}
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		nc, already := websocket.Gate{}.Upgrade(w, r)
 		if nc == nil {
@@ -52,8 +55,8 @@ func upstream(t *testing.T) (url string, conns chan *client) {
 	return "ws://" + ln.Addr().String(), conns
 }
 
-func (c *client) answer(f Frame, status Status, data []byte) {
-	c.send(&Frame{Type: Response, ID: f.ID, Status: status, Data: data})
+func (c *client) answer(f wire.Frame, status wire.Status, data []byte) {
+	c.send(&wire.Frame{Type: wire.Response, ID: f.ID, Status: status, Data: data})
 }
 
 // A router of another kind: we say our name and ports, take its topics, tell ours by setup, ask for publishes, and pass on commands with marks. After a loss all
@@ -68,38 +71,38 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 	for round := range 2 {
 		up := <-conns
 		f := up.next()
-		if f.Type != Identity || string(f.Name) != "us" || !isRouterMeta(f.Data) {
+		if f.Type != wire.Identity || string(f.Name) != "us" || !isRouterMeta(f.Data) {
 			t.Fatalf("round %d: got %+v", round, f)
 		}
-		up.answer(f, StatusOK, appendTexts(appendTexts([]byte{0x82}, []string{"theirs"}), []string{"news", "mine"}))
+		up.answer(f, wire.StatusOK, wire.AppendTexts(wire.AppendTexts([]byte{0x82}, []string{"theirs"}), []string{"news", "mine"}))
 		f = up.next()
 		cmd, err := parseCommand(f.Data)
 		if err != nil || *cmd.Cmd != "setup" || !slices.Contains(cmd.Subscribers, "mine") || slices.Contains(cmd.Subscribers, "news") && round == 0 || cmd.RouterID == 0 {
 			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
-		up.answer(f, StatusOK, nil)
+		up.answer(f, wire.StatusOK, nil)
 		f = up.next()
 		if cmd, err = parseCommand(f.Data); err != nil || *cmd.Cmd != "reactive" || cmd.Status == nil || *cmd.Status != 1 {
 			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
-		up.answer(f, StatusOK, nil)
+		up.answer(f, wire.StatusOK, nil)
 		r.knows("rpc:theirs", 1)
 		r.knows("topic:news", 1)
 
 		// A publish goes up where it is subscribed to, plain, and comes down.
-		local.send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x80}})
-		if f := up.next(); f.Type != Publish || f.Flags != 0 || string(f.Name) != "news" {
+		local.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x80}})
+		if f := up.next(); f.Type != wire.Publish || f.Flags != 0 || string(f.Name) != "news" {
 			t.Errorf("got %+v", f)
 		}
-		up.send(&Frame{Type: Publish, Name: []byte("mine"), Data: []byte{0x81, 1}})
+		up.send(&wire.Frame{Type: wire.Publish, Name: []byte("mine"), Data: []byte{0x81, 1}})
 		if f := local.publish(); string(f.Name) != "mine" {
 			t.Errorf("got %+v", f)
 		}
 
 		// A request goes up, and its answer comes down.
-		local.send(&Frame{Type: Request, ID: number(77), Name: []byte("theirs"), Data: []byte{0x80}})
+		local.send(&wire.Frame{Type: wire.Request, ID: number(77), Name: []byte("theirs"), Data: []byte{0x80}})
 		f = up.next()
-		up.answer(f, StatusOK, []byte{5})
+		up.answer(f, wire.StatusOK, []byte{5})
 		if f := local.next(); f.ID != number(77) || f.Data[0] != 5 {
 			t.Errorf("got %+v", f)
 		}
@@ -115,21 +118,21 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 			t.Errorf("the mark is not eight bytes wide: %x", f.Data)
 		}
 		up.send(&f)
-		up.answer(f, StatusOK, nil)
+		up.answer(f, wire.StatusOK, nil)
 		name := "subscribe"
-		flood := Frame{Type: Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &name, LookBack: new(numeric), Marks: []routerMark{{low: 1 << 63}}})}
+		flood := wire.Frame{Type: wire.Admin, ID: number(500 + uint64(round)), Name: []byte("y"), Data: appendCommand(nil, &command{Cmd: &name, LookBack: new(numeric), Marks: []routerMark{{low: 1 << 63}}})}
 		up.send(&flood)
 		up.send(&flood)
 		passed := 0
 		for range 3 { // the answers
-			for f := up.next(); f.Type != Response; f = up.next() {
+			for f := up.next(); f.Type != wire.Response; f = up.next() {
 				t.Errorf("got %+v", f)
 			}
 		}
 		frames, _ := local.barrier()
 		for _, b := range frames {
-			var f Frame
-			if parseEither(b, &f) == nil && f.Type == Admin && string(f.Name) == "y" {
+			var f wire.Frame
+			if parseEither(b, &f) == nil && f.Type == wire.Admin && string(f.Name) == "y" {
 				passed++
 			}
 		}
@@ -155,14 +158,14 @@ func TestCommandsOvertakeSetup(t *testing.T) {
 		t.Fatal(err)
 	}
 	up := <-conns
-	up.answer(up.next(), StatusOK, appendTexts(appendTexts([]byte{0x82}, []string{"m1", "m2"}), []string{"t1", "t2"}))
+	up.answer(up.next(), wire.StatusOK, wire.AppendTexts(wire.AppendTexts([]byte{0x82}, []string{"m1", "m2"}), []string{"t1", "t2"}))
 	setup := up.next()
 	for i, c := range [][2]string{{"subscribe", "t3"}, {"unsubscribe", "t1"}, {"expose", "m3"}, {"unexpose", "m1"}} {
-		up.send(&Frame{Type: Admin, ID: number(uint64(900 + i)), Name: []byte(c[1]), Data: appendCommand(nil, &command{Cmd: &c[0], Marks: []routerMark{{low: 1 << 63}}})})
+		up.send(&wire.Frame{Type: wire.Admin, ID: number(uint64(900 + i)), Name: []byte(c[1]), Data: appendCommand(nil, &command{Cmd: &c[0], Marks: []routerMark{{low: 1 << 63}}})})
 		up.next()
 	}
-	up.answer(setup, StatusOK, nil)
-	for up.next().Type != Admin { // reactive: the rows are written
+	up.answer(setup, wire.StatusOK, nil)
+	for up.next().Type != wire.Admin { // reactive: the rows are written
 	}
 	for pattern, n := range map[string]int{"topic:t1": 0, "topic:t2": 1, "topic:t3": 1, "rpc:m1": 0, "rpc:m2": 1, "rpc:m3": 1} {
 		r.knows(pattern, n)
@@ -178,20 +181,19 @@ func TestUpstreamThatRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	up := <-conns
-	up.answer(up.next(), StatusError, appendText(nil, "already connected"))
+	up.answer(up.next(), wire.StatusError, wire.AppendText(nil, "already connected"))
 	if _, ok := <-up.got; ok {
 		t.Error("the connection lives")
 	}
 	up = <-conns
-	up.answer(up.next(), StatusChallenge, appendBytes(nil, []byte{1, 2, 3, 4}))
+	up.answer(up.next(), wire.StatusChallenge, wire.AppendBytes(nil, []byte{1, 2, 3, 4}))
 	f := up.next()
-	text, _ := k.public(t)
-	public, err := parsePublicKey(text)
-	if err != nil || f.Type != Attestation || string(f.Name) != "us" || !public.proves([]byte{1, 2, 3, 4}, "us", f.Key) {
-		t.Fatalf("got %+v, %v", f, err)
+	signed := sha256.Sum256(unhex(t, "82"+"4401020304"+"627573")) // [challenge, "us"]
+	if f.Type != wire.Attestation || string(f.Name) != "us" || !ecdsa.VerifyASN1(k.key.Public().(*ecdsa.PublicKey), signed[:], f.Key) {
+		t.Fatalf("got %+v", f)
 	}
-	up.answer(f, StatusOK, nil)
-	up.answer(up.next(), StatusError, nil)
+	up.answer(f, wire.StatusOK, nil)
+	up.answer(up.next(), wire.StatusError, nil)
 	if _, ok := <-up.got; ok {
 		t.Error("the connection lives")
 	}
@@ -228,7 +230,7 @@ func TestFailover(t *testing.T) {
 	second.until("we are at the failover", there(second))
 	pub := second.component("pub")
 	second.knows("topic:news", 1)
-	pub.send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x80}})
+	pub.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x80}})
 	guest.publish()
 
 	again := startRouter(t, Options{Name: "first"})
@@ -254,26 +256,26 @@ func TestUpstreamThatChallengesFirst(t *testing.T) {
 	for round := range byte(3) {
 		up := <-conns
 		identity := up.next()
-		up.send(&Frame{Type: Response, ID: connectionID, Status: StatusChallenge, Data: appendBytes(nil, []byte{1, 2, 3, round})})
+		up.send(&wire.Frame{Type: wire.Response, ID: connectionID, Status: wire.StatusChallenge, Data: wire.AppendBytes(nil, []byte{1, 2, 3, round})})
 		f := up.next()
-		h := sha256.Sum256(plainText([]byte{1, 2, 3, round}, "s3"))
-		if f.Type != Attestation || f.ID != connectionID || string(f.Name) != "us" || !bytes.Equal(f.Key, h[:]) {
+		h := sha256.Sum256([]byte{0x82, 0x44, 1, 2, 3, round, 0x62, 's', '3'})
+		if f.Type != wire.Attestation || f.ID != connectionID || string(f.Name) != "us" || !bytes.Equal(f.Key, h[:]) {
 			t.Fatalf("round %d: got %+v", round, f)
 		}
-		up.answer(f, StatusOK, nil)
+		up.answer(f, wire.StatusOK, nil)
 		if round > 0 { // it may say so or not
-			up.answer(identity, StatusOK, nil)
+			up.answer(identity, wire.StatusOK, nil)
 		}
 		f = up.next()
 		if cmd, err := parseCommand(f.Data); err != nil || *cmd.Cmd != "setup" || !slices.Contains(cmd.Subscribers, "mine") {
 			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
-		up.answer(f, StatusOK, nil)
+		up.answer(f, wire.StatusOK, nil)
 		f = up.next()
 		if cmd, err := parseCommand(f.Data); err != nil || *cmd.Cmd != "reactive" {
 			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
-		up.answer(f, StatusOK, nil)
+		up.answer(f, wire.StatusOK, nil)
 		up.tr.Abort(errClosed)
 	}
 }
@@ -296,14 +298,14 @@ func TestLinkWithAProof(t *testing.T) {
 				alice := us.component(fmt.Sprintf("alice%d", round), "news")
 				bob := hub.dial(fmt.Sprintf("bob%d", round), "ws") // from this machine, and so without a proof
 				hub.knows("topic:news", 1)
-				bob.send(&Frame{Type: Publish, Name: []byte("news"), Data: []byte{0x81, round}})
+				bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x81, round}})
 				if f := alice.publish(); f.Data[1] != round {
 					t.Errorf("got %x", f.Data)
 				}
 				told := sent(t, sender(t, hub.session(), "topic:news"), amqp.NewMessage([]byte{round}))
 				f := alice.publish()
-				alice.send(&Frame{Type: Ack, ID: f.ID})
-				if err := <-told; err != nil || f.QoS() != flagQoS1 {
+				alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
+				if err := <-told; err != nil || f.QoS() != wire.FlagQoS1 {
 					t.Errorf("got %+v, %v", f, err)
 				}
 				alice.close()

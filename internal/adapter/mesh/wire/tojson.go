@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"encoding/base64"
@@ -11,22 +11,22 @@ import (
 	"unicode/utf8"
 )
 
-// appendJSON appends an item of CBOR, which is well formed, as JSON. What JSON has no form for: byte strings are base64 text; undefined, not-a-number and the
+// AppendItemJSON appends an item of CBOR, which is well formed, as JSON. What JSON has no form for: byte strings are base64 text; undefined, not-a-number and the
 // infinities are null; a data frame is an array of its rows (arrow.go); another tag's
 // content stands for itself, but big integers are numbers; keys that are no text are written as one.
-func appendJSON(b, item []byte) ([]byte, error) {
+func AppendItemJSON(b, item []byte) ([]byte, error) {
 	b, _, err := transcode(b, item, 0)
 	return b, err
 }
 
 // maxJSON bounds what becomes of a message: data frames grow.
-const maxJSON = 2 * maxRows
+const maxJSON = 2 * maxFrameJSON
 
 var errNotJSON = errors.New("there is no JSON for it")
 
 // transcode appends the item at the beginning of item, and tells its length.
 func transcode(b, item []byte, depth int) ([]byte, int, error) {
-	h, err := readHead(item)
+	h, err := ReadHead(item)
 	if err != nil {
 		return b, 0, err
 	}
@@ -36,19 +36,19 @@ func transcode(b, item []byte, depth int) ([]byte, int, error) {
 	if len(b) > maxJSON {
 		return b, 0, errNotJSON
 	}
-	switch h.major {
-	case majorUint:
-		return strconv.AppendUint(b, h.arg, 10), h.length, nil
-	case majorNegInt:
-		return appendNegative(b, h.arg), h.length, nil
-	case majorBytes, majorText:
+	switch h.Major {
+	case MajorUint:
+		return strconv.AppendUint(b, h.Arg, 10), h.Size, nil
+	case MajorNegInt:
+		return appendNegative(b, h.Arg), h.Size, nil
+	case MajorBytes, MajorText:
 		return transcodeString(b, item, h)
-	case majorArray, majorMap:
+	case MajorArray, MajorMap:
 		return transcodeItems(b, item, h, depth)
-	case majorTag:
+	case MajorTag:
 		return transcodeTag(b, item, h, depth)
 	}
-	return appendSimple(b, h), h.length, nil
+	return appendSimple(b, h), h.Size, nil
 }
 
 func appendNegative(b []byte, arg uint64) []byte {
@@ -59,7 +59,7 @@ func appendNegative(b []byte, arg uint64) []byte {
 	return n.Not(n).Append(b, 10)
 }
 
-func appendSimple(b []byte, h head) []byte {
+func appendSimple(b []byte, h Head) []byte {
 	var f float64
 	switch h.info {
 	case 20:
@@ -67,11 +67,11 @@ func appendSimple(b []byte, h head) []byte {
 	case 21:
 		return append(b, "true"...)
 	case 25:
-		f = halfFloat(uint16(h.arg))
+		f = halfFloat(uint16(h.Arg))
 	case 26:
-		f = float64(math.Float32frombits(uint32(h.arg)))
+		f = float64(math.Float32frombits(uint32(h.Arg)))
 	case 27:
-		f = math.Float64frombits(h.arg)
+		f = math.Float64frombits(h.Arg)
 	default:
 		return append(b, "null"...)
 	}
@@ -102,38 +102,38 @@ func halfFloat(h uint16) float64 {
 }
 
 // stringOf gives the content of a string, put together where it comes in pieces, and the length of the item.
-func stringOf(item []byte, h head) (content []byte, n int) {
-	if !h.indef() {
-		n = h.length + int(h.arg)
-		return item[h.length:n], n
+func stringOf(item []byte, h Head) (content []byte, n int) {
+	if !h.Indefinite() {
+		n = h.Size + int(h.Arg)
+		return item[h.Size:n], n
 	}
-	at := h.length
+	at := h.Size
 	for item[at] != cborBreak {
-		p, _ := readHead(item[at:])
-		content = append(content, item[at+p.length:at+p.length+int(p.arg)]...)
-		at += p.length + int(p.arg)
+		p, _ := ReadHead(item[at:])
+		content = append(content, item[at+p.Size:at+p.Size+int(p.Arg)]...)
+		at += p.Size + int(p.Arg)
 	}
 	return content, at + 1
 }
 
-func transcodeString(b, item []byte, h head) ([]byte, int, error) {
+func transcodeString(b, item []byte, h Head) ([]byte, int, error) {
 	s, n := stringOf(item, h)
-	if h.major == majorText {
-		return appendJSONText(b, s), n, nil
+	if h.Major == MajorText {
+		return AppendJSONText(b, s), n, nil
 	}
 	return append(base64.StdEncoding.AppendEncode(append(b, '"'), s), '"'), n, nil
 }
 
-func transcodeItems(b, item []byte, h head, depth int) ([]byte, int, error) {
-	isMap := h.major == majorMap
+func transcodeItems(b, item []byte, h Head, depth int) ([]byte, int, error) {
+	isMap := h.Major == MajorMap
 	open, end := byte('['), byte(']')
 	if isMap {
 		open, end = '{', '}'
 	}
 	b = append(b, open)
-	at := h.length
-	for i := uint64(0); h.indef() || i < h.arg; i++ {
-		if h.indef() && item[at] == cborBreak {
+	at := h.Size
+	for i := uint64(0); h.Indefinite() || i < h.Arg; i++ {
+		if h.Indefinite() && item[at] == cborBreak {
 			at++
 			break
 		}
@@ -159,52 +159,52 @@ func transcodeItems(b, item []byte, h head, depth int) ([]byte, int, error) {
 
 // transcodeKey writes a key as text.
 func transcodeKey(b, item []byte, depth int) ([]byte, int, error) {
-	h, err := readHead(item)
+	h, err := ReadHead(item)
 	if err != nil {
 		return b, 0, err
 	}
-	if h.major == majorText || h.major == majorBytes {
+	if h.Major == MajorText || h.Major == MajorBytes {
 		return transcodeString(b, item, h)
 	}
 	key, n, err := transcode(nil, item, depth+1)
-	return appendJSONText(b, key), n, err
+	return AppendJSONText(b, key), n, err
 }
 
 // maxBigBytes bounds a big integer that is written as a number: it takes time that grows with the square of its length.
 const maxBigBytes = 256
 
-func transcodeTag(b, item []byte, h head, depth int) ([]byte, int, error) {
-	rest := item[h.length:]
-	if h.arg == 2 || h.arg == 3 {
-		if s, err := readHead(rest); err == nil && s.major == majorBytes {
+func transcodeTag(b, item []byte, h Head, depth int) ([]byte, int, error) {
+	rest := item[h.Size:]
+	if h.Arg == 2 || h.Arg == 3 {
+		if s, err := ReadHead(rest); err == nil && s.Major == MajorBytes {
 			digits, n := stringOf(rest, s)
 			if len(digits) > maxBigBytes {
 				return b, 0, errNotJSON
 			}
 			v := new(big.Int).SetBytes(digits)
-			if h.arg == 3 {
+			if h.Arg == 3 {
 				v.Not(v)
 			}
-			return v.Append(b, 10), h.length + n, nil
+			return v.Append(b, 10), h.Size + n, nil
 		}
 	}
-	if h.arg == tagFrame {
-		if s, err := readHead(rest); err == nil && s.major == majorBytes {
+	if h.Arg == tagFrame {
+		if s, err := ReadHead(rest); err == nil && s.Major == MajorBytes {
 			stream, n := stringOf(rest, s)
 			if routes, err := appendRows(b, stream); err == nil {
-				return routes, h.length + n, nil
+				return routes, h.Size + n, nil
 			}
 		}
 	}
 	b, n, err := transcode(b, rest, depth+1)
-	return b, h.length + n, err
+	return b, h.Size + n, err
 }
 
 // tagFrame is the tag of a data frame (rembus.md, 2).
 const tagFrame = 80
 
-// appendJSONText appends a text in quotes. What is not UTF-8 is replaced.
-func appendJSONText[T ~string | ~[]byte](b []byte, s T) []byte {
+// AppendJSONText appends a text in quotes. What is not UTF-8 is replaced.
+func AppendJSONText[T ~string | ~[]byte](b []byte, s T) []byte {
 	const hexDigits = "0123456789abcdef"
 	b = append(b, '"')
 	for i := 0; i < len(s); {
@@ -230,15 +230,15 @@ func appendJSONText[T ~string | ~[]byte](b []byte, s T) []byte {
 // appendJSONID appends an id. One that came by CBOR is the number of its eight bytes, as text unless numbers is set: JavaScript's numbers do not hold all
 // of them. Of another length it is "x:" and hexadecimal digits.
 func appendJSONID(b []byte, id ID, numbers bool) []byte {
-	if id.kind == idText {
-		return appendJSONText(b, id.Bytes())
+	if id.Form == IDText {
+		return AppendJSONText(b, id.Bytes())
 	}
 	if id.n != 8 {
 		b = append(b, `"x:`...)
 		return append(hex.AppendEncode(b, id.Bytes()), '"')
 	}
 	v := binary.LittleEndian.Uint64(id.Bytes())
-	if id.kind == idNumber || id.kind == idBytes && numbers {
+	if id.Form == IDNumber || id.Form == IDBytes && numbers {
 		return strconv.AppendUint(b, v, 10)
 	}
 	return append(strconv.AppendUint(append(b, '"'), v, 10), '"')
@@ -259,7 +259,7 @@ func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 		b = strconv.AppendUint(append(b, `,"type":`...), n, 10)
 	}
 	method := func(name []byte) {
-		b = append(appendJSONText(append(b, `,"method":`...), name), `,"params":`...)
+		b = append(AppendJSONText(append(b, `,"method":`...), name), `,"params":`...)
 	}
 	var err error
 	switch f.Type {
@@ -274,7 +274,7 @@ func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 			b = append(b, `,"data":`...)
 		}
 		start := len(b)
-		if b, err = appendJSON(b, data); err != nil {
+		if b, err = AppendItemJSON(b, data); err != nil {
 			return b, err
 		}
 		arguments := b[start:]
@@ -287,7 +287,7 @@ func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 	case Admin:
 		method(f.Name)
 		kind(uint64(Admin))
-		b, err = appendJSON(append(b, `,"data":`...), data)
+		b, err = AppendItemJSON(append(b, `,"data":`...), data)
 		b = append(b, '}')
 	case Response:
 		what := `,"error":`
@@ -297,7 +297,7 @@ func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 		b = append(b, what...)
 		kind(uint64(Response))
 		b = strconv.AppendUint(append(b, `,"sts":`...), uint64(f.Status), 10)
-		b, err = appendJSON(append(b, `,"data":`...), data)
+		b, err = AppendItemJSON(append(b, `,"data":`...), data)
 		b = append(b, '}')
 	case Ack, Ack2:
 		b = append(b, `,"result":`...)

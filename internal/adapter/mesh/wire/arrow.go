@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"encoding/base64"
@@ -21,9 +21,9 @@ import (
 var errArrow = errors.New("the data frame cannot be read")
 
 const (
-	maxRows   = 64 << 20 // bytes of JSON up to the end of a data frame
-	maxGrowth = 64       // and how many for each of the frame: the names of columns are in every row
-	maxValues = 1 << 20  // of a dictionary
+	maxFrameJSON = 64 << 20 // bytes of JSON up to the end of a data frame
+	maxGrowth    = 64       // and how many for each of the frame: the names of columns are in every row
+	maxValues    = 1 << 20  // of a dictionary
 )
 
 // The types of headers, and of columns.
@@ -115,7 +115,7 @@ type arrowFrame struct {
 
 // appendRows appends the rows of a stream as JSON.
 func appendRows(b, stream []byte) ([]byte, error) {
-	a := arrowFrame{limit: min(maxRows, len(b)+maxGrowth*len(stream))}
+	a := arrowFrame{limit: min(maxFrameJSON, len(b)+maxGrowth*len(stream))}
 	b = append(b, '[')
 	for len(stream) > 0 {
 		header, body, rest, err := nextArrow(stream)
@@ -202,7 +202,7 @@ func (a *arrowFrame) schema(t flat) error {
 
 func columnOf(f flat) (c arrowColumn, err error) {
 	t, _ := f.table(3)
-	c = arrowColumn{name: append(appendJSONText(nil, f.text(0)), ':'), kind: int(f.get(2, 1, 0)), dictionary: -1}
+	c = arrowColumn{name: append(AppendJSONText(nil, f.text(0)), ':'), kind: int(f.get(2, 1, 0)), dictionary: -1}
 	switch c.kind {
 	case arrowNull, arrowBool:
 	case arrowInt:
@@ -240,7 +240,7 @@ func readBatch(columns []*arrowColumn, t flat, body []byte) (all []arrowValues, 
 		return nil, 0, errArrow
 	}
 	length := t.get(0, 8, 0)
-	if length > maxRows {
+	if length > maxFrameJSON {
 		return nil, 0, errArrow
 	}
 	first, n := t.vector(2, 16)
@@ -399,7 +399,7 @@ func (v *arrowValues) text(b []byte, i int) ([]byte, error) {
 		return nil, errArrow
 	}
 	if v.c.kind == arrowText || v.c.kind == arrowLargeText {
-		return appendJSONText(b, v.raw[from:to]), nil
+		return AppendJSONText(b, v.raw[from:to]), nil
 	}
 	return append(base64.StdEncoding.AppendEncode(append(b, '"'), v.raw[from:to]), '"'), nil
 }

@@ -1,4 +1,4 @@
-package mesh
+package auth
 
 import (
 	"crypto"
@@ -8,6 +8,7 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/hex"
 	"encoding/pem"
 	"os"
 	"path/filepath"
@@ -26,17 +27,16 @@ func (p prover) public(t testing.TB) (text []byte, kind uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kind = keyRSA
+	kind = KeyRSA
 	if _, ok := p.key.(*ecdsa.PrivateKey); ok {
-		kind = keyECDSA
+		kind = KeyECDSA
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}), kind
 }
 
 func (p prover) prove(t testing.TB, challenge []byte, name string) []byte {
 	t.Helper()
-	h := sha256.Sum256(plainText(challenge, name))
-	proof, err := p.key.Sign(rand.Reader, h[:], crypto.SHA256)
+	proof, err := p.key.Sign(rand.Reader, digest(challenge, name), crypto.SHA256)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ var madeProvers = sync.OnceValues(func() (map[string]prover, error) {
 		return nil, err
 	}
 	e, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	return map[string]prover{"rsa": {r}, "ecdsa": {e}, "rsa.org": {r}, "rsa.x": {r}, "boss": {e}}, err
+	return map[string]prover{"rsa": {r}, "ecdsa": {e}}, err
 })
 
 func provers(t testing.TB) map[string]prover {
@@ -76,27 +76,27 @@ func TestProofs(t *testing.T) {
 				continue
 			}
 			proof := p.prove(t, challenge, "foo")
-			if !k.proves(challenge, "foo", proof) {
+			if !k.verify(challenge, "foo", proof) {
 				t.Errorf("%s as %s: not proven", name, form)
 			}
-			if k.proves(challenge, "bar", proof) || k.proves([]byte{1, 2, 3, 5}, "foo", proof) || k.proves(challenge, "foo", nil) || k.proves(challenge, "foo", proof[1:]) {
+			if k.verify(challenge, "bar", proof) || k.verify([]byte{1, 2, 3, 5}, "foo", proof) || k.verify(challenge, "foo", nil) || k.verify(challenge, "foo", proof[1:]) {
 				t.Errorf("%s as %s: proven, and should not be", name, form)
 			}
 		}
-		ring := newKeyring(t.TempDir())
-		if err := ring.add("a/b", text, kind); err != nil {
+		ring := NewKeyring(t.TempDir())
+		if err := ring.Add("a/b", text, kind); err != nil {
 			t.Error(err)
 		}
-		if err := ring.add("c", text, 3-kind); err == nil {
+		if err := ring.Add("c", text, 3-kind); err == nil {
 			t.Error("a key of another kind is taken")
 		}
-		if k, err := ring.find("a/b"); k == nil || err != nil {
+		if k, err := ring.Find("a/b"); k == nil || err != nil {
 			t.Errorf("%s: found %v, %v", name, k, err)
 		}
-		if err := ring.remove("a/b"); err != nil {
+		if err := ring.Remove("a/b"); err != nil {
 			t.Error(err)
 		}
-		if k, err := ring.find("a/b"); k != nil || err != nil {
+		if k, err := ring.Find("a/b"); k != nil || err != nil {
 			t.Errorf("%s: found after it was removed: %v, %v", name, k, err)
 		}
 	}
@@ -108,12 +108,12 @@ func TestSecrets(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "foo"), []byte("pass word\r\nsecond line\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	k, err := newKeyring(dir).find("foo")
+	k, err := NewKeyring(dir).Find("foo")
 	if err != nil || k == nil || k.secret != "pass word" {
 		t.Fatalf("got %+v, %v", k, err)
 	}
 	h := sha256.Sum256(unhex(t, "82"+"4401020304"+"697061737320776f7264"))
-	if !k.proves([]byte{1, 2, 3, 4}, "foo", h[:]) || k.proves([]byte{1, 2, 3, 5}, "foo", h[:]) {
+	if !k.verify([]byte{1, 2, 3, 4}, "foo", h[:]) || k.verify([]byte{1, 2, 3, 5}, "foo", h[:]) {
 		t.Error("the proof of a secret is judged wrongly")
 	}
 	for name, text := range map[string]string{"empty": "", "bad.rsa.pem": "no key"} {
@@ -122,11 +122,11 @@ func TestSecrets(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"empty", "bad"} {
-		if k, err := newKeyring(dir).find(name); err == nil {
+		if k, err := NewKeyring(dir).Find(name); err == nil {
 			t.Errorf("%s: got %+v", name, k)
 		}
 	}
-	if k, err := newKeyring(dir).find("../" + filepath.Base(dir) + "/foo"); k != nil || err != nil {
+	if k, err := NewKeyring(dir).Find("../" + filepath.Base(dir) + "/foo"); k != nil || err != nil {
 		t.Errorf("a path leads to %v, %v", k, err)
 	}
 }
@@ -138,7 +138,16 @@ func FuzzPublicKey(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if k, err := parsePublicKey(b); err == nil {
-			k.proves([]byte{1, 2, 3, 4}, "foo", b)
+			k.verify([]byte{1, 2, 3, 4}, "foo", b)
 		}
 	})
+}
+
+func unhex(t testing.TB, s string) []byte {
+	t.Helper()
+	b, err := hex.DecodeString(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }

@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"bytes"
@@ -10,11 +10,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 	"gopkg.in/yaml.v3"
-
-	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 )
-
-func TestMain(m *testing.M) { leaks.Main(m) }
 
 // vector is one message of testdata/rembus/vectors.yaml: bytes of the real encoders.
 type vector struct {
@@ -25,7 +21,7 @@ type vector struct {
 
 func vectors(t testing.TB) (v struct{ Vectors, Framing, Invalid []vector }) {
 	t.Helper()
-	b, err := os.ReadFile("../../../testdata/rembus/vectors.yaml")
+	b, err := os.ReadFile("../../../../testdata/rembus/vectors.yaml")
 	if err == nil {
 		err = yaml.Unmarshal(b, &v)
 	}
@@ -33,15 +29,6 @@ func vectors(t testing.TB) (v struct{ Vectors, Framing, Invalid []vector }) {
 		t.Fatalf("vectors: %d and %d, %v", len(v.Vectors), len(v.Invalid), err)
 	}
 	return v
-}
-
-func unhex(t testing.TB, s string) []byte {
-	t.Helper()
-	b, err := hex.DecodeString(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
 }
 
 func TestVectorsAreReadAndWrittenAsTheyAre(t *testing.T) {
@@ -80,7 +67,7 @@ func TestPartsOfFrames(t *testing.T) {
 		"jl-attestation":        func(f *Frame) bool { return len(f.Key) == 32 && len(f.Data) == 1 },
 		"register":              func(f *Frame) bool { return string(f.Pin) == "11223344" && f.KeyType == 1 },
 		"publish-qos0-none":     func(f *Frame) bool { return f.Flags == 0 && !f.HasID && f.Data[0] == 0x80 },
-		"publish-slot-qos1":     func(f *Frame) bool { return f.Flags == 0x50 && f.QoS() == flagQoS1 && f.HasID },
+		"publish-slot-qos1":     func(f *Frame) bool { return f.Flags == 0x50 && f.QoS() == FlagQoS1 && f.HasID },
 		"rpc":                   func(f *Frame) bool { return f.Target == nil && string(f.Name) == "add" },
 		"rpc-direct":            func(f *Frame) bool { return string(f.Target) == "srv" },
 		"response-not-found":    func(f *Frame) bool { return f.Status == StatusNoMethod },
@@ -144,7 +131,7 @@ func TestFramesThatAreNone(t *testing.T) {
 	for _, v := range vectors(t).Invalid {
 		b, err := unhex(t, v.Hex), error(nil)
 		if v.Transport == "tcp" {
-			_, _, _, err = parseTCPHeader(b, 1<<20)
+			_, _, _, err = ParseTCPHeader(b, 1<<20)
 		} else {
 			err = ParseFrame(b, new(Frame))
 		}
@@ -191,28 +178,28 @@ func TestTCPHeaders(t *testing.T) {
 		}
 		if v.Hex != "" {
 			b := unhex(t, v.Hex)
-			size, n, ok, err := parseTCPHeader(b, 1<<20)
+			size, n, ok, err := ParseTCPHeader(b, 1<<20)
 			if !ok || err != nil || size+n != len(b) {
 				t.Errorf("%s: %d, %d, %v, %v", v.Hex, size, n, ok, err)
 			}
 			continue
 		}
-		if got := hex.EncodeToString(appendTCPHeader(nil, 300)); got != v.HexPrefix {
+		if got := hex.EncodeToString(AppendTCPHeader(nil, 300)); got != v.HexPrefix {
 			t.Errorf("300 bytes: %s, want %s", got, v.HexPrefix)
 		}
 	}
 	for _, n := range []int{0, 1, 255, 256, 65535, 65536, 1 << 20} {
-		b := appendTCPHeader(nil, n)
+		b := AppendTCPHeader(nil, n)
 		for short := range b {
-			if size, _, ok, err := parseTCPHeader(b[:short], 1<<20); ok || err != nil || size <= short {
+			if size, _, ok, err := ParseTCPHeader(b[:short], 1<<20); ok || err != nil || size <= short {
 				t.Errorf("%d bytes, %d of the header: %d, %v, %v", n, short, size, ok, err)
 			}
 		}
-		if size, got, ok, err := parseTCPHeader(b, 1<<20); !ok || err != nil || got != n || size != len(b) {
+		if size, got, ok, err := ParseTCPHeader(b, 1<<20); !ok || err != nil || got != n || size != len(b) {
 			t.Errorf("%d bytes: %d, %d, %v, %v", n, size, got, ok, err)
 		}
 	}
-	if _, _, _, err := parseTCPHeader([]byte{tcpFour, 0xff, 0xff, 0xff, 0xff}, 1<<20); err == nil {
+	if _, _, _, err := ParseTCPHeader([]byte{tcpFour, 0xff, 0xff, 0xff, 0xff}, 1<<20); err == nil {
 		t.Error("4 GiB are taken")
 	}
 }
@@ -246,4 +233,13 @@ func FuzzFrame(f *testing.F) {
 			}
 		}
 	})
+}
+
+func unhex(t testing.TB, s string) []byte {
+	t.Helper()
+	b, err := hex.DecodeString(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }

@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"encoding/hex"
@@ -74,12 +74,12 @@ func TestCBORIsWrittenAsJSON(t *testing.T) {
 		{"c249010000000000000000", `18446744073709551616`}, {"c349010000000000000000", `-18446744073709551617`}, {"d85044ffffffff", `"/////w=="`},
 		{"63220a5c", `"\"\u000a\\"`}, {"63e282ac", `"€"`},
 	} {
-		got, err := appendJSON(nil, unhex(t, c.hex))
+		got, err := AppendItemJSON(nil, unhex(t, c.hex))
 		if err != nil || string(got) != c.want || !json.Valid(got) {
 			t.Errorf("%s: got %s, %v, want %s", c.hex, got, err, c.want)
 		}
 	}
-	if _, err := appendJSON(nil, append([]byte{0xc2, 0x59, 1, 1}, make([]byte, 257)...)); err == nil {
+	if _, err := AppendItemJSON(nil, append([]byte{0xc2, 0x59, 1, 1}, make([]byte, 257)...)); err == nil {
 		t.Error("an integer of 257 bytes is written")
 	}
 }
@@ -136,6 +136,29 @@ func FuzzJSON(f *testing.F) {
 		}
 		if out, err := AppendJSON(nil, &fr, true); err == nil && !json.Valid(out) {
 			t.Fatalf("%s is written as %s", b, out)
+		}
+	})
+}
+
+func FuzzCalls(f *testing.F) {
+	f.Add([]byte(`[{"jsonrpc":"2.0","id":1,"method":"a/b","params":[1,{"x":2.5}]},{"method":"t","params":{"__type__":16}}]`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		calls, batch, err := ParseCalls(body)
+		if err != nil {
+			return
+		}
+		for i := range calls {
+			if c := &calls[i]; c.Err == nil {
+				if n, err := SkipItem(c.Frame.Data); err != nil || n != len(c.Frame.Data) || c.Frame.HasID != (c.ID != nil) {
+					t.Fatalf("%q: %+v, %v", body, c.Frame, err)
+				}
+			}
+			if text := AppendRPCError(nil, calls[i].ID, CodeFailed, "x"); !json.Valid(text) {
+				t.Fatalf("%q: the answer is %q", body, text)
+			}
+		}
+		if !batch && len(calls) != 1 {
+			t.Fatalf("%q: %d calls", body, len(calls))
 		}
 	})
 }

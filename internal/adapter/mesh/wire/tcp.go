@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"encoding/binary"
@@ -7,19 +7,19 @@ import (
 
 // The headers of a message over TCP (rembus.md, 1.2): a byte that tells how many bytes of length follow, big-endian.
 const (
-	tcpShort = 0x81
+	TCPShort = 0x81
 	tcpTwo   = 0x8d
 	tcpFour  = 0x8f
 )
 
-// parseTCPHeader reads the header at the beginning of b: its own length and that of the message. Where b does not hold all of it, size is what is needed and ok is
+// ParseTCPHeader reads the header at the beginning of b: its own length and that of the message. Where b does not hold all of it, size is what is needed and ok is
 // false. A message of more than limit bytes is refused before anything is kept for it.
-func parseTCPHeader(b []byte, limit int) (size, message int, ok bool, err error) {
+func ParseTCPHeader(b []byte, limit int) (size, message int, ok bool, err error) {
 	if len(b) == 0 {
 		return 1, 0, false, nil
 	}
 	switch b[0] {
-	case tcpShort:
+	case TCPShort:
 		size = 2
 	case tcpTwo:
 		size = 3
@@ -46,11 +46,11 @@ func parseTCPHeader(b []byte, limit int) (size, message int, ok bool, err error)
 	return size, int(n), true, nil
 }
 
-// appendTCPHeader appends the header of a message of n bytes.
-func appendTCPHeader(b []byte, n int) []byte {
+// AppendTCPHeader appends the header of a message of n bytes.
+func AppendTCPHeader(b []byte, n int) []byte {
 	switch {
 	case n < 1<<8:
-		return append(b, tcpShort, byte(n))
+		return append(b, TCPShort, byte(n))
 	case n < 1<<16:
 		return binary.BigEndian.AppendUint16(append(b, tcpTwo), uint16(n))
 	}

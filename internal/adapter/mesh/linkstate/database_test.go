@@ -1,4 +1,4 @@
-package mesh
+package linkstate
 
 import (
 	"fmt"
@@ -11,17 +11,17 @@ import (
 
 // model is a mesh in memory: routers with an atlas each, and links that carry news in order.
 type model struct {
-	atlases []*atlas
-	links   map[[2]int][][]news // what is on its way from the first to the second
-	frames  int
-	quiet   bool        // nothing is sent
-	handled map[int]int // fresh news, by router
+	databases []*Database
+	links     map[[2]int][][]Advertisement // what is on its way from the first to the second
+	frames    int
+	quiet     bool        // nothing is sent
+	handled   map[int]int // fresh news, by router
 }
 
 func newModel(n int) *model {
-	m := &model{links: map[[2]int][][]news{}, handled: map[int]int{}}
+	m := &model{links: map[[2]int][][]Advertisement{}, handled: map[int]int{}}
 	for i := range n {
-		m.atlases = append(m.atlases, newAtlas(uint64(1)<<63|uint64(i*7919%n+1)))
+		m.databases = append(m.databases, New(uint64(1)<<63|uint64(i*7919%n+1)))
 	}
 	return m
 }
@@ -36,7 +36,7 @@ func (m *model) neighbours(i int) (list []int) {
 	return list
 }
 
-func (m *model) send(from int, to []int, but int, list []news) {
+func (m *model) send(from int, to []int, but int, list []Advertisement) {
 	for _, j := range to {
 		if j != but && len(list) > 0 && !m.quiet {
 			m.links[[2]int{from, j}] = append(m.links[[2]int{from, j}], list)
@@ -45,9 +45,9 @@ func (m *model) send(from int, to []int, but int, list []news) {
 	}
 }
 
-func (m *model) tell(i int, t thing, alive bool) {
-	if n, ok := m.atlases[i].tell(t, alive); ok {
-		m.send(i, m.neighbours(i), -1, []news{n})
+func (m *model) tell(i int, key Key, alive bool) {
+	if ad, ok := m.databases[i].Advertise(key, alive); ok {
+		m.send(i, m.neighbours(i), -1, []Advertisement{ad})
 	}
 }
 
@@ -58,8 +58,8 @@ func (m *model) connect(i, j int) {
 	}
 	m.links[[2]int{i, j}], m.links[[2]int{j, i}] = nil, nil
 	for _, e := range [][2]int{{i, j}, {j, i}} {
-		m.send(e[0], []int{e[1]}, -1, m.atlases[e[0]].all())
-		m.tell(e[0], thing{thingLink, linkName(m.atlases[e[1]].self)}, true)
+		m.send(e[0], []int{e[1]}, -1, m.databases[e[0]].All())
+		m.tell(e[0], Key{Link, FormatID(m.databases[e[1]].self)}, true)
 	}
 }
 
@@ -71,7 +71,7 @@ func (m *model) cut(i, j int) {
 	delete(m.links, [2]int{i, j})
 	delete(m.links, [2]int{j, i})
 	for _, e := range [][2]int{{i, j}, {j, i}} {
-		m.tell(e[0], thing{thingLink, linkName(m.atlases[e[1]].self)}, false)
+		m.tell(e[0], Key{Link, FormatID(m.databases[e[1]].self)}, false)
 	}
 }
 
@@ -90,7 +90,7 @@ func (m *model) step(n int) bool {
 	l := busy[n%len(busy)]
 	list := m.links[l][0]
 	m.links[l] = m.links[l][1:]
-	fresh := m.atlases[l[1]].hear(list)
+	fresh := m.databases[l[1]].Receive(list)
 	m.handled[l[1]] += len(fresh)
 	m.send(l[1], m.neighbours(l[1]), l[0], fresh)
 	return true
@@ -117,10 +117,10 @@ func (m *model) reachable(i int) map[int]bool {
 
 // publish follows a publish from router i to who subscribes to a topic, as routers pass it on: to the neighbours on the ways to all who have the topic but the one it came
 // by, and each router takes it once. It gives how often each router took it.
-func (m *model) publish(i int, t thing) map[int]int {
+func (m *model) publish(i int, key Key) map[int]int {
 	index := map[uint64]int{}
-	for j, a := range m.atlases {
-		index[a.self] = j
+	for j, db := range m.databases {
+		index[db.self] = j
 	}
 	took := map[int]int{}
 	type hop struct{ at, from int }
@@ -130,12 +130,12 @@ func (m *model) publish(i int, t thing) map[int]int {
 			continue // its id is known
 		}
 		took[h.at]++
-		a := m.atlases[h.at]
-		ways := a.ways()
+		db := m.databases[h.at]
+		paths := db.Paths()
 		next := map[int]bool{}
-		for origin, w := range ways {
-			if a.origins[origin][t].alive {
-				next[index[w.by]] = true
+		for origin, path := range paths {
+			if db.origins[origin][key].Alive {
+				next[index[path.Via]] = true
 			}
 		}
 		for j := range next {
@@ -148,24 +148,24 @@ func (m *model) publish(i int, t thing) map[int]int {
 }
 
 // check holds every router to what is true: it knows what everybody on its side has, and a publish reaches all who subscribe.
-func (m *model) check(t *rapid.T, have map[int]map[thing]bool) {
-	for i, a := range m.atlases {
+func (m *model) check(t *rapid.T, have map[int]map[Key]bool) {
+	for i, db := range m.databases {
 		side := m.reachable(i)
-		ways := a.ways()
-		if len(ways) != len(side)-1 {
-			t.Fatalf("router %d has ways to %d, and is connected to %d", i, len(ways), len(side)-1)
+		paths := db.Paths()
+		if len(paths) != len(side)-1 {
+			t.Fatalf("router %d has ways to %d, and is connected to %d", i, len(paths), len(side)-1)
 		}
 		for j := range side {
 			for _, topic := range []string{"a", "b"} {
-				x := thing{thingTopic, topic}
-				if got := m.atlases[i].origins[m.atlases[j].self][x].alive; got != have[j][x] {
-					t.Fatalf("router %d knows that %d has %s: %v, want %v", i, j, topic, got, have[j][x])
+				key := Key{Topic, topic}
+				if got := m.databases[i].origins[m.databases[j].self][key].Alive; got != have[j][key] {
+					t.Fatalf("router %d knows that %d has %s: %v, want %v", i, j, topic, got, have[j][key])
 				}
 			}
 		}
-		took := m.publish(i, thing{thingTopic, "a"})
+		took := m.publish(i, Key{Topic, "a"})
 		for j := range side {
-			if have[j][thing{thingTopic, "a"}] && took[j] != 1 {
+			if have[j][Key{Topic, "a"}] && took[j] != 1 {
 				t.Fatalf("a publish at %d reaches %d %d times", i, j, took[j])
 			}
 		}
@@ -173,13 +173,13 @@ func (m *model) check(t *rapid.T, have map[int]map[thing]bool) {
 }
 
 // On any graph, through partitions and rejoins, tables converge and every subscriber that is connected gets a publish once.
-func TestAtlasesConverge(t *testing.T) {
+func TestDatabasesConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(2, 7).Draw(t, "routers")
 		m := newModel(n)
-		have := map[int]map[thing]bool{}
+		have := map[int]map[Key]bool{}
 		for i := range n {
-			have[i] = map[thing]bool{}
+			have[i] = map[Key]bool{}
 		}
 		router := rapid.IntRange(0, n-1)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
@@ -190,9 +190,9 @@ func TestAtlasesConverge(t *testing.T) {
 			case 2:
 				m.cut(i, j)
 			case 3:
-				x := thing{thingTopic, rapid.SampledFrom([]string{"a", "b"}).Draw(t, "topic")}
-				have[i][x] = !have[i][x]
-				m.tell(i, x, have[i][x])
+				key := Key{Topic, rapid.SampledFrom([]string{"a", "b"}).Draw(t, "topic")}
+				have[i][key] = !have[i][key]
+				m.tell(i, key, have[i][key])
 			default:
 				for range j + 1 {
 					m.step(rapid.IntRange(0, 9).Draw(t, "link"))
@@ -237,20 +237,20 @@ func TestFloodOnFiftyRouters(t *testing.T) {
 		m.quiet = true // who is linked to whom is known to all
 		graphs[name](m)
 		m.quiet = false
-		for _, a := range m.atlases {
-			own := slices.DeleteFunc(a.all(), func(n news) bool { return n.origin != a.self })
-			for _, b := range m.atlases {
-				b.hear(own)
+		for _, db := range m.databases {
+			own := slices.DeleteFunc(db.All(), func(ad Advertisement) bool { return ad.Origin != db.self })
+			for _, b := range m.databases {
+				b.Receive(own)
 			}
 		}
-		m.tell(0, thing{thingTopic, "news"}, true)
+		m.tell(0, Key{Topic, "news"}, true)
 		m.settle()
 		for i := 1; i < n; i++ {
 			if m.handled[i] != 1 {
 				t.Errorf("%s: router %d handles it %d times", name, i, m.handled[i])
 			}
 		}
-		took := m.publish(n/2, thing{thingTopic, "news"})
+		took := m.publish(n/2, Key{Topic, "news"})
 		if took[0] != 1 {
 			t.Errorf("%s: the publish reaches its subscriber %d times", name, took[0])
 		}
@@ -262,33 +262,54 @@ func TestFloodOnFiftyRouters(t *testing.T) {
 }
 
 // News that are old, forged about ourselves, or too many change nothing.
-func TestAtlasIsHardToFool(t *testing.T) {
-	a := newAtlas(1)
-	x := thing{thingTopic, "x"}
-	a.tell(x, true)
-	if fresh := a.hear([]news{{1, x, version{99, false}}}); len(fresh) > 0 || !a.origins[1][x].alive {
+func TestStaleForgedAndExcessAdvertisementsAreIgnored(t *testing.T) {
+	db := New(1)
+	key := Key{Topic, "x"}
+	db.Advertise(key, true)
+	if fresh := db.Receive([]Advertisement{{1, key, Version{99, false}}}); len(fresh) > 0 || !db.origins[1][key].Alive {
 		t.Error("another tells us about ourselves")
 	}
-	a.hear([]news{{2, x, version{5, true}}})
-	if fresh := a.hear([]news{{2, x, version{4, false}}, {2, x, version{5, false}}}); len(fresh) > 0 || !a.origins[2][x].alive {
+	db.Receive([]Advertisement{{2, key, Version{5, true}}})
+	if fresh := db.Receive([]Advertisement{{2, key, Version{4, false}}, {2, key, Version{5, false}}}); len(fresh) > 0 || !db.origins[2][key].Alive {
 		t.Error("old news are taken")
 	}
-	if fresh := a.hear([]news{{2, x, version{6, false}}}); len(fresh) != 1 || a.origins[2][x].alive {
+	if fresh := db.Receive([]Advertisement{{2, key, Version{6, false}}}); len(fresh) != 1 || db.origins[2][key].Alive {
 		t.Error("new ones are not")
 	}
-	a.things = maxThings
-	if fresh := a.hear([]news{{3, x, version{1, true}}}); len(fresh) > 0 {
+	db.weight = maxWeight
+	if fresh := db.Receive([]Advertisement{{3, key, Version{1, true}}}); len(fresh) > 0 {
 		t.Error("there is no end to what it takes")
 	}
-	if fresh := a.hear([]news{{2, thing{thingLink, linkName(1)}, version{7, true}}}); len(fresh) > 0 || len(a.ways()) > 0 {
+	if fresh := db.Receive([]Advertisement{{2, Key{Link, FormatID(1)}, Version{7, true}}}); len(fresh) > 0 || len(db.Paths()) > 0 {
 		t.Error("a link that one end alone tells of is one")
 	}
 	for _, name := range []string{"", "x", "000000000000000g", "00000000000000001", fmt.Sprintf("%016X", 0xabcdef)} {
-		if _, ok := parseLinkName(name); ok {
+		if _, ok := ParseID(name); ok {
 			t.Errorf("%q is a link", name)
 		}
 	}
-	if mark, ok := parseLinkName(linkName(0xfedcba9876543210)); !ok || mark != 0xfedcba9876543210 {
+	if mark, ok := ParseID(FormatID(0xfedcba9876543210)); !ok || mark != 0xfedcba9876543210 {
 		t.Errorf("got %x", mark)
+	}
+}
+
+// Topics that have come and gone leave nothing in an atlas, whether its router has heard all, or was away; and old news do not bring them back.
+func TestWithdrawnEntriesAreForgotten(t *testing.T) {
+	db, near, away := New(1), New(2), New(3)
+	db.Advertise(Key{Kind: Topic, Name: "stays"}, true)
+	db.Advertise(Key{Kind: Topic, Name: "0"}, true)
+	old := db.All()
+	away.Receive(old)
+	for i := range manyWithdrawn {
+		db.Advertise(Key{Kind: Topic, Name: fmt.Sprint(i)}, true)
+		db.Advertise(Key{Kind: Topic, Name: fmt.Sprint(i)}, false)
+	}
+	near.Receive(db.All())
+	near.Receive(db.Refresh())
+	away.Receive(near.All())
+	for _, o := range []*Database{db, near, away} {
+		if o.Receive(old); o.weight != 2 || !maps.Equal(o.origins[1], db.origins[1]) {
+			t.Errorf("router %d knows %d things", o.self, o.weight)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 // frames are streams that Apache's library for Go has written: every type that is known here, in two batches of three rows, and what becomes of them.
 func arrowStream(t testing.TB) []byte {
 	t.Helper()
-	text, err := os.ReadFile("../../../testdata/rembus/arrow.hex")
+	text, err := os.ReadFile("../../../../testdata/rembus/arrow.hex")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,9 +24,9 @@ func arrowStream(t testing.TB) []byte {
 
 // A data frame is an array of its rows, wherever it stands; what is none is its bytes.
 func TestDataFrames(t *testing.T) {
-	item := appendBytes([]byte{0xd8, 80}, arrowStream(t))
+	item := AppendBytes([]byte{0xd8, 80}, arrowStream(t))
 	for _, item := range [][]byte{item, append([]byte{0x82, 1}, item...)} {
-		text, err := appendJSON(nil, item)
+		text, err := AppendItemJSON(nil, item)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestDataFrames(t *testing.T) {
 			}
 		}
 	}
-	if text, err := appendJSON(nil, []byte{0xd8, 80, 0x44, 0xff, 0xff, 0xff, 0xff}); err != nil || string(text) != `"/////w=="` {
+	if text, err := AppendItemJSON(nil, []byte{0xd8, 80, 0x44, 0xff, 0xff, 0xff, 0xff}); err != nil || string(text) != `"/////w=="` {
 		t.Errorf("got %s, %v", text, err)
 	}
 }

@@ -1,7 +1,6 @@
-package mesh
+package wire
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"unicode/utf8"
@@ -38,11 +37,11 @@ func (t Type) String() string {
 
 // The flags of a publish.
 const (
-	flagQoS1  = 0x10 // it is acknowledged
-	flagQoS2  = 0x30 // and the acknowledgement too
-	flagSlot  = 0x40 // the id has a time bucket of the sender's
-	flagAgain = 0x80 // between routers of our kind: it may have been here long ago
-	qosMask   = 0x30
+	FlagQoS1     = 0x10 // it is acknowledged
+	FlagQoS2     = 0x30 // and the acknowledgement too
+	FlagSlot     = 0x40 // the id has a time bucket of the sender's
+	FlagReplayed = 0x80 // between routers of our kind: it may have been here long ago
+	QoSMask      = 0x30
 )
 
 // Status is that of a response.
@@ -50,54 +49,18 @@ type Status uint64
 
 // The statuses (rembus.md, 2).
 const (
-	StatusOK             Status = 0
-	StatusError          Status = 10
-	StatusChallenge      Status = 11
-	StatusException      Status = 40
-	StatusNoMethod       Status = 42
-	StatusMethodAway     Status = 43
-	StatusLoopback       Status = 44
-	StatusNoTarget       Status = 45
-	StatusTargetDown     Status = 46
-	StatusUnknownCommand Status = 47
-	StatusNameTaken      Status = 60
+	StatusOK                Status = 0
+	StatusError             Status = 10
+	StatusChallenge         Status = 11
+	StatusException         Status = 40
+	StatusNoMethod          Status = 42
+	StatusMethodUnavailable Status = 43
+	StatusLoopback          Status = 44
+	StatusNoTarget          Status = 45
+	StatusTargetDown        Status = 46
+	StatusUnknownCommand    Status = 47
+	StatusNameTaken         Status = 60
 )
-
-// maxID is the longest id: one of 128 bits, as rembus.js has it.
-const maxID = 16
-
-// ID is a message's id, opaque: it goes back as it came. How it was written matters in JSON only.
-type ID struct {
-	n    uint8
-	kind idKind
-	b    [maxID]byte
-}
-
-type idKind uint8
-
-const (
-	idBytes  idKind = iota // CBOR
-	idNumber               // a JSON number: eight bytes, little-endian
-	idDigits               // a JSON string of that number
-	idText                 // another JSON string, its bytes
-)
-
-// MakeID makes an id of at most 16 bytes.
-func MakeID(b []byte) (id ID, ok bool) {
-	if len(b) > maxID {
-		return id, false
-	}
-	id.n = uint8(copy(id.b[:], b))
-	return id, true
-}
-
-// Bytes are those of the id.
-func (id *ID) Bytes() []byte { return id.b[:id.n] }
-
-// bare is the id without how it was written, to be compared.
-func (id ID) bare() ID { id.kind = idBytes; return id }
-
-func (id ID) String() string { return hex.EncodeToString(id.Bytes()) }
 
 // Frame is one message, parsed as far as a router has to know it. Its slices are those of what was parsed.
 type Frame struct {
@@ -119,7 +82,7 @@ type Frame struct {
 }
 
 // QoS is the quality of service of a publish: 0, flagQoS1 or flagQoS2.
-func (f *Frame) QoS() byte { return f.Flags & qosMask }
+func (f *Frame) QoS() byte { return f.Flags & QoSMask }
 
 // FrameError says why bytes are no message. The connection ends.
 type FrameError struct {
@@ -127,7 +90,9 @@ type FrameError struct {
 	What   string
 }
 
-func (e *FrameError) Error() string { return fmt.Sprintf("rembus: byte %d: %s", e.Offset, e.What) }
+func (e *FrameError) Error() string {
+	return fmt.Sprintf("rembus: byte %d: %s", e.Offset, e.What)
+}
 
 // parser reads the elements of a frame one after the other.
 type parser struct {
@@ -167,7 +132,7 @@ func (p *parser) text(what string) (text []byte) {
 	if b, ok := p.next(what); ok {
 		var n int
 		var err error
-		text, n, err = readText(b)
+		text, n, err = ReadText(b)
 		p.step(what, n, err)
 	}
 	return text
@@ -177,7 +142,7 @@ func (p *parser) bytes(what string) (bytes []byte) {
 	if b, ok := p.next(what); ok {
 		var n int
 		var err error
-		bytes, n, err = readBytes(b)
+		bytes, n, err = ReadBytes(b)
 		p.step(what, n, err)
 	}
 	return bytes
@@ -198,7 +163,7 @@ func (p *parser) item(what string) []byte {
 	if !ok {
 		return nil
 	}
-	n, err := skipItem(b)
+	n, err := SkipItem(b)
 	p.step(what, n, err)
 	if err != nil {
 		return nil
@@ -209,7 +174,7 @@ func (p *parser) item(what string) []byte {
 func (p *parser) id(f *Frame) {
 	id, ok := MakeID(p.bytes("the id"))
 	if !ok {
-		p.fail(fmt.Errorf("an id is longer than %d bytes", maxID))
+		p.fail(fmt.Errorf("an id is longer than %d bytes", MaxIDSize))
 	}
 	f.ID, f.HasID = id, true
 }
@@ -229,11 +194,11 @@ func (p *parser) optional(what string) []byte {
 // Elements behind those that are known are skipped, as the one that rembus.js adds to unregister. The error is a *FrameError.
 func ParseFrame(b []byte, f *Frame) error {
 	*f = Frame{}
-	h, err := readHead(b)
-	if err != nil || h.major != majorArray || h.indef() || h.arg > 23 {
+	h, err := ReadHead(b)
+	if err != nil || h.Major != MajorArray || h.Indefinite() || h.Arg > 23 {
 		return &FrameError{0, "a message is an array of known length, at most 23"}
 	}
-	p := parser{b: b, at: h.length, left: int(h.arg)}
+	p := parser{b: b, at: h.Size, left: int(h.Arg)}
 	kind := p.number("the type")
 	if kind > 0xff {
 		p.fail(errors.New("the type is larger than a byte"))
@@ -298,7 +263,7 @@ func (p *parser) textOrNull(what string) []byte {
 
 // pin reads what a register has in the place of the pin (hasPin).
 func (p *parser) pin() []byte {
-	if p.at < len(p.b) && p.b[p.at]>>5 == majorBytes {
+	if p.at < len(p.b) && p.b[p.at]>>5 == MajorBytes {
 		return p.bytes("the pin")
 	}
 	return p.textOrNull("the pin")
@@ -306,14 +271,14 @@ func (p *parser) pin() []byte {
 
 func (p *parser) adminMap() []byte {
 	b := p.item("the map of the command")
-	if p.err == nil && b[0]>>5 != majorMap {
+	if p.err == nil && b[0]>>5 != MajorMap {
 		p.fail(errors.New("an admin message has a map"))
 	}
 	return b
 }
 
 func appendType(b []byte, elements int, t Type, flags byte) []byte {
-	return appendHead(appendHead(b, majorArray, uint64(elements)), majorUint, uint64(flags)|uint64(t))
+	return AppendHead(AppendHead(b, MajorArray, uint64(elements)), MajorUint, uint64(flags)|uint64(t))
 }
 
 // AppendFrame appends the message as CBOR, data as it is (null where there is none).
@@ -325,48 +290,69 @@ func AppendFrame(b []byte, f *Frame) []byte {
 	id := f.ID.Bytes()
 	switch f.Type {
 	case Publish:
-		if f.Flags == 0 {
-			b = appendType(b, 3, Publish, 0)
-		} else {
-			b = appendBytes(appendType(b, 4, Publish, f.Flags), id)
-		}
-		return append(appendText(b, f.Name), data...)
+		return append(AppendText(AppendPublishHeader(b, f), f.Name), data...)
 	case Request:
-		b = appendText(appendBytes(appendType(b, 5, Request, 0), id), f.Name)
+		b = AppendText(AppendBytes(appendType(b, 5, Request, 0), id), f.Name)
 		if f.Target == nil {
 			b = append(b, cborNull)
 		} else {
-			b = appendText(b, f.Target)
+			b = AppendText(b, f.Target)
 		}
 		return append(b, data...)
 	case Admin:
-		return append(appendText(appendBytes(appendType(b, 4, Admin, 0), id), f.Name), data...)
+		return append(AppendText(AppendBytes(appendType(b, 4, Admin, 0), id), f.Name), data...)
 	case Response:
-		b = appendBytes(appendType(b, 4, Response, 0), id)
-		return append(appendHead(b, majorUint, uint64(f.Status)), data...)
+		b = AppendBytes(appendType(b, 4, Response, 0), id)
+		return append(AppendHead(b, MajorUint, uint64(f.Status)), data...)
 	case Identity:
 		n := 3
 		if f.Data != nil {
 			n++
 		}
-		return append(appendText(appendBytes(appendType(b, n, Identity, 0), id), f.Name), f.Data...)
+		return append(AppendText(AppendBytes(appendType(b, n, Identity, 0), id), f.Name), f.Data...)
 	case Attestation:
 		n := 4
 		if f.Data != nil {
 			n++
 		}
-		b = appendText(appendBytes(appendType(b, n, Attestation, 0), id), f.Name)
-		return append(appendBytes(b, f.Key), f.Data...)
+		b = AppendText(AppendBytes(appendType(b, n, Attestation, 0), id), f.Name)
+		return append(AppendBytes(b, f.Key), f.Data...)
 	case Register:
-		b = appendText(appendBytes(appendType(b, 6, Register, 0), id), f.Name)
+		b = AppendText(AppendBytes(appendType(b, 6, Register, 0), id), f.Name)
 		if utf8.Valid(f.Pin) {
-			b = appendText(b, f.Pin)
+			b = AppendText(b, f.Pin)
 		} else {
-			b = appendBytes(b, f.Pin)
+			b = AppendBytes(b, f.Pin)
 		}
-		return appendHead(appendBytes(b, f.Key), majorUint, f.KeyType)
+		return AppendHead(AppendBytes(b, f.Key), MajorUint, f.KeyType)
 	}
-	return appendBytes(appendType(b, 2, f.Type, 0), id) // ack, ack2, unregister
+	return AppendBytes(appendType(b, 2, f.Type, 0), id) // ack, ack2, unregister
 }
 
 var nullItem = []byte{cborNull}
+
+// MaxMessage is a little less than what an inlet takes, for the envelope.
+const MaxMessage = 16<<20 - 16<<10
+
+// AppendPublishHeader appends the part of a publish that precedes its topic and data.
+func AppendPublishHeader(b []byte, f *Frame) []byte {
+	if f.Flags == 0 {
+		return appendType(b, 3, Publish, 0)
+	}
+	return AppendBytes(appendType(b, 4, Publish, f.Flags), f.ID.Bytes())
+}
+
+// MaxPublishHeader is the greatest length of what AppendPublishHeader appends.
+const MaxPublishHeader = 2 + 2 + 2 + MaxIDSize
+
+// ParsePublishHeader reads the flags and the id from the first bytes of a publish.
+func ParsePublishHeader(b []byte) (f Frame, err error) {
+	p := parser{b: b, left: 3}
+	if h, err := ReadHead(b); err == nil {
+		p.at = h.Size
+	}
+	if f.Flags = byte(p.number("the type") & 0xf0); f.Flags != 0 {
+		p.id(&f)
+	}
+	return f, p.err
+}

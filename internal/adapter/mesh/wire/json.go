@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"bytes"
@@ -15,8 +15,8 @@ import (
 	"strings"
 )
 
-// object is a message of JSON. The two implementations do not speak the same one; what either writes is read (rembus.md, 2.1).
-type object struct {
+// jsonMessage is a message of JSON. The two implementations do not speak the same one; what either writes is read (rembus.md, 2.1).
+type jsonMessage struct {
 	ID     json.RawMessage `json:"id"`
 	Method *string         `json:"method"`
 	Params json.RawMessage `json:"params"`
@@ -24,8 +24,8 @@ type object struct {
 	Error  json.RawMessage `json:"error"`
 }
 
-// typed are the keys of params, result or error that tell what the message is, and what it says.
-type typed struct {
+// typedParams are the keys of params, result or error that tell what the message is, and what it says.
+type typedParams struct {
 	JuliaType  *uint64
 	PythonType *uint64
 	CID        *string
@@ -38,8 +38,8 @@ type typed struct {
 	Signature  string
 }
 
-// typedOf reads the keys as they are written: encoding/json takes "Type" for "type", and here that is the name of an argument.
-func typedOf(m json.RawMessage) (t typed, err error) {
+// parseTypedParams reads the keys as they are written: encoding/json takes "Type" for "type", and here that is the name of an argument.
+func parseTypedParams(m json.RawMessage) (t typedParams, err error) {
 	var keys map[string]json.RawMessage
 	if err := json.Unmarshal(m, &keys); err != nil {
 		return t, err
@@ -58,7 +58,7 @@ func typedOf(m json.RawMessage) (t typed, err error) {
 }
 
 // kind is the type that is told. Params with a "type" that is none are an object of the sender's.
-func (t *typed) kind() (kind uint64, ok bool) {
+func (t *typedParams) kind() (kind uint64, ok bool) {
 	switch {
 	case t.JuliaType != nil:
 		return *t.JuliaType, true
@@ -72,7 +72,7 @@ func (t *typed) kind() (kind uint64, ok bool) {
 // ParseJSON reads one message of JSON into f, which owns its slices. Data is made CBOR: the smallest integers, floats of eight bytes.
 func ParseJSON(b []byte, f *Frame) error {
 	*f = Frame{}
-	var o object
+	var o jsonMessage
 	if err := decodeJSON(b, &o); err != nil {
 		return &FrameError{0, err.Error()}
 	}
@@ -110,10 +110,10 @@ func decodeJSON(b []byte, v any) error {
 }
 
 // call reads what has a method.
-func (o *object) call(f *Frame) error {
+func (o *jsonMessage) call(f *Frame) error {
 	f.Name = []byte(*o.Method)
 	if len(o.Params) > 0 && o.Params[0] == '{' {
-		t, err := typedOf(o.Params)
+		t, err := parseTypedParams(o.Params)
 		if kind, ok := t.kind(); ok && err == nil {
 			return o.typedCall(f, &t, kind)
 		}
@@ -129,25 +129,25 @@ func (o *object) call(f *Frame) error {
 	if len(o.Params) > 0 && o.Params[0] != '[' && o.Params[0] != '{' && present(o.Params) {
 		return errors.New("params are an array or an object")
 	}
-	f.Data, err = cborOf(o.Params)
+	f.Data, err = ItemFromJSON(o.Params)
 	return err
 }
 
-func (o *object) typedCall(f *Frame, t *typed, kind uint64) (err error) {
+func (o *jsonMessage) typedCall(f *Frame, t *typedParams, kind uint64) (err error) {
 	f.Type = Type(kind)
 	switch {
 	case kind > 0xff:
 		return unknownType(kind)
 	case kind >= 16 && kind&15 == 0:
 		f.Type, f.Flags = Publish, byte(kind)
-		f.Data, err = cborOf(t.Data)
+		f.Data, err = ItemFromJSON(t.Data)
 	case f.Type == Identity && t.CID != nil:
 		f.Name = []byte(*t.CID)
 		if present(t.Meta) {
-			f.Data, err = cborOf(t.Meta)
+			f.Data, err = ItemFromJSON(t.Meta)
 		}
 	case f.Type == Admin && present(t.Data): // the map, else its keys are among the others
-		f.Data, err = cborOf(t.Data)
+		f.Data, err = ItemFromJSON(t.Data)
 	case f.Type == Admin:
 		f.Data, err = cborWithout(o.Params, "type", "__type__")
 	case f.Type == Unregister:
@@ -157,7 +157,7 @@ func (o *object) typedCall(f *Frame, t *typed, kind uint64) (err error) {
 	case f.Type == Attestation:
 		f.Key, err = base64.StdEncoding.DecodeString(t.Signature)
 		if err == nil && present(t.Meta) {
-			f.Data, err = cborOf(t.Meta)
+			f.Data, err = ItemFromJSON(t.Meta)
 		}
 	default:
 		return unknownType(kind)
@@ -171,8 +171,8 @@ func (o *object) typedCall(f *Frame, t *typed, kind uint64) (err error) {
 func unknownType(kind uint64) error { return fmt.Errorf("type %d is not known here", kind) }
 
 // answer reads a result or an error.
-func (o *object) answer(f *Frame, m json.RawMessage) error {
-	t, err := typedOf(m)
+func (o *jsonMessage) answer(f *Frame, m json.RawMessage) error {
+	t, err := parseTypedParams(m)
 	if err != nil {
 		return errors.New("a result or error of Rembus is an object with a type")
 	}
@@ -187,7 +187,7 @@ func (o *object) answer(f *Frame, m json.RawMessage) error {
 		return errors.New("a result or error of Rembus has type 4, 5 or 6")
 	}
 	f.Status = Status(*t.Status)
-	f.Data, err = cborOf(t.Data)
+	f.Data, err = ItemFromJSON(t.Data)
 	return err
 }
 
@@ -196,27 +196,27 @@ func parseJSONID(m json.RawMessage) (id ID, ok bool, err error) {
 	if !present(m) {
 		return id, false, nil
 	}
-	kind, text := idNumber, string(m)
+	kind, text := IDNumber, string(m)
 	if m[0] == '"' {
 		if err := json.Unmarshal(m, &text); err != nil {
 			return id, false, err
 		}
-		kind = idDigits
+		kind = IDDigits
 	}
 	if v, err := strconv.ParseUint(text, 10, 64); err == nil && strconv.FormatUint(v, 10) == text {
-		id.n, id.kind = 8, kind
+		id.n, id.Form = 8, kind
 		binary.LittleEndian.PutUint64(id.b[:], v)
 		return id, true, nil
 	}
-	if digits, found := strings.CutPrefix(text, "x:"); found && kind == idDigits {
+	if digits, found := strings.CutPrefix(text, "x:"); found && kind == IDDigits {
 		if b, err := hex.DecodeString(digits); err == nil {
 			id, ok = MakeID(b)
 			return id, ok, badID(ok)
 		}
 	}
 	id, ok = MakeID([]byte(text))
-	id.kind = idText
-	ok = ok && kind == idDigits
+	id.Form = IDText
+	ok = ok && kind == IDDigits
 	return id, ok, badID(ok)
 }
 
@@ -224,11 +224,11 @@ func badID(ok bool) error {
 	if ok {
 		return nil
 	}
-	return fmt.Errorf("an id is a number of 64 bits, or a text of at most %d bytes", maxID)
+	return fmt.Errorf("an id is a number of 64 bits, or a text of at most %d bytes", MaxIDSize)
 }
 
-// cborOf makes CBOR of a JSON value; of none, null.
-func cborOf(m json.RawMessage) ([]byte, error) {
+// ItemFromJSON makes CBOR of a JSON value; of none, null.
+func ItemFromJSON(m json.RawMessage) ([]byte, error) {
 	if len(m) == 0 {
 		return nullItem, nil
 	}
@@ -254,18 +254,18 @@ func appendCBOR(b []byte, d *json.Decoder, depth int, without []string) ([]byte,
 			return nil, errDepth
 		}
 		if v == '[' {
-			return appendCBORItems(b, d, depth, majorArray, nil)
+			return appendCBORItems(b, d, depth, MajorArray, nil)
 		}
-		return appendCBORItems(b, d, depth, majorMap, without)
+		return appendCBORItems(b, d, depth, MajorMap, without)
 	case string:
-		return appendText(b, v), nil
+		return AppendText(b, v), nil
 	case json.Number:
 		return appendNumber(b, v)
 	case bool:
 		if v {
-			return append(b, cborTrue), nil
+			return append(b, True), nil
 		}
-		return append(b, cborFalse), nil
+		return append(b, False), nil
 	}
 	return append(b, cborNull), nil
 }
@@ -279,13 +279,13 @@ func appendCBORItems(b []byte, d *json.Decoder, depth int, major byte, without [
 		from := len(b)
 		var err error
 		left := false
-		if major == majorMap {
+		if major == MajorMap {
 			key, err := d.Token()
 			if err != nil {
 				return nil, err
 			}
 			name, _ := key.(string)
-			b = appendText(b, name)
+			b = AppendText(b, name)
 			left = slices.Contains(without, name)
 		}
 		if b, err = appendCBOR(b, d, depth+1, nil); err != nil {
@@ -301,7 +301,7 @@ func appendCBORItems(b []byte, d *json.Decoder, depth int, major byte, without [
 		return nil, err
 	}
 	items := b[start+9:]
-	b = appendHead(b[:start], major, count)
+	b = AppendHead(b[:start], major, count)
 	n := copy(b[len(b):cap(b)], items)
 	return b[:len(b)+n], nil
 }
@@ -310,10 +310,10 @@ func appendCBORItems(b []byte, d *json.Decoder, depth int, major byte, without [
 func appendNumber(b []byte, n json.Number) ([]byte, error) {
 	s := string(n)
 	if v, err := strconv.ParseUint(s, 10, 64); err == nil {
-		return appendHead(b, majorUint, v), nil
+		return AppendHead(b, MajorUint, v), nil
 	}
 	if v, err := strconv.ParseInt(s, 10, 64); err == nil {
-		return appendHead(b, majorNegInt, uint64(-1-v)), nil
+		return AppendHead(b, MajorNegInt, uint64(-1-v)), nil
 	}
 	if !strings.ContainsAny(s, ".eE") && len(s) <= maxBigBytes {
 		if v, ok := new(big.Int).SetString(s, 10); ok {
@@ -322,12 +322,12 @@ func appendNumber(b []byte, n json.Number) ([]byte, error) {
 				tag = 3
 				v.Not(v)
 			}
-			return appendBytes(appendHead(b, majorTag, tag), v.Bytes()), nil
+			return AppendBytes(AppendHead(b, MajorTag, tag), v.Bytes()), nil
 		}
 	}
 	f, err := n.Float64()
 	if err != nil {
 		return nil, errors.New("a number is out of range")
 	}
-	return appendFloat(b, f), nil
+	return AppendFloat(b, f), nil
 }

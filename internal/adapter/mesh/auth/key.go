@@ -1,0 +1,120 @@
+package auth
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
+
+// Key is what proves who a component is: its public key, or a secret that both know.
+type Key struct {
+	rsa    *rsa.PublicKey
+	ecdsa  *ecdsa.PublicKey
+	secret string
+}
+
+// The kinds of key in a register.
+const (
+	KeyRSA   = 1
+	KeyECDSA = 2
+)
+
+// maxKey is the longest file of a key.
+const maxKey = 16 << 10
+
+var errNoKey = errors.New("no public key that is known here: RSA of 2048 to 8192 bits or ECDSA on P-256, as PEM or DER")
+
+// parsePublicKey reads a key as PEM (PUBLIC KEY or RSA PUBLIC KEY) or DER of either.
+func parsePublicKey(b []byte) (*Key, error) {
+	if block, _ := pem.Decode(b); block != nil {
+		b = block.Bytes
+	}
+	if k, err := x509.ParsePKCS1PublicKey(b); err == nil {
+		return checkSize(&Key{rsa: k})
+	}
+	any, err := x509.ParsePKIXPublicKey(b)
+	if err != nil {
+		return nil, errNoKey
+	}
+	switch k := any.(type) {
+	case *rsa.PublicKey:
+		return checkSize(&Key{rsa: k})
+	case *ecdsa.PublicKey:
+		return checkSize(&Key{ecdsa: k})
+	}
+	return nil, errNoKey
+}
+
+// checkSize bounds keys: small ones prove nothing, and large ones take long to try.
+func checkSize(k *Key) (*Key, error) {
+	if k.rsa != nil && (k.rsa.N.BitLen() < 2048 || k.rsa.N.BitLen() > 8192) || k.ecdsa != nil && k.ecdsa.Curve.Params().BitSize > 521 {
+		return nil, errNoKey
+	}
+	return k, nil
+}
+
+// digest returns what is signed: the SHA-256 of the CBOR array [challenge, text].
+func digest(challenge []byte, text string) []byte {
+	h := sha256.Sum256(wire.AppendText(wire.AppendBytes([]byte{wire.MajorArray<<5 | 2}, challenge), text))
+	return h[:]
+}
+
+// verify tells whether proof is the answer of who has the private key to a challenge.
+func (k *Key) verify(challenge []byte, name string, proof []byte) bool {
+	switch {
+	case k.rsa != nil:
+		return rsa.VerifyPKCS1v15(k.rsa, crypto.SHA256, digest(challenge, name), proof) == nil
+	case k.ecdsa != nil:
+		return ecdsa.VerifyASN1(k.ecdsa, digest(challenge, name), proof)
+	}
+	return subtle.ConstantTimeCompare(digest(challenge, k.secret), proof) == 1
+}
+
+// ReadKey reads a private key, RSA or ECDSA, from a file of PEM as Rembus components keep it.
+func ReadKey(file string) (crypto.Signer, error) {
+	text, err := statefile.Read(file, maxKey)
+	if err != nil {
+		return nil, err
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, fmt.Errorf("%s: no private key in PEM", file)
+	}
+	if k, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
+		return k, nil
+	}
+	if k, err := x509.ParseECPrivateKey(block.Bytes); err == nil {
+		return k, nil
+	}
+	any, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if k, ok := any.(crypto.Signer); ok && err == nil {
+		return k, nil
+	}
+	return nil, fmt.Errorf("%s: no private key of RSA or ECDSA", file)
+}
+
+// Prove answers a challenge for a name with a private key or, if key is nil, with a secret.
+func Prove(challenge []byte, name string, key crypto.Signer, secret string) ([]byte, error) {
+	switch {
+	case key != nil:
+		return key.Sign(rand.Reader, digest(challenge, name), crypto.SHA256)
+	case secret != "":
+		return digest(challenge, secret), nil
+	}
+	return nil, errors.New("there is neither key nor secret")
+}
+
+// HasSecret reports whether the key is the given shared secret. A nil key has none.
+func (k *Key) HasSecret(secret string) bool {
+	return k != nil && k.secret != "" && subtle.ConstantTimeCompare([]byte(k.secret), []byte(secret)) == 1
+}

@@ -1,0 +1,119 @@
+package auth
+
+import (
+	"bytes"
+	"encoding/pem"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
+)
+
+// Keyring are the keys of components: in the files of a directory, or in memory where there is none.
+//
+//	NAME.rsa.pem  NAME.rsa.der  NAME.ecdsa.pem  NAME.ecdsa.der   public keys
+//	NAME                                                         a secret: its first line
+//
+// What a file name cannot hold is percent-encoded in NAME.
+type Keyring struct {
+	dir string
+
+	mu     sync.Mutex // guards what follows
+	memory map[string]*Key
+}
+
+func NewKeyring(dir string) *Keyring {
+	return &Keyring{dir: dir, memory: map[string]*Key{}}
+}
+
+var keyFiles = []string{".rsa.pem", ".rsa.der", ".ecdsa.pem", ".ecdsa.der", ""}
+
+func (r *Keyring) file(name, ending string) string {
+	return filepath.Join(r.dir, statefile.Name(name)+ending)
+}
+
+// Find gives a component's key, nil where it has none. A key that cannot be read is an error: the component has one.
+func (r *Keyring) Find(name string) (*Key, error) {
+	if r.dir == "" {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.memory[name], nil
+	}
+	for _, ending := range keyFiles {
+		b, err := statefile.Read(r.file(name, ending), maxKey)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if ending != "" {
+			return parsePublicKey(b)
+		}
+		if k, err := parsePublicKey(b); err == nil {
+			return k, nil
+		}
+		line, _, _ := bytes.Cut(b, []byte("\n"))
+		secret := strings.TrimRight(string(line), "\r")
+		if secret == "" {
+			return nil, errors.New("the file of a secret is empty")
+		}
+		return &Key{secret: secret}, nil
+	}
+	return nil, nil
+}
+
+// Add keeps a public key under a name that has none.
+func (r *Keyring) Add(name string, text []byte, kind uint64) error {
+	k, err := parsePublicKey(text)
+	if err != nil {
+		return err
+	}
+	if len(text) > maxKey || kind == KeyRSA && k.rsa == nil || kind == KeyECDSA && k.ecdsa == nil || kind != KeyRSA && kind != KeyECDSA {
+		return errNoKey
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.dir == "" {
+		r.memory[name] = k
+		return nil
+	}
+	ending := ".rsa"
+	if k.ecdsa != nil {
+		ending = ".ecdsa"
+	}
+	if block, _ := pem.Decode(text); block != nil {
+		ending += ".pem"
+	} else {
+		ending += ".der"
+	}
+	return statefile.Write(r.file(name, ending), text)
+}
+
+// Count tells how many keys there are.
+func (r *Keyring) Count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	files, _ := os.ReadDir(r.dir) // there is none before the first is written
+	return len(files) + len(r.memory)
+}
+
+// Remove forgets the public key of a name.
+func (r *Keyring) Remove(name string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.dir == "" {
+		delete(r.memory, name)
+		return nil
+	}
+	for _, ending := range keyFiles {
+		if err := os.Remove(r.file(name, ending)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package statefile
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+)
+
+// maxFileName leaves room for an ending within the 255 bytes that file systems take.
+const maxFileName = 245
+
+// Name is a name as that of a file: percent-encoded, or its hash where that is too long.
+func Name(name string) string {
+	escaped := url.PathEscape(name)
+	if runtime.GOOS == "windows" { // a colon names a stream of a file there
+		escaped = strings.ReplaceAll(escaped, ":", "%3A")
+	}
+	if len(escaped) <= maxFileName && filepath.IsLocal(escaped) { // devices of Windows, such as NUL, are not
+		return escaped
+	}
+	sum := sha256.Sum256([]byte(name))
+	return "%%" + hex.EncodeToString(sum[:])
+}
+
+// Write writes a file whole or not at all, and has it on disk when it returns.
+func Write(name string, text []byte) error {
+	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(name), ".new-*")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err == nil {
+		err = f.Sync()
+	}
+	if e := f.Close(); err == nil {
+		err = e
+	}
+	if err == nil {
+		err = os.Rename(f.Name(), name)
+	}
+	if err != nil {
+		os.Remove(f.Name())
+	}
+	return err
+}
+
+// Read returns the content of a regular file of at most limit bytes.
+func Read(name string, limit int) ([]byte, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > int64(limit) {
+		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", name, limit)
+	}
+	return os.ReadFile(name)
+}

@@ -1,0 +1,292 @@
+package wire
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"unicode/utf8"
+)
+
+// The major types of CBOR (RFC 8949, 3.1).
+const (
+	MajorUint   = 0
+	MajorNegInt = 1
+	MajorBytes  = 2
+	MajorText   = 3
+	MajorArray  = 4
+	MajorMap    = 5
+	MajorTag    = 6
+	MajorOther  = 7
+)
+
+const (
+	cborNull  = 0xf6
+	cborUndef = 0xf7
+	cborBreak = 0xff
+	cborF64   = 0xfb
+	True      = 0xf5
+	False     = 0xf4
+)
+
+// maxDepth bounds how deep items may nest.
+const maxDepth = 128
+
+var (
+	errShort = errors.New("it ends too early")
+	errDepth = fmt.Errorf("items nest deeper than %d", maxDepth)
+)
+
+// Head is the beginning of an item: its major type and its argument, which is a number, a length or a count. With four fields the
+// compiler keeps it in registers.
+type Head struct {
+	Major byte
+	info  byte // the low five bits
+	Arg   uint64
+	Size  int // of the head
+}
+
+// Indefinite tells that no length is given: items or pieces follow up to a break.
+func (h Head) Indefinite() bool { return h.info == 31 }
+
+// ReadHead reads the head at the beginning of b. It is given nothing that is not there: a length is checked by who uses it.
+func ReadHead(b []byte) (h Head, err error) {
+	if len(b) == 0 {
+		return h, errShort
+	}
+	h.Major, h.info, h.Size = b[0]>>5, b[0]&31, 1
+	switch {
+	case h.info < 24:
+		h.Arg = uint64(h.info)
+		return h, nil
+	case h.info == 31:
+		if h.Major == MajorUint || h.Major == MajorNegInt || h.Major == MajorTag {
+			return h, errors.New("an item of this kind has a length")
+		}
+		return h, nil
+	case h.info > 27:
+		return h, fmt.Errorf("byte %#02x begins no item", b[0])
+	}
+	n := 1 << (h.info - 24)
+	if len(b) < 1+n {
+		return h, errShort
+	}
+	h.Size += n
+	switch n {
+	case 1:
+		h.Arg = uint64(b[1])
+	case 2:
+		h.Arg = uint64(binary.BigEndian.Uint16(b[1:]))
+	case 4:
+		h.Arg = uint64(binary.BigEndian.Uint32(b[1:]))
+	default:
+		h.Arg = binary.BigEndian.Uint64(b[1:])
+	}
+	return h, nil
+}
+
+// SkipItem gives the length of the item at the beginning of b, which is well formed. It allocates nothing, and looks at each byte of heads once: a count
+// that the rest of b cannot hold is refused before it is believed.
+func SkipItem(b []byte) (int, error) { return skipNested(b, 0) }
+
+func skipNested(b []byte, depth int) (int, error) {
+	h, err := ReadHead(b)
+	if err != nil {
+		return 0, err
+	}
+	rest := uint64(len(b) - h.Size)
+	switch {
+	case depth > maxDepth:
+		return 0, errDepth
+	case h.Major == MajorOther:
+		return skipSimple(h)
+	case h.Major == MajorBytes || h.Major == MajorText:
+		if h.Indefinite() {
+			return skipPieces(b, h)
+		}
+		if h.Arg > rest {
+			return 0, errShort
+		}
+		return h.Size + int(h.Arg), nil
+	case h.Major < MajorBytes:
+		return h.Size, nil
+	}
+	items := h.Arg
+	switch {
+	case h.Major == MajorTag:
+		items = 1
+	case h.Indefinite():
+		return skipUntilBreak(b, h, depth)
+	case h.Major == MajorMap:
+		if items > rest/2 {
+			return 0, errShort
+		}
+		items *= 2
+	}
+	if items > rest { // each has a byte at least
+		return 0, errShort
+	}
+	at := h.Size
+	for range items {
+		n, err := skipNested(b[at:], depth+1)
+		if err != nil {
+			return 0, err
+		}
+		at += n
+	}
+	return at, nil
+}
+
+func skipSimple(h Head) (int, error) {
+	switch {
+	case h.Indefinite():
+		return 0, errors.New("a break where an item is due")
+	case h.info == 24 && h.Arg < 32:
+		return 0, errors.New("a simple value in two bytes that has one")
+	}
+	return h.Size, nil
+}
+
+// skipPieces skips a string that comes in pieces.
+func skipPieces(b []byte, h Head) (int, error) {
+	for at := h.Size; ; {
+		if at >= len(b) {
+			return 0, errShort
+		}
+		if b[at] == cborBreak {
+			return at + 1, nil
+		}
+		p, err := ReadHead(b[at:])
+		switch {
+		case err != nil:
+			return 0, err
+		case p.Major != h.Major || p.Indefinite():
+			return 0, errors.New("a piece of a string is of another kind")
+		case p.Arg > uint64(len(b)-at-p.Size):
+			return 0, errShort
+		}
+		at += p.Size + int(p.Arg)
+	}
+}
+
+func skipUntilBreak(b []byte, h Head, depth int) (int, error) {
+	at := h.Size
+	for n := 0; ; n++ {
+		if at >= len(b) {
+			return 0, errShort
+		}
+		if b[at] == cborBreak {
+			if h.Major == MajorMap && n%2 == 1 {
+				return 0, errors.New("a map ends behind a key")
+			}
+			return at + 1, nil
+		}
+		size, err := skipNested(b[at:], depth+1)
+		if err != nil {
+			return 0, err
+		}
+		at += size
+	}
+}
+
+// ReadText reads a text of a known length. What is given is part of b.
+func ReadText(b []byte) (text []byte, n int, err error) {
+	h, err := ReadHead(b)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case h.Major != MajorText || h.Indefinite():
+		return nil, 0, errors.New("a text of known length is wanted")
+	case h.Arg > uint64(len(b)-h.Size):
+		return nil, 0, errShort
+	}
+	n = h.Size + int(h.Arg)
+	if text = b[h.Size:n]; !utf8.Valid(text) {
+		return nil, 0, errors.New("a text is not UTF-8")
+	}
+	return text, n, nil
+}
+
+// ReadBytes reads a byte string of a known length, under a tag or not.
+func ReadBytes(b []byte) (p []byte, n int, err error) {
+	at := 0
+	h, err := ReadHead(b)
+	if err == nil && h.Major == MajorTag {
+		at = h.Size
+		h, err = ReadHead(b[at:])
+	}
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case h.Major != MajorBytes || h.Indefinite():
+		return nil, 0, errors.New("a byte string of known length is wanted")
+	case h.Arg > uint64(len(b)-at-h.Size):
+		return nil, 0, errShort
+	}
+	n = at + h.Size + int(h.Arg)
+	return b[at+h.Size : n], n, nil
+}
+
+// readUint reads an unsigned integer.
+func readUint(b []byte) (v uint64, n int, err error) {
+	h, err := ReadHead(b)
+	if err == nil && h.Major != MajorUint {
+		err = errors.New("an unsigned integer is wanted")
+	}
+	return h.Arg, h.Size, err
+}
+
+// IsNull reports whether the item is null or undefined.
+func IsNull(b []byte) bool { return len(b) == 1 && (b[0] == cborNull || b[0] == cborUndef) }
+
+// AppendHead appends the shortest head.
+func AppendHead(b []byte, major byte, arg uint64) []byte {
+	m := major << 5
+	switch {
+	case arg < 24:
+		return append(b, m|byte(arg))
+	case arg <= math.MaxUint8:
+		return append(b, m|24, byte(arg))
+	case arg <= math.MaxUint16:
+		return binary.BigEndian.AppendUint16(append(b, m|25), uint16(arg))
+	case arg <= math.MaxUint32:
+		return binary.BigEndian.AppendUint32(append(b, m|26), uint32(arg))
+	}
+	return binary.BigEndian.AppendUint64(append(b, m|27), arg)
+}
+
+func AppendText[T ~string | ~[]byte](b []byte, s T) []byte {
+	return append(AppendHead(b, MajorText, uint64(len(s))), s...)
+}
+
+func AppendBytes(b, p []byte) []byte {
+	return append(AppendHead(b, MajorBytes, uint64(len(p))), p...)
+}
+
+func AppendFloat(b []byte, f float64) []byte {
+	return binary.BigEndian.AppendUint64(append(b, cborF64), math.Float64bits(f))
+}
+
+// AppendUint64 appends an unsigned integer of eight bytes.
+func AppendUint64(b []byte, v uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(b, MajorUint<<5|27), v)
+}
+
+func AppendTexts(b []byte, list []string) []byte {
+	b = AppendHead(b, MajorArray, uint64(len(list)))
+	for _, s := range list {
+		b = AppendText(b, s)
+	}
+	return b
+}
+
+// AppendLists appends a map of lists, its keys sorted.
+func AppendLists(b []byte, lists map[string][]string) []byte {
+	b = AppendHead(b, MajorMap, uint64(len(lists)))
+	for _, key := range slices.Sorted(maps.Keys(lists)) {
+		b = AppendTexts(AppendText(b, key), lists[key])
+	}
+	return b
+}

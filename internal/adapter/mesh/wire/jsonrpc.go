@@ -1,0 +1,105 @@
+package wire
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"strconv"
+)
+
+// The codes of errors (rembus.md, 1.6).
+const (
+	CodeInvalidRequest = -32600 // nothing was asked
+	CodeFailed         = -32000 // all else
+)
+
+// MaxBatch is how many calls are answered at once.
+const MaxBatch = 1000
+
+// Call is one call of JSON-RPC.
+type Call struct {
+	ID    json.RawMessage // as it came; nil: it is not told
+	Frame Frame           // Publish: a notification
+	Err   error           // why it is none
+}
+
+// ParseCalls reads a body: a call, or an array of calls. batch tells which.
+func ParseCalls(body []byte) (calls []Call, batch bool, err error) {
+	list := []json.RawMessage{body}
+	if body = bytes.TrimLeft(body, " \t\r\n"); len(body) > 0 && body[0] == '[' {
+		batch = true
+		if json.Unmarshal(body, &list) != nil {
+			return nil, batch, errors.New("the body is no JSON")
+		}
+		if len(list) == 0 || len(list) > MaxBatch {
+			return nil, batch, errors.New("a batch has 1 to " + strconv.Itoa(MaxBatch) + " calls")
+		}
+	}
+	for _, text := range list {
+		calls = append(calls, parseCall(text))
+	}
+	return calls, batch, nil
+}
+
+// parseCall reads a call. What precedes the last slash of its method is who is to run it.
+func parseCall(text []byte) (c Call) {
+	var o jsonMessage
+	if c.Err = decodeJSON(text, &o); c.Err != nil {
+		return c
+	}
+	switch {
+	case o.Method == nil:
+		c.Err = errors.New("there is no method")
+		return c
+	case present(o.ID) && o.ID[0] != '"' && o.ID[0] != '-' && (o.ID[0] < '0' || o.ID[0] > '9'):
+		c.Err = errors.New("an id is a text or a number")
+		return c
+	}
+	c.Frame.ID, c.Frame.HasID = NewID(), present(o.ID)
+	if c.Err = o.call(&c.Frame); c.Err != nil {
+		return c
+	}
+	if c.Frame.HasID {
+		c.ID = o.ID
+	}
+	if want := map[bool]Type{true: Request, false: Publish}[c.Frame.HasID]; c.Frame.Type != want || c.Frame.Flags != 0 {
+		c.Err = errors.New("by HTTP there are calls and notifications only")
+	}
+	if IsNull(c.Frame.Data) { // params were left out
+		c.Frame.Data = NoArguments
+	}
+	return c
+}
+
+// AppendRPCResponse appends the result or the error that a Rembus response stands for.
+func AppendRPCResponse(b []byte, id json.RawMessage, status Status, data []byte) []byte {
+	if len(data) == 0 {
+		data = nullItem
+	}
+	text, err := AppendItemJSON(nil, data)
+	switch {
+	case err != nil:
+		return AppendRPCError(b, id, CodeFailed, "the answer has no form in JSON")
+	case status == StatusOK:
+		return append(append(append(appendRPCHead(b, id), `,"result":`...), text...), '}')
+	}
+	if reason, _, err := ReadText(data); err == nil {
+		return AppendRPCError(b, id, CodeFailed, string(reason))
+	}
+	return AppendRPCError(b, id, CodeFailed, string(text))
+}
+
+func appendRPCHead(b []byte, id json.RawMessage) []byte {
+	if id == nil {
+		id = json.RawMessage("null")
+	}
+	return append(append(b, `{"jsonrpc":"2.0","id":`...), id...)
+}
+
+func AppendRPCError(b []byte, id json.RawMessage, code int64, reason string) []byte {
+	b = append(appendRPCHead(b, id), `,"error":{"code":`...)
+	b = append(strconv.AppendInt(b, code, 10), `,"message":`...)
+	return append(AppendJSONText(b, reason), "}}"...)
+}
+
+var NoArguments = []byte{MajorArray << 5}
