@@ -226,9 +226,9 @@ func TestObjectsSurviveAKilledRouter(t *testing.T) {
 	}
 }
 
-// The components of the README answer as it says.
-func TestTheComponentsOfTheReadme(t *testing.T) {
-	script := block(t, "## Components", "sh")
+// The manual's components answer as its comments say.
+func TestManualComponents(t *testing.T) {
+	script := block(t, "components.md", "## Serve a request and release a new version", "sh")
 	var want []string
 	for line := range strings.Lines(script) {
 		if command, comment, ok := strings.Cut(line, "# "); ok && strings.HasPrefix(command, "curl ") {
@@ -246,7 +246,7 @@ func TestTheComponentsOfTheReadme(t *testing.T) {
 		}
 	}
 	if len(want) < 5 || strings.Join(got, "; ") != strings.Join(want, "; ") {
-		t.Errorf("got %q, the README says %q", got, want)
+		t.Errorf("got %q, the manual says %q", got, want)
 	}
 }
 

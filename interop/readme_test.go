@@ -15,7 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
-// outcomeAtStart is what "routectl send" prints, and what the README says of it.
+// outcomeAtStart matches an outcome as "routectl send" prints it, and as the manual quotes it.
 var outcomeAtStart = regexp.MustCompile(`^(accepted|released|modified|rejected [a-z:-]*[a-z])($|[:,])`)
 
 // outcomeOf gives the outcome that a line begins with, "" for none.
@@ -26,10 +26,10 @@ func outcomeOf(line string) string {
 	return ""
 }
 
-// block gives what the README has, under a heading, between a fence of that kind and its end.
-func block(t *testing.T, heading, fence string) string {
+// block returns the first code block of one kind under a heading of a page in docs/.
+func block(t *testing.T, page, heading, fence string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "README.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,16 +38,16 @@ func block(t *testing.T, heading, fence string) string {
 	_, after, _ = strings.Cut(after, "```"+fence+"\n")
 	inside, _, found := strings.Cut(after, "```")
 	if !found {
-		t.Fatalf("the README has no %s under %q", fence, heading)
+		t.Fatalf("%s has no %s block under %q", page, fence, heading)
 	}
 	return inside
 }
 
-// stage is a directory where a script of the README runs as in the repository, but on free ports.
+// stage is a directory where a script of the manual runs as in the repository, but on free ports.
 type stage struct {
 	t    *testing.T
 	dir  string
-	free map[string]string // ports by those of the README
+	free map[string]string // free ports, by the port that the manual names
 }
 
 func newStage(t *testing.T) *stage {
@@ -129,9 +129,9 @@ func (s *stage) play(script string) string {
 	return out.String()
 }
 
-// The story of the README runs as it is written, on free ports.
-func TestTheStoryOfTheReadme(t *testing.T) {
-	script := block(t, "## The story of COLOSSUS", "sh")
+// The example with two routers runs as it is written, and its sends have the stated outcomes.
+func TestManualTwoRouters(t *testing.T) {
+	script := block(t, "getting-started.md", "## Route through two routers", "sh")
 	var want []string
 	for line := range strings.Lines(script) {
 		if _, comment, ok := strings.Cut(line, "# "); ok && strings.Contains(line, "routectl ") && strings.Contains(line, " send ") {
@@ -150,29 +150,29 @@ func TestTheStoryOfTheReadme(t *testing.T) {
 		}
 	}
 	if len(want) < 3 || !slices.Equal(got, want) {
-		t.Errorf("outcomes: got %q, the README says %q", got, want)
+		t.Errorf("outcomes: got %q, the manual says %q", got, want)
 	}
 	if receivers := strings.Count(script, "/serve."); arrived["COLOSSUS"] != receivers {
 		t.Errorf("COLOSSUS arrived %d times, want %d", arrived["COLOSSUS"], receivers)
 	}
 }
 
-// The walk through a table that is kept prints what the README says.
-func TestTheWalkOfTheReadme(t *testing.T) {
-	const heading = "## A table that is kept"
-	want := block(t, heading, "text")
+// The example with a state directory prints what the manual shows.
+func TestManualStateDirectory(t *testing.T) {
+	const page, heading = "state.md", "## Survive a crash"
+	want := block(t, page, heading, "text")
 	s := newStage(t)
 	t.Setenv("TMPDIR", s.dir) // of mktemp
-	got := s.play(block(t, heading, "sh"))
+	got := s.play(block(t, page, heading, "sh"))
 	if got, want := sameEachTime(got), sameEachTime(want); got != want {
-		t.Errorf("got\n%s\nthe README says\n%s", got, want)
+		t.Errorf("got\n%s\nthe manual says\n%s", got, want)
 	}
 }
 
-// The requests of the README are answered, and the way back is a row.
-func TestTheRequestsOfTheReadme(t *testing.T) {
+// The manual's requests are answered, and the return route is listed.
+func TestManualRequestAndReply(t *testing.T) {
 	replies, ways := 0, 0
-	for line := range strings.Lines(newStage(t).play(block(t, "## Request and reply", "sh"))) {
+	for line := range strings.Lines(newStage(t).play(block(t, "amqp.md", "## Request and reply", "sh"))) {
 		var e event
 		if decodeEvent(line, &e) && e.text("event") == "reply" {
 			replies++
@@ -181,13 +181,13 @@ func TestTheRequestsOfTheReadme(t *testing.T) {
 		}
 	}
 	if replies != 2 || ways != 1 {
-		t.Errorf("got %d replies and %d ways back, want 2 and 1", replies, ways)
+		t.Errorf("got %d replies and %d return routes, want 2 and 1", replies, ways)
 	}
 }
 
-// The events of the README are answered over AMQP, and a subscription is a row.
-func TestTheEventsOfTheReadme(t *testing.T) {
-	out := newStage(t).play(block(t, "## Events", "sh"))
+// The manual's event is answered over AMQP, and its subscription is listed as a route.
+func TestManualEvents(t *testing.T) {
+	out := newStage(t).play(block(t, "events.md", "## Answer an event", "sh"))
 	for _, want := range []string{"accepted", `{"by": "Mail"}`, "event-conn:Mail", "replay:ring", `{"data":{"statuses":[{"name":"Mail"`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %s", want)
@@ -195,10 +195,10 @@ func TestTheEventsOfTheReadme(t *testing.T) {
 	}
 }
 
-// The relay of the README answers its client: the op is taken, and the response comes. Commands serve and ask as well.
-func TestTheRelayOfTheReadme(t *testing.T) {
+// The manual's relay example gets its responses from JavaScript, from routectl and over AMQP.
+func TestManualRelay(t *testing.T) {
 	relayFiles(t)
-	script := block(t, "## The relay", "sh")
+	script := block(t, "relay.md", "## Serve a topic and call it", "sh")
 	got := newStage(t).play("export ROUTECTL_RELAY_URL=ws://127.0.0.1:8080 # the default\n" + script)
 	want := []string{
 		`{"op":"head:ok","topic":"echo","id":"r1","ref":"1"}`, `{"op":"head","topic":"echo","id":"r1","data":{"echoed":{"hello":"world"}},"done":true}`,
@@ -220,23 +220,15 @@ func sameEachTime(text string) string {
 	return regexp.MustCompile(` +`).ReplaceAllString(text, " ")
 }
 
-// The verbs of the README do what they say, in its order: each ends with 0, but for a diff that found something.
-func TestTheVerbsOfTheReadme(t *testing.T) {
-	const heading = "## The story of COLOSSUS"
-	story := block(t, heading, "sh")
-	text, err := os.ReadFile(filepath.Join("..", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, after, _ := strings.Cut(string(text), story+"```")
-	_, after, _ = strings.Cut(after, "```sh\n")
-	verbs, _, _ := strings.Cut(after, "```")
+// The manual's table edits run in order. Each exits with 0, except a diff that finds changes.
+func TestManualTableEdits(t *testing.T) {
+	verbs := block(t, "getting-started.md", "## Change the table while messages flow", "sh")
 	script := "shopt -s expand_aliases\nexport ROUTECTL_URL=amqp://127.0.0.1:5672\nbin/router --listen $ROUTECTL_URL --table tables/default.yaml | tee ready &\n" +
 		"until grep -q ready ready; do sleep 0.1; done\n"
 	want := 0
 	for line := range strings.Lines(verbs) {
 		if strings.HasPrefix(line, "routectl watch") || strings.Contains(line, "| jq") {
-			continue // the one does not end, the other needs what make parts does not install
+			continue // watch never exits, and make parts does not install jq
 		}
 		script += strings.TrimSuffix(line, "\n") + "\n"
 		if strings.HasPrefix(line, "routectl ") {
@@ -255,26 +247,20 @@ func TestTheVerbsOfTheReadme(t *testing.T) {
 	}
 }
 
-// Every section of the README is in its table of contents, and what that names is there.
-func TestTheReadmeNamesItsSections(t *testing.T) {
+// The README links to every page of the manual.
+func TestTheReadmeListsEveryPage(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("..", "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	contents, _, _ := strings.Cut(string(text), "\n## ")
-	var named, there []string
-	for _, m := range regexp.MustCompile(`\[([^\]]+)\]\(#([^)]+)\)`).FindAllStringSubmatch(contents, -1) {
-		named = append(named, m[1])
-		if want := strings.ReplaceAll(strings.ToLower(m[1]), " ", "-"); m[2] != want {
-			t.Errorf("%s leads to #%s, want #%s", m[1], m[2], want)
+	pages, err := filepath.Glob(filepath.Join("..", "docs", "*.md"))
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("found %d pages: %v", len(pages), err)
+	}
+	_, table, _ := strings.Cut(string(text), "\n## Documentation\n")
+	for _, page := range pages {
+		if link := "(docs/" + filepath.Base(page) + ")"; !strings.Contains(table, link) {
+			t.Errorf("the README's table of pages has no link %s", link)
 		}
-	}
-	for _, m := range regexp.MustCompile(`(?m)^## (.+)$`).FindAllStringSubmatch(string(text), -1) {
-		there = append(there, m[1])
-	}
-	slices.Sort(named)
-	slices.Sort(there)
-	if !slices.Equal(named, there) {
-		t.Errorf("the table of contents names %q, the sections are %q", named, there)
 	}
 }

@@ -85,9 +85,9 @@ func TestRembusAcrossRouters(t *testing.T) {
 	}
 }
 
-// The README's two routers and components, as written.
-func TestTheMeshOfTheReadme(t *testing.T) {
-	out := newStage(t).play(block(t, "## Join a Rembus mesh", "sh"))
+// The manual's mesh of two routers carries a publish and a request.
+func TestManualMesh(t *testing.T) {
+	out := newStage(t).play(block(t, "mesh.md", "## Connect two routers", "sh"))
 	for _, want := range []string{"news/* ['news/today', 'hello', 42]\n", "3\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("got %q, want %q", out, want)

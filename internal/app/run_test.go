@@ -67,7 +67,7 @@ func TestARouterFollowsItsFiles(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, page)
 		}
 	}
-	docs, err := os.ReadFile("../../docs/operating.md")
+	docs, err := os.ReadFile("../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
