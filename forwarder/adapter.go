@@ -42,10 +42,10 @@ type Inlet struct {
 	Tag int64 // given back by Message.Tag of what is sent from now on
 
 	c    *conn
-	l    *inlink
+	l    *inboundLink
 	most int // bytes of a message
 
-	given []given // scratch of SendStraight
+	given []directResult // scratch of SendStraight
 }
 
 // NewInlet makes an inlet. It needs no closing: it is gone when what it sent has its outcomes.
@@ -57,12 +57,12 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 		o.Window = n.options.LinkCredit
 	}
 	if o.MaxMessage == 0 {
-		if o.MaxMessage = streamFrom; o.Inside != "" {
+		if o.MaxMessage = streamThreshold; o.Inside != "" {
 			o.MaxMessage = maxWhole // what has its place in an order is not left out of it
 		}
 	}
 	c := &conn{n: n, account: o.Account}
-	l := &inlink{c: c, inlet: true, asides: o.Asides, source: o.Source, inside: o.Inside, own: o.Own}
+	l := &inboundLink{c: c, inlet: true, quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own}
 	l.window.Store(int32(o.Window))
 	return &Inlet{c: c, l: l, most: min(o.MaxMessage, maxWhole)}
 }
@@ -79,12 +79,12 @@ var ErrTooLarge = errors.New("the message is too large")
 //
 // An address that matches nothing is rejected, amqp:not-found. An error says that the payload is no message, or too large: told is not
 // called. Cost: that of a transfer without the AMQP, no allocation in steady state.
-func (in *Inlet) Send(payload []byte, told func(Outcome)) error {
-	return in.SendAs("", payload, told)
+func (in *Inlet) Send(payload []byte, onOutcome func(Outcome)) error {
+	return in.SendAs("", payload, onOutcome)
 }
 
 // SendAs is Send of a message that is looked up by another address than its own; empty is its own.
-func (in *Inlet) SendAs(address string, payload []byte, told func(Outcome)) error {
+func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome)) error {
 	if len(payload) > in.most {
 		return ErrTooLarge
 	}
@@ -92,23 +92,23 @@ func (in *Inlet) SendAs(address string, payload []byte, told func(Outcome)) erro
 	c.mu.Lock() // and not release: the clock and what is counted serve all that is sent up to Flush
 	defer c.mu.Unlock()
 	d := newDelivery(c, l, nil)
-	d.Payload, d.Settled = payload, told == nil
-	x := d.has()
-	x.told, x.source, x.tag, x.as = told, l.source, in.Tag, address
+	d.Payload, d.Settled = payload, onOutcome == nil
+	x := d.ensureExtras()
+	x.onOutcome, x.source, x.tag, x.lookupAs = onOutcome, l.source, in.Tag, address
 	if err := wire.ScanHead(payload, &d.scan); err != nil {
 		d.recycle()
 		return err
 	}
-	d.findMarks()
+	d.findRouterAnnotations()
 	if !d.Settled {
-		d.keep()
+		d.retainPayload()
 	}
 	d.charge(deliveryBytes + d.bufferBytes())
-	l.used++
+	l.inFlight++
 	l.seq++
-	d.seq, d.born, l.settled = l.seq, c.clock(), d.Settled
+	d.seq, d.receivedAt, l.preSettled = l.seq, c.clock(), d.Settled
 	l.countMessages(1)
-	if d.lives(); d.until != 0 && d.until <= d.born {
+	if d.readHeader(); d.expiresAt != 0 && d.expiresAt <= d.receivedAt {
 		c.expired(d)
 		return nil
 	}
@@ -124,17 +124,17 @@ func (in *Inlet) Flush() {
 }
 
 // Source is what the inlet that the message came by was made with; nil for one that came over AMQP.
-func (m *Message) Source() any { return m.had().source }
+func (m *Message) Source() any { return m.extras().source }
 
 // Tag is what the inlet had as its Tag when the message was sent; 0 for one that came over AMQP.
-func (m *Message) Tag() int64 { return m.had().tag }
+func (m *Message) Tag() int64 { return m.extras().tag }
 
 // Keep makes the copy's message one that outlives Deliver: what an outlet keeps until later.
-func (c *Copy) Keep() { c.in.keep() }
+func (c *Copy) Keep() { c.in.retainPayload() }
 
 // Expires is when a copy that was not sent is given back (Released), and whether it is the message's life that ends then (Expired).
 func (c *Copy) Expires() (at time.Time, life bool) {
-	return time.Unix(0, c.expires), c.in.until != 0 && c.in.until <= c.expires
+	return time.Unix(0, c.expires), c.in.expiresAt != 0 && c.in.expiresAt <= c.expires
 }
 
 // Expired is the outcome of a copy whose message's life was over before it was sent.
@@ -176,7 +176,7 @@ func SettleAll(copies []*Copy, o Outcome) {
 // Serial tells copies of different messages apart, and not those of one: an outlet may draw an id from it that all hops of the message share.
 func (c *Copy) Serial() uint64 {
 	return maphash.Comparable(planSeed, struct {
-		link      *inlink
+		link      *inboundLink
 		seq, born uint64
-	}{c.in.link, c.in.seq, uint64(c.in.born)})
+	}{c.in.link, c.in.seq, uint64(c.in.receivedAt)})
 }

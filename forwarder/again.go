@@ -9,14 +9,14 @@ import (
 
 // What becomes of a copy that came back released, and when waiting is over (DESIGN §5, waiting and retrying, failures).
 
-// step is what a released copy does next.
-type step uint8
+// retryStep is what a released copy does next.
+type retryStep uint8
 
 const (
-	isOver step = iota
-	goesOn      // to an outlet
-	waits       // the whole message, for a row
-	lends       // it is over: another's outcome is its own
+	retryEnded      retryStep = iota
+	retryResend               // to an outlet
+	retryAwaitRoute           // the whole message, for a row
+	retryMerged               // it is over: another's outcome is its own
 )
 
 // A copy of an all group that a receiver released is tried again after that, doubled each time.
@@ -25,47 +25,47 @@ const (
 	lastBackOff  = time.Second
 )
 
-// next says what a copy does that came back released; copies that it makes beside it are added to more. Called under the lock of d.conn.
-func (d *delivery) next(c *Copy, more *[]*Copy) step {
-	if c.fate == fateYielded {
-		d.toRival(c)
-		return goesOn
+// nextStep says what a copy does that came back released; copies that it makes beside it are added to more. Called under the lock of d.conn.
+func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
+	if c.reason == endedYielded {
+		d.moveToRival(c)
+		return retryResend
 	}
-	if c.fate == fateLate || c.fate == fateExpired || d.Settled && c.state == copySent {
-		return isOver
+	if c.reason == endedLate || c.reason == endedExpired || d.Settled && c.state == copySent {
+		return retryEnded
 	}
-	if t := c.had().tail; t != nil && !t.mayBegin() {
-		return isOver
+	if t := c.extras().reader; t != nil && !t.mayBegin() {
+		return retryEnded
 	}
 	picked := false // some group picked one of its rows for the copy
-	for gi, tried := range c.around() {
+	for gi, tried := range c.enclosingGroups() {
 		if d.plan.groups[gi].rule.All() {
 			continue
 		}
 		picked = true
-		switch s := d.nextRow(c, gi, tried, more); s {
-		case isOver:
-		case lends:
-			return isOver
+		switch s := d.tryNextRoute(c, gi, tried, more); s {
+		case retryEnded:
+		case retryMerged:
+			return retryEnded
 		default:
 			return s
 		}
 	}
-	if !picked && c.fate == fateSent && c.state == copySent && d.retry(c) {
-		return goesOn
+	if !picked && c.reason == endedByReceiver && c.state == copySent && d.retry(c) {
+		return retryResend
 	}
-	if c.fate == fateGone && d.waitAgain(c) {
-		return waits
+	if c.reason == endedGone && d.waitAgain(c) {
+		return retryAwaitRoute
 	}
-	return isOver
+	return retryEnded
 }
 
-// around gives the copy's group and the rows of it that were tried, and then those around it: of a name that is nothing but the copy's way to its
+// enclosingGroups gives the copy's group and the rows of it that were tried, and then those around it: of a name that is nothing but the copy's way to its
 // hop, the group that it is a row of.
-func (c *Copy) around() iter.Seq2[int32, pick.Tried] {
+func (c *Copy) enclosingGroups() iter.Seq2[int32, pick.Tried] {
 	return func(yield func(int32, pick.Tried) bool) {
 		groups := c.in.plan.groups
-		gi, tried := c.group, c.had().tried.With(c.target)
+		gi, tried := c.group, c.extras().tried.With(c.target)
 		for yield(gi, tried) && groups[gi].isOnly {
 			o := groups[gi].outer
 			gi, tried = o.group, c.triedIn(o.group).With(o.target)
@@ -73,14 +73,14 @@ func (c *Copy) around() iter.Seq2[int32, pick.Tried] {
 	}
 }
 
-// triedOf is the rows of a group around the copy's own that were tried.
-type triedOf struct {
+// triedGroup is the rows of a group around the copy's own that were tried.
+type triedGroup struct {
 	group int32
 	tried pick.Tried
 }
 
 func (c *Copy) triedIn(group int32) pick.Tried {
-	for _, x := range c.had().triedAround {
+	for _, x := range c.extras().triedAround {
 		if x.group == group {
 			return x.tried
 		}
@@ -89,66 +89,66 @@ func (c *Copy) triedIn(group int32) pick.Tried {
 }
 
 func (c *Copy) noteTried(group int32, tried pick.Tried) {
-	x := c.has()
+	x := c.ensureExtras()
 	for i := range x.triedAround {
 		if x.triedAround[i].group == group {
 			x.triedAround[i].tried = tried
 			return
 		}
 	}
-	x.triedAround = append(x.triedAround, triedOf{group, tried})
+	x.triedAround = append(x.triedAround, triedGroup{group, tried})
 }
 
-// nextRow sends a copy on to another row of its group, or of one around it.
-func (d *delivery) nextRow(c *Copy, gi int32, tried pick.Tried, more *[]*Copy) step {
+// tryNextRoute sends a copy on to another row of its group, or of one around it.
+func (d *delivery) tryNextRoute(c *Copy, gi int32, tried pick.Tried, more *[]*Copy) retryStep {
 	g := &d.plan.groups[gi]
 	ti := d.choose(g, nil, tried)
 	if ti < 0 {
-		return isOver
+		return retryEnded
 	}
 	t := &g.targets[ti]
 	if t.outlet == nil {
 		c.noteTried(gi, tried.With(int32(ti)))
-		return d.nextName(c, t, more)
+		return d.tryName(c, t, more)
 	}
 	if other := d.copyTo(t.outlet); other != nil && other != c {
-		d.lend(c, other, t.optional)
-		return lends
+		d.mergeCopy(c, other, t.optional)
+		return retryMerged
 	}
-	d.move(c, leaf{gi, int32(ti)}, tried)
-	return goesOn
+	d.move(c, targetRef{gi, int32(ti)}, tried)
+	return retryResend
 }
 
 // move has a copy that came back go to another target.
-func (d *delivery) move(c *Copy, to leaf, tried pick.Tried) {
+func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	t := to.in(d.plan)
-	d.conn.tally(c.row).released++
-	c.group, c.target, c.row = to.group, to.target, t.row
-	c.has().tried = tried
-	c.fate = fateSent
-	c.notDue()
+	d.conn.tally(c.route).released++
+	c.group, c.target, c.route = to.group, to.target, t.route
+	c.ensureExtras().tried = tried
+	c.reason = endedByReceiver
+	c.clearDelay()
 	if c.state == copySent {
 		c.acquired, c.expires = true, d.expiry(now(), t)
 	}
 	c.state = copyQueued
-	d.copied(t)
-	d.keep()
+	d.countCopy(t)
+	d.retainPayload()
 }
 
-// notDue has the copy tried again at once.
-func (c *Copy) notDue() {
-	if c.rare != nil {
-		c.rare.due = 0
+// clearDelay has the copy tried again at once.
+func (c *Copy) clearDelay() {
+	if c.extra != nil {
+		c.extra.due = 0
 	}
 }
 
-// leaf is a target that is no name, in its group.
-type leaf struct{ group, target int32 }
+// targetRef is a target that is no name, in its group.
+type targetRef struct{ group, target int32 }
 
-func (x leaf) in(p *plan) *planTarget { return p.at(x.group, x.target) }
+func (x targetRef) in(p *plan) *planTarget { return p.at(x.group, x.target) }
 
 // leaves adds to all the hops that the groups of a name pick.
-func (d *delivery) leaves(all []leaf, groups []int32) []leaf {
+func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 	for _, gi := range groups {
 		g := &d.plan.groups[gi]
 		from, to := 0, len(g.targets)
@@ -160,26 +160,26 @@ func (d *delivery) leaves(all []leaf, groups []int32) []leaf {
 			if t := &g.targets[ti]; t.outlet == nil {
 				all = d.leaves(all, t.inner)
 			} else {
-				all = append(all, leaf{gi, int32(ti)})
+				all = append(all, targetRef{gi, int32(ti)})
 			}
 		}
 	}
 	return all
 }
 
-// nextName sends a copy on to a row that is a name: to the first hop that it leads to. The others get copies of their own.
-func (d *delivery) nextName(c *Copy, name *planTarget, more *[]*Copy) step {
-	d.conn.lookedUp(name.lookup, 1)
-	s := isOver
+// tryName sends a copy on to a row that is a name: to the first hop that it leads to. The others get copies of their own.
+func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
+	d.conn.countMatches(name.lookup, 1)
+	s := retryEnded
 	var lender *Copy
 	for _, to := range d.leaves(nil, name.inner) {
 		t := to.in(d.plan)
 		switch other := d.copyTo(t.outlet); {
 		case other != nil && other != c:
 			lender = other
-		case s == isOver:
+		case s == retryEnded:
 			d.move(c, to, 0)
-			s = goesOn
+			s = retryResend
 		case d.stream == nil && other == nil && len(d.copies) < cap(d.copies):
 			d.addCopy(to.group, to.target, now())
 			x := &d.copies[len(d.copies)-1]
@@ -187,22 +187,22 @@ func (d *delivery) nextName(c *Copy, name *planTarget, more *[]*Copy) step {
 			if d.pending++; !x.tap {
 				d.counting++
 			}
-			x.timed, x.droppable = x.tap || d.counting > 1, x.tap || d.isLoose()
+			x.timed, x.droppable = x.tap || d.counting > 1, x.tap || d.isUnthrottled()
 			*more = append(*more, x)
 		}
 	}
-	if s == isOver && lender != nil {
-		d.lend(c, lender, name.optional)
-		return lends
+	if s == retryEnded && lender != nil {
+		d.mergeCopy(c, lender, name.optional)
+		return retryMerged
 	}
 	return s
 }
 
 // lend: the hop that a copy would go to has another one already, whose outcome counts for this one too.
-func (d *delivery) lend(c, other *Copy, optional bool) {
+func (d *delivery) mergeCopy(c, other *Copy, optional bool) {
 	if !c.tap && !optional && other.tap {
 		other.tap = false
-		if !other.over {
+		if !other.ended {
 			d.counting++
 		}
 	}
@@ -214,8 +214,8 @@ func (d *delivery) lend(c, other *Copy, optional bool) {
 
 // retry has a copy tried again at the same hop, behind later ones.
 func (d *delivery) retry(c *Copy) bool {
-	t := c.planned()
-	at, x := now(), c.has()
+	t := c.plannedTarget()
+	at, x := now(), c.ensureExtras()
 	if x.releases == 0 {
 		c.expires = d.expiry(at, t)
 	}
@@ -223,7 +223,7 @@ func (d *delivery) retry(c *Copy) bool {
 		return false
 	}
 	x.due = at + int64(min(firstBackOff<<min(x.releases, 10), lastBackOff))
-	if x.due >= c.expires && c.expires != d.until { // one whose life ends first waits for that, and is told so
+	if x.due >= c.expires && c.expires != d.expiresAt { // one whose life ends first waits for that, and is told so
 		return false
 	}
 	x.releases++
@@ -234,8 +234,8 @@ func (d *delivery) retry(c *Copy) bool {
 // expiry is when a copy that is not sent is given back.
 func (d *delivery) expiry(from int64, t *planTarget) int64 {
 	at := from + int64(t.timeout)
-	if d.until != 0 && d.until < at {
-		at = d.until
+	if d.expiresAt != 0 && d.expiresAt < at {
+		at = d.expiresAt
 	}
 	return at
 }
@@ -243,19 +243,19 @@ func (d *delivery) expiry(from int64, t *planTarget) int64 {
 // waitAgain puts a message of a targeted link whose only hop went away, and that nobody has seen, back among those that wait for a row
 // (DESIGN §4).
 func (d *delivery) waitAgain(c *Copy) bool {
-	l, ln := d.link, c.planned().line
-	if ln == nil || ln.dialled != nil { // what else says that it is gone may say so again
+	l, q := d.link, c.plannedTarget().queue
+	if q == nil || q.peer != nil { // what else says that it is gone may say so again
 		return false
 	}
 	if l == nil || d.in == nil || !l.hasTarget || l.door || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {
 		return false
 	}
-	d.conn.ended(c)
+	d.conn.countEnded(c)
 	if d.stream != nil {
-		d.stream.forgetTails()
+		d.stream.forgetReaders()
 	}
 	clear(d.copies)
 	d.copies, d.pending, d.counting = d.copies[:0], 0, 0
-	l.waitInTurn(d)
+	l.waitForRouteInOrder(d)
 	return true
 }

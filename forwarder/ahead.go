@@ -11,20 +11,20 @@ import (
 // each other in a read are looked up together, each step asked for ahead for all of them. They go on in their order, before anything else
 // that came by the connection.
 
-// gathered is a message that is not looked up yet.
-type gathered struct {
+// pendingLookup is a message that is not looked up yet.
+type pendingLookup struct {
 	d      *delivery
 	bucket *planBucket
 	tag    uint8
 	guess  *plan // what had the tag; perhaps nil, rarely that of another address
 }
 
-// maxGathered is how many messages are looked up together at most.
-const maxGathered = 96
+// maxPendingLookups is how many messages are looked up together at most.
+const maxPendingLookups = 96
 
-// gather leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.
-func (c *conn) gather(l *inlink, d *delivery) bool {
-	if l.hasTarget || d.stream != nil || !l.carriesOthers(d.born) {
+// deferLookup leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.
+func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
+	if l.hasTarget || d.stream != nil || !l.servesSeveralHops(d.receivedAt) {
 		return false
 	}
 	to, _ := d.To()
@@ -37,41 +37,41 @@ func (c *conn) gather(l *inlink, d *delivery) bool {
 		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
 	}
 	c.c.Engine.AfterTransfers(c)
-	if c.gathered = append(c.gathered, gathered{d: d, bucket: bucket, tag: tag}); len(c.gathered) == maxGathered {
-		c.forwardGathered()
+	if c.pendingLookups = append(c.pendingLookups, pendingLookup{d: d, bucket: bucket, tag: tag}); len(c.pendingLookups) == maxPendingLookups {
+		c.forwardPending()
 	}
 	return true
 }
 
 // TransfersEnded: no more messages follow at once.
-func (c *conn) TransfersEnded() { c.forwardGathered() }
+func (c *conn) TransfersEnded() { c.forwardPending() }
 
-// forwardGathered sends the gathered messages on their way.
-func (c *conn) forwardGathered() {
-	all := c.gathered
+// forwardPending sends the gathered messages on their way.
+func (c *conn) forwardPending() {
+	all := c.pendingLookups
 	for i := range all {
 		g := &all[i]
 		g.guess = g.bucket.first(g.bucket.tagged(g.tag))
 		prefetch.ToRead(g.guess, planHead)
 	}
 	for _, g := range all {
-		g.d.keepUnsettled()
+		g.d.retainIfUnsettled()
 		if p := g.guess; p != nil {
 			prefetch.ToRead(unsafe.StringData(p.name), 1)
-			if ln := p.target.line; ln != nil {
-				prefetch.ToRead(ln, 1)
-				prefetch.Start(&ln.busy)
+			if q := p.target.queue; q != nil {
+				prefetch.ToRead(q, 1)
+				prefetch.Start(&q.busy)
 			}
 		}
 	}
 	for _, g := range all {
-		if l := g.d.link; g.guess != nil && g.guess.of == l.own {
-			l.last = g.guess // route tries that first
+		if l := g.d.link; g.guess != nil && g.guess.scheme == l.own {
+			l.lastPlan = g.guess // route tries that first
 		}
 		c.forward(g.d.link, g.d)
 	}
 	clear(all)
-	c.gathered = all[:0]
+	c.pendingLookups = all[:0]
 }
 
 // planHead is how much of a plan every message reads.

@@ -14,17 +14,17 @@ type alarms struct {
 }
 
 // set has the line called at a time, or before.
-func (a *alarms) set(ln *line, at int64) {
+func (a *alarms) set(q *sendQueue, at int64) {
 	a.mu.Lock()
 	switch {
-	case ln.alarmAt == 0:
-		ln.alarmAt = at
-		heap.Push(&a.list, ln)
-	case at < ln.alarmAt:
-		ln.alarmAt = at
-		heap.Fix(&a.list, ln.alarmIndex)
+	case q.alarmAt == 0:
+		q.alarmAt = at
+		heap.Push(&a.list, q)
+	case at < q.alarmAt:
+		q.alarmAt = at
+		heap.Fix(&a.list, q.alarmIndex)
 	}
-	first := a.list[0] == ln
+	first := a.list[0] == q
 	a.mu.Unlock()
 	if first {
 		signal(a.sooner)
@@ -42,19 +42,19 @@ func (a *alarms) next() int64 {
 }
 
 // due takes out the lines whose time has come.
-func (a *alarms) due(at int64) (lines []*line) {
+func (a *alarms) due(at int64) (queues []*sendQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for len(a.list) > 0 && a.list[0].alarmAt <= at {
-		ln := heap.Pop(&a.list).(*line)
-		ln.alarmAt = 0
-		lines = append(lines, ln)
+		q := heap.Pop(&a.list).(*sendQueue)
+		q.alarmAt = 0
+		queues = append(queues, q)
 	}
-	return lines
+	return queues
 }
 
 // alarmList is a heap.
-type alarmList []*line
+type alarmList []*sendQueue
 
 func (x alarmList) Len() int           { return len(x) }
 func (x alarmList) Less(i, j int) bool { return x[i].alarmAt < x[j].alarmAt }
@@ -64,15 +64,15 @@ func (x alarmList) Swap(i, j int) {
 }
 
 func (x *alarmList) Push(v any) {
-	ln := v.(*line)
-	ln.alarmIndex = len(*x)
-	*x = append(*x, ln)
+	q := v.(*sendQueue)
+	q.alarmIndex = len(*x)
+	*x = append(*x, q)
 }
 
 func (x *alarmList) Pop() any {
 	old := *x
-	ln := old[len(old)-1]
+	q := old[len(old)-1]
 	old[len(old)-1] = nil
 	*x = old[:len(old)-1]
-	return ln
+	return q
 }

@@ -66,19 +66,19 @@ const firstCredit = 100
 
 // firstCreditBytes is the budget behind each of these credits: enough for 128 new links whose
 // messages turn out to be the largest that are held whole.
-const firstCreditBytes = 128 * (streamFrom + chunkSize)
+const firstCreditBytes = 128 * (streamThreshold + chunkSize)
 
-// most returns how many messages the link may have in flight.
-func (l *inlink) most() int {
+// maxInFlight returns how many messages the link may have in flight.
+func (l *inboundLink) maxInFlight() int {
 	n := l.c.n
 	o := &n.options
 	switch {
-	case l.limited, l.size == 0 && n.budget.Tight():
+	case l.limited, l.meanSize == 0 && n.budget.Tight():
 		return 1
-	case l.size == 0:
+	case l.meanSize == 0:
 		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/firstCreditBytes)))
 	}
-	return max(1, min(o.LinkCredit, o.LinkBytes/l.size, int(n.linkShare()/(int64(l.size)+deliveryBytes))))
+	return max(1, min(o.LinkCredit, o.LinkBytes/l.meanSize, int(n.linkShare()/(int64(l.meanSize)+deliveryBytes))))
 }
 
 // The memory of a message besides its payload.
@@ -104,17 +104,17 @@ func (m *Message) bufferBytes() int64 {
 func (d *delivery) charge(bytes int64) {
 	d.charged += int32(bytes)
 	d.conn.uncounted += bytes
-	if l := d.link; l != nil && l.flow != nil && !d.relieved { // inlets keep no such count
+	if l := d.link; l != nil && l.session != nil && !d.relieved { // inlets keep no such count
 		d.conn.inFlight += bytes
-		l.flow.held += bytes
+		l.session.held += bytes
 	}
 }
 
 // relieveSender stops counting the message against its connection and session. Called under the lock of d.conn.
 func (d *delivery) relieveSender() {
-	if l := d.link; l != nil && l.flow != nil && !d.relieved {
+	if l := d.link; l != nil && l.session != nil && !d.relieved {
 		d.conn.inFlight -= int64(d.charged)
-		l.flow.held -= int64(d.charged)
+		l.session.held -= int64(d.charged)
 		d.relieved = true
 	}
 }

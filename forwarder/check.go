@@ -10,111 +10,111 @@ import (
 // What the clock does with a line: copies whose time is over, copies to be tried again, hops that are slow or take nothing.
 
 // check looks at the line at a tick of the node's clock. Called without the lock.
-func (ln *line) check(at int64) {
-	ln.mu.Lock()
+func (q *sendQueue) check(at int64) {
+	q.mu.Lock()
 	var over []*Copy
-	if ln.queue.n > 0 && at >= ln.earliest {
-		over = ln.takeOut(over, func(cp *Copy) bool {
-			if cp.expires > at || ln.heldUp(cp, at) && (cp.in.until == 0 || cp.in.until > at) {
+	if q.waiting.n > 0 && at >= q.earliest {
+		over = q.removeIf(over, func(cp *Copy) bool {
+			if cp.expires > at || q.isBehindStream(cp, at) && (cp.in.expiresAt == 0 || cp.in.expiresAt > at) {
 				return false
 			}
-			cp.late(at)
+			cp.timeOut(at)
 			return true
 		})
 	}
-	over = ln.checkLater(at, over)
-	over = ln.checkSuspects(at, over)
-	over = ln.checkStuck(at, over)
-	over = ln.checkHardLimit(over)
-	over = ln.yield(over)
-	ln.passSettled()
-	ln.checkOverdue(at)
-	ln.forgetGone()
-	unanswered := ln.unanswered(at)
-	over = ln.join(over)
-	refused := ln.dialled != nil && ln.refused.Load()
+	over = q.expireDelayed(at, over)
+	over = q.checkSuspects(at, over)
+	over = q.checkStuck(at, over)
+	over = q.checkHardLimit(over)
+	over = q.yield(over)
+	q.passSettled()
+	q.checkOverdue(at)
+	q.forgetGone()
+	unanswered := q.unanswered(at)
+	over = q.mergeShard(over)
+	refused := q.peer != nil && q.refused.Load()
 	if refused { // no copy comes that would ask for its link
-		ln.attach()
+		q.attach()
 	}
-	ln.unlock()
-	ln.n.settle(over)
-	setAside(unanswered)
+	q.unlock()
+	q.n.settle(over)
+	releaseCredit(unanswered)
 	if refused {
-		ln.handOver(false)
+		q.failOver(false)
 	}
 }
 
-// heldUp tells whether a large message is why a copy is not sent yet: its timeout begins when that has left.
-func (ln *line) heldUp(cp *Copy, at int64) bool {
-	return ln.sending != nil || at-ln.freeAt < int64(cp.planned().timeout)
+// isBehindStream tells whether a large message is why a copy is not sent yet: its timeout begins when that has left.
+func (q *sendQueue) isBehindStream(cp *Copy, at int64) bool {
+	return q.sending != nil || at-q.streamEndedAt < int64(cp.plannedTarget().timeout)
 }
 
-// postpone puts a copy among those to be tried again. Called under the lock.
-func (ln *line) postpone(cp *Copy) {
-	i, _ := slices.BinarySearchFunc(ln.later, cp, func(x, y *Copy) int {
-		if x.had().due <= y.had().due { // behind those of the same time
+// delay puts a copy among those to be tried again. Called under the lock.
+func (q *sendQueue) delay(cp *Copy) {
+	i, _ := slices.BinarySearchFunc(q.delayed, cp, func(x, y *Copy) int {
+		if x.extras().due <= y.extras().due { // behind those of the same time
 			return -1
 		}
 		return 1
 	})
-	ln.later = slices.Insert(ln.later, i, cp)
-	ln.n.alarms.set(ln, ln.later[0].had().due)
+	q.delayed = slices.Insert(q.delayed, i, cp)
+	q.n.alarms.set(q, q.delayed[0].extras().due)
 }
 
-// checkLater takes those whose time is over out of the copies to be tried again. They come back released, as the receiver said.
-func (ln *line) checkLater(at int64, over []*Copy) []*Copy {
-	ln.later = slices.DeleteFunc(ln.later, func(cp *Copy) bool {
+// expireDelayed takes those whose time is over out of the copies to be tried again. They come back released, as the receiver said.
+func (q *sendQueue) expireDelayed(at int64, over []*Copy) []*Copy {
+	q.delayed = slices.DeleteFunc(q.delayed, func(cp *Copy) bool {
 		if cp.expires > at {
 			return false
 		}
-		ln.lessBusy()
-		cp.late(at)
+		q.decBusy()
+		cp.timeOut(at)
 		over = append(over, cp)
 		return true
 	})
 	return over
 }
 
-// alarm is called when what the line waits for may be due: copies to be tried again, or the judgement that its hop is slow.
-func (ln *line) alarm(at int64) {
-	ln.mu.Lock()
-	if ln.behind && ln.l != nil {
-		ln.detachBehind()
+// handleAlarm is called when what the line waits for may be due: copies to be tried again, or the judgement that its hop is slow.
+func (q *sendQueue) handleAlarm(at int64) {
+	q.mu.Lock()
+	if q.behind && q.l != nil {
+		q.detachBehind()
 	}
 	i := 0
-	for ; i < len(ln.later) && ln.later[i].had().due <= at; i++ {
-		cp := ln.later[i]
-		cp.notDue()
-		ln.push(cp)
+	for ; i < len(q.delayed) && q.delayed[i].extras().due <= at; i++ {
+		cp := q.delayed[i]
+		cp.clearDelay()
+		q.push(cp)
 	}
-	ln.later = slices.Delete(ln.later, 0, i)
-	if len(ln.later) > 0 {
-		ln.n.alarms.set(ln, ln.later[0].had().due)
+	q.delayed = slices.Delete(q.delayed, 0, i)
+	if len(q.delayed) > 0 {
+		q.n.alarms.set(q, q.delayed[0].extras().due)
 	}
-	refs := ln.checkSlow(at)
-	if ln.l != nil {
-		ln.pump()
+	refs := q.checkSlow(at)
+	if q.l != nil {
+		q.sendWaiting()
 	}
-	ln.unlock()
-	ln.n.easeQueued(refs, ln, at)
+	q.unlock()
+	q.n.demoteQueued(refs, q, at)
 }
 
 // checkSlow calls the hop slow where its line was over the soft limit for slowAfter. The result is what is queued pre-settled and
 // counts: it may stop to.
-func (ln *line) checkSlow(at int64) (refs []copyRef) {
-	if ln.fullSince == 0 || ln.slow.Load() {
+func (q *sendQueue) checkSlow(at int64) (refs []copyRef) {
+	if q.fullSince == 0 || q.slow.Load() {
 		return nil
 	}
-	if due := ln.fullSince + int64(slowAfter); due > at {
-		ln.n.alarms.set(ln, due)
+	if due := q.fullSince + int64(slowAfter); due > at {
+		q.n.alarms.set(q, due)
 		return nil
 	}
-	ln.slow.Store(true)
-	if ln.queue.n > 0 && ln.queue.front().isOrdered() {
-		ln.n.log.Warn("a hop of events is slow", "hop", ln.name(), "events", ln.queue.n, "bytes", ln.bytes)
+	q.slow.Store(true)
+	if q.waiting.n > 0 && q.waiting.front().isOrdered() {
+		q.n.log.Warn("a hop of events is slow", "hop", q.name(), "events", q.waiting.n, "bytes", q.bytes)
 	}
-	for i := range ln.queue.n {
-		if cp := ln.queue.at(i); cp.in.Settled && !cp.droppable {
+	for i := range q.waiting.n {
+		if cp := q.waiting.at(i); cp.in.Settled && !cp.droppable {
 			refs = append(refs, refTo(cp))
 		}
 	}
@@ -123,86 +123,86 @@ func (ln *line) checkSlow(at int64) (refs []copyRef) {
 
 // checkStuck finds out whether the hop takes anything. When it has taken nothing for stuckAfter, what anonymous links have here beyond
 // their share is given back.
-func (ln *line) checkStuck(at int64, over []*Copy) []*Copy {
+func (q *sendQueue) checkStuck(at int64, over []*Copy) []*Copy {
 	switch {
-	case ln.sent != ln.seen || ln.queue.n == 0:
-		ln.seen, ln.waitsAt, ln.stuckAt, ln.shares = ln.sent, 0, 0, nil
+	case q.sent != q.sentAtTick || q.waiting.n == 0:
+		q.sentAtTick, q.waitingSince, q.stuckAt, q.shares = q.sent, 0, 0, nil
 		return over
-	case ln.waitsAt == 0:
-		ln.waitsAt = at
+	case q.waitingSince == 0:
+		q.waitingSince = at
 	}
-	if at-ln.waitsAt < int64(stuckAfter) {
-		return over
-	}
-	ln.stuckAt = at
-	if ln.shares != nil {
+	if at-q.waitingSince < int64(stuckAfter) {
 		return over
 	}
-	ln.shares = map[*inlink]int{}
-	return ln.takeOut(over, func(cp *Copy) bool {
-		if ln.hasShareAt(cp, at) {
-			ln.shares[cp.in.link]++
+	q.stuckAt = at
+	if q.shares != nil {
+		return over
+	}
+	q.shares = map[*inboundLink]int{}
+	return q.removeIf(over, func(cp *Copy) bool {
+		if q.hasShareAt(cp, at) {
+			q.shares[cp.in.link]++
 			return false
 		}
-		ln.shares[cp.in.link]++ // takeOut takes it off
-		cp.refuse(ErrBusy)
+		q.shares[cp.in.link]++ // takeOut takes it off
+		cp.markRefused(ErrBusy)
 		return true
 	})
 }
 
-func (ln *line) hasShare(cp *Copy) bool {
-	if ln.shares == nil {
+func (q *sendQueue) hasShare(cp *Copy) bool {
+	if q.shares == nil {
 		return true
 	}
-	return ln.hasShareAt(cp, ln.stuckAt)
+	return q.hasShareAt(cp, q.stuckAt)
 }
 
 // hasShareAt tells whether one more copy of a link's may wait for a hop that takes nothing: on an anonymous link that carries messages
 // for others too, a quarter of its credit. What has an order has no credit that others share.
-func (ln *line) hasShareAt(cp *Copy, at int64) bool {
+func (q *sendQueue) hasShareAt(cp *Copy, at int64) bool {
 	l := cp.in.link
-	if l == nil || l.hasTarget || l.inside != "" || cp.inDoubt || !l.carriesOthers(at) {
+	if l == nil || l.hasTarget || l.inside != "" || cp.inDoubt || !l.servesSeveralHops(at) {
 		return true
 	}
-	return ln.shares[l] < max(int(l.window.Load())/4, 1)
+	return q.shares[l] < max(int(l.window.Load())/4, 1)
 }
 
 // checkOverdue ends the copies that a receiver has had for too long. Called under the lock.
-func (ln *line) checkOverdue(at int64) {
-	if ln.overdueAt == 0 || at < ln.overdueAt || ln.l == nil {
+func (q *sendQueue) checkOverdue(at int64) {
+	if q.overdueAt == 0 || at < q.overdueAt || q.l == nil {
 		return
 	}
 	var overdue []*Copy
-	ln.overdueAt = 0
-	ln.l.Unsettled(func(d *engine.OutDelivery) {
+	q.overdueAt = 0
+	q.l.Unsettled(func(d *engine.OutDelivery) {
 		switch cp, ok := d.Context.(*Copy); {
 		case !ok || !cp.timed:
-		case cp.had().tail != nil && cp.rare.tail.sending():
-			ln.overdueAt = at // it has not all of it
+		case cp.extras().reader != nil && cp.extra.reader.sending():
+			q.overdueAt = at // it has not all of it
 		case at >= cp.answerBy:
 			overdue = append(overdue, cp)
-		case ln.overdueAt == 0 || cp.answerBy < ln.overdueAt:
-			ln.overdueAt = cp.answerBy
+		case q.overdueAt == 0 || cp.answerBy < q.overdueAt:
+			q.overdueAt = cp.answerBy
 		}
 	})
-	ln.giveUp(overdue)
+	q.abandon(overdue)
 }
 
 // forgetGone lets go of links that are gone: a line may be full for as long as its receiver likes. Called under the lock.
-func (ln *line) forgetGone() {
-	maps.DeleteFunc(ln.shares, func(_ *inlink, copies int) bool { return copies == 0 })
-	if ln.wanted.Load() {
-		ln.wantMu.Lock()
-		defer ln.wantMu.Unlock()
-		maps.DeleteFunc(ln.wants, func(l *inlink, _ struct{}) bool { return l.gone.Load() })
+func (q *sendQueue) forgetGone() {
+	maps.DeleteFunc(q.shares, func(_ *inboundLink, copies int) bool { return copies == 0 })
+	if q.hasBlocked.Load() {
+		q.blockedMu.Lock()
+		defer q.blockedMu.Unlock()
+		maps.DeleteFunc(q.blocked, func(l *inboundLink, _ struct{}) bool { return l.gone.Load() })
 	}
 }
 
-// giveUp settles copies whose receiver has not answered. Called under the lock.
-func (ln *line) giveUp(copies []*Copy) {
+// abandon settles copies whose receiver has not answered. Called under the lock.
+func (q *sendQueue) abandon(copies []*Copy) {
 	for _, cp := range copies {
 		cp.out.Settle()
-		cp.fate = fateOverdue
-		ln.over(cp, modifiedFailed())
+		cp.reason = endedOverdue
+		q.finish(cp, modifiedFailed())
 	}
 }

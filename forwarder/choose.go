@@ -59,7 +59,7 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 		}
 	case hop.Scheme == "link":
 		if r := n.receiver(hop.Name); r != nil {
-			outlet = &r.line
+			outlet = &r.sendQueue
 		}
 	case hop.Scheme == "amqp" || hop.Scheme == "amqps":
 		return n.peerFor(hop).describe(hop)
@@ -79,12 +79,12 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 func (p *peer) describe(hop *routetable.Hop) pick.Hop {
 	busy := 0
 	h := pick.Hop{Status: pick.Up, Busy: func() int { return busy }}
-	for _, ln := range p.all() {
-		if hop.HasName && (ln.noName || ln.lineKey.target != hop.Name) {
+	for _, q := range p.allQueues() {
+		if hop.HasName && (q.anonymous || q.queueKey.target != hop.Name) {
 			continue
 		}
-		busy += ln.Busy()
-		if hop.HasName && !ln.Present() {
+		busy += q.Busy()
+		if hop.HasName && !q.Present() {
 			h.Status = pick.Down
 		}
 	}

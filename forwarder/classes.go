@@ -34,7 +34,7 @@ var linkClassNames = [linkClasses]string{"sender", "anonymous", "management", "r
 
 func (k linkClass) String() string { return linkClassNames[k] }
 
-func (l *inlink) class() linkClass {
+func (l *inboundLink) class() linkClass {
 	switch {
 	case l.inlet:
 		return linkInlet
@@ -46,8 +46,8 @@ func (l *inlink) class() linkClass {
 	return linkAnonymous
 }
 
-func (ln *line) class() linkClass {
-	if ln.dialled != nil {
+func (q *sendQueue) class() linkClass {
+	if q.peer != nil {
 		return linkHop
 	}
 	return linkReceiver
@@ -99,7 +99,7 @@ func addTo(to *atomic.Uint64, n uint32) {
 }
 
 // countMessages notes messages that came in. Called under the lock.
-func (l *inlink) countMessages(n int) {
+func (l *inboundLink) countMessages(n int) {
 	l.messages += uint64(n)
 	l.c.received += uint64(n)
 	l.c.counts.received[l.class()] += uint32(n)
@@ -109,16 +109,16 @@ func (l *inlink) countMessages(n int) {
 }
 
 // countCopy notes a copy that is handed to the link. Called under the lock.
-func (ln *line) countCopy(cp *Copy) {
-	ln.sent++
-	ln.c.sent++
-	if cp.in.conn == ln.c.n.self { // ln.n lies beyond what a copy touches
-		ln.n.count.managementAnswers.Add(1)
+func (q *sendQueue) countCopy(cp *Copy) {
+	q.sent++
+	q.c.sent++
+	if cp.in.conn == q.c.n.self { // ln.n lies beyond what a copy touches
+		q.n.count.managementAnswers.Add(1)
 		return
 	}
-	ln.c.counts.copies[ln.class()]++
-	if ln.dialled != nil {
-		ln.dialled.count.copies.Add(1)
+	q.c.counts.copies[q.class()]++
+	if q.peer != nil {
+		q.peer.count.copies.Add(1)
 	}
 }
 

@@ -60,24 +60,24 @@ type counters struct {
 func (c *counters) ended(cp *Copy) {
 	quiet := cp.in.Settled || cp.tap
 	switch {
-	case quiet && cp.fate == fateExpired:
+	case quiet && cp.reason == endedExpired:
 		c.droppedExpired.addCopy(cp)
-	case quiet && (cp.fate == fateOverdue || cp.fate == fateStalled):
+	case quiet && (cp.reason == endedOverdue || cp.reason == endedStalled):
 		c.droppedUnfinished.addCopy(cp)
 	}
 	switch {
-	case cp.fate == fateExpired:
+	case cp.reason == endedExpired:
 		c.expired.Add(1)
-	case cp.fate == fateOverdue:
+	case cp.reason == endedOverdue:
 		c.overdue.Add(1)
-	case cp.fate == fateStalled:
+	case cp.reason == endedStalled:
 		c.stalled.Add(1)
-	case cp.fate == fateAborted:
-	case cp.fate == fateBusy && quiet:
+	case cp.reason == endedAborted:
+	case cp.reason == endedBusy && quiet:
 		c.droppedBusy.addCopy(cp)
-	case cp.fate == fateGone && quiet:
+	case cp.reason == endedGone && quiet:
 		c.droppedGone.addCopy(cp)
-	case cp.fate == fateLate && quiet:
+	case cp.reason == endedLate && quiet:
 		c.droppedLate.addCopy(cp)
 	case cp.in.Settled:
 		c.droppedRefused.addCopy(cp)
@@ -88,7 +88,7 @@ func (c *counters) ended(cp *Copy) {
 const outcomeKinds = 4
 
 // countOutcome notes an outcome that a sender on the link is told; l may be nil. Called under the lock.
-func (c *conn) countOutcome(l *inlink, k wire.StateKind) {
+func (c *conn) countOutcome(l *inboundLink, k wire.StateKind) {
 	if l != nil && l.door {
 		return
 	}

@@ -13,55 +13,55 @@ import (
 // managementAddress is the door's name: a link on it is always the door, whatever messages say.
 const managementAddress = "$management"
 
-// door is the outlet of requests to the door (admin:). Those of one connection are answered in order, and edits that follow each other share
+// managementEndpoint is the outlet of requests to the door (admin:). Those of one connection are answered in order, and edits that follow each other share
 // a sync of the disk; a big one holds up neither the data path nor the requests of others.
-type door struct {
+type managementEndpoint struct {
 	n     *Node
 	queue chan *conn // connections with requests that wait, each once
 
 	mu      sync.Mutex // guards what follows; a leaf
-	waiting map[*conn][]doorRequest
+	waiting map[*conn][]managementRequest
 	count   int // of all waiting
 	due     int // of these, what came before the node began to end
 }
 
-type doorRequest struct {
+type managementRequest struct {
 	copy *Copy
 	due  bool
 }
 
 // The bounds of the door: what waits, and what is answered at once. Most of those that are answered may wait for a large load to be done.
 const (
-	maxRequests = 4096
-	doorWorkers = 16
+	maxRequests       = 4096
+	managementWorkers = 16
 )
 
-func newDoor(n *Node) *door {
-	return &door{n: n, queue: make(chan *conn, maxRequests), waiting: map[*conn][]doorRequest{}}
+func newManagementEndpoint(n *Node) *managementEndpoint {
+	return &managementEndpoint{n: n, queue: make(chan *conn, maxRequests), waiting: map[*conn][]managementRequest{}}
 }
 
-func (d *door) Present() bool { return true }
+func (d *managementEndpoint) Present() bool { return true }
 
 // Busy is how many requests have to be answered before the node ends. Those that clients send while it ends do not hold it up.
-func (d *door) Busy() int {
+func (d *managementEndpoint) Busy() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.due
 }
 
 // Deliver queues requests.
-func (d *door) Deliver(batch []*Copy) (int, error) {
+func (d *managementEndpoint) Deliver(batch []*Copy) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i, c := range batch {
 		if d.count >= maxRequests {
 			return i, ErrBusy
 		}
-		c.in.keep()
+		c.in.retainPayload()
 		from := c.in.conn
 		list, isWaiting := d.waiting[from]
 		due := !d.n.draining.Load()
-		d.waiting[from] = append(list, doorRequest{c, due})
+		d.waiting[from] = append(list, managementRequest{c, due})
 		if d.count++; due {
 			d.due++
 		}
@@ -73,8 +73,8 @@ func (d *door) Deliver(batch []*Copy) (int, error) {
 }
 
 // serve answers requests until the node stops.
-func (d *door) serve() {
-	for range doorWorkers - 1 {
+func (d *managementEndpoint) serve() {
+	for range managementWorkers - 1 {
 		if d.n.start() {
 			go func() { defer d.n.running.Done(); d.work() }()
 		}
@@ -82,7 +82,7 @@ func (d *door) serve() {
 	d.work()
 }
 
-func (d *door) work() {
+func (d *managementEndpoint) work() {
 	for {
 		select {
 		case from := <-d.queue:
@@ -95,21 +95,21 @@ func (d *door) work() {
 	}
 }
 
-// maxTogether is how many requests of one connection are taken at once: edits among them share a sync of the disk.
-const maxTogether = 512
+// maxRequestBatch is how many requests of one connection are taken at once: edits among them share a sync of the disk.
+const maxRequestBatch = 512
 
 // first gives the requests of a connection that are answered next.
-func (d *door) first(from *conn) (list []*Copy) {
+func (d *managementEndpoint) first(from *conn) (list []*Copy) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, x := range d.waiting[from][:min(len(d.waiting[from]), maxTogether)] {
+	for _, x := range d.waiting[from][:min(len(d.waiting[from]), maxRequestBatch)] {
 		list = append(list, x.copy)
 	}
 	return list
 }
 
 // next takes the n requests that were answered out, and puts the connection in line again if it has more.
-func (d *door) next(from *conn, n int) {
+func (d *managementEndpoint) next(from *conn, n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	list := d.waiting[from]
@@ -128,18 +128,18 @@ func (d *door) next(from *conn, n int) {
 }
 
 // answer answers requests of a connection.
-func (d *door) answer(from *conn, list []*Copy) {
+func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 	messages := make([][]byte, len(list))
 	for i, c := range list {
 		messages[i] = c.in.Payload
 	}
-	caller := from.who()
+	caller := from.currentCaller()
 	d.n.core.AnswerAll(caller, messages, func(r admin.Reply) {
 		c := list[0]
 		list = list[1:]
 		c.Settle(Outcome{Kind: wire.Accepted})
 		if r.Message != nil && r.To != "" {
-			d.n.send(r.To, r.Message, nil)
+			d.n.sendOwn(r.To, r.Message, nil)
 		}
 		if r.Watch != nil {
 			from.watchesAs(caller.Role)
@@ -148,31 +148,31 @@ func (d *door) answer(from *conn, list []*Copy) {
 	})
 }
 
-// request sends a message to the door. The answer is the node's own message, so it is here that its address is held to what the client may name.
+// handleRequest sends a message to the door. The answer is the node's own message, so it is here that its address is held to what the client may name.
 // Called by the reader, under the lock.
-func (c *conn) request(d *delivery) {
-	switch to := string(d.answersTo()); {
+func (c *conn) handleRequest(d *delivery) {
+	switch to := string(d.replyTo()); {
 	case d.Format != 0:
 		c.refuse(d, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
 	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.returns != nil && c.returns.of[to] != nil:
-		c.n.dispatch(d, c.n.doorPlan, &c.batch)
+		c.n.dispatch(d, c.n.managementPlan, &c.batch)
 	default:
 		c.n.count.unauthorized.Add(1)
 		c.refuse(d, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
 	}
 }
 
-// who is the caller at the other end, for commands.
-func (c *conn) who() admin.Caller {
+// currentCaller is the caller at the other end, for commands.
+func (c *conn) currentCaller() admin.Caller {
 	c.lock()
 	defer c.release()
 	return c.caller
 }
 
-// doorPlanOf is the plan of every message on a link to the door.
-func doorPlanOf(d *door) *plan {
+// newManagementPlan is the plan of every message on a link to the door.
+func newManagementPlan(d *managementEndpoint) *plan {
 	p := &plan{address: managementAddress, found: true}
-	p.only(d, &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"}, 0)
+	p.setOnlyHop(d, &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"}, 0)
 	return p
 }
 
@@ -186,7 +186,7 @@ const (
 const watchPause = time.Second
 
 // watch carries what a watch has to say, on a goroutine of its own, until the connection that asked is over at the latest.
-func (d *door) watch(w *admin.Watch, over <-chan struct{}) {
+func (d *managementEndpoint) watch(w *admin.Watch, over <-chan struct{}) {
 	if !d.n.start() {
 		w.Close()
 		return
@@ -275,7 +275,7 @@ func (x *watcher) send() bool {
 		}
 		x.last++
 		o := watchOutcome{number: x.last, mark: mark, size: len(m)}
-		ok := x.n.send(x.w.ReplyTo(), m, func(got Outcome) {
+		ok := x.n.sendOwn(x.w.ReplyTo(), m, func(got Outcome) {
 			o.kind = got.Kind
 			x.outcomes <- o
 		})
@@ -301,12 +301,12 @@ func (n *Node) leadsToLink(address string) bool {
 }
 
 // Send sends a message of the node's own to an address. It reports whether somebody gets it.
-func (n *Node) Send(to string, payload []byte) bool { return n.send(to, payload, nil) }
+func (n *Node) Send(to string, payload []byte) bool { return n.sendOwn(to, payload, nil) }
 
-// send sends a message of the node's own to an address. It reports whether somebody gets it; told, where not nil, hears what became of
+// sendOwn sends a message of the node's own to an address. It reports whether somebody gets it; told, where not nil, hears what became of
 // it then, under a lock: it may only enqueue.
-func (n *Node) send(to string, payload []byte, told func(Outcome)) bool {
-	l := &inlink{c: n.self, target: to, hasTarget: true}
+func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool {
+	l := &inboundLink{c: n.self, target: to, hasTarget: true}
 	var scan wire.Sections
 	if wire.ScanHead(payload, &scan) != nil {
 		return false
@@ -315,8 +315,8 @@ func (n *Node) send(to string, payload []byte, told func(Outcome)) bool {
 	n.self.lock()
 	d := newDelivery(n.self, nil, nil)
 	d.Payload, d.owned, d.scan = payload, true, scan
-	d.has().told = told
-	p := n.route(l, &d.Message, &n.self.groups)
+	d.ensureExtras().onOutcome = onOutcome
+	p := n.findPlan(l, &d.Message, &n.self.groups)
 	sent := p.found && p.problem == "" && !p.discarded && n.dispatch(d, p, &b) > 0
 	if !sent {
 		d.recycle()

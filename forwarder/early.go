@@ -11,17 +11,17 @@ import (
 // wantsNoOutcome tells whether the sender has settled the message, with it or since. From any goroutine.
 func (m *Message) wantsNoOutcome() bool { return m.Settled || m.settledLate.Load() }
 
-// settledFirst passes on that the sender has settled: to receivers that have the message now, to others when they get it. Called under the lock
+// handleSenderSettled passes on that the sender has settled: to receivers that have the message now, to others when they get it. Called under the lock
 // of d.conn.
-func (d *delivery) settledFirst() {
+func (d *delivery) handleSenderSettled() {
 	d.settledLate.Store(true)
 	for i := range d.copies {
-		if cp := &d.copies[i]; !cp.over && cp.planned().line != nil {
-			w := d.conn.toDo()
+		if cp := &d.copies[i]; !cp.ended && cp.plannedTarget().queue != nil {
+			w := d.conn.deferred()
 			if w.settled == nil {
-				w.settled = map[*line]int{}
+				w.settled = map[*sendQueue]int{}
 			}
-			w.settled[d.link.lineTo(cp.planned())]++
+			w.settled[d.link.queueFor(cp.plannedTarget())]++
 		}
 	}
 }
@@ -29,49 +29,49 @@ func (d *delivery) settledFirst() {
 // walkPerCopy is how many copies of a line may be looked at to find one whose sender has settled.
 const walkPerCopy = 1024
 
-// settledFirst notes that the senders of some copies have settled. A long line is walked when there are enough of them, or by the clock. Called
+// noteSenderSettled notes that the senders of some copies have settled. A long line is walked when there are enough of them, or by the clock. Called
 // without a lock.
-func (ln *line) settledFirst(copies int) {
-	ln.mu.Lock()
-	ln = ln.carrier()
-	defer ln.unlock()
-	if ln.traffic == nil {
+func (q *sendQueue) noteSenderSettled(copies int) {
+	q.mu.Lock()
+	q = q.mergedInto()
+	defer q.unlock()
+	if q.backlog == nil {
 		return
 	}
-	if ln.toSettle += copies; ln.toSettle > (ln.Busy()-ln.queue.n)/walkPerCopy {
-		ln.passSettled()
+	if q.toSettle += copies; q.toSettle > (q.Busy()-q.waiting.n)/walkPerCopy {
+		q.passSettled()
 	}
 }
 
 // passSettled settles the copies with the receiver whose senders have settled. Called under the lock.
-func (ln *line) passSettled() {
-	if ln.l == nil || ln.toSettle == 0 {
+func (q *sendQueue) passSettled() {
+	if q.l == nil || q.toSettle == 0 {
 		return
 	}
-	ln.toSettle = 0
+	q.toSettle = 0
 	var settled []*Copy
-	ln.l.Unsettled(func(d *engine.OutDelivery) {
-		if cp, ok := d.Context.(*Copy); ok && cp.in.settledLate.Load() && ln.l.Whole(d) {
+	q.l.Unsettled(func(d *engine.OutDelivery) {
+		if cp, ok := d.Context.(*Copy); ok && cp.in.settledLate.Load() && q.l.Whole(d) {
 			settled = append(settled, cp)
 		}
 	})
 	for _, cp := range settled {
 		cp.out.Settle()
-		ln.over(cp, Outcome{Kind: wire.Accepted})
+		q.finish(cp, Outcome{Kind: wire.Accepted})
 	}
 }
 
 // settlesEarly settles such a copy when all of it has left, and tells whether it did. One of a pre-settled message is left to its receiver, unless that holds
 // a quarter of the credit of a fan-out: waiting for its answers would slow the others. Called under the lock.
-func (ln *line) settlesEarly(cp *Copy) bool {
+func (q *sendQueue) settlesEarly(cp *Copy) bool {
 	if from := cp.in.link; cp.in.Settled {
-		if !cp.timed || from == nil || from.inlet || ln.busy.Load()+ln.arriving <= from.window.Load()/4 {
+		if !cp.timed || from == nil || from.inlet || q.busy.Load()+q.arriving <= from.window.Load()/4 {
 			return false
 		}
-		if ln.l.ReceiverMode() == engine.ReceiverSecond { // it speaks first, but is not waited for: checkHardLimit bounds what it holds
+		if q.l.ReceiverMode() == engine.ReceiverSecond { // it speaks first, but is not waited for: checkHardLimit bounds what it holds
 			cp.droppable = true
-			w := ln.c.toDo()
-			w.eased = append(w.eased, refTo(cp))
+			w := q.c.deferred()
+			w.demoted = append(w.demoted, refTo(cp))
 			return false
 		}
 	}

@@ -354,11 +354,11 @@ func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 // admit says who a client is and what it may do. Called under the lock.
 func (n *Node) admit(c *conn) {
 	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.c.Engine.User()
-	c.recognise(n.access.Load()) // SetAccess sees it on the list, or has changed access before
+	c.updateAccount(n.access.Load()) // SetAccess sees it on the list, or has changed access before
 }
 
-// recognise takes what the client may do from a, and closes the connection of one who is nobody any more. Called under the lock.
-func (c *conn) recognise(a *access) {
+// updateAccount takes what the client may do from a, and closes the connection of one who is nobody any more. Called under the lock.
+func (c *conn) updateAccount(a *access) {
 	account, err := a.account(c.caller.User, c.from, c.listener)
 	if err != nil {
 		c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
@@ -395,8 +395,8 @@ func (n *Node) SetAccess(a Access) {
 	for _, c := range conns {
 		c.c.Do(func() {
 			if c.isClient && c.c.Engine.IsOpen() {
-				c.recognise(now)
-				c.writeRows()
+				c.updateAccount(now)
+				c.commitRoutes()
 			}
 		})
 	}

@@ -23,7 +23,7 @@ func Reachable(ctx context.Context, address string) bool {
 func (n *Node) Lines() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.lines)
+	return len(n.queues)
 }
 
 // Peers is the number of peers that the node keeps.
@@ -38,8 +38,8 @@ func (n *Node) Sockets() int64 { return n.sockets.Load() }
 
 // FillPlans has the node be as if other links kept all the plans that they may, until undo is called.
 func (n *Node) FillPlans() (undo func()) {
-	n.kept.Add(allPlans)
-	return func() { n.kept.Add(-allPlans) }
+	n.cachedPlans.Add(allPlans)
+	return func() { n.cachedPlans.Add(-allPlans) }
 }
 
 // Plans is how many plans were made.
@@ -47,9 +47,9 @@ func (n *Node) Plans() uint64 { return n.count.plans.Load() }
 
 // CountedRows is the number of rows that have counters.
 func (n *Node) CountedRows() int {
-	n.rows.mu.Lock()
-	defer n.rows.mu.Unlock()
-	return len(n.rows.of)
+	n.routeCounts.mu.Lock()
+	defer n.routeCounts.mu.Unlock()
+	return len(n.routeCounts.of)
 }
 
 // JudgeChangesBy puts f in the place of routetable.Snapshot.ChangedSince. Before any message comes.
@@ -65,10 +65,10 @@ func (n *Node) ConsistencyCheck() error {
 		return fmt.Errorf("%d clients, %d sockets and %d hosts are still counted", clients, sockets, len(n.hosts.count))
 	}
 	busy := 0
-	for ln := range n.lines {
-		if b := ln.Busy(); b < 0 {
+	for q := range n.queues {
+		if b := q.Busy(); b < 0 {
 			n.mu.Unlock()
-			return fmt.Errorf("the line to %s has %d copies", ln.hop.Text, b)
+			return fmt.Errorf("the line to %s has %d copies", q.hop.Text, b)
 		} else {
 			busy += b
 		}
@@ -80,22 +80,22 @@ func (n *Node) ConsistencyCheck() error {
 		}
 	}
 	for key, p := range n.peers {
-		if p.over || p.key != key {
+		if p.removed || p.key != key {
 			n.mu.Unlock()
 			return fmt.Errorf("the peer %s is given up and on the list", p.endpoint.Text)
 		}
 	}
 	n.mu.Unlock()
-	n.rows.sweep(n.table)
+	n.routeCounts.sweep(n.table)
 	s := n.table.Snapshot()
 	underway := 0
-	n.rows.mu.Lock()
-	defer n.rows.mu.Unlock()
-	if len(n.rows.of) > s.Len() {
-		return fmt.Errorf("%d rows have counters, the table has %d", len(n.rows.of), s.Len())
+	n.routeCounts.mu.Lock()
+	defer n.routeCounts.mu.Unlock()
+	if len(n.routeCounts.of) > s.Len() {
+		return fmt.Errorf("%d rows have counters, the table has %d", len(n.routeCounts.of), s.Len())
 	}
 	for r := range s.Routes() {
-		c := n.rows.of[r.ID]
+		c := n.routeCounts.of[r.ID]
 		if c == nil || r.Address == routetable.NullAddress {
 			continue
 		}
@@ -146,11 +146,11 @@ func (n *Node) CheckStreams(at time.Time) { n.checkStreams(at.UnixNano()) }
 // CheckReceivers does what the clock does with the lines of receivers, as if it were that time, and tells how many copies are still queued.
 func (n *Node) CheckReceivers(at time.Time) (queued int) {
 	n.mu.Lock()
-	lines := slices.Clone(n.active)
+	queues := slices.Clone(n.active)
 	n.mu.Unlock()
-	for _, ln := range lines {
-		ln.check(at.UnixNano())
-		queued += int(ln.queued.Load())
+	for _, q := range queues {
+		q.check(at.UnixNano())
+		queued += int(q.queued.Load())
 	}
 	return queued
 }
@@ -168,17 +168,17 @@ func (n *Node) StreamBytes() (bytes int) {
 }
 
 // Tick has the clock tick now.
-func (n *Node) Tick() { n.inTurn(func() { n.tick(now()) }) }
+func (n *Node) Tick() { n.runOnClock(func() { n.tick(now()) }) }
 
 // Kept counts what the node keeps for connections and links, by kind; kinds of which it keeps none are left out.
 func (n *Node) Kept() map[string]int {
-	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches(), "plans": int(n.kept.Load()), "memory": int(n.account.Used())}
+	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches(), "plans": int(n.cachedPlans.Load()), "memory": int(n.account.Used())}
 	for class, links := range n.Stats().Links {
 		kept["links: "+class] = int(links)
 	}
-	n.lanes.mu.Lock()
-	kept["lanes"] = int(slices.Max(n.lanes.links[:]))
-	n.lanes.mu.Unlock()
+	n.shards.mu.Lock()
+	kept["lanes"] = int(slices.Max(n.shards.links[:]))
+	n.shards.mu.Unlock()
 	for _, c := range n.connections() {
 		c.lock()
 		kept["bytes"] += int(c.inFlight)
@@ -188,8 +188,8 @@ func (n *Node) Kept() map[string]int {
 	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + n.replies.returns
 	n.replies.mu.Unlock()
 	n.mu.Lock()
-	kept["connections"], kept["receivers"], kept["followers"] = len(n.conns), len(n.receivers), len(n.followers)
-	kept["limited"], kept["held"], kept["streams"] = len(n.limited), len(n.held), len(n.streams)
+	kept["connections"], kept["receivers"], kept["followers"] = len(n.conns), len(n.receivers), len(n.cursors)
+	kept["limited"], kept["held"], kept["streams"] = len(n.limited), len(n.blocked), len(n.streams)
 	n.mu.Unlock()
 	maps.DeleteFunc(kept, func(_ string, count int) bool { return count == 0 })
 	return kept
@@ -209,12 +209,12 @@ func (n *Node) QueueLengths() map[uint64]int32 {
 // RetireLines does to the lines of dialled hops what the clock does when nothing has used them for long.
 func (n *Node) RetireLines() {
 	n.mu.Lock()
-	lines := slices.Collect(maps.Keys(n.lines))
+	queues := slices.Collect(maps.Keys(n.queues))
 	n.mu.Unlock()
-	for _, ln := range lines {
-		ln.mu.Lock()
-		ln.dialled.retire(ln)
-		ln.unlock()
+	for _, q := range queues {
+		q.mu.Lock()
+		q.peer.retire(q)
+		q.unlock()
 	}
 }
 
@@ -223,9 +223,9 @@ func (n *Node) Wants() (links int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, r := range n.receivers {
-		r.wantMu.Lock()
-		links += len(r.wants)
-		r.wantMu.Unlock()
+		r.blockedMu.Lock()
+		links += len(r.blocked)
+		r.blockedMu.Unlock()
 	}
 	return links
 }
@@ -234,13 +234,13 @@ func (n *Node) Wants() (links int) {
 func (n *Node) FillParts(left int) {
 	for _, c := range n.connections() {
 		c.lock()
-		c.partBytes += int(min(maxBegun, n.budget.Limit())) - left
+		c.partialBytes += int(min(maxPartialBytes, n.budget.Limit())) - left
 		c.release()
 	}
 }
 
 // HoldClock has the clock stand still until ctx ends.
-func (n *Node) HoldClock(ctx context.Context) { n.inTurn(func() { <-ctx.Done() }) }
+func (n *Node) HoldClock(ctx context.Context) { n.runOnClock(func() { <-ctx.Done() }) }
 
 // JudgeLoneCopiesAfter sets how long the only copy in doubt has to fail. Before any message comes.
 func (n *Node) JudgeLoneCopiesAfter(d time.Duration) { n.loneAfter = d }

@@ -8,93 +8,93 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// follower is what a receiver from an order has besides: where it is in that order, so that it can go on there when it comes back. It is known again by
+// cursor is what a receiver from an order has besides: where it is in that order, so that it can go on there when it comes back. It is known again by
 // its user, container, link and address.
-type follower struct {
-	r      *receiver
-	scheme Replayer
-	who    string
-	before *follower // the one that was known by this when it came
+type cursor struct {
+	r        *receiver
+	scheme   Replayer
+	key      string
+	previous *cursor // the one that was known by this when it came
 
 	// Under the lock of the line.
-	next   int64  // the place in the order from which on it was sent nothing
-	missed int64  // of the first message that its link went with; 0 none
-	marks  []mark // of what was sent settled and is not with the transport, the oldest first
+	next        int64        // the place in the order from which on it was sent nothing
+	missed      int64        // of the first message that its link went with; 0 none
+	checkpoints []checkpoint // of what was sent settled and is not with the transport, the oldest first
 
 	// Under Node.mu.
 	gone bool   // the scheme knows that it has gone
 	then func() // called when it does
 }
 
-// mark is some of what was sent: from which place in the order on, and where it ends in the stream of bytes to the peer.
-type mark struct {
+// checkpoint is some of what was sent: from which place in the order on, and where it ends in the stream of bytes to the peer.
+type checkpoint struct {
 	tag        int64
 	begin, end uint64
 }
 
-// markBytes is how finely it is known what the transport has.
-const markBytes = 16 << 10
+// checkpointBytes is how finely it is known what the transport has.
+const checkpointBytes = 16 << 10
 
-// maxWho bounds the names that a receiver is known again by: one with longer ones is not.
-const maxWho = 1024
+// maxCursorKey bounds the names that a receiver is known again by: one with longer ones is not.
+const maxCursorKey = 1024
 
-// follow makes the receiver one of an order. Called under the lock.
-func (r *receiver) follow(scheme Replayer, l *engine.Link) {
+// startCursor makes the receiver one of an order. Called under the lock.
+func (r *receiver) startCursor(scheme Replayer, l *engine.Link) {
 	c := r.c
-	f := &follower{r: r, scheme: scheme, next: scheme.Now()}
-	r.follower = f
+	f := &cursor{r: r, scheme: scheme, next: scheme.Now()}
+	r.cursor = f
 	container := c.c.Engine.Remote().ContainerID
-	if r.pick != routetable.PickAll || len(container)+len(l.Name())+len(r.address) > maxWho {
+	if r.pick != routetable.PickAll || len(container)+len(l.Name())+len(r.address) > maxCursorKey {
 		return
 	}
-	f.who = c.caller.User + "\x00" + container + "\x00" + l.Name() + "\x00" + r.address
+	f.key = c.caller.User + "\x00" + container + "\x00" + l.Name() + "\x00" + r.address
 	c.n.mu.Lock()
-	f.before = c.n.followers[f.who]
-	c.n.followers[f.who] = f
+	f.previous = c.n.cursors[f.key]
+	c.n.cursors[f.key] = f
 	c.n.mu.Unlock()
 }
 
-// began notes that a message was sent, or part of one.
-func (f *follower) began(tag int64, settled bool, r engine.SendResult) {
+// noteSent notes that a message was sent, or part of one.
+func (f *cursor) noteSent(tag int64, settled bool, r engine.SendResult) {
 	if r == engine.Refused {
 		return
 	}
 	f.next = tag + 1
 	if settled && r == engine.Complete {
-		f.mark(tag)
+		f.checkpoint(tag)
 	}
 }
 
-// mark notes that a message that was sent settled is encoded to its end.
-func (f *follower) mark(tag int64) {
+// checkpoint notes that a message that was sent settled is encoded to its end.
+func (f *cursor) checkpoint(tag int64) {
 	e := f.r.c.c.Engine
 	end, written := e.Encoded(), e.Written()
 	n := 0
-	for n < len(f.marks) && f.marks[n].end <= written {
+	for n < len(f.checkpoints) && f.checkpoints[n].end <= written {
 		n++
 	}
-	f.marks = slices.Delete(f.marks, 0, n)
-	if n = len(f.marks) - 1; n >= 0 && end-f.marks[n].begin < markBytes {
-		f.marks[n].end = end
+	f.checkpoints = slices.Delete(f.checkpoints, 0, n)
+	if n = len(f.checkpoints) - 1; n >= 0 && end-f.checkpoints[n].begin < checkpointBytes {
+		f.checkpoints[n].end = end
 		return
 	}
-	f.marks = append(f.marks, mark{tag, end, end})
+	f.checkpoints = append(f.checkpoints, checkpoint{tag, end, end})
 }
 
-// lost notes that a message went with its link.
-func (f *follower) lost(tag int64) {
+// noteLost notes that a message went with its link.
+func (f *cursor) noteLost(tag int64) {
 	if f.missed == 0 || tag < f.missed {
 		f.missed = tag
 	}
 }
 
-// from is the place in the order from which on the receiver was not handed what came. Called under the lock.
-func (f *follower) from() int64 {
+// resumePoint is the place in the order from which on the receiver was not handed what came. Called under the lock.
+func (f *cursor) resumePoint() int64 {
 	from, written := f.next, f.r.c.c.Engine.Written()
 	if f.missed != 0 {
 		from = min(from, f.missed)
 	}
-	for _, m := range f.marks {
+	for _, m := range f.checkpoints {
 		if m.end > written {
 			return min(from, m.tag)
 		}
@@ -103,7 +103,7 @@ func (f *follower) from() int64 {
 }
 
 // end has the receiver gone, since somebody else is it now; false: the scheme does not know yet, b begins when it does. Called in turn.
-func (f *follower) end(b *beginning) bool {
+func (f *cursor) end(b *pendingReplay) bool {
 	c := f.r.c
 	c.lock()
 	if l := f.r.l; l != nil {
@@ -120,22 +120,22 @@ func (f *follower) end(b *beginning) bool {
 }
 
 // leave has the scheme told that the receiver has gone, and from where on it has missed what came. Called under the lock.
-func (f *follower) leave() {
+func (f *cursor) leave() {
 	from := int64(0)
-	if f.r.row == rowThere && f.who != "" {
-		from = f.from()
+	if f.r.routeState == routeAdded && f.key != "" {
+		from = f.resumePoint()
 	}
-	f.r.n.inTurn(func() { f.left(from) })
+	f.r.n.runOnClock(func() { f.left(from) })
 }
 
-func (f *follower) left(from int64) {
+func (f *cursor) left(from int64) {
 	n := f.r.n
 	if from != 0 {
-		f.scheme.Left(f.who, from)
+		f.scheme.Left(f.key, from)
 	}
 	n.mu.Lock()
-	if n.followers[f.who] == f {
-		delete(n.followers, f.who)
+	if n.cursors[f.key] == f {
+		delete(n.cursors, f.key)
 	}
 	f.gone = true
 	then := f.then
@@ -145,19 +145,19 @@ func (f *follower) left(from int64) {
 	}
 }
 
-// inTurn has f called soon, without a lock and behind what was put in before: what concerns an order may not be done by who may be within it. It may be
+// runOnClock has f called soon, without a lock and behind what was put in before: what concerns an order may not be done by who may be within it. It may be
 // called with a connection's lock.
-func (n *Node) inTurn(f func()) {
+func (n *Node) runOnClock(f func()) {
 	n.mu.Lock()
-	n.turns = append(n.turns, f)
+	n.tasks = append(n.tasks, f)
 	n.mu.Unlock()
-	signal(n.turn)
+	signal(n.tasksReady)
 }
 
-func (n *Node) takeTurns() {
+func (n *Node) runTasks() {
 	n.mu.Lock()
-	list := n.turns
-	n.turns = nil
+	list := n.tasks
+	n.tasks = nil
 	n.mu.Unlock()
 	for _, f := range list {
 		f()

@@ -11,11 +11,11 @@ import (
 
 // mayUse tells whether the client may send by a plan: the address that it was found by has to be among its grants, or the one that
 // was asked for where none was. It is looked up once for each plan. Called under the lock.
-func (c *conn) mayUse(l *inlink, d *delivery, p *plan) bool {
+func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if l.isNeighbour() && !c.mayPass(l, p.askedFor(l, d)) {
 		return false
 	}
-	if d.marked && d.had().byTarget && c.isClient && p.onward {
+	if d.annotated && d.extras().byTarget && c.isClient && p.onward {
 		if to, ok := d.To(); ok && !allowsNameIn(c.account.Send, string(to)) { // the next node may go by it
 			return false
 		}
@@ -34,7 +34,7 @@ func (c *conn) mayUse(l *inlink, d *delivery, p *plan) bool {
 // message's own address to the target that it was found by here.
 func (c *conn) mayGoOn(p *plan) bool {
 	for _, target := range p.chosen {
-		if toDoor := target == managementAddress; toDoor && c.account.Role < admin.RoleAdmin || !toDoor && !c.account.Send.Allow(target) {
+		if toManagement := target == managementAddress; toManagement && c.account.Role < admin.RoleAdmin || !toManagement && !c.account.Send.Allow(target) {
 			return false
 		}
 	}
@@ -60,11 +60,11 @@ func allowsNameIn(g *admin.Grants, address string) bool {
 	return g.Allow(name) || !reserved && g.Allow(address)
 }
 
-func (p *plan) askedFor(l *inlink, d *delivery) string {
+func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 	if p.found {
 		return p.address
 	}
-	if as := d.had().as; as != "" {
+	if as := d.extras().lookupAs; as != "" {
 		return as
 	}
 	if to, ok := d.routedTo(); ok {
@@ -80,7 +80,7 @@ func (c *conn) refuseUnauthorized(d *delivery) {
 }
 
 // mayName tells whether a sender may attach to its target.
-func (c *conn) mayName(in *inlink) *engine.LinkError {
+func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	switch {
 	case !in.hasTarget:
 		return nil
@@ -132,8 +132,8 @@ func (c *conn) mayTakeReplies() bool {
 	return c.dialled != nil && c.dialled.neighbour != nil || c.account.Receive.Cover(replyPattern(c.peerID))
 }
 
-// roomFor tells whether the client may have one more link, and refuses it where it may not. Called under the lock.
-func (c *conn) roomFor(l *engine.Link) bool {
+// admitLink tells whether the client may have one more link, and refuses it where it may not. Called under the lock.
+func (c *conn) admitLink(l *engine.Link) bool {
 	if !c.isClient && (c.dialled == nil || c.dialled.neighbour == nil) || c.links < c.n.access.Load().Limits.Links {
 		return true
 	}
@@ -144,7 +144,7 @@ func (c *conn) roomFor(l *engine.Link) bool {
 
 // direct makes the plan of an address that matches nothing, where the client came by a listener that dials such an amqp URL. The plan
 // knows already which names were looked up. Called under the lock.
-func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
+func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
 	if !l.c.direct {
 		return
 	}
@@ -161,12 +161,12 @@ func (n *Node) direct(p *plan, l *inlink, to string, hasTo bool) {
 		return
 	}
 	if !n.mayChoose(hop) {
-		p.own = true
+		p.perMessage = true
 		return
 	}
 	p.address, p.found, p.dialled = address, true, true
 	p.onward = true
 	p.noteTarget(hop.Name, "")
-	ln := n.lineFor(hop, l.keyTo(hop, p, hasTo))
-	p.only(ln, hop, n.options.DeliveryTimeout)
+	q := n.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
+	p.setOnlyHop(q, hop, n.options.DeliveryTimeout)
 }

@@ -34,8 +34,8 @@ func FuzzHeads(f *testing.F) {
 		if wire.ScanHead(payload, &m.scan) != nil {
 			return
 		}
-		m.findMarks()
-		if id, ok := replyNode(m.answersTo()); ok && !isNodeID(id) {
+		m.findRouterAnnotations()
+		if id, ok := replyNode(m.replyTo()); ok && !isNodeID(id) {
 			t.Errorf("node %q", id)
 		}
 		for _, s := range []wire.Span{m.scan.DeliveryAnnotations, m.scan.MessageAnnotations} {
@@ -46,7 +46,7 @@ func FuzzHeads(f *testing.F) {
 			}
 		}
 		plain := m.appendPlain(append([]byte(nil), m.scan.Header.Of(payload)...))
-		m.has().toward = "$reply/00000000000000cc/y"
+		m.ensureExtras().replyAddress = "$reply/00000000000000cc/y"
 		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), "00000000000000dd")
 		for _, head := range [][]byte{plain, toward} {
 			whole := append(head[:len(head):len(head)], payload[m.scan.Bare:]...)
@@ -63,21 +63,21 @@ func FuzzHeads(f *testing.F) {
 
 // Looking at the reply-to of a message allocates nothing.
 func TestTheWayBackOfAMessageCostsNoMemory(t *testing.T) {
-	paths := map[string]*path{"00000000000000aa": {}}
+	paths := map[string]*replyPath{"00000000000000aa": {}}
 	m := Message{Payload: requestOf("$reply/00000000000000aa/x", true)}
 	if err := wire.ScanHead(m.Payload, &m.scan); err != nil {
 		t.Fatal(err)
 	}
 	found := 0
 	n := testing.AllocsPerRun(100, func() {
-		m.findMarks()
-		if id, ok := replyNode(m.answersTo()); ok && paths[string(id)] != nil {
+		m.findRouterAnnotations()
+		if id, ok := replyNode(m.replyTo()); ok && paths[string(id)] != nil {
 			found++
 		}
-		m.has().plain = m.appendPlain(append(m.had().plain[:0], m.scan.Header.Of(m.Payload)...))
+		m.ensureExtras().plain = m.appendPlain(append(m.extras().plain[:0], m.scan.Header.Of(m.Payload)...))
 	})
-	if n != 0 || found == 0 || !m.marked {
-		t.Errorf("%v allocations, found %d times, marked %v", n, found, m.marked)
+	if n != 0 || found == 0 || !m.annotated {
+		t.Errorf("%v allocations, found %d times, marked %v", n, found, m.annotated)
 	}
 }
 

@@ -170,8 +170,8 @@ func (p *peer) wasServed() (served bool) {
 
 // quiet tells whether nothing is on its way to the peer: only then may the connection be given up for another.
 func (p *peer) quiet() bool {
-	for _, ln := range p.all() {
-		if ln.busy.Load() > 0 {
+	for _, q := range p.allQueues() {
+		if q.busy.Load() > 0 {
 			return false
 		}
 	}

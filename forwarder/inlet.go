@@ -28,53 +28,53 @@ type conn struct {
 
 	dialledBy *amqp.DialOptions // how the node opened it; nil if it did not
 
-	handing atomic.Bool // the reader has copies that are not with their outlets yet
-	missed  atomic.Bool // somebody wants to look at the waiting messages when it has none
+	delivering    atomic.Bool // the reader has copies that are not with their outlets yet
+	recheckWanted atomic.Bool // somebody wants to look at the waiting messages when it has none
 
 	mu sync.Mutex // stands in for the connection's lock where c is nil
 
 	// Under the connection's lock.
-	dialled   *peer            // we opened it, for this peer
-	caller    admin.Caller     // who is at the other end, for commands
-	account   *admin.Account   // what it may do
-	links     int              // that it has attached
-	peerID    string           // the other end's node id, if it is one of our kind
-	back      *receiver        // where that end takes what is for it and those behind it
-	paths     map[string]*path // learned, that lead by back
-	returns   *returns         // of a client: by its container id
-	saidTaken bool             // that another has its container id
-	watchRole admin.Role       // the highest that it has begun a watch with
-	class     connClass
-	since     int64 // when it opened, Unix nanoseconds
+	dialled           *peer                 // we opened it, for this peer
+	caller            admin.Caller          // who is at the other end, for commands
+	account           *admin.Account        // what it may do
+	links             int                   // that it has attached
+	peerID            string                // the other end's node id, if it is one of our kind
+	replyLink         *receiver             // where that end takes what is for it and those behind it
+	paths             map[string]*replyPath // learned, that lead by back
+	returns           *containerReplies     // of a client: by its container id
+	warnedOfDuplicate bool                  // that another has its container id
+	watchRole         admin.Role            // the highest that it has begun a watch with
+	class             connClass
+	since             int64 // when it opened, Unix nanoseconds
 
 	received, sent uint64 // messages; copies
-	work           *work
-	free           *delivery     // a chain, until the next flush
-	at             int64         // the time, as of this batch; 0 not looked at yet
-	rows           []*receiver   // whose rows are to be made or withdrawn before the next flush, in order
-	thirsty        []*inlink     // links whose credit is to be looked at before the next flush
-	tallies        *tallies      // made when the first message comes
-	run            run           // not tallied yet
-	counts         connCounts    // as the tallies, of the node
-	streams        []*stream     // that come in
-	room           chan struct{} // wakes the reader in AwaitRoom; nil before it first may wait
-	inFlight       int64         // bytes of the messages that came by its links and have no answer; not kept for inlets
-	partBytes      int           // memory of the parts of all its links
-	lying          *inlink       // whose message has come in part, which lies in the reader's buffer
+	work           *deferredWork
+	free           *delivery      // a chain, until the next flush
+	at             int64          // the time, as of this batch; 0 not looked at yet
+	pendingRoutes  []*receiver    // whose rows are to be made or withdrawn before the next flush, in order
+	needCredit     []*inboundLink // links whose credit is to be looked at before the next flush
+	tallies        *tallies       // made when the first message comes
+	run            planRun        // not tallied yet
+	counts         connCounts     // as the tallies, of the node
+	streams        []*stream      // that come in
+	wakeReader     chan struct{}  // wakes the reader in AwaitRoom; nil before it first may wait
+	inFlight       int64          // bytes of the messages that came by its links and have no answer; not kept for inlets
+	partialBytes   int            // memory of the parts of all its links
+	borrowing      *inboundLink   // whose message has come in part, which lies in the reader's buffer
 
 	// Memory; under the connection's lock.
-	uncounted int64     // bytes charged and not yet added to the budget
-	flows     []*inflow // its sessions that have inbound links
-	throttled bool      // the budget was tight at the last flush
-	ignores   *inflow   // a session whose transfers came with its window closed; nil: none
-	unreadAt  int64     // Unix nanoseconds: since when the connection is not read for that; 0 it is
+	uncounted   int64             // bytes charged and not yet added to the budget
+	sessions    []*inboundSession // its sessions that have inbound links
+	throttled   bool              // the budget was tight at the last flush
+	overrunning *inboundSession   // a session whose transfers came with its window closed; nil: none
+	unreadAt    int64             // Unix nanoseconds: since when the connection is not read for that; 0 it is
 
 	mayWait atomic.Bool // the reader may have to wait: see AwaitRoom
 
 	// Owned by the reader; Transfer and AfterInput run there.
-	batch    batch
-	gathered []gathered
-	groups   []routetable.Group
+	batch          batch
+	pendingLookups []pendingLookup
+	groups         []routetable.Group
 }
 
 func (c *conn) node() *Node { return c.n }
@@ -89,8 +89,8 @@ func (c *conn) lock() {
 
 func (c *conn) release() {
 	if c.c == nil {
-		c.addTallies()
-		c.giveBack()
+		c.flushCounters()
+		c.releaseFreeList()
 		c.at = 0
 		c.mu.Unlock()
 		return
@@ -98,8 +98,8 @@ func (c *conn) release() {
 	c.c.Release()
 }
 
-// inlink is a link by which messages come in.
-type inlink struct {
+// inboundLink is a link by which messages come in.
+type inboundLink struct {
 	c         *conn
 	l         *engine.Link
 	target    string
@@ -107,45 +107,45 @@ type inlink struct {
 	door      bool   // target $management
 	replies   bool   // attached by us at another node, for what comes back from there
 	limited   bool   // nothing matches the target: one message at a time
-	waitedOut bool   // one message has waited in vain for a receiver that left, so no other does
+	timedOut  bool   // one message has waited in vain for a receiver that left, so no other does
 	watched   bool   // it is on Node.limited
-	thirsty   bool   // on conn.thirsty
+	scheduled bool   // on conn.thirsty
 	inlet     bool   // what an Inlet sends by: no link, and no credit
-	asides    bool   // of an inlet: what finds no row is not unrouted
-	lane      uint16 // of an anonymous link, toward hops without a name; 0: it has needed none
+	quiet     bool   // of an inlet: what finds no row is not unrouted
+	shard     uint16 // of an anonymous link, toward hops without a name; 0: it has needed none
 	source    any    // of an inlet
 	inside    string // of an inlet: names of this scheme are looked up here, though they have an outlet
 	own       string // of an inlet: hops of this scheme are its adapter's, and reached by their outlets
 
-	flow  *inflow // of its session; nil for an inlet
-	plans plans
-	lanes *ownLanes // nil: it has needed none
+	session     *inboundSession // of its session; nil for an inlet
+	plans       planCache
+	shardQueues *shardCache // nil: it has needed none
 
 	messages uint64 // that came
 
-	used    int         // messages taken and not yet done with
-	aside   int         // of these, those that hold no credit: see setAside
-	size    int         // of the link's messages, a running mean; 0 none has come
-	lies    []byte      // the first part of a message, in the reader's buffer; nil but for conn.lying
-	parts   []byte      // of a message that comes in several frames
-	stream  *stream     // of a large message that comes in
-	frame   int         // bytes of the largest frame of one in several frames
-	waiting []*delivery // for a row, in order
+	inFlight   int         // messages taken and not yet done with
+	uncredited int         // of these, those that hold no credit: see setAside
+	meanSize   int         // of the link's messages, a running mean; 0 none has come
+	borrowed   []byte      // the first part of a message, in the reader's buffer; nil but for conn.lying
+	parts      []byte      // of a message that comes in several frames
+	stream     *stream     // of a large message that comes in
+	frame      int         // bytes of the largest frame of one in several frames
+	waiting    []*delivery // for a row, in order
 
-	seq     uint64       // of the last message
-	settled bool         // the last message was pre-settled
-	last    *plan        // of the last message that was sent on
-	free    *line        // a hop that was not slow when a pre-settled message went there
-	freeAt  int64        // when
-	hop     *line        // of the last message that had one; of several the first
-	lastHop *line        // and the last
-	otherAt atomic.Int64 // Unix nanoseconds: when the link's messages last went elsewhere than those before, about
-	window  atomic.Int32 // what the link may have in flight
-	holding bool         // on Node.held
+	seq        uint64       // of the last message
+	preSettled bool         // the last message was pre-settled
+	lastPlan   *plan        // of the last message that was sent on
+	fastHop    *sendQueue   // a hop that was not slow when a pre-settled message went there
+	fastHopAt  int64        // when
+	firstHop   *sendQueue   // of the last message that had one; of several the first
+	lastHop    *sendQueue   // and the last
+	changedAt  atomic.Int64 // Unix nanoseconds: when the link's messages last went elsewhere than those before, about
+	window     atomic.Int32 // what the link may have in flight
+	blocked    bool         // on Node.held
 
 	unmatched uint64 // the latest generation of the table at which nothing is known to have matched the target; that of an empty table is 0
 
-	replaying bool // messages that waited are on their way to their outlets
+	resuming bool // messages that waited are on their way to their outlets
 
 	gone      atomic.Bool  // it was closed: what it has left holds no credit
 	overflows atomic.Int32 // of its messages: one that comes behind them overflows from its first part on
@@ -171,19 +171,19 @@ func (c *conn) Opened() {
 // Attached answers a link of the peer's, or takes its answer to one of ours.
 func (c *conn) Attached(l *engine.Link) {
 	if l.Local() {
-		c.answered(l)
+		c.handleAttachReply(l)
 		return
 	}
-	if !c.roomFor(l) {
+	if !c.admitLink(l) {
 		return
 	}
 	if c.dialled != nil {
 		c.account = c.dialled.grants() // a row may have come to name it
 	}
 	if l.IsSender() {
-		c.attachReceiver(l)
+		c.handleReceiverAttach(l)
 	} else {
-		c.attachSender(l)
+		c.handleSenderAttach(l)
 	}
 	if l.Context != nil {
 		c.links++
@@ -191,22 +191,22 @@ func (c *conn) Attached(l *engine.Link) {
 }
 
 // answered: the peer took a link of ours.
-func (c *conn) answered(l *engine.Link) {
+func (c *conn) handleAttachReply(l *engine.Link) {
 	switch x := l.Context.(type) {
-	case *line:
-		x.attached(l)
+	case *sendQueue:
+		x.handleAttached(l)
 	case *receiver:
 		x.isAnswered = true
-		x.pump()
-	case *inlink:
-		c.dialled.backRefused = false
+		x.sendWaiting()
+	case *inboundLink:
+		c.dialled.replyRefused = false
 		c.dialled.attachHeld()
-		x.look()
+		x.scheduleCredit()
 	}
 }
 
-// attachSender answers a peer that wants to send.
-func (c *conn) attachSender(l *engine.Link) {
+// handleSenderAttach answers a peer that wants to send.
+func (c *conn) handleSenderAttach(l *engine.Link) {
 	t := l.Remote().Target
 	if t == nil {
 		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a sender needs a target; for the anonymous terminus, one without an address"})
@@ -216,16 +216,16 @@ func (c *conn) attachSender(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotImplemented, Text: "dynamic targets are not offered; a receiver can have a dynamic source"})
 		return
 	}
-	in := &inlink{c: c, l: l, target: t.Address, hasTarget: t.HasAddress && t.Address != ""}
+	in := &inboundLink{c: c, l: l, target: t.Address, hasTarget: t.HasAddress && t.Address != ""}
 	if err := c.mayName(in); err != nil {
 		l.Refuse(err)
 		return
 	}
-	c.writeRows()
+	c.commitRoutes()
 	l.Context = in
 	in.joinSession()
 	in.door = in.target == managementAddress
-	in.limited = in.hasTarget && !in.door && !in.matches()
+	in.limited = in.hasTarget && !in.door && !in.targetHasRoute()
 	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
 	c.n.count.by.links[in.class()].Add(1)
@@ -233,31 +233,31 @@ func (c *conn) attachSender(l *engine.Link) {
 		c.n.watchLimited(in)
 	}
 	if len(c.streams) > 0 {
-		c.rewindow(l.Session())
+		c.updateWindow(l.Session())
 	}
-	in.look()
+	in.scheduleCredit()
 }
 
 // Transfer takes a part of a message.
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
-	l := d.Link().Context.(*inlink)
+	l := d.Link().Context.(*inboundLink)
 	if c.throttled {
 		c.noteTransfer(l, last)
 	}
 	switch {
 	case d.First && last:
-		c.message(l, d, payload, false, nil)
+		c.handleMessage(l, d, payload, false, nil)
 	case d.First:
-		c.firstPart(l, d, payload)
+		c.handleFirstPart(l, d, payload)
 	default:
-		c.nextPart(l, d, payload, last)
+		c.handleNextPart(l, d, payload, last)
 	}
 }
 
-// message takes a whole message, or the first part of one that cuts through, and sends it on its way.
-func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned bool, s *stream) {
-	if len(c.rows) > 0 {
-		c.writeRows()
+// handleMessage takes a whole message, or the first part of one that cuts through, and sends it on its way.
+func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []byte, owned bool, s *stream) {
+	if len(c.pendingRoutes) > 0 {
+		c.commitRoutes()
 	}
 	d := newDelivery(c, l, in)
 	if s != nil {
@@ -272,22 +272,22 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 	} else {
 		in.Context = d
 	}
-	l.used++
+	l.inFlight++
 	l.seq++
 	if l.l.Credit() == 0 { // it may have more than it was given
-		l.look()
+		l.scheduleCredit()
 	}
-	d.seq, d.born, l.settled = l.seq, c.clock(), in.Settled
-	if l.size == 0 {
-		l.size = len(payload)
+	d.seq, d.receivedAt, l.preSettled = l.seq, c.clock(), in.Settled
+	if l.meanSize == 0 {
+		l.meanSize = len(payload)
 	} else {
-		l.size += (len(payload) - l.size) / 8
+		l.meanSize += (len(payload) - l.meanSize) / 8
 	}
 	l.countMessages(1)
 	if c.throttled {
-		l.hasCompleted()
+		l.noteComplete()
 	}
-	if d.charge(deliveryBytes + d.bufferBytes()); c.ignores == l.flow && c.hasWaitedOut() {
+	if d.charge(deliveryBytes + d.bufferBytes()); c.overrunning == l.session && c.isUnreadTooLong() {
 		c.turnAway(d)
 		return
 	}
@@ -297,144 +297,144 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, payload []byte, owned b
 		c.refuse(d, wire.CondDecodeError, err.Error())
 		return
 	}
-	d.findMarks()
-	if l.replies && !c.takeReply(d) {
+	d.findRouterAnnotations()
+	if l.replies && !c.checkReply(d) {
 		return
 	}
-	if d.marked && !c.checkReturn(l, d) {
+	if d.annotated && !c.checkReturn(l, d) {
 		return
 	}
-	if d.lives(); d.until != 0 && d.until <= d.born {
+	if d.readHeader(); d.expiresAt != 0 && d.expiresAt <= d.receivedAt {
 		c.expired(d)
 		return
 	}
 	if l.isNeighbour() {
-		d.has().as = l.target
+		d.ensureExtras().lookupAs = l.target
 	}
-	if c.isRepeat(l, d) {
-		d.answer(Outcome{Kind: wire.Accepted})
+	if c.isDuplicate(l, d) {
+		d.settle(Outcome{Kind: wire.Accepted})
 		return
 	}
-	c.learn(d)
-	if c.gather(l, d) {
+	c.learnReplyRoute(d)
+	if c.deferLookup(l, d) {
 		return
 	}
 	c.forwardInOrder(l, d)
 }
 
 // forwardInOrder sends a message on, behind those that came before it. Called by the reader, under the lock.
-func (c *conn) forwardInOrder(l *inlink, d *delivery) {
-	if len(c.gathered) > 0 {
-		c.forwardGathered()
+func (c *conn) forwardInOrder(l *inboundLink, d *delivery) {
+	if len(c.pendingLookups) > 0 {
+		c.forwardPending()
 	}
-	d.keepUnsettled()
+	d.retainIfUnsettled()
 	if l.door {
-		c.request(d)
+		c.handleRequest(d)
 		return
 	}
-	if len(l.waiting) > 0 || l.replaying {
-		l.wait(d) // behind those that came before
+	if len(l.waiting) > 0 || l.resuming {
+		l.waitForRoute(d) // behind those that came before
 		return
 	}
 	c.forward(l, d)
 }
 
 // forward looks the message up and gives its copies to the batch; a message that matches nothing is refused, or waits.
-func (c *conn) forward(l *inlink, d *delivery) {
-	p := c.n.route(l, &d.Message, &c.groups)
+func (c *conn) forward(l *inboundLink, d *delivery) {
+	p := c.n.findPlan(l, &d.Message, &c.groups)
 	if !c.mayUse(l, d, p) {
 		c.refuseUnauthorized(d)
 		return
 	}
-	if l.counts(p) {
-		c.send(l, d, p, &c.batch)
+	if l.isRouted(p) {
+		c.follow(l, d, p, &c.batch)
 		return
 	}
 	if p.tapsOnly && d.Settled {
-		c.send(l, d, p, &c.batch)
-		l.limit()
+		c.follow(l, d, p, &c.batch)
+		l.limitCredit()
 		return
 	}
-	if l.asides && !p.found {
-		d.answer(Outcome{Kind: wire.Released})
+	if l.quiet && !p.found {
+		d.settle(Outcome{Kind: wire.Released})
 		return
 	}
 	c.n.count.unrouted.Add(1)
 	if l.allowsNoSubscriber(d) && !p.found {
-		c.use(p)
-		c.n.notFound(l, d, p)
-		d.answer(Outcome{Kind: wire.Accepted})
+		c.countLookup(p)
+		c.n.countNotFound(l, d, p)
+		d.settle(Outcome{Kind: wire.Accepted})
 		return
 	}
 	if l.hasTarget && !d.Settled && !c.n.isDead(l.addressOf(d)) {
-		if l.wait(d); !l.mayWait(d) {
-			c.n.poke()
+		if l.waitForRoute(d); !l.mayWait(d) {
+			c.n.scheduleRecheck()
 		}
 		return
 	}
 	if l.hasTarget {
-		l.limit()
+		l.limitCredit()
 	}
 	c.endUnrouted(l, d, p)
 }
 
 // allowsNoSubscriber reports whether the message goes to a name that may lack subscribers.
-func (l *inlink) allowsNoSubscriber(d *delivery) bool {
+func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
 	scheme, ok := routetable.ReservedScheme(l.addressOf(d))
 	return ok && routetable.AllowsNoSubscriber(scheme)
 }
 
-// counts tells whether a plan leads somewhere that counts: for a link with a target, taps alone do not.
-func (l *inlink) counts(p *plan) bool { return p.found && !(p.tapsOnly && l.hasTarget) }
+// isRouted tells whether a plan leads somewhere that counts: for a link with a target, taps alone do not.
+func (l *inboundLink) isRouted(p *plan) bool { return p.found && !(p.tapsOnly && l.hasTarget) }
 
-// send does what a plan that was found says, by way of b; true where the message got copies. Called under the lock.
-func (c *conn) send(l *inlink, d *delivery, p *plan, b *batch) bool {
+// follow does what a plan that was found says, by way of b; true where the message got copies. Called under the lock.
+func (c *conn) follow(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	switch {
-	case d.had().returned && d.wasRouted(c.n.id, p.address):
+	case d.extras().returned && d.wasRouted(c.n.id, p.address):
 		c.refuseLoop(d, "this node has routed the message by this address before")
 	case d.stream != nil && p.foreign:
-		c.use(p)
+		c.countLookup(p)
 		c.refuse(d, wire.CondMessageSizeExceeded, "a hop of this address takes no message of more than 1 MiB")
 	case d.Format != 0 && p.foreign:
-		c.use(p)
+		c.countLookup(p)
 		c.refuse(d, wire.CondNotImplemented, "a hop of this address takes AMQP messages only, of message-format 0")
 	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
 		d.stream.deferUntilWhole()
 	case p.refuses:
-		c.use(p)
-		c.n.unrouted(l, d, p.problem)
+		c.countLookup(p)
+		c.n.noteUnrouted(l, d, p.problem)
 		c.refuse(d, p.condition, p.problem)
 	case p.discarded:
-		c.use(p)
+		c.countLookup(p)
 		if p.quiet {
 			c.n.count.unrouted.Add(1)
-			c.n.unrouted(l, d, reasonNobodyReads)
+			c.n.noteUnrouted(l, d, reasonNobodyReads)
 		} else {
 			c.n.count.discarded.Add(1)
 		}
-		d.answer(Outcome{Kind: wire.Accepted})
+		d.settle(Outcome{Kind: wire.Accepted})
 	default:
 		if p.tapsOnly {
-			c.tapped(l, d, p)
+			c.countTapsOnly(l, d, p)
 		} else {
-			l.found()
+			l.restoreCredit()
 		}
-		if l.counts(p) {
-			l.last = p
+		if l.isRouted(p) {
+			l.lastPlan = p
 		}
-		if b == &c.batch && !c.handing.Load() {
-			c.handing.Store(true)
+		if b == &c.batch && !c.delivering.Load() {
+			c.delivering.Store(true)
 		}
 		if c.n.dispatch(d, p, b) > 0 {
 			return true
 		}
-		d.answer(Outcome{Kind: wire.Released})
+		d.settle(Outcome{Kind: wire.Released})
 	}
 	return false
 }
 
-// tapped counts a message that only taps get: it is unrouted.
-func (c *conn) tapped(l *inlink, d *delivery, p *plan) {
+// countTapsOnly counts a message that only taps get: it is unrouted.
+func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 	c.n.count.unrouted.Add(1)
 	reason := "only optional routes match"
 	if p.unread != "" {
@@ -445,7 +445,7 @@ func (c *conn) tapped(l *inlink, d *delivery, p *plan) {
 			reason = reasonHandlerGone
 		}
 	}
-	c.n.unrouted(l, d, reason)
+	c.n.noteUnrouted(l, d, reason)
 	if d.Settled {
 		c.n.count.droppedRefused.Add(1)
 	}
@@ -456,7 +456,7 @@ func (c *conn) expired(d *delivery) {
 	if c.n.count.expired.Add(1); d.Settled {
 		c.n.count.droppedExpired.Add(1)
 	}
-	d.answer(expiredOutcome())
+	d.settle(expiredOutcome())
 }
 
 // refuse rejects a message with a named reason; a pre-settled one is dropped and counted.
@@ -464,7 +464,7 @@ func (c *conn) refuse(d *delivery, cond wire.Symbol, text string) {
 	if d.Settled {
 		c.n.count.droppedRefused.Add(1)
 	}
-	d.answer(rejected(cond, text))
+	d.settle(rejected(cond, text))
 }
 
 // AfterInput hands over the copies of a part of a read. Outlets of other packages get theirs after the last.
@@ -473,17 +473,17 @@ func (c *conn) AfterInput(more bool) {
 		return
 	}
 	if more {
-		c.c.ExpectCopies(c.batch.width)
+		c.c.ExpectCopies(c.batch.fanOut)
 	}
 	c.batch.deliver(c.n, more)
 	if more {
 		return
 	}
-	if c.handing.Load() {
-		c.handing.Store(false)
-		if c.missed.Load() {
-			c.missed.Store(false)
-			c.n.poke()
+	if c.delivering.Load() {
+		c.delivering.Store(false)
+		if c.recheckWanted.Load() {
+			c.recheckWanted.Store(false)
+			c.n.scheduleRecheck()
 		}
 	}
 }
@@ -508,82 +508,84 @@ func (c *conn) TakeWork() amqp.Work {
 
 // BeforeFlush writes the rows of links that came or went, adds what was counted to the rows, and gives new credit to the links that have room.
 func (c *conn) BeforeFlush() {
-	c.pickUp()
+	c.copyBorrowed()
 	if len(c.c.Engine.Spoiled()) > 0 {
 		c.detachSpoiled()
 	}
 	if p := c.dialled; p != nil && p.attachDue {
 		p.attachLost(c)
 	}
-	if len(c.rows) > 0 {
-		c.writeRows()
+	if len(c.pendingRoutes) > 0 {
+		c.commitRoutes()
 	}
-	c.addTallies()
+	c.flushCounters()
 	c.throttle()
-	c.giveBack()
+	c.releaseFreeList()
 	c.at = 0
-	for _, l := range c.thirsty {
-		l.thirsty = false
-		l.grant()
+	for _, l := range c.needCredit {
+		l.scheduled = false
+		l.grantCredit()
 	}
-	clear(c.thirsty)
-	c.thirsty = c.thirsty[:0]
+	clear(c.needCredit)
+	c.needCredit = c.needCredit[:0]
 }
 
-// room notes that n messages are done with.
-func (l *inlink) room(n int) {
-	l.used -= n
+// returnCredit notes that n messages are done with.
+func (l *inboundLink) returnCredit(n int) {
+	l.inFlight -= n
 	if l.l == nil {
-		l.leaveLane()
+		l.leaveShard()
 	}
-	l.look()
+	l.scheduleCredit()
 }
 
-// look has the link's credit looked at before the next flush.
-func (l *inlink) look() {
-	if !l.thirsty && l.l != nil {
-		l.thirsty = true
-		l.c.thirsty = append(l.c.thirsty, l)
+// scheduleCredit has the link's credit looked at before the next flush.
+func (l *inboundLink) scheduleCredit() {
+	if !l.scheduled && l.l != nil {
+		l.scheduled = true
+		l.c.needCredit = append(l.c.needCredit, l)
 	}
 }
 
-// carriesOthers tells whether the link has carried messages to more than one hop lately. From any goroutine.
-func (l *inlink) carriesOthers(at int64) bool { return at-l.otherAt.Load() < int64(otherFor) }
+// servesSeveralHops tells whether the link has carried messages to more than one hop lately. From any goroutine.
+func (l *inboundLink) servesSeveralHops(at int64) bool {
+	return at-l.changedAt.Load() < int64(multiHopFor)
+}
 
-// otherFor is how long a link is held for one that carries messages to several hops: longer than a hop that takes nothing can stop it.
-const otherFor = 10 * time.Second
+// multiHopFor is how long a link is held for one that carries messages to several hops: longer than a hop that takes nothing can stop it.
+const multiHopFor = 10 * time.Second
 
-// leads notes where a message goes, by its first and last hop. Called under the lock.
-func (l *inlink) leads(ln, last *line, at int64) {
-	if l.hop == ln && l.lastHop == last {
+// noteHops notes where a message goes, by its first and last hop. Called under the lock.
+func (l *inboundLink) noteHops(q, last *sendQueue, at int64) {
+	if l.firstHop == q && l.lastHop == last {
 		return
 	}
-	if l.hop != nil && at-l.otherAt.Load() > int64(time.Second) {
-		l.otherAt.Store(at)
+	if l.firstHop != nil && at-l.changedAt.Load() > int64(time.Second) {
+		l.changedAt.Store(at)
 	}
-	l.hop, l.lastHop = ln, last
+	l.firstHop, l.lastHop = q, last
 }
 
-// grant gives the link the credit that its room allows. It waits until a quarter is free, so that a flow frame serves many
+// grantCredit gives the link the credit that its room allows. It waits until a quarter is free, so that a flow frame serves many
 // messages, but never leaves a link without credit that could have some.
-func (l *inlink) grant() {
+func (l *inboundLink) grantCredit() {
 	if l.l == nil || l.l.Gone() || l.c.n.draining.Load() {
 		return
 	}
-	most := l.most()
+	most := l.maxInFlight()
 	if int32(most) != l.window.Load() {
 		l.window.Store(int32(most))
 	}
-	free := most - l.used + l.aside
+	free := most - l.inFlight + l.uncredited
 	have := int(l.l.Credit())
 	if free <= 0 && l.c.throttled {
-		l.c.n.hold(l) // its share may grow without any of its messages ending
+		l.c.n.blockLink(l) // its share may grow without any of its messages ending
 	}
 	if free <= have || have > 0 && free-have < max(most/4, 1) {
 		return
 	}
 	if l.hasTarget && !l.limited && !l.door {
-		if free = l.withRoom(free, have); free <= have || have > 0 && free-have < max(most/4, 1) {
+		if free = l.limitToCapacity(free, have); free <= have || have > 0 && free-have < max(most/4, 1) {
 			return
 		}
 	}
@@ -592,40 +594,40 @@ func (l *inlink) grant() {
 
 // Aborted throws away what had come of a message.
 func (c *conn) Aborted(d *engine.InDelivery) {
-	l := d.Link().Context.(*inlink)
+	l := d.Link().Context.(*inboundLink)
 	l.dropParts()
 	if l.stream != nil {
 		l.stream.abort()
 	}
-	l.look()
+	l.scheduleCredit()
 }
 
 // RemoteSettled: the sender does not wait for the outcome.
 func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 	d, ok := in.Context.(*delivery)
-	forget(in)
+	detachDelivery(in)
 	if ok {
-		d.settledFirst()
+		d.handleSenderSettled()
 	}
 }
 
 // Received: a receiver has some of a message. Where it is the only one that counts, the sender hears of it.
 func (c *conn) Received(out *engine.OutDelivery, state []byte) {
 	if cp, ok := out.Context.(*Copy); ok && !cp.timed {
-		w := c.toDo()
+		w := c.deferred()
 		w.progress = append(w.progress, progress{refTo(cp), append([]byte(nil), state...)})
 	}
 }
 
 // InDropped: the link is gone, so nobody waits for the outcome; the copies go on.
-func (c *conn) InDropped(in *engine.InDelivery) { forget(in) }
+func (c *conn) InDropped(in *engine.InDelivery) { detachDelivery(in) }
 
-func forget(in *engine.InDelivery) {
+func detachDelivery(in *engine.InDelivery) {
 	switch x := in.Context.(type) {
 	case *delivery:
 		x.in = nil
-	case *inlink: // answered, and kept by the sender until now
-		x.room(1)
+	case *inboundLink: // answered, and kept by the sender until now
+		x.returnCredit(1)
 	}
 	in.Context = nil
 }
@@ -634,7 +636,7 @@ func forget(in *engine.InDelivery) {
 func (c *conn) Detached(l *engine.Link, err error) {
 	c.n.count.linkEnded(err)
 	switch x := l.Context.(type) {
-	case *inlink:
+	case *inboundLink:
 		x.close()
 		if x.replies { // our own, which is not counted
 			c.dialled.repliesEnded(x, err)
@@ -646,15 +648,15 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		c.links--
 		c.n.count.by.links[linkReceiver].Add(-1)
 		x.close()
-	case *line:
-		x.detached(err)
+	case *sendQueue:
+		x.handleDetached(err)
 	}
 }
 
 // Closed: the connection is over.
 func (c *conn) Closed(err error) {
-	c.writeRows()
-	c.addTallies()
+	c.commitRoutes()
+	c.flushCounters()
 	c.n.leave(c)
 	if c.dialled != nil {
 		c.dialled.closed(c, err)
@@ -667,24 +669,24 @@ func (c *conn) Closed(err error) {
 // Sent: a pre-settled copy that went in pieces has left.
 func (c *conn) Sent(d *engine.OutDelivery) {
 	if x, ok := d.Context.(*replayed); ok && d.Link() == nil {
-		x.to.mark(x.tag)
+		x.to.checkpoint(x.tag)
 	}
 	cp, ok := d.Context.(*Copy)
 	if !ok {
 		return
 	}
-	if f := cp.line.follower; f != nil && d.Link() == nil {
-		f.mark(cp.in.Tag())
+	if f := cp.queue.cursor; f != nil && d.Link() == nil {
+		f.checkpoint(cp.in.Tag())
 	}
-	t := cp.had().tail
-	if t != nil && cp.line.sending == t {
-		cp.line.sending, cp.line.freeAt = nil, c.clock()
+	t := cp.extras().reader
+	if t != nil && cp.queue.sending == t {
+		cp.queue.sending, cp.queue.streamEndedAt = nil, c.clock()
 	}
 	if t != nil && cp.timed { // its time with the receiver begins
 		cp.answerBy = c.clock() + int64(c.n.options.FanOutTimeout)
 	}
-	if d.Link() == nil || cp.in.wantsNoOutcome() && cp.line.settlesEarly(cp) {
-		cp.line.over(cp, Outcome{Kind: wire.Accepted})
+	if d.Link() == nil || cp.in.wantsNoOutcome() && cp.queue.settlesEarly(cp) {
+		cp.queue.finish(cp, Outcome{Kind: wire.Accepted})
 	}
 }
 
@@ -694,23 +696,23 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if !ok {
 		return
 	}
-	if c.dialled != nil && kind == wire.Accepted && cp.line.dialled != nil {
-		c.dialled.noteAccepted(cp.line)
+	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
+		c.dialled.noteAccepted(cp.queue)
 	}
-	isTail := cp.had().tail != nil
+	isTail := cp.extras().reader != nil
 	if kind == wire.Accepted && !isTail { // mostly
-		c.accepted(cp)
+		c.deferAccepted(cp)
 		return
 	}
 	o := remoteOutcome(kind, raw)
 	if kind == wire.StateNone || kind == wire.Received {
-		if said, ok := cp.line.unsaid(); ok {
+		if said, ok := cp.queue.defaultOutcome(); ok {
 			o = said
 		}
 	}
-	cp.line.over(cp, o)
+	cp.queue.finish(cp, o)
 	if isTail { // the link may be free by it
-		cp.line.resume()
+		cp.queue.resume()
 	}
 }
 
@@ -718,29 +720,29 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
 	switch x := d.Context.(type) {
 	case *Copy:
-		if f := x.line.follower; f != nil {
-			f.lost(x.in.Tag())
+		if f := x.queue.cursor; f != nil {
+			f.noteLost(x.in.Tag())
 		}
-		x.line.dropped(x)
+		x.queue.handleLostCopy(x)
 	case *replayed:
-		x.to.lost(x.tag)
+		x.to.noteLost(x.tag)
 	}
 }
 
 // Flow: a receiver takes more, or a sender has given credit back.
 func (c *conn) Flow(l *engine.Link) {
 	switch x := l.Context.(type) {
-	case *inlink:
-		x.look()
+	case *inboundLink:
+		x.scheduleCredit()
 	case *receiver:
-		if x.idles.Load() && l.Credit() > 0 {
-			x.idles.Store(false)
+		if x.idle.Load() && l.Credit() > 0 {
+			x.idle.Store(false)
 		}
-		x.pump()
-	case *line:
+		x.sendWaiting()
+	case *sendQueue:
 		if x.refused.Load() && l.Credit() > 0 {
 			x.refused.Store(false)
 		}
-		x.pump()
+		x.sendWaiting()
 	}
 }

@@ -118,12 +118,12 @@ func (c *conn) listLinks(most int) []Link {
 		}
 		x := Link{Connection: c.id, Container: c.container(), Name: l.Name(), Credit: l.Credit()}
 		switch own := l.Context.(type) {
-		case *inlink:
-			x.Class, x.Address, x.InFlight, x.Messages, x.Limited = own.class().String(), own.target, own.used, own.messages, own.limited
+		case *inboundLink:
+			x.Class, x.Address, x.InFlight, x.Messages, x.Limited = own.class().String(), own.target, own.inFlight, own.messages, own.limited
 		case *receiver:
 			x.Class, x.Address, x.InFlight, x.Messages = linkReceiver.String(), own.address, own.Busy(), own.sent
-			x.Backlog = own.backlog()
-		case *line:
+			x.Backlog = own.describeBacklog()
+		case *sendQueue:
 			x.Class, x.Address, x.InFlight, x.Messages = linkHop.String(), own.target, own.Busy(), own.sent
 		default:
 			return
@@ -143,14 +143,14 @@ type Backlog struct {
 	Stalled time.Duration // it has taken nothing of it for so long, as far as the clock has seen
 }
 
-// backlog is what waits for the line. Called under the lock.
-func (ln *line) backlog() (b Backlog) {
-	if ln.traffic == nil {
+// describeBacklog is what waits for the line. Called under the lock.
+func (q *sendQueue) describeBacklog() (b Backlog) {
+	if q.backlog == nil {
 		return b
 	}
-	b = Backlog{Depth: ln.queue.n + len(ln.later), Bytes: ln.bytes, Slow: ln.slow.Load()}
-	if ln.waitsAt != 0 && ln.sent == ln.seen {
-		b.Stalled = time.Duration(now() - ln.waitsAt)
+	b = Backlog{Depth: q.waiting.n + len(q.delayed), Bytes: q.bytes, Slow: q.slow.Load()}
+	if q.waitingSince != 0 && q.sent == q.sentAtTick {
+		b.Stalled = time.Duration(now() - q.waitingSince)
 	}
 	return b
 }
@@ -164,12 +164,12 @@ func (b *Backlog) add(x Backlog) {
 }
 
 // name is what the hop is called, for people.
-func (ln *line) name() string {
+func (q *sendQueue) name() string {
 	switch {
-	case ln.dialled != nil:
-		return endpointText(&ln.dialled.endpoint)
-	case ln.l != nil:
-		if r, ok := ln.l.Context.(*receiver); ok {
+	case q.peer != nil:
+		return endpointText(&q.peer.endpoint)
+	case q.l != nil:
+		if r, ok := q.l.Context.(*receiver); ok {
 			return r.origin() + ", of " + label(r.address)
 		}
 	}
@@ -205,8 +205,8 @@ func (p *peer) state() HopState {
 	switch {
 	case p.c != nil:
 		x.State = "connected"
-		if q := p.quarantine; q != nil && q.last.byFrame {
-			x.Reason, x.Condition = "messages in doubt are sent one at a time: "+q.last.reason, string(q.last.condition)
+		if qu := p.quarantine; qu != nil && qu.last.byFrame {
+			x.Reason, x.Condition = "messages in doubt are sent one at a time: "+qu.last.reason, string(qu.last.condition)
 		}
 	case p.running:
 		x.State = "away"
@@ -214,19 +214,19 @@ func (p *peer) state() HopState {
 		x.State = "failed"
 	}
 	p.mu.Unlock()
-	var refused *line
+	var refused *sendQueue
 	var why refusal
-	for _, ln := range p.all() {
-		x.Waiting += ln.Busy()
-		ln.mu.Lock()
-		if ln.joined == nil {
+	for _, q := range p.allQueues() {
+		x.Waiting += q.Busy()
+		q.mu.Lock()
+		if q.merged == nil {
 			x.Links++
 		}
-		x.add(ln.backlog())
-		if ln.refused.Load() && (refused == nil || ln.target < refused.target) {
-			refused, why = ln, ln.refusal
+		x.add(q.describeBacklog())
+		if q.refused.Load() && (refused == nil || q.target < refused.target) {
+			refused, why = q, q.refusal
 		}
-		ln.mu.Unlock()
+		q.mu.Unlock()
 	}
 	if refused != nil {
 		x.State, x.Reason, x.Condition = "refused", refused.describe()+": "+why.reason, string(why.condition)

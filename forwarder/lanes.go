@@ -12,186 +12,186 @@ import (
 // A hop without a name leads to the peer's anonymous terminus. On one link there, a slow receiver behind it or a large message would hold up all
 // senders, so there are several: lanes. A link that comes in always takes the same, which keeps its order. Lane 0 is that of inlets; then come
 // maxLanes for links with a target, by the target; then maxLanes that links without one have to themselves, until there are more.
-const maxLanes = 255
+const maxShards = 255
 
-// keyTo tells by which line the link's messages go to a hop, where p is their plan. Where the hop has no name and the message no address, the
+// queueKeyFor tells by which line the link's messages go to a hop, where p is their plan. Where the hop has no name and the message no address, the
 // target is what it was routed by here. Called under the lock.
-func (l *inlink) keyTo(hop *routetable.Hop, p *plan, hasTo bool) lineKey {
+func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queueKey {
 	switch {
 	case hop.HasName:
-		return lineKey{target: hop.Name}
+		return queueKey{target: hop.Name}
 	case !hasTo:
-		return lineKey{target: p.address}
+		return queueKey{target: p.address}
 	case l.c.n.peerFor(hop).noRelay.Load():
-		return lineKey{target: p.ownTarget()}
+		return queueKey{target: p.ownTarget()}
 	}
-	return l.laneKey()
+	return l.shardKey()
 }
 
-// laneKey names the link's lane. Called under the lock.
-func (l *inlink) laneKey() lineKey {
+// shardKey names the link's lane. Called under the lock.
+func (l *inboundLink) shardKey() queueKey {
 	switch {
 	case l.l == nil: // an inlet, or gone
 	case l.hasTarget:
-		return lineKey{noName: true, lane: uint16(1 + crc32.ChecksumIEEE([]byte(l.target))%maxLanes)}
-	case l.lane == 0:
-		l.lane = l.c.n.lanes.enter()
+		return queueKey{anonymous: true, shard: uint16(1 + crc32.ChecksumIEEE([]byte(l.target))%maxShards)}
+	case l.shard == 0:
+		l.shard = l.c.n.shards.acquire()
 	}
-	return lineKey{noName: true, lane: l.lane}
+	return queueKey{anonymous: true, shard: l.shard}
 }
 
-// lineTo is the line by which the link's copies go to a target, nil where that is none. Anonymous links share plans, and not lanes. Called under
+// queueFor is the line by which the link's copies go to a target, nil where that is none. Anonymous links share plans, and not lanes. Called under
 // the lock; l may be nil.
-func (l *inlink) lineTo(t *planTarget) *line {
-	if !t.isLane {
-		return t.line
+func (l *inboundLink) queueFor(t *planTarget) *sendQueue {
+	if !t.isShard {
+		return t.queue
 	}
-	return l.laneTo(t)
+	return l.shardQueueFor(t)
 }
 
-// ownLanes are the lanes of one link, as of a value of Node.pruned.
-type ownLanes struct {
-	to     map[*line]*line // by the lane in the plan
+// shardCache are the lanes of one link, as of a value of Node.pruned.
+type shardCache struct {
+	to     map[*sendQueue]*sendQueue // by the lane in the plan
 	pruned uint64
 }
 
-func (l *inlink) laneTo(t *planTarget) *line {
+func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 	if l == nil || l.hasTarget {
-		return t.line
+		return t.queue
 	}
 	n := l.c.n
-	if pruned := n.pruned.Load(); l.lanes == nil || l.lanes.pruned != pruned {
-		l.lanes = &ownLanes{map[*line]*line{}, pruned}
+	if pruned := n.pruned.Load(); l.shardQueues == nil || l.shardQueues.pruned != pruned {
+		l.shardQueues = &shardCache{map[*sendQueue]*sendQueue{}, pruned}
 	}
-	ln := l.lanes.to[t.line]
-	if ln == nil {
-		key := l.laneKey()
-		key.terminus = t.line.terminus
-		ln = n.lineFor(t.hop, key)
-		l.lanes.to[t.line] = ln
+	q := l.shardQueues.to[t.queue]
+	if q == nil {
+		key := l.shardKey()
+		key.terminus = t.queue.terminus
+		q = n.queueFor(t.hop, key)
+		l.shardQueues.to[t.queue] = q
 	}
-	return ln
+	return q
 }
 
-// lanes counts the links without a target in each of their lanes.
-type lanes struct {
+// shardTable counts the links without a target in each of their lanes.
+type shardTable struct {
 	mu    sync.Mutex // a leaf
-	links [maxLanes]int32
+	links [maxShards]int32
 }
 
-// enter gives the first of the lanes with the fewest links: senders that follow each other find theirs attached.
-func (x *lanes) enter() uint16 {
+// acquire gives the first of the lanes with the fewest links: senders that follow each other find theirs attached.
+func (x *shardTable) acquire() uint16 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	i := slices.Index(x.links[:], slices.Min(x.links[:]))
 	x.links[i]++
-	return uint16(1 + maxLanes + i)
+	return uint16(1 + maxShards + i)
 }
 
-// leaveLane frees the lane of a link that is gone, once its last message is over: until then the next sender would wait behind them. Called
+// leaveShard frees the lane of a link that is gone, once its last message is over: until then the next sender would wait behind them. Called
 // under the lock.
-func (l *inlink) leaveLane() {
-	if l.lane != 0 && l.used == 0 {
-		l.c.n.lanes.leave(l.lane)
-		l.lane = 0
+func (l *inboundLink) leaveShard() {
+	if l.shard != 0 && l.inFlight == 0 {
+		l.c.n.shards.release(l.shard)
+		l.shard = 0
 	}
 }
 
-// leave takes back what enter gave.
-func (x *lanes) leave(lane uint16) {
+// release takes back what enter gave.
+func (x *shardTable) release(shard uint16) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.links[lane-1-maxLanes]--
+	x.links[shard-1-maxShards]--
 }
 
-func (ln *line) isLane() bool { return ln.toHop != nil && ln.noName }
+func (q *sendQueue) isShard() bool { return q.outboundLink != nil && q.anonymous }
 
-// lanes gives the peer's lanes.
-func (p *peer) lanes() (all []*line) {
-	p.linesMu.Lock()
-	defer p.linesMu.Unlock()
-	for _, ln := range p.lines {
-		if ln.noName {
-			all = append(all, ln)
+// shards gives the peer's lanes.
+func (p *peer) shards() (all []*sendQueue) {
+	p.queuesMu.Lock()
+	defer p.queuesMu.Unlock()
+	for _, q := range p.queues {
+		if q.anonymous {
+			all = append(all, q)
 		}
 	}
-	slices.SortFunc(all, func(a, b *line) int { return cmp.Compare(a.lane, b.lane) })
+	slices.SortFunc(all, func(a, b *sendQueue) int { return cmp.Compare(a.shard, b.shard) })
 	return all
 }
 
-// refusesLanes tells whether the peer turns lanes away: each new sender need not find that out with its first messages.
-func (p *peer) refusesLanes() bool {
-	ln := p.refusedLane.Load()
-	return ln != nil && ln.refused.Load()
+// refusesShards tells whether the peer turns lanes away: each new sender need not find that out with its first messages.
+func (p *peer) refusesShards() bool {
+	q := p.refusedShard.Load()
+	return q != nil && q.refused.Load()
 }
 
 // noteRefusal has the hop of a lane that was refused or closed count as away, unless the lane may join another. Called under the lock.
-func (ln *line) noteRefusal() {
-	if !ln.isLane() || ln.retired {
+func (q *sendQueue) noteRefusal() {
+	if !q.isShard() || q.retired {
 		return
 	}
-	if ln.sent != ln.sentBefore || !slices.ContainsFunc(ln.dialled.lanes(), func(x *line) bool { return x.l != nil }) {
-		ln.dialled.refusedLane.Store(ln)
+	if q.sent != q.sentBefore || !slices.ContainsFunc(q.peer.shards(), func(x *sendQueue) bool { return x.l != nil }) {
+		q.peer.refusedShard.Store(q)
 	}
 }
 
-// join has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it
+// mergeShard has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it
 // stays apart, as its message may be why. Copies that end by it are added to over. Called under the lock.
-func (ln *line) join(over []*Copy) []*Copy {
-	if !ln.isLane() || !ln.refused.Load() || ln.l != nil || ln.sent != ln.sentBefore || ln.suspects != nil {
+func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
+	if !q.isShard() || !q.refused.Load() || q.l != nil || q.sent != q.sentBefore || q.suspects != nil {
 		return over
 	}
-	p := ln.dialled
-	others := slices.DeleteFunc(p.lanes(), func(x *line) bool {
-		return x.l == nil || x.terminus != ln.terminus || x.l.Credit() == 0 && x.sent == x.sentBefore
+	p := q.peer
+	others := slices.DeleteFunc(p.shards(), func(x *sendQueue) bool {
+		return x.l == nil || x.terminus != q.terminus || x.l.Credit() == 0 && x.sent == x.sentBefore
 	})
 	if len(others) == 0 {
-		p.refusedLane.Store(ln)
+		p.refusedShard.Store(q)
 		return over
 	}
-	other := slices.MinFunc(others, func(a, b *line) int { return a.Busy() - b.Busy() })
-	p.linesMu.Lock()
-	ln.joined = other
-	p.linesMu.Unlock()
-	ln.refused.Store(false)
+	other := slices.MinFunc(others, func(a, b *sendQueue) int { return a.Busy() - b.Busy() })
+	p.queuesMu.Lock()
+	q.merged = other
+	p.queuesMu.Unlock()
+	q.refused.Store(false)
 	p.n.pruned.Add(1)
-	return other.adopt(ln.takeAll(), over)
+	return other.adopt(q.takeAll(), over)
 }
 
 // takeAll empties the queue and returns its copies. Called under the lock.
-func (ln *line) takeAll() []*Copy {
-	copies := append(ln.takeOut(nil, func(*Copy) bool { return true }), ln.later...)
-	ln.addBusy(-int32(len(ln.later)))
-	ln.later = nil
-	ln.tellRoom()
+func (q *sendQueue) takeAll() []*Copy {
+	copies := append(q.removeIf(nil, func(*Copy) bool { return true }), q.delayed...)
+	q.addBusy(-int32(len(q.delayed)))
+	q.delayed = nil
+	q.publishCapacity()
 	return copies
 }
 
 // adopt takes copies from another queue of the same peer, and adds those that end to over. The queue
 // must be neither gone nor retired. Called under the lock.
-func (ln *line) adopt(copies, over []*Copy) []*Copy {
-	over, _ = ln.take(copies, over)
-	ln.taken()
-	ln.tellRoom()
+func (q *sendQueue) adopt(copies, over []*Copy) []*Copy {
+	over, _ = q.add(copies, over)
+	q.commitAdded()
+	q.publishCapacity()
 	return over
 }
 
-// carrier is the lane that the line has joined, else the line itself, which may be nil. Called under the lock, or under peer.linesMu.
-func (ln *line) carrier() *line {
-	for ln != nil && ln.isLane() && ln.joined != nil {
-		ln = ln.joined
+// mergedInto is the lane that the line has joined, else the line itself, which may be nil. Called under the lock, or under peer.linesMu.
+func (q *sendQueue) mergedInto() *sendQueue {
+	for q != nil && q.isShard() && q.merged != nil {
+		q = q.merged
 	}
-	return ln
+	return q
 }
 
-// retireJoined retires the lanes that have joined one that is retired. Only then can they try for links of their own and keep their order.
+// retireMerged retires the lanes that have joined one that is retired. Only then can they try for links of their own and keep their order.
 // Called under the lock.
-func (p *peer) retireJoined(ln *line) {
-	if !ln.isLane() {
+func (p *peer) retireMerged(q *sendQueue) {
+	if !q.isShard() {
 		return
 	}
-	for _, x := range p.lanes() {
-		if x.joined == ln {
+	for _, x := range p.shards() {
+		if x.merged == q {
 			p.retire(x)
 		}
 	}

@@ -12,20 +12,20 @@ const headerWithTTL = 9
 // highestPriority is the last of ten; a higher one counts as this (AMQP 1.0 part 3, 3.2.1).
 const highestPriority = 9
 
-// lives finds out how long the message may live, how urgent it is, and whether it is the first attempt.
-func (m *Message) lives() {
+// readHeader finds out how long the message may live, how urgent it is, and whether it is the first attempt.
+func (m *Message) readHeader() {
 	if h := m.scan.Header; h.End-h.Start >= headerWithTTL {
 		var header wire.Header
 		if _, err := header.Parse(h.Of(m.Payload)); err == nil {
-			m.urgent = int8(min(header.Priority, highestPriority)) - wire.DefaultPriority
-			if m.first, m.resent = header.FirstAcquirer, header.DeliveryCount > 0; header.TTL > 0 {
-				m.ttl, m.until = header.TTL, m.born+int64(header.TTL)*1e6
+			m.priority = int8(min(header.Priority, highestPriority)) - wire.DefaultPriority
+			if m.firstAcquirer, m.resent = header.FirstAcquirer, header.DeliveryCount > 0; header.TTL > 0 {
+				m.ttl, m.expiresAt = header.TTL, m.receivedAt+int64(header.TTL)*1e6
 			}
 		}
 	}
 	if p := m.scan.Properties.Of(m.Payload); mayHaveField(p, expiryField) {
-		if until := expiryOf(p); until != 0 && (m.until == 0 || until < m.until) {
-			m.until = until
+		if until := expiryOf(p); until != 0 && (m.expiresAt == 0 || until < m.expiresAt) {
+			m.expiresAt = until
 		}
 	}
 }
@@ -81,21 +81,21 @@ func expiryNanos(ms wire.Timestamp) int64 {
 
 func expiredOutcome() Outcome { return rejected(condExpired, "the message's time to live is over") }
 
-// ownHead is what goes in front of the bare message of a copy whose header differs from the one that came: less time to live, more
+// appendHead is what goes in front of the bare message of a copy whose header differs from the one that came: less time to live, more
 // attempts, not the first to have it. It is appended to dst.
-func (ln *line) ownHead(dst []byte, c *Copy, at int64) []byte {
+func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	m := &c.in.Message
 	dst = m.appendHeader(dst, c, at)
-	if _, ok := ln.router(); ok {
-		return m.appendAnnotations(dst, ln.n.id)
+	if _, ok := q.remoteNode(); ok {
+		return m.appendAnnotations(dst, q.n.id)
 	}
 	return m.appendPlain(dst)
 }
 
-// differs tells whether the copy's header is not the one that came.
-func (c *Copy) differs(at int64) bool {
+// needsNewHeader tells whether the copy's header is not the one that came.
+func (c *Copy) needsNewHeader(at int64) bool {
 	m := &c.in.Message
-	return m.Format == 0 && (c.had().attempts > 0 || c.acquired && m.first || m.ttl > 0 && at-m.born >= 1e6)
+	return m.Format == 0 && (c.extras().attempts > 0 || c.acquired && m.firstAcquirer || m.ttl > 0 && at-m.receivedAt >= 1e6)
 }
 
 func (m *Message) appendHeader(dst []byte, c *Copy, at int64) []byte {
@@ -106,12 +106,12 @@ func (m *Message) appendHeader(dst []byte, c *Copy, at int64) []byte {
 			return append(dst, section...)
 		}
 	}
-	h.DeliveryCount += c.had().attempts
+	h.DeliveryCount += c.extras().attempts
 	if c.acquired {
 		h.FirstAcquirer = false
 	}
 	if m.ttl > 0 {
-		h.TTL = max(m.ttl-uint32(min(max(at-m.born, 0)/1e6, int64(m.ttl))), 1)
+		h.TTL = max(m.ttl-uint32(min(max(at-m.receivedAt, 0)/1e6, int64(m.ttl))), 1)
 	}
 	return h.Append(dst)
 }

@@ -64,25 +64,25 @@ func (m *Message) passesWith(node, address string) []byte {
 // neighbours keep a message's name, so for them any return is a loop.
 func (m *Message) passedInMesh(node string) bool {
 	via := m.annotation(viaKey)
-	if s := m.had().stamp; s != (stamp{}) {
+	if s := m.extras().stamp; s != (stamp{}) {
 		via = via[max(bytes.LastIndex(via, hex.AppendEncode(nil, s[:8])), 0):]
 	}
 	return node != "" && bytes.Contains(via, []byte(node))
 }
 
-// wouldCircle reports whether the queue leads to a mesh neighbour that has had the message.
-func (ln *line) wouldCircle(m *Message) bool {
-	p := ln.dialled
+// wouldLoop reports whether the queue leads to a mesh neighbour that has had the message.
+func (q *sendQueue) wouldLoop(m *Message) bool {
+	p := q.peer
 	if p == nil || p.neighbour == nil {
 		return false
 	}
-	s := m.had().stamp
-	return !s.isOf(ln.n.id) && m.passedInMesh(p.nodeID)
+	s := m.extras().stamp
+	return !s.isOf(q.n.id) && m.passedInMesh(p.nodeID)
 }
 
 // checkReturn notes whether a message has been here before, and rejects it if that was too often.
 // It reports whether the message goes on. Called under the lock.
-func (c *conn) checkReturn(l *inlink, d *delivery) bool {
+func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 	// Ids have a fixed length and are random, so one that is in the list's bytes is in the list.
 	passes := bytes.Count(d.annotation(viaKey), []byte(c.n.id))
 	if passes == 0 {
@@ -95,7 +95,7 @@ func (c *conn) checkReturn(l *inlink, d *delivery) bool {
 		c.refuseLoop(d, "the message keeps returning to this node")
 		return false
 	}
-	x := d.has()
+	x := d.ensureExtras()
 	x.returned, x.byTarget = true, c.targetWins(l, d)
 	return true
 }
@@ -104,14 +104,14 @@ func (c *conn) checkReturn(l *inlink, d *delivery) bool {
 // is usually the one that it left by. If the target has no route, a new address of its own is used.
 // An old one is used only between routers, to reject the loop at once; a message from a queue waits
 // for the target's route instead.
-func (c *conn) targetWins(l *inlink, d *delivery) bool {
+func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 	if !l.hasTarget || l.door || l.isNeighbour() {
 		return false
 	}
-	if l.matches() {
+	if l.targetHasRoute() {
 		return true
 	}
-	p := c.n.route(l, &d.Message, new([]routetable.Group))
+	p := c.n.findPlan(l, &d.Message, new([]routetable.Group))
 	return !p.found || c.peerID == "" && d.wasRouted(c.n.id, p.address)
 }
 
@@ -123,7 +123,7 @@ func (c *conn) refuseLoop(d *delivery, text string) {
 
 // routedTo returns the message's own address, unless its link's target outranks that.
 func (m *Message) routedTo() (to []byte, ok bool) {
-	if m.had().byTarget {
+	if m.extras().byTarget {
 		return nil, false
 	}
 	return m.To()

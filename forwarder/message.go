@@ -19,63 +19,63 @@ type Message struct {
 	Format  uint32 // message-format of the transfer
 	Settled bool   // the sender wants no outcome
 
-	owned  bool    // Payload is ours; else it lies in the reader's buffer and is gone after the batch
-	marked bool    // it has annotations of nodes, which receivers do not get
-	first  bool    // the header says that nobody had it before
-	more   *more   // nil: none of it; once there, it stays with the memory
-	stream *stream // of a message that cuts through: Payload is its first part
-	buf    []byte  // memory for Payload, used again
+	owned         bool           // Payload is ours; else it lies in the reader's buffer and is gone after the batch
+	annotated     bool           // it has annotations of nodes, which receivers do not get
+	firstAcquirer bool           // the header says that nobody had it before
+	extra         *messageExtras // nil: none of it; once there, it stays with the memory
+	stream        *stream        // of a message that cuts through: Payload is its first part
+	buf           []byte         // memory for Payload, used again
 
-	born  int64  // Unix nanoseconds: when it came
-	until int64  // Unix nanoseconds: its life ends then; 0 never
-	ttl   uint32 // of the header, milliseconds; 0 none
+	receivedAt int64  // Unix nanoseconds: when it came
+	expiresAt  int64  // Unix nanoseconds: its life ends then; 0 never
+	ttl        uint32 // of the header, milliseconds; 0 none
 
 	charged int32 // bytes that the budget counts for it
 
 	settledLate atomic.Bool // the sender has settled it after sending: it wants no outcome any more
 
-	urgent int8 // by how much its priority is above the default; below it, negative
-	resent bool // the header says that it was sent before
+	priority int8 // by how much its priority is above the default; below it, negative
+	resent   bool // the header says that it was sent before
 
 	scan wire.Sections
 }
 
-// more is what few messages have: those from and to other nodes, and those of inlets.
-type more struct {
+// messageExtras is what few messages have: those from and to other nodes, and those of inlets.
+type messageExtras struct {
 	head  []byte // what goes in front of the bare message toward other nodes, made when one is picked
 	plain []byte // what goes there toward receivers, where the message is marked
 
-	toward string // the address that it goes back to another node by; empty: its own
-	as     string // the address that it is looked up by; empty: its own
-	source any    // of the inlet that it came by
-	tag    int64  // that its sender gave it there
-	stamp  stamp  // by which nodes know it again; zero: it has none yet
-	way    way    // by which it came, of a message that may come by another; zero: none
+	replyAddress string     // the address that it goes back to another node by; empty: its own
+	lookupAs     string     // the address that it is looked up by; empty: its own
+	source       any        // of the inlet that it came by
+	tag          int64      // that its sender gave it there
+	stamp        stamp      // by which nodes know it again; zero: it has none yet
+	arrival      arrivalKey // by which it came, of a message that may come by another; zero: none
 
 	routed   string // the address that this node has routed it by
 	returned bool   // it has been at this node before
 	byTarget bool   // it has returned, and the link's target outranks its own address
 
-	told     func(Outcome) // of the node's own messages: gets the outcome, under the lock of conn; nil where nobody asks
-	orphaned bool          // it was queued for a receiver that left
-	waiting  int64         // Unix nanoseconds: on the link's waiting list until then
+	onOutcome func(Outcome) // of the node's own messages: gets the outcome, under the lock of conn; nil where nobody asks
+	orphaned  bool          // it was queued for a receiver that left
+	waitUntil int64         // Unix nanoseconds: on the link's waiting list until then
 }
 
-var noMore more // never written
+var noMessageExtras messageExtras // never written
 
-// had is what the message has of it, to be read; has the same to be written.
-func (m *Message) had() *more {
-	if m.more == nil {
-		return &noMore
+// extras is what the message has of it, to be read; has the same to be written.
+func (m *Message) extras() *messageExtras {
+	if m.extra == nil {
+		return &noMessageExtras
 	}
-	return m.more
+	return m.extra
 }
 
-func (m *Message) has() *more {
-	if m.more == nil {
-		m.more = &more{}
+func (m *Message) ensureExtras() *messageExtras {
+	if m.extra == nil {
+		m.extra = &messageExtras{}
 	}
-	return m.more
+	return m.extra
 }
 
 // To is the message's own address, as written; ok is false where it has none.
@@ -83,8 +83,8 @@ func (m *Message) To() (to []byte, ok bool) {
 	return m.scan.ToText(m.Payload), m.scan.HasTo
 }
 
-// keep moves the payload out of the reader's buffer.
-func (m *Message) keep() {
+// retainPayload moves the payload out of the reader's buffer.
+func (m *Message) retainPayload() {
 	if m.owned {
 		return
 	}
@@ -95,74 +95,74 @@ func (m *Message) keep() {
 	m.Payload, m.owned = m.buf, true
 }
 
-// keepUnsettled keeps a message that may have to be sent again.
-func (m *Message) keepUnsettled() {
+// retainIfUnsettled keeps a message that may have to be sent again.
+func (m *Message) retainIfUnsettled() {
 	if !m.Settled {
-		m.keep()
+		m.retainPayload()
 	}
 }
 
 // Copy is one message on its way to one hop. There are as many as the sender's window times the hops of a fan-out: 112 bytes.
 type Copy struct {
-	out  engine.OutDelivery // the outlet's; first, as the engine asks for the memory from here on ahead of an outcome
-	in   *delivery          // set by the node before an outlet gets the copy
-	line *line              // the outlet's, until it settles the copy
+	out   engine.OutDelivery // the outlet's; first, as the engine asks for the memory from here on ahead of an outcome
+	in    *delivery          // set by the node before an outlet gets the copy
+	queue *sendQueue         // the outlet's, until it settles the copy
 
 	// Set by the node before an outlet gets the copy, and not changed while it has it.
-	group, target int32     // of in.plan, and of the group
-	row           *rowCount // of the target
-	expires       int64     // Unix nanoseconds: not sent by then, it is given back
-	droppable     bool      // a full hop drops it: it does not count, or nothing holds its sender back
-	timed         bool      // its time with a receiver has a limit
-	acquired      bool      // somebody had it before
+	group, target int32       // of in.plan, and of the group
+	route         *routeCount // of the target
+	expires       int64       // Unix nanoseconds: not sent by then, it is given back
+	droppable     bool        // a full hop drops it: it does not count, or nothing holds its sender back
+	timed         bool        // its time with a receiver has a limit
+	acquired      bool        // somebody had it before
 
 	// Under the lock of in.conn.
-	tap  bool // does not count: optional, or pre-settled and of a hop that is slow
-	over bool // has its outcome
+	tap   bool // does not count: optional, or pre-settled and of a hop that is slow
+	ended bool // has its outcome
 
 	// The outlet's, until it settles the copy.
 	state    copyState
 	inDoubt  bool // it was with a peer that went away
-	fate     fate
+	reason   endReason
 	outcome  Outcome
 	answerBy int64 // Unix nanoseconds: where timed, and sent
 
-	rare *rarely // nil: none of it
+	extra *copyExtras // nil: none of it
 }
 
-// rarely is what few copies have.
-type rarely struct {
-	tail        *tail      // of a message that cuts through
-	due         int64      // Unix nanoseconds: a receiver released it, it is tried again then; 0 at once
-	releases    uint32     // times that it was tried again because it was released
-	attempts    uint32     // times it was sent before, to a peer that went away
-	tried       pick.Tried // any and first groups: the rows tried before the copy's own, of the first 63
-	triedAround []triedOf  // what tried is, of groups around the copy's own
+// copyExtras is what few copies have.
+type copyExtras struct {
+	reader      *streamReader // of a message that cuts through
+	due         int64         // Unix nanoseconds: a receiver released it, it is tried again then; 0 at once
+	releases    uint32        // times that it was tried again because it was released
+	attempts    uint32        // times it was sent before, to a peer that went away
+	tried       pick.Tried    // any and first groups: the rows tried before the copy's own, of the first 63
+	triedAround []triedGroup  // what tried is, of groups around the copy's own
 }
 
-// had is what the copy has of it, to be read.
-func (c *Copy) had() *rarely {
-	if c.rare == nil {
-		return &noneOfIt
+// extras is what the copy has of it, to be read.
+func (c *Copy) extras() *copyExtras {
+	if c.extra == nil {
+		return &noCopyExtras
 	}
-	return c.rare
+	return c.extra
 }
 
-// has is the same to be written.
-func (c *Copy) has() *rarely {
-	if c.rare == nil {
-		c.rare = &rarely{}
+// ensureExtras is the same to be written.
+func (c *Copy) ensureExtras() *copyExtras {
+	if c.extra == nil {
+		c.extra = &copyExtras{}
 	}
-	return c.rare
+	return c.extra
 }
 
-var noneOfIt rarely // never written
+var noCopyExtras copyExtras // never written
 
 // Message is the message, shared by all its copies.
 func (c *Copy) Message() *Message { return &c.in.Message }
 
 // Hop is where the copy goes.
-func (c *Copy) Hop() *routetable.Hop { return c.planned().hop }
+func (c *Copy) Hop() *routetable.Hop { return c.plannedTarget().hop }
 
 type copyState uint8
 
@@ -171,19 +171,19 @@ const (
 	copySent             // some of it is with the peer
 )
 
-// fate tells why a copy without an outcome of a receiver's ended.
-type fate uint8
+// endReason tells why a copy without an outcome of a receiver's ended.
+type endReason uint8
 
 const (
-	fateSent    fate = iota // no such reason
-	fateBusy                // the hop's line was full, or a hop that takes nothing had its share of the link's credit
-	fateGone                // there is no such hop any more
-	fateLate                // not sent in time
-	fateExpired             // its ttl was over
-	fateOverdue             // a receiver had it for too long
-	fateStalled             // it took nothing of a message that cuts through
-	fateYielded             // its receiver takes nothing, and another is free
-	fateAborted             // the message was taken back, or came to its end otherwise
+	endedByReceiver endReason = iota // no such reason
+	endedBusy                        // the hop's line was full, or a hop that takes nothing had its share of the link's credit
+	endedGone                        // there is no such hop any more
+	endedLate                        // not sent in time
+	endedExpired                     // its ttl was over
+	endedOverdue                     // a receiver had it for too long
+	endedStalled                     // it took nothing of a message that cuts through
+	endedYielded                     // its receiver takes nothing, and another is free
+	endedAborted                     // the message was taken back, or came to its end otherwise
 )
 
 // Outcome is what became of a copy.
@@ -199,7 +199,7 @@ type Outcome struct {
 // It fills six cache lines exactly; with one field more the allocator would not align it to them.
 type delivery struct {
 	conn   *conn
-	link   *inlink
+	link   *inboundLink
 	in     *engine.InDelivery // nil: no answer is wanted, or nobody is there to take it
 	plan   *plan
 	copies []Copy
@@ -208,11 +208,11 @@ type delivery struct {
 	pending  int32 // copies without an outcome
 	counting int32 // of these, those that the sender's outcome waits for
 
-	serial   atomic.Uint32 // goes up when the memory is given back: what was seen of it before is another message's
-	answered bool          // the sender has its outcome
-	isAside  bool          // it holds none of its link's credit, though it is not answered
-	behind   uint8         // while it is free: how many follow it in its chain
-	relieved bool          // its memory no longer counts against its sender
+	serial      atomic.Uint32 // goes up when the memory is given back: what was seen of it before is another message's
+	answered    bool          // the sender has its outcome
+	uncredited  bool          // it holds none of its link's credit, though it is not answered
+	chainLength uint8         // while it is free: how many follow it in its chain
+	relieved    bool          // its memory no longer counts against its sender
 
 	nextFree *delivery
 
@@ -222,7 +222,7 @@ type delivery struct {
 }
 
 // deliveries holds chains of free deliveries.
-var deliveries = sync.Pool{New: func() any { return newMemory() }}
+var deliveries = sync.Pool{New: func() any { return allocDelivery() }}
 
 // getBig gives an empty buffer with room for n bytes, for a payload that comes in parts or has more than maxKeptBuffer. They are used again, by size.
 func getBig(n int) []byte { return (*socket.Get(n))[:0] }
@@ -252,7 +252,7 @@ const maxKeptBuffer = 8 << 10
 const maxChain = 64
 
 // newDelivery takes memory for a message. Called under the lock.
-func newDelivery(c *conn, l *inlink, in *engine.InDelivery) *delivery {
+func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 	d := c.free
 	if d == nil {
 		d = deliveries.Get().(*delivery)
@@ -263,15 +263,15 @@ func newDelivery(c *conn, l *inlink, in *engine.InDelivery) *delivery {
 	return d
 }
 
-// giveBack gives the pool the deliveries that are free, so that an idle connection holds none. Called under the lock.
-func (c *conn) giveBack() {
+// releaseFreeList gives the pool the deliveries that are free, so that an idle connection holds none. Called under the lock.
+func (c *conn) releaseFreeList() {
 	if c.free != nil {
 		deliveries.Put(c.free)
 		c.free = nil
 	}
 }
 
-func newMemory() *delivery {
+func allocDelivery() *delivery {
 	d := &delivery{}
 	d.copies = d.one[:0]
 	return d
@@ -296,25 +296,25 @@ func (d *delivery) recycle() {
 	d.charged, d.relieved = 0, false
 	d.Message.reset()
 	d.conn, d.link, d.in, d.plan = nil, nil, nil, nil
-	d.pending, d.counting, d.answered, d.isAside, d.behind = 0, 0, false, false, 0
+	d.pending, d.counting, d.answered, d.uncredited, d.chainLength = 0, 0, false, false, 0
 	if d.nextFree, c.free = c.free, d; d.nextFree != nil {
-		d.behind = d.nextFree.behind + 1
+		d.chainLength = d.nextFree.chainLength + 1
 	}
-	if d.behind == maxChain {
-		c.giveBack()
+	if d.chainLength == maxChain {
+		c.releaseFreeList()
 	}
 }
 
 // reset forgets the message. What was found in it, a scan writes anew.
 func (m *Message) reset() {
 	m.Payload, m.stream = nil, nil
-	m.Settled, m.owned, m.marked, m.first = false, false, false, false
-	m.Format, m.born, m.until, m.ttl, m.resent, m.urgent = 0, 0, 0, 0, false, 0
+	m.Settled, m.owned, m.annotated, m.firstAcquirer = false, false, false, false
+	m.Format, m.receivedAt, m.expiresAt, m.ttl, m.resent, m.priority = 0, 0, 0, 0, false, 0
 	if m.settledLate.Load() {
 		m.settledLate.Store(false)
 	}
-	if x := m.more; x != nil {
-		*x = more{head: x.head[:0], plain: x.plain[:0]}
+	if x := m.extra; x != nil {
+		*x = messageExtras{head: x.head[:0], plain: x.plain[:0]}
 	}
 }
 

@@ -79,27 +79,27 @@ func (t *missedTally) toTell(now time.Time) (all []Missed) {
 
 // missed counts a copy of an order that did not reach its hop. Called under the lock of d.conn.
 func (n *Node) missed(cp *Copy) {
-	t := cp.planned()
+	t := cp.plannedTarget()
 	if t.optional || cp.outcome.Kind == wire.Accepted {
 		return
 	}
-	if ln := t.line; ln != nil && ln.tells() && (cp.fate == fateBusy || cp.fate == fateGone) {
+	if q := t.queue; q != nil && q.isClientReceiver() && (cp.reason == endedBusy || cp.reason == endedGone) {
 		return // its link ends by it, or did
 	}
 	n.count.eventsMissed.Add(1)
-	n.lacking.note(label(routetable.MaskUserinfo(t.hop.Text)), time.Unix(0, cp.in.conn.clock()))
+	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), time.Unix(0, cp.in.conn.clock()))
 }
 
 // tellMissed has the log tell of hops that miss messages.
 func (n *Node) tellMissed() {
-	for _, x := range n.lacking.toTell(time.Now()) {
+	for _, x := range n.missedEvents.toTell(time.Now()) {
 		n.log.Warn("events did not reach a hop that rows lead them to: it takes too few, or is away", "hop", x.Hop, "events", x.Count)
 	}
 }
 
 // Missed gives the hops that did not get all events, by name.
 func (n *Node) Missed() []Missed {
-	t := &n.lacking
+	t := &n.missedEvents
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := make([]Missed, 0, len(t.of))

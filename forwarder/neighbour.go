@@ -40,7 +40,7 @@ type Neighbourly interface {
 func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 	hop := routetable.Hop{Scheme: o.Scheme, Name: o.Name, Text: o.Scheme + ":" + o.Name}
 	p := &peer{
-		n: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), lines: map[lineKey]*line{},
+		n: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), queues: map[queueKey]*sendQueue{},
 		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes(o.Carries...), Receive: nobody()},
 	}
 	n.mu.Lock()
@@ -48,14 +48,14 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 	n.peers[p.key] = p
 	n.mu.Unlock()
 	p.mu.Lock()
-	p.want()
+	p.ensureConnected()
 	p.mu.Unlock()
 	return &Neighbour{p}
 }
 
-// line gives the line for a name, nil where the neighbour has left.
-func (b *Neighbour) line(hop *routetable.Hop, name string) *line {
-	return b.p.line(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, lineKey{target: name})
+// queueFor gives the line for a name, nil where the neighbour has left.
+func (b *Neighbour) queueFor(hop *routetable.Hop, name string) *sendQueue {
+	return b.p.queueFor(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, queueKey{target: name})
 }
 
 // Take serves a connection that the other end has opened, until it ends or the node does.
@@ -87,8 +87,8 @@ func (p *peer) serve(nc net.Conn) {
 	p.taken = false
 	p.mu.Unlock()
 	p.down.Store(true)
-	for _, ln := range p.all() {
-		ln.handOver(false)
+	for _, q := range p.allQueues() {
+		q.failOver(false)
 	}
 }
 
@@ -106,18 +106,18 @@ func (b *Neighbour) Leave() {
 // leave gives back what the lines have not sent. Where nothing that was sent waits for its outcome any more, or for too long, the connection is
 // closed, and when that is over the neighbour given up.
 func (p *peer) leave(at int64) {
-	lines := p.all()
+	queues := p.allQueues()
 	busy := false
-	for _, ln := range lines {
-		busy = ln.leave() || busy
+	for _, q := range queues {
+		busy = q.leave() || busy
 	}
 	p.mu.Lock()
 	switch c := p.c; {
 	case c == nil:
-		for _, ln := range lines {
-			p.retire(ln)
+		for _, q := range queues {
+			p.retire(q)
 		}
-		p.giveUp()
+		p.removeIfUnused()
 	case !busy || at > p.leaving:
 		c.c.Release()
 		c.c.Close(nil)
@@ -127,34 +127,34 @@ func (p *peer) leave(at int64) {
 }
 
 // leave takes no more copies, and gives back those that were not sent. It reports whether some are with the peer.
-func (ln *line) leave() (busy bool) {
-	ln.mu.Lock()
-	ln.gone.Store(true)
+func (q *sendQueue) leave() (busy bool) {
+	q.mu.Lock()
+	q.gone.Store(true)
 	var over []*Copy
-	if ln.traffic != nil {
-		away := ln.c == nil
-		over = ln.takeOut(nil, func(cp *Copy) bool {
-			cp.fate, cp.outcome = fateGone, Outcome{Kind: wire.Released}
+	if q.backlog != nil {
+		away := q.c == nil
+		over = q.removeIf(nil, func(cp *Copy) bool {
+			cp.reason, cp.outcome = endedGone, Outcome{Kind: wire.Released}
 			if cp.inDoubt {
 				cp.outcome = modifiedFailed()
 			}
 			return away || !cp.inDoubt
 		})
-		ln.addBusy(-int32(len(ln.later)))
-		for _, cp := range ln.later {
-			cp.fate, cp.outcome = fateGone, Outcome{Kind: wire.Released}
+		q.addBusy(-int32(len(q.delayed)))
+		for _, cp := range q.delayed {
+			cp.reason, cp.outcome = endedGone, Outcome{Kind: wire.Released}
 			over = append(over, cp)
 		}
-		ln.later = nil
+		q.delayed = nil
 	}
-	busy = ln.busy.Load() > 0
-	ln.unlock()
-	ln.n.settle(over)
+	busy = q.busy.Load() > 0
+	q.unlock()
+	q.n.settle(over)
 	return busy
 }
 
 // mayPass tells whether a neighbour may send by a plan. What it may changes without the table, and so it is asked each time.
-func (c *conn) mayPass(l *inlink, address string) bool {
+func (c *conn) mayPass(l *inboundLink, address string) bool {
 	if !l.isNeighbour() || c.dialled.neighbour.May == nil {
 		return true
 	}
@@ -162,7 +162,7 @@ func (c *conn) mayPass(l *inlink, address string) bool {
 }
 
 // isNeighbour tells whether the link is one by which a neighbour sends.
-func (l *inlink) isNeighbour() bool {
+func (l *inboundLink) isNeighbour() bool {
 	return l.c.dialled != nil && l.c.dialled.neighbour != nil && !l.replies
 }
 
@@ -189,14 +189,14 @@ func (m *Message) readStamp() {
 	const bin8 = 0xa0
 	raw, ok, err := wire.LookupAnnotation(m.scan.MessageAnnotations.Of(m.Payload), stampKey)
 	if ok && err == nil && len(raw) == 2+len(stamp{}) && raw[0] == bin8 {
-		copy(m.has().stamp[:], raw[2:])
+		copy(m.ensureExtras().stamp[:], raw[2:])
 	}
 }
 
 func (s *stamp) encoded() []byte { return append([]byte{0xa0, byte(len(s))}, s[:]...) }
 
-// way is a message on its way to a name, which it may come to by several links.
-type way struct {
+// arrivalKey is a message on its way to a name, which it may come to by several links.
+type arrivalKey struct {
 	stamp stamp
 	name  uint64 // its hash
 }
@@ -204,19 +204,19 @@ type way struct {
 // maxRepeats is the number of recent messages from neighbours that the node recognises as repeats.
 const maxRepeats = 1 << 16
 
-// isRepeat tells whether a message has come by another way already, to the same name: of a neighbour's, or by an amqp: hop of the node where it was
+// isDuplicate tells whether a message has come by another way already, to the same name: of a neighbour's, or by an amqp: hop of the node where it was
 // stamped, which is a neighbour of some node then. One that is sent again may be one that was lost.
-func (c *conn) isRepeat(l *inlink, d *delivery) bool {
-	if !l.isNeighbour() && (c.peerID == "" || c.peerID == c.n.id || l.replies || l.door || !d.marked) {
+func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
+	if !l.isNeighbour() && (c.peerID == "" || c.peerID == c.n.id || l.replies || l.door || !d.annotated) {
 		return false
 	}
-	if d.readStamp(); !l.isNeighbour() && !d.had().stamp.isOf(c.peerID) {
-		d.has().stamp = stamp{}
+	if d.readStamp(); !l.isNeighbour() && !d.extras().stamp.isOf(c.peerID) {
+		d.ensureExtras().stamp = stamp{}
 	}
-	if d.had().stamp == (stamp{}) {
+	if d.extras().stamp == (stamp{}) {
 		return false
 	}
-	w := way{stamp: d.had().stamp}
+	w := arrivalKey{stamp: d.extras().stamp}
 	if l.hasTarget {
 		w.name = maphash.String(planSeed, l.target)
 	} else if to, ok := d.To(); ok {
@@ -226,7 +226,7 @@ func (c *conn) isRepeat(l *inlink, d *delivery) bool {
 		c.n.count.repeats.Add(1)
 		return true
 	}
-	d.has().way = w
+	d.ensureExtras().arrival = w
 	return false
 }
 

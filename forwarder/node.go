@@ -117,32 +117,32 @@ const capAnonymous = wire.Symbol("ANONYMOUS-RELAY")
 
 // Node is a router: listeners, the links of their clients, and the lines to the hops that the table names.
 type Node struct {
-	options  Options
-	name     string
-	id       string
-	log      *slog.Logger
-	table    *routetable.Table
-	core     *admin.Core
-	budget   *Budget
-	account  *memory.Account // of AMQP messages, in budget
-	wasShort atomic.Bool     // a connection may be throttled
-	self     *conn           // the inlet of the node's own messages
-	door     *door
-	nextID   atomic.Uint64
-	count    counters
-	rows     rowCounts
-	shared   sharedPlans
-	kept     atomic.Int64       // plans that links keep for themselves
-	stamps   atomic.Uint64      // messages that were sent to neighbours first from here
-	repeats  *dedup.Window[way] // messages that neighbours have delivered
-	lanes    lanes
-	pruned   atomic.Uint64 // times that lines of peers were given up or replaced: plans that point to such lines are made anew
+	options     Options
+	name        string
+	id          string
+	log         *slog.Logger
+	table       *routetable.Table
+	core        *admin.Core
+	budget      *Budget
+	account     *memory.Account // of AMQP messages, in budget
+	wasShort    atomic.Bool     // a connection may be throttled
+	self        *conn           // the inlet of the node's own messages
+	management  *managementEndpoint
+	nextID      atomic.Uint64
+	count       counters
+	routeCounts routeCounts
+	shared      sharedPlans
+	cachedPlans atomic.Int64              // plans that links keep for themselves
+	stamps      atomic.Uint64             // messages that were sent to neighbours first from here
+	repeats     *dedup.Window[arrivalKey] // messages that neighbours have delivered
+	shards      shardTable
+	pruned      atomic.Uint64 // times that lines of peers were given up or replaced: plans that point to such lines are made anew
 
 	alarms  alarms
 	spool   spool.Store
-	replies replies
+	replies replyRoutes
 
-	doorPlan *plan
+	managementPlan *plan
 
 	access  atomic.Pointer[access]
 	hops    atomic.Pointer[hops]
@@ -155,32 +155,32 @@ type Node struct {
 	// changedSince is routetable.Snapshot.ChangedSince; tests put another in its place.
 	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
 
-	draining atomic.Bool       // no more credit is given
-	schemes  map[string]Scheme // outlets of other packages, by scheme
-	changed  chan struct{}     // the table has changed
-	turn     chan struct{}     // there are turns
-	ctx      context.Context
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
+	draining   atomic.Bool       // no more credit is given
+	schemes    map[string]Scheme // outlets of other packages, by scheme
+	changed    chan struct{}     // the table has changed
+	tasksReady chan struct{}     // there are turns
+	ctx        context.Context
+	cancel     context.CancelFunc
+	running    sync.WaitGroup
 
 	mu        sync.Mutex // guards what follows; a leaf
 	stopping  bool
 	receivers map[uint64]*receiver // by id
-	followers map[string]*follower // by who they are
-	turns     []func()
+	cursors   map[string]*cursor   // by who they are
+	tasks     []func()
 	peers     map[string]*peer
-	active    []*line            // of receivers: all that have copies, and some that had
-	lines     map[*line]struct{} // of peers
-	limited   map[*inlink]struct{}
-	held      map[*inlink]struct{} // without credit for want of room
+	active    []*sendQueue            // of receivers: all that have copies, and some that had
+	queues    map[*sendQueue]struct{} // of peers
+	limited   map[*inboundLink]struct{}
+	blocked   map[*inboundLink]struct{} // without credit for want of room
 	listeners []*amqp.Listener
 	streams   map[*stream]struct{}
 	conns     map[uint64]*conn     // open, by id
 	hopCounts map[string]*hopCount // by name
 	otherHops hopCount
 
-	lost    lostTally
-	lacking missedTally
+	lost         lostTally
+	missedEvents missedTally
 }
 
 // New starts a node whose commands go through core, and does not check the options. Most programs
@@ -189,15 +189,15 @@ func New(core *admin.Core, o Options) *Node {
 	o = o.withDefaults()
 	n := &Node{
 		options: o, name: o.Name, id: o.ID, log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
-		changed: make(chan struct{}, 1), turn: make(chan struct{}, 1), schemes: map[string]Scheme{},
-		receivers: map[uint64]*receiver{}, followers: map[string]*follower{}, peers: map[string]*peer{}, lines: map[*line]struct{}{},
-		limited: map[*inlink]struct{}{}, held: map[*inlink]struct{}{}, streams: map[*stream]struct{}{},
+		changed: make(chan struct{}, 1), tasksReady: make(chan struct{}, 1), schemes: map[string]Scheme{},
+		receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{}, peers: map[string]*peer{}, queues: map[*sendQueue]struct{}{},
+		limited: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
-		rows: rowCounts{of: map[uint64]*rowCount{}}, changedSince: (*routetable.Snapshot).ChangedSince, loneAfter: loneAfter,
+		routeCounts: routeCounts{of: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince, loneAfter: loneAfter,
 	}
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
-	n.repeats = dedup.NewWindow[way](maxRepeats)
+	n.repeats = dedup.NewWindow[arrivalKey](maxRepeats)
 	n.spool.Limit = o.Spool
 	n.guard = amqp.NewGuard()
 	n.replies.init()
@@ -206,16 +206,16 @@ func New(core *admin.Core, o Options) *Node {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.alarms.sooner = make(chan struct{}, 1)
 	n.self = &conn{n: n}
-	n.door = newDoor(n)
-	n.doorPlan = doorPlanOf(n.door)
+	n.management = newManagementEndpoint(n)
+	n.managementPlan = newManagementPlan(n.management)
 	n.registerEntities()
 	unwatch := n.table.OnChange(func(c routetable.Change) {
-		n.rows.forget(c.Removed)
-		n.rows.rename(c.Updated)
-		n.poke()
+		n.routeCounts.forget(c.Removed)
+		n.routeCounts.rename(c.Updated)
+		n.scheduleRecheck()
 	})
 	n.running.Add(2)
-	go func() { defer n.running.Done(); n.door.serve() }()
+	go func() { defer n.running.Done(); n.management.serve() }()
 	go func() { defer n.running.Done(); defer unwatch(); n.loop() }()
 	return n
 }
@@ -319,12 +319,12 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 func (n *Node) inFlight() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	total := n.door.Busy()
-	for ln := range n.lines {
-		total += ln.Busy()
+	total := n.management.Busy()
+	for q := range n.queues {
+		total += q.Busy()
 	}
-	for _, ln := range n.active {
-		total += ln.Busy()
+	for _, q := range n.active {
+		total += q.Busy()
 	}
 	return total
 }
@@ -333,8 +333,8 @@ func (n *Node) inFlight() int {
 func (n *Node) loop() {
 	t := time.NewTicker(250 * time.Millisecond)
 	defer t.Stop()
-	rest := time.NewTimer(0)
-	defer rest.Stop()
+	coolDown := time.NewTimer(0)
+	defer coolDown.Stop()
 	changed := n.changed
 	alarm := time.NewTimer(time.Hour)
 	defer alarm.Stop()
@@ -343,15 +343,15 @@ func (n *Node) loop() {
 		case <-n.ctx.Done():
 			return
 		case <-n.alarms.sooner:
-			n.ring(alarm)
+			n.fireAlarms(alarm)
 			continue
 		case <-alarm.C:
-			n.ring(alarm)
+			n.fireAlarms(alarm)
 			continue
-		case <-n.turn:
-			n.takeTurns()
+		case <-n.tasksReady:
+			n.runTasks()
 			continue
-		case <-rest.C:
+		case <-coolDown.C:
 			changed = n.changed
 			continue
 		case <-changed:
@@ -364,81 +364,81 @@ func (n *Node) loop() {
 		}
 		// However fast the table changes and however many links wait, looking at them takes a fifth of the time.
 		changed = nil
-		rest.Reset(min(4*time.Since(began), maxRest))
+		coolDown.Reset(min(4*time.Since(began), maxCoolDown))
 	}
 }
 
-// ring calls the lines whose alarm is due, and sets the timer to the next.
-func (n *Node) ring(t *time.Timer) {
+// fireAlarms calls the lines whose alarm is due, and sets the timer to the next.
+func (n *Node) fireAlarms(t *time.Timer) {
 	at := now()
-	for _, ln := range n.alarms.due(at) {
-		ln.alarm(at)
+	for _, q := range n.alarms.due(at) {
+		q.handleAlarm(at)
 	}
 	if next := n.alarms.next(); next != 0 {
 		t.Reset(time.Duration(max(next-now(), 0)))
 	}
 }
 
-// maxRest is how long a link that waits for a row may be left alone after a change because others were looked at before.
-const maxRest = 100 * time.Millisecond
+// maxCoolDown is how long a link that waits for a row may be left alone after a change because others were looked at before.
+const maxCoolDown = 100 * time.Millisecond
 
-// poke has the loop look at the waiting messages.
-func (n *Node) poke() { signal(n.changed) }
+// scheduleRecheck has the loop look at the waiting messages.
+func (n *Node) scheduleRecheck() { signal(n.changed) }
 
 func (n *Node) tick(at int64) {
 	n.mu.Lock()
-	n.active = slices.DeleteFunc(n.active, (*line).unlist)
-	lines := make([]*line, 0, len(n.lines)+len(n.active))
-	for ln := range n.lines {
-		lines = append(lines, ln)
+	n.active = slices.DeleteFunc(n.active, (*sendQueue).deactivate)
+	queues := make([]*sendQueue, 0, len(n.queues)+len(n.active))
+	for q := range n.queues {
+		queues = append(queues, q)
 	}
-	lines = append(lines, n.active...)
+	queues = append(queues, n.active...)
 	peers := make([]*peer, 0, len(n.peers))
 	for _, p := range n.peers {
 		peers = append(peers, p)
 	}
 	n.mu.Unlock()
-	for _, ln := range lines {
-		ln.check(at)
+	for _, q := range queues {
+		q.check(at)
 	}
 	n.checkStreams(at)
 	n.throttleAll(at)
-	n.recheckHeld()
+	n.recheckBlocked()
 	n.replies.sweep(at)
 	for _, p := range peers {
 		p.tick(at)
 	}
-	n.rows.sweep(n.table)
+	n.routeCounts.sweep(n.table)
 	n.tellMissed()
 	n.warnOfDrops(at)
 	n.shared.sweep(n, at)
 }
 
-// list has the clock look at a receiver's line. Called when the line has got its first copy for long.
-func (n *Node) list(ln *line) {
+// activate has the clock look at a receiver's line. Called when the line has got its first copy for long.
+func (n *Node) activate(q *sendQueue) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !ln.listed.Swap(true) {
-		n.active = append(n.active, ln)
+	if !q.active.Swap(true) {
+		n.active = append(n.active, q)
 	}
 }
 
-// unlist takes the mark off a line that has no copies; false where it has. One that gets a copy meanwhile is seen here, or finds the mark
+// deactivate takes the mark off a line that has no copies; false where it has. One that gets a copy meanwhile is seen here, or finds the mark
 // gone. Called under Node.mu.
-func (ln *line) unlist() bool {
-	if ln.busy.Load() > 0 {
+func (q *sendQueue) deactivate() bool {
+	if q.busy.Load() > 0 {
 		return false
 	}
-	ln.listed.Store(false)
-	if ln.busy.Load() > 0 {
-		ln.listed.Store(true)
+	q.active.Store(false)
+	if q.busy.Load() > 0 {
+		q.active.Store(true)
 		return false
 	}
 	return true
 }
 
 // watchLimited has a link looked at when the table changes. Called under the lock of its connection.
-func (n *Node) watchLimited(l *inlink) {
+func (n *Node) watchLimited(l *inboundLink) {
 	l.watched = true
 	n.mu.Lock()
 	n.limited[l] = struct{}{}
@@ -448,34 +448,34 @@ func (n *Node) watchLimited(l *inlink) {
 // recheckLimited looks at all links that wait, and returns how many there are.
 func (n *Node) recheckLimited(at int64) int {
 	n.mu.Lock()
-	links := make([]*inlink, 0, len(n.limited))
+	links := make([]*inboundLink, 0, len(n.limited))
 	for l := range n.limited {
 		links = append(links, l)
 	}
 	n.mu.Unlock()
 	for _, l := range links {
-		l.recheck(at)
+		l.recheckWaiting(at)
 	}
 	return len(links)
 }
 
 // unwatch ends that. Called under the lock of the link's connection.
-func (n *Node) unwatch(l *inlink) {
+func (n *Node) unwatch(l *inboundLink) {
 	l.watched = false
 	n.mu.Lock()
 	delete(n.limited, l)
 	n.mu.Unlock()
 }
 
-func (n *Node) addLine(ln *line) {
+func (n *Node) addQueue(q *sendQueue) {
 	n.mu.Lock()
-	n.lines[ln] = struct{}{}
+	n.queues[q] = struct{}{}
 	n.mu.Unlock()
 }
 
-func (n *Node) removeLine(ln *line) {
+func (n *Node) removeQueue(q *sendQueue) {
 	n.mu.Lock()
-	delete(n.lines, ln)
+	delete(n.queues, q)
 	n.mu.Unlock()
 }
 

@@ -18,12 +18,12 @@ func (p *peer) offersRelay() bool {
 
 // lacksRelay reports whether the end of an unused link shows that the peer has no anonymous
 // terminus. Called under the lock.
-func (ln *line) lacksRelay(err error, unanswered bool) bool {
-	p := ln.dialled
-	if !ln.noName || !p.s.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
+func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
+	p := q.peer
+	if !q.anonymous || !p.s.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
 		return false
 	}
-	if slices.ContainsFunc(p.lanes(), func(x *line) bool { return x.l != nil && x.l.Credit() > 0 }) {
+	if slices.ContainsFunc(p.shards(), func(x *sendQueue) bool { return x.l != nil && x.l.Credit() > 0 }) {
 		return false
 	}
 	return refusalOf(err).mayBeMessage() || err == nil && unanswered && p.c.c.Engine.IsOpen()
@@ -38,26 +38,26 @@ func (p *peer) giveUpRelay() {
 	p.rerouteDue, p.attachDue = true, true
 }
 
-// rerouteLanes moves what waits for anonymous links to the links of its addresses. Called under the lock.
-func (p *peer) rerouteLanes(c *conn) {
+// rerouteShards moves what waits for anonymous links to the links of its addresses. Called under the lock.
+func (p *peer) rerouteShards(c *conn) {
 	p.rerouteDue = false
-	for _, ln := range p.lanes() {
-		ln.refused.Store(false)
-		for _, cp := range ln.takeByAddress(ln.takeAll(), nil) {
-			c.done(cp, cp.outcome)
+	for _, q := range p.shards() {
+		q.refused.Store(false)
+		for _, cp := range q.takeByAddress(q.takeAll(), nil) {
+			c.deferSettle(cp, cp.outcome)
 		}
 	}
 }
 
 // takeByAddress gives each copy to the queue of its own address, behind any that the lane still
 // has, and adds those that end to over. Called under the lock.
-func (ln *line) takeByAddress(copies, over []*Copy) []*Copy {
-	if ln.queue.n > 0 {
-		copies = append(ln.takeAll(), copies...)
+func (q *sendQueue) takeByAddress(copies, over []*Copy) []*Copy {
+	if q.waiting.n > 0 {
+		copies = append(q.takeAll(), copies...)
 	}
 	for _, cp := range copies {
-		key := lineKey{target: cp.in.plan.ownTarget(), terminus: ln.terminus}
-		over = ln.dialled.line(cp.Hop(), key).adopt([]*Copy{cp}, over) // the lane keeps the peer from being given up
+		key := queueKey{target: cp.in.plan.ownTarget(), terminus: q.terminus}
+		over = q.peer.queueFor(cp.Hop(), key).adopt([]*Copy{cp}, over) // the lane keeps the peer from being given up
 	}
 	return over
 }

@@ -37,40 +37,40 @@ type Scheme interface {
 	// Outlet gives the hop's outlet; nil where there is no such hop. row is the one that leads to it, and name what was looked up last and led to
 	// that: topic:T where an operator's row leads there. Both are empty where only Present is asked for. A hop gets a copy for each of its outlets: in
 	// topic: a peer has one for each of its patterns that fits (DESIGN §2).
-	Outlet(hop *routetable.Hop, row *routetable.Route, name string) Outlet
+	Outlet(hop *routetable.Hop, route *routetable.Route, name string) Outlet
 }
 
 // batch collects the copies of a part of a read for each outlet, so that each destination is locked once for it, and written to once for
 // the read.
 type batch struct {
-	lines    piles[*sync.Mutex] // by their lock: the lines of one connection have one pile
-	others   piles[Outlet]
-	chosen   map[*line]int // copies of lines that were picked as the least busy
-	messages int           // of the read so far
-	width    int           // copies of the last of them
-	held     held          // connections that got copies of this read and were not flushed since
-	taking   []*line       // scratch of deliverToLines: those that wait for taken
-	ended    []*Copy       // scratch of deliver: copies that have their outcome
+	queues   buckets[*sync.Mutex] // by their lock: the lines of one connection have one pile
+	others   buckets[Outlet]
+	chosen   map[*sendQueue]int // copies of lines that were picked as the least busy
+	messages int                // of the read so far
+	fanOut   int                // copies of the last of them
+	held     heldConns          // connections that got copies of this read and were not flushed since
+	adding   []*sendQueue       // scratch of deliverToLines: those that wait for taken
+	ended    []*Copy            // scratch of deliver: copies that have their outcome
 }
 
 func (b *batch) add(c *Copy) {
-	if ln := c.line; ln != nil {
-		b.lines.add(ln.mu, hashOf(ln.mu), c)
+	if q := c.queue; q != nil {
+		b.queues.add(q.mu, hashOf(q.mu), c)
 	} else {
-		t := c.planned()
+		t := c.plannedTarget()
 		b.others.add(t.outlet, t.hash, c)
 	}
 }
 
 // choose notes that a target was picked as the least busy. A nil batch notes nothing.
 func (b *batch) choose(t *planTarget) {
-	if b == nil || t.line == nil {
+	if b == nil || t.queue == nil {
 		return
 	}
 	if b.chosen == nil {
-		b.chosen = map[*line]int{}
+		b.chosen = map[*sendQueue]int{}
 	}
-	b.chosen[t.line]++
+	b.chosen[t.queue]++
 }
 
 // count tells how much busier the batch is going to make a target. A nil batch has nothing for anybody.
@@ -78,8 +78,8 @@ func (b *batch) count(t *planTarget) int {
 	if b == nil {
 		return 0
 	}
-	if t.line != nil {
-		return b.chosen[t.line]
+	if t.queue != nil {
+		return b.chosen[t.queue]
 	}
 	if p := b.others.find(t.outlet, t.hash); p != nil {
 		return len(p.copies)
@@ -89,13 +89,13 @@ func (b *batch) count(t *planTarget) int {
 
 // deliver hands every outlet its copies, and settles those that come to an end by that. Connections are flushed, unless there is more to come.
 func (b *batch) deliver(n *Node, more bool) {
-	for i := range b.lines.all {
-		b.deliverToLines(n, &b.lines.all[i], more)
+	for i := range b.queues.all {
+		b.deliverToQueues(n, &b.queues.all[i], more)
 	}
 	for _, p := range b.others.all {
 		b.deliverTo(p.key, p.copies)
 	}
-	b.lines.reset()
+	b.queues.reset()
 	b.others.reset()
 	clear(b.chosen)
 	if len(b.ended) > 0 {
@@ -108,15 +108,15 @@ func (b *batch) deliver(n *Node, more bool) {
 	}
 }
 
-// held are connections that have something to write, and wait for others who have something for them too: a write costs as much as some twenty
+// heldConns are connections that have something to write, and wait for others who have something for them too: a write costs as much as some twenty
 // messages.
-type held []*conn
+type heldConns []*conn
 
 // manyMessages is from how many at a time connections wait: with many at once more are on their way, and what comes alone is in no company.
 const manyMessages = 16
 
 // hold unlocks a connection, and has release see to its flush.
-func (h *held) hold(c *conn) {
+func (h *heldConns) hold(c *conn) {
 	if c.c.Hold(h) {
 		*h = append(*h, c)
 	}
@@ -124,7 +124,7 @@ func (h *held) hold(c *conn) {
 
 // release flushes the connections. Those that may have company it lets wait for the goroutines that can run: for each, up to where that waits for
 // its peer. Called without a lock.
-func (h *held) release() {
+func (h *heldConns) release() {
 	all := *h
 	waits := 0
 	for _, c := range all {
@@ -144,42 +144,42 @@ func (h *held) release() {
 	*h = all[:0]
 }
 
-// deliverToLines hands the lines of one lock their copies.
-func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
+// deliverToQueues hands the lines of one lock their copies.
+func (b *batch) deliverToQueues(n *Node, p *bucket[*sync.Mutex], more bool) {
 	mu := p.key
 	var c *conn
 	var moved [][]*Copy
-	var wake []*inlink
+	var wake []*inboundLink
 	mu.Lock()
-	askForLinks(p.copies)
+	prefetchLinks(p.copies)
 	for rest := p.copies; len(rest) > 0; {
-		ln, k := rest[0].line, 1
-		for k < len(rest) && rest[k].line == ln {
+		q, k := rest[0].queue, 1
+		for k < len(rest) && rest[k].queue == q {
 			k++
 		}
-		ln = ln.serving()
+		q = q.current()
 		var err error
-		if b.ended, err = ln.take(rest[:k], b.ended); err == errMoved {
+		if b.ended, err = q.add(rest[:k], b.ended); err == errMoved {
 			moved = append(moved, rest[:k])
 		} else if err != nil {
 			b.refuse(rest[:k], err)
 		}
-		if ln.arriving > 0 {
-			b.taking = append(b.taking, ln)
+		if q.arriving > 0 {
+			b.adding = append(b.adding, q)
 		}
-		if w := ln.tellRoom(); w != nil {
+		if w := q.publishCapacity(); w != nil {
 			wake = append(wake, w...)
 		}
 		if c == nil {
-			c = ln.c
+			c = q.c
 		}
 		rest = rest[k:]
 	}
-	for _, ln := range b.taking {
-		ln.taken()
+	for _, q := range b.adding {
+		q.commitAdded()
 	}
-	clear(b.taking)
-	b.taking = b.taking[:0]
+	clear(b.adding)
+	b.adding = b.adding[:0]
 	if c != nil {
 		b.ended = c.takeDone(b.ended)
 	}
@@ -195,17 +195,17 @@ func (b *batch) deliverToLines(n *Node, p *pile[*sync.Mutex], more bool) {
 		n.wake(wake)
 	}
 	for _, copies := range moved {
-		b.deliverTo(copies[0].line, copies)
+		b.deliverTo(copies[0].queue, copies)
 	}
 }
 
-// askForLinks has the links of copies for many lines come into the processor's cache together. Called under their lock.
-func askForLinks(copies []*Copy) {
-	if copies[0].line == copies[len(copies)-1].line {
+// prefetchLinks has the links of copies for many lines come into the processor's cache together. Called under their lock.
+func prefetchLinks(copies []*Copy) {
+	if copies[0].queue == copies[len(copies)-1].queue {
 		return
 	}
 	for _, cp := range copies {
-		prefetch.Start(cp.line.l)
+		prefetch.Start(cp.queue.l)
 	}
 }
 
@@ -217,7 +217,7 @@ func (b *batch) deliverTo(o Outlet, copies []*Copy) {
 // refuse notes the copies that an outlet did not take.
 func (b *batch) refuse(copies []*Copy, err error) {
 	for _, c := range copies {
-		c.refuse(err)
+		c.markRefused(err)
 		b.ended = append(b.ended, c)
 	}
 }

@@ -16,7 +16,7 @@ type overflow struct {
 	wake chan struct{}
 
 	// Under the mutex of the stream.
-	came     [][]byte // each the beginning of a chunk
+	arrived  [][]byte // each the beginning of a chunk
 	inMemory int      // bytes of came and piece
 	bytes    int      // of all three
 	last     bool     // the message ends with them
@@ -29,11 +29,11 @@ type overflow struct {
 
 // holdsUpOthers tells whether other links are about to wait for the stream, by how many bytes it is ahead, and its session: those of the session
 // for their window, or those of the connection for its reader. Called under the lock of c.
-func (s *stream) holdsUpOthers(own, ofSession, room int) bool {
+func (s *stream) holdsUpOthers(own, ofSession, capacity int) bool {
 	if s.session.Receivers() > 1 || s.deferred.Load() {
-		return ofSession >= room*3/4 || s.l.overflows.Load() > 0
+		return ofSession >= capacity*3/4 || s.l.overflows.Load() > 0
 	}
-	return own > streamMost && s.c.links > 1
+	return own > maxStreamLead && s.c.links > 1
 }
 
 // beginOverflow has the stream overflow from now on, where the spool has room. Called under the lock of c.
@@ -64,7 +64,7 @@ func (s *stream) warnOfSpool(err error) {
 
 // add keeps a part. Called under the mutex.
 func (o *overflow) add(p []byte, last bool, at int64) {
-	defer o.look()
+	defer o.wakeUp()
 	defer o.s.countMemory()
 	if o.last = last; o.s.unwanted() {
 		o.s.whole = last
@@ -74,17 +74,17 @@ func (o *overflow) add(p []byte, last bool, at int64) {
 	o.bytes += len(p)
 	o.s.fullAt.CompareAndSwap(0, at)
 	for len(p) > 0 {
-		if n := len(o.came); n == 0 || len(o.came[n-1]) == chunkSize {
-			o.came = append(o.came, chunks.Get().(*chunk)[:0])
+		if n := len(o.arrived); n == 0 || len(o.arrived[n-1]) == chunkSize {
+			o.arrived = append(o.arrived, chunks.Get().(*chunk)[:0])
 		}
-		end := &o.came[len(o.came)-1]
+		end := &o.arrived[len(o.arrived)-1]
 		k := min(len(p), chunkSize-len(*end))
 		*end, p = append(*end, p[:k]...), p[k:]
 	}
 }
 
-// look has run see what it can do now. A nil overflow does nothing.
-func (o *overflow) look() {
+// wakeUp has run see what it can do now. A nil overflow does nothing.
+func (o *overflow) wakeUp() {
 	if o != nil {
 		signal(o.wake)
 	}
@@ -113,8 +113,8 @@ func (o *overflow) run() {
 		}
 		o.store()
 		over = o.ends()
-		s.attend()
-		s.tellRoom()
+		s.notifyCopies()
+		s.reopenWindow()
 	}
 }
 
@@ -153,19 +153,19 @@ func (o *overflow) store() {
 			return
 		}
 	}
-	o.look()
+	o.wakeUp()
 }
 
 // next gives the oldest bytes that are in memory, none where there are none. They are valid until the next call.
 func (o *overflow) next() []byte {
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	if len(o.piece) == 0 && len(o.came) > 0 {
+	if len(o.piece) == 0 && len(o.arrived) > 0 {
 		if o.taken != nil {
 			chunks.Put(o.taken)
 		}
-		o.piece, o.taken = o.came[0], (*chunk)(o.came[0][:chunkSize])
-		o.came[0], o.came = nil, o.came[1:]
+		o.piece, o.taken = o.arrived[0], (*chunk)(o.arrived[0][:chunkSize])
+		o.arrived[0], o.arrived = nil, o.arrived[1:]
 	}
 	return o.piece
 }
@@ -186,7 +186,7 @@ func (o *overflow) ends() bool {
 	defer s.mu.Unlock()
 	switch {
 	case s.unwanted():
-		o.came, o.inMemory, o.bytes = nil, 0, 0
+		o.arrived, o.inMemory, o.bytes = nil, 0, 0
 		s.whole = o.last && !s.dead
 		return true
 	case o.last && o.bytes == 0 && !s.whole: // the last frame was empty
@@ -196,18 +196,18 @@ func (o *overflow) ends() bool {
 }
 
 // unwanted tells whether no copy is going to take more of the stream. Called under the mutex.
-func (s *stream) unwanted() bool { return s.dead || s.made && len(s.tails) == 0 }
+func (s *stream) unwanted() bool { return s.dead || s.dispatched && len(s.readers) == 0 }
 
 // runsLow tells whether the copies that set the pace are near the stream's end: those that count, or where none does, all.
 func (s *stream) runsLow() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	least, counts := s.end, false
-	for _, t := range s.tails {
+	for _, t := range s.readers {
 		least, counts = min(least, t.at), counts || !t.tap
 	}
 	if counts {
 		least = s.pace
 	}
-	return !s.dead && len(s.tails) > 0 && s.end-least < overflowAhead
+	return !s.dead && len(s.readers) > 0 && s.end-least < overflowAhead
 }

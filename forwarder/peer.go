@@ -28,47 +28,47 @@ type peer struct {
 	noRelay  atomic.Bool // it has no anonymous terminus: see norelay.go
 	named    atomic.Bool // a row names its host: it is not only where clients have chosen to send
 
-	busyLanes   atomic.Int32         // the sum of line.busy over its lanes
-	refusedLane atomic.Pointer[line] // one that has no link, and shares none
+	busyShards   atomic.Int32              // the sum of line.busy over its lanes
+	refusedShard atomic.Pointer[sendQueue] // one that has no link, and shares none
 
 	neighbour *NeighbourOptions // nil: a hop that rows name by its address
 	account   *admin.Account    // what its connections may do; nil: see grants
 
-	linesMu sync.Mutex // guards what follows; Node.mu may be taken under it
-	lines   map[lineKey]*line
-	over    bool // given up, and off the node's list
+	queuesMu sync.Mutex // guards what follows; Node.mu may be taken under it
+	queues   map[queueKey]*sendQueue
+	removed  bool // given up, and off the node's list
 
-	mu          sync.Mutex // the lock of its connections and lines; guards what follows
-	c           *conn      // nil while away
-	s           *engine.Session
-	held        bool // lines wait for the peer to begin its session
-	apart       bool // each line has a session of its own
-	served      bool // on the last connection the peer began a session: one that turns us away opens too, to say why
-	nodeID      string
-	running     bool        // a goroutine keeps the connection
-	failure     refusal     // why the last try failed, or the connection broke; zero: it did not
-	relayed     bool        // an anonymous link has carried messages
-	attachDue   bool        // links that were lost are to be attached before the next flush
-	rerouteDue  bool        // likewise, what waits for anonymous links is to be moved
-	unexplained wire.Symbol // the condition that a message failed with when an outage was not ruled out, until the hop accepts one
-	rejoin      bool        // a message may have ended the connection, so the next one is dialled without back-off
-	quarantine  *quarantine // nil: no copy is retried singly
-	taken       bool        // of a neighbour: the other end has opened one
-	leaving     int64       // of a neighbour that leaves: at the latest then
-	lastUse     int64
+	mu             sync.Mutex // the lock of its connections and lines; guards what follows
+	c              *conn      // nil while away
+	s              *engine.Session
+	held           bool // lines wait for the peer to begin its session
+	sessionPerLink bool // each line has a session of its own
+	served         bool // on the last connection the peer began a session: one that turns us away opens too, to say why
+	nodeID         string
+	running        bool        // a goroutine keeps the connection
+	failure        refusal     // why the last try failed, or the connection broke; zero: it did not
+	relayed        bool        // an anonymous link has carried messages
+	attachDue      bool        // links that were lost are to be attached before the next flush
+	rerouteDue     bool        // likewise, what waits for anonymous links is to be moved
+	unexplained    wire.Symbol // the condition that a message failed with when an outage was not ruled out, until the hop accepts one
+	rejoin         bool        // a message may have ended the connection, so the next one is dialled without back-off
+	quarantine     *quarantine // nil: no copy is retried singly
+	taken          bool        // of a neighbour: the other end has opened one
+	leaving        int64       // of a neighbour that leaves: at the latest then
+	lastUse        int64
 
-	queued, queuedBytes   int // in all lines, as last published
-	inLanes, inLanesBytes int // queued in all lines without a target, as last published
+	queued, queuedBytes     int // in all lines, as last published
+	inShards, inShardsBytes int // queued in all lines without a target, as last published
 
-	back        *inlink // by which replies come back from it, where it is a node
-	backAt      int64   // not to be attached before
-	backRefused bool    // said once
+	replyLink    *inboundLink // by which replies come back from it, where it is a node
+	replyRetryAt int64        // not to be attached before
+	replyRefused bool         // said once
 }
 
-type lineKey struct {
-	target string
-	noName bool   // null target
-	lane   uint16 // where noName: see lanes.go
+type queueKey struct {
+	target    string
+	anonymous bool   // null target
+	shard     uint16 // where noName: see lanes.go
 	terminus
 }
 
@@ -112,114 +112,114 @@ func (n *Node) peerFor(hop *routetable.Hop) *peer {
 	defer n.mu.Unlock()
 	p := n.peers[key]
 	if p == nil {
-		p = &peer{n: n, key: key, endpoint: *hop, lines: map[lineKey]*line{}, count: n.hopCountFor(endpointText(hop))}
+		p = &peer{n: n, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: n.hopCountFor(endpointText(hop))}
 		n.peers[key] = p
 	}
 	return p
 }
 
-// lineFor gives the line to a hop of another node's.
-func (n *Node) lineFor(hop *routetable.Hop, k lineKey) *line {
+// queueFor gives the line to a hop of another node's.
+func (n *Node) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	for {
-		if ln := n.peerFor(hop).line(hop, k); ln != nil {
-			return ln
+		if q := n.peerFor(hop).queueFor(hop, k); q != nil {
+			return q
 		}
 	}
 }
 
-// line gives one line of the peer, nil where the peer was given up: then there is another.
-func (p *peer) line(hop *routetable.Hop, k lineKey) *line {
-	p.linesMu.Lock()
-	defer p.linesMu.Unlock()
-	ln := p.lines[k]
-	if ln == nil && !p.over {
-		ln = &line{n: p.n, dialled: p, mu: &p.mu, traffic: &traffic{}, toHop: &toHop{hop: hop, lineKey: k}}
-		p.lines[k] = ln
-		p.n.addLine(ln)
+// queueFor gives one line of the peer, nil where the peer was given up: then there is another.
+func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
+	p.queuesMu.Lock()
+	defer p.queuesMu.Unlock()
+	q := p.queues[k]
+	if q == nil && !p.removed {
+		q = &sendQueue{n: p.n, peer: p, mu: &p.mu, backlog: &backlog{}, outboundLink: &outboundLink{hop: hop, queueKey: k}}
+		p.queues[k] = q
+		p.n.addQueue(q)
 	}
-	return ln.carrier()
+	return q.mergedInto()
 }
 
 // retire takes a line that nothing has used for long off the peer's list, and its link with it. A plan may still point to it: then
 // enlist brings it back. Called under the lock.
-func (p *peer) retire(ln *line) {
-	p.linesMu.Lock()
-	delete(p.lines, ln.lineKey)
-	if ln.joined != nil {
-		ln.joined = nil
+func (p *peer) retire(q *sendQueue) {
+	p.queuesMu.Lock()
+	delete(p.queues, q.queueKey)
+	if q.merged != nil {
+		q.merged = nil
 		p.n.pruned.Add(1)
 	}
-	p.linesMu.Unlock()
-	p.n.removeLine(ln)
-	ln.retired = true
-	p.retireJoined(ln)
-	ln.refused.Store(false)
-	if ln.l != nil {
-		ln.l.Detach(nil)
+	p.queuesMu.Unlock()
+	p.n.removeQueue(q)
+	q.retired = true
+	p.retireMerged(q)
+	q.refused.Store(false)
+	if q.l != nil {
+		q.l.Detach(nil)
 	}
-	if ln.s != nil {
-		ln.s.End(nil)
-		ln.s = nil
+	if q.session != nil {
+		q.session.End(nil)
+		q.session = nil
 	}
 }
 
-// serving gives the line that takes the copies for this one: mostly itself. Both have the same lock, under which it is called.
-func (ln *line) serving() *line {
-	if ln.dialled != nil && (ln.retired || ln.joined != nil) {
-		return ln.dialled.enlist(ln)
+// current gives the line that takes the copies for this one: mostly itself. Both have the same lock, under which it is called.
+func (q *sendQueue) current() *sendQueue {
+	if q.peer != nil && (q.retired || q.merged != nil) {
+		return q.peer.reinstate(q)
 	}
-	return ln
+	return q
 }
 
-// enlist brings a retired line back, or gives the one that has taken its place. It stays retired where the peer was given up. Called under the lock.
-func (p *peer) enlist(ln *line) *line {
-	p.linesMu.Lock()
-	defer p.linesMu.Unlock()
-	for !p.over {
-		switch listed := p.lines[ln.lineKey]; {
+// reinstate brings a retired line back, or gives the one that has taken its place. It stays retired where the peer was given up. Called under the lock.
+func (p *peer) reinstate(q *sendQueue) *sendQueue {
+	p.queuesMu.Lock()
+	defer p.queuesMu.Unlock()
+	for !p.removed {
+		switch listed := p.queues[q.queueKey]; {
 		case listed == nil:
-			ln.retired, ln.attachAt = false, 0
-			p.lines[ln.lineKey] = ln
-			p.n.addLine(ln)
-		case listed != ln:
+			q.retired, q.attachAt = false, 0
+			p.queues[q.queueKey] = q
+			p.n.addQueue(q)
+		case listed != q:
 			p.n.pruned.Add(1) // a plan asks the wrong line for its room
-			ln = listed
-		case ln.joined != nil:
-			ln = ln.joined
+			q = listed
+		case q.merged != nil:
+			q = q.merged
 		default:
-			return ln
+			return q
 		}
 	}
-	return ln
+	return q
 }
 
-// giveUp takes a peer that has no line off the node's list. Called under the lock.
-func (p *peer) giveUp() {
-	p.linesMu.Lock()
-	defer p.linesMu.Unlock()
-	if len(p.lines) > 0 {
+// removeIfUnused takes a peer that has no line off the node's list. Called under the lock.
+func (p *peer) removeIfUnused() {
+	p.queuesMu.Lock()
+	defer p.queuesMu.Unlock()
+	if len(p.queues) > 0 {
 		return
 	}
-	p.over = true
+	p.removed = true
 	p.n.mu.Lock()
 	delete(p.n.peers, p.key)
 	p.n.mu.Unlock()
 	p.n.pruned.Add(1)
 }
 
-// all gives the peer's lines.
-func (p *peer) all() []*line {
-	p.linesMu.Lock()
-	defer p.linesMu.Unlock()
-	lines := make([]*line, 0, len(p.lines))
-	for _, ln := range p.lines {
-		lines = append(lines, ln)
+// allQueues gives the peer's lines.
+func (p *peer) allQueues() []*sendQueue {
+	p.queuesMu.Lock()
+	defer p.queuesMu.Unlock()
+	queues := make([]*sendQueue, 0, len(p.queues))
+	for _, q := range p.queues {
+		queues = append(queues, q)
 	}
-	return lines
+	return queues
 }
 
-// want sees to it that somebody connects. Called under the lock.
-func (p *peer) want() {
+// ensureConnected sees to it that somebody connects. Called under the lock.
+func (p *peer) ensureConnected() {
 	if p.running || p.neighbour != nil && (p.neighbour.Dial == nil || p.leaving != 0) || !p.n.start() {
 		return
 	}
@@ -240,8 +240,8 @@ func (p *peer) run() {
 		}
 		wasDown := p.down.Swap(true)
 		inDoubtToo := isSilence(err) && p.settings().IdleTimeout > 0
-		for _, ln := range p.all() {
-			ln.handOver(inDoubtToo)
+		for _, q := range p.allQueues() {
+			q.failOver(inDoubtToo)
 		}
 		if p.stopped(err) {
 			return
@@ -273,8 +273,8 @@ func (p *peer) stopped(err error) bool {
 	defer p.mu.Unlock()
 	p.failure = refusalOf(err)
 	if p.n.ctx.Err() == nil {
-		for _, ln := range p.all() {
-			if ln.busy.Load() > 0 {
+		for _, q := range p.allQueues() {
+			if q.busy.Load() > 0 {
 				return false
 			}
 		}
@@ -323,10 +323,10 @@ func (p *peer) opened(c *conn) {
 	p.up.Store(true)
 	c.account = p.grants()
 	p.down.Store(false)
-	p.backAt = 0
-	p.askReplies(now()) // before the first request
-	for _, ln := range p.all() {
-		ln.attach()
+	p.replyRetryAt = 0
+	p.attachReplyLink(now()) // before the first request
+	for _, q := range p.allQueues() {
+		q.attach()
 	}
 }
 
@@ -335,12 +335,12 @@ func (p *peer) closed(c *conn, err error) {
 	if p.c != c {
 		return
 	}
-	p.served = p.apart || p.s.Begun() || c.sent > 0
-	p.c, p.s, p.held, p.apart = nil, nil, false, false
+	p.served = p.sessionPerLink || p.s.Begun() || c.sent > 0
+	p.c, p.s, p.held, p.sessionPerLink = nil, nil, false, false
 	p.up.Store(false)
-	for _, ln := range p.all() {
-		ln.c, ln.s, ln.attachAt = nil, nil, 0
-		ln.refused.Store(false)
+	for _, q := range p.allQueues() {
+		q.c, q.session, q.attachAt = nil, nil, 0
+		q.refused.Store(false)
 	}
 }
 
@@ -348,19 +348,19 @@ func (p *peer) closed(c *conn, err error) {
 // connection and gives the peer up.
 func (p *peer) tick(at int64) {
 	p.mu.Lock()
-	p.tickLines(at)
+	p.tickQueues(at)
 	if p.neighbour != nil {
 		p.tickNeighbour(at)
 		return
 	}
 	if p.c == nil {
 		if !p.running {
-			p.giveUp()
+			p.removeIfUnused()
 		}
 		p.mu.Unlock()
 		return
 	}
-	p.askReplies(at)
+	p.attachReplyLink(at)
 	c := p.c.c
 	c.Release()
 	if at-p.idleSince() > int64(idlePeer) {
@@ -374,7 +374,7 @@ func (p *peer) tickNeighbour(at int64) {
 	if p.c == nil {
 		p.mu.Unlock()
 	} else {
-		p.askReplies(at)
+		p.attachReplyLink(at)
 		p.c.c.Release()
 	}
 	if leaving != 0 {
@@ -382,18 +382,18 @@ func (p *peer) tickNeighbour(at int64) {
 	}
 }
 
-// maxLines is the weight of a peer's lines beyond which idle ones are not kept: by a row with a capture, senders choose the targets.
-const maxLines = 32 << 10
+// maxQueueWeight is the weight of a peer's lines beyond which idle ones are not kept: by a row with a capture, senders choose the targets.
+const maxQueueWeight = 32 << 10
 
 // weight is 1, and more for a long target.
-func (ln *line) weight() int { return 1 + len(ln.target)/256 }
+func (q *sendQueue) weight() int { return 1 + len(q.target)/256 }
 
 // excessOf is the weight of the idle lines that are to go before their time: all, where copies wait because the peer takes no more links.
-func excessOf(lines []*line) int {
-	weight, kept := 0, maxLines
-	for _, ln := range lines {
-		weight += ln.weight()
-		if ln.overLimit && ln.l == nil && ln.busy.Load() > 0 {
+func excessOf(queues []*sendQueue) int {
+	weight, kept := 0, maxQueueWeight
+	for _, q := range queues {
+		weight += q.weight()
+		if q.overLimit && q.l == nil && q.busy.Load() > 0 {
 			kept = 0
 		}
 	}
@@ -406,25 +406,25 @@ func isLimit(err error) bool {
 	return ok && e.Condition == wire.CondResourceLimitExceeded
 }
 
-// tickLines looks at the peer's lines. Called under the lock.
-func (p *peer) tickLines(at int64) {
+// tickQueues looks at the peer's lines. Called under the lock.
+func (p *peer) tickQueues(at int64) {
 	used := false
-	lines := p.all()
-	excess := excessOf(lines)
-	for _, ln := range lines {
-		if ln.busy.Load() > 0 {
-			ln.attach()
+	queues := p.allQueues()
+	excess := excessOf(queues)
+	for _, q := range queues {
+		if q.busy.Load() > 0 {
+			q.attach()
 		}
 		switch {
-		case ln.joined != nil || ln.retired: // it goes with the lane that it has joined
-		case ln.used || ln.busy.Load() > 0:
-			ln.used, ln.usedAt = false, at
+		case q.merged != nil || q.retired: // it goes with the lane that it has joined
+		case q.used || q.busy.Load() > 0:
+			q.used, q.usedAt = false, at
 			used = true
-		case ln.usedAt > 0 && (excess > 0 || at-ln.usedAt > int64(p.n.options.IdleLink)):
-			excess -= ln.weight()
-			p.retire(ln)
-		case ln.usedAt == 0:
-			ln.usedAt = at
+		case q.usedAt > 0 && (excess > 0 || at-q.usedAt > int64(p.n.options.IdleLink)):
+			excess -= q.weight()
+			p.retire(q)
+		case q.usedAt == 0:
+			q.usedAt = at
 		}
 	}
 	if used && p.c != nil {

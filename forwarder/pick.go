@@ -12,21 +12,21 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 	if p.dialled {
 		d.makeHead(n.id)
 	}
-	if d.marked && p.received {
-		x := d.has()
+	if d.annotated && p.toReceiver {
+		x := d.ensureExtras()
 		x.plain = d.appendPlain(append(x.plain[:0], d.scan.Header.Of(d.Payload)...))
 	}
 	// The batch points into d.copies, so the slice must never grow afterwards.
-	if most := p.copies(); cap(d.copies) < most {
+	if most := p.maxCopies(); cap(d.copies) < most {
 		d.copies = make([]Copy, 0, most)
 	}
 	d.copies = d.copies[:0]
 	at := d.conn.clock()
-	d.conn.follows(p)
-	if p.sole {
+	d.conn.countPlanUse(p)
+	if p.single {
 		d.makeCopy(&p.target, 0, 0, at)
 	} else {
-		for _, x := range p.certain {
+		for _, x := range p.fixed {
 			d.makeCopy(x.to, x.group, x.target, at)
 		}
 		for _, gi := range p.picking {
@@ -36,56 +36,56 @@ func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 	if d.pending = int32(len(d.copies)); d.pending > 1 {
 		d.charge(int64(d.pending) * copyBytes)
 	}
-	d.count(at)
+	d.classifyCopies(at)
 	if d.stream != nil {
-		d.stream.makeTails(d)
+		d.stream.makeReaders(d)
 	}
 	for i := range d.copies {
 		b.add(&d.copies[i])
 	}
 	made := len(d.copies)
-	b.width = made
+	b.fanOut = made
 	if made > 0 && d.counting == 0 {
 		d.finish() // All copies are optional, so the sender waits for none.
 	}
 	return made
 }
 
-// count works out which copies the sender waits for, and which may time out or be dropped.
-func (d *delivery) count(at int64) {
+// classifyCopies works out which copies the sender waits for, and which may time out or be dropped.
+func (d *delivery) classifyCopies(at int64) {
 	switch len(d.copies) {
 	case 0:
 		return
 	case 1:
 		c := &d.copies[0]
-		ln := c.line
+		q := c.queue
 		if d.counting = 1; c.tap {
 			d.counting = 0
 		}
-		if d.link != nil && ln != nil {
-			d.link.leads(ln, ln, at)
+		if d.link != nil && q != nil {
+			d.link.noteHops(q, q, at)
 		}
-		if d.Settled && ln != nil && !c.tap && d.stream == nil {
-			d.ease(c, ln, at)
+		if d.Settled && q != nil && !c.tap && d.stream == nil {
+			d.demoteIfSlow(c, q, at)
 		}
-		c.droppable, c.timed = c.tap || d.isLoose(), c.tap
+		c.droppable, c.timed = c.tap || d.isUnthrottled(), c.tap
 		return
 	}
-	d.countMany(at)
+	d.classifyFanOut(at)
 }
 
-func (d *delivery) countMany(at int64) {
+func (d *delivery) classifyFanOut(at int64) {
 	for i := range d.copies {
 		if !d.copies[i].tap {
 			d.counting++
 		}
 	}
-	many, loose := d.counting > 1, d.isLoose()
-	if ln := d.copies[0].line; d.link != nil && ln != nil {
-		d.link.leads(ln, d.copies[len(d.copies)-1].line, at)
+	many, loose := d.counting > 1, d.isUnthrottled()
+	if q := d.copies[0].queue; d.link != nil && q != nil {
+		d.link.noteHops(q, d.copies[len(d.copies)-1].queue, at)
 	}
 	if d.Settled && d.stream == nil {
-		d.easeMany()
+		d.demoteSlowCopies()
 	}
 	for i := range d.copies {
 		c := &d.copies[i]
@@ -93,12 +93,12 @@ func (d *delivery) countMany(at int64) {
 	}
 }
 
-// isLoose reports whether the sender is held back neither by an outcome nor by credit.
-func (d *delivery) isLoose() bool { return d.Settled && d.link != nil && d.link.inlet }
+// isUnthrottled reports whether the sender is held back neither by an outcome nor by credit.
+func (d *delivery) isUnthrottled() bool { return d.Settled && d.link != nil && d.link.inlet }
 
-// copies returns the largest number of copies that a message can have.
-func (p *plan) copies() int {
-	if p.sole {
+// maxCopies returns the largest number of copies that a message can have.
+func (p *plan) maxCopies() int {
+	if p.single {
 		return 1
 	}
 	n := 0
@@ -133,7 +133,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 	t := &d.plan.groups[gi].targets[ti]
 	if t.outlet == nil {
-		d.conn.lookedUp(t.lookup, 1)
+		d.conn.countMatches(t.lookup, 1)
 		for _, inner := range t.inner {
 			d.copyToGroup(inner, b, at)
 		}
@@ -163,7 +163,7 @@ func (d *delivery) copyTo(o Outlet) *Copy {
 func (d *delivery) addCopy(group, target int32, at int64) {
 	t := d.plan.at(group, target)
 	d.makeCopy(t, group, target, at)
-	d.copied(t)
+	d.countCopy(t)
 }
 
 func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
@@ -171,20 +171,20 @@ func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	d.copies = d.copies[:n+1] // dispatch reserved the element, and recycle zeroed it.
 	c := &d.copies[n]
 	c.in, c.group, c.target, c.tap = d, group, target, t.optional
-	c.line, c.row, c.expires = d.link.lineTo(t), t.row, d.expiry(at, t)
+	c.queue, c.route, c.expires = d.link.queueFor(t), t.route, d.expiry(at, t)
 }
 
-// copied counts a copy for the route of a target, unless the route discards.
-func (d *delivery) copied(t *planTarget) {
+// countCopy counts a copy for the route of a target, unless the route discards.
+func (d *delivery) countCopy(t *planTarget) {
 	if !t.isNull {
-		d.conn.tally(t.row).copied++
+		d.conn.tally(t.route).copied++
 	}
 }
 
-// planned returns the target that the copy goes to.
-func (c *Copy) planned() *planTarget { return c.in.plan.at(c.group, c.target) }
+// plannedTarget returns the target that the copy goes to.
+func (c *Copy) plannedTarget() *planTarget { return c.in.plan.at(c.group, c.target) }
 
-func (c *Copy) outlet() Outlet { return c.planned().outlet }
+func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 
 // choose returns the target of an any or first group that gets the message, or -1 if all that could
 // take it were tried. The batch may be nil.

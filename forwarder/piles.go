@@ -2,14 +2,14 @@ package forwarder
 
 import "unsafe"
 
-// piles sorts copies by whom they are for, so that each is visited once. The copies of a pile keep their order, and piles have that of their
+// buckets sorts copies by whom they are for, so that each is visited once. The copies of a pile keep their order, and piles have that of their
 // first copies. Its memory is used again: in steady state it allocates nothing.
-type piles[K comparable] struct {
-	all   []pile[K]
+type buckets[K comparable] struct {
+	all   []bucket[K]
 	index []int32 // by hash, with linear probing: a place in all, plus 1. Invariant: len(index) is a power of two, and >= 4*len(all)
 }
 
-type pile[K comparable] struct {
+type bucket[K comparable] struct {
 	key    K
 	hash   uint32
 	copies []*Copy
@@ -21,16 +21,16 @@ func hashOf[T any](p *T) uint32 {
 }
 
 // add puts a copy on the pile of a key.
-func (x *piles[K]) add(key K, hash uint32, c *Copy) {
+func (x *buckets[K]) add(key K, hash uint32, c *Copy) {
 	p := x.find(key, hash)
 	if p == nil {
-		p = x.begin(key, hash)
+		p = x.create(key, hash)
 	}
 	p.copies = append(p.copies, c)
 }
 
 // find gives the pile of a key, nil where it has none.
-func (x *piles[K]) find(key K, hash uint32) *pile[K] {
+func (x *buckets[K]) find(key K, hash uint32) *bucket[K] {
 	for ; len(x.index) > 0; hash++ {
 		at := x.index[hash&uint32(len(x.index)-1)]
 		if at == 0 {
@@ -43,10 +43,10 @@ func (x *piles[K]) find(key K, hash uint32) *pile[K] {
 	return nil
 }
 
-func (x *piles[K]) begin(key K, hash uint32) *pile[K] {
+func (x *buckets[K]) create(key K, hash uint32) *bucket[K] {
 	n := len(x.all)
 	if n == cap(x.all) {
-		x.all = append(x.all, pile[K]{})
+		x.all = append(x.all, bucket[K]{})
 	}
 	x.all = x.all[:n+1]
 	x.all[n].key, x.all[n].hash = key, hash
@@ -61,7 +61,7 @@ func (x *piles[K]) begin(key K, hash uint32) *pile[K] {
 }
 
 // place is the first in the index that holds a value, of those where pile i may be.
-func (x *piles[K]) place(i int, holds int32) *int32 {
+func (x *buckets[K]) place(i int, holds int32) *int32 {
 	for hash := x.all[i].hash; ; hash++ {
 		if at := &x.index[hash&uint32(len(x.index)-1)]; *at == holds {
 			return at
@@ -70,12 +70,12 @@ func (x *piles[K]) place(i int, holds int32) *int32 {
 }
 
 // reset takes all piles away. It costs by how many there are, not by how many there once were.
-func (x *piles[K]) reset() {
+func (x *buckets[K]) reset() {
 	for i := range x.all {
 		*x.place(i, int32(i+1)) = 0
 		p := &x.all[i]
 		clear(p.copies)
-		*p = pile[K]{copies: p.copies[:0]}
+		*p = bucket[K]{copies: p.copies[:0]}
 	}
 	x.all = x.all[:0]
 }

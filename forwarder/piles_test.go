@@ -9,7 +9,7 @@ import (
 
 func TestPilesAgainstAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var x piles[int]
+		var x buckets[int]
 		hashes := rapid.IntRange(1, 200).Draw(t, "different hashes")
 		for range 3 {
 			var order []int
@@ -22,7 +22,7 @@ func TestPilesAgainstAMap(t *testing.T) {
 				want[key] = append(want[key], c)
 				x.add(key, ^uint32(key%hashes), c)
 			}
-			if !slices.EqualFunc(x.all, order, func(p pile[int], key int) bool { return p.key == key && slices.Equal(p.copies, want[key]) }) {
+			if !slices.EqualFunc(x.all, order, func(p bucket[int], key int) bool { return p.key == key && slices.Equal(p.copies, want[key]) }) {
 				t.Fatalf("got piles %v, want %v in the order %v", x.all, want, order)
 			}
 			x.reset()

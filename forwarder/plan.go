@@ -19,28 +19,28 @@ import (
 //
 // What every message asks comes first: all of it is in few lines of a processor's cache, as the messages of many addresses find none there.
 type plan struct {
-	generation atomic.Uint64                 // of the table: up to here it is known to hold
-	allowed    atomic.Pointer[admin.Account] // the last one whose client was found to be free to send by it
-	problems   int32                         // rows whose address cannot be reached
+	generation  atomic.Uint64                 // of the table: up to here it is known to hold
+	allowed     atomic.Pointer[admin.Account] // the last one whose client was found to be free to send by it
+	unreachable int32                         // rows whose address cannot be reached
 
-	found     bool // some row counts: the message goes somewhere, or is discarded
-	discarded bool // a null row, or a topic without a subscriber, and nothing else
-	quiet     bool // discarded, and no null row: it counts as unrouted
-	dialled   bool // some hop is another node: it gets x-opt-via
-	meshed    bool // some hop is a neighbour: it gets a stamp
-	back      bool // some hop is a node's link for replies
-	received  bool // some hop is a receiver
-	foreign   bool // some hop is neither a link of ours nor null
-	tapsOnly  bool // all targets are optional: copies go, but the message counts as unrouted
-	brief     bool // holds for its generation only
-	refuses   bool // with problem: no copy goes
-	own       bool // a predicate was asked, or there are too many peers: it holds for its message only
+	found       bool // some row counts: the message goes somewhere, or is discarded
+	discarded   bool // a null row, or a topic without a subscriber, and nothing else
+	quiet       bool // discarded, and no null row: it counts as unrouted
+	dialled     bool // some hop is another node: it gets x-opt-via
+	toNeighbour bool // some hop is a neighbour: it gets a stamp
+	toReplyLink bool // some hop is a node's link for replies
+	toReceiver  bool // some hop is a receiver
+	foreign     bool // some hop is neither a link of ours nor null
+	tapsOnly    bool // all targets are optional: copies go, but the message counts as unrouted
+	volatile    bool // holds for its generation only
+	refuses     bool // with problem: no copy goes
+	perMessage  bool // a predicate was asked, or there are too many peers: it holds for its message only
 
 	isShared bool // it is among sharedPlans, or was
-	sole     bool // one row makes one copy in any case: target says where it goes
+	single   bool // one row makes one copy in any case: target says where it goes
 
 	name   string // the message's own address
-	of     string // shared: the scheme of the adapter's hops whose messages it is for
+	scheme string // shared: the scheme of the adapter's hops whose messages it is for
 	target planTarget
 
 	address string // the name that was looked up and found
@@ -52,8 +52,8 @@ type plan struct {
 	groups []planGroup
 	lookup lookup // the rows that every message uses
 
-	certain []certainCopy // the copies that go in any case; their hops are distinct
-	picking []int32       // the groups that pick one row, which they do when it is known which hops have a copy
+	fixed   []fixedCopy // the copies that go in any case; their hops are distinct
+	picking []int32     // the groups that pick one row, which they do when it is known which hops have a copy
 
 	straight  bool   // see Inlet.SendStraight
 	problem   string // what the sender is told where the rows lead nowhere for a reason
@@ -62,14 +62,14 @@ type plan struct {
 	unserved  string // a name that a row leads to and that no row matches, a topic not counted; empty: none
 
 	// What it was made of, and so how long it holds.
-	pruned uint64   // Node.pruned
-	names  []string // looked up; more than maxNames of them make it brief
-	links  []*line  // receivers that a row of somebody else's leads to, and neighbours
+	pruned uint64       // Node.pruned
+	names  []string     // looked up; more than maxNames of them make it brief
+	queues []*sendQueue // receivers that a row of somebody else's leads to, and neighbours
 }
 
-// certainCopy is a row that a plan reaches by groups with pick all alone.
-type certainCopy struct {
-	leaf
+// fixedCopy is a row that a plan reaches by groups with pick all alone.
+type fixedCopy struct {
+	targetRef
 	to *planTarget
 }
 
@@ -77,20 +77,20 @@ type certainCopy struct {
 type planGroup struct {
 	targets []planTarget
 	rule    pick.Group
-	outer   leaf // the row, a name, that led here
-	isOnly  bool // what that row leads to is one hop of this group
+	outer   targetRef // the row, a name, that led here
+	isOnly  bool      // what that row leads to is one hop of this group
 }
 
 // planTarget is a row: a hop's outlet, or a name with the groups that it leads to. What every message asks comes first.
 type planTarget struct {
 	outlet   Outlet
-	line     *line         // the outlet, where it is one
-	row      *rowCount     // nil: no row of the table
+	queue    *sendQueue    // the outlet, where it is one
+	route    *routeCount   // nil: no row of the table
 	timeout  time.Duration // of a name, 0: none of its own
 	optional bool
 	isNull   bool   // it discards
 	maybe    bool   // beneath a row of an any or first group: it may get no copy
-	isLane   bool   // line is the lane of the link that made the plan: see lineTo
+	isShard  bool   // line is the lane of the link that made the plan: see lineTo
 	hash     uint32 // of the outlet
 
 	hop    *routetable.Hop
@@ -99,26 +99,26 @@ type planTarget struct {
 	lookup *lookup // of a name that is maybe followed: the rows that are used with it
 }
 
-// leadTo gives the target its outlet.
-func (t *planTarget) leadTo(o Outlet) {
+// setOutlet gives the target its outlet.
+func (t *planTarget) setOutlet(o Outlet) {
 	t.outlet, t.hash = o, uint32(maphash.Comparable(planSeed, o))
-	t.line, _ = o.(*line)
-	t.isLane = t.line != nil && t.line.isLane()
+	t.queue, _ = o.(*sendQueue)
+	t.isShard = t.queue != nil && t.queue.isShard()
 }
 
-// only makes the plan one of a single hop that is no row of the table.
-func (p *plan) only(o Outlet, hop *routetable.Hop, timeout time.Duration) {
+// setOnlyHop makes the plan one of a single hop that is no row of the table.
+func (p *plan) setOnlyHop(o Outlet, hop *routetable.Hop, timeout time.Duration) {
 	t := planTarget{hop: hop, timeout: timeout, retry: -1}
-	t.leadTo(o)
+	t.setOutlet(o)
 	p.groups = []planGroup{{targets: []planTarget{t}}}
 	p.roots = []int32{0}
-	p.list(p.roots)
+	p.collectCopies(p.roots)
 }
 
 // present tells whether the target can be expected to take a copy; a name always is.
 func (t *planTarget) present() bool {
-	if t.line != nil {
-		return t.line.Present()
+	if t.queue != nil {
+		return t.queue.Present()
 	}
 	return t.outlet == nil || t.outlet.Present()
 }
@@ -127,17 +127,17 @@ func (t *planTarget) busy() int {
 	if t.outlet == nil {
 		return 0
 	}
-	if t.isLane { // the hop is busy with what all senders gave it
-		return int(t.line.dialled.busyLanes.Load())
+	if t.isShard { // the hop is busy with what all senders gave it
+		return int(t.queue.peer.busyShards.Load())
 	}
-	if t.line != nil {
-		return t.line.Busy()
+	if t.queue != nil {
+		return t.queue.Busy()
 	}
 	return t.outlet.Busy()
 }
 
-// plans are the plans of one link, by address.
-type plans struct {
+// planCache are the plans of one link, by address.
+type planCache struct {
 	byTo map[string]*plan
 	noTo *plan // of messages without an address of their own
 
@@ -152,28 +152,28 @@ const (
 	maxPlanName = 1 << 10 // bytes: a longer address is looked up for each message
 	maxNames    = 32      // that a plan remembers
 
-	// sweepPlans is how often, at most, plans that hold no more are looked for: they keep connections in memory that are over.
-	sweepPlans = 10 * time.Second
+	// planSweepInterval is how often, at most, plans that hold no more are looked for: they keep connections in memory that are over.
+	planSweepInterval = 10 * time.Second
 )
 
-// route gives the plan of a message that came by l. The address is the message's own, or the link's target. Called under the lock.
-func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
+// findPlan gives the plan of a message that came by l. The address is the message's own, or the link's target. Called under the lock.
+func (n *Node) findPlan(l *inboundLink, m *Message, scratch *[]routetable.Group) *plan {
 	s := n.table.Snapshot()
 	if g := s.Generation(); g != l.plans.generation {
 		l.plans.generation = g
-		if at := l.c.clock(); at-l.plans.sweptAt > int64(sweepPlans) {
+		if at := l.c.clock(); at-l.plans.sweptAt > int64(planSweepInterval) {
 			l.plans.sweptAt = at
 			l.sweepPlans(s)
 		}
 	}
 	to, hasTo := m.routedTo()
-	if as := m.had().as; as != "" {
+	if as := m.extras().lookupAs; as != "" {
 		to, hasTo = []byte(as), true
 	}
 	p := l.plans.noTo
 	shares := hasTo && !l.hasTarget && !l.c.direct && l.inside == ""
 	if shares {
-		if p := l.last; p != nil && p.isShared && p.name == string(to) && p.holds(n, s) {
+		if p := l.lastPlan; p != nil && p.isShared && p.name == string(to) && p.isValid(n, s) {
 			return p
 		}
 		if p := n.shared.get(n, s, l.own, to); p != nil {
@@ -183,62 +183,62 @@ func (n *Node) route(l *inlink, m *Message, scratch *[]routetable.Group) *plan {
 	if hasTo {
 		p = l.plans.byTo[string(to)]
 	}
-	if p != nil && p.holds(n, s) {
+	if p != nil && p.isValid(n, s) {
 		return p
 	}
 	if !hasTo {
-		p = n.plan(s, "", false, l, m.property, scratch)
-		if !p.own {
+		p = n.makePlan(s, "", false, l, m.property, scratch)
+		if !p.perMessage {
 			l.plans.noTo = p
 		}
 		return p
 	}
-	p = n.plan(s, string(to), true, l, m.property, scratch)
+	p = n.makePlan(s, string(to), true, l, m.property, scratch)
 	switch {
-	case p.own, len(to) > maxPlanName:
+	case p.perMessage, len(to) > maxPlanName:
 	case shares && p.found:
 		n.shared.put(l.own, p)
 	default:
-		l.keepPlan(p)
+		l.cachePlan(p)
 	}
 	return p
 }
 
-// keepPlan remembers the plan of an address.
-func (l *inlink) keepPlan(p *plan) {
+// cachePlan remembers the plan of an address.
+func (l *inboundLink) cachePlan(p *plan) {
 	x := &l.plans
 	defer l.countPlans(len(x.byTo))
-	if x.byTo == nil || len(x.byTo) >= maxPlans || len(x.byTo) >= fewPlans && l.c.n.kept.Load() >= allPlans {
+	if x.byTo == nil || len(x.byTo) >= maxPlans || len(x.byTo) >= fewPlans && l.c.n.cachedPlans.Load() >= allPlans {
 		x.byTo = map[string]*plan{}
 	}
 	x.byTo[p.name] = p
 }
 
 // sweepPlans lets go of plans that hold no more.
-func (l *inlink) sweepPlans(s *routetable.Snapshot) {
+func (l *inboundLink) sweepPlans(s *routetable.Snapshot) {
 	x := &l.plans
 	defer l.countPlans(len(x.byTo))
-	maps.DeleteFunc(x.byTo, func(_ string, p *plan) bool { return !p.holds(l.c.n, s) })
-	if x.noTo != nil && !x.noTo.holds(l.c.n, s) {
+	maps.DeleteFunc(x.byTo, func(_ string, p *plan) bool { return !p.isValid(l.c.n, s) })
+	if x.noTo != nil && !x.noTo.isValid(l.c.n, s) {
 		x.noTo = nil
 	}
 }
 
 // dropPlans lets go of all.
-func (l *inlink) dropPlans() {
+func (l *inboundLink) dropPlans() {
 	defer l.countPlans(len(l.plans.byTo))
 	l.plans.byTo = nil
 }
 
 // countPlans adds to the node's count what the link has more than before. Inlets, whose end nobody tells, are not counted.
-func (l *inlink) countPlans(before int) {
+func (l *inboundLink) countPlans(before int) {
 	if l.l != nil {
-		l.c.n.kept.Add(int64(len(l.plans.byTo) - before))
+		l.c.n.cachedPlans.Add(int64(len(l.plans.byTo) - before))
 	}
 }
 
-// holds tells whether the plan would be made the same way now.
-func (p *plan) holds(n *Node, s *routetable.Snapshot) bool {
+// isValid tells whether the plan would be made the same way now.
+func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
 	if p.dialled && p.pruned != n.pruned.Load() {
 		return false
 	}
@@ -246,7 +246,7 @@ func (p *plan) holds(n *Node, s *routetable.Snapshot) bool {
 	if known == s.Generation() {
 		return true
 	}
-	if p.brief {
+	if p.volatile {
 		return false
 	}
 	for _, name := range p.names {
@@ -254,8 +254,8 @@ func (p *plan) holds(n *Node, s *routetable.Snapshot) bool {
 			return false
 		}
 	}
-	for _, ln := range p.links {
-		if ln.gone.Load() {
+	for _, q := range p.queues {
+		if q.gone.Load() {
 			return false
 		}
 	}
@@ -265,31 +265,31 @@ func (p *plan) holds(n *Node, s *routetable.Snapshot) bool {
 	return true
 }
 
-// uses notes that a name was looked up.
-func (p *plan) uses(name string) {
+// dependOn notes that a name was looked up.
+func (p *plan) dependOn(name string) {
 	switch {
-	case p.brief || slices.Contains(p.names, name):
+	case p.volatile || slices.Contains(p.names, name):
 	case len(p.names) == maxNames:
-		p.brief, p.names = true, nil
+		p.volatile, p.names = true, nil
 	default:
 		p.names = append(p.names, name)
 	}
 }
 
-// usesFirst notes the names of the first lookup (routetable.Snapshot.Route): those that come before the one found, and all where
+// dependOnFirstLookup notes the names of the first lookup (routetable.Snapshot.Route): those that come before the one found, and all where
 // none was or fallback rows were.
-func (p *plan) usesFirst(to string, hasTo bool, l *inlink, groups []routetable.Group, found bool) {
+func (p *plan) dependOnFirstLookup(to string, hasTo bool, l *inboundLink, groups []routetable.Group, found bool) {
 	for i := range groups {
 		found = found && !groups[i].Fallback
 	}
 	if hasTo {
-		p.uses(to)
+		p.dependOn(to)
 		if found && p.address == to {
 			return
 		}
 		if _, rest, ok := strings.Cut(to, "://"); ok {
 			if _, name, ok := strings.Cut(rest, "/"); ok { // of an amqp URL; a name too many does no harm
-				p.uses(name)
+				p.dependOn(name)
 				if found && p.address == name {
 					return
 				}
@@ -297,12 +297,12 @@ func (p *plan) usesFirst(to string, hasTo bool, l *inlink, groups []routetable.G
 		}
 	}
 	if l.hasTarget {
-		p.uses(l.target)
+		p.dependOn(l.target)
 	}
 }
 
-// matches tells whether any row fits the link's target. Called under the lock.
-func (l *inlink) matches() bool {
+// targetHasRoute tells whether any row fits the link's target. Called under the lock.
+func (l *inboundLink) targetHasRoute() bool {
 	if o, _ := l.c.n.owned(l.target, l.inside); o != nil {
 		return true
 	}
@@ -317,8 +317,8 @@ func (l *inlink) matches() bool {
 	return ok
 }
 
-// plan makes the plan of an address.
-func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, property func(string) (string, bool), scratch *[]routetable.Group) *plan {
+// makePlan makes the plan of an address.
+func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboundLink, property func(string) (string, bool), scratch *[]routetable.Group) *plan {
 	n.count.plans.Add(1)
 	p := &plan{name: to, condition: wire.CondNotFound, pruned: n.pruned.Load()}
 	p.generation.Store(s.Generation())
@@ -328,7 +328,7 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 	if s.HasWhen() {
 		asked := property
 		property = func(name string) (string, bool) {
-			p.own = true
+			p.perMessage = true
 			return asked(name)
 		}
 	} else {
@@ -336,7 +336,7 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 	}
 	groups, address, found := s.Route((*scratch)[:0], to, hasTo, l.target, l.hasTarget, property)
 	p.address = address
-	p.usesFirst(to, hasTo, l, groups, found)
+	p.dependOnFirstLookup(to, hasTo, l, groups, found)
 	if !found && len(groups) == 0 { // taps alone are groups that do not count
 		n.direct(p, l, to, hasTo)
 		return p
@@ -345,15 +345,15 @@ func (n *Node) plan(s *routetable.Snapshot, to string, hasTo bool, l *inlink, pr
 	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 	b.conclude()
 	p.refuses = p.problem != "" && !p.tapsOnly
-	p.list(p.roots)
-	p.findSole()
+	p.collectCopies(p.roots)
+	p.findSingle()
 	p.straight = p.isStraight(l.own)
 	*scratch = groups[:0]
 	return p
 }
 
-// list adds what groups lead to, to the certain copies and the groups that pick.
-func (p *plan) list(groups []int32) {
+// collectCopies adds what groups lead to, to the certain copies and the groups that pick.
+func (p *plan) collectCopies(groups []int32) {
 	for _, gi := range groups {
 		g := &p.groups[gi]
 		if !g.rule.All() {
@@ -362,28 +362,28 @@ func (p *plan) list(groups []int32) {
 		}
 		for ti := range g.targets {
 			if t := &g.targets[ti]; t.outlet == nil {
-				p.list(t.inner)
+				p.collectCopies(t.inner)
 			} else {
-				p.certain = append(p.certain, certainCopy{leaf{gi, int32(ti)}, t})
+				p.fixed = append(p.fixed, fixedCopy{targetRef{gi, int32(ti)}, t})
 			}
 		}
 	}
 }
 
-// findSole finds out whether the plan is one row's.
-func (p *plan) findSole() {
-	if len(p.groups) != 1 || len(p.roots) != 1 || len(p.lookup.rows) != 1 || len(p.lookup.nulls) != 0 {
+// findSingle finds out whether the plan is one row's.
+func (p *plan) findSingle() {
+	if len(p.groups) != 1 || len(p.roots) != 1 || len(p.lookup.routes) != 1 || len(p.lookup.nulls) != 0 {
 		return
 	}
 	g := &p.groups[0]
-	if len(g.targets) == 1 && g.rule.All() && g.targets[0].outlet != nil && g.targets[0].row == p.lookup.rows[0] {
-		p.sole, p.target = true, g.targets[0]
+	if len(g.targets) == 1 && g.rule.All() && g.targets[0].outlet != nil && g.targets[0].route == p.lookup.routes[0] {
+		p.single, p.target = true, g.targets[0]
 	}
 }
 
 // at is a row in its group.
 func (p *plan) at(group, target int32) *planTarget {
-	if p.sole {
+	if p.single {
 		return &p.target
 	}
 	return &p.groups[group].targets[target]
@@ -394,7 +394,7 @@ type planner struct {
 	n        *Node
 	s        *routetable.Snapshot
 	p        *plan
-	from     *inlink
+	from     *inboundLink
 	hasTo    bool
 	property func(string) (string, bool)
 
@@ -423,22 +423,22 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		if pick.All(g) {
 			targets = make([]planTarget, 0, len(g.Matches)) // pointed at by b.all: must not move
 		}
-		rows := b.n.rows.find(g.Matches)
+		routes := b.n.routeCounts.find(g.Matches)
 		certain := pick.All(g) && !outer.maybe
 		for j := range g.Matches {
 			if g.Fallback && slices.Contains(b.through, g.Matches[j].Route.ID) { // not the fallback of the names that it leads to
 				continue
 			}
 			if g.Matches[j].Hop == nil {
-				b.p.problems++
+				b.p.unreachable++
 				b.problem = g.Matches[j].Problem
 				continue
 			}
-			used.rows = append(used.rows, rows[j])
+			used.routes = append(used.routes, routes[j])
 			t, ok := b.target(&g.Matches[j], used, outer, depth, !pick.All(g))
-			t.row = rows[j]
+			t.route = routes[j]
 			if !ok && t.isNull {
-				used.nulls = append(used.nulls, rows[j])
+				used.nulls = append(used.nulls, routes[j])
 			}
 			if !ok || certain && b.merge(&t) {
 				continue
@@ -447,7 +447,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			if !pick.All(g) {
 				members = append(members, g.Matches[j])
 			}
-			b.nest(&t, leaf{place, int32(len(targets) - 1)})
+			b.nest(&t, targetRef{place, int32(len(targets) - 1)})
 			if certain && t.outlet != nil {
 				b.all[t.outlet] = &targets[len(targets)-1]
 			}
@@ -455,7 +455,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		if len(targets) == 0 {
 			continue
 		}
-		rule := pick.New(g, members, &rows[0].cursor)
+		rule := pick.New(g, members, &routes[0].cursor)
 		rule.PreferFirst = !slices.ContainsFunc(targets, func(t planTarget) bool { return !prefersFirst(t.outlet) })
 		b.p.groups[place].targets, b.p.groups[place].rule = targets, rule
 		at = append(at, place)
@@ -464,7 +464,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 }
 
 // nest notes, with the group that a name alone leads to, where that row is.
-func (b *planner) nest(t *planTarget, at leaf) {
+func (b *planner) nest(t *planTarget, at targetRef) {
 	if len(t.inner) != 1 {
 		return
 	}
@@ -510,25 +510,25 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		return t, picksOne
 	case scheme == "link":
 		if r := b.n.receiver(m.Hop.Name); r != nil {
-			t.outlet = &r.line
+			t.outlet = &r.sendQueue
 			if r.toRouter {
-				b.p.dialled, b.p.back = true, true
+				b.p.dialled, b.p.toReplyLink = true, true
 			} else {
-				b.p.received = true
+				b.p.toReceiver = true
 			}
 			if m.Route.Origin != "link:"+m.Hop.Name { // else the row goes with the receiver
-				b.p.links = append(b.p.links, &r.line)
+				b.p.queues = append(b.p.queues, &r.sendQueue)
 			}
 		}
 	case scheme == "amqp" || scheme == "amqps":
 		if capturesPeer(m.Route.Address) && !b.n.mayChoose(m.Hop) {
-			b.p.problems++
-			b.p.own = true
+			b.p.unreachable++
+			b.p.perMessage = true
 			break
 		}
-		ln := b.dialled(m)
-		if t.outlet = ln; !m.Route.DynamicHost {
-			ln.dialled.named.Store(true)
+		q := b.dialled(m)
+		if t.outlet = q; !m.Route.DynamicHost {
+			q.peer.named.Store(true)
 		}
 		b.p.dialled, b.p.onward = true, true
 		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
@@ -548,25 +548,25 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			if outer.hop != nil {
 				name = outer.hop.LookupName()
 			}
-			if ln := b.neighbour(s, m.Hop, name); ln != nil {
-				t.outlet = ln
+			if q := b.neighbour(s, m.Hop, name); q != nil {
+				t.outlet = q
 				break
 			}
 			t.outlet = s.Outlet(m.Hop, m.Route, name)
 			b.p.foreign = true
 		} else {
-			b.p.problems++
+			b.p.unreachable++
 			b.problem = "this node has no outlet for " + m.Hop.Scheme + ":"
 		}
 	}
 	if t.outlet == nil {
-		b.p.brief, b.p.unread = true, m.Hop.Text // nothing tells when there is one
+		b.p.volatile, b.p.unread = true, m.Hop.Text // nothing tells when there is one
 		return t, false
 	}
 	if t.timeout == 0 {
 		t.timeout = b.n.options.DeliveryTimeout
 	}
-	t.leadTo(t.outlet)
+	t.setOutlet(t.outlet)
 	b.tally(&t)
 	return t, true
 }
@@ -574,13 +574,13 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 // hopTarget is a target at a dialled hop.
 type hopTarget struct {
 	peer *peer
-	key  lineKey
+	key  queueKey
 }
 
 // dialled returns the send queue of a route to an amqp: hop. Of several routes to one target, the
 // first gives the terminus, so that the target gets one copy.
-func (b *planner) dialled(m *routetable.Match) *line {
-	key := b.from.keyTo(m.Hop, b.p, b.hasTo)
+func (b *planner) dialled(m *routetable.Match) *sendQueue {
+	key := b.from.queueKeyFor(m.Hop, b.p, b.hasTo)
 	target := hopTarget{b.n.peerFor(m.Hop), key}
 	var seen bool
 	if key.terminus, seen = b.termini[target]; !seen {
@@ -590,11 +590,11 @@ func (b *planner) dialled(m *routetable.Match) *line {
 		}
 		b.termini[target] = key.terminus
 	}
-	return b.n.lineFor(m.Hop, key)
+	return b.n.queueFor(m.Hop, key)
 }
 
 // neighbour gives the line to a hop that is one, nil for others. What its own adapter sends goes by its outlet.
-func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *line {
+func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQueue {
 	x, ok := s.(Neighbourly)
 	if !ok || b.from.own == hop.Scheme {
 		return nil
@@ -603,12 +603,12 @@ func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *line {
 	if nb == nil {
 		return nil
 	}
-	ln := nb.line(hop, lookedUp)
-	if ln != nil {
-		b.p.dialled, b.p.meshed = true, true
-		b.p.links = append(b.p.links, ln)
+	q := nb.queueFor(hop, lookedUp)
+	if q != nil {
+		b.p.dialled, b.p.toNeighbour = true, true
+		b.p.queues = append(b.p.queues, q)
 	}
-	return ln
+	return q
 }
 
 func (b *planner) tally(t *planTarget) {
@@ -628,7 +628,7 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 		b.deep = true
 		return t, false
 	}
-	b.p.uses(t.hop.LookupName())
+	b.p.dependOn(t.hop.LookupName())
 	used := outer
 	if t.maybe {
 		used = &lookup{}
@@ -637,7 +637,7 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 	t.inner = b.groups(b.s.Inner(nil, t.hop, b.property), used, t, depth+1)
 	if len(t.inner) == 0 {
 		if t.maybe { // it is never picked: what was looked up is known now
-			outer.rows = append(outer.rows, used.rows...)
+			outer.routes = append(outer.routes, used.routes...)
 		}
 		switch {
 		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional: // says nothing of the message
@@ -655,7 +655,7 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 func (b *planner) conclude() {
 	p := b.p
 	if b.lookups > 0 {
-		p.lookup.once()
+		p.lookup.dedupe()
 	}
 	if b.lookups > maxLookups {
 		p.roots = nil

@@ -41,43 +41,43 @@ type probeResult struct {
 }
 
 func (w *prober) run() {
-	q, p := w.q, w.q.p
+	qu, p := w.q, w.q.p
 	defer p.n.running.Done()
 	defer w.hangUp()
 	for p.n.ctx.Err() == nil {
 		p.mu.Lock()
-		if len(q.groups) < q.probers {
-			if q.probers--; q.probers == 0 {
+		if len(qu.groups) < qu.probers {
+			if qu.probers--; qu.probers == 0 {
 				p.quarantine = nil
 			}
 			p.mu.Unlock()
 			return
 		}
-		s := q.next(now())
+		s := qu.next(now())
 		if s == nil {
 			p.mu.Unlock()
 			time.Sleep(probePoll)
 			continue
 		}
-		pr := q.prepare(s)
+		pr := qu.prepare(s)
 		p.mu.Unlock()
 
 		result := w.send(&pr)
 
 		p.mu.Lock()
-		over := q.judge(s, result, now())
-		s.ln.unlock()
+		over := qu.judge(s, result, now())
+		s.queue.unlock()
 		p.n.settle(over)
 	}
 }
 
 // prepare encodes the copy that a group probes next. Called under the peer's lock.
-func (q *quarantine) prepare(s *suspects) probe {
+func (qu *quarantine) prepare(s *suspects) probe {
 	cp := s.probing.cp
 	m := &cp.in.Message
-	pr := probe{dial: q.dial, link: s.ln.attachOptions(), format: m.Format, body: cp.bareMessage(), timeout: cp.planned().timeout}
+	pr := probe{dial: qu.dial, link: s.queue.attachOptions(), format: m.Format, body: cp.bareMessage(), timeout: cp.plannedTarget().timeout}
 	if m.Format == 0 {
-		pr.head = s.ln.ownHead(nil, cp, now())
+		pr.head = s.queue.appendHead(nil, cp, now())
 	}
 	return pr
 }

@@ -55,8 +55,8 @@ type targetRecord struct {
 // suspects are the copies in doubt that came by one link and go to one send queue. They still count
 // as making that queue busy.
 type suspects struct {
-	ln     *line
-	from   *inlink
+	queue  *sendQueue
+	from   *inboundLink
 	target *targetRecord
 
 	list   []*suspect // in the order that they came in
@@ -81,12 +81,12 @@ type suspect struct {
 // isolate takes the copies of a link that ended by err into quarantine, and reports whether it did.
 // It does where a message may be the cause: the hop said so, or ended the link without a word while
 // the connection stays, or a copy is lost for the second time.
-func (ln *line) isolate(copies []*Copy, session *engine.Session, err error) bool {
-	p, c := ln.dialled, ln.c
-	if q := p.quarantine; q != nil && len(copies) > 0 {
-		q.record(ln).failures++
+func (q *sendQueue) isolate(copies []*Copy, session *engine.Session, err error) bool {
+	p, c := q.peer, q.c
+	if qu := p.quarantine; qu != nil && len(copies) > 0 {
+		qu.record(q).failures++
 	}
-	lostTwice := slices.ContainsFunc(copies, func(cp *Copy) bool { return cp.had().attempts > 1 })
+	lostTwice := slices.ContainsFunc(copies, func(cp *Copy) bool { return cp.extras().attempts > 1 })
 	why, wordless := refusalOf(err), err == nil && c.c.Engine.IsOpen()
 	if len(copies) == 0 || !lostTwice && !wordless && (!why.mayBeMessage() || p.endedForLink(session, why)) {
 		return false
@@ -97,49 +97,49 @@ func (ln *line) isolate(copies []*Copy, session *engine.Session, err error) bool
 	if p.quarantine == nil {
 		p.quarantine = &quarantine{p: p, targets: map[string]*targetRecord{}}
 	}
-	q := p.quarantine
-	q.dial, q.last = *c.dialledBy, why
+	qu := p.quarantine
+	qu.dial, qu.last = *c.dialledBy, why
 	for _, cp := range copies {
 		cp.noteQuarantined()
-		s := q.groupOf(ln, cp.in.link)
+		s := qu.groupOf(q, cp.in.link)
 		s.list = append(s.list, &suspect{cp: cp})
 	}
-	for q.probers < min(len(q.groups), maxProbers) && p.n.start() {
-		q.probers++
-		go (&prober{q: q}).run()
+	for qu.probers < min(len(qu.groups), maxProbers) && p.n.start() {
+		qu.probers++
+		go (&prober{q: qu}).run()
 	}
 	return true
 }
 
-func (q *quarantine) record(ln *line) *targetRecord {
-	if q.targets[ln.target] == nil {
-		q.targets[ln.target] = &targetRecord{}
+func (qu *quarantine) record(q *sendQueue) *targetRecord {
+	if qu.targets[q.target] == nil {
+		qu.targets[q.target] = &targetRecord{}
 	}
-	return q.targets[ln.target]
+	return qu.targets[q.target]
 }
 
-func (q *quarantine) groupOf(ln *line, from *inlink) *suspects {
-	s := ln.suspects[from]
+func (qu *quarantine) groupOf(q *sendQueue, from *inboundLink) *suspects {
+	s := q.suspects[from]
 	if s == nil {
-		s = &suspects{ln: ln, from: from, target: q.record(ln)}
-		if ln.suspects == nil {
-			ln.suspects = map[*inlink]*suspects{}
+		s = &suspects{queue: q, from: from, target: qu.record(q)}
+		if q.suspects == nil {
+			q.suspects = map[*inboundLink]*suspects{}
 		}
-		ln.suspects[from] = s
-		q.groups = append(q.groups, s)
+		q.suspects[from] = s
+		qu.groups = append(qu.groups, s)
 	}
 	return s
 }
 
 // noteAccepted records that the hop accepted a message for the target of a send queue.
-func (p *peer) noteAccepted(ln *line) {
+func (p *peer) noteAccepted(q *sendQueue) {
 	if p.unexplained != "" {
 		p.unexplained = ""
 	}
 	if p.quarantine == nil {
 		return
 	}
-	if t := p.quarantine.targets[ln.target]; t != nil {
+	if t := p.quarantine.targets[q.target]; t != nil {
 		*t = targetRecord{accepted: t.accepted + 1}
 	}
 }
@@ -157,37 +157,37 @@ func (s *suspects) holdsBack(cp *Copy) bool { return !cp.droppable && s.keepsOrd
 
 // park takes a copy that has to wait.
 func (s *suspects) park(cp *Copy) {
-	cp.in.keep()
+	cp.in.retainPayload()
 	s.parked = append(s.parked, cp)
 }
 
 // tidy lets parked copies go on when they may, and forgets a group that is empty.
 func (s *suspects) tidy() {
-	ln := s.ln
+	q := s.queue
 	if len(s.list) == 0 {
-		if delete(ln.suspects, s.from); len(ln.suspects) == 0 {
-			ln.suspects = nil
+		if delete(q.suspects, s.from); len(q.suspects) == 0 {
+			q.suspects = nil
 		}
-		q := ln.dialled.quarantine
-		q.groups = slices.DeleteFunc(q.groups, func(x *suspects) bool { return x == s })
+		qu := q.peer.quarantine
+		qu.groups = slices.DeleteFunc(qu.groups, func(x *suspects) bool { return x == s })
 	}
 	if !s.keepsOrder() {
-		ln.requeue(s.parked)
+		q.requeue(s.parked)
 		s.parked = nil
-		ln.attach()
-		ln.pump()
+		q.attach()
+		q.sendWaiting()
 	}
 }
 
 // next returns the group whose turn it is, with the copy to probe in its field probing. It returns
 // nil if no copy is due.
-func (q *quarantine) next(at int64) *suspects {
-	for i, s := range q.groups {
+func (qu *quarantine) next(at int64) *suspects {
+	for i, s := range qu.groups {
 		if s.probing != nil || at < s.target.probeAt {
 			continue
 		}
 		if s.probing = s.due(at); s.probing != nil {
-			q.groups = append(slices.Delete(q.groups, i, i+1), s)
+			qu.groups = append(slices.Delete(qu.groups, i, i+1), s)
 			return s
 		}
 	}
@@ -213,7 +213,7 @@ func (s *suspects) due(at int64) (rested *suspect) {
 }
 
 // judge takes the result of a probe. It returns the copy if that has its outcome now.
-func (q *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) {
+func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) {
 	x, t := s.probing, s.target
 	s.probing = nil
 	defer s.tidy()
@@ -224,25 +224,25 @@ func (q *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) 
 	s.unreachable = 0
 	switch {
 	case r.outcome.Kind == wire.Accepted:
-		q.p.noteAccepted(s.ln)
+		qu.p.noteAccepted(s.queue)
 		fallthrough
 	case r.outcome.Kind != wire.StateNone:
 		s.movedAt = at
 		return s.end(x, r.outcome)
 	}
-	q.last = r.refusal
+	qu.last = r.refusal
 	t.failures++
 	t.probeAt = at + int64(min(time.Duration(t.failures-1)*100*time.Millisecond, time.Second))
 	x.noteFailure(r.refusal, t, at)
-	if x.errors >= 2 && (x.compared || q.convictsAlone(x, r.refusal, at)) {
-		s.ln.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.ln.hop.Text, "error", r.refusal.reason)
+	if x.errors >= 2 && (x.compared || qu.convictsAlone(x, r.refusal, at)) {
+		s.queue.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.queue.hop.Text, "error", r.refusal.reason)
 		return s.end(x, rejected(r.refusal.condition, r.refusal.text))
 	}
 	if !x.cp.hasAttemptLeft() {
-		q.p.unexplained = x.condition
+		qu.p.unexplained = x.condition
 		return s.end(x, modifiedFailed())
 	}
-	x.cp.has().attempts++
+	x.cp.ensureExtras().attempts++
 	return nil
 }
 
@@ -258,9 +258,9 @@ func (x *suspect) noteFailure(why refusal, t *targetRecord, at int64) {
 // convictsAlone reports whether a copy is rejected although no other message shows that the hop
 // works. It must be the only copy that waits for the peer and have failed for Node.loneAfter, and
 // the message before it must not have failed alike.
-func (q *quarantine) convictsAlone(x *suspect, why refusal, at int64) bool {
-	p, s := q.p, q.groups[0]
-	if len(q.groups) > 1 || len(s.list) > 1 || s.ln.Busy() > 1 {
+func (qu *quarantine) convictsAlone(x *suspect, why refusal, at int64) bool {
+	p, s := qu.p, qu.groups[0]
+	if len(qu.groups) > 1 || len(s.list) > 1 || s.queue.Busy() > 1 {
 		return false
 	}
 	if at-x.firstAt < int64(p.n.loneAfter) || p.unexplained == why.condition || why.suggestsOutage() {
@@ -275,8 +275,8 @@ func (q *quarantine) convictsAlone(x *suspect, why refusal, at int64) bool {
 func (s *suspects) noteUnreachable(at int64) {
 	s.unreachable++
 	s.target.probeAt = at + int64(min(time.Duration(s.unreachable)*250*time.Millisecond, time.Second))
-	ln := s.ln
-	if ln.attach(); s.unreachable < 3 || ln.l == nil || ln.l.Credit() == 0 {
+	q := s.queue
+	if q.attach(); s.unreachable < 3 || q.l == nil || q.l.Credit() == 0 {
 		return
 	}
 	var copies []*Copy
@@ -289,25 +289,25 @@ func (s *suspects) noteUnreachable(at int64) {
 // end takes a copy out of quarantine with its outcome.
 func (s *suspects) end(x *suspect, o Outcome) []*Copy {
 	s.list = slices.DeleteFunc(s.list, func(y *suspect) bool { return y == x })
-	s.ln.lessBusy()
+	s.queue.decBusy()
 	x.cp.outcome = o
 	return []*Copy{x.cp}
 }
 
 // checkSuspects ends the copies in quarantine whose time is over, and adds them to over.
-func (ln *line) checkSuspects(at int64, over []*Copy) []*Copy {
-	if ln.dialled == nil {
+func (q *sendQueue) checkSuspects(at int64, over []*Copy) []*Copy {
+	if q.peer == nil {
 		return over
 	}
 	end := func(cp *Copy) {
-		ln.lessBusy()
-		cp.late(at)
+		q.decBusy()
+		cp.timeOut(at)
 		over = append(over, cp)
 	}
-	for _, s := range ln.suspects {
+	for _, s := range q.suspects {
 		ends := func(cp *Copy) bool {
-			outlived := cp.in.until != 0 && cp.in.until <= at
-			if cp.expires > at || !outlived && at-s.movedAt < int64(cp.planned().timeout) {
+			outlived := cp.in.expiresAt != 0 && cp.in.expiresAt <= at
+			if cp.expires > at || !outlived && at-s.movedAt < int64(cp.plannedTarget().timeout) {
 				return false
 			}
 			end(cp)
@@ -320,7 +320,7 @@ func (ln *line) checkSuspects(at int64, over []*Copy) []*Copy {
 			}
 			ended := x != s.probing && ends(x.cp)
 			if ended && x.errors > 0 {
-				ln.dialled.unexplained = x.condition
+				q.peer.unexplained = x.condition
 			}
 			return ended
 		})

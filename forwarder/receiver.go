@@ -15,27 +15,27 @@ import (
 
 // receiver is a link by which a client takes messages: the outlet link:ID. Its attach is a row, gone with the link.
 type receiver struct {
-	line
-	id         uint64
-	address    string
-	private    bool // the address was made for it
-	isPattern  bool // the address is a pattern
-	isTap      bool // it only watches: its route is optional
-	pick       routetable.Pick
-	isAnswered bool // a client took the link that we attached
-	isReturn   bool // attached by us, for the replies to a client's container id
-	row        rowState
-	unless     *wire.State // the outcome of what it settles, or leaves, without one; nil: it did not say
-	paths      *list.List  // of *path, that lead by it, of another node; guarded by replies.mu
+	sendQueue
+	id           uint64
+	address      string
+	private      bool // the address was made for it
+	isPattern    bool // the address is a pattern
+	isTap        bool // it only watches: its route is optional
+	pick         routetable.Pick
+	isAnswered   bool // a client took the link that we attached
+	isReturn     bool // attached by us, for the replies to a client's container id
+	routeState   routeState
+	defaultState *wire.State // the outcome of what it settles, or leaves, without one; nil: it did not say
+	paths        *list.List  // of *path, that lead by it, of another node; guarded by replies.mu
 }
 
-// rowState tells where the row of a receiver is.
-type rowState uint8
+// routeState tells where the row of a receiver is.
+type routeState uint8
 
 const (
-	rowWanted rowState = iota // on conn.rows
-	rowThere
-	rowOver // it is not to be, or to be withdrawn
+	routePending routeState = iota // on conn.rows
+	routeAdded
+	routeRemoved // it is not to be, or to be withdrawn
 )
 
 func (r *receiver) origin() string { return "link:" + strconv.FormatUint(r.id, 10) }
@@ -50,8 +50,8 @@ const capTopic = wire.Symbol("topic")
 // client libraries can read.
 const capTap = wire.Symbol("fingerpost:tap")
 
-// attachReceiver answers a peer that wants to receive: a row leads its address to the link.
-func (c *conn) attachReceiver(l *engine.Link) {
+// handleReceiverAttach answers a peer that wants to receive: a row leads its address to the link.
+func (c *conn) handleReceiverAttach(l *engine.Link) {
 	src := l.Remote().Source
 	if src == nil {
 		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a receiver needs a source"})
@@ -68,7 +68,7 @@ func (c *conn) attachReceiver(l *engine.Link) {
 		return
 	}
 	if c.peerID != "" && address == replyPattern(c.peerID) {
-		c.attachReplies(l)
+		c.handleReplyAttach(l)
 		return
 	}
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
@@ -90,10 +90,10 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	if c.wholeOnly {
 		l.NeverAbort()
 	}
-	r.unless = defaultOutcome(src)
+	r.defaultState = defaultOutcome(src)
 	r.id = c.n.nextID.Add(1)
-	r.line = line{n: c.n, mu: c.c.Mutex(), c: c, l: l}
-	var begins *beginning
+	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}
+	var begins *pendingReplay
 	if scheme, name := c.n.replayer(address); scheme != nil {
 		refusal := checkOrdered(address, scheme, name)
 		if refusal == nil {
@@ -103,16 +103,16 @@ func (c *conn) attachReceiver(l *engine.Link) {
 			l.Refuse(refusal)
 			return
 		}
-		r.follow(scheme, l)
+		r.startCursor(scheme, l)
 	}
 	l.Context = r
 	c.n.count.by.links[linkReceiver].Add(1)
 	if begins != nil {
 		begins.r = r
-		c.n.inTurn(begins.begin)
+		c.n.runOnClock(begins.begin)
 		return
 	}
-	c.rows = append(c.rows, r)
+	c.pendingRoutes = append(c.pendingRoutes, r)
 	answer := answerTo(src, address)
 	if r.isPattern {
 		answer.Capabilities = append(answer.Capabilities, capPattern)
@@ -158,17 +158,17 @@ func defaultOutcome(src *wire.Source) *wire.State {
 	return s
 }
 
-// unsaid is the outcome of a copy on the line that its receiver was sent and gave none; ok is false where the receiver did not say
+// defaultOutcome is the outcome of a copy on the line that its receiver was sent and gave none; ok is false where the receiver did not say
 // what that is (AMQP 1.0 part 3, 3.5.3). Called under the lock.
-func (ln *line) unsaid() (o Outcome, ok bool) {
-	if ln.l == nil {
+func (q *sendQueue) defaultOutcome() (o Outcome, ok bool) {
+	if q.l == nil {
 		return o, false
 	}
-	r, _ := ln.l.Context.(*receiver)
-	if r == nil || r.unless == nil {
+	r, _ := q.l.Context.(*receiver)
+	if r == nil || r.defaultState == nil {
 		return o, false
 	}
-	return Outcome{Kind: r.unless.Kind, State: r.unless}, true
+	return Outcome{Kind: r.defaultState.Kind, State: r.defaultState}, true
 }
 
 // checkReceivable says why an address cannot be received from.
@@ -205,22 +205,22 @@ func (r *receiver) pattern() string {
 	return pattern
 }
 
-// writeRows makes the rows of receivers that attached and withdraws those of receivers that are gone, all that there are since the last time
+// commitRoutes makes the rows of receivers that attached and withdraws those of receivers that are gone, all that there are since the last time
 // as one batch. It is called before anything can depend on them: before the answers leave, and before a message or a target is looked up.
 // Called under the lock.
-func (c *conn) writeRows() {
-	for len(c.rows) > 0 { // a receiver that is refused its row is detached, and comes again
-		list := c.rows
-		c.rows = nil
+func (c *conn) commitRoutes() {
+	for len(c.pendingRoutes) > 0 { // a receiver that is refused its row is detached, and comes again
+		list := c.pendingRoutes
+		c.pendingRoutes = nil
 		c.n.core.DoAll(c.caller, c.n.commandsOf(list), func(i int, err error) {
 			if err != nil {
-				list[i].unwritten(err)
+				list[i].handleCommitError(err)
 			}
 		})
-		if c.rows == nil {
+		if c.pendingRoutes == nil {
 			clear(list)
-			if c.rows = list[:0]; cap(list) > maxKeptRows {
-				c.rows = nil
+			if c.pendingRoutes = list[:0]; cap(list) > maxKeptRoutes {
+				c.pendingRoutes = nil
 			}
 			return
 		}
@@ -228,15 +228,15 @@ func (c *conn) writeRows() {
 }
 
 // unwritten: the table did not take what was to become of the receiver's row.
-func (r *receiver) unwritten(err error) {
+func (r *receiver) handleCommitError(err error) {
 	r.n.log.Error("the row of a receiver could not be written", "origin", r.origin(), "error", err)
-	if r.row == rowThere && r.l != nil {
+	if r.routeState == routeAdded && r.l != nil {
 		r.l.Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 	}
 }
 
-// maxKeptRows is how many rows the list of a connection keeps room for.
-const maxKeptRows = 64
+// maxKeptRoutes is how many rows the list of a connection keeps room for.
+const maxKeptRoutes = 64
 
 // commandsOf gives what is to be told to the table of each receiver, and keeps the list of receivers.
 func (n *Node) commandsOf(list []*receiver) []admin.Command {
@@ -244,12 +244,12 @@ func (n *Node) commandsOf(list []*receiver) []admin.Command {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for i, r := range list {
-		if r.row == rowOver {
+		if r.routeState == routeRemoved {
 			delete(n.receivers, r.id)
 			commands[i] = admin.Withdraw{Origin: r.origin()}
 			continue
 		}
-		r.row = rowThere
+		r.routeState = routeAdded
 		n.receivers[r.id] = r
 		origin := r.origin()
 		commands[i] = admin.Subscribe{Origin: origin, Pattern: r.pattern(), Address: origin, Pick: r.pick, Optional: r.isTap}
@@ -259,8 +259,8 @@ func (n *Node) commandsOf(list []*receiver) []admin.Command {
 
 // newReceiver makes the outlet of a link for replies, whose row its maker writes. Called under the lock.
 func (c *conn) newReceiver(l *engine.Link, address string) *receiver {
-	r := &receiver{id: c.n.nextID.Add(1), address: address, private: true, row: rowOver}
-	r.line = line{n: c.n, mu: c.c.Mutex(), c: c, l: l}
+	r := &receiver{id: c.n.nextID.Add(1), address: address, private: true, routeState: routeRemoved}
+	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}
 	if l != nil {
 		l.Context = r
 	}
@@ -297,10 +297,10 @@ func sharesByDefault(src *wire.Source, address string) bool {
 
 // close gives back what the receiver did not take, and has its row withdrawn.
 func (r *receiver) close() {
-	if r.follower != nil {
-		r.follower.leave()
+	if r.cursor != nil {
+		r.cursor.leave()
 	}
-	r.line.close()
+	r.sendQueue.close()
 	switch {
 	case r.toRouter:
 		r.n.removeReceiver(r)
@@ -308,32 +308,32 @@ func (r *receiver) close() {
 		return
 	case r.isReturn:
 		r.c.returnEnded(r)
-		if r.row != rowThere {
+		if r.routeState != routeAdded {
 			r.n.removeReceiver(r)
 		}
 	}
-	if r.row == rowThere {
-		r.c.rows = append(r.c.rows, r)
-	} else if i := slices.Index(r.c.rows, r); i >= 0 { // nobody has seen it
-		r.c.rows = slices.Delete(r.c.rows, i, i+1)
+	if r.routeState == routeAdded {
+		r.c.pendingRoutes = append(r.c.pendingRoutes, r)
+	} else if i := slices.Index(r.c.pendingRoutes, r); i >= 0 { // nobody has seen it
+		r.c.pendingRoutes = slices.Delete(r.c.pendingRoutes, i, i+1)
 	}
-	r.row = rowOver
+	r.routeState = routeRemoved
 }
 
 // dropped: the link went with a copy on it. Nobody can tell whether the receiver had it, so it is not sent again here.
-func (ln *line) dropped(cp *Copy) {
-	if t := cp.had().tail; ln.dialled != nil && (t == nil || ln.rewind(t)) {
-		ln.again(cp)
+func (q *sendQueue) handleLostCopy(cp *Copy) {
+	if t := cp.extras().reader; q.peer != nil && (t == nil || q.rewind(t)) {
+		q.resendLater(cp)
 		return
 	}
 	if cp.in.Settled {
-		cp.fate = fateGone
-		ln.over(cp, Outcome{Kind: wire.Released})
+		cp.reason = endedGone
+		q.finish(cp, Outcome{Kind: wire.Released})
 		return
 	}
-	o, said := ln.unsaid()
-	if !said || cp.had().tail != nil || o.Kind == wire.Accepted && ln.c.c.Engine.Done() { // it may never have left here
+	o, said := q.defaultOutcome()
+	if !said || cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done() { // it may never have left here
 		o = modifiedFailed()
 	}
-	ln.over(cp, o)
+	q.finish(cp, o)
 }

@@ -4,12 +4,12 @@ import "testing"
 
 func TestANewLaneKnowsThatItsHopRefusesAll(t *testing.T) {
 	p := &peer{}
-	lane := func(i uint16) *line {
-		return &line{dialled: p, toHop: &toHop{lineKey: lineKey{noName: true, lane: i}}}
+	shard := func(i uint16) *sendQueue {
+		return &sendQueue{peer: p, outboundLink: &outboundLink{queueKey: queueKey{anonymous: true, shard: i}}}
 	}
-	first, next := lane(1), lane(2)
+	first, next := shard(1), shard(2)
 	first.refused.Store(true)
-	first.join(nil)
+	first.mergeShard(nil)
 	if next.Present() {
 		t.Error("the hop is present while it refuses")
 	}

@@ -73,8 +73,8 @@ func checkOrdered(address string, scheme Replayer, name string) *engine.LinkErro
 	return nil
 }
 
-// beginning is a receiver whose row is yet to be made, by the scheme of its address.
-type beginning struct {
+// pendingReplay is a receiver whose row is yet to be made, by the scheme of its address.
+type pendingReplay struct {
 	r          *receiver
 	name, from string
 	answer     *wire.Source
@@ -82,7 +82,7 @@ type beginning struct {
 }
 
 // replayAsked gives what a receiver asks to have again; nil: nothing.
-func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string) (*beginning, *engine.LinkError) {
+func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string) (*pendingReplay, *engine.LinkError) {
 	src := l.Remote().Source
 	v, asked := src.Filter.Get(fromTime)
 	var filter wire.Map
@@ -103,7 +103,7 @@ func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string
 	}
 	answer := answerTo(src, address)
 	answer.Filter = filter
-	return &beginning{name: name, from: from, answer: answer, target: l.Remote().Target}, nil
+	return &pendingReplay{name: name, from: from, answer: answer, target: l.Remote().Target}, nil
 }
 
 // The first and the last time that RFC 3339 writes.
@@ -132,26 +132,26 @@ func timeText(v any) (string, error) {
 }
 
 // begin has the scheme make the receiver's row. Called in turn.
-func (b *beginning) begin() {
-	r, f := b.r, b.r.follower
-	if b.from == Restart && f.before != nil && !f.before.end(b) {
+func (b *pendingReplay) begin() {
+	r, f := b.r, b.r.cursor
+	if b.from == Restart && f.previous != nil && !f.previous.end(b) {
 		return
 	}
-	f.before = nil
-	f.scheme.Replay(b.name, f.who, b.from, func(p Replay) {
+	f.previous = nil
+	f.scheme.Replay(b.name, f.key, b.from, func(p Replay) {
 		c := r.c
 		c.lock()
 		defer c.release()
-		if r.checkGrant(); r.row == rowOver || r.l == nil { // it went meanwhile
+		if r.checkGrant(); r.routeState == routeRemoved || r.l == nil { // it went meanwhile
 			return
 		}
 		if p != nil {
-			r.traffic = &traffic{replay: p}
+			r.backlog = &backlog{replay: p}
 			f.next = p.Tag()
 		} else {
 			f.next = f.scheme.Now()
 		}
-		c.rows = append(c.rows, r)
+		c.pendingRoutes = append(c.pendingRoutes, r)
 		r.l.Accept(b.answer, b.target, 0, engine.AttachOptions{})
 		r.l.Resume()
 	})
@@ -160,44 +160,44 @@ func (b *beginning) begin() {
 // replayed is a message of a replay on its way: its outcome is of no consequence.
 type replayed struct {
 	out engine.OutDelivery
-	to  *follower
+	to  *cursor
 	tag int64
 }
 
-// pumpReplay sends of a replay what the link takes; true when there is no more of it. Called under the lock.
-func (ln *line) pumpReplay() (done bool) {
-	for ln.l != nil && ln.l.CanSend() {
-		b := ln.replay.Append(ln.scratch[:0])
-		if ln.scratch = b; len(b) == 0 {
-			ln.replay, ln.redo = nil, nil
+// sendReplay sends of a replay what the link takes; true when there is no more of it. Called under the lock.
+func (q *sendQueue) sendReplay() (done bool) {
+	for q.l != nil && q.l.CanSend() {
+		b := q.replay.Append(q.scratch[:0])
+		if q.scratch = b; len(b) == 0 {
+			q.replay, q.lastReplayed = nil, nil
 			return true
 		}
-		if limit := ln.l.MaxMessage(); limit == 0 || uint64(len(b)) <= limit {
-			if !ln.sendReplayed(b) {
+		if limit := q.l.MaxMessage(); limit == 0 || uint64(len(b)) <= limit {
+			if !q.sendReplayed(b) {
 				return false
 			}
-			ln.sent++
-			ln.c.sent++
-			ln.n.count.replayed.Add(1)
+			q.sent++
+			q.c.sent++
+			q.n.count.replayed.Add(1)
 		}
-		ln.replay.Next()
+		q.replay.Next()
 	}
 	return false
 }
 
-func (ln *line) sendReplayed(b []byte) bool {
-	settled := ln.l.SenderMode() != engine.SenderUnsettled
-	x := ln.redo
+func (q *sendQueue) sendReplayed(b []byte) bool {
+	settled := q.l.SenderMode() != engine.SenderUnsettled
+	x := q.lastReplayed
 	if x == nil || !settled {
-		x = &replayed{to: ln.follower}
-		ln.redo = x
+		x = &replayed{to: q.cursor}
+		q.lastReplayed = x
 	}
-	x.out.Context, x.tag = x, ln.replay.Tag()
-	if !ln.l.Fits(len(b)) {
+	x.out.Context, x.tag = x, q.replay.Tag()
+	if !q.l.Fits(len(b)) {
 		b = bytes.Clone(b)
 	}
-	sent := ln.l.Send(&x.out, settled, 0, nil, b)
-	ln.follower.began(x.tag, settled, sent)
+	sent := q.l.Send(&x.out, settled, 0, nil, b)
+	q.cursor.noteSent(x.tag, settled, sent)
 	return sent != engine.Refused
 }
 
@@ -205,44 +205,44 @@ func (ln *line) sendReplayed(b []byte) bool {
 func (c *Copy) isOrdered() bool { return c.in.link != nil && c.in.link.inside != "" }
 
 // mayNotMiss tells whether its hop has to be told where it misses the copy: an optional row's may.
-func (c *Copy) mayNotMiss() bool { return c.isOrdered() && !c.planned().optional }
+func (c *Copy) mayNotMiss() bool { return c.isOrdered() && !c.plannedTarget().optional }
 
-// tells tells whether the line is that of a receiver that a client attached, which can be told: whichever row leads there, and whatever its address.
-func (ln *line) tells() bool { return ln.dialled == nil && !ln.toRouter }
+// isClientReceiver tells whether the line is that of a receiver that a client attached, which can be told: whichever row leads there, and whatever its address.
+func (q *sendQueue) isClientReceiver() bool { return q.peer == nil && !q.toRouter }
 
-// lastsUntil is when the life of an ordered copy is over: it waits for as long as there is room.
-func (c *Copy) lastsUntil() int64 {
-	if c.in.until != 0 {
-		return c.in.until
+// orderedDeadline is when the life of an ordered copy is over: it waits for as long as there is room.
+func (c *Copy) orderedDeadline() int64 {
+	if c.in.expiresAt != 0 {
+		return c.in.expiresAt
 	}
 	return math.MaxInt64
 }
 
 // mustWait tells whether a copy may not be offered to the link before others are.
-func (ln *line) mustWait(cp *Copy) bool {
-	return ln.queue.n > 0 || cp.had().due != 0 || ln.follower != nil && ln.replay != nil || ln.behind
+func (q *sendQueue) mustWait(cp *Copy) bool {
+	return q.waiting.n > 0 || cp.extras().due != 0 || q.cursor != nil && q.replay != nil || q.behind
 }
 
 // fallBehind: a line of an order does not take a copy. The link is detached, so that the receiver comes back for what it has missed; nothing of
 // that order is sent any more until then. Called under the lock; perhaps under that of the order, so that others have to do it.
-func (ln *line) fallBehind() {
-	if !ln.behind {
-		ln.behind = true
-		ln.n.alarms.set(ln, now())
+func (q *sendQueue) fallBehind() {
+	if !q.behind {
+		q.behind = true
+		q.n.alarms.set(q, now())
 	}
 }
 
 // detachBehind detaches a link that has fallen behind. Called under the lock.
-func (ln *line) detachBehind() {
-	r, ok := ln.l.Context.(*receiver)
+func (q *sendQueue) detachBehind() {
+	r, ok := q.l.Context.(*receiver)
 	if !ok {
 		return
 	}
-	ln.n.count.behind.Add(1)
-	ln.n.log.Warn("a receiver is detached: too many events wait for it", "address", r.address, "origin", r.origin(), "events", ln.queue.n, "bytes", ln.bytes)
+	q.n.count.behind.Add(1)
+	q.n.log.Warn("a receiver is detached: too many events wait for it", "address", r.address, "origin", r.origin(), "events", q.waiting.n, "bytes", q.bytes)
 	text := "too many events wait: attach again, with " + fromTime + ` "restart", or the time of the last event that came`
-	if ln.follower == nil {
+	if q.cursor == nil {
 		text = "too many events wait: attach again; what was missed is at event:req/TYPE, with " + fromTime + ", the time of the last event that came"
 	}
-	ln.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: text})
+	q.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: text})
 }

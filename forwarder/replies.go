@@ -69,8 +69,8 @@ func replyNode(address []byte) (id []byte, ok bool) {
 
 func replyPattern(id string) string { return replyPrefix + id + "/*" }
 
-// replies are the ways back to other nodes. They lie in the table; this remembers who holds them and which were used last.
-type replies struct {
+// replyRoutes are the ways back to other nodes. They lie in the table; this remembers who holds them and which were used last.
+type replyRoutes struct {
 	secret [32]byte // of this node's run; see key
 
 	mu     sync.Mutex // guards what follows. A connection's lock may be held when it is taken, and the table is written under it
@@ -87,12 +87,12 @@ type replies struct {
 type replyHolder struct {
 	key   string
 	own   map[*receiver]struct{}
-	path  *path
+	path  *replyPath
 	order int // of the row of the next link of its own: the newest comes first, as the others may be of connections that are dead
 }
 
-// path is a learned row $reply/<id>/* → link:N.
-type path struct {
+// replyPath is a learned row $reply/<id>/* → link:N.
+type replyPath struct {
 	id     string
 	to     *receiver
 	usedAt atomic.Int64
@@ -103,22 +103,22 @@ type path struct {
 	all, own *list.Element // of replies.recent and to.paths
 }
 
-func (x *replies) init() {
+func (x *replyRoutes) init() {
 	rand.Read(x.secret[:])
 	x.nodes, x.containers = map[string]*replyHolder{}, map[string]*conn{}
 }
 
 // key is what this node shows another to prove that two connections are its own.
-func (x *replies) key(peer string) string {
+func (x *replyRoutes) key(peer string) string {
 	h := hmac.New(sha256.New, x.secret[:])
 	h.Write([]byte(peer))
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// askReplies attaches the receiver for this node's replies at a peer that is a node too. Called under the lock.
-func (p *peer) askReplies(at int64) {
+// attachReplyLink attaches the receiver for this node's replies at a peer that is a node too. Called under the lock.
+func (p *peer) attachReplyLink(at int64) {
 	c := p.c
-	if c == nil || c.peerID == "" || c.peerID == p.n.id || p.back != nil || at < p.backAt || !c.c.Engine.IsOpen() {
+	if c == nil || c.peerID == "" || c.peerID == p.n.id || p.replyLink != nil || at < p.replyRetryAt || !c.c.Engine.IsOpen() {
 		return
 	}
 	if p.s.Ended() {
@@ -129,20 +129,20 @@ func (p *peer) askReplies(at int64) {
 		p.s = s
 	}
 	address := replyPattern(p.n.id)
-	in := &inlink{c: c, replies: true}
+	in := &inboundLink{c: c, replies: true}
 	l, err := p.s.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/replies/%d", p.n.name, p.n.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source:     &wire.Source{Address: address, HasAddress: true, Capabilities: []wire.Symbol{capPattern}},
 		Target:     &wire.Target{Address: address, HasAddress: true},
 		Properties: wire.Map{{Key: keyProperty, Value: p.n.replies.key(c.peerID)}},
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
-		Credit: uint32(in.most()), Context: in,
+		Credit: uint32(in.maxInFlight()), Context: in,
 	})
 	if err != nil {
-		p.backAt = at + int64(time.Second)
+		p.replyRetryAt = at + int64(time.Second)
 		return
 	}
-	in.l, p.back = l, in
+	in.l, p.replyLink = l, in
 	in.joinSession()
 }
 
@@ -150,22 +150,22 @@ func (p *peer) askReplies(at int64) {
 const capPattern = wire.Symbol("fingerpost:pattern")
 
 // repliesEnded: the receiver for this node's replies is gone; it is attached again in a while. Called under the lock.
-func (p *peer) repliesEnded(in *inlink, err error) {
-	if p.back != in {
+func (p *peer) repliesEnded(in *inboundLink, err error) {
+	if p.replyLink != in {
 		return
 	}
-	p.back, p.backAt = nil, now()+int64(time.Second)
+	p.replyLink, p.replyRetryAt = nil, now()+int64(time.Second)
 	if err != nil && p.c != nil && p.c.c.Engine.IsOpen() {
-		p.backAt += int64(4 * time.Second)
-		if !p.backRefused {
+		p.replyRetryAt += int64(4 * time.Second)
+		if !p.replyRefused {
 			p.n.log.Warn("hop sends no replies", "hop", p.endpoint.Text, "error", err)
 		}
-		p.backRefused = true
+		p.replyRefused = true
 	}
 }
 
-// takeReply finds out where a message that another node sent back goes: to an address for replies, nowhere else. False where it was refused.
-func (c *conn) takeReply(d *delivery) bool {
+// checkReply finds out where a message that another node sent back goes: to an address for replies, nowhere else. False where it was refused.
+func (c *conn) checkReply(d *delivery) bool {
 	if c.dialled != nil {
 		c.dialled.lastUse = c.clock()
 	}
@@ -186,8 +186,8 @@ func (c *conn) takeReply(d *delivery) bool {
 	return false
 }
 
-// answersTo is the reply-to of a message; nil where it has none. It looks at the properties only where they have as many fields.
-func (m *Message) answersTo() []byte {
+// replyTo is the reply-to of a message; nil where it has none. It looks at the properties only where they have as many fields.
+func (m *Message) replyTo() []byte {
 	p := m.scan.Properties.Of(m.Payload)
 	if !mayHaveField(p, replyToField) {
 		return nil
@@ -217,15 +217,15 @@ func (n *Node) isDead(address string) bool {
 	return strings.HasPrefix(address, replyPrefix+n.id+"/")
 }
 
-// learn takes note of where the replies to a message go. Called under the lock.
-func (c *conn) learn(d *delivery) {
+// learnReplyRoute takes note of where the replies to a message go. Called under the lock.
+func (c *conn) learnReplyRoute(d *delivery) {
 	switch {
-	case c.back != nil:
-		if id, ok := replyNode(d.answersTo()); ok {
+	case c.replyLink != nil:
+		if id, ok := replyNode(d.replyTo()); ok {
 			c.learnPath(id)
 		}
 	case c.isClient && c.peerID == "":
-		if to := d.answersTo(); to != nil {
+		if to := d.replyTo(); to != nil {
 			c.learnReturn(to)
 		}
 	}
@@ -248,13 +248,13 @@ func (c *conn) learnPath(id []byte) {
 	if h != nil && (len(h.own) > 0 || h.path != nil && at-h.path.usedAt.Load() < int64(pathHold)) {
 		return // first come, first served
 	}
-	x.lead(string(id), c.back, at)
+	x.lead(string(id), c.replyLink, at)
 }
 
 // lead has the replies to a node go by a link, in place of the way that they had. Called under x.mu and the lock of the link's connection.
-func (x *replies) lead(id string, r *receiver, usedAt int64) {
+func (x *replyRoutes) lead(id string, r *receiver, usedAt int64) {
 	c := r.c
-	p := &path{id: id, to: r, movedAt: usedAt}
+	p := &replyPath{id: id, to: r, movedAt: usedAt}
 	p.usedAt.Store(usedAt)
 	_, err := c.n.core.Do(c.caller, admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny})
 	if err != nil {
@@ -275,10 +275,10 @@ func (x *replies) lead(id string, r *receiver, usedAt int64) {
 	c.keepPath(p)
 }
 
-func (p *path) origin() string { return p.to.origin() + "/" + p.id }
+func (p *replyPath) origin() string { return p.to.origin() + "/" + p.id }
 
 // keepPath remembers a path of the connection's own.
-func (c *conn) keepPath(p *path) {
+func (c *conn) keepPath(p *replyPath) {
 	if len(c.paths) >= 2*maxPathsOfConn {
 		for id, old := range c.paths {
 			if old.gone.Load() {
@@ -287,16 +287,16 @@ func (c *conn) keepPath(p *path) {
 		}
 	}
 	if c.paths == nil {
-		c.paths = map[string]*path{}
+		c.paths = map[string]*replyPath{}
 	}
 	c.paths[p.id] = p
 }
 
 // oldest gives the path of a list that was used least recently, nil where it is empty: those that were used since they were put first
 // are put first again. Called under x.mu.
-func (x *replies) oldest(l *list.List) *path {
+func (x *replyRoutes) oldest(l *list.List) *replyPath {
 	for e := l.Back(); e != nil; e = l.Back() {
-		p := e.Value.(*path)
+		p := e.Value.(*replyPath)
 		at := p.usedAt.Load()
 		if at <= p.movedAt {
 			return p
@@ -309,7 +309,7 @@ func (x *replies) oldest(l *list.List) *path {
 }
 
 // drop takes a path and its row away. Called under x.mu.
-func (x *replies) drop(p *path) {
+func (x *replyRoutes) drop(p *replyPath) {
 	if p == nil || p.gone.Load() {
 		return
 	}
@@ -321,7 +321,7 @@ func (x *replies) drop(p *path) {
 }
 
 // forget takes a path off the lists. Called under x.mu.
-func (x *replies) forget(p *path) {
+func (x *replyRoutes) forget(p *replyPath) {
 	p.gone.Store(true)
 	x.recent.Remove(p.all)
 	p.to.paths.Remove(p.own)
@@ -329,7 +329,7 @@ func (x *replies) forget(p *path) {
 }
 
 // sweep takes the paths away that no request has come by for long.
-func (x *replies) sweep(at int64) {
+func (x *replyRoutes) sweep(at int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for p := x.oldest(&x.recent); p != nil && at-p.movedAt >= int64(pathLife); p = x.oldest(&x.recent) {
@@ -337,9 +337,9 @@ func (x *replies) sweep(at int64) {
 	}
 }
 
-// attachReplies answers a node that wants its replies here: those to addresses of its own, and of nodes whose requests it brings. Its id is
+// handleReplyAttach answers a node that wants its replies here: those to addresses of its own, and of nodes whose requests it brings. Its id is
 // what it says it is; who came first has it, and another connection only with the same key.
-func (c *conn) attachReplies(l *engine.Link) {
+func (c *conn) handleReplyAttach(l *engine.Link) {
 	key, _ := l.Remote().Properties.Get(string(keyProperty))
 	text, _ := key.(string)
 	if !c.isRouter() || !c.mayTakeReplies() {
@@ -347,7 +347,7 @@ func (c *conn) attachReplies(l *engine.Link) {
 		l.Refuse(unauthorized("a router that wants replies has an id of its own, logs in where there are users, and has $reply/* on its receive list if it has one"))
 		return
 	}
-	if c.back != nil || text == "" {
+	if c.replyLink != nil || text == "" {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "one link for replies on a connection, with a key"})
 		return
 	}
@@ -359,7 +359,7 @@ func (c *conn) attachReplies(l *engine.Link) {
 		l.Refuse(err)
 		return
 	}
-	c.back = r
+	c.replyLink = r
 	c.n.count.by.links[linkReceiver].Add(1)
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 }
@@ -371,7 +371,7 @@ func (c *conn) isRouter() bool {
 }
 
 // claim gives a node's own link its replies, and those that went by older links of that node.
-func (x *replies) claim(r *receiver, key string) *engine.LinkError {
+func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.nodes[r.node]
@@ -390,7 +390,7 @@ func (x *replies) claim(r *receiver, key string) *engine.LinkError {
 	}
 	for old := range h.own {
 		for n := old.paths.Len(); n > 0 && old.paths.Len() > 0; n-- {
-			p := old.paths.Back().Value.(*path)
+			p := old.paths.Back().Value.(*replyPath)
 			x.lead(p.id, r, p.usedAt.Load())
 		}
 	}
@@ -401,7 +401,7 @@ func (x *replies) claim(r *receiver, key string) *engine.LinkError {
 }
 
 // release takes the rows away that lead to a link for replies that is gone. Called under the connection's lock.
-func (x *replies) release(r *receiver) {
+func (x *replyRoutes) release(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if h := x.nodes[r.node]; h != nil {
@@ -410,10 +410,10 @@ func (x *replies) release(r *receiver) {
 		}
 	}
 	for e := r.paths.Front(); e != nil; e = r.paths.Front() {
-		x.forget(e.Value.(*path))
+		x.forget(e.Value.(*replyPath))
 	}
-	if r.c.back == r {
-		r.c.back, r.c.paths = nil, nil
+	if r.c.replyLink == r {
+		r.c.replyLink, r.c.paths = nil, nil
 	}
 	for _, origin := range []string{r.origin(), r.origin() + "/"} {
 		if _, err := r.n.core.Do(r.c.caller, admin.Withdraw{Origin: origin}); err != nil {

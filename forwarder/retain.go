@@ -10,7 +10,7 @@ const maxRetained = 16 << 20
 
 // firstNeeded returns the offset of the first byte that the copy may still send. Called under the
 // stream's mutex.
-func (t *tail) firstNeeded() int {
+func (t *streamReader) firstNeeded() int {
 	s := t.s
 	if t.retains && s.isRetained() && !s.c.n.budget.Tight() {
 		return 0
@@ -24,27 +24,27 @@ func (s *stream) isRetained() bool { return s.base == len(s.first) && s.end <= m
 
 // setsPace reports whether the sender has to wait for the copy. It does not wait for one in
 // quarantine, which is sent only when the whole message has arrived. Called under the stream's mutex.
-func (t *tail) setsPace() bool { return !t.tap && !(t.quarantined && t.s.isRetained()) }
+func (t *streamReader) setsPace() bool { return !t.tap && !(t.quarantined && t.s.isRetained()) }
 
 // rewind prepares a copy whose link was lost to be sent from its beginning, and reports whether
 // that is possible. Called under the lock of the send queue.
-func (ln *line) rewind(t *tail) bool {
+func (q *sendQueue) rewind(t *streamReader) bool {
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !t.retains || !s.isRetained() || s.dead || t.cut {
+	if !t.retains || !s.isRetained() || s.dead || t.lagging {
 		return false
 	}
-	t.at, t.begun, t.dry, t.done, t.large = 0, false, false, false, false
-	if ln.sending == t {
-		ln.sending, ln.freeAt = nil, ln.c.clock()
+	t.at, t.begun, t.starved, t.done, t.tooLarge = 0, false, false, false, false
+	if q.sending == t {
+		q.sending, q.streamEndedAt = nil, q.c.clock()
 	}
 	return true
 }
 
 // noteQuarantined lets the rest of the copy's message arrive although nothing sends it.
 func (c *Copy) noteQuarantined() {
-	if t := c.had().tail; t != nil {
+	if t := c.extras().reader; t != nil {
 		t.s.mu.Lock()
 		t.quarantined = true
 		t.s.mu.Unlock()
@@ -53,14 +53,14 @@ func (c *Copy) noteQuarantined() {
 
 // probeState reports whether all of a quarantined copy's message has arrived, and whether it never will.
 func (c *Copy) probeState() (ready, lost bool) {
-	t := c.had().tail
+	t := c.extras().reader
 	if t == nil {
 		return true, false
 	}
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost = s.dead || t.cut || !s.isRetained()
+	lost = s.dead || t.lagging || !s.isRetained()
 	return s.whole && !lost, lost
 }
 

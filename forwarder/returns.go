@@ -21,8 +21,8 @@ const (
 	maxReturns       = 10_000 // in all: beyond it no row is made until another goes
 )
 
-// returns are the rows for a client's container id.
-type returns struct {
+// containerReplies are the rows for a client's container id.
+type containerReplies struct {
 	session *engine.Session
 	of      map[string]*list.Element // by address
 	recent  list.List                // of *receiver; the one asked for last is first
@@ -105,7 +105,7 @@ func (c *conn) attachReturn(address, name string, hasName bool) error {
 			l.Detach(nil)
 			return err
 		}
-		r.row = rowThere
+		r.routeState = routeAdded
 		return nil
 	}
 	c.n.removeReceiver(r)
@@ -124,7 +124,7 @@ func (c *conn) returnEnded(r *receiver) {
 
 // enter gives a container id to a connection, where no other that is there has it: who came first keeps it. The other's requests go on
 // their way, and it is said once; replies to that name go to the first.
-func (x *replies) enter(c *conn, container string) bool {
+func (x *replyRoutes) enter(c *conn, container string) bool {
 	x.mu.Lock()
 	holder := x.containers[container]
 	if holder == nil {
@@ -133,18 +133,18 @@ func (x *replies) enter(c *conn, container string) bool {
 	x.mu.Unlock()
 	switch {
 	case holder == nil:
-		c.returns = &returns{of: map[string]*list.Element{}}
+		c.returns = &containerReplies{of: map[string]*list.Element{}}
 	case holder != c:
-		if !c.saidTaken {
+		if !c.warnedOfDuplicate {
 			c.n.log.Warn("two clients have one container id: replies to it go to the one that came first", "container", container, "from", c.caller.Remote)
 		}
-		c.saidTaken = true
+		c.warnedOfDuplicate = true
 	}
 	return holder == nil || holder == c
 }
 
 // leave gives the container id of a connection that is over free. Called under the connection's lock.
-func (x *replies) leave(c *conn) {
+func (x *replyRoutes) leave(c *conn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if id := c.c.Engine.Remote().ContainerID; x.containers[id] == c {
@@ -153,7 +153,7 @@ func (x *replies) leave(c *conn) {
 }
 
 // more takes a place among the rows of container ids; false where there is none.
-func (x *replies) more() bool {
+func (x *replyRoutes) more() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.returns >= maxReturns {
@@ -163,7 +163,7 @@ func (x *replies) more() bool {
 	return true
 }
 
-func (x *replies) less() {
+func (x *replyRoutes) less() {
 	x.mu.Lock()
 	x.returns--
 	x.mu.Unlock()

@@ -29,7 +29,7 @@ func (r *ring) pushByPriority(c *Copy, most int) {
 // overtakes tells whether a copy goes before one that waits. The messages of one link keep their order (DESIGN §5), and so do events. So do
 // large messages: two in different orders on two lines would wait for each other.
 func (c *Copy) overtakes(other *Copy) bool {
-	return c.in.urgent > other.in.urgent && c.in.link != other.in.link && !c.isOrdered() && c.in.stream == nil
+	return c.in.priority > other.in.priority && c.in.link != other.in.link && !c.isOrdered() && c.in.stream == nil
 }
 
 // pushFront puts a copy before all others.

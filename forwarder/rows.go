@@ -13,10 +13,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// rowCount is what the node counts for one row. It is made when the row is first planned, and goes with the row.
+// routeCount is what the node counts for one row. It is made when the row is first planned, and goes with the row.
 //
 // Invariant, where the address is not null: copied - delivered - released - dropped copies are on their way.
-type rowCount struct {
+type routeCount struct {
 	matched   atomic.Uint64 // messages whose lookup used the row
 	copied    atomic.Uint64 // copies handed to an outlet for it
 	delivered atomic.Uint64 // copies accepted; of a null row, messages discarded
@@ -28,18 +28,18 @@ type rowCount struct {
 	isOther bool // it has no series of its own: what it counts is counted in rowCounts.other too
 }
 
-// rowCounts finds the counters of rows.
-type rowCounts struct {
-	mu sync.Mutex           // a leaf
-	of map[uint64]*rowCount // by Route.ID
+// routeCounts finds the counters of rows.
+type routeCounts struct {
+	mu sync.Mutex             // a leaf
+	of map[uint64]*routeCount // by Route.ID
 
 	series map[uint64]routeName // rows with metrics of their own
-	other  rowCount             // of all others
+	other  routeCount           // of all others
 }
 
 // find gives the counters of rows, in their order.
-func (c *rowCounts) find(matches []routetable.Match) []*rowCount {
-	found := make([]*rowCount, len(matches))
+func (c *routeCounts) find(matches []routetable.Match) []*routeCount {
+	found := make([]*routeCount, len(matches))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range matches {
@@ -49,7 +49,7 @@ func (c *rowCounts) find(matches []routetable.Match) []*rowCount {
 }
 
 // one gives the counters of a row. Called with mu.
-func (c *rowCounts) one(route *routetable.Route) *rowCount {
+func (c *routeCounts) one(route *routetable.Route) *routeCount {
 	r := c.of[route.ID]
 	if r == nil {
 		r = c.newCount(route)
@@ -59,13 +59,13 @@ func (c *rowCounts) one(route *routetable.Route) *rowCount {
 }
 
 // RowCounter counts what an adapter has done by a row itself, without the node. It is good for as long as the row is in the table.
-type RowCounter struct{ row, other *rowCount }
+type RowCounter struct{ row, other *routeCount }
 
 // CounterOf finds the counter of a row, under a lock that all rows share. It takes no lock of a connection.
 func (n *Node) CounterOf(route *routetable.Route) RowCounter {
-	n.rows.mu.Lock()
-	defer n.rows.mu.Unlock()
-	return RowCounter{n.rows.one(route), &n.rows.other}
+	n.routeCounts.mu.Lock()
+	defer n.routeCounts.mu.Unlock()
+	return RowCounter{n.routeCounts.one(route), &n.routeCounts.other}
 }
 
 // Cursor is the position of a group of routes in its rotation.
@@ -77,14 +77,14 @@ func (c RowCounter) Cursor() *Cursor { return &c.row.cursor }
 
 // Add counts, without a lock. LastUsed is not the zero time.
 func (c RowCounter) Add(x admin.RowCounters) {
-	t := rowTally{row: c.row, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
-	var other rowTally
+	t := routeTally{route: c.row, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
+	var other routeTally
 	t.add(x.LastUsed.UnixNano(), &other)
 	other.addTo(c.other)
 }
 
 // forget lets go of the counters of rows that were removed.
-func (c *rowCounts) forget(removed []*routetable.Route) {
+func (c *routeCounts) forget(removed []*routetable.Route) {
 	if len(removed) == 0 {
 		return
 	}
@@ -98,14 +98,14 @@ func (c *rowCounts) forget(removed []*routetable.Route) {
 
 // sweep lets go of counters without a row: a plan that was made while its row was removed leaves one. It looks only where
 // there are more counters than rows, which bounds them.
-func (c *rowCounts) sweep(t *routetable.Table) {
+func (c *routeCounts) sweep(t *routetable.Table) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := t.Snapshot() // under the lock: not older than that of any plan whose counters are here
 	if len(c.of) <= s.Len() {
 		return
 	}
-	kept := make(map[uint64]*rowCount, s.Len())
+	kept := make(map[uint64]*routeCount, s.Len())
 	for r := range s.Routes() {
 		if count := c.of[r.ID]; count != nil {
 			kept[r.ID] = count
@@ -116,7 +116,7 @@ func (c *rowCounts) sweep(t *routetable.Table) {
 }
 
 // rename keeps the names of series up to date with rows that changed.
-func (c *rowCounts) rename(updated []*routetable.Route) {
+func (c *routeCounts) rename(updated []*routetable.Route) {
 	if len(updated) == 0 {
 		return
 	}
@@ -131,9 +131,9 @@ func (c *rowCounts) rename(updated []*routetable.Route) {
 
 // RowCounters gives the counters of a row.
 func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
-	n.rows.mu.Lock()
-	c := n.rows.of[r.ID]
-	n.rows.mu.Unlock()
+	n.routeCounts.mu.Lock()
+	c := n.routeCounts.of[r.ID]
+	n.routeCounts.mu.Unlock()
 	if c == nil {
 		return admin.RowCounters{}
 	}
@@ -147,9 +147,9 @@ func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
 	return x
 }
 
-// rowTally is what one connection adds to a row with the next flush.
-type rowTally struct {
-	row *rowCount // nil: none
+// routeTally is what one connection adds to a row with the next flush.
+type routeTally struct {
+	route *routeCount // nil: none
 
 	matched, copied, delivered, released, dropped uint32
 }
@@ -157,24 +157,24 @@ type rowTally struct {
 // tallies are those of one connection, under its lock. A row's own memory is not touched until they are added, all together: of many rows, none
 // is in the processor's cache, and there is time to ask for it.
 type tallies struct {
-	used  int        // of slots
-	index [256]uint8 // by the hash of a row: the slot that it may have. Of two rows with one hash, each takes a new slot after the other
-	slots [tallySlots]rowTally
-	noRow rowTally
-	other rowTally // of the rows without a series of their own that were added to
+	used    int        // of slots
+	index   [256]uint8 // by the hash of a row: the slot that it may have. Of two rows with one hash, each takes a new slot after the other
+	slots   [tallySlots]routeTally
+	noRoute routeTally
+	other   routeTally // of the rows without a series of their own that were added to
 }
 
 const tallySlots = 64
 
 // lookup is the rows that a lookup used; each is matched once for each message.
 type lookup struct {
-	rows  []*rowCount
-	nulls []*rowCount // those of rows that discard, where they make no copy
+	routes []*routeCount
+	nulls  []*routeCount // those of rows that discard, where they make no copy
 }
 
-// lookedUp notes that n messages used the rows of a lookup. Called under the lock.
-func (c *conn) lookedUp(l *lookup, n uint32) {
-	for _, r := range l.rows {
+// countMatches notes that n messages used the rows of a lookup. Called under the lock.
+func (c *conn) countMatches(l *lookup, n uint32) {
+	for _, r := range l.routes {
 		c.tally(r).matched += n
 	}
 	for _, r := range l.nulls {
@@ -182,20 +182,20 @@ func (c *conn) lookedUp(l *lookup, n uint32) {
 	}
 }
 
-// use notes that a message was looked up by a plan, and gets no copies by it. Called under the lock.
-func (c *conn) use(p *plan) {
-	c.lookedUp(&p.lookup, 1)
-	addTo(&c.n.count.problems, uint32(p.problems))
+// countLookup notes that a message was looked up by a plan, and gets no copies by it. Called under the lock.
+func (c *conn) countLookup(p *plan) {
+	c.countMatches(&p.lookup, 1)
+	addTo(&c.n.count.problems, uint32(p.unreachable))
 }
 
-// run is messages in a row that followed one plan. What they all have, the lookup and the copies that go in any case, is tallied once.
-type run struct {
+// planRun is messages in a row that followed one plan. What they all have, the lookup and the copies that go in any case, is tallied once.
+type planRun struct {
 	plan *plan
 	n    uint32
 }
 
-// follows notes that a message gets its copies by a plan. Called under the lock.
-func (c *conn) follows(p *plan) {
+// countPlanUse notes that a message gets its copies by a plan. Called under the lock.
+func (c *conn) countPlanUse(p *plan) {
 	if c.run.plan != p {
 		c.endRun()
 		c.run.plan = p
@@ -208,45 +208,45 @@ func (c *conn) endRun() {
 	if p == nil {
 		return
 	}
-	if c.run = (run{}); p.sole {
-		t := c.tally(p.target.row)
+	if c.run = (planRun{}); p.single {
+		t := c.tally(p.target.route)
 		t.matched += n
 		t.copied += n
 	} else {
-		c.lookedUp(&p.lookup, n)
-		for _, x := range p.certain {
-			c.tally(x.to.row).copied += n
+		c.countMatches(&p.lookup, n)
+		for _, x := range p.fixed {
+			c.tally(x.to.route).copied += n
 		}
 	}
-	addTo(&c.n.count.problems, n*uint32(p.problems))
+	addTo(&c.n.count.problems, n*uint32(p.unreachable))
 }
 
 // tally gives the tally of a row, to be added to; nil is no row of the table. Called under the lock.
-func (c *conn) tally(r *rowCount) *rowTally {
+func (c *conn) tally(r *routeCount) *routeTally {
 	if c.tallies == nil {
 		c.tallies = &tallies{}
 	}
 	if r == nil {
-		return &c.tallies.noRow
+		return &c.tallies.noRoute
 	}
 	x := c.tallies
 	at := &x.index[uint8(hashOf(r)>>16)]
-	if t := &x.slots[*at%tallySlots]; t.row == r {
+	if t := &x.slots[*at%tallySlots]; t.route == r {
 		return t
 	}
 	if x.used == tallySlots {
-		c.addToRows()
+		c.flushTallies()
 	}
 	prefetch.Start(r)
 	*at = uint8(x.used)
 	x.used++
-	x.slots[*at].row = r
+	x.slots[*at].route = r
 	return &x.slots[*at]
 }
 
-// ended tallies what became of a copy. Called under the lock.
-func (c *conn) ended(cp *Copy) {
-	t := c.tally(cp.row)
+// countEnded tallies what became of a copy. Called under the lock.
+func (c *conn) countEnded(cp *Copy) {
+	t := c.tally(cp.route)
 	if cp.outcome.Kind == wire.Accepted {
 		t.delivered++
 		return
@@ -256,29 +256,29 @@ func (c *conn) ended(cp *Copy) {
 		c.n.missed(cp)
 	}
 	switch {
-	case cp.fate == fateLate && cp.had().releases > 0:
+	case cp.reason == endedLate && cp.extras().releases > 0:
 		t.released++
-	case cp.outcome.Kind == wire.Rejected, cp.fate != fateSent, cp.in.Settled:
+	case cp.outcome.Kind == wire.Rejected, cp.reason != endedByReceiver, cp.in.Settled:
 		t.dropped++
 	default:
 		t.released++
 	}
 }
 
-// addTallies adds what was tallied since the last time to the rows, and what was counted to the node's counters. Called under the lock, before it is released.
-func (c *conn) addTallies() {
+// flushCounters adds what was tallied since the last time to the rows, and what was counted to the node's counters. Called under the lock, before it is released.
+func (c *conn) flushCounters() {
 	c.addCounts()
 	c.countMemory()
 	c.endRun()
 	if x := c.tallies; x != nil && x.used > 0 {
-		c.addToRows()
-		x.other.addTo(&c.n.rows.other)
-		x.other = rowTally{}
+		c.flushTallies()
+		x.other.addTo(&c.n.routeCounts.other)
+		x.other = routeTally{}
 	}
 }
 
-// addToRows empties the slots.
-func (c *conn) addToRows() {
+// flushTallies empties the slots.
+func (c *conn) flushTallies() {
 	x, at := c.tallies, c.clock()
 	for i := range x.used {
 		x.slots[i].add(at, &x.other)
@@ -288,12 +288,12 @@ func (c *conn) addToRows() {
 }
 
 // add adds the tally to its row, and to other where that has no series of its own.
-func (t *rowTally) add(at int64, other *rowTally) {
-	t.addTo(t.row)
+func (t *routeTally) add(at int64, other *routeTally) {
+	t.addTo(t.route)
 	if t.matched > 0 {
-		t.row.lastUsed.Store(at)
+		t.route.lastUsed.Store(at)
 	}
-	if t.row.isOther {
+	if t.route.isOther {
 		other.matched += t.matched
 		other.copied += t.copied
 		other.delivered += t.delivered
@@ -302,7 +302,7 @@ func (t *rowTally) add(at int64, other *rowTally) {
 	}
 }
 
-func (t *rowTally) addTo(r *rowCount) {
+func (t *routeTally) addTo(r *routeCount) {
 	addTo(&r.matched, t.matched)
 	addTo(&r.copied, t.copied)
 	addTo(&r.delivered, t.delivered)
@@ -310,15 +310,15 @@ func (t *rowTally) addTo(r *rowCount) {
 	addTo(&r.dropped, t.dropped)
 }
 
-// once takes out rows that a message's names led to more than once.
-func (l *lookup) once() {
-	seen := make(map[*rowCount]struct{}, len(l.rows))
-	rows := l.rows[:0]
-	for _, r := range l.rows {
+// dedupe takes out rows that a message's names led to more than once.
+func (l *lookup) dedupe() {
+	seen := make(map[*routeCount]struct{}, len(l.routes))
+	routes := l.routes[:0]
+	for _, r := range l.routes {
 		if _, ok := seen[r]; !ok {
 			seen[r] = struct{}{}
-			rows = append(rows, r)
+			routes = append(routes, r)
 		}
 	}
-	l.rows = rows
+	l.routes = routes
 }

@@ -22,25 +22,25 @@ func (c *Copy) Settle(o Outcome) {
 	c.in.conn.node().settle([]*Copy{c})
 }
 
-// refuse gives the copy the outcome of a Deliver that did not take it.
-func (c *Copy) refuse(err error) {
+// markRefused gives the copy the outcome of a Deliver that did not take it.
+func (c *Copy) markRefused(err error) {
 	c.outcome = Outcome{Kind: wire.Released}
-	c.fate = fateGone
+	c.reason = endedGone
 	if err == ErrBusy {
-		c.fate = fateBusy
+		c.reason = endedBusy
 	}
 }
 
-// work is what a connection's lock holder leaves for after the release: copies that are done, and links that wait for room.
-type work struct {
+// deferredWork is what a connection's lock holder leaves for after the release: copies that are done, and links that wait for room.
+type deferredWork struct {
 	n      *Node
 	copies []*Copy
-	busy   []*line // once for each of copies that still counts as making its line busy
-	wake   []*inlink
+	busy   []*sendQueue // once for each of copies that still counts as making its line busy
+	wake   []*inboundLink
 
 	progress []progress
-	settled  map[*line]int // how many copies of each their senders have settled
-	eased    []copyRef     // of fan-outs, that are not to count any more
+	settled  map[*sendQueue]int // how many copies of each their senders have settled
+	demoted  []copyRef          // of fan-outs, that are not to count any more
 	streams  []*stream
 }
 
@@ -50,14 +50,14 @@ type progress struct {
 	state []byte
 }
 
-var works = sync.Pool{New: func() any { return &work{} }}
+var deferredWorkPool = sync.Pool{New: func() any { return &deferredWork{} }}
 
 // Run settles the copies with the connections that they came from.
-func (w *work) Run() {
-	if w.progress != nil || w.settled != nil || w.eased != nil {
-		w.passOn()
+func (w *deferredWork) Run() {
+	if w.progress != nil || w.settled != nil || w.demoted != nil {
+		w.forwardUpdates()
 	}
-	w.countOff()
+	w.flushBusy()
 	w.n.settle(w.copies)
 	w.copies = w.copies[:0]
 	if w.wake != nil {
@@ -65,14 +65,14 @@ func (w *work) Run() {
 		w.wake = nil
 	}
 	for _, s := range w.streams {
-		s.attend()
+		s.notifyCopies()
 	}
 	w.streams = nil
-	works.Put(w)
+	deferredWorkPool.Put(w)
 }
 
-// countOff takes the copies that were accepted off what their lines are busy with.
-func (w *work) countOff() {
+// flushBusy takes the copies that were accepted off what their lines are busy with.
+func (w *deferredWork) flushBusy() {
 	for rest := w.busy; len(rest) > 0; {
 		k := 1
 		for k < len(rest) && rest[k] == rest[0] {
@@ -85,46 +85,46 @@ func (w *work) countOff() {
 	w.busy = w.busy[:0]
 }
 
-var _ amqp.Work = (*work)(nil)
+var _ amqp.Work = (*deferredWork)(nil)
 
-// passOn tells senders of the progress of copies, and receivers that senders have settled.
-func (w *work) passOn() {
+// forwardUpdates tells senders of the progress of copies, and receivers that senders have settled.
+func (w *deferredWork) forwardUpdates() {
 	for _, p := range w.progress {
 		p.conn.lock()
-		if p.d.serial.Load() == p.serial && !p.copy.over && p.d.in != nil {
+		if p.d.serial.Load() == p.serial && !p.copy.ended && p.d.in != nil {
 			p.d.in.Progress(p.state)
 		}
 		p.conn.release()
 	}
-	for ln, copies := range w.settled {
-		ln.settledFirst(copies)
+	for q, copies := range w.settled {
+		q.noteSenderSettled(copies)
 	}
-	w.n.easeQueued(w.eased, nil, 0)
-	w.progress, w.settled, w.eased = nil, nil, nil
+	w.n.demoteQueued(w.demoted, nil, 0)
+	w.progress, w.settled, w.demoted = nil, nil, nil
 }
 
-// toDo is the work that the lock's holder leaves.
-func (c *conn) toDo() *work {
+// deferred is the work that the lock's holder leaves.
+func (c *conn) deferred() *deferredWork {
 	if c.work == nil {
-		c.work = works.Get().(*work)
+		c.work = deferredWorkPool.Get().(*deferredWork)
 		c.work.n = c.n
 	}
 	return c.work
 }
 
-// done notes, under the connection's lock, that a copy has its outcome.
-func (c *conn) done(cp *Copy, o Outcome) {
+// deferSettle notes, under the connection's lock, that a copy has its outcome.
+func (c *conn) deferSettle(cp *Copy, o Outcome) {
 	cp.outcome = o
-	w := c.toDo()
+	w := c.deferred()
 	w.copies = append(w.copies, cp)
 }
 
-// accepted is line.over for a whole copy that its receiver accepted. It leaves the line, and the delivery, time to come into the cache.
-func (c *conn) accepted(cp *Copy) {
-	prefetch.Start(&cp.line.busy)
+// deferAccepted is line.over for a whole copy that its receiver accepted. It leaves the line, and the delivery, time to come into the cache.
+func (c *conn) deferAccepted(cp *Copy) {
+	prefetch.Start(&cp.queue.busy)
 	prefetch.Start(cp.in)
-	c.done(cp, Outcome{Kind: wire.Accepted})
-	c.work.busy = append(c.work.busy, cp.line)
+	c.deferSettle(cp, Outcome{Kind: wire.Accepted})
+	c.work.busy = append(c.work.busy, cp.queue)
 }
 
 // takeDone moves the copies that are done to a list, for who settles those of several connections together. Called under the lock.
@@ -144,7 +144,7 @@ func (n *Node) settle(copies []*Copy) {
 	if len(copies) == 0 {
 		return
 	}
-	x := settlings.Get().(*settling)
+	x := settleScratches.Get().(*settleScratch)
 	var again []*Copy
 	many := len(copies) >= manyMessages
 	if src := soleSource(copies); src != nil {
@@ -160,10 +160,10 @@ func (n *Node) settle(copies []*Copy) {
 	}
 	clear(copies)
 	x.held.release()
-	settlings.Put(x)
+	settleScratches.Put(x)
 	for _, cp := range again {
 		if cp.Hop().IsName() { // the outlet of a name space: who settles may be within its order
-			n.inTurn(func() { n.deliverAgain(cp) })
+			n.runOnClock(func() { n.deliverAgain(cp) })
 		} else {
 			n.deliverAgain(cp)
 		}
@@ -173,22 +173,22 @@ func (n *Node) settle(copies []*Copy) {
 // deliverAgain hands a copy that came back to the outlet that it has now.
 func (n *Node) deliverAgain(cp *Copy) {
 	to := cp.outlet()
-	if cp.line != nil {
-		to = cp.line
+	if cp.queue != nil {
+		to = cp.queue
 	}
 	if taken, err := to.Deliver([]*Copy{cp}); taken == 0 {
-		cp.refuse(err)
+		cp.markRefused(err)
 		n.settle([]*Copy{cp})
 	}
 }
 
-// settling is memory for settle.
-type settling struct {
-	from piles[*conn]
-	held held
+// settleScratch is memory for settle.
+type settleScratch struct {
+	from buckets[*conn]
+	held heldConns
 }
 
-var settlings = sync.Pool{New: func() any { return new(settling) }}
+var settleScratches = sync.Pool{New: func() any { return new(settleScratch) }}
 
 // soleSource is the connection that all the copies came by; nil where there are several.
 func soleSource(copies []*Copy) *conn {
@@ -205,7 +205,7 @@ func soleSource(copies []*Copy) *conn {
 const settleAhead = 6
 
 // settleAt settles copies of one source.
-func (x *settling) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy) {
+func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy) {
 	src.lock()
 	asked := 0
 	if len(x.from.all) == 0 { // one source has too few in flight to push them out of the cache
@@ -217,7 +217,7 @@ func (x *settling) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy
 			prefetch.Bytes(next.in, unsafe.Offsetof(next.in.scan))
 			prefetch.Whole(next.in.in)
 		}
-		cp.in.copyDone(cp, again)
+		cp.in.handleCopyOutcome(cp, again)
 	}
 	if many && src.c != nil {
 		x.held.hold(src)
@@ -226,25 +226,25 @@ func (x *settling) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy
 	}
 }
 
-// copyDone takes the outcome of one copy. Copies that go on their way again are added to again. Called under the lock of d.conn.
-func (d *delivery) copyDone(c *Copy, again *[]*Copy) {
+// handleCopyOutcome takes the outcome of one copy. Copies that go on their way again are added to again. Called under the lock of d.conn.
+func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind == wire.Released {
-		switch d.next(c, again) {
-		case goesOn:
-			c.line = d.link.lineTo(c.planned())
+		switch d.nextStep(c, again) {
+		case retryResend:
+			c.queue = d.link.queueFor(c.plannedTarget())
 			*again = append(*again, c)
 			return
-		case waits:
+		case retryAwaitRoute:
 			return
 		}
 		if c.inDoubt { // released would say that nobody has it
 			c.outcome = modifiedFailed()
 		}
 	}
-	d.conn.ended(c)
-	c.over = true
-	if t := c.had().tail; t != nil && t.end() {
-		d.conn.rewindow(t.s.session)
+	d.conn.countEnded(c)
+	c.ended = true
+	if t := c.extras().reader; t != nil && t.remove() {
+		d.conn.updateWindow(t.s.session)
 	}
 	d.pending--
 	if !c.tap {
@@ -261,16 +261,16 @@ func (d *delivery) copyDone(c *Copy, again *[]*Copy) {
 // finish settles a delivery by the outcomes of all its copies.
 func (d *delivery) finish() {
 	var o Outcome
-	if d.in != nil || d.had().told != nil {
-		o = d.aggregate()
+	if d.in != nil || d.extras().onOutcome != nil {
+		o = d.combineOutcomes()
 	}
-	d.answer(o)
+	d.settle(o)
 }
 
-// answer tells the sender, where it waits for that, and gives the link room for another message. The delivery is over, but for copies
+// settle tells the sender, where it waits for that, and gives the link room for another message. The delivery is over, but for copies
 // that do not count.
-func (d *delivery) answer(o Outcome) {
-	if d.stream != nil && d.stream.holdsBack(o) {
+func (d *delivery) settle(o Outcome) {
+	if d.stream != nil && d.stream.delayOutcome(o) {
 		return
 	}
 	d.answered = true
@@ -278,29 +278,29 @@ func (d *delivery) answer(o Outcome) {
 	held := false
 	if d.in != nil {
 		d.conn.countOutcome(d.link, o.Kind)
-		held = d.tell(o)
-		if w := d.had().way; o.Kind != wire.Accepted && w != (way{}) {
+		held = d.sendDisposition(o)
+		if w := d.extras().arrival; o.Kind != wire.Accepted && w != (arrivalKey{}) {
 			d.conn.n.repeats.Remove(w)
 		}
 		d.in = nil
 	}
-	if told := d.had().told; told != nil {
-		told(o)
-		d.more.told = nil
+	if onOutcome := d.extras().onOutcome; onOutcome != nil {
+		onOutcome(o)
+		d.extra.onOutcome = nil
 	}
-	if d.isAside {
-		d.link.aside--
+	if d.uncredited {
+		d.link.uncredited--
 	}
 	if d.link != nil && !held {
-		d.link.room(1)
+		d.link.returnCredit(1)
 	}
 	if d.pending == 0 {
 		d.recycle()
 	}
 }
 
-// tell gives the sender its outcome; held says that it keeps the delivery until it settles it (mode second), and its place.
-func (d *delivery) tell(o Outcome) (held bool) {
+// sendDisposition gives the sender its outcome; held says that it keeps the delivery until it settles it (mode second), and its place.
+func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	d.in.Context = nil
 	if d.in.Link().ReceiverMode() == engine.ReceiverSecond {
 		d.in.Context, held = d.link, true
@@ -313,8 +313,8 @@ func (d *delivery) tell(o Outcome) (held bool) {
 	return held
 }
 
-// aggregate makes one outcome of those of the non-optional copies (DESIGN §5, end to end).
-func (d *delivery) aggregate() Outcome {
+// combineOutcomes makes one outcome of those of the non-optional copies (DESIGN §5, end to end).
+func (d *delivery) combineOutcomes() Outcome {
 	if len(d.copies) == 1 && !d.copies[0].tap && d.copies[0].outcome.Kind == wire.Accepted { // mostly
 		return Outcome{Kind: wire.Accepted}
 	}
@@ -351,7 +351,7 @@ func (d *delivery) aggregate() Outcome {
 	case counted == 1 && loops == 0 || len(d.copies) == 1:
 		return d.copies[only].outcome
 	case count[wire.Rejected] > 0:
-		return d.aggregateRejected()
+		return d.combineRejections()
 	}
 	return Outcome{Kind: wire.Modified, State: &wire.State{
 		Kind: wire.Modified, DeliveryFailed: true,
@@ -359,7 +359,7 @@ func (d *delivery) aggregate() Outcome {
 	}}
 }
 
-func (d *delivery) aggregateRejected() Outcome {
+func (d *delivery) combineRejections() Outcome {
 	e := &wire.Error{Condition: wire.CondInternalError}
 	for i := range d.copies {
 		if d.copies[i].tap { // it may still get its outcome

@@ -64,7 +64,7 @@ func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, to []byte
 		return nil
 	}
 	for places := b.tagged(tag); places != 0; places &= places - 1 {
-		if p := b.first(places); p != nil && p.name == string(to) && p.of == own && p.holds(n, s) {
+		if p := b.first(places); p != nil && p.name == string(to) && p.scheme == own && p.isValid(n, s) {
 			return p
 		}
 	}
@@ -76,7 +76,7 @@ func (x *sharedPlans) put(own string, p *plan) {
 	if x.buckets.Load() == nil {
 		x.buckets.CompareAndSwap(nil, new([sharedBuckets]planBucket))
 	}
-	p.of, p.isShared = own, true
+	p.scheme, p.isShared = own, true
 	b, tag := x.bucket([]byte(p.name))
 	at := b.placeFor(p, tag)
 	b.plans[at].Store(p)
@@ -90,7 +90,7 @@ func (b *planBucket) placeFor(p *plan, tag uint8) int {
 	for i := bucketPlans - 1; i >= 0; i-- {
 		if old := b.plans[i].Load(); old == nil {
 			at = i
-		} else if old.name == p.name && old.of == p.of {
+		} else if old.name == p.name && old.scheme == p.scheme {
 			return i
 		}
 	}
@@ -100,7 +100,7 @@ func (b *planBucket) placeFor(p *plan, tag uint8) int {
 // sweep lets go of plans that hold no more, now and then.
 func (x *sharedPlans) sweep(n *Node, at int64) {
 	s := n.table.Snapshot()
-	if s.Generation() == x.generation || at-x.sweptAt < int64(sweepPlans) {
+	if s.Generation() == x.generation || at-x.sweptAt < int64(planSweepInterval) {
 		return
 	}
 	x.generation, x.sweptAt = s.Generation(), at
@@ -111,7 +111,7 @@ func (x *sharedPlans) sweep(n *Node, at int64) {
 	for i := range all {
 		for j := range bucketPlans {
 			place := &all[i].plans[j]
-			if p := place.Load(); p != nil && !p.holds(n, s) {
+			if p := place.Load(); p != nil && !p.isValid(n, s) {
 				place.CompareAndSwap(p, nil)
 			}
 		}

@@ -16,8 +16,8 @@ func TestSharedPlansAreFoundByTheirNames(t *testing.T) {
 		p := &plan{name: strconv.Itoa(i / 4)}
 		p.generation.Store(s.Generation())
 		x.put([]string{"", "peer"}[i%2], p)
-		if got := x.get(nil, s, p.of, []byte(p.name)); got != p {
-			t.Fatalf("%q of %q: got %+v, want the plan that was just put", p.name, p.of, got)
+		if got := x.get(nil, s, p.scheme, []byte(p.name)); got != p {
+			t.Fatalf("%q of %q: got %+v, want the plan that was just put", p.name, p.scheme, got)
 		}
 		if i%4 >= 2 {
 			all = append(all, p)
@@ -25,10 +25,10 @@ func TestSharedPlansAreFoundByTheirNames(t *testing.T) {
 	}
 	kept := 0
 	for _, p := range all {
-		if got := x.get(nil, s, p.of, []byte(p.name)); got == p {
+		if got := x.get(nil, s, p.scheme, []byte(p.name)); got == p {
 			kept++
 		} else if got != nil {
-			t.Fatalf("%q of %q: got another plan, for %q of %q", p.name, p.of, got.name, got.of)
+			t.Fatalf("%q of %q: got another plan, for %q of %q", p.name, p.scheme, got.name, got.scheme)
 		}
 	}
 	if places := bucketPlans * sharedBuckets; kept < places*9/10 {

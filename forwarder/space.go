@@ -26,7 +26,7 @@ func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 }
 
 // ownedPlan makes the plan of an address whose space has an outlet of its own, and reports whether it has.
-func (n *Node) ownedPlan(p *plan, l *inlink, to string, hasTo bool) bool {
+func (n *Node) ownedPlan(p *plan, l *inboundLink, to string, hasTo bool) bool {
 	name := to
 	outlet, hop := n.owned(to, l.inside)
 	if outlet == nil && !hasTo && l.hasTarget {
@@ -37,6 +37,6 @@ func (n *Node) ownedPlan(p *plan, l *inlink, to string, hasTo bool) bool {
 		return false
 	}
 	p.address, p.found, p.foreign = name, true, true
-	p.only(outlet, hop, n.options.DeliveryTimeout)
+	p.setOnlyHop(outlet, hop, n.options.DeliveryTimeout)
 	return true
 }

@@ -51,24 +51,24 @@ func label(text string) string {
 }
 
 // newCount makes the counters of a row. The first rows that somebody configured have series of their own while they are there. Called with mu.
-func (c *rowCounts) newCount(r *routetable.Route) *rowCount {
+func (c *routeCounts) newCount(r *routetable.Route) *routeCount {
 	if !routetable.Configured(r.Origin) || len(c.series) >= maxRouteSeries {
-		return &rowCount{isOther: true}
+		return &routeCount{isOther: true}
 	}
 	if c.series == nil {
 		c.series = map[uint64]routeName{}
 	}
 	c.series[r.ID] = nameOf(r)
-	return &rowCount{}
+	return &routeCount{}
 }
 
 // stats gives the series. Rows that are called the same share one.
-func (c *rowCounts) stats() []RouteStats {
+func (c *routeCounts) stats() []RouteStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := make([]RouteStats, 0, len(c.series)+1)
 	at := map[routeName]int{}
-	add := func(name routeName, r *rowCount) {
+	add := func(name routeName, r *routeCount) {
 		i, ok := at[name]
 		if !ok {
 			i = len(all)
@@ -95,7 +95,7 @@ func (c *rowCounts) stats() []RouteStats {
 func (n *Node) Stats() Stats {
 	s := Stats{
 		Connections: map[string]int64{}, Links: map[string]int64{}, Received: map[string]uint64{}, Copies: map[string]uint64{},
-		Routes: n.rows.stats(), Hops: n.hopStats(),
+		Routes: n.routeCounts.stats(), Hops: n.hopStats(),
 	}
 	by := &n.count.by
 	for k := range connClasses {
@@ -134,8 +134,8 @@ func (n *Node) hopStats() []HopStats {
 		if p.up.Load() {
 			h.Connected++
 		}
-		for _, ln := range p.all() {
-			h.Waiting += ln.Busy()
+		for _, q := range p.allQueues() {
+			h.Waiting += q.Busy()
 		}
 	}
 	all := make([]HopStats, 0, len(stats))

@@ -16,7 +16,7 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 		for j := range p.groups[i].targets {
 			t := &p.groups[i].targets[j]
 			taken, err := give(t.outlet)
-			in.given = append(in.given, given{t.row, taken})
+			in.given = append(in.given, directResult{t.route, taken})
 			if err == ErrBusy {
 				c.n.count.droppedBusy.Add(uint64(n - taken))
 			} else if err != nil {
@@ -27,11 +27,11 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 	c.lock()
 	defer c.release()
 	l.countMessages(n)
-	for _, r := range p.lookup.rows {
+	for _, r := range p.lookup.routes {
 		c.tally(r).matched += uint32(n)
 	}
 	for _, g := range in.given {
-		t := c.tally(g.row)
+		t := c.tally(g.route)
 		t.copied += uint32(n)
 		t.delivered += uint32(g.taken)
 		t.dropped += uint32(n - g.taken)
@@ -39,9 +39,9 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 	return true
 }
 
-// given is how many copies the hop of a row took.
-type given struct {
-	row   *rowCount
+// directResult is how many copies the hop of a row took.
+type directResult struct {
+	route *routeCount
 	taken int
 }
 
@@ -55,5 +55,5 @@ func (p *plan) isStraight(scheme string) bool {
 			}
 		}
 	}
-	return p.found && !p.discarded && p.problem == "" && p.problems == 0 && len(p.lookup.nulls) == 0
+	return p.found && !p.discarded && p.problem == "" && p.unreachable == 0 && len(p.lookup.nulls) == 0
 }

@@ -17,10 +17,10 @@ import (
 // ahead in spite of it (what was on its way when it was told), its connection is not read for a while. An optional copy that lags by more
 // is aborted, and so is any that takes nothing for Options.StalledAfter. overflow.go keeps the window open for the session's other links.
 const (
-	streamFrom  = 1 << 20
-	streamRoom  = 4 << 20                   // of all streams of a session
-	streamMost  = 24 << 20                  // of one: what the buffers of two sockets hold comes in any case
-	streamLeast = streamFrom + streamFrom/4 // the same in an exhausted budget: a little more than its first part
+	streamThreshold = 1 << 20
+	streamWindow    = 4 << 20                             // of all streams of a session
+	maxStreamLead   = 24 << 20                            // of one: what the buffers of two sockets hold comes in any case
+	minStreamLead   = streamThreshold + streamThreshold/4 // the same in an exhausted budget: a little more than its first part
 
 	// maxWhole bounds what has to be held whole: requests to the door, and what routing looks at of any message.
 	maxWhole = 16 << 20
@@ -32,7 +32,7 @@ const (
 type stream struct {
 	// Set at construction, never changed.
 	c       *conn
-	l       *inlink
+	l       *inboundLink
 	session *engine.Session
 
 	// Under the lock of c.
@@ -47,53 +47,53 @@ type stream struct {
 
 	overflow *overflow // nil: none; set once, under both the lock of c and mu
 
-	mu        sync.Mutex // a leaf; guards what follows
-	first     []byte     // Message.Payload
-	chunks    []*chunk
-	base      int // where chunks[0] begins in the message
-	end       int // as far as it has come
-	pace      int // as far as all copies that count are
-	tails     []*tail
-	made      bool // the copies are made: what all of them have is let go
-	whole     bool
-	dead      bool  // taken back, or with an outcome other than accepted before it was whole
-	owed      bool  // it is dead, and the sender is told when it has sent the rest, or stops
-	cameAt    int64 // Unix nanoseconds: when the last of it came
-	freed     int   // bytes that the pace has gone on since the sender was told of room
-	charged   int   // bytes that the budget counts for chunks and overflow
-	forgotten bool  // the node's clock has let go of it
-	due       bool  // attend is going to be called
+	mu          sync.Mutex // a leaf; guards what follows
+	first       []byte     // Message.Payload
+	chunks      []*chunk
+	base        int // where chunks[0] begins in the message
+	end         int // as far as it has come
+	pace        int // as far as all copies that count are
+	readers     []*streamReader
+	dispatched  bool // the copies are made: what all of them have is let go
+	whole       bool
+	dead        bool  // taken back, or with an outcome other than accepted before it was whole
+	outcomeOwed bool  // it is dead, and the sender is told when it has sent the rest, or stops
+	lastPartAt  int64 // Unix nanoseconds: when the last of it came
+	freed       int   // bytes that the pace has gone on since the sender was told of room
+	charged     int   // bytes that the budget counts for chunks and overflow
+	forgotten   bool  // the node's clock has let go of it
+	notifyDue   bool  // attend is going to be called
 }
 
 type chunk [chunkSize]byte
 
 var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
-// tail is the place of one copy in a stream. Its mutex is the stream's.
-type tail struct {
-	s       *stream
-	cp      *Copy // nil: it is over
-	ln      *line // where it is queued, or sent
-	tap     bool
-	at      int
-	movedAt int64  // Unix nanoseconds: when it last took something, or there came to be something to take
-	begunAt int64  // Unix nanoseconds, where begun
-	begun   bool   // some of it is with the peer
-	dry     bool   // it has all that has come
-	done    bool   // it has all
-	cut     bool   // it lags too far
-	limit   uint64 // bytes that its receiver takes; 0 no limit
-	large   bool   // there are more than that
+// streamReader is the place of one copy in a stream. Its mutex is the stream's.
+type streamReader struct {
+	s        *stream
+	cp       *Copy      // nil: it is over
+	queue    *sendQueue // where it is queued, or sent
+	tap      bool
+	at       int
+	movedAt  int64  // Unix nanoseconds: when it last took something, or there came to be something to take
+	begunAt  int64  // Unix nanoseconds, where begun
+	begun    bool   // some of it is with the peer
+	starved  bool   // it has all that has come
+	done     bool   // it has all
+	lagging  bool   // it lags too far
+	limit    uint64 // bytes that its receiver takes; 0 no limit
+	tooLarge bool   // there are more than that
 
 	retains     bool // the copy may have to be sent again: see retain.go
 	quarantined bool
 }
 
-var _ engine.Source = (*tail)(nil)
+var _ engine.Source = (*streamReader)(nil)
 
-// cutsThrough makes a stream of the message whose parts the link has, where they are large and complete enough. Called under the lock.
-func (c *conn) cutsThrough(l *inlink, in *engine.InDelivery) bool {
-	if l.door || len(l.parts) <= streamFrom {
+// startStream makes a stream of the message whose parts the link has, where they are large and complete enough. Called under the lock.
+func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
+	if l.door || len(l.parts) <= streamThreshold {
 		return false
 	}
 	var scan wire.Sections
@@ -106,23 +106,23 @@ func (c *conn) cutsThrough(l *inlink, in *engine.InDelivery) bool {
 		first = slices.Clone(first)
 		putBig(l.parts)
 	}
-	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.frame, cameAt: c.clock()}
+	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.frame, lastPartAt: c.clock()}
 	l.setParts(nil)
 	l.stream = s
 	c.streams = append(c.streams, s)
 	c.n.addStream(s)
 	c.n.count.streamed.Add(1)
-	c.message(l, in, first, true, s)
-	c.rewindow(s.session)
+	c.handleMessage(l, in, first, true, s)
+	c.updateWindow(s.session)
 	return true
 }
 
-// part takes a part of a message behind its first. Called under the lock.
-func (c *conn) part(l *inlink, in *engine.InDelivery, payload []byte, last bool) {
+// appendPart takes a part of a message behind its first. Called under the lock.
+func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
 	l.frame = max(l.frame, len(payload))
 	if s := l.stream; s != nil {
 		s.frame = max(s.frame, len(payload))
-		s.take(in, payload, last)
+		s.handlePart(in, payload, last)
 		return
 	}
 	l.setParts(appendBig(l.parts, payload))
@@ -130,15 +130,15 @@ func (c *conn) part(l *inlink, in *engine.InDelivery, payload []byte, last bool)
 	case last:
 		parts := l.parts
 		l.setParts(nil)
-		c.message(l, in, parts, true, nil)
-	case l.endsOverBegun(), c.cutsThrough(l, in):
+		c.handleMessage(l, in, parts, true, nil)
+	case l.detachIfOverLimit(), c.startStream(l, in):
 	case len(l.parts) > maxWhole:
 		l.l.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
 	}
 }
 
-// take adds what came of the stream. Called under the lock of c.
-func (s *stream) take(in *engine.InDelivery, payload []byte, last bool) {
+// handlePart adds what came of the stream. Called under the lock of c.
+func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	if last {
 		s.l.stream = nil
 	}
@@ -149,19 +149,19 @@ func (s *stream) take(in *engine.InDelivery, payload []byte, last bool) {
 	attend := s.add(payload, last, s.c.clock())
 	if last {
 		s.arrived = true
-		s.over()
+		s.unlist()
 		if in.Settled && !d.Settled {
 			d.in = nil
-			d.settledFirst()
+			d.handleSenderSettled()
 		}
 	} else {
-		s.c.rewindow(s.session)
+		s.c.updateWindow(s.session)
 	}
 	if attend {
-		s.wantAttention(s.c)
+		s.deferNotify(s.c)
 	}
 	if last && s.verdict != nil {
-		d.answer(*s.verdict)
+		d.settle(*s.verdict)
 	} else if last && s.deferred.Swap(false) {
 		s.c.forwardInOrder(s.l, d)
 	}
@@ -171,9 +171,9 @@ func (s *stream) take(in *engine.InDelivery, payload []byte, last bool) {
 func (s *stream) add(p []byte, last bool, at int64) (attend bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cameAt = at
-	if s.owed {
-		s.owed = !last
+	s.lastPartAt = at
+	if s.outcomeOwed {
+		s.outcomeOwed = !last
 		return false // nobody gets it
 	}
 	if s.overflow != nil {
@@ -196,34 +196,34 @@ func (s *stream) extend(p []byte, last bool, at int64) (attend bool) {
 		s.end += k
 	}
 	s.whole = last
-	for _, t := range s.tails {
+	for _, t := range s.readers {
 		if t.at == before {
 			t.movedAt = at
 		}
-		t.cut = t.cut || t.tap && s.end-t.at > streamRoom && t.at < s.pace
-		t.large = t.limit > 0 && uint64(s.end) > t.limit
-		attend = attend || t.dry || t.cut || t.large
+		t.lagging = t.lagging || t.tap && s.end-t.at > streamWindow && t.at < s.pace
+		t.tooLarge = t.limit > 0 && uint64(s.end) > t.limit
+		attend = attend || t.starved || t.lagging || t.tooLarge
 	}
-	s.letGo()
+	s.freeChunks()
 	return attend
 }
 
-// letGo lets go of what all copies have, and says whether the sender can go on by it. Called under the mutex.
-func (s *stream) letGo() (room bool) {
+// freeChunks lets go of what all copies have, and says whether the sender can go on by it. Called under the mutex.
+func (s *stream) freeChunks() (reopen bool) {
 	defer s.countMemory()
-	s.overflow.look()
-	if len(s.tails) == 0 && (s.dead || s.whole && s.made) {
+	s.overflow.wakeUp()
+	if len(s.readers) == 0 && (s.dead || s.whole && s.dispatched) {
 		for _, c := range s.chunks {
 			chunks.Put(c)
 		}
 		s.chunks, s.first = nil, nil
 		return false
 	}
-	if !s.made {
+	if !s.dispatched {
 		return false
 	}
 	least, pace := s.end, s.end
-	for _, t := range s.tails {
+	for _, t := range s.readers {
 		least = min(least, t.firstNeeded())
 		if t.setsPace() {
 			pace = min(pace, t.at)
@@ -242,11 +242,11 @@ func (s *stream) letGo() (room bool) {
 	}
 	s.freed += max(pace-s.pace, 0)
 	s.pace = pace
-	return !s.whole && s.overflow == nil && s.freed > 0 && (s.freed >= streamRoom/8 || s.fullAt.Load() != 0)
+	return !s.whole && s.overflow == nil && s.freed > 0 && (s.freed >= streamWindow/8 || s.fullAt.Load() != 0)
 }
 
-// held is how far the sender is ahead: of the copies, or of the spool.
-func (s *stream) held() int {
+// lead is how far the sender is ahead: of the copies, or of the spool.
+func (s *stream) lead() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.overflow != nil {
@@ -255,70 +255,70 @@ func (s *stream) held() int {
 	return s.end - s.pace
 }
 
-// streamRoom returns how far the streams of one session may be ahead of their copies.
-func (n *Node) streamRoom() int {
+// streamWindow returns how far the streams of one session may be ahead of their copies.
+func (n *Node) streamWindow() int {
 	if n.budget.Tight() {
-		return max(min(streamRoom, int(n.fairShare())), chunkSize)
+		return max(min(streamWindow, int(n.fairShare())), chunkSize)
 	}
-	return streamRoom
+	return streamWindow
 }
 
 // isFarAhead reports whether the reader has to wait for the copies of a stream. Called under the lock.
 func (c *conn) isFarAhead() bool {
-	most := streamMost
+	most := maxStreamLead
 	if pressureOf(c.n.budget) == exhausted {
-		most = streamLeast
+		most = minStreamLead
 	}
-	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.held() > most })
+	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.lead() > most })
 }
 
-// rewindow sets how much a session's sender may send. Called under the lock.
-func (c *conn) rewindow(session *engine.Session) {
-	held, frame, streams, room := 0, 512, 0, c.n.streamRoom()
+// updateWindow sets how much a session's sender may send. Called under the lock.
+func (c *conn) updateWindow(session *engine.Session) {
+	held, frame, streams, capacity := 0, 512, 0, c.n.streamWindow()
 	for _, s := range c.streams {
 		if s.session == session {
 			streams++
-			h := s.held()
-			if s.overflow == nil && s.holdsUpOthers(h, held+h, room) {
+			h := s.lead()
+			if s.overflow == nil && s.holdsUpOthers(h, held+h, capacity) {
 				s.beginOverflow()
-				h = s.held()
+				h = s.lead()
 			}
 			held += h
 			frame = max(frame, s.frame)
-			if h > streamLeast {
+			if h > minStreamLead {
 				c.mayWait.Store(true)
 			}
 		}
 	}
 	window := uint32(math.MaxUint32)
 	if streams > 0 {
-		window = uint32(max(room-held, 0) / frame)
-		if window == 0 && held < room {
+		window = uint32(max(capacity-held, 0) / frame)
+		if window == 0 && held < capacity {
 			window = 1
 		}
 	}
 	at := c.clock()
 	for _, s := range c.streams {
 		if s.session == session {
-			s.mayCome(window > 0, at)
+			s.noteWindow(window > 0, at)
 		}
 	}
 	if isPaused(session) {
 		window = 0
 	}
 	session.SetWindow(window)
-	signal(c.room)
+	signal(c.wakeReader)
 }
 
-// mayCome notes whether the sender may send.
-func (s *stream) mayCome(may bool, at int64) {
+// noteWindow notes whether the sender may send.
+func (s *stream) noteWindow(may bool, at int64) {
 	full := s.fullAt.Load()
 	switch {
 	case may && full != 0:
 		s.mu.Lock()
 		if s.overflow == nil || s.overflow.bytes == 0 {
 			s.fullAt.Store(0)
-			s.cameAt = at
+			s.lastPartAt = at
 		}
 		s.mu.Unlock()
 	case !may && full == 0:
@@ -326,47 +326,47 @@ func (s *stream) mayCome(may bool, at int64) {
 	}
 }
 
-// over takes the stream off the list of those that come in. Called under the lock of c.
-func (s *stream) over() {
+// unlist takes the stream off the list of those that come in. Called under the lock of c.
+func (s *stream) unlist() {
 	for i, x := range s.c.streams {
 		if x == s {
 			s.c.streams = append(s.c.streams[:i], s.c.streams[i+1:]...)
-			s.c.rewindow(s.session)
+			s.c.updateWindow(s.session)
 			return
 		}
 	}
 }
 
-// wantAttention has attend called once the lock of c is released.
-func (s *stream) wantAttention(c *conn) {
+// deferNotify has attend called once the lock of c is released.
+func (s *stream) deferNotify(c *conn) {
 	s.mu.Lock()
-	due := s.due
-	s.due = true
+	due := s.notifyDue
+	s.notifyDue = true
 	s.mu.Unlock()
 	if !due {
-		w := c.toDo()
+		w := c.deferred()
 		w.streams = append(w.streams, s)
 	}
 }
 
-// attend does what concerns other connections: copies that wait get what has come, those that lag or have lost their message are ended,
+// notifyCopies does what concerns other connections: copies that wait get what has come, those that lag or have lost their message are ended,
 // and the sender may go on. Called without a lock.
-func (s *stream) attend() {
+func (s *stream) notifyCopies() {
 	type found struct {
-		t          *tail
+		t          *streamReader
 		cut, large bool
 	}
 	var few [8]found
 	all := few[:0]
 	s.mu.Lock()
-	s.due = false
+	s.notifyDue = false
 	dead := s.dead
 	if dead {
-		s.letGo()
+		s.freeChunks()
 	}
-	for _, t := range s.tails {
-		if dead || t.cut || t.dry || t.large {
-			all = append(all, found{t, t.cut, t.large})
+	for _, t := range s.readers {
+		if dead || t.lagging || t.starved || t.tooLarge {
+			all = append(all, found{t, t.lagging, t.tooLarge})
 		}
 	}
 	tell := s.freed > 0 && !s.whole && s.overflow == nil // an overflow tells of room itself
@@ -375,74 +375,74 @@ func (s *stream) attend() {
 	for _, x := range all {
 		switch {
 		case dead:
-			x.t.drop(fateAborted, modifiedFailed())
+			x.t.drop(endedAborted, modifiedFailed())
 		case x.cut:
-			x.t.drop(fateBusy, modifiedFailed())
+			x.t.drop(endedBusy, modifiedFailed())
 		case x.large:
-			x.t.drop(fateSent, tooLarge())
+			x.t.drop(endedByReceiver, tooLarge())
 		default:
 			x.t.feed()
 		}
 	}
 	if tell {
-		s.tellRoom()
+		s.reopenWindow()
 	}
 }
 
-// tellRoom lets the sender go on as far as it may now. Called without a lock.
-func (s *stream) tellRoom() {
+// reopenWindow lets the sender go on as far as it may now. Called without a lock.
+func (s *stream) reopenWindow() {
 	s.c.lock()
-	s.c.rewindow(s.session)
+	s.c.updateWindow(s.session)
 	s.c.release()
 }
 
-// makeTails gives each copy its place. Called under the lock of c, before an outlet has any.
-func (s *stream) makeTails(d *delivery) {
+// makeReaders gives each copy its place. Called under the lock of c, before an outlet has any.
+func (s *stream) makeReaders(d *delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tails, s.made = nil, true
+	s.readers, s.dispatched = nil, true
 	for i := range d.copies {
 		c := &d.copies[i]
-		t := &tail{s: s, cp: c, tap: c.tap}
-		c.has().tail = t
-		s.tails = append(s.tails, t)
+		t := &streamReader{s: s, cp: c, tap: c.tap}
+		c.ensureExtras().reader = t
+		s.readers = append(s.readers, t)
 	}
-	s.letGo()
+	s.freeChunks()
 }
 
 // forgetTails: no copy was sent, and the message waits for other rows.
-func (s *stream) forgetTails() {
+func (s *stream) forgetReaders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range s.tails {
+	for _, t := range s.readers {
 		t.cp = nil
 	}
-	s.tails, s.made, s.pace = nil, false, 0
+	s.readers, s.dispatched, s.pace = nil, false, 0
 }
 
 // Ready tells what there is for the copy.
-func (t *tail) Ready(n int) (k int, more bool) {
+func (t *streamReader) Ready(n int) (k int, more bool) {
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k = min(n, s.end-t.at)
 	more = !s.whole || t.at+k < s.end
-	t.dry, t.done = k == 0 && more, !more
+	t.starved, t.done = k == 0 && more, !more
 	return k, more
 }
 
 // Append gives the next k bytes.
-func (t *tail) Append(dst []byte, k int) []byte {
+func (t *streamReader) Append(dst []byte, k int) []byte {
 	s := t.s
 	s.mu.Lock()
 	dst = s.appendRange(dst, t.at, t.at+k)
 	t.at += k
-	t.ln.sent++
-	t.movedAt = t.ln.c.clock()
-	room := s.letGo()
+	t.queue.sent++
+	t.movedAt = t.queue.c.clock()
+	reopen := s.freeChunks()
 	s.mu.Unlock()
-	if room {
-		s.wantAttention(t.ln.c)
+	if reopen {
+		s.deferNotify(t.queue.c)
 	}
 	return dst
 }
@@ -462,65 +462,65 @@ func (s *stream) appendRange(dst []byte, from, to int) []byte {
 	return dst
 }
 
-// queuedIn notes where the copy waits.
-func (t *tail) queuedIn(ln *line) {
+// setQueue notes where the copy waits.
+func (t *streamReader) setQueue(q *sendQueue) {
 	t.s.mu.Lock()
-	t.ln = ln
+	t.queue = q
 	t.s.mu.Unlock()
 }
 
 // begin notes that the copy is going to be sent, from a place in the message; false: there is no message any more.
-func (t *tail) begin(ln *line, from int) bool {
+func (t *streamReader) begin(q *sendQueue, from int) bool {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
-	if t.s.dead || t.cut {
+	if t.s.dead || t.lagging {
 		return false
 	}
-	t.ln, t.begun, t.at, t.movedAt, t.limit = ln, true, from, ln.c.clock(), ln.l.MaxMessage()
+	t.queue, t.begun, t.at, t.movedAt, t.limit = q, true, from, q.c.clock(), q.l.MaxMessage()
 	t.begunAt = t.movedAt
-	t.retains, t.quarantined = ln.dialled != nil && ln.c.peerID == "" && !t.cp.in.wantsNoOutcome(), false
+	t.retains, t.quarantined = q.peer != nil && q.c.peerID == "" && !t.cp.in.wantsNoOutcome(), false
 	return true
 }
 
-// refused takes begin back.
-func (t *tail) refused() {
+// cancelBegin takes begin back.
+func (t *streamReader) cancelBegin() {
 	t.s.mu.Lock()
 	t.begun, t.at = false, 0
 	t.s.mu.Unlock()
 }
 
 // sending tells whether some of the copy is still to be sent.
-func (t *tail) sending() bool {
+func (t *streamReader) sending() bool {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	return !t.done
 }
 
 // mayBegin tells whether the copy can still go to some hop: none has any of it, and there is a message.
-func (t *tail) mayBegin() bool {
+func (t *streamReader) mayBegin() bool {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
-	return !t.begun && !t.cut && !t.s.dead
+	return !t.begun && !t.lagging && !t.s.dead
 }
 
-// end takes the copy's place away, and says whether the sender can go on by it.
-func (t *tail) end() (room bool) {
+// remove takes the copy's place away, and says whether the sender can go on by it.
+func (t *streamReader) remove() (reopen bool) {
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.cp = nil
-	for i, x := range s.tails {
+	for i, x := range s.readers {
 		if x == t {
-			s.tails = append(s.tails[:i], s.tails[i+1:]...)
+			s.readers = append(s.readers[:i], s.readers[i+1:]...)
 			break
 		}
 	}
-	return s.letGo()
+	return s.freeChunks()
 }
 
-// over ends the place of a copy that was begun, and gives its outcome: who has not got all of it has not accepted it. Called under the lock
+// finish ends the place of a copy that was begun, and gives its outcome: who has not got all of it has not accepted it. Called under the lock
 // of its line.
-func (t *tail) over(c *conn, o Outcome) Outcome {
+func (t *streamReader) finish(c *conn, o Outcome) Outcome {
 	t.s.mu.Lock()
 	begun, done := t.begun, t.done
 	t.s.mu.Unlock()
@@ -530,92 +530,92 @@ func (t *tail) over(c *conn, o Outcome) Outcome {
 	if !done && o.Kind == wire.Accepted {
 		o = modifiedFailed()
 	}
-	if t.end() {
-		t.s.wantAttention(c)
+	if t.remove() {
+		t.s.deferNotify(c)
 	}
 	return o
 }
 
 // feed goes on with a copy that had all that had come.
-func (t *tail) feed() {
+func (t *streamReader) feed() {
 	t.s.mu.Lock()
-	ln := t.ln
+	q := t.queue
 	t.s.mu.Unlock()
-	ln.mu.Lock()
-	if cp := t.copy(); cp != nil && ln.l != nil && ln.sending == t {
-		ln.l.Continue(&cp.out)
+	q.mu.Lock()
+	if cp := t.copy(); cp != nil && q.l != nil && q.sending == t {
+		q.l.Continue(&cp.out)
 	}
-	ln.unlock()
+	q.unlock()
 }
 
 // copy is the tail's copy, nil where it is over.
-func (t *tail) copy() *Copy {
+func (t *streamReader) copy() *Copy {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	return t.cp
 }
 
 // drop ends a copy whose hop may not have had its say: what has begun is aborted, what has not is taken out of the line.
-func (t *tail) drop(why fate, o Outcome) {
+func (t *streamReader) drop(why endReason, o Outcome) {
 	t.s.mu.Lock()
-	ln := t.ln
+	q := t.queue
 	t.s.mu.Unlock()
-	if ln == nil {
+	if q == nil {
 		return // on its way to a line, which will see
 	}
-	ln.mu.Lock()
+	q.mu.Lock()
 	t.s.mu.Lock()
-	cp, begun := t.cp, t.begun && t.ln == ln
+	cp, begun := t.cp, t.begun && t.queue == q
 	t.s.mu.Unlock()
 	var out []*Copy
 	switch {
 	case cp == nil:
 	case begun:
 		cp.out.Abort()
-		cp.fate = why
-		ln.over(cp, o)
-		ln.resume()
+		cp.reason = why
+		q.finish(cp, o)
+		q.resume()
 	default:
-		out = ln.takeOut(nil, func(x *Copy) bool {
+		out = q.removeIf(nil, func(x *Copy) bool {
 			if x != cp {
 				return false
 			}
-			cp.fate, cp.outcome = why, Outcome{Kind: wire.Released}
+			cp.reason, cp.outcome = why, Outcome{Kind: wire.Released}
 			return true
 		})
 	}
-	ln.unlock()
-	ln.n.settle(out)
+	q.unlock()
+	q.n.settle(out)
 }
 
-// offerStream sends a copy of a stream, as far as it has come, from a place in the message.
-func (ln *line) offerStream(cp *Copy, settled bool, head []byte, from int) bool {
-	t := cp.had().tail
-	if !t.begin(ln, from) {
-		cp.fate = fateAborted
-		ln.over(cp, Outcome{Kind: wire.Released})
+// trySendStream sends a copy of a stream, as far as it has come, from a place in the message.
+func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int) bool {
+	t := cp.extras().reader
+	if !t.begin(q, from) {
+		cp.reason = endedAborted
+		q.finish(cp, Outcome{Kind: wire.Released})
 		return true
 	}
-	if limit := ln.l.MaxMessage(); limit > 0 && uint64(len(head)+t.s.size()-from) > limit {
-		t.refused()
-		ln.over(cp, tooLarge())
+	if limit := q.l.MaxMessage(); limit > 0 && uint64(len(head)+t.s.size()-from) > limit {
+		t.cancelBegin()
+		q.finish(cp, tooLarge())
 		return true
 	}
 	cp.out.Context = cp
-	r := ln.l.SendStream(&cp.out, settled, cp.in.Format, head, t)
+	r := q.l.SendStream(&cp.out, settled, cp.in.Format, head, t)
 	switch r {
 	case engine.Refused:
-		t.refused()
+		t.cancelBegin()
 	case engine.Partial:
-		ln.sending = t
+		q.sending = t
 	}
-	return ln.handed(cp, settled, r)
+	return q.noteResult(cp, settled, r)
 }
 
-// holdsBack tells whether the sender is to wait for its outcome, which is until all of the message has come: there are senders that look for an
+// delayOutcome tells whether the sender is to wait for its outcome, which is until all of the message has come: there are senders that look for an
 // outcome only from then on, and wait for ever for one that came before. Any other outcome than accepted ends the stream: who still gets it, gets no
 // more. Called under the lock of c.
-func (s *stream) holdsBack(o Outcome) bool {
+func (s *stream) delayOutcome(o Outcome) bool {
 	if s.arrived || s.d == nil {
 		return false
 	}
@@ -630,8 +630,8 @@ func (s *stream) holdsBack(o Outcome) bool {
 		return true
 	}
 	s.mu.Lock()
-	s.made = true // also where there are no copies
-	s.letGo()
+	s.dispatched = true // also where there are no copies
+	s.freeChunks()
 	s.mu.Unlock()
 	return true
 }
@@ -643,7 +643,7 @@ func (s *stream) isDead() bool {
 }
 
 // die: nothing more of it goes out, and its sender is told nothing more by it. Called under the lock of c.
-func (s *stream) die() {
+func (s *stream) cancel() {
 	s.d = nil
 	s.stop(false)
 }
@@ -651,11 +651,11 @@ func (s *stream) die() {
 // stop: nothing more of it goes out, and what still comes is thrown away. Called under the lock of c.
 func (s *stream) stop(owed bool) {
 	s.mu.Lock()
-	s.dead, s.owed = true, owed
+	s.dead, s.outcomeOwed = true, owed
 	s.mu.Unlock()
 	s.deferred.Store(false)
-	s.over()
-	s.wantAttention(s.c)
+	s.unlist()
+	s.deferNotify(s.c)
 }
 
 // discard frees what is left of a stream whose message is over. Called under the lock of c.
@@ -666,8 +666,8 @@ func (s *stream) discard() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.made = true // also where it never had copies
-	s.letGo()
+	s.dispatched = true // also where it never had copies
+	s.freeChunks()
 }
 
 // abort: the sender took the message back, or is gone. Copies that have begun are aborted, the others vanish. Called under the lock of c.
@@ -679,10 +679,10 @@ func (s *stream) abort() {
 	}
 	s.c.n.count.aborted.Add(1)
 	d.in = nil
-	s.die()
+	s.cancel()
 	l.forgetWaiting(d)
 	if d.counting == 0 && !d.answered {
-		d.answer(Outcome{Kind: wire.Released})
+		d.settle(Outcome{Kind: wire.Released})
 	}
 }
 
@@ -693,37 +693,37 @@ func tooLarge() Outcome {
 // check ends copies that take nothing, and a message of which nothing comes. over says that there is nothing left to look after.
 // Called by the node's clock, without a lock.
 func (s *stream) check(at int64) (over bool) {
-	var stalled []*tail
+	var stalled []*streamReader
 	s.mu.Lock()
-	s.letGo() // the budget may have become tight, or the spool may have space again
+	s.freeChunks() // the budget may have become tight, or the spool may have space again
 	waitedFor := false
-	for _, t := range s.tails {
+	for _, t := range s.readers {
 		waitedFor = waitedFor || t.begun && at-t.begunAt >= int64(s.c.n.options.StalledAfter)
 	}
 	full := s.fullAt.Load()
 	waitedFor = waitedFor && full != 0 && at-full >= int64(s.c.n.options.StalledAfter) // the others hold these up
-	for _, t := range s.tails {
-		if s.dead || t.stalls(at) || waitedFor && !t.begun && !t.tap {
+	for _, t := range s.readers {
+		if s.dead || t.isStalled(at) || waitedFor && !t.begun && !t.tap {
 			stalled = append(stalled, t)
 		}
 	}
 	dead := s.dead
-	over = (dead || s.whole && s.made) && !s.owed && len(s.tails) == 0
+	over = (dead || s.whole && s.dispatched) && !s.outcomeOwed && len(s.readers) == 0
 	s.forgotten = over
 	s.countMemory()
-	silent := !dead && !s.whole && (full == 0 || s.deferred.Load()) && at-s.cameAt >= int64(s.c.n.options.DeliveryTimeout)
+	silent := !dead && !s.whole && (full == 0 || s.deferred.Load()) && at-s.lastPartAt >= int64(s.c.n.options.DeliveryTimeout)
 	shut := !dead && !s.whole && full != 0 && s.overflow == nil
-	late := s.owed && at-s.cameAt >= int64(s.c.n.options.StalledAfter)
+	late := s.outcomeOwed && at-s.lastPartAt >= int64(s.c.n.options.StalledAfter)
 	s.mu.Unlock()
 	for _, t := range stalled {
 		if dead {
-			t.drop(fateAborted, modifiedFailed())
+			t.drop(endedAborted, modifiedFailed())
 		} else {
-			t.drop(fateStalled, modifiedFailed())
+			t.drop(endedStalled, modifiedFailed())
 		}
 	}
 	if shut {
-		s.tellRoom() // it may find room in the spool now
+		s.reopenWindow() // it may find room in the spool now
 	}
 	if s.deferred.Load() && s.warned.Load() {
 		s.c.lock()
@@ -746,7 +746,7 @@ func (s *stream) check(at int64) (over bool) {
 func (s *stream) resetSilence() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cameAt = now()
+	s.lastPartAt = now()
 }
 
 // giveUp tells the sender of a message that does not go on. Called under the lock of c.
@@ -761,12 +761,12 @@ func (s *stream) giveUp() {
 		s.c.n.count.aborted.Add(1)
 	}
 	s.l.forgetWaiting(d)
-	s.die()
-	d.answer(*o)
+	s.cancel()
+	d.settle(*o)
 }
 
-// stalls tells whether the copy has something to take and takes nothing. Called under the mutex.
-func (t *tail) stalls(at int64) bool {
+// isStalled tells whether the copy has something to take and takes nothing. Called under the mutex.
+func (t *streamReader) isStalled(at int64) bool {
 	return t.begun && !t.done && (t.at < t.s.end || t.s.whole) && at-t.movedAt >= int64(t.s.c.n.options.StalledAfter)
 }
 

@@ -16,55 +16,55 @@ import (
 // Partial messages hold memory that only their completion frees. From a full budget on they are
 // paused too, and the node's clock lets as many finish as the rest of the budget has room for.
 
-// inflow is a session by which messages come in. The lock of its connection guards it.
-type inflow struct {
-	session *engine.Session
-	links   int
+// inboundSession is a session by which messages come in. The lock of its connection guards it.
+type inboundSession struct {
+	engine *engine.Session
+	links  int
 
-	held  int64 // bytes of its messages that have no outcome yet
-	begun int64 // bytes of its partial messages, except requests to the management endpoint
+	held         int64 // bytes of its messages that have no outcome yet
+	partialBytes int64 // bytes of its partial messages, except requests to the management endpoint
 
-	lastBegun *inlink // the link whose partial message grew last
-	overdrawn *inlink // a link that has credit for far more than its share; nil: none
-	pausedAt  int64   // Unix nanoseconds: since when its window is closed; 0 it is open
-	finishBy  int64   // Unix nanoseconds: it may finish a partial message, and has to by then; 0 it may not
+	lastPartial *inboundLink // the link whose partial message grew last
+	overdrawn   *inboundLink // a link that has credit for far more than its share; nil: none
+	pausedAt    int64        // Unix nanoseconds: since when its window is closed; 0 it is open
+	finishBy    int64        // Unix nanoseconds: it may finish a partial message, and has to by then; 0 it may not
 }
 
 // joinSession makes the link one of its session's. Called under the lock.
-func (l *inlink) joinSession() {
+func (l *inboundLink) joinSession() {
 	s := l.l.Session()
-	f, _ := s.Context.(*inflow)
+	f, _ := s.Context.(*inboundSession)
 	if f == nil {
-		f = &inflow{session: s}
+		f = &inboundSession{engine: s}
 		s.Context = f
 	}
 	if f.links++; f.links == 1 {
-		l.c.flows = append(l.c.flows, f)
+		l.c.sessions = append(l.c.sessions, f)
 	}
-	l.flow = f
+	l.session = f
 }
 
 // leaveSession undoes joinSession. What the link has left still counts against the session.
-func (l *inlink) leaveSession() {
-	c, f := l.c, l.flow
+func (l *inboundLink) leaveSession() {
+	c, f := l.c, l.session
 	if f.links--; f.links == 0 {
-		c.flows = slices.DeleteFunc(c.flows, func(x *inflow) bool { return x == f })
+		c.sessions = slices.DeleteFunc(c.sessions, func(x *inboundSession) bool { return x == f })
 		c.setPaused(f, false)
 	}
 }
 
 // isOverdrawn reports whether the link holds much more than its share and may still send more.
-func (l *inlink) isOverdrawn() bool {
-	return l.l != nil && !l.door && l.l.Credit() > 0 && l.used > 2 && int64(l.used)*int64(l.size) > 2*l.c.n.fairShare()
+func (l *inboundLink) isOverdrawn() bool {
+	return l.l != nil && !l.door && l.l.Credit() > 0 && l.inFlight > 2 && int64(l.inFlight)*int64(l.meanSize) > 2*l.c.n.fairShare()
 }
 
-// hasCompleted notes that a whole message has arrived, or the first part of a stream, before it is
+// noteComplete notes that a whole message has arrived, or the first part of a stream, before it is
 // charged. Called under the lock, while the connection is throttled.
-func (l *inlink) hasCompleted() {
-	f := l.flow
+func (l *inboundLink) noteComplete() {
+	f := l.session
 	f.finishBy = 0
 	if f.held == 0 { // the outcome of its only message may come by this very connection
-		l.c.ignores = nil
+		l.c.overrunning = nil
 	}
 	if l.isOverdrawn() {
 		f.overdrawn = l
@@ -80,16 +80,16 @@ func (c *conn) throttle() {
 	if c.throttled = level != relaxed; c.throttled && !c.n.wasShort.Load() {
 		c.n.wasShort.Store(true)
 	}
-	for _, f := range c.flows {
+	for _, f := range c.sessions {
 		c.setPaused(f, c.mustPause(f, level))
 	}
-	if c.ignores != nil && (c.ignores.pausedAt == 0 || level != exhausted) || c.ignores == nil && c.unreadAt != 0 {
-		c.ignores, c.unreadAt = nil, 0
-		signal(c.room)
+	if c.overrunning != nil && (c.overrunning.pausedAt == 0 || level != exhausted) || c.overrunning == nil && c.unreadAt != 0 {
+		c.overrunning, c.unreadAt = nil, 0
+		signal(c.wakeReader)
 	}
 }
 
-func (c *conn) mustPause(f *inflow, level pressure) bool {
+func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 	if f.overdrawn != nil && (level == relaxed || !f.overdrawn.isOverdrawn()) {
 		f.overdrawn = nil
 	}
@@ -102,59 +102,59 @@ func (c *conn) mustPause(f *inflow, level pressure) bool {
 	if f.overdrawn != nil || level >= full && c.holdsTooMuch(f) {
 		return true
 	}
-	return f.begun > 0 && f.finishBy == 0 && (level == exhausted || level == full && f.lastBegun.wouldQueue())
+	return f.partialBytes > 0 && f.finishBy == 0 && (level == exhausted || level == full && f.lastPartial.wouldQueue())
 }
 
-func (c *conn) hasStream(f *inflow) bool {
-	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.session == f.session })
+func (c *conn) hasStream(f *inboundSession) bool {
+	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.session == f.engine })
 }
 
 // holdsTooMuch reports whether a session holds more than the fair share, besides large messages
 // that are still arriving: to pause those would free nothing.
-func (c *conn) holdsTooMuch(f *inflow) bool {
+func (c *conn) holdsTooMuch(f *inboundSession) bool {
 	held := f.held
 	for _, s := range c.streams {
-		if s.session == f.session && s.d != nil {
+		if s.session == f.engine && s.d != nil {
 			held -= int64(s.d.charged)
 		}
 	}
 	return held > c.n.fairShare()
 }
 
-func (c *conn) setPaused(f *inflow, paused bool) {
+func (c *conn) setPaused(f *inboundSession, paused bool) {
 	if paused == (f.pausedAt != 0) {
 		return
 	}
 	if f.pausedAt = 0; paused {
 		f.pausedAt = now()
 	}
-	c.rewindow(f.session)
+	c.updateWindow(f.engine)
 }
 
 // isPaused reports whether the budget has closed a session's window.
 func isPaused(s *engine.Session) bool {
-	f, _ := s.Context.(*inflow)
+	f, _ := s.Context.(*inboundSession)
 	return f != nil && f.pausedAt != 0
 }
 
 // noteTransfer finds a sender that goes on with its window closed, or is about to: the rest of a
 // partial message is usually in the socket already. The next flush decides whether that matters.
 // Called by the reader, under the lock, while the connection is throttled.
-func (c *conn) noteTransfer(l *inlink, last bool) {
+func (c *conn) noteTransfer(l *inboundLink, last bool) {
 	switch {
 	case l.door:
-	case l.flow.pausedAt != 0 || !last && l.stream == nil:
-		c.ignores = l.flow
+	case l.session.pausedAt != 0 || !last && l.stream == nil:
+		c.overrunning = l.session
 		c.mayWait.Store(true)
-	case c.ignores == l.flow:
-		c.ignores = nil
+	case c.overrunning == l.session:
+		c.overrunning = nil
 	}
 }
 
-// hasWaitedOut reports whether the connection has gone unread for the delivery timeout. The outcomes
+// isUnreadTooLong reports whether the connection has gone unread for the delivery timeout. The outcomes
 // that would free its memory may be among what is unread, so it is read again, and the messages that
 // it should not have sent are given back.
-func (c *conn) hasWaitedOut() bool {
+func (c *conn) isUnreadTooLong() bool {
 	return c.unreadAt != 0 && now()-c.unreadAt >= int64(c.n.options.DeliveryTimeout)
 }
 
@@ -164,7 +164,7 @@ func (c *conn) turnAway(d *delivery) {
 	if d.Settled {
 		c.n.count.droppedBusy.Add(1)
 	}
-	d.answer(Outcome{Kind: wire.Released})
+	d.settle(Outcome{Kind: wire.Released})
 }
 
 // AwaitRoom has the reader wait where a closed window does not stop a sender: it is too far ahead
@@ -173,13 +173,13 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 	for c.mayWait.Load() {
 		c.lock()
 		c.throttle()
-		if c.ignores != nil && c.unreadAt == 0 {
+		if c.overrunning != nil && c.unreadAt == 0 {
 			c.unreadAt = now()
 		}
-		wait := c.c.Engine.IsOpen() && (c.ignores != nil && !c.hasWaitedOut() || c.isFarAhead())
+		wait := c.c.Engine.IsOpen() && (c.overrunning != nil && !c.isUnreadTooLong() || c.isFarAhead())
 		c.mayWait.Store(wait)
-		if c.room == nil {
-			c.room = make(chan struct{}, 1)
+		if c.wakeReader == nil {
+			c.wakeReader = make(chan struct{}, 1)
 		}
 		c.c.Engine.Heard()
 		c.release()
@@ -187,7 +187,7 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 			return
 		}
 		select {
-		case <-c.room:
+		case <-c.wakeReader:
 		case <-quit:
 			return
 		}
@@ -197,13 +197,13 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 // pausedPart is a session that waits for nothing but the room to finish a partial message.
 type pausedPart struct {
 	c      *conn
-	f      *inflow
+	f      *inboundSession
 	since  int64
 	queues bool // the message would wait behind others
 }
 
 // finishBytes is what one partial message may still need, with its buffer's slack: beyond streamFrom it is a stream.
-const finishBytes = streamFrom * 3 / 2
+const finishBytes = streamThreshold * 3 / 2
 
 // fewFinishers is how many partial messages may be finishing beyond the limit.
 const fewFinishers = 4
@@ -219,21 +219,21 @@ func (n *Node) throttleAll(at int64) {
 	for _, c := range n.connections() {
 		c.lock()
 		c.throttle()
-		for _, f := range slices.Clone(c.flows) {
-			begun += f.begun
+		for _, f := range slices.Clone(c.sessions) {
+			begun += f.partialBytes
 			switch {
-			case f.begun == 0:
+			case f.partialBytes == 0:
 				f.finishBy = 0
 			case f.finishBy == 0 && (f.pausedAt == 0 || f.overdrawn != nil || c.holdsTooMuch(f)):
 			case f.finishBy == 0:
-				waiting = append(waiting, pausedPart{c, f, f.pausedAt, f.lastBegun.wouldQueue()})
+				waiting = append(waiting, pausedPart{c, f, f.pausedAt, f.lastPartial.wouldQueue()})
 			case at >= f.finishBy:
 				c.endUnfinished(f)
 			default:
 				finishing++
 			}
 		}
-		signal(c.room)
+		signal(c.wakeReader)
 		c.release()
 	}
 	slices.SortFunc(waiting, func(a, b pausedPart) int { return cmp.Compare(a.since, b.since) })
@@ -258,18 +258,18 @@ func (n *Node) throttleAll(at int64) {
 }
 
 // wouldQueue reports whether a message that goes where the link's last one did would wait behind others.
-func (l *inlink) wouldQueue() bool {
-	return l.last != nil && l.last.hasQueue(func(t *planTarget) bool {
-		return !t.optional && (t.line.queued.Load() > 0 || t.line.Busy() > 0 && t.line.owing.Load())
+func (l *inboundLink) wouldQueue() bool {
+	return l.lastPlan != nil && l.lastPlan.hasQueue(func(t *planTarget) bool {
+		return !t.optional && (t.queue.queued.Load() > 0 || t.queue.Busy() > 0 && t.queue.slowToSettle.Load())
 	})
 }
 
 // endUnfinished closes the links of a session that was given room to finish a partial message and
 // has not. Called under the lock.
-func (c *conn) endUnfinished(f *inflow) {
+func (c *conn) endUnfinished(f *inboundSession) {
 	f.finishBy = 0
 	c.c.Engine.Links(func(l *engine.Link) {
-		if in, ok := l.Context.(*inlink); ok && in.flow == f && in.parts != nil && !in.door {
+		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.parts != nil && !in.door {
 			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message was begun and not finished while the router is short of memory"})
 		}
 	})

@@ -79,7 +79,7 @@ func (t *lostTally) newest() []Lost {
 }
 
 // addressOf is the address of a message as a person would look for it.
-func (l *inlink) addressOf(d *delivery) string {
+func (l *inboundLink) addressOf(d *delivery) string {
 	addr := masked(string(l.wholeAddress(d)))
 	return addr[:min(len(addr), maxLostAddress)]
 }
@@ -92,15 +92,15 @@ func masked(address string) string {
 	return routetable.MaskUserinfo(address)
 }
 
-func (l *inlink) wholeAddress(d *delivery) []byte {
+func (l *inboundLink) wholeAddress(d *delivery) []byte {
 	if to, ok := d.routedTo(); ok {
 		return to
 	}
 	return []byte(l.target)
 }
 
-// noRoute says why a message finds no row, or none that leads to a hop.
-func (l *inlink) noRoute(d *delivery, p *plan) string {
+// noRouteText says why a message finds no row, or none that leads to a hop.
+func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	if n := len(l.wholeAddress(d)); n > routetable.MaxTextBytes {
 		return fmt.Sprintf("the address is longer than %d KiB (%d bytes)", routetable.MaxTextBytes>>10, n)
 	}
@@ -115,8 +115,8 @@ func (l *inlink) noRoute(d *delivery, p *plan) string {
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
 }
 
-// notFound tallies an address that nothing matches. Called under the connection's lock.
-func (n *Node) notFound(l *inlink, d *delivery, p *plan) {
+// countNotFound tallies an address that nothing matches. Called under the connection's lock.
+func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
 	reason := reasonNotWired
 	if p.unread != "" {
 		reason = reasonNobodyReads
@@ -127,11 +127,11 @@ func (n *Node) notFound(l *inlink, d *delivery, p *plan) {
 	} else {
 		n.count.notWired.Add(1)
 	}
-	n.unrouted(l, d, reason)
+	n.noteUnrouted(l, d, reason)
 }
 
-// unrouted tallies an address whose message goes nowhere, and why. Called under the connection's lock.
-func (n *Node) unrouted(l *inlink, d *delivery, reason string) {
+// noteUnrouted tallies an address whose message goes nowhere, and why. Called under the connection's lock.
+func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
 	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], time.Unix(0, l.c.clock()))
 }
 

@@ -20,15 +20,15 @@ func (m *Message) scanOpaque(fromNode bool) {
 
 // makeHead writes what goes before the bare message toward dialled hops: the sections as received, and this node added to x-opt-via.
 func (d *delivery) makeHead(node string) {
-	if d.plan.back {
-		if to, ok := d.To(); !ok || string(to) != d.plan.address || d.marked {
-			d.has().toward = d.plan.address
+	if d.plan.toReplyLink {
+		if to, ok := d.To(); !ok || string(to) != d.plan.address || d.annotated {
+			d.ensureExtras().replyAddress = d.plan.address
 		}
 	}
-	if d.plan.meshed && d.had().stamp == (stamp{}) {
-		d.has().stamp = d.conn.n.newStamp()
+	if d.plan.toNeighbour && d.extras().stamp == (stamp{}) {
+		d.ensureExtras().stamp = d.conn.n.newStamp()
 	}
-	x := d.has()
+	x := d.ensureExtras()
 	x.routed = d.plan.address
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node)
 }
@@ -48,33 +48,33 @@ func (m *Message) appendAnnotations(dst []byte, node string) []byte {
 	if err != nil {
 		return append(dst, section...)
 	}
-	if x := m.had(); x.stamp != (stamp{}) {
+	if x := m.extras(); x.stamp != (stamp{}) {
 		section = appendWith(nil, section, wire.CodeMessageAnnotations, stampKey, x.stamp.encoded())
 	}
-	section = appendWith(nil, section, wire.CodeMessageAnnotations, passesKey, m.passesWith(node, m.had().routed))
+	section = appendWith(nil, section, wire.CodeMessageAnnotations, passesKey, m.passesWith(node, m.extras().routed))
 	return appendWith(dst, section, wire.CodeMessageAnnotations, viaKey, raw)
 }
 
 // appendToward appends the delivery annotations as received, and where the reply goes.
 func (m *Message) appendToward(dst []byte) []byte {
 	section := m.scan.DeliveryAnnotations.Of(m.Payload)
-	if m.had().toward == "" {
+	if m.extras().replyAddress == "" {
 		return append(dst, section...)
 	}
-	raw, err := wire.AppendValue(nil, m.had().toward)
+	raw, err := wire.AppendValue(nil, m.extras().replyAddress)
 	if err != nil {
 		return append(dst, section...)
 	}
 	return appendWith(dst, section, wire.CodeDeliveryAnnotations, towardKey, raw)
 }
 
-// findMarks finds out whether the message has annotations of nodes.
-func (m *Message) findMarks() {
+// findRouterAnnotations finds out whether the message has annotations of nodes.
+func (m *Message) findRouterAnnotations() {
 	if !m.scan.MessageAnnotations.Present() && !m.scan.DeliveryAnnotations.Present() {
 		return
 	}
 	annotations := m.scan.MessageAnnotations.Of(m.Payload)
-	m.marked = hasAnnotation(annotations, viaKey) || hasAnnotation(annotations, stampKey) || hasAnnotation(m.scan.DeliveryAnnotations.Of(m.Payload), towardKey)
+	m.annotated = hasAnnotation(annotations, viaKey) || hasAnnotation(annotations, stampKey) || hasAnnotation(m.scan.DeliveryAnnotations.Of(m.Payload), towardKey)
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -88,7 +88,7 @@ func hasAnnotation(section []byte, key string) bool {
 // appendPlain appends the annotations as receivers get them: without those of nodes.
 func (m *Message) appendPlain(dst []byte) []byte {
 	s := &m.scan
-	if !m.marked {
+	if !m.annotated {
 		return append(dst, m.Payload[s.Header.End:s.Bare]...)
 	}
 	dst = appendWith(dst, s.DeliveryAnnotations.Of(m.Payload), wire.CodeDeliveryAnnotations, towardKey, nil)
@@ -110,15 +110,15 @@ func appendWith(dst, section []byte, code uint64, key string, value []byte) []by
 	return out
 }
 
-// router is the id of the node at the other end; ok is false for a receiver that is none.
-func (ln *line) router() (id string, ok bool) {
-	if ln.dialled != nil {
-		return ln.dialled.nodeID, true
+// remoteNode is the id of the node at the other end; ok is false for a receiver that is none.
+func (q *sendQueue) remoteNode() (id string, ok bool) {
+	if q.peer != nil {
+		return q.peer.nodeID, true
 	}
-	if !ln.toRouter {
+	if !q.toRouter {
 		return "", false
 	}
-	return ln.node, true
+	return q.node, true
 }
 
 // property gives a message property for predicates and hashing: an application property, else a standard one by its specification name.
@@ -137,7 +137,7 @@ func (m *Message) property(name string) (string, bool) {
 			return v, true
 		}
 	}
-	if source, ok := m.had().source.(PropertySource); ok {
+	if source, ok := m.extras().source.(PropertySource); ok {
 		return source.MessageProperty(m, name)
 	}
 	return "", false

@@ -12,38 +12,38 @@ import (
 // rejected, unless the route was that of a receiver that has left: a sender may try that again, so
 // the message is released.
 
-// wait puts a message on the link's waiting list. Called under the connection's lock.
-func (l *inlink) wait(d *delivery) {
-	d.keep()
+// waitForRoute puts a message on the link's waiting list. Called under the connection's lock.
+func (l *inboundLink) waitForRoute(d *delivery) {
+	d.retainPayload()
 	until := now() + int64(l.c.n.options.RouteWait)
-	if d.until != 0 {
-		until = min(until, d.until)
+	if d.expiresAt != 0 {
+		until = min(until, d.expiresAt)
 	}
-	d.has().waiting = until
+	d.ensureExtras().waitUntil = until
 	l.waiting = append(l.waiting, d)
-	l.limit()
+	l.limitCredit()
 }
 
-// waitInTurn puts a message on the waiting list whose hop went away before it was sent: before those that came later. Called under the
+// waitForRouteInOrder puts a message on the waiting list whose hop went away before it was sent: before those that came later. Called under the
 // connection's lock.
-func (l *inlink) waitInTurn(d *delivery) {
-	l.wait(d)
-	d.more.orphaned = true
+func (l *inboundLink) waitForRouteInOrder(d *delivery) {
+	l.waitForRoute(d)
+	d.extra.orphaned = true
 	i := len(l.waiting) - 1
 	for ; i > 0 && l.waiting[i-1].seq > d.seq; i-- {
 		l.waiting[i] = l.waiting[i-1]
 	}
 	l.waiting[i] = d
-	l.c.n.poke()
+	l.c.n.scheduleRecheck()
 }
 
 // isOrphaned reports whether a message lacks a route because a receiver has left: one that the
 // message was queued for, or one that served its address on this link.
-func (l *inlink) isOrphaned(d *delivery) bool {
-	if d.had().orphaned {
+func (l *inboundLink) isOrphaned(d *delivery) bool {
+	if d.extras().orphaned {
 		return true
 	}
-	p := l.last
+	p := l.lastPlan
 	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.c.n.isDead(l.addressOf(d)) {
 		return false
 	}
@@ -53,55 +53,55 @@ func (l *inlink) isOrphaned(d *delivery) bool {
 
 // hasLostReceiver reports whether a receiver that counts in the plan has detached.
 func (p *plan) hasLostReceiver() bool {
-	return p.hasQueue(func(t *planTarget) bool { return !t.optional && t.line.dialled == nil && t.line.gone.Load() })
+	return p.hasQueue(func(t *planTarget) bool { return !t.optional && t.queue.peer == nil && t.queue.gone.Load() })
 }
 
 // mayWait reports whether an unrouted message waits for a route.
-func (l *inlink) mayWait(d *delivery) bool {
-	return l.c.n.options.RouteWait > 0 && !(l.waitedOut && l.isOrphaned(d))
+func (l *inboundLink) mayWait(d *delivery) bool {
+	return l.c.n.options.RouteWait > 0 && !(l.timedOut && l.isOrphaned(d))
 }
 
 // endUnrouted gives a message that found no route its outcome. Called under the lock.
-func (c *conn) endUnrouted(l *inlink, d *delivery, p *plan) {
-	c.use(p)
-	c.n.notFound(l, d, p)
+func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
+	c.countLookup(p)
+	c.n.countNotFound(l, d, p)
 	if d.Settled || !l.isOrphaned(d) {
-		c.refuse(d, wire.CondNotFound, l.noRoute(d, p))
+		c.refuse(d, wire.CondNotFound, l.noRouteText(d, p))
 		return
 	}
-	l.waitedOut = true
-	d.answer(Outcome{Kind: wire.Released})
+	l.timedOut = true
+	d.settle(Outcome{Kind: wire.Released})
 }
 
-// limit takes the link down to one message at a time.
-func (l *inlink) limit() {
+// limitCredit takes the link down to one message at a time.
+func (l *inboundLink) limitCredit() {
 	l.limited = true // what is on its way with credit given before is taken, and waits too
 	l.c.n.watchLimited(l)
 }
 
 // found: a message of the link was routed, so it has its full credit.
-func (l *inlink) found() {
-	if l.limited || l.waitedOut {
-		l.limited, l.waitedOut = false, false
-		l.look()
+func (l *inboundLink) restoreCredit() {
+	if l.limited || l.timedOut {
+		l.limited, l.timedOut = false, false
+		l.scheduleCredit()
 	}
 }
 
-// recheck looks at the waiting messages again: those that match a row now go on, those that waited too long are ended. While
+// recheckWaiting looks at the waiting messages again: those that match a row now go on, those that waited too long are ended. While
 // it has messages that are not with their outlets yet, what comes in waits behind them, so that order is kept. A link that waits for
 // nothing any more is not watched any more. Called by the node's loop without a lock.
-func (l *inlink) recheck(at int64) {
+func (l *inboundLink) recheckWaiting(at int64) {
 	c := l.c
 	var b batch
 	for {
 		c.lock()
-		if c.handing.Load() { // the reader's batch, which came before what waits, is on its way: its end asks for another look
-			c.missed.Store(true)
+		if c.delivering.Load() { // the reader's batch, which came before what waits, is on its way: its end asks for another look
+			c.recheckWanted.Store(true)
 			c.release()
 			return
 		}
-		l.replaying = l.replay(&b, at)
-		more := l.replaying
+		l.resuming = l.resumeWaiting(&b, at)
+		more := l.resuming
 		if !more && (l.l == nil || !l.limited && len(l.waiting) == 0) {
 			c.n.unwatch(l) // under the lock: a message that waits from now on has it watched again
 		}
@@ -113,8 +113,8 @@ func (l *inlink) recheck(at int64) {
 	}
 }
 
-// replay sends the waiting messages on their way, by b; true where there were any. Called under the lock.
-func (l *inlink) replay(b *batch, at int64) (sent bool) {
+// resumeWaiting sends the waiting messages on their way, by b; true where there were any. Called under the lock.
+func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 	c := l.c
 	if l.l == nil {
 		return false
@@ -123,42 +123,42 @@ func (l *inlink) replay(b *batch, at int64) (sent bool) {
 	var groups []routetable.Group
 	for len(l.waiting) > 0 {
 		d := l.waiting[0]
-		p := c.n.route(l, &d.Message, &groups)
+		p := c.n.findPlan(l, &d.Message, &groups)
 		if !c.mayUse(l, d, p) {
-			l.take()
+			l.popWaiting()
 			c.refuseUnauthorized(d)
 			continue
 		}
-		if !l.counts(p) && d.had().waiting > at && l.mayWait(d) {
+		if !l.isRouted(p) && d.extras().waitUntil > at && l.mayWait(d) {
 			break
 		}
-		l.take()
+		l.popWaiting()
 		switch {
-		case d.until != 0 && d.until <= at:
+		case d.expiresAt != 0 && d.expiresAt <= at:
 			if !p.found {
-				c.n.notFound(l, d, p) // that is why it grew too old
+				c.n.countNotFound(l, d, p) // that is why it grew too old
 			}
 			c.expired(d)
-		case !p.found, !l.counts(p) && !d.Settled && l.isOrphaned(d):
+		case !p.found, !l.isRouted(p) && !d.Settled && l.isOrphaned(d):
 			c.endUnrouted(l, d, p)
-		case c.send(l, d, p, b):
+		case c.follow(l, d, p, b):
 			sent = true
 		}
 	}
 	l.expireWaiting(at)
-	if len(l.waiting) == 0 && l.limited && l.matches() {
-		unserved := l.ofTarget() == nil && l.waitedOut // its route may lead to a name that has none
-		l.found()
-		l.waitedOut = unserved
+	if len(l.waiting) == 0 && l.limited && l.targetHasRoute() {
+		unserved := l.targetPlan() == nil && l.timedOut // its route may lead to a name that has none
+		l.restoreCredit()
+		l.timedOut = unserved
 	}
 	return sent
 }
 
 // expireWaiting rejects the messages whose life has ended behind one that still waits. Called under the lock.
-func (l *inlink) expireWaiting(at int64) {
+func (l *inboundLink) expireWaiting(at int64) {
 	var over []*delivery
 	l.waiting = slices.DeleteFunc(l.waiting, func(d *delivery) bool {
-		if d.until == 0 || d.until > at {
+		if d.expiresAt == 0 || d.expiresAt > at {
 			return false
 		}
 		over = append(over, d)
@@ -170,13 +170,13 @@ func (l *inlink) expireWaiting(at int64) {
 }
 
 // forgetWaiting takes a message out that does not come any more.
-func (l *inlink) forgetWaiting(d *delivery) {
+func (l *inboundLink) forgetWaiting(d *delivery) {
 	if i := slices.Index(l.waiting, d); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 	}
 }
 
-func (l *inlink) take() {
+func (l *inboundLink) popWaiting() {
 	l.waiting[0] = nil
 	l.waiting = l.waiting[1:]
 	if len(l.waiting) == 0 {
@@ -185,11 +185,11 @@ func (l *inlink) take() {
 }
 
 // close forgets a link that is gone. What waited goes with it: nobody was told that it was taken.
-func (l *inlink) close() {
+func (l *inboundLink) close() {
 	l.dropPlans()
 	l.l = nil
 	l.gone.Store(true)
-	l.leaveLane()
+	l.leaveShard()
 	l.dropParts()
 	l.leaveSession()
 	if l.stream != nil {

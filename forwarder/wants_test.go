@@ -4,11 +4,11 @@ import "testing"
 
 // A link that is woken asks again at each line that is full. Listed as often as it asked, two lines that are full by turns would multiply it.
 func TestALinkThatWaitsForRoomIsWokenOnce(t *testing.T) {
-	ln, l := &line{n: &Node{options: Options{}.withDefaults()}}, &inlink{}
+	q, l := &sendQueue{n: &Node{options: Options{}.withDefaults()}}, &inboundLink{}
 	for range 2 {
-		ln.wantsRoom(l)
-		ln.wantsRoom(l)
-		if got := len(ln.takeWants()); got != 1 {
+		q.notifyOnCapacity(l)
+		q.notifyOnCapacity(l)
+		if got := len(q.takeBlocked()); got != 1 {
 			t.Errorf("it is woken %d times", got)
 		}
 	}

@@ -11,15 +11,15 @@ import (
 
 // wantsWhole reports whether any hop of the plan takes only whole messages.
 func (p *plan) wantsWhole() bool {
-	return p.hasQueue(func(t *planTarget) bool { return t.line.wantsWhole() })
+	return p.hasQueue(func(t *planTarget) bool { return t.queue.wantsWhole() })
 }
 
 // wantsWhole needs no lock: the connection of a receiver never changes.
-func (ln *line) wantsWhole() bool {
-	if ln.dialled != nil {
-		return ln.dialled.settings().WholeOnly
+func (q *sendQueue) wantsWhole() bool {
+	if q.peer != nil {
+		return q.peer.settings().WholeOnly
 	}
-	return ln.c.wholeOnly
+	return q.c.wholeOnly
 }
 
 // deferUntilWhole leaves the message where it is until its last frame. Called under the lock of c.
@@ -27,7 +27,7 @@ func (s *stream) deferUntilWhole() {
 	s.resetSilence() // it may have waited for a route with its window closed
 	s.warned.Store(false)
 	s.deferred.Store(true)
-	s.c.rewindow(s.session)
+	s.c.updateWindow(s.session)
 }
 
 // size returns the bytes that have arrived.
@@ -55,6 +55,6 @@ func (s *stream) refuseUnspooled() {
 		n.count.droppedBusy.Add(1)
 		fallthrough
 	default:
-		d.answer(Outcome{Kind: wire.Released})
+		d.settle(Outcome{Kind: wire.Released})
 	}
 }
