@@ -61,26 +61,6 @@ func (n *Node) linkShare() int64 {
 	return max((n.budget.Limit()/2-n.budget.Used())/max(links, 1), n.fairShare())
 }
 
-// firstCredit is what a link gets at most before it is known how large its messages are.
-const firstCredit = 100
-
-// firstCreditBytes is the budget behind each of these credits: enough for 128 new links whose
-// messages turn out to be the largest that are held whole.
-const firstCreditBytes = 128 * (streamThreshold + chunkSize)
-
-// maxInFlight returns how many messages the link may have in flight.
-func (l *inboundLink) maxInFlight() int {
-	n := l.c.n
-	o := &n.options
-	switch {
-	case l.limited, l.meanSize == 0 && n.budget.Tight():
-		return 1
-	case l.meanSize == 0:
-		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/firstCreditBytes)))
-	}
-	return max(1, min(o.LinkCredit, o.LinkBytes/l.meanSize, int(n.linkShare()/(int64(l.meanSize)+deliveryBytes))))
-}
-
 // The memory of a message besides its payload.
 const (
 	deliveryBytes = int64(unsafe.Sizeof(delivery{}))

@@ -73,12 +73,6 @@ func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 	return l.target
 }
 
-// refuseUnauthorized rejects a message that the client may not send.
-func (c *conn) refuseUnauthorized(d *delivery) {
-	c.n.count.unauthorized.Add(1)
-	c.refuse(d, wire.CondUnauthorizedAccess, "this client may not send to this address")
-}
-
 // mayName tells whether a sender may attach to its target.
 func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	switch {
@@ -140,33 +134,4 @@ func (c *conn) admitLink(l *engine.Link) bool {
 	c.n.count.linksRefused.Add(1)
 	l.Refuse(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "this connection has as many links as it may have"})
 	return false
-}
-
-// direct makes the plan of an address that matches nothing, where the client came by a listener that dials such an amqp URL. The plan
-// knows already which names were looked up. Called under the lock.
-func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
-	if !l.c.direct {
-		return
-	}
-	address := to
-	if !hasTo {
-		address = l.target
-	}
-	scheme, _, _ := strings.Cut(address, "://")
-	if s := strings.ToLower(scheme); s != "amqp" && s != "amqps" {
-		return
-	}
-	hop, err := routetable.ParseHop(address)
-	if err != nil {
-		return
-	}
-	if !n.mayChoose(hop) {
-		p.perMessage = true
-		return
-	}
-	p.address, p.found, p.dialled = address, true, true
-	p.onward = true
-	p.noteTarget(hop.Name, "")
-	q := n.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
-	p.setOnlyHop(q, hop, n.options.DeliveryTimeout)
 }

@@ -115,12 +115,6 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 	return !p.found || c.peerID == "" && d.wasRouted(c.n.id, p.address)
 }
 
-// refuseLoop rejects a message that is in a loop.
-func (c *conn) refuseLoop(d *delivery, text string) {
-	c.n.count.loops.Add(1)
-	c.refuse(d, condLoop, text)
-}
-
 // routedTo returns the message's own address, unless its link's target outranks that.
 func (m *Message) routedTo() (to []byte, ok bool) {
 	if m.extras().byTarget {

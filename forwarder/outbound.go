@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -268,4 +269,44 @@ func (c *conn) detachSpoiled() {
 			l.Detach(nil)
 		}
 	}
+}
+
+// outboundLink is what a line to a dialled hop has besides.
+type outboundLink struct {
+	hop *routetable.Hop
+	queueKey
+
+	refused atomic.Bool // the peer refused or closed the link, and has given no credit to another since
+
+	// Guarded by the lock of the line.
+	session   *engine.Session            // its own, where the lines of the peer are apart
+	resend    []*Copy                    // of a link that just broke
+	attachAt  int64                      // a refused link is attached again after that
+	used      bool                       // since the last tick
+	usedAt    int64                      // when a tick last saw it used
+	retired   bool                       // off the peer's list
+	askedIn   *engine.Session            // where its link was asked for, until the peer takes the link or refuses it alone
+	refusal   refusal                    // what the peer said, while refused
+	brokeAt   int64                      // when the peer last ended a link that had carried messages
+	spoiledAt int64                      // since when the link waits to be replaced; 0 it does not
+	suspects  map[*inboundLink]*suspects // copies in quarantine, by the link that they came by
+
+	overLimit  bool       // while it has no link: the peer had too many
+	sentBefore uint64     // line.sent, when a link was last asked for
+	merged     *sendQueue // of a lane that got no link: the one that takes its copies; written under peer.linesMu too
+}
+
+// failOver gives back, from the line to a hop that went away, the copies that another row of their group could take now. The rest
+// waits for the hop to return, and so do copies that the hop may have, unless inDoubtToo. Called without the lock.
+func (q *sendQueue) failOver(inDoubtToo bool) {
+	q.mu.Lock()
+	moved := q.removeIf(nil, func(cp *Copy) bool {
+		if cp.inDoubt && !inDoubtToo || !cp.hasAlternative() {
+			return false
+		}
+		cp.outcome = Outcome{Kind: wire.Released}
+		return true
+	})
+	q.unlock()
+	q.n.settle(moved)
 }

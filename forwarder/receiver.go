@@ -319,21 +319,3 @@ func (r *receiver) close() {
 	}
 	r.routeState = routeRemoved
 }
-
-// dropped: the link went with a copy on it. Nobody can tell whether the receiver had it, so it is not sent again here.
-func (q *sendQueue) handleLostCopy(cp *Copy) {
-	if t := cp.extras().reader; q.peer != nil && (t == nil || q.rewind(t)) {
-		q.resendLater(cp)
-		return
-	}
-	if cp.in.Settled {
-		cp.reason = endedGone
-		q.finish(cp, Outcome{Kind: wire.Released})
-		return
-	}
-	o, said := q.defaultOutcome()
-	if !said || cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done() { // it may never have left here
-		o = modifiedFailed()
-	}
-	q.finish(cp, o)
-}

@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -69,26 +68,6 @@ type chunk [chunkSize]byte
 
 var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
-// streamReader is the place of one copy in a stream. Its mutex is the stream's.
-type streamReader struct {
-	s        *stream
-	cp       *Copy      // nil: it is over
-	queue    *sendQueue // where it is queued, or sent
-	tap      bool
-	at       int
-	movedAt  int64  // Unix nanoseconds: when it last took something, or there came to be something to take
-	begunAt  int64  // Unix nanoseconds, where begun
-	begun    bool   // some of it is with the peer
-	starved  bool   // it has all that has come
-	done     bool   // it has all
-	lagging  bool   // it lags too far
-	limit    uint64 // bytes that its receiver takes; 0 no limit
-	tooLarge bool   // there are more than that
-
-	retains     bool // the copy may have to be sent again: see retain.go
-	quarantined bool
-}
-
 var _ engine.Source = (*streamReader)(nil)
 
 // startStream makes a stream of the message whose parts the link has, where they are large and complete enough. Called under the lock.
@@ -115,26 +94,6 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 	c.handleMessage(l, in, first, true, s)
 	c.updateWindow(s.session)
 	return true
-}
-
-// appendPart takes a part of a message behind its first. Called under the lock.
-func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
-	l.frame = max(l.frame, len(payload))
-	if s := l.stream; s != nil {
-		s.frame = max(s.frame, len(payload))
-		s.handlePart(in, payload, last)
-		return
-	}
-	l.setParts(appendBig(l.parts, payload))
-	switch {
-	case last:
-		parts := l.parts
-		l.setParts(nil)
-		c.handleMessage(l, in, parts, true, nil)
-	case l.detachIfOverLimit(), c.startStream(l, in):
-	case len(l.parts) > maxWhole:
-		l.l.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
-	}
 }
 
 // handlePart adds what came of the stream. Called under the lock of c.
@@ -245,87 +204,6 @@ func (s *stream) freeChunks() (reopen bool) {
 	return !s.whole && s.overflow == nil && s.freed > 0 && (s.freed >= streamWindow/8 || s.fullAt.Load() != 0)
 }
 
-// lead is how far the sender is ahead: of the copies, or of the spool.
-func (s *stream) lead() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.overflow != nil {
-		return s.overflow.inMemory
-	}
-	return s.end - s.pace
-}
-
-// streamWindow returns how far the streams of one session may be ahead of their copies.
-func (n *Node) streamWindow() int {
-	if n.budget.Tight() {
-		return max(min(streamWindow, int(n.fairShare())), chunkSize)
-	}
-	return streamWindow
-}
-
-// isFarAhead reports whether the reader has to wait for the copies of a stream. Called under the lock.
-func (c *conn) isFarAhead() bool {
-	most := maxStreamLead
-	if pressureOf(c.n.budget) == exhausted {
-		most = minStreamLead
-	}
-	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.lead() > most })
-}
-
-// updateWindow sets how much a session's sender may send. Called under the lock.
-func (c *conn) updateWindow(session *engine.Session) {
-	held, frame, streams, capacity := 0, 512, 0, c.n.streamWindow()
-	for _, s := range c.streams {
-		if s.session == session {
-			streams++
-			h := s.lead()
-			if s.overflow == nil && s.holdsUpOthers(h, held+h, capacity) {
-				s.beginOverflow()
-				h = s.lead()
-			}
-			held += h
-			frame = max(frame, s.frame)
-			if h > minStreamLead {
-				c.mayWait.Store(true)
-			}
-		}
-	}
-	window := uint32(math.MaxUint32)
-	if streams > 0 {
-		window = uint32(max(capacity-held, 0) / frame)
-		if window == 0 && held < capacity {
-			window = 1
-		}
-	}
-	at := c.clock()
-	for _, s := range c.streams {
-		if s.session == session {
-			s.noteWindow(window > 0, at)
-		}
-	}
-	if isPaused(session) {
-		window = 0
-	}
-	session.SetWindow(window)
-	signal(c.wakeReader)
-}
-
-// noteWindow notes whether the sender may send.
-func (s *stream) noteWindow(may bool, at int64) {
-	full := s.fullAt.Load()
-	switch {
-	case may && full != 0:
-		s.mu.Lock()
-		if s.overflow == nil || s.overflow.bytes == 0 {
-			s.fullAt.Store(0)
-			s.lastPartAt = at
-		}
-		s.mu.Unlock()
-	case !may && full == 0:
-		s.fullAt.Store(at)
-	}
-}
-
 // unlist takes the stream off the list of those that come in. Called under the lock of c.
 func (s *stream) unlist() {
 	for i, x := range s.c.streams {
@@ -389,64 +267,6 @@ func (s *stream) notifyCopies() {
 	}
 }
 
-// reopenWindow lets the sender go on as far as it may now. Called without a lock.
-func (s *stream) reopenWindow() {
-	s.c.lock()
-	s.c.updateWindow(s.session)
-	s.c.release()
-}
-
-// makeReaders gives each copy its place. Called under the lock of c, before an outlet has any.
-func (s *stream) makeReaders(d *delivery) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.readers, s.dispatched = nil, true
-	for i := range d.copies {
-		c := &d.copies[i]
-		t := &streamReader{s: s, cp: c, tap: c.tap}
-		c.ensureExtras().reader = t
-		s.readers = append(s.readers, t)
-	}
-	s.freeChunks()
-}
-
-// forgetTails: no copy was sent, and the message waits for other rows.
-func (s *stream) forgetReaders() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range s.readers {
-		t.cp = nil
-	}
-	s.readers, s.dispatched, s.pace = nil, false, 0
-}
-
-// Ready tells what there is for the copy.
-func (t *streamReader) Ready(n int) (k int, more bool) {
-	s := t.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k = min(n, s.end-t.at)
-	more = !s.whole || t.at+k < s.end
-	t.starved, t.done = k == 0 && more, !more
-	return k, more
-}
-
-// Append gives the next k bytes.
-func (t *streamReader) Append(dst []byte, k int) []byte {
-	s := t.s
-	s.mu.Lock()
-	dst = s.appendRange(dst, t.at, t.at+k)
-	t.at += k
-	t.queue.sent++
-	t.movedAt = t.queue.c.clock()
-	reopen := s.freeChunks()
-	s.mu.Unlock()
-	if reopen {
-		s.deferNotify(t.queue.c)
-	}
-	return dst
-}
-
 // appendRange appends the bytes between two offsets of the message. Called under the mutex.
 func (s *stream) appendRange(dst []byte, from, to int) []byte {
 	if from < len(s.first) {
@@ -460,156 +280,6 @@ func (s *stream) appendRange(dst []byte, from, to int) []byte {
 		from += n
 	}
 	return dst
-}
-
-// setQueue notes where the copy waits.
-func (t *streamReader) setQueue(q *sendQueue) {
-	t.s.mu.Lock()
-	t.queue = q
-	t.s.mu.Unlock()
-}
-
-// begin notes that the copy is going to be sent, from a place in the message; false: there is no message any more.
-func (t *streamReader) begin(q *sendQueue, from int) bool {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
-	if t.s.dead || t.lagging {
-		return false
-	}
-	t.queue, t.begun, t.at, t.movedAt, t.limit = q, true, from, q.c.clock(), q.l.MaxMessage()
-	t.begunAt = t.movedAt
-	t.retains, t.quarantined = q.peer != nil && q.c.peerID == "" && !t.cp.in.wantsNoOutcome(), false
-	return true
-}
-
-// cancelBegin takes begin back.
-func (t *streamReader) cancelBegin() {
-	t.s.mu.Lock()
-	t.begun, t.at = false, 0
-	t.s.mu.Unlock()
-}
-
-// sending tells whether some of the copy is still to be sent.
-func (t *streamReader) sending() bool {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
-	return !t.done
-}
-
-// mayBegin tells whether the copy can still go to some hop: none has any of it, and there is a message.
-func (t *streamReader) mayBegin() bool {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
-	return !t.begun && !t.lagging && !t.s.dead
-}
-
-// remove takes the copy's place away, and says whether the sender can go on by it.
-func (t *streamReader) remove() (reopen bool) {
-	s := t.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t.cp = nil
-	for i, x := range s.readers {
-		if x == t {
-			s.readers = append(s.readers[:i], s.readers[i+1:]...)
-			break
-		}
-	}
-	return s.freeChunks()
-}
-
-// finish ends the place of a copy that was begun, and gives its outcome: who has not got all of it has not accepted it. Called under the lock
-// of its line.
-func (t *streamReader) finish(c *conn, o Outcome) Outcome {
-	t.s.mu.Lock()
-	begun, done := t.begun, t.done
-	t.s.mu.Unlock()
-	if !begun {
-		return o
-	}
-	if !done && o.Kind == wire.Accepted {
-		o = modifiedFailed()
-	}
-	if t.remove() {
-		t.s.deferNotify(c)
-	}
-	return o
-}
-
-// feed goes on with a copy that had all that had come.
-func (t *streamReader) feed() {
-	t.s.mu.Lock()
-	q := t.queue
-	t.s.mu.Unlock()
-	q.mu.Lock()
-	if cp := t.copy(); cp != nil && q.l != nil && q.sending == t {
-		q.l.Continue(&cp.out)
-	}
-	q.unlock()
-}
-
-// copy is the tail's copy, nil where it is over.
-func (t *streamReader) copy() *Copy {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
-	return t.cp
-}
-
-// drop ends a copy whose hop may not have had its say: what has begun is aborted, what has not is taken out of the line.
-func (t *streamReader) drop(why endReason, o Outcome) {
-	t.s.mu.Lock()
-	q := t.queue
-	t.s.mu.Unlock()
-	if q == nil {
-		return // on its way to a line, which will see
-	}
-	q.mu.Lock()
-	t.s.mu.Lock()
-	cp, begun := t.cp, t.begun && t.queue == q
-	t.s.mu.Unlock()
-	var out []*Copy
-	switch {
-	case cp == nil:
-	case begun:
-		cp.out.Abort()
-		cp.reason = why
-		q.finish(cp, o)
-		q.resume()
-	default:
-		out = q.removeIf(nil, func(x *Copy) bool {
-			if x != cp {
-				return false
-			}
-			cp.reason, cp.outcome = why, Outcome{Kind: wire.Released}
-			return true
-		})
-	}
-	q.unlock()
-	q.n.settle(out)
-}
-
-// trySendStream sends a copy of a stream, as far as it has come, from a place in the message.
-func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int) bool {
-	t := cp.extras().reader
-	if !t.begin(q, from) {
-		cp.reason = endedAborted
-		q.finish(cp, Outcome{Kind: wire.Released})
-		return true
-	}
-	if limit := q.l.MaxMessage(); limit > 0 && uint64(len(head)+t.s.size()-from) > limit {
-		t.cancelBegin()
-		q.finish(cp, tooLarge())
-		return true
-	}
-	cp.out.Context = cp
-	r := q.l.SendStream(&cp.out, settled, cp.in.Format, head, t)
-	switch r {
-	case engine.Refused:
-		t.cancelBegin()
-	case engine.Partial:
-		q.sending = t
-	}
-	return q.noteResult(cp, settled, r)
 }
 
 // delayOutcome tells whether the sender is to wait for its outcome, which is until all of the message has come: there are senders that look for an
@@ -686,10 +356,6 @@ func (s *stream) abort() {
 	}
 }
 
-func tooLarge() Outcome {
-	return rejected(wire.CondMessageSizeExceeded, "the message is larger than the receiver takes")
-}
-
 // check ends copies that take nothing, and a message of which nothing comes. over says that there is nothing left to look after.
 // Called by the node's clock, without a lock.
 func (s *stream) check(at int64) (over bool) {
@@ -763,11 +429,6 @@ func (s *stream) giveUp() {
 	s.l.forgetWaiting(d)
 	s.cancel()
 	d.settle(*o)
-}
-
-// isStalled tells whether the copy has something to take and takes nothing. Called under the mutex.
-func (t *streamReader) isStalled(at int64) bool {
-	return t.begun && !t.done && (t.at < t.s.end || t.s.whole) && at-t.movedAt >= int64(t.s.c.n.options.StalledAfter)
 }
 
 func (n *Node) addStream(s *stream) {

@@ -158,15 +158,6 @@ func (c *conn) isUnreadTooLong() bool {
 	return c.unreadAt != 0 && now()-c.unreadAt >= int64(c.n.options.DeliveryTimeout)
 }
 
-// turnAway gives a message back because there is no memory for it. Called under the lock.
-func (c *conn) turnAway(d *delivery) {
-	c.n.log.Warn("messages are given back: they came after their session window was closed, and limits.memory is used up", "from", c.caller.Remote)
-	if d.Settled {
-		c.n.count.droppedBusy.Add(1)
-	}
-	d.settle(Outcome{Kind: wire.Released})
-}
-
 // AwaitRoom has the reader wait where a closed window does not stop a sender: it is too far ahead
 // of the copies of a large message, or the budget is exhausted.
 func (c *conn) AwaitRoom(quit <-chan struct{}) {

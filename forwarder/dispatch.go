@@ -96,18 +96,6 @@ func (d *delivery) classifyFanOut(at int64) {
 // isUnthrottled reports whether the sender is held back neither by an outcome nor by credit.
 func (d *delivery) isUnthrottled() bool { return d.Settled && d.link != nil && d.link.inlet }
 
-// maxCopies returns the largest number of copies that a message can have.
-func (p *plan) maxCopies() int {
-	if p.single {
-		return 1
-	}
-	n := 0
-	for i := range p.groups {
-		n += len(p.groups[i].targets)
-	}
-	return n
-}
-
 // copyToGroup makes the copies of a group: one for each target, or one for the target that it picks.
 func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 	g := &d.plan.groups[gi]
@@ -180,11 +168,6 @@ func (d *delivery) countCopy(t *planTarget) {
 		d.conn.tally(t.route).copied++
 	}
 }
-
-// plannedTarget returns the target that the copy goes to.
-func (c *Copy) plannedTarget() *planTarget { return c.in.plan.at(c.group, c.target) }
-
-func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 
 // choose returns the target of an any or first group that gets the message, or -1 if all that could
 // take it were tried. The batch may be nil.

@@ -96,3 +96,23 @@ func (l *inboundLink) detachIfOverLimit() bool {
 	l.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take too much memory"})
 	return true
 }
+
+// appendPart takes a part of a message behind its first. Called under the lock.
+func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
+	l.frame = max(l.frame, len(payload))
+	if s := l.stream; s != nil {
+		s.frame = max(s.frame, len(payload))
+		s.handlePart(in, payload, last)
+		return
+	}
+	l.setParts(appendBig(l.parts, payload))
+	switch {
+	case last:
+		parts := l.parts
+		l.setParts(nil)
+		c.handleMessage(l, in, parts, true, nil)
+	case l.detachIfOverLimit(), c.startStream(l, in):
+	case len(l.parts) > maxWhole:
+		l.l.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
+	}
+}

@@ -73,20 +73,6 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 	d.settle(Outcome{Kind: wire.Released})
 }
 
-// limitCredit takes the link down to one message at a time.
-func (l *inboundLink) limitCredit() {
-	l.limited = true // what is on its way with credit given before is taken, and waits too
-	l.c.n.watchLimited(l)
-}
-
-// found: a message of the link was routed, so it has its full credit.
-func (l *inboundLink) restoreCredit() {
-	if l.limited || l.timedOut {
-		l.limited, l.timedOut = false, false
-		l.scheduleCredit()
-	}
-}
-
 // recheckWaiting looks at the waiting messages again: those that match a row now go on, those that waited too long are ended. While
 // it has messages that are not with their outlets yet, what comes in waits behind them, so that order is kept. A link that waits for
 // nothing any more is not watched any more. Called by the node's loop without a lock.
@@ -184,25 +170,48 @@ func (l *inboundLink) popWaiting() {
 	}
 }
 
-// close forgets a link that is gone. What waited goes with it: nobody was told that it was taken.
-func (l *inboundLink) close() {
-	l.dropPlans()
-	l.l = nil
-	l.gone.Store(true)
-	l.leaveShard()
-	l.dropParts()
-	l.leaveSession()
-	if l.stream != nil {
-		l.stream.abort()
+// targetHasRoute tells whether any row fits the link's target. Called under the lock.
+func (l *inboundLink) targetHasRoute() bool {
+	if o, _ := l.c.n.owned(l.target, l.inside); o != nil {
+		return true
 	}
-	for _, d := range l.waiting {
-		if d.Settled {
-			l.c.n.count.droppedGone.Add(1)
-		}
-		d.relieveSender()
-		d.recycle()
+	s := l.c.n.table.Snapshot()
+	if !l.c.n.changedSince(s, l.unmatched, l.target) {
+		return false
 	}
-	if l.waiting = nil; l.watched { // who comes and goes often is not to leave many until the table changes
-		l.c.n.unwatch(l)
+	_, _, ok := s.Route(nil, "", false, l.target, true, func(string) (string, bool) { return "", false })
+	if !ok {
+		l.unmatched = s.Generation()
 	}
+	return ok
+}
+
+// watchLimited has a link looked at when the table changes. Called under the lock of its connection.
+func (n *Node) watchLimited(l *inboundLink) {
+	l.watched = true
+	n.mu.Lock()
+	n.limited[l] = struct{}{}
+	n.mu.Unlock()
+}
+
+// unwatch ends that. Called under the lock of the link's connection.
+func (n *Node) unwatch(l *inboundLink) {
+	l.watched = false
+	n.mu.Lock()
+	delete(n.limited, l)
+	n.mu.Unlock()
+}
+
+// recheckLimited looks at all links that wait, and returns how many there are.
+func (n *Node) recheckLimited(at int64) int {
+	n.mu.Lock()
+	links := make([]*inboundLink, 0, len(n.limited))
+	for l := range n.limited {
+		links = append(links, l)
+	}
+	n.mu.Unlock()
+	for _, l := range links {
+		l.recheckWaiting(at)
+	}
+	return len(links)
 }

@@ -144,22 +144,3 @@ func (f *cursor) left(from int64) {
 		then()
 	}
 }
-
-// runOnClock has f called soon, without a lock and behind what was put in before: what concerns an order may not be done by who may be within it. It may be
-// called with a connection's lock.
-func (n *Node) runOnClock(f func()) {
-	n.mu.Lock()
-	n.tasks = append(n.tasks, f)
-	n.mu.Unlock()
-	signal(n.tasksReady)
-}
-
-func (n *Node) runTasks() {
-	n.mu.Lock()
-	list := n.tasks
-	n.tasks = nil
-	n.mu.Unlock()
-	for _, f := range list {
-		f()
-	}
-}

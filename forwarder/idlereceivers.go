@@ -72,22 +72,3 @@ func (q *sendQueue) unanswered(at int64) (refs []copyRef) {
 	})
 	return refs
 }
-
-// maxUncredited is how many times its credit a link may have set aside.
-const maxUncredited = 4
-
-// releaseCredit gives links back the credit of messages that still wait for their outcome. Called without a lock.
-func releaseCredit(refs []copyRef) {
-	for len(refs) > 0 {
-		c := refs[0].conn
-		c.lock()
-		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
-			if d := refs[0].d; d.serial.Load() == refs[0].serial && !d.answered && !d.uncredited && d.link.uncredited < maxUncredited*d.link.maxInFlight() {
-				d.uncredited = true
-				d.link.uncredited++
-				d.link.scheduleCredit()
-			}
-		}
-		c.release()
-	}
-}

@@ -79,8 +79,6 @@ func expiryNanos(ms wire.Timestamp) int64 {
 	return int64(ms) * 1_000_000
 }
 
-func expiredOutcome() Outcome { return rejected(condExpired, "the message's time to live is over") }
-
 // appendHead is what goes in front of the bare message of a copy whose header differs from the one that came: less time to live, more
 // attempts, not the first to have it. It is appended to dst.
 func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {

@@ -259,3 +259,34 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	l.waitForRouteInOrder(d)
 	return true
 }
+
+// hasAlternative tells whether another row of the copy's group, or of one around it, could take it now.
+func (c *Copy) hasAlternative() bool {
+	for gi, tried := range c.enclosingGroups() {
+		g := &c.in.plan.groups[gi]
+		if g.rule.All() {
+			continue
+		}
+		for i := range g.targets {
+			if !tried.Has(i) && c.in.plan.reaches(&g.targets[i]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// reaches tells whether a target is a hop that is present, or a name that leads to one.
+func (p *plan) reaches(t *planTarget) bool {
+	if t.outlet != nil {
+		return t.outlet.Present()
+	}
+	for _, gi := range t.inner {
+		for i := range p.groups[gi].targets {
+			if p.reaches(&p.groups[gi].targets[i]) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,361 @@
+package forwarder
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// makePlan makes the plan of an address.
+func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboundLink, property func(string) (string, bool), scratch *[]routetable.Group) *plan {
+	n.count.plans.Add(1)
+	p := &plan{name: to, condition: wire.CondNotFound, pruned: n.pruned.Load()}
+	p.generation.Store(s.Generation())
+	if n.ownedPlan(p, l, to, hasTo) {
+		return p
+	}
+	if s.HasWhen() {
+		asked := property
+		property = func(name string) (string, bool) {
+			p.perMessage = true
+			return asked(name)
+		}
+	} else {
+		property = nil
+	}
+	groups, address, found := s.Route((*scratch)[:0], to, hasTo, l.target, l.hasTarget, property)
+	p.address = address
+	p.dependOnFirstLookup(to, hasTo, l, groups, found)
+	if !found && len(groups) == 0 { // taps alone are groups that do not count
+		n.direct(p, l, to, hasTo)
+		return p
+	}
+	b := planner{n: n, s: s, p: p, from: l, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
+	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
+	b.conclude()
+	p.refuses = p.problem != "" && !p.tapsOnly
+	p.collectCopies(p.roots)
+	p.findSingle()
+	p.straight = p.isStraight(l.own)
+	*scratch = groups[:0]
+	return p
+}
+
+// direct makes the plan of an address that matches nothing, where the client came by a listener that dials such an amqp URL. The plan
+// knows already which names were looked up. Called under the lock.
+func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
+	if !l.c.direct {
+		return
+	}
+	address := to
+	if !hasTo {
+		address = l.target
+	}
+	scheme, _, _ := strings.Cut(address, "://")
+	if s := strings.ToLower(scheme); s != "amqp" && s != "amqps" {
+		return
+	}
+	hop, err := routetable.ParseHop(address)
+	if err != nil {
+		return
+	}
+	if !n.mayChoose(hop) {
+		p.perMessage = true
+		return
+	}
+	p.address, p.found, p.dialled = address, true, true
+	p.onward = true
+	p.noteTarget(hop.Name, "")
+	q := n.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
+	p.setOnlyHop(q, hop, n.options.DeliveryTimeout)
+}
+
+// planner makes one plan.
+type planner struct {
+	n        *Node
+	s        *routetable.Snapshot
+	p        *plan
+	from     *inboundLink
+	hasTo    bool
+	property func(string) (string, bool)
+
+	all      map[Outlet]*planTarget // targets of all groups that get a copy in any case: one for each distinct hop
+	termini  map[hopTarget]terminus // of the dialled targets so far
+	counted  int                    // targets that are not optional
+	optional int
+	nulls    int      // rows that discard and are not optional
+	quiet    int      // topics without a subscriber, likewise
+	through  []uint64 // the ids of the routes that led to the name being looked up
+	deep     bool
+	lookups  int
+	problem  string
+}
+
+// groups adds the groups of one lookup and gives their places; their rows are of the lookup used. outer is the row that led here: where
+// it has a timeout or is optional, that holds.
+func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarget, depth int) []int32 {
+	var at []int32
+	for i := range groups {
+		g := &groups[i]
+		place := int32(len(b.p.groups))
+		b.p.groups = append(b.p.groups, planGroup{})
+		var targets []planTarget
+		members := make([]routetable.Match, 0, 8) // the matches of the targets, if the group picks one
+		if pick.All(g) {
+			targets = make([]planTarget, 0, len(g.Matches)) // pointed at by b.all: must not move
+		}
+		routes := b.n.routeCounts.find(g.Matches)
+		certain := pick.All(g) && !outer.maybe
+		for j := range g.Matches {
+			if g.Fallback && slices.Contains(b.through, g.Matches[j].Route.ID) { // not the fallback of the names that it leads to
+				continue
+			}
+			if g.Matches[j].Hop == nil {
+				b.p.unreachable++
+				b.problem = g.Matches[j].Problem
+				continue
+			}
+			used.routes = append(used.routes, routes[j])
+			t, ok := b.target(&g.Matches[j], used, outer, depth, !pick.All(g))
+			t.route = routes[j]
+			if !ok && t.isNull {
+				used.nulls = append(used.nulls, routes[j])
+			}
+			if !ok || certain && b.merge(&t) {
+				continue
+			}
+			targets = append(targets, t)
+			if !pick.All(g) {
+				members = append(members, g.Matches[j])
+			}
+			b.nest(&t, targetRef{place, int32(len(targets) - 1)})
+			if certain && t.outlet != nil {
+				b.all[t.outlet] = &targets[len(targets)-1]
+			}
+		}
+		if len(targets) == 0 {
+			continue
+		}
+		rule := pick.New(g, members, &routes[0].cursor)
+		rule.PreferFirst = !slices.ContainsFunc(targets, func(t planTarget) bool { return !prefersFirst(t.outlet) })
+		b.p.groups[place].targets, b.p.groups[place].rule = targets, rule
+		at = append(at, place)
+	}
+	return at
+}
+
+// nest notes, with the group that a name alone leads to, where that row is.
+func (b *planner) nest(t *planTarget, at targetRef) {
+	if len(t.inner) != 1 {
+		return
+	}
+	g := &b.p.groups[t.inner[0]]
+	g.outer, g.isOnly = at, !g.rule.All() || len(g.targets) == 1
+}
+
+// merge makes one copy of rows that lead to one hop: not optional beats optional, the first row gives the rest.
+func (b *planner) merge(t *planTarget) bool {
+	old := b.all[t.outlet]
+	if t.outlet == nil || old == nil {
+		return false
+	}
+	if old.retry >= 0 && (t.retry < 0 || t.retry > old.retry) {
+		old.retry = t.retry
+	}
+	if old.optional && !t.optional {
+		old.optional = false
+		b.optional--
+		b.counted++
+	}
+	return true
+}
+
+// target makes a row's target; false where the row leads nowhere.
+func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, depth int, picksOne bool) (planTarget, bool) {
+	t := planTarget{hop: m.Hop, optional: m.Route.Optional || outer.optional, timeout: m.Route.Timeout, retry: m.Route.Retry}
+	t.maybe = outer.maybe || picksOne
+	if outer.timeout != 0 {
+		t.timeout = outer.timeout
+	}
+	if outer.retry >= 0 {
+		t.retry = outer.retry
+	}
+	switch scheme := m.Hop.Scheme; {
+	case scheme == "null":
+		t.outlet, t.isNull = discard{b.n}, true
+		if !t.optional {
+			b.nulls++
+		} else if picksOne {
+			b.optional++
+		}
+		return t, picksOne
+	case scheme == "link":
+		if r := b.n.receiver(m.Hop.Name); r != nil {
+			t.outlet = &r.sendQueue
+			if r.toRouter {
+				b.p.dialled, b.p.toReplyLink = true, true
+			} else {
+				b.p.toReceiver = true
+			}
+			if m.Route.Origin != "link:"+m.Hop.Name { // else the row goes with the receiver
+				b.p.queues = append(b.p.queues, &r.sendQueue)
+			}
+		}
+	case scheme == "amqp" || scheme == "amqps":
+		if capturesPeer(m.Route.Address) && !b.n.mayChoose(m.Hop) {
+			b.p.unreachable++
+			b.p.perMessage = true
+			break
+		}
+		q := b.dialled(m)
+		if t.outlet = q; !m.Route.DynamicHost {
+			q.peer.named.Store(true)
+		}
+		b.p.dialled, b.p.onward = true, true
+		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
+			b.p.noteTarget(m.Hop.Name, m.Route.Address)
+		}
+	case m.Hop.IsName():
+		if t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inside); t.outlet == nil {
+			b.through = append(b.through[:depth-1], m.Route.ID)
+			t, ok := b.name(t, used, depth)
+			b.through = b.through[:depth-1]
+			return t, ok
+		}
+		b.p.foreign, b.p.onward = true, true
+	default:
+		if s := b.n.schemes[m.Hop.Scheme]; s != nil {
+			name := b.p.address
+			if outer.hop != nil {
+				name = outer.hop.LookupName()
+			}
+			if q := b.neighbour(s, m.Hop, name); q != nil {
+				t.outlet = q
+				break
+			}
+			t.outlet = s.Outlet(m.Hop, m.Route, name)
+			b.p.foreign = true
+		} else {
+			b.p.unreachable++
+			b.problem = "this node has no outlet for " + m.Hop.Scheme + ":"
+		}
+	}
+	if t.outlet == nil {
+		b.p.volatile, b.p.unread = true, m.Hop.Text // nothing tells when there is one
+		return t, false
+	}
+	if t.timeout == 0 {
+		t.timeout = b.n.options.DeliveryTimeout
+	}
+	t.setOutlet(t.outlet)
+	b.tally(&t)
+	return t, true
+}
+
+// hopTarget is a target at a dialled hop.
+type hopTarget struct {
+	peer *peer
+	key  queueKey
+}
+
+// dialled returns the send queue of a route to an amqp: hop. Of several routes to one target, the
+// first gives the terminus, so that the target gets one copy.
+func (b *planner) dialled(m *routetable.Match) *sendQueue {
+	key := b.from.queueKeyFor(m.Hop, b.p, b.hasTo)
+	target := hopTarget{b.n.peerFor(m.Hop), key}
+	var seen bool
+	if key.terminus, seen = b.termini[target]; !seen {
+		key.terminus = terminus{m.Route.Capabilities, m.Route.Durability}
+		if b.termini == nil {
+			b.termini = map[hopTarget]terminus{}
+		}
+		b.termini[target] = key.terminus
+	}
+	return b.n.queueFor(m.Hop, key)
+}
+
+// neighbour gives the line to a hop that is one, nil for others. What its own adapter sends goes by its outlet.
+func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQueue {
+	x, ok := s.(Neighbourly)
+	if !ok || b.from.own == hop.Scheme {
+		return nil
+	}
+	nb, lookedUp := x.Neighbour(hop, name)
+	if nb == nil {
+		return nil
+	}
+	q := nb.queueFor(hop, lookedUp)
+	if q != nil {
+		b.p.dialled, b.p.toNeighbour = true, true
+		b.p.queues = append(b.p.queues, q)
+	}
+	return q
+}
+
+func (b *planner) tally(t *planTarget) {
+	if t.optional {
+		b.optional++
+	} else {
+		b.counted++
+	}
+}
+
+// maxLookups bounds the names that one address leads through: a small table can name a great many.
+const maxLookups = 256
+
+// name looks up a row that names another name.
+func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool) {
+	if b.lookups++; depth > routetable.MaxDepth || b.lookups > maxLookups {
+		b.deep = true
+		return t, false
+	}
+	b.p.dependOn(t.hop.LookupName())
+	used := outer
+	if t.maybe {
+		used = &lookup{}
+		t.lookup = used
+	}
+	t.inner = b.groups(b.s.Inner(nil, t.hop, b.property), used, t, depth+1)
+	if len(t.inner) == 0 {
+		if t.maybe { // it is never picked: what was looked up is known now
+			outer.routes = append(outer.routes, used.routes...)
+		}
+		switch {
+		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional: // says nothing of the message
+		case routetable.AllowsNoSubscriber(t.hop.Scheme):
+			b.quiet++
+		case b.p.unserved == "":
+			b.p.unserved = t.hop.LookupName()
+		}
+		return t, false
+	}
+	return t, true
+}
+
+// conclude says what the targets amount to.
+func (b *planner) conclude() {
+	p := b.p
+	if b.lookups > 0 {
+		p.lookup.dedupe()
+	}
+	if b.lookups > maxLookups {
+		p.roots = nil
+		p.found, p.problem, p.condition = true, "the address leads through too many names", condLoop
+		return
+	}
+	switch {
+	case b.counted > 0 || b.optional == 0 && len(p.roots) > 0:
+		p.found = true
+	case b.optional > 0 && b.nulls+b.quiet > 0:
+		p.found = true // discarded, but for the taps
+	case b.optional > 0:
+		p.found, p.tapsOnly, p.problem = true, true, "no route that counts matches the address "+p.address
+	case b.nulls > 0 || b.quiet > 0:
+		p.found, p.discarded, p.quiet = true, true, b.nulls == 0
+	case b.deep:
+		p.found, p.problem, p.condition = true, "the address leads through more than 8 names", condLoop
+	}
+}

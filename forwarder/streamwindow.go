@@ -1,0 +1,96 @@
+package forwarder
+
+import (
+	"math"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// updateWindow sets how much a session's sender may send. Called under the lock.
+func (c *conn) updateWindow(session *engine.Session) {
+	held, frame, streams, capacity := 0, 512, 0, c.n.streamWindow()
+	for _, s := range c.streams {
+		if s.session == session {
+			streams++
+			h := s.lead()
+			if s.overflow == nil && s.holdsUpOthers(h, held+h, capacity) {
+				s.beginOverflow()
+				h = s.lead()
+			}
+			held += h
+			frame = max(frame, s.frame)
+			if h > minStreamLead {
+				c.mayWait.Store(true)
+			}
+		}
+	}
+	window := uint32(math.MaxUint32)
+	if streams > 0 {
+		window = uint32(max(capacity-held, 0) / frame)
+		if window == 0 && held < capacity {
+			window = 1
+		}
+	}
+	at := c.clock()
+	for _, s := range c.streams {
+		if s.session == session {
+			s.noteWindow(window > 0, at)
+		}
+	}
+	if isPaused(session) {
+		window = 0
+	}
+	session.SetWindow(window)
+	signal(c.wakeReader)
+}
+
+// streamWindow returns how far the streams of one session may be ahead of their copies.
+func (n *Node) streamWindow() int {
+	if n.budget.Tight() {
+		return max(min(streamWindow, int(n.fairShare())), chunkSize)
+	}
+	return streamWindow
+}
+
+// lead is how far the sender is ahead: of the copies, or of the spool.
+func (s *stream) lead() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.overflow != nil {
+		return s.overflow.inMemory
+	}
+	return s.end - s.pace
+}
+
+// noteWindow notes whether the sender may send.
+func (s *stream) noteWindow(may bool, at int64) {
+	full := s.fullAt.Load()
+	switch {
+	case may && full != 0:
+		s.mu.Lock()
+		if s.overflow == nil || s.overflow.bytes == 0 {
+			s.fullAt.Store(0)
+			s.lastPartAt = at
+		}
+		s.mu.Unlock()
+	case !may && full == 0:
+		s.fullAt.Store(at)
+	}
+}
+
+// reopenWindow lets the sender go on as far as it may now. Called without a lock.
+func (s *stream) reopenWindow() {
+	s.c.lock()
+	s.c.updateWindow(s.session)
+	s.c.release()
+}
+
+// isFarAhead reports whether the reader has to wait for the copies of a stream. Called under the lock.
+func (c *conn) isFarAhead() bool {
+	most := maxStreamLead
+	if pressureOf(c.n.budget) == exhausted {
+		most = minStreamLead
+	}
+	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.lead() > most })
+}

@@ -1,0 +1,189 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// sendWaiting sends what is queued as far as credit and room allow. Called under the lock.
+func (q *sendQueue) sendWaiting() {
+	if q.backlog == nil || q.replay != nil && !q.sendReplay() {
+		return
+	}
+	for q.waiting.n > 0 {
+		cp := q.waiting.front()
+		size := len(cp.in.Payload)
+		link := cp.in.link
+		if !q.trySend(cp) {
+			break
+		}
+		q.waiting.pop()
+		q.bytes -= size
+		if q.shares != nil {
+			q.shares[link]--
+		}
+	}
+	q.publishCapacity()
+}
+
+// resume goes on behind a large message that has ended early: with the queue, and with a drain that waited. Called under the lock.
+func (q *sendQueue) resume() {
+	if q.l != nil {
+		q.l.Resume()
+	}
+}
+
+// trySend sends one copy if the link takes it now; false leaves it for later.
+func (q *sendQueue) trySend(cp *Copy) bool {
+	if q.outboundLink != nil && q.suspects != nil {
+		if s := q.suspects[cp.in.link]; s != nil && s.holdsBack(cp) {
+			s.park(cp)
+			return true
+		}
+	}
+	l := q.l
+	if l == nil || !l.CanSend() {
+		return false
+	}
+	m := &cp.in.Message
+	head, body := []byte(nil), m.Payload
+	if id, ok := q.remoteNode(); ok {
+		if m.annotated && q.wouldLoop(m) {
+			q.finish(cp, rejected(condLoop, "the message has been at the next node before"))
+			return true
+		}
+		head, body = m.extras().head, m.Payload[m.scan.Bare:]
+		if id == "" && m.Format != 0 { // only a node knows where that ends
+			head = nil
+		}
+	} else if m.annotated {
+		head, body = m.extras().plain, m.Payload[m.scan.Bare:]
+	}
+	if m.expiresAt != 0 || cp.acquired {
+		at := q.c.clock()
+		if m.expiresAt != 0 && m.expiresAt <= at {
+			cp.reason = endedExpired
+			q.finish(cp, expiredOutcome())
+			return true
+		}
+		if cp.needsNewHeader(at) {
+			head, body = q.rewriteHead(cp, at), m.Payload[m.scan.Bare:]
+		}
+	}
+	if limit := l.MaxMessage(); limit > 0 && uint64(len(head)+len(body)) > limit {
+		q.finish(cp, tooLarge())
+		return true
+	}
+	settled := m.wantsNoOutcome()
+	switch l.SenderMode() {
+	case engine.SenderSettled:
+		settled = true
+	case engine.SenderUnsettled:
+		settled = false
+	}
+	if m.stream != nil {
+		return q.trySendStream(cp, settled, head, len(m.Payload)-len(body))
+	}
+	if !l.Fits(len(head) + len(body)) {
+		whole := len(body) == len(m.Payload)
+		m.retainPayload() // the engine may look at it after the batch
+		if whole {
+			body = m.Payload
+		} else {
+			body = m.Payload[m.scan.Bare:]
+		}
+	}
+	cp.out.Context = cp
+	return q.noteResult(cp, settled, l.Send(&cp.out, settled, m.Format, head, body))
+}
+
+// trySendStream sends a copy of a stream, as far as it has come, from a place in the message.
+func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int) bool {
+	t := cp.extras().reader
+	if !t.begin(q, from) {
+		cp.reason = endedAborted
+		q.finish(cp, Outcome{Kind: wire.Released})
+		return true
+	}
+	if limit := q.l.MaxMessage(); limit > 0 && uint64(len(head)+t.s.size()-from) > limit {
+		t.cancelBegin()
+		q.finish(cp, tooLarge())
+		return true
+	}
+	cp.out.Context = cp
+	r := q.l.SendStream(&cp.out, settled, cp.in.Format, head, t)
+	switch r {
+	case engine.Refused:
+		t.cancelBegin()
+	case engine.Partial:
+		q.sending = t
+	}
+	return q.noteResult(cp, settled, r)
+}
+
+// noteResult notes what the link made of a copy; false leaves it for later.
+func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool {
+	if r == engine.Refused {
+		return false
+	}
+	if q.cursor != nil {
+		q.cursor.noteSent(cp.in.Tag(), settled, r)
+	}
+	q.noteSent(cp, settled)
+	if r == engine.Complete && (settled || cp.in.wantsNoOutcome() && q.settlesEarly(cp)) {
+		q.finish(cp, Outcome{Kind: wire.Accepted})
+	}
+	return true
+}
+
+// noteSent notes that a copy is on its way to the peer.
+func (q *sendQueue) noteSent(cp *Copy, settled bool) {
+	cp.state = copySent
+	q.countCopy(cp)
+	if cp.timed && !settled {
+		cp.answerBy = q.c.clock() + int64(q.n.options.FanOutTimeout)
+		if q.overdueAt == 0 {
+			q.overdueAt = cp.answerBy
+		}
+	}
+}
+
+// rewriteHead is the copy's own head, in memory that is used again where the message goes in one frame.
+func (q *sendQueue) rewriteHead(cp *Copy, at int64) []byte {
+	m := &cp.in.Message
+	if m.stream == nil && q.l.Fits(len(m.Payload)+len(m.extras().head)+64) {
+		q.scratch = q.appendHead(q.scratch[:0], cp, at)
+		return q.scratch
+	}
+	return q.appendHead(nil, cp, at)
+}
+
+// finish ends a copy's time on the line. Called under the lock.
+func (q *sendQueue) finish(cp *Copy, o Outcome) {
+	q.decBusy()
+	if t := cp.extras().reader; t != nil {
+		if q.sending == t {
+			q.sending, q.streamEndedAt = nil, q.c.clock()
+		}
+		o = t.finish(q.c, o)
+	}
+	q.c.deferSettle(cp, o)
+}
+
+// dropped: the link went with a copy on it. Nobody can tell whether the receiver had it, so it is not sent again here.
+func (q *sendQueue) handleLostCopy(cp *Copy) {
+	if t := cp.extras().reader; q.peer != nil && (t == nil || q.rewind(t)) {
+		q.resendLater(cp)
+		return
+	}
+	if cp.in.Settled {
+		cp.reason = endedGone
+		q.finish(cp, Outcome{Kind: wire.Released})
+		return
+	}
+	o, said := q.defaultOutcome()
+	if !said || cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done() { // it may never have left here
+		o = modifiedFailed()
+	}
+	q.finish(cp, o)
+}
