@@ -24,7 +24,7 @@ const maxPendingLookups = 96
 
 // deferLookup leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.
 func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
-	if l.hasTarget || d.stream != nil || !l.servesSeveralHops(d.receivedAt) {
+	if l.hasTarget || d.stream != nil || !l.recent.areSeveral(d.receivedAt) {
 		return false
 	}
 	to, _ := d.To()
@@ -37,7 +37,7 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
 	}
 	c.c.Engine.AfterTransfers(c)
-	if c.pendingLookups = append(c.pendingLookups, pendingLookup{d: d, bucket: bucket, tag: tag}); len(c.pendingLookups) == maxPendingLookups {
+	if c.reader.pending = append(c.reader.pending, pendingLookup{d: d, bucket: bucket, tag: tag}); len(c.reader.pending) == maxPendingLookups {
 		c.forwardPending()
 	}
 	return true
@@ -48,7 +48,7 @@ func (c *conn) TransfersEnded() { c.forwardPending() }
 
 // forwardPending sends the gathered messages on their way.
 func (c *conn) forwardPending() {
-	all := c.pendingLookups
+	all := c.reader.pending
 	for i := range all {
 		g := &all[i]
 		g.guess = g.bucket.first(g.bucket.tagged(g.tag))
@@ -65,13 +65,13 @@ func (c *conn) forwardPending() {
 		}
 	}
 	for _, g := range all {
-		if l := g.d.link; g.guess != nil && g.guess.scheme == l.own {
-			l.lastPlan = g.guess // route tries that first
+		if l := g.d.link; g.guess != nil && g.guess.scheme == l.inlet.own {
+			l.plans.last = g.guess // route tries that first
 		}
 		c.forward(g.d.link, g.d)
 	}
 	clear(all)
-	c.pendingLookups = all[:0]
+	c.reader.pending = all[:0]
 }
 
 // planHead is how much of a plan every message reads.

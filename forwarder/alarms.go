@@ -13,16 +13,22 @@ type alarms struct {
 	list alarmList
 }
 
+// alarmSlot is a send queue's place among the alarms. alarms.mu guards it.
+type alarmSlot struct {
+	at    int64 // Unix nanoseconds; 0 if the queue has no alarm
+	index int
+}
+
 // set has the line called at a time, or before.
 func (a *alarms) set(q *sendQueue, at int64) {
 	a.mu.Lock()
 	switch {
-	case q.alarmAt == 0:
-		q.alarmAt = at
+	case q.alarm.at == 0:
+		q.alarm.at = at
 		heap.Push(&a.list, q)
-	case at < q.alarmAt:
-		q.alarmAt = at
-		heap.Fix(&a.list, q.alarmIndex)
+	case at < q.alarm.at:
+		q.alarm.at = at
+		heap.Fix(&a.list, q.alarm.index)
 	}
 	first := a.list[0] == q
 	a.mu.Unlock()
@@ -38,16 +44,16 @@ func (a *alarms) next() int64 {
 	if len(a.list) == 0 {
 		return 0
 	}
-	return a.list[0].alarmAt
+	return a.list[0].alarm.at
 }
 
 // due takes out the lines whose time has come.
 func (a *alarms) due(at int64) (queues []*sendQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for len(a.list) > 0 && a.list[0].alarmAt <= at {
+	for len(a.list) > 0 && a.list[0].alarm.at <= at {
 		q := heap.Pop(&a.list).(*sendQueue)
-		q.alarmAt = 0
+		q.alarm.at = 0
 		queues = append(queues, q)
 	}
 	return queues
@@ -57,15 +63,15 @@ func (a *alarms) due(at int64) (queues []*sendQueue) {
 type alarmList []*sendQueue
 
 func (x alarmList) Len() int           { return len(x) }
-func (x alarmList) Less(i, j int) bool { return x[i].alarmAt < x[j].alarmAt }
+func (x alarmList) Less(i, j int) bool { return x[i].alarm.at < x[j].alarm.at }
 func (x alarmList) Swap(i, j int) {
 	x[i], x[j] = x[j], x[i]
-	x[i].alarmIndex, x[j].alarmIndex = i, j
+	x[i].alarm.index, x[j].alarm.index = i, j
 }
 
 func (x *alarmList) Push(v any) {
 	q := v.(*sendQueue)
-	q.alarmIndex = len(*x)
+	q.alarm.index = len(*x)
 	*x = append(*x, q)
 }
 

@@ -20,12 +20,12 @@ func (m *Message) scanOpaque(fromNode bool) {
 
 // makeHead writes what goes before the bare message toward dialled hops: the sections as received, and this node added to x-opt-via.
 func (d *delivery) makeHead(node string) {
-	if d.plan.toReplyLink {
+	if d.plan.hops.replyLink {
 		if to, ok := d.To(); !ok || string(to) != d.plan.address || d.annotated {
 			d.ensureExtras().replyAddress = d.plan.address
 		}
 	}
-	if d.plan.toNeighbour && d.extras().stamp == (stamp{}) {
+	if d.plan.hops.neighbour && d.extras().stamp == (stamp{}) {
 		d.ensureExtras().stamp = d.conn.n.newStamp()
 	}
 	x := d.ensureExtras()

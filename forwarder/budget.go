@@ -83,9 +83,9 @@ func (m *Message) bufferBytes() int64 {
 // also counts against its sender. Called under the lock of d.conn.
 func (d *delivery) charge(bytes int64) {
 	d.charged += int32(bytes)
-	d.conn.uncounted += bytes
+	d.conn.memory.uncounted += bytes
 	if l := d.link; l != nil && l.session != nil && !d.relieved { // inlets keep no such count
-		d.conn.inFlight += bytes
+		d.conn.memory.inFlight += bytes
 		l.session.held += bytes
 	}
 }
@@ -93,7 +93,7 @@ func (d *delivery) charge(bytes int64) {
 // relieveSender stops counting the message against its connection and session. Called under the lock of d.conn.
 func (d *delivery) relieveSender() {
 	if l := d.link; l != nil && l.session != nil && !d.relieved {
-		d.conn.inFlight -= int64(d.charged)
+		d.conn.memory.inFlight -= int64(d.charged)
 		l.session.held -= int64(d.charged)
 		d.relieved = true
 	}
@@ -101,9 +101,9 @@ func (d *delivery) relieveSender() {
 
 // countMemory adds to the budget what the connection has charged since the last call. Called under the lock.
 func (c *conn) countMemory() {
-	if c.uncounted != 0 {
-		c.n.account.Add(c.uncounted)
-		c.uncounted = 0
+	if c.memory.uncounted != 0 {
+		c.n.account.Add(c.memory.uncounted)
+		c.memory.uncounted = 0
 	}
 }
 

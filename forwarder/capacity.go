@@ -4,6 +4,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
+	"sync/atomic"
 )
 
 // Credit and room (DESIGN §5, credit). A link with a target gets no more credit than its hops have room; a line tells its room in
@@ -12,13 +14,23 @@ import (
 
 const unlimited = math.MaxInt32
 
-// capacity is how many messages of a size the line has room for, up to its soft limit. An empty one has room for a message of any size. From
-// any goroutine.
-func (q *sendQueue) capacity(size int) int {
-	o := &q.n.options
-	queued := int(q.queued.Load())
+// queueLevel is how full a send queue is, as last published for other goroutines, and the links
+// that wait for it to drain.
+type queueLevel struct {
+	copies     atomic.Int32
+	hasBlocked atomic.Bool // blocked is not empty
+	bytes      atomic.Int64
+
+	mu      sync.Mutex // guards blocked; a leaf
+	blocked map[*inboundLink]struct{}
+}
+
+// capacity returns how many messages of a size fit below the soft limit. An empty queue takes one
+// message of any size.
+func (v *queueLevel) capacity(o *Options, size int) int {
+	queued := int(v.copies.Load())
 	capacity := o.SoftQueue - queued
-	if bytes := o.SoftQueueBytes - int(q.queuedBytes.Load()); size > 0 && bytes/size < capacity {
+	if bytes := o.SoftQueueBytes - int(v.bytes.Load()); size > 0 && bytes/size < capacity {
 		capacity = bytes / size
 	}
 	if queued == 0 {
@@ -36,11 +48,10 @@ func (o *Options) creditThreshold(size int) int {
 	return enough
 }
 
-// hasCapacity tells whether the line has enough room for messages of any size.
-func (q *sendQueue) hasCapacity() bool {
-	o := &q.n.options
-	queued := int(q.queued.Load())
-	return o.SoftQueue-queued >= o.creditThreshold(0) && (queued == 0 || o.SoftQueueBytes-int(q.queuedBytes.Load()) >= o.SoftQueueBytes/4)
+// hasCapacity reports whether the queue has drained enough to unblock links, whatever they send.
+func (v *queueLevel) hasCapacity(o *Options) bool {
+	queued := int(v.copies.Load())
+	return o.SoftQueue-queued >= o.creditThreshold(0) && (queued == 0 || o.SoftQueueBytes-int(v.bytes.Load()) >= o.SoftQueueBytes/4)
 }
 
 // capacity is the least room over the groups. What is pre-settled is not held up by slow hops where others are free.
@@ -85,34 +96,34 @@ func (p *plan) targetCapacity(t *planTarget, size int, pastSlow bool) int {
 		if pastSlow && t.queue.slow.Load() {
 			return unlimited
 		}
-		return t.queue.capacity(size)
+		return t.queue.level.capacity(&t.queue.n.options, size)
 	case t.outlet != nil:
 		return unlimited
 	}
 	return p.capacity(t.inner, size, pastSlow)
 }
 
-// notifyOnCapacity has the link looked at when the line has room again. Called without the line's lock.
-func (q *sendQueue) notifyOnCapacity(l *inboundLink) {
-	q.blockedMu.Lock()
-	if q.blocked == nil {
-		q.blocked = map[*inboundLink]struct{}{}
+// block has a link's credit scheduled when the queue has capacity again.
+func (v *queueLevel) block(l *inboundLink) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.blocked == nil {
+		v.blocked = map[*inboundLink]struct{}{}
 	}
-	q.blocked[l] = struct{}{}
-	q.hasBlocked.Store(true)
-	q.blockedMu.Unlock()
+	v.blocked[l] = struct{}{}
+	v.hasBlocked.Store(true)
 }
 
 // takeBlocked gives the links that wait for room, if there is enough. Called under the line's lock.
 func (q *sendQueue) takeBlocked() []*inboundLink {
-	if !q.hasBlocked.Load() || !q.gone.Load() && !q.hasCapacity() {
+	if !q.level.hasBlocked.Load() || !q.gone.Load() && !q.level.hasCapacity(&q.n.options) {
 		return nil
 	}
-	q.blockedMu.Lock()
-	defer q.blockedMu.Unlock()
-	w := slices.Collect(maps.Keys(q.blocked))
-	clear(q.blocked)
-	q.hasBlocked.Store(false)
+	q.level.mu.Lock()
+	defer q.level.mu.Unlock()
+	w := slices.Collect(maps.Keys(q.level.blocked))
+	clear(q.level.blocked)
+	q.level.hasBlocked.Store(false)
 	return w
 }
 
@@ -134,28 +145,28 @@ func (q *sendQueue) publishCapacity() (wake []*inboundLink) {
 func (q *sendQueue) publish() (wake []*inboundLink) {
 	o := &q.n.options
 	if p := q.peer; p != nil {
-		copies, bytes := q.waiting.n-int(q.published), q.bytes-int(q.queuedBytes.Load())
+		copies, bytes := q.waiting.n-int(q.published), q.bytes-int(q.level.bytes.Load())
 		p.queued, p.queuedBytes = p.queued+copies, p.queuedBytes+bytes
 		if q.isShard() {
 			p.inShards, p.inShardsBytes = p.inShards+copies, p.inShardsBytes+bytes
 		}
 	}
 	q.published = int32(q.waiting.n)
-	q.queued.Store(int32(q.waiting.n))
-	q.queuedBytes.Store(int64(q.bytes))
+	q.level.copies.Store(int32(q.waiting.n))
+	q.level.bytes.Store(int64(q.bytes))
 	switch {
 	case q.waiting.n >= o.SoftQueue || q.bytes >= o.SoftQueueBytes:
-		if q.fullSince == 0 {
-			q.fullSince = now()
-			q.n.alarms.set(q, q.fullSince+int64(slowAfter))
+		if q.stall.fullSince == 0 {
+			q.stall.fullSince = now()
+			q.n.alarms.set(q, q.stall.fullSince+int64(slowAfter))
 		}
 	case q.waiting.n == 0:
-		q.fullSince = 0
+		q.stall.fullSince = 0
 		if q.slow.Load() {
 			q.slow.Store(false)
 		}
 	case q.waiting.n <= o.SoftQueue/2 && q.bytes <= o.SoftQueueBytes/2:
-		q.fullSince = 0
+		q.stall.fullSince = 0
 	}
 	return q.takeBlocked()
 }

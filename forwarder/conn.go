@@ -10,68 +10,61 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// conn is the node's side of one AMQP connection, whoever opened it. It is the handler of its engine.
+// conn is the node's side of one AMQP connection, whichever end opened it. It handles the events of
+// the connection's engine (handlers.go). An inlet has a conn too, without a socket.
 type conn struct {
-	n  *Node
-	c  *amqp.Conn // nil for the node's own inlet
-	id uint64
+	// These never change.
+	n         *Node
+	c         *amqp.Conn // nil for an inlet
+	id        uint64
+	client    clientOrigin
+	dialledBy *amqp.DialOptions // nil unless the node dialled
 
-	isClient  bool           // it came by a listener
-	from      trust.Peer     // how a client arrived
-	listener  *ListenOptions // that accepted a client; nil is the HTTP listener
-	direct    bool           // that dials what matches nothing
-	shared    bool           // whose receivers share an address where they do not say
-	wholeOnly bool           // whose receivers get only whole messages
+	mu sync.Mutex // the connection's lock where c is nil
 
-	dialledBy *amqp.DialOptions // how the node opened it; nil if it did not
+	// The connection's lock guards these.
+	dialled   *peer  // the hop at the other end, or nil for a client
+	peerID    string // the node id of the other end, if that is a Fingerpost router
+	caller    admin.Caller
+	account   *admin.Account
+	watchRole admin.Role // the highest role that a watch was begun with
+	class     connClass
+	since     int64 // when the connection opened, in Unix nanoseconds
+	links     int   // how many links the other end has attached
 
-	delivering    atomic.Bool // the reader has copies that are not with their outlets yet
-	recheckWanted atomic.Bool // somebody wants to look at the waiting messages when it has none
+	reassembly connReassembly
+	memory     connMemory
+	replies    connReplies
+	counters   connCounters
 
-	mu sync.Mutex // stands in for the connection's lock where c is nil
+	// These collect what happens during one hold of the lock. BeforeFlush or TakeWork empties them.
+	at            int64       // caches the time: see clock
+	free          *delivery   // a chain of deliveries for reuse
+	pendingRoutes []*receiver // the receivers whose routes are to be added or withdrawn, in order
+	needCredit    []*inboundLink
+	work          *deferredWork
 
-	// Under the connection's lock.
-	dialled           *peer                 // we opened it, for this peer
-	caller            admin.Caller          // who is at the other end, for commands
-	account           *admin.Account        // what it may do
-	links             int                   // that it has attached
-	peerID            string                // the other end's node id, if it is one of our kind
-	replyLink         *receiver             // where that end takes what is for it and those behind it
-	paths             map[string]*replyPath // learned, that lead by back
-	returns           *containerReplies     // of a client: by its container id
-	warnedOfDuplicate bool                  // that another has its container id
-	watchRole         admin.Role            // the highest that it has begun a watch with
-	class             connClass
-	since             int64 // when it opened, Unix nanoseconds
+	reader connReader
+}
 
-	received, sent uint64 // messages; copies
-	work           *deferredWork
-	free           *delivery      // a chain, until the next flush
-	at             int64          // the time, as of this batch; 0 not looked at yet
-	pendingRoutes  []*receiver    // whose rows are to be made or withdrawn before the next flush, in order
-	needCredit     []*inboundLink // links whose credit is to be looked at before the next flush
-	tallies        *tallies       // made when the first message comes
-	run            planRun        // not tallied yet
-	counts         connCounts     // as the tallies, of the node
-	streams        []*stream      // that come in
-	wakeReader     chan struct{}  // wakes the reader in AwaitRoom; nil before it first may wait
-	inFlight       int64          // bytes of the messages that came by its links and have no answer; not kept for inlets
-	partialBytes   int            // memory of the parts of all its links
-	borrowing      *inboundLink   // whose message has come in part, which lies in the reader's buffer
+// clientOrigin says how a client arrived, and what its listener was set to at that time.
+type clientOrigin struct {
+	accepted bool // false for a connection that no listener accepted
+	from     trust.Peer
+	listener *ListenOptions // nil for the HTTP listener
 
-	// Memory; under the connection's lock.
-	uncounted   int64             // bytes charged and not yet added to the budget
-	sessions    []*inboundSession // its sessions that have inbound links
-	throttled   bool              // the budget was tight at the last flush
-	overrunning *inboundSession   // a session whose transfers came with its window closed; nil: none
-	unreadAt    int64             // Unix nanoseconds: since when the connection is not read for that; 0 it is
+	direct, shared, wholeOnly bool // as in ListenOptions
+}
 
-	mayWait atomic.Bool // the reader may have to wait: see AwaitRoom
+// connReader is the state of the goroutine that reads the connection. Only the atomics are shared.
+type connReader struct {
+	batch   batch
+	pending []pendingLookup
+	groups  []routetable.Group // scratch for lookups
 
-	// Owned by the reader; Transfer and AfterInput run there.
-	batch          batch
-	pendingLookups []pendingLookup
-	groups         []routetable.Group
+	// delivering is set while batch has copies that have not reached their outlets. Messages that
+	// wait for a route must not overtake these, so the node's clock then only sets recheckWanted.
+	delivering, recheckWanted atomic.Bool
 }
 
 func (c *conn) node() *Node { return c.n }
@@ -95,8 +88,6 @@ func (c *conn) release() {
 	c.c.Release()
 }
 
-var _ amqp.Owner = (*conn)(nil)
-
 // Opened notes who the peer is.
 func (c *conn) Opened() {
 	if id, ok := c.c.Engine.Remote().Properties.Get(nodeIDProperty); ok {
@@ -114,20 +105,20 @@ func (c *conn) Opened() {
 
 // AfterInput hands over the copies of a part of a read. Outlets of other packages get theirs after the last.
 func (c *conn) AfterInput(more bool) {
-	if more && len(c.batch.others.all) > 0 {
+	if more && len(c.reader.batch.others.all) > 0 {
 		return
 	}
 	if more {
-		c.c.ExpectCopies(c.batch.fanOut)
+		c.c.ExpectCopies(c.reader.batch.fanOut)
 	}
-	c.batch.deliver(c.n, more)
+	c.reader.batch.deliver(c.n, more)
 	if more {
 		return
 	}
-	if c.delivering.Load() {
-		c.delivering.Store(false)
-		if c.recheckWanted.Load() {
-			c.recheckWanted.Store(false)
+	if c.reader.delivering.Load() {
+		c.reader.delivering.Store(false)
+		if c.reader.recheckWanted.Load() {
+			c.reader.recheckWanted.Store(false)
 			c.n.scheduleRecheck()
 		}
 	}
@@ -147,7 +138,7 @@ func (c *conn) BeforeFlush() {
 	if len(c.c.Engine.Spoiled()) > 0 {
 		c.detachSpoiled()
 	}
-	if p := c.dialled; p != nil && p.attachDue {
+	if p := c.dialled; p != nil && p.recovery.attachDue {
 		p.attachLost(c)
 	}
 	if len(c.pendingRoutes) > 0 {
@@ -158,7 +149,7 @@ func (c *conn) BeforeFlush() {
 	c.releaseFreeList()
 	c.at = 0
 	for _, l := range c.needCredit {
-		l.scheduled = false
+		l.credit.scheduled = false
 		l.grantCredit()
 	}
 	clear(c.needCredit)
@@ -173,7 +164,7 @@ func (c *conn) Closed(err error) {
 	if c.dialled != nil {
 		c.dialled.closed(c, err)
 	}
-	if c.returns != nil {
+	if c.replies.container != nil {
 		c.n.replies.leave(c)
 	}
 }

@@ -36,9 +36,9 @@ func (k linkClass) String() string { return linkClassNames[k] }
 
 func (l *inboundLink) class() linkClass {
 	switch {
-	case l.inlet:
+	case l.kind == inletLink:
 		return linkInlet
-	case l.door:
+	case l.kind == managementLink:
 		return linkManagement
 	case l.hasTarget:
 		return linkSender
@@ -68,25 +68,34 @@ func sumOf(counts []atomic.Uint64) (n uint64) {
 	return n
 }
 
+// connCounters collects a connection's counts under its lock, so that a message costs no atomic
+// write. flushCounters adds them to the shared counters.
+type connCounters struct {
+	received, sent uint64 // the connection's own totals of messages and copies
+
+	pending connCounts
+	tallies *tallies // by route; nil until the first message
+	run     planRun  // not in tallies yet
+}
+
 // connCounts is what a connection adds to the node's counters with the next flush.
 type connCounts struct {
 	received, copies [linkClasses]uint32
 	outcomes         [outcomeKinds]uint32
 }
 
-// addCounts adds them. Called under the lock.
-func (c *conn) addCounts() {
-	x := &c.counts
+// addTo moves the pending counts to the node's counters.
+func (c *connCounters) addTo(node *counters) {
+	x := &c.pending
 	if *x == (connCounts{}) {
 		return
 	}
-	by := &c.n.count.by
 	for i := range linkClasses {
-		addTo(&by.received[i], x.received[i])
-		addTo(&by.copies[i], x.copies[i])
+		addTo(&node.by.received[i], x.received[i])
+		addTo(&node.by.copies[i], x.copies[i])
 	}
 	for i, n := range x.outcomes {
-		addTo(&c.n.count.outcomes[i], n)
+		addTo(&node.outcomes[i], n)
 	}
 	*x = connCounts{}
 }
@@ -101,9 +110,9 @@ func addTo(to *atomic.Uint64, n uint32) {
 // countMessages notes messages that came in. Called under the lock.
 func (l *inboundLink) countMessages(n int) {
 	l.messages += uint64(n)
-	l.c.received += uint64(n)
-	l.c.counts.received[l.class()] += uint32(n)
-	if l.door {
+	l.c.counters.received += uint64(n)
+	l.c.counters.pending.received[l.class()] += uint32(n)
+	if l.kind == managementLink {
 		l.c.n.count.management.Add(uint64(n))
 	}
 }
@@ -111,12 +120,12 @@ func (l *inboundLink) countMessages(n int) {
 // countCopy notes a copy that is handed to the link. Called under the lock.
 func (q *sendQueue) countCopy(cp *Copy) {
 	q.sent++
-	q.c.sent++
+	q.c.counters.sent++
 	if cp.in.conn == q.c.n.self { // ln.n lies beyond what a copy touches
 		q.n.count.managementAnswers.Add(1)
 		return
 	}
-	q.c.counts.copies[q.class()]++
+	q.c.counters.pending.copies[q.class()]++
 	if q.peer != nil {
 		q.peer.count.copies.Add(1)
 	}

@@ -34,9 +34,9 @@ func (c *conn) learnReturn(to []byte) {
 	if len(to) < len(scheme) || string(to[:len(scheme)]) != scheme {
 		return
 	}
-	if c.returns != nil {
-		if e := c.returns.of[string(to)]; e != nil {
-			c.returns.recent.MoveToFront(e)
+	if c.replies.container != nil {
+		if e := c.replies.container.of[string(to)]; e != nil {
+			c.replies.container.recent.MoveToFront(e)
 			return
 		}
 	}
@@ -64,7 +64,7 @@ func isPlainContainer(id string) bool {
 
 // attachReturn attaches a sender at the client and makes its row.
 func (c *conn) attachReturn(address, name string, hasName bool) error {
-	x := c.returns
+	x := c.replies.container
 	for _, g := range c.n.table.Snapshot().LookupInto(nil, address, nil) {
 		if !g.Fallback {
 			return fmt.Errorf("the table has a row for it")
@@ -115,9 +115,9 @@ func (c *conn) attachReturn(address, name string, hasName bool) error {
 
 // returnEnded: a link that was attached for replies is gone. Called under the lock.
 func (c *conn) returnEnded(r *receiver) {
-	if e := c.returns.of[r.address]; e != nil && e.Value == any(r) {
-		c.returns.recent.Remove(e)
-		delete(c.returns.of, r.address)
+	if e := c.replies.container.of[r.address]; e != nil && e.Value == any(r) {
+		c.replies.container.recent.Remove(e)
+		delete(c.replies.container.of, r.address)
 	}
 	c.n.replies.less()
 }
@@ -133,12 +133,12 @@ func (x *replyRoutes) enter(c *conn, container string) bool {
 	x.mu.Unlock()
 	switch {
 	case holder == nil:
-		c.returns = &containerReplies{of: map[string]*list.Element{}}
+		c.replies.container = &containerReplies{of: map[string]*list.Element{}}
 	case holder != c:
-		if !c.warnedOfDuplicate {
+		if !c.replies.warned {
 			c.n.log.Warn("two clients have one container id: replies to it go to the one that came first", "container", container, "from", c.caller.Remote)
 		}
-		c.warnedOfDuplicate = true
+		c.replies.warned = true
 	}
 	return holder == nil || holder == c
 }

@@ -89,13 +89,13 @@ const outcomeKinds = 4
 
 // countOutcome notes an outcome that a sender on the link is told; l may be nil. Called under the lock.
 func (c *conn) countOutcome(l *inboundLink, k wire.StateKind) {
-	if l != nil && l.door {
+	if l != nil && l.kind == managementLink {
 		return
 	}
 	if k < wire.Accepted || k > wire.Modified {
 		k = wire.Modified
 	}
-	c.counts.outcomes[k-wire.Accepted]++
+	c.counters.pending.outcomes[k-wire.Accepted]++
 }
 
 // outcome is how often senders were told it.

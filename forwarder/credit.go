@@ -1,33 +1,66 @@
 package forwarder
 
 import (
+	"sync/atomic"
+
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// grantCredit gives the link the credit that its room allows. It waits until a quarter is free, so that a flow frame serves many
-// messages, but never leaves a link without credit that could have some.
+// linkCredit is the flow control of an inbound link. A message holds one credit from its arrival
+// until the sender has its outcome, so a slow receiver slows the sender and nothing piles up.
+//
+// Invariant: whenever credit is granted, credit + inFlight - uncredited <= window.
+type linkCredit struct {
+	// window is the latest result of maxInFlight. Other goroutines read it.
+	window atomic.Int32
+
+	inFlight   int // messages that have arrived and have no outcome yet
+	uncredited int // those of inFlight that hold no credit any more: see releaseCredit
+	meanSize   int // the running mean of message sizes in bytes; 0 before the first message
+
+	preSettled bool // the latest message was pre-settled
+	limited    bool // no route matches the target, so the window is 1
+	scheduled  bool // the link is in conn.needCredit
+	blocked    bool // the link is in Node.blocked
+}
+
+// noteSize adds the size of a message to the running mean.
+func (c *linkCredit) noteSize(bytes int) {
+	if c.meanSize == 0 {
+		c.meanSize = bytes
+	} else {
+		c.meanSize += (bytes - c.meanSize) / 8
+	}
+}
+
+// isWorthFlow reports whether raising the sender's credit from have to want justifies a flow frame.
+// A quarter of the window does, and so does any amount for a sender that has none.
+func (c *linkCredit) isWorthFlow(have, want int) bool {
+	return want > have && (have == 0 || want-have >= max(int(c.window.Load())/4, 1))
+}
+
+// grantCredit is the only place that gives a sender credit. The sender gets what is free of its
+// window and, on a link with a target, no more than the send queues of that target can take.
+// BeforeFlush calls it for the links that scheduleCredit has listed.
 func (l *inboundLink) grantCredit() {
 	if l.l == nil || l.l.Gone() || l.c.n.draining.Load() {
 		return
 	}
-	most := l.maxInFlight()
-	if int32(most) != l.window.Load() {
-		l.window.Store(int32(most))
+	credit := &l.credit
+	window := l.maxInFlight()
+	if int32(window) != credit.window.Load() {
+		credit.window.Store(int32(window))
 	}
-	free := most - l.inFlight + l.uncredited
-	have := int(l.l.Credit())
-	if free <= 0 && l.c.throttled {
-		l.c.n.blockLink(l) // its share may grow without any of its messages ending
+	have, want := int(l.l.Credit()), window-credit.inFlight+credit.uncredited
+	if want <= 0 && l.c.memory.throttled {
+		l.c.n.blockLink(l) // Its share of memory may grow although none of its messages ends.
 	}
-	if free <= have || have > 0 && free-have < max(most/4, 1) {
-		return
+	if credit.isWorthFlow(have, want) && l.hasTarget && !credit.limited && l.kind != managementLink {
+		want = l.limitToCapacity(want, have)
 	}
-	if l.hasTarget && !l.limited && !l.door {
-		if free = l.limitToCapacity(free, have); free <= have || have > 0 && free-have < max(most/4, 1) {
-			return
-		}
+	if credit.isWorthFlow(have, want) {
+		l.l.Grant(uint32(want))
 	}
-	l.l.Grant(uint32(free))
 }
 
 // firstCredit is what a link gets at most before it is known how large its messages are.
@@ -42,25 +75,25 @@ func (l *inboundLink) maxInFlight() int {
 	n := l.c.n
 	o := &n.options
 	switch {
-	case l.limited, l.meanSize == 0 && n.budget.Tight():
+	case l.credit.limited, l.credit.meanSize == 0 && n.budget.Tight():
 		return 1
-	case l.meanSize == 0:
+	case l.credit.meanSize == 0:
 		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/firstCreditBytes)))
 	}
-	return max(1, min(o.LinkCredit, o.LinkBytes/l.meanSize, int(n.linkShare()/(int64(l.meanSize)+deliveryBytes))))
+	return max(1, min(o.LinkCredit, o.LinkBytes/l.credit.meanSize, int(n.linkShare()/(int64(l.credit.meanSize)+deliveryBytes))))
 }
 
 // limitToCapacity is what the link may have of the credit free, which is more than have. A link that has none and finds no room waits on
 // the lines that are full. Called under the lock.
 func (l *inboundLink) limitToCapacity(free, have int) int {
-	p, n := l.lastPlan, l.c.n
+	p, n := l.plans.last, l.c.n
 	if p == nil || !p.isValid(n, n.table.Snapshot()) {
 		if p = l.targetPlan(); p == nil { // the next message finds out
 			return free
 		}
 	}
-	capacity := p.capacity(p.roots, l.meanSize, l.preSettled && p.hasFastHop())
-	enough := n.options.creditThreshold(l.meanSize)
+	capacity := p.capacity(p.roots, l.credit.meanSize, l.credit.preSettled && p.hasFastHop())
+	enough := n.options.creditThreshold(l.credit.meanSize)
 	if capacity >= min(free, enough) {
 		return min(free, capacity)
 	}
@@ -70,12 +103,12 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 	n.blockLink(l)
 	for i := range p.groups {
 		for j := range p.groups[i].targets {
-			if q := p.groups[i].targets[j].queue; q != nil && q.capacity(l.meanSize) < enough {
-				q.notifyOnCapacity(l)
+			if q := p.groups[i].targets[j].queue; q != nil && q.level.capacity(&n.options, l.credit.meanSize) < enough {
+				q.level.block(l)
 			}
 		}
 	}
-	if capacity = p.capacity(p.roots, l.meanSize, l.preSettled && p.hasFastHop()); capacity >= min(free, enough) { // it came meanwhile
+	if capacity = p.capacity(p.roots, l.credit.meanSize, l.credit.preSettled && p.hasFastHop()); capacity >= min(free, enough) { // it came meanwhile
 		return min(free, capacity)
 	}
 	return 0
@@ -87,13 +120,13 @@ func (l *inboundLink) targetPlan() *plan {
 	if !l.isRouted(p) {
 		return nil // l.last still says who served the link
 	}
-	l.lastPlan = p
+	l.plans.last = p
 	return p
 }
 
 // returnCredit notes that n messages are done with.
 func (l *inboundLink) returnCredit(n int) {
-	l.inFlight -= n
+	l.credit.inFlight -= n
 	if l.l == nil {
 		l.leaveShard()
 	}
@@ -102,32 +135,32 @@ func (l *inboundLink) returnCredit(n int) {
 
 // scheduleCredit has the link's credit looked at before the next flush.
 func (l *inboundLink) scheduleCredit() {
-	if !l.scheduled && l.l != nil {
-		l.scheduled = true
+	if !l.credit.scheduled && l.l != nil {
+		l.credit.scheduled = true
 		l.c.needCredit = append(l.c.needCredit, l)
 	}
 }
 
 // limitCredit takes the link down to one message at a time.
 func (l *inboundLink) limitCredit() {
-	l.limited = true // what is on its way with credit given before is taken, and waits too
+	l.credit.limited = true // what is on its way with credit given before is taken, and waits too
 	l.c.n.watchLimited(l)
 }
 
 // found: a message of the link was routed, so it has its full credit.
 func (l *inboundLink) restoreCredit() {
-	if l.limited || l.timedOut {
-		l.limited, l.timedOut = false, false
+	if l.credit.limited || l.wait.timedOut {
+		l.credit.limited, l.wait.timedOut = false, false
 		l.scheduleCredit()
 	}
 }
 
 // blockLink remembers a link without credit for want of room: rows may change, or a hop go, without any line having more of it.
 func (n *Node) blockLink(l *inboundLink) {
-	if l.blocked {
+	if l.credit.blocked {
 		return
 	}
-	l.blocked = true
+	l.credit.blocked = true
 	n.mu.Lock()
 	n.blocked[l] = struct{}{}
 	n.mu.Unlock()
@@ -153,7 +186,7 @@ func (n *Node) recheckBlocked() {
 	n.mu.Unlock()
 	for _, l := range links {
 		l.c.lock()
-		l.blocked = false
+		l.credit.blocked = false
 		l.scheduleCredit()
 		l.c.release()
 	}
@@ -168,9 +201,9 @@ func releaseCredit(refs []copyRef) {
 		c := refs[0].conn
 		c.lock()
 		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
-			if d := refs[0].d; d.serial.Load() == refs[0].serial && !d.answered && !d.uncredited && d.link.uncredited < maxUncredited*d.link.maxInFlight() {
+			if d := refs[0].d; d.serial.Load() == refs[0].serial && !d.answered && !d.uncredited && d.link.credit.uncredited < maxUncredited*d.link.maxInFlight() {
 				d.uncredited = true
-				d.link.uncredited++
+				d.link.credit.uncredited++
 				d.link.scheduleCredit()
 			}
 		}

@@ -76,7 +76,7 @@ func (d *delivery) recycle() {
 		putBig(d.buf)
 		d.buf = nil
 	}
-	c.uncounted -= int64(d.charged)
+	c.memory.uncounted -= int64(d.charged)
 	d.charged, d.relieved = 0, false
 	d.Message.reset()
 	d.conn, d.link, d.in, d.plan = nil, nil, nil, nil

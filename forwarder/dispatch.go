@@ -9,10 +9,10 @@ import (
 func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
 	d.plan = p
 	b.messages++
-	if p.dialled {
+	if p.hops.dialled {
 		d.makeHead(n.id)
 	}
-	if d.annotated && p.toReceiver {
+	if d.annotated && p.hops.receiver {
 		x := d.ensureExtras()
 		x.plain = d.appendPlain(append(x.plain[:0], d.scan.Header.Of(d.Payload)...))
 	}
@@ -63,7 +63,7 @@ func (d *delivery) classifyCopies(at int64) {
 			d.counting = 0
 		}
 		if d.link != nil && q != nil {
-			d.link.noteHops(q, q, at)
+			d.link.recent.note(q, q, at)
 		}
 		if d.Settled && q != nil && !c.tap && d.stream == nil {
 			d.demoteIfSlow(c, q, at)
@@ -82,7 +82,7 @@ func (d *delivery) classifyFanOut(at int64) {
 	}
 	many, loose := d.counting > 1, d.isUnthrottled()
 	if q := d.copies[0].queue; d.link != nil && q != nil {
-		d.link.noteHops(q, d.copies[len(d.copies)-1].queue, at)
+		d.link.recent.note(q, d.copies[len(d.copies)-1].queue, at)
 	}
 	if d.Settled && d.stream == nil {
 		d.demoteSlowCopies()
@@ -94,7 +94,9 @@ func (d *delivery) classifyFanOut(at int64) {
 }
 
 // isUnthrottled reports whether the sender is held back neither by an outcome nor by credit.
-func (d *delivery) isUnthrottled() bool { return d.Settled && d.link != nil && d.link.inlet }
+func (d *delivery) isUnthrottled() bool {
+	return d.Settled && d.link != nil && d.link.kind == inletLink
+}
 
 // copyToGroup makes the copies of a group: one for each target, or one for the target that it picks.
 func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {

@@ -283,10 +283,10 @@ func (n *Node) disconnected(nc net.Conn, err error) {
 func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	a := n.access.Load()
 	o := a.options(listener)
-	owner := &conn{
-		n: n, id: n.nextID.Add(1), direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly, isClient: true,
-		from: amqp.PeerOf(nc), listener: listener,
-	}
+	owner := &conn{n: n, id: n.nextID.Add(1), client: clientOrigin{
+		accepted: true, from: amqp.PeerOf(nc), listener: listener,
+		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly,
+	}}
 	cfg := n.engineConfig()
 	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(nc, o)
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)
@@ -359,7 +359,7 @@ func (n *Node) admit(c *conn) {
 
 // updateAccount takes what the client may do from a, and closes the connection of one who is nobody any more. Called under the lock.
 func (c *conn) updateAccount(a *access) {
-	account, err := a.account(c.caller.User, c.from, c.listener)
+	account, err := a.account(c.caller.User, c.client.from, c.client.listener)
 	if err != nil {
 		c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
 		c.caller.Role = admin.RoleNone
@@ -372,8 +372,8 @@ func (c *conn) updateAccount(a *access) {
 
 // arrival describes the other end of a connection, whichever side dialled.
 func (c *conn) arrival() trust.Peer {
-	if c.isClient {
-		return c.from
+	if c.client.accepted {
+		return c.client.from
 	}
 	return trust.SocketPeer(c.c.RemoteAddr())
 }
@@ -394,7 +394,7 @@ func (n *Node) SetAccess(a Access) {
 	n.mu.Unlock()
 	for _, c := range conns {
 		c.c.Do(func() {
-			if c.isClient && c.c.Engine.IsOpen() {
+			if c.client.accepted && c.c.Engine.IsOpen() {
 				c.updateAccount(now)
 				c.commitRoutes()
 			}

@@ -150,7 +150,7 @@ func (n *Node) CheckReceivers(at time.Time) (queued int) {
 	n.mu.Unlock()
 	for _, q := range queues {
 		q.check(at.UnixNano())
-		queued += int(q.queued.Load())
+		queued += int(q.level.copies.Load())
 	}
 	return queued
 }
@@ -181,7 +181,7 @@ func (n *Node) Kept() map[string]int {
 	n.shards.mu.Unlock()
 	for _, c := range n.connections() {
 		c.lock()
-		kept["bytes"] += int(c.inFlight)
+		kept["bytes"] += int(c.memory.inFlight)
 		c.release()
 	}
 	n.replies.mu.Lock()
@@ -201,7 +201,7 @@ func (n *Node) QueueLengths() map[uint64]int32 {
 	defer n.mu.Unlock()
 	lengths := map[uint64]int32{}
 	for _, r := range n.receivers {
-		lengths[r.id] = r.queued.Load()
+		lengths[r.id] = r.level.copies.Load()
 	}
 	return lengths
 }
@@ -223,9 +223,9 @@ func (n *Node) Wants() (links int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, r := range n.receivers {
-		r.blockedMu.Lock()
-		links += len(r.blocked)
-		r.blockedMu.Unlock()
+		r.level.mu.Lock()
+		links += len(r.level.blocked)
+		r.level.mu.Unlock()
 	}
 	return links
 }
@@ -234,7 +234,7 @@ func (n *Node) Wants() (links int) {
 func (n *Node) FillParts(left int) {
 	for _, c := range n.connections() {
 		c.lock()
-		c.partialBytes += int(min(maxPartialBytes, n.budget.Limit())) - left
+		c.reassembly.bytes += int(min(maxPartialBytes, n.budget.Limit())) - left
 		c.release()
 	}
 }

@@ -24,22 +24,18 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	} else {
 		in.Context = d
 	}
-	l.inFlight++
+	l.credit.inFlight++
 	l.seq++
 	if l.l.Credit() == 0 { // it may have more than it was given
 		l.scheduleCredit()
 	}
-	d.seq, d.receivedAt, l.preSettled = l.seq, c.clock(), in.Settled
-	if l.meanSize == 0 {
-		l.meanSize = len(payload)
-	} else {
-		l.meanSize += (len(payload) - l.meanSize) / 8
-	}
+	d.seq, d.receivedAt, l.credit.preSettled = l.seq, c.clock(), in.Settled
+	l.credit.noteSize(len(payload))
 	l.countMessages(1)
-	if c.throttled {
+	if c.memory.throttled {
 		l.noteComplete()
 	}
-	if d.charge(deliveryBytes + d.bufferBytes()); c.overrunning == l.session && c.isUnreadTooLong() {
+	if d.charge(deliveryBytes + d.bufferBytes()); c.memory.overrunning == l.session && c.isUnreadTooLong() {
 		c.turnAway(d)
 		return
 	}
@@ -50,7 +46,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		return
 	}
 	d.findRouterAnnotations()
-	if l.replies && !c.checkReply(d) {
+	if l.kind == replyLink && !c.checkReply(d) {
 		return
 	}
 	if d.annotated && !c.checkReturn(l, d) {
@@ -60,7 +56,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		c.expired(d)
 		return
 	}
-	if l.isNeighbour() {
+	if l.kind == neighbourLink {
 		d.ensureExtras().lookupAs = l.target
 	}
 	if c.isDuplicate(l, d) {
@@ -76,15 +72,15 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 
 // forwardInOrder sends a message on, behind those that came before it. Called by the reader, under the lock.
 func (c *conn) forwardInOrder(l *inboundLink, d *delivery) {
-	if len(c.pendingLookups) > 0 {
+	if len(c.reader.pending) > 0 {
 		c.forwardPending()
 	}
 	d.retainIfUnsettled()
-	if l.door {
+	if l.kind == managementLink {
 		c.handleRequest(d)
 		return
 	}
-	if len(l.waiting) > 0 || l.resuming {
+	if len(l.wait.messages) > 0 || l.wait.resuming {
 		l.waitForRoute(d) // behind those that came before
 		return
 	}
@@ -93,21 +89,21 @@ func (c *conn) forwardInOrder(l *inboundLink, d *delivery) {
 
 // forward looks the message up and gives its copies to the batch; a message that matches nothing is refused, or waits.
 func (c *conn) forward(l *inboundLink, d *delivery) {
-	p := c.n.findPlan(l, &d.Message, &c.groups)
+	p := c.n.findPlan(l, &d.Message, &c.reader.groups)
 	if !c.mayUse(l, d, p) {
 		c.refuseUnauthorized(d)
 		return
 	}
 	if l.isRouted(p) {
-		c.follow(l, d, p, &c.batch)
+		c.follow(l, d, p, &c.reader.batch)
 		return
 	}
 	if p.tapsOnly && d.Settled {
-		c.follow(l, d, p, &c.batch)
+		c.follow(l, d, p, &c.reader.batch)
 		l.limitCredit()
 		return
 	}
-	if l.quiet && !p.found {
+	if l.inlet.quiet && !p.found {
 		d.settle(Outcome{Kind: wire.Released})
 		return
 	}
@@ -135,18 +131,18 @@ func (c *conn) follow(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	switch {
 	case d.extras().returned && d.wasRouted(c.n.id, p.address):
 		c.refuseLoop(d, "this node has routed the message by this address before")
-	case d.stream != nil && p.foreign:
+	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)
 		c.refuse(d, wire.CondMessageSizeExceeded, "a hop of this address takes no message of more than 1 MiB")
-	case d.Format != 0 && p.foreign:
+	case d.Format != 0 && p.hops.foreign:
 		c.countLookup(p)
 		c.refuse(d, wire.CondNotImplemented, "a hop of this address takes AMQP messages only, of message-format 0")
 	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
 		d.stream.deferUntilWhole()
 	case p.refuses:
 		c.countLookup(p)
-		c.n.noteUnrouted(l, d, p.problem)
-		c.refuse(d, p.condition, p.problem)
+		c.n.noteUnrouted(l, d, p.problem.text)
+		c.refuse(d, p.problem.condition, p.problem.text)
 	case p.discarded:
 		c.countLookup(p)
 		if p.quiet {
@@ -163,10 +159,10 @@ func (c *conn) follow(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 			l.restoreCredit()
 		}
 		if l.isRouted(p) {
-			l.lastPlan = p
+			l.plans.last = p
 		}
-		if b == &c.batch && !c.delivering.Load() {
-			c.delivering.Store(true)
+		if b == &c.reader.batch && !c.reader.delivering.Load() {
+			c.reader.delivering.Store(true)
 		}
 		if c.n.dispatch(d, p, b) > 0 {
 			return true
@@ -189,9 +185,9 @@ func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
 func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 	c.n.count.unrouted.Add(1)
 	reason := "only optional routes match"
-	if p.unread != "" {
+	if p.problem.absentHop != "" {
 		reason = reasonNobodyReads
-	} else if p.unserved != "" {
+	} else if p.problem.unmatchedName != "" {
 		reason = reasonNotWired
 		if _, ok := c.n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
 			reason = reasonHandlerGone

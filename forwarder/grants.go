@@ -12,10 +12,10 @@ import (
 // mayUse tells whether the client may send by a plan: the address that it was found by has to be among its grants, or the one that
 // was asked for where none was. It is looked up once for each plan. Called under the lock.
 func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
-	if l.isNeighbour() && !c.mayPass(l, p.askedFor(l, d)) {
+	if l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)) {
 		return false
 	}
-	if d.annotated && d.extras().byTarget && c.isClient && p.onward {
+	if d.annotated && d.extras().byTarget && c.client.accepted && p.hops.onward {
 		if to, ok := d.To(); ok && !allowsNameIn(c.account.Send, string(to)) { // the next node may go by it
 			return false
 		}
@@ -23,7 +23,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if p.allowed.Load() == c.account {
 		return true
 	}
-	if !c.account.Send.Allow(p.askedFor(l, d)) || c.isClient && p.onward && !c.mayGoOn(p) {
+	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayGoOn(p) {
 		return false
 	}
 	p.allowed.Store(c.account)
@@ -128,7 +128,7 @@ func (c *conn) mayTakeReplies() bool {
 
 // admitLink tells whether the client may have one more link, and refuses it where it may not. Called under the lock.
 func (c *conn) admitLink(l *engine.Link) bool {
-	if !c.isClient && (c.dialled == nil || c.dialled.neighbour == nil) || c.links < c.n.access.Load().Limits.Links {
+	if !c.client.accepted && (c.dialled == nil || c.dialled.neighbour == nil) || c.links < c.n.access.Load().Limits.Links {
 		return true
 	}
 	c.n.count.linksRefused.Add(1)

@@ -36,7 +36,7 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.isAnswered = true
 		x.sendWaiting()
 	case *inboundLink:
-		c.dialled.replyRefused = false
+		c.dialled.replies.warned = false
 		c.dialled.attachHeld()
 		x.scheduleCredit()
 	}
@@ -48,7 +48,7 @@ func (c *conn) Detached(l *engine.Link, err error) {
 	switch x := l.Context.(type) {
 	case *inboundLink:
 		x.close()
-		if x.replies { // our own, which is not counted
+		if x.kind == replyLink { // our own, which is not counted
 			c.dialled.repliesEnded(x, err)
 			return
 		}
@@ -84,7 +84,7 @@ func (c *conn) Flow(l *engine.Link) {
 // Transfer takes a part of a message.
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l := d.Link().Context.(*inboundLink)
-	if c.throttled {
+	if c.memory.throttled {
 		c.noteTransfer(l, last)
 	}
 	switch {
@@ -101,8 +101,8 @@ func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 func (c *conn) Aborted(d *engine.InDelivery) {
 	l := d.Link().Context.(*inboundLink)
 	l.dropParts()
-	if l.stream != nil {
-		l.stream.abort()
+	if l.reassembly.stream != nil {
+		l.reassembly.stream.abort()
 	}
 	l.scheduleCredit()
 }

@@ -33,7 +33,7 @@ func (q *sendQueue) hardLimit() allowance {
 }
 
 // isLagging tells whether the line does not keep up.
-func (q *sendQueue) isLagging() bool { return q.l == nil || q.stuckAt != 0 || q.slow.Load() }
+func (q *sendQueue) isLagging() bool { return q.l == nil || q.stall.stuckAt != 0 || q.slow.Load() }
 
 // peerQueues is how many times the hard limit may wait for all targets of a peer.
 const peerQueues = 4
@@ -45,7 +45,7 @@ func (q *sendQueue) isFull() bool {
 	if p := q.peer; p != nil {
 		if q.anonymous && q.isLagging() && copies > 0 {
 			copies += p.inShards - int(q.published)
-			bytes += p.inShardsBytes - int(q.queuedBytes.Load())
+			bytes += p.inShardsBytes - int(q.level.bytes.Load())
 		}
 		if q.isLagging() || q.sent == 0 {
 			copies, bytes = max(copies, p.queued/peerQueues), max(bytes, p.queuedBytes/peerQueues)
@@ -58,7 +58,7 @@ func (q *sendQueue) isFull() bool {
 // admits reports whether the queue takes a copy. At the hard limit, one that credit covers still
 // goes to another route of its group if there is one.
 func (q *sendQueue) admits(cp *Copy) bool {
-	if q.stuckAt != 0 && cp.extras().due == 0 && !q.hasShare(cp) || q.behind && cp.isOrdered() {
+	if q.stall.stuckAt != 0 && cp.extras().due == 0 && !q.stall.hasShare(cp) || q.behind && cp.isOrdered() {
 		return false
 	}
 	return !q.isFull() || !cp.droppable && !cp.hasAlternative()
@@ -91,7 +91,7 @@ func (q *sendQueue) checkHardLimit(over []*Copy) []*Copy {
 	}
 	return q.removeIf(over, func(cp *Copy) bool {
 		// A sender that sends pre-settled and leaves loses nothing while the hop takes any.
-		spared := !cp.droppable && cp.in.wantsNoOutcome() && q.stuckAt == 0
+		spared := !cp.droppable && cp.in.wantsNoOutcome() && q.stall.stuckAt == 0
 		if !cp.isUncovered() || spared || limit.take(cp) {
 			return false
 		}

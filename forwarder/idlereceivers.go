@@ -9,7 +9,7 @@ import (
 
 // yield takes up to half of the queue of a receiver that is stuck, for competing consumers that have none; they are added to out. Called under the lock.
 func (q *sendQueue) yield(out []*Copy) []*Copy {
-	if q.stuckAt == 0 || !q.isClientReceiver() {
+	if q.stall.stuckAt == 0 || !q.isClientReceiver() {
 		return out
 	}
 	q.idle.Store(true)
@@ -41,7 +41,7 @@ func (c *Copy) idleRival() int32 {
 }
 
 // isIdle tells whether the hop has nothing queued, and not because it has yielded it all. From any goroutine.
-func (q *sendQueue) isIdle() bool { return q.Present() && q.queued.Load() == 0 && !q.idle.Load() }
+func (q *sendQueue) isIdle() bool { return q.Present() && q.level.copies.Load() == 0 && !q.idle.Load() }
 
 // moveToRival has a copy that was yielded go on; back to its own line, where the rival is not free any more or has a copy. Called under the lock of d.conn.
 func (d *delivery) moveToRival(c *Copy) {
@@ -56,7 +56,7 @@ func (d *delivery) moveToRival(c *Copy) {
 // sets line.owing. Called under the lock.
 func (q *sendQueue) unanswered(at int64) (refs []copyRef) {
 	owing := false
-	defer func() { q.slowToSettle.Store(owing) }()
+	defer func() { q.stall.slowToSettle.Store(owing) }()
 	if q.l == nil {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (q *sendQueue) unanswered(at int64) (refs []copyRef) {
 		if !ok || at-cp.in.receivedAt < int64(stuckAfter) {
 			return
 		}
-		if l := cp.in.link; l != nil && !l.hasTarget && !l.inlet && l.servesSeveralHops(at) {
+		if l := cp.in.link; l != nil && !l.hasTarget && l.kind != inletLink && l.recent.areSeveral(at) {
 			refs = append(refs, refTo(cp))
 		}
 	})

@@ -7,57 +7,51 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// inboundLink is a link by which messages come in.
+// inboundLink is a link on which messages arrive. The lock of its connection guards it, except for
+// the atomics.
 type inboundLink struct {
 	c         *conn
-	l         *engine.Link
+	l         *engine.Link // nil for an inlet, and after the detach
+	kind      linkKind
+	hasTarget bool // false for an anonymous link, where each message has its own address
 	target    string
-	hasTarget bool   // else the link is anonymous: each message says where to
-	door      bool   // target $management
-	replies   bool   // attached by us at another node, for what comes back from there
-	limited   bool   // nothing matches the target: one message at a time
-	timedOut  bool   // one message has waited in vain for a receiver that left, so no other does
-	watched   bool   // it is on Node.limited
-	scheduled bool   // on conn.thirsty
-	inlet     bool   // what an Inlet sends by: no link, and no credit
-	quiet     bool   // of an inlet: what finds no row is not unrouted
-	shard     uint16 // of an anonymous link, toward hops without a name; 0: it has needed none
-	source    any    // of an inlet
-	inside    string // of an inlet: names of this scheme are looked up here, though they have an outlet
-	own       string // of an inlet: hops of this scheme are its adapter's, and reached by their outlets
+	gone      atomic.Bool // set by the detach
 
-	session     *inboundSession // of its session; nil for an inlet
-	plans       planCache
-	shardQueues *shardCache // nil: it has needed none
+	session  *inboundSession // nil for an inlet
+	seq      uint64          // the number of the latest message
+	messages uint64          // counts the messages, for operators
 
-	messages uint64 // that came
+	credit     linkCredit
+	plans      planCache
+	recent     recentHops
+	reassembly linkReassembly
+	wait       routeWait
+	inlet      inletTraits
 
-	inFlight   int         // messages taken and not yet done with
-	uncredited int         // of these, those that hold no credit: see setAside
-	meanSize   int         // of the link's messages, a running mean; 0 none has come
-	borrowed   []byte      // the first part of a message, in the reader's buffer; nil but for conn.lying
-	parts      []byte      // of a message that comes in several frames
-	stream     *stream     // of a large message that comes in
-	frame      int         // bytes of the largest frame of one in several frames
-	waiting    []*delivery // for a row, in order
+	shard       uint16 // of an anonymous link, toward hops without a name; 0 until it needs one
+	shardQueues *shardCache
+}
 
-	seq        uint64       // of the last message
-	preSettled bool         // the last message was pre-settled
-	lastPlan   *plan        // of the last message that was sent on
-	fastHop    *sendQueue   // a hop that was not slow when a pre-settled message went there
-	fastHopAt  int64        // when
-	firstHop   *sendQueue   // of the last message that had one; of several the first
-	lastHop    *sendQueue   // and the last
-	changedAt  atomic.Int64 // Unix nanoseconds: when the link's messages last went elsewhere than those before, about
-	window     atomic.Int32 // what the link may have in flight
-	blocked    bool         // on Node.held
+// linkKind says who sends on an inbound link, and so which checks its messages get (see screen).
+type linkKind uint8
 
-	unmatched uint64 // the latest generation of the table at which nothing is known to have matched the target; that of an empty table is 0
+const (
+	senderLink     linkKind = iota // a client, a broker, or a router that dialled this one
+	managementLink                 // a client that sends requests to $management
+	replyLink                      // a router that this one dialled, which returns replies
+	neighbourLink                  // a router of the mesh
+	inletLink                      // an adapter of another protocol; it has no AMQP link and no credit
+)
 
-	resuming bool // messages that waited are on their way to their outlets
-
-	gone      atomic.Bool  // it was closed: what it has left holds no credit
-	overflows atomic.Int32 // of its messages: one that comes behind them overflows from its first part on
+// kindOfSender returns the kind of a link that the other end attaches to a target.
+func (c *conn) kindOfSender(target string) linkKind {
+	switch {
+	case target == managementAddress:
+		return managementLink
+	case c.dialled != nil && c.dialled.neighbour != nil:
+		return neighbourLink
+	}
+	return senderLink
 }
 
 // handleSenderAttach answers a peer that wants to send.
@@ -71,7 +65,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotImplemented, Text: "dynamic targets are not offered; a receiver can have a dynamic source"})
 		return
 	}
-	in := &inboundLink{c: c, l: l, target: t.Address, hasTarget: t.HasAddress && t.Address != ""}
+	in := &inboundLink{c: c, l: l, kind: c.kindOfSender(t.Address), target: t.Address, hasTarget: t.HasAddress && t.Address != ""}
 	if err := c.mayName(in); err != nil {
 		l.Refuse(err)
 		return
@@ -79,15 +73,14 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 	c.commitRoutes()
 	l.Context = in
 	in.joinSession()
-	in.door = in.target == managementAddress
-	in.limited = in.hasTarget && !in.door && !in.targetHasRoute()
+	in.credit.limited = in.hasTarget && in.kind != managementLink && !in.targetHasRoute()
 	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
 	c.n.count.by.links[in.class()].Add(1)
-	if in.limited {
+	if in.credit.limited {
 		c.n.watchLimited(in)
 	}
-	if len(c.streams) > 0 {
+	if len(c.reassembly.streams) > 0 {
 		c.updateWindow(l.Session())
 	}
 	in.scheduleCredit()
@@ -101,17 +94,17 @@ func (l *inboundLink) close() {
 	l.leaveShard()
 	l.dropParts()
 	l.leaveSession()
-	if l.stream != nil {
-		l.stream.abort()
+	if l.reassembly.stream != nil {
+		l.reassembly.stream.abort()
 	}
-	for _, d := range l.waiting {
+	for _, d := range l.wait.messages {
 		if d.Settled {
 			l.c.n.count.droppedGone.Add(1)
 		}
 		d.relieveSender()
 		d.recycle()
 	}
-	if l.waiting = nil; l.watched { // who comes and goes often is not to leave many until the table changes
+	if l.wait.messages = nil; l.wait.watched { // who comes and goes often is not to leave many until the table changes
 		l.c.n.unwatch(l)
 	}
 }

@@ -39,6 +39,13 @@ type Inlet struct {
 	given []directResult // scratch of SendStraight
 }
 
+// inletTraits holds the InletOptions that routing needs. It is zero for the other kinds of link.
+type inletTraits struct {
+	quiet       bool // InletOptions.Asides
+	source      any
+	inside, own string
+}
+
 // NewInlet makes an inlet. It needs no closing: it is gone when what it sent has its outcomes.
 func (n *Node) NewInlet(o InletOptions) *Inlet {
 	if o.Account == nil {
@@ -53,8 +60,8 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 		}
 	}
 	c := &conn{n: n, account: o.Account}
-	l := &inboundLink{c: c, inlet: true, quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own}
-	l.window.Store(int32(o.Window))
+	l := &inboundLink{c: c, kind: inletLink, inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own}}
+	l.credit.window.Store(int32(o.Window))
 	return &Inlet{c: c, l: l, most: min(o.MaxMessage, maxWhole)}
 }
 
@@ -85,7 +92,7 @@ func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome))
 	d := newDelivery(c, l, nil)
 	d.Payload, d.Settled = payload, onOutcome == nil
 	x := d.ensureExtras()
-	x.onOutcome, x.source, x.tag, x.lookupAs = onOutcome, l.source, in.Tag, address
+	x.onOutcome, x.source, x.tag, x.lookupAs = onOutcome, l.inlet.source, in.Tag, address
 	if err := wire.ScanHead(payload, &d.scan); err != nil {
 		d.recycle()
 		return err
@@ -95,9 +102,9 @@ func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome))
 		d.retainPayload()
 	}
 	d.charge(deliveryBytes + d.bufferBytes())
-	l.inFlight++
+	l.credit.inFlight++
 	l.seq++
-	d.seq, d.receivedAt, l.preSettled = l.seq, c.clock(), d.Settled
+	d.seq, d.receivedAt, l.credit.preSettled = l.seq, c.clock(), d.Settled
 	l.countMessages(1)
 	if d.readHeader(); d.expiresAt != 0 && d.expiresAt <= d.receivedAt {
 		c.expired(d)
@@ -130,8 +137,8 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 	d := newDelivery(n.self, nil, nil)
 	d.Payload, d.owned, d.scan = payload, true, scan
 	d.ensureExtras().onOutcome = onOutcome
-	p := n.findPlan(l, &d.Message, &n.self.groups)
-	sent := p.found && p.problem == "" && !p.discarded && n.dispatch(d, p, &b) > 0
+	p := n.findPlan(l, &d.Message, &n.self.reader.groups)
+	sent := p.found && p.problem.text == "" && !p.discarded && n.dispatch(d, p, &b) > 0
 	if !sent {
 		d.recycle()
 		n.count.managementUnanswered.Add(1)

@@ -76,7 +76,7 @@ func (n *Node) Connections() []Connection {
 		x := Connection{
 			ID: c.id, Class: c.class.String(), Container: c.container(), Remote: c.c.RemoteAddr().String(), Transport: c.c.Transport(),
 			User: c.c.Engine.User(), Mechanism: string(c.c.Engine.Mechanism()), Role: c.caller.Role.String(), NodeID: c.peerID,
-			Since: time.Unix(0, c.since), Received: c.received, Sent: c.sent,
+			Since: time.Unix(0, c.since), Received: c.counters.received, Sent: c.counters.sent,
 		}
 		if c.dialled != nil {
 			x.Role, x.Hop = admin.RoleNone.String(), endpointText(&c.dialled.endpoint)
@@ -119,7 +119,7 @@ func (c *conn) listLinks(most int) []Link {
 		x := Link{Connection: c.id, Container: c.container(), Name: l.Name(), Credit: l.Credit()}
 		switch own := l.Context.(type) {
 		case *inboundLink:
-			x.Class, x.Address, x.InFlight, x.Messages, x.Limited = own.class().String(), own.target, own.inFlight, own.messages, own.limited
+			x.Class, x.Address, x.InFlight, x.Messages, x.Limited = own.class().String(), own.target, own.credit.inFlight, own.messages, own.credit.limited
 		case *receiver:
 			x.Class, x.Address, x.InFlight, x.Messages = linkReceiver.String(), own.address, own.Busy(), own.sent
 			x.Backlog = own.describeBacklog()
@@ -149,8 +149,8 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 		return b
 	}
 	b = Backlog{Depth: q.waiting.n + len(q.delayed), Bytes: q.bytes, Slow: q.slow.Load()}
-	if q.waitingSince != 0 && q.sent == q.sentAtTick {
-		b.Stalled = time.Duration(now() - q.waitingSince)
+	if q.stall.waitingSince != 0 && q.sent == q.stall.sentAtTick {
+		b.Stalled = time.Duration(now() - q.stall.waitingSince)
 	}
 	return b
 }
@@ -224,7 +224,7 @@ func (p *peer) state() HopState {
 		}
 		x.add(q.describeBacklog())
 		if q.refused.Load() && (refused == nil || q.target < refused.target) {
-			refused, why = q, q.refusal
+			refused, why = q, q.attachment.refusal
 		}
 		q.mu.Unlock()
 	}

@@ -88,10 +88,10 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 	if passes == 0 {
 		return true
 	}
-	if l.isNeighbour() {
+	if l.kind == neighbourLink {
 		d.readStamp()
 	}
-	if passes >= maxPasses || l.isNeighbour() && d.passedInMesh(c.n.id) {
+	if passes >= maxPasses || l.kind == neighbourLink && d.passedInMesh(c.n.id) {
 		c.refuseLoop(d, "the message keeps returning to this node")
 		return false
 	}
@@ -105,7 +105,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 // An old one is used only between routers, to reject the loop at once; a message from a queue waits
 // for the target's route instead.
 func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
-	if !l.hasTarget || l.door || l.isNeighbour() {
+	if !l.hasTarget || l.kind != senderLink {
 		return false
 	}
 	if l.targetHasRoute() {

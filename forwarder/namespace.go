@@ -28,15 +28,15 @@ func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 // ownedPlan makes the plan of an address whose space has an outlet of its own, and reports whether it has.
 func (n *Node) ownedPlan(p *plan, l *inboundLink, to string, hasTo bool) bool {
 	name := to
-	outlet, hop := n.owned(to, l.inside)
+	outlet, hop := n.owned(to, l.inlet.inside)
 	if outlet == nil && !hasTo && l.hasTarget {
 		name = l.target
-		outlet, hop = n.owned(name, l.inside)
+		outlet, hop = n.owned(name, l.inlet.inside)
 	}
 	if outlet == nil {
 		return false
 	}
-	p.address, p.found, p.foreign = name, true, true
+	p.address, p.found, p.hops.foreign = name, true, true
 	p.setOnlyHop(outlet, hop, n.options.DeliveryTimeout)
 	return true
 }

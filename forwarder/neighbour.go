@@ -155,15 +155,10 @@ func (q *sendQueue) leave() (busy bool) {
 
 // mayPass tells whether a neighbour may send by a plan. What it may changes without the table, and so it is asked each time.
 func (c *conn) mayPass(l *inboundLink, address string) bool {
-	if !l.isNeighbour() || c.dialled.neighbour.May == nil {
+	if l.kind != neighbourLink || c.dialled.neighbour.May == nil {
 		return true
 	}
 	return c.dialled.neighbour.May(address)
-}
-
-// isNeighbour tells whether the link is one by which a neighbour sends.
-func (l *inboundLink) isNeighbour() bool {
-	return l.c.dialled != nil && l.c.dialled.neighbour != nil && !l.replies
 }
 
 // stampKey is the annotation, between nodes only, by which a message that comes by two ways is known again: 16 bytes, the id of the node that it came
@@ -207,10 +202,10 @@ const maxRepeats = 1 << 16
 // isDuplicate tells whether a message has come by another way already, to the same name: of a neighbour's, or by an amqp: hop of the node where it was
 // stamped, which is a neighbour of some node then. One that is sent again may be one that was lost.
 func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
-	if !l.isNeighbour() && (c.peerID == "" || c.peerID == c.n.id || l.replies || l.door || !d.annotated) {
+	if l.kind != neighbourLink && (l.kind != senderLink || c.peerID == "" || c.peerID == c.n.id || !d.annotated) {
 		return false
 	}
-	if d.readStamp(); !l.isNeighbour() && !d.extras().stamp.isOf(c.peerID) {
+	if d.readStamp(); l.kind != neighbourLink && !d.extras().stamp.isOf(c.peerID) {
 		d.ensureExtras().stamp = stamp{}
 	}
 	if d.extras().stamp == (stamp{}) {

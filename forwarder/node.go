@@ -221,7 +221,7 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 	waits := func(c *conn) bool {
 		c.lock()
 		defer c.release()
-		return c.inFlight > 0
+		return c.memory.inFlight > 0
 	}
 	for ctx.Err() == nil && slices.ContainsFunc(n.connections(), waits) {
 		time.Sleep(5 * time.Millisecond)

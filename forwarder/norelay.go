@@ -35,12 +35,12 @@ func (p *peer) giveUpRelay() {
 		p.n.log.Info("hop takes no anonymous link: each address gets a link of its own", "hop", p.endpoint.Text)
 		p.n.pruned.Add(1)
 	}
-	p.rerouteDue, p.attachDue = true, true
+	p.recovery.rerouteDue, p.recovery.attachDue = true, true
 }
 
 // rerouteShards moves what waits for anonymous links to the links of its addresses. Called under the lock.
 func (p *peer) rerouteShards(c *conn) {
-	p.rerouteDue = false
+	p.recovery.rerouteDue = false
 	for _, q := range p.shards() {
 		q.refused.Store(false)
 		for _, cp := range q.takeByAddress(q.takeAll(), nil) {

@@ -47,7 +47,7 @@ func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
 // attach asks the peer for the line's link, where the peer is there and the link is not. Called under the lock.
 func (q *sendQueue) attach() {
 	c := q.peer.c
-	if c == nil || q.l != nil || q.merged != nil || q.attachAt > now() || !c.c.Engine.IsOpen() {
+	if c == nil || q.l != nil || q.merged != nil || q.attachment.retryAt > now() || !c.c.Engine.IsOpen() {
 		return
 	}
 	if q.anonymous && q.peer.noRelay.Load() {
@@ -61,9 +61,9 @@ func (q *sendQueue) attach() {
 		q.peer.held = true
 		return
 	}
-	q.c, q.sentBefore = c, q.sent
+	q.c, q.attachment.sentBefore = c, q.sent
 	l, err := s.Attach(q.attachOptions())
-	if q.overLimit = isLimit(err); q.overLimit { // the session has no handle left: another has
+	if q.attachment.overLimit = isLimit(err); q.attachment.overLimit { // the session has no handle left: another has
 		if s, err = c.c.Engine.Begin(); err == nil {
 			q.peer.s = s
 			l, err = s.Attach(q.attachOptions())
@@ -72,13 +72,13 @@ func (q *sendQueue) attach() {
 	if err != nil {
 		q.n.log.Warn("link to hop cannot be attached", "hop", fmt.Sprintf("%.200s", q.hop.Text), "error", err)
 		q.refused.Store(true)
-		q.refusal, q.attachAt = refusalOf(err), now()+int64(reattachAfter)
+		q.attachment.refusal, q.attachment.retryAt = refusalOf(err), now()+int64(reattachAfter)
 		return
 	}
 	if c.peerID == "" { // only routers of our kind are known to honour the aborted flag
 		l.NeverAbort()
 	}
-	q.l, q.askedIn = l, s
+	q.l, q.attachment.askedIn = l, s
 }
 
 func (q *sendQueue) attachOptions() engine.AttachOptions {
@@ -109,8 +109,8 @@ func (p *peer) attachHeld() {
 // engine reports the loss, as the answer to the peer's detach or end has to go out first. Called
 // under the lock.
 func (p *peer) attachLost(c *conn) {
-	p.attachDue = false
-	if p.rerouteDue {
+	p.recovery.attachDue = false
+	if p.recovery.rerouteDue {
 		p.rerouteShards(c)
 	}
 	for _, q := range p.allQueues() {
@@ -122,7 +122,7 @@ func (p *peer) attachLost(c *conn) {
 
 // attached: the peer took the link.
 func (q *sendQueue) handleAttached(l *engine.Link) {
-	q.askedIn = nil
+	q.attachment.askedIn = nil
 	q.sendWaiting()
 	q.peer.attachHeld()
 }
@@ -164,8 +164,8 @@ func (q *sendQueue) requeue(copies []*Copy) {
 		if q.waiting.n == 1 || cp.expires < q.earliest {
 			q.earliest = cp.expires
 		}
-		if q.shares != nil {
-			q.shares[cp.in.link]++
+		if q.stall.shares != nil {
+			q.stall.shares[cp.in.link]++
 		}
 	}
 }
@@ -173,12 +173,12 @@ func (q *sendQueue) requeue(copies []*Copy) {
 // detached: the link is gone; what waits stays in line for the next one. Called under the lock.
 func (q *sendQueue) handleDetached(err error) {
 	p, at := q.peer, now()
-	carried, spoiled := q.sent != q.sentBefore, q.spoiledAt != 0 && err == nil
-	session, unanswered := q.l.Session(), q.askedIn != nil
+	carried, spoiled := q.sent != q.attachment.sentBefore, q.attachment.spoiledAt != 0 && err == nil
+	session, unanswered := q.l.Session(), q.attachment.askedIn != nil
 	if !session.Ended() {
-		q.askedIn = nil
+		q.attachment.askedIn = nil
 	}
-	q.l, q.spoiledAt, q.overLimit = nil, 0, isLimit(err) && !carried
+	q.l, q.attachment.spoiledAt, q.attachment.overLimit = nil, 0, isLimit(err) && !carried
 	p.relayed = p.relayed || q.anonymous && carried
 	if spoiled || q.retired || !q.isolate(q.resend, session, err) {
 		q.requeue(q.resend)
@@ -186,12 +186,12 @@ func (q *sendQueue) handleDetached(err error) {
 	clear(q.resend)
 	q.resend = q.resend[:0]
 
-	q.attachAt = at + int64(reattachAfter)
+	q.attachment.retryAt = at + int64(reattachAfter)
 	open := q.c.c.Engine.IsOpen()
 	switch why := refusalOf(err); {
 	case q.retired:
 	case spoiled, why.condition == wire.CondUnattachedHandle: // the echo of frames that crossed a detach
-		q.attachAt, p.attachDue = 0, true
+		q.attachment.retryAt, p.recovery.attachDue = 0, true
 	case !carried && q.lacksRelay(err, unanswered):
 		p.giveUpRelay()
 	case carried && (why.mayBeMessage() || open && q.suspects != nil):
@@ -207,23 +207,23 @@ func (q *sendQueue) handleDetached(err error) {
 // endedForLink reports whether the peer ended a session to refuse a link that it was asked for.
 // Called under the lock.
 func (p *peer) endedForLink(s *engine.Session, why refusal) bool {
-	return why.mayRefuseLink() && s.Ended() && slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool { return q.askedIn == s })
+	return why.mayRefuseLink() && s.Ended() && slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool { return q.attachment.askedIn == s })
 }
 
 // noteBreak has a link replaced at once that a message may have broken: the other messages are not
 // to wait. A link that breaks again and again counts as refused in between. Called under the lock.
 func (q *sendQueue) noteBreak(why refusal, at int64) {
-	again := at-q.brokeAt < int64(reattachAfter)
-	q.brokeAt = at
+	again := at-q.attachment.brokeAt < int64(reattachAfter)
+	q.attachment.brokeAt = at
 	switch {
 	case !q.c.c.Engine.IsOpen():
-		q.peer.rejoin = true
+		q.peer.recovery.redial = true
 	case again:
 		q.markRefused(why)
-		q.attachAt = at + int64(reattachAfter/2)
+		q.attachment.retryAt = at + int64(reattachAfter/2)
 	default:
 		q.n.log.Warn("link to hop closed", "hop", q.hop.Text, "error", why.reason)
-		q.attachAt, q.peer.attachDue = 0, true
+		q.attachment.retryAt, q.peer.recovery.attachDue = 0, true
 	}
 }
 
@@ -232,7 +232,7 @@ func (q *sendQueue) markRefused(why refusal) {
 	if why.reason == "" {
 		why.reason = "link detached by peer, without an error"
 	}
-	q.refusal = why
+	q.attachment.refusal = why
 	q.refused.Store(true)
 	q.noteRefusal()
 	q.n.log.Warn("link to hop refused or closed", "hop", q.hop.Text, "error", why.reason)
@@ -262,38 +262,45 @@ func (c *conn) detachSpoiled() {
 			l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "a large message could not be delivered to its end: attach again"})
 			continue
 		}
-		if q.spoiledAt == 0 {
-			q.spoiledAt = now()
+		if q.attachment.spoiledAt == 0 {
+			q.attachment.spoiledAt = now()
 		}
-		if !l.HasUnsettled() || now()-q.spoiledAt >= int64(awaitBeforeDetach) {
+		if !l.HasUnsettled() || now()-q.attachment.spoiledAt >= int64(awaitBeforeDetach) {
 			l.Detach(nil)
 		}
 	}
 }
 
-// outboundLink is what a line to a dialled hop has besides.
+// outboundLink is what a send queue to a dialled hop has besides. The queue's lock guards it.
 type outboundLink struct {
 	hop *routetable.Hop
 	queueKey
 
-	refused atomic.Bool // the peer refused or closed the link, and has given no credit to another since
+	// refused is set from when the peer refuses or closes the link until it gives credit on a new one.
+	refused    atomic.Bool
+	session    *engine.Session // the link's own session, if the peer needs one for each link
+	attachment attachment
 
-	// Guarded by the lock of the line.
-	session   *engine.Session            // its own, where the lines of the peer are apart
-	resend    []*Copy                    // of a link that just broke
-	attachAt  int64                      // a refused link is attached again after that
-	used      bool                       // since the last tick
-	usedAt    int64                      // when a tick last saw it used
-	retired   bool                       // off the peer's list
-	askedIn   *engine.Session            // where its link was asked for, until the peer takes the link or refuses it alone
-	refusal   refusal                    // what the peer said, while refused
-	brokeAt   int64                      // when the peer last ended a link that had carried messages
-	spoiledAt int64                      // since when the link waits to be replaced; 0 it does not
-	suspects  map[*inboundLink]*suspects // copies in quarantine, by the link that they came by
+	resend   []*Copy                    // the copies that were in flight on a link that is just ending
+	suspects map[*inboundLink]*suspects // the copies in quarantine, by their inbound link
 
-	overLimit  bool       // while it has no link: the peer had too many
-	sentBefore uint64     // line.sent, when a link was last asked for
-	merged     *sendQueue // of a lane that got no link: the one that takes its copies; written under peer.linesMu too
+	used    bool       // a copy came since the last tick
+	usedAt  int64      // the last tick that saw used set
+	retired bool       // the queue is not in peer.queues
+	merged  *sendQueue // takes the copies of a shard that got no link; written under peer.queuesMu too
+}
+
+// attachment is what became of the latest attempt to attach an outbound link. Times are Unix
+// nanoseconds.
+type attachment struct {
+	askedIn    *engine.Session // where the attach went, until the peer takes or refuses that link alone
+	sentBefore uint64          // sendQueue.sent at that time
+	refusal    refusal         // what the peer said, while outboundLink.refused is set
+	overLimit  bool            // the link is missing because the peer has too many
+
+	retryAt   int64 // no attach is sent before this
+	brokeAt   int64 // when the peer last ended a link that had carried messages
+	spoiledAt int64 // since when the link waits to be replaced, or 0
 }
 
 // failOver gives back, from the line to a hop that went away, the copies that another row of their group could take now. The rest

@@ -49,7 +49,7 @@ func (d *delivery) combineOutcomes() Outcome {
 	}
 	switch {
 	case d.plan.tapsOnly:
-		return rejected(d.plan.condition, d.plan.problem)
+		return rejected(d.plan.problem.condition, d.plan.problem.text)
 	case counted == count[wire.Accepted]:
 		return Outcome{Kind: wire.Accepted}
 	case counted == count[wire.Released]:

@@ -31,7 +31,7 @@ type overflow struct {
 // for their window, or those of the connection for its reader. Called under the lock of c.
 func (s *stream) holdsUpOthers(own, ofSession, capacity int) bool {
 	if s.session.Receivers() > 1 || s.deferred.Load() {
-		return ofSession >= capacity*3/4 || s.l.overflows.Load() > 0
+		return ofSession >= capacity*3/4 || s.l.reassembly.overflows.Load() > 0
 	}
 	return own > maxStreamLead && s.c.links > 1
 }
@@ -51,7 +51,7 @@ func (s *stream) beginOverflow() {
 	s.mu.Lock()
 	s.overflow = &overflow{s: s, wake: make(chan struct{}, 1), queue: queue}
 	s.mu.Unlock()
-	s.l.overflows.Add(1)
+	s.l.reassembly.overflows.Add(1)
 	go s.overflow.run()
 }
 
@@ -95,7 +95,7 @@ func (o *overflow) run() {
 	s, n := o.s, o.s.c.n
 	defer n.running.Done()
 	defer o.queue.Close()
-	defer s.l.overflows.Add(-1)
+	defer s.l.reassembly.overflows.Add(-1)
 	buf := chunks.Get().(*chunk)
 	defer chunks.Put(buf)
 	for over := false; !over; {

@@ -48,21 +48,27 @@ type peer struct {
 	running        bool        // a goroutine keeps the connection
 	failure        refusal     // why the last try failed, or the connection broke; zero: it did not
 	relayed        bool        // an anonymous link has carried messages
-	attachDue      bool        // links that were lost are to be attached before the next flush
-	rerouteDue     bool        // likewise, what waits for anonymous links is to be moved
-	unexplained    wire.Symbol // the condition that a message failed with when an outage was not ruled out, until the hop accepts one
-	rejoin         bool        // a message may have ended the connection, so the next one is dialled without back-off
 	quarantine     *quarantine // nil: no copy is retried singly
 	taken          bool        // of a neighbour: the other end has opened one
 	leaving        int64       // of a neighbour that leaves: at the latest then
+	recovery       peerRecovery
+	replies        peerReplies
 	lastUse        int64
 
 	queued, queuedBytes     int // in all lines, as last published
 	inShards, inShardsBytes int // queued in all lines without a target, as last published
 
-	replyLink    *inboundLink // by which replies come back from it, where it is a node
-	replyRetryAt int64        // not to be attached before
-	replyRefused bool         // said once
+}
+
+// peerRecovery is what a peer has yet to do or to decide after a link was lost.
+type peerRecovery struct {
+	attachDue  bool // lost links are to be attached before the next flush
+	rerouteDue bool // copies that wait for anonymous links are to be moved before the next flush
+	redial     bool // a message may have ended the connection, so the next dial needs no back-off
+
+	// unexplained is the condition that a message failed with when an outage could not be ruled
+	// out. It is cleared when the hop accepts a message.
+	unexplained wire.Symbol
 }
 
 type queueKey struct {
@@ -178,7 +184,7 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 	for !p.removed {
 		switch listed := p.queues[q.queueKey]; {
 		case listed == nil:
-			q.retired, q.attachAt = false, 0
+			q.retired, q.attachment.retryAt = false, 0
 			p.queues[q.queueKey] = q
 			p.n.addQueue(q)
 		case listed != q:
@@ -263,7 +269,7 @@ func (p *peer) run() {
 func (p *peer) takeRejoin() (rejoin bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	rejoin, p.rejoin = p.rejoin, false
+	rejoin, p.recovery.redial = p.recovery.redial, false
 	return rejoin
 }
 
@@ -323,7 +329,7 @@ func (p *peer) opened(c *conn) {
 	p.up.Store(true)
 	c.account = p.grants()
 	p.down.Store(false)
-	p.replyRetryAt = 0
+	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // before the first request
 	for _, q := range p.allQueues() {
 		q.attach()
@@ -335,11 +341,11 @@ func (p *peer) closed(c *conn, err error) {
 	if p.c != c {
 		return
 	}
-	p.served = p.sessionPerLink || p.s.Begun() || c.sent > 0
+	p.served = p.sessionPerLink || p.s.Begun() || c.counters.sent > 0
 	p.c, p.s, p.held, p.sessionPerLink = nil, nil, false, false
 	p.up.Store(false)
 	for _, q := range p.allQueues() {
-		q.c, q.session, q.attachAt = nil, nil, 0
+		q.c, q.session, q.attachment.retryAt = nil, nil, 0
 		q.refused.Store(false)
 	}
 }
@@ -393,7 +399,7 @@ func excessOf(queues []*sendQueue) int {
 	weight, kept := 0, maxQueueWeight
 	for _, q := range queues {
 		weight += q.weight()
-		if q.overLimit && q.l == nil && q.busy.Load() > 0 {
+		if q.attachment.overLimit && q.l == nil && q.busy.Load() > 0 {
 			kept = 0
 		}
 	}

@@ -11,57 +11,65 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// plan is what the table says of one address, with the hops' outlets at hand. It holds until one of the names that were looked up for
-// it leads elsewhere. Links share it.
+// plan is the cached answer of the table for one address, with each hop resolved to its outlet. It
+// saves a message the lookup, the following of names and the search for outlets. Links share plans,
+// so only the atomics change after makePlan.
 //
-// What every message asks comes first: all of it is in few lines of a processor's cache, as the messages of many addresses find none there.
+// The fields up to target are those that every message reads. They fill few cache lines, since with
+// many addresses no plan is in the cache.
 type plan struct {
-	generation  atomic.Uint64                 // of the table: up to here it is known to hold
-	allowed     atomic.Pointer[admin.Account] // the last one whose client was found to be free to send by it
-	unreachable int32                         // rows whose address cannot be reached
+	generation  atomic.Uint64                 // the table generation up to which the plan is known to be valid
+	allowed     atomic.Pointer[admin.Account] // the latest account that was found to be allowed to use it
+	unreachable int32                         // counts routes whose address cannot be reached
 
-	found       bool // some row counts: the message goes somewhere, or is discarded
-	discarded   bool // a null row, or a topic without a subscriber, and nothing else
-	quiet       bool // discarded, and no null row: it counts as unrouted
-	dialled     bool // some hop is another node: it gets x-opt-via
-	toNeighbour bool // some hop is a neighbour: it gets a stamp
-	toReplyLink bool // some hop is a node's link for replies
-	toReceiver  bool // some hop is a receiver
-	foreign     bool // some hop is neither a link of ours nor null
-	tapsOnly    bool // all targets are optional: copies go, but the message counts as unrouted
-	volatile    bool // holds for its generation only
-	refuses     bool // with problem: no copy goes
-	perMessage  bool // a predicate was asked, or there are too many peers: it holds for its message only
-
-	isShared bool // it is among sharedPlans, or was
-	single   bool // one row makes one copy in any case: target says where it goes
+	found      bool // the message is sent somewhere, discarded, or refused for a reason
+	refuses    bool // the message is rejected with problem
+	discarded  bool // only null routes or topics without subscribers match
+	quiet      bool // discarded, but by no null route, so the message counts as unrouted
+	tapsOnly   bool // all targets are optional: they get copies, but the message counts as unrouted
+	single     bool // one route always makes one copy, which goes to target
+	perMessage bool // the plan is not cached: it tested a predicate, or met the limit of peers
+	isShared   bool // the plan is, or was, in sharedPlans
+	hops       hopKinds
 
 	name   string // the message's own address
-	scheme string // shared: the scheme of the adapter's hops whose messages it is for
+	scheme string // of a shared plan: InletOptions.Own of the links that it serves
 	target planTarget
 
 	address string // the name that was looked up and found
 
-	onward bool     // some hop is dialled by its address, or is a space that may lead to one: the message may be looked up afresh
-	chosen []string // targets at such hops that are the door or of a scheme, by the sender's choice and not by a row's
+	// chosen lists the targets at dialled hops that are $management or have a scheme, where the
+	// sender chose them and not the route. They need the sender's own permission.
+	chosen []string
 
-	roots  []int32 // the groups of the first lookup
-	groups []planGroup
-	lookup lookup // the rows that every message uses
+	groups   []planGroup
+	roots    []int32     // the groups of the first lookup
+	fixed    []fixedCopy // the copies that every message gets; their hops are distinct
+	picking  []int32     // the groups that pick one target, after the fixed copies are made
+	lookup   lookup      // the routes that every message counts as matched
+	straight bool        // see Inlet.SendStraight
 
-	fixed   []fixedCopy // the copies that go in any case; their hops are distinct
-	picking []int32     // the groups that pick one row, which they do when it is known which hops have a copy
+	problem planProblem
+	deps    planDeps
+}
 
-	straight  bool   // see Inlet.SendStraight
-	problem   string // what the sender is told where the rows lead nowhere for a reason
+// hopKinds says which kinds of hop a plan leads to.
+type hopKinds struct {
+	receiver  bool // a client's link, which gets no router annotations
+	dialled   bool // a broker or a router, which gets x-opt-via
+	neighbour bool // a router of the mesh, which gets a stamp
+	replyLink bool // a router's link for replies
+	foreign   bool // an adapter's outlet, which takes only whole AMQP messages
+	onward    bool // a hop that may look the message's address up again
+}
+
+// planProblem says why a plan leads nowhere.
+type planProblem struct {
 	condition wire.Symbol
-	unread    string // a hop that a row leads to and that is not there; empty: none
-	unserved  string // a name that a row leads to and that no row matches, a topic not counted; empty: none
+	text      string // what the sender is told
 
-	// What it was made of, and so how long it holds.
-	pruned uint64       // Node.pruned
-	names  []string     // looked up; more than maxNames of them make it brief
-	queues []*sendQueue // receivers that a row of somebody else's leads to, and neighbours
+	absentHop     string // a hop that a route names and that is not there
+	unmatchedName string // a name that a route leads to and that no route matches
 }
 
 // fixedCopy is a row that a plan reaches by groups with pick all alone.

@@ -12,6 +12,7 @@ import (
 // planCache are the plans of one link, by address.
 type planCache struct {
 	byTo map[string]*plan
+	last *plan // the plan of the latest message that was routed
 	noTo *plan // of messages without an address of their own
 
 	generation uint64 // of the table, when a plan was last asked for
@@ -44,12 +45,12 @@ func (n *Node) findPlan(l *inboundLink, m *Message, scratch *[]routetable.Group)
 		to, hasTo = []byte(as), true
 	}
 	p := l.plans.noTo
-	shares := hasTo && !l.hasTarget && !l.c.direct && l.inside == ""
+	shares := hasTo && !l.hasTarget && !l.c.client.direct && l.inlet.inside == ""
 	if shares {
-		if p := l.lastPlan; p != nil && p.isShared && p.name == string(to) && p.isValid(n, s) {
+		if p := l.plans.last; p != nil && p.isShared && p.name == string(to) && p.isValid(n, s) {
 			return p
 		}
-		if p := n.shared.get(n, s, l.own, to); p != nil {
+		if p := n.shared.get(n, s, l.inlet.own, to); p != nil {
 			return p
 		}
 	}
@@ -70,7 +71,7 @@ func (n *Node) findPlan(l *inboundLink, m *Message, scratch *[]routetable.Group)
 	switch {
 	case p.perMessage, len(to) > maxPlanName:
 	case shares && p.found:
-		n.shared.put(l.own, p)
+		n.shared.put(l.inlet.own, p)
 	default:
 		l.cachePlan(p)
 	}
@@ -112,22 +113,22 @@ func (l *inboundLink) countPlans(before int) {
 
 // isValid tells whether the plan would be made the same way now.
 func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
-	if p.dialled && p.pruned != n.pruned.Load() {
+	if p.hops.dialled && p.deps.pruned != n.pruned.Load() {
 		return false
 	}
 	known := p.generation.Load()
 	if known == s.Generation() {
 		return true
 	}
-	if p.volatile {
+	if p.deps.volatile {
 		return false
 	}
-	for _, name := range p.names {
+	for _, name := range p.deps.names {
 		if n.changedSince(s, known, name) {
 			return false
 		}
 	}
-	for _, q := range p.queues {
+	for _, q := range p.deps.queues {
 		if q.gone.Load() {
 			return false
 		}
@@ -138,14 +139,22 @@ func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
 	return true
 }
 
-// dependOn notes that a name was looked up.
-func (p *plan) dependOn(name string) {
+// planDeps is what a plan was made from. The plan is valid until one of these changes.
+type planDeps struct {
+	pruned   uint64       // Node.pruned
+	names    []string     // the names that were looked up
+	queues   []*sendQueue // receivers and neighbours that may leave while their route stays
+	volatile bool         // the plan is valid for one generation of the table only
+}
+
+// add records that a name was looked up. A plan with too many names becomes volatile.
+func (d *planDeps) add(name string) {
 	switch {
-	case p.volatile || slices.Contains(p.names, name):
-	case len(p.names) == maxNames:
-		p.volatile, p.names = true, nil
+	case d.volatile || slices.Contains(d.names, name):
+	case len(d.names) == maxNames:
+		d.volatile, d.names = true, nil
 	default:
-		p.names = append(p.names, name)
+		d.names = append(d.names, name)
 	}
 }
 
@@ -156,13 +165,13 @@ func (p *plan) dependOnFirstLookup(to string, hasTo bool, l *inboundLink, groups
 		found = found && !groups[i].Fallback
 	}
 	if hasTo {
-		p.dependOn(to)
+		p.deps.add(to)
 		if found && p.address == to {
 			return
 		}
 		if _, rest, ok := strings.Cut(to, "://"); ok {
 			if _, name, ok := strings.Cut(rest, "/"); ok { // of an amqp URL; a name too many does no harm
-				p.dependOn(name)
+				p.deps.add(name)
 				if found && p.address == name {
 					return
 				}
@@ -170,6 +179,6 @@ func (p *plan) dependOnFirstLookup(to string, hasTo bool, l *inboundLink, groups
 		}
 	}
 	if l.hasTarget {
-		p.dependOn(l.target)
+		p.deps.add(l.target)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // makePlan makes the plan of an address.
 func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboundLink, property func(string) (string, bool), scratch *[]routetable.Group) *plan {
 	n.count.plans.Add(1)
-	p := &plan{name: to, condition: wire.CondNotFound, pruned: n.pruned.Load()}
+	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
 	p.generation.Store(s.Generation())
 	if n.ownedPlan(p, l, to, hasTo) {
 		return p
@@ -36,10 +36,10 @@ func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboun
 	b := planner{n: n, s: s, p: p, from: l, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
 	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 	b.conclude()
-	p.refuses = p.problem != "" && !p.tapsOnly
+	p.refuses = p.problem.text != "" && !p.tapsOnly
 	p.collectCopies(p.roots)
 	p.findSingle()
-	p.straight = p.isStraight(l.own)
+	p.straight = p.isStraight(l.inlet.own)
 	*scratch = groups[:0]
 	return p
 }
@@ -47,7 +47,7 @@ func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboun
 // direct makes the plan of an address that matches nothing, where the client came by a listener that dials such an amqp URL. The plan
 // knows already which names were looked up. Called under the lock.
 func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
-	if !l.c.direct {
+	if !l.c.client.direct {
 		return
 	}
 	address := to
@@ -66,8 +66,8 @@ func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
 		p.perMessage = true
 		return
 	}
-	p.address, p.found, p.dialled = address, true, true
-	p.onward = true
+	p.address, p.found, p.hops.dialled = address, true, true
+	p.hops.onward = true
 	p.noteTarget(hop.Name, "")
 	q := n.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
 	p.setOnlyHop(q, hop, n.options.DeliveryTimeout)
@@ -196,12 +196,12 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		if r := b.n.receiver(m.Hop.Name); r != nil {
 			t.outlet = &r.sendQueue
 			if r.toRouter {
-				b.p.dialled, b.p.toReplyLink = true, true
+				b.p.hops.dialled, b.p.hops.replyLink = true, true
 			} else {
-				b.p.toReceiver = true
+				b.p.hops.receiver = true
 			}
 			if m.Route.Origin != "link:"+m.Hop.Name { // else the row goes with the receiver
-				b.p.queues = append(b.p.queues, &r.sendQueue)
+				b.p.deps.queues = append(b.p.deps.queues, &r.sendQueue)
 			}
 		}
 	case scheme == "amqp" || scheme == "amqps":
@@ -214,18 +214,18 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		if t.outlet = q; !m.Route.DynamicHost {
 			q.peer.named.Store(true)
 		}
-		b.p.dialled, b.p.onward = true, true
+		b.p.hops.dialled, b.p.hops.onward = true, true
 		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
 			b.p.noteTarget(m.Hop.Name, m.Route.Address)
 		}
 	case m.Hop.IsName():
-		if t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inside); t.outlet == nil {
+		if t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inlet.inside); t.outlet == nil {
 			b.through = append(b.through[:depth-1], m.Route.ID)
 			t, ok := b.name(t, used, depth)
 			b.through = b.through[:depth-1]
 			return t, ok
 		}
-		b.p.foreign, b.p.onward = true, true
+		b.p.hops.foreign, b.p.hops.onward = true, true
 	default:
 		if s := b.n.schemes[m.Hop.Scheme]; s != nil {
 			name := b.p.address
@@ -237,14 +237,14 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 				break
 			}
 			t.outlet = s.Outlet(m.Hop, m.Route, name)
-			b.p.foreign = true
+			b.p.hops.foreign = true
 		} else {
 			b.p.unreachable++
 			b.problem = "this node has no outlet for " + m.Hop.Scheme + ":"
 		}
 	}
 	if t.outlet == nil {
-		b.p.volatile, b.p.unread = true, m.Hop.Text // nothing tells when there is one
+		b.p.deps.volatile, b.p.problem.absentHop = true, m.Hop.Text // nothing tells when there is one
 		return t, false
 	}
 	if t.timeout == 0 {
@@ -280,7 +280,7 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 // neighbour gives the line to a hop that is one, nil for others. What its own adapter sends goes by its outlet.
 func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQueue {
 	x, ok := s.(Neighbourly)
-	if !ok || b.from.own == hop.Scheme {
+	if !ok || b.from.inlet.own == hop.Scheme {
 		return nil
 	}
 	nb, lookedUp := x.Neighbour(hop, name)
@@ -289,8 +289,8 @@ func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQue
 	}
 	q := nb.queueFor(hop, lookedUp)
 	if q != nil {
-		b.p.dialled, b.p.toNeighbour = true, true
-		b.p.queues = append(b.p.queues, q)
+		b.p.hops.dialled, b.p.hops.neighbour = true, true
+		b.p.deps.queues = append(b.p.deps.queues, q)
 	}
 	return q
 }
@@ -312,7 +312,7 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 		b.deep = true
 		return t, false
 	}
-	b.p.dependOn(t.hop.LookupName())
+	b.p.deps.add(t.hop.LookupName())
 	used := outer
 	if t.maybe {
 		used = &lookup{}
@@ -327,8 +327,8 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional: // says nothing of the message
 		case routetable.AllowsNoSubscriber(t.hop.Scheme):
 			b.quiet++
-		case b.p.unserved == "":
-			b.p.unserved = t.hop.LookupName()
+		case b.p.problem.unmatchedName == "":
+			b.p.problem.unmatchedName = t.hop.LookupName()
 		}
 		return t, false
 	}
@@ -343,7 +343,7 @@ func (b *planner) conclude() {
 	}
 	if b.lookups > maxLookups {
 		p.roots = nil
-		p.found, p.problem, p.condition = true, "the address leads through too many names", condLoop
+		p.found, p.problem.text, p.problem.condition = true, "the address leads through too many names", condLoop
 		return
 	}
 	switch {
@@ -352,10 +352,10 @@ func (b *planner) conclude() {
 	case b.optional > 0 && b.nulls+b.quiet > 0:
 		p.found = true // discarded, but for the taps
 	case b.optional > 0:
-		p.found, p.tapsOnly, p.problem = true, true, "no route that counts matches the address "+p.address
+		p.found, p.tapsOnly, p.problem.text = true, true, "no route that counts matches the address "+p.address
 	case b.nulls > 0 || b.quiet > 0:
 		p.found, p.discarded, p.quiet = true, true, b.nulls == 0
 	case b.deep:
-		p.found, p.problem, p.condition = true, "the address leads through more than 8 names", condLoop
+		p.found, p.problem.text, p.problem.condition = true, "the address leads through more than 8 names", condLoop
 	}
 }

@@ -65,7 +65,7 @@ func (q *sendQueue) passSettled() {
 // a quarter of the credit of a fan-out: waiting for its answers would slow the others. Called under the lock.
 func (q *sendQueue) settlesEarly(cp *Copy) bool {
 	if from := cp.in.link; cp.in.Settled {
-		if !cp.timed || from == nil || from.inlet || q.busy.Load()+q.arriving <= from.window.Load()/4 {
+		if !cp.timed || from == nil || from.kind == inletLink || q.busy.Load()+q.arriving <= from.credit.window.Load()/4 {
 			return false
 		}
 		if q.l.ReceiverMode() == engine.ReceiverSecond { // it speaks first, but is not waited for: checkHardLimit bounds what it holds

@@ -133,8 +133,8 @@ func (qu *quarantine) groupOf(q *sendQueue, from *inboundLink) *suspects {
 
 // noteAccepted records that the hop accepted a message for the target of a send queue.
 func (p *peer) noteAccepted(q *sendQueue) {
-	if p.unexplained != "" {
-		p.unexplained = ""
+	if p.recovery.unexplained != "" {
+		p.recovery.unexplained = ""
 	}
 	if p.quarantine == nil {
 		return
@@ -239,7 +239,7 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 		return s.end(x, rejected(r.refusal.condition, r.refusal.text))
 	}
 	if !x.cp.hasAttemptLeft() {
-		qu.p.unexplained = x.condition
+		qu.p.recovery.unexplained = x.condition
 		return s.end(x, modifiedFailed())
 	}
 	x.cp.ensureExtras().attempts++
@@ -263,10 +263,10 @@ func (qu *quarantine) convictsAlone(x *suspect, why refusal, at int64) bool {
 	if len(qu.groups) > 1 || len(s.list) > 1 || s.queue.Busy() > 1 {
 		return false
 	}
-	if at-x.firstAt < int64(p.n.loneAfter) || p.unexplained == why.condition || why.suggestsOutage() {
+	if at-x.firstAt < int64(p.n.loneAfter) || p.recovery.unexplained == why.condition || why.suggestsOutage() {
 		return false
 	}
-	p.unexplained = why.condition
+	p.recovery.unexplained = why.condition
 	return true
 }
 
@@ -320,7 +320,7 @@ func (q *sendQueue) checkSuspects(at int64, over []*Copy) []*Copy {
 			}
 			ended := x != s.probing && ends(x.cp)
 			if ended && x.errors > 0 {
-				q.peer.unexplained = x.condition
+				q.peer.recovery.unexplained = x.condition
 			}
 			return ended
 		})

@@ -1,17 +1,43 @@
 package forwarder
 
 import (
+	"slices"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// linkReassembly holds the message of a link that is arriving in several transfers. At most one of
+// borrowed, parts and stream is set.
+type linkReassembly struct {
+	borrowed []byte  // the first part, still in the reader's buffer: see handleFirstPart
+	parts    []byte  // the parts so far, copied
+	stream   *stream // the message, once it is large enough to be streamed
+	frame    int     // the size in bytes of the largest part
+
+	// overflows counts the link's streams that use the spool. A later stream uses it from the start.
+	overflows atomic.Int32
+}
+
+// connReassembly sums up the unfinished messages of a connection.
+type connReassembly struct {
+	bytes     int          // the memory of the parts of all links
+	borrowing *inboundLink // the link that has a borrowed part, or nil
+	streams   []*stream    // the streams that are still arriving
+}
+
+// hasStream reports whether a stream is arriving on a session.
+func (r *connReassembly) hasStream(session *inboundSession) bool {
+	return slices.ContainsFunc(r.streams, func(s *stream) bool { return s.session == session.engine })
+}
+
 // handleFirstPart takes the first of several parts of a message. It stays where it lies in the reader's buffer until the next flush: what comes right
 // behind it, as the rest of a message that is little larger than a frame does, joins it there and not all of it has to be copied.
 func (c *conn) handleFirstPart(l *inboundLink, in *engine.InDelivery, payload []byte) {
 	c.copyBorrowed()
-	l.stream = nil
+	l.reassembly.stream = nil
 	if l.detachIfOverLimit() {
 		return
 	}
@@ -19,18 +45,18 @@ func (c *conn) handleFirstPart(l *inboundLink, in *engine.InDelivery, payload []
 		c.appendPart(l, in, payload, false)
 		return
 	}
-	l.frame = max(l.frame, len(payload))
-	c.borrowing, l.borrowed = l, payload
+	l.reassembly.frame = max(l.reassembly.frame, len(payload))
+	c.reassembly.borrowing, l.reassembly.borrowed = l, payload
 }
 
 // handleNextPart takes a part of a message behind its first.
 func (c *conn) handleNextPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
-	if c.borrowing == l {
-		if last && isAdjacent(l.borrowed, payload) {
-			whole := l.borrowed[:len(l.borrowed)+len(payload)]
-			copy(whole[len(l.borrowed):], payload)
-			l.frame = max(l.frame, len(payload))
-			c.borrowing, l.borrowed = nil, nil
+	if c.reassembly.borrowing == l {
+		if last && isAdjacent(l.reassembly.borrowed, payload) {
+			whole := l.reassembly.borrowed[:len(l.reassembly.borrowed)+len(payload)]
+			copy(whole[len(l.reassembly.borrowed):], payload)
+			l.reassembly.frame = max(l.reassembly.frame, len(payload))
+			c.reassembly.borrowing, l.reassembly.borrowed = nil, nil
 			c.handleMessage(l, in, whole, false, nil)
 			return
 		}
@@ -41,22 +67,22 @@ func (c *conn) handleNextPart(l *inboundLink, in *engine.InDelivery, payload []b
 
 // copyBorrowed copies the part that lies in the reader's buffer. Called under the lock.
 func (c *conn) copyBorrowed() {
-	if l := c.borrowing; l != nil {
-		likely := max(len(l.borrowed), min(l.meanSize, streamThreshold))
-		if c.throttled { // it may be paused for long
-			likely = len(l.borrowed)
+	if l := c.reassembly.borrowing; l != nil {
+		likely := max(len(l.reassembly.borrowed), min(l.credit.meanSize, streamThreshold))
+		if c.memory.throttled { // it may be paused for long
+			likely = len(l.reassembly.borrowed)
 		}
-		l.setParts(append(getBig(likely), l.borrowed...))
-		c.borrowing, l.borrowed = nil, nil
+		l.setParts(append(getBig(likely), l.reassembly.borrowed...))
+		c.reassembly.borrowing, l.reassembly.borrowed = nil, nil
 	}
 }
 
 // dropParts forgets what has come of a message. Called under the lock.
 func (l *inboundLink) dropParts() {
-	if l.c.borrowing == l {
-		l.c.borrowing = nil
+	if l.c.reassembly.borrowing == l {
+		l.c.reassembly.borrowing = nil
 	}
-	l.borrowed = nil
+	l.reassembly.borrowed = nil
 	l.setParts(nil)
 }
 
@@ -75,21 +101,21 @@ const maxPartialBytes = 1 << 30
 
 // setParts changes what has come of a message, and counts it. Called under the lock.
 func (l *inboundLink) setParts(parts []byte) {
-	grown := cap(parts) - cap(l.parts)
-	l.c.partialBytes += grown
-	l.c.uncounted += int64(grown)
-	if !l.door {
+	grown := cap(parts) - cap(l.reassembly.parts)
+	l.c.reassembly.bytes += grown
+	l.c.memory.uncounted += int64(grown)
+	if l.kind != managementLink {
 		l.session.partialBytes += int64(grown)
 		if grown > 0 {
 			l.session.lastPartial = l
 		}
 	}
-	l.parts = parts
+	l.reassembly.parts = parts
 }
 
 // detachIfOverLimit closes the link where its connection has begun too much, and tells whether it did. Called under the lock.
 func (l *inboundLink) detachIfOverLimit() bool {
-	if int64(l.c.partialBytes+len(l.c.streams)*streamThreshold) <= min(maxPartialBytes, l.c.n.budget.Limit()) {
+	if int64(l.c.reassembly.bytes+len(l.c.reassembly.streams)*streamThreshold) <= min(maxPartialBytes, l.c.n.budget.Limit()) {
 		return false
 	}
 	l.c.forwardPending() // while their link is there
@@ -99,20 +125,20 @@ func (l *inboundLink) detachIfOverLimit() bool {
 
 // appendPart takes a part of a message behind its first. Called under the lock.
 func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
-	l.frame = max(l.frame, len(payload))
-	if s := l.stream; s != nil {
+	l.reassembly.frame = max(l.reassembly.frame, len(payload))
+	if s := l.reassembly.stream; s != nil {
 		s.frame = max(s.frame, len(payload))
 		s.handlePart(in, payload, last)
 		return
 	}
-	l.setParts(appendBig(l.parts, payload))
+	l.setParts(appendBig(l.reassembly.parts, payload))
 	switch {
 	case last:
-		parts := l.parts
+		parts := l.reassembly.parts
 		l.setParts(nil)
 		c.handleMessage(l, in, parts, true, nil)
 	case l.detachIfOverLimit(), c.startStream(l, in):
-	case len(l.parts) > maxWhole:
+	case len(l.reassembly.parts) > maxWhole:
 		l.l.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
 	}
 }

@@ -74,7 +74,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
 	isSource := address == src.Address
 	r.isTap = isSource && slices.Contains(src.Capabilities, capTap)
-	shares := c.shared && isSource && !r.isTap && sharesByDefault(src, address)
+	shares := c.client.shared && isSource && !r.isTap && sharesByDefault(src, address)
 	if shares {
 		r.pick = routetable.PickAny
 	}
@@ -87,7 +87,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 		return
 	}
-	if c.wholeOnly {
+	if c.client.wholeOnly {
 		l.NeverAbort()
 	}
 	r.defaultState = defaultOutcome(src)

@@ -177,7 +177,7 @@ func (q *sendQueue) sendReplay() (done bool) {
 				return false
 			}
 			q.sent++
-			q.c.sent++
+			q.c.counters.sent++
 			q.n.count.replayed.Add(1)
 		}
 		q.replay.Next()
@@ -202,7 +202,7 @@ func (q *sendQueue) sendReplayed(b []byte) bool {
 }
 
 // isOrdered tells whether the copy has a place in an order.
-func (c *Copy) isOrdered() bool { return c.in.link != nil && c.in.link.inside != "" }
+func (c *Copy) isOrdered() bool { return c.in.link != nil && c.in.link.inlet.inside != "" }
 
 // mayNotMiss tells whether its hop has to be told where it misses the copy: an optional row's may.
 func (c *Copy) mayNotMiss() bool { return c.isOrdered() && !c.plannedTarget().optional }

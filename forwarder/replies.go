@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -81,6 +82,22 @@ type replyRoutes struct {
 	returns    int              // rows of container ids
 }
 
+// connReplies is how replies go back over a connection. The connection's lock guards it.
+type connReplies struct {
+	link  *receiver             // where another router takes the replies for itself and those behind it
+	paths map[string]*replyPath // the learned paths that lead by link, by node id
+
+	container *containerReplies // the replies to a client's container id
+	warned    bool              // the log has said that another client has that id
+}
+
+// peerReplies is the link on which a dialled router returns replies. The peer's lock guards it.
+type peerReplies struct {
+	link    *inboundLink
+	retryAt int64 // no attach is sent before this time, in Unix nanoseconds
+	warned  bool  // the log has said that the peer refuses the link
+}
+
 // replyHolder is who gets the replies to one node's addresses: links of its own, or else the connection that its requests come by.
 //
 // Invariant: len(own) == 0 or path == nil.
@@ -118,7 +135,7 @@ func (x *replyRoutes) key(peer string) string {
 // attachReplyLink attaches the receiver for this node's replies at a peer that is a node too. Called under the lock.
 func (p *peer) attachReplyLink(at int64) {
 	c := p.c
-	if c == nil || c.peerID == "" || c.peerID == p.n.id || p.replyLink != nil || at < p.replyRetryAt || !c.c.Engine.IsOpen() {
+	if c == nil || c.peerID == "" || c.peerID == p.n.id || p.replies.link != nil || at < p.replies.retryAt || !c.c.Engine.IsOpen() {
 		return
 	}
 	if p.s.Ended() {
@@ -129,7 +146,7 @@ func (p *peer) attachReplyLink(at int64) {
 		p.s = s
 	}
 	address := replyPattern(p.n.id)
-	in := &inboundLink{c: c, replies: true}
+	in := &inboundLink{c: c, kind: replyLink}
 	l, err := p.s.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/replies/%d", p.n.name, p.n.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source:     &wire.Source{Address: address, HasAddress: true, Capabilities: []wire.Symbol{capPattern}},
@@ -139,10 +156,10 @@ func (p *peer) attachReplyLink(at int64) {
 		Credit: uint32(in.maxInFlight()), Context: in,
 	})
 	if err != nil {
-		p.replyRetryAt = at + int64(time.Second)
+		p.replies.retryAt = at + int64(time.Second)
 		return
 	}
-	in.l, p.replyLink = l, in
+	in.l, p.replies.link = l, in
 	in.joinSession()
 }
 
@@ -151,16 +168,16 @@ const capPattern = wire.Symbol("fingerpost:pattern")
 
 // repliesEnded: the receiver for this node's replies is gone; it is attached again in a while. Called under the lock.
 func (p *peer) repliesEnded(in *inboundLink, err error) {
-	if p.replyLink != in {
+	if p.replies.link != in {
 		return
 	}
-	p.replyLink, p.replyRetryAt = nil, now()+int64(time.Second)
+	p.replies.link, p.replies.retryAt = nil, now()+int64(time.Second)
 	if err != nil && p.c != nil && p.c.c.Engine.IsOpen() {
-		p.replyRetryAt += int64(4 * time.Second)
-		if !p.replyRefused {
+		p.replies.retryAt += int64(4 * time.Second)
+		if !p.replies.warned {
 			p.n.log.Warn("hop sends no replies", "hop", p.endpoint.Text, "error", err)
 		}
-		p.replyRefused = true
+		p.replies.warned = true
 	}
 }
 
@@ -220,11 +237,11 @@ func (n *Node) isDead(address string) bool {
 // learnReplyRoute takes note of where the replies to a message go. Called under the lock.
 func (c *conn) learnReplyRoute(d *delivery) {
 	switch {
-	case c.replyLink != nil:
+	case c.replies.link != nil:
 		if id, ok := replyNode(d.replyTo()); ok {
 			c.learnPath(id)
 		}
-	case c.isClient && c.peerID == "":
+	case c.client.accepted && c.peerID == "":
 		if to := d.replyTo(); to != nil {
 			c.learnReturn(to)
 		}
@@ -234,7 +251,7 @@ func (c *conn) learnReplyRoute(d *delivery) {
 // learnPath has the replies to a node go back by this connection.
 func (c *conn) learnPath(id []byte) {
 	at := c.clock()
-	if p := c.paths[string(id)]; p != nil && !p.gone.Load() {
+	if p := c.replies.paths[string(id)]; p != nil && !p.gone.Load() {
 		p.usedAt.Store(at)
 		return
 	}
@@ -248,7 +265,7 @@ func (c *conn) learnPath(id []byte) {
 	if h != nil && (len(h.own) > 0 || h.path != nil && at-h.path.usedAt.Load() < int64(pathHold)) {
 		return // first come, first served
 	}
-	x.lead(string(id), c.replyLink, at)
+	x.lead(string(id), c.replies.link, at)
 }
 
 // lead has the replies to a node go by a link, in place of the way that they had. Called under x.mu and the lock of the link's connection.
@@ -272,24 +289,20 @@ func (x *replyRoutes) lead(id string, r *receiver, usedAt int64) {
 	}
 	x.nodes[p.id] = &replyHolder{path: p}
 	p.all, p.own = x.recent.PushFront(p), r.paths.PushFront(p)
-	c.keepPath(p)
+	c.replies.keepPath(p)
 }
 
 func (p *replyPath) origin() string { return p.to.origin() + "/" + p.id }
 
-// keepPath remembers a path of the connection's own.
-func (c *conn) keepPath(p *replyPath) {
-	if len(c.paths) >= 2*maxPathsOfConn {
-		for id, old := range c.paths {
-			if old.gone.Load() {
-				delete(c.paths, id)
-			}
-		}
+// keepPath remembers a path that leads by the connection.
+func (r *connReplies) keepPath(p *replyPath) {
+	if len(r.paths) >= 2*maxPathsOfConn {
+		maps.DeleteFunc(r.paths, func(_ string, old *replyPath) bool { return old.gone.Load() })
 	}
-	if c.paths == nil {
-		c.paths = map[string]*replyPath{}
+	if r.paths == nil {
+		r.paths = map[string]*replyPath{}
 	}
-	c.paths[p.id] = p
+	r.paths[p.id] = p
 }
 
 // oldest gives the path of a list that was used least recently, nil where it is empty: those that were used since they were put first
@@ -347,7 +360,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 		l.Refuse(unauthorized("a router that wants replies has an id of its own, logs in where there are users, and has $reply/* on its receive list if it has one"))
 		return
 	}
-	if c.replyLink != nil || text == "" {
+	if c.replies.link != nil || text == "" {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "one link for replies on a connection, with a key"})
 		return
 	}
@@ -359,7 +372,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 		l.Refuse(err)
 		return
 	}
-	c.replyLink = r
+	c.replies.link = r
 	c.n.count.by.links[linkReceiver].Add(1)
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 }
@@ -412,8 +425,8 @@ func (x *replyRoutes) release(r *receiver) {
 	for e := r.paths.Front(); e != nil; e = r.paths.Front() {
 		x.forget(e.Value.(*replyPath))
 	}
-	if r.c.replyLink == r {
-		r.c.replyLink, r.c.paths = nil, nil
+	if r.c.replies.link == r {
+		r.c.replies.link, r.c.replies.paths = nil, nil
 	}
 	for _, origin := range []string{r.origin(), r.origin() + "/"} {
 		if _, err := r.n.core.Do(r.c.caller, admin.Withdraw{Origin: origin}); err != nil {

@@ -247,7 +247,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	if q == nil || q.peer != nil { // what else says that it is gone may say so again
 		return false
 	}
-	if l == nil || d.in == nil || !l.hasTarget || l.door || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {
+	if l == nil || d.in == nil || !l.hasTarget || l.kind == managementLink || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {
 		return false
 	}
 	d.conn.countEnded(c)

@@ -196,19 +196,19 @@ type planRun struct {
 
 // countPlanUse notes that a message gets its copies by a plan. Called under the lock.
 func (c *conn) countPlanUse(p *plan) {
-	if c.run.plan != p {
+	if c.counters.run.plan != p {
 		c.endRun()
-		c.run.plan = p
+		c.counters.run.plan = p
 	}
-	c.run.n++
+	c.counters.run.n++
 }
 
 func (c *conn) endRun() {
-	p, n := c.run.plan, c.run.n
+	p, n := c.counters.run.plan, c.counters.run.n
 	if p == nil {
 		return
 	}
-	if c.run = (planRun{}); p.single {
+	if c.counters.run = (planRun{}); p.single {
 		t := c.tally(p.target.route)
 		t.matched += n
 		t.copied += n
@@ -223,13 +223,13 @@ func (c *conn) endRun() {
 
 // tally gives the tally of a row, to be added to; nil is no row of the table. Called under the lock.
 func (c *conn) tally(r *routeCount) *routeTally {
-	if c.tallies == nil {
-		c.tallies = &tallies{}
+	if c.counters.tallies == nil {
+		c.counters.tallies = &tallies{}
 	}
 	if r == nil {
-		return &c.tallies.noRoute
+		return &c.counters.tallies.noRoute
 	}
-	x := c.tallies
+	x := c.counters.tallies
 	at := &x.index[uint8(hashOf(r)>>16)]
 	if t := &x.slots[*at%tallySlots]; t.route == r {
 		return t
@@ -267,10 +267,10 @@ func (c *conn) countEnded(cp *Copy) {
 
 // flushCounters adds what was tallied since the last time to the rows, and what was counted to the node's counters. Called under the lock, before it is released.
 func (c *conn) flushCounters() {
-	c.addCounts()
+	c.counters.addTo(&c.n.count)
 	c.countMemory()
 	c.endRun()
-	if x := c.tallies; x != nil && x.used > 0 {
+	if x := c.counters.tallies; x != nil && x.used > 0 {
 		c.flushTallies()
 		x.other.addTo(&c.n.routeCounts.other)
 		x.other = routeTally{}
@@ -279,7 +279,7 @@ func (c *conn) flushCounters() {
 
 // flushTallies empties the slots.
 func (c *conn) flushTallies() {
-	x, at := c.tallies, c.clock()
+	x, at := c.counters.tallies, c.clock()
 	for i := range x.used {
 		x.slots[i].add(at, &x.other)
 	}

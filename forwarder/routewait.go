@@ -12,6 +12,35 @@ import (
 // rejected, unless the route was that of a receiver that has left: a sender may try that again, so
 // the message is released.
 
+// routeWait holds the messages of a link that wait for a route.
+type routeWait struct {
+	messages []*delivery // in the order of their arrival
+	watched  bool        // the link is in Node.limited
+	resuming bool        // messages that waited are on their way to their outlets
+	timedOut bool        // a message has waited in vain for a receiver that left, so no other waits
+
+	// unmatched is the latest table generation in which no route is known to match the target.
+	unmatched uint64
+}
+
+// isActive reports whether a new message has to wait behind earlier ones.
+func (w *routeWait) isActive() bool { return len(w.messages) > 0 || w.resuming }
+
+// pop removes the first message.
+func (w *routeWait) pop() {
+	w.messages[0] = nil
+	if w.messages = w.messages[1:]; len(w.messages) == 0 {
+		w.messages = nil
+	}
+}
+
+// remove removes a message, if it waits.
+func (w *routeWait) remove(d *delivery) {
+	if i := slices.Index(w.messages, d); i >= 0 {
+		w.messages = slices.Delete(w.messages, i, i+1)
+	}
+}
+
 // waitForRoute puts a message on the link's waiting list. Called under the connection's lock.
 func (l *inboundLink) waitForRoute(d *delivery) {
 	d.retainPayload()
@@ -20,7 +49,7 @@ func (l *inboundLink) waitForRoute(d *delivery) {
 		until = min(until, d.expiresAt)
 	}
 	d.ensureExtras().waitUntil = until
-	l.waiting = append(l.waiting, d)
+	l.wait.messages = append(l.wait.messages, d)
 	l.limitCredit()
 }
 
@@ -29,11 +58,11 @@ func (l *inboundLink) waitForRoute(d *delivery) {
 func (l *inboundLink) waitForRouteInOrder(d *delivery) {
 	l.waitForRoute(d)
 	d.extra.orphaned = true
-	i := len(l.waiting) - 1
-	for ; i > 0 && l.waiting[i-1].seq > d.seq; i-- {
-		l.waiting[i] = l.waiting[i-1]
+	i := len(l.wait.messages) - 1
+	for ; i > 0 && l.wait.messages[i-1].seq > d.seq; i-- {
+		l.wait.messages[i] = l.wait.messages[i-1]
 	}
-	l.waiting[i] = d
+	l.wait.messages[i] = d
 	l.c.n.scheduleRecheck()
 }
 
@@ -43,7 +72,7 @@ func (l *inboundLink) isOrphaned(d *delivery) bool {
 	if d.extras().orphaned {
 		return true
 	}
-	p := l.lastPlan
+	p := l.plans.last
 	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.c.n.isDead(l.addressOf(d)) {
 		return false
 	}
@@ -58,7 +87,7 @@ func (p *plan) hasLostReceiver() bool {
 
 // mayWait reports whether an unrouted message waits for a route.
 func (l *inboundLink) mayWait(d *delivery) bool {
-	return l.c.n.options.RouteWait > 0 && !(l.timedOut && l.isOrphaned(d))
+	return l.c.n.options.RouteWait > 0 && !(l.wait.timedOut && l.isOrphaned(d))
 }
 
 // endUnrouted gives a message that found no route its outcome. Called under the lock.
@@ -69,7 +98,7 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 		c.refuse(d, wire.CondNotFound, l.noRouteText(d, p))
 		return
 	}
-	l.timedOut = true
+	l.wait.timedOut = true
 	d.settle(Outcome{Kind: wire.Released})
 }
 
@@ -81,14 +110,14 @@ func (l *inboundLink) recheckWaiting(at int64) {
 	var b batch
 	for {
 		c.lock()
-		if c.delivering.Load() { // the reader's batch, which came before what waits, is on its way: its end asks for another look
-			c.recheckWanted.Store(true)
+		if c.reader.delivering.Load() { // the reader's batch, which came before what waits, is on its way: its end asks for another look
+			c.reader.recheckWanted.Store(true)
 			c.release()
 			return
 		}
-		l.resuming = l.resumeWaiting(&b, at)
-		more := l.resuming
-		if !more && (l.l == nil || !l.limited && len(l.waiting) == 0) {
+		l.wait.resuming = l.resumeWaiting(&b, at)
+		more := l.wait.resuming
+		if !more && (l.l == nil || !l.credit.limited && len(l.wait.messages) == 0) {
 			c.n.unwatch(l) // under the lock: a message that waits from now on has it watched again
 		}
 		c.release()
@@ -107,18 +136,18 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 	}
 	c.at = at
 	var groups []routetable.Group
-	for len(l.waiting) > 0 {
-		d := l.waiting[0]
+	for len(l.wait.messages) > 0 {
+		d := l.wait.messages[0]
 		p := c.n.findPlan(l, &d.Message, &groups)
 		if !c.mayUse(l, d, p) {
-			l.popWaiting()
+			l.wait.pop()
 			c.refuseUnauthorized(d)
 			continue
 		}
 		if !l.isRouted(p) && d.extras().waitUntil > at && l.mayWait(d) {
 			break
 		}
-		l.popWaiting()
+		l.wait.pop()
 		switch {
 		case d.expiresAt != 0 && d.expiresAt <= at:
 			if !p.found {
@@ -132,10 +161,10 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 		}
 	}
 	l.expireWaiting(at)
-	if len(l.waiting) == 0 && l.limited && l.targetHasRoute() {
-		unserved := l.targetPlan() == nil && l.timedOut // its route may lead to a name that has none
+	if len(l.wait.messages) == 0 && l.credit.limited && l.targetHasRoute() {
+		unserved := l.targetPlan() == nil && l.wait.timedOut // its route may lead to a name that has none
 		l.restoreCredit()
-		l.timedOut = unserved
+		l.wait.timedOut = unserved
 	}
 	return sent
 }
@@ -143,7 +172,7 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 // expireWaiting rejects the messages whose life has ended behind one that still waits. Called under the lock.
 func (l *inboundLink) expireWaiting(at int64) {
 	var over []*delivery
-	l.waiting = slices.DeleteFunc(l.waiting, func(d *delivery) bool {
+	l.wait.messages = slices.DeleteFunc(l.wait.messages, func(d *delivery) bool {
 		if d.expiresAt == 0 || d.expiresAt > at {
 			return false
 		}
@@ -155,40 +184,25 @@ func (l *inboundLink) expireWaiting(at int64) {
 	}
 }
 
-// forgetWaiting takes a message out that does not come any more.
-func (l *inboundLink) forgetWaiting(d *delivery) {
-	if i := slices.Index(l.waiting, d); i >= 0 {
-		l.waiting = slices.Delete(l.waiting, i, i+1)
-	}
-}
-
-func (l *inboundLink) popWaiting() {
-	l.waiting[0] = nil
-	l.waiting = l.waiting[1:]
-	if len(l.waiting) == 0 {
-		l.waiting = nil
-	}
-}
-
 // targetHasRoute tells whether any row fits the link's target. Called under the lock.
 func (l *inboundLink) targetHasRoute() bool {
-	if o, _ := l.c.n.owned(l.target, l.inside); o != nil {
+	if o, _ := l.c.n.owned(l.target, l.inlet.inside); o != nil {
 		return true
 	}
 	s := l.c.n.table.Snapshot()
-	if !l.c.n.changedSince(s, l.unmatched, l.target) {
+	if !l.c.n.changedSince(s, l.wait.unmatched, l.target) {
 		return false
 	}
 	_, _, ok := s.Route(nil, "", false, l.target, true, func(string) (string, bool) { return "", false })
 	if !ok {
-		l.unmatched = s.Generation()
+		l.wait.unmatched = s.Generation()
 	}
 	return ok
 }
 
 // watchLimited has a link looked at when the table changes. Called under the lock of its connection.
 func (n *Node) watchLimited(l *inboundLink) {
-	l.watched = true
+	l.wait.watched = true
 	n.mu.Lock()
 	n.limited[l] = struct{}{}
 	n.mu.Unlock()
@@ -196,7 +210,7 @@ func (n *Node) watchLimited(l *inboundLink) {
 
 // unwatch ends that. Called under the lock of the link's connection.
 func (n *Node) unwatch(l *inboundLink) {
-	l.watched = false
+	l.wait.watched = false
 	n.mu.Lock()
 	delete(n.limited, l)
 	n.mu.Unlock()

@@ -9,71 +9,59 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// sendQueue is the outlet of one AMQP link: the copies that wait for it, in order, and the link that takes them. A line to a receiver
-// that attached lives as long as its link; a line to a dialled peer outlives the connection.
+// sendQueue is the outlet of one outbound AMQP link: the copies that wait for the link, in order.
+// The queue of a receiver lives as long as its link. The queue to a dialled hop outlives connections.
 //
-// What a copy touches comes first, up to the queue: of many receivers, none has it in the processor's cache. The first 64 bytes, up to
-// busy, it only reads, so that processors need not take them from each other.
+// The fields are ordered for the processor's cache. Sending a copy only reads the first 64 bytes, so
+// cores can share them, and writes nothing beyond waiting.
 type sendQueue struct {
-	peer *peer // nil: a receiver attached here
+	peer *peer // nil for a receiver that attached here
 
-	mu       *sync.Mutex // the lock of the connection or of the peer; guards what follows, up to follower
-	c        *conn       // nil while away
-	l        *engine.Link
-	*backlog // nil until the first copy: most receivers are idle
+	// mu is the lock of the connection or of the peer. It guards all fields that are not atomic.
+	mu       *sync.Mutex
+	c        *conn        // nil while the peer is not connected
+	l        *engine.Link // nil while there is no link
+	*backlog              // nil until the first copy, since most receivers are idle
 
-	cursor   *cursor // of a receiver whose address has an order, see Replayer
+	cursor   *cursor // the position of a receiver of events: see Replayer
 	gone     atomic.Bool
-	slow     atomic.Bool // over the soft limit for slowAfter, and not empty since
-	toRouter bool        // of a receiver: another node attached it
-	behind   bool        // guarded by mu: it did not take a copy of an order, and its link is to be detached
-	active   atomic.Bool // of a receiver: on Node.active
+	slow     atomic.Bool // the queue was over its soft limit for slowAfter, and has not been empty since
+	toRouter bool        // the receiver is another router
+	behind   bool        // the queue refused an event, so its link is to be detached
+	active   atomic.Bool // the queue is a receiver's and is in Node.active
 
-	busy          atomic.Int32 // copies queued, and sent without an outcome
-	idle          atomic.Bool  // of a receiver: it was stuck, and has not asked for more since
+	busy          atomic.Int32 // copies that are queued, or sent and unsettled
+	idle          atomic.Bool  // the receiver was stuck and has not given credit since
 	*outboundLink              // nil for a receiver
 
-	// Guarded by mu.
-	published int32  // queue.n, as told last
-	arriving  int32  // copies that busy does not count yet, see taken
-	sent      uint64 // copies, and pieces of streams
+	published int32  // waiting.n as level has it
+	arriving  int32  // copies that busy does not count yet: see commitAdded
+	sent      uint64 // counts copies and parts of streams
 	waiting   ring
 
-	n    *Node
-	node string // where toRouter: the other node's id
-
-	queued      atomic.Int32 // copies queued, as of the last publish
-	hasBlocked  atomic.Bool  // there are wants
-	queuedBytes atomic.Int64
-
-	blockedMu sync.Mutex                // a leaf; guards wants
-	blocked   map[*inboundLink]struct{} // links without credit for want of room here
+	n     *Node
+	node  string // the other router's node id, if toRouter is set
+	level queueLevel
 }
 
-// backlog is what a line has for copies that do not simply pass. It is guarded by the lock of the line.
+// backlog is the state of a send queue that only matters once copies have to wait. Times are Unix
+// nanoseconds.
 type backlog struct {
-	replay        Replay // of a follower: goes before the queue; nil: there is none, or no more
-	bytes         int
-	earliest      int64         // no queued copy expires before
-	delayed       []*Copy       // released, to be tried again, by when they are due
-	scratch       []byte        // for headers, and what of a replay is next
-	lastReplayed  *replayed     // of it, what was sent last
-	sending       *streamReader // of a large message that is on its way: what is behind it waits
-	streamEndedAt int64         // Unix nanoseconds: when the last of those had left
+	bytes     int     // the size of the waiting copies
+	earliest  int64   // no waiting copy expires before this
+	overdueAt int64   // no sent copy is overdue before this; 0 if none can be
+	delayed   []*Copy // released copies that will be sent again, sorted by when they are due
+	toSettle  int     // counts copies whose senders have settled since passSettled
+	scratch   []byte  // for rewritten headers and replayed messages
 
-	fullSince    int64                // over the soft limit since then; 0 it is not
-	sentAtTick   uint64               // sent, at the last tick
-	waitingSince int64                // since this tick something waits and nothing was taken; 0 that is not so
-	stuckAt      int64                // the last tick at which it had taken nothing for stuckAfter; 0 it does take
-	shares       map[*inboundLink]int // while stuck: the copies in the queue, by the link they came by
-	toSettle     int                  // copies whose senders have settled since passSettled
-	overdueAt    int64                // no copy with the receiver is overdue before; 0 none ever
+	replay       Replay // past events, which go before the waiting copies; may be nil
+	lastReplayed *replayed
 
-	// slowToSettle is set if at the last tick the receiver had left a copy unanswered for slowAfter. It may be read without the lock while the line is busy.
-	slowToSettle atomic.Bool
+	sending       *streamReader // the large message that occupies the link, or nil
+	streamEndedAt int64         // when the last one had left
 
-	alarmAt    int64 // guarded by alarms.mu; 0 none
-	alarmIndex int
+	stall stallState
+	alarm alarmSlot
 }
 
 // Present tells whether the hop can be expected to take copies.
@@ -225,16 +213,16 @@ func (q *sendQueue) push(cp *Copy) {
 	if q.waiting.n == 1 || cp.expires < q.earliest {
 		q.earliest = cp.expires
 	}
-	if q.shares != nil {
-		q.shares[cp.in.link]++
+	if q.stall.shares != nil {
+		q.stall.shares[cp.in.link]++
 	}
 }
 
 // noteRemoved takes note of a copy that left the queue.
 func (q *sendQueue) noteRemoved(cp *Copy) {
 	q.bytes -= len(cp.in.Payload)
-	if q.shares != nil {
-		q.shares[cp.in.link]--
+	if q.stall.shares != nil {
+		q.stall.shares[cp.in.link]--
 	}
 }
 
@@ -263,7 +251,7 @@ func (q *sendQueue) close() {
 		q.deferWake(q.takeBlocked())
 		return
 	}
-	q.shares = nil
+	q.stall.shares = nil
 	for q.waiting.n > 0 {
 		cp := q.waiting.pop()
 		cp.reason = endedGone

@@ -4,13 +4,10 @@ import (
 	"sync"
 	"unsafe"
 
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
-
-var _ amqp.Work = (*deferredWork)(nil)
 
 // settle brings the outcomes of copies to the deliveries that they belong to, and clears the slice. It takes each source's lock once, one at a time.
 func (n *Node) settle(copies []*Copy) {
@@ -153,7 +150,7 @@ func (d *delivery) settle(o Outcome) {
 		d.extra.onOutcome = nil
 	}
 	if d.uncredited {
-		d.link.uncredited--
+		d.link.credit.uncredited--
 	}
 	if d.link != nil && !held {
 		d.link.returnCredit(1)

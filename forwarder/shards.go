@@ -91,7 +91,7 @@ func (x *shardTable) acquire() uint16 {
 // leaveShard frees the lane of a link that is gone, once its last message is over: until then the next sender would wait behind them. Called
 // under the lock.
 func (l *inboundLink) leaveShard() {
-	if l.shard != 0 && l.inFlight == 0 {
+	if l.shard != 0 && l.credit.inFlight == 0 {
 		l.c.n.shards.release(l.shard)
 		l.shard = 0
 	}
@@ -130,7 +130,7 @@ func (q *sendQueue) noteRefusal() {
 	if !q.isShard() || q.retired {
 		return
 	}
-	if q.sent != q.sentBefore || !slices.ContainsFunc(q.peer.shards(), func(x *sendQueue) bool { return x.l != nil }) {
+	if q.sent != q.attachment.sentBefore || !slices.ContainsFunc(q.peer.shards(), func(x *sendQueue) bool { return x.l != nil }) {
 		q.peer.refusedShard.Store(q)
 	}
 }
@@ -138,12 +138,12 @@ func (q *sendQueue) noteRefusal() {
 // mergeShard has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it
 // stays apart, as its message may be why. Copies that end by it are added to over. Called under the lock.
 func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
-	if !q.isShard() || !q.refused.Load() || q.l != nil || q.sent != q.sentBefore || q.suspects != nil {
+	if !q.isShard() || !q.refused.Load() || q.l != nil || q.sent != q.attachment.sentBefore || q.suspects != nil {
 		return over
 	}
 	p := q.peer
 	others := slices.DeleteFunc(p.shards(), func(x *sendQueue) bool {
-		return x.l == nil || x.terminus != q.terminus || x.l.Credit() == 0 && x.sent == x.sentBefore
+		return x.l == nil || x.terminus != q.terminus || x.l.Credit() == 0 && x.sent == x.attachment.sentBefore
 	})
 	if len(others) == 0 {
 		p.refusedShard.Store(q)

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"math"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,34 +16,56 @@ const (
 // multiHopFor is how long a link is held for one that carries messages to several hops: longer than a hop that takes nothing can stop it.
 const multiHopFor = 10 * time.Second
 
-// servesSeveralHops tells whether the link has carried messages to more than one hop lately. From any goroutine.
-func (l *inboundLink) servesSeveralHops(at int64) bool {
-	return at-l.changedAt.Load() < int64(multiHopFor)
+// recentHops remembers where the latest messages of a link went. Times are Unix nanoseconds.
+type recentHops struct {
+	first, last *sendQueue   // the queues of the latest message's first and last copy
+	changedAt   atomic.Int64 // when these last changed, to within a second
+	fast        *sendQueue   // the latest queue that took a pre-settled copy and was not slow
+	fastAt      int64
 }
 
-// noteHops notes where a message goes, by its first and last hop. Called under the lock.
-func (l *inboundLink) noteHops(q, last *sendQueue, at int64) {
-	if l.firstHop == q && l.lastHop == last {
+// areSeveral reports whether the link has lately sent to different hops. Any goroutine may call it.
+func (r *recentHops) areSeveral(at int64) bool { return at-r.changedAt.Load() < int64(multiHopFor) }
+
+// note records the queues of a message's first and last copy.
+func (r *recentHops) note(first, last *sendQueue, at int64) {
+	if r.first == first && r.last == last {
 		return
 	}
-	if l.firstHop != nil && at-l.changedAt.Load() > int64(time.Second) {
-		l.changedAt.Store(at)
+	if r.first != nil && at-r.changedAt.Load() > int64(time.Second) {
+		r.changedAt.Store(at)
 	}
-	l.firstHop, l.lastHop = q, last
+	r.first, r.last = first, last
 }
 
-// hasFasterHop tells whether the link has sent to another hop within the last second, which is still there and not slow.
-func (l *inboundLink) hasFasterHop(q *sendQueue, at int64) bool {
-	return l.fastHop != nil && l.fastHop != q && !l.fastHop.slow.Load() && !l.fastHop.gone.Load() && at-l.fastHopAt < int64(stuckAfter)
+// hasFaster reports whether the link has just sent to another queue that is still there and not slow.
+func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {
+	return r.fast != nil && r.fast != q && !r.fast.slow.Load() && !r.fast.gone.Load() && at-r.fastAt < int64(stuckAfter)
+}
+
+// stallState tracks whether a send queue's hop keeps up. Times are Unix nanoseconds, and 0 means
+// that the condition does not hold.
+type stallState struct {
+	fullSince    int64  // since when the queue is over its soft limit
+	waitingSince int64  // the tick since which copies wait and none was sent
+	stuckAt      int64  // the latest tick at which that had lasted for stuckAfter
+	sentAtTick   uint64 // sendQueue.sent at the latest tick
+
+	// shares counts the queued copies by their inbound link while the hop is stuck.
+	shares map[*inboundLink]int
+
+	// slowToSettle is set if, at the latest tick, the receiver had left a copy unsettled for
+	// slowAfter. It may be read without the lock while the queue is busy.
+	slowToSettle atomic.Bool
 }
 
 // checkSlow calls the hop slow where its line was over the soft limit for slowAfter. The result is what is queued pre-settled and
 // counts: it may stop to.
 func (q *sendQueue) checkSlow(at int64) (refs []copyRef) {
-	if q.fullSince == 0 || q.slow.Load() {
+	if q.stall.fullSince == 0 || q.slow.Load() {
 		return nil
 	}
-	if due := q.fullSince + int64(slowAfter); due > at {
+	if due := q.stall.fullSince + int64(slowAfter); due > at {
 		q.n.alarms.set(q, due)
 		return nil
 	}
@@ -66,10 +89,10 @@ func (d *delivery) demoteIfSlow(c *Copy, q *sendQueue, at int64) {
 		return
 	}
 	if !q.slow.Load() {
-		l.fastHop, l.fastHopAt = q, at
+		l.recent.fast, l.recent.fastAt = q, at
 		return
 	}
-	if l.hasFasterHop(q, at) {
+	if l.recent.hasFaster(q, at) {
 		c.tap, d.counting = true, 0
 	}
 }
@@ -84,7 +107,7 @@ func (d *delivery) demoteSlowCopies() {
 			continue
 		}
 		slow++
-		if queued := q.queued.Load(); queued < least {
+		if queued := q.level.copies.Load(); queued < least {
 			best, least = i, queued
 		}
 	}
@@ -106,7 +129,7 @@ func (d *delivery) demoteSlowCopies() {
 func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	for _, r := range refs {
 		r.conn.lock()
-		if d, c := r.d, r.copy; d.serial.Load() == r.serial && !c.ended && !c.tap && c.extras().reader == nil && (c.timed || d.link != nil && d.link.hasFasterHop(q, at)) {
+		if d, c := r.d, r.copy; d.serial.Load() == r.serial && !c.ended && !c.tap && c.extras().reader == nil && (c.timed || d.link != nil && d.link.recent.hasFaster(q, at)) {
 			c.tap = true
 			if d.counting--; d.counting == 0 && !d.answered {
 				d.finish()
@@ -120,44 +143,37 @@ func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 // their share is given back.
 func (q *sendQueue) checkStuck(at int64, over []*Copy) []*Copy {
 	switch {
-	case q.sent != q.sentAtTick || q.waiting.n == 0:
-		q.sentAtTick, q.waitingSince, q.stuckAt, q.shares = q.sent, 0, 0, nil
+	case q.sent != q.stall.sentAtTick || q.waiting.n == 0:
+		q.stall.sentAtTick, q.stall.waitingSince, q.stall.stuckAt, q.stall.shares = q.sent, 0, 0, nil
 		return over
-	case q.waitingSince == 0:
-		q.waitingSince = at
+	case q.stall.waitingSince == 0:
+		q.stall.waitingSince = at
 	}
-	if at-q.waitingSince < int64(stuckAfter) {
-		return over
-	}
-	q.stuckAt = at
-	if q.shares != nil {
+	if at-q.stall.waitingSince < int64(stuckAfter) {
 		return over
 	}
-	q.shares = map[*inboundLink]int{}
+	q.stall.stuckAt = at
+	if q.stall.shares != nil {
+		return over
+	}
+	q.stall.shares = map[*inboundLink]int{}
 	return q.removeIf(over, func(cp *Copy) bool {
-		if q.hasShareAt(cp, at) {
-			q.shares[cp.in.link]++
+		if q.stall.hasShare(cp) {
+			q.stall.shares[cp.in.link]++
 			return false
 		}
-		q.shares[cp.in.link]++ // takeOut takes it off
+		q.stall.shares[cp.in.link]++ // takeOut takes it off
 		cp.markRefused(ErrBusy)
 		return true
 	})
 }
 
-func (q *sendQueue) hasShare(cp *Copy) bool {
-	if q.shares == nil {
-		return true
-	}
-	return q.hasShareAt(cp, q.stuckAt)
-}
-
-// hasShareAt tells whether one more copy of a link's may wait for a hop that takes nothing: on an anonymous link that carries messages
-// for others too, a quarter of its credit. What has an order has no credit that others share.
-func (q *sendQueue) hasShareAt(cp *Copy, at int64) bool {
+// hasShare reports whether one more copy may wait for a hop that is stuck. An anonymous link that
+// also sends to other hops may spend a quarter of its credit on it. Events hold no such credit.
+func (s *stallState) hasShare(cp *Copy) bool {
 	l := cp.in.link
-	if l == nil || l.hasTarget || l.inside != "" || cp.inDoubt || !l.servesSeveralHops(at) {
+	if s.shares == nil || l == nil || l.hasTarget || l.inlet.inside != "" || cp.inDoubt || !l.recent.areSeveral(s.stuckAt) {
 		return true
 	}
-	return q.shares[l] < max(int(l.window.Load())/4, 1)
+	return s.shares[l] < max(int(l.credit.window.Load())/4, 1)
 }

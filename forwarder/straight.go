@@ -7,7 +7,7 @@ package forwarder
 // Where the table says anything else, nothing is done and the result is false. Cost: one lookup for all n; no allocation in steady state.
 func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken int, err error)) bool {
 	c, l := in.c, in.l
-	p := c.n.shared.get(c.n, c.n.table.Snapshot(), l.own, address) // the first message, by Send, makes it
+	p := c.n.shared.get(c.n, c.n.table.Snapshot(), l.inlet.own, address) // the first message, by Send, makes it
 	if p == nil || !p.straight || p.allowed.Load() != c.account && !c.account.Send.Allow(p.address) {
 		return false
 	}
@@ -55,5 +55,5 @@ func (p *plan) isStraight(scheme string) bool {
 			}
 		}
 	}
-	return p.found && !p.discarded && p.problem == "" && p.unreachable == 0 && len(p.lookup.nulls) == 0
+	return p.found && !p.discarded && p.problem.text == "" && p.unreachable == 0 && len(p.lookup.nulls) == 0
 }

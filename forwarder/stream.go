@@ -68,27 +68,25 @@ type chunk [chunkSize]byte
 
 var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
-var _ engine.Source = (*streamReader)(nil)
-
 // startStream makes a stream of the message whose parts the link has, where they are large and complete enough. Called under the lock.
 func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
-	if l.door || len(l.parts) <= streamThreshold {
+	if l.kind == managementLink || len(l.reassembly.parts) <= streamThreshold {
 		return false
 	}
 	var scan wire.Sections
-	err, _ := wire.ScanMessage(l.parts, &scan).(*wire.DecodeError)
+	err, _ := wire.ScanMessage(l.reassembly.parts, &scan).(*wire.DecodeError)
 	if in.Format == 0 && (err == nil || err.Short) && !scan.PropertiesComplete {
 		return false
 	}
-	first := l.parts
+	first := l.reassembly.parts
 	if c.n.budget.Tight() { // half of its buffer is empty
 		first = slices.Clone(first)
-		putBig(l.parts)
+		putBig(l.reassembly.parts)
 	}
-	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.frame, lastPartAt: c.clock()}
+	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.reassembly.frame, lastPartAt: c.clock()}
 	l.setParts(nil)
-	l.stream = s
-	c.streams = append(c.streams, s)
+	l.reassembly.stream = s
+	c.reassembly.streams = append(c.reassembly.streams, s)
 	c.n.addStream(s)
 	c.n.count.streamed.Add(1)
 	c.handleMessage(l, in, first, true, s)
@@ -99,7 +97,7 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 // handlePart adds what came of the stream. Called under the lock of c.
 func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	if last {
-		s.l.stream = nil
+		s.l.reassembly.stream = nil
 	}
 	d := s.d
 	if d == nil {
@@ -206,9 +204,9 @@ func (s *stream) freeChunks() (reopen bool) {
 
 // unlist takes the stream off the list of those that come in. Called under the lock of c.
 func (s *stream) unlist() {
-	for i, x := range s.c.streams {
+	for i, x := range s.c.reassembly.streams {
 		if x == s {
-			s.c.streams = append(s.c.streams[:i], s.c.streams[i+1:]...)
+			s.c.reassembly.streams = append(s.c.reassembly.streams[:i], s.c.reassembly.streams[i+1:]...)
 			s.c.updateWindow(s.session)
 			return
 		}
@@ -343,14 +341,14 @@ func (s *stream) discard() {
 // abort: the sender took the message back, or is gone. Copies that have begun are aborted, the others vanish. Called under the lock of c.
 func (s *stream) abort() {
 	d, l := s.d, s.l
-	l.stream = nil
+	l.reassembly.stream = nil
 	if d == nil {
 		return
 	}
 	s.c.n.count.aborted.Add(1)
 	d.in = nil
 	s.cancel()
-	l.forgetWaiting(d)
+	l.wait.remove(d)
 	if d.counting == 0 && !d.answered {
 		d.settle(Outcome{Kind: wire.Released})
 	}
@@ -426,7 +424,7 @@ func (s *stream) giveUp() {
 		o = &failed
 		s.c.n.count.aborted.Add(1)
 	}
-	s.l.forgetWaiting(d)
+	s.l.wait.remove(d)
 	s.cancel()
 	d.settle(*o)
 }

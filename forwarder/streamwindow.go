@@ -10,7 +10,7 @@ import (
 // updateWindow sets how much a session's sender may send. Called under the lock.
 func (c *conn) updateWindow(session *engine.Session) {
 	held, frame, streams, capacity := 0, 512, 0, c.n.streamWindow()
-	for _, s := range c.streams {
+	for _, s := range c.reassembly.streams {
 		if s.session == session {
 			streams++
 			h := s.lead()
@@ -21,7 +21,7 @@ func (c *conn) updateWindow(session *engine.Session) {
 			held += h
 			frame = max(frame, s.frame)
 			if h > minStreamLead {
-				c.mayWait.Store(true)
+				c.memory.mayWait.Store(true)
 			}
 		}
 	}
@@ -33,7 +33,7 @@ func (c *conn) updateWindow(session *engine.Session) {
 		}
 	}
 	at := c.clock()
-	for _, s := range c.streams {
+	for _, s := range c.reassembly.streams {
 		if s.session == session {
 			s.noteWindow(window > 0, at)
 		}
@@ -42,7 +42,7 @@ func (c *conn) updateWindow(session *engine.Session) {
 		window = 0
 	}
 	session.SetWindow(window)
-	signal(c.wakeReader)
+	signal(c.memory.wakeReader)
 }
 
 // streamWindow returns how far the streams of one session may be ahead of their copies.
@@ -92,5 +92,5 @@ func (c *conn) isFarAhead() bool {
 	if pressureOf(c.n.budget) == exhausted {
 		most = minStreamLead
 	}
-	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.lead() > most })
+	return slices.ContainsFunc(c.reassembly.streams, func(s *stream) bool { return s.lead() > most })
 }

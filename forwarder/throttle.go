@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -15,6 +16,23 @@ import (
 //
 // Partial messages hold memory that only their completion frees. From a full budget on they are
 // paused too, and the node's clock lets as many finish as the rest of the budget has room for.
+
+// connMemory is a connection's part of the memory budget. The connection's lock guards it.
+type connMemory struct {
+	uncounted int64             // bytes that were charged and are not yet added to the budget
+	inFlight  int64             // bytes of the messages that have no outcome yet; 0 for an inlet
+	sessions  []*inboundSession // the sessions that have inbound links
+	throttled bool              // the budget was tight at the last flush
+
+	// overrunning is a session that sends although its window is closed, or nil. unreadAt is since
+	// when the connection is not read for that reason, in Unix nanoseconds, or 0.
+	overrunning *inboundSession
+	unreadAt    int64
+
+	// mayWait tells the reader to call AwaitRoom, and wakeReader wakes it there.
+	mayWait    atomic.Bool
+	wakeReader chan struct{}
+}
 
 // inboundSession is a session by which messages come in. The lock of its connection guards it.
 type inboundSession struct {
@@ -39,7 +57,7 @@ func (l *inboundLink) joinSession() {
 		s.Context = f
 	}
 	if f.links++; f.links == 1 {
-		l.c.sessions = append(l.c.sessions, f)
+		l.c.memory.sessions = append(l.c.memory.sessions, f)
 	}
 	l.session = f
 }
@@ -48,14 +66,14 @@ func (l *inboundLink) joinSession() {
 func (l *inboundLink) leaveSession() {
 	c, f := l.c, l.session
 	if f.links--; f.links == 0 {
-		c.sessions = slices.DeleteFunc(c.sessions, func(x *inboundSession) bool { return x == f })
+		c.memory.sessions = slices.DeleteFunc(c.memory.sessions, func(x *inboundSession) bool { return x == f })
 		c.setPaused(f, false)
 	}
 }
 
 // isOverdrawn reports whether the link holds much more than its share and may still send more.
 func (l *inboundLink) isOverdrawn() bool {
-	return l.l != nil && !l.door && l.l.Credit() > 0 && l.inFlight > 2 && int64(l.inFlight)*int64(l.meanSize) > 2*l.c.n.fairShare()
+	return l.l != nil && l.kind != managementLink && l.l.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.c.n.fairShare()
 }
 
 // noteComplete notes that a whole message has arrived, or the first part of a stream, before it is
@@ -64,7 +82,7 @@ func (l *inboundLink) noteComplete() {
 	f := l.session
 	f.finishBy = 0
 	if f.held == 0 { // the outcome of its only message may come by this very connection
-		l.c.overrunning = nil
+		l.c.memory.overrunning = nil
 	}
 	if l.isOverdrawn() {
 		f.overdrawn = l
@@ -74,18 +92,18 @@ func (l *inboundLink) noteComplete() {
 // throttle opens and closes the windows of the connection's sessions. Called under the lock, before a flush.
 func (c *conn) throttle() {
 	level := pressureOf(c.n.budget)
-	if level == relaxed && !c.throttled {
+	if level == relaxed && !c.memory.throttled {
 		return
 	}
-	if c.throttled = level != relaxed; c.throttled && !c.n.wasShort.Load() {
+	if c.memory.throttled = level != relaxed; c.memory.throttled && !c.n.wasShort.Load() {
 		c.n.wasShort.Store(true)
 	}
-	for _, f := range c.sessions {
+	for _, f := range c.memory.sessions {
 		c.setPaused(f, c.mustPause(f, level))
 	}
-	if c.overrunning != nil && (c.overrunning.pausedAt == 0 || level != exhausted) || c.overrunning == nil && c.unreadAt != 0 {
-		c.overrunning, c.unreadAt = nil, 0
-		signal(c.wakeReader)
+	if c.memory.overrunning != nil && (c.memory.overrunning.pausedAt == 0 || level != exhausted) || c.memory.overrunning == nil && c.memory.unreadAt != 0 {
+		c.memory.overrunning, c.memory.unreadAt = nil, 0
+		signal(c.memory.wakeReader)
 	}
 }
 
@@ -96,7 +114,7 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 	if level < full {
 		f.finishBy = 0
 	}
-	if level < exhausted && c.hasStream(f) {
+	if level < exhausted && c.reassembly.hasStream(f) {
 		return false // its other messages may be queued behind that one, which has a window of its own
 	}
 	if f.overdrawn != nil || level >= full && c.holdsTooMuch(f) {
@@ -105,15 +123,11 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 	return f.partialBytes > 0 && f.finishBy == 0 && (level == exhausted || level == full && f.lastPartial.wouldQueue())
 }
 
-func (c *conn) hasStream(f *inboundSession) bool {
-	return slices.ContainsFunc(c.streams, func(s *stream) bool { return s.session == f.engine })
-}
-
 // holdsTooMuch reports whether a session holds more than the fair share, besides large messages
 // that are still arriving: to pause those would free nothing.
 func (c *conn) holdsTooMuch(f *inboundSession) bool {
 	held := f.held
-	for _, s := range c.streams {
+	for _, s := range c.reassembly.streams {
 		if s.session == f.engine && s.d != nil {
 			held -= int64(s.d.charged)
 		}
@@ -142,12 +156,12 @@ func isPaused(s *engine.Session) bool {
 // Called by the reader, under the lock, while the connection is throttled.
 func (c *conn) noteTransfer(l *inboundLink, last bool) {
 	switch {
-	case l.door:
-	case l.session.pausedAt != 0 || !last && l.stream == nil:
-		c.overrunning = l.session
-		c.mayWait.Store(true)
-	case c.overrunning == l.session:
-		c.overrunning = nil
+	case l.kind == managementLink:
+	case l.session.pausedAt != 0 || !last && l.reassembly.stream == nil:
+		c.memory.overrunning = l.session
+		c.memory.mayWait.Store(true)
+	case c.memory.overrunning == l.session:
+		c.memory.overrunning = nil
 	}
 }
 
@@ -155,22 +169,22 @@ func (c *conn) noteTransfer(l *inboundLink, last bool) {
 // that would free its memory may be among what is unread, so it is read again, and the messages that
 // it should not have sent are given back.
 func (c *conn) isUnreadTooLong() bool {
-	return c.unreadAt != 0 && now()-c.unreadAt >= int64(c.n.options.DeliveryTimeout)
+	return c.memory.unreadAt != 0 && now()-c.memory.unreadAt >= int64(c.n.options.DeliveryTimeout)
 }
 
 // AwaitRoom has the reader wait where a closed window does not stop a sender: it is too far ahead
 // of the copies of a large message, or the budget is exhausted.
 func (c *conn) AwaitRoom(quit <-chan struct{}) {
-	for c.mayWait.Load() {
+	for c.memory.mayWait.Load() {
 		c.lock()
 		c.throttle()
-		if c.overrunning != nil && c.unreadAt == 0 {
-			c.unreadAt = now()
+		if c.memory.overrunning != nil && c.memory.unreadAt == 0 {
+			c.memory.unreadAt = now()
 		}
-		wait := c.c.Engine.IsOpen() && (c.overrunning != nil && !c.isUnreadTooLong() || c.isFarAhead())
-		c.mayWait.Store(wait)
-		if c.wakeReader == nil {
-			c.wakeReader = make(chan struct{}, 1)
+		wait := c.c.Engine.IsOpen() && (c.memory.overrunning != nil && !c.isUnreadTooLong() || c.isFarAhead())
+		c.memory.mayWait.Store(wait)
+		if c.memory.wakeReader == nil {
+			c.memory.wakeReader = make(chan struct{}, 1)
 		}
 		c.c.Engine.Heard()
 		c.release()
@@ -178,7 +192,7 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 			return
 		}
 		select {
-		case <-c.wakeReader:
+		case <-c.memory.wakeReader:
 		case <-quit:
 			return
 		}
@@ -210,7 +224,7 @@ func (n *Node) throttleAll(at int64) {
 	for _, c := range n.connections() {
 		c.lock()
 		c.throttle()
-		for _, f := range slices.Clone(c.sessions) {
+		for _, f := range slices.Clone(c.memory.sessions) {
 			begun += f.partialBytes
 			switch {
 			case f.partialBytes == 0:
@@ -224,7 +238,7 @@ func (n *Node) throttleAll(at int64) {
 				finishing++
 			}
 		}
-		signal(c.wakeReader)
+		signal(c.memory.wakeReader)
 		c.release()
 	}
 	slices.SortFunc(waiting, func(a, b pausedPart) int { return cmp.Compare(a.since, b.since) })
@@ -250,8 +264,8 @@ func (n *Node) throttleAll(at int64) {
 
 // wouldQueue reports whether a message that goes where the link's last one did would wait behind others.
 func (l *inboundLink) wouldQueue() bool {
-	return l.lastPlan != nil && l.lastPlan.hasQueue(func(t *planTarget) bool {
-		return !t.optional && (t.queue.queued.Load() > 0 || t.queue.Busy() > 0 && t.queue.slowToSettle.Load())
+	return l.plans.last != nil && l.plans.last.hasQueue(func(t *planTarget) bool {
+		return !t.optional && (t.queue.level.copies.Load() > 0 || t.queue.Busy() > 0 && t.queue.stall.slowToSettle.Load())
 	})
 }
 
@@ -260,7 +274,7 @@ func (l *inboundLink) wouldQueue() bool {
 func (c *conn) endUnfinished(f *inboundSession) {
 	f.finishBy = 0
 	c.c.Engine.Links(func(l *engine.Link) {
-		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.parts != nil && !in.door {
+		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.reassembly.parts != nil && in.kind != managementLink {
 			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message was begun and not finished while the router is short of memory"})
 		}
 	})

@@ -122,11 +122,11 @@ func (q *sendQueue) checkOverdue(at int64) {
 
 // forgetGone lets go of links that are gone: a line may be full for as long as its receiver likes. Called under the lock.
 func (q *sendQueue) forgetGone() {
-	maps.DeleteFunc(q.shares, func(_ *inboundLink, copies int) bool { return copies == 0 })
-	if q.hasBlocked.Load() {
-		q.blockedMu.Lock()
-		defer q.blockedMu.Unlock()
-		maps.DeleteFunc(q.blocked, func(l *inboundLink, _ struct{}) bool { return l.gone.Load() })
+	maps.DeleteFunc(q.stall.shares, func(_ *inboundLink, copies int) bool { return copies == 0 })
+	if q.level.hasBlocked.Load() {
+		q.level.mu.Lock()
+		defer q.level.mu.Unlock()
+		maps.DeleteFunc(q.level.blocked, func(l *inboundLink, _ struct{}) bool { return l.gone.Load() })
 	}
 }
 

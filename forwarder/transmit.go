@@ -19,8 +19,8 @@ func (q *sendQueue) sendWaiting() {
 		}
 		q.waiting.pop()
 		q.bytes -= size
-		if q.shares != nil {
-			q.shares[link]--
+		if q.stall.shares != nil {
+			q.stall.shares[link]--
 		}
 	}
 	q.publishCapacity()

@@ -104,12 +104,12 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	if n := len(l.wholeAddress(d)); n > routetable.MaxTextBytes {
 		return fmt.Sprintf("the address is longer than %d KiB (%d bytes)", routetable.MaxTextBytes>>10, n)
 	}
-	if p.unserved != "" {
-		name := p.unserved[:min(len(p.unserved), maxLostAddress)]
+	if p.problem.unmatchedName != "" {
+		name := p.problem.unmatchedName[:min(len(p.problem.unmatchedName), maxLostAddress)]
 		return "the address " + strconv.Quote(l.addressOf(d)) + " leads to " + strconv.Quote(name) + ", which no route matches"
 	}
-	if p.unread != "" {
-		name := p.unread[:min(len(p.unread), maxLostAddress)]
+	if p.problem.absentHop != "" {
+		name := p.problem.absentHop[:min(len(p.problem.absentHop), maxLostAddress)]
 		return "the address " + strconv.Quote(l.addressOf(d)) + " leads to " + strconv.Quote(name) + ", where nobody is"
 	}
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
@@ -118,7 +118,7 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 // countNotFound tallies an address that nothing matches. Called under the connection's lock.
 func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
 	reason := reasonNotWired
-	if p.unread != "" {
+	if p.problem.absentHop != "" {
 		reason = reasonNobodyReads
 		n.count.notWired.Add(1)
 	} else if _, ok := n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {

@@ -6,8 +6,8 @@ import "testing"
 func TestALinkThatWaitsForRoomIsWokenOnce(t *testing.T) {
 	q, l := &sendQueue{n: &Node{options: Options{}.withDefaults()}}, &inboundLink{}
 	for range 2 {
-		q.notifyOnCapacity(l)
-		q.notifyOnCapacity(l)
+		q.level.block(l)
+		q.level.block(l)
 		if got := len(q.takeBlocked()); got != 1 {
 			t.Errorf("it is woken %d times", got)
 		}

@@ -19,7 +19,7 @@ func (q *sendQueue) wantsWhole() bool {
 	if q.peer != nil {
 		return q.peer.settings().WholeOnly
 	}
-	return q.c.wholeOnly
+	return q.c.client.wholeOnly
 }
 
 // deferUntilWhole leaves the message where it is until its last frame. Called under the lock of c.
