@@ -40,6 +40,9 @@ type Resolver struct {
 	Cursor   func(first *routetable.Route) *Cursor
 	DryRun   bool // see Input.DryRun
 
+	// Single reads pick all as pick first, for a protocol in which a message has one recipient.
+	Single bool
+
 	// WholeTier follows every route that an any group could pick now, instead of one of them.
 	// Cursor is not used then.
 	WholeTier bool
@@ -49,8 +52,8 @@ type Resolver struct {
 	Picked   []*routetable.Route
 	Balanced bool
 
-	roots  []routetable.Group
-	copied map[string]bool // the keys of the hops that get a copy; nil until a group picks
+	roots []routetable.Group
+	taken []routetable.Match // the routes that were followed since the first group picked
 }
 
 // Resolve appends to dst the ends of the routes that the message takes from groups, which are the
@@ -60,46 +63,21 @@ func (r *Resolver) Resolve(dst []routetable.Candidate, groups []routetable.Group
 	return r.Table.Resolve(dst, groups, r.choose, r.Property)
 }
 
-// Certain is a choice function for Snapshot.Resolve that follows only the routes which get a copy
-// whatever the state of the hops is.
-func Certain(g *routetable.Group) []routetable.Match {
-	if All(g) {
-		return g.Matches
-	}
-	return nil
-}
-
-// Static selects the routes that every message to an address takes, whatever its properties are and
-// whichever hops are up. Look the address up with its Property, then pass each group to Choose.
-type Static struct{ tested bool }
-
-// Property stands for the properties of an unknown message.
-func (s *Static) Property(string) (string, bool) {
-	s.tested = true
-	return "", false
-}
-
-// Choose returns the matches of g that do not depend on the message.
-func (s *Static) Choose(g *routetable.Group) []routetable.Match {
-	switch {
-	case !s.tested:
-		return Certain(g)
-	case g.Fallback: // Another message may satisfy a predicate, and then not fall back.
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(Certain(g)), func(m routetable.Match) bool { return m.Route.When != "" })
-}
-
 func (r *Resolver) choose(g *routetable.Group) []routetable.Match {
-	chosen := r.existing(g)
-	if !All(g) && len(chosen) > 0 {
+	if r.Single && All(g) {
+		g = &routetable.Group{Pick: routetable.PickFirst, Matches: g.Matches}
+	}
+	var chosen []routetable.Match
+	if g.Pick == routetable.PickFirst && g.Matches[0].Hop != nil && r.Hop(&g.Matches[0]).Status == Up {
+		chosen = g.Matches[:1] // This saves a look at every standby.
+	} else if chosen = r.existing(g); !All(g) && len(chosen) > 0 {
 		chosen = r.chooseOne(g, chosen)
+	}
+	if !All(g) && len(chosen) > 0 {
 		r.Picked = append(r.Picked, chosen[0].Route)
 	}
-	if r.copied != nil {
-		for i := range chosen {
-			r.copied[chosen[i].Hop.Key] = !chosen[i].Hop.IsName()
-		}
+	if !All(g) || len(r.Picked) > 0 {
+		r.taken = append(r.taken, chosen...)
 	}
 	return chosen
 }
@@ -137,9 +115,12 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	rule := New(g, members, r.Cursor(g.Matches[0].Route))
 	rule.PreferFirst = preferFirst
 	r.Balanced = r.Balanced || rule.Competing() && len(members) > 1
-	r.findCertainCopies()
-	i := slices.IndexFunc(members, func(m routetable.Match) bool { return r.copied[m.Hop.Key] })
-	if i < 0 || !rule.Competing() {
+	i := -1
+	if rule.Competing() {
+		copied := r.copied()
+		i = slices.IndexFunc(members, func(m routetable.Match) bool { return copied[m.Hop.Key] })
+	}
+	if i < 0 {
 		i = rule.Choose(&Input{
 			Up:       up,
 			Busy:     func(i int) int { return hops[i].busy() },
@@ -156,14 +137,16 @@ func (r *Resolver) leadsToHop(name []routetable.Match) bool {
 	return slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.End == routetable.EndHop })
 }
 
-func (r *Resolver) findCertainCopies() {
-	if r.copied != nil {
-		return
-	}
-	r.copied = map[string]bool{}
+// copied returns the keys of the hops that get a copy in any case, or by an earlier choice.
+func (r *Resolver) copied() map[string]bool {
+	keys := map[string]bool{}
 	for _, c := range r.Table.Resolve(nil, r.roots, Certain, r.Property) {
 		if c.End == routetable.EndHop {
-			r.copied[c.Hop.Key] = true
+			keys[c.Hop.Key] = true
 		}
 	}
+	for _, m := range r.taken {
+		keys[m.Hop.Key] = !m.Hop.IsName()
+	}
+	return keys
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -80,8 +81,9 @@ type Broker struct {
 	stats  stats
 	serial atomic.Uint64
 
-	rests   rests       // who has answers that rest
-	aliased atomic.Bool // a topic has led to another once: a change of one topic's rows may be one of others' roles
+	rests     rests       // who has answers that rest
+	aliased   atomic.Bool // a topic has led to another once: a change of one topic's rows may be one of others' roles
+	ownCursor pick.Cursor // stands in for the cursors of a node while there is no bridge
 
 	running sync.WaitGroup // the broker's own goroutines
 	reading sync.WaitGroup // connections

@@ -524,11 +524,11 @@ func TestNoRequestComesBehindTheReplyToAnUnserve(t *testing.T) {
 func TestARequestIsLookedUpAgainWhenRolesChange(t *testing.T) {
 	h, s, from, w := newServed(t)
 	p := from.planOf([]byte(`"t"`))
-	p.look(from, w)
+	o := op{kind: kindHead, topic: []byte(`"t"`), id: []byte(`"1"`)}
+	p.look(from, w, &o)
 	server := p.to
 	s.send(`[{"op":"unserve","topic":"t","ref":"u"}]`)
 	s.expect(`[{"op":"unserve:ok","topic":"t","ref":"u"}]`)
-	o := op{kind: kindHead, topic: []byte(`"t"`), id: []byte(`"1"`)}
 	if from.pass(w, &o, p, server) || from.pending.Load() != 0 {
 		t.Error("the op was queued for a server that has unserved")
 	}

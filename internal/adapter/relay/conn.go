@@ -41,6 +41,7 @@ type Conn struct {
 	// Owned by the reader.
 	plans   map[string]*plan
 	returns map[string]returnPath
+	pinned  pinned
 	crowded bool // it sends to a line that is long
 	stall   *time.Timer
 

@@ -224,7 +224,7 @@ func (c *Conn) later(w *work, o *op, reason code) {
 // passActive passes an op to the active server; p.to is nil where there is none. A server that was told meanwhile that it is active no more gets no
 // request any more: another look finds who is.
 func (c *Conn) passActive(w *work, o *op, p *plan) {
-	for p.look(c, w); p.to != nil && !c.pass(w, o, p, p.to); p.look(c, w) {
+	for p.look(c, w, o); p.to != nil && !c.pass(w, o, p, p.to); p.look(c, w, o) {
 	}
 }
 

@@ -2,37 +2,41 @@ package relay
 
 import (
 	"fmt"
+	"hash/maphash"
+	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// plan is what a connection knows of a topic that it names: it is kept for the next op. Owned by the reader.
+// plan caches what a connection needs for the ops on one topic. The connection's reader owns it.
 type plan struct {
 	topic   string
 	address string // relay:<domain>/<topic>
-	pattern string // the one that fits it alone
+	pattern string // matches only that address
 
-	keys       *Keys // that ask and serve are of
+	keys       *Keys // the keys from which ask and serve were read
 	ask, serve bool
 
-	begins [kindCancel + 1][]byte // what an op is passed on with, up to its id
-	from   []byte                 // the address that servers get, as a member, once it was issued
+	begins [kindCancel + 1][]byte // the start of a forwarded op, up to its id
+	from   []byte                 // the JSON member with the client's address, once issued
 
 	looked     bool
+	reusable   bool   // The next request goes to the same server, unless the table changes.
 	generation uint64 // of the table
-	to         *Conn  // the active one; nil: nobody
-	discards   bool   // a null row is first
-	told       uint64 // of to, when it was last known to know that it is active; 0: never
+	to         *Conn  // the server of the last op, or nil
+	discards   bool   // A null route took the last op.
+	told       uint64 // to.toldGeneration when to last knew that it is active, or 0
 }
 
-// The most that a connection keeps of these: they are made anew.
+// A connection caches at most this many plans and return paths, and then starts afresh.
 const (
 	maxPlans  = 128
 	maxReturn = 1024
 )
 
-// planOf gives the plan of a topic, as it is written in JSON; nil where no text can be that.
+// planOf returns the plan of a topic that is given as a JSON string, or nil if that is not valid text.
 func (c *Conn) planOf(raw []byte) *plan {
 	if p := c.plans[string(raw)]; p != nil {
 		return p
@@ -59,10 +63,10 @@ func newPlan(domain, topic string, raw []byte) *plan {
 	return p
 }
 
-// addressOf is what a topic is looked up by. No domain has a slash.
+// addressOf returns the address of a topic. A domain contains no slash.
 func addressOf(domain, topic string) string { return "relay:" + domain + "/" + topic }
 
-// grants fills in what the connection's key may on the topic.
+// grants notes what the connection's key may do on the topic.
 func (p *plan) grants(c *Conn) {
 	keys := c.b.keys.Load()
 	if p.keys == keys {
@@ -74,67 +78,132 @@ func (p *plan) grants(c *Conn) {
 	}
 }
 
-// look finds the connection that is active on the topic.
-func (p *plan) look(c *Conn, w *work) {
+// look sets p.to to the server of a request op. The op's id is the only property of a request,
+// under the name message-id.
+func (p *plan) look(c *Conn, w *work, o *op) {
 	s := c.b.table.Snapshot()
-	if p.looked && p.generation == s.Generation() && (p.to == nil || !p.to.gone.Load()) {
+	if p.reusable && p.generation == s.Generation() && (p.to == nil || !p.to.gone.Load()) {
 		return
 	}
-	p.looked, p.generation, p.told = true, s.Generation(), 0
-	p.to, p.discards = c.b.active(s, p.address, c.domain, &w.groups)
-}
-
-// maxNames bounds how many names one after the other lead to a connection, as in the node.
-const maxNames = 8
-
-// active finds the first connection that is present among the rows of an address; discards: a null row comes before one. Nothing crosses from
-// one domain to another, and what leads out of the relay is not followed.
-func (b *Broker) active(s *routetable.Snapshot, address, domain string, room *[]routetable.Group) (to *Conn, discards bool) {
-	return b.follow(s, address, domain, room, maxNames)
-}
-
-func (b *Broker) follow(s *routetable.Snapshot, address, domain string, room *[]routetable.Group, names int) (to *Conn, discards bool) {
-	first := len(*room)
-	*room = s.LookupInto(*room, address, nil)
-	groups := (*room)[first:]
-	defer func() {
-		clear((*room)[first:])
-		*room = (*room)[:first]
-	}()
-	for i := range groups {
-		for j := range groups[i].Matches {
-			m := &groups[i].Matches[j]
-			if m.Hop == nil || m.Route.Optional {
-				continue
-			}
-			switch m.Hop.Scheme {
-			case "null":
-				return nil, true
-			case "relay-conn":
-				if c := b.named(m.Hop.Name); c != nil && c.domain == domain {
-					return c, false
-				}
-			case "relay":
-				if names > 0 && strings.HasPrefix(m.Hop.Name, domain+"/") {
-					if !b.aliased.Load() {
-						b.aliased.Store(true)
-					}
-					if to, discards := b.follow(s, m.Hop.Text, domain, room, names-1); to != nil || discards {
-						return to, discards
-					}
-				}
+	p.looked, p.reusable, p.generation, p.told = true, true, s.Generation(), 0
+	raw := o.id[1 : len(o.id)-1]
+	r := c.b.resolver(s, c.domain)
+	r.DryRun = o.kind != kindHead
+	r.Property = func(name string) (string, bool) {
+		if name != "message-id" {
+			return "", false
+		}
+		p.reusable = false
+		id, _ := unescape(nil, raw)
+		return string(id), true
+	}
+	servers := c.b.servers(r, p.address, &w.groups)
+	if r.Balanced {
+		p.reusable = false
+		id, _ := unescape([]byte(p.address+"\x00"), raw)
+		key := maphash.Bytes(pinSeed, id)
+		if to, ok := c.pinned.get(key); ok && o.kind != kindHead {
+			if server := c.b.numbered(to); slices.Contains(c.b.active(s, p.address, c.domain, &w.groups), server) {
+				servers = []*Conn{server}
 			}
 		}
+		c.pinned.put(key, servers)
 	}
-	return nil, false
+	if p.to, p.discards = nil, false; len(servers) > 0 {
+		p.to, p.discards = servers[0], servers[0] == nil
+	}
 }
 
-// stands tells whether rows of its own or of operators name a connection for a topic, so that it is in line where another one is active.
-func (b *Broker) stands(s *routetable.Snapshot, c *Conn, address, pattern string, room *[]routetable.Group) bool {
+// pinned remembers the servers of balanced requests, so that body and cancel ops follow their head.
+// It maps a hash of topic and id to the server's serial number, or to 0 for a null route. A cancel
+// may come at any time, so entries leave by age: the latest maxPinned are always there.
+type pinned struct{ recent, older map[uint64]uint64 }
+
+const maxPinned = 4096
+
+var pinSeed = maphash.MakeSeed()
+
+func (x *pinned) get(key uint64) (serial uint64, ok bool) {
+	if serial, ok = x.recent[key]; !ok {
+		serial, ok = x.older[key]
+	}
+	return serial, ok
+}
+
+func (x *pinned) put(key uint64, servers []*Conn) {
+	if x.recent == nil || len(x.recent) >= maxPinned {
+		x.recent, x.older = map[uint64]uint64{}, x.recent
+	}
+	if x.recent[key] = 0; len(servers) > 0 && servers[0] != nil {
+		x.recent[key] = servers[0].serial
+	}
+}
+
+// resolver returns a resolver that sees only the connections and topics of one domain. It ignores
+// optional routes, and routes that lead out of the relay.
+func (b *Broker) resolver(s *routetable.Snapshot, domain string) *pick.Resolver {
+	describe := func(m *routetable.Match) pick.Hop {
+		switch hop := m.Hop; {
+		case m.Route.Optional:
+		case hop.Scheme == routetable.NullAddress:
+			return pick.Hop{Status: pick.Up}
+		case hop.Scheme == "relay-conn":
+			if c := b.named(hop.Name); c != nil && c.domain == domain {
+				return pick.Hop{Status: pick.Up, Busy: c.queuedBytes}
+			}
+		case hop.Scheme == "relay" && strings.HasPrefix(hop.Name, domain+"/"):
+			b.aliased.Store(true)
+			return pick.Hop{Status: pick.Name}
+		}
+		return pick.Hop{Status: pick.Missing}
+	}
+	noProperties := func(string) (string, bool) { return "", false }
+	return &pick.Resolver{Table: s, Property: noProperties, Hop: describe, Cursor: b.cursor, Single: true}
+}
+
+// cursor returns the node's cursor of a group, so that AMQP messages and explain share the rotation.
+func (b *Broker) cursor(first *routetable.Route) *pick.Cursor {
+	if x := b.bridge.Load(); x != nil {
+		return x.node.CounterOf(first).Cursor()
+	}
+	return &b.ownCursor
+}
+
+func (c *Conn) queuedBytes() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.line.bytes
+}
+
+// servers returns the connections that r finds for an address. A nil one stands for a null route.
+func (b *Broker) servers(r *pick.Resolver, address string, scratch *[]routetable.Group) (found []*Conn) {
+	*scratch = r.Table.LookupInto((*scratch)[:0], address, r.Property)
+	defer clear(*scratch)
+	for _, end := range r.Resolve(nil, *scratch) {
+		if end.End != routetable.EndHop {
+			continue
+		}
+		if c := b.named(end.Hop.Name); c != nil || end.Hop.Scheme == routetable.NullAddress {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// active returns the servers that may get the next request for an address. There are several only
+// if a group has pick any.
+func (b *Broker) active(s *routetable.Snapshot, address, domain string, scratch *[]routetable.Group) []*Conn {
+	r := b.resolver(s, domain)
+	r.WholeTier = true
+	return b.servers(r, address, scratch)
+}
+
+// stands reports whether a route of a topic leads to c, so that c stands by unless it is active.
+func (b *Broker) stands(s *routetable.Snapshot, c *Conn, address, pattern string, scratch *[]routetable.Group) bool {
 	if s.Find(pattern, c.address, c.origin) != nil || s.Find(pattern, c.address, routetable.OriginOperator) != nil {
 		return true
 	}
-	groups := s.LookupInto((*room)[:0], address, nil)
+	groups := s.LookupInto((*scratch)[:0], address, nil)
 	defer clear(groups)
 	for i := range groups {
 		for j := range groups[i].Matches {
@@ -146,13 +215,14 @@ func (b *Broker) stands(s *routetable.Snapshot, c *Conn, address, pattern string
 	return false
 }
 
-// returnPath is where an address that a server answers to leads, as it was checked. Owned by the reader.
+// returnPath caches the verified client of an address that a server responds to. The reader owns it.
 type returnPath struct {
 	plan *plan
 	to   *Conn // nil: that connection has ended
 }
 
-// returnTo gives the connection that an address was issued to; ok is false where it was not, for the topic.
+// returnTo returns the connection that an address was issued to, or nil if that has ended. ok is
+// false if the address was not issued for this topic.
 func (c *Conn) returnTo(raw []byte, p *plan) (to *Conn, ok bool) {
 	if r, known := c.returns[string(raw)]; known && r.plan == p {
 		if r.to.gone.Load() {

@@ -205,10 +205,12 @@ func (r *roles) topic(b *batch, address string, named *Conn) {
 		return
 	}
 	var room []routetable.Group
-	was, _ := r.b.active(r.before, address, domain, &room)
-	is, _ := r.b.active(r.b.table.Snapshot(), address, domain, &room)
-	for i, c := range [...]*Conn{was, named, is} {
-		if c != nil && c.domain == domain && (i == 0 || c != was) && (i < 2 || c != named) {
+	was := r.b.active(r.before, address, domain, &room)
+	is := r.b.active(r.b.table.Snapshot(), address, domain, &room)
+	told := map[*Conn]bool{nil: true}
+	for _, c := range slices.Concat(was, []*Conn{named}, is) {
+		if !told[c] && c.domain == domain {
+			told[c] = true
 			r.tell(b, c, address)
 		}
 	}
@@ -306,7 +308,7 @@ func (c *Conn) tellActive(p *plan) bool {
 
 // roleOf is what the table makes of a connection on a topic.
 func (b *Broker) roleOf(s *routetable.Snapshot, c *Conn, address, pattern string, room *[]routetable.Group) role {
-	if to, _ := b.active(s, address, c.domain, room); to == c {
+	if slices.Contains(b.active(s, address, c.domain, room), c) {
 		return roleActive
 	}
 	if b.stands(s, c, address, pattern, room) {

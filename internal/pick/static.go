@@ -1,0 +1,47 @@
+package pick
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Certain is a choice function for Snapshot.Resolve that follows only the routes which get a copy
+// whatever the state of the hops is.
+func Certain(g *routetable.Group) []routetable.Match {
+	if All(g) {
+		return g.Matches
+	}
+	return nil
+}
+
+// Static selects the routes that every message to an address takes, whatever its properties are and
+// whichever hops are up. Look the address up with its Property, then pass each group to Choose.
+type Static struct{ tested bool }
+
+// Property stands for the properties of an unknown message.
+func (s *Static) Property(string) (string, bool) {
+	s.tested = true
+	return "", false
+}
+
+// Choose returns the matches of g that do not depend on the message.
+func (s *Static) Choose(g *routetable.Group) []routetable.Match {
+	switch {
+	case !s.tested:
+		return Certain(g)
+	case g.Fallback: // Another message may satisfy a predicate, and then not fall back.
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(Certain(g)), func(m routetable.Match) bool { return m.Route.When != "" })
+}
+
+// Conditional reports whether a route with a predicate matches the address, so that messages may be
+// routed although a lookup without properties finds nothing.
+func Conditional(s *routetable.Snapshot, address string) bool {
+	var static Static
+	if s.HasWhen() {
+		s.LookupInto(nil, address, static.Property)
+	}
+	return static.tested
+}
