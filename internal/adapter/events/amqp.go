@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -122,42 +123,79 @@ func newUUID() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// hopScheme are components and the ring, as hops: the router has given them an event before the node sees it.
+// hopScheme lets the node route to components, linked routers and the ring.
 type hopScheme struct{ r *Router }
 
 func (s hopScheme) Outlet(h *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
-	return &hopOutlet{s.r, h}
+	return hopOutlet{s.r, h.Name, h.Scheme == "replay"}
 }
 
+// hopOutlet is a value, so that the node sees routes to one component as routes to one hop. Its
+// methods do not take Router.mu, which the node's caller may hold.
 type hopOutlet struct {
-	r   *Router
-	hop *routetable.Hop
+	r      *Router
+	key    string
+	isRing bool
 }
 
-func (o *hopOutlet) Busy() int { return 0 }
-
-func (o *hopOutlet) Present() bool {
-	if o.hop.Scheme == "replay" {
-		return true
+func (o hopOutlet) Busy() int {
+	if c, ok := o.r.present.Load(o.key); ok && !o.isRing {
+		return c.(*conn).depth()
 	}
-	_, there := o.r.present.Load(o.hop.Name) // without the lock, which whoever asks may hold
-	return there
+	return 0
 }
 
-// Deliver takes nothing from others: an event goes to a component by its name, event:req/TYPE, which gives it its place in the order.
-func (o *hopOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
-	for _, c := range batch {
-		if c.Message().Source() == any(o.r) {
+func (o hopOutlet) Present() bool {
+	_, ok := o.r.present.Load(o.key)
+	return ok || o.isRing
+}
+
+// Deliver notes that the node has picked the hop for the event in sendOn. It rejects other
+// messages, because only an event's name gives it a place in the order.
+func (o hopOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
+	for i, c := range batch {
+		switch m := c.Message(); {
+		case m.Source() != any(o.r):
+			c.Settle(forwarder.Rejected(wire.CondNotAllowed, "a component gets events by their names: lead the route to event:req/TYPE"))
+		case o.isRing || o.r.picked.add(m.Tag(), o.key):
 			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
-			continue
+		default: // Another hop has given the event back, and later events have overtaken it.
+			return i, forwarder.ErrGone
 		}
-		c.Settle(forwarder.Rejected(wire.CondNotAllowed, "a component gets events by their names: lead the route to event:req/TYPE"))
 	}
 	return len(batch), nil
 }
 
-// sendOn gives an event to the node, for the hops of its rows that are not ours. Called under the lock, so that they see the order too.
-func (r *Router) sendOn(k *kind, e *event, at int64) {
+// picked collects the components and routers that the node picks for the event in sendOn.
+type picked struct {
+	mu   sync.Mutex // a leaf
+	at   int64      // the event's time; 0 between events
+	keys []string
+}
+
+// add notes a hop, unless the event with that time is no longer being routed.
+func (p *picked) add(at int64, key string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if at == p.at {
+		p.keys = append(p.keys, key)
+	}
+	return at == p.at
+}
+
+// restart begins to collect for another event, and returns what was collected. The result is valid
+// until the next add.
+func (p *picked) restart(at int64) (keys []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	keys, p.keys, p.at = p.keys, p.keys[:0], at
+	return keys
+}
+
+// sendOn has the node route an event, and returns the components and linked routers that get it:
+// those of its plan, and those that the node has picked. The caller holds r.mu, so that the node's
+// hops see events in order too.
+func (r *Router) sendOn(k *kind, e *event, at int64) (to, links []*conn) {
 	var payload []byte
 	if e.payload != nil {
 		payload = r.stamped(e.payload, at)
@@ -165,11 +203,28 @@ func (r *Router) sendOn(k *kind, e *event, at int64) {
 		payload = r.message(k, e, at)
 	}
 	r.inlet.Tag = at
+	r.picked.restart(at)
 	if err := r.inlet.SendAs(k.address, payload, nil); err != nil {
 		r.log.Warn("an event could not be sent on", "type", k.typ, "error", err)
-		return
 	}
 	r.inlet.Flush()
+	p := &k.plan
+	keys := r.picked.restart(0)
+	if !p.picks {
+		return p.to, p.links
+	}
+	r.round++
+	to, links = r.to[:0], r.toLinks[:0]
+	for _, list := range [...][]*conn{p.to, p.links} {
+		for _, c := range list {
+			to, links, _ = c.addTo(to, links)
+		}
+	}
+	for _, key := range keys {
+		to, links, _ = r.conns[key].addTo(to, links)
+	}
+	r.to, r.toLinks = to, links
+	return to, links
 }
 
 // message makes the AMQP message of an event. It is good until the next call.

@@ -51,6 +51,7 @@ type conn struct {
 	since   time.Time     // when it had its name
 
 	received atomic.Uint64 // events that it sent
+	round    uint64        // the last Router.round in which it was a recipient; guarded by Router.mu
 
 	// Owned by the reader.
 	f     frame
@@ -382,7 +383,7 @@ func (c *conn) claim(name, key, kind string) bool {
 	r.keepEvents()
 	r.conns[key], c.since = c, time.Now()
 	r.counters.connects.Add(1)
-	r.present.Store(key, true)
+	r.present.Store(key, c)
 	r.joined++
 	return true
 }

@@ -279,7 +279,7 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 	s := r.table.Snapshot()
 	for t := range r.shareable {
 		for dir := range wants {
-			if r.leads(s, addressOf(t, dir == 1)) {
+			if r.isWanted(s, addressOf(t, dir == 1)) {
 				wants[dir][t] = append(wants[dir][t], r.o.ID)
 			}
 		}

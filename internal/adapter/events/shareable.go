@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -77,7 +78,7 @@ func (r *Router) forgetShareable(but []string) {
 	s := r.table.Snapshot()
 	named := func(t string, response bool) bool {
 		r.groups = s.LookupInto(r.groups[:0], addressOf(t, response), nil)
-		return slices.ContainsFunc(r.groups, func(g routetable.Group) bool {
+		return pick.Conditional(s, addressOf(t, response)) || slices.ContainsFunc(r.groups, func(g routetable.Group) bool {
 			return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return m.Hop == nil || m.Hop.Scheme != "replay" })
 		})
 	}
@@ -94,7 +95,7 @@ func (r *Router) crosses(from *conn, e *event) bool {
 		return true
 	}
 	if k := r.kinds[direction(e.response)][string(e.typ)]; k != nil {
-		return slices.ContainsFunc(r.planOf(k).links, func(c *conn) bool { return c != from })
+		return slices.ContainsFunc(r.planOf(k, e).links, func(c *conn) bool { return c != from })
 	}
 	r.groups = r.table.Snapshot().LookupInto(r.groups[:0], addressOf(string(e.typ), e.response), nil)
 	for i := range r.groups {

@@ -1,0 +1,197 @@
+package events
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// plan caches the routes of one kind of event. Router.mu guards it.
+//
+// The sequencer itself serves only the routes that need no choice. If a group picks one of its
+// routes, the node makes the choice (see sendOn), so that components and the node's own hops
+// compete in one group.
+type plan struct {
+	generation uint64 // of the table
+	joined     uint64 // Router.joined when the plan was made
+	reusable   bool   // It was made, and without testing a property of the event.
+	volatile   bool   // It may follow names, so that any change of the table invalidates it.
+
+	keep    bool    // The event goes into the ring.
+	routed  bool    // The event has a subscriber.
+	picks   bool    // A group picks one of its routes.
+	viaNode bool    // A group picks, or a route leads to a name or to a hop of the node.
+	to      []*conn // Each of these components gets a copy.
+	links   []*conn // So does each of these routers, if the event may cross.
+
+	routes []*routetable.Route // the routes that lead to the ring, and to those in to and links
+	uses   uint64              // events that are not yet in the counters of routes
+	usedAt int64
+}
+
+// planOf returns the plan for e, which is of kind k and has just been stamped. The caller holds r.mu.
+func (r *Router) planOf(k *kind, e *event) *plan {
+	p, s := &k.plan, r.table.Snapshot()
+	if p.reusable && p.joined == r.joined &&
+		(p.generation == s.Generation() || !p.volatile && !s.ChangedSince(p.generation, k.address)) {
+		p.generation = s.Generation()
+		return p
+	}
+	r.count(p)
+	*p = plan{reusable: true, generation: s.Generation(), joined: r.joined, to: p.to[:0], links: p.links[:0], routes: p.routes[:0]}
+	var property func(string) (string, bool)
+	if s.HasWhen() {
+		property = r.properties(k, *e)
+	}
+	r.groups = s.LookupInto(r.groups[:0], k.address, property)
+	p.routed = hasSubscriber(r.groups)
+	r.ends = s.Resolve(r.ends[:0], r.groups, func(g *routetable.Group) []routetable.Match {
+		if !pick.All(g) {
+			p.picks, p.viaNode, p.volatile = true, true, true
+		}
+		return pick.Certain(g)
+	}, property)
+	r.round++
+	for i := range r.ends {
+		r.addToPlan(p, &r.ends[i])
+	}
+	if p.keep && (p.volatile || !p.reusable) {
+		r.leading[k] = struct{}{}
+	} else {
+		delete(r.leading, k)
+	}
+	return p
+}
+
+func (r *Router) addToPlan(p *plan, end *routetable.Candidate) {
+	if end.Depth > 0 {
+		p.volatile, p.viaNode = true, true
+	}
+	if end.End != routetable.EndHop {
+		return
+	}
+	switch end.Hop.Scheme {
+	case routetable.NullAddress:
+	case "replay":
+		p.keep, p.routes = true, append(p.routes, end.Route)
+	case "event-conn":
+		var added bool
+		if p.to, p.links, added = r.conns[end.Hop.Name].addTo(p.to, p.links); added {
+			p.routes = append(p.routes, end.Route)
+		}
+	default:
+		p.viaNode = true
+	}
+}
+
+// addTo appends c to the components or to the linked routers, unless c is nil or was added in the
+// current round. The caller holds Router.mu.
+func (c *conn) addTo(to, links []*conn) (_, _ []*conn, added bool) {
+	if c == nil || c.round == c.r.round {
+		return to, links, false
+	}
+	c.round = c.r.round
+	if c.link != nil {
+		return to, append(links, c), true
+	}
+	return append(to, c), links, true
+}
+
+// properties returns a reader of the properties that the node would see in e. Reading one limits
+// the plan of k to this event.
+func (r *Router) properties(k *kind, e event) func(string) (string, bool) {
+	var m *forwarder.Message
+	return func(name string) (string, bool) {
+		if m == nil {
+			m, k.plan.reusable = &forwarder.Message{Payload: e.payload}, false
+			if e.payload == nil {
+				m.Payload = r.message(k, &e, r.last)
+			}
+		}
+		if text, ok := m.Property(name); ok {
+			return text, true
+		}
+		return r.MessageProperty(m, name)
+	}
+}
+
+// MessageProperty makes the members of an event's data and context available to `when` and
+// `hash-key`, as data.NAME and context.NAME. Only strings, numbers and booleans have a value.
+func (r *Router) MessageProperty(m *forwarder.Message, name string) (string, bool) {
+	part, member, ok := strings.Cut(name, ".")
+	if !ok || part != "data" && part != "context" {
+		return "", false
+	}
+	body, _, _ := m.Data()
+	value := memberOf(memberOf(body, part), member)
+	if isNull(value) || value[0] == '{' || value[0] == '[' {
+		return "", false
+	}
+	if value[0] == '"' {
+		value, ok = text(value)
+	}
+	return string(value), ok
+}
+
+// memberOf returns a member of a JSON object as it is written, or nil.
+func memberOf(json []byte, name string) []byte {
+	m, err := object(json)
+	for more := err == nil; more; {
+		var key, value []byte
+		if key, value, more, err = m.next(); err != nil || !more {
+			break
+		}
+		if string(m.plain(key)) == name {
+			return value
+		}
+	}
+	return nil
+}
+
+// hasSubscriber reports whether a route that is not optional leads elsewhere than to a linked router.
+func hasSubscriber(groups []routetable.Group) bool {
+	return slices.ContainsFunc(groups, func(g routetable.Group) bool {
+		return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool {
+			return m.Hop != nil && !m.Route.Optional && !isLink(m.Hop)
+		})
+	})
+}
+
+// isWanted reports whether some events to an address have a subscriber here. The caller holds r.mu.
+func (r *Router) isWanted(s *routetable.Snapshot, address string) bool {
+	r.groups = s.LookupInto(r.groups[:0], address, nil)
+	return hasSubscriber(r.groups) || pick.Conditional(s, address)
+}
+
+// alwaysLeadsTo reports whether every event to an address also reaches another name.
+func alwaysLeadsTo(s *routetable.Snapshot, address, name string) bool {
+	var static pick.Static
+	ends := s.Resolve(nil, s.LookupInto(nil, address, static.Property), static.Choose, static.Property)
+	return slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.Name == name })
+}
+
+// count adds the uses of a plan to the counters of its routes. The caller holds r.mu.
+func (r *Router) count(p *plan) {
+	if p.uses == 0 || r.node == nil {
+		return
+	}
+	used := admin.RowCounters{Matched: p.uses, Copied: p.uses, Delivered: p.uses, LastUsed: time.Unix(0, p.usedAt)}
+	for _, route := range p.routes {
+		r.node.CounterOf(route).Add(used)
+	}
+	p.uses = 0
+}
+
+// countAll calls count for every plan. The caller holds r.mu.
+func (r *Router) countAll() {
+	for _, m := range r.kinds {
+		for _, k := range m {
+			r.count(&k.plan)
+		}
+	}
+}
