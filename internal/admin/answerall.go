@@ -2,23 +2,27 @@ package admin
 
 import "github.com/fingerpost/fingerpost/routetable"
 
-// AnswerAll answers requests of one caller as Answer does, in their order, and calls answered with each reply, in their order too. Edits that
-// follow each other go to the table together, so that they share what one of them would wait for; what comes behind an edit sees it.
+// AnswerAll answers one caller's requests as Answer does, and calls answered with each reply in
+// order. Consecutive edits are committed together and share one sync of the disk. A request that
+// follows an edit sees its result.
 func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply)) {
-	var edits []*waitingEdit
+	var requests []request
+	var commands []Command
 	flush := func() {
-		c.apply(edits)
-		for _, x := range edits {
-			answered(x.reply(c))
-		}
-		edits = edits[:0]
+		c.commit(caller, commands, func(i int, ch routetable.Change, err error) {
+			q, a := requests[i], answer{}
+			if err == nil {
+				a = changeAnswer(ch)
+			}
+			answered(replyWith(q, c.withRevision(tableOperations[q.operation], a), err))
+		})
+		requests, commands = requests[:0], commands[:0]
 	}
 	for _, m := range messages {
 		q, err := decodeRequest(m)
-		q.canWatch = true
 		if err == nil {
-			if x := c.editOf(caller, q); x != nil {
-				edits = append(edits, x)
+			if cmd := q.edit(caller); cmd != nil {
+				requests, commands = append(requests, q), append(commands, cmd)
 				continue
 			}
 		}
@@ -28,20 +32,13 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 	flush()
 }
 
-// waitingEdit is a request that is one edit of the table.
-type waitingEdit struct {
-	*planned
-	q  request
-	op tableOperation
-}
-
-// editOf is the edit that a request asks for; nil where it is none, or refused before it comes to the table.
-func (c *Core) editOf(caller Caller, q request) *waitingEdit {
+// edit returns the command of a request that edits the table. It returns nil for any other request,
+// for a dry run, and for an edit that is refused before it reaches the table.
+func (q request) edit(caller Caller) Command {
 	if !tableOperations[q.operation].edits {
 		return nil
 	}
-	op, err := q.tableOperation(caller)
-	if err != nil {
+	if _, err := q.tableOperation(caller); err != nil {
 		return nil
 	}
 	arguments, err := q.arguments()
@@ -52,24 +49,5 @@ func (c *Core) editOf(caller Caller, q request) *waitingEdit {
 	if err != nil || dryRun || caller.may(cmd.role(), cmd.operation()) != nil {
 		return nil
 	}
-	return &waitingEdit{c.plan(caller, cmd), q, op}
-}
-
-// apply does the edits.
-func (c *Core) apply(edits []*waitingEdit) {
-	list := make([]*routetable.Request, len(edits))
-	for i, x := range edits {
-		list[i] = &x.Request
-	}
-	c.table.PlanAll(list)
-}
-
-// reply is the reply to an edit that was done.
-func (x *waitingEdit) reply(c *Core) Reply {
-	ch, err := x.changed(x.Change, x.Err)
-	a := answer{}
-	if err == nil {
-		a = changeAnswer(ch)
-	}
-	return replyWith(x.q, c.withRevision(x.op, a), err)
+	return cmd
 }

@@ -79,6 +79,25 @@ type Apply struct {
 	IfRevision *uint64
 }
 
+// Rollback restores the configured routes and the match mode of revision To, as a new change.
+// IfRevision, if not nil, is the revision that the caller saw.
+type Rollback struct {
+	To         uint64
+	IfRevision *uint64
+}
+
+// LoadFiles brings the routes of the router's own table files up to date. No client can send it.
+type LoadFiles struct {
+	Ops   []routetable.Op   // loads and withdrawals of file: origins, and the match mode
+	Marks map[string]string // the checksum of each file, stored with its routes
+	Text  string            // the history entry
+}
+
+// AddSystem adds a route that the router itself needs. No client can send it.
+type AddSystem struct {
+	Route routetable.Route
+}
+
 // Subscribe says that messages to Pattern go to Address from now on: an attached receiver, a peer, a component. The
 // row lasts until its Origin is withdrawn.
 type Subscribe struct {
@@ -110,6 +129,9 @@ func (DeletePattern) operation() string { return "DELETE-PATTERN" }
 func (Clear) operation() string         { return "CLEAR" }
 func (Load) operation() string          { return "LOAD" }
 func (Apply) operation() string         { return "APPLY" }
+func (Rollback) operation() string      { return "ROLLBACK" }
+func (LoadFiles) operation() string     { return "LOAD-FILES" }
+func (AddSystem) operation() string     { return "ADD-SYSTEM" }
 func (Subscribe) operation() string     { return "SUBSCRIBE" }
 func (Unsubscribe) operation() string   { return "UNSUBSCRIBE" }
 func (Withdraw) operation() string      { return "WITHDRAW" }
@@ -123,6 +145,9 @@ func (Delete) role() Role        { return RoleOperator }
 func (DeletePattern) role() Role { return RoleOperator }
 func (Clear) role() Role         { return RoleOperator }
 func (Load) role() Role          { return RoleOperator }
+func (Rollback) role() Role      { return RoleOperator }
+func (LoadFiles) role() Role     { return RoleNone }
+func (AddSystem) role() Role     { return RoleNone }
 func (Subscribe) role() Role     { return RoleNone }
 func (Unsubscribe) role() Role   { return RoleNone }
 
@@ -207,6 +232,17 @@ func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	ops = slices.Clone(ops)
 	ops[0].IfRevision = c.IfRevision
 	return ops, nil
+}
+
+func (c Rollback) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	return []routetable.Op{{Verb: routetable.VerbRollback, To: c.To, IfRevision: c.IfRevision}}, nil
+}
+
+func (c LoadFiles) plan(*routetable.Snapshot) ([]routetable.Op, error) { return c.Ops, nil }
+
+func (c AddSystem) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	c.Route.Origin = routetable.OriginSystem
+	return []routetable.Op{{Verb: routetable.VerbAdd, Route: c.Route, Columns: routetable.ColOptional}}, nil
 }
 
 func (c Subscribe) plan(*routetable.Snapshot) ([]routetable.Op, error) { return one(c.op()) }

@@ -65,15 +65,15 @@ func firstDifference(got, want string) string {
 	return fmt.Sprintf("got %d lines, want %d", len(g), len(w))
 }
 
-// door is a core with a clock and the variables of a conversation.
-type door struct {
+// endpoint is a core with a clock and the variables of a conversation.
+type endpoint struct {
 	core *admin.Core
 	now  time.Time
 	vars map[string]string // $session
 }
 
-func newDoor() *door {
-	d := &door{now: time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC), vars: map[string]string{}}
+func newEndpoint() *endpoint {
+	d := &endpoint{now: time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC), vars: map[string]string{}}
 	d.core = admin.New(routetable.New(), admin.Options{
 		Name: "east-1", NodeID: "00ff00ff00ff00ff", Version: "1.2.3",
 		Now:      func() time.Time { return d.now },
@@ -109,7 +109,7 @@ func (c *connections) Delete(identity string) error {
 
 func converse(t *testing.T, script string) string {
 	t.Helper()
-	d := newDoor()
+	d := newEndpoint()
 	var out strings.Builder
 	lines := strings.Split(script, "\n")
 	for i := 0; i < len(lines); {
@@ -140,7 +140,7 @@ func converse(t *testing.T, script string) string {
 	return out.String()
 }
 
-func (d *door) step(t *testing.T, words []string, body string) string {
+func (d *endpoint) step(t *testing.T, words []string, body string) string {
 	t.Helper()
 	change := func(ch routetable.Change, err error) string {
 		if err != nil {
@@ -185,7 +185,7 @@ func (d *door) step(t *testing.T, words []string, body string) string {
 	if role == admin.RoleNone {
 		caller.User = ""
 	}
-	reply, to := d.core.Handle(caller, request)
+	reply, to := ask(d.core, caller, request)
 	if to != "back" {
 		t.Fatalf("reply to %q", to)
 	}
@@ -200,7 +200,7 @@ func (d *door) step(t *testing.T, words []string, body string) string {
 }
 
 // scalar reads a property: a number, or text. A name that begins with $ is a variable.
-func (d *door) scalar(v string) any {
+func (d *endpoint) scalar(v string) any {
 	if value, ok := d.vars[v]; ok {
 		v = value
 	}
@@ -210,7 +210,7 @@ func (d *door) scalar(v string) any {
 	return v
 }
 
-func (d *door) show(t *testing.T, a *wire.Message) string {
+func (d *endpoint) show(t *testing.T, a *wire.Message) string {
 	var out strings.Builder
 	var rest []string
 	status, text := any(nil), any(nil)

@@ -1,9 +1,25 @@
-// Package admin is the door to the table: it authorises a command, plans it into table ops, applies them through one
-// writer and answers.
+// Package admin is the management endpoint of a router, and the only writer of its table. It
+// authorises commands, commits them, and answers AMQP Management requests. Read Core.commit first.
 //
-// Read Core.Do first; Core.Handle is the same door for AMQP Management requests at $management. The package knows no
-// network, no goroutine and no clock of its own: bytes and values in, bytes and values out.
+// # The path of one command
 //
-// Lock: Core.mu guards providers, held snapshots and load sessions and is a leaf. A command is planned under the table's own lock, so that
-// what was planned on is what is applied to.
+// `routectl add COLOSSUS amqp://host` sends a message to $management.
+//
+//  1. The forwarder takes the message off the data path and calls Core.AnswerAll (answerall.go).
+//  2. decodeRequest (message.go) reads the operation and its arguments, and parseEdit (table.go)
+//     makes a Command of them (command.go).
+//  3. Core.commit (commit.go) checks the Caller's role (role.go) and hands the command to the table.
+//  4. Under the table's writer lock, the command's plan method turns it into ops. A plan is pure:
+//     it reads one snapshot.
+//  5. The table applies the ops as one change, writes the journal, and publishes the new snapshot.
+//     Watches (watch.go) and the forwarder learn of it through Table.OnChange.
+//  6. replyWith (handle.go) encodes the answer, which the forwarder routes to the reply address.
+//
+// Every other change joins at step 3, through Core.Do or Core.DoAll: an attach is Subscribe, a
+// detach Withdraw, a changed table file LoadFiles, and an edit of component objects Renew. Requests
+// that are not plain edits go from step 2 to Core.handle (handle.go). Other packages add entity
+// types with Core.Register (provider.go).
+//
+// The package opens no socket, starts no goroutine, and takes its clock from Options. Core.mu is a
+// leaf lock.
 package admin

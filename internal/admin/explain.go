@@ -8,7 +8,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// handleExplain answers what the table does with an address: the map is INTERFACE.md's object, key by key.
+// handleExplain answers what the table does with an address. The map has the keys that
+// `routectl explain -o json` prints.
 func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	address, err := a.text("address")
 	if err != nil {

@@ -16,8 +16,8 @@ type Account struct {
 	Receive *Grants // what it may receive from
 }
 
-// Grants are the addresses that a client may name (DESIGN §4). Nil are all plain names, and no scheme. Grants are not changed once they
-// are made.
+// Grants are the addresses that a client may name. Nil allows all plain names and no scheme.
+// Grants are immutable.
 type Grants struct {
 	table   *routetable.Table // a row for each pattern; nil: plain names
 	schemes []string          // all of whose names are allowed

@@ -22,9 +22,8 @@ type request struct {
 	properties args // the application properties
 	body       any  // map[string]any, []any, a scalar, or nil
 
-	id       any // what the answer's correlation-id echoes
-	replyTo  string
-	canWatch bool // who carries the answer can carry more
+	id      any // what the answer's correlation-id echoes
+	replyTo string
 }
 
 // answer is what a request gets back. A change sets revision, which every answer to one carries.
@@ -51,21 +50,10 @@ type Reply struct {
 	Watch   *Watch // what goes there after the answer; nil is nothing. Who gets it closes it.
 }
 
-// Answer answers one AMQP Management request, an encoded AMQP message. A request without reply-to is done and not answered. The same
-// holds for bytes that are no message, since nobody is known to answer to. Source: protocols/management.md.
+// Answer answers one AMQP Management request, given as an encoded AMQP message. A request without
+// reply-to is carried out but not answered. Bytes that are no message get no answer either.
 func (c *Core) Answer(caller Caller, message []byte) Reply {
-	return c.reply(caller, message, true)
-}
-
-// Handle is Answer for those who cannot carry a watch: it is refused.
-func (c *Core) Handle(caller Caller, message []byte) (reply []byte, replyTo string) {
-	r := c.reply(caller, message, false)
-	return r.Message, r.To
-}
-
-func (c *Core) reply(caller Caller, message []byte, canWatch bool) Reply {
 	q, err := decodeRequest(message)
-	q.canWatch = canWatch
 	return c.replyTo(caller, q, err)
 }
 
@@ -180,7 +168,7 @@ func (c *Core) handleTable(caller Caller, q request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	if q.operation == "WATCH" && q.canWatch {
+	if q.operation == "WATCH" {
 		return c.handleWatch(caller, q)
 	}
 	arguments, err := q.arguments()

@@ -47,7 +47,7 @@ func TestCorrelationIDIsEchoedAsItCame(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.p.ReplyTo, c.p.HasReplyTo = "back/here", true
-			reply, to := newDoor().core.Handle(anAdmin, encode(t, readTable(c.p)))
+			reply, to := ask(newEndpoint().core, anAdmin, encode(t, readTable(c.p)))
 			if to != "back/here" {
 				t.Errorf("got reply to %q", to)
 			}
@@ -63,8 +63,8 @@ func TestCorrelationIDIsEchoedAsItCame(t *testing.T) {
 }
 
 func TestRequestWithoutReplyToIsDoneAndNotAnswered(t *testing.T) {
-	d := newDoor()
-	reply, to := d.core.Handle(anAdmin, encode(t, wire.Message{
+	d := newEndpoint()
+	reply, to := ask(d.core, anAdmin, encode(t, wire.Message{
 		ApplicationProperties: wire.Map{{Key: "operation", Value: "ADD"}, {Key: "type", Value: "table"}, {Key: "name", Value: "main"}},
 		HasValue:              true,
 		Value:                 wire.Map{{Key: "pattern", Value: "A"}, {Key: "address", Value: "amqp://a"}},
@@ -108,7 +108,7 @@ func TestRequestsAreReadByKind(t *testing.T) {
 		{"no operation", wire.Message{Properties: &wire.Properties{ReplyTo: "back", HasReplyTo: true}}, 400},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			reply, _ := newDoor().core.Handle(anAdmin, encode(t, c.m))
+			reply, _ := ask(newEndpoint().core, anAdmin, encode(t, c.m))
 			var m wire.Message
 			if err := m.Parse(reply); err != nil {
 				t.Fatal(err)
@@ -123,10 +123,10 @@ func TestRequestsAreReadByKind(t *testing.T) {
 }
 
 func TestEveryAnswerToAChangeCarriesTheRevision(t *testing.T) {
-	core := newDoor().core
+	core := newEndpoint().core
 	for _, operation := range []string{"ADD", "INSERT", "SET", "REPLACE", "REPLACE-ALL", "DELETE-ROUTE", "DELETE-PATTERN", "CLEAR", "WITHDRAW", "APPLY", "LOAD-BEGIN", "LOAD-COMMIT", "LOAD-ABORT", "ROLLBACK"} {
 		for _, caller := range []admin.Caller{anAdmin} {
-			reply, _ := core.Handle(caller, encode(t, wire.Message{
+			reply, _ := ask(core, caller, encode(t, wire.Message{
 				Properties:            &wire.Properties{ReplyTo: "back", HasReplyTo: true},
 				ApplicationProperties: wire.Map{{Key: "operation", Value: operation}, {Key: "type", Value: "table"}, {Key: "name", Value: "main"}},
 			}))
@@ -142,9 +142,9 @@ func TestEveryAnswerToAChangeCarriesTheRevision(t *testing.T) {
 }
 
 func TestALoadIsItsCallers(t *testing.T) {
-	d := newDoor()
+	d := newEndpoint()
 	d.step(t, []string{"operator", "LOAD-BEGIN"}, "")
-	reply, _ := d.core.Handle(admin.Caller{User: "mallory", Role: admin.RoleAdmin}, encode(t, wire.Message{
+	reply, _ := ask(d.core, admin.Caller{User: "mallory", Role: admin.RoleAdmin}, encode(t, wire.Message{
 		Properties:            &wire.Properties{ReplyTo: "back", HasReplyTo: true},
 		ApplicationProperties: wire.Map{{Key: "operation", Value: "LOAD-COMMIT"}, {Key: "session", Value: d.vars["$session"]}},
 	}))
@@ -158,7 +158,7 @@ func TestALoadIsItsCallers(t *testing.T) {
 }
 
 func TestInternalErrorsStayInside(t *testing.T) {
-	d := newDoor()
+	d := newEndpoint()
 	d.core.Register(&broken{})
 	got := d.step(t, []string{"admin", "DELETE", "type=broken", "name=x"}, "")
 	if want := "500 internal error\n"; got != want {
@@ -195,7 +195,7 @@ func TestRoleMatrix(t *testing.T) {
 		{admin.Subscribe{Pattern: "X", Address: "link:7", Origin: "link:7"}, admin.RoleNone},
 	} {
 		for _, role := range []admin.Role{admin.RoleNone, admin.RoleViewer, admin.RoleOperator, admin.RoleAdmin} {
-			core := newDoor().core
+			core := newEndpoint().core
 			if _, err := core.Table().Add("Z", "amqp://z"); err != nil {
 				t.Fatal(err)
 			}
@@ -215,7 +215,7 @@ func asError(err error, to **admin.Error) bool {
 	return ok
 }
 
-// FuzzHandle: no bytes make the door panic, and what it answers is a message.
+// FuzzHandle: no bytes make the endpoint panic, and what it answers is a message.
 func FuzzHandle(f *testing.F) {
 	back := &wire.Properties{ReplyTo: "back", HasReplyTo: true, MessageID: "1"}
 	for _, operation := range []string{"CREATE", "READ", "UPDATE", "DELETE", "QUERY", "GET-TYPES", "GET-ATTRIBUTES", "ADD", "INSERT", "SET", "REPLACE-ALL", "APPLY", "EXPLAIN", "STORE", "LINT", "TEST", "LOAD-BEGIN", "LOAD-CHUNK", "LOAD-COMMIT", "WITHDRAW"} {
@@ -237,8 +237,8 @@ func FuzzHandle(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte{0, 0x53, 0x77, 0x45})
 	f.Fuzz(func(t *testing.T, message []byte) {
-		d := newDoor()
-		reply, to := d.core.Handle(anAdmin, message)
+		d := newEndpoint()
+		reply, to := ask(d.core, anAdmin, message)
 		if (reply == nil) != (to == "") {
 			t.Fatalf("a reply of %d bytes to %q", len(reply), to)
 		}
@@ -306,4 +306,13 @@ func TestAnswerAll(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", requests[i].operation, got[i], want[i])
 		}
 	}
+}
+
+// ask returns the encoded reply to a request and its address.
+func ask(core *admin.Core, caller admin.Caller, request []byte) (reply []byte, to string) {
+	r := core.Answer(caller, request)
+	if r.Watch != nil {
+		r.Watch.Close()
+	}
+	return r.Message, r.To
 }

@@ -11,29 +11,6 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// author is what the history keeps of a caller and its command; the table finds the words of its own ops.
-func (c *Core) author(caller Caller, words string) routetable.Author {
-	return routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: words, At: c.o.Now()}
-}
-
-// loadWords are those of what the table cannot put into words: the load of a file that has a name, a change of objects; else none.
-func loadWords(cmd Command) string {
-	if batch, ok := cmd.(Apply); ok && len(batch.Commands) == 1 {
-		cmd = batch.Commands[0]
-	}
-	if x, ok := cmd.(Renew); ok {
-		return x.Words
-	}
-	x, ok := cmd.(Load)
-	switch {
-	case !ok || x.Source == "":
-		return ""
-	case x.Mode == routetable.LoadMerge:
-		return "load " + validText(x.Source) + " --merge"
-	}
-	return "load " + validText(x.Source)
-}
-
 // The bounds of one HISTORY.
 const (
 	maxHistory     = 10_000
@@ -82,19 +59,6 @@ func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
 	return answered, nil
 }
 
-// Rollback makes the configured rows and the match mode those of an earlier revision, as a new change. ifRevision, where not nil, is the
-// revision that the caller saw.
-func (c *Core) Rollback(caller Caller, revision uint64, ifRevision *uint64) (routetable.Change, error) {
-	if err := caller.may(RoleOperator, "ROLLBACK"); err != nil {
-		return routetable.Change{}, err
-	}
-	words := fmt.Sprintf("rollback %d", revision)
-	if ifRevision != nil {
-		words += fmt.Sprintf(" --if-revision %d", *ifRevision)
-	}
-	return c.table.ApplyAs(c.author(caller, words), routetable.Op{Verb: routetable.VerbRollback, To: revision, IfRevision: ifRevision})
-}
-
 // atRevision answers nil, or that the table is at another revision.
 func atRevision(s *routetable.Snapshot, want uint64) error {
 	if s.Revision() == want {
@@ -119,7 +83,7 @@ func (c *Core) handleRollback(caller Caller, a args) (answer, error) {
 	} else if given {
 		ifRevision = &n
 	}
-	ch, err := c.Rollback(caller, revision, ifRevision)
+	ch, err := c.Do(caller, Rollback{To: revision, IfRevision: ifRevision})
 	if err != nil {
 		return answer{}, err
 	}

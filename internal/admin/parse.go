@@ -39,8 +39,8 @@ func ColumnName(attribute string) (column string, ok bool) {
 // identityColumns are the columns that make a row that row.
 var identityColumns = []string{"pattern", "address", "origin"}
 
-// columnTable is the columns by both of their names, and in the order of DESIGN §2: pattern, address, the others,
-// origin, note. It never changes.
+// columnTable holds the columns by both of their names, in the order of a listing: pattern, address,
+// the others, origin, note. It never changes.
 var columnTable = sync.OnceValue(func() (t struct {
 	names     []string          // of columns, in order
 	attribute map[string]string // column → attribute

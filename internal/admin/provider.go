@@ -34,7 +34,7 @@ type Operator interface {
 	Operate(caller Caller, operation string, arguments Arguments) (map[string]any, error)
 }
 
-// kind is one entity type at the door.
+// kind is one entity type of the management endpoint.
 type kind interface {
 	typeName() string
 	attributes() []string

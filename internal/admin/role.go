@@ -2,7 +2,8 @@ package admin
 
 import "fmt"
 
-// Role says what a caller may do at the door. Each role includes the ones before it.
+// Role says what a caller may do at the management endpoint. Each role includes the ones
+// before it.
 type Role uint8
 
 // The roles. The zero value may do nothing.

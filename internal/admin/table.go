@@ -47,7 +47,7 @@ var tableOperations = map[string]tableOperation{
 	"DIFF":           {RoleViewer, false, false, (*Core).handleDiff},
 	"HISTORY":        {RoleViewer, false, false, (*Core).handleHistory},
 	"ROLLBACK":       {RoleOperator, true, false, (*Core).handleRollback},
-	"WATCH":          {RoleViewer, false, false, (*Core).refuseWatch}, // see Core.Answer
+	"WATCH":          {RoleViewer, false, false, nil}, // handleTable passes the whole request to handleWatch
 }
 
 // command runs a command of the table, or with dryRun says what it would do.
@@ -264,7 +264,7 @@ func Rehearse(cmd Command, s *routetable.Snapshot) (routetable.Change, error) {
 		return routetable.Change{}, err
 	}
 	if len(ops) == 0 {
-		return routetable.Change{Revision: s.Revision(), Generation: s.Generation(), Note: "nothing to do"}, nil
+		return routetable.Change{Revision: s.Revision(), Generation: s.Generation(), Note: nothingToDo}, nil
 	}
 	ops = slices.Clone(ops)
 	ops[0].IfRevision = nil

@@ -57,11 +57,6 @@ type waitingChange struct {
 	size  int
 }
 
-// refuseWatch answers a WATCH where nobody could go on to send.
-func (c *Core) refuseWatch(Caller, args) (answer, error) {
-	return answer{}, refuse(StatusNotImplemented, "WATCH: not on this way in: ask over an AMQP link, with a reply-to")
-}
-
 // handleWatch begins a watch. The answer tells where it begins: every change after that generation is told. With snapshot, the table at
 // that generation is told first.
 func (c *Core) handleWatch(caller Caller, q request) (answer, error) {

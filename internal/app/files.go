@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -25,6 +26,7 @@ import (
 // A file is taken whole or not at all. A bad one leaves the rows that it gave before in force, and so does one that is gone.
 type tableFiles struct {
 	// Set at construction, never changed.
+	core   *admin.Core
 	table  *routetable.Table
 	log    *slog.Logger
 	timing timing
@@ -63,8 +65,8 @@ func (f *tableFile) origin() string { return fileOrigin + f.name }
 
 const fileOrigin = "file:"
 
-func newTableFiles(t *routetable.Table, log *slog.Logger) *tableFiles {
-	files := &tableFiles{table: t, log: log, timing: defaultTiming, renamed: make(chan struct{}, 1)}
+func newTableFiles(core *admin.Core, log *slog.Logger) *tableFiles {
+	files := &tableFiles{core: core, table: core.Table(), log: log, timing: defaultTiming, renamed: make(chan struct{}, 1)}
 	files.files.Store(new([]tableFile))
 	return files
 }
@@ -276,7 +278,7 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 		}
 	}
 	ops = append(ops, t.matchOp(files, load)...)
-	change, err := t.table.ApplyAs(author(files, load, gone), ops...)
+	change, err := t.core.Do(loadCommand(files, load, gone, ops))
 	if err != nil {
 		who := names(files, load)
 		switch len(load) {
@@ -395,23 +397,23 @@ func matchOf(f *routetable.File) *routetable.MatchMode {
 	return &f.Match
 }
 
-// author is what the history keeps of a load.
-func author(files []tableFile, load []candidate, gone []string) routetable.Author {
-	a := routetable.Author{Marks: map[string]string{}}
+// loadCommand wraps the ops with what the history records and with the checksum of each file.
+func loadCommand(files []tableFile, load []candidate, gone []string, ops []routetable.Op) (admin.Caller, admin.Command) {
+	cmd := admin.LoadFiles{Ops: ops, Marks: map[string]string{}}
 	for _, origin := range gone {
-		a.Marks[origin] = ""
+		cmd.Marks[origin] = ""
 	}
 	if len(load) == 0 {
-		a.From, a.Command = strings.Join(gone, ", "), "withdraw "+strings.Join(gone, " ")
-		return a
+		cmd.Text = "withdraw " + strings.Join(gone, " ")
+		return admin.Caller{Via: strings.Join(gone, ", ")}, cmd
 	}
 	from := make([]string, len(load))
 	for i, c := range load {
 		from[i] = files[c.at].origin()
-		a.Marks[from[i]] = hex.EncodeToString(c.hash)
+		cmd.Marks[from[i]] = hex.EncodeToString(c.hash)
 	}
-	a.From, a.Command = strings.Join(from, ", "), "load "+names(files, load)
-	return a
+	cmd.Text = "load " + names(files, load)
+	return admin.Caller{Via: strings.Join(from, ", ")}, cmd
 }
 
 func names(files []tableFile, load []candidate) string {

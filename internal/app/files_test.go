@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -31,7 +32,7 @@ type desk struct {
 
 func newDesk(t *testing.T) *desk {
 	d := &desk{T: t, dir: t.TempDir(), table: routetable.New(), log: &journal.Journal{}}
-	d.files = newTableFiles(d.table, slog.New(slog.NewTextHandler(d.log, nil)))
+	d.files = newTableFiles(admin.New(d.table, admin.Options{}), slog.New(slog.NewTextHandler(d.log, nil)))
 	// Without looks of its own, so that a sign that is not seen fails the test.
 	d.files.timing = timing{quiet: 20 * time.Millisecond, most: 200 * time.Millisecond, poll: time.Hour}
 	return d
@@ -432,7 +433,7 @@ func TestARestartDoesNotUndoEdits(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := func() {
-		d.files = newTableFiles(d.table, slog.New(slog.DiscardHandler))
+		d.files = newTableFiles(admin.New(d.table, admin.Options{}), slog.New(slog.DiscardHandler))
 		if err := d.use("a.routes"); err != nil {
 			t.Fatal(err)
 		}
@@ -454,7 +455,7 @@ func TestARestartDoesNotUndoEdits(t *testing.T) {
 		t.Errorf("got %s", d.rows())
 	}
 	// Its name leaves the configuration while the router is down.
-	d.files = newTableFiles(d.table, slog.New(slog.DiscardHandler))
+	d.files = newTableFiles(admin.New(d.table, admin.Options{}), slog.New(slog.DiscardHandler))
 	if err := d.use(); err != nil || d.rows() != "" || marked() {
 		t.Errorf("got %v, %s", err, d.rows())
 	}

@@ -96,7 +96,7 @@ func (c *Config) checkTables() error {
 }
 
 func (c *Config) readTables(names ...string) error {
-	return newTableFiles(routetable.New(), slog.New(slog.DiscardHandler)).use(names)
+	return newTableFiles(admin.New(routetable.New(), admin.Options{}), slog.New(slog.DiscardHandler)).use(names)
 }
 
 // checkExpectations holds a table file to its own expect list.
@@ -133,14 +133,6 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	if err != nil {
 		return nil, err
 	}
-	if err := a.files.use(c.Tables); err != nil {
-		a.table.Close()
-		var disk *routetable.StateError
-		if errors.As(err, &disk) {
-			return nil, err
-		}
-		return nil, &ConfigError{c.ofTable(err)}
-	}
 	name := c.Name
 	if name == "" {
 		name = "fingerpost-" + id[:8]
@@ -150,7 +142,15 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		Choose:      func(x *routetable.Explanation) { a.node.Choose(x) },
 		RowCounters: func(r *routetable.Route) admin.RowCounters { return a.node.RowCounters(r) },
 	})
-	a.core = core
+	a.core, a.files = core, newTableFiles(core, log)
+	if err := a.files.use(c.Tables); err != nil {
+		a.table.Close()
+		var disk *routetable.StateError
+		if errors.As(err, &disk) {
+			return nil, err
+		}
+		return nil, &ConfigError{c.ofTable(err)}
+	}
 	core.Register(fileEntity{a.files})
 	a.node = forwarder.New(core, forwarder.Options{
 		Name: name, ID: id, LinkCredit: c.Limits.LinkCredit, Memory: int64(c.Limits.Memory),
@@ -213,13 +213,11 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 func (a *App) openTable() (id string, err error) {
 	if a.config.State == "" {
 		a.table = routetable.New()
-		a.files = newTableFiles(a.table, a.log)
 		return forwarder.NewID(), nil
 	}
 	if a.table, err = routetable.Open(a.config.State, a.log); err != nil {
 		return "", err
 	}
-	a.files = newTableFiles(a.table, a.log)
 	if id, err = nodeID(a.table); err != nil {
 		a.table.Close()
 		return "", err

@@ -1,6 +1,7 @@
 package archtest
 
 import (
+	"fmt"
 	"go/importer"
 	"go/token"
 	"go/types"
@@ -8,36 +9,56 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
-// publicPackages loads the packages that other modules can import. It reads the compiler's export
-// data, with -race because the suite has then built it already.
-func publicPackages(t *testing.T) []*types.Package {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-race", "-export", "-f", "{{.ImportPath}} {{.Export}}")
-	cmd.Stderr = t.Output()
-	for _, p := range packages(t) {
-		if p.Name != "main" && !isSupport(p.path()) && !isInternal(p.ImportPath) {
-			cmd.Args = append(cmd.Args, p.ImportPath)
-		}
-	}
+// buildFlags makes the go command build as this test was built, so that it finds the packages in
+// its cache.
+func buildFlags() string {
+	info, _ := debug.ReadBuildInfo()
+	return fmt.Sprint("-race=", slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}))
+}
+
+// exportFiles maps each import path to the compiler's export data for it.
+var exportFiles = sync.OnceValues(func() (map[string]string, error) {
+	cmd := exec.Command("go", "list", buildFlags(), "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
+		"./internal/app", "./messenger/...", "./forwarder/...", "./routetable/...")
+	cmd.Dir, cmd.Stderr = filepath.Join("..", ".."), os.Stderr
 	out, err := cmd.Output()
+	files := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		files[path] = file
+	}
+	return files, err
+})
+
+func newImporter(t *testing.T) types.Importer {
+	t.Helper()
+	files, err := exportFiles()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
-	var export string
-	load := importer.ForCompiler(token.NewFileSet(), "gc", func(string) (io.ReadCloser, error) { return os.Open(export) })
-	var public []*types.Package
-	for line := range strings.Lines(string(out)) {
-		var path string
-		path, export, _ = strings.Cut(strings.TrimSpace(line), " ")
-		p, err := load.Import(path)
-		if err != nil {
-			t.Fatal(err)
+	return importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
+}
+
+// publicPackages loads the packages that other modules can import.
+func publicPackages(t *testing.T) (public []*types.Package) {
+	t.Helper()
+	load := newImporter(t)
+	for _, p := range packages(t) {
+		if p.Name == "main" || isSupport(p.path()) || isInternal(p.ImportPath) {
+			continue
 		}
-		public = append(public, p)
+		loaded, err := load.Import(p.ImportPath)
+		if err != nil {
+			t.Fatalf("%v: add the package to exportFiles", err)
+		}
+		public = append(public, loaded)
 	}
 	return public
 }
@@ -161,7 +182,7 @@ func TestAnotherModuleEmbedsANode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "run", "-race", "-modfile", filepath.Join(dir, "go.mod"), ".")
+	cmd := exec.CommandContext(t.Context(), "go", "run", buildFlags(), "-modfile", filepath.Join(dir, "go.mod"), ".")
 	cmd.Dir = filepath.Join("..", "..", "testdata", "embed")
 	cmd.Env = append(os.Environ(), "GOPROXY=off", "GOWORK=off", "GORACE=atexit_sleep_ms=0")
 	cmd.Stderr = t.Output()

@@ -35,7 +35,8 @@ func (d *doorCaller) call(_ context.Context, q call) (reply, error) {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	answer, to := d.core.Handle(d.as, request)
+	r := d.core.Answer(d.as, request)
+	answer, to := r.Message, r.To
 	if to != "back" {
 		d.t.Fatalf("%s: reply to %q", q.operation, to)
 	}

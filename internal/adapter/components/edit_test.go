@@ -176,7 +176,7 @@ func TestRollbackOfObjects(t *testing.T) {
 	if got := x.get("/two/hello"); got != "201 Hello Two!" {
 		t.Fatalf("got %s", got)
 	}
-	if _, err := x.core.Rollback(ada, 1, nil); err != nil {
+	if _, err := x.core.Do(ada, admin.Rollback{To: 1}); err != nil {
 		t.Fatal(err)
 	}
 	x.until("the first is back", func() bool { return x.get("/prod/hello") == "201 Hello One!" })

@@ -168,8 +168,8 @@ func (r *Router) keepEvents() {
 		return
 	}
 	row := routetable.NewRoute("event:*", ringAddress)
-	row.Origin, row.Optional, row.Note = routetable.OriginSystem, true, "events are kept for replay"
-	if _, err := r.table.Apply(routetable.Op{Verb: routetable.VerbAdd, Route: row, Columns: routetable.ColOptional}); err != nil {
+	row.Optional, row.Note = true, "events are kept for replay"
+	if _, err := r.core.Do(admin.Caller{}, admin.AddSystem{Route: row}); err != nil {
 		r.log.Error("events are not kept for replay: the row could not be made", "error", err)
 		return
 	}

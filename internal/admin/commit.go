@@ -1,0 +1,132 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Do authorises a command and applies it as one change: all of it, or nothing. The history records
+// the caller and the command. An error is an *Error or comes from the table.
+func (c *Core) Do(caller Caller, cmd Command) (change routetable.Change, err error) {
+	c.commit(caller, []Command{cmd}, func(_ int, ch routetable.Change, e error) { change, err = ch, e })
+	return change, err
+}
+
+// DoAll applies commands in order, each as a change of its own, and calls done with each result in
+// the same order. A command that fails does not stop the others. DoAll is cheaper than calling Do
+// for each, because the commands share copied pages and one sync of the disk.
+func (c *Core) DoAll(caller Caller, commands []Command, done func(i int, err error)) {
+	c.commit(caller, commands, func(i int, _ routetable.Change, err error) { done(i, err) })
+}
+
+// maxBatch is how many commands go to the table together: enough to share the pages they copy, and
+// few enough not to hold up other writers.
+const maxBatch = 1024
+
+// commit is the only function by which a router changes its table; internal/archtest checks that.
+// It authorises the commands, applies them in order, and calls done for each when its change is
+// visible and, with a state directory, on disk.
+func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch routetable.Change, err error)) {
+	b := c.batches.Get().(*batch)
+	for first := 0; first < len(commands); first += maxBatch {
+		b.prepare(caller, commands[first:min(first+maxBatch, len(commands))], c.o.Now())
+		c.table.PlanAll(b.requests)
+		for i := range b.edits {
+			e := &b.edits[i]
+			if e.empty && e.Err == nil {
+				e.Change.Note = nothingToDo
+			}
+			done(first+i, e.Change, e.Err)
+		}
+		clear(b.edits)
+	}
+	c.batches.Put(b)
+}
+
+// nothingToDo is the note of a command that needs no op.
+const nothingToDo = "nothing to do"
+
+// batch is the reusable memory of one commit.
+type batch struct {
+	edits    []edit                // one for each command
+	requests []*routetable.Request // of the edits that were not refused
+}
+
+// edit is a command on its way into the table. The embedded request receives the result.
+type edit struct {
+	routetable.Request
+	op    [1]routetable.Op // backs Request.Ops for a singleOp
+	empty bool             // the plan had no ops
+}
+
+// singleOp is a command whose one op does not depend on the table. Receivers come and go by such
+// commands, many at a time, so these skip the allocations of a plan.
+type singleOp interface {
+	op() (routetable.Op, error)
+}
+
+// prepare makes a request of each command that the caller may send.
+func (b *batch) prepare(caller Caller, commands []Command, now time.Time) {
+	b.edits = slices.Grow(b.edits[:0], len(commands))[:len(commands)]
+	b.requests = b.requests[:0]
+	for i, cmd := range commands {
+		e := &b.edits[i]
+		if e.Err = e.prepare(caller, cmd, now); e.Err == nil {
+			b.requests = append(b.requests, &e.Request)
+		}
+	}
+}
+
+func (e *edit) prepare(caller Caller, cmd Command, now time.Time) (err error) {
+	if err := caller.may(cmd.role(), cmd.operation()); err != nil {
+		return err
+	}
+	e.Author = routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: historyText(cmd), At: now}
+	switch cmd := cmd.(type) {
+	case singleOp:
+		e.op[0], err = cmd.op()
+		e.Ops = e.op[:]
+		return err
+	case LoadFiles:
+		e.Author.Marks = cmd.Marks
+	}
+	// The table calls Plan under its writer lock, so no other change comes between plan and ops.
+	e.Plan = func(s *routetable.Snapshot) ([]routetable.Op, error) {
+		ops, err := cmd.plan(s)
+		e.empty = len(ops) == 0
+		return ops, err
+	}
+	return nil
+}
+
+// historyText returns the history entry of a command that its ops do not describe. For other
+// commands it returns "", and the table derives the entry from the ops.
+func historyText(cmd Command) string {
+	switch cmd := cmd.(type) {
+	case Apply:
+		if len(cmd.Commands) == 1 {
+			return historyText(cmd.Commands[0])
+		}
+	case Renew:
+		return cmd.Words
+	case LoadFiles:
+		return cmd.Text
+	case Rollback:
+		if cmd.IfRevision != nil {
+			return fmt.Sprintf("rollback %d --if-revision %d", cmd.To, *cmd.IfRevision)
+		}
+		return fmt.Sprintf("rollback %d", cmd.To)
+	case Load:
+		if cmd.Source == "" {
+			return ""
+		}
+		if cmd.Mode == routetable.LoadMerge {
+			return "load " + validText(cmd.Source) + " --merge"
+		}
+		return "load " + validText(cmd.Source)
+	}
+	return ""
+}
