@@ -1,4 +1,5 @@
-# A copy of everything of the bank's goes to the auditors, and whether they take it never holds up a payment.
+# The auditors get a copy of every bank message. Their route is optional, so it never delays a
+# payment or changes its outcome.
 match: all
 routes:
   - {pattern: bank/*, address: "amqp://ledger.example/$1"}

@@ -1,4 +1,5 @@
-# Green takes everything while it is there, blue stands by; the canary name shares by weight.
+# checkout goes to green while green is reachable, with blue as the standby. search is a canary
+# release: green and blue share it 9:1.
 match: all
 routes:
   - {pattern: checkout, address: "amqp://green.example/checkout", pick: first}

@@ -1,5 +1,6 @@
-# Loaded by a router that is started without arguments. Nothing here leaves this machine: receivers that attach to a name get
-# what is sent there. Add rows here, or with routectl while the router runs.
+# The router loads this table if it is started without --table or --config. No route here leaves this
+# machine. A receiver that attaches to a name gets its messages without a route in this file.
+# Add routes here, or with routectl while the router runs.
 match: all
 routes:
   - {pattern: blackhole, address: null, note: "accepted and discarded"}

@@ -1,8 +1,9 @@
-# A broker is being replaced: orders go to both until the new one is trusted, and what has no row of its own stays with the old one.
+# Replacing a broker: orders go to both brokers until the new one is trusted. Addresses without a
+# route of their own stay with the old one.
 match: all
 routes:
   - {pattern: orders/%, address: "amqp://old.example/orders.$1"}
-  - {pattern: orders/%, address: "amqp://new.example/orders/$1", optional: true, note: "does not count until the switch"}
+  - {pattern: orders/%, address: "amqp://new.example/orders/$1", optional: true, note: "does not affect outcomes until the switch"}
   - {pattern: invoices/*, address: "amqp://new.example/invoices/$1"}
   - {pattern: "*", address: "amqp://old.example/$1", fallback: true}
 expect:

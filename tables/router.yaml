@@ -1,8 +1,8 @@
-# The Router node of the README's story: it knows where each name is today.
+# The table of the Router node in the COLOSSUS example: it maps each name to its current receivers.
 match: all
 routes:
   - {pattern: COLOSSUS, address: "amqp://127.0.0.1:7001"}
-  - {pattern: COLOSSUS, address: "amqp://127.0.0.1:7002", note: "second arm"}
+  - {pattern: COLOSSUS, address: "amqp://127.0.0.1:7002", note: "second receiver"}
   - {pattern: GUARDIAN, address: "amqp://127.0.0.1:7003"}
   - {pattern: HAL9000, address: null, note: "discarded, and counted"}
   - {pattern: SKYNET, address: "amqp://127.0.0.1:7004"}

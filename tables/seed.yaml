@@ -1,4 +1,4 @@
-# The router's table as the proposal for Messenger writes it; seed.routes is the same in the arrow form.
+# The COLOSSUS table with bare HOST:PORT addresses. seed.routes is the same in the arrow form.
 match: all
 routes:
   - {pattern: COLOSSUS, address: "5.6.7.8:1234"}

@@ -1,4 +1,4 @@
-# The Sender node of the README's story: it knows one place, the router, for every name.
+# The table of the Sender node in the COLOSSUS example: it sends every name to the Router node.
 match: all
 routes:
   - {pattern: COLOSSUS, address: "amqp://127.0.0.1:6666"}

@@ -1,4 +1,5 @@
-# One broker a tenant, by the first part of the name; the region of the second tenant moved. What nobody knows goes to the catch-all.
+# Each tenant has its own broker, chosen by the first part of the address. The first matching pattern
+# wins, so acme's EU region comes before the rest of acme. Other addresses go to a shared broker.
 match: first
 routes:
   - {pattern: acme/eu/*, address: "amqps://acme-eu.example/$1", note: "moved in spring"}
