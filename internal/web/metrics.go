@@ -173,107 +173,107 @@ type metric struct {
 }
 
 var (
-	buildInfo       = metric{"build_info", "The program that runs; always 1.", prometheus.GaugeValue, []string{"version", "revision", "goversion"}}
-	tableRows       = metric{"table_rows", "Rows in the table, configured and learned.", prometheus.GaugeValue, nil}
-	tableRevision   = metric{"table_revision", "Revision of the table: changes of configured rows.", prometheus.GaugeValue, nil}
-	tableGeneration = metric{"table_generation", "Generation of the table: all changes.", prometheus.GaugeValue, nil}
-	fileOK          = metric{"table_file_ok", "1 where what the table file holds is in force, 0 where it was refused or is gone.", prometheus.GaugeValue, []string{"file"}}
-	fileErrors      = metric{"table_file_errors_total", "Contents of the table file that were refused.", prometheus.CounterValue, []string{"file"}}
-	fileRows        = metric{"table_file_rows", "Rows of the table file when it was last loaded.", prometheus.GaugeValue, []string{"file"}}
+	buildInfo       = metric{"build_info", "The running build; always 1.", prometheus.GaugeValue, []string{"version", "revision", "goversion"}}
+	tableRows       = metric{"table_rows", "Routes in the table, configured and learned.", prometheus.GaugeValue, nil}
+	tableRevision   = metric{"table_revision", "Revision of the table, which counts the changes of configured routes.", prometheus.GaugeValue, nil}
+	tableGeneration = metric{"table_generation", "Generation of the table, which counts all changes.", prometheus.GaugeValue, nil}
+	fileOK          = metric{"table_file_ok", "1 if the content of the table file is loaded, 0 if it was refused or the file is missing.", prometheus.GaugeValue, []string{"file"}}
+	fileErrors      = metric{"table_file_errors_total", "Versions of the table file that were refused.", prometheus.CounterValue, []string{"file"}}
+	fileRows        = metric{"table_file_rows", "Routes in the table file when it was last loaded.", prometheus.GaugeValue, []string{"file"}}
 	fileLoaded      = metric{"table_file_loaded_timestamp_seconds", "When the table file was last loaded.", prometheus.GaugeValue, []string{"file"}}
 
-	memoryLimit = metric{"memory_limit_bytes", "The bound on the memory of messages: limits.memory.", prometheus.GaugeValue, nil}
+	memoryLimit = metric{"memory_limit_bytes", "The memory limit for messages: limits.memory.", prometheus.GaugeValue, nil}
 	memoryUsed  = metric{"memory_used_bytes", "Memory that messages occupy, by protocol: amqp, events, relay, mesh, components.", prometheus.GaugeValue, []string{"protocol"}}
 
-	connectionsBy  = metric{"open_connections", "Connections that are open, by class: client, websocket, router (another of our kind, which dialled), hop (we dialled).", prometheus.GaugeValue, []string{"class"}}
-	linksBy        = metric{"open_links", "Links of clients that are attached, by class: sender, anonymous, management, receiver.", prometheus.GaugeValue, []string{"class"}}
-	receivedBy     = metric{"link_messages_received_total", "Messages that came in, by class of link.", prometheus.CounterValue, []string{"class"}}
+	connectionsBy  = metric{"open_connections", "Open connections, by class: client, websocket, router (another Fingerpost router connected to this one), hop (this router connected).", prometheus.GaugeValue, []string{"class"}}
+	linksBy        = metric{"open_links", "Attached links of clients, by class: sender, anonymous, management, receiver.", prometheus.GaugeValue, []string{"class"}}
+	receivedBy     = metric{"link_messages_received_total", "Messages received, by class of link.", prometheus.CounterValue, []string{"class"}}
 	copiesBy       = metric{"link_copies_total", "Copies handed to a link, by class: receiver, hop.", prometheus.CounterValue, []string{"class"}}
-	routeMessages  = metric{"route_messages_total", "Messages that used the row. The first 100 configured rows that are used have series of their own; all others share one.", prometheus.CounterValue, []string{"pattern", "address"}}
-	routeCopies    = metric{"route_copies_total", "Copies made for the row, by what became of them; copied counts all.", prometheus.CounterValue, []string{"pattern", "address", "fate"}}
-	hopConnections = metric{"hop_connections", "Connections to the hop that are open. The first 100 hops have series of their own; all others share one.", prometheus.GaugeValue, []string{"hop"}}
-	hopWaiting     = metric{"hop_waiting", "Copies for the hop that are queued, or sent without an outcome.", prometheus.GaugeValue, []string{"hop"}}
+	routeMessages  = metric{"route_messages_total", "Messages that used the route. The first 100 configured routes to be used get their own series; the rest share the series other.", prometheus.CounterValue, []string{"pattern", "address"}}
+	routeCopies    = metric{"route_copies_total", "Copies made for the route, by fate: copied (all), delivered, released, dropped.", prometheus.CounterValue, []string{"pattern", "address", "fate"}}
+	hopConnections = metric{"hop_connections", "Open connections to the hop. The first 100 hops get their own series; the rest share the series other.", prometheus.GaugeValue, []string{"hop"}}
+	hopWaiting     = metric{"hop_waiting", "Copies for the hop that are queued, or sent and not yet settled.", prometheus.GaugeValue, []string{"hop"}}
 	hopCopies      = metric{"hop_copies_total", "Copies handed to the hop.", prometheus.CounterValue, []string{"hop"}}
 
-	relayConnections = metric{"relay_connections", "Connections of the relay that are open.", prometheus.GaugeValue, nil}
-	relayTopics      = metric{"relay_served_topics", "Topics that connections of the relay serve, active or standing by; two that serve one topic are two.", prometheus.GaugeValue, nil}
-	relayPending     = metric{"relay_pending_ops", "Ops on their way to a connection, for which their sender has no answer yet.", prometheus.GaugeValue, nil}
-	relayConnects    = metric{"relay_connects_total", "Connections of the relay that were taken.", prometheus.CounterValue, nil}
-	relayRefused     = metric{"relay_refused_connections_total", "Connections of the relay that were refused, by token, domain, claim, origin or for want of room.", prometheus.CounterValue, nil}
-	relayFaults      = metric{"relay_faults_total", "Connections of the relay that were closed for a fault of ours.", prometheus.CounterValue, nil}
-	relayBad         = metric{"relay_bad_messages_total", "Messages of which no op was done: invalid JSON, binary, too many ops.", prometheus.CounterValue, nil}
-	relayOps         = metric{"relay_ops_total", "Ops of connections of the relay, by kind and result; ok is taken.", prometheus.CounterValue, []string{"op", "result"}}
+	relayConnections = metric{"relay_connections", "Open relay connections.", prometheus.GaugeValue, nil}
+	relayTopics      = metric{"relay_served_topics", "Relay topics being served, active or standby. A topic counts once for each connection that serves it.", prometheus.GaugeValue, nil}
+	relayPending     = metric{"relay_pending_ops", "Relay ops in flight to a connection, whose sender has no reply yet.", prometheus.GaugeValue, nil}
+	relayConnects    = metric{"relay_connects_total", "Relay connections accepted.", prometheus.CounterValue, nil}
+	relayRefused     = metric{"relay_refused_connections_total", "Relay connections refused because of their token, domain, claim or origin, or at the connection limit.", prometheus.CounterValue, nil}
+	relayFaults      = metric{"relay_faults_total", "Relay connections closed because of an internal error.", prometheus.CounterValue, nil}
+	relayBad         = metric{"relay_bad_messages_total", "Relay messages refused as a whole: invalid JSON, a binary frame, or too many ops.", prometheus.CounterValue, nil}
+	relayOps         = metric{"relay_ops_total", "Relay ops, by kind and result; ok means accepted.", prometheus.CounterValue, []string{"op", "result"}}
 
-	eventConnections = metric{"event_connections", "Components that are connected, and routers that are linked for events, by class: component, router.", prometheus.GaugeValue, []string{"class"}}
-	eventConnects    = metric{"event_connects_total", "Times that a component, or a router that is linked for events, connected.", prometheus.CounterValue, nil}
-	eventSlow        = metric{"event_slow_connections", "Components and routers linked for events past the soft limit.", prometheus.GaugeValue, nil}
-	eventWaiting     = metric{"event_waiting", "Events that wait for components and routers linked for events.", prometheus.GaugeValue, nil}
-	eventsIn         = metric{"events_total", "Events that were taken: of components, of other routers and of AMQP.", prometheus.CounterValue, nil}
-	eventsNowhere    = metric{"events_unrouted_total", "Events that were taken and that nobody had subscribed to.", prometheus.CounterValue, nil}
-	eventCopies      = metric{"event_copies_total", "Copies of events queued for components and routers. Those for AMQP are in fingerpost_link_copies_total.", prometheus.CounterValue, nil}
-	eventSlowed      = metric{"event_slowed_total", "Times that a component or router came to the soft limit of events that wait.", prometheus.CounterValue, nil}
-	eventDisconnects = metric{"event_disconnects_total", "Times that a component or router was disconnected at the hard limit of events that wait.", prometheus.CounterValue, nil}
-	eventsKept       = metric{"events_kept", "Events that are kept for replay.", prometheus.GaugeValue, nil}
-	eventBytes       = metric{"events_kept_bytes", "Memory that the events take which are kept for replay.", prometheus.GaugeValue, nil}
-	eventsForgotten  = metric{"events_forgotten_total", "Events that are kept no more, by reason: window (it was over), memory (there was too little).", prometheus.CounterValue, []string{"reason"}}
+	eventConnections = metric{"event_connections", "Open connections of the event router, by class: component, router.", prometheus.GaugeValue, []string{"class"}}
+	eventConnects    = metric{"event_connects_total", "Connections of components and linked routers to the event router.", prometheus.CounterValue, nil}
+	eventSlow        = metric{"event_slow_connections", "Components and linked routers whose send queue is over events.soft.", prometheus.GaugeValue, nil}
+	eventWaiting     = metric{"event_waiting", "Events queued for components and linked routers.", prometheus.GaugeValue, nil}
+	eventsIn         = metric{"events_total", "Events accepted from components, linked routers and AMQP.", prometheus.CounterValue, nil}
+	eventsNowhere    = metric{"events_unrouted_total", "Accepted events that had no subscriber.", prometheus.CounterValue, nil}
+	eventCopies      = metric{"event_copies_total", "Copies of events queued for components and linked routers. Copies for AMQP are in fingerpost_link_copies_total.", prometheus.CounterValue, nil}
+	eventSlowed      = metric{"event_slowed_total", "Times that the send queue of a component or linked router reached events.soft.", prometheus.CounterValue, nil}
+	eventDisconnects = metric{"event_disconnects_total", "Components and linked routers disconnected because their send queue reached events.hard.", prometheus.CounterValue, nil}
+	eventsKept       = metric{"events_kept", "Events retained for replay.", prometheus.GaugeValue, nil}
+	eventBytes       = metric{"events_kept_bytes", "Memory of the events retained for replay.", prometheus.GaugeValue, nil}
+	eventsForgotten  = metric{"events_forgotten_total", "Retained events removed, by reason: window (the replay window ended), memory (removed early to free memory).", prometheus.CounterValue, []string{"reason"}}
 
-	connections = metric{"connections", "Connections of clients that are open.", prometheus.GaugeValue, nil}
-	outcomes    = metric{"outcomes_total", "Outcomes of messages told to senders, by outcome.", prometheus.CounterValue, []string{"outcome"}}
-	dropped     = metric{"dropped_total", "Pre-settled copies that went nowhere, by reason.", prometheus.CounterValue, []string{"reason"}}
-	failed      = metric{"component_failures_total", "Requests, of HTTP and of components, that were answered with a failure, by reason.", prometheus.CounterValue, []string{"reason"}}
+	connections = metric{"connections", "Open client connections.", prometheus.GaugeValue, nil}
+	outcomes    = metric{"outcomes_total", "Outcomes sent to senders, by outcome.", prometheus.CounterValue, []string{"outcome"}}
+	dropped     = metric{"dropped_total", "Pre-settled copies and copies for taps that were dropped, by reason.", prometheus.CounterValue, []string{"reason"}}
+	failed      = metric{"component_failures_total", "Requests from HTTP and from components that were answered with a failure, by reason.", prometheus.CounterValue, []string{"reason"}}
 	plain       = map[string]metric{
-		"received":             {"messages_received_total", "Messages that came in.", prometheus.CounterValue, nil},
+		"received":             {"messages_received_total", "Messages received.", prometheus.CounterValue, nil},
 		"copies":               {"copies_total", "Copies handed to a hop.", prometheus.CounterValue, nil},
-		"discarded":            {"messages_discarded_total", "Messages whose route is null.", prometheus.CounterValue, nil},
+		"discarded":            {"messages_discarded_total", "Messages discarded because their route is null.", prometheus.CounterValue, nil},
 		"unrouted":             {"messages_unrouted_total", "Messages without a route.", prometheus.CounterValue, nil},
-		"loops":                {"messages_looped_total", "Messages that had been here before.", prometheus.CounterValue, nil},
-		"repeats":              {"messages_repeated_total", "Messages that another router brought by a second way, which went no further.", prometheus.CounterValue, nil},
-		"handlerGone":          {"messages_handler_gone_total", "Messages refused without a route, whose address had one before.", prometheus.CounterValue, nil},
-		"notWired":             {"messages_not_wired_total", "Messages refused without a route, whose address never had one, as far as is remembered.", prometheus.CounterValue, nil},
-		"management":           {"management_requests_total", "Requests to $management, which are in no other counter.", prometheus.CounterValue, nil},
-		"managementAnswers":    {"management_answers_total", "Answers to requests to $management, and what watchers were told.", prometheus.CounterValue, nil},
-		"meshKept":             {"mesh_kept_total", "Publishes of Rembus that were kept for components that come later.", prometheus.CounterValue, nil},
-		"meshKeptBytes":        {"mesh_kept_bytes", "Bytes of publishes of Rembus that are kept now.", prometheus.GaugeValue, nil},
-		"meshForgotten":        {"mesh_forgotten_parts_total", "Parts of the kept publishes of Rembus, a sixteenth of all each, that were too old or too much.", prometheus.CounterValue, nil},
-		"meshNotKept":          {"mesh_not_kept_total", "Writes of publishes of Rembus that are to be kept that failed.", prometheus.CounterValue, nil},
-		"meshTooLargeToKeep":   {"mesh_too_large_to_keep_total", "Publishes of Rembus that were not kept, since they would take a quarter of the room.", prometheus.CounterValue, nil},
-		"meshReplayed":         {"mesh_replayed_total", "Publishes of Rembus that were sent to a component later.", prometheus.CounterValue, nil},
-		"meshBehind":           {"mesh_behind_total", "Times that a component of Rembus took less than it was sent, and was to get the rest later.", prometheus.CounterValue, nil},
-		"meshPublished":        {"mesh_published_total", "Publishes of Rembus that components and routers sent.", prometheus.CounterValue, nil},
-		"meshRequests":         {"mesh_requests_total", "Requests of Rembus that components and routers sent.", prometheus.CounterValue, nil},
-		"meshRefused":          {"mesh_refused_total", "Requests, publishes and commands of Rembus that were refused.", prometheus.CounterValue, nil},
-		"meshBadFrames":        {"mesh_bad_frames_total", "Frames of Rembus that could not be read.", prometheus.CounterValue, nil},
-		"meshGaveUp":           {"mesh_gave_up_total", "Publishes of Rembus that were sent again and again, and never acknowledged.", prometheus.CounterValue, nil},
-		"meshDropped":          {"mesh_dropped_total", "Times that so much waited for a component of Rembus that it could take no other publish.", prometheus.CounterValue, nil},
-		"meshFlooded":          {"mesh_flooded_total", "Commands and news of Rembus that were passed on to other routers.", prometheus.CounterValue, nil},
-		"meshFloodedTwice":     {"mesh_flooded_twice_total", "Commands and news of Rembus that came by a second way and were not passed on.", prometheus.CounterValue, nil},
-		"relayKeysRefused":     {"relay_keys_refused_total", "Times that the file of the relay's keys had changed and was refused; what was before is in force.", prometheus.CounterValue, nil},
-		"usersRefused":         {"users_refused_total", "Times that the users file had changed and was refused; what was before is in force.", prometheus.CounterValue, nil},
-		"certificatesRefused":  {"certificates_refused_total", "Times that the certificate of a listener had changed and was refused; what was before is in force.", prometheus.CounterValue, nil},
-		"hopsRefused":          {"hops_refused_total", "Times that a file of hops had changed and was refused; what was before is in force.", prometheus.CounterValue, nil},
-		"managementUnanswered": {"management_unanswered_total", "Answers of $management whose receiver was gone.", prometheus.CounterValue, nil},
-		"natsConnected":        {"nats_connected", "1 while the broker of components has its NATS, else 0.", prometheus.GaugeValue, nil},
-		"componentStreams":     {"component_streams", "Streams of components that are open.", prometheus.GaugeValue, nil},
-		"componentConnects":    {"component_connects_total", "Streams of components that were taken.", prometheus.CounterValue, nil},
-		"componentsRefused":    {"component_refused_total", "Streams that were refused: who it is could not be proven, or there was no registration.", prometheus.CounterValue, nil},
-		"componentRequests":    {"component_requests_total", "HTTP requests that came for components.", prometheus.CounterValue, nil},
-		"componentEvents":      {"component_events_total", "Events that were taken: of HTTP requests, of components and of other brokers.", prometheus.CounterValue, nil},
-		"streamed":             {"messages_streamed_total", "Messages of more than 1 MiB, which are sent on while they come in.", prometheus.CounterValue, nil},
-		"spoolBytes":           {"spool_bytes", "Room in temporary files that large messages have, of limits.spool.", prometheus.GaugeValue, nil},
-		"aborted":              {"streams_aborted_total", "Messages of more than 1 MiB that their sender took back, or did not send to the end.", prometheus.CounterValue, nil},
-		"stalled":              {"streams_stalled_total", "Copies of messages of more than 1 MiB that were ended because their receiver took nothing.", prometheus.CounterValue, nil},
-		"behind":               {"receivers_behind_total", "Receivers that were detached because too many events waited.", prometheus.CounterValue, nil},
-		"eventsMissed":         {"events_missed_total", "Copies of events that did not reach a hop that a row leads them to, because it takes too few or is away.", prometheus.CounterValue, nil},
-		"replayed":             {"messages_replayed_total", "Events that receivers got again.", prometheus.CounterValue, nil},
-		"connectionsRefused":   {"connections_refused_total", "Connections of clients that were refused because there were too many, of all or of one host.", prometheus.CounterValue, nil},
-		"handshakesFailed":     {"handshakes_failed_total", "Connections that ended in the TLS handshake.", prometheus.CounterValue, nil},
-		"loginsFailed":         {"logins_failed_total", "Logins that were refused: a wrong password, an unknown user, or too many of these.", prometheus.CounterValue, nil},
-		"unauthorized":         {"unauthorized_total", "Messages and links to addresses that the client may not name.", prometheus.CounterValue, nil},
-		"linksRefused":         {"links_refused_total", "Links that were refused because the connection had too many.", prometheus.CounterValue, nil},
-		"tooLarge":             {"too_large_total", "Links that ended by a message larger than is taken.", prometheus.CounterValue, nil},
-		"expired":              {"expired_total", "Messages and copies whose time to live was over before they were sent.", prometheus.CounterValue, nil},
-		"overdue":              {"overdue_total", "Copies of a fan-out whose receiver had them for too long without an outcome.", prometheus.CounterValue, nil},
-		"problems":             {"row_problems_total", "Rows found for a message whose address cannot be reached.", prometheus.CounterValue, nil},
+		"loops":                {"messages_looped_total", "Messages refused because they were in a routing loop.", prometheus.CounterValue, nil},
+		"repeats":              {"messages_repeated_total", "Duplicates that arrived from another router by a second path, and were not forwarded.", prometheus.CounterValue, nil},
+		"handlerGone":          {"messages_handler_gone_total", "Messages refused for lack of a route, whose address once had one.", prometheus.CounterValue, nil},
+		"notWired":             {"messages_not_wired_total", "Messages refused for lack of a route, whose address is not known to have had one.", prometheus.CounterValue, nil},
+		"management":           {"management_requests_total", "Requests to $management. The message counters do not include them.", prometheus.CounterValue, nil},
+		"managementAnswers":    {"management_answers_total", "Responses of $management, including notifications to watchers.", prometheus.CounterValue, nil},
+		"meshKept":             {"mesh_kept_total", "Rembus publishes retained for replay.", prometheus.CounterValue, nil},
+		"meshKeptBytes":        {"mesh_kept_bytes", "Size of the Rembus publishes currently retained.", prometheus.GaugeValue, nil},
+		"meshForgotten":        {"mesh_forgotten_parts_total", "Segments of retained Rembus publishes deleted by age or size. A segment is a sixteenth of the store.", prometheus.CounterValue, nil},
+		"meshNotKept":          {"mesh_not_kept_total", "Failed writes of Rembus publishes to the retention store.", prometheus.CounterValue, nil},
+		"meshTooLargeToKeep":   {"mesh_too_large_to_keep_total", "Rembus publishes not retained because each would fill a quarter of mesh.retentionBytes.", prometheus.CounterValue, nil},
+		"meshReplayed":         {"mesh_replayed_total", "Retained Rembus publishes replayed to a component.", prometheus.CounterValue, nil},
+		"meshBehind":           {"mesh_behind_total", "Times that a Rembus component fell behind and had to catch up from the retained publishes.", prometheus.CounterValue, nil},
+		"meshPublished":        {"mesh_published_total", "Rembus publishes received from components and routers.", prometheus.CounterValue, nil},
+		"meshRequests":         {"mesh_requests_total", "Rembus requests received from components and routers.", prometheus.CounterValue, nil},
+		"meshRefused":          {"mesh_refused_total", "Rembus requests, publishes and commands refused.", prometheus.CounterValue, nil},
+		"meshBadFrames":        {"mesh_bad_frames_total", "Rembus frames that could not be parsed.", prometheus.CounterValue, nil},
+		"meshGaveUp":           {"mesh_gave_up_total", "Rembus publishes still unacknowledged after mesh.sendRetries.", prometheus.CounterValue, nil},
+		"meshDropped":          {"mesh_dropped_total", "Times that the send queue of a Rembus component was too full for another publish.", prometheus.CounterValue, nil},
+		"meshFlooded":          {"mesh_flooded_total", "Rembus commands and link-state updates forwarded to other routers.", prometheus.CounterValue, nil},
+		"meshFloodedTwice":     {"mesh_flooded_twice_total", "Duplicate Rembus commands and link-state updates that arrived by a second path, and were not forwarded.", prometheus.CounterValue, nil},
+		"relayKeysRefused":     {"relay_keys_refused_total", "Changes of the relay's keys file that were refused. The previous keys stay in use.", prometheus.CounterValue, nil},
+		"usersRefused":         {"users_refused_total", "Changes of the users file that were refused. The previous users stay in use.", prometheus.CounterValue, nil},
+		"certificatesRefused":  {"certificates_refused_total", "Changes of a listener's certificate, or of the secret files of NATS, that were refused. The previous ones stay in use.", prometheus.CounterValue, nil},
+		"hopsRefused":          {"hops_refused_total", "Changes of a hop's password or certificate files that were refused. The previous ones stay in use.", prometheus.CounterValue, nil},
+		"managementUnanswered": {"management_unanswered_total", "Responses of $management whose receiver was gone.", prometheus.CounterValue, nil},
+		"natsConnected":        {"nats_connected", "1 while the component broker is connected to NATS, else 0.", prometheus.GaugeValue, nil},
+		"componentStreams":     {"component_streams", "Open gRPC streams of components.", prometheus.GaugeValue, nil},
+		"componentConnects":    {"component_connects_total", "gRPC streams of components accepted.", prometheus.CounterValue, nil},
+		"componentsRefused":    {"component_refused_total", "gRPC streams refused because the component failed to authenticate or did not register.", prometheus.CounterValue, nil},
+		"componentRequests":    {"component_requests_total", "HTTP requests received for components.", prometheus.CounterValue, nil},
+		"componentEvents":      {"component_events_total", "Events accepted by the component broker from HTTP, components and other brokers.", prometheus.CounterValue, nil},
+		"streamed":             {"messages_streamed_total", "Messages over 1 MiB, which are forwarded while they are still arriving.", prometheus.CounterValue, nil},
+		"spoolBytes":           {"spool_bytes", "Space in temporary files reserved for large messages, bounded by limits.spool.", prometheus.GaugeValue, nil},
+		"aborted":              {"streams_aborted_total", "Messages over 1 MiB that their sender aborted or did not finish.", prometheus.CounterValue, nil},
+		"stalled":              {"streams_stalled_total", "Copies of messages over 1 MiB that were abandoned because their receiver stopped reading.", prometheus.CounterValue, nil},
+		"behind":               {"receivers_behind_total", "AMQP receivers detached because too many events were queued.", prometheus.CounterValue, nil},
+		"eventsMissed":         {"events_missed_total", "Copies of events lost because the hop of their route was too slow or unreachable.", prometheus.CounterValue, nil},
+		"replayed":             {"messages_replayed_total", "Events replayed to AMQP receivers.", prometheus.CounterValue, nil},
+		"connectionsRefused":   {"connections_refused_total", "Client connections refused at limits.connections or limits.connectionsPerHost.", prometheus.CounterValue, nil},
+		"handshakesFailed":     {"handshakes_failed_total", "Connections that failed in the TLS handshake.", prometheus.CounterValue, nil},
+		"loginsFailed":         {"logins_failed_total", "Logins refused: a wrong password, an unknown user, or too many failed attempts.", prometheus.CounterValue, nil},
+		"unauthorized":         {"unauthorized_total", "Messages and links refused because the client may not use the address.", prometheus.CounterValue, nil},
+		"linksRefused":         {"links_refused_total", "Links refused at limits.links.", prometheus.CounterValue, nil},
+		"tooLarge":             {"too_large_total", "Links closed because a message was over the size limit.", prometheus.CounterValue, nil},
+		"expired":              {"expired_total", "Messages and copies whose time to live ended before they were sent.", prometheus.CounterValue, nil},
+		"overdue":              {"overdue_total", "Copies of a fan-out left unsettled for 5 minutes, and unsettled copies beyond the hard limit that are optional or whose sender is gone.", prometheus.CounterValue, nil},
+		"problems":             {"row_problems_total", "Routes that matched a message but whose address was unusable.", prometheus.CounterValue, nil},
 	}
 )
 
