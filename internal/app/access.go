@@ -62,15 +62,15 @@ func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe bool) (key string, 
 		at := fmt.Sprintf(".sasl[%d]", i)
 		switch {
 		case !slices.Contains(forwarder.Mechanisms(), m):
-			return at, fmt.Errorf("no mechanism %q: there are %s", m, strings.Join(forwarder.Mechanisms(), ", "))
+			return at, fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(forwarder.Mechanisms(), ", "))
 		case slices.Contains(sasl[:i], m):
 			return at, fmt.Errorf("%s is there twice", m)
 		case m == "EXTERNAL" && t.ClientCA == "":
-			return at, errors.New("EXTERNAL needs tls: {clientCA: FILE}, which says whose certificates count")
+			return at, errors.New("EXTERNAL needs tls: {clientCA: FILE}, the CAs that sign client certificates")
 		case m != "EXTERNAL" && m != "ANONYMOUS" && c.Users == "":
 			return at, fmt.Errorf("%s needs users: FILE", m)
 		case m == "PLAIN" && t == TLS{} && !plainIsSafe:
-			return at, errors.New("PLAIN would show passwords to whoever listens: use TLS, or say allowInsecurePlain: true")
+			return at, errors.New("PLAIN would show passwords on the network: use TLS, or set allowInsecurePlain: true")
 		}
 	}
 	return "", nil

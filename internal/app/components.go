@@ -112,7 +112,7 @@ func (c *Components) check() (key string, err error) {
 	}
 	switch {
 	case c.ExpiredStatus != 0 && (c.ExpiredStatus < 400 || c.ExpiredStatus > 599):
-		return ".expiredStatus", fmt.Errorf("%d is no status of a failure: 400 to 599", c.ExpiredStatus)
+		return ".expiredStatus", fmt.Errorf("%d is not an HTTP error status: write 400 to 599", c.ExpiredStatus)
 	case c.TTL < 0:
 		return ".ttl", errors.New("it cannot be negative")
 	case c.MaxEvent > 64<<20:

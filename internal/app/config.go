@@ -160,7 +160,7 @@ func (r *Relay) check() (key string, err error) {
 	case r.MaxMessage > maxRelayMessage:
 		return ".maxMessage", fmt.Errorf("%d is out of range: up to 256MiB", r.MaxMessage)
 	case r.MaxData > maxRelayMessage || r.MaxMessage > 0 && r.MaxData > r.MaxMessage:
-		return ".maxData", errors.New("no message can hold that much: see maxMessage")
+		return ".maxData", errors.New("no message can hold that much: it must not exceed relay.maxMessage")
 	}
 	return "", nil
 }
@@ -380,7 +380,7 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string) error {
 		t = t.Elem()
 	}
 	if n.Kind == yaml.AliasNode {
-		return fmt.Errorf("line %d: column %d: %s: aliases are not read here", n.Line, n.Column, orTop(path))
+		return fmt.Errorf("line %d: column %d: %s: aliases are not read here: write the value out", n.Line, n.Column, orTop(path))
 	}
 	if n.Tag == "!!null" {
 		return nil // as if the key were not there
@@ -543,7 +543,7 @@ func (c *Config) twice() (path string, err error) {
 	seen := map[string]string{}
 	taken := func(at, said, address string) error {
 		if by, ok := seen[address]; ok {
-			return fmt.Errorf("%s is there already, at %s", said, by)
+			return fmt.Errorf("%s is there already, at %s: each listener needs its own port", said, by)
 		}
 		if !strings.HasSuffix(address, ":0") {
 			seen[address] = at

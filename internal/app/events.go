@@ -96,14 +96,14 @@ func (e *Events) check() (key string, err error) {
 	case e.Hard < 0 || e.Hard > 1<<24:
 		return ".hard", fmt.Errorf("%d is out of range: up to %d", e.Hard, 1<<24)
 	case e.Soft > cmp.Or(e.Hard, defaultHard):
-		return ".soft", fmt.Errorf("%d is above the hard limit, %d: nobody would be slow before it is sent away", e.Soft, cmp.Or(e.Hard, defaultHard))
+		return ".soft", fmt.Errorf("%d is above the hard limit, %d: lower events.soft, or raise events.hard", e.Soft, cmp.Or(e.Hard, defaultHard))
 	case e.HealthLimit < 0 || e.HealthLimit > 1000:
 		return ".healthLimit", fmt.Errorf("%d is out of range: up to 1000", e.HealthLimit)
 	case e.WindowBytes != 0 && e.WindowBytes < 1<<20 || e.WindowBytes > 1<<40:
 		return ".windowBytes", fmt.Errorf("%d is out of range: 1MiB to 1024GiB", e.WindowBytes)
 	}
 	if len(e.Links) > 0 && e.Window != 0 && time.Duration(e.Window) < events.LeastLinkWindow {
-		return ".window", fmt.Errorf("%v is too short for links to other routers: at least %v, since one that breaks may be away for half of that, and what comes meanwhile has to be kept",
+		return ".window", fmt.Errorf("%v is too short for links to other routers: at least %v, so that events are retained while a link reconnects",
 			time.Duration(e.Window), events.LeastLinkWindow)
 	}
 	for i, r := range e.Restart {
@@ -167,7 +167,7 @@ func (c *Config) Environment(lookup func(string) (string, bool)) error {
 	if host != "" || port != "" {
 		l := EventLink{URL: "ws://" + net.JoinHostPort(cmp.Or(host, "localhost"), cmp.Or(port, "8899")) + "/router/link"}
 		if !isLinkURL(l.URL) {
-			return fmt.Errorf("environment EDRI_SWITCH_HOST, EDRI_SWITCH_PORT: %q, %q is no host and port of a router", host, port)
+			return fmt.Errorf("environment EDRI_SWITCH_HOST, EDRI_SWITCH_PORT: %q, %q is not a valid host and port", host, port)
 		}
 		e.Links = append(e.Links, l)
 	}

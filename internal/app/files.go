@@ -90,7 +90,7 @@ func (t *tableFiles) use(paths []string) error {
 	next := make([]tableFile, 0, len(paths))
 	for i, path := range paths {
 		if strings.TrimSpace(path) == "" {
-			return &namedError{i, errors.New("the name of a table file is empty: write that of a file, or no entry")}
+			return &namedError{i, errors.New("the name of a table file is empty: name a file, or remove the entry")}
 		}
 		f := tableFile{name: filepath.Base(path)}
 		if slices.ContainsFunc(next, func(o tableFile) bool { return o.name == f.name }) {
@@ -215,7 +215,7 @@ func (t *tableFiles) read(files []tableFile, wanted func(*tableFile) bool) (load
 			t.good(f)
 			continue
 		case f.rows > 0 && isBlank(c.text):
-			err = fmt.Errorf("%s: the file is empty (a table without rows has a line: routes: [])", f.path)
+			err = fmt.Errorf("%s: the file is empty (for a table without routes, write routes: [])", f.path)
 		default:
 			file, err = routetable.ParseFile(f.path, c.text)
 		}
@@ -327,7 +327,7 @@ const maxNotices = 20
 // logNotices warns of a file that is empty, and of what is to be said of how it was read.
 func logNotices(log *slog.Logger, path string, f *routetable.File) {
 	if f.Empty() {
-		log.Warn("the table file is empty and gives no rows (a table without rows has a line: routes: [])", "file", path)
+		log.Warn("the table file is empty and gives no rows (for a table without routes, write routes: [])", "file", path)
 	}
 	notices := f.Notices()
 	for _, w := range notices[:min(len(notices), maxNotices)] {

@@ -104,7 +104,7 @@ var policies = []string{"", "first_up", "round_robin", "less_busy"}
 
 // unless says for which keys 0 is no value, since it would be what is taken without the key, and what to write instead.
 var unless = []struct{ key, write string }{
-	{"ackTimeout", "1ms is short"}, {"requestTimeout", "1ms is short"}, {"sendRetries", "-1 is never"}, {"maxMessage", "1KiB is the least"},
+	{"ackTimeout", "write 1ms or more"}, {"requestTimeout", "write 1ms or more"}, {"sendRetries", "-1 is never"}, {"maxMessage", "1KiB is the least"},
 	{"retention", "-1s is not at all"}, {"retentionBytes", "4MiB is the least"}, {"names", "1 is the least"}, {"topics", "1 is the least"},
 }
 
@@ -134,7 +134,7 @@ func (m *Mesh) checkValues() (key string, err error) {
 	case err != nil:
 		return ".eid", err
 	case !slices.Contains(policies, m.Policy):
-		return ".policy", fmt.Errorf("no policy %q: there are %s", m.Policy, strings.Join(policies[1:], ", "))
+		return ".policy", fmt.Errorf("no policy %q: choose from %s", m.Policy, strings.Join(policies[1:], ", "))
 	case !slices.Contains([]string{"", "asked", "always"}, m.Reactive):
 		return ".reactive", fmt.Errorf("%q is not known: write asked or always", m.Reactive)
 	case m.AckTimeout < 0:
@@ -169,7 +169,7 @@ func (m *Mesh) checkPeople() (key string, err error) {
 	for _, tenant := range slices.Sorted(maps.Keys(m.Tenants)) {
 		switch {
 		case tenant != "." && (tenant == "" || tenant[0] == '.' || mesh.CheckName("x."+tenant) != nil):
-			return ".tenants", fmt.Errorf("%q is no tenant: write what follows the first dot of its names, or \".\" for those without", tenant)
+			return ".tenants", fmt.Errorf("%q is no tenant: write the part of a component's name after the first dot, or \".\" for names without a dot", tenant)
 		case m.Tenants[tenant] == "":
 			return ".tenants." + tenant, errors.New("the pin is empty: with it anybody could register a name")
 		}
@@ -183,7 +183,7 @@ func (m *Mesh) checkPeers() (key string, err error) {
 		p := &m.Peers[i]
 		key, err := p.check()
 		if url, _ := mesh.CheckPeer(p.URL); err == nil && links[p.As+" "+url] {
-			key, err = ".url", fmt.Errorf("%s is there already by the same name", p.URL)
+			key, err = ".url", fmt.Errorf("%s is there already by the same name: remove it, or give it another as", p.URL)
 		} else {
 			links[p.As+" "+url] = true
 		}
@@ -215,9 +215,9 @@ func (p *MeshPeer) check() (key string, err error) {
 	case p.As != "" && mesh.CheckName(p.As) != nil:
 		return ".as", mesh.CheckName(p.As)
 	case p.KeyFile != "" && p.SecretFile != "":
-		return ".secretFile", errors.New("keyFile and secretFile: one of them")
+		return ".secretFile", errors.New("keyFile and secretFile: one of them is allowed, not both")
 	case p.CA != "" && !slices.ContainsFunc(urls, secure):
-		return ".ca", errors.New("it is for wss and tls")
+		return ".ca", errors.New("it is for wss and tls peers, and this peer has no such URL")
 	}
 	return "", nil
 }
@@ -267,13 +267,13 @@ func (p *MeshPeer) options(name string) (o mesh.PeerOptions, key string, err err
 func (c *Config) checkListeners() (key string, err error) {
 	listens := slices.ContainsFunc(c.Listeners, func(l Listener) bool { return isRembus(l.URL) })
 	if c.Mesh.HTTPSubscribe && !(listens && c.HTTP.on()) {
-		return ".httpSubscribe", errors.New("it needs http.listen and a listener of Rembus")
+		return ".httpSubscribe", errors.New("it needs http.listen and a listener with a rembus+ scheme")
 	}
 	for i, p := range c.Mesh.Peers {
 		url, _ := mesh.CheckPeer(p.URL)
 		for _, l := range c.Listeners {
 			if own, err := mesh.CheckPeer(strings.TrimPrefix(l.URL, "rembus+")); err == nil && isRembus(l.URL) && own == url {
-				return fmt.Sprintf(".peers[%d].url", i), fmt.Errorf("%s is this router", p.URL)
+				return fmt.Sprintf(".peers[%d].url", i), fmt.Errorf("%s is this router: a peer must be another one", p.URL)
 			}
 		}
 	}
@@ -283,7 +283,7 @@ func (c *Config) checkListeners() (key string, err error) {
 // checkMesh reads the files of the mesh.
 func (c *Config) checkMesh() error {
 	if info, err := os.Stat(c.Mesh.Keys); c.Mesh.Keys != "" && err == nil && !info.IsDir() {
-		return c.at("mesh.keys", fmt.Errorf("%s is no directory", c.Mesh.Keys))
+		return c.at("mesh.keys", fmt.Errorf("%s is not a directory", c.Mesh.Keys))
 	}
 	for i := range c.Mesh.Peers {
 		if _, key, err := c.Mesh.Peers[i].options(""); err != nil {

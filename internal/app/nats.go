@@ -100,7 +100,7 @@ func (n *NATS) check() (key string, err error) {
 			return l.key, fmt.Errorf("%q: write HOST:PORT", l.at)
 		}
 		if !n.embedded() {
-			return l.key, errors.New("it is for a server of one's own: leave out url")
+			return l.key, errors.New("it is for a server of one's own, embedded in the router: leave out url, or remove this key")
 		}
 	}
 	for i, r := range n.Routes {
@@ -110,9 +110,9 @@ func (n *NATS) check() (key string, err error) {
 	}
 	switch {
 	case len(n.Routes) > 0 && n.Cluster == "":
-		return ".routes", errors.New("they need cluster: where the others connect")
+		return ".routes", errors.New("they need cluster: set nats.cluster to the HOST:PORT where the other routers connect")
 	case n.Listen != "" && strings.HasPrefix(n.URL, "embedded://"):
-		return ".listen", errors.New("url says it")
+		return ".listen", errors.New("nats.url already gives the address to listen on: leave out one of them")
 	case strings.ContainsFunc(n.ServerName, unicode.IsSpace):
 		return ".serverName", fmt.Errorf("%q: write it without spaces", n.ServerName)
 	case n.Replicas < 0 || n.Replicas > 5:
@@ -138,15 +138,15 @@ func (n *NATS) checkLogin() (key string, err error) {
 	case len(ways) > 1:
 		return ways[1], errors.New("one login is enough: user, token, credentials or nkey")
 	case password != (n.User != ""):
-		return ".user", errors.New("a user needs a password, in passwordFile or passwordEnv, and a password a user")
+		return ".user", errors.New("a user needs a password, and the other way round: set user, and passwordFile or passwordEnv")
 	case n.embedded() && (n.Credentials != "" || n.NKey != ""):
-		return ways[0], errors.New("a server of one's own knows users and tokens")
+		return ways[0], errors.New("a server of one's own (url: embedded) accepts only a user or a token")
 	case (n.TLS.Cert == "") != (n.TLS.Key == ""):
 		return ".tls", errors.New("cert and key come together")
 	case n.embedded() && n.TLS != (NATSTLS{}) && n.TLS.Cert == "":
-		return ".tls", errors.New("a server of one's own needs cert and key")
+		return ".tls", errors.New("a server of one's own needs cert and key: with url: embedded the router is the TLS server")
 	case n.Cluster != "" && n.TLS.Cert != "" && n.TLS.CA == "":
-		return ".tls", errors.New("a cluster needs ca: servers show each other certificates")
+		return ".tls", errors.New("a cluster needs ca, because its servers verify each other's certificates")
 	}
 	return "", nil
 }

@@ -404,7 +404,7 @@ func readPassword(file string) (string, error) {
 	line, _, _ := strings.Cut(string(text), "\n")
 	line = strings.TrimRight(line, "\r")
 	if line == "" || len(line) > maxPassword {
-		return "", fmt.Errorf("%s: its first line is the password: 1 to %d bytes", file, maxPassword)
+		return "", fmt.Errorf("%s: its first line is the password, and must have 1 to %d bytes", file, maxPassword)
 	}
 	return line, nil
 }
@@ -447,12 +447,12 @@ func (h *Hop) check() (key string, err error) {
 			return fmt.Sprintf(".failover[%d]", i), err
 		}
 		if at.Scheme == "amqps" && f.Scheme != "amqps" {
-			return fmt.Sprintf(".failover[%d]", i), fmt.Errorf("%s has no TLS, and %s has", f.Text, at.Text)
+			return fmt.Sprintf(".failover[%d]", i), fmt.Errorf("%s has no TLS, and %s has: write amqps:// for the failover too", f.Text, at.Text)
 		}
 	}
 	for i, m := range h.SASL {
 		if !slices.Contains(forwarder.Mechanisms(), m) {
-			return fmt.Sprintf(".sasl[%d]", i), fmt.Errorf("no mechanism %q: there are %s", m, strings.Join(forwarder.Mechanisms(), ", "))
+			return fmt.Sprintf(".sasl[%d]", i), fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(forwarder.Mechanisms(), ", "))
 		}
 	}
 	switch {
@@ -469,11 +469,11 @@ func (h *Hop) check() (key string, err error) {
 	case h.IdleTimeout != 0 && (h.IdleTimeout < minIdleTimeout || h.IdleTimeout > maxIdleTimeout):
 		return ".idleTimeout", fmt.Errorf("%v is out of range: 1s to 24h", time.Duration(h.IdleTimeout))
 	case h.PasswordFile != "" && h.User == "":
-		return ".passwordFile", errors.New("a password, and no user")
+		return ".passwordFile", errors.New("a password, and no user: set user too")
 	case h.User != "" && h.PasswordFile == "":
-		return ".user", errors.New("a user, and no passwordFile")
+		return ".user", errors.New("a user, and no passwordFile: set passwordFile too")
 	case h.InsecureSkipVerify && h.CA != "":
-		return ".insecureSkipVerify", errors.New("ca and insecureSkipVerify: one of them")
+		return ".insecureSkipVerify", errors.New("ca and insecureSkipVerify: one of them is allowed, not both")
 	}
 	return "", nil
 }

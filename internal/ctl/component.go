@@ -105,7 +105,7 @@ func (x *objectResult) draw(p *printer) {
 // withoutBroker says what it means that a router does not know objects.
 func withoutBroker(err error) error {
 	if f, ok := err.(*fault); ok && strings.Contains(f.text, "EDIT-OBJECTS: n") {
-		return no("the router has no broker of components: components.file of its configuration makes one")
+		return no("the router has no broker of components: set components.file in its configuration")
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func lintCommand(r *run) *cobra.Command {
 				}
 			})
 			if more > 0 {
-				fmt.Fprintf(r.env.Stderr, "lint: and %d more: routectl store FILE, then routectl lint FILE, has all\n", more)
+				fmt.Fprintf(r.env.Stderr, "lint: and %d more: to see all, run routectl store FILE and then routectl lint FILE\n", more)
 			}
 			if err == nil && len(warnings) > 0 {
 				return silentNo

@@ -94,7 +94,7 @@ func (m *manager) failed(err error, within time.Duration) error {
 		case amqp.ErrCondNotFound:
 			return no("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)
 		case amqp.ErrCondMessageSizeExceeded:
-			return no("%s: too much at once: %s (load takes tables of any size)", m.at.addr, describe(remote))
+			return no("%s: the request is too large: %s (load takes tables of any size)", m.at.addr, describe(remote))
 		}
 		return unreachable("%s: %s", m.at.addr, describe(remote))
 	}

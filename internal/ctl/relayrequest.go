@@ -36,7 +36,7 @@ func relayRequestCommand(r *run, a *relayAccess) *cobra.Command {
 			case q.head != "" && !json.Valid([]byte(q.head)):
 				return usage("--head: this is no JSON (text is written \"in quotes\")")
 			case q.timeout <= 0:
-				return usage("--timeout: more than 0")
+				return usage("--timeout must be more than 0")
 			}
 			o, err := r.relayOptions(c, a)
 			if err != nil {

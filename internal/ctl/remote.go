@@ -87,7 +87,7 @@ func (t *remote) apply(ctx context.Context, edits []edit, o applyOptions) (resul
 func readResult(a reply) (result, error) {
 	m, ok := a.body.(map[string]any)
 	if !ok {
-		return result{}, unreachable("the answer to a change is no map")
+		return result{}, unreachable("the router's response to a change is malformed: it is not a map")
 	}
 	var x result
 	x.Revision = uint64(wholeOr(a.properties["revision"], wholeOr(m["revision"], 0)))

@@ -95,7 +95,7 @@ func sendCommand(r *run) *cobra.Command {
 func onWire(verb string, words ...string) error {
 	for _, w := range words {
 		if !utf8.ValidString(w) {
-			return usage("%s: %q is not UTF-8, and addresses and properties of messages are", verb, w)
+			return usage("%s: %q is not UTF-8, which AMQP requires of addresses and properties", verb, w)
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ func statusCommand(r *run) *cobra.Command {
 
 func (r *run) status(ctx context.Context) error {
 	if r.file != "" {
-		return usage("status: a file has none: give --url")
+		return usage("status: a table file has no status: give --url")
 	}
 	m, err := r.caller(ctx)
 	if err != nil {
@@ -72,7 +72,7 @@ func firstEntity(body any) (map[string]any, error) {
 	names, _ := x["attributeNames"].([]any)
 	rows, _ := x["results"].([]any)
 	if len(rows) == 0 {
-		return nil, no("status: the router tells nothing of itself")
+		return nil, no("status: the router returned no status")
 	}
 	row, _ := rows[0].([]any)
 	if len(row) != len(names) {

@@ -91,7 +91,7 @@ func writeForm(w *bytes.Buffer, f *routetable.File, yaml bool) error {
 		return f.WriteArrow(w)
 	}
 	if len(f.Routes) > routetable.MaxYAMLRows {
-		return fmt.Errorf("a YAML table has at most %d rows: use the arrow form", routetable.MaxYAMLRows)
+		return fmt.Errorf("a YAML table has at most %d routes: use the arrow form", routetable.MaxYAMLRows)
 	}
 	if err := f.WriteYAML(w); err != nil {
 		return err

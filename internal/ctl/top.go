@@ -125,7 +125,7 @@ func lookAt(ctx context.Context, m caller) (x look, err error) {
 		}
 	}
 	if len(routers) == 0 {
-		return x, no("top: the router tells nothing of itself")
+		return x, no("top: the router returned no status")
 	}
 	x.router = routers[0]
 	x.received, x.sent = numbers(x.connections, "name", "received"), numbers(x.connections, "name", "sent")
