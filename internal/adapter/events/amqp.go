@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -237,7 +238,7 @@ func (r *Router) message(k *kind, e *event, at int64) []byte {
 
 // appendMessage appends the AMQP message of an event. data is the JSON object, id its member.
 func appendMessage(dst []byte, k *kind, id []byte, s *stamp, at int64, data []byte) []byte {
-	word, _ := text(id)
+	word, _ := jsonscan.Text(id)
 	return wire.AppendDataMessage(appendStamp(dst, nil, s, at), word, k.address, contentType, wire.Timestamp(at/1e6), data)
 }
 
@@ -355,7 +356,7 @@ func (p *linkReplay) Append(dst []byte) []byte {
 // idOf gives the id of an event, by what the ring keeps of it.
 func idOf(body []byte) []byte {
 	const before = len(`"id":`)
-	if end := skipValue(body, before, maxDepth); end > before {
+	if end := jsonscan.SkipValue(body, before, maxDepth); end > before {
 		return body[before:end]
 	}
 	return nil

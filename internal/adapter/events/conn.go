@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
@@ -470,7 +471,7 @@ func (c *conn) handle() {
 	if c.done {
 		return // what was said behind unsubscribe_all
 	}
-	op, _ := text(f.op)
+	op, _ := jsonscan.Text(f.op)
 	switch string(op) {
 	case "event":
 		c.handleEvent()

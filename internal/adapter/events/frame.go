@@ -1,11 +1,13 @@
 package events
 
 import (
+	"encoding/json"
 	"errors"
 	"math"
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -92,33 +94,38 @@ func (f *frame) linkField(name []byte) *[]byte {
 	return nil
 }
 
+// maxDepth is how deep the value of a member may be nested.
+const maxDepth = 512
+
+var errJSON = errors.New("the frame is no JSON object")
+
 // parse reads a frame. Its members are parts of b. Where there is an error, it has those before it.
 func (f *frame) parse(b []byte) error {
 	*f = frame{}
-	m, err := object(b)
-	for more := err == nil; more; {
-		var name, value []byte
-		if name, value, more, err = m.next(); err != nil || !more {
-			break
-		}
-		p := f.field(name)
-		if p == nil {
-			name = m.plain(name)
-			p = f.field(name)
-		}
-		if p != nil {
+	members := jsonscan.ObjectAt(b, 0, maxDepth)
+	for name, value, ok := members.Next(); ok; name, value, ok = members.Next() {
+		if p := f.field(name); p != nil {
 			if *p != nil {
 				return errors.New("a member is there twice: " + string(name))
 			}
 			*p = value
 		}
 	}
-	return err
+	if end := members.End(); end < 0 || jsonscan.SkipSpace(b, end) < len(b) {
+		return errJSON
+	}
+	return nil
+}
+
+// appendText appends s as a JSON string.
+func appendText(b []byte, s string) []byte {
+	quoted, _ := json.Marshal(s) // of a string, which cannot fail
+	return append(b, quoted...)
 }
 
 // word decodes a member that is a string; empty where it is none, or not there.
 func word(value []byte) string {
-	s, _ := text(value)
+	s, _ := jsonscan.Text(value)
 	return string(s)
 }
 
@@ -138,7 +145,7 @@ type event struct {
 // event reads the event that a frame holds.
 func (f *frame) event(e *event) error {
 	*e = event{id: f.id, data: f.data, context: f.context}
-	if id, ok := text(f.id); !ok || len(id) == 0 || len(id) > maxIDBytes {
+	if id, ok := jsonscan.Text(f.id); !ok || len(id) == 0 || len(id) > maxIDBytes {
 		return errors.New("id: a text of 1 to 128 bytes is wanted")
 	}
 	var err error
@@ -163,7 +170,7 @@ func (f *frame) event(e *event) error {
 }
 
 func typeOf(value []byte) ([]byte, error) {
-	t, ok := text(value)
+	t, ok := jsonscan.Text(value)
 	if !ok || len(t) == 0 || len(t) > maxTypeBytes {
 		return nil, errors.New("type: a text of 1 to 1024 bytes is wanted")
 	}
@@ -173,13 +180,9 @@ func typeOf(value []byte) ([]byte, error) {
 // statusOf gives the status of a response: OK, FAILED, or NONE, which makes it none.
 func statusOf(response []byte) (string, error) {
 	var status []byte
-	m, err := object(response)
-	for more := err == nil; more; {
-		var name, value []byte
-		if name, value, more, err = m.next(); err != nil || !more {
-			break
-		}
-		if string(m.plain(name)) != "status" {
+	members := jsonscan.ObjectAt(response, 0, maxDepth)
+	for name, value, ok := members.Next(); ok; name, value, ok = members.Next() {
+		if string(name) != "status" {
 			continue
 		}
 		if status != nil {
@@ -187,7 +190,7 @@ func statusOf(response []byte) (string, error) {
 		}
 		status = value
 	}
-	switch s, _ := text(status); string(s) {
+	switch s, _ := jsonscan.Text(status); string(s) {
 	case "OK":
 		return "OK", nil
 	case "FAILED":
@@ -200,7 +203,7 @@ func statusOf(response []byte) (string, error) {
 
 // isResponse reads a direction.
 func isResponse(value []byte) (response bool, err error) {
-	switch s, _ := text(value); string(s) {
+	switch s, _ := jsonscan.Text(value); string(s) {
 	case "request":
 		return false, nil
 	case "response":

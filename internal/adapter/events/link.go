@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -171,7 +172,7 @@ func (c *conn) readLink() error {
 }
 
 func (c *conn) handleLink() error {
-	op, _ := text(c.f.op)
+	op, _ := jsonscan.Text(c.f.op)
 	if !c.link.linked && string(op) != "link" && string(op) != "error" {
 		return errors.New("link comes first")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -133,20 +134,16 @@ func (r *Router) MessageProperty(m *forwarder.Message, name string) (string, boo
 		return "", false
 	}
 	if value[0] == '"' {
-		value, ok = text(value)
+		value, ok = jsonscan.Text(value)
 	}
 	return string(value), ok
 }
 
 // memberOf returns a member of a JSON object as it is written, or nil.
 func memberOf(json []byte, name string) []byte {
-	m, err := object(json)
-	for more := err == nil; more; {
-		var key, value []byte
-		if key, value, more, err = m.next(); err != nil || !more {
-			break
-		}
-		if string(m.plain(key)) == name {
+	members := jsonscan.ObjectAt(json, 0, maxDepth)
+	for key, value, ok := members.Next(); ok; key, value, ok = members.Next() {
+		if string(key) == name {
 			return value
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -212,7 +213,7 @@ func (x *bridge) forget(before time.Time) {
 
 // respond sends a part of a response on a topic to where it is asked for.
 func (x *bridge) respond(o *op, address string) code {
-	id, _ := unescape(nil, o.id[1:len(o.id)-1])
+	id, _ := jsonscan.Unescape(nil, o.id[1:len(o.id)-1])
 	x.mu.Lock()
 	r, ok := x.replies[string(id)]
 	ok = ok && r.address == address

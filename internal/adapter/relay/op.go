@@ -15,7 +15,6 @@ const maxText = 4 << 10
 
 // work is room for what a read brings: a reader holds it while it has something to do.
 type work struct {
-	scan    scanner
 	ops     []op
 	most    int    // of them, since they were cleared
 	reply   []byte // the reply array of the message, without its end; empty: there is none
@@ -41,7 +40,6 @@ func (w *work) free() {
 	clear(w.ops[:w.most])
 	w.most = 0
 	clear(w.asked[:cap(w.asked)])
-	w.scan.b = nil
 	w.ops, w.reply, w.asked = w.ops[:0], w.reply[:0], w.asked[:0]
 	if cap(w.reply) <= keepBuffer {
 		works.Put(w)
@@ -70,7 +68,7 @@ func (c *Conn) take(w *work, m websocket.Message) {
 		return
 	}
 	var err error
-	w.ops, err = w.scan.scan(m.Data, w.ops[:0])
+	w.ops, err = scanOps(m.Data, w.ops[:0])
 	w.most = max(w.most, len(w.ops))
 	if err != nil {
 		words := "Invalid JSON"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -41,7 +42,7 @@ func (c *Conn) planOf(raw []byte) *plan {
 	if p := c.plans[string(raw)]; p != nil {
 		return p
 	}
-	text, whole := unescape(nil, raw[1:len(raw)-1])
+	text, whole := jsonscan.Unescape(nil, raw[1:len(raw)-1])
 	if !whole {
 		return nil
 	}
@@ -94,13 +95,13 @@ func (p *plan) look(c *Conn, w *work, o *op) {
 			return "", false
 		}
 		p.reusable = false
-		id, _ := unescape(nil, raw)
+		id, _ := jsonscan.Unescape(nil, raw)
 		return string(id), true
 	}
 	servers := c.b.servers(r, p.address, &w.groups)
 	if r.Balanced {
 		p.reusable = false
-		id, _ := unescape([]byte(p.address+"\x00"), raw)
+		id, _ := jsonscan.Unescape([]byte(p.address+"\x00"), raw)
 		key := maphash.Bytes(pinSeed, id)
 		if to, ok := c.pinned.get(key); ok && o.kind != kindHead {
 			if server := c.b.numbered(to); slices.Contains(c.b.active(s, p.address, c.domain, &w.groups), server) {
@@ -235,7 +236,7 @@ func (c *Conn) returnTo(raw []byte, p *plan) (to *Conn, ok bool) {
 		escaped = escaped || b == '\\'
 	}
 	if escaped {
-		text, _ = unescape(nil, text)
+		text, _ = jsonscan.Unescape(nil, text)
 	}
 	serial, ok := c.b.mint.connection(text, c.domain, p.topic)
 	if !ok {

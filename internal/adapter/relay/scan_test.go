@@ -4,12 +4,13 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/jsonscan"
 )
 
 // checkScan holds the scanner to encoding/json.
 func checkScan(t *testing.T, text []byte) {
-	var s scanner
-	ops, err := s.scan(text, nil)
+	ops, err := scanOps(text, nil)
 	var elements []json.RawMessage
 	jsonErr := json.Unmarshal(text, &elements)
 	if jsonErr == nil && elements == nil { // null
@@ -52,7 +53,7 @@ func checkOp(t *testing.T, o op, e json.RawMessage) {
 		}
 		var text string
 		if len(got) > 0 && got[0] == '"' && json.Unmarshal(got, &text) == nil {
-			if plain, _ := unescape(nil, got[1:len(got)-1]); strings.ToValidUTF8(string(plain), "\ufffd") != strings.ToValidUTF8(text, "\ufffd") {
+			if plain, _ := jsonscan.Unescape(nil, got[1:len(got)-1]); strings.ToValidUTF8(string(plain), "\ufffd") != strings.ToValidUTF8(text, "\ufffd") {
 				t.Fatalf("%s stands for %q, read as %q", got, text, plain)
 			}
 		}
@@ -95,7 +96,7 @@ func TestScan(t *testing.T) {
 	for _, n := range []int{99, 100, 101} {
 		text := "[" + strings.Repeat("{},", n-1) + "{}]"
 		checkScan(t, []byte(text))
-		if _, err := new(scanner).scan([]byte(text), nil); (err == errTooMany) != (n > 100) {
+		if _, err := scanOps([]byte(text), nil); (err == errTooMany) != (n > 100) {
 			t.Errorf("%d ops: %v", n, err)
 		}
 	}
@@ -109,11 +110,10 @@ func FuzzScan(f *testing.F) {
 }
 
 func TestScanAllocatesNothing(t *testing.T) {
-	var s scanner
 	ops := make([]op, 0, maxOps)
 	msg := []byte(`[{"op":"head","topic":"echo","id":"r1","data":{"hello":["world",{"a":1}]},"ref":"1"},{"op":"body","topic":"echo","id":"r1","done":true,"ref":"2"}]`)
-	s.scan(msg, ops)
-	if n := testing.AllocsPerRun(100, func() { s.scan(msg, ops) }); n != 0 {
+	scanOps(msg, ops)
+	if n := testing.AllocsPerRun(100, func() { scanOps(msg, ops) }); n != 0 {
 		t.Errorf("%v allocations a message", n)
 	}
 }
@@ -128,7 +128,6 @@ func TestTextIsJSON(t *testing.T) {
 }
 
 func BenchmarkScan(b *testing.B) {
-	var s scanner
 	ops := make([]op, 0, maxOps)
 	for _, msg := range []string{
 		`[{"op":"head","topic":"echo","id":"r1","data":{"hello":"world"},"ref":"1"}]`,
@@ -138,7 +137,7 @@ func BenchmarkScan(b *testing.B) {
 			text := []byte(msg)
 			b.SetBytes(int64(len(msg)))
 			for b.Loop() {
-				s.scan(text, ops)
+				scanOps(text, ops)
 			}
 		})
 	}
