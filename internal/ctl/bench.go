@@ -48,13 +48,8 @@ func benchCommand(r *run) *cobra.Command {
 	var o benchOptions
 	c := &cobra.Command{
 		Use:   "bench",
-		Short: "measure messages a second, CPU, latency and losses through a router, or any AMQP 1.0 peer",
-		Long: `Bench sends and receives messages and prints what was measured. Receivers attach first, all to one address, or to their shares of --addresses;
-messages carry their sequence numbers, so what is lost or comes twice is counted, and the time when they were meant to leave, so that with --rate a
-peer that stops for a while is charged with all the messages that should have gone meanwhile. CPU and memory are those of --pid, or of the router
-that --self starts. --relay measures a process that only copies bytes between the same two ends, and prints the ratio: no router can be much
-faster. Ctrl-C ends a run with what there is. Exit status 1 where copies were lost or came twice.`,
-		Args: arguments(cobra.NoArgs),
+		Short: "measure the throughput, latency and CPU use of a router or any AMQP 1.0 peer",
+		Args:  arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.goals {
 				o.defaultGoals(c)
@@ -71,26 +66,26 @@ faster. Ctrl-C ends a run with what there is. Exit status 1 where copies were lo
 		},
 	}
 	f := c.Flags()
-	f.IntVar(&o.Size, "size", 100, "`BYTES` of a body; at least 33")
-	f.BoolVar(&o.Settled, "settled", false, "send settled: no outcomes")
-	f.IntVar(&o.Window, "window", 1000, "messages without an outcome that each sender may have")
+	f.IntVar(&o.Size, "size", 100, "size of a message body in `BYTES`; at least 33")
+	f.BoolVar(&o.Settled, "settled", false, "send pre-settled, without waiting for outcomes")
+	f.IntVar(&o.Window, "window", 1000, "unsettled messages that each sender may have in flight")
 	f.IntVar(&o.Credit, "credit", 2000, "credit of each receiving link")
-	f.IntVar(&o.Senders, "senders", 1, "connections that send")
-	f.IntVar(&o.Receivers, "receivers", 1, "connections that receive")
-	f.IntVar(&o.Addresses, "addresses", 1, "addresses; of more than one each receiver has its share")
-	f.StringVar(&o.Address, "address", "", "the `NAME`; of several addresses what stands before /0, /1, ...; by default one that nobody else has")
-	f.BoolVar(&o.Anonymous, "anonymous", false, "send by links without a target: the address is in the messages")
-	f.Float64Var(&o.Rate, "rate", 0, "messages a second of all senders together; 0 is as many as there is room for")
+	f.IntVar(&o.Senders, "senders", 1, "number of sending connections")
+	f.IntVar(&o.Receivers, "receivers", 1, "number of receiving connections")
+	f.IntVar(&o.Addresses, "addresses", 1, "number of addresses; several are divided among the receivers")
+	f.StringVar(&o.Address, "address", "", "`NAME` of the address; several addresses are NAME/0, NAME/1 and so on (default: a unique name)")
+	f.BoolVar(&o.Anonymous, "anonymous", false, "send on links without a target, with the address in each message")
+	f.Float64Var(&o.Rate, "rate", 0, "messages per second of all senders together; 0 is as fast as possible")
 	f.DurationVar(&o.Duration, "duration", 5*time.Second, "how long to measure")
-	f.DurationVar(&o.Warmup, "warmup", 500*time.Millisecond, "how long to wait before that")
-	f.IntVar(&o.PID, "pid", 0, "the router's process, on this machine, for its CPU and memory")
-	f.BoolVar(&o.self, "self", false, "start a router for the run: the program router beside this one, or in PATH")
-	f.IntVar(&o.rows, "rows", 0, "with --self, `ROWS` in its table that no message matches")
-	f.BoolVar(&o.relay, "relay", false, "measure a relay of bytes too")
-	f.IntVar(&o.connections, "idle-connections", 0, "measure `N` connections that do nothing, in place of traffic")
-	f.IntVar(&o.links, "idle-links", 0, "measure `N` links that do nothing, on four connections")
-	f.BoolVar(&o.goals, "goals", false, "measure the product's own table, against its goals, as Markdown")
-	f.IntVar(&o.count, "count", 5, "with --goals, repetitions, of which the median counts")
+	f.DurationVar(&o.Warmup, "warmup", 500*time.Millisecond, "how long to wait before measuring")
+	f.IntVar(&o.PID, "pid", 0, "process id of the router on this machine, to measure its CPU time and memory")
+	f.BoolVar(&o.self, "self", false, "start a router for the run; the program router must be beside routectl, or in PATH")
+	f.IntVar(&o.rows, "rows", 0, "with --self, fill the table with `N` routes that no message matches")
+	f.BoolVar(&o.relay, "relay", false, "also measure a process that only copies bytes, for comparison")
+	f.IntVar(&o.connections, "idle-connections", 0, "measure the cost of `N` idle connections instead of traffic")
+	f.IntVar(&o.links, "idle-links", 0, "measure the cost of `N` idle links, on four connections")
+	f.BoolVar(&o.goals, "goals", false, "run the standard workloads, and print a Markdown table of the results and their limits")
+	f.IntVar(&o.count, "count", 5, "with --goals, how often to run each workload; the median is reported")
 	return c
 }
 
