@@ -25,7 +25,7 @@ func (c *Copy) Keep() { c.in.retainPayload() }
 
 // Expires is when a copy that was not sent is given back (Released), and whether it is the message's life that ends then (Expired).
 func (c *Copy) Expires() (at time.Time, life bool) {
-	return time.Unix(0, c.expires), c.in.expiresAt != 0 && c.in.expiresAt <= c.expires
+	return time.Unix(0, c.expires), c.in.isExpired(c.expires)
 }
 
 // Expired is the outcome of a copy whose message's life was over before it was sent.

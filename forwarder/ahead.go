@@ -49,6 +49,10 @@ func (c *conn) TransfersEnded() { c.forwardPending() }
 // forwardPending sends the gathered messages on their way.
 func (c *conn) forwardPending() {
 	all := c.reader.pending
+	if len(all) == 0 {
+		return
+	}
+	c.reader.pending = nil // Forwarding may detach a link, which may lead here again.
 	for i := range all {
 		g := &all[i]
 		g.guess = g.bucket.first(g.bucket.tagged(g.tag))

@@ -118,7 +118,7 @@ func (cp *Copy) timeOut(at int64) {
 	switch {
 	case cp.inDoubt:
 		cp.outcome = modifiedFailed()
-	case cp.in.expiresAt != 0 && cp.in.expiresAt <= at:
+	case cp.in.isExpired(at):
 		cp.reason, cp.outcome = endedExpired, expiredOutcome()
 	default:
 		cp.outcome = Outcome{Kind: wire.Released}

@@ -4,9 +4,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
-// dispatch adds to b a copy for each hop that the plan picks, and returns the number of copies. The
+// makeCopies adds to b a copy for each hop that the plan picks, and returns the number of copies. The
 // caller holds the lock of d.conn, if there is one.
-func (n *Node) dispatch(d *delivery, p *plan, b *batch) int {
+func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	d.plan = p
 	b.messages++
 	if p.hops.dialled {

@@ -4,47 +4,63 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Conditions of our own.
+// These are the error conditions that Fingerpost adds to AMQP's.
 const (
 	condLoop    = wire.Symbol("fingerpost:loop")
 	condExpired = wire.Symbol("fingerpost:expired")
 )
 
-// expired rejects a message whose life is over before it went anywhere.
-func (c *conn) expired(d *delivery) {
-	if c.n.count.expired.Add(1); d.Settled {
-		c.n.count.droppedExpired.Add(1)
+// failure is why a message was not delivered.
+type failure uint8
+
+const (
+	failNoRoute      failure = iota // no route leads to a hop
+	failUnwanted                    // the same, for a message that its adapter sent on the off chance
+	failUnauthorized                // the sender may not use the address
+	failLoop                        // the message has been here before
+	failExpired                     // its time to live ended before it had copies
+	failRefused                     // it is malformed, or too large or of the wrong format for a hop
+	failNoMemory                    // there is neither memory nor spool for it
+	failIncomplete                  // its sender aborted it, or did not send the rest in time
+	failSenderGone                  // its link ended while it waited for a route
+	failCopies                      // not all copies were accepted; each is counted by its endReason
+)
+
+// fail ends a message that was not delivered. Every failure of a message comes here. The sender gets
+// the outcome; a pre-settled message is counted as dropped instead. The caller holds the lock of d.conn.
+func (d *delivery) fail(why failure, o Outcome) {
+	count := &d.conn.n.count
+	var dropped *dropCounter
+	switch why {
+	case failNoRoute, failRefused:
+		dropped = &count.droppedRefused
+	case failUnauthorized:
+		count.unauthorized.Add(1)
+		dropped = &count.droppedRefused
+	case failLoop:
+		count.loops.Add(1)
+		dropped = &count.droppedRefused
+	case failExpired:
+		count.expired.Add(1)
+		dropped = &count.droppedExpired
+	case failNoMemory:
+		dropped = &count.droppedBusy
+	case failSenderGone:
+		dropped = &count.droppedGone
 	}
-	d.settle(expiredOutcome())
-}
-
-// refuse rejects a message with a named reason; a pre-settled one is dropped and counted.
-func (c *conn) refuse(d *delivery, cond wire.Symbol, text string) {
-	if d.Settled {
-		c.n.count.droppedRefused.Add(1)
+	if d.Settled && dropped != nil {
+		dropped.Add(1)
 	}
-	d.settle(rejected(cond, text))
+	d.settle(o)
 }
 
-// refuseLoop rejects a message that is in a loop.
-func (c *conn) refuseLoop(d *delivery, text string) {
-	c.n.count.loops.Add(1)
-	c.refuse(d, condLoop, text)
+// reject fails a message with the outcome rejected.
+func (d *delivery) reject(why failure, cond wire.Symbol, text string) {
+	d.fail(why, rejected(cond, text))
 }
 
-// refuseUnauthorized rejects a message that the client may not send.
-func (c *conn) refuseUnauthorized(d *delivery) {
-	c.n.count.unauthorized.Add(1)
-	c.refuse(d, wire.CondUnauthorizedAccess, "this client may not send to this address")
-}
-
-// turnAway gives a message back because there is no memory for it. Called under the lock.
-func (c *conn) turnAway(d *delivery) {
-	c.n.log.Warn("messages are given back: they came after their session window was closed, and limits.memory is used up", "from", c.caller.Remote)
-	if d.Settled {
-		c.n.count.droppedBusy.Add(1)
-	}
-	d.settle(Outcome{Kind: wire.Released})
+func (d *delivery) rejectUnauthorized() {
+	d.reject(failUnauthorized, wire.CondUnauthorizedAccess, "this client may not send to this address")
 }
 
 func rejected(cond wire.Symbol, text string) Outcome {

@@ -36,6 +36,9 @@ const (
 	expiryField  = 9
 )
 
+// isExpired reports whether the message's time to live is over at a time, in Unix nanoseconds.
+func (m *Message) isExpired(at int64) bool { return m.expiresAt != 0 && m.expiresAt <= at }
+
 // mayHaveField tells whether a properties section that was scanned, and so has at most 13 fields, may have as many as n.
 func mayHaveField(section []byte, n byte) bool {
 	const smallUlong, list8, list32 = 0x53, 0xc0, 0xd0

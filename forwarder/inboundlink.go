@@ -86,6 +86,62 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 	in.scheduleCredit()
 }
 
+// handleMessage makes a delivery of a whole message, or of the first part of a stream, and forwards
+// it. Unless owned is set, the payload is in the reader's buffer.
+func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []byte, owned bool, s *stream) {
+	if len(c.pendingRoutes) > 0 {
+		c.commitRoutes()
+	}
+	d := newDelivery(c, l, in)
+	if s != nil {
+		d.stream, s.d = s, d
+	}
+	d.Payload, d.owned, d.Format, d.Settled = payload, owned, in.Format, in.Settled
+	if owned {
+		d.buf = payload[:0]
+	}
+	if in.Settled {
+		d.in = nil
+	} else {
+		in.Context = d
+	}
+	if l.l.Credit() == 0 { // Its window may allow more than it was given.
+		l.scheduleCredit()
+	}
+	l.credit.noteSize(len(payload))
+	l.take(d)
+
+	if c.memory.overrunning == l.session && c.isUnreadTooLong() {
+		c.n.log.Warn("messages are given back: they came after their session window was closed, and limits.memory is used up", "from", c.caller.Remote)
+		d.fail(failNoMemory, Outcome{Kind: wire.Released})
+		return
+	}
+	if d.Format != 0 {
+		d.scanOpaque(c.peerID != "")
+	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
+		d.reject(failRefused, wire.CondDecodeError, err.Error())
+		return
+	}
+	if !c.deferLookup(l, d) {
+		c.forwardPending()
+		c.forward(l, d)
+	}
+}
+
+// take counts a new message against the link's credit and the memory budget. delivery.settle
+// returns both.
+func (l *inboundLink) take(d *delivery) {
+	l.credit.inFlight++
+	l.credit.preSettled = d.Settled
+	l.seq++
+	d.seq, d.receivedAt = l.seq, l.c.clock()
+	l.countMessages(1)
+	if l.c.memory.throttled {
+		l.noteComplete()
+	}
+	d.charge(deliveryBytes + d.bufferBytes())
+}
+
 // close forgets a link that is gone. What waited goes with it: nobody was told that it was taken.
 func (l *inboundLink) close() {
 	l.dropPlans()
@@ -98,11 +154,8 @@ func (l *inboundLink) close() {
 		l.reassembly.stream.abort()
 	}
 	for _, d := range l.wait.messages {
-		if d.Settled {
-			l.c.n.count.droppedGone.Add(1)
-		}
-		d.relieveSender()
-		d.recycle()
+		d.in = nil
+		d.fail(failSenderGone, Outcome{Kind: wire.Released})
 	}
 	if l.wait.messages = nil; l.wait.watched { // who comes and goes often is not to leave many until the table changes
 		l.c.n.unwatch(l)

@@ -97,19 +97,8 @@ func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome))
 		d.recycle()
 		return err
 	}
-	d.findRouterAnnotations()
-	if !d.Settled {
-		d.retainPayload()
-	}
-	d.charge(deliveryBytes + d.bufferBytes())
-	l.credit.inFlight++
-	l.seq++
-	d.seq, d.receivedAt, l.credit.preSettled = l.seq, c.clock(), d.Settled
-	l.countMessages(1)
-	if d.readHeader(); d.expiresAt != 0 && d.expiresAt <= d.receivedAt {
-		c.expired(d)
-		return nil
-	}
+	d.retainIfUnsettled()
+	l.take(d)
 	c.forward(l, d)
 	return nil
 }
@@ -138,7 +127,7 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 	d.Payload, d.owned, d.scan = payload, true, scan
 	d.ensureExtras().onOutcome = onOutcome
 	p := n.findPlan(l, &d.Message, &n.self.reader.groups)
-	sent := p.found && p.problem.text == "" && !p.discarded && n.dispatch(d, p, &b) > 0
+	sent := p.found && p.problem.text == "" && !p.discarded && n.makeCopies(d, p, &b) > 0
 	if !sent {
 		d.recycle()
 		n.count.managementUnanswered.Add(1)

@@ -92,7 +92,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 		d.readStamp()
 	}
 	if passes >= maxPasses || l.kind == neighbourLink && d.passedInMesh(c.n.id) {
-		c.refuseLoop(d, "the message keeps returning to this node")
+		d.reject(failLoop, condLoop, "the message keeps returning to this node")
 		return false
 	}
 	x := d.ensureExtras()

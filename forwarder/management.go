@@ -151,12 +151,11 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 func (c *conn) handleRequest(d *delivery) {
 	switch to := string(d.replyTo()); {
 	case d.Format != 0:
-		c.refuse(d, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
+		d.reject(failRefused, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
 	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.replies.container != nil && c.replies.container.of[to] != nil:
-		c.n.dispatch(d, c.n.managementPlan, &c.reader.batch)
+		c.n.makeCopies(d, c.n.managementPlan, &c.reader.batch)
 	default:
-		c.n.count.unauthorized.Add(1)
-		c.refuse(d, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
+		d.reject(failUnauthorized, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
 	}
 }
 

@@ -10,52 +10,53 @@ type Outcome struct {
 	State *wire.State    // the whole of it, where it says more than its kind
 }
 
-// finish settles a delivery by the outcomes of all its copies.
+// finish ends a message once all copies that count have their outcomes. The caller holds the lock
+// of d.conn.
 func (d *delivery) finish() {
-	var o Outcome
-	if d.in != nil || d.extras().onOutcome != nil {
-		o = d.combineOutcomes()
+	if o := d.combineOutcomes(); o.Kind == wire.Accepted {
+		d.settle(o)
+	} else {
+		d.fail(failCopies, o)
 	}
-	d.settle(o)
 }
 
-// combineOutcomes makes one outcome of those of the non-optional copies (DESIGN §5, end to end).
+// combineOutcomes returns the sender's outcome for the outcomes of the copies that count:
+//
+//	all accepted            accepted
+//	all released            released, since nobody has the message
+//	only one copy counts    that copy's outcome
+//	any rejected            rejected, with the first error and the list of copies
+//	any other mix           modified and failed, with the list of copies
+//
+// A copy that was rejected as a loop does not count if another copy was accepted.
 func (d *delivery) combineOutcomes() Outcome {
-	if len(d.copies) == 1 && !d.copies[0].tap && d.copies[0].outcome.Kind == wire.Accepted { // mostly
-		return Outcome{Kind: wire.Accepted}
-	}
 	var count [wire.Modified + 1]int
+	var last *Copy
 	counted, loops := 0, 0
-	only := -1
 	for i := range d.copies {
-		c := &d.copies[i]
-		if c.tap {
-			continue
-		}
-		counted++
-		only = i
-		k := c.outcome.Kind
-		if k > wire.Modified {
-			k = wire.Modified
-		}
-		count[k]++
-		if k == wire.Rejected && c.outcome.State != nil && c.outcome.State.Error != nil && c.outcome.State.Error.Condition == condLoop {
-			loops++
+		if c := &d.copies[i]; !c.tap {
+			counted, last = counted+1, c
+			count[min(c.outcome.Kind, wire.Modified)]++
+			if s := c.outcome.State; s != nil && c.outcome.Kind == wire.Rejected && s.Error != nil && s.Error.Condition == condLoop {
+				loops++
+			}
 		}
 	}
-	if loops > 0 && count[wire.Accepted] > 0 { // it went round, but it also arrived
+	if loops > 0 && count[wire.Accepted] > 0 {
 		counted -= loops
 		count[wire.Rejected] -= loops
 	}
 	switch {
+	case counted == count[wire.Accepted] && !d.plan.tapsOnly:
+		return Outcome{Kind: wire.Accepted}
+	case d.in == nil && d.extras().onOutcome == nil: // Nobody reads the details, which cost allocations.
+		return Outcome{Kind: wire.Modified}
 	case d.plan.tapsOnly:
 		return rejected(d.plan.problem.condition, d.plan.problem.text)
-	case counted == count[wire.Accepted]:
-		return Outcome{Kind: wire.Accepted}
 	case counted == count[wire.Released]:
 		return Outcome{Kind: wire.Released}
 	case counted == 1 && loops == 0 || len(d.copies) == 1:
-		return d.copies[only].outcome
+		return last.outcome
 	case count[wire.Rejected] > 0:
 		return d.combineRejections()
 	}

@@ -306,7 +306,7 @@ func (q *sendQueue) checkSuspects(at int64, over []*Copy) []*Copy {
 	}
 	for _, s := range q.suspects {
 		ends := func(cp *Copy) bool {
-			outlived := cp.in.expiresAt != 0 && cp.in.expiresAt <= at
+			outlived := cp.in.isExpired(at)
 			if cp.expires > at || !outlived && at-s.movedAt < int64(cp.plannedTarget().timeout) {
 				return false
 			}

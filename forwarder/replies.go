@@ -199,7 +199,7 @@ func (c *conn) checkReply(d *delivery) bool {
 		}
 	}
 	c.n.count.unrouted.Add(1)
-	c.refuse(d, wire.CondNotFound, "not an address for replies")
+	d.reject(failNoRoute, wire.CondNotFound, "not an address for replies")
 	return false
 }
 

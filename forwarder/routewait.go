@@ -95,11 +95,11 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
 	c.n.countNotFound(l, d, p)
 	if d.Settled || !l.isOrphaned(d) {
-		c.refuse(d, wire.CondNotFound, l.noRouteText(d, p))
+		d.reject(failNoRoute, wire.CondNotFound, l.noRouteText(d, p))
 		return
 	}
 	l.wait.timedOut = true
-	d.settle(Outcome{Kind: wire.Released})
+	d.fail(failNoRoute, Outcome{Kind: wire.Released})
 }
 
 // recheckWaiting looks at the waiting messages again: those that match a row now go on, those that waited too long are ended. While
@@ -141,7 +141,7 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 		p := c.n.findPlan(l, &d.Message, &groups)
 		if !c.mayUse(l, d, p) {
 			l.wait.pop()
-			c.refuseUnauthorized(d)
+			d.rejectUnauthorized()
 			continue
 		}
 		if !l.isRouted(p) && d.extras().waitUntil > at && l.mayWait(d) {
@@ -149,14 +149,14 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 		}
 		l.wait.pop()
 		switch {
-		case d.expiresAt != 0 && d.expiresAt <= at:
+		case d.isExpired(at):
 			if !p.found {
 				c.n.countNotFound(l, d, p) // that is why it grew too old
 			}
-			c.expired(d)
+			d.fail(failExpired, expiredOutcome())
 		case !p.found, !l.isRouted(p) && !d.Settled && l.isOrphaned(d):
 			c.endUnrouted(l, d, p)
-		case c.follow(l, d, p, b):
+		case c.dispatch(l, d, p, b):
 			sent = true
 		}
 	}
@@ -173,14 +173,14 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 func (l *inboundLink) expireWaiting(at int64) {
 	var over []*delivery
 	l.wait.messages = slices.DeleteFunc(l.wait.messages, func(d *delivery) bool {
-		if d.expiresAt == 0 || d.expiresAt > at {
+		if !d.isExpired(at) {
 			return false
 		}
 		over = append(over, d)
 		return true
 	})
 	for _, d := range over {
-		l.c.expired(d)
+		d.fail(failExpired, expiredOutcome())
 	}
 }
 

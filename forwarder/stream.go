@@ -120,7 +120,8 @@ func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	if last && s.verdict != nil {
 		d.settle(*s.verdict)
 	} else if last && s.deferred.Swap(false) {
-		s.c.forwardInOrder(s.l, d)
+		s.c.forwardPending()
+		s.c.forward(s.l, d)
 	}
 }
 
@@ -350,7 +351,7 @@ func (s *stream) abort() {
 	s.cancel()
 	l.wait.remove(d)
 	if d.counting == 0 && !d.answered {
-		d.settle(Outcome{Kind: wire.Released})
+		d.fail(failIncomplete, Outcome{Kind: wire.Released})
 	}
 }
 
@@ -419,14 +420,14 @@ func (s *stream) giveUp() {
 	if d == nil || s.arrived {
 		return
 	}
-	if o == nil || o.Kind == wire.Accepted {
-		failed := modifiedFailed()
-		o = &failed
-		s.c.n.count.aborted.Add(1)
-	}
 	s.l.wait.remove(d)
 	s.cancel()
-	d.settle(*o)
+	if o == nil || o.Kind == wire.Accepted {
+		s.c.n.count.aborted.Add(1)
+		d.fail(failIncomplete, modifiedFailed())
+	} else {
+		d.settle(*o) // It has failed before.
+	}
 }
 
 func (n *Node) addStream(s *stream) {

@@ -15,7 +15,7 @@ func (q *sendQueue) check(at int64) {
 	var over []*Copy
 	if q.waiting.n > 0 && at >= q.earliest {
 		over = q.removeIf(over, func(cp *Copy) bool {
-			if cp.expires > at || q.isBehindStream(cp, at) && (cp.in.expiresAt == 0 || cp.in.expiresAt > at) {
+			if cp.expires > at || q.isBehindStream(cp, at) && !cp.in.isExpired(at) {
 				return false
 			}
 			cp.timeOut(at)

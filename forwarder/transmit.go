@@ -61,7 +61,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 	if m.expiresAt != 0 || cp.acquired {
 		at := q.c.clock()
-		if m.expiresAt != 0 && m.expiresAt <= at {
+		if m.isExpired(at) {
 			cp.reason = endedExpired
 			q.finish(cp, expiredOutcome())
 			return true

@@ -144,3 +144,32 @@ func (n *Node) AddUnrouted(address string, at time.Time) {
 
 // Unrouted gives addresses whose messages went nowhere, at most 1000, that of the latest first.
 func (n *Node) Unrouted() []Lost { return n.lost.newest() }
+
+// countTapsOnly counts a message that only taps get as unrouted.
+func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
+	c.n.count.unrouted.Add(1)
+	reason := "only optional routes match"
+	if p.problem.absentHop != "" {
+		reason = reasonNobodyReads
+	} else if p.problem.unmatchedName != "" {
+		reason = reasonNotWired
+		if _, ok := c.n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
+			reason = reasonHandlerGone
+		}
+	}
+	c.n.noteUnrouted(l, d, reason)
+	if d.Settled {
+		c.n.count.droppedRefused.Add(1)
+	}
+}
+
+// countDiscarded counts a message that only null routes or topics without subscribers match.
+func (c *conn) countDiscarded(l *inboundLink, d *delivery, p *plan) {
+	c.countLookup(p)
+	if p.quiet {
+		c.n.count.unrouted.Add(1)
+		c.n.noteUnrouted(l, d, reasonNobodyReads)
+	} else {
+		c.n.count.discarded.Add(1)
+	}
+}

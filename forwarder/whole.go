@@ -50,11 +50,8 @@ func (s *stream) refuseUnspooled() {
 	n.log.Warn("a large message for a hop with streaming: false does not fit into the spool: see to limits.spool and TMPDIR", "bytes", s.size())
 	switch {
 	case int64(s.size()) >= n.spool.Limit/spool.FileSize*spool.FileSize:
-		s.c.refuse(d, wire.CondMessageSizeExceeded, "a hop of this address takes only whole messages, and this one is larger than the spool")
-	case d.Settled:
-		n.count.droppedBusy.Add(1)
-		fallthrough
+		d.reject(failRefused, wire.CondMessageSizeExceeded, "a hop of this address takes only whole messages, and this one is larger than the spool")
 	default:
-		d.settle(Outcome{Kind: wire.Released})
+		d.fail(failNoMemory, Outcome{Kind: wire.Released})
 	}
 }
