@@ -273,6 +273,12 @@ func (x *replyRoutes) lead(id string, r *receiver, usedAt int64) {
 	c := r.c
 	p := &replyPath{id: id, to: r, movedAt: usedAt}
 	p.usedAt.Store(usedAt)
+	if r.paths.Len() >= maxPathsOfConn {
+		x.drop(x.oldest(r.paths))
+	}
+	if x.recent.Len() >= maxPaths && x.nodes[id] == nil {
+		x.drop(x.oldest(&x.recent))
+	}
 	_, err := c.n.core.Do(c.caller, admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny})
 	if err != nil {
 		c.n.log.Warn("no way back for replies", "node", id, "error", err)
@@ -280,12 +286,6 @@ func (x *replyRoutes) lead(id string, r *receiver, usedAt int64) {
 	}
 	if h := x.nodes[id]; h != nil {
 		x.drop(h.path)
-	}
-	if r.paths.Len() >= maxPathsOfConn {
-		x.drop(x.oldest(r.paths))
-	}
-	if x.recent.Len() >= maxPaths {
-		x.drop(x.oldest(&x.recent))
 	}
 	x.nodes[p.id] = &replyHolder{path: p}
 	p.all, p.own = x.recent.PushFront(p), r.paths.PushFront(p)
