@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sync"
 	"time"
 )
@@ -26,11 +27,13 @@ type settings struct {
 	against     string        // path of the router that the release suite compares with
 }
 
-// suites are listed in the order of docs/speed.md, which has one table for each.
-var suites = []struct {
+type suite struct {
 	name string
 	run  func(settings) []figure
-}{
+}
+
+// suites are listed in the order of docs/speed.md, which has one table for each.
+var suites = []suite{
 	{"amqp", measureAMQP},
 	{"release", measureRelease},
 	{"relay", measureRelay},
@@ -71,18 +74,11 @@ func main() {
 	if err != nil || s.rows < 100 || min(s.count, s.connections, s.links) < 1 || s.turn <= 0 || flag.NArg() > 0 {
 		usage("-only takes a regular expression, -rows is at least 100, other numbers are positive, and there are no arguments")
 	}
-	var names []string
-	run := map[string]func(settings) []figure{}
-	for _, x := range suites {
-		if chosen.MatchString(x.name) && (x.name != "release" || s.against != "") {
-			names, run[x.name] = append(names, x.name), x.run
-		}
-	}
-	if len(names) == 0 {
+	selected := slices.DeleteFunc(suites, func(x suite) bool {
+		return !chosen.MatchString(x.name) || x.name == "release" && s.against == ""
+	})
+	if len(selected) == 0 {
 		usage("-only " + *only + " selects no suite; README.md lists them, and release needs -against")
-	}
-	if *page != "" {
-		check(checkPage(*page, append(names, "machine")))
 	}
 
 	exitOnSignal()
@@ -99,11 +95,11 @@ func main() {
 	}
 	emit("machine", machine())
 	results := map[string][]figure{}
-	for _, name := range names {
+	for _, x := range selected {
 		start := time.Now()
-		results[name] = run[name](s)
-		fmt.Fprintf(os.Stderr, "%s: %.0f s\n", name, time.Since(start).Seconds())
-		emit(name, markdown(results[name]))
+		results[x.name] = x.run(s)
+		fmt.Fprintf(os.Stderr, "%s: %.0f s\n", x.name, time.Since(start).Seconds())
+		emit(x.name, markdown(results[x.name]))
 	}
 	if *asJSON {
 		fmt.Printf("%s\n", must(json.MarshalIndent(results, "", "  ")))

@@ -119,7 +119,7 @@ func (p *part) ready(prefix string) string {
 }
 
 // cpu returns the CPU time that the process has used, in ns.
-func (p *part) cpu() int64 { return processTime(p.cmd.Process.Pid) }
+func (p *part) cpu() int64 { return int64(must(load.UsageOf(p.cmd.Process.Pid)).CPU) }
 
 // rss returns the resident memory of the process, in bytes.
-func (p *part) rss() float64 { return must(load.RSS(p.cmd.Process.Pid)) }
+func (p *part) rss() float64 { return float64(must(load.UsageOf(p.cmd.Process.Pid)).RSS) }

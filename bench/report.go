@@ -124,17 +124,6 @@ func machine() string {
 // block returns text under the marker by which updatePage finds it. A blank line ends a block.
 func block(name, text string) string { return "<!-- bench: " + name + " -->\n" + text }
 
-// checkPage reports a missing marker before any time is spent on measuring.
-func checkPage(path string, names []string) error {
-	page, err := os.ReadFile(path)
-	for _, name := range names {
-		if marker := block(name, ""); err == nil && !strings.Contains(string(page), marker) {
-			err = fmt.Errorf("%s has no place for a result: add the line %s", path, strings.TrimSpace(marker))
-		}
-	}
-	return err
-}
-
 // updatePage replaces the named block of a Markdown file.
 func updatePage(path, name, text string) error {
 	page, err := os.ReadFile(path)
@@ -142,5 +131,8 @@ func updatePage(path, name, text string) error {
 		return err
 	}
 	old := regexp.MustCompile(regexp.QuoteMeta(block(name, "")) + `(.+\n)*`)
+	if !old.Match(page) {
+		return fmt.Errorf("%s has no place for this result: add the line %s", path, strings.TrimSpace(block(name, "")))
+	}
 	return os.WriteFile(path, old.ReplaceAllLiteral(page, []byte(block(name, text))), 0o644)
 }

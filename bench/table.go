@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/load"
 	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -55,10 +56,10 @@ func loadMap(text []byte) any {
 }
 
 // loadTurn returns a function that times one load, starting from a collected heap.
-func loadTurn(text []byte, load func([]byte) any) func() float64 {
+func loadTurn(text []byte, build func([]byte) any) func() float64 {
 	return func() float64 {
 		runtime.GC()
-		return timed(func() { load(text) })
+		return timed(func() { build(text) })
 	}
 }
 
@@ -70,15 +71,15 @@ func measureLoad(s settings) []figure {
 
 // measureMemory measures what remains of a loaded table after its file has been collected.
 func measureMemory(s settings) []figure {
-	turn := func(load func([]byte) any) func() []float64 {
+	turn := func(build func([]byte) any) func() []float64 {
 		return func() []float64 {
 			before := heap()
-			loaded := load(arrowText(s.rows))
+			loaded := build(arrowText(s.rows))
 			defer runtime.KeepAlive(loaded)
 			perRoute := (heap() - before) / float64(s.rows)
-			start := processTime(os.Getpid())
+			start := must(load.UsageOf(os.Getpid())).CPU
 			runtime.GC()
-			return []float64{perRoute, float64(processTime(os.Getpid()) - start)}
+			return []float64{perRoute, float64(must(load.UsageOf(os.Getpid())).CPU - start)}
 		}
 	}
 	r := interleave(s.count, turn(loadTable), turn(loadMap))

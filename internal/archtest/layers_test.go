@@ -70,7 +70,7 @@ var dependencies = map[string][]string{
 	"github.com/go-jose/go-jose/v4":         {"internal/adapter/components"},
 	"github.com/nats-io":                    {"internal/nats"},
 	"github.com/fxamacker/cbor/v2":          {"internal/adapter/mesh", "internal/adapter/mesh/wire"},
-	"golang.org/x/sys":                      {"internal/ctl", "internal/store/journal", "internal/net/socket", "internal/store/spool", "internal/users"},
+	"golang.org/x/sys":                      {"internal/ctl", "internal/load", "internal/store/journal", "internal/net/socket", "internal/store/spool", "internal/users"},
 	"google.golang.org/grpc":                {"internal/adapter/components", "messenger/component", "messenger/component/brokerpb"},
 	"google.golang.org/protobuf":            {"internal/adapter/components/proto", "messenger/component/brokerpb"},
 	"github.com/prometheus/client_golang":   {"internal/web"},

@@ -58,13 +58,13 @@ func idleRun(parent context.Context, o Options, f func(context.Context, *runner)
 
 // growth is what something costs a process.
 type growth struct {
-	usage
+	Usage
 	took time.Duration
 }
 
 // grown is how much the process grew by f, its CPU meanwhile, and how long f took.
 func (r *runner) grown(ctx context.Context, f func() error) (g growth, err error) {
-	before, err := usageOf(r.o.PID)
+	before, err := UsageOf(r.o.PID)
 	if err != nil {
 		return g, err
 	}
@@ -74,8 +74,8 @@ func (r *runner) grown(ctx context.Context, f func() error) (g growth, err error
 	}
 	g.took = time.Since(began)
 	sleep(ctx, r.o.Warmup) // so that it can put its house in order
-	after, err := usageOf(r.o.PID)
-	g.cpu, g.rss = after.cpu-before.cpu, after.rss-before.rss
+	after, err := UsageOf(r.o.PID)
+	g.CPU, g.RSS = after.CPU-before.CPU, after.RSS-before.RSS
 	return g, err
 }
 
@@ -84,7 +84,7 @@ const connectors = 16
 
 func (x *Idle) connections(ctx context.Context, r *runner) error {
 	g, err := r.grown(ctx, func() error { return r.openIdle(ctx, x.Connections) })
-	x.ConnectSeconds, x.ConnectCPU, x.PerConnection = g.took.Seconds(), g.cpu.Seconds(), float64(g.rss)/float64(x.Connections)
+	x.ConnectSeconds, x.ConnectCPU, x.PerConnection = g.took.Seconds(), g.CPU.Seconds(), float64(g.RSS)/float64(x.Connections)
 	return err
 }
 
@@ -128,7 +128,7 @@ func (x *Idle) links(ctx context.Context, r *runner, sends bool) error {
 		}
 		return r.wait(ctx)
 	})
-	x.AttachSeconds, x.AttachCPU, x.PerLink = g.took.Seconds(), g.cpu.Seconds(), float64(g.rss)/float64(x.Links)
+	x.AttachSeconds, x.AttachCPU, x.PerLink = g.took.Seconds(), g.CPU.Seconds(), float64(g.RSS)/float64(x.Links)
 	return err
 }
 

@@ -2,10 +2,11 @@ package load
 
 import (
 	"math/rand/v2"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -130,19 +131,15 @@ func TestStrideReachesAll(t *testing.T) {
 	}
 }
 
-func TestStatIsReadPastOddCommands(t *testing.T) {
-	u, err := parseStat([]byte("7 (a) b) c) S 1 1 1 0 -1 4194560 100 0 0 0 123 45 0 0 20 0 9 0 100 1000000 250 18446744073709551615"))
-	if err != nil || u.cpu != 1680*time.Millisecond || u.rss <= 0 {
-		t.Errorf("got %+v, %v", u, err)
+func TestUsageOfThisProcess(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("usage is read only on Linux")
 	}
-	if _, err := parseStat([]byte("7 (x) S 1")); err == nil {
-		t.Error("a short line is read")
+	a, errA := UsageOf(os.Getpid())
+	b, errB := UsageOf(os.Getpid())
+	if errA != nil || errB != nil || a.CPU <= 0 || b.CPU < a.CPU || a.RSS < 1<<20 {
+		t.Errorf("got %+v, %v and then %+v, %v", a, errA, b, errB)
 	}
-}
-
-func FuzzStat(f *testing.F) {
-	f.Add([]byte("7 (a) S 1 1 1 0 -1 4194560 100 0 0 0 123 45 0 0 20 0 9 0 100 1000000 250"))
-	f.Fuzz(func(t *testing.T, text []byte) { parseStat(text) })
 }
 
 func FuzzFindStamp(f *testing.F) {

@@ -52,8 +52,8 @@ type Ratio struct {
 }
 
 func figures(a, b sample, o *Options) *Figures {
-	f := &Figures{Messages: b.sent - a.sent, Copies: b.copies - a.copies, Seconds: time.Duration(b.at - a.at).Seconds(), RSS: b.rss}
-	cpu := float64(b.cpu-a.cpu) / float64(time.Microsecond)
+	f := &Figures{Messages: b.sent - a.sent, Copies: b.copies - a.copies, Seconds: time.Duration(b.at - a.at).Seconds(), RSS: b.RSS}
+	cpu := float64(b.CPU-a.CPU) / float64(time.Microsecond)
 	f.PerSecond, f.CopiesPer = float64(f.Messages)/f.Seconds, float64(f.Copies)/f.Seconds
 	f.MBPer = f.CopiesPer * float64(o.Size) / 1e6
 	if o.PID != 0 {

@@ -295,11 +295,11 @@ type sample struct {
 	at             int64
 	sent, answered uint64
 	copies, fresh  uint64
-	usage
+	Usage
 }
 
 func (r *runner) sample() (x sample, err error) {
-	if x.usage, err = usageOf(r.o.PID); err != nil {
+	if x.Usage, err = UsageOf(r.o.PID); err != nil {
 		return x, err
 	}
 	for _, s := range r.senders {

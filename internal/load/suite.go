@@ -200,7 +200,7 @@ func (s *Suite) idleRelay(ctx context.Context) (*Idle, error) {
 		return nil, err
 	}
 	defer relay.stop()
-	before, err := RSS(relay.pid())
+	before, err := UsageOf(relay.pid())
 	if err != nil {
 		return nil, err
 	}
@@ -212,6 +212,6 @@ func (s *Suite) idleRelay(ctx context.Context) (*Idle, error) {
 		defer nc.Close()
 	}
 	sleep(ctx, idleWait)
-	after, err := RSS(relay.pid())
-	return &Idle{PerConnection: over(after-before, float64(s.Connections))}, cmp.Or(err, context.Cause(ctx))
+	after, err := UsageOf(relay.pid())
+	return &Idle{PerConnection: over(float64(after.RSS-before.RSS), float64(s.Connections))}, cmp.Or(err, context.Cause(ctx))
 }

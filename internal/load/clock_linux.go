@@ -4,7 +4,18 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
+
+// cpuTime reads the CPU clock of a process. The 10 ms ticks of /proc/PID/stat are too coarse for
+// a short turn.
+func cpuTime(pid int) (time.Duration, error) {
+	const sched = 2 // the kernel's CPUCLOCK_SCHED
+	var ts unix.Timespec
+	err := unix.ClockGettime(int32(^pid<<3|sched), &ts)
+	return time.Duration(ts.Nano()), err
+}
 
 // pacer sleeps to the microsecond: the runtime's own timers wait for whole milliseconds where a process has nothing else to do.
 type pacer struct{}

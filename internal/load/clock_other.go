@@ -2,7 +2,12 @@
 
 package load
 
-import "time"
+import (
+	"errors"
+	"time"
+)
+
+func cpuTime(int) (time.Duration, error) { return 0, errors.ErrUnsupported }
 
 type pacer struct{}
 
