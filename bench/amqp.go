@@ -13,7 +13,8 @@ import (
 func measureAMQP(s settings) (figures []figure) {
 	suite := load.Suite{
 		Program: s.router(), RelayCommand: []string{os.Args[0], "part-bytes"},
-		Count: s.count, Duration: s.turn, Rows: s.rows, Connections: s.connections, Links: s.links,
+		Count: s.count, IdleCount: s.memoryRounds(), Duration: s.turn,
+		Rows: s.rows, Connections: s.connections, Links: s.links,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -63,7 +63,7 @@ func retain(c *client, n int) {
 
 func compareRetained(s settings) figure {
 	n := min(s.rows, 1_000_000) // more would not fit the event window
-	grown := interleave(s.count, func() float64 {
+	grown := interleave(s.memoryRounds(), func() float64 {
 		router, _ := startWebRouter(s)
 		defer router.end()
 		c := joinEvents(router, "sender")

@@ -27,6 +27,9 @@ type settings struct {
 	against     string        // path of the router that the release suite compares with
 }
 
+// memoryRounds limits the rounds of memory figures, which take long and vary little.
+func (s settings) memoryRounds() int { return min(s.count, 3) }
+
 type suite struct {
 	name string
 	run  func(settings) []figure
@@ -55,7 +58,7 @@ func main() {
 	}
 	var s settings
 	flag.IntVar(&s.count, "count", 5, "rounds; a figure is their median")
-	flag.DurationVar(&s.turn, "duration", 400*time.Millisecond, "length of one turn")
+	flag.DurationVar(&s.turn, "duration", 300*time.Millisecond, "length of one turn")
 	flag.IntVar(&s.rows, "rows", 1_000_000, "routes in the large table")
 	flag.IntVar(&s.connections, "idle-connections", 10_000, "number of idle connections")
 	flag.IntVar(&s.links, "idle-links", 100_000, "number of idle links")

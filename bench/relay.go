@@ -23,10 +23,10 @@ func measureRelay(s settings) []figure {
 	server := serveTopic(router)
 	figures = append(figures, fanOut{largePart, relayBody, 4}.compare(s,
 		"64 KiB parts, 8 in flight: CPU per part", router, dialWebSocket(router, relayPath), server))
-	idle := interleave(s.count,
+	idle := interleave(s.memoryRounds(),
 		func() float64 { router, _ := startWebRouter(s); return idleMemory(router, s.connections) },
 		func() float64 { return idleMemory(startBareRelay(), s.connections) })
-	stalled := interleave(s.count, func() []float64 { return fillStalledServer(s) })[0]
+	stalled := interleave(s.memoryRounds(), func() []float64 { return fillStalledServer(s) })[0]
 	return append(figures,
 		compare(thousands(s.connections)+" idle connections: memory per connection", memory, idle[0], bareRelayName, idle[1]),
 		compare("16 clients send to a server that does not read: memory", memory, column(stalled, 0),

@@ -82,7 +82,7 @@ func measureMemory(s settings) []figure {
 			return []float64{perRoute, float64(must(load.UsageOf(os.Getpid())).CPU - start)}
 		}
 	}
-	r := interleave(s.count, turn(loadTable), turn(loadMap))
+	r := interleave(s.memoryRounds(), turn(loadTable), turn(loadMap))
 	what := thousands(s.rows) + " routes: "
 	return []figure{
 		compare(what+"memory per route", memory, column(r[0], 0), mapName, column(r[1], 0)),

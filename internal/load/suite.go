@@ -14,6 +14,7 @@ type Suite struct {
 	Program      string        // path of the router
 	RelayCommand []string      // see Options
 	Count        int           // rounds
+	IdleCount    int           // rounds of the idle measurements; 0 means Count
 	Duration     time.Duration // length of one turn
 	Rows         int           // routes in the large table
 	Connections  int           // idle connections
@@ -168,7 +169,7 @@ func (s *Suite) runIdle(ctx context.Context, report func(Comparison)) error {
 		}
 	}
 	onRelay := func() (*Idle, error) { return s.idleRelay(ctx) }
-	results, err := Alternate(s.Count, onRouter(s.Connections, 0), onRelay, onRouter(0, s.Links))
+	results, err := Alternate(cmp.Or(s.IdleCount, s.Count), onRouter(s.Connections, 0), onRelay, onRouter(0, s.Links))
 	if err != nil {
 		return fmt.Errorf("%d idle connections, %d links: %w", s.Connections, s.Links, err)
 	}

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestUpdateReplacesOnlyItsOwnTable(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "page.md")
+	const after = "\nText.\n\n<!-- bench: b -->\n| kept |\n"
+	if err := os.WriteFile(path, []byte("<!-- bench: a -->\n| old |\n| old |\n"+after), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f := compare("$1", ns, []float64{900, 3000, 1500}, "relay", []float64{300, 1000, 1000}).against("free", []float64{0, 0, 0})
+	if err := updatePage(path, "a", markdown([]figure{f})); err != nil {
+		t.Fatal(err)
+	}
+	want := "<!-- bench: a -->\n" + markdown(nil) +
+		"| $1 | 1.50 µs | 900 ns – 3.00 µs | relay | 1.00 µs | 3.00× |\n| | | | free | 0 ns |  |\n" + after
+	if got, _ := os.ReadFile(path); string(got) != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	if err := updatePage(path, "c", "text\n"); err == nil {
+		t.Error("a missing marker is not reported")
+	}
+}
+
+func TestEverySuiteHasOnePlaceOnTheSpeedPage(t *testing.T) {
+	page, err := os.ReadFile("../docs/speed.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range suites {
+		if n := strings.Count(string(page), block(s.name, "")); n != 1 {
+			t.Errorf("docs/speed.md has %d markers for %s", n, s.name)
+		}
+	}
+}
