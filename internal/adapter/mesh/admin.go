@@ -22,17 +22,17 @@ var adminCommands = map[string]adminCommand{
 	"expose":                {false, (*conn).handleExpose},
 	"unexpose":              {false, (*conn).handleUnexpose},
 	"reactive":              {false, (*conn).handleReactive},
-	"private_topic":         {true, (*conn).handlePrivateTopic},
-	"public_topic":          {true, (*conn).handlePublicTopic},
-	"authorize":             {true, (*conn).handleAuthorize},
-	"unauthorize":           {true, (*conn).handleUnauthorize},
+	"private_topic":         {true, (*conn).handleGrant},
+	"public_topic":          {true, (*conn).handleGrant},
+	"authorize":             {true, (*conn).handleGrant},
+	"unauthorize":           {true, (*conn).handleGrant},
 	"private_topics_config": {true, (*conn).handlePrivateTopicsConfig},
 	"broker_config":         {true, (*conn).handleBrokerConfig},
 	"load_config":           {true, (*conn).handleLoadConfig},
 	"save_config":           {true, (*conn).handleSaveConfig},
 	"shutdown":              {true, (*conn).handleShutdown},
-	"enable_debug":          {true, (*conn).handleEnableDebug},
-	"disable_debug":         {true, (*conn).handleDisableDebug},
+	"enable_debug":          {true, (*conn).handleDebug},
+	"disable_debug":         {true, (*conn).handleDebug},
 	advertiseCommand:        {false, (*conn).handleAdvertisements},
 }
 
@@ -85,11 +85,8 @@ func commandResult(ok bool, refusal string) (wire.Status, []byte) {
 // runFlooded are the commands that reach every router: subscribe, unsubscribe, expose, unexpose. change does it here.
 func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, topic string) bool, refusal string) (wire.Status, []byte) {
 	s, topic := c.session.Load(), string(f.Name)
-	if bad := wire.NameProblem(topic); bad != "" {
-		return wire.StatusError, wire.AppendText(nil, "bad topic: "+bad)
-	}
-	if !c.m.mayUse(s, topic) {
-		return wire.StatusError, wire.AppendText(nil, "unauthorized")
+	if reason := c.m.checkTopic(s, topic); reason != "" {
+		return commandResult(false, reason)
 	}
 	if s.nativeID.Load() != 0 { // it tells by news; this it has said while it did not know us yet, and will not take back
 		return wire.StatusOK, nil
@@ -181,39 +178,6 @@ func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return commandResult(refusal == "", refusal)
 }
 
-// changeGrant does a command of the table of private topics.
-func (c *conn) changeGrant(f *wire.Frame, do func(by, topic string) bool) (wire.Status, []byte) {
-	topic := string(f.Name)
-	if bad := wire.NameProblem(topic); bad != "" {
-		return wire.StatusError, wire.AppendText(nil, "bad topic: "+bad)
-	}
-	return commandResult(do(c.login.Name, topic), "not done")
-}
-
-func (c *conn) handlePrivateTopic(f *wire.Frame, _ *command) (wire.Status, []byte) {
-	return c.changeGrant(f, c.m.privateTopic)
-}
-
-func (c *conn) handlePublicTopic(f *wire.Frame, _ *command) (wire.Status, []byte) {
-	return c.changeGrant(f, c.m.publicTopic)
-}
-
-// changeAuthorization does a command that names who may use a topic.
-func (c *conn) changeAuthorization(f *wire.Frame, cmd *command, do func(by, topic, name string) bool) (wire.Status, []byte) {
-	if wire.NameProblem(cmd.CID) != "" {
-		return wire.StatusError, nil
-	}
-	return c.changeGrant(f, func(by, topic string) bool { return do(by, topic, cmd.CID) })
-}
-
-func (c *conn) handleAuthorize(f *wire.Frame, cmd *command) (wire.Status, []byte) {
-	return c.changeAuthorization(f, cmd, c.m.authorize)
-}
-
-func (c *conn) handleUnauthorize(f *wire.Frame, cmd *command) (wire.Status, []byte) {
-	return c.changeAuthorization(f, cmd, c.m.unauthorize)
-}
-
 func (c *conn) handlePrivateTopicsConfig(*wire.Frame, *command) (wire.Status, []byte) {
 	return wire.StatusOK, c.m.privateTopics()
 }
@@ -248,14 +212,9 @@ func (c *conn) handleShutdown(*wire.Frame, *command) (wire.Status, []byte) {
 	return wire.StatusOK, nil
 }
 
-func (c *conn) handleEnableDebug(*wire.Frame, *command) (wire.Status, []byte) { return c.debug(true) }
-func (c *conn) handleDisableDebug(*wire.Frame, *command) (wire.Status, []byte) {
-	return c.debug(false)
-}
-
-func (c *conn) debug(on bool) (wire.Status, []byte) {
+func (c *conn) handleDebug(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	if c.m.opts.Debug != nil {
-		c.m.opts.Debug(on)
+		c.m.opts.Debug(*cmd.Cmd == "enable_debug")
 	}
 	return wire.StatusOK, nil
 }

@@ -81,17 +81,14 @@ func (s *session) hasSpace(size, copies int) bool {
 
 // appendSubscribers appends the twins that groups of routes lead to, also by way of other names.
 func (m *Mesh) appendSubscribers(all []*session, snap *routetable.Snapshot, groups []routetable.Group, depth int) []*session {
-	for _, g := range groups {
-		for _, match := range g.Matches {
-			switch hop := match.Hop; {
-			case hop == nil:
-			case hop.Scheme == "peer":
-				if s := m.findSession(hop.Name); s != nil {
-					all = append(all, s)
-				}
-			case hop.IsName() && depth < routetable.MaxDepth:
-				all = m.appendSubscribers(all, snap, snap.Inner(nil, hop, nil), depth+1)
+	for hop := range hopsOf(groups) {
+		switch {
+		case hop.Scheme == "peer":
+			if s := m.findSession(hop.Name); s != nil {
+				all = append(all, s)
 			}
+		case hop.IsName() && depth < routetable.MaxDepth:
+			all = m.appendSubscribers(all, snap, snap.Inner(nil, hop, nil), depth+1)
 		}
 	}
 	return all

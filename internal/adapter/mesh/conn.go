@@ -65,11 +65,17 @@ type source struct {
 	taken bool // a peer took the request that was sent last
 }
 
-// serve reads a connection until it ends.
-func (m *Mesh) serve(t transport, dialled *peer) error {
-	c := &conn{m: m, transport: t, dialled: dialled, from: t.remote().String(), arrival: arrivalOf(t)}
+func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
+	c := &conn{m: m, transport: t, arrival: arrival, from: from}
 	c.source.conn, c.noticeSource.conn = c, c
 	c.inlet, c.noticeInlet = m.newInlet(&c.source, false), m.newInlet(&c.noticeSource, true)
+	return c
+}
+
+// serve reads a connection until it ends.
+func (m *Mesh) serve(t transport, dialled *peer) error {
+	c := m.newConn(t, arrivalOf(t), t.remote().String())
+	c.dialled = dialled
 	if !m.addConn(c) {
 		t.close(goingAway, "the router takes no more connections")
 		t.end()
@@ -151,10 +157,9 @@ func (c *conn) read() error {
 		c.setReading()
 		if err := c.handleMessage(data, text); err != nil {
 			c.flushAll()
-			if err == errSwitchToAMQP {
-				return err
+			if err != errSwitchToAMQP {
+				c.fail(err)
 			}
-			c.fail(err)
 			return err
 		}
 		if !more || c.batch.size() > maxBatchBytes {

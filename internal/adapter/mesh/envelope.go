@@ -46,7 +46,8 @@ func oneByteString(payload []byte) (content []byte, ok bool) {
 		return nil, false
 	}
 	content = payload[1+h.Size:]
-	shortest := h.Arg < 24 && h.Size == 1 || h.Arg >= 24 && h.Arg <= 0xff && h.Size == 2 || h.Arg > 0xff && h.Arg <= 0xffff && h.Size == 3 || h.Arg > 0xffff && h.Arg <= 0xffffffff && h.Size == 5
+	var scratch [9]byte
+	shortest := len(wire.AppendHead(scratch[:0], wire.MajorBytes, h.Arg)) == h.Size
 	return content, shortest && uint64(len(content)) == h.Arg
 }
 

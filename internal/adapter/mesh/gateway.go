@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -195,20 +196,14 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	defer v.end()
-	topic := r.PathValue("topic")
-	if topic == "" {
-		topic = "__config__"
-	}
-	known, refusal := adminCommands[name], ""
+	topic := cmp.Or(r.PathValue("topic"), "__config__")
+	known := adminCommands[name]
 	switch {
 	case !v.conn.isAdmin():
-		refusal = "unauthorized"
+		g.refuse(w, "unauthorized")
+		return
 	case !known.privileged:
-		refusal = "no privileged command: " + name
-	}
-	if refusal != "" {
-		g.m.count.refused.Add(1)
-		writeRefusal(w, http.StatusForbidden, refusal)
+		g.refuse(w, "no privileged command: "+name)
 		return
 	}
 	status, data := known.run(v.conn, &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte(topic)}, &command{Cmd: &name, CID: r.PathValue("cid")})
@@ -219,13 +214,11 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string) {
 	cid, topic := wire.CleanName(r.PathValue("cid")), r.PathValue("topic")
 	if wire.NameProblem(cid) != "" || !wire.IsNamed(cid) {
-		g.m.count.refused.Add(1)
-		writeRefusal(w, http.StatusForbidden, "bad cid")
+		g.refuse(w, "bad cid")
 		return
 	}
 	if !g.m.names.hold(cid, false) {
-		g.m.count.refused.Add(1)
-		writeRefusal(w, http.StatusForbidden, tooManyNames)
+		g.refuse(w, tooManyNames)
 		return
 	}
 	defer g.m.names.release(cid)
@@ -262,4 +255,10 @@ func writeJSON(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
 	w.Write(text)
+}
+
+// refuse counts a refusal and answers it with status 403.
+func (g *gateway) refuse(w http.ResponseWriter, reason string) {
+	g.m.count.refused.Add(1)
+	writeRefusal(w, http.StatusForbidden, reason)
 }

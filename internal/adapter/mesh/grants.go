@@ -26,45 +26,38 @@ func grantPattern(topic string) string {
 func (m *Mesh) allowed(name, topic string) bool {
 	var scratch [1]routetable.Group
 	groups := m.opts.Grants.Snapshot().LookupInto(scratch[:0], "@"+topic, nil)
-	if len(groups) == 0 {
-		return true
-	}
-	for i := range groups {
-		for j := range groups[i].Matches {
-			if hop := groups[i].Matches[j].Hop; hop != nil && hop.Scheme == "peer" && hop.Name == name {
-				return true
-			}
+	for hop := range hopsOf(groups) {
+		if hop.Scheme == "peer" && hop.Name == name {
+			return true
 		}
 	}
-	return false
+	return len(groups) == 0
 }
 
-// grant gives the table of grants a command; false where it is not done.
-func (m *Mesh) grant(by string, commands ...admin.Command) bool {
-	caller := admin.Caller{User: by, Via: "mesh", Role: admin.RoleOperator}
-	_, err := m.grants.Do(caller, admin.Apply{Commands: commands})
-	if err != nil {
-		m.opts.Log.Error("a private topic could not be changed", "by", by, "error", err)
+// handleGrant runs private_topic, public_topic, authorize or unauthorize.
+func (c *conn) handleGrant(f *wire.Frame, cmd *command) (wire.Status, []byte) {
+	if strings.HasSuffix(*cmd.Cmd, "authorize") && wire.NameProblem(cmd.CID) != "" {
+		return wire.StatusError, nil
 	}
-	return err == nil
-}
-
-func makePrivate(topic string) admin.Command {
-	return admin.Add{Route: routetable.NewRoute(grantPattern(topic), routetable.NullAddress)}
-}
-
-func (m *Mesh) privateTopic(by, topic string) bool { return m.grant(by, makePrivate(topic)) }
-
-func (m *Mesh) publicTopic(by, topic string) bool {
-	return m.grant(by, admin.DeletePattern{Pattern: grantPattern(topic)})
-}
-
-func (m *Mesh) authorize(by, topic, name string) bool {
-	return m.grant(by, makePrivate(topic), admin.Add{Route: routetable.NewRoute(grantPattern(topic), hopOf(name))})
-}
-
-func (m *Mesh) unauthorize(by, topic, name string) bool {
-	return m.grant(by, admin.Delete{Pattern: grantPattern(topic), Address: hopOf(name)})
+	if bad := wire.NameProblem(f.Name); bad != "" {
+		return commandResult(false, "bad topic: "+bad)
+	}
+	pattern, hop := grantPattern(string(f.Name)), hopOf(cmd.CID)
+	changes := []admin.Command{admin.Add{Route: routetable.NewRoute(pattern, routetable.NullAddress)}}
+	switch *cmd.Cmd {
+	case "public_topic":
+		changes = []admin.Command{admin.DeletePattern{Pattern: pattern}}
+	case "authorize":
+		changes = append(changes, admin.Add{Route: routetable.NewRoute(pattern, hop)})
+	case "unauthorize":
+		changes = []admin.Command{admin.Delete{Pattern: pattern, Address: hop}}
+	}
+	caller := admin.Caller{User: c.login.Name, Via: "mesh", Role: admin.RoleOperator}
+	_, err := c.m.grants.Do(caller, admin.Apply{Commands: changes})
+	if err != nil {
+		c.m.opts.Log.Error("a private topic could not be changed", "by", c.login.Name, "error", err)
+	}
+	return commandResult(err == nil, "not done")
 }
 
 // privateTopics is what private_topics_config tells: the private topics, and who may use each.

@@ -53,10 +53,18 @@ func (c *conn) permitted() bool {
 
 // mayUse tells whether a twin may use a topic: it is public, or the twin is among those that are allowed. Every router asks its own table.
 func (m *Mesh) mayUse(s *session, topic string) bool {
-	if !m.hasPrivateTopics.Load() {
-		return true
+	return !m.hasPrivateTopics.Load() || m.allowed(s.name, topic)
+}
+
+// checkTopic returns the reason why a session may not use a topic, or "" if it may.
+func (m *Mesh) checkTopic(s *session, topic string) string {
+	if bad := wire.NameProblem(topic); bad != "" {
+		return "bad topic: " + bad
 	}
-	return m.allowed(s.name, topic)
+	if !m.mayUse(s, topic) {
+		return "unauthorized"
+	}
+	return ""
 }
 
 // handlePublish acknowledges a publish and sends it to who is interested. One that is not allowed is dropped without a word.
@@ -112,7 +120,7 @@ func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 		c.flushBatch() // a peer gets what it is sent in the order that it came, whatever the topics
 	}
 	p := c.batch.add(f, c.m.retainPublish(&c.source.publisher, s, f))
-	if p.flags |= again; !p.hasID && c.m.nativeCount.Load() > 0 {
+	if p.flags |= again; !p.hasID && c.m.native.count.Load() > 0 {
 		p.id, p.hasID = c.m.idOfStamp(p.stamp), true
 	}
 	return nil
@@ -121,7 +129,7 @@ func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 // isNewToMesh tells whether a publish is to be taken: between routers each has an id, by which it is taken once, whatever the graph. again tells that it may have
 // been here long ago.
 func (c *conn) isNewToMesh(s *session, id wire.ID, hasID, again bool) bool {
-	if !hasID || c.m.nativeCount.Load() == 0 {
+	if !hasID || c.m.native.count.Load() == 0 {
 		return true
 	}
 	isNew := c.m.markSeen(id)
@@ -159,19 +167,19 @@ func (m *Mesh) retainPublish(by *retain.Publisher, s *session, f *wire.Frame) in
 func (c *conn) publishNotice(s *session, topic string, data []byte) {
 	c.flushBatch()
 	c.noticeSource.session = s
-	c.m.publishAs(c.noticeInlet, &c.noticeSource.publisher, s, topic, data)
+	c.m.publishAs(c.noticeInlet, &c.noticeSource, topic, data)
 }
 
 // publishAs publishes by an inlet, as if t had said it; of nobody it is not kept here, which the lanes do, as with what comes over AMQP. by is the link that it is
 // due to, if any.
-func (m *Mesh) publishAs(in *forwarder.Inlet, by *retain.Publisher, s *session, topic string, data []byte) {
+func (m *Mesh) publishAs(in *forwarder.Inlet, src *source, topic string, data []byte) {
 	in.Tag = 0
-	if s != nil {
-		in.Tag = m.retainPublish(by, s, &wire.Frame{Type: wire.Publish, Name: []byte(topic), Data: data})
+	if src.session != nil {
+		in.Tag = m.retainPublish(&src.publisher, src.session, &wire.Frame{Type: wire.Publish, Name: []byte(topic), Data: data})
 	}
 	if m.retained != nil {
 		m.retained.Flush()
-		defer m.retained.Delivered(by)
+		defer m.retained.Delivered(&src.publisher)
 	}
 	if in.Send(m.appendNotice(nil, topic, data, in.Tag), nil) == nil {
 		in.Flush()
@@ -181,7 +189,7 @@ func (m *Mesh) publishAs(in *forwarder.Inlet, by *retain.Publisher, s *session, 
 // appendNotice appends the envelope of what the router itself publishes: between routers it has an id, as every publish.
 func (m *Mesh) appendNotice(b []byte, topic string, data []byte, stamp int64) []byte {
 	e := envelope{data: data}
-	if m.nativeCount.Load() > 0 {
+	if m.native.count.Load() > 0 {
 		id := m.idOfStamp(stamp)
 		e.id, e.hasID = id.Bytes(), true
 	}
@@ -228,12 +236,8 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 	}
 	s, topic := c.session.Load(), string(f.Name)
 	c.m.count.requests.Add(1)
-	if bad := wire.NameProblem(topic); bad != "" {
-		c.refuse(f.ID, wire.StatusError, "bad topic: "+bad)
-		return nil
-	}
-	if !c.m.mayUse(s, topic) {
-		c.refuse(f.ID, wire.StatusError, "unauthorized")
+	if reason := c.m.checkTopic(s, topic); reason != "" {
+		c.refuse(f.ID, wire.StatusError, reason)
 		return nil
 	}
 	if f.Target != nil {
@@ -282,13 +286,13 @@ func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame,
 	c.source.taken = false
 	m, asker := c.m, q.from
 	err := c.inlet.Send(appendEnvelope(nil, scheme, name, e), func(o forwarder.Outcome) {
-		if o.Kind != amqpwire.Accepted && m.own.takePending(id) != nil {
+		if o.Kind != amqpwire.Accepted && m.responder.session.takePending(id) != nil {
 			asker.send(nil, &wire.Frame{Type: wire.Response, ID: q.id, Status: wire.StatusMethodUnavailable, Data: wire.AppendText(nil, q.topic+": method unavailable")})
 		}
 	})
 	c.inlet.Flush()
 	if c.source.taken { // a peer had it after all
-		m.own.takePending(id)
+		m.responder.session.takePending(id)
 	}
 	return err
 }
@@ -335,21 +339,15 @@ func (m *Mesh) checkMethod(s *session, topic string) (wire.Status, string) {
 		return wire.StatusNoMethod, topic + ": method unknown"
 	}
 	own := false
-	for i := range groups {
-		for j := range groups[i].Matches {
-			hop := groups[i].Matches[j].Hop
-			if hop == nil {
-				continue
-			}
-			if hop.Scheme != "peer" {
-				return wire.StatusOK, ""
-			}
-			switch other := m.findSession(hop.Name); {
-			case other == s:
-				own = true
-			case other != nil && other.connected.Load() && s.mayRelayTo(other):
-				return wire.StatusOK, ""
-			}
+	for hop := range hopsOf(groups) {
+		if hop.Scheme != "peer" {
+			return wire.StatusOK, ""
+		}
+		switch other := m.findSession(hop.Name); {
+		case other == s:
+			own = true
+		case other != nil && other.connected.Load() && s.mayRelayTo(other):
+			return wire.StatusOK, ""
 		}
 	}
 	if own {
@@ -358,11 +356,8 @@ func (m *Mesh) checkMethod(s *session, topic string) (wire.Status, string) {
 	return wire.StatusMethodUnavailable, topic + ": method unavailable"
 }
 
-// sameTenant tells whether two twins are of one tenant. A link to a router is of the tenant of its name.
-func (s *session) sameTenant(o *session) bool { return s.tenant == o.tenant }
-
 // mayRelayTo tells whether what a twin says may go to another. A server relays nothing (relay_rule).
-func (s *session) mayRelayTo(o *session) bool { return !s.m.opts.Server && s.sameTenant(o) }
+func (s *session) mayRelayTo(o *session) bool { return !s.m.opts.Server && s.tenant == o.tenant }
 
 // checkTarget tells whether a request that names a component can go there (manage_target).
 func (m *Mesh) checkTarget(s *session, target, topic string) wire.Status {
@@ -372,23 +367,17 @@ func (m *Mesh) checkTarget(s *session, target, topic string) wire.Status {
 	var scratch [2]routetable.Group
 	groups := m.table.Snapshot().LookupInto(scratch[:0], "node:"+target, nil)
 	status := wire.StatusNoTarget
-	for i := range groups {
-		for j := range groups[i].Matches {
-			hop := groups[i].Matches[j].Hop
-			if hop == nil {
-				continue
+	for hop := range hopsOf(groups) {
+		other := m.findSession(hop.Name)
+		switch {
+		case hop.Scheme == "peer" && (other == nil || !other.connected.Load()):
+			if status == wire.StatusNoTarget {
+				status = wire.StatusTargetDown
 			}
-			other := m.findSession(hop.Name)
-			switch {
-			case hop.Scheme == "peer" && (other == nil || !other.connected.Load()):
-				if status == wire.StatusNoTarget {
-					status = wire.StatusTargetDown
-				}
-			case other == s && hop.Scheme == "peer":
-				return wire.StatusLoopback
-			default:
-				status = wire.StatusOK
-			}
+		case other == s && hop.Scheme == "peer":
+			return wire.StatusLoopback
+		default:
+			status = wire.StatusOK
 		}
 	}
 	if status == wire.StatusOK && !m.hasMethod(topic) {

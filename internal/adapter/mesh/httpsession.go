@@ -24,15 +24,14 @@ type httpSession struct {
 // newHTTPSession begins one; end ends it. name is empty where nobody says who asks; attested tells that the name was proven.
 func (m *Mesh) newHTTPSession(name string, attested bool, arrival trust.Peer, from string) *httpSession {
 	x := &exchange{limit: m.opts.HardQueue}
-	c := &conn{m: m, transport: x, arrival: arrival, from: from, login: auth.Login{Name: name, Attested: attested}}
+	c := m.newConn(x, arrival, from)
+	c.login = auth.Login{Name: name, Attested: attested}
 	if name == "" {
 		name = wire.NewAnonymousName()
 	}
 	s := newSession(m, name)
 	s.attach(c, false, false)
 	c.setSession(s)
-	c.source.conn, c.noticeSource.conn = c, c
-	c.inlet, c.noticeInlet = m.newInlet(&c.source, false), m.newInlet(&c.noticeSource, true)
 	return &httpSession{m, c, x}
 }
 
@@ -40,14 +39,7 @@ func (v *httpSession) end() { v.conn.session.Load().detach(v.conn) }
 
 // publish sends a publish without QoS. An error says why it is refused, or cannot be sent.
 func (v *httpSession) publish(topic string, data []byte) error {
-	bad := wire.NameProblem(topic)
-	switch {
-	case bad != "":
-		bad = "bad topic: " + bad
-	case !v.m.mayUse(v.conn.session.Load(), topic):
-		bad = "unauthorized"
-	}
-	if bad != "" {
+	if bad := v.m.checkTopic(v.conn.session.Load(), topic); bad != "" {
 		v.m.count.refused.Add(1)
 		return errors.New(bad)
 	}

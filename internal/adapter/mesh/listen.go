@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"log"
 	"net"
 	"net/http"
@@ -53,7 +54,7 @@ func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 		return ln.Addr(), nil
 	}
 	l.web = &http.Server{
-		Handler: l, ReadHeaderTimeout: handshakeWait, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(discard{}, "", 0),
+		Handler: l, ReadHeaderTimeout: handshakeWait, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		TLSConfig: o.TLS, BaseContext: trust.BaseContext,
 	}
 	m.running.Go(func() {
@@ -65,10 +66,6 @@ func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 	})
 	return ln.Addr(), nil
 }
-
-type discard struct{}
-
-func (discard) Write(b []byte) (int, error) { return len(b), nil }
 
 // stop takes no more connections.
 func (l *listener) stop() {
@@ -147,7 +144,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if nc == nil {
 		return
 	}
-	t := acceptedWebSocket{newWebTransport(nc, already, false, &l.m.opts), arrival}
+	t := acceptedWebSocket{webTransport{websocket.New(nc, already, false, l.m.opts.webSocket())}, arrival}
 	l.m.start(func() { l.m.logClose(nc.RemoteAddr(), l.m.serve(t, nil)) })
 }
 

@@ -44,8 +44,7 @@ func (g *gateway) handleCORS(w http.ResponseWriter, r *http.Request) (answered b
 	h, origins, origin := w.Header(), trust.Origins(g.m.opts.Origins), r.Header.Get("Origin")
 	h.Set("Vary", "Origin, Sec-Fetch-Site")
 	if err := origins.CheckFetch(r); err != nil {
-		g.m.count.refused.Add(1)
-		writeRefusal(w, http.StatusForbidden, err.Error())
+		g.refuse(w, err.Error())
 		return true
 	}
 	if origins.Any() {

@@ -49,9 +49,7 @@ func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 // handleRegister keeps a public key under a name.
 func (c *conn) handleRegister(f *wire.Frame) {
 	name := wire.CleanName(string(f.Name))
-	c.m.mu.Lock()
-	pin, known := c.m.tenants[wire.TenantOf(name)]
-	c.m.mu.Unlock()
+	pin, known := (*c.m.tenants.Load())[wire.TenantOf(name)]
 	key, err := c.m.findKey(name)
 	status, reason := c.login.MayRegister(name, known, auth.HasPIN(f, pin), key != nil || err != nil)
 	if status == wire.StatusOK && c.m.keys.Count() >= c.m.opts.Names {

@@ -3,10 +3,9 @@ package mesh
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,55 +105,61 @@ func (o Options) withDefaults(n *forwarder.Node) Options {
 
 // Mesh is this router as Rembus sees it.
 type Mesh struct {
-	// Set at construction, never changed.
+	// New sets these fields, and they do not change afterwards.
 	opts      Options
 	node      *forwarder.Node
 	core      *admin.Core
 	table     *routetable.Table
-	grants    *admin.Core // of the second table
-	keys      *auth.Keyring
-	retained  *retain.Log // nil: nothing is kept
-	floodMark uint64      // what this router marks commands with that it has seen
-	routerID  uint64      // what routers of our kind know it by, in this life
+	account   *admin.Account // limits the addresses that peers may send to
+	floodMark uint64         // is added to each flooded command that this router handles
+	routerID  uint64         // identifies this process to native peers
 	started   time.Time
-	account   *admin.Account
-	patterns  patternIndex
+	retained  *retain.Log // is nil if retention is off
 	names     *nameRegistry
 	native    *nativePeers
-	unwatch   func() // ends the feed of names
-	untrim    func() // ends the budget's calls of the window's trimmer
 
-	// admitting is held from finding space for a publish with QoS until its copies are queued.
-	// It is taken before all other locks.
+	seenCommands  *dedup.Window[floodKey]
+	seenPublishes *dedup.Window[wire.ID]
+
+	// admitting is held from finding capacity for a publish with QoS until its copies are queued.
 	admitting sync.Mutex
 
-	admins           atomic.Pointer[map[string]bool] // names; the map is not changed
-	hasPrivateTopics atomic.Bool                     // some topic is
-	nativeCount      atomic.Int32                    // links to routers of our kind
-	count            counters
+	patterns  patternIndex
+	responder responder
+	count     counters
+	access
+	lifecycle
+	directory
+}
 
+// access says who may log in, give privileged commands and use private topics.
+type access struct {
+	keys             *auth.Keyring
+	admins           atomic.Pointer[map[string]bool]
+	tenants          atomic.Pointer[map[string]string] // PIN by tenant
+	grants           *admin.Core                       // changes Options.Grants
+	hasPrivateTopics atomic.Bool
+}
+
+// lifecycle holds what Stop cancels and waits for.
+type lifecycle struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	unwatch func() // stops the table from updating patterns
+	untrim  func() // stops the memory budget from trimming the retention log
+}
 
-	mu           sync.Mutex // guards what follows
+// directory lists the sessions, connections and listeners.
+type directory struct {
+	mu           sync.Mutex // guards the fields below
 	sessions     map[string]*session
+	timed        map[*session]struct{} // sessions that the clock ticks
 	conns        map[*conn]struct{}
-	timed        map[*session]struct{} // that the clock has to look at
 	listeners    []*listener
-	tenants      map[string]string
-	dialledNames map[string]bool                    // names of routers that we connect to
-	tokens       map[amqpToken]*forwarder.Neighbour // that are to connect for AMQP
+	dialledNames map[string]bool                    // sessions of the routers that this one dials
+	tokens       map[amqpToken]*forwarder.Neighbour // expected AMQP connections
 	stopping     bool
-
-	own      *session         // this router, as who answers for others than peers
-	ownRow   sync.Once        // its row is there
-	copiesMu sync.Mutex       // guards what follows
-	copies   *forwarder.Inlet // of requests that others than peers have answered
-	copyOf   source           // of copies
-
-	seenCommands  *dedup.Window[floodKey] // flooded commands
-	seenPublishes *dedup.Window[wire.ID]  // publishes that travel between routers
 }
 
 // counters are told by Counters.
@@ -165,8 +170,13 @@ type counters struct {
 // New makes the mesh of a node. It handles the node's peer: hops from now on; Stop ends it.
 func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m := &Mesh{
-		opts: o.withDefaults(node), node: node, core: core, table: core.Table(), floodMark: cmp.Or(o.EID, newRouterID()), routerID: newRouterID(), started: time.Now(),
-		sessions: map[string]*session{}, conns: map[*conn]struct{}{}, timed: map[*session]struct{}{}, dialledNames: map[string]bool{}, tokens: map[amqpToken]*forwarder.Neighbour{},
+		opts: o.withDefaults(node), node: node, core: core, table: core.Table(),
+		floodMark: cmp.Or(o.EID, newRouterID()), routerID: newRouterID(), started: time.Now(),
+		seenCommands: dedup.NewWindow[floodKey](maxRecent), seenPublishes: dedup.NewWindow[wire.ID](maxRecent),
+		directory: directory{
+			sessions: map[string]*session{}, timed: map[*session]struct{}{}, conns: map[*conn]struct{}{},
+			dialledNames: map[string]bool{}, tokens: map[amqpToken]*forwarder.Neighbour{},
+		},
 	}
 	schemes, err := admin.NewGrants([]string{"topic:*", "rpc:*", "node:*"})
 	if err != nil {
@@ -175,7 +185,6 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.opts.memory = node.Budget().Account("mesh")
 	m.account = &admin.Account{Name: "mesh", Send: schemes}
 	m.grants = admin.New(m.opts.Grants, admin.Options{})
-	m.seenCommands, m.seenPublishes = dedup.NewWindow[floodKey](maxRecent), dedup.NewWindow[wire.ID](maxRecent)
 	m.keys = auth.NewKeyring(m.opts.Keys)
 	if m.opts.Retention > 0 {
 		salt, _ := strconv.ParseUint(node.ID(), 16, 64)
@@ -198,8 +207,8 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.native.withdrawStaleRoutes()
 	m.applyPolicy()
 	m.names = newNameRegistry(m)
-	m.own = newSession(m, responderName)
-	m.copies = m.newInlet(&m.copyOf, true)
+	m.responder.session = newSession(m, responderName)
+	m.responder.inlet = m.newInlet(&m.responder.source, true)
 	m.patterns.wake, m.patterns.ignorePeers = m.native.wake, m.opts.Server
 	m.unwatch = m.patterns.watch(m.table)
 	node.Handle("peer", m)
@@ -218,17 +227,11 @@ func (m *Mesh) SetAdmins(admins []string, tenants map[string]string) {
 		set[name] = true
 	}
 	m.admins.Store(&set)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.tenants = tenants
+	m.tenants.Store(&tenants)
 }
 
 // newRouterID draws the mark of a router. Its top bit is set: Rembus.jl wants marks of eight bytes (rembus.md, 6.2).
-func newRouterID() uint64 {
-	var b [8]byte
-	rand.Read(b[:])
-	return binary.LittleEndian.Uint64(b[:]) | 1<<63
-}
+func newRouterID() uint64 { return rand.Uint64() | 1<<63 }
 
 // Counters are what the mesh counts, by name.
 func (m *Mesh) Counters() map[string]uint64 {
@@ -259,9 +262,7 @@ type Peer struct {
 
 // Peers gives those that are connected, and those that are away and have something coming, by name; at most so many.
 func (m *Mesh) Peers(most int) []Peer {
-	m.mu.Lock()
-	sessions := slices.Collect(maps.Values(m.sessions))
-	m.mu.Unlock()
+	sessions := m.allSessions()
 	slices.SortFunc(sessions, func(a, b *session) int { return strings.Compare(a.name, b.name) })
 	var all []Peer
 	for _, s := range sessions {
@@ -289,9 +290,6 @@ func (m *Mesh) oldestStamp() int64 {
 	}
 	return time.Now().Add(-m.opts.Retention).UnixNano()
 }
-
-// caller is who commands of the mesh come from.
-func (m *Mesh) caller(from string) admin.Caller { return admin.Caller{User: from, Via: "mesh"} }
 
 // findSession gives the twin of a name, nil where there is none.
 func (m *Mesh) findSession(name string) *session {
@@ -339,14 +337,16 @@ func (m *Mesh) runClock() {
 	}
 }
 
+func (m *Mesh) allSessions() []*session {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.sessions))
+}
+
 func (m *Mesh) timedSessions() []*session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	list := make([]*session, 0, len(m.timed))
-	for s := range m.timed {
-		list = append(list, s)
-	}
-	return list
+	return slices.Collect(maps.Keys(m.timed))
 }
 
 // startTicking has the clock look at a twin. Called without its lock.
@@ -371,10 +371,7 @@ func (m *Mesh) Stop(ctx context.Context) {
 	m.stopListening()
 	m.mu.Lock()
 	m.stopping = true
-	conns := make([]*conn, 0, len(m.conns))
-	for c := range m.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(m.conns))
 	m.mu.Unlock()
 	m.cancel()
 	m.unwatch()
@@ -397,12 +394,7 @@ func (m *Mesh) Stop(ctx context.Context) {
 
 // closeSessions gives back the copies that wait for peers.
 func (m *Mesh) closeSessions() {
-	m.mu.Lock()
-	sessions := make([]*session, 0, len(m.sessions))
-	for _, s := range m.sessions {
-		sessions = append(sessions, s)
-	}
-	m.mu.Unlock()
+	sessions := m.allSessions()
 	for _, s := range sessions {
 		m.saveAcks(s)
 		m.saveUnsent(s)

@@ -25,6 +25,7 @@ type nativePeers struct {
 	outages  outages               // who has missed something
 	held     []heldReplay          // replays that wait for their rows; empty while mu is free
 
+	count     atomic.Int32 // of adjacent sessions; is read without the lock
 	wake      chan struct{}
 	regranted atomic.Bool // who may use private topics has changed
 }
@@ -72,10 +73,7 @@ func (np *nativePeers) withdrawStaleRoutes() {
 // regrant has the rows of other routers be written anew: others may use private topics now.
 func (np *nativePeers) regrant() {
 	np.regranted.Store(true)
-	select {
-	case np.wake <- struct{}{}:
-	default:
-	}
+	signal(np.wake)
 }
 
 // run tells neighbours what changes here.
@@ -158,7 +156,7 @@ func (np *nativePeers) addNeighbour(s *session, mark uint64) {
 	if s.nativeID.Swap(mark) == mark {
 		return
 	}
-	np.m.nativeCount.Add(1)
+	np.count.Add(1)
 	np.adjacent[mark] = append(np.adjacent[mark], s)
 	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // by commands, before it knew us
 	list := np.localChanges()
@@ -180,13 +178,8 @@ func (np *nativePeers) removeNeighbour(s *session) {
 	np.mu.Lock()
 	defer np.mu.Unlock()
 	node := np.db.NodeName(mark)
-	np.m.nativeCount.Add(-1)
-	var left []*session
-	for _, o := range np.adjacent[mark] {
-		if o != s {
-			left = append(left, o)
-		}
-	}
+	np.count.Add(-1)
+	left := slices.DeleteFunc(np.adjacent[mark], func(o *session) bool { return o == s })
 	if np.adjacent[mark] = left; len(left) == 0 {
 		delete(np.adjacent, mark)
 		if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(mark)}, false); ok {
@@ -367,3 +360,11 @@ func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r rou
 
 // markSeen tells whether a publish with an id has not been here before.
 func (m *Mesh) markSeen(id wire.ID) bool { return m.seenPublishes.Add(id.Bare()) }
+
+// signal wakes the receiver of a channel of capacity 1, without blocking.
+func signal(wake chan struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

@@ -4,15 +4,16 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"encoding/hex"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -35,22 +36,11 @@ func newToken() (k amqpToken) {
 	return k
 }
 
-func (k amqpToken) text() string {
-	return linkstate.FormatID(be(k[:8])) + linkstate.FormatID(be(k[8:]))
-}
-
-func be(b []byte) (n uint64) {
-	for _, c := range b {
-		n = n<<8 | uint64(c)
-	}
-	return n
-}
-
 // newNeighbour makes the neighbour that a twin is. open is nil where it connects to us.
 func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
 	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Scheme: "peer", Carries: []string{"topic"}, Dial: open, May: func(address string) bool {
 		topic, ok := strings.CutPrefix(address, "topic:")
-		return ok && wire.NameProblem(topic) == "" && m.mayUse(s, topic)
+		return ok && m.checkTopic(s, topic) == ""
 	}})
 }
 
@@ -93,11 +83,7 @@ func (m *Mesh) closeNeighbour(s *session) {
 		return
 	}
 	m.mu.Lock()
-	for key, n := range m.tokens {
-		if n == nb {
-			delete(m.tokens, key)
-		}
-	}
+	maps.DeleteFunc(m.tokens, func(_ amqpToken, n *forwarder.Neighbour) bool { return n == nb })
 	m.mu.Unlock()
 	nb.Leave()
 }
@@ -113,7 +99,7 @@ func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Co
 		return nil, err
 	}
 	if scheme[0] == 'w' {
-		return websocket.DialStream(ctx, nc, address, amqpPath+key.text(), "amqp")
+		return websocket.DialStream(ctx, nc, address, amqpPath+hex.EncodeToString(key[:]), "amqp")
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		nc.SetDeadline(deadline)
@@ -195,20 +181,11 @@ func (m *Mesh) acceptAMQPWebSocket(w http.ResponseWriter, r *http.Request) bool 
 	return true
 }
 
-func parseToken(text string) (k amqpToken) {
-	if len(text) != 32 {
-		return k
+func parseToken(text string) amqpToken {
+	if b, err := hex.DecodeString(text); err == nil && len(b) == tokenSize {
+		return amqpToken(b)
 	}
-	for i := range 2 {
-		n, ok := linkstate.ParseID(text[16*i : 16*i+16])
-		if !ok {
-			return amqpToken{}
-		}
-		for j := range 8 {
-			k[8*i+j] = byte(n >> (56 - 8*j))
-		}
-	}
-	return k
+	return amqpToken{}
 }
 
 // errSwitchToAMQP says that a TCP connection is for AMQP.

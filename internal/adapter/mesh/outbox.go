@@ -34,10 +34,9 @@ type retryPolicy struct {
 }
 
 // push adds a publish. It tells whether it can go at once: there is nothing before it.
-func (o *outbox) push(p queuedPublish) bool {
+func (o *outbox) push(p queuedPublish) {
 	o.waiting = append(o.waiting, p)
 	o.bytes += len(p.frame)
-	return len(o.waiting) == 1
 }
 
 // next gives the next publish to be sent now, nil where the one on its way is waited for. One without QoS is done with.

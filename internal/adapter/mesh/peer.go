@@ -185,9 +185,7 @@ func (p *peer) dial(text string) (transport, error) {
 	defer cancel()
 	o := &p.m.opts
 	if scheme[0] == 'w' {
-		c, err := websocket.Dial(ctx, scheme+"://"+address+"/", websocket.DialOptions{
-			TLS: p.opts.TLS, Conn: websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory},
-		})
+		c, err := websocket.Dial(ctx, scheme+"://"+address+"/", websocket.DialOptions{TLS: p.opts.TLS, Conn: o.webSocket()})
 		if err != nil {
 			return nil, err
 		}

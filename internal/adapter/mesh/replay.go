@@ -3,8 +3,6 @@ package mesh
 import (
 	"bytes"
 	"cmp"
-	"errors"
-	"io/fs"
 	"maps"
 	"math"
 	"os"
@@ -14,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/routetable"
-
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A component that becomes reactive gets what it has missed from what is kept (rest.go): of the last msg_from nanoseconds, what is newer than its mark, the
@@ -336,12 +334,11 @@ func removeExpiredAckLogs(dir string, before time.Time) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		name := filepath.Join(dir, e.Name())
-		info, err := e.Info()
-		if err != nil || !info.Mode().IsRegular() || info.Size() > 1<<10 || !info.ModTime().Before(before) {
+		if info, err := e.Info(); err != nil || !info.ModTime().Before(before) {
 			continue
 		}
-		text, err := os.ReadFile(name)
-		if err != nil || errors.Is(err, fs.ErrNotExist) {
+		text, err := statefile.Read(name, 1<<10)
+		if err != nil {
 			continue
 		}
 		if x, err := parseAcks(text); err == nil && len(x.in.seen) == 0 && len(x.out.waiting) == 0 {

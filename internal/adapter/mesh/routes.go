@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"iter"
 	"net/url"
 	"slices"
 	"strconv"
@@ -102,7 +103,7 @@ func (m *Mesh) writeNameRoutes(s *session) {
 
 // apply gives a command of a peer to the table. What the table does not do is logged: the peer has done nothing wrong.
 func (m *Mesh) apply(from string, cmd admin.Command) (routetable.Change, bool) {
-	ch, err := m.core.Do(m.caller(from), cmd)
+	ch, err := m.core.Do(admin.Caller{User: from, Via: "mesh"}, cmd)
 	if err != nil {
 		m.opts.Log.Warn("a peer's rows could not be written", "peer", from, "error", err)
 	}
@@ -149,7 +150,7 @@ func (m *Mesh) retract(s *session, r routetable.Route) bool {
 func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusal string) {
 	var routes []routetable.Route
 	for _, topic := range distinct(subscribers) {
-		if wire.NameProblem(topic) == "" && m.mayUse(s, topic) {
+		if m.checkTopic(s, topic) == "" {
 			r := topicRoute(s.name, topic, 0)
 			if old := m.table.Snapshot().Find(r.Pattern, r.Address, r.Origin); old != nil {
 				r.Note = old.Note // how far it looks back is said by subscribe alone
@@ -158,7 +159,7 @@ func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusa
 		}
 	}
 	for _, topic := range distinct(exposers) {
-		if r, ok := m.methodRoute(s.name, topic); ok && wire.NameProblem(topic) == "" && m.mayUse(s, topic) && !installsCode(topic) {
+		if r, ok := m.methodRoute(s.name, topic); ok && m.checkTopic(s, topic) == "" && !installsCode(topic) {
 			routes = append(routes, r)
 		}
 	}
@@ -275,10 +276,7 @@ func (n *patternIndex) applyChange(ch routetable.Change) {
 	n.add(-1, ch.Before...)
 	n.add(1, ch.Added...)
 	n.add(1, ch.Updated...)
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	signal(n.wake)
 }
 
 // watch keeps names as the table is.
@@ -294,10 +292,7 @@ func (n *patternIndex) watch(t *routetable.Table) (stop func()) {
 	early := n.early
 	n.early = nil
 	n.mu.Unlock()
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	signal(n.wake)
 	for _, ch := range early {
 		if ch.Generation > snap.Generation() {
 			n.applyChange(ch)
@@ -375,4 +370,17 @@ func (m *Mesh) brokerConfig() []byte {
 	}
 	b := wire.AppendLists(wire.AppendText([]byte{wire.MajorMap<<5 | 2}, "exposers"), exposers)
 	return wire.AppendLists(wire.AppendText(b, "subscribers"), subscribers)
+}
+
+// hopsOf iterates over the hops that a lookup has found.
+func hopsOf(groups []routetable.Group) iter.Seq[*routetable.Hop] {
+	return func(yield func(*routetable.Hop) bool) {
+		for i := range groups {
+			for j := range groups[i].Matches {
+				if hop := groups[i].Matches[j].Hop; hop != nil && !yield(hop) {
+					return
+				}
+			}
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
@@ -71,6 +72,16 @@ func (m *Mesh) sendAMQPResponse(to string, correlation any, f *wire.Frame) {
 // What others than peers are asked is answered by this router, a twin of no component's name: its row is that of the addresses for answers.
 const responderName = "."
 
+// responder is the router's own end of requests between Rembus and other protocols.
+type responder struct {
+	session *session  // holds the requests that other protocols have yet to answer
+	route   sync.Once // writes the route of the reply addresses
+
+	mu     sync.Mutex       // guards the fields below
+	inlet  *forwarder.Inlet // for notifySubscribers
+	source source
+}
+
 // maxPending bounds the answers that are waited for.
 const maxPending = 100_000
 
@@ -80,12 +91,9 @@ func (m *Mesh) replyPrefix() string { return "$reply/" + m.node.ID() + "/rembus/
 // leadsToOtherProtocol tells whether an address leads to others than peers too.
 func (m *Mesh) leadsToOtherProtocol(address string) bool {
 	var scratch [4]routetable.Group
-	groups := m.table.Snapshot().LookupInto(scratch[:0], address, nil)
-	for i := range groups {
-		for j := range groups[i].Matches {
-			if hop := groups[i].Matches[j].Hop; hop != nil && hop.Scheme != "peer" && hop.Scheme != "null" {
-				return true
-			}
+	for hop := range hopsOf(m.table.Snapshot().LookupInto(scratch[:0], address, nil)) {
+		if hop.Scheme != "peer" && hop.Scheme != "null" {
+			return true
 		}
 	}
 	return false
@@ -93,12 +101,12 @@ func (m *Mesh) leadsToOtherProtocol(address string) bool {
 
 // awaitReply notes a request that goes to others than peers, and gives the id that its answer has; ok is false where too many wait.
 func (m *Mesh) awaitReply(q *pendingRequest) (id wire.ID, ok bool) {
-	m.ownRow.Do(func() {
+	m.responder.route.Do(func() {
 		pattern, _ := routetable.QuotePattern(m.replyPrefix())
 		route := routetable.NewRoute(pattern+"*", hopOf(responderName))
 		m.apply("", admin.Setup{Origin: originOf(responderName) + "n", Routes: []routetable.Route{route}})
 	})
-	return m.own.addReplyAddress(q)
+	return m.responder.session.addReplyAddress(q)
 }
 
 func (s *session) addReplyAddress(q *pendingRequest) (id wire.ID, ok bool) {
@@ -142,7 +150,7 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotAllowed, bad))
 			continue
 		}
-		q := a.m.own.takePending(a.id)
+		q := a.m.responder.session.takePending(a.id)
 		if q == nil {
 			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotFound, "nobody waits for this answer"))
 			continue
@@ -189,8 +197,9 @@ func (q *pendingRequest) notifiesSubscribers(f *wire.Frame) bool {
 
 // notifySubscribers sends the arguments of a request that was done to the subscribers of its topic, as a link does.
 func (m *Mesh) notifySubscribers(q *pendingRequest) {
-	m.copiesMu.Lock()
-	defer m.copiesMu.Unlock()
-	m.copyOf.session = q.from
-	m.publishAs(m.copies, &m.copyOf.publisher, q.from, q.topic, q.data)
+	r := &m.responder
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.source.session = q.from
+	m.publishAs(r.inlet, &r.source, q.topic, q.data)
 }

@@ -34,10 +34,6 @@ type transport interface {
 // webTransport is a WebSocket: a binary message is CBOR, one of text JSON.
 type webTransport struct{ *websocket.Conn }
 
-func newWebTransport(nc net.Conn, already []byte, client bool, o *Options) transport {
-	return webTransport{websocket.New(nc, already, client, websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory})}
-}
-
 func (t webTransport) next() (data []byte, text, more bool, err error) {
 	m, more, err := t.Next()
 	return m.Data, m.Text, more, err
@@ -212,3 +208,7 @@ func (s *tcpSource) Output(spare []byte) []byte {
 func (s *tcpSource) Wrote(int)        {}
 func (s *tcpSource) Failed(err error) { (*tcpTransport)(s).abort(err) }
 func (s *tcpSource) Release()         { s.Mutex.Unlock() }
+
+func (o *Options) webSocket() websocket.Options {
+	return websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory}
+}

@@ -34,7 +34,7 @@ func upstream(t *testing.T) (url string, conns chan *client) {
 		if nc == nil {
 			return
 		}
-		c := &client{t: t, name: "upstream", tr: newWebTransport(nc, already, false, &o), got: make(chan []byte, 1<<10)}
+		c := &client{t: t, name: "upstream", tr: webTransport{websocket.New(nc, already, false, (&o).webSocket())}, got: make(chan []byte, 1<<10)}
 		conns <- c
 		go func() {
 			for {

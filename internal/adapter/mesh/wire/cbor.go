@@ -229,6 +229,12 @@ func ReadBytes(b []byte) (p []byte, n int, err error) {
 	return b[at+h.Size : n], n, nil
 }
 
+// readItem returns the first item of b, undecoded.
+func readItem(b []byte) (item []byte, n int, err error) {
+	n, err = SkipItem(b)
+	return b[:n], n, err
+}
+
 // readUint reads an unsigned integer.
 func readUint(b []byte) (v uint64, n int, err error) {
 	h, err := ReadHead(b)

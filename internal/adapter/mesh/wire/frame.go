@@ -108,68 +108,29 @@ func (p *parser) fail(err error) {
 	}
 }
 
-func (p *parser) next(what string) (rest []byte, ok bool) {
+// element reads the next element with read. After an error it returns the zero value.
+func element[T any](p *parser, what string, read func([]byte) (T, int, error)) (zero T) {
 	if p.err != nil {
-		return nil, false
+		return zero
 	}
 	if p.left == 0 {
 		p.fail(errors.New(what + " is missing"))
-		return nil, false
+		return zero
 	}
 	p.left--
-	return p.b[p.at:], true
-}
-
-func (p *parser) step(what string, n int, err error) {
+	v, n, err := read(p.b[p.at:])
 	if err != nil {
 		p.fail(fmt.Errorf("%s: %w", what, err))
-		return
+		return zero
 	}
 	p.at += n
-}
-
-func (p *parser) text(what string) (text []byte) {
-	if b, ok := p.next(what); ok {
-		var n int
-		var err error
-		text, n, err = ReadText(b)
-		p.step(what, n, err)
-	}
-	return text
-}
-
-func (p *parser) bytes(what string) (bytes []byte) {
-	if b, ok := p.next(what); ok {
-		var n int
-		var err error
-		bytes, n, err = ReadBytes(b)
-		p.step(what, n, err)
-	}
-	return bytes
-}
-
-func (p *parser) number(what string) (v uint64) {
-	if b, ok := p.next(what); ok {
-		var n int
-		var err error
-		v, n, err = readUint(b)
-		p.step(what, n, err)
-	}
 	return v
 }
 
-func (p *parser) item(what string) []byte {
-	b, ok := p.next(what)
-	if !ok {
-		return nil
-	}
-	n, err := SkipItem(b)
-	p.step(what, n, err)
-	if err != nil {
-		return nil
-	}
-	return b[:n]
-}
+func (p *parser) text(what string) []byte   { return element(p, what, ReadText) }
+func (p *parser) bytes(what string) []byte  { return element(p, what, ReadBytes) }
+func (p *parser) number(what string) uint64 { return element(p, what, readUint) }
+func (p *parser) item(what string) []byte   { return element(p, what, readItem) }
 
 func (p *parser) id(f *Frame) {
 	id, ok := MakeID(p.bytes("the id"))

@@ -175,8 +175,9 @@ const maxBigBytes = 256
 
 func transcodeTag(b, item []byte, h Head, depth int) ([]byte, int, error) {
 	rest := item[h.Size:]
-	if h.Arg == 2 || h.Arg == 3 {
-		if s, err := ReadHead(rest); err == nil && s.Major == MajorBytes {
+	if s, err := ReadHead(rest); err == nil && s.Major == MajorBytes {
+		switch h.Arg {
+		case 2, 3: // a big integer, positive or negative
 			digits, n := stringOf(rest, s)
 			if len(digits) > maxBigBytes {
 				return b, 0, errNotJSON
@@ -186,13 +187,10 @@ func transcodeTag(b, item []byte, h Head, depth int) ([]byte, int, error) {
 				v.Not(v)
 			}
 			return v.Append(b, 10), h.Size + n, nil
-		}
-	}
-	if h.Arg == tagFrame {
-		if s, err := ReadHead(rest); err == nil && s.Major == MajorBytes {
+		case tagFrame:
 			stream, n := stringOf(rest, s)
-			if routes, err := appendRows(b, stream); err == nil {
-				return routes, h.Size + n, nil
+			if rows, err := appendRows(b, stream); err == nil {
+				return rows, h.Size + n, nil
 			}
 		}
 	}
