@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
@@ -264,4 +265,22 @@ func (m *Mesh) saveAcks(s *session) {
 	}
 	s.log.buffered = s.log.buffered[:0]
 	s.reportLogError(s.compactLog())
+}
+
+// removeExpiredAckLogs removes the files of twins that say no more than what was sent to them so long ago that nothing of that time is kept.
+func removeExpiredAckLogs(dir string, before time.Time) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		name := filepath.Join(dir, e.Name())
+		if info, err := e.Info(); err != nil || !info.ModTime().Before(before) {
+			continue
+		}
+		text, err := statefile.Read(name, 1<<10)
+		if err != nil {
+			continue
+		}
+		if x, err := parseAcks(text); err == nil && len(x.in.seen) == 0 && len(x.out.waiting) == 0 {
+			os.Remove(name)
+		}
+	}
 }

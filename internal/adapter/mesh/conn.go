@@ -276,26 +276,6 @@ func (c *conn) flushAll() {
 	c.mu.Unlock()
 }
 
-// requireLogin gives the peer a while to prove a name. Rembus.jl waits to be greeted with the challenge,
-// while rembus.js crashes on the greeting's id of 8 bytes. So the greeting is sent after a wait,
-// and only if the peer has sent neither an identity nor an id of 16 bytes.
-func (c *conn) requireLogin() {
-	challenge := wire.AppendBytes(nil, c.login.Require())
-	c.greetTimer = time.AfterFunc(c.m.opts.GreetingWait, func() { c.respond(connectionID, wire.StatusChallenge, challenge) })
-	c.loginTimer = time.AfterFunc(c.m.opts.ChallengeTimeout, func() { c.transport.Abort(errChallenge) })
-}
-
-func (c *conn) cancelGreeting() {
-	if c.greetTimer != nil {
-		c.greetTimer.Stop()
-	}
-}
-
-var errChallenge = errors.New("the peer has not answered the challenge in time")
-
-// connectionID is that of a challenge that nobody asked for (rembus.md, 2).
-var connectionID, _ = wire.MakeID([]byte{0xef, 0xbe, 0xad, 0xde, 0x78, 0x56, 0x34, 0x12})
-
 // reply sends the peer a frame, written with the next flush. It is for this connection, never for one that has replaced it.
 func (c *conn) reply(f *wire.Frame) {
 	s := c.session.Load()

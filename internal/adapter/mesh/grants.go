@@ -80,3 +80,26 @@ func (m *Mesh) privateTopics() []byte {
 	}
 	return wire.AppendLists(nil, lists)
 }
+
+// mayUse tells whether a twin may use a topic: it is public, or the twin is among those that are allowed. Every router asks its own table.
+func (m *Mesh) mayUse(s *session, topic string) bool {
+	return !m.hasPrivateTopics.Load() || m.allowed(s.name, topic)
+}
+
+// checkTopic returns the reason why a session may not use a topic, or "" if it may.
+func (m *Mesh) checkTopic(s *session, topic string) string {
+	if bad := wire.NameProblem(topic); bad != "" {
+		return "bad topic: " + bad
+	}
+	if !m.mayUse(s, topic) {
+		return "unauthorized"
+	}
+	return ""
+}
+
+// mayReceive tells whether a subscriber may be told what was published on a private topic. Admins may always.
+func (m *Mesh) mayReceive(s *session, topic string) bool {
+	return m.allowed(s.name, topic) || m.isAdmin(s.name)
+}
+
+func (m *Mesh) isAdmin(name string) bool { return (*m.admins.Load())[name] }

@@ -1,6 +1,9 @@
 package mesh
 
 import (
+	"errors"
+	"time"
+
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
@@ -119,3 +122,96 @@ func (m *Mesh) authenticate(header string) (name string, attested bool, refusal 
 	}
 	return name, secret != "", ""
 }
+
+// bindName binds a connection to the twin of the name that it has said. reason says why not.
+func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
+	if !m.names.hold(c.login.Name, m.isAdmin(c.login.Name)) {
+		return tooManyNames
+	}
+	s, old, reason := m.swapSession(c, isRouterMeta(meta))
+	if reason != "" {
+		m.names.release(c.login.Name)
+		return reason
+	}
+	m.closeNeighbour(s) // where a router's connection is overwritten, its link begins anew
+	m.native.removeNeighbour(s)
+	old.releaseQueue()
+	m.withdraw(old)
+	m.writeNameRoutes(s)
+	return ""
+}
+
+func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string) {
+	name := c.login.Name
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s = m.sessions[name]; s == nil {
+		s = newSession(m, name)
+		m.loadAcks(s)
+		m.sessions[name] = s
+	}
+	if s.connected.Load() {
+		if !m.opts.Overwrite {
+			return nil, nil, "already connected"
+		}
+		if other := s.currentConn(); other != nil {
+			defer other.transport.close(overwritten, "the name has connected again")
+		}
+	}
+	old = c.session.Load()
+	delete(m.sessions, old.name)
+	old.detach(c)
+	s.attach(c, router, router)
+	c.setSession(s)
+	return s, old, ""
+}
+
+// componentConnected tells of a component that has a name now.
+func (m *Mesh) componentConnected(s *session, c *conn) {
+	m.opts.Log.Info("a component has connected", "component", s.name, "from", c.from)
+	if s.named {
+		c.publishComponentInfo("connection_up", s)
+	}
+}
+
+// sessionDisconnected does what is to be done when a connection has ended and its twin has no other.
+func (m *Mesh) sessionDisconnected(s *session, c *conn) {
+	m.closeNeighbour(s)
+	m.native.removeNeighbour(s)
+	if !s.named {
+		m.withdraw(s)
+		s.releaseQueue()
+	} else {
+		m.saveAcks(s)
+		if c.dialled == nil { // else it is a router, of which run tells
+			m.opts.Log.Info("a component has gone", "component", s.name, "from", c.from)
+		}
+	}
+	c.publishComponentInfo("connection_down", s)
+}
+
+// publishComponentInfo publishes that a component came or went, as if it had said so itself.
+func (c *conn) publishComponentInfo(event string, s *session) {
+	data := wire.AppendText(wire.AppendText([]byte{wire.MajorArray<<5 | 1, wire.MajorMap<<5 | 2}, "event"), event)
+	c.publishNotice(s, "component_info", wire.AppendText(wire.AppendText(data, "cid"), s.name))
+}
+
+// requireLogin gives the peer a while to prove a name. Rembus.jl waits to be greeted with the challenge,
+// while rembus.js crashes on the greeting's id of 8 bytes. So the greeting is sent after a wait,
+// and only if the peer has sent neither an identity nor an id of 16 bytes.
+func (c *conn) requireLogin() {
+	challenge := wire.AppendBytes(nil, c.login.Require())
+	c.greetTimer = time.AfterFunc(c.m.opts.GreetingWait, func() { c.respond(connectionID, wire.StatusChallenge, challenge) })
+	c.loginTimer = time.AfterFunc(c.m.opts.ChallengeTimeout, func() { c.transport.Abort(errChallenge) })
+}
+
+func (c *conn) cancelGreeting() {
+	if c.greetTimer != nil {
+		c.greetTimer.Stop()
+	}
+}
+
+var errChallenge = errors.New("the peer has not answered the challenge in time")
+
+// connectionID is that of a challenge that nobody asked for (rembus.md, 2).
+var connectionID, _ = wire.MakeID([]byte{0xef, 0xbe, 0xad, 0xde, 0x78, 0x56, 0x34, 0x12})

@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"maps"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +12,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -327,22 +324,4 @@ func (m *Mesh) maxLookBack(s *session) (far float64) {
 		far = max(far, lookBackOf(r))
 	}
 	return far
-}
-
-// removeExpiredAckLogs removes the files of twins that say no more than what was sent to them so long ago that nothing of that time is kept.
-func removeExpiredAckLogs(dir string, before time.Time) {
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		name := filepath.Join(dir, e.Name())
-		if info, err := e.Info(); err != nil || !info.ModTime().Before(before) {
-			continue
-		}
-		text, err := statefile.Read(name, 1<<10)
-		if err != nil {
-			continue
-		}
-		if x, err := parseAcks(text); err == nil && len(x.in.seen) == 0 && len(x.out.waiting) == 0 {
-			os.Remove(name)
-		}
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
@@ -199,106 +198,6 @@ func (m *Mesh) withdraw(s *session) {
 	if len(m.table.Snapshot().OfOrigin(originOf(s.name))) > 0 {
 		m.apply(s.name, admin.Withdraw{Origin: originOf(s.name)})
 	}
-}
-
-// patternIndex counts the rows of each topic and method, so that who connects can be told all of them without a look at the whole table.
-type patternIndex struct {
-	mu          sync.Mutex            // guards what follows; a leaf
-	routes      map[string]int        // by pattern: topic:T, rpc:T
-	local       map[string]int        // those that no other router of our kind has told of
-	changed     map[string]bool       // patterns of which own began or ended
-	touched     map[string]bool       // patterns of which any row came or went
-	usage       map[string]routeUsage // by the name of the peer
-	weight      int                   // of all shares
-	cleared     []string              // peers that have lost their last row
-	wake        chan struct{}         // there are some
-	early       []routetable.Change   // that came before the table was looked at
-	started     bool
-	ignorePeers bool // what peers have is not counted: nobody is told of it (Options.Server)
-}
-
-// isAnnounced tells whether peers are told of a row's pattern.
-func isAnnounced(pattern string) bool {
-	return strings.HasPrefix(pattern, "topic:") || strings.HasPrefix(pattern, "rpc:")
-}
-
-func (n *patternIndex) add(by int, routes ...*routetable.Route) {
-	for _, r := range routes {
-		n.charge(by, r)
-		if !isAnnounced(r.Pattern) || n.ignorePeers && strings.HasPrefix(r.Address, "peer:") {
-			continue
-		}
-		tally(n.routes, r.Pattern, by)
-		n.touched[r.Pattern] = true
-		if !isLearned(r.Origin) && tally(n.local, r.Pattern, by) {
-			n.changed[r.Pattern] = true
-		}
-	}
-}
-
-// tally counts a row; true where it is the first, or was the last.
-func tally(counts map[string]int, pattern string, by int) bool {
-	before := counts[pattern]
-	if counts[pattern] = before + by; before+by <= 0 {
-		delete(counts, pattern)
-	}
-	return (before > 0) != (before+by > 0)
-}
-
-// changes gives the patterns of our own that began (true) or ended.
-func (n *patternIndex) changes() (own map[string]bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	own, n.changed = n.changed, map[string]bool{}
-	for p := range own {
-		own[p] = n.local[p] > 0
-	}
-	return own
-}
-
-// takeTouched gives the patterns whose rows have changed since it was last called.
-func (n *patternIndex) takeTouched() (touched map[string]bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	touched, n.touched = n.touched, map[string]bool{}
-	return touched
-}
-
-// applyChange takes a change of the table.
-func (n *patternIndex) applyChange(ch routetable.Change) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.started {
-		n.early = append(n.early, ch)
-		return
-	}
-	n.add(-1, ch.Removed...)
-	n.add(-1, ch.Before...)
-	n.add(1, ch.Added...)
-	n.add(1, ch.Updated...)
-	signal(n.wake)
-}
-
-// watch keeps names as the table is.
-func (n *patternIndex) watch(t *routetable.Table) (stop func()) {
-	stop = t.OnChange(n.applyChange)
-	snap := t.Snapshot()
-	n.mu.Lock()
-	n.routes, n.local, n.started = map[string]int{}, map[string]int{}, true
-	n.changed, n.touched, n.usage = map[string]bool{}, map[string]bool{}, map[string]routeUsage{}
-	for r := range snap.Routes() {
-		n.add(1, r)
-	}
-	early := n.early
-	n.early = nil
-	n.mu.Unlock()
-	signal(n.wake)
-	for _, ch := range early {
-		if ch.Generation > snap.Generation() {
-			n.applyChange(ch)
-		}
-	}
-	return stop
 }
 
 // topicsFor gives the methods and topics that somebody other than a twin has, sorted (get_topics).

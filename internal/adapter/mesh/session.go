@@ -55,16 +55,6 @@ func newSession(m *Mesh, name string) *session {
 	return &session{m: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name), escapedName: retain.EscapeName(name), meter: memory.Meter{Account: m.opts.memory}}
 }
 
-// pendingRequest is a request that waits for its answer.
-type pendingRequest struct {
-	from       *session // who asked; nil: answer is
-	id         wire.ID  // as it was asked
-	topic      string
-	data       []byte // the arguments
-	deadline   time.Time
-	onResponse func(f *wire.Frame) // takes the answer, or that there is none in time; nil: it goes to from
-}
-
 // send has a frame written behind what was sent before. by is the connection whose reader says so: it flushes when it has no more; nil flushes at once.
 func (s *session) send(by *conn, f *wire.Frame) {
 	s.mu.Lock()
@@ -262,69 +252,6 @@ func (s *session) hasTimersLocked() bool {
 	return len(s.pending) > 0 || s.out.tries > 0 || s.replay != nil
 }
 
-// sendRequest sends a request, and keeps who is to have the answer. An id that is out already is another's: then it goes by one of ours. ok is false where the
-// twin is away, or has too much to answer: then it is who asks that is refused, and not the twin that is closed.
-func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bool) {
-	s.mu.Lock()
-	if s.conn == nil || s.isPendingFull() || s.isBacklogged() || s.m.mayOverflow(q.size()) && !s.fits(2*q.size()) {
-		s.mu.Unlock()
-		return false
-	}
-	id := s.adaptID(f.ID.Bare())
-	if _, taken := s.pending[id]; taken || id.IsZero() { // rembus.python takes 0 for none
-		id = wire.NewID()
-	}
-	s.needsClock = s.needsClock || len(s.pending) == 0
-	s.addPending(id, q)
-	sent := *f
-	sent.ID = id
-	if !s.isRouter.Load() { // it has arrived. rembus.python looks further for a target that is not the very name of its node
-		sent.Target = nil
-	}
-	s.sendLocked(&sent)
-	s.mu.Unlock()
-	s.flush(by)
-	return true
-}
-
-// addPending notes a question under the id of its answer. Called under the lock.
-func (s *session) addPending(id wire.ID, q *pendingRequest) {
-	if s.pending == nil {
-		s.pending = map[wire.ID]*pendingRequest{}
-	}
-	q.deadline = time.Now().Add(s.m.opts.RequestTimeout)
-	s.pending[id] = q
-	s.pendingBytes += q.size()
-	s.updateMeter()
-	s.pendingCount.Add(1)
-}
-
-// removePending forgets a question. Called under the lock.
-func (s *session) removePending(id wire.ID) {
-	s.pendingBytes -= s.pending[id].size()
-	s.updateMeter()
-	delete(s.pending, id)
-	s.pendingCount.Add(-1)
-}
-
-func (q *pendingRequest) size() int { return len(q.topic) + len(q.data) }
-
-// isPendingFull tells whether no more questions can wait for the twin's answers. Called under the lock.
-func (s *session) isPendingFull() bool {
-	return len(s.pending) >= maxPending || s.pendingBytes >= 4*s.m.opts.HardQueue
-}
-
-// takePending takes the question that an answer is for, nil where nobody has asked.
-func (s *session) takePending(id wire.ID) *pendingRequest {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	q := s.pending[id.Bare()]
-	if q != nil {
-		s.removePending(id.Bare())
-	}
-	return q
-}
-
 // attach gives the twin a connection.
 func (s *session) attach(c *conn, reactive, router bool) {
 	s.mu.Lock()
@@ -378,4 +305,44 @@ func (s *session) releaseQueue() {
 			p.copy.Settle(forwarder.Outcome{Kind: amqpwire.Released})
 		}
 	}
+}
+
+func (s *session) currentConn() *conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.conn
+}
+
+func (s *session) describe() Peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := Peer{Name: s.name, Hop: hopOf(s.name), Router: s.isRouter.Load(), Connected: s.conn != nil, Waiting: len(s.out.waiting), Asked: int(s.pendingCount.Load())}
+	if s.conn != nil {
+		p.Remote = s.conn.from
+	}
+	return p
+}
+
+// mayRelayTo tells whether what a twin says may go to another. A server relays nothing (relay_rule).
+func (s *session) mayRelayTo(o *session) bool { return !s.m.opts.Server && s.tenant == o.tenant }
+
+// handleAck2 takes an ack2.
+func (s *session) handleAck2(id wire.ID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.in.release(id) {
+		s.logRecord(recordReleased, id.Bytes())
+		s.commitLog()
+	}
+}
+
+// logReceived keeps the id of a publish that is sent on.
+func (s *session) logReceived(f *wire.Frame) {
+	if f.QoS() != wire.FlagQoS2 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.logRecord(0, f.ID.Bytes())
+	s.commitLog()
 }

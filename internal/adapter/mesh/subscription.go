@@ -378,13 +378,6 @@ func (e *envelope) openCopy(cp *forwarder.Copy) (from *session, bad string) {
 	return nil, ""
 }
 
-// mayReceive tells whether a subscriber may be told what was published on a private topic. Admins may always.
-func (m *Mesh) mayReceive(s *session, topic string) bool {
-	return m.allowed(s.name, topic) || m.isAdmin(s.name)
-}
-
-func (m *Mesh) isAdmin(name string) bool { return (*m.admins.Load())[name] }
-
 // deliverRequests gives requests to who is to run them.
 func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) {
 	for i, cp := range copies {

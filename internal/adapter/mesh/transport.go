@@ -208,7 +208,3 @@ func (s *tcpSource) Output(spare []byte) []byte {
 func (s *tcpSource) Wrote(int)        {}
 func (s *tcpSource) Failed(err error) { (*tcpTransport)(s).abort(err) }
 func (s *tcpSource) Release()         { s.Mutex.Unlock() }
-
-func (o *Options) webSocket() websocket.Options {
-	return websocket.Options{MaxMessage: o.MaxMessage, PingEvery: o.PingEvery, Memory: o.memory}
-}
