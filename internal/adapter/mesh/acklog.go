@@ -15,28 +15,29 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// What a named twin's QoS is about is kept in a file of its name, so that it outlives the router, however that ends. It is lines, in the order that it happened:
+// The ack log of a named session is a file that lets its QoS state survive a restart or crash. It
+// has one record per line, in the order of events:
 //
-//	HEX     it has sent a QoS 2 publish of this id
-//	-HEX    it has said ack2 to it
-//	>HEX    a publish is on its way to it: the frame
-//	<HEX    it has acknowledged the publish of this id, or it was given up
-//	@HEX    it was sent the publish of this stamp (rest.go), and all before it but those that follow
-//	~HEX    not the one of this stamp
+//	HEX     the peer has sent a QoS 2 publish with this id
+//	-HEX    the peer has sent ack2 for this id
+//	>HEX    this frame is queued for the peer
+//	<HEX    the publish with this id was acknowledged or given up
+//	@HEX    the peer was sent all retained publishes up to this stamp ...
+//	~HEX    ... except the one with this stamp
 //
-// A line is written before the frame is that depends on it, and outlives the process then; a crash of the machine may take the last ones away. Where the file is
-// long for what is left, and when a connection or the router ends, it is written anew. A last line without an end is of a write that was interrupted.
+// A record is written, but not synced, before the frame that depends on it. The file is compacted
+// when it is mostly obsolete and when the connection ends. An unterminated last line is ignored.
 
-// ackLog is the file of a twin. Guarded by the twin's lock.
+// ackLog is the open file of a session, which session.mu guards.
 type ackLog struct {
-	file     *os.File // nil: closed
-	size     int      // of what was written to it
-	buffered []byte   // that are to be written
-	changed  bool     // since the file was read or written anew
-	failed   bool     // that was logged
+	file     *os.File // is nil while the file is closed
+	size     int      // is the number of bytes written
+	buffered []byte   // holds records that are not yet written
+	changed  bool     // the file needs compaction
+	failed   bool     // an error has been logged
 }
 
-// The first byte of a line; that of an id that was taken has none.
+// These bytes start a record. The record of a received id has none.
 const (
 	recordReleased = '-'
 	recordQueued   = '>'
@@ -47,22 +48,22 @@ const (
 
 var recordKinds = []byte{recordReleased, recordQueued, recordAcked, recordPosition, recordSkipped}
 
-// compactAbove is from when on a file is written anew where little of it is left.
+// compactAbove is the size below which an open log is never compacted.
 const compactAbove = 1 << 20
 
 func (m *Mesh) ackFile(name string) string {
 	return filepath.Join(m.opts.Acks, statefile.Name(name))
 }
 
-// deliveryState are what is kept of a twin.
+// deliveryState is the part of a session that the ack log persists.
 type deliveryState struct {
 	in       inbox
 	out      outbox
-	position int64   // stamp of the newest publish that was sent to it
-	skipped  []int64 // stamps of older ones that it has missed
+	position int64   // is the stamp of the newest publish sent to the peer
+	skipped  []int64 // holds older stamps that the peer has missed
 }
 
-// parseAcks reads a file. With an error the boxes are what precedes it.
+// parseAcks parses an ack log. On an error it returns the state up to the bad line.
 func parseAcks(b []byte) (x deliveryState, err error) {
 	for n := 1; ; n++ {
 		line, rest, ended := bytes.Cut(b, []byte("\n"))
@@ -76,7 +77,6 @@ func parseAcks(b []byte) (x deliveryState, err error) {
 	}
 }
 
-// applyRecord does what a line says.
 func (x *deliveryState) applyRecord(line []byte) error {
 	kind := byte(0)
 	if len(line) > 0 && bytes.IndexByte(recordKinds, line[0]) >= 0 {
@@ -111,7 +111,6 @@ func (x *deliveryState) applyRecord(line []byte) error {
 	return nil
 }
 
-// applyStamp does what a line of a stamp says.
 func (x *deliveryState) applyStamp(kind byte, raw []byte) error {
 	if len(raw) != 8 || raw[0] > 0x7f {
 		return errors.New("not a stamp")
@@ -130,7 +129,7 @@ func appendStamp(b []byte, stamp int64) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(stamp))
 }
 
-// appendAcks appends a file of what is left. A mark is left where there may be publishes that are newer, and are not wanted again.
+// appendAcks appends a compacted log. It omits stamps up to oldest, which have expired.
 func appendAcks(b []byte, x *deliveryState, oldest int64) []byte {
 	for _, id := range x.in.ids() {
 		b = appendAckRecord(b, 0, id.Bytes())
@@ -158,10 +157,10 @@ func appendAckRecord(b []byte, kind byte, what []byte) []byte {
 	return append(hex.AppendEncode(b, what), '\n')
 }
 
-// isPersisted tells whether a publish outlives the router. One whose sender waits for its outcome does not: who waits sends it again.
+// isPersisted reports whether the ack log holds p. A sender that awaits an outcome resends instead.
 func (p *queuedPublish) isPersisted() bool { return p.qos != 0 && p.copy == nil }
 
-// loadAcks has a new twin know what it has sent before, and what is on its way to it.
+// loadAcks restores the state of a new session from its files.
 func (m *Mesh) loadAcks(s *session) {
 	if m.opts.Acks == "" || !s.named {
 		return
@@ -184,29 +183,29 @@ func (m *Mesh) loadAcks(s *session) {
 	}
 	s.deliveryState, s.loggedPosition = x, x.position
 	s.updateMeter()
-	s.log.changed = true // it is written anew before it grows: its last line may have no end
+	s.log.changed = true // compact before appending, because the last line may be torn
 }
 
-// maxAckFile bounds a file: what may be left, three times, and what a batch adds.
+// maxAckFile bounds an ack log: three times the largest live state, plus one batch.
 func (m *Mesh) maxAckFile() int {
 	return 3*(2*(m.opts.HardQueue+m.opts.MaxMessage)+maxSeen*(2*wire.MaxIDSize+1)) + 4*compactAbove
 }
 
-// logRecord adds a line. commit writes it. Called under the lock.
+// logRecord buffers a record for commitLog. The caller holds s.mu.
 func (s *session) logRecord(kind byte, what []byte) {
 	if s.named && s.m.opts.Acks != "" {
 		s.log.buffered = appendAckRecord(s.log.buffered, kind, what)
 	}
 }
 
-// commitLog writes the lines that were noted. Called under the lock.
+// commitLog writes the buffered records. The caller holds s.mu.
 func (s *session) commitLog() {
 	if len(s.log.buffered) == 0 {
 		return
 	}
 	err := error(nil)
 	if s.log.file == nil && s.log.changed {
-		err = s.compactLog() // which has what the lines say
+		err = s.compactLog() // the compacted log includes the buffered records
 	} else if err = s.openLog(); err == nil {
 		_, err = s.log.file.Write(s.log.buffered)
 		s.log.size += len(s.log.buffered)
@@ -221,7 +220,7 @@ func (s *session) commitLog() {
 	s.reportLogError(err)
 }
 
-// reportLogError logs that a file cannot be written, once.
+// reportLogError logs the first error of a session's ack log.
 func (s *session) reportLogError(err error) {
 	if err != nil && !s.log.failed {
 		s.log.failed = true
@@ -229,7 +228,6 @@ func (s *session) reportLogError(err error) {
 	}
 }
 
-// openLog opens the file. Called under the lock.
 func (s *session) openLog() (err error) {
 	if s.log.file != nil {
 		return nil
@@ -241,9 +239,9 @@ func (s *session) openLog() (err error) {
 	return err
 }
 
-// compactLog writes the file anew, with what is left; without, there is none. Called under the lock.
+// compactLog replaces the file with the live state, or removes it. The caller holds s.mu.
 func (s *session) compactLog() error {
-	s.log.file.Close() // nil is fine
+	s.log.file.Close() // Close accepts a nil file
 	s.log.file, s.log.changed = nil, false
 	name, text := s.m.ackFile(s.name), appendAcks(nil, &s.deliveryState, s.m.oldestStamp())
 	s.log.size = len(text)
@@ -256,7 +254,7 @@ func (s *session) compactLog() error {
 	return statefile.Write(name, text)
 }
 
-// saveAcks writes a twin's file anew, as when its connection ends.
+// saveAcks compacts and closes the ack log of a session, if it has changed.
 func (m *Mesh) saveAcks(s *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,7 +265,7 @@ func (m *Mesh) saveAcks(s *session) {
 	s.reportLogError(s.compactLog())
 }
 
-// removeExpiredAckLogs removes the files of twins that say no more than what was sent to them so long ago that nothing of that time is kept.
+// removeExpiredAckLogs removes the logs that hold only positions from before the given time.
 func removeExpiredAckLogs(dir string, before time.Time) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {

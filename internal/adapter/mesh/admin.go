@@ -9,9 +9,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// adminCommand is one command of Rembus (rembus.md, 4).
 type adminCommand struct {
-	privileged bool // it is for admins alone
+	privileged bool // only admins may run it
 	run        func(c *conn, f *wire.Frame, cmd *command) (wire.Status, []byte)
 }
 
@@ -36,7 +35,7 @@ var adminCommands = map[string]adminCommand{
 	advertiseCommand:        {false, (*conn).handleAdvertisements},
 }
 
-// handleAdmin does a command and answers it.
+// handleAdmin runs a Rembus admin command and responds to it.
 func (c *conn) handleAdmin(f *wire.Frame) error {
 	if !c.permitted() {
 		return errNotPermitted
@@ -70,7 +69,7 @@ func (c *conn) runCommand(f *wire.Frame) (wire.Status, []byte) {
 	return known.run(c, f, &cmd)
 }
 
-// isAdmin tells whether the peer may give privileged commands: it has the name of an admin, and has proven it or is on this machine (isadmin).
+// isAdmin reports whether the peer has an admin's name, and has proven it or is on this machine.
 func (c *conn) isAdmin() bool {
 	return c.dialled == nil && c.login.Name != "" && c.m.isAdmin(c.login.Name) && (c.login.Attested || c.isLocal())
 }
@@ -82,13 +81,13 @@ func commandResult(ok bool, refusal string) (wire.Status, []byte) {
 	return wire.StatusError, wire.AppendText(nil, refusal)
 }
 
-// runFlooded are the commands that reach every router: subscribe, unsubscribe, expose, unexpose. change does it here.
+// runFlooded floods subscribe, unsubscribe, expose or unexpose, and applies it here with change.
 func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, topic string) bool, refusal string) (wire.Status, []byte) {
 	s, topic := c.session.Load(), string(f.Name)
 	if reason := c.m.checkTopic(s, topic); reason != "" {
 		return commandResult(false, reason)
 	}
-	if s.nativeID.Load() != 0 { // it tells by news; this it has said while it did not know us yet, and will not take back
+	if s.nativeID.Load() != 0 { // a native peer advertises instead, and would never retract this
 		return wire.StatusOK, nil
 	}
 	route := c.m.routeOf(s, cmd, topic)
@@ -106,7 +105,7 @@ func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, t
 
 func (c *conn) handleSubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	if cmd.LookBack == nil {
-		cmd.LookBack = new(numeric) // flooded with it: clients fail without (rembus.md, 6.2)
+		cmd.LookBack = new(numeric) // clients fail on a flooded subscribe without msg_from
 	}
 	return c.runFlooded(f, cmd, func(s *session, topic string) bool {
 		if *cmd.LookBack > 0 {
@@ -120,13 +119,12 @@ func (c *conn) handleUnsubscribe(f *wire.Frame, cmd *command) (wire.Status, []by
 	return c.runFlooded(f, cmd, c.m.unsubscribe, string(f.Name)+": not subscribed")
 }
 
-// shouldFlood tells whether nobody but a twin has what it says that it has no more: then it is told to others, who know one holder behind this router as any number.
+// shouldFlood holds back an unsubscribe or unexpose while another peer still has the topic.
 func (m *Mesh) shouldFlood(s *session, cmd *command, topic string) bool {
 	_, alive := cmd.target()
 	return alive || !m.othersHavePattern(s, m.routeOf(s, cmd, topic).Pattern)
 }
 
-// routeOf is the row that a flooded command is about.
 func (m *Mesh) routeOf(s *session, cmd *command, topic string) routetable.Route {
 	if kind, _ := cmd.target(); kind == linkstate.Topic {
 		return topicRoute(s.name, topic, 0)
@@ -143,13 +141,13 @@ func (c *conn) handleUnexpose(f *wire.Frame, cmd *command) (wire.Status, []byte)
 	return c.runFlooded(f, cmd, c.m.unexpose, string(f.Name)+": not exposed")
 }
 
-// handleAdvertisements takes what a router of our kind tells of itself and of others.
+// handleAdvertisements applies the link-state update of a native peer.
 func (c *conn) handleAdvertisements(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	s := c.session.Load()
 	if cmd.RouterID == 0 || !s.named || !s.isRouter.Load() {
 		return wire.StatusUnknownCommand, nil
 	}
-	c.m.native.addNeighbour(s, cmd.RouterID) // where its news come before its answer to our setup
+	c.m.native.addNeighbour(s, cmd.RouterID) // the update may precede the response to our setup
 	c.m.native.receive(s, decodeAdvertisements(cmd.Advertisements))
 	return wire.StatusOK, nil
 }
@@ -168,7 +166,7 @@ func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 		return wire.StatusOK, answer
 	}
 	if s.isRouter.Load() && slices.ContainsFunc(cmd.Exposers, installsCode) {
-		// Rembus.jl and rembus.python list what they run themselves, and never tell again of the components behind them.
+		// Rembus.jl and rembus.python list only their own methods here, not their components'.
 		exposed, subscribed := c.m.topicsOf(s)
 		cmd.Exposers, cmd.Subscribers = append(cmd.Exposers, exposed...), append(cmd.Subscribers, subscribed...)
 	}
@@ -186,7 +184,7 @@ func (c *conn) handleBrokerConfig(*wire.Frame, *command) (wire.Status, []byte) {
 	return wire.StatusOK, c.m.brokerConfig()
 }
 
-// handleLoadConfig takes admins and tenants as they are configured now. Private topics are a table, kept with every change.
+// handleLoadConfig reloads admins and tenants. Private topics are persisted with every change.
 func (c *conn) handleLoadConfig(*wire.Frame, *command) (wire.Status, []byte) {
 	if c.m.opts.ReloadAdmins == nil {
 		return wire.StatusOK, nil
@@ -204,7 +202,7 @@ func (c *conn) handleSaveConfig(*wire.Frame, *command) (wire.Status, []byte) {
 	return wire.StatusOK, nil
 }
 
-// handleShutdown ends the listeners of the mesh and its connections; the process only where that is allowed.
+// handleShutdown stops the mesh, and the process too if Options.AllowShutdown is set.
 func (c *conn) handleShutdown(*wire.Frame, *command) (wire.Status, []byte) {
 	c.m.opts.Log.Warn("shutdown was asked for", "by", c.login.Name, "from", c.from)
 	c.ending = true
@@ -219,7 +217,7 @@ func (c *conn) handleDebug(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return wire.StatusOK, nil
 }
 
-// shutdown ends listeners and connections but by, which ends behind its answer.
+// shutdown closes the listeners and all connections except by, which closes after its response.
 func (m *Mesh) shutdown(by *conn) {
 	m.stopListening()
 	m.mu.Lock()

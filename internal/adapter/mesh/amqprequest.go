@@ -13,19 +13,23 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Requests between AMQP and Rembus. A message of AMQP whose rows lead to a method is a request, accepted when who exposes it was sent it; its answer goes
-// to the reply-to, with the correlation-id or else the message-id, and the status of Rembus in the application property rembus-status (0 is success, 70
-// that none came in time). A request of Rembus whose rows lead elsewhere is a message with a reply-to of ours; what is sent there is the answer, of the
-// status in rembus-status, success where it has none.
+// This file bridges requests between AMQP and Rembus.
 //
-// Bodies are those of publishes, but that an answer is one value and no array: one byte string is the data as it is.
+// An AMQP message routed to a method is a request, and is accepted once it is sent to an exposer.
+// The response goes to its reply-to, with its correlation-id or else its message-id, and with the
+// Rembus status in the application property rembus-status.
+//
+// A Rembus request routed to another protocol gets a reply-to of this router. The first message
+// sent there is the response. Its status is rembus-status, or success if that is absent.
+//
+// Bodies are converted as for publishes, except that a response is one value, not an array.
 
 const statusProperty = "rembus-status"
 
-// StatusTimeout is what those are told over AMQP whose request nobody has answered in time. In Rembus it is never sent.
+// StatusTimeout tells an AMQP caller that no response came in time. Rembus peers never see it.
 const StatusTimeout wire.Status = 70
 
-// sendAMQPRequest sends the request that a message of AMQP is; false where the twin is away.
+// sendAMQPRequest sends an AMQP message as a request. taken is false if the peer cannot take it.
 func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad string) {
 	var e envelope
 	_, bad = e.openCopy(cp)
@@ -54,7 +58,6 @@ func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad st
 	return sub.session.sendRequest(nil, &f, q), ""
 }
 
-// sendAMQPResponse sends the answer to a request of AMQP.
 func (m *Mesh) sendAMQPResponse(to string, correlation any, f *wire.Frame) {
 	a := amqpwire.Message{
 		Properties:            &amqpwire.Properties{To: to, HasTo: true, CorrelationID: correlation, ContentType: contentCBOR},
@@ -69,7 +72,7 @@ func (m *Mesh) sendAMQPResponse(to string, correlation any, f *wire.Frame) {
 	}
 }
 
-// What others than peers are asked is answered by this router, a twin of no component's name: its row is that of the addresses for answers.
+// responderName names the responder's session. No component can have this name.
 const responderName = "."
 
 // responder is the router's own end of requests between Rembus and other protocols.
@@ -82,13 +85,13 @@ type responder struct {
 	source source
 }
 
-// maxPending bounds the answers that are waited for.
+// maxPending bounds the unanswered requests of one session.
 const maxPending = 100_000
 
-// replyPrefix begins the addresses for answers; an id of ours ends them, which nobody can guess.
+// replyPrefix starts the responder's reply addresses, which end in an id that cannot be guessed.
 func (m *Mesh) replyPrefix() string { return "$reply/" + m.node.ID() + "/rembus/" }
 
-// leadsToOtherProtocol tells whether an address leads to others than peers too.
+// leadsToOtherProtocol reports whether an address has a route to something other than a peer.
 func (m *Mesh) leadsToOtherProtocol(address string) bool {
 	var scratch [4]routetable.Group
 	for hop := range hopsOf(m.table.Snapshot().LookupInto(scratch[:0], address, nil)) {
@@ -99,7 +102,7 @@ func (m *Mesh) leadsToOtherProtocol(address string) bool {
 	return false
 }
 
-// awaitReply notes a request that goes to others than peers, and gives the id that its answer has; ok is false where too many wait.
+// awaitReply registers a request to another protocol and returns the id of its reply address.
 func (m *Mesh) awaitReply(q *pendingRequest) (id wire.ID, ok bool) {
 	m.responder.route.Do(func() {
 		pattern, _ := routetable.QuotePattern(m.replyPrefix())
@@ -123,7 +126,7 @@ func (s *session) addReplyAddress(q *pendingRequest) (id wire.ID, ok bool) {
 	return id, ok
 }
 
-// replyOutlet is the outlet of one address for answers.
+// replyOutlet is the outlet of one reply address.
 type replyOutlet struct {
 	m  *Mesh
 	id wire.ID
@@ -142,7 +145,7 @@ func (m *Mesh) replyOutletFor(name string) forwarder.Outlet {
 func (replyOutlet) Present() bool { return true }
 func (replyOutlet) Busy() int     { return 0 }
 
-// Deliver takes an answer: the first is the one, and who asked gets it.
+// Deliver passes the first response to the caller and rejects any others.
 func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 	for _, cp := range copies {
 		f, bad := parseAMQPResponse(cp.Message())
@@ -165,7 +168,6 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 	return len(copies), nil
 }
 
-// parseAMQPResponse makes the answer of Rembus that a message is.
 func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, bad string) {
 	data, kind, ok := m.Data()
 	if !ok {
@@ -190,12 +192,13 @@ func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, bad string) {
 	return f, ""
 }
 
-// notifiesSubscribers tells whether the subscribers of the topic get the arguments, by the answer. One router of our kind sees to it, that where the request was made.
+// notifiesSubscribers reports whether the topic's subscribers get the request's arguments. Among
+// native peers, only the router at which the request was made sends them.
 func (q *pendingRequest) notifiesSubscribers(f *wire.Frame) bool {
 	return f.Status == wire.StatusOK && (q.from == nil || q.from.nativeID.Load() == 0)
 }
 
-// notifySubscribers sends the arguments of a request that was done to the subscribers of its topic, as a link does.
+// notifySubscribers publishes the arguments of a successful request on its topic.
 func (m *Mesh) notifySubscribers(q *pendingRequest) {
 	r := &m.responder
 	r.mu.Lock()

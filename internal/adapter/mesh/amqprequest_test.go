@@ -12,7 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// A client of AMQP asks a method of Rembus by one row of an operator, at its own router and at another's.
+// A client of AMQP asks a method of Rembus by one route of an operator, at its own router and at another's.
 func TestAMQPAsksRembus(t *testing.T) {
 	routers := meshOf(t, 2, [2]int{1, 0})
 	hears := routers[0].component("hears", "near")
@@ -112,7 +112,7 @@ func TestAMQPAsksInVain(t *testing.T) {
 	}
 }
 
-// A component asks a method that a program of AMQP runs, by one row of an operator, at its own router and at another's.
+// A component asks a method that a program of AMQP runs, by one route of an operator, at its own router and at another's.
 func TestRembusAsksAMQP(t *testing.T) {
 	routers := meshOf(t, 2, [2]int{1, 0})
 	if _, err := routers[1].table.Add("rpc:sum", "route:sums"); err != nil {

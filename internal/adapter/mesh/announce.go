@@ -5,10 +5,11 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// A router of another kind knows of the mesh only what it is told: all when the link begins, then by commands. It is to know of a topic or method as long as
-// anybody but itself has that. Commands that are flooded say most of it; announce says the rest, whatever has changed the rows.
+// A Rembus.jl or rembus.python router must know a topic or method for as long as anyone else has
+// it. It gets a full list when it connects and flooded commands afterwards. announce sends the
+// changes that no such command covers, such as an operator's routes.
 
-// initialAnnouncement gives the methods and topics that a twin is told of when its link begins.
+// initialAnnouncement returns the methods and topics that a peer is told when it connects.
 func (m *Mesh) initialAnnouncement(s *session) (exposed, subscribed []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -27,7 +28,7 @@ func (m *Mesh) initialAnnouncement(s *session) (exposed, subscribed []string) {
 	return exposed, subscribed
 }
 
-// truncateList cuts a list so that two fit in a message: who is sent a longer one cannot connect.
+// truncateList shortens a list so that two fit in a message; otherwise the peer could not connect.
 func truncateList(names []string) []string {
 	size := 0
 	for i, name := range names {
@@ -38,7 +39,7 @@ func truncateList(names []string) []string {
 	return names
 }
 
-// markAnnounced notes that a router is told that a thing is here, or no more; false where it knows, or is not told such things. Called under the lock.
+// markAnnounced records what a router is told, and reports whether that is new. s.mu must be held.
 func (s *session) markAnnounced(key linkstate.Key, alive bool) bool {
 	if s.announced == nil || s.announced[key] == alive {
 		return false
@@ -49,7 +50,7 @@ func (s *session) markAnnounced(key linkstate.Key, alive bool) bool {
 	return true
 }
 
-// announce tells routers of other kinds what they do not know of patterns whose rows have changed.
+// announce updates the routers that are not native peers about the given patterns.
 func (m *Mesh) announce(patterns map[string]bool) {
 	if len(patterns) == 0 {
 		return
@@ -69,7 +70,7 @@ func (m *Mesh) announce(patterns map[string]bool) {
 	}
 }
 
-// othersHavePattern tells whether a pattern has a row but that which a twin has said.
+// othersHavePattern reports whether a pattern has a route other than the session's own.
 func (m *Mesh) othersHavePattern(s *session, pattern string) bool {
 	own := 0
 	if !m.opts.Server && m.table.Snapshot().Find(pattern, hopOf(s.name), originOf(s.name)+"c") != nil {
@@ -80,7 +81,7 @@ func (m *Mesh) othersHavePattern(s *session, pattern string) bool {
 	return m.patterns.routes[pattern] > own
 }
 
-// commandOf is the command that says that a topic or method has come or gone.
+// commandOf returns the command that adds or removes a topic or method.
 func commandOf(kind linkstate.Kind, alive bool) *command {
 	name := "subscribe"
 	if kind == linkstate.Method {
@@ -96,7 +97,7 @@ func commandOf(kind linkstate.Kind, alive bool) *command {
 	return cmd
 }
 
-// target is the reverse of commandOf.
+// target is the inverse of commandOf.
 func (cmd *command) target() (kind linkstate.Kind, alive bool) {
 	if *cmd.Cmd == "expose" || *cmd.Cmd == "unexpose" {
 		return linkstate.Method, *cmd.Cmd == "expose"

@@ -8,40 +8,38 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// batch is the publishes of one topic that followed each other on a link and are not sent on yet. They are looked up once; only where the table
-// leads them to others than peers, or picks among rows, does each cross the node in an envelope.
+// batch holds consecutive publishes of one topic from one connection, so that they share a lookup.
+// Only if a route leads to another protocol, or picks among hops, is each sent in an envelope.
 type batch struct {
 	to   []byte // topic:T
 	all  []batchedPublish
-	data []byte // the payloads, one behind the other
+	data []byte // holds the payloads, concatenated
 
-	pooled *[]byte // where data goes back to
+	pooled *[]byte // returns data to batchBuffers
 }
 
-// batchBuffers are buffers for payloads, so that a link between two bursts holds none.
+// batchBuffers lends payload buffers, so that an idle connection holds none.
 var batchBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// batchedPublish is one of a burst.
 type batchedPublish struct {
-	stamp      int64 // as it is kept; 0: it is not
-	begin, end int   // in data
+	stamp      int64 // is 0 if the publish is not retained
+	begin, end int   // locate the payload in batch.data
 	id         wire.ID
 	hasID      bool
 	flags      byte
 }
 
-// maxBatchBytes is how much is collected before it is sent on, in bytes.
+// maxBatchBytes is the size at which a batch is flushed.
 const maxBatchBytes = 128 << 10
 
-// size is about the memory that the burst takes.
+// size estimates the memory of the batch.
 func (b *batch) size() int { return len(b.data) + 48*len(b.all) }
 
-// accepts tells whether a publish of a topic may join the burst.
+// accepts reports whether a publish of the topic may be added.
 func (b *batch) accepts(topic []byte) bool {
 	return len(b.all) == 0 || string(b.to[len("topic:"):]) == string(topic)
 }
 
-// add adds a publish that the burst takes.
 func (b *batch) add(f *wire.Frame, stamp int64) *batchedPublish {
 	if len(b.all) == 0 {
 		b.pooled = batchBuffers.Get().(*[]byte)
@@ -56,12 +54,11 @@ func (b *batch) add(f *wire.Frame, stamp int64) *batchedPublish {
 	return p
 }
 
-// fillEnvelope has e be one of the publishes.
 func (b *batch) fillEnvelope(p *batchedPublish, e *envelope) {
 	e.to, e.data, e.id, e.hasID, e.flags = b.to, b.data[p.begin:p.end], p.id.Bytes(), p.hasID, p.flags
 }
 
-// flushBatch sends on what was published.
+// flushBatch writes the batch to the retention log and then delivers it.
 func (c *conn) flushBatch() {
 	b := &c.batch
 	if len(b.all) == 0 {
@@ -82,7 +79,7 @@ func (c *conn) flushBatch() {
 	b.all, b.data, b.pooled = b.all[:0], nil, nil
 }
 
-// deliverBatch gives a subscriber the burst.
+// deliverBatch delivers the batch to one subscription.
 func (c *conn) deliverBatch(o forwarder.Outlet) (taken int, err error) {
 	to, ok := o.(*subscription)
 	if ok {
@@ -105,7 +102,7 @@ func (c *conn) deliverBatch(o forwarder.Outlet) (taken int, err error) {
 	return taken, err
 }
 
-// sendEnvelopes sends the burst into the node, a message for each publish. They lie behind the payloads until the flush.
+// sendEnvelopes sends each publish through the node. The envelopes borrow the batch's buffer.
 func (c *conn) sendEnvelopes() {
 	b := &c.batch
 	var e envelope

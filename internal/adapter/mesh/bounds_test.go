@@ -29,7 +29,7 @@ func wantRefusal(t *testing.T, f wire.Frame, reason string) {
 	}
 }
 
-// Who is owed nothing makes room, the longest away first; others keep their place through a restart, until an operator clears their rows.
+// Who is owed nothing is evicted, the longest away first; others keep their place through a restart, until an operator clears their routes.
 func TestNamesAreBounded(t *testing.T) {
 	table, o := routetable.New(), Options{Names: 4, Acks: t.TempDir()}
 	r := startRouterOn(t, table, o)
@@ -65,8 +65,8 @@ func TestNamesAreBounded(t *testing.T) {
 	r.component("boss")
 }
 
-// An operator's row keeps no name, and leads to who comes by it, before and after it was forgotten.
-func TestARowToANameThatIsNotKept(t *testing.T) {
+// An operator's route keeps no name, and leads to who comes by it, before and after it was forgotten.
+func TestARouteToANameThatIsNotKept(t *testing.T) {
 	r := startRouter(t, Options{Names: 1})
 	if _, err := r.table.Add("topic:t", "peer:a"); err != nil {
 		t.Fatal(err)

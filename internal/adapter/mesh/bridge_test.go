@@ -57,7 +57,7 @@ func (r *router) component(name string, topics ...string) *client {
 	return c
 }
 
-// What AMQP clients and components send each other, by one row of an operator.
+// What AMQP clients and components send each other, by one route of an operator.
 func TestAMQPMeetsRembus(t *testing.T) {
 	r := startRouter(t, Options{})
 	if _, err := r.table.Add("orders", "topic:orders/new"); err != nil {

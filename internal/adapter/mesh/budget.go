@@ -8,11 +8,11 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// updateMeter tells the memory budget what the twin holds beside its transport. Called under the lock.
+// updateMeter charges the session's queues to the memory budget. The caller holds s.mu.
 func (s *session) updateMeter() { s.meter.Set(s.out.bytes + s.pendingBytes) }
 
-// fits reports whether the budget lets the twin hold more bytes. What waits for the next flush is
-// offered to the socket before the answer is no. Called under the lock.
+// fits reports whether the budget lets the session hold more bytes. It flushes pending output
+// before it says no. The caller holds s.mu.
 func (s *session) fits(more int) bool {
 	more += s.out.bytes + s.pendingBytes
 	if s.conn == nil {
@@ -65,8 +65,7 @@ func (m *Mesh) haveSpace(name string, from *session, size int) bool {
 	return true
 }
 
-// hasSpace reports whether the twin can hold a publish of which the router makes so many copies, or
-// would not be given it now.
+// hasSpace reports whether the session can hold a publish with that many copies, or needs none now.
 func (s *session) hasSpace(size, copies int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +78,7 @@ func (s *session) hasSpace(size, copies int) bool {
 	return s.fits(size)
 }
 
-// appendSubscribers appends the twins that groups of routes lead to, also by way of other names.
+// appendSubscribers appends the sessions that the routes lead to, directly or through other names.
 func (m *Mesh) appendSubscribers(all []*session, snap *routetable.Snapshot, groups []routetable.Group, depth int) []*session {
 	for hop := range hopsOf(groups) {
 		switch {
@@ -98,8 +97,7 @@ func (m *Mesh) appendSubscribers(all []*session, snap *routetable.Snapshot, grou
 // would save nothing.
 const smallAnswer = 256
 
-// limitResponse returns the answer, or an error in its place if the twin cannot hold it. Called under
-// the lock.
+// limitResponse returns f, or an error response if the session cannot hold f. s.mu must be held.
 func (s *session) limitResponse(f *wire.Frame) *wire.Frame {
 	if len(f.Data) <= smallAnswer || !s.m.mayOverflow(len(f.Data)) || s.fits(len(f.Data)) {
 		return f

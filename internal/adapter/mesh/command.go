@@ -12,7 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// command is the map of an admin message, as far as it is known here.
+// command holds the known keys of an admin message's map.
 type command struct {
 	Cmd         *string      `cbor:"cmd"`
 	LookBack    *numeric     `cbor:"msg_from"` // nanoseconds
@@ -20,19 +20,18 @@ type command struct {
 	CID         string       `cbor:"cid"`
 	Exposers    []string     `cbor:"exposers"`
 	Subscribers []string     `cbor:"subscribers"`
-	Marks       []routerMark `cbor:"rmark"` // of routers that have handled it
-	Touched     []string     `cbor:"touch"` // names of links that it went by
+	Marks       []routerMark `cbor:"rmark"` // routers that have handled it
+	Touched     []string     `cbor:"touch"` // peers that it has been sent to
 
-	// Between routers of our kind.
-	RouterID       uint64                 `cbor:"fingerpost"` // of setup and fingerpost: who says it
-	Token          []byte                 `cbor:"amqp"`       // of setup: the key by which a connection for AMQP comes
-	Advertisements []encodedAdvertisement `cbor:"news"`       // of fingerpost
+	// Only native peers use these keys.
+	RouterID       uint64                 `cbor:"fingerpost"` // the sender
+	Token          []byte                 `cbor:"amqp"`       // in setup: admits the sender's AMQP connection
+	Advertisements []encodedAdvertisement `cbor:"news"`
 }
 
-// numeric is a number or a boolean of a command. As in Python and Julia, true is 1 and false is 0.
+// numeric is a number or a boolean. As in Python and Julia, true is 1 and false is 0.
 type numeric float64
 
-// UnmarshalCBOR reads a number or a boolean.
 func (n *numeric) UnmarshalCBOR(item []byte) error {
 	switch item[0] {
 	case wire.True:
@@ -45,10 +44,9 @@ func (n *numeric) UnmarshalCBOR(item []byte) error {
 	return nil
 }
 
-// routerMark is what a router marks commands with: 64 bits, and 128 of rembus.python 0.8.
+// routerMark identifies a router in a flooded command. It has 64 bits, or 128 in rembus.python 0.8.
 type routerMark struct{ high, low uint64 }
 
-// UnmarshalCBOR reads an integer, small or big.
 func (r *routerMark) UnmarshalCBOR(item []byte) error {
 	var n big.Int
 	if err := decoder.Unmarshal(item, &n); err != nil {
@@ -62,7 +60,7 @@ func (r *routerMark) UnmarshalCBOR(item []byte) error {
 	return nil
 }
 
-// append appends the mark eight bytes wide at least: Rembus.jl wants it so.
+// append encodes the mark in at least eight bytes, which Rembus.jl requires.
 func (r routerMark) append(b []byte) []byte {
 	if r.high == 0 {
 		return wire.AppendUint64(b, r.low)
@@ -71,7 +69,6 @@ func (r routerMark) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, r.high), r.low)
 }
 
-// encodedAdvertisement is news on the wire.
 type encodedAdvertisement struct {
 	_      struct{} `cbor:",toarray"`
 	Origin uint64
@@ -81,10 +78,11 @@ type encodedAdvertisement struct {
 	Name   string
 }
 
-// advertiseCommand is the command by which routers of our kind tell news.
+// advertiseCommand carries link-state advertisements between native peers.
 const advertiseCommand = "fingerpost"
 
-// decodeAdvertisements gives the news of a command, without names that cannot be. The highest number grows with the time, so that a forged one can be outdone.
+// decodeAdvertisements drops invalid entries. The limit on sequence numbers grows with time, so
+// that a router can always override a forged advertisement.
 func decodeAdvertisements(items []encodedAdvertisement) []linkstate.Advertisement {
 	list := make([]linkstate.Advertisement, 0, len(items))
 	highest := 1<<62 + uint64(time.Now().UnixNano())
@@ -96,7 +94,6 @@ func decodeAdvertisements(items []encodedAdvertisement) []linkstate.Advertisemen
 	return list
 }
 
-// appendAdvertisements appends the map of a command of news, that the router self tells.
 func appendAdvertisements(b []byte, self uint64, list []linkstate.Advertisement) []byte {
 	b = wire.AppendText(wire.AppendText(wire.AppendHead(b, wire.MajorMap, 3), "cmd"), advertiseCommand)
 	b = wire.AppendUint64(wire.AppendText(b, "fingerpost"), self)
@@ -113,8 +110,8 @@ func appendAdvertisements(b []byte, self uint64, list []linkstate.Advertisement)
 	return b
 }
 
-// parseSetupResponse reads the answer of setup: who gives it, where that is one of our kind, and whether it takes AMQP.
-func parseSetupResponse(item []byte) (mark uint64, token bool) {
+// parseSetupResponse returns the peer's router id (0 unless native) and whether it accepts AMQP.
+func parseSetupResponse(item []byte) (id uint64, token bool) {
 	var cmd command
 	if len(item) == 0 || item[0]>>5 != wire.MajorMap || decoder.Unmarshal(item, &cmd) != nil {
 		return 0, false
@@ -122,10 +119,10 @@ func parseSetupResponse(item []byte) (mark uint64, token bool) {
 	return cmd.RouterID, len(cmd.Token) == tokenSize
 }
 
-// maxListed is how many topics a map or an answer may list.
+// maxListed bounds the topics in one list.
 const maxListed = 1 << 17
 
-// decoder decodes what has structure. A length is checked against what came before anything is made for it.
+// decoder decodes commands. It checks each length against the input before it allocates.
 var decoder = func() cbor.DecMode {
 	mode, err := cbor.DecOptions{
 		DupMapKey: cbor.DupMapKeyEnforcedAPF, FieldNameMatching: cbor.FieldNameMatchingCaseSensitive, MaxNestedLevels: 16, MaxArrayElements: maxListed, MaxMapPairs: 1024,
@@ -136,13 +133,12 @@ var decoder = func() cbor.DecMode {
 	return mode
 }()
 
-// parseCommand reads the map of an admin message.
 func parseCommand(item []byte) (cmd command, err error) {
 	err = decoder.Unmarshal(item, &cmd)
 	return cmd, err
 }
 
-// parseExports reads the data of an identity's answer: what the peer exposes or can reach, and what it subscribes to. Null is nothing.
+// parseExports parses the response to an identity: the methods and topics that the peer can reach.
 func parseExports(item []byte) (exposed, subscribed []string, err error) {
 	if len(item) == 0 || wire.IsNull(item) {
 		return nil, nil, nil
@@ -160,7 +156,7 @@ func parseExports(item []byte) (exposed, subscribed []string, err error) {
 	return exposed, subscribed, nil
 }
 
-// isRouterMeta tells whether the map of ports that came with an identity names any: then who sent it listens, and passes on.
+// isRouterMeta reports whether an identity lists listening ports, which marks a router.
 func isRouterMeta(item []byte) bool {
 	h, err := wire.ReadHead(item)
 	return err == nil && h.Major == wire.MajorMap && (h.Arg > 0 || h.Indefinite() && len(item) > 2)

@@ -22,47 +22,47 @@ const (
 	badProtocol   = websocket.BadProtocol
 )
 
-// conn is one connection. Its reader does everything that comes by it.
+// conn is one connection. Its reader goroutine handles everything that arrives on it.
 type conn struct {
-	// Set at construction, never changed.
+	// These fields do not change after serve has started.
 	m         *Mesh
 	transport transport
 	arrival   trust.Peer
-	dialled   *peer // we opened it
+	dialled   *peer // is nil for an accepted connection
 	from      string
 
 	session atomic.Pointer[session]
-	json    atomic.Bool // the last message that came was JSON
-	numbers atomic.Bool // its ids are numbers
-	longIDs atomic.Bool // its ids have 16 bytes
-	noFlags atomic.Bool // it passes over publishes with QoS or a slot, and acknowledges none
+	json    atomic.Bool // the last message received was JSON
+	numbers atomic.Bool // the peer's JSON ids are numbers
+	longIDs atomic.Bool // the peer's ids have 16 bytes
+	noFlags atomic.Bool // the peer ignores publishes that have QoS or a slot
 
-	auto autoReactive // has its own lock
+	auto autoReactive
 
-	// Owned by the reader.
-	frame        wire.Frame // the message that is handled
+	// The reader owns these fields.
+	frame        wire.Frame // is the message being handled
 	login        auth.Login
 	inlet        *forwarder.Inlet
-	source       source // of in
+	source       source // belongs to inlet
 	noticeInlet  *forwarder.Inlet
-	noticeSource source // of copies
+	noticeSource source // belongs to noticeInlet
 	batch        batch
-	ending       bool // what is left is not read
+	ending       bool // the connection closes after this message
 	loginTimer   *time.Timer
 	greetTimer   *time.Timer // sends the challenge to a peer that does not ask for it
 
-	mu      sync.Mutex // guards what follows
-	reading bool       // the reader is at it, and flushes what is dirty
+	mu      sync.Mutex // guards the fields below
+	reading bool       // the reader is active, and will flush the dirty sessions
 	dirty   []*session
 }
 
-// source is where a message of an inlet came from, as our outlets see it.
+// source tells subscriptions where the messages of an inlet come from.
 type source struct {
 	publisher retain.Publisher
-	conn      *conn    // whose reader sends it
-	session   *session // who said it
+	conn      *conn    // is the connection whose reader sends them
+	session   *session // is the publisher or caller
 
-	taken bool // a peer took the request that was sent last
+	taken bool // a peer has taken the last request
 }
 
 func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
@@ -72,7 +72,6 @@ func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
 	return c
 }
 
-// serve reads a connection until it ends.
 func (m *Mesh) serve(t transport, dialled *peer) error {
 	c := m.newConn(t, arrivalOf(t), t.remote().String())
 	c.dialled = dialled
@@ -100,12 +99,12 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 	return err
 }
 
-// newInlet makes a way into the node: of what peers publish, or of what the router has to say of them (asides), which nobody may want to hear.
+// newInlet returns an inlet for publishes or, with asides, for notices that need no subscriber.
 func (m *Mesh) newInlet(src *source, asides bool) *forwarder.Inlet {
 	return m.node.NewInlet(forwarder.InletOptions{Account: m.account, Source: src, Asides: asides, Own: "peer", MaxMessage: m.opts.MaxMessage + 16<<10})
 }
 
-// addConn takes a connection in, with a twin that has no name yet; false where the router ends.
+// addConn registers a connection with an anonymous session. It fails at shutdown or at the limit.
 func (m *Mesh) addConn(c *conn) bool {
 	s := newSession(m, wire.NewAnonymousName())
 	m.mu.Lock()
@@ -120,13 +119,12 @@ func (m *Mesh) addConn(c *conn) bool {
 	return true
 }
 
-// setSession makes a twin the one that the connection speaks for.
 func (c *conn) setSession(s *session) {
 	c.session.Store(s)
 	c.source.session = s
 }
 
-// removeConn forgets a connection that has ended. An anonymous twin leaves nothing; a named one keeps its rows.
+// removeConn cleans up after a connection. A named session keeps its routes.
 func (m *Mesh) removeConn(c *conn) {
 	s := c.session.Load()
 	if s.detach(c) {
@@ -146,12 +144,12 @@ func (m *Mesh) removeConn(c *conn) {
 	m.mu.Unlock()
 }
 
-// read handles what comes, and flushes when there is no more.
+// read handles messages, and flushes whenever the input is drained.
 func (c *conn) read() error {
 	for {
 		data, text, more, err := c.transport.next()
 		if err != nil {
-			c.flushAll() // what came before a bad frame in one read
+			c.flushAll() // deliver what preceded the error
 			return err
 		}
 		c.setReading()
@@ -174,7 +172,7 @@ func (c *conn) read() error {
 	}
 }
 
-// handleMessage reads a message and does what it says. An error ends the connection.
+// handleMessage parses and handles one message. An error ends the connection.
 func (c *conn) handleMessage(data []byte, text bool) error {
 	if len(data) == 1+tokenSize && data[0] == tokenMarker && c.acceptToken(data[1:]) {
 		return errSwitchToAMQP
@@ -202,7 +200,7 @@ func (c *conn) handleMessage(data []byte, text bool) error {
 	return c.handle(f)
 }
 
-// fail tells a peer over WebSocket that it has done wrong.
+// fail closes the connection, and tells a WebSocket peer about a malformed frame.
 func (c *conn) fail(err error) {
 	var fe *wire.FrameError
 	if errors.As(err, &fe) {
@@ -212,7 +210,7 @@ func (c *conn) fail(err error) {
 	c.transport.close(normalClosure, "")
 }
 
-// write puts a frame on the wire; text is the same as CBOR. Called under the transport's lock.
+// write buffers a frame, of which text is the CBOR encoding. The caller holds the transport's lock.
 func (c *conn) write(f *wire.Frame, text []byte) {
 	if !c.json.Load() {
 		c.transport.append(false, text)
@@ -233,7 +231,7 @@ func (c *conn) flush() {
 }
 
 func (c *conn) setReading() {
-	if c.reading { // the reader alone writes it
+	if c.reading { // only the reader writes this field
 		return
 	}
 	c.mu.Lock()
@@ -241,7 +239,7 @@ func (c *conn) setReading() {
 	c.mu.Unlock()
 }
 
-// deferFlush notes a twin to be flushed when the reader has no more; false where the reader is not at it.
+// deferFlush leaves a session's flush to the reader. It returns false if the reader is idle.
 func (c *conn) deferFlush(s *session) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -254,10 +252,10 @@ func (c *conn) deferFlush(s *session) bool {
 	return true
 }
 
-// dirtyLookBack bounds how far back a twin is looked for: to flush one twice does no harm.
+// dirtyLookBack bounds the search for duplicates in conn.dirty; a second flush is harmless.
 const dirtyLookBack = 32
 
-// flushAll hands the node what was sent in, and writes what became of it.
+// flushAll delivers the batch and flushes every session that the reader has written to.
 func (c *conn) flushAll() {
 	c.flushBatch()
 	c.mu.Lock()
@@ -276,7 +274,7 @@ func (c *conn) flushAll() {
 	c.mu.Unlock()
 }
 
-// reply sends the peer a frame, written with the next flush. It is for this connection, never for one that has replaced it.
+// reply sends a frame on this connection, and never on one that has replaced it.
 func (c *conn) reply(f *wire.Frame) {
 	s := c.session.Load()
 	s.mu.Lock()
@@ -287,21 +285,19 @@ func (c *conn) reply(f *wire.Frame) {
 	s.flush(c)
 }
 
-// isReplaced tells whether another connection has taken the name. This one is closed then, but is still read for a while.
+// isReplaced reports whether a newer connection has the name. The old one is still read briefly.
 func (c *conn) isReplaced() bool { return c.m.opts.Overwrite && c.session.Load().currentConn() != c }
 
-// respond answers a message.
 func (c *conn) respond(id wire.ID, status wire.Status, data []byte) {
 	c.reply(&wire.Frame{Type: wire.Response, ID: id, Status: status, Data: data})
 }
 
-// refuse answers with a status and words.
 func (c *conn) refuse(id wire.ID, status wire.Status, reason string) {
 	c.m.count.refused.Add(1)
 	c.respond(id, status, wire.AppendText(nil, reason))
 }
 
-// isNormalClose tells whether an error says no more than that the peer went.
+// isNormalClose reports whether an error only means that one side closed the connection.
 func isNormalClose(err error) bool {
 	var ce *websocket.CloseError
 	return err == nil || errors.Is(err, io.EOF) || errors.Is(err, errClosed) || errors.As(err, &ce) && ce.Remote

@@ -117,7 +117,7 @@ func TestComponentsComeAndGoAcrossRouters(t *testing.T) {
 	}
 }
 
-// A message that rows send to two topics goes to both at another router. One that is sent there by an address of AMQP too, for the same topic, is the same.
+// A message that routes send to two topics goes to both at another router. One that is sent there by an address of AMQP too, for the same topic, is the same.
 func TestTwoWaysToOneRouter(t *testing.T) {
 	routers := lineOf(t, 2, "ws")
 	s := routers[1].session()
@@ -150,7 +150,7 @@ func TestTwoWaysToOneRouter(t *testing.T) {
 	}
 }
 
-// A publish that a row leads from one topic to another goes to the subscribers of both, at every router of a ring, once.
+// A publish that a route leads from one topic to another goes to the subscribers of both, at every router of a ring, once.
 func TestOnePublishToTwoTopics(t *testing.T) {
 	routers := meshOf(t, 3, [2]int{0, 1}, [2]int{1, 2}, [2]int{2, 0})
 	var hears []*client

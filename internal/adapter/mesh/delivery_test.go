@@ -46,7 +46,7 @@ func TestOutbox(t *testing.T) {
 			case "push":
 				o.push(queuedPublish{frame: make([]byte, 10), id: number(uint64(n)), qos: byte([]int{0, wire.FlagQoS1, wire.FlagQoS2}[qos])})
 			case "next":
-				got = append(got, parcelName(o.next(now, r)))
+				got = append(got, publishName(o.next(now, r)))
 			case "ack":
 				if _, ok := o.acked(number(uint64(n))); ok {
 					got = append(got, "acked")
@@ -59,9 +59,9 @@ func TestOutbox(t *testing.T) {
 				again, lost := o.due(now, r)
 				switch {
 				case again != nil:
-					got = append(got, "again"+parcelName(again))
+					got = append(got, "again"+publishName(again))
 				case lost != nil:
-					got = append(got, "lost"+parcelName(lost))
+					got = append(got, "lost"+publishName(lost))
 				default:
 					got = append(got, "-")
 				}
@@ -78,7 +78,7 @@ func TestOutbox(t *testing.T) {
 	}
 }
 
-func parcelName(p *queuedPublish) string {
+func publishName(p *queuedPublish) string {
 	if p == nil {
 		return "-"
 	}

@@ -7,13 +7,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// The clients of Rembus differ, and what one says another may not survive. This is where each is served in its own way.
+// This file holds the workarounds for differences between the Rembus clients.
 
-// overwritten is the code that closes a WebSocket whose name has connected again. With any other rembus.python comes back, and ends its successor.
+// overwritten is the WebSocket close code for a connection whose name has connected again. With any
+// other code, rembus.python reconnects and displaces its successor.
 const overwritten = 4000
 
-// detectDialect notes what a command tells of the client that gives it. rembus.js is known by long ids together with its encoder's maps, whose length has two bytes
-// however short they are.
+// detectDialect recognises rembus.js by its long ids and by maps whose length always has two bytes.
 func (c *conn) detectDialect(f *wire.Frame) {
 	if f.ID.Len() != wire.MaxIDSize || f.ID.Form != wire.IDBytes {
 		return
@@ -24,7 +24,7 @@ func (c *conn) detectDialect(f *wire.Frame) {
 	}
 }
 
-// adaptID gives another's id as the twin can answer to it. Called under the lock.
+// adaptID returns an id in a length that the peer can answer. The caller holds s.mu.
 func (s *session) adaptID(id wire.ID) wire.ID {
 	if s.nativeID.Load() != 0 || id.Len() == wire.MaxIDSize && s.conn != nil && s.conn.longIDs.Load() {
 		return id
@@ -32,24 +32,24 @@ func (s *session) adaptID(id wire.ID) wire.ID {
 	return id.Short()
 }
 
-// adaptHeader makes the flags and the id of a publish what the twin can take. Called under the lock.
+// adaptHeader limits the flags and id of a publish to what the peer supports. s.mu must be held.
 func (s *session) adaptHeader(f *wire.Frame) {
 	switch c := s.conn; {
 	case c != nil && c.noFlags.Load():
 		f.Flags = 0
-	case c != nil && c.json.Load(): // no client reads a slot there
+	case c != nil && c.json.Load(): // no JSON client reads slots
 		f.Flags &^= wire.FlagSlot
 	}
 	f.ID, f.HasID = s.adaptID(f.ID), f.Flags != 0
 }
 
-// isRoutersOnly tells whether a publish of a router of our kind has its id for routers alone. A slot that a component has given has a unique one.
+// isRoutersOnly reports whether a router added the id. A component's slot has a long, unique id.
 func isRoutersOnly(flags byte, id wire.ID) bool {
 	return flags == wire.FlagSlot && id.Len() == wire.ShortIDSize
 }
 
-// installsCode tells whether a method is one of those by which every component of Rembus.jl and rembus.python runs code that a caller sends. They list them
-// among their own without being asked to.
+// installsCode reports whether a method is one by which Rembus.jl and rembus.python run code that a
+// caller sends. Their components list these methods without being asked to.
 func installsCode(method string) bool {
 	for _, prefix := range []string{"python_service_", "python_subscriber_", "julia_service_", "julia_subscriber_"} {
 		if verb, ok := strings.CutPrefix(method, prefix); ok {
@@ -59,7 +59,8 @@ func installsCode(method string) bool {
 	return false
 }
 
-// finite is a command as JSON can say it: infinity would be null there, on which rembus.python fails.
+// finite replaces an infinite look-back, which JSON would turn into a null that breaks
+// rembus.python.
 func (cmd command) finite() *command {
 	if cmd.LookBack != nil && math.IsInf(float64(*cmd.LookBack), 1) {
 		far := numeric(math.MaxFloat64)

@@ -1,15 +1,31 @@
-// Package mesh speaks Rembus: to components, and to the other routers of a mesh. It owns the connections, the state of each twin (who is at the other
-// end, what is on its way there) and the peer: outlet. Who gets what is rows of the table, written by admin commands.
+// Package mesh is the adapter for Rembus, a publish/subscribe and RPC protocol whose clients are
+// called components. It serves components and other routers over WebSocket, TCP and HTTP, and is
+// the forwarder's outlet for peer: addresses. Read conn.handle in handle.go first.
 //
-// Read first: (*link).handle in handle.go, what a frame does; then (*twin).Deliver in outlet.go, how a copy goes out. The wire is frame.go (CBOR), json.go
-// and tcp.go; they are pure, as are login.go, outbox.go and inbox.go, the state of a twin.
+// A conn is one connection. A session is the state of the peer behind it, and outlives the
+// connection if the peer has a name. Subscriptions and exposed methods are routes in the table
+// (routes.go). Other Fingerpost routers are native peers, which exchange link-state advertisements
+// (native.go) and carry AMQP messages over AMQP (neighbour.go). Other Rembus routers are sent
+// flooded commands (flood.go). Requests are in request.go and amqprequest.go.
 //
-// What is published is kept (rest.go), and what a twin has missed is sent to it from there (replay.go).
+// # The path of one publish
 //
-// What peers can make the router keep is bounded: names by roster.go, rows by share.go. Where clients differ is dialect.go.
+//  1. conn.read takes a message from the transport. Package wire parses it, but not its payload.
+//  2. handlePublish drops duplicates, appends the publish to the retention log (package retain),
+//     and adds it to the connection's batch.
+//  3. flushBatch has the node look up topic:T once for the batch. If all routes lead to peers, the
+//     batch goes straight to them. Otherwise each publish crosses the node in an envelope.
+//  4. subscription.send writes the frame to the subscriber's connection, or queues it in the outbox
+//     behind one that awaits an ack. The ack log persists the outbox; then the publisher is acked.
+//  5. When its input is drained, the reader flushes each connection that it has written to.
 //
-// Requests of HTTP are visits (gateway.go, visit.go): links and twins for as long as they take, that nothing leads to.
+// A subscriber that was offline or slow catches up from the retention log (replay.go), and so does
+// a native peer that was unreachable (outages.go).
 //
-// Locks, the outer first: roster.mu or kin.mu, Mesh.mu, twin.mu, the lock of the twin's connection. All others are leaves. No lock of the node's is taken under one
-// of ours, nor one of ours but Mesh.mu and twin.mu under one of the node's.
+// # Locks
+//
+// The order is Mesh.admitting; then one of nameRegistry.mu, nativePeers.mu and autoReactive.mu;
+// Mesh.mu; session.mu; the transport's lock. responder.mu is held while a notice is delivered, so
+// it precedes Mesh.mu. All other locks are leaves. The mesh takes no lock of the node under Mesh.mu
+// or session.mu, because the node may hold one of its own when it calls the mesh.
 package mesh

@@ -7,28 +7,31 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// An envelope is the AMQP message by which something of Rembus crosses the node. Its payload is verbatim:
+// envelope is the AMQP message in which a Rembus publish or request crosses the node:
 //
-//	properties: message-id (the id, binary), to (topic:T, rpc:T, node:N), subject (of a direct request the topic), reply-to and correlation-id (of a
-//	request to others than peers), content-type
-//	application properties: rembus-flags (ubyte), where there are any
-//	data
+//	message-id               the id, as binary
+//	to                       topic:T, rpc:T or node:N
+//	subject                  the method of a direct request
+//	reply-to, correlation-id set in a request to another protocol
+//	content-type             application/cbor, or absent if the body is raw
+//	rembus-flags             an application property (ubyte), if there are flags
+//	data                     the payload, verbatim
 //
-// The content-type is application/cbor. Only an array of one byte string, written the shortest way, is those bytes without one: that is what AMQP
-// clients send and get (DESIGN .8, bodies across systems). The fields stand in this layout always, so that our own outlets need no parser.
+// A payload that is an array of one byte string, in the shortest encoding, travels as the raw
+// bytes, which is what AMQP clients send and expect. The layout is fixed, so open needs no parser.
 type envelope struct {
 	to          []byte
 	subject     []byte
 	id          []byte
 	hasID       bool
 	flags       byte
-	replyTo     string // of a request to others than peers
-	correlation []byte // with it
-	raw         bool   // data is the one argument, a byte string; else it is the payload
+	replyTo     string
+	correlation []byte
+	raw         bool // data is the content of the only argument, not CBOR
 	data        []byte
 }
 
-// envelopeOverhead is more than the envelope of a publish adds to topic and payload.
+// envelopeOverhead bounds what an envelope adds to the topic and payload of a publish.
 const envelopeOverhead = 128
 
 const (
@@ -36,7 +39,7 @@ const (
 	flagsProperty = "rembus-flags"
 )
 
-// oneByteString tells whether a payload is an array of one byte string, written the shortest way, and gives its content.
+// oneByteString returns the content of a payload that can travel raw.
 func oneByteString(payload []byte) (content []byte, ok bool) {
 	if len(payload) < 2 || payload[0] != wire.MajorArray<<5|1 {
 		return nil, false
@@ -51,7 +54,7 @@ func oneByteString(payload []byte) (content []byte, ok bool) {
 	return content, shortest && uint64(len(content)) == h.Arg
 }
 
-// appendEnvelope appends the message of an envelope whose to is scheme and name. The payload is e.data, raw is found out.
+// appendEnvelope encodes e with the address scheme+name. It ignores e.to and e.raw.
 func appendEnvelope(b []byte, scheme string, name []byte, e *envelope) []byte {
 	data, raw := oneByteString(e.data)
 	if !raw {
@@ -98,7 +101,7 @@ func appendStr(b []byte, scheme string, name []byte) []byte {
 
 var errEnvelope = errors.New("no envelope")
 
-// open reads what appendEnvelope wrote. It is for messages that came by an inlet of ours.
+// open is the inverse of appendEnvelope. It trusts its input, which must come from a mesh inlet.
 func (e *envelope) open(b []byte) error {
 	*e = envelope{}
 	if len(b) < 14 || b[2] != 0x73 {
@@ -148,7 +151,7 @@ func (e *envelope) open(b []byte) error {
 	return nil
 }
 
-// appendPayload appends what the envelope carries as Rembus has it.
+// appendPayload appends the payload as CBOR.
 func (e *envelope) appendPayload(b []byte) []byte {
 	if e.raw {
 		return wire.AppendBytes(append(b, wire.MajorArray<<5|1), e.data)
@@ -156,8 +159,7 @@ func (e *envelope) appendPayload(b []byte) []byte {
 	return append(b, e.data...)
 }
 
-// appendPatternPayload appends the payload of a delivery to a pattern: the topic, then the arguments (rembus.md, 6.5). A payload that is no array is one
-// argument.
+// appendPatternPayload appends what a pattern's subscriber gets: the topic, then the arguments.
 func (e *envelope) appendPatternPayload(b []byte, topic string) []byte {
 	if e.raw {
 		return wire.AppendBytes(wire.AppendText(append(b, wire.MajorArray<<5|2), topic), e.data)

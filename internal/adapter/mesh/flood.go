@@ -18,8 +18,8 @@ type floodKey struct {
 // maxRecent is the size of the mesh's de-duplication windows.
 const maxRecent = 1 << 14
 
-// markAndBroadcast passes a command on to every neighbour, marked; false where this router has handled it already: then it is not to be done again
-// (mark_and_broadcast).
+// markAndBroadcast adds this router's mark to a command and floods it. It returns false if the
+// router has already handled the command.
 func (m *Mesh) markAndBroadcast(by *conn, s *session, f *wire.Frame, cmd *command) bool {
 	if slices.Contains(cmd.Marks, routerMark{low: m.floodMark}) {
 		m.count.floodedTwice.Add(1)
@@ -40,11 +40,11 @@ func (m *Mesh) markAndBroadcast(by *conn, s *session, f *wire.Frame, cmd *comman
 	return true
 }
 
-// maxMarks bounds the way of a command: it is longer than any mesh is wide.
+// maxMarks bounds the path of a command. It exceeds the diameter of any real mesh.
 const maxMarks = 256
 
-// adminBroadcast sends a command to every named neighbour that is there, but who it came from and those that it was sent to already
-// (admin_broadcast, color_admin).
+// adminBroadcast sends a command to each named peer except its sender and those that already have
+// it.
 func (m *Mesh) adminBroadcast(by *conn, from *session, f *wire.Frame, cmd *command) {
 	if m.opts.Server {
 		return
@@ -65,9 +65,9 @@ func (m *Mesh) adminBroadcast(by *conn, from *session, f *wire.Frame, cmd *comma
 	}
 }
 
-// sendCommand sends a command that is flooded. Called under the lock.
+// sendCommand sends a flooded command. The caller holds s.mu.
 func (s *session) sendCommand(id wire.ID, topic string, cmd *command) {
-	if s.conn == nil || !s.isRouter.Load() && s.isBacklogged() { // a component can do without, and is not to be closed for what others say
+	if s.conn == nil || !s.isRouter.Load() && s.isBacklogged() { // a slow component can do without it
 		return
 	}
 	if s.conn.json.Load() {
@@ -76,10 +76,10 @@ func (s *session) sendCommand(id wire.ID, topic string, cmd *command) {
 	s.sendLocked(&wire.Frame{Type: wire.Admin, ID: id.Short(), Name: []byte(topic), Data: appendCommand(nil, cmd)})
 }
 
-// maxTouched is how many bytes of names a command carries. Every neighbour is sent them, and they only spare frames: it is the marks that end a flood.
+// maxTouched bounds the bytes of command.Touched. The list only saves frames; marks end a flood.
 const maxTouched = wire.MaxName + 1
 
-// trimTouched gives the end of a list of names, as much as a command carries.
+// trimTouched returns the newest names that fit in maxTouched.
 func trimTouched(names []string) []string {
 	size := 0
 	for i, name := range slices.Backward(names) {
@@ -90,7 +90,7 @@ func trimTouched(names []string) []string {
 	return names
 }
 
-// floodTargets are the named twins that are there and wanted, in the order of their names. Routers of our kind are left out: they are told by news.
+// floodTargets returns the wanted sessions that are named, connected and not native, by name.
 func (m *Mesh) floodTargets(wanted func(*session) bool) []*session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -101,10 +101,10 @@ func (m *Mesh) floodTargets(wanted func(*session) bool) []*session {
 		}
 	}
 	slices.SortFunc(list, func(a, b *session) int { return strings.Compare(a.name, b.name) })
-	return slices.Compact(list) // one that is overwritten has two links for a moment
+	return slices.Compact(list) // a session has two connections while one replaces the other
 }
 
-// appendCommand appends the map of a command that is passed on.
+// appendCommand encodes a flooded command.
 func appendCommand(b []byte, cmd *command) []byte {
 	pairs := uint64(3)
 	if cmd.LookBack != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-// gateway is Rembus over HTTP (rembus.md, 1.6): each request is a visit.
+// gateway serves Rembus over HTTP. Each request runs in its own httpSession.
 type gateway struct {
 	m    *Mesh
 	mux  *http.ServeMux
-	busy atomic.Int64 // requests that are being answered
+	busy atomic.Int64 // counts the requests in progress
 }
 
-// Gateway gives the handler of Rembus over HTTP:
+// Gateway returns the handler for Rembus over HTTP:
 //
 //	POST /                      JSON-RPC 2.0, one or a batch
 //	POST /{topic}               publish; the body is its arguments, or empty
@@ -30,7 +30,7 @@ type gateway struct {
 //	POST /subscribe/{topic}/{name}, /unsubscribe, /expose, /unexpose
 //	                            what a component has, said by anybody; where subscribe is set
 //
-// A slash within a topic or a name is %2F.
+// A slash within a topic or a name is written as %2F.
 func (m *Mesh) Gateway(subscribe bool) http.Handler {
 	g := &gateway{m: m, mux: http.NewServeMux()}
 	g.mux.HandleFunc("POST /{$}", g.handleRPC)
@@ -50,12 +50,12 @@ func (m *Mesh) Gateway(subscribe bool) http.Handler {
 	return g
 }
 
-// ServeHTTP bounds what is answered at one time, and has Stop wait for it.
+// ServeHTTP limits the number of concurrent requests.
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if g.handleCORS(w, r) {
 		return
 	}
-	if r.Method == http.MethodHead { // it would call a method
+	if r.Method == http.MethodHead { // the mux would treat it as GET and call a method
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return
 	}
@@ -68,7 +68,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.mux.ServeHTTP(w, r)
 }
 
-// enter has Stop wait for a request; false where the mesh ends.
+// enter makes Stop wait for a request. It returns false if the mesh is stopping.
 func (m *Mesh) enter() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,7 +79,7 @@ func (m *Mesh) enter() bool {
 	return true
 }
 
-// authenticate begins the visit of who asks; nil where it is refused, with why. Its name must not be that of a component that is connected.
+// authenticate starts the session of a request, or returns nil and the reason.
 func (g *gateway) authenticate(r *http.Request) (v *httpSession, refusal string) {
 	name, attested, refusal := g.m.authenticate(r.Header.Get("Authorization"))
 	if refusal != "" {
@@ -89,10 +89,10 @@ func (g *gateway) authenticate(r *http.Request) (v *httpSession, refusal string)
 	return g.m.newHTTPSession(name, attested, httpArrival(r), r.RemoteAddr), ""
 }
 
-// maxBody bounds a body, and what becomes of it: it is held several times over.
+// maxBody bounds a body and its CBOR form, because a request holds several copies.
 func (g *gateway) maxBody() int { return min(g.m.opts.MaxMessage, 1<<20) }
 
-// body reads the body; false where it is refused, and that is said.
+// body reads the request body. If it returns false, it has written the error response.
 func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok bool) {
 	slow := http.NewResponseController(w)
 	slow.SetReadDeadline(time.Now().Add(handshakeWait))
@@ -103,7 +103,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok boo
 		status := http.StatusBadRequest
 		if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
 			status = http.StatusRequestEntityTooLarge
-		} else if errors.Is(err, context.DeadlineExceeded) { // it waited for memory
+		} else if errors.Is(err, context.DeadlineExceeded) { // the memory budget had no space in time
 			status = http.StatusServiceUnavailable
 		}
 		w.WriteHeader(status)
@@ -113,7 +113,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok boo
 	return b, true
 }
 
-// arguments reads a body that is an array, an object of named ones, or empty, which is none.
+// arguments converts a body that is empty, an array, or an object of named arguments.
 func (g *gateway) arguments(body []byte) (data []byte, err error) {
 	var text json.RawMessage
 	if len(body) == 0 {
@@ -128,7 +128,7 @@ func (g *gateway) arguments(body []byte) (data []byte, err error) {
 	return data, err
 }
 
-// enter is visitor, and refuses with the status who may not come in: then it is nil.
+// enter starts the session of a request, or refuses it with status and returns nil.
 func (g *gateway) enter(w http.ResponseWriter, r *http.Request, status int) *httpSession {
 	v, refusal := g.authenticate(r)
 	if v == nil {
@@ -189,7 +189,7 @@ func statusOf(s wire.Status) int {
 	return http.StatusForbidden
 }
 
-// command gives a privileged command.
+// command runs a privileged command.
 func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 	v := g.enter(w, r, http.StatusForbidden)
 	if v == nil {
@@ -210,7 +210,7 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 	respond(w, statusOf(status), data)
 }
 
-// configure writes what a component has, before it connects or while it is there. Nobody is asked who says so.
+// configure changes a component's subscriptions or methods. The caller is not authenticated.
 func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string) {
 	cid, topic := wire.CleanName(r.PathValue("cid")), r.PathValue("topic")
 	if wire.NameProblem(cid) != "" || !wire.IsNamed(cid) {
@@ -231,7 +231,7 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 	respond(w, statusOf(status), data)
 }
 
-// respond answers with data, as JSON; null is nothing.
+// respond writes CBOR data as JSON. A successful null result has no body.
 func respond(w http.ResponseWriter, status int, data []byte) {
 	if len(data) == 0 || wire.IsNull(data) && status == http.StatusOK {
 		w.WriteHeader(status)
@@ -245,7 +245,6 @@ func respond(w http.ResponseWriter, status int, data []byte) {
 	writeJSON(w, status, text)
 }
 
-// writeRefusal refuses with words, a text of JSON.
 func writeRefusal(w http.ResponseWriter, status int, reason string) {
 	writeJSON(w, status, wire.AppendJSONText(nil, reason))
 }

@@ -9,20 +9,18 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Private topics are rows of a second table (DESIGN .8, private / public / authorize / unauthorize):
+// Private topics are routes in a second table, which is never shared with other routers:
 //
 //	@T --> null        T is private
 //	@T --> peer:NAME   NAME may use it
-//
-// They are this router's own: nothing of it is told to others, and nothing that others say of it counts.
 
-// grantPattern is the pattern of a topic in the table of grants; what the topic means as a pattern does not matter here.
+// grantPattern returns the pattern that matches exactly one topic in the table of grants.
 func grantPattern(topic string) string {
 	pattern, _ := routetable.QuotePattern("@" + topic)
 	return pattern
 }
 
-// allowed tells whether the table of grants lets a component use a topic.
+// allowed reports whether a topic is public or granted to the name.
 func (m *Mesh) allowed(name, topic string) bool {
 	var scratch [1]routetable.Group
 	groups := m.opts.Grants.Snapshot().LookupInto(scratch[:0], "@"+topic, nil)
@@ -60,7 +58,7 @@ func (c *conn) handleGrant(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	return commandResult(err == nil, "not done")
 }
 
-// privateTopics is what private_topics_config tells: the private topics, and who may use each.
+// privateTopics returns the response to private_topics_config: the users of each private topic.
 func (m *Mesh) privateTopics() []byte {
 	lists := map[string][]string{}
 	for r := range m.opts.Grants.Snapshot().Routes() {
@@ -81,7 +79,6 @@ func (m *Mesh) privateTopics() []byte {
 	return wire.AppendLists(nil, lists)
 }
 
-// mayUse tells whether a twin may use a topic: it is public, or the twin is among those that are allowed. Every router asks its own table.
 func (m *Mesh) mayUse(s *session, topic string) bool {
 	return !m.hasPrivateTopics.Load() || m.allowed(s.name, topic)
 }
@@ -97,7 +94,7 @@ func (m *Mesh) checkTopic(s *session, topic string) string {
 	return ""
 }
 
-// mayReceive tells whether a subscriber may be told what was published on a private topic. Admins may always.
+// mayReceive reports whether a subscriber may receive a private topic. Admins always may.
 func (m *Mesh) mayReceive(s *session, topic string) bool {
 	return m.allowed(s.name, topic) || m.isAdmin(s.name)
 }

@@ -8,12 +8,11 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// errNotPermitted ends a connection that has to prove who it is, and has not.
 var errNotPermitted = errors.New("the peer has not said who it is")
 
-// handle does what a frame says. An error ends the connection; nothing is answered then.
+// handle dispatches one frame. An error ends the connection without a response.
 func (c *conn) handle(f *wire.Frame) error {
-	if (f.Type == wire.Request || f.Type == wire.Admin) && c.isReplaced() { // what it has published, answered or acknowledged still counts
+	if (f.Type == wire.Request || f.Type == wire.Admin) && c.isReplaced() { // publishes, responses and acks still count
 		return nil
 	}
 	switch f.Type {
@@ -41,12 +40,12 @@ func (c *conn) handle(f *wire.Frame) error {
 	return nil
 }
 
-// permitted tells whether the peer may say anything but who it is: command_permitted.
+// permitted reports whether the peer may do more than log in.
 func (c *conn) permitted() bool {
 	return !c.m.opts.Authenticated || c.login.Attested || c.isLocal() || c.dialled != nil
 }
 
-// handlePublish acknowledges a publish and sends it to who is interested. One that is not allowed is dropped without a word.
+// handlePublish accepts and acknowledges a publish. It silently drops one that is not allowed.
 func (c *conn) handlePublish(f *wire.Frame) error {
 	if !c.permitted() {
 		return errNotPermitted
@@ -57,7 +56,7 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		return nil
 	}
 	id := f.ID
-	if f.HasID && s.nativeID.Load() == 0 && (f.QoS() == 0 || !s.isRouter.Load()) { // what a router has acknowledged may come by two ways, and is known by its id
+	if f.HasID && s.nativeID.Load() == 0 && (f.QoS() == 0 || !s.isRouter.Load()) { // a router's QoS id stays, to de-duplicate two paths
 		f.ID = id.Unique()
 	}
 	if f.QoS() == 0 {
@@ -74,7 +73,7 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		if err := c.acceptPublish(s, f); err != nil {
 			return err
 		}
-		c.flushBatch() // whoever gets it has it in a file now, and so it may be acknowledged
+		c.flushBatch() // the ack must follow the subscribers' ack logs
 		f.ID = id
 		s.logReceived(f)
 	}
@@ -82,32 +81,32 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 	return nil
 }
 
-// acceptPublish sends a publish into the node.
+// acceptPublish de-duplicates a publish, retains it and adds it to the batch.
 func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 	if len(f.Data)+len(f.Name)+envelopeOverhead > c.inlet.MaxMessage() {
 		return forwarder.ErrTooLarge
 	}
-	again := f.Flags & wire.FlagReplayed
+	replayed := f.Flags & wire.FlagReplayed
 	if f.Flags &^= wire.FlagReplayed; s.nativeID.Load() == 0 {
-		again = 0 // others do not know it
+		replayed = 0 // only native peers use the flag
 	}
 	f.HasID = f.Flags != 0
-	if !c.isNewToMesh(s, f.ID, f.HasID, again != 0) {
+	if !c.isNewToMesh(s, f.ID, f.HasID, replayed != 0) {
 		return nil
 	}
 	if !c.batch.accepts(f.Name) {
-		c.flushBatch() // a peer gets what it is sent in the order that it came, whatever the topics
+		c.flushBatch() // this preserves the order across topics
 	}
 	p := c.batch.add(f, c.m.retainPublish(&c.source.publisher, s, f))
-	if p.flags |= again; !p.hasID && c.m.native.count.Load() > 0 {
+	if p.flags |= replayed; !p.hasID && c.m.native.count.Load() > 0 {
 		p.id, p.hasID = c.m.idOfStamp(p.stamp), true
 	}
 	return nil
 }
 
-// isNewToMesh tells whether a publish is to be taken: between routers each has an id, by which it is taken once, whatever the graph. again tells that it may have
-// been here long ago.
-func (c *conn) isNewToMesh(s *session, id wire.ID, hasID, again bool) bool {
+// isNewToMesh reports whether a publish has not already arrived by another path. A replayed one
+// may be older than the window of recent ids, so the retention log is searched too.
+func (c *conn) isNewToMesh(s *session, id wire.ID, hasID, replayed bool) bool {
 	if !hasID || c.m.native.count.Load() == 0 {
 		return true
 	}
@@ -115,10 +114,10 @@ func (c *conn) isNewToMesh(s *session, id wire.ID, hasID, again bool) bool {
 	if s.nativeID.Load() == 0 {
 		return true
 	}
-	return isNew && !(again && c.m.retained != nil && c.m.retained.Contains(id))
+	return isNew && !(replayed && c.m.retained != nil && c.m.retained.Contains(id))
 }
 
-// idOfStamp gives an id to a publish that has none; 0 is the stamp of what is not kept.
+// idOfStamp assigns an id to a publish that has none. The stamp is 0 if it is not retained.
 func (m *Mesh) idOfStamp(stamp int64) wire.ID {
 	id := wire.NewFastID()
 	if stamp != 0 {
@@ -128,10 +127,10 @@ func (m *Mesh) idOfStamp(stamp int64) wire.ID {
 	return id
 }
 
-// retainPublish has a publish that is sent on be kept for who comes later, and gives its stamp. by is as in record.
+// retainPublish appends a publish to the retention log and returns its stamp, or 0.
 func (m *Mesh) retainPublish(by *retain.Publisher, s *session, f *wire.Frame) int64 {
 	log := m.retained
-	if log == nil || m.opts.Server { // nothing goes from one component of a server to another
+	if log == nil || m.opts.Server { // a server relays nothing between its components
 		return 0
 	}
 	if s.nativeID.Load() != 0 && isRoutersOnly(f.Flags, f.ID) {
@@ -142,15 +141,15 @@ func (m *Mesh) retainPublish(by *retain.Publisher, s *session, f *wire.Frame) in
 	return log.Append(by, s.escapedName, f, wire.ID{})
 }
 
-// publishNotice publishes what the router itself has to say of a twin, as if that had said it.
+// publishNotice publishes a message of the router on behalf of a session.
 func (c *conn) publishNotice(s *session, topic string, data []byte) {
 	c.flushBatch()
 	c.noticeSource.session = s
 	c.m.publishAs(c.noticeInlet, &c.noticeSource, topic, data)
 }
 
-// publishAs publishes by an inlet, as if t had said it; of nobody it is not kept here, which the lanes do, as with what comes over AMQP. by is the link that it is
-// due to, if any.
+// publishAs publishes on behalf of src.session. If that is nil, the subscriptions retain the
+// publish, as they do for AMQP messages.
 func (m *Mesh) publishAs(in *forwarder.Inlet, src *source, topic string, data []byte) {
 	in.Tag = 0
 	if src.session != nil {
@@ -165,7 +164,7 @@ func (m *Mesh) publishAs(in *forwarder.Inlet, src *source, topic string, data []
 	}
 }
 
-// appendNotice appends the envelope of what the router itself publishes: between routers it has an id, as every publish.
+// appendNotice appends the envelope of a notice, with an id if there are native peers.
 func (m *Mesh) appendNotice(b []byte, topic string, data []byte, stamp int64) []byte {
 	e := envelope{data: data}
 	if m.native.count.Load() > 0 {

@@ -13,15 +13,15 @@ import (
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-// httpSession is a component that is there for one request of HTTP. It has a link and a twin like others, so that what it says is treated as what they say; but
-// the twin is in no register: nothing leads to it, and nobody is told that it came.
+// httpSession is a component that exists for one HTTP request. It has an ordinary conn and session,
+// but they are not registered: no route leads to them, and their arrival is not published.
 type httpSession struct {
 	m        *Mesh
 	conn     *conn
 	exchange *exchange
 }
 
-// newHTTPSession begins one; end ends it. name is empty where nobody says who asks; attested tells that the name was proven.
+// newHTTPSession starts a session, which is anonymous if name is empty. The caller must call end.
 func (m *Mesh) newHTTPSession(name string, attested bool, arrival trust.Peer, from string) *httpSession {
 	x := &exchange{limit: m.opts.HardQueue}
 	c := m.newConn(x, arrival, from)
@@ -37,7 +37,7 @@ func (m *Mesh) newHTTPSession(name string, attested bool, arrival trust.Peer, fr
 
 func (v *httpSession) end() { v.conn.session.Load().detach(v.conn) }
 
-// publish sends a publish without QoS. An error says why it is refused, or cannot be sent.
+// publish sends a publish without QoS.
 func (v *httpSession) publish(topic string, data []byte) error {
 	if bad := v.m.checkTopic(v.conn.session.Load(), topic); bad != "" {
 		v.m.count.refused.Add(1)
@@ -48,14 +48,13 @@ func (v *httpSession) publish(topic string, data []byte) error {
 	return err
 }
 
-// request makes a request. wait has the answer.
 func (v *httpSession) request(f *wire.Frame) error {
 	err := v.conn.handleRequest(f)
 	v.conn.flushAll()
 	return err
 }
 
-// wait waits until what was expected is answered, ctx or the router ends, or d is over.
+// wait returns when all expected responses have arrived, d has passed, or ctx or the mesh ends.
 func (v *httpSession) wait(ctx context.Context, d time.Duration) {
 	alarm := time.NewTimer(d)
 	defer alarm.Stop()
@@ -67,28 +66,26 @@ func (v *httpSession) wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// exchange is the transport of a visit: it keeps the answers that are expected, up to a limit.
+// exchange is the transport of an httpSession. It collects the expected responses.
 type exchange struct {
-	limit int // bytes
+	limit int // bounds size
 
-	sync.Mutex // guards what follows
+	sync.Mutex // guards the fields below
 	answers    map[wire.ID]*answer
-	left       int           // that have not come
-	size       int           // of those that have
-	done       chan struct{} // closed when all have come; nil: nobody waits
+	left       int           // counts the missing responses
+	size       int           // counts the bytes received
+	done       chan struct{} // is closed when left reaches 0
 }
 
-// answer is what came for a request.
 type answer struct {
 	status  wire.Status
 	data    []byte
 	arrived bool
 }
 
-// tooLong is an answer that there is no room for.
+// tooLong replaces a response that exceeds the limit.
 var tooLong = wire.AppendText(nil, "the answers are too long")
 
-// expect has the answer of a request be kept.
 func (x *exchange) expect(id wire.ID) {
 	x.Lock()
 	defer x.Unlock()
@@ -99,7 +96,7 @@ func (x *exchange) expect(id wire.ID) {
 	x.left++
 }
 
-// complete gives a channel that is closed when all has come.
+// complete returns a channel that is closed when all responses have arrived.
 func (x *exchange) complete() <-chan struct{} {
 	x.Lock()
 	defer x.Unlock()
@@ -110,7 +107,7 @@ func (x *exchange) complete() <-chan struct{} {
 	return x.done
 }
 
-// answer gives what came for a request.
+// answer returns the response to a request, or a timeout error.
 func (x *exchange) answer(id wire.ID) answer {
 	x.Lock()
 	defer x.Unlock()
@@ -120,7 +117,7 @@ func (x *exchange) answer(id wire.ID) answer {
 	return answer{status: wire.StatusError, data: wire.AppendText(nil, "request timeout")}
 }
 
-// append takes what the router sends. Called with the lock.
+// append stores a frame if it is an expected response. The caller holds the lock.
 func (x *exchange) append(_ bool, message []byte) {
 	var f wire.Frame
 	if wire.ParseFrame(message, &f) != nil || f.Type != wire.Response {

@@ -4,18 +4,17 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// inbox remembers the ids of QoS 2 publishes that a twin has sent and not yet said ack2 to, so that each is taken once. It is pure. The oldest are forgotten
-// where a peer never says ack2.
+// inbox holds the ids of a peer's QoS 2 publishes until their ack2, so that each is accepted once.
 type inbox struct {
-	seen  map[wire.ID]int // its place in order, counted from the first ever
+	seen  map[wire.ID]int // gives each id's index in order, plus first
 	order []wire.ID
-	first int // the count of order[0]
+	first int // counts the ids dropped from the front of order
 }
 
-// maxSeen bounds the ids of one twin.
+// maxSeen bounds an inbox whose peer never sends ack2. The oldest ids are forgotten.
 const maxSeen = 1 << 16
 
-// add tells whether a publish is new.
+// add records an id and reports whether it is new.
 func (b *inbox) add(id wire.ID) bool {
 	id = id.Bare()
 	if _, ok := b.seen[id]; ok {
@@ -32,7 +31,7 @@ func (b *inbox) add(id wire.ID) bool {
 	return true
 }
 
-// release takes an ack2; false where its publish is not known.
+// release removes an id and reports whether it was present.
 func (b *inbox) release(id wire.ID) bool {
 	id = id.Bare()
 	if _, ok := b.seen[id]; !ok {
@@ -45,7 +44,7 @@ func (b *inbox) release(id wire.ID) bool {
 	return true
 }
 
-// forgetOldest makes room. Entries that were released already are dropped with it.
+// forgetOldest drops the first n entries of order, some of which may be released already.
 func (b *inbox) forgetOldest(n int) {
 	for _, id := range b.order[:n] {
 		if at, ok := b.seen[id]; ok && at < b.first+n {
@@ -56,7 +55,7 @@ func (b *inbox) forgetOldest(n int) {
 	b.first += n
 }
 
-// ids gives those that are remembered, oldest first.
+// ids returns the ids, oldest first.
 func (b *inbox) ids() []wire.ID {
 	var ids []wire.ID
 	for i, id := range b.order {

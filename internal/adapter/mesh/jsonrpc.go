@@ -40,7 +40,7 @@ func (g *gateway) handleRPC(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, text)
 }
 
-// run makes the calls, all at once, and waits for their answers.
+// run starts all calls and then waits for their responses.
 func (g *gateway) run(v *httpSession, r *http.Request, calls []wire.Call) {
 	for i := range calls {
 		c := &calls[i]
@@ -61,7 +61,7 @@ func (g *gateway) run(v *httpSession, r *http.Request, calls []wire.Call) {
 	v.wait(r.Context(), g.m.opts.RequestTimeout)
 }
 
-// answers are those of the calls, nil where they are notifications all.
+// answers returns the response body, or nil if all calls are notifications.
 func (g *gateway) answers(v *httpSession, calls []wire.Call, batch bool) []byte {
 	var b []byte
 	for i := range calls {

@@ -16,26 +16,25 @@ import (
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-// ListenOptions of a listener. Only the address is needed.
+// ListenOptions configure a listener. Only Address is required.
 type ListenOptions struct {
-	Address   string      // host:port; port 0 takes a free one
-	TLS       *tls.Config // nil: plain
-	WebSocket bool        // else TCP, each message behind a header
+	Address   string      // is host:port; port 0 picks a free port
+	TLS       *tls.Config // is nil for plain connections
+	WebSocket bool        // selects WebSocket in place of TCP
 }
 
-// listener takes connections.
 type listener struct {
 	m   *Mesh
 	ln  net.Listener
-	web *http.Server // nil: TCP
+	web *http.Server // is nil for a TCP listener
 
 	once sync.Once
 }
 
-// handshakeWait is for TLS, and for the request of a WebSocket.
+// handshakeWait limits a TLS handshake and the reading of an HTTP request.
 const handshakeWait = 10 * time.Second
 
-// Listen opens a port. Stop ends it.
+// Listen opens a port, which Stop closes.
 func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 	ln, err := net.Listen("tcp", o.Address)
 	if err != nil {
@@ -67,7 +66,6 @@ func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 	return ln.Addr(), nil
 }
 
-// stop takes no more connections.
 func (l *listener) stop() {
 	l.once.Do(func() {
 		if l.web == nil {
@@ -81,7 +79,6 @@ func (l *listener) stop() {
 	})
 }
 
-// accept takes TCP connections.
 func (l *listener) accept(secure *tls.Config) {
 	retry := backoff.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
@@ -89,7 +86,7 @@ func (l *listener) accept(secure *tls.Config) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of descriptors, mostly
+		if err != nil { // usually the process is out of file descriptors
 			if !retry.Wait(l.m.ctx) {
 				return
 			}
@@ -100,7 +97,7 @@ func (l *listener) accept(secure *tls.Config) {
 	}
 }
 
-// start runs a connection. Stop waits for it.
+// start runs f in a goroutine for which Stop waits.
 func (m *Mesh) start(f func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -128,7 +125,7 @@ func (l *listener) serve(nc net.Conn, secure *tls.Config) {
 	l.m.logClose(nc.RemoteAddr(), err)
 }
 
-// ServeHTTP takes WebSockets.
+// ServeHTTP accepts a WebSocket for Rembus or for AMQP.
 func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if l.m.acceptAMQPWebSocket(w, r) {
 		return
@@ -148,7 +145,6 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	l.m.start(func() { l.m.logClose(nc.RemoteAddr(), l.m.serve(t, nil)) })
 }
 
-// logClose logs why a connection is over, where there is something to be said.
 func (m *Mesh) logClose(from net.Addr, err error) {
 	if !isNormalClose(err) {
 		m.opts.Log.Info("a connection of the mesh ended", "from", from.String(), "error", err)

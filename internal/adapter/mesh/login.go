@@ -8,7 +8,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// handleIdentity takes a name.
 func (c *conn) handleIdentity(f *wire.Frame) {
 	if c.dialled != nil {
 		c.refuse(f.ID, wire.StatusError, "already identified")
@@ -19,14 +18,13 @@ func (c *conn) handleIdentity(f *wire.Frame) {
 	c.finishLoginStep(f, c.login.Identify(name, key, err))
 }
 
-// handleAttestation takes a proof.
 func (c *conn) handleAttestation(f *wire.Frame) {
 	name := wire.CleanName(string(f.Name))
 	key, err := c.m.findKey(name)
 	c.finishLoginStep(f, c.login.Attest(name, key, err, f.Key))
 }
 
-// finishLoginStep answers a step of the login.
+// finishLoginStep responds to an identity or attestation, and binds the name if the login is done.
 func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 	switch {
 	case r.LoggedIn:
@@ -49,7 +47,7 @@ func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 	}
 }
 
-// handleRegister keeps a public key under a name.
+// handleRegister stores a public key for a name.
 func (c *conn) handleRegister(f *wire.Frame) {
 	name := wire.CleanName(string(f.Name))
 	pin, known := (*c.m.tenants.Load())[wire.TenantOf(name)]
@@ -72,7 +70,7 @@ func (c *conn) handleRegister(f *wire.Frame) {
 	c.respond(f.ID, wire.StatusOK, nil)
 }
 
-// handleUnregister forgets the key of who asks.
+// handleUnregister deletes the peer's own key.
 func (c *conn) handleUnregister(f *wire.Frame) {
 	if !c.login.Attested {
 		c.refuse(f.ID, wire.StatusError, "invalid operation")
@@ -98,8 +96,8 @@ func (m *Mesh) findKey(name string) (*auth.Key, error) {
 	return key, err
 }
 
-// authenticate tells who an Authorization header says that it is: empty is anybody. refusal says why it is not taken. With a secret, it must be that of the name;
-// without, the name must have no key, and the router take those who have proven nothing. A public key cannot be proven by HTTP.
+// authenticate checks an Authorization header and returns the name, or "" for an anonymous caller.
+// HTTP can prove only a secret. Without one, the name must have no key and proofs must be optional.
 func (m *Mesh) authenticate(header string) (name string, attested bool, refusal string) {
 	if header == "" {
 		if m.opts.Authenticated {
@@ -123,7 +121,8 @@ func (m *Mesh) authenticate(header string) (name string, attested bool, refusal 
 	return name, secret != "", ""
 }
 
-// bindName binds a connection to the twin of the name that it has said. reason says why not.
+// bindName moves a connection from its anonymous session to the named one, or returns why it
+// cannot.
 func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 	if !m.names.hold(c.login.Name, m.isAdmin(c.login.Name)) {
 		return tooManyNames
@@ -133,7 +132,7 @@ func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 		m.names.release(c.login.Name)
 		return reason
 	}
-	m.closeNeighbour(s) // where a router's connection is overwritten, its link begins anew
+	m.closeNeighbour(s) // a router that replaces its connection starts afresh
 	m.native.removeNeighbour(s)
 	old.releaseQueue()
 	m.withdraw(old)
@@ -166,7 +165,6 @@ func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string
 	return s, old, ""
 }
 
-// componentConnected tells of a component that has a name now.
 func (m *Mesh) componentConnected(s *session, c *conn) {
 	m.opts.Log.Info("a component has connected", "component", s.name, "from", c.from)
 	if s.named {
@@ -174,7 +172,7 @@ func (m *Mesh) componentConnected(s *session, c *conn) {
 	}
 }
 
-// sessionDisconnected does what is to be done when a connection has ended and its twin has no other.
+// sessionDisconnected cleans up after a session has lost its connection.
 func (m *Mesh) sessionDisconnected(s *session, c *conn) {
 	m.closeNeighbour(s)
 	m.native.removeNeighbour(s)
@@ -183,14 +181,14 @@ func (m *Mesh) sessionDisconnected(s *session, c *conn) {
 		s.releaseQueue()
 	} else {
 		m.saveAcks(s)
-		if c.dialled == nil { // else it is a router, of which run tells
+		if c.dialled == nil { // peer.run logs the loss of a dialled router
 			m.opts.Log.Info("a component has gone", "component", s.name, "from", c.from)
 		}
 	}
 	c.publishComponentInfo("connection_down", s)
 }
 
-// publishComponentInfo publishes that a component came or went, as if it had said so itself.
+// publishComponentInfo publishes on component_info that a component has connected or left.
 func (c *conn) publishComponentInfo(event string, s *session) {
 	data := wire.AppendText(wire.AppendText([]byte{wire.MajorArray<<5 | 1, wire.MajorMap<<5 | 2}, "event"), event)
 	c.publishNotice(s, "component_info", wire.AppendText(wire.AppendText(data, "cid"), s.name))
@@ -213,5 +211,5 @@ func (c *conn) cancelGreeting() {
 
 var errChallenge = errors.New("the peer has not answered the challenge in time")
 
-// connectionID is that of a challenge that nobody asked for (rembus.md, 2).
+// connectionID is the fixed id that Rembus gives to an unsolicited challenge.
 var connectionID, _ = wire.MakeID([]byte{0xef, 0xbe, 0xad, 0xde, 0x78, 0x56, 0x34, 0x12})

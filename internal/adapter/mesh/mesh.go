@@ -22,7 +22,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Mesh is this router as Rembus sees it.
+// Mesh is the Rembus adapter of one router.
 type Mesh struct {
 	// New sets these fields, and they do not change afterwards.
 	opts      Options
@@ -81,12 +81,11 @@ type directory struct {
 	stopping     bool
 }
 
-// counters are told by Counters.
 type counters struct {
 	published, requests, refused, badFrames, gaveUp, dropped, flooded, floodedTwice, replayed, behind atomic.Uint64
 }
 
-// New makes the mesh of a node. It handles the node's peer: hops from now on; Stop ends it.
+// New returns a mesh that handles the node's peer: hops until Stop is called.
 func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m := &Mesh{
 		opts: o.withDefaults(node), node: node, core: core, table: core.Table(),
@@ -136,7 +135,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	return m
 }
 
-// SetAdmins says who may give privileged commands from now on (nil: boss), and the pins by tenant with which names may be registered.
+// SetAdmins replaces Options.Admins and Options.Tenants.
 func (m *Mesh) SetAdmins(admins []string, tenants map[string]string) {
 	if admins == nil {
 		admins = []string{"boss"}
@@ -149,10 +148,10 @@ func (m *Mesh) SetAdmins(admins []string, tenants map[string]string) {
 	m.tenants.Store(&tenants)
 }
 
-// newRouterID draws the mark of a router. Its top bit is set: Rembus.jl wants marks of eight bytes (rembus.md, 6.2).
+// newRouterID returns a random id. Its top bit is set, because Rembus.jl needs eight-byte marks.
 func newRouterID() uint64 { return rand.Uint64() | 1<<63 }
 
-// Counters are what the mesh counts, by name.
+// Counters returns the counters of the mesh by name.
 func (m *Mesh) Counters() map[string]uint64 {
 	c := &m.count
 	all := map[string]uint64{
@@ -168,18 +167,18 @@ func (m *Mesh) Counters() map[string]uint64 {
 	return all
 }
 
-// Peer is a component or router of Rembus, for people.
+// Peer describes a Rembus component or router to an operator.
 type Peer struct {
 	Name      string
-	Hop       string // as rows name it
+	Hop       string // is its address in routes
 	Router    bool
 	Connected bool
-	Remote    string // its address; empty: it is away
-	Waiting   int    // publishes that it has not got, or not acknowledged
-	Asked     int    // requests that it has not answered
+	Remote    string // is its network address, if it is connected
+	Waiting   int    // counts the publishes that are queued or unacknowledged
+	Asked     int    // counts the requests that it has not answered
 }
 
-// Peers gives those that are connected, and those that are away and have something coming, by name; at most so many.
+// Peers returns up to most peers that are connected or have queued publishes, sorted by name.
 func (m *Mesh) Peers(most int) []Peer {
 	sessions := m.allSessions()
 	slices.SortFunc(sessions, func(a, b *session) int { return strings.Compare(a.name, b.name) })
@@ -192,7 +191,7 @@ func (m *Mesh) Peers(most int) []Peer {
 	return all
 }
 
-// oldestStamp is the stamp before which nothing is kept.
+// oldestStamp returns the stamp before which nothing is retained.
 func (m *Mesh) oldestStamp() int64 {
 	if m.retained == nil {
 		return time.Now().UnixNano()
@@ -200,14 +199,14 @@ func (m *Mesh) oldestStamp() int64 {
 	return time.Now().Add(-m.opts.Retention).UnixNano()
 }
 
-// findSession gives the twin of a name, nil where there is none.
 func (m *Mesh) findSession(name string) *session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.sessions[name]
 }
 
-// loadSession gives the twin of a name; one that keeps what it has is made where it is not here, as after a restart.
+// loadSession is findSession, but restores a named session that is not in memory, as after a
+// restart.
 func (m *Mesh) loadSession(name string) *session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -215,7 +214,7 @@ func (m *Mesh) loadSession(name string) *session {
 		return s
 	}
 	s := newSession(m, name)
-	if m.names.entries[name] == nil { // an operator's row leads to a name that has not been here
+	if m.names.entries[name] == nil { // an operator's route names a peer that never connected
 		s.placeholder.Store(true)
 		return s
 	}
@@ -224,7 +223,7 @@ func (m *Mesh) loadSession(name string) *session {
 	return s
 }
 
-// runClock looks at what has waited long enough: publishes without an ack, requests without an answer.
+// runClock drives retransmission, request timeouts, replays and the expiry of retained publishes.
 func (m *Mesh) runClock() {
 	every := max(min(m.opts.AckTimeout, m.opts.RequestTimeout)/8, time.Millisecond)
 	t := time.NewTicker(min(every, 250*time.Millisecond))
@@ -258,14 +257,14 @@ func (m *Mesh) timedSessions() []*session {
 	return slices.Collect(maps.Keys(m.timed))
 }
 
-// startTicking has the clock look at a twin. Called without its lock.
+// startTicking adds a session to the clock. The caller must not hold s.mu.
 func (m *Mesh) startTicking(s *session) {
 	m.mu.Lock()
 	m.timed[s] = struct{}{}
 	m.mu.Unlock()
 }
 
-// stopTicking has the clock leave a twin alone, unless it has something to wait for by now.
+// stopTicking removes a session from the clock, unless it has started a timer meanwhile.
 func (m *Mesh) stopTicking(s *session) {
 	m.mu.Lock()
 	delete(m.timed, s)
@@ -275,7 +274,7 @@ func (m *Mesh) stopTicking(s *session) {
 	}
 }
 
-// Stop ends the listeners and every connection, and waits for them.
+// Stop closes the listeners and all connections, and waits for them.
 func (m *Mesh) Stop(ctx context.Context) {
 	m.stopListening()
 	m.mu.Lock()
@@ -301,7 +300,7 @@ func (m *Mesh) Stop(ctx context.Context) {
 	m.closeSessions()
 }
 
-// closeSessions gives back the copies that wait for peers.
+// closeSessions persists the sessions and releases their queued copies.
 func (m *Mesh) closeSessions() {
 	sessions := m.allSessions()
 	for _, s := range sessions {
@@ -309,7 +308,7 @@ func (m *Mesh) closeSessions() {
 		m.saveUnsent(s)
 		s.releaseQueue()
 	}
-	for _, s := range append(sessions, m.timedSessions()...) { // those that have gone may still be asked
+	for _, s := range append(sessions, m.timedSessions()...) { // a removed session may still have requests
 		s.mu.Lock()
 		s.meter.Close()
 		s.mu.Unlock()
@@ -320,7 +319,7 @@ func (m *Mesh) closeSessions() {
 	}
 }
 
-// stopListening ends the listeners; connections live on.
+// stopListening closes the listeners and leaves the connections open.
 func (m *Mesh) stopListening() {
 	m.mu.Lock()
 	listeners := slices.Clone(m.listeners)

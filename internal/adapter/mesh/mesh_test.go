@@ -57,7 +57,7 @@ func (r *router) ways() int {
 	return len(r.m.native.db.Paths())
 }
 
-// knows waits until n rows have a pattern.
+// knows waits until n routes have a pattern.
 func (r *router) knows(pattern string, n int) {
 	r.t.Helper()
 	r.until(fmt.Sprintf("%s has %d rows", pattern, n), func() bool {
@@ -192,7 +192,7 @@ func TestOneOfTwoLeaves(t *testing.T) {
 	routers[2].knows("topic:news", 0)
 }
 
-// A link of a ring that is cut leaves the other way; a router that is gone takes its rows with it, and what it has anew is known again.
+// A link of a ring that is cut leaves the other way; a router that is gone takes its routes with it, and what it has anew is known again.
 func TestPartitionAndRejoin(t *testing.T) {
 	edges := [][2]int{{0, 1}, {1, 2}, {2, 0}}
 	routers := meshOf(t, 3, edges...)
@@ -226,15 +226,15 @@ func TestPartitionAndRejoin(t *testing.T) {
 	}
 	for range 3 {
 		// The link between 2 and 0, which 2 made, is cut; it comes back by itself.
-		twin := routers[0].m.findSession("r2")
-		cut := twin.currentConn()
+		s := routers[0].m.findSession("r2")
+		cut := s.currentConn()
 		cut.transport.Abort(errClosed)
 		var since []string
 		routers[2].until("there is a way", func() bool {
 			since = append(since, publish())
 			return slices.ContainsFunc(since, hasCome)
 		})
-		routers[0].until("the link is back", func() bool { c := twin.currentConn(); return c != nil && c != cut })
+		routers[0].until("the link is back", func() bool { c := s.currentConn(); return c != nil && c != cut })
 		whole(routers, edges)
 	}
 	routers[1].stopOnce()
@@ -279,7 +279,7 @@ func TestManyTopicsAreKnown(t *testing.T) {
 	t.Logf("a router that comes later knows them in %v", time.Since(began))
 }
 
-// TestCommandsOfANativePeer has a router say by commands what it has, before it is known for one of our kind and after: that is gone then, here and where it was
+// TestCommandsOfANativePeer has a router say by commands what it has, before it is known for a native peer and after: that is gone then, here and where it was
 // passed on to.
 func TestCommandsOfANativePeer(t *testing.T) {
 	r := startRouter(t, Options{})
@@ -308,7 +308,7 @@ func TestCommandsOfANativePeer(t *testing.T) {
 	}
 }
 
-// Who has a row for a subscriber may send at once: the routers on the way have theirs.
+// Who has a route for a subscriber may send at once: the routers on the way have theirs.
 func TestARouteIsWrittenBeforeItsAdvertisementIsForwarded(t *testing.T) {
 	routers := meshOf(t, 3, [2]int{0, 1}, [2]int{1, 2})
 	defer routers[0].table.OnChange(func(c routetable.Change) {

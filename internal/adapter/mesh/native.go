@@ -12,27 +12,27 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// nativePeers is what a router knows of others of its kind, and the rows that come of it. Two routers find each other out by a key of setup, and of its answer, that
-// others ignore; from then on they tell each other news (atlas.go) by a command of their own, and no longer what the protocol's commands say of topics. Rows of
-// what another router has lead to the neighbour on the way to it, with the hops as their order; their origin is peer:NEIGHBOUR/MARK.
+// nativePeers runs the link-state protocol with other Fingerpost routers. Two routers recognise
+// each other by a key in setup and its response, which other implementations ignore. They then
+// exchange advertisements in place of flooded commands. A route learned from router ID leads to the
+// next hop, has the hop count as its order, and has the origin peer:NEIGHBOUR/ID.
 type nativePeers struct {
 	m *Mesh
 
-	mu       sync.Mutex // guards what follows; held while rows are written and news sent
+	mu       sync.Mutex // guards the fields below, and is held while routes are written and advertised
 	db       *linkstate.Database
-	adjacent map[uint64][]*session // neighbours, by their mark; the first is used
-	nextHops map[uint64]nextHop    // where rows of other routers lead
-	outages  outages               // who has missed something
-	held     []heldReplay          // replays that wait for their rows; empty while mu is free
+	adjacent map[uint64][]*session // lists sessions by router id; the first is used
+	nextHops map[uint64]nextHop    // is keyed by the id of each reachable router
+	outages  outages
+	held     []heldReplay // lists replays that wait for routes; it is empty while mu is free
 
-	count     atomic.Int32 // of adjacent sessions; is read without the lock
+	count     atomic.Int32 // counts the adjacent sessions, and is read without mu
 	wake      chan struct{}
-	regranted atomic.Bool // who may use private topics has changed
+	regranted atomic.Bool // the grants have changed
 }
 
-// nextHop is where the rows of a router lead.
 type nextHop struct {
-	name string // of the neighbour's twin
+	name string // names the neighbour's session
 	hops int
 }
 
@@ -40,7 +40,7 @@ func newNativePeers(m *Mesh) *nativePeers {
 	return &nativePeers{m: m, db: linkstate.New(m.routerID), adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1)}
 }
 
-// advertiseRetention has others know who this router is, and that what it missed can be sent to it again.
+// advertiseRetention advertises this router's node name, so that others replay what it misses.
 func (np *nativePeers) advertiseRetention() {
 	np.outages = loadOutages(np.m)
 	if log := np.m.retained; log != nil && wire.NameProblem(np.m.nodeName()) == "" {
@@ -48,7 +48,7 @@ func (np *nativePeers) advertiseRetention() {
 	}
 }
 
-// isLearned tells whether a row's origin is that of another router's things.
+// isLearned reports whether a route with this origin comes from an advertisement.
 func isLearned(origin string) bool {
 	if !strings.HasPrefix(origin, "peer:") {
 		return false
@@ -57,7 +57,7 @@ func isLearned(origin string) bool {
 	return ok
 }
 
-// withdrawStaleRoutes takes away what a former life of this router has placed.
+// withdrawStaleRoutes removes the learned routes of a previous run.
 func (np *nativePeers) withdrawStaleRoutes() {
 	stale := map[string]bool{}
 	for r := range np.m.table.Snapshot().Routes() {
@@ -70,13 +70,13 @@ func (np *nativePeers) withdrawStaleRoutes() {
 	}
 }
 
-// regrant has the rows of other routers be written anew: others may use private topics now.
+// regrant schedules a rewrite of the learned routes, after the grants have changed.
 func (np *nativePeers) regrant() {
 	np.regranted.Store(true)
 	signal(np.wake)
 }
 
-// run tells neighbours what changes here.
+// run advertises and announces changes of the table.
 func (np *nativePeers) run() {
 	for {
 		select {
@@ -98,7 +98,7 @@ func (np *nativePeers) run() {
 	}
 }
 
-// localChanges gives news of what has changed here. Called under the lock.
+// localChanges returns advertisements for this router's changed patterns. The caller holds np.mu.
 func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
 	for pattern, alive := range np.m.patterns.changes() {
 		if key, ok := keyOfPattern(pattern); ok {
@@ -110,7 +110,7 @@ func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
 	return list
 }
 
-// keyOfPattern gives the topic or method that a pattern of the table is.
+// keyOfPattern returns the topic or method that a pattern stands for.
 func keyOfPattern(pattern string) (key linkstate.Key, ok bool) {
 	if topic, ok := strings.CutPrefix(pattern, "topic:"); ok {
 		return linkstate.Key{Kind: linkstate.Topic, Name: topic}, wire.NameProblem(topic) == ""
@@ -119,7 +119,7 @@ func keyOfPattern(pattern string) (key linkstate.Key, ok bool) {
 	return linkstate.Key{Kind: linkstate.Method, Name: method}, ok && wire.NameProblem(method) == ""
 }
 
-// broadcast sends news to every neighbour but one. Called under the lock.
+// broadcast sends advertisements to every neighbour except but. The caller holds np.mu.
 func (np *nativePeers) broadcast(but *session, list []linkstate.Advertisement) {
 	if len(list) == 0 {
 		return
@@ -131,7 +131,7 @@ func (np *nativePeers) broadcast(but *session, list []linkstate.Advertisement) {
 	}
 }
 
-// maxAdvertisedBytes is how many bytes of names go into one message.
+// maxAdvertisedBytes bounds the advertisements in one message.
 const maxAdvertisedBytes = 256 << 10
 
 func (np *nativePeers) send(s *session, list []linkstate.Advertisement) {
@@ -146,21 +146,21 @@ func (np *nativePeers) send(s *session, list []linkstate.Advertisement) {
 	}
 }
 
-// addNeighbour takes in a neighbour of our kind, and tells it all.
-func (np *nativePeers) addNeighbour(s *session, mark uint64) {
-	if mark == 0 || mark == np.m.routerID {
+// addNeighbour records a link to a native peer and sends it the whole database.
+func (np *nativePeers) addNeighbour(s *session, id uint64) {
+	if id == 0 || id == np.m.routerID {
 		return
 	}
 	np.mu.Lock()
 	defer np.mu.Unlock()
-	if s.nativeID.Swap(mark) == mark {
+	if s.nativeID.Swap(id) == id {
 		return
 	}
 	np.count.Add(1)
-	np.adjacent[mark] = append(np.adjacent[mark], s)
-	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // by commands, before it knew us
+	np.adjacent[id] = append(np.adjacent[id], s)
+	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // drop routes from its earlier commands
 	list := np.localChanges()
-	if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(mark)}, true); ok {
+	if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(id)}, true); ok {
 		list = append(list, ad)
 	}
 	np.send(s, np.db.All())
@@ -169,20 +169,19 @@ func (np *nativePeers) addNeighbour(s *session, mark uint64) {
 	np.releaseReplays()
 }
 
-// removeNeighbour forgets a neighbour that has gone.
 func (np *nativePeers) removeNeighbour(s *session) {
-	mark := s.nativeID.Swap(0)
-	if mark == 0 {
+	id := s.nativeID.Swap(0)
+	if id == 0 {
 		return
 	}
 	np.mu.Lock()
 	defer np.mu.Unlock()
-	node := np.db.NodeName(mark)
+	node := np.db.NodeName(id)
 	np.count.Add(-1)
-	left := slices.DeleteFunc(np.adjacent[mark], func(o *session) bool { return o == s })
-	if np.adjacent[mark] = left; len(left) == 0 {
-		delete(np.adjacent, mark)
-		if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(mark)}, false); ok {
+	left := slices.DeleteFunc(np.adjacent[id], func(o *session) bool { return o == s })
+	if np.adjacent[id] = left; len(left) == 0 {
+		delete(np.adjacent, id)
+		if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(id)}, false); ok {
 			np.broadcast(nil, []linkstate.Advertisement{ad})
 		}
 	}
@@ -193,7 +192,8 @@ func (np *nativePeers) removeNeighbour(s *session) {
 	}
 }
 
-// receive takes news of a neighbour, writes the rows, and only then passes on what is new: who hears it may send this way at once.
+// receive applies advertisements. It installs their routes before it floods them, because a router
+// that receives them may send this way at once.
 func (np *nativePeers) receive(s *session, list []linkstate.Advertisement) {
 	np.mu.Lock()
 	defer np.mu.Unlock()
@@ -211,8 +211,8 @@ func (np *nativePeers) receive(s *session, list []linkstate.Advertisement) {
 	np.releaseReplays()
 }
 
-// installRoutes writes the rows of other routers: all of those whose way is another now, where the graph may have changed, and of the others what fresh tells.
-// Called under the lock, and followed by releaseReplays.
+// installRoutes applies fresh advertisements to the table, and recomputes paths if graph is set.
+// The caller holds np.mu and calls releaseReplays afterwards.
 func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool) {
 	moved := map[uint64]bool{}
 	if graph {
@@ -236,7 +236,7 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 	}
 }
 
-// recomputePaths finds the ways anew, and writes the rows of routers whose way is another. It tells which those are.
+// recomputePaths rewrites the routes of the routers whose path has changed, and returns their ids.
 func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 	moved = map[uint64]bool{}
 	paths := np.db.Paths()
@@ -264,7 +264,6 @@ func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 	return moved
 }
 
-// isAdjacent tells whether a twin is a neighbour still.
 func (np *nativePeers) isAdjacent(name string) bool {
 	for _, sessions := range np.adjacent {
 		if slices.ContainsFunc(sessions, func(s *session) bool { return s.name == name }) {
@@ -274,16 +273,15 @@ func (np *nativePeers) isAdjacent(name string) bool {
 	return false
 }
 
-// heldReplay is a replay to a neighbour that has begun and sends nothing yet.
+// heldReplay is a replay to a neighbour that has started but may not send yet.
 type heldReplay struct {
 	to     *session
 	replay *replay
 }
 
-// holdReplay begins to replay what a reachable router has missed. It is called before that router's
-// rows are written, or a new publish could follow them and overtake the missed ones. The replay
-// needs those rows itself, so it waits for releaseReplays. The neighbour on the way must retain
-// publishes, because it recognises repeated ones by them.
+// holdReplay starts to replay what a reachable router has missed. It must run before that router's
+// routes are written, or a new publish could overtake the missed ones. The replay needs the routes
+// itself, so it waits for releaseReplays. The next hop must retain publishes, to de-duplicate.
 func (np *nativePeers) holdReplay(origin uint64) {
 	node, s := np.db.NodeName(origin), np.m.findSession(np.nextHops[origin].name)
 	if node == "" || s == nil || np.db.NodeName(s.nativeID.Load()) == "" {
@@ -294,7 +292,6 @@ func (np *nativePeers) holdReplay(origin uint64) {
 	}
 }
 
-// releaseReplays lets the held replays run.
 func (np *nativePeers) releaseReplays() {
 	for _, h := range np.held {
 		h.to.mu.Lock()
@@ -305,7 +302,7 @@ func (np *nativePeers) releaseReplays() {
 	np.held = nil
 }
 
-// caughtUp notes that routers behind a twin have got what they missed. Called without the lock.
+// caughtUp ends the outages of the routers that a finished replay has served.
 func (np *nativePeers) caughtUp(s *session, origins map[uint64]bool) {
 	np.mu.Lock()
 	defer np.mu.Unlock()
@@ -321,7 +318,7 @@ func learnedOrigin(p nextHop, origin uint64) string {
 	return originOf(p.name) + linkstate.FormatID(origin)
 }
 
-// installAll writes all rows of a router.
+// installAll replaces all routes learned from a router.
 func (np *nativePeers) installAll(p nextHop, origin uint64) {
 	var routes []routetable.Route
 	for key, v := range np.db.Entries(origin) {
@@ -332,7 +329,7 @@ func (np *nativePeers) installAll(p nextHop, origin uint64) {
 	np.m.apply(p.name, admin.Setup{Origin: learnedOrigin(p, origin), Routes: routes})
 }
 
-// appendRouteChange adds the command that writes one row of a router, or takes it away.
+// appendRouteChange appends the command that applies one advertisement to the table.
 func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, ad linkstate.Advertisement) []admin.Command {
 	r, ok := np.route(p, ad.Origin, ad.Key)
 	switch {
@@ -344,8 +341,8 @@ func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, ad
 	return append(commands, admin.Unsubscribe{Origin: r.Origin, Pattern: r.Pattern, Address: r.Address})
 }
 
-// route makes the row of a thing of another router, ok is false where there is none: the neighbour on the way there has to be among those that may use a private
-// topic, by what this router knows itself.
+// route returns the route for an advertised topic or method. ok is false for other entries, and for
+// a private topic that this router's grants deny to the next hop.
 func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r routetable.Route, ok bool) {
 	switch key.Kind {
 	case linkstate.Topic:
@@ -358,7 +355,7 @@ func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r rou
 	return r, ok
 }
 
-// markSeen tells whether a publish with an id has not been here before.
+// markSeen records the id of a publish and reports whether it is new.
 func (m *Mesh) markSeen(id wire.ID) bool { return m.seenPublishes.Add(id.Bare()) }
 
 // signal wakes the receiver of a channel of capacity 1, without blocking.

@@ -19,13 +19,13 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// What came over AMQP goes to routers of our kind over AMQP (forwarder.Neighbour), and what came by Rembus in its frames. The router that connected opens
-// the connection, at the port where it spoke Rembus: a WebSocket at the path /amqp/KEY, or a TCP connection whose first message is the key. The key
-// is drawn for each link and told in setup, so that who has it is who has proven the link's name.
+// AMQP messages travel between native peers over AMQP (forwarder.Neighbour). The dialling router
+// opens that connection at the Rembus port: a WebSocket at /amqp/TOKEN, or a TCP connection whose
+// first message is the token. It sends a fresh token in each setup, so the token proves its name.
 
 const (
 	tokenSize   = 16
-	tokenMarker = 0xa0 // begins the message by which a TCP connection is for AMQP, and is the answer; no frame begins so
+	tokenMarker = 0xa0 // precedes a token over TCP, and acknowledges it; no frame starts with it
 	amqpPath    = "/amqp/"
 )
 
@@ -36,7 +36,7 @@ func newToken() (k amqpToken) {
 	return k
 }
 
-// newNeighbour makes the neighbour that a twin is. open is nil where it connects to us.
+// newNeighbour returns the AMQP neighbour for a session. open is nil if the peer dials.
 func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
 	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Scheme: "peer", Carries: []string{"topic"}, Dial: open, May: func(address string) bool {
 		topic, ok := strings.CutPrefix(address, "topic:")
@@ -44,7 +44,7 @@ func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, er
 	}})
 }
 
-// Neighbour tells whether a hop is a router that takes AMQP. A topic goes there as such, and an operator's name as the topic of that name; requests do not.
+// Neighbour returns the AMQP neighbour and the topic for a hop, or nil. Requests never use AMQP.
 func (m *Mesh) Neighbour(hop *routetable.Hop, name string) (*forwarder.Neighbour, string) {
 	s := m.findSession(hop.Name)
 	if s == nil {
@@ -57,7 +57,8 @@ func (m *Mesh) Neighbour(hop *routetable.Hop, name string) (*forwarder.Neighbour
 	return s.neighbour.Load(), "topic:" + k.name
 }
 
-// expectNeighbour has a router connect for AMQP by a key that it has drawn; false where that is none, or in use.
+// expectNeighbour admits an AMQP connection with a token. It fails if the token is invalid or in
+// use.
 func (m *Mesh) expectNeighbour(s *session, key []byte) bool {
 	if len(key) != tokenSize || s.neighbour.Load() != nil || m.neighbourByToken(amqpToken(key)) != nil {
 		return false
@@ -76,7 +77,6 @@ func (m *Mesh) neighbourByToken(key amqpToken) *forwarder.Neighbour {
 	return m.tokens[key]
 }
 
-// closeNeighbour ends what a twin was as a neighbour.
 func (m *Mesh) closeNeighbour(s *session) {
 	nb := s.neighbour.Swap(nil)
 	if nb == nil {
@@ -88,7 +88,6 @@ func (m *Mesh) closeNeighbour(s *session) {
 	nb.Leave()
 }
 
-// dialAMQP opens the connection for AMQP at a router's port.
 func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Conn, error) {
 	scheme, address, err := peerAddress(text)
 	if err != nil {
@@ -116,7 +115,7 @@ func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Co
 	return nc, nil
 }
 
-// awaitTokenAccepted reads the answer to a key. A router that takes nobody without a proof has sent a challenge before it.
+// awaitTokenAccepted reads the acknowledgement of a token, which a challenge may precede.
 func awaitTokenAccepted(nc io.Reader) error {
 	var b [256]byte
 	for range 2 {
@@ -142,7 +141,7 @@ func awaitTokenAccepted(nc io.Reader) error {
 
 var errAMQPRefused = errors.New("the router takes no AMQP here")
 
-// dialPlain opens a TCP connection, with TLS where the scheme has it.
+// dialPlain opens a TCP connection, with TLS if the scheme requires it.
 func (p *peer) dialPlain(ctx context.Context, scheme, address string) (net.Conn, error) {
 	nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil || scheme != "tls" && scheme != "wss" {
@@ -163,7 +162,7 @@ func (p *peer) dialPlain(ctx context.Context, scheme, address string) (net.Conn,
 	return t, nil
 }
 
-// acceptAMQPWebSocket takes a WebSocket for AMQP, where the request is for one.
+// acceptAMQPWebSocket handles a request for the AMQP path, and returns false for any other.
 func (m *Mesh) acceptAMQPWebSocket(w http.ResponseWriter, r *http.Request) bool {
 	text, ok := strings.CutPrefix(r.URL.Path, amqpPath)
 	if !ok {
@@ -188,10 +187,10 @@ func parseToken(text string) amqpToken {
 	return amqpToken{}
 }
 
-// errSwitchToAMQP says that a TCP connection is for AMQP.
+// errSwitchToAMQP ends the Rembus reader of a TCP connection but leaves the socket open.
 var errSwitchToAMQP = errors.New("the connection is for AMQP")
 
-// acceptToken takes note that a connection is for AMQP, by a key that somebody has been told.
+// acceptToken marks a TCP connection for AMQP if the token is expected.
 func (c *conn) acceptToken(key []byte) bool {
 	t, ok := c.transport.(*tcpTransport)
 	if !ok || c.m.neighbourByToken(amqpToken(key)) == nil {
@@ -201,7 +200,7 @@ func (c *conn) acceptToken(key []byte) bool {
 	return true
 }
 
-// acceptAMQPTCP takes a TCP connection for AMQP whose key has come.
+// acceptAMQPTCP acknowledges a token and hands the connection to the forwarder.
 func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken) {
 	nb := m.neighbourByToken(key)
 	if nb == nil {

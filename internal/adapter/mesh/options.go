@@ -12,55 +12,55 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Options of a Mesh. The zero value is usable.
+// Options configure a Mesh. The zero value is usable.
 type Options struct {
-	Name    string // of this router, what the method rid answers; empty: that of the node
-	Version string // what the method version answers, with "fingerpost_" before it
+	Name    string // is returned by the method rid; the default is the node's name
+	Version string // is returned by the method version, after "fingerpost_"
 
-	EID uint64 // marks commands that were seen, 2^32 or more; 0: drawn by lot
+	EID uint64 // marks flooded commands and is at least 2^32; 0 picks one at random
 
-	Policy         string            // how one of several exposers is chosen: first_up (empty), round_robin, less_busy
-	Admins         []string          // names that may give privileged commands; nil: boss
-	Tenants        map[string]string // pins by tenant ("." for names without one): with it a name may be registered
-	Server         bool              // it relays nothing between peers: they reach what is here by other wires, and that reaches them (relay_rule)
-	Authenticated  bool              // nobody is taken who has not proven a name
-	Overwrite      bool              // a second connection of a name ends the first; else it is refused
-	AlwaysReactive bool              // components get publishes without the command reactive
-	AllowShutdown  bool              // shutdown ends the process; else the listeners of the mesh alone
+	Policy         string            // picks an exposer: first_up (default), round_robin or less_busy
+	Admins         []string          // may give privileged commands; nil means boss
+	Tenants        map[string]string // holds registration PINs by tenant; "." is the default tenant
+	Server         bool              // stops relaying between peers; other protocols still reach them
+	Authenticated  bool              // requires every peer to prove its name
+	Overwrite      bool              // lets a name's new connection replace its old one
+	AlwaysReactive bool              // delivers publishes without the command reactive
+	AllowShutdown  bool              // lets the command shutdown end the process, not just the mesh
 	Shutdown       func()            // ends the process
-	Debug          func(on bool)     // sets the level of the log; nil: it stays
+	Debug          func(on bool)     // sets the log level; it may be nil
 
-	// ReloadAdmins reads admins and tenants as they are configured now; nil: they stay.
+	// ReloadAdmins reads the configured admins and tenants for load_config. It may be nil.
 	ReloadAdmins func() (admins []string, tenants map[string]string, err error)
 
-	Keys         string            // directory of public keys and secrets; empty: those that are registered are kept in memory
-	Acks         string            // directory that keeps what is not acknowledged; empty: it is forgotten with the router
-	RetentionDir string            // directory that keeps what is published; empty: memory
-	Grants       *routetable.Table // who may use private topics; nil: a table in memory
+	Keys         string            // is the directory of keys and secrets; empty means memory
+	Acks         string            // is the directory of ack logs; empty means none
+	RetentionDir string            // is the directory of the retention log; empty means memory
+	Grants       *routetable.Table // holds the private topics; nil means a table in memory
 
-	Retention      time.Duration // how long publishes are kept for components that come later; 0 is 24 h, negative not at all
-	RetentionBytes int           // and how many bytes of them at most; 0 is 256 MiB. In memory at most 16 MiB
+	Retention      time.Duration // limits the age of retained publishes; 0 is 24 h, negative is off
+	RetentionBytes int           // limits their size; 0 is 256 MiB, and memory holds at most 16 MiB
 
-	AckTimeout       time.Duration // for an ack of a publish; 0 is 2 s
-	SendRetries      int           // how often one is sent again; 0 is 10, -1 never
-	RequestTimeout   time.Duration // for the answer of a method; 0 is 20 s
-	ChallengeTimeout time.Duration // for the answer of a challenge; 0 is 3 s
-	GreetingWait     time.Duration // for an identity, before the challenge is sent unasked; 0 is 500 ms
-	PingEvery        time.Duration // over WebSocket; 0 is 30 s
+	AckTimeout       time.Duration // is the wait before a publish is resent; 0 is 2 s
+	SendRetries      int           // limits the resends; 0 is 10, -1 is none
+	RequestTimeout   time.Duration // is the wait for a response; 0 is 20 s
+	ChallengeTimeout time.Duration // is the wait for a proof; 0 is 3 s
+	GreetingWait     time.Duration // is the wait before an unsolicited challenge; 0 is 500 ms
+	PingEvery        time.Duration // is the WebSocket ping interval; 0 is 30 s
 
-	Connections int // of peers; 0 is 10000
-	Names       int // of components that something is kept for, and of keys that are registered; 0 is twice Connections
-	Topics      int // subscriptions and methods of one peer, and a quarter of those of all; 0 is 100000
+	Connections int // limits the connections; 0 is 10000
+	Names       int // limits the named sessions, and the registered keys; 0 is twice Connections
+	Topics      int // limits one peer's subscriptions and methods (see fullQuotas); 0 is 100000
 
-	MaxMessage int // bytes; 0 is 16 MiB less 16 KiB, which is the most
-	HardQueue  int // bytes that may wait for one peer; 0 is 16 MiB
-	HardCount  int // publishes that may wait for one peer's acks; 0 is 5000
+	MaxMessage int // limits a message's bytes; the default and maximum is wire.MaxMessage
+	HardQueue  int // limits the bytes queued for one peer; 0 is 16 MiB
+	HardCount  int // limits the publishes queued for one peer; 0 is 5000
 
-	Origins []string // web pages that may connect; see websocket.Gate
+	Origins []string // lists the web pages that may connect; see websocket.Gate
 
-	Log *slog.Logger // nil: no log
+	Log *slog.Logger // may be nil
 
-	memory *memory.Account // of the node's budget; set by New
+	memory *memory.Account // is set by New
 }
 
 func (o Options) withDefaults(n *forwarder.Node) Options {

@@ -13,25 +13,22 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// outages is since when each router of our kind has not been reached, by who it is: from then on it gets what is kept when it is back (rest.go), and so do
-// those on the way. It is a file beside what is kept, of lines:
-//
-//	STAMP NODE    NODE may have missed what was published from then on; 0: it can be reached
-//
-// Guarded by the lock of kin.
+// outages records since when each native peer may have missed publishes, so that they can be
+// replayed when it is reachable again. nativePeers.mu guards it. It is stored beside the retention
+// log as lines of "STAMP NODE", in which the stamp 0 means that the router is up to date.
 type outages struct {
 	m       *Mesh
-	since   map[string]int64 // 0: it can be reached
-	changed bool             // since it was written
-	failed  bool             // that was logged
+	since   map[string]int64 // is keyed by node name
+	changed bool             // since differs from the file
+	failed  bool             // an error has been logged
 }
 
 const (
 	outagesFile = "routers"
-	maxOutages  = 1 << 12 // routers that are away
+	maxOutages  = 1 << 12
 )
 
-// nodeName is who this router is in all its lives: where it keeps nothing on disk, no more than its name.
+// nodeName identifies this router across restarts. Without a state directory only its name does.
 func (m *Mesh) nodeName() string {
 	if m.opts.RetentionDir == "" {
 		return m.opts.Name
@@ -39,10 +36,10 @@ func (m *Mesh) nodeName() string {
 	return m.node.ID()
 }
 
-// maxTransitTime is how long a publish may have been on its way to a router without anybody knowing that it does not get there.
+// maxTransitTime is how long publishes may have been lost before a dead connection is noticed.
 func (m *Mesh) maxTransitTime() int64 { return int64(2 * m.opts.PingEvery) }
 
-// loadOutages reads the file. Who could be reached when this router ended may have missed the end of what is kept.
+// loadOutages reads the file. A router that was reachable may have missed the end of the log.
 func loadOutages(m *Mesh) outages {
 	x := outages{m: m, since: map[string]int64{}}
 	if m.retained == nil || m.opts.RetentionDir == "" {
@@ -62,7 +59,7 @@ func loadOutages(m *Mesh) outages {
 	return x
 }
 
-// parseOutages reads the lines of a file. What is none is passed over.
+// parseOutages ignores malformed lines.
 func parseOutages(text []byte) map[string]int64 {
 	all := map[string]int64{}
 	for line := range strings.Lines(string(text)) {
@@ -91,14 +88,14 @@ func (x *outages) report(err error) {
 	}
 }
 
-// begin notes that a router cannot be reached any more, or not by the way that it was.
+// begin records that a router is unreachable, or that its previous path has broken.
 func (x *outages) begin(node string) {
 	if x.m.retained != nil && node != "" && x.since[node] == 0 {
 		x.since[node], x.changed = max(time.Now().UnixNano()-x.m.maxTransitTime(), 1), true
 	}
 }
 
-// start tells since when a router that is reached has missed what was published; 0: it has not.
+// start returns the start of a router's outage, or 0. It begins to track an unknown router.
 func (x *outages) start(node string) int64 {
 	since, known := x.since[node]
 	if !known && x.m.retained != nil {
@@ -107,14 +104,14 @@ func (x *outages) start(node string) int64 {
 	return since
 }
 
-// end notes that a router has got what it missed.
+// end records that a router has caught up.
 func (x *outages) end(node string) {
 	if x.since[node] != 0 {
 		x.since[node], x.changed = 0, true
 	}
 }
 
-// save writes the file, where something has changed. Of too many routers those that are away the longest are forgotten.
+// save writes the file if it has changed. Beyond maxOutages it drops the oldest outages.
 func (x *outages) save() {
 	if !x.changed {
 		return

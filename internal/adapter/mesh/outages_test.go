@@ -230,8 +230,8 @@ func TestMissedOnARing(t *testing.T) {
 	}
 }
 
-// A publish that a row has led to another topic is kept for that one too.
-func TestMissedOfATopicThatARowLeadsTo(t *testing.T) {
+// A publish that a route has led to another topic is kept for that one too.
+func TestMissedOfATopicThatARouteLeadsTo(t *testing.T) {
 	dir := t.TempDir()
 	r := startRouter(t, retentionOptions(dir))
 	r.table.Add("topic:a", "topic:b")

@@ -7,39 +7,36 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// outbox is what is on its way to a twin: publishes, in order. One with QoS 1 or 2 is sent, and sent again, until it is acknowledged or given up; those
-// behind it wait (rembus.md, 7.1). It is pure: the clock is an argument.
+// outbox is the ordered send queue of a session. A publish with QoS is resent until it is
+// acknowledged or given up, and those behind it wait. The caller supplies the time.
 type outbox struct {
-	waiting []queuedPublish // the first is on its way, where tries > 0
+	waiting []queuedPublish // its first element is in flight if tries > 0
 	bytes   int
 	tries   int
-	retryAt time.Time // when the first is sent again, or given up
+	retryAt time.Time // is when that element is resent or given up
 }
 
-// queuedPublish is a publish to be sent.
 type queuedPublish struct {
-	frame  []byte // as it goes out, CBOR
+	frame  []byte // is encoded as CBOR
 	id     wire.ID
 	qos    byte
-	copy   *forwarder.Copy // whose outcome the ack is; nil: nobody asks
-	stamp  int64           // as it is kept (rest.go); 0: it is not
-	native bool            // it is for a router of our kind
-	sent   bool            // it may have been, by a connection that is over
+	copy   *forwarder.Copy // is settled by the ack; nil if no sender waits
+	stamp  int64           // is 0 if the publish is not retained
+	native bool            // it was queued for a native peer
+	sent   bool            // an earlier connection may have sent it
 }
 
-// policy is how often a publish is sent.
 type retryPolicy struct {
-	timeout time.Duration // for an ack
+	timeout time.Duration
 	retries int
 }
 
-// push adds a publish. It tells whether it can go at once: there is nothing before it.
 func (o *outbox) push(p queuedPublish) {
 	o.waiting = append(o.waiting, p)
 	o.bytes += len(p.frame)
 }
 
-// next gives the next publish to be sent now, nil where the one on its way is waited for. One without QoS is done with.
+// next returns the next publish to send, or nil while one is in flight. It pops one without QoS.
 func (o *outbox) next(now time.Time, r retryPolicy) *queuedPublish {
 	if len(o.waiting) == 0 || o.tries > 0 {
 		return nil
@@ -53,7 +50,6 @@ func (o *outbox) next(now time.Time, r retryPolicy) *queuedPublish {
 	return &p
 }
 
-// pop takes the first away.
 func (o *outbox) pop() {
 	o.bytes -= len(o.waiting[0].frame)
 	o.waiting[0] = queuedPublish{}
@@ -63,7 +59,7 @@ func (o *outbox) pop() {
 	}
 }
 
-// acked takes an ack: what it acknowledges is done with. Another's is nobody's, as that of one that was given up.
+// acked pops the publish in flight if it has the id, and ignores any other ack.
 func (o *outbox) acked(id wire.ID) (p queuedPublish, ok bool) {
 	if o.tries == 0 || o.waiting[0].id.Bare() != id.Bare() {
 		return p, false
@@ -73,7 +69,7 @@ func (o *outbox) acked(id wire.ID) (p queuedPublish, ok bool) {
 	return p, true
 }
 
-// remove takes the first of an id away, wherever it is.
+// remove deletes the first publish with the id, at any position.
 func (o *outbox) remove(id wire.ID) {
 	for i := range o.waiting {
 		if o.waiting[i].id.Bare() == id.Bare() {
@@ -84,7 +80,7 @@ func (o *outbox) remove(id wire.ID) {
 	}
 }
 
-// removeRetained takes away what is kept elsewhere since a time, and gives it.
+// removeRetained removes and returns the publishes that a replay from since will send.
 func (o *outbox) removeRetained(since int64) (gone []queuedPublish) {
 	var left []queuedPublish
 	for _, p := range o.waiting {
@@ -100,7 +96,7 @@ func (o *outbox) removeRetained(since int64) (gone []queuedPublish) {
 	return gone
 }
 
-// due says what is to be done now: send the first again, or give it up.
+// due returns the publish in flight if it is time to resend it or to give it up.
 func (o *outbox) due(now time.Time, r retryPolicy) (again, gaveUp *queuedPublish) {
 	if o.tries == 0 || now.Before(o.retryAt) {
 		return nil, nil
@@ -115,10 +111,9 @@ func (o *outbox) due(now time.Time, r retryPolicy) (again, gaveUp *queuedPublish
 	return &p, nil
 }
 
-// resetRetries has the first be sent anew, as when the twin is back.
+// resetRetries makes next send the first publish again, as after a reconnection.
 func (o *outbox) resetRetries() { o.tries, o.retryAt = 0, time.Time{} }
 
-// clear takes everything away.
 func (o *outbox) clear() []queuedPublish {
 	all := o.waiting
 	*o = outbox{}

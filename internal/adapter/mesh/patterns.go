@@ -9,13 +9,13 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// routeUsage is how much of the table is a peer's.
+// routeUsage is one peer's use of the table.
 type routeUsage struct {
 	routes int
-	weight int // of its subscriptions and methods
+	weight int // counts only subscriptions and methods
 }
 
-// fullQuotas is how many peers can have Options.Topics at once: it bounds what all have together.
+// fullQuotas limits all peers together to this multiple of Options.Topics.
 const fullQuotas = 4
 
 const tooManyTopics = "too many subscriptions and methods (mesh.topics)"
@@ -24,7 +24,7 @@ func routeWeight(r *routetable.Route) int {
 	return linkstate.Weight(r.Pattern) + linkstate.Weight(r.Origin) - 1
 }
 
-// charge counts a row for the peer that it is of. Called under the lock.
+// charge adds by to the usage of the peer that owns a route. The caller holds n.mu.
 func (n *patternIndex) charge(by int, r *routetable.Route) {
 	name, err := url.PathUnescape(peerOf(r.Origin))
 	if err != nil || name == "" {
@@ -49,7 +49,7 @@ func (n *patternIndex) usageOf(name string) routeUsage {
 	return n.usage[name]
 }
 
-// takeCleared gives the peers that have lost their last row since it was last called.
+// takeCleared returns the peers that have lost their last route since the previous call.
 func (n *patternIndex) takeCleared() (cleared []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -57,7 +57,7 @@ func (n *patternIndex) takeCleared() (cleared []string) {
 	return cleared
 }
 
-// mayGrow tells whether a twin may have more subscriptions and methods, of a weight.
+// mayGrow reports whether a session may add subscriptions and methods of the given weight.
 func (m *Mesh) mayGrow(s *session, more int) bool {
 	n := &m.patterns
 	n.mu.Lock()
@@ -65,23 +65,24 @@ func (m *Mesh) mayGrow(s *session, more int) bool {
 	return more <= 0 || n.usage[s.name].weight+more <= m.opts.Topics && n.weight+more <= fullQuotas*m.opts.Topics
 }
 
-// patternIndex counts the rows of each topic and method, so that who connects can be told all of them without a look at the whole table.
+// patternIndex counts the routes of each topic and method, so that announcements need no table
+// scan.
 type patternIndex struct {
-	mu          sync.Mutex            // guards what follows; a leaf
-	routes      map[string]int        // by pattern: topic:T, rpc:T
-	local       map[string]int        // those that no other router of our kind has told of
-	changed     map[string]bool       // patterns of which own began or ended
-	touched     map[string]bool       // patterns of which any row came or went
-	usage       map[string]routeUsage // by the name of the peer
-	weight      int                   // of all shares
-	cleared     []string              // peers that have lost their last row
-	wake        chan struct{}         // there are some
-	early       []routetable.Change   // that came before the table was looked at
+	mu          sync.Mutex            // guards the fields below; it is a leaf
+	routes      map[string]int        // counts routes by pattern: topic:T or rpc:T
+	local       map[string]int        // counts those that are not learned from native peers
+	changed     map[string]bool       // lists patterns whose local count has left or reached 0
+	touched     map[string]bool       // lists patterns that have gained or lost any route
+	usage       map[string]routeUsage // is keyed by peer name
+	weight      int                   // is the sum over usage
+	cleared     []string              // lists peers that have lost their last route
+	wake        chan struct{}         // signals a change
+	early       []routetable.Change   // holds changes that arrive before the first scan
 	started     bool
-	ignorePeers bool // what peers have is not counted: nobody is told of it (Options.Server)
+	ignorePeers bool // leaves out the routes to peers, for Options.Server
 }
 
-// isAnnounced tells whether peers are told of a row's pattern.
+// isAnnounced reports whether peers are told about a pattern.
 func isAnnounced(pattern string) bool {
 	return strings.HasPrefix(pattern, "topic:") || strings.HasPrefix(pattern, "rpc:")
 }
@@ -100,7 +101,7 @@ func (n *patternIndex) add(by int, routes ...*routetable.Route) {
 	}
 }
 
-// tally counts a row; true where it is the first, or was the last.
+// tally changes a count and reports whether it has left or reached 0.
 func tally(counts map[string]int, pattern string, by int) bool {
 	before := counts[pattern]
 	if counts[pattern] = before + by; before+by <= 0 {
@@ -109,7 +110,7 @@ func tally(counts map[string]int, pattern string, by int) bool {
 	return (before > 0) != (before+by > 0)
 }
 
-// changes gives the patterns of our own that began (true) or ended.
+// changes returns, for each pattern changed since the previous call, whether it has a local route.
 func (n *patternIndex) changes() (own map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -120,7 +121,7 @@ func (n *patternIndex) changes() (own map[string]bool) {
 	return own
 }
 
-// takeTouched gives the patterns whose rows have changed since it was last called.
+// takeTouched returns the patterns whose routes have changed since the previous call.
 func (n *patternIndex) takeTouched() (touched map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -128,7 +129,6 @@ func (n *patternIndex) takeTouched() (touched map[string]bool) {
 	return touched
 }
 
-// applyChange takes a change of the table.
 func (n *patternIndex) applyChange(ch routetable.Change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -143,7 +143,7 @@ func (n *patternIndex) applyChange(ch routetable.Change) {
 	signal(n.wake)
 }
 
-// watch keeps names as the table is.
+// watch scans the table and then follows its changes.
 func (n *patternIndex) watch(t *routetable.Table) (stop func()) {
 	stop = t.OnChange(n.applyChange)
 	snap := t.Snapshot()

@@ -21,37 +21,37 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
-// PeerOptions say how another router is connected to. URL and As are needed.
+// PeerOptions configure a connection to another router. URL and As are required.
 type PeerOptions struct {
 	URL       string        // ws://, wss://, tcp:// or tls://HOST:PORT
-	As        string        // the name that is said there
-	Failovers []string      // URLs that are tried in turn while the first is away
-	Period    time.Duration // the longest delay between two tries; 0 is 1 s
+	As        string        // is the name that this router logs in with
+	Failovers []string      // are tried in turn while URL is unreachable
+	Period    time.Duration // is the longest delay between attempts; 0 is 1 s
 
-	TLS    *tls.Config   // of wss and tls; nil: the system's authorities
-	Key    crypto.Signer // proves the name: RSA or ECDSA; nil: Secret
-	Secret string        // proves the name; empty: it cannot be
+	TLS    *tls.Config   // is for wss and tls; nil trusts the system's authorities
+	Key    crypto.Signer // is an RSA or ECDSA key that proves the name
+	Secret string        // proves the name if Key is nil
 }
 
-// peer is a router that we connect to, again and again.
+// peer dials another router and reconnects to it.
 type peer struct {
 	m       *Mesh
 	opts    PeerOptions
-	name    string // of its twin here
-	wasLost bool   // it was lost, or never there
+	name    string // names its session on this router
+	wasLost bool   // a connection has failed or ended before
 
-	url string // that is connected to
+	url string // is the URL last dialled
 
-	// Owned by the reader of its link.
+	// The connection's reader owns these fields.
 	token        amqpToken
-	proven       []byte // the challenge that was answered
-	identifiedOK bool   // the name is taken
+	proven       []byte // is the challenge last answered
+	identifiedOK bool   // the router has accepted the name
 	waiting      map[wire.ID]func(c *conn, f *wire.Frame)
 	exports      []byte
-	superseded   map[string]map[string]bool // by subscribe and expose: what commands told of since the exports, until the setup is answered
+	superseded   map[string]map[string]bool // lists, by command, topics that changed during the setup
 }
 
-// noteCommand notes that a command has told of a topic.
+// noteCommand records that a command has superseded a topic's entry in the exports.
 func (p *peer) noteCommand(kind, topic string) {
 	if p.exports == nil {
 		return
@@ -62,7 +62,7 @@ func (p *peer) noteCommand(kind, topic string) {
 	p.superseded[kind][topic] = true
 }
 
-// mergeExports leaves out of what was exported what commands have told of since, and adds of that what is there.
+// mergeExports corrects the exported topics by the commands that have arrived since.
 func (p *peer) mergeExports(kind string, exported []string, is func(topic string) bool) []string {
 	exported = slices.DeleteFunc(exported, func(topic string) bool { return p.superseded[kind][topic] })
 	for topic := range p.superseded[kind] {
@@ -95,7 +95,7 @@ func (m *Mesh) Connect(o PeerOptions) error {
 	if m.dialledNames[rid] {
 		return fmt.Errorf("%s is connected to already, as %s", o.URL, o.As)
 	}
-	if m.dialledNames[p.name] { // one of several
+	if m.dialledNames[p.name] { // several peers use the same As
 		p.name = rid
 	}
 	m.dialledNames[p.name], m.dialledNames[rid] = true, true
@@ -103,13 +103,13 @@ func (m *Mesh) Connect(o PeerOptions) error {
 	return nil
 }
 
-// CheckPeer says what is wrong with the URL of a peer, else gives it with its port.
+// CheckPeer validates the URL of a peer and returns it with an explicit port.
 func CheckPeer(url string) (whole string, err error) {
 	scheme, address, err := peerAddress(url)
 	return scheme + "://" + address, err
 }
 
-// CheckName says why something cannot be the name of a component or router.
+// CheckName validates the name of a component or router.
 func CheckName(name string) error {
 	switch bad := wire.NameProblem(name); {
 	case bad != "":
@@ -120,7 +120,6 @@ func CheckName(name string) error {
 	return nil
 }
 
-// peerAddress gives scheme and host:port of a peer's URL.
 func peerAddress(text string) (scheme, address string, err error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || u.User != nil || !slices.Contains([]string{"ws", "wss", "tcp", "tls"}, u.Scheme) {
@@ -139,7 +138,7 @@ func peerAddress(text string) (scheme, address string, err error) {
 	return u.Scheme, net.JoinHostPort(u.Hostname(), port), nil
 }
 
-// run is the reconnection loop: the first URL, then the failovers, and again.
+// run is the reconnection loop. It tries the primary URL and then each failover.
 func (p *peer) run() {
 	p.m.names.hold(p.name, true)
 	told := false
@@ -162,7 +161,7 @@ func (p *peer) run() {
 			if p.m.ctx.Err() != nil {
 				return
 			}
-			if !told { // once for each outage
+			if !told { // log once per outage
 				p.m.opts.Log.Warn("a router is away", "url", u, "error", err)
 				told = true
 			}
@@ -198,7 +197,7 @@ func (p *peer) dial(text string) (transport, error) {
 	return newTCPTransport(nc, o), nil
 }
 
-// disconnectClients ends the connections of others, where this router has been their failover: they go back to the first too.
+// disconnectClients closes the accepted connections, so that clients also return to the primary.
 func (m *Mesh) disconnectClients() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -211,7 +210,7 @@ func (m *Mesh) disconnectClients() {
 
 var errTaken = errors.New("a component has the name by which a router is connected to")
 
-// identify says who we are. Called by the link's reader before it reads.
+// identify starts the login. The reader calls it before its first read.
 func (p *peer) identify(c *conn) error {
 	p.waiting, p.exports, p.proven, p.identifiedOK = map[wire.ID]func(*conn, *wire.Frame){}, nil, nil, false
 	c.login.Name = p.name
@@ -223,7 +222,7 @@ func (p *peer) identify(c *conn) error {
 	return nil
 }
 
-// ports is the map of ports that this router listens on: it tells that we are one.
+// ports returns the map of listening ports, by which the peer recognises a router.
 func (m *Mesh) ports() []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -238,7 +237,7 @@ func (m *Mesh) ports() []byte {
 		}
 	}
 	if len(ports) == 0 {
-		ports["ws"] = 0 // a router all the same
+		ports["ws"] = 0 // an empty map would mark a component
 	}
 	b := wire.AppendHead(nil, wire.MajorMap, uint64(len(ports)))
 	for _, kind := range []string{"tcp", "ws"} {
@@ -249,23 +248,22 @@ func (m *Mesh) ports() []byte {
 	return b
 }
 
-// request sends a request of our own; answer gets what comes back.
+// request sends a frame of this router, and calls answer with the response.
 func (p *peer) request(c *conn, f *wire.Frame, answer func(c *conn, f *wire.Frame)) {
 	p.requestWithID(wire.NewID(), c, f, answer)
 }
 
-// requestWithID is ask with an id.
 func (p *peer) requestWithID(id wire.ID, c *conn, f *wire.Frame, answer func(c *conn, f *wire.Frame)) {
 	f.ID, f.HasID = id, true
 	p.waiting[id] = answer
 	c.reply(f)
 }
 
-// handleResponse takes the answer to one of ours; false where it is none (sendto_origin).
+// handleResponse dispatches a response to request, and returns false for any other response.
 func (p *peer) handleResponse(c *conn, f *wire.Frame) bool {
 	take := p.waiting[f.ID.Bare()]
 	if take == nil && f.ID.Bare() == connectionID && f.Status == wire.StatusChallenge {
-		take = p.handleLoginResponse // the router takes nobody without a proof (await_challenge)
+		take = p.handleLoginResponse // the router requires a proof and challenges first
 	}
 	if take == nil {
 		return false
@@ -275,8 +273,8 @@ func (p *peer) handleResponse(c *conn, f *wire.Frame) bool {
 	return true
 }
 
-// handleLoginResponse goes on when the name is taken: it proves it, or tells what we have. A router that takes nobody without a proof challenges first, and may
-// answer the identity with the same challenge, or when that is answered; or not at all.
+// handleLoginResponse answers a challenge, or sends setup once the name is accepted. A router that
+// challenges first may repeat the challenge, or answer the identity late or never.
 func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 	switch f.Status {
 	case wire.StatusOK:
@@ -309,19 +307,19 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 	}
 }
 
-// short is the beginning of an answer, as JSON, for the log.
+// short returns the start of a response as JSON, for the log.
 func short(item []byte) string {
 	b, _ := wire.AppendItemJSON(nil, item)
 	return string(b[:min(len(b), 200)])
 }
 
-// setupCommand is the command setup: all that others than the peer have here, and the key by which we come for AMQP.
+// setupCommand encodes setup: the topics and methods of everyone but the peer, and the AMQP token.
 func (m *Mesh) setupCommand(s *session, token amqpToken) []byte {
 	exposed, subscribed := m.initialAnnouncement(s)
 	b := wire.AppendText(wire.AppendText([]byte{wire.MajorMap<<5 | 3}, "cmd"), "setup")
 	b = wire.AppendTexts(wire.AppendText(b, "exposers"), exposed)
 	b = wire.AppendTexts(wire.AppendText(b, "subscribers"), subscribed)
-	if m.opts.Server { // no router that others could reach anything by
+	if m.opts.Server { // a server relays nothing, so it is no native peer
 		return b
 	}
 	b[0] += 2
@@ -329,8 +327,8 @@ func (m *Mesh) setupCommand(s *session, token amqpToken) []byte {
 	return wire.AppendUint64(wire.AppendText(b, advertiseCommand), m.routerID)
 }
 
-// handleSetupResponse takes the answer of setup: a router of our kind gives its mark in it. Of another kind, what it has said to the identity are its topics (update_tables),
-// and it is asked for its publishes.
+// handleSetupResponse completes the connection. A native peer responds with its router id. Any
+// other router has listed its topics in response to the identity, and must be sent reactive.
 func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	s := c.session.Load()
 	if f.Status != wire.StatusOK {
@@ -338,12 +336,12 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 		c.ending = true
 		return
 	}
-	if mark, token := parseSetupResponse(f.Data); mark != 0 {
+	if id, token := parseSetupResponse(f.Data); id != 0 {
 		if token {
 			url, key := p.url, p.token
 			s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, url, key) }))
 		}
-		p.m.native.addNeighbour(s, mark)
+		p.m.native.addNeighbour(s, id)
 		return
 	}
 	exposed, subscribed, err := parseExports(p.exports)
@@ -362,7 +360,7 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	p.request(c, adminOf("reactive"), func(*conn, *wire.Frame) {})
 }
 
-// adminOf makes a command of no arguments but status.
+// adminOf returns a command whose only argument is status: true.
 func adminOf(cmd string) *wire.Frame {
 	b := wire.AppendText(wire.AppendText([]byte{wire.MajorMap<<5 | 2}, "cmd"), cmd)
 	return &wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: append(wire.AppendText(b, "status"), wire.True)}

@@ -21,7 +21,7 @@ const notHeld = math.MaxInt64
 
 // autoReactive is the state of a connection's delivery under Options.AlwaysReactive.
 type autoReactive struct {
-	mu    sync.Mutex  // guards what follows; it is taken before the twin's lock
+	mu    sync.Mutex  // guards the fields below; it is taken before session.mu
 	over  bool        // the component has sent reactive itself, or the connection has ended
 	timer *time.Timer // resumes delivery; nil: nothing is held
 	since int64       // publishes after this stamp are held
@@ -32,7 +32,7 @@ func (c *conn) handleReactive(_ *wire.Frame, cmd *command) (wire.Status, []byte)
 	switch {
 	case cmd.Status != nil && *cmd.Status == 0:
 		s.setReactive(false)
-	case cmd.LookBack == nil: // rembus.python says no more than that: it gets what its subscriptions want
+	case cmd.LookBack == nil: // rembus.python sends none, so the subscriptions decide
 		c.m.startDelivery(s, math.Inf(1), heldSince)
 	default:
 		c.m.startDelivery(s, float64(*cmd.LookBack), heldSince)
@@ -91,7 +91,7 @@ func (c *conn) postponeDelivery() bool {
 func (c *conn) resumeDelivery() {
 	s, u := c.session.Load(), &c.auto
 	u.mu.Lock()
-	defer u.mu.Unlock() // endUnasked waits for the replay
+	defer u.mu.Unlock() // endAutoReactive waits for the replay
 	if u.timer == nil || s.currentConn() != c {
 		return
 	}
@@ -120,19 +120,18 @@ type withholding uint8
 
 const (
 	withholdingUnseen withholding = iota
-	withholdingToLog              // the next flush logs it, outside the twin's lock
+	withholdingToLog              // the next flush logs it, outside session.mu
 	withholdingKnown              // it was logged, or need not be
 )
 
-// noteWithheld records that a publish did not go to a twin that is not reactive. Called under the
-// lock.
+// noteWithheld records that a publish was withheld from a session. The caller holds s.mu.
 func (s *session) noteWithheld() {
 	if s.conn != nil && s.withheld == withholdingUnseen && !s.m.opts.AlwaysReactive {
 		s.withheld = withholdingToLog
 	}
 }
 
-// takeWarning reports once that warnWithheld is due. Called under the lock.
+// takeWarning reports once that warnWithheld is due. The caller holds s.mu.
 func (s *session) takeWarning() bool {
 	if s.withheld != withholdingToLog {
 		return false

@@ -10,25 +10,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// nameRegistry bounds the names that something is kept for: rows, a twin, a file of acks. Where it is full a new name takes the place of the one that has been away
-// longest and is owed nothing; where there is none such, it is refused. An operator has a name forgotten by clearing its rows.
+// nameRegistry limits the names that have routes, a session or an ack log. When it is full, a new
+// name evicts the longest-offline one without subscriptions, methods or unacknowledged publishes,
+// or is refused. An operator frees a name by clearing its routes.
 type nameRegistry struct {
 	m *Mesh
 
-	mu      sync.Mutex            // guards what follows; held while a name is forgotten
-	entries map[string]*nameEntry // written under Mesh.mu as well, and so read under either
-	offline list.List             // names, the one that went first in front
-	warned  bool                  // that it is full was logged
+	mu      sync.Mutex            // guards the fields below, and is held during an eviction
+	entries map[string]*nameEntry // is written under Mesh.mu too, and read under either
+	offline list.List             // lists names, longest offline first
+	warned  bool                  // the log has said that the registry is full
 }
 
 type nameEntry struct {
-	holds   int           // connections that have the name
-	element *list.Element // in away, where it has no holds
+	holds   int           // counts the connections that use the name
+	element *list.Element // is its place in offline while holds is 0
 }
 
 const tooManyNames = "the router keeps no more names (mesh.names)"
 
-// newNameRegistry lists the names that a former life has left, in the order of their rows.
+// newNameRegistry registers the names of a previous run, in the order of their routes.
 func newNameRegistry(m *Mesh) *nameRegistry {
 	r := &nameRegistry{m: m, entries: map[string]*nameEntry{}}
 	add := func(escaped string) {
@@ -39,14 +40,14 @@ func newNameRegistry(m *Mesh) *nameRegistry {
 	for route := range m.table.Snapshot().Routes() {
 		add(peerOf(route.Origin))
 	}
-	files, _ := os.ReadDir(m.opts.Acks) // there is none before the first is written
+	files, _ := os.ReadDir(m.opts.Acks) // the directory is created with the first log
 	for _, f := range files {
 		add(f.Name())
 	}
 	return r
 }
 
-// peerOf gives the name in an origin, escaped as it is there; empty where that is no peer's.
+// peerOf returns the escaped peer name in an origin, or "".
 func peerOf(origin string) string {
 	rest, ok := strings.CutPrefix(origin, "peer:")
 	if !ok {
@@ -56,7 +57,7 @@ func peerOf(origin string) string {
 	return name
 }
 
-// hold keeps a name until release; false where there is no room for it. For one that is configured there always is.
+// hold pins a name until release. It fails if the registry is full, unless the name is configured.
 func (r *nameRegistry) hold(name string, configured bool) bool {
 	if !wire.IsNamed(name) {
 		return true
@@ -79,7 +80,6 @@ func (r *nameRegistry) hold(name string, configured bool) bool {
 	return true
 }
 
-// release ends a hold.
 func (r *nameRegistry) release(name string) {
 	if !wire.IsNamed(name) {
 		return
@@ -93,7 +93,7 @@ func (r *nameRegistry) release(name string) {
 	}
 }
 
-// ensureCapacity tells whether there is room for one more name. Called under the lock.
+// ensureCapacity makes space for one name, or returns false. The caller holds r.mu.
 func (r *nameRegistry) ensureCapacity() bool {
 	if len(r.entries) < r.m.opts.Names {
 		return true
@@ -111,7 +111,7 @@ func (r *nameRegistry) ensureCapacity() bool {
 	return false
 }
 
-// sweep forgets those that are away and whose last row was taken.
+// sweep forgets the offline names that have lost their last route.
 func (r *nameRegistry) sweep() {
 	for _, name := range r.m.patterns.takeCleared() {
 		r.mu.Lock()
@@ -120,14 +120,14 @@ func (r *nameRegistry) sweep() {
 	}
 }
 
-// forgetCleared forgets a name if it is away and has no rows. Called under the lock.
+// forgetCleared forgets a name if it is offline and has no routes. The caller holds r.mu.
 func (r *nameRegistry) forgetCleared(name string) {
 	if e := r.entries[name]; e != nil && e.holds == 0 && r.m.patterns.usageOf(name).routes == 0 {
 		r.forget(name)
 	}
 }
 
-// forget drops all that is kept for a name that is away, but its key. Called under the lock.
+// forget drops all state of an offline name except its key. The caller holds r.mu.
 func (r *nameRegistry) forget(name string) {
 	m, s := r.m, r.m.loadSession(name)
 	r.offline.Remove(r.entries[name].element)
@@ -139,14 +139,13 @@ func (r *nameRegistry) forget(name string) {
 	m.withdraw(s)
 }
 
-// hasUnacknowledged tells whether the QoS of a publish to or from the twin is not seen through yet.
 func (s *session) hasUnacknowledged() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.out.waiting) > 0 || len(s.in.seen) > 0
 }
 
-// retire gives back what waits for the twin, and removes its file.
+// retire releases the session's queue and removes its ack log.
 func (s *session) retire() {
 	s.placeholder.Store(true)
 	s.releaseQueue()

@@ -17,26 +17,26 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A component that becomes reactive gets what it has missed from what is kept (rest.go): of the last msg_from nanoseconds, what is newer than its mark, the
-// stamp of the newest publish that was sent to it, and of each topic what is within the msg_from of its subscription (rembus.md, 7.2). Until it has caught up
-// what is published goes to it from there too, and not from the node, so that all comes in order and once. So it goes with a component that takes less than
-// it is sent.
+// A component that becomes reactive is sent what it has missed from the retention log: publishes
+// that are newer than its position and within the msg_from of both the reactive command and the
+// subscription. Until it has caught up, new publishes reach it through the log too, so that each
+// arrives once and in order. A component that reads too slowly is switched to the log as well.
 
-// replay is how far a twin has caught up. Guarded by the twin's lock, at by who has set busy.
+// replay is a session's progress through the log. session.mu guards it; whoever set busy owns
+// cursor.
 type replay struct {
 	cursor  retain.Cursor
-	after   int64   // the mark when it began: what is newer is wanted
-	skipped []int64 // and these
-	began   int64   // from when it looks back
-	since   int64   // what is older is not wanted
-	live    int64   // what is newer was published since, and looks not back
-	busy    bool    // somebody is at it
+	after   int64   // is the session's position at the start; newer stamps are wanted
+	skipped []int64 // lists older stamps that are wanted too
+	began   int64   // is the time from which subscriptions look back
+	since   int64   // is the oldest stamp wanted
+	live    int64   // newer stamps count as live publishes, and need no look-back
+	busy    bool    // a goroutine is reading, or the replay is held
 
-	origins map[uint64]bool // routers that have missed what is not newer than live; others have not
-	scratch []byte          // a frame
+	origins map[uint64]bool // lists the routers whose outage is replayed; nil for a component
+	scratch []byte          // holds one frame
 }
 
-// wants tells whether a line is to be looked at.
 func (r *replay) wants(stamp int64) bool {
 	if stamp <= r.after && !slices.Contains(r.skipped, stamp) {
 		return false
@@ -44,11 +44,11 @@ func (r *replay) wants(stamp int64) bool {
 	return stamp > r.live || stamp >= r.since
 }
 
-// maxSkipped is how many publishes a twin can have missed that are older than its mark: those that were on their way when it went.
+// maxSkipped bounds the missed stamps below a position, which were in flight at a disconnection.
 const maxSkipped = 1 << 12
 
-// startDelivery has publishes sent to a twin, and what it has missed, as far as it looks back.
-// Whatever was published after the stamp heldSince is sent too; notHeld is no such stamp.
+// startDelivery makes a session reactive, and replays what it missed within lookBack or after the
+// stamp heldSince, which may be notHeld.
 func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 	far := 0.0
 	if m.retained != nil && s.named && s.nativeID.Load() == 0 && lookBack > 0 {
@@ -67,8 +67,9 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 	s.pump(now)
 }
 
-// replayToRouter has a router be sent what one behind it, or itself, has missed since a time. It knows by its own log what it has had.
-// The replay is returned busy: it sends nothing until the caller clears that.
+// replayToRouter starts to replay what the router origin has missed, through this neighbour, which
+// de-duplicates by its own log. The replay is returned busy and sends nothing until that is
+// cleared.
 func (s *session) replayToRouter(since int64, origin uint64) *replay {
 	r := &replay{busy: true, since: since, live: s.m.retained.DeliveredUpTo(), origins: map[uint64]bool{origin: true}}
 	s.mu.Lock()
@@ -85,7 +86,7 @@ func (s *session) replayToRouter(since int64, origin uint64) *replay {
 	return r
 }
 
-// dropReplayable has what waits for a router that has gone, and is kept since a time, be sent from there when it is back.
+// dropReplayable removes from an offline router's queue what a replay from since will send.
 func (s *session) dropReplayable(since int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +102,7 @@ func (s *session) dropReplayable(since int64) {
 	s.commitLog()
 }
 
-// startReplay has a twin catch up. Called under the lock.
+// startReplay positions the cursor and schedules the replay. The caller holds s.mu.
 func (s *session) startReplay(r *replay) {
 	from := max(r.after, r.since-1)
 	if r.origins != nil {
@@ -114,7 +115,7 @@ func (s *session) startReplay(r *replay) {
 	s.replay, s.needsClock = r, true
 }
 
-// switchToReplay has a component that takes less than it is sent get the rest when it does; false where it cannot. Called under the lock.
+// switchToReplay serves a slow subscriber from the log, if that is possible. The caller holds s.mu.
 func (s *session) switchToReplay() bool {
 	if s.m.retained == nil || !s.named || !s.reactive || s.isRouter.Load() && s.nativeID.Load() == 0 {
 		return false
@@ -126,7 +127,7 @@ func (s *session) switchToReplay() bool {
 	return true
 }
 
-// shouldSendLive tells whether a publish goes out now: not where the twin is away, or gets it of what is kept. Called under the lock.
+// shouldSendLive reports whether a publish is sent now, not later or never. The caller holds s.mu.
 func (s *session) shouldSendLive(stamp int64, wanted bool) bool {
 	switch {
 	case !s.reactive:
@@ -136,14 +137,14 @@ func (s *session) shouldSendLive(stamp int64, wanted bool) bool {
 	case stamp == 0:
 		return true
 	case stamp <= s.replayedUpTo:
-		return wanted // who waits for its outcome gets it twice rather than not
+		return wanted // a sender that awaits the outcome prefers a duplicate to a loss
 	case s.replay != nil:
 		return stamp <= s.replay.after
 	}
 	return true
 }
 
-// markSkipped notes a publish that a twin does not get. Most are newer than its mark, which says so. Called under the lock.
+// markSkipped records a missed publish that the position would hide. The caller holds s.mu.
 func (s *session) markSkipped(stamp int64) {
 	if !s.named || stamp == 0 || stamp > s.position || stamp <= s.replayedUpTo || slices.Contains(s.skipped, stamp) {
 		return
@@ -156,10 +157,9 @@ func (s *session) markSkipped(stamp int64) {
 	s.logRecord(recordSkipped, appendStamp(nil, stamp))
 }
 
-// advancePosition notes that a twin was sent a publish. Called under the lock.
 func (s *session) advancePosition(stamp int64) { s.position = max(s.position, stamp) }
 
-// logPosition has the mark kept. Called under the lock.
+// logPosition adds the position to the ack log if it has changed. The caller holds s.mu.
 func (s *session) logPosition() {
 	if s.position != s.loggedPosition {
 		s.loggedPosition = s.position
@@ -168,7 +168,7 @@ func (s *session) logPosition() {
 	}
 }
 
-// catchUp sends what a twin has missed, as much as there is room for. What is left the clock sees to, and acks.
+// catchUp replays while the session has capacity. Acks and the clock call it again.
 func (s *session) catchUp() {
 	s.mu.Lock()
 	r := s.replay
@@ -191,7 +191,7 @@ func (s *session) catchUp() {
 		s.mu.Lock()
 	}
 	r.busy = false
-	if cap(r.scratch) > memory.Light { // the twin may take nothing more for long
+	if cap(r.scratch) > memory.Light { // the peer may stall for a long time
 		r.scratch = nil
 		r.cursor.Release()
 	}
@@ -203,7 +203,7 @@ func (s *session) catchUp() {
 	}
 }
 
-// hasReplayCapacity tells whether a twin can be sent what it has missed: half of what may wait is left for what comes otherwise. Called under the lock.
+// hasReplayCapacity reports whether the queues are at most half full. The caller holds s.mu.
 func (s *session) hasReplayCapacity() bool {
 	if s.conn == nil || len(s.out.waiting) > s.m.opts.HardCount/2 || s.out.bytes > s.m.opts.HardQueue/2 || !s.fits(0) {
 		return false
@@ -213,9 +213,9 @@ func (s *session) hasReplayCapacity() bool {
 	return s.conn.transport.Pending() <= s.m.opts.HardQueue/2
 }
 
-// replayRecords sends lines, or ends the replay where there are none and there is nothing new. Called under the lock.
+// replayRecords sends records, or ends the replay at the end of the log. The caller holds s.mu.
 func (s *session) replayRecords(r *replay, lines []byte) {
-	if len(lines) == 0 { // no publish is missed between this and the next: each has its stamp before it is here
+	if len(lines) == 0 { // read again under s.mu: a publish is appended before it is delivered
 		var last int64
 		if lines, last = s.m.retained.Read(&r.cursor); len(lines) == 0 {
 			s.replay, s.replayedUpTo = nil, last
@@ -238,11 +238,11 @@ func (s *session) replayRecords(r *replay, lines []byte) {
 	s.commitLog()
 }
 
-// replayRecord sends what a line has, where the twin is to get it. Called under the lock.
+// replayRecord sends one record if the session may and should get it. The caller holds s.mu.
 func (s *session) replayRecord(r *replay, line []byte) {
 	var f wire.Frame
 	stamp, from, frame, err := retain.ParseRecord(line, r.scratch, &f)
-	if r.scratch = frame; err != nil || from == s.name || from != "" && (s.m.opts.Server || wire.TenantOf(from) != s.tenant) { // as reaches says
+	if r.scratch = frame; err != nil || from == s.name || from != "" && (s.m.opts.Server || wire.TenantOf(from) != s.tenant) { // as in mayRelayTo
 		return
 	}
 	topic := string(f.Name)
@@ -251,7 +251,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 	}
 	native := s.nativeID.Load() != 0
 	if native && from == "" && stamp <= r.live {
-		return // of AMQP, which has its own way there
+		return // AMQP messages reach native peers over AMQP
 	}
 	now := time.Time{}
 	for _, k := range s.replayKeys(r, topic, stamp) {
@@ -268,7 +268,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 	}
 }
 
-// nativeHeader is the head of a publish that a router is sent again.
+// nativeHeader returns the flags and id of a publish that is replayed to a native peer.
 func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame {
 	head := wire.Frame{Type: wire.Publish, HasID: true, Flags: cmp.Or(f.Flags, wire.FlagSlot)}
 	head.ID, _ = s.m.retained.IDOf(line)
@@ -278,7 +278,7 @@ func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame
 	return head
 }
 
-// replayKeys gives the lanes by which a twin gets what was published on a topic at a time.
+// replayKeys returns the subscriptions through which the session gets a retained publish.
 func (s *session) replayKeys(r *replay, topic string, stamp int64) (keys []subscriptionKey) {
 	var scratch [4]routetable.Group
 	name := "topic:" + topic
@@ -296,16 +296,16 @@ func (s *session) replayKeys(r *replay, topic string, stamp int64) (keys []subsc
 	return keys
 }
 
-// covers tells whether a row has its twin get what was published at a time: as far as a subscription looks back, or since a router was away.
+// covers reports whether a route looks back to the stamp, or leads to a router being replayed to.
 func (r *replay) covers(route *routetable.Route, stamp int64) bool {
 	if r.origins == nil {
 		return lookBackOf(route) > float64(r.began-stamp)
 	}
-	mark, ok := linkstate.ParseID(route.Origin[strings.LastIndexByte(route.Origin, '/')+1:])
-	return ok && r.origins[mark]
+	id, ok := linkstate.ParseID(route.Origin[strings.LastIndexByte(route.Origin, '/')+1:])
+	return ok && r.origins[id]
 }
 
-// lookBackOf is how far back a subscription looks, in nanoseconds.
+// lookBackOf returns the msg_from of a subscription, in nanoseconds.
 func lookBackOf(r *routetable.Route) float64 {
 	text, ok := strings.CutPrefix(r.Note, notePrefix)
 	if !ok || !strings.HasPrefix(r.Origin, "peer:") {
@@ -318,7 +318,6 @@ func lookBackOf(r *routetable.Route) float64 {
 	return far
 }
 
-// maxLookBack is how far back a twin looks on any topic.
 func (m *Mesh) maxLookBack(s *session) (far float64) {
 	for _, r := range m.table.Snapshot().OfOrigin(originOf(s.name)) {
 		far = max(far, lookBackOf(r))

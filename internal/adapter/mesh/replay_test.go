@@ -28,7 +28,7 @@ func retentionOptions(dir string) Options {
 	return Options{Acks: filepath.Join(dir, "acks"), RetentionDir: filepath.Join(dir, "rest"), AckTimeout: time.Hour}
 }
 
-// A component gets what it has missed over the end of the router, once: also where that was no orderly end (A55).
+// A component gets what it has missed over the end of the router, once: also where that was no orderly end.
 func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 	dir := t.TempDir()
 	r := startRouter(t, retentionOptions(dir))

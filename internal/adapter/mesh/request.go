@@ -11,25 +11,25 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// pendingRequest is a request that waits for its answer.
+// pendingRequest is a request that waits for its response.
 type pendingRequest struct {
-	from       *session // who asked; nil: answer is
-	id         wire.ID  // as it was asked
+	from       *session // is the caller, or nil if onResponse is set
+	id         wire.ID  // is the caller's id
 	topic      string
-	data       []byte // the arguments
+	data       []byte // holds the arguments
 	deadline   time.Time
-	onResponse func(f *wire.Frame) // takes the answer, or that there is none in time; nil: it goes to from
+	onResponse func(f *wire.Frame) // receives the response or the timeout
 }
 
 func (q *pendingRequest) size() int { return len(q.topic) + len(q.data) }
 
-// handleRequest has one who exposes the method run it, or a component that is named.
+// handleRequest forwards a request to an exposer of the method, or to the component that it names.
 func (c *conn) handleRequest(f *wire.Frame) error {
 	if !c.permitted() {
 		return errNotPermitted
 	}
-	c.flushBatch()                        // what was published before comes before
-	if f.Target != nil && c.json.Load() { // there a slash parts target and method, unless it is of the method's name
+	c.flushBatch()                        // earlier publishes go first
+	if f.Target != nil && c.json.Load() { // in JSON the slash may belong to the method's name
 		if whole := string(f.Target) + "/" + string(f.Name); c.m.hasMethod(whole) {
 			f.Target, f.Name = nil, []byte(whole)
 		}
@@ -54,7 +54,6 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 	return c.forwardRequest("rpc:", f.Name, f)
 }
 
-// handleDirectRequest sends a request to the component that it names.
 func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) error {
 	target := string(f.Target)
 	switch status := c.m.checkTarget(s, target, topic); status {
@@ -63,7 +62,7 @@ func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) erro
 	case wire.StatusNoMethod:
 		c.refuse(f.ID, status, topic+": method unknown")
 	case wire.StatusLoopback:
-		// Its own method: the router has none but the built-ins.
+		// The target is the caller itself, so only a built-in method can answer.
 		if answer, ok := c.m.builtin(topic); ok {
 			c.respond(f.ID, wire.StatusOK, answer)
 			return nil
@@ -75,7 +74,7 @@ func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) erro
 	return nil
 }
 
-// forwardRequest sends a request into the node. Where nobody takes it, the asker is told.
+// forwardRequest sends a request into the node, and refuses it if no peer takes it.
 func (c *conn) forwardRequest(scheme string, name []byte, f *wire.Frame) error {
 	e := &envelope{id: f.ID.Bytes(), hasID: true, flags: byte(f.ID.Form), data: f.Data}
 	if f.Target != nil {
@@ -94,8 +93,8 @@ func (c *conn) forwardRequest(scheme string, name []byte, f *wire.Frame) error {
 	return err
 }
 
-// forwardToOtherProtocol is request where the rows lead to others than peers: they are given an address for the answer. Where nobody takes the message, the asker is
-// told when that is known.
+// forwardToOtherProtocol sends a request with a reply address, and refuses it unless it is
+// accepted.
 func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame, e *envelope) error {
 	q := &pendingRequest{from: c.session.Load(), id: f.ID, topic: string(f.Name), data: append([]byte(nil), f.Data...)}
 	id, ok := c.m.awaitReply(q)
@@ -112,13 +111,13 @@ func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame,
 		}
 	})
 	c.inlet.Flush()
-	if c.source.taken { // a peer had it after all
+	if c.source.taken { // a Rembus peer took it after all
 		m.responder.session.takePending(id)
 	}
 	return err
 }
 
-// handleResponse takes an answer to who has asked. Those to commands that were passed on have nobody who has.
+// handleResponse returns a response to its caller. It drops responses to flooded commands.
 func (c *conn) handleResponse(f *wire.Frame) {
 	s := c.session.Load()
 	if c.dialled != nil && c.dialled.handleResponse(c, f) {
@@ -139,7 +138,7 @@ func (c *conn) handleResponse(f *wire.Frame) {
 	answer.ID = q.id
 	q.from.send(c, &answer)
 	if q.notifiesSubscribers(f) {
-		c.publishNotice(q.from, q.topic, q.data) // the subscribers of the topic get the arguments, but who has asked
+		c.publishNotice(q.from, q.topic, q.data) // every subscriber but the caller gets the arguments
 	}
 }
 
@@ -156,7 +155,7 @@ func (m *Mesh) builtin(topic string) (answer []byte, ok bool) {
 	return nil, false
 }
 
-// checkMethod tells whether somebody can take a request for a method, else the status that its asker gets and words (find_implementor).
+// checkMethod returns StatusOK if someone can run a method, and otherwise a status and a reason.
 func (m *Mesh) checkMethod(s *session, topic string) (wire.Status, string) {
 	var scratch [4]routetable.Group
 	groups := m.table.Snapshot().LookupInto(scratch[:0], "rpc:"+topic, nil)
@@ -181,7 +180,7 @@ func (m *Mesh) checkMethod(s *session, topic string) (wire.Status, string) {
 	return wire.StatusMethodUnavailable, topic + ": method unavailable"
 }
 
-// checkTarget tells whether a request that names a component can go there (manage_target).
+// checkTarget returns StatusOK if a request can reach the component that it names.
 func (m *Mesh) checkTarget(s *session, target, topic string) wire.Status {
 	if wire.NameProblem(target) != "" || m.opts.Server && !m.leadsToOtherProtocol("node:"+target) {
 		return wire.StatusNoTarget
@@ -208,7 +207,6 @@ func (m *Mesh) checkTarget(s *session, target, topic string) wire.Status {
 	return status
 }
 
-// hasMethod tells whether anybody has the method.
 func (m *Mesh) hasMethod(topic string) bool {
 	if _, ok := m.builtin(topic); ok {
 		return true
@@ -217,8 +215,8 @@ func (m *Mesh) hasMethod(topic string) bool {
 	return len(m.table.Snapshot().LookupInto(scratch[:0], "rpc:"+topic, nil)) > 0
 }
 
-// sendRequest sends a request, and keeps who is to have the answer. An id that is out already is another's: then it goes by one of ours. ok is false where the
-// twin is away, or has too much to answer: then it is who asks that is refused, and not the twin that is closed.
+// sendRequest sends a request and records it as pending, under a new id if its own is in use. It
+// returns false if the peer is offline or overloaded: the caller is refused, and the peer stays.
 func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bool) {
 	s.mu.Lock()
 	if s.conn == nil || s.isPendingFull() || s.isBacklogged() || s.m.mayOverflow(q.size()) && !s.fits(2*q.size()) {
@@ -226,14 +224,14 @@ func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bo
 		return false
 	}
 	id := s.adaptID(f.ID.Bare())
-	if _, taken := s.pending[id]; taken || id.IsZero() { // rembus.python takes 0 for none
+	if _, taken := s.pending[id]; taken || id.IsZero() { // rembus.python treats 0 as no id
 		id = wire.NewID()
 	}
 	s.needsClock = s.needsClock || len(s.pending) == 0
 	s.addPending(id, q)
 	sent := *f
 	sent.ID = id
-	if !s.isRouter.Load() { // it has arrived. rembus.python looks further for a target that is not the very name of its node
+	if !s.isRouter.Load() { // rembus.python would forward a target that is not exactly its own name
 		sent.Target = nil
 	}
 	s.sendLocked(&sent)
@@ -242,7 +240,7 @@ func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bo
 	return true
 }
 
-// addPending notes a question under the id of its answer. Called under the lock.
+// addPending and removePending require s.mu.
 func (s *session) addPending(id wire.ID, q *pendingRequest) {
 	if s.pending == nil {
 		s.pending = map[wire.ID]*pendingRequest{}
@@ -254,7 +252,6 @@ func (s *session) addPending(id wire.ID, q *pendingRequest) {
 	s.pendingCount.Add(1)
 }
 
-// removePending forgets a question. Called under the lock.
 func (s *session) removePending(id wire.ID) {
 	s.pendingBytes -= s.pending[id].size()
 	s.updateMeter()
@@ -262,7 +259,7 @@ func (s *session) removePending(id wire.ID) {
 	s.pendingCount.Add(-1)
 }
 
-// takePending takes the question that an answer is for, nil where nobody has asked.
+// takePending removes and returns the request with the given id, or nil.
 func (s *session) takePending(id wire.ID) *pendingRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,7 +270,7 @@ func (s *session) takePending(id wire.ID) *pendingRequest {
 	return q
 }
 
-// isPendingFull tells whether no more questions can wait for the twin's answers. Called under the lock.
+// isPendingFull reports whether the session can take no more requests. The caller holds s.mu.
 func (s *session) isPendingFull() bool {
 	return len(s.pending) >= maxPending || s.pendingBytes >= 4*s.m.opts.HardQueue
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Rows of the table are all that says who gets what:
+// The mesh keeps no subscriber lists. It writes these routes into the table:
 //
-//	topic:T  --> peer:NAME   all; its note is how far back a subscriber looks (msg_from=…)
-//	rpc:T    --> peer:NAME   first (first_up) or any (round_robin, less_busy)
-//	node:N   --> peer:NAME   first; of a pool's member group@… also node:group as a method, fallback
+//	topic:T --> peer:NAME   pick all; the note holds the look-back (msg_from=...)
+//	rpc:T   --> peer:NAME   pick first (first_up) or any (round_robin, less_busy)
+//	node:N  --> peer:NAME   pick first; GROUP@... also gets a fallback route node:GROUP
 //
-// Their origins are below peer:NAME/: c what NAME has said, n what it is called.
+// The origin is peer:NAME/c for the routes of NAME's commands, and peer:NAME/n for its name.
 
-// originOf is the prefix of the origins of a twin's rows.
+// originOf returns the prefix of the origins of a session's routes.
 func originOf(name string) string { return "peer:" + url.PathEscape(name) + "/" }
 
-// hopOf is the address of a twin's hop.
+// hopOf returns the address of a session in routes.
 func hopOf(name string) string { return "peer:" + strings.ReplaceAll(name, "$", "$$") }
 
 const notePrefix = "msg_from="
 
-// topicRoute is the row of a subscription. lookBack is in nanoseconds.
+// topicRoute returns the route of a subscription. lookBack is in nanoseconds.
 func topicRoute(name, topic string, lookBack float64) routetable.Route {
 	r := routetable.NewRoute("topic:"+topic, hopOf(name))
 	r.Origin = originOf(name) + "c"
@@ -39,7 +39,8 @@ func topicRoute(name, topic string, lookBack float64) routetable.Route {
 	return r
 }
 
-// methodRoute is the row of an exposed method; ok is false where no row can have the name.
+// methodRoute returns the route of an exposed method. ok is false if no pattern can express the
+// name.
 func (m *Mesh) methodRoute(name, topic string) (r routetable.Route, ok bool) {
 	pattern, ok := routetable.QuotePattern("rpc:" + topic)
 	r = routetable.NewRoute(pattern, hopOf(name))
@@ -48,7 +49,7 @@ func (m *Mesh) methodRoute(name, topic string) (r routetable.Route, ok bool) {
 	return r, ok
 }
 
-// pick is how one of several exposers is chosen.
+// pick translates Options.Policy.
 func (m *Mesh) pick() (routetable.Pick, routetable.Balance) {
 	switch m.opts.Policy {
 	case "round_robin":
@@ -59,7 +60,7 @@ func (m *Mesh) pick() (routetable.Pick, routetable.Balance) {
 	return routetable.PickFirst, routetable.LeastBusy
 }
 
-// applyPolicy has the rows of methods and pools that are there already chosen by the policy of now.
+// applyPolicy updates the persisted routes of methods and pools to the current policy.
 func (m *Mesh) applyPolicy() {
 	pick, balance := m.pick()
 	var commands []admin.Command
@@ -76,7 +77,7 @@ func (m *Mesh) applyPolicy() {
 	}
 }
 
-// nameRoutes are the rows by which a twin is named in a direct request.
+// nameRoutes returns the routes by which direct requests reach a session.
 func (m *Mesh) nameRoutes(name string) []routetable.Route {
 	var routes []routetable.Route
 	if pattern, ok := routetable.QuotePattern("node:" + name); ok {
@@ -95,27 +96,24 @@ func (m *Mesh) nameRoutes(name string) []routetable.Route {
 	return routes
 }
 
-// writeNameRoutes writes the rows by which a twin is called. They stay where it keeps what it has.
 func (m *Mesh) writeNameRoutes(s *session) {
 	m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "n", Routes: m.nameRoutes(s.name)})
 }
 
-// apply gives a command of a peer to the table. What the table does not do is logged: the peer has done nothing wrong.
+// apply runs a command on the table for a peer. It logs a failure, which is not the peer's fault.
 func (m *Mesh) apply(from string, cmd admin.Command) (routetable.Change, bool) {
 	ch, err := m.core.Do(admin.Caller{User: from, Via: "mesh"}, cmd)
 	if err != nil {
-		m.opts.Log.Warn("a peer's rows could not be written", "peer", from, "error", err)
+		m.opts.Log.Warn("a peer's routes could not be written", "peer", from, "error", err)
 	}
 	return ch, err == nil
 }
 
-// subscribe writes a row; false where it cannot be.
 func (m *Mesh) subscribe(s *session, topic string, lookBack float64) bool {
 	_, ok := m.apply(s.name, admin.Assert{Route: topicRoute(s.name, topic, lookBack)})
 	return ok
 }
 
-// expose is subscribe for a method.
 func (m *Mesh) expose(s *session, topic string) bool {
 	r, ok := m.methodRoute(s.name, topic)
 	if !ok {
@@ -125,12 +123,11 @@ func (m *Mesh) expose(s *session, topic string) bool {
 	return ok
 }
 
-// unsubscribe takes a row away; false where there was none.
+// unsubscribe and unexpose return false if there was no such route.
 func (m *Mesh) unsubscribe(s *session, topic string) bool {
 	return m.retract(s, topicRoute(s.name, topic, 0))
 }
 
-// unexpose is unsubscribe for a method.
 func (m *Mesh) unexpose(s *session, topic string) bool {
 	r, ok := m.methodRoute(s.name, topic)
 	return ok && m.retract(s, r)
@@ -145,14 +142,14 @@ func (m *Mesh) retract(s *session, r routetable.Route) bool {
 	return ok && len(ch.Removed) > 0
 }
 
-// replaceRoutes puts what a twin says that it has in the place of what it had, or says why not.
+// replaceRoutes replaces a session's methods and subscriptions, or returns why it cannot.
 func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusal string) {
 	var routes []routetable.Route
 	for _, topic := range distinct(subscribers) {
 		if m.checkTopic(s, topic) == "" {
 			r := topicRoute(s.name, topic, 0)
 			if old := m.table.Snapshot().Find(r.Pattern, r.Address, r.Origin); old != nil {
-				r.Note = old.Note // how far it looks back is said by subscribe alone
+				r.Note = old.Note // only subscribe sets the look-back
 			}
 			routes = append(routes, r)
 		}
@@ -175,13 +172,12 @@ func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusa
 	return ""
 }
 
-// distinct sorts a list, and leaves each name once.
 func distinct(list []string) []string {
 	slices.Sort(list)
 	return slices.Compact(list)
 }
 
-// topicsOf gives the methods and topics that a twin has said it has.
+// topicsOf returns the session's own methods and topics.
 func (m *Mesh) topicsOf(s *session) (exposed, subscribed []string) {
 	for _, r := range m.table.Snapshot().OfOrigin(originOf(s.name) + "c") {
 		if key, ok := keyOfPattern(r.Pattern); ok && key.Kind == linkstate.Topic {
@@ -193,14 +189,14 @@ func (m *Mesh) topicsOf(s *session) (exposed, subscribed []string) {
 	return exposed, subscribed
 }
 
-// withdraw takes all rows of a twin away.
+// withdraw removes all routes of a session.
 func (m *Mesh) withdraw(s *session) {
 	if len(m.table.Snapshot().OfOrigin(originOf(s.name))) > 0 {
 		m.apply(s.name, admin.Withdraw{Origin: originOf(s.name)})
 	}
 }
 
-// topicsFor gives the methods and topics that somebody other than a twin has, sorted (get_topics).
+// topicsFor returns, sorted, the methods and topics that someone other than the session has.
 func (m *Mesh) topicsFor(s *session) (exposed, subscribed []string) {
 	own := map[string]int{}
 	if !m.opts.Server {
@@ -225,7 +221,7 @@ func (m *Mesh) topicsFor(s *session) (exposed, subscribed []string) {
 	return exposed, subscribed
 }
 
-// unquoted gives the method that a pattern of rpc: names, where it names one alone.
+// unquoted returns the method that an rpc: pattern matches. ok is false if it has wildcards.
 func unquoted(pattern string) (topic string, ok bool) {
 	topic = strings.TrimPrefix(pattern, "rpc:")
 	if !strings.ContainsAny(topic, `*%\`) {
@@ -244,13 +240,13 @@ func unquoted(pattern string) (topic string, ok bool) {
 	return b.String(), true
 }
 
-// exports is the data of an identity's answer: what somebody other than the twin exposes, and what somebody other subscribes to.
+// exports returns the response to an identity: the methods and topics of everyone else.
 func (m *Mesh) exports(s *session) []byte {
 	exposed, subscribed := m.initialAnnouncement(s)
 	return wire.AppendTexts(wire.AppendTexts([]byte{wire.MajorArray<<5 | 2}, exposed), subscribed)
 }
 
-// brokerConfig is what broker_config tells: who exposes and who subscribes.
+// brokerConfig returns the response to broker_config: the exposers and subscribers by topic.
 func (m *Mesh) brokerConfig() []byte {
 	exposers, subscribers := map[string][]string{}, map[string][]string{}
 	for r := range m.table.Snapshot().Routes() {

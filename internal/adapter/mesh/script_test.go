@@ -453,7 +453,7 @@ func (s *stage) frame(t *testing.T, c *client, verb string, args []string) *wire
 	return f
 }
 
-// rows gives the table.
+// routes gives the table.
 func (s *stage) rows() (out []string) {
 	for r := range s.r.table.Snapshot().Routes() {
 		text := fmt.Sprintf("%s --> %s (%s) %s", r.Pattern, r.Address, r.Pick, r.Origin)

@@ -15,7 +15,7 @@ func TestServer(t *testing.T) {
 	broker, server := startRouter(t, Options{Name: "broker"}), startRouter(t, Options{Name: "server", Server: true})
 	server.join(broker, "server")
 	above := broker.component("above", "news")
-	server.knowsRow("topic:news", "peer:server")
+	server.knowsRoute("topic:news", "peer:server")
 	below, other := server.component("below", "news"), server.component("other", "news")
 
 	s := server.session()
@@ -79,8 +79,8 @@ func TestServer(t *testing.T) {
 	}
 }
 
-// knowsRow waits until there is a row.
-func (r *router) knowsRow(pattern, address string) {
+// knowsRoute waits until there is a route.
+func (r *router) knowsRoute(pattern, address string) {
 	r.t.Helper()
 	r.until("the row "+pattern+" → "+address+" is there", func() bool {
 		for x := range r.table.Snapshot().Routes() {

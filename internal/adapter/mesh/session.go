@@ -13,40 +13,41 @@ import (
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
-// session stands for who is, or was, at the other end of a connection: a component or a router. A named one outlives its connections.
+// session is the state of a remote component or router, which Rembus calls a twin. A named session
+// outlives its connections.
 type session struct {
-	// Set at construction, never changed.
+	// These fields never change.
 	m           *Mesh
 	name        string
 	tenant      string
 	named       bool
-	escapedName string // the name as it stands in lines of what is kept
+	escapedName string // is the name as the retention log stores it
 
-	connected    atomic.Bool                         // it has a connection
-	placeholder  atomic.Bool                         // its name is not on the roster: it keeps nothing, and who comes by that name gets another twin
-	isRouter     atomic.Bool                         // it is a router, which passes on what others say
-	nativeID     atomic.Uint64                       // its mark, where it is one of our kind
-	pendingCount atomic.Int64                        // requests that it has not answered
-	neighbour    atomic.Pointer[forwarder.Neighbour] // by which AMQP goes there; nil: it is no router of our kind, or takes none
+	connected    atomic.Bool
+	placeholder  atomic.Bool                         // the name is not registered, and a login creates another session
+	isRouter     atomic.Bool                         // the peer relays for others
+	nativeID     atomic.Uint64                       // is the router id of a native peer, or 0
+	pendingCount atomic.Int64                        // is len(pending)
+	neighbour    atomic.Pointer[forwarder.Neighbour] // carries AMQP to a native peer; it may be nil
 
-	mu       sync.Mutex  // guards what follows; the lock of link's transport may be taken under it
-	conn     *conn       // nil: it is away
-	reactive bool        // it wants publishes
-	withheld withholding // how far the log has been told that it is not reactive
-	closing  bool        // the router is shutting down: publishes are queued, not written
+	mu       sync.Mutex // guards the fields below
+	conn     *conn      // is nil while the peer is offline
+	reactive bool       // the peer wants publishes
+	withheld withholding
+	closing  bool // the router is shutting down: publishes are queued, not written
 	deliveryState
-	log            ackLog                      // of the boxes
-	loggedPosition int64                       // the mark that log has
-	replay         *replay                     // it is catching up; nil: it has
-	replayedUpTo   int64                       // up to here it has got what it was to get, by a replay
-	pending        map[wire.ID]*pendingRequest // requests that it has not answered, by the id that it knows
-	pendingBytes   int                         // of their arguments
-	meter          memory.Meter                // counts out and asked
-	announced      map[linkstate.Key]bool      // what a router knows to be here (foreign.go); nil: it is told nothing
+	log            ackLog                      // persists deliveryState
+	loggedPosition int64                       // is the position in log
+	replay         *replay                     // is nil unless the session is catching up
+	replayedUpTo   int64                       // is the stamp at which the last replay ended
+	pending        map[wire.ID]*pendingRequest // is keyed by the id that the peer was sent
+	pendingBytes   int                         // is the size of the pending requests
+	meter          memory.Meter                // charges out and pending to the budget
+	announced      map[linkstate.Key]bool      // is what the peer knows (announce.go); nil for a component
 	subscriptions  map[subscriptionKey]*subscription
-	needsClock     bool // something has begun to wait, and the clock does not know
+	needsClock     bool // a timer has started, and the next flush must tell the clock
 
-	// Scratch of Deliver.
+	// These fields are scratch space.
 	frame []byte
 	done  []*forwarder.Copy
 }
@@ -55,7 +56,7 @@ func newSession(m *Mesh, name string) *session {
 	return &session{m: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name), escapedName: retain.EscapeName(name), meter: memory.Meter{Account: m.opts.memory}}
 }
 
-// send has a frame written behind what was sent before. by is the connection whose reader says so: it flushes when it has no more; nil flushes at once.
+// send buffers a frame and flushes it as flush does.
 func (s *session) send(by *conn, f *wire.Frame) {
 	s.mu.Lock()
 	s.sendLocked(f)
@@ -63,7 +64,7 @@ func (s *session) send(by *conn, f *wire.Frame) {
 	s.flush(by)
 }
 
-// sendLocked is send without the flush. Called under the lock.
+// sendLocked buffers a frame. The caller holds s.mu.
 func (s *session) sendLocked(f *wire.Frame) {
 	if f.Type == wire.Response {
 		f = s.limitResponse(f)
@@ -73,10 +74,10 @@ func (s *session) sendLocked(f *wire.Frame) {
 	s.trimScratch()
 }
 
-// minBacklog is the least that a peer has left unread when the memory budget has it closed.
+// minBacklog is the unread output below which the memory budget never closes a connection.
 const minBacklog = 1 << 20
 
-// write puts a frame on the wire; text is the same, as CBOR. Called under the lock.
+// write buffers a frame, of which text is the CBOR encoding. The caller holds s.mu.
 func (s *session) write(f *wire.Frame, text []byte) {
 	c := s.conn
 	if c == nil {
@@ -84,10 +85,10 @@ func (s *session) write(f *wire.Frame, text []byte) {
 	}
 	c.transport.Lock()
 	c.write(f, text)
-	// Publishes are dropped long before either bound: what grows beyond is answers.
+	// Publishes are dropped long before either limit, so only responses can reach one.
 	pending, most := c.transport.Pending(), 2*s.m.opts.HardQueue
 	if c.json.Load() {
-		most *= 2 // a publish has its arguments twice
+		most *= 2 // a JSON publish carries its arguments twice
 	}
 	clogged := pending > most || f.Type == wire.Response && pending > minBacklog && !s.m.opts.memory.Fits(pending/2)
 	c.transport.Unlock()
@@ -96,14 +97,14 @@ func (s *session) write(f *wire.Frame, text []byte) {
 	}
 }
 
-// trimScratch lets go of a large scratch buffer. Called under the lock.
+// trimScratch frees a large scratch buffer. The caller holds s.mu.
 func (s *session) trimScratch() {
 	if cap(s.frame) > 64<<10 {
 		s.frame = nil
 	}
 }
 
-// flush writes what was sent, now or when by's reader has no more.
+// flush writes the buffered frames, or leaves that to by's reader if it is active. by may be nil.
 func (s *session) flush(by *conn) {
 	if by != nil && by.deferFlush(s) {
 		return
@@ -124,7 +125,7 @@ func (s *session) flush(by *conn) {
 	}
 }
 
-// enqueue has a publish sent in its turn. Called under the lock.
+// enqueue adds a publish to the send queue. The caller holds s.mu.
 func (s *session) enqueue(p queuedPublish, now time.Time) {
 	p.native = s.nativeID.Load() != 0
 	s.out.push(p)
@@ -134,7 +135,7 @@ func (s *session) enqueue(p queuedPublish, now time.Time) {
 	s.pump(now)
 }
 
-// pump sends what may go. Called under the lock.
+// pump sends queued publishes until one needs an ack. The caller holds s.mu.
 func (s *session) pump(now time.Time) {
 	defer s.updateMeter()
 	if s.conn == nil || !s.reactive || s.closing {
@@ -146,13 +147,13 @@ func (s *session) pump(now time.Time) {
 	}
 }
 
-// transmit writes a parcel. Called under the lock.
+// transmit writes a queued publish. The caller holds s.mu.
 func (s *session) transmit(p *queuedPublish) {
 	var f wire.Frame
 	if wire.ParseFrame(p.frame, &f) != nil {
 		return
 	}
-	if p.sent && s.out.tries == 1 && (p.native || s.nativeID.Load() != 0) { // it is long since, maybe
+	if p.sent && s.out.tries == 1 && (p.native || s.nativeID.Load() != 0) { // the first attempt may be long ago
 		f.Flags |= wire.FlagReplayed
 		s.sendLocked(&f)
 		return
@@ -160,12 +161,11 @@ func (s *session) transmit(p *queuedPublish) {
 	s.write(&f, p.frame)
 }
 
-// isQueueFull tells whether no more publishes can wait. Called under the lock.
+// isQueueFull reports whether the send queue is at a limit. The caller holds s.mu.
 func (s *session) isQueueFull() bool {
 	return len(s.out.waiting) >= s.m.opts.HardCount || s.out.bytes >= s.m.opts.HardQueue
 }
 
-// handleAck takes an ack.
 func (s *session) handleAck(by *conn, id wire.ID) {
 	s.mu.Lock()
 	p, ok := s.out.acked(id)
@@ -187,7 +187,7 @@ func (s *session) handleAck(by *conn, id wire.ID) {
 	s.flush(by)
 }
 
-// logAcked has a publish be forgotten, before the peer is told so. Called under the lock.
+// logAcked removes a publish from the ack log, before any ack2 is sent. The caller holds s.mu.
 func (s *session) logAcked(p *queuedPublish) {
 	if p.isPersisted() {
 		s.logRecord(recordAcked, p.id.Bytes())
@@ -197,7 +197,7 @@ func (s *session) logAcked(p *queuedPublish) {
 
 func (m *Mesh) retries() retryPolicy { return retryPolicy{m.opts.AckTimeout, m.opts.SendRetries} }
 
-// tick does what is due, and tells whether there is more to wait for.
+// tick resends, replays and expires what is due, and reports whether timers remain.
 func (s *session) tick(now time.Time) (waits bool) {
 	s.mu.Lock()
 	var lost *queuedPublish
@@ -238,10 +238,9 @@ func (s *session) tick(now time.Time) (waits bool) {
 	return waits
 }
 
-// inDoubt is the outcome of what was sent and never acknowledged: the peer may have had it.
+// inDoubt is the outcome of a publish that was sent but never acknowledged.
 var inDoubt = forwarder.Outcome{Kind: amqpwire.Modified, State: &amqpwire.State{Kind: amqpwire.Modified, DeliveryFailed: true}}
 
-// hasTimers tells whether the clock has something to do for the twin.
 func (s *session) hasTimers() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -252,7 +251,6 @@ func (s *session) hasTimersLocked() bool {
 	return len(s.pending) > 0 || s.out.tries > 0 || s.replay != nil
 }
 
-// attach gives the twin a connection.
 func (s *session) attach(c *conn, reactive, router bool) {
 	s.mu.Lock()
 	s.conn, s.reactive, s.replay, s.announced = c, reactive, nil, nil
@@ -262,7 +260,7 @@ func (s *session) attach(c *conn, reactive, router bool) {
 	s.connected.Store(true)
 }
 
-// detach takes the connection away; false where the twin has another by now.
+// detach removes the connection. It returns false if the session already has another.
 func (s *session) detach(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -275,7 +273,6 @@ func (s *session) detach(c *conn) bool {
 	return true
 }
 
-// setReactive has publishes sent to the twin, or not.
 func (s *session) setReactive(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -286,21 +283,20 @@ func (s *session) setReactive(on bool) {
 	}
 }
 
-// stopSending has publishes queued from now on. A closing connection would drop them, although they
-// count as sent.
+// stopSending makes publishes wait in the queue, because a closing connection would lose them.
 func (s *session) stopSending() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
 }
 
-// releaseQueue gives back what waits for the twin.
+// releaseQueue empties the send queue and releases the copies in it.
 func (s *session) releaseQueue() {
 	s.mu.Lock()
-	parcels := s.out.clear()
+	queue := s.out.clear()
 	s.updateMeter()
 	s.mu.Unlock()
-	for _, p := range parcels {
+	for _, p := range queue {
 		if p.copy != nil {
 			p.copy.Settle(forwarder.Outcome{Kind: amqpwire.Released})
 		}
@@ -323,10 +319,9 @@ func (s *session) describe() Peer {
 	return p
 }
 
-// mayRelayTo tells whether what a twin says may go to another. A server relays nothing (relay_rule).
+// mayRelayTo reports whether two sessions share a tenant on a router that relays.
 func (s *session) mayRelayTo(o *session) bool { return !s.m.opts.Server && s.tenant == o.tenant }
 
-// handleAck2 takes an ack2.
 func (s *session) handleAck2(id wire.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -336,7 +331,7 @@ func (s *session) handleAck2(id wire.ID) {
 	}
 }
 
-// logReceived keeps the id of a publish that is sent on.
+// logReceived persists the id of an accepted QoS 2 publish.
 func (s *session) logReceived(f *wire.Frame) {
 	if f.QoS() != wire.FlagQoS2 {
 		return

@@ -13,7 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// subscription is the outlet of one twin for one name that was looked up, and of patterns each has its own.
+// subscription is the forwarder outlet of one session for one topic, pattern, method or target.
 type subscription struct {
 	session *session
 	subscriptionKey
@@ -21,24 +21,24 @@ type subscription struct {
 
 type subscriptionKey struct {
 	kind    subscriptionKind
-	name    string // the topic, the method, or what was looked up
-	pattern string // of laneSpace
-	isTopic bool   // name is that of a topic, as it was looked up
+	name    string // is the topic, the method, the target, or any other address
+	pattern string // is set for toPattern
+	isTopic bool   // the address began with topic:
 }
 
 type subscriptionKind uint8
 
 const (
-	toTopic     subscriptionKind = iota // publishes by their topic, whoever subscribes to it and to all
-	toPattern                           // what is sent has the pattern as its topic
-	toMethod                            // a method
-	toComponent                         // a component that is named
+	toTopic     subscriptionKind = iota // a publish is sent under its topic
+	toPattern                           // a publish is sent under the pattern that matched
+	toMethod                            // a request goes to an exposer
+	toComponent                         // a request goes to the component that it names
 )
 
-// maxSubscriptions is how many lanes a twin keeps. Beyond it they are made again when plans are.
+// maxSubscriptions bounds a session's cache of subscriptions, which is emptied when it is full.
 const maxSubscriptions = 1 << 12
 
-// Outlet gives the outlet of a hop as a row leads there.
+// Outlet returns the subscription that a route to a peer: hop leads to.
 func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string) forwarder.Outlet {
 	if hop.Name == responderName {
 		return m.replyOutletFor(name)
@@ -54,8 +54,8 @@ func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string)
 	return s.subscription(subscriptionKeyOf(pattern, name, byTopic))
 }
 
-// subscriptionKeyOf tells what a row and the name that it was found by mean to Rembus. An operator's row that leads to a peer from elsewhere makes a topic of
-// the name. A router of our kind gets a publish by its topic, once, whatever the patterns behind it.
+// subscriptionKeyOf interprets the address that matched a pattern. An address of another scheme
+// becomes a topic. With byTopic, as for native peers, a publish is sent once whatever matched.
 func subscriptionKeyOf(pattern, name string, byTopic bool) subscriptionKey {
 	if topic, ok := strings.CutPrefix(name, "topic:"); ok {
 		space := strings.TrimPrefix(pattern, "topic:")
@@ -87,7 +87,7 @@ func (s *session) subscription(k subscriptionKey) *subscription {
 	return sub
 }
 
-// current is the lane as it is now: a plan may outlive a stand-in.
+// current replaces a subscription of a placeholder session, which a cached plan may still hold.
 func (sub *subscription) current() *subscription {
 	if sub.session.placeholder.Load() {
 		if s := sub.session.m.findSession(sub.session.name); s != nil {
@@ -97,18 +97,18 @@ func (sub *subscription) current() *subscription {
 	return sub
 }
 
-// Present: a request goes to who is there. What is published to a component that keeps what it has is done with also where it is away.
+// Present reports whether the peer is connected. A named session also takes publishes offline.
 func (sub *subscription) Present() bool {
 	return sub.current().session.connected.Load() || sub.session.named && sub.kind < toMethod
 }
 
-// Busy is how many requests the twin has not answered.
+// Busy returns the number of unanswered requests.
 func (sub *subscription) Busy() int { return int(sub.current().session.pendingCount.Load()) }
 
-// IsAsked: of exposers that are equally busy the first is asked (rembus.md, 6.6).
+// IsAsked marks request outlets. Rembus picks the first of several equally busy exposers.
 func (sub *subscription) IsAsked() bool { return sub.kind >= toMethod }
 
-// Deliver sends copies.
+// Deliver sends copies as publishes or as requests.
 func (sub *subscription) Deliver(copies []*forwarder.Copy) (int, error) {
 	if sub = sub.current(); sub.kind >= toMethod {
 		return sub.deliverRequests(copies)
@@ -116,7 +116,6 @@ func (sub *subscription) Deliver(copies []*forwarder.Copy) (int, error) {
 	return sub.deliverPublishes(copies)
 }
 
-// deliverPublishes sends what was published to a subscriber.
 func (sub *subscription) deliverPublishes(copies []*forwarder.Copy) (taken int, err error) {
 	s := sub.session
 	var by *conn
@@ -152,7 +151,7 @@ func (sub *subscription) deliverPublishes(copies []*forwarder.Copy) (taken int, 
 	return taken, err
 }
 
-// beginPublishes takes the twin's lock; false, without it, where the twin is gone for good.
+// beginPublishes locks the session. It returns false, unlocked, if the session has ended for good.
 func (s *session) beginPublishes() bool {
 	s.mu.Lock()
 	if s.conn == nil && !s.named {
@@ -162,7 +161,7 @@ func (s *session) beginPublishes() bool {
 	return true
 }
 
-// endPublishes has what was sent be kept, and gives the lock back.
+// endPublishes writes the retention log and the ack log, and unlocks the session.
 func (s *session) endPublishes() {
 	s.trimScratch()
 	if s.m.retained != nil {
@@ -173,7 +172,7 @@ func (s *session) endPublishes() {
 	s.mu.Unlock()
 }
 
-// isBacklogged tells whether the peer takes nothing, and much waits for it. Called under the twin's lock.
+// isBacklogged reports whether the peer has stopped reading. The caller holds s.mu.
 func (s *session) isBacklogged() bool {
 	tr := s.conn.transport
 	tr.Lock()
@@ -181,8 +180,9 @@ func (s *session) isBacklogged() bool {
 	return tr.Pending() >= s.m.opts.HardQueue
 }
 
-// sendCopy sends one copy. keeps tells that its outcome comes later; bad is the outcome of one that a peer of Rembus cannot be given; full tells that there is no
-// room for it. Called under the twin's lock.
+// sendCopy sends one copy. keeps means that its outcome comes later, bad is the outcome of an
+// undeliverable copy, and full means that there is no capacity. The caller holds the session's
+// lock.
 func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
 	var e envelope
 	from, err := e.openCopy(cp)
@@ -193,27 +193,27 @@ func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (keeps boo
 	return sub.send(cp, &e, from, sub.retainCopy(cp, &e, from), now)
 }
 
-// send is sendCopy of what was opened. c may be nil where from is not.
+// send is sendCopy for an opened envelope. cp may be nil if from is not.
 func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, stamp int64, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
 	s := sub.session
-	wanted := from == nil && !cp.Message().Settled && sub.kind != toPattern // a sender of AMQP waits for the outcome: it is the ack
+	wanted := from == nil && !cp.Message().Settled && sub.kind != toPattern // an AMQP sender waits for the ack
 	if from == s || from != nil && !from.mayRelayTo(s) || s.m.hasPrivateTopics.Load() && !s.m.mayReceive(s, sub.name) {
 		return false, nil, false
 	}
 	full = s.isQueueFull() || s.conn != nil && s.isBacklogged()
-	admitted := from != nil && e.flags&wire.QoSMask != 0 // by awaitSubscribers
+	admitted := from != nil && e.flags&wire.QoSMask != 0 // awaitSubscribers has found space
 	if !full && !admitted && s.m.mayOverflow(len(e.data)) && s.reactive {
 		full = !s.fits(len(e.data))
 	}
 	if full && stamp != 0 && s.switchToReplay() {
-		full = false // it is at rest, and goes out from there
+		full = false // the replay will send it
 	}
 	switch {
 	case full:
 		s.m.count.dropped.Add(1)
 		return false, nil, true
 	case s.shouldSendLive(stamp, wanted):
-	case wanted && stamp == 0: // nobody has it, and it is not kept
+	case wanted && stamp == 0: // it is neither sent nor retained
 		return false, &forwarder.Outcome{Kind: amqpwire.Released}, false
 	default:
 		return false, nil, false
@@ -230,8 +230,8 @@ func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, st
 	return wanted, nil, false
 }
 
-// retainCopy is that of a copy as it is kept, 0 where it is not: what is found by a name that is no topic is no publish for those who come later. What rows have led
-// to another topic is kept for that as well.
+// retainCopy returns the stamp of a copy, or 0 if its address is not a topic. It retains a message
+// from another protocol, and a publish that a route has redirected to another topic.
 func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *session) int64 {
 	log := sub.session.m.retained
 	switch {
@@ -252,7 +252,7 @@ func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *sessi
 	return log.AppendOnce(retain.CopyKey{Message: cp.Serial(), Topic: sub.name}, from.escapedName, func() (*wire.Frame, wire.ID) { return sub.redirectedFrame(e, from) })
 }
 
-// redirectedFrame is how a publish is kept that rows have led to another topic, and by which id routers know it there.
+// redirectedFrame returns the record and the router id of a publish redirected to another topic.
 func (sub *subscription) redirectedFrame(e *envelope, from *session) (f *wire.Frame, id wire.ID) {
 	f = &wire.Frame{Type: wire.Publish, Flags: e.flags &^ wire.FlagReplayed, Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	if e.hasID {
@@ -268,12 +268,12 @@ func (sub *subscription) redirectedFrame(e *envelope, from *session) (f *wire.Fr
 	return f, id
 }
 
-// setHeader gives f the flags and the id of what a subscriber gets. Called under the twin's lock.
+// setHeader sets the flags and id that the subscriber gets. The caller holds the session's lock.
 func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelope, from *session, wanted bool) {
 	if sub.kind == toTopic {
 		f.ID, _ = wire.MakeID(e.id)
 		f.Flags, f.HasID = e.flags, e.hasID
-		if from != nil && f.HasID && string(e.to[min(len("topic:"), len(e.to)):]) != sub.name { // a row has led here from another topic
+		if from != nil && f.HasID && string(e.to[min(len("topic:"), len(e.to)):]) != sub.name { // a route has redirected it
 			f.ID = sub.session.m.idForTopic(f.ID, sub.name)
 		}
 	}
@@ -301,7 +301,7 @@ func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelop
 	}
 }
 
-// sendPublish sends a publish: on the wire, or behind what waits. c has its outcome; nil: nobody asks. Called under the lock.
+// sendPublish writes or queues a publish. Its ack settles cp, if given. The caller holds s.mu.
 func (s *session) sendPublish(sub *subscription, f *wire.Frame, e *envelope, cp *forwarder.Copy, stamp int64, now *time.Time) {
 	s.frame = sub.appendPublish(s.frame[:0], f, e)
 	if f.QoS() == 0 && len(s.out.waiting) == 0 && !s.closing {
@@ -314,9 +314,9 @@ func (s *session) sendPublish(sub *subscription, f *wire.Frame, e *envelope, cp 
 	s.enqueue(queuedPublish{frame: bytes.Clone(s.frame), id: f.ID, qos: f.QoS(), copy: cp, stamp: stamp}, *now)
 }
 
-// idForTopic is the id by which routers know a message that has reached one topic of several, whichever of them it is sent to.
+// idForTopic derives a distinct id for each topic that one message reaches.
 func (m *Mesh) idForTopic(id wire.ID, topic string) wire.ID {
-	h := uint64(14695981039346656037) // FNV-1a, the same everywhere
+	h := uint64(14695981039346656037) // FNV-1a, which all routers must agree on
 	for i := range len(topic) {
 		h = (h ^ uint64(topic[i])) * 1099511628211
 	}
@@ -333,7 +333,6 @@ func serialID(cp *forwarder.Copy) (id wire.ID) {
 	return id
 }
 
-// appendPublish appends what the subscriber gets.
 func (sub *subscription) appendPublish(b []byte, f *wire.Frame, e *envelope) []byte {
 	b = wire.AppendPublishHeader(b, f)
 	if sub.kind == toPattern {
@@ -342,7 +341,7 @@ func (sub *subscription) appendPublish(b []byte, f *wire.Frame, e *envelope) []b
 	return e.appendPayload(wire.AppendText(b, sub.name))
 }
 
-// writeScratch puts the frame of the scratch buffer on the wire. Called under the lock.
+// writeScratch buffers the frame in s.frame for sending. The caller holds s.mu.
 func (s *session) writeScratch() {
 	if s.conn.json.Load() {
 		var f wire.Frame
@@ -357,7 +356,7 @@ func (s *session) writeScratch() {
 	tr.Unlock()
 }
 
-// openCopy reads a copy, and tells who it comes from: nil is no peer of Rembus.
+// openCopy decodes a copy into e and returns its publisher, which is nil for other protocols.
 func (e *envelope) openCopy(cp *forwarder.Copy) (from *session, bad string) {
 	if src, ok := cp.Message().Source().(*source); ok {
 		if e.open(cp.Message().Payload) != nil {
@@ -378,7 +377,6 @@ func (e *envelope) openCopy(cp *forwarder.Copy) (from *session, bad string) {
 	return nil, ""
 }
 
-// deliverRequests gives requests to who is to run them.
 func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) {
 	for i, cp := range copies {
 		src, ok := cp.Message().Source().(*source)
@@ -408,7 +406,7 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 	return len(copies), nil
 }
 
-// sendRembusRequest sends one; false where the twin is away.
+// sendRembusRequest returns false if the peer cannot take the request.
 func (sub *subscription) sendRembusRequest(src *source, e *envelope) bool {
 	id, _ := wire.MakeID(e.id)
 	f := wire.Frame{Type: wire.Request, ID: id, Name: []byte(sub.name), Data: e.appendPayload(nil)}

@@ -13,25 +13,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
-// transport carries whole messages. One goroutine calls next, and at last end; the rest is for any, what is marked so with the lock held.
+// transport carries whole messages. One goroutine calls next and finally end; any may call the
+// rest.
 type transport interface {
-	// next waits for a message; data is valid until the next call. more tells that another whole one is at hand already.
+	// next waits for a message, valid until the next call. more means that another is buffered.
 	next() (data []byte, text, more bool, err error)
 	remote() net.Addr
-	end() // closes at once, once next gave an error
+	end() // closes the connection after next has failed
 
 	Lock()
 	Unlock()
-	append(text bool, message []byte) // with the lock
-	Flush()                           // with the lock
-	Pending() int                     // with the lock: bytes that are not written
-	Held() int                        // with the lock: the memory of those, and of what is being written
+	append(text bool, message []byte) // requires the lock
+	Flush()                           // requires the lock
+	Pending() int                     // requires the lock; returns the unwritten bytes
+	Held() int                        // requires the lock; returns the memory of all output
 
 	Abort(err error)
-	close(code int, text string) // in order; code is for a WebSocket
+	close(code int, text string) // closes gracefully; code is for WebSocket
 }
 
-// webTransport is a WebSocket: a binary message is CBOR, one of text JSON.
+// webTransport is a WebSocket. Binary messages are CBOR, and text messages are JSON.
 type webTransport struct{ *websocket.Conn }
 
 func (t webTransport) next() (data []byte, text, more bool, err error) {
@@ -45,23 +46,23 @@ func (t webTransport) end()                             { t.End(0, "") }
 
 const tcpReadSize = 32 << 10
 
-// tcpTransport is a TCP or TLS connection: CBOR, each message behind a header.
+// tcpTransport is a TCP or TLS connection that carries CBOR messages with length headers.
 type tcpTransport struct {
 	nc    net.Conn
 	limit int
 
-	// Owned by who reads.
+	// The reader owns these fields.
 	in     socket.Reader
-	intake memory.Intake // counts in
+	intake memory.Intake // charges in to the budget
 	used   int
-	token  amqpToken // not zero: the connection is for AMQP, and lives on
+	token  amqpToken // is set if the socket stays open for AMQP
 
-	sync.Mutex // guards what follows
+	sync.Mutex // guards the fields below
 	w          socket.Writer
 	pending    []byte
 	kept       []byte
-	writing    int          // the size of the pending that the writer has
-	meter      memory.Meter // counts pending and writing
+	writing    int          // is the memory of the output being written
+	meter      memory.Meter // charges pending and writing to the budget
 	cause      error
 }
 
@@ -98,7 +99,7 @@ func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 	}
 }
 
-// fill reads more of a message of need bytes; a long one waits for its turn in the memory budget.
+// fill reads more of a message of need bytes. A large message waits for the memory budget.
 func (t *tcpTransport) fill(need int) (int, error) {
 	if !t.intake.Await(need, t.isAborted) {
 		return 0, errClosed
@@ -117,7 +118,7 @@ func (t *tcpTransport) isAborted() bool {
 	return t.cause != nil
 }
 
-// another tells whether a whole message follows.
+// another reports whether a complete message is buffered.
 func (t *tcpTransport) another() bool {
 	b := t.in.Bytes()[t.used:]
 	size, n, ok, err := wire.ParseTCPHeader(b, t.limit)
@@ -163,7 +164,7 @@ func (t *tcpTransport) abort(err error) {
 	t.nc.SetReadDeadline(time.Unix(1, 0))
 }
 
-const closeWait = 2 * time.Second // for a peer to take what was written last
+const closeWait = 2 * time.Second // limits the wait for the last write
 
 func (t *tcpTransport) close(int, string) {
 	t.Lock()
@@ -192,7 +193,7 @@ func (t *tcpTransport) end() {
 
 var errClosed = errors.New("the connection was closed here")
 
-// tcpSource is the transport as its writer sees it.
+// tcpSource is the view of a transport that its socket.Writer uses.
 type tcpSource tcpTransport
 
 func (s *tcpSource) Output(spare []byte) []byte {

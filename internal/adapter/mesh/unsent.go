@@ -14,9 +14,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// A publish of QoS 0 waits in a component's send queue while one before it is not acknowledged. The
-// component's mark is already past it, so no replay would send it. At shutdown such publishes are
-// therefore written to a file beside that of acks.go, which has the rest of the queue:
+// A publish of QoS 0 waits in a component's send queue while an earlier one is unacknowledged. The
+// session's position is already past it, so no replay would send it. At shutdown such publishes are
+// therefore written to a file beside the ack log, which has the rest of the queue:
 //
 //	version 1
 //	COUNT HEX    a frame, which waits behind COUNT publishes of the other file
@@ -25,7 +25,7 @@ import (
 
 const unsentHeader = "version 1\n"
 
-// unsentDir is a name that fileName gives to no component.
+// unsentDir is a name that statefile.Name gives to no component.
 const unsentDir = "%%unsent"
 
 func (m *Mesh) unsentFile(name string) string {
@@ -71,7 +71,7 @@ func mergeUnsent(persisted []queuedPublish, text []byte) ([]queuedPublish, error
 	return append(queue, persisted[placed:]...), nil
 }
 
-// saveUnsent writes the file of a twin at shutdown, if anything waits.
+// saveUnsent writes the file of a session at shutdown, if anything waits.
 func (m *Mesh) saveUnsent(s *session) {
 	if m.opts.Acks == "" || !s.named {
 		return
@@ -88,7 +88,7 @@ func (m *Mesh) saveUnsent(s *session) {
 	}
 }
 
-// loadUnsent adds the publishes of a new twin's file to the queue that loadAcks has read.
+// loadUnsent adds the publishes of a new session's file to the queue that loadAcks has read.
 func (m *Mesh) loadUnsent(s *session) {
 	name := m.unsentFile(s.name)
 	queue, err := m.takeUnsent(name, s.out.waiting)

@@ -165,7 +165,7 @@ func TestCommandsOvertakeSetup(t *testing.T) {
 		up.next()
 	}
 	up.answer(setup, wire.StatusOK, nil)
-	for up.next().Type != wire.Admin { // reactive: the rows are written
+	for up.next().Type != wire.Admin { // reactive: the routes are written
 	}
 	for pattern, n := range map[string]int{"topic:t1": 0, "topic:t2": 1, "topic:t3": 1, "rpc:m1": 0, "rpc:m2": 1, "rpc:m3": 1} {
 		r.knows(pattern, n)
@@ -280,7 +280,7 @@ func TestUpstreamThatChallengesFirst(t *testing.T) {
 	}
 }
 
-// Routers of our kind that take nobody without a proof are linked, over WebSocket and TCP, and again, and carry publishes and AMQP.
+// Routers that are native peers that take nobody without a proof are linked, over WebSocket and TCP, and again, and carry publishes and AMQP.
 func TestLinkWithAProof(t *testing.T) {
 	for _, scheme := range []string{"ws", "tcp"} {
 		t.Run(scheme, func(t *testing.T) {

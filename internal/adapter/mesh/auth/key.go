@@ -16,20 +16,20 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// Key is what proves who a component is: its public key, or a secret that both know.
+// Key authenticates a component. It is a public key or a shared secret.
 type Key struct {
 	rsa    *rsa.PublicKey
 	ecdsa  *ecdsa.PublicKey
 	secret string
 }
 
-// The kinds of key in a register.
+// These are the key types of a register frame.
 const (
 	KeyRSA   = 1
 	KeyECDSA = 2
 )
 
-// maxKey is the longest file of a key.
+// maxKey is the size limit of a key file, in bytes.
 const maxKey = 16 << 10
 
 var errNoKey = errors.New("no public key that is known here: RSA of 2048 to 8192 bits or ECDSA on P-256, as PEM or DER")
@@ -55,7 +55,7 @@ func parsePublicKey(b []byte) (*Key, error) {
 	return nil, errNoKey
 }
 
-// checkSize bounds keys: small ones prove nothing, and large ones take long to try.
+// checkSize refuses keys that are too small to be safe or too large to verify quickly.
 func checkSize(k *Key) (*Key, error) {
 	if k.rsa != nil && (k.rsa.N.BitLen() < 2048 || k.rsa.N.BitLen() > 8192) || k.ecdsa != nil && k.ecdsa.Curve.Params().BitSize > 521 {
 		return nil, errNoKey
@@ -69,7 +69,7 @@ func digest(challenge []byte, text string) []byte {
 	return h[:]
 }
 
-// verify tells whether proof is the answer of who has the private key to a challenge.
+// verify reports whether proof is the right answer to a challenge.
 func (k *Key) verify(challenge []byte, name string, proof []byte) bool {
 	switch {
 	case k.rsa != nil:
@@ -80,7 +80,7 @@ func (k *Key) verify(challenge []byte, name string, proof []byte) bool {
 	return subtle.ConstantTimeCompare(digest(challenge, k.secret), proof) == 1
 }
 
-// ReadKey reads a private key, RSA or ECDSA, from a file of PEM as Rembus components keep it.
+// ReadKey reads an RSA or ECDSA private key from a PEM file.
 func ReadKey(file string) (crypto.Signer, error) {
 	text, err := statefile.Read(file, maxKey)
 	if err != nil {

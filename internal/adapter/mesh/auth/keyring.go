@@ -13,16 +13,14 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
 )
 
-// Keyring are the keys of components: in the files of a directory, or in memory where there is none.
+// Keyring stores keys in memory or, if it has a directory, in these files (NAME is escaped):
 //
-//	NAME.rsa.pem  NAME.rsa.der  NAME.ecdsa.pem  NAME.ecdsa.der   public keys
-//	NAME                                                         a secret: its first line
-//
-// What a file name cannot hold is percent-encoded in NAME.
+//	NAME.rsa.pem  NAME.rsa.der  NAME.ecdsa.pem  NAME.ecdsa.der   a public key
+//	NAME                                                         a secret, in its first line
 type Keyring struct {
 	dir string
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards memory and changes to the files
 	memory map[string]*Key
 }
 
@@ -36,7 +34,7 @@ func (r *Keyring) file(name, ending string) string {
 	return filepath.Join(r.dir, statefile.Name(name)+ending)
 }
 
-// Find gives a component's key, nil where it has none. A key that cannot be read is an error: the component has one.
+// Find returns a component's key, or nil if it has none. An unreadable key is an error.
 func (r *Keyring) Find(name string) (*Key, error) {
 	if r.dir == "" {
 		r.mu.Lock()
@@ -67,7 +65,7 @@ func (r *Keyring) Find(name string) (*Key, error) {
 	return nil, nil
 }
 
-// Add keeps a public key under a name that has none.
+// Add stores a public key for a name that has none.
 func (r *Keyring) Add(name string, text []byte, kind uint64) error {
 	k, err := parsePublicKey(text)
 	if err != nil {
@@ -94,15 +92,15 @@ func (r *Keyring) Add(name string, text []byte, kind uint64) error {
 	return statefile.Write(r.file(name, ending), text)
 }
 
-// Count tells how many keys there are.
+// Count returns the number of keys.
 func (r *Keyring) Count() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	files, _ := os.ReadDir(r.dir) // there is none before the first is written
+	files, _ := os.ReadDir(r.dir) // the directory is created with the first key
 	return len(files) + len(r.memory)
 }
 
-// Remove forgets the public key of a name.
+// Remove deletes the key of a name.
 func (r *Keyring) Remove(name string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,33 +11,33 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// Login is how far a connection has come in saying who is at its other end (rembus.md, 3). It is pure: what it needs to know it is given.
+// Login is the authentication state of one connection. It does no I/O.
 //
-//	nobody --identity, no key--> named
-//	nobody --identity, a key--> challenged --attestation--> named and attested
-//	challenged (a router that takes nobody without) --attestation--> named and attested
+//	anonymous --identity, name has no key--> named
+//	anonymous --identity, name has a key--> challenged --attestation--> named and attested
+//	challenged (by Require) --attestation--> named and attested
 type Login struct {
-	Name       string // who it is; empty: nobody yet
-	Attested   bool   // it has proven that
-	strict     bool   // the router takes nobody who has not
-	challenge  []byte // that is to be answered
-	challenged string // who is to answer it; empty: anybody
+	Name       string // is empty until the peer has logged in
+	Attested   bool   // the peer has proven Name
+	strict     bool   // every peer must prove its name
+	challenge  []byte // is sent and not yet answered
+	challenged string // is the name that must answer; empty allows any
 }
 
-// Result is the answer to a step of the login.
+// Result is the outcome of one step of a login.
 type Result struct {
 	Status    wire.Status
-	Reason    string // of a refusal
-	Challenge []byte // of a challenge: what is to be signed
-	Close     bool   // the connection ends behind the answer
-	LoggedIn  bool   // it has its name now
+	Reason    string // explains a refusal
+	Challenge []byte // is what the peer must sign
+	Close     bool   // the connection ends after the response
+	LoggedIn  bool   // Login.Name is now set
 }
 
 func refusal(reason string) Result {
 	return Result{Status: wire.StatusError, Reason: reason}
 }
 
-// Identify takes a name that is said. key is the name's, nil where it has none; nonce is a challenge that nobody has seen.
+// Identify handles an identity frame. key and keyErr are the results of Keyring.Find.
 func (l *Login) Identify(name string, key *Key, keyErr error) Result {
 	switch bad := wire.NameProblem(name); {
 	case name == "":
@@ -59,13 +59,13 @@ func (l *Login) Identify(name string, key *Key, keyErr error) Result {
 	return Result{Status: wire.StatusChallenge, Challenge: l.issueChallenge()}
 }
 
-// Attest takes the answer to a challenge.
+// Attest handles the answer to a challenge.
 func (l *Login) Attest(name string, key *Key, keyErr error, proof []byte) Result {
 	challenge, asked := l.challenge, l.challenged
 	if challenge == nil || l.Name != "" {
 		return refusal("no challenge was sent")
 	}
-	l.challenge, l.challenged = nil, "" // it is answered once
+	l.challenge, l.challenged = nil, "" // a challenge allows one attempt
 	switch {
 	case wire.NameProblem(name) != "" || asked != "" && asked != name || keyErr != nil || key == nil || !key.verify(challenge, name, proof):
 		r := refusal("authentication failed")
@@ -91,7 +91,8 @@ func (l *Login) issueChallenge() []byte {
 	return l.challenge
 }
 
-// MayRegister says whether a name may be given a key, and why not. known tells that its tenant has a pin, shown that the peer has it, taken that the name has a key.
+// MayRegister decides whether a name may register a key. known means that its tenant has a PIN,
+// shown that the peer has presented the PIN, and taken that the name already has a key.
 func (l *Login) MayRegister(name string, known, shown, taken bool) (status wire.Status, reason string) {
 	switch {
 	case l.Name != "":
@@ -108,11 +109,7 @@ func (l *Login) MayRegister(name string, known, shown, taken bool) (status wire.
 	return wire.StatusOK, ""
 }
 
-// ParseBasic reads an Authorization header:
-//
-//	["Basic"] base64(NAME [":" SECRET])
-//
-// An empty secret is none.
+// ParseBasic parses an Authorization header of the form ["Basic"] base64(NAME [":" SECRET]).
 func ParseBasic(header string) (name, secret string, ok bool) {
 	reason := strings.Fields(header)
 	if len(reason) == 2 && strings.EqualFold(reason[0], "Basic") {
@@ -129,8 +126,8 @@ func ParseBasic(header string) (name, secret string, ok bool) {
 	return name, secret, true
 }
 
-// HasPIN tells whether a register shows the pin of its tenant: as it is, hashed with the name (rembus.python 0.9), or backwards in the first four bytes of its id
-// (rembus.js).
+// HasPIN reports whether a register frame carries the PIN: in clear, hashed with the name
+// (rembus.python 0.9), or reversed in the first four bytes of its id (rembus.js).
 func HasPIN(f *wire.Frame, pin string) bool {
 	same := func(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 	hashed := sha256.Sum256(wire.AppendText(wire.AppendText([]byte{wire.MajorArray<<5 | 2}, pin), f.Name))

@@ -10,27 +10,22 @@ import (
 	"strings"
 )
 
-// Database is what a router knows of all routers of its kind: what each has (topics that are subscribed to there, methods that are exposed) and whom it is
-// linked to. It is pure. Each router tells of itself alone, by news that carry its mark and a number that only grows: the latest of a name wins, in
-// whatever order and however often news come, so that all who are connected come to know the same. A router that starts anew has another mark.
-//
-// Where a router's things are reached is found on the graph of the links that both ends tell of: the way of the fewest hops, of equal ones that of the
-// lowest marks. On such ways each hop is nearer to the goal than the one before, so nothing goes round in a ring.
+// Database holds the latest advertisements of every known router, including this one.
 type Database struct {
 	self      uint64
 	seq       uint64
 	origins   map[uint64]map[Key]Version
-	weight    int                        // their weight
-	withdrawn int                        // the weight of those of this router that have ended since its floor
-	forged    bool                       // somebody has told of this router what it has not said
-	graph     map[uint64]map[uint64]bool // who says that it is linked to whom
-	nodes     map[uint64]string          // who each is that tells
+	weight    int                        // is the sum of Weight over all entries
+	withdrawn int                        // is the weight of this router's withdrawals since its floor
+	forged    bool                       // a peer has sent an advertisement in this router's name
+	graph     map[uint64]map[uint64]bool // holds the links that each router advertises
+	nodes     map[uint64]string          // holds the Node entry of each router
 }
 
-// Key is something that a router has: a topic, a method, or a link to another router.
+// Key names something that a router advertises.
 type Key struct {
 	Kind Kind
-	Name string // of a link: the mark of the other end, as linkName has it
+	Name string // is, for a Link, the FormatID of the other end
 }
 
 type Kind uint8
@@ -39,39 +34,39 @@ const (
 	Topic Kind = iota
 	Method
 	Link
-	Node  // who it is, in all its lives: told by those that keep what is published
-	Floor // what it has told under a lower number holds no more
+	Node  // names a router across restarts; only routers that retain publishes advertise it
+	Floor // voids all of the router's entries that have a lower sequence number
 )
 
 var floorKey = Key{Floor, "floor"}
 
-// Version is the latest that is known of a thing.
+// Version is the state of an entry. Alive is false for a withdrawn entry.
 type Version struct {
 	Seq   uint64
 	Alive bool
 }
 
-// Advertisement is one sentence of a router about itself.
+// Advertisement is one statement of the router Origin about itself.
 type Advertisement struct {
 	Origin uint64
 	Key
 	Version
 }
 
-// Path is how another router is reached.
+// Path leads to a router through the neighbour Via.
 type Path struct {
-	Via  uint64 // the neighbour
+	Via  uint64
 	Hops int
 }
 
-// maxWeight bounds what is known: a peer that claims every name is told no to.
+// maxWeight bounds the database, so that a peer cannot fill memory with names.
 const maxWeight = 1 << 20
 
 func New(self uint64) *Database {
 	return &Database{self: self, origins: map[uint64]map[Key]Version{self: {}}, graph: map[uint64]map[uint64]bool{}, nodes: map[uint64]string{}}
 }
 
-// Advertise changes what this router has itself, and gives the news for its neighbours; ok is false where there are none.
+// Advertise changes an entry of this router. ok is false if there is nothing new to send.
 func (db *Database) Advertise(key Key, alive bool) (ad Advertisement, ok bool) {
 	if db.origins[db.self][key].Alive == alive {
 		return ad, false
@@ -89,11 +84,11 @@ func (db *Database) originate(key Key, alive bool) Advertisement {
 	return ad
 }
 
-// manyWithdrawn is from when on it pays to forget what has ended.
+// manyWithdrawn is the least withdrawn weight that is worth a Refresh.
 const manyWithdrawn = 1 << 12
 
-// Refresh lets all routers forget what has ended here, where that is much: it tells again what is there, and then a floor below that. Else topics that come
-// and go would fill every atlas. In the same way it undoes what was forged in its name.
+// Refresh advertises this router's live entries again, followed by a floor below them, if many
+// entries were withdrawn or any was forged. The floor makes all routers drop the rest.
 func (db *Database) Refresh() (list []Advertisement) {
 	if !db.forged && db.withdrawn < max(manyWithdrawn, len(db.origins[db.self])/2) {
 		return nil
@@ -109,7 +104,6 @@ func (db *Database) Refresh() (list []Advertisement) {
 	return append(list, last)
 }
 
-// dropBelowFloor drops what is below a router's floor.
 func (db *Database) dropBelowFloor(origin uint64) {
 	entries := db.origins[origin]
 	below := entries[floorKey].Seq
@@ -149,7 +143,8 @@ func (db *Database) put(ad Advertisement) {
 	}
 }
 
-// Receive takes news from a neighbour, and gives those that are new, for the others. What is new about ourselves is forged.
+// Receive applies a neighbour's advertisements and returns the new ones, which are to be flooded. A
+// new advertisement about this router is a forgery, and the next Refresh overrides it.
 func (db *Database) Receive(list []Advertisement) (fresh []Advertisement) {
 	raised := map[uint64]bool{}
 	for _, ad := range list {
@@ -175,7 +170,7 @@ func (db *Database) Receive(list []Advertisement) (fresh []Advertisement) {
 	return fresh
 }
 
-// All is everything that is known, for a neighbour that is new. Floors come last, so that nothing that holds is gone for a moment.
+// All returns every entry. Floors come last, so that a receiver never drops a live entry briefly.
 func (db *Database) All() []Advertisement {
 	var list, floors []Advertisement
 	for origin, entries := range db.origins {
@@ -193,7 +188,8 @@ func (db *Database) All() []Advertisement {
 	return append(list, floors...)
 }
 
-// Paths finds how each router that can be reached is reached.
+// Paths returns the path to each reachable router. It prefers the fewest hops, then the lowest
+// neighbour id. Every hop is nearer to the destination than the last, so paths have no loops.
 func (db *Database) Paths() map[uint64]Path {
 	paths := map[uint64]Path{db.self: {}}
 	for ring := []uint64{db.self}; len(ring) > 0; {
@@ -220,7 +216,7 @@ func (db *Database) Paths() map[uint64]Path {
 	return paths
 }
 
-// neighboursOf gives the other ends of links of which both ends tell.
+// neighboursOf returns the other ends of the links that both ends advertise.
 func (db *Database) neighboursOf(at uint64) (list []uint64) {
 	for to, says := range db.graph[at] {
 		if says && db.graph[to][at] {
@@ -231,7 +227,7 @@ func (db *Database) neighboursOf(at uint64) (list []uint64) {
 	return list
 }
 
-// Prune drops routers that cannot be reached and are not in keep.
+// Prune drops the other routers for which keep returns false.
 func (db *Database) Prune(keep func(origin uint64) bool) {
 	for origin, entries := range db.origins {
 		if origin != db.self && !keep(origin) {
@@ -245,7 +241,7 @@ func (db *Database) Prune(keep func(origin uint64) bool) {
 	}
 }
 
-// FormatID is the name of the thing that a link is, by the mark of its other end.
+// FormatID returns a router id as 16 lower-case hexadecimal digits.
 func FormatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
 // ParseID is the inverse of FormatID.
@@ -268,5 +264,5 @@ func (db *Database) Entries(origin uint64) iter.Seq2[Key, Version] {
 // NodeName returns the name that a router keeps across restarts, or "" if it advertises none.
 func (db *Database) NodeName(origin uint64) string { return db.nodes[origin] }
 
-// Weight is for how many a name counts, so that a bound on their number bounds their bytes.
+// Weight counts a long name as several, so that a limit on names also limits their bytes.
 func Weight(name string) int { return 1 + len(name)/64 }

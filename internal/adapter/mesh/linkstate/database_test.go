@@ -9,13 +9,13 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is a mesh in memory: routers with an atlas each, and links that carry news in order.
+// model is a mesh in memory: routers with a database each, and links that carry advertisements in order.
 type model struct {
 	databases []*Database
 	links     map[[2]int][][]Advertisement // what is on its way from the first to the second
 	frames    int
 	quiet     bool        // nothing is sent
-	handled   map[int]int // fresh news, by router
+	handled   map[int]int // fresh advertisements, by router
 }
 
 func newModel(n int) *model {
@@ -261,7 +261,7 @@ func TestFloodOnFiftyRouters(t *testing.T) {
 	}
 }
 
-// News that are old, forged about ourselves, or too many change nothing.
+// Advertisements that are old, forged about ourselves, or too many change nothing.
 func TestStaleForgedAndExcessAdvertisementsAreIgnored(t *testing.T) {
 	db := New(1)
 	key := Key{Topic, "x"}
@@ -293,7 +293,7 @@ func TestStaleForgedAndExcessAdvertisementsAreIgnored(t *testing.T) {
 	}
 }
 
-// Topics that have come and gone leave nothing in an atlas, whether its router has heard all, or was away; and old news do not bring them back.
+// Topics that have come and gone leave nothing in a database, whether its router has heard all, or was away; and old advertisements do not bring them back.
 func TestWithdrawnEntriesAreForgotten(t *testing.T) {
 	db, near, away := New(1), New(2), New(3)
 	db.Advertise(Key{Kind: Topic, Name: "stays"}, true)

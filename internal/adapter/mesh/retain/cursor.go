@@ -7,11 +7,11 @@ import (
 	"sort"
 )
 
-// Cursor is a place in what is kept.
+// Cursor is a read position in a Log.
 type Cursor struct {
-	segment int64 // its first stamp
+	segment int64 // is the first stamp of the segment
 	offset  int
-	buf     []byte // what was read last
+	buf     []byte // holds the result of the last Read
 }
 
 // Unread moves the cursor back over the last n bytes that Read returned.
@@ -20,7 +20,7 @@ func (c *Cursor) Unread(n int) { c.offset -= n }
 // Release frees the read buffer of the cursor.
 func (c *Cursor) Release() { c.buf = nil }
 
-// Seek has the cursor stand before all lines of later stamps than after.
+// Seek puts the cursor before every record whose stamp is later than after.
 func (log *Log) Seek(c *Cursor, after int64) {
 	log.mu.Lock()
 	defer log.mu.Unlock()
@@ -36,8 +36,8 @@ func (log *Log) Seek(c *Cursor, after int64) {
 	}
 }
 
-// Read gives whole lines, and has the cursor stand behind them. There are none at the end: then last is the stamp of the last line ever. They are valid until
-// the next call.
+// Read returns whole records, valid until the next call, and advances the cursor. At the end of the
+// log it returns none, and last is the stamp of the newest record.
 func (log *Log) Read(c *Cursor) (lines []byte, last int64) {
 	for {
 		seg, last := log.find(c)
@@ -49,7 +49,7 @@ func (log *Log) Read(c *Cursor) (lines []byte, last int64) {
 			c.offset += len(lines)
 			return lines, 0
 		}
-		c.offset = seg.size // the rest has no end, or cannot be read
+		c.offset = seg.size // the remainder is torn or unreadable
 		if err != nil && !errors.Is(err, fs.ErrClosed) {
 			log.mu.Lock()
 			log.report(err)
@@ -58,13 +58,13 @@ func (log *Log) Read(c *Cursor) (lines []byte, last int64) {
 	}
 }
 
-// find gives the part that the cursor stands in, as it is now; of size 0 at the end.
+// find returns a copy of the cursor's segment. Its size is 0 at the end of the log.
 func (log *Log) find(c *Cursor) (seg segment, last int64) {
 	log.mu.Lock()
 	defer log.mu.Unlock()
 	log.flushLocked()
 	for _, seg := range log.segments {
-		if seg.first > c.segment { // that of the cursor was read, or forgotten
+		if seg.first > c.segment { // the cursor's segment is finished or has expired
 			c.segment, c.offset = seg.first, 0
 		}
 		if seg.first == c.segment && c.offset < seg.size {
@@ -74,10 +74,10 @@ func (log *Log) find(c *Cursor) (seg segment, last int64) {
 	return segment{}, log.last
 }
 
-// readSize is what is read at a time; a longer line is read whole.
+// readSize is the number of bytes read at a time. A longer record is still read whole.
 const readSize = 64 << 10
 
-// read gives whole lines at the cursor; none where there is no end of one.
+// read returns the complete records at the cursor.
 func (seg *segment) read(c *Cursor) ([]byte, error) {
 	if seg.file == nil {
 		b := seg.text[c.offset:seg.size]

@@ -17,34 +17,24 @@ import (
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
-// Data at rest: every publish that is taken is kept for a while, so that a component that comes later, or comes back, gets what it has missed (rembus.md, 7.2).
-// As in the files of twins (acks.go) it is lines, in the order that it happened:
-//
-//	STAMP NAME FRAME       NAME has published. STAMP is nanoseconds since 1970 in 16 hexadecimal digits, more than that of the line before. The
-//	                       frame has "\e" for its escape characters (1b) and "\n" for its ends of line, each behind an escape character
-//	STAMP NAME ID FRAME    the same, where routers know it by an id that the frame has not: hexadecimal digits, which begin no frame
-//
-// They are in parts: files, each of the name of its first stamp; only the last grows, and what is too old or too much is forgotten by the part. A line is
-// written before its publish is acknowledged, and outlives the process then; a crash of the machine may take the last ones away. Without a directory parts
-// are in memory.
+// Log is a retention log. It is safe for concurrent use.
 type Log struct {
 	opts Options
 
-	mu       sync.Mutex                // guards what follows; a leaf
-	window   *dedupWindow              // nil: nobody asks
-	segments []*segment                // the oldest first
-	meter    memory.Meter              // counts held
-	last     int64                     // stamp of the last line
-	buffered []byte                    // that are to be written
-	frame    []byte                    // scratch
-	inFlight map[*Publisher]struct{}   // the stamp of the first publish of each link that may not have reached who gets it
-	copies   dedup.Map[CopyKey, int64] // of what did not come by a link
-	active   *segment                  // the last part, where it takes more
-	failed   bool                      // that was logged
+	mu       sync.Mutex                // guards the fields below; it is a leaf
+	window   *dedupWindow              // is nil unless Contains was called recently
+	segments []*segment                // are ordered oldest first
+	meter    memory.Meter              // charges stats.Memory to the budget
+	last     int64                     // is the stamp of the newest record
+	buffered []byte                    // holds records that are not yet written
+	frame    []byte                    // is scratch space
+	inFlight map[*Publisher]struct{}   // lists publishers with undelivered records
+	copies   dedup.Map[CopyKey, int64] // holds the stamps that AppendOnce has returned
+	active   *segment                  // is the last segment, if it can still grow
+	failed   bool                      // an error has been logged
 	stats    Stats
 }
 
-// Options configure a Log.
 type Options struct {
 	Dir      string // empty keeps the log in memory
 	MaxAge   time.Duration
@@ -68,32 +58,32 @@ type Publisher struct {
 	first int64 // stamp of its oldest undelivered record, or 0; guarded by Log.mu
 }
 
-// segment is one file, or as much memory. Guarded by the lock of its rest, but for what was written, which does not change.
+// segment is a file or a block of memory. Log.mu guards it, but written bytes never change.
 type segment struct {
-	first, last int64 // no stamp is outside
+	first, last int64 // bound the stamps of its records
 	size        int
-	file        *os.File // nil: in memory
+	file        *os.File // is nil if the records are in text
 	text        []byte
 }
 
 const (
-	segmentsPerLog  = 16      // what is kept is in about as many parts, by size and by age
+	segmentsPerLog  = 16      // divides both the size limit and the age limit
 	maxRecentCopies = 1 << 14 // keys that AppendOnce remembers
 	stampDigits     = 16
-	maxBuffered     = 1 << 20 // bytes that wait to be written
+	maxBuffered     = 1 << 20 // bytes
 
-	// maxRecord bounds a line: a stamp, the name of who sent it, a frame.
+	// maxRecord bounds the length of a stamp, an escaped name and an escaped frame.
 	maxRecord = stampDigits + 3*wire.MaxName + 2*(wire.MaxMessage+wire.MaxName+64) + 3
 )
 
-// Open takes what a directory has.
+// Open returns a log with the segments that are in o.Dir.
 func Open(o Options) *Log {
 	log := &Log{opts: o, inFlight: map[*Publisher]struct{}{}}
 	log.meter.Account, log.copies.Size = o.Memory, maxRecentCopies
 	if o.Dir == "" {
 		return log
 	}
-	entries, err := os.ReadDir(o.Dir) // sorted by name, and so by time
+	entries, err := os.ReadDir(o.Dir) // name order is time order
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.report(err)
 	}
@@ -112,7 +102,7 @@ func Open(o Options) *Log {
 	return log
 }
 
-// openSegment takes a file; one that is not ours is left alone.
+// openSegment adds a segment file to the log, and ignores files with other names.
 func (log *Log) openSegment(name string) error {
 	first, err := strconv.ParseInt(name, 16, 64)
 	if err != nil || len(name) != stampDigits {
@@ -135,7 +125,6 @@ func (log *Log) openSegment(name string) error {
 	return nil
 }
 
-// lastOf finds the last stamp of a part.
 func (log *Log) lastOf(seg *segment) int64 {
 	last := seg.first
 	for c := (Cursor{segment: seg.first}); ; {
@@ -151,7 +140,7 @@ func (log *Log) lastOf(seg *segment) int64 {
 	}
 }
 
-// report logs that something cannot be read or written, once.
+// report counts an I/O error and logs the first one.
 func (log *Log) report(err error) {
 	if err == nil {
 		return
@@ -163,8 +152,9 @@ func (log *Log) report(err error) {
 	}
 }
 
-// Append keeps a publish, and gives its stamp. write has it written. by is the link whose reader sends it on, and says landed when that is done. from is the
-// name of who sent it, escaped, id by which routers know it where the frame has none, if any.
+// Append buffers a publish and returns its stamp, or 0 if it is too large to retain. from is the
+// escaped name of the publisher. id is the id by which routers know the publish, if the frame has
+// none. The caller must call Flush, deliver the publish, and then call Delivered.
 func (log *Log) Append(by *Publisher, from string, f *wire.Frame, id wire.ID) int64 {
 	log.mu.Lock()
 	defer log.mu.Unlock()
@@ -175,13 +165,12 @@ func (log *Log) Append(by *Publisher, from string, f *wire.Frame, id wire.ID) in
 	return stamp
 }
 
-// appendLocked is record with the lock. What would take a quarter of the room is not kept: its stamp is 0.
 func (log *Log) appendLocked(from string, f *wire.Frame, id wire.ID) int64 {
 	if 2*len(f.Data) > log.opts.MaxBytes/4 {
 		log.stats.TooLarge++
 		return 0
 	}
-	if log.last++; len(log.buffered) == 0 { // else the clock was just looked at
+	if log.last++; len(log.buffered) == 0 { // the clock is read once per batch
 		log.last = max(time.Now().UnixNano(), log.last)
 	}
 	log.frame = wire.AppendFrame(log.frame[:0], f)
@@ -205,7 +194,8 @@ func (log *Log) appendLocked(from string, f *wire.Frame, id wire.ID) int64 {
 	return log.last
 }
 
-// AppendOnce is record for a copy of what did not come by a link, or that a row has led to another topic: the first of its message is recorded.
+// AppendOnce appends the first copy of a message for a topic, and returns that stamp for all
+// copies.
 func (log *Log) AppendOnce(k CopyKey, from string, f func() (*wire.Frame, wire.ID)) int64 {
 	log.mu.Lock()
 	defer log.mu.Unlock()
@@ -218,20 +208,20 @@ func (log *Log) AppendOnce(k CopyKey, from string, f func() (*wire.Frame, wire.I
 	return stamp
 }
 
-// CopyKey is what copies of a message for one topic have in common.
+// CopyKey identifies the copies of one message for one topic.
 type CopyKey struct {
 	Message uint64
 	Topic   string
 }
 
-// Flush writes what was recorded.
+// Flush writes the buffered records.
 func (log *Log) Flush() {
 	log.mu.Lock()
 	defer log.mu.Unlock()
 	log.flushLocked()
 }
 
-// Delivered tells that what a link's reader has sent on is with who gets it.
+// Delivered notes that all records of a publisher have reached their subscribers.
 func (log *Log) Delivered(by *Publisher) {
 	log.mu.Lock()
 	defer log.mu.Unlock()
@@ -239,7 +229,7 @@ func (log *Log) Delivered(by *Publisher) {
 	delete(log.inFlight, by)
 }
 
-// DeliveredUpTo gives the stamp up to which everything is with who gets it.
+// DeliveredUpTo returns the stamp up to which every record has been delivered.
 func (log *Log) DeliveredUpTo() int64 {
 	log.mu.Lock()
 	defer log.mu.Unlock()
@@ -250,14 +240,13 @@ func (log *Log) DeliveredUpTo() int64 {
 	return low
 }
 
-// LastStamp is the stamp of the last line.
+// LastStamp returns the stamp of the newest record.
 func (log *Log) LastStamp() int64 {
 	log.mu.Lock()
 	defer log.mu.Unlock()
 	return log.last
 }
 
-// flushLocked is write with the lock.
 func (log *Log) flushLocked() {
 	if len(log.buffered) == 0 {
 		return
@@ -273,7 +262,7 @@ func (log *Log) flushLocked() {
 		log.active.last = log.last
 		log.stats.Bytes += len(log.buffered)
 	} else {
-		log.active = nil // whatever of it is in the file is behind its end
+		log.active = nil // a partial write stays beyond the segment's size
 	}
 	log.report(err)
 	if log.buffered = log.buffered[:0]; cap(log.buffered) > 256<<10 {
@@ -281,7 +270,7 @@ func (log *Log) flushLocked() {
 	}
 }
 
-// rotate has a part that takes lines.
+// rotate starts a new segment if there is no active one, or if that is too large or too old.
 func (log *Log) rotate() error {
 	first, _ := StampOf(log.buffered)
 	if seg := log.active; seg != nil && seg.size < log.limit()/segmentsPerLog && first-seg.first < int64(log.opts.MaxAge)/segmentsPerLog {
@@ -314,13 +303,12 @@ func (seg *segment) append(lines []byte) error {
 	return nil
 }
 
-// addMemory counts the memory by which the parts have grown.
 func (log *Log) addMemory(bytes int) {
 	log.stats.Memory += bytes
 	log.meter.Set(log.stats.Memory)
 }
 
-// limit is how many bytes may be kept now. The memory budget does not bound files.
+// limit returns the current size limit. The memory budget can lower it, but not for files.
 func (log *Log) limit() int {
 	if log.opts.Dir != "" {
 		return log.opts.MaxBytes
@@ -328,7 +316,7 @@ func (log *Log) limit() int {
 	return log.meter.WindowLimit(log.opts.MaxBytes)
 }
 
-// dropSegments drops parts that are too old, or too much with more bytes.
+// dropSegments drops segments that are too old, or that leave no space for more bytes.
 func (log *Log) dropSegments(now int64, more int) {
 	for len(log.segments) > 0 {
 		seg := log.segments[0]
@@ -350,7 +338,7 @@ func (log *Log) dropSegments(now int64, more int) {
 	}
 }
 
-// Expire drops what is too old.
+// Expire drops what is beyond the limits of age and size.
 func (log *Log) Expire(now time.Time) {
 	log.mu.Lock()
 	defer log.mu.Unlock()
@@ -360,7 +348,7 @@ func (log *Log) Expire(now time.Time) {
 	}
 }
 
-// Close writes what was recorded, and lets go of the files.
+// Close flushes the log and closes its files.
 func (log *Log) Close() {
 	log.mu.Lock()
 	defer log.mu.Unlock()
@@ -374,7 +362,6 @@ func (log *Log) Close() {
 	log.meter.Close()
 }
 
-// Stats returns the counters of the log.
 func (log *Log) Stats() Stats {
 	log.mu.Lock()
 	defer log.mu.Unlock()

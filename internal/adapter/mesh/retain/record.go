@@ -19,7 +19,7 @@ func appendRecord(b []byte, stamp int64, from string, id wire.ID, frame []byte) 
 	return append(appendEscaped(b, frame), '\n')
 }
 
-// appendHex32 appends eight hexadecimal digits, made all at once: each in a byte of its own, and those from 10 on moved to the letters.
+// appendHex32 appends eight hexadecimal digits, which it computes in parallel in one word.
 func appendHex32(b []byte, v uint32) []byte {
 	const ones = 0x0101010101010101
 	x := uint64(v)
@@ -30,14 +30,13 @@ func appendHex32(b []byte, v uint32) []byte {
 	return binary.BigEndian.AppendUint64(b, x+'0'*ones+letters*('a'-'0'-10))
 }
 
-// Escapes of bytes of a frame that would end its line, and of the escape character.
+// These bytes escape a newline, and the escape character itself, within a frame.
 const (
 	escape     = 0x1b
 	escapedEnd = 'n'
 	escapedOne = 'e'
 )
 
-// appendEscaped appends a frame as it stands in a line.
 func appendEscaped(b, frame []byte) []byte {
 	next := func(c byte, from int) int {
 		if n := bytes.IndexByte(frame[from:], c); n >= 0 {
@@ -60,7 +59,7 @@ func appendEscaped(b, frame []byte) []byte {
 	}
 }
 
-// unescape appends the frame that text, which has no end of line, stands for.
+// unescape is the inverse of appendEscaped.
 func unescape(b, text []byte) (frame []byte, ok bool) {
 	for {
 		n := bytes.IndexByte(text, escape)
@@ -82,10 +81,10 @@ func unescape(b, text []byte) (frame []byte, ok bool) {
 	}
 }
 
-// EscapeName is how a name stands in a line.
+// EscapeName returns a publisher's name as records store it.
 func EscapeName(name string) string { return url.PathEscape(name) }
 
-// StampOf reads the beginning of a line.
+// StampOf returns the stamp of a record.
 func StampOf(line []byte) (stamp int64, ok bool) {
 	if len(line) < stampDigits+3 || line[stampDigits] != ' ' {
 		return 0, false
@@ -99,7 +98,7 @@ func StampOf(line []byte) (stamp int64, ok bool) {
 
 var errRecord = errors.New("not a line of a publish")
 
-// cutRecord cuts what follows the stamp of a line.
+// cutRecord splits the fields that follow the stamp. A frame never starts with a hexadecimal digit.
 func cutRecord(line []byte) (name, id, text []byte, ok bool) {
 	name, text, ok = bytes.Cut(bytes.TrimSuffix(line[stampDigits+1:], []byte("\n")), []byte(" "))
 	if ok && len(text) > 0 && text[0] < 0x80 {
@@ -108,7 +107,7 @@ func cutRecord(line []byte) (name, id, text []byte, ok bool) {
 	return name, id, text, ok
 }
 
-// ParseRecord reads a line, with its end or without. The frame is put into room, and f has slices of it.
+// ParseRecord decodes a record. It unescapes the frame into scratch, to which f then refers.
 func ParseRecord(line, scratch []byte, f *wire.Frame) (stamp int64, from string, frame []byte, err error) {
 	stamp, ok := StampOf(line)
 	if !ok {
@@ -134,7 +133,7 @@ func ParseRecord(line, scratch []byte, f *wire.Frame) (stamp int64, from string,
 	return stamp, from, frame, err
 }
 
-// IDOf reads by which id routers know what a line has.
+// IDOf returns the id by which routers know the publish in a record.
 func (log *Log) IDOf(line []byte) (id wire.ID, ok bool) {
 	stamp, ok := StampOf(line)
 	if !ok {
@@ -162,7 +161,6 @@ func (log *Log) IDAt(stamp int64) wire.ID {
 	return id
 }
 
-// readID reads an id of hexadecimal digits.
 func readID(text []byte) (id wire.ID, ok bool) {
 	var raw [wire.MaxIDSize]byte
 	if len(text) > 2*wire.MaxIDSize {

@@ -11,24 +11,24 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// dedupWindow is which publishes are kept, by the ids that routers know them by. It is made when one comes again that may have been here long ago (flagAgain), and
-// forgotten when none has come for a while.
+// dedupWindow indexes the ids of all retained publishes. It is built when a router replays
+// publishes to this one (wire.FlagReplayed), and dropped when it has been idle for a while.
 type dedupWindow struct {
-	loading sync.Mutex // taken before what guards the rest
+	loading sync.Mutex // guards loaded and stored; it is taken before Log.mu
 	loaded  bool
-	stored  []uint64 // of what was kept before, sorted
+	stored  []uint64 // holds the sorted ids from before the window was built
 
-	// Guarded by the lock of the rest.
-	recent map[uint64]struct{} // of what was kept since
+	// Log.mu guards these fields.
+	recent map[uint64]struct{} // holds the ids appended since
 	used   time.Time
 }
 
 const (
-	windowIdle   = time.Minute // how long it is kept for the next
-	maxRecentIDs = 1 << 20     // how many may be kept since; then it is made anew
+	windowIdle   = time.Minute // an unused window is dropped after this time
+	maxRecentIDs = 1 << 20     // a window is rebuilt after this many appends
 )
 
-// Contains tells whether a publish is kept.
+// Contains reports whether the log holds a publish with the given id.
 func (log *Log) Contains(id wire.ID) bool {
 	log.mu.Lock()
 	if log.window == nil {
@@ -50,7 +50,7 @@ func (log *Log) Contains(id wire.ID) bool {
 	return ok
 }
 
-// readKeys reads everything.
+// readKeys reads the whole log and returns its ids, sorted.
 func (log *Log) readKeys() (keys []uint64) {
 	var c Cursor
 	for log.Seek(&c, 0); ; {
@@ -67,7 +67,7 @@ func (log *Log) readKeys() (keys []uint64) {
 	}
 }
 
-// remember notes that a publish is kept now. Called under the lock.
+// remember adds an id to the window, if there is one. The caller holds log.mu.
 func (log *Log) remember(id wire.ID) {
 	switch w := log.window; {
 	case w == nil:
@@ -78,7 +78,7 @@ func (log *Log) remember(id wire.ID) {
 	}
 }
 
-// idKey is an id in few bytes.
+// idKey reduces an id to 64 bits.
 func idKey(id wire.ID) uint64 {
 	if b := id.Bytes(); len(b) == 8 {
 		return binary.LittleEndian.Uint64(b)

@@ -11,23 +11,23 @@ import (
 	"strings"
 )
 
-// maxFileName leaves room for an ending within the 255 bytes that file systems take.
+// maxFileName leaves space for a suffix within the 255 bytes that file systems allow.
 const maxFileName = 245
 
-// Name is a name as that of a file: percent-encoded, or its hash where that is too long.
+// Name returns a safe file name: the name percent-encoded, or its hash if that is too long.
 func Name(name string) string {
 	escaped := url.PathEscape(name)
-	if runtime.GOOS == "windows" { // a colon names a stream of a file there
+	if runtime.GOOS == "windows" { // there a colon names a stream of a file
 		escaped = strings.ReplaceAll(escaped, ":", "%3A")
 	}
-	if len(escaped) <= maxFileName && filepath.IsLocal(escaped) { // devices of Windows, such as NUL, are not
+	if len(escaped) <= maxFileName && filepath.IsLocal(escaped) { // Windows devices such as NUL are not local
 		return escaped
 	}
 	sum := sha256.Sum256([]byte(name))
 	return "%%" + hex.EncodeToString(sum[:])
 }
 
-// Write writes a file whole or not at all, and has it on disk when it returns.
+// Write replaces a file atomically and syncs it. It creates the directory if necessary.
 func Write(name string, text []byte) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err

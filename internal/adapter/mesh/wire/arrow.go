@@ -9,24 +9,26 @@ import (
 	"time"
 )
 
-// A data frame is a stream of Arrow (IPC streaming format, version 1): messages, each a header in a flatbuffer and a body. The first is the schema, those that follow
-// have rows, by column, or the values of columns that are written as numbers (dictionaries). Where JSON is wanted it is an array of rows, each an object.
+// A data frame is an Arrow IPC stream (version 1). Each message has a flatbuffer header and a body.
+// The first is the schema; the others are record batches or dictionaries. In JSON, a data frame
+// becomes an array with one object per row.
 //
 //	stream  = *message [end]
 //	message = %xFFFFFFFF length(int32) header(length bytes) body
 //	end     = %xFFFFFFFF %x00000000
 //
-// Columns are numbers, booleans, texts, bytes (as base64), dates and times (as ISO 8601), and null. Others, and compressed ones, are errArrow.
+// Supported columns are numbers, booleans, text, bytes (as base64), dates and times (as ISO 8601),
+// and null. Other types and compressed batches give errArrow.
 
 var errArrow = errors.New("the data frame cannot be read")
 
 const (
-	maxFrameJSON = 64 << 20 // bytes of JSON up to the end of a data frame
-	maxGrowth    = 64       // and how many for each of the frame: the names of columns are in every row
-	maxValues    = 1 << 20  // of a dictionary
+	maxFrameJSON = 64 << 20 // bytes of output, up to the end of a data frame
+	maxGrowth    = 64       // bytes of output per byte of input; every row repeats the column names
+	maxValues    = 1 << 20  // entries of a dictionary
 )
 
-// The types of headers, and of columns.
+// These are Arrow's codes for header types and column types.
 const (
 	arrowSchema, arrowDictionary, arrowRecords = 1, 2, 3
 
@@ -34,7 +36,7 @@ const (
 	arrowLargeBinary, arrowLargeText                                                         = 19, 20
 )
 
-// flat is a table of a flatbuffer. What lies outside of it is zero.
+// flat is a flatbuffer table. Reads outside the buffer return zero.
 type flat struct {
 	b  []byte
 	at int
@@ -50,7 +52,7 @@ func (f flat) number(at, size int) uint64 {
 	return binary.LittleEndian.Uint64(raw[:])
 }
 
-// field is where a field of the table is; 0 where there is none.
+// field returns the position of field n, or 0 if it is absent.
 func (f flat) field(n int) int {
 	vtable := f.at - int(int32(f.number(f.at, 4)))
 	if 4+2*n+2 > int(f.number(vtable, 2)) {
@@ -76,7 +78,7 @@ func (f flat) table(n int) (flat, bool) {
 
 func (f flat) follow(at int) flat { return flat{f.b, at + int(f.number(at, 4))} }
 
-// vector gives the first element of a vector, and how many it has, of so many bytes each.
+// vector returns the position and the length of a vector whose elements have size bytes.
 func (f flat) vector(n, size int) (first, length int) {
 	t, ok := f.table(n)
 	if !ok {
@@ -94,23 +96,22 @@ func (f flat) text(n int) []byte {
 	return f.b[first : first+length]
 }
 
-// arrowColumn is a column of the schema.
 type arrowColumn struct {
 	name       []byte // as JSON
 	kind       int
-	size       int // bytes of a number, or of an offset of texts
+	size       int // is the width in bytes of a number or of a text offset
 	signed     bool
 	unit       int   // of dates and times
-	dictionary int64 // -1: none
+	dictionary int64 // is -1 if the column has none
 	index      *arrowColumn
 }
 
-// arrowFrame is a stream that is read.
+// arrowFrame is the state of a stream being converted.
 type arrowFrame struct {
 	columns      []arrowColumn
 	dictionaries map[int64][][]byte // values, as JSON
 	rows         int
-	limit        int // of what is appended to
+	limit        int // bounds the length of the output
 }
 
 // appendRows appends the rows of a stream as JSON.
@@ -136,7 +137,7 @@ func appendRows(b, stream []byte) ([]byte, error) {
 	return append(b, ']'), nil
 }
 
-// nextArrow cuts the first message off; its header is empty at the end.
+// nextArrow splits off the first message. Its header is empty at the end of the stream.
 func nextArrow(b []byte) (header flat, body, rest []byte, err error) {
 	length := int64(-1)
 	if len(b) >= 8 && binary.LittleEndian.Uint32(b) == math.MaxUint32 {
@@ -158,7 +159,7 @@ func nextArrow(b []byte) (header flat, body, rest []byte, err error) {
 	return f, b[length : length+size], b[length+size:], nil
 }
 
-// take does what a message says.
+// take applies one message and appends its rows, if it has any.
 func (a *arrowFrame) take(b []byte, message flat, body []byte) ([]byte, error) {
 	t, ok := message.table(2)
 	kind := message.get(1, 1, 0)
@@ -227,14 +228,13 @@ func columnOf(f flat) (c arrowColumn, err error) {
 	return c, nil
 }
 
-// arrowValues are the values of a column.
 type arrowValues struct {
 	c              *arrowColumn
 	n              int
 	valid, at, raw []byte
 }
 
-// readBatch gives the values of columns, and how many rows there are.
+// readBatch returns the buffers of each column and the number of rows.
 func readBatch(columns []*arrowColumn, t flat, body []byte) (all []arrowValues, routes int, err error) {
 	if _, compressed := t.table(3); compressed {
 		return nil, 0, errArrow
@@ -285,7 +285,7 @@ func (a *arrowFrame) dictionary(t flat, body []byte) error {
 		}
 		c.index = nil
 		all, n, err := readBatch([]*arrowColumn{&c}, records, body)
-		if t.get(2, 1, 0) == 0 { // not what is to be added
+		if t.get(2, 1, 0) == 0 { // the dictionary is a replacement, not a delta
 			a.dictionaries[id] = nil
 		}
 		if err != nil || n > maxValues-len(a.dictionaries[id]) {
@@ -332,7 +332,7 @@ func (a *arrowFrame) records(b []byte, t flat, body []byte) ([]byte, error) {
 	return b, err
 }
 
-// cell appends a value of a row.
+// cell appends one value, which it looks up if the column has a dictionary.
 func (a *arrowFrame) cell(b []byte, c *arrowColumn, v *arrowValues, i int) ([]byte, error) {
 	if c.index == nil || !v.is(i) {
 		return a.value(b, v, i)
@@ -344,12 +344,12 @@ func (a *arrowFrame) cell(b []byte, c *arrowColumn, v *arrowValues, i int) ([]by
 	return nil, errArrow
 }
 
-// is tells whether there is a value.
+// is reports whether value i is not null.
 func (v *arrowValues) is(i int) bool {
 	return v.c.kind != arrowNull && (len(v.valid) == 0 || i/8 < len(v.valid) && v.valid[i/8]>>(i%8)&1 != 0)
 }
 
-// number gives a value as it is written, with the sign that it has.
+// number returns the bits of value i, sign-extended if the column is signed.
 func (v *arrowValues) number(i int) (n uint64, ok bool) {
 	size := v.c.size
 	if len(v.raw)/size <= i {
@@ -362,7 +362,6 @@ func (v *arrowValues) number(i int) (n uint64, ok bool) {
 	return n, true
 }
 
-// value appends a value as JSON.
 func (a *arrowFrame) value(b []byte, v *arrowValues, i int) ([]byte, error) {
 	switch {
 	case !v.is(i):
@@ -404,7 +403,7 @@ func (v *arrowValues) text(b []byte, i int) ([]byte, error) {
 	return append(base64.StdEncoding.AppendEncode(append(b, '"'), v.raw[from:to]), '"'), nil
 }
 
-// appendFinite appends a floating-point number; what JSON has none for is null.
+// appendFinite appends a floating-point number, or null for NaN and the infinities.
 func appendFinite(b []byte, n uint64, size int) []byte {
 	x, bits := math.Float64frombits(n), 64
 	switch size {

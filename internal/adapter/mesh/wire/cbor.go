@@ -31,7 +31,6 @@ const (
 	False     = 0xf4
 )
 
-// maxDepth bounds how deep items may nest.
 const maxDepth = 128
 
 var (
@@ -39,19 +38,19 @@ var (
 	errDepth = fmt.Errorf("items nest deeper than %d", maxDepth)
 )
 
-// Head is the beginning of an item: its major type and its argument, which is a number, a length or a count. With four fields the
-// compiler keeps it in registers.
+// Head starts a CBOR item. Arg is its value, length or count. The compiler keeps a struct of up to
+// four fields in registers, so do not add one.
 type Head struct {
 	Major byte
 	info  byte // the low five bits
 	Arg   uint64
-	Size  int // of the head
+	Size  int // is the length of the head in bytes
 }
 
-// Indefinite tells that no length is given: items or pieces follow up to a break.
+// Indefinite reports whether the item has no length and ends with a break.
 func (h Head) Indefinite() bool { return h.info == 31 }
 
-// ReadHead reads the head at the beginning of b. It is given nothing that is not there: a length is checked by who uses it.
+// ReadHead reads the head at the start of b. The caller must check a length in Arg against b.
 func ReadHead(b []byte) (h Head, err error) {
 	if len(b) == 0 {
 		return h, errShort
@@ -87,8 +86,8 @@ func ReadHead(b []byte) (h Head, err error) {
 	return h, nil
 }
 
-// SkipItem gives the length of the item at the beginning of b, which is well formed. It allocates nothing, and looks at each byte of heads once: a count
-// that the rest of b cannot hold is refused before it is believed.
+// SkipItem checks that b starts with a well-formed item and returns its length. It takes linear
+// time and does not allocate.
 func SkipItem(b []byte) (int, error) { return skipNested(b, 0) }
 
 func skipNested(b []byte, depth int) (int, error) {
@@ -125,7 +124,7 @@ func skipNested(b []byte, depth int) (int, error) {
 		}
 		items *= 2
 	}
-	if items > rest { // each has a byte at least
+	if items > rest { // an item has at least one byte
 		return 0, errShort
 	}
 	at := h.Size
@@ -149,7 +148,7 @@ func skipSimple(h Head) (int, error) {
 	return h.Size, nil
 }
 
-// skipPieces skips a string that comes in pieces.
+// skipPieces skips a string of indefinite length.
 func skipPieces(b []byte, h Head) (int, error) {
 	for at := h.Size; ; {
 		if at >= len(b) {
@@ -191,7 +190,7 @@ func skipUntilBreak(b []byte, h Head, depth int) (int, error) {
 	}
 }
 
-// ReadText reads a text of a known length. What is given is part of b.
+// ReadText reads a text string of definite length. The result refers to b.
 func ReadText(b []byte) (text []byte, n int, err error) {
 	h, err := ReadHead(b)
 	switch {
@@ -209,7 +208,7 @@ func ReadText(b []byte) (text []byte, n int, err error) {
 	return text, n, nil
 }
 
-// ReadBytes reads a byte string of a known length, under a tag or not.
+// ReadBytes reads a byte string of definite length, which may be tagged.
 func ReadBytes(b []byte) (p []byte, n int, err error) {
 	at := 0
 	h, err := ReadHead(b)
@@ -235,7 +234,6 @@ func readItem(b []byte) (item []byte, n int, err error) {
 	return b[:n], n, err
 }
 
-// readUint reads an unsigned integer.
 func readUint(b []byte) (v uint64, n int, err error) {
 	h, err := ReadHead(b)
 	if err == nil && h.Major != MajorUint {
@@ -247,7 +245,7 @@ func readUint(b []byte) (v uint64, n int, err error) {
 // IsNull reports whether the item is null or undefined.
 func IsNull(b []byte) bool { return len(b) == 1 && (b[0] == cborNull || b[0] == cborUndef) }
 
-// AppendHead appends the shortest head.
+// AppendHead appends a head in its shortest form.
 func AppendHead(b []byte, major byte, arg uint64) []byte {
 	m := major << 5
 	switch {
@@ -275,7 +273,7 @@ func AppendFloat(b []byte, f float64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, cborF64), math.Float64bits(f))
 }
 
-// AppendUint64 appends an unsigned integer of eight bytes.
+// AppendUint64 appends an unsigned integer in the eight-byte form.
 func AppendUint64(b []byte, v uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, MajorUint<<5|27), v)
 }

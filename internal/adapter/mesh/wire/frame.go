@@ -6,10 +6,10 @@ import (
 	"unicode/utf8"
 )
 
-// Type is what a message of Rembus is: the low four bits of its first element (rembus.md, 2).
+// Type is the type of a Rembus message: the low four bits of its first element.
 type Type uint8
 
-// The types that come over WebSocket and TCP. Those of ZeroMQ, and the unassigned, are refused.
+// These types are used over WebSocket and TCP. The parser refuses all others, including ZeroMQ's.
 const (
 	Identity    Type = 0
 	Publish     Type = 1
@@ -35,19 +35,18 @@ func (t Type) String() string {
 	return fmt.Sprintf("type %d", uint8(t))
 }
 
-// The flags of a publish.
+// These flags are the high four bits of the first element of a publish.
 const (
-	FlagQoS1     = 0x10 // it is acknowledged
-	FlagQoS2     = 0x30 // and the acknowledgement too
-	FlagSlot     = 0x40 // the id has a time bucket of the sender's
-	FlagReplayed = 0x80 // between routers of our kind: it may have been here long ago
+	FlagQoS1     = 0x10 // the receiver sends an ack
+	FlagQoS2     = 0x30 // the sender answers the ack with an ack2
+	FlagSlot     = 0x40 // the id contains a time slot
+	FlagReplayed = 0x80 // between native peers: the receiver may have seen the publish long ago
 	QoSMask      = 0x30
 )
 
-// Status is that of a response.
+// Status is the result code of a response.
 type Status uint64
 
-// The statuses (rembus.md, 2).
 const (
 	StatusOK                Status = 0
 	StatusError             Status = 10
@@ -62,18 +61,18 @@ const (
 	StatusNameTaken         Status = 60
 )
 
-// Frame is one message, parsed as far as a router has to know it. Its slices are those of what was parsed.
+// Frame is a message, parsed as far as routing requires. Its slices refer to the parsed bytes.
 type Frame struct {
 	Type   Type
 	Flags  byte // of a publish
 	ID     ID
-	HasID  bool   // a publish without flags has none
-	Name   []byte // the topic; of identity, register and attestation the component's name
-	Target []byte // of a request: whose method is meant; nil is anybody's
+	HasID  bool   // is false for a publish without flags
+	Name   []byte // is the topic, or the component's name in a login frame
+	Target []byte // is the component that must run a request; nil means any
 	Status Status // of a response
 
-	// Data is one well-formed CBOR item, as it came: what is published, arguments, a result; the map of an admin message. Of an identity and
-	// an attestation it is the map of listening ports. Nil where there was none.
+	// Data is one well-formed CBOR item, or nil: a payload, arguments, a result, the map of a
+	// command or, in an identity or attestation, the map of listening ports.
 	Data []byte
 
 	Pin     []byte // register
@@ -81,10 +80,10 @@ type Frame struct {
 	KeyType uint64 // register: 1 RSA, 2 ECDSA
 }
 
-// QoS is the quality of service of a publish: 0, flagQoS1 or flagQoS2.
+// QoS returns the quality of service of a publish: 0, FlagQoS1 or FlagQoS2.
 func (f *Frame) QoS() byte { return f.Flags & QoSMask }
 
-// FrameError says why bytes are no message. The connection ends.
+// FrameError describes a malformed message. It ends the connection.
 type FrameError struct {
 	Offset int
 	What   string
@@ -94,11 +93,11 @@ func (e *FrameError) Error() string {
 	return fmt.Sprintf("rembus: byte %d: %s", e.Offset, e.What)
 }
 
-// parser reads the elements of a frame one after the other.
+// parser reads the elements of a frame in order, and keeps the first error.
 type parser struct {
 	b    []byte
 	at   int
-	left int // elements
+	left int // is the number of unread elements
 	err  error
 }
 
@@ -140,7 +139,7 @@ func (p *parser) id(f *Frame) {
 	f.ID, f.HasID = id, true
 }
 
-// optional is the item that may follow, nil where there is none.
+// optional returns the next item, or nil if there is none.
 func (p *parser) optional(what string) []byte {
 	if p.left == 0 {
 		return nil
@@ -148,11 +147,9 @@ func (p *parser) optional(what string) []byte {
 	return p.item(what)
 }
 
-// ParseFrame reads one message of CBOR, all of b, into f. It allocates nothing.
-//
-//	[type | flags<<4, …]     an array of known length, its elements as rembus.md, 2, has them
-//
-// Elements behind those that are known are skipped, as the one that rembus.js adds to unregister. The error is a *FrameError.
+// ParseFrame parses b as one CBOR message, without allocating. A message is an array of definite
+// length: type and flags, then the elements that parser.body reads. Further elements are skipped,
+// because rembus.js adds one to unregister. The error is a *FrameError.
 func ParseFrame(b []byte, f *Frame) error {
 	*f = Frame{}
 	h, err := ReadHead(b)
@@ -175,7 +172,7 @@ func ParseFrame(b []byte, f *Frame) error {
 	return p.err
 }
 
-// body reads what follows the type.
+// body reads the elements that follow the type.
 func (p *parser) body(f *Frame) {
 	switch f.Type {
 	case Publish:
@@ -213,7 +210,6 @@ func (p *parser) body(f *Frame) {
 	}
 }
 
-// textOrNull reads a text or null.
 func (p *parser) textOrNull(what string) []byte {
 	if p.err == nil && p.left > 0 && p.at < len(p.b) && (p.b[p.at] == cborNull || p.b[p.at] == cborUndef) {
 		p.item(what)
@@ -222,7 +218,7 @@ func (p *parser) textOrNull(what string) []byte {
 	return p.text(what)
 }
 
-// pin reads what a register has in the place of the pin (hasPin).
+// pin reads the PIN of a register frame, which clients send as text, as a hash or not at all.
 func (p *parser) pin() []byte {
 	if p.at < len(p.b) && p.b[p.at]>>5 == MajorBytes {
 		return p.bytes("the pin")
@@ -242,7 +238,7 @@ func appendType(b []byte, elements int, t Type, flags byte) []byte {
 	return AppendHead(AppendHead(b, MajorArray, uint64(elements)), MajorUint, uint64(flags)|uint64(t))
 }
 
-// AppendFrame appends the message as CBOR, data as it is (null where there is none).
+// AppendFrame appends a message as CBOR. It copies Data unchanged, and writes null for nil.
 func AppendFrame(b []byte, f *Frame) []byte {
 	data := f.Data
 	if data == nil {
@@ -292,7 +288,7 @@ func AppendFrame(b []byte, f *Frame) []byte {
 
 var nullItem = []byte{cborNull}
 
-// MaxMessage is a little less than what an inlet takes, for the envelope.
+// MaxMessage is the largest message: what a forwarder inlet accepts, less space for the envelope.
 const MaxMessage = 16<<20 - 16<<10
 
 // AppendPublishHeader appends the part of a publish that precedes its topic and data.

@@ -7,10 +7,10 @@ import (
 	mathrand "math/rand/v2"
 )
 
-// MaxIDSize is the longest id: one of 128 bits, as rembus.js has it.
+// MaxIDSize is the length of the longest id, that of rembus.js.
 const MaxIDSize = 16
 
-// ID is a message's id, opaque: it goes back as it came. How it was written matters in JSON only.
+// ID is the opaque id of a message. Form records its JSON spelling, which a response must repeat.
 type ID struct {
 	n    uint8
 	Form IDForm
@@ -26,7 +26,7 @@ const (
 	IDText                 // another JSON string, its bytes
 )
 
-// MakeID makes an id of at most 16 bytes.
+// MakeID returns b as an id, or false if b is too long.
 func MakeID(b []byte) (id ID, ok bool) {
 	if len(b) > MaxIDSize {
 		return id, false
@@ -35,10 +35,10 @@ func MakeID(b []byte) (id ID, ok bool) {
 	return id, true
 }
 
-// Bytes are those of the id.
+// Bytes returns a slice that refers to the id.
 func (id *ID) Bytes() []byte { return id.b[:id.n] }
 
-// Bare is the id without how it was written, to be compared.
+// Bare returns the id without its Form, for comparison.
 func (id ID) Bare() ID { id.Form = IDBytes; return id }
 
 func (id ID) String() string { return hex.EncodeToString(id.Bytes()) }
@@ -49,18 +49,18 @@ func (id *ID) Len() int { return int(id.n) }
 // IsZero reports whether all bytes of the id are zero.
 func (id *ID) IsZero() bool { return id.b == [MaxIDSize]byte{} }
 
-// ShortIDSize is how long ids are in Rembus.jl and rembus.python, which can answer to no others.
+// ShortIDSize is the only id length that Rembus.jl and rembus.python can answer.
 const ShortIDSize = 8
 
-// Short is the id cut, or filled with zeros, to the usual length.
+// Short returns the id truncated or zero-padded to ShortIDSize.
 func (id ID) Short() ID {
 	id.n, id.Form = ShortIDSize, IDBytes
 	clear(id.b[ShortIDSize:])
 	return id
 }
 
-// Unique is the id with random bytes behind it, which usual takes off again. Routers tell publishes apart by their ids, and those of clients do not serve for
-// that: rembus.python gives all of one slot the same, and clients of JSON count from 1.
+// Unique extends the id with random bytes, which Short removes again. Routers de-duplicate by id,
+// and clients repeat ids: rembus.python uses one per slot, and JSON clients count from 1.
 func (id ID) Unique() ID {
 	if id.n == MaxIDSize && id.Form == IDBytes { // a UUID
 		return id
@@ -71,7 +71,7 @@ func (id ID) Unique() ID {
 	return id
 }
 
-// NewID makes an id of eight random bytes.
+// NewID returns an id of eight random bytes.
 func NewID() ID {
 	var id ID
 	id.n = 8
@@ -79,7 +79,7 @@ func NewID() ID {
 	return id
 }
 
-// NewFastID is an id for a publish between routers: it tells publishes apart, and is no secret.
+// NewFastID is a cheaper NewID for ids that need not be secret.
 func NewFastID() ID {
 	var id ID
 	id.n = 8

@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// jsonMessage is a message of JSON. The two implementations do not speak the same one; what either writes is read (rembus.md, 2.1).
+// jsonMessage is a JSON frame. Rembus.jl and rembus.python differ, and both dialects are accepted.
 type jsonMessage struct {
 	ID     json.RawMessage `json:"id"`
 	Method *string         `json:"method"`
@@ -24,7 +24,7 @@ type jsonMessage struct {
 	Error  json.RawMessage `json:"error"`
 }
 
-// typedParams are the keys of params, result or error that tell what the message is, and what it says.
+// typedParams holds the keys that Rembus adds to params, result or error.
 type typedParams struct {
 	JuliaType  *uint64
 	PythonType *uint64
@@ -38,7 +38,7 @@ type typedParams struct {
 	Signature  string
 }
 
-// parseTypedParams reads the keys as they are written: encoding/json takes "Type" for "type", and here that is the name of an argument.
+// parseTypedParams matches keys by exact case, because "Type" may be the name of an argument.
 func parseTypedParams(m json.RawMessage) (t typedParams, err error) {
 	var keys map[string]json.RawMessage
 	if err := json.Unmarshal(m, &keys); err != nil {
@@ -57,7 +57,7 @@ func parseTypedParams(m json.RawMessage) (t typedParams, err error) {
 	return t, nil
 }
 
-// kind is the type that is told. Params with a "type" that is none are an object of the sender's.
+// kind returns the message type. ok is false if the params are ordinary named arguments.
 func (t *typedParams) kind() (kind uint64, ok bool) {
 	switch {
 	case t.JuliaType != nil:
@@ -69,7 +69,7 @@ func (t *typedParams) kind() (kind uint64, ok bool) {
 	return kind, kind <= 0xff
 }
 
-// ParseJSON reads one message of JSON into f, which owns its slices. Data is made CBOR: the smallest integers, floats of eight bytes.
+// ParseJSON parses one JSON message into f, which then owns its slices. Data is converted to CBOR.
 func ParseJSON(b []byte, f *Frame) error {
 	*f = Frame{}
 	var o jsonMessage
@@ -97,7 +97,7 @@ func ParseJSON(b []byte, f *Frame) error {
 
 func present(m json.RawMessage) bool { return len(m) > 0 && !bytes.Equal(m, []byte("null")) }
 
-// decodeJSON decodes b, which is one object and no more.
+// decodeJSON decodes b, which must hold exactly one object.
 func decodeJSON(b []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if err := d.Decode(v); err != nil {
@@ -109,7 +109,7 @@ func decodeJSON(b []byte, v any) error {
 	return nil
 }
 
-// call reads what has a method.
+// call converts a message that has a method.
 func (o *jsonMessage) call(f *Frame) error {
 	f.Name = []byte(*o.Method)
 	if len(o.Params) > 0 && o.Params[0] == '{' {
@@ -146,7 +146,7 @@ func (o *jsonMessage) typedCall(f *Frame, t *typedParams, kind uint64) (err erro
 		if present(t.Meta) {
 			f.Data, err = ItemFromJSON(t.Meta)
 		}
-	case f.Type == Admin && present(t.Data): // the map, else its keys are among the others
+	case f.Type == Admin && present(t.Data): // the command is in data, or else directly in params
 		f.Data, err = ItemFromJSON(t.Data)
 	case f.Type == Admin:
 		f.Data, err = cborWithout(o.Params, "type", "__type__")
@@ -170,7 +170,7 @@ func (o *jsonMessage) typedCall(f *Frame, t *typedParams, kind uint64) (err erro
 
 func unknownType(kind uint64) error { return fmt.Errorf("type %d is not known here", kind) }
 
-// answer reads a result or an error.
+// answer converts a message that has a result or an error.
 func (o *jsonMessage) answer(f *Frame, m json.RawMessage) error {
 	t, err := parseTypedParams(m)
 	if err != nil {
@@ -191,7 +191,7 @@ func (o *jsonMessage) answer(f *Frame, m json.RawMessage) error {
 	return err
 }
 
-// parseJSONID reads an id: a number of 64 bits, as a number or as text; or another text of at most 16 bytes.
+// parseJSONID accepts a 64-bit number, quoted or not, or any other string of up to 16 bytes.
 func parseJSONID(m json.RawMessage) (id ID, ok bool, err error) {
 	if !present(m) {
 		return id, false, nil
@@ -227,7 +227,7 @@ func badID(ok bool) error {
 	return fmt.Errorf("an id is a number of 64 bits, or a text of at most %d bytes", MaxIDSize)
 }
 
-// ItemFromJSON makes CBOR of a JSON value; of none, null.
+// ItemFromJSON converts a JSON value to CBOR. An absent value becomes null.
 func ItemFromJSON(m json.RawMessage) ([]byte, error) {
 	if len(m) == 0 {
 		return nullItem, nil
@@ -235,7 +235,7 @@ func ItemFromJSON(m json.RawMessage) ([]byte, error) {
 	return cborWithout(m)
 }
 
-// cborWithout is cborOf of a value; where it is an object, without some of its keys.
+// cborWithout converts a JSON value to CBOR and omits the given top-level keys.
 func cborWithout(m json.RawMessage, keys ...string) ([]byte, error) {
 	d := json.NewDecoder(bytes.NewReader(m))
 	d.UseNumber()
@@ -271,7 +271,7 @@ func appendCBOR(b []byte, d *json.Decoder, depth int, without []string) ([]byte,
 }
 
 func appendCBORItems(b []byte, d *json.Decoder, depth int, major byte, without []string) ([]byte, error) {
-	// The count is known at last: the items are written behind the longest head, and moved to it.
+	// The count is known only at the end, so the items follow the longest head and are moved later.
 	start := len(b)
 	b = append(b, make([]byte, 9)...)
 	count := uint64(0)
@@ -306,7 +306,7 @@ func appendCBORItems(b []byte, d *json.Decoder, depth int, major byte, without [
 	return b[:len(b)+n], nil
 }
 
-// appendNumber appends an integer as one, at any length that is sensible, and anything else as a float.
+// appendNumber appends an integer of up to maxBigBytes digits exactly, and others as floats.
 func appendNumber(b []byte, n json.Number) ([]byte, error) {
 	s := string(n)
 	if v, err := strconv.ParseUint(s, 10, 64); err == nil {

@@ -7,23 +7,23 @@ import (
 	"strconv"
 )
 
-// The codes of errors (rembus.md, 1.6).
+// These are the JSON-RPC error codes that Rembus uses.
 const (
-	CodeInvalidRequest = -32600 // nothing was asked
-	CodeFailed         = -32000 // all else
+	CodeInvalidRequest = -32600 // the body is empty
+	CodeFailed         = -32000 // any other failure
 )
 
-// MaxBatch is how many calls are answered at once.
+// MaxBatch is the greatest number of calls in one request.
 const MaxBatch = 1000
 
-// Call is one call of JSON-RPC.
+// Call is one JSON-RPC call.
 type Call struct {
-	ID    json.RawMessage // as it came; nil: it is not told
-	Frame Frame           // Publish: a notification
-	Err   error           // why it is none
+	ID    json.RawMessage // is nil for a notification
+	Frame Frame           // is a Publish for a notification, and otherwise a Request
+	Err   error           // is set if the call is invalid
 }
 
-// ParseCalls reads a body: a call, or an array of calls. batch tells which.
+// ParseCalls parses a request body. batch reports whether the body is an array of calls.
 func ParseCalls(body []byte) (calls []Call, batch bool, err error) {
 	list := []json.RawMessage{body}
 	if body = bytes.TrimLeft(body, " \t\r\n"); len(body) > 0 && body[0] == '[' {
@@ -41,7 +41,7 @@ func ParseCalls(body []byte) (calls []Call, batch bool, err error) {
 	return calls, batch, nil
 }
 
-// parseCall reads a call. What precedes the last slash of its method is who is to run it.
+// parseCall parses one call. The part of the method before its last slash names the target.
 func parseCall(text []byte) (c Call) {
 	var o jsonMessage
 	if c.Err = decodeJSON(text, &o); c.Err != nil {

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// MaxName is the longest name of a component, and of a topic.
+// MaxName is the length limit of a component name or a topic, in bytes.
 const MaxName = 4 << 10
 
-// NewAnonymousName is a name for who gives none: a random UUID (RFC 9562, version 4), which Rembus takes as anonymous.
+// NewAnonymousName returns a random UUID (RFC 9562, version 4), which Rembus treats as anonymous.
 func NewAnonymousName() string {
 	var b [16]byte
 	rand.Read(b[:])
@@ -19,7 +19,7 @@ func NewAnonymousName() string {
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// IsNamed tells whether a component of that name keeps what it has between its connections: it is no UUID and not all digits.
+// IsNamed reports whether a name's session outlives its connections. UUIDs and numbers do not.
 func IsNamed(name string) bool {
 	if strings.Trim(name, "0123456789") == "" {
 		return false
@@ -37,7 +37,7 @@ func IsNamed(name string) bool {
 
 func isHex(c byte) bool { return c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'f' }
 
-// TenantOf is what follows the first dot of a name, "." where there is none. Of a rid of a pool, NAME@URL, the name counts.
+// TenantOf returns the part of a name after its first dot, or ".". In NAME@URL only NAME counts.
 func TenantOf(name string) string {
 	if at, _, ok := strings.Cut(name, "://"); ok {
 		if i := strings.LastIndexByte(at, '@'); i >= 0 {
@@ -50,7 +50,7 @@ func TenantOf(name string) string {
 	return "."
 }
 
-// CleanName gives the name that an identity means, which may be a whole URL: its path, without a slash on either side.
+// CleanName returns the name in an identity, which may be a URL: its path, without outer slashes.
 func CleanName(name string) string {
 	if strings.Contains(name, "://") || strings.HasPrefix(name, "//") {
 		u, err := url.Parse(name)
@@ -62,7 +62,7 @@ func CleanName(name string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(name, "/"), "/")
 }
 
-// NameProblem says what is wrong with a name or a topic, empty where nothing is.
+// NameProblem returns what is wrong with a name or a topic, or "" if it is valid.
 func NameProblem[T string | []byte](name T) string {
 	switch {
 	case len(name) == 0:
@@ -80,5 +80,5 @@ func NameProblem[T string | []byte](name T) string {
 	return ""
 }
 
-// IsPattern tells whether a topic is a pattern.
+// IsPattern reports whether a topic contains a wildcard.
 func IsPattern(topic string) bool { return strings.IndexByte(topic, '*') >= 0 }

@@ -5,15 +5,15 @@ import (
 	"fmt"
 )
 
-// The headers of a message over TCP (rembus.md, 1.2): a byte that tells how many bytes of length follow, big-endian.
+// Over TCP, each message follows one of these bytes and a big-endian length of 1, 2 or 4 bytes.
 const (
 	TCPShort = 0x81
 	tcpTwo   = 0x8d
 	tcpFour  = 0x8f
 )
 
-// ParseTCPHeader reads the header at the beginning of b: its own length and that of the message. Where b does not hold all of it, size is what is needed and ok is
-// false. A message of more than limit bytes is refused before anything is kept for it.
+// ParseTCPHeader returns the size of the header at the start of b and the length of its message. If
+// the header is incomplete, ok is false and size is the number of bytes needed.
 func ParseTCPHeader(b []byte, limit int) (size, message int, ok bool, err error) {
 	if len(b) == 0 {
 		return 1, 0, false, nil

@@ -11,20 +11,20 @@ import (
 	"unicode/utf8"
 )
 
-// AppendItemJSON appends an item of CBOR, which is well formed, as JSON. What JSON has no form for: byte strings are base64 text; undefined, not-a-number and the
-// infinities are null; a data frame is an array of its rows (arrow.go); another tag's
-// content stands for itself, but big integers are numbers; keys that are no text are written as one.
+// AppendItemJSON appends a well-formed CBOR item as JSON. Byte strings become base64. Undefined,
+// NaN and the infinities become null. A data frame becomes an array of rows, and a big integer a
+// number; other tags are dropped. Map keys become strings.
 func AppendItemJSON(b, item []byte) ([]byte, error) {
 	b, _, err := transcode(b, item, 0)
 	return b, err
 }
 
-// maxJSON bounds what becomes of a message: data frames grow.
+// maxJSON bounds the output for one message, since data frames expand.
 const maxJSON = 2 * maxFrameJSON
 
 var errNotJSON = errors.New("there is no JSON for it")
 
-// transcode appends the item at the beginning of item, and tells its length.
+// transcode appends the first item as JSON and returns its length in CBOR.
 func transcode(b, item []byte, depth int) ([]byte, int, error) {
 	h, err := ReadHead(item)
 	if err != nil {
@@ -101,7 +101,7 @@ func halfFloat(h uint16) float64 {
 	return f
 }
 
-// stringOf gives the content of a string, put together where it comes in pieces, and the length of the item.
+// stringOf returns the content of a string, with its chunks joined, and the length of the item.
 func stringOf(item []byte, h Head) (content []byte, n int) {
 	if !h.Indefinite() {
 		n = h.Size + int(h.Arg)
@@ -157,7 +157,6 @@ func transcodeItems(b, item []byte, h Head, depth int) ([]byte, int, error) {
 	return append(b, end), at, nil
 }
 
-// transcodeKey writes a key as text.
 func transcodeKey(b, item []byte, depth int) ([]byte, int, error) {
 	h, err := ReadHead(item)
 	if err != nil {
@@ -170,7 +169,7 @@ func transcodeKey(b, item []byte, depth int) ([]byte, int, error) {
 	return AppendJSONText(b, key), n, err
 }
 
-// maxBigBytes bounds a big integer that is written as a number: it takes time that grows with the square of its length.
+// maxBigBytes bounds a big integer, whose conversion takes quadratic time.
 const maxBigBytes = 256
 
 func transcodeTag(b, item []byte, h Head, depth int) ([]byte, int, error) {
@@ -198,10 +197,10 @@ func transcodeTag(b, item []byte, h Head, depth int) ([]byte, int, error) {
 	return b, h.Size + n, err
 }
 
-// tagFrame is the tag of a data frame (rembus.md, 2).
+// tagFrame is the CBOR tag that Rembus gives to a data frame.
 const tagFrame = 80
 
-// AppendJSONText appends a text in quotes. What is not UTF-8 is replaced.
+// AppendJSONText appends a quoted string, and replaces invalid UTF-8.
 func AppendJSONText[T ~string | ~[]byte](b []byte, s T) []byte {
 	const hexDigits = "0123456789abcdef"
 	b = append(b, '"')
@@ -225,8 +224,8 @@ func AppendJSONText[T ~string | ~[]byte](b []byte, s T) []byte {
 	return append(b, '"')
 }
 
-// appendJSONID appends an id. One that came by CBOR is the number of its eight bytes, as text unless numbers is set: JavaScript's numbers do not hold all
-// of them. Of another length it is "x:" and hexadecimal digits.
+// appendJSONID appends an id. An eight-byte CBOR id becomes a number, which is quoted unless
+// numbers is set, because JavaScript would round it. Other lengths become "x:" and hexadecimal.
 func appendJSONID(b []byte, id ID, numbers bool) []byte {
 	if id.Form == IDText {
 		return AppendJSONText(b, id.Bytes())
@@ -242,7 +241,7 @@ func appendJSONID(b []byte, id ID, numbers bool) []byte {
 	return append(strconv.AppendUint(append(b, '"'), v, 10), '"')
 }
 
-// AppendJSON appends the message as a JSON object, its type under the keys of both Rembus.jl and rembus.python (rembus.md, 2.1).
+// AppendJSON appends a message as a JSON object that both Rembus.jl and rembus.python can read.
 func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 	data := f.Data
 	if data == nil {
@@ -302,7 +301,7 @@ func AppendJSON(b []byte, f *Frame, numbers bool) ([]byte, error) {
 		kind(uint64(f.Type))
 		b = append(b, '}')
 	default:
-		return b, errNotJSON // a router sends no others
+		return b, errNotJSON // a router sends no other types
 	}
 	return append(b, '}'), err
 }
