@@ -176,7 +176,8 @@ func (m *Mesh) loadAcks(s *session) {
 		err = bad
 	}
 	if err != nil {
-		m.opts.Log.Error("what a component has sent and is to get cannot be read whole", "component", s.name, "file", name, "error", err)
+		m.opts.Log.Error("what a component has sent and is to get cannot be read whole",
+			"component", s.name, "file", name, "error", err)
 	}
 	for i := range x.out.waiting {
 		x.out.waiting[i].sent = true
@@ -224,7 +225,8 @@ func (s *session) commitLog() {
 func (s *session) reportLogError(err error) {
 	if err != nil && !s.log.failed {
 		s.log.failed = true
-		s.m.opts.Log.Error("what a component has sent and is to get cannot be kept", "component", s.name, "file", s.m.ackFile(s.name), "error", err)
+		s.m.opts.Log.Error("what a component has sent and is to get cannot be kept",
+			"component", s.name, "file", s.m.ackFile(s.name), "error", err)
 	}
 }
 

@@ -103,5 +103,5 @@ func (s *session) limitResponse(f *wire.Frame) *wire.Frame {
 		return f
 	}
 	s.m.count.refused.Add(1)
-	return &wire.Frame{Type: wire.Response, ID: f.ID, Status: wire.StatusError, Data: wire.AppendText(nil, "the router has no memory for the answer")}
+	return errorResponse(f.ID, wire.StatusError, "the router has no memory for the answer")
 }

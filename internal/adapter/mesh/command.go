@@ -29,6 +29,13 @@ type command struct {
 	Advertisements []encodedAdvertisement `cbor:"news"`
 }
 
+// configTopic is the topic of commands that concern no topic.
+const configTopic = "__config__"
+
+func newAdminFrame(topic string, data []byte) *wire.Frame {
+	return &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte(topic), Data: data}
+}
+
 // numeric is a number or a boolean. As in Python and Julia, true is 1 and false is 0.
 type numeric float64
 
@@ -88,7 +95,11 @@ func decodeAdvertisements(items []encodedAdvertisement) []linkstate.Advertisemen
 	highest := 1<<62 + uint64(time.Now().UnixNano())
 	for _, i := range items {
 		if linkstate.Kind(i.Kind) <= linkstate.Floor && i.Number <= highest && wire.NameProblem(i.Name) == "" {
-			list = append(list, linkstate.Advertisement{Origin: i.Origin, Key: linkstate.Key{Kind: linkstate.Kind(i.Kind), Name: i.Name}, Version: linkstate.Version{Seq: i.Number, Alive: i.Alive}})
+			list = append(list, linkstate.Advertisement{
+				Origin:  i.Origin,
+				Key:     linkstate.Key{Kind: linkstate.Kind(i.Kind), Name: i.Name},
+				Version: linkstate.Version{Seq: i.Number, Alive: i.Alive},
+			})
 		}
 	}
 	return list
@@ -125,7 +136,8 @@ const maxListed = 1 << 17
 // decoder decodes commands. It checks each length against the input before it allocates.
 var decoder = func() cbor.DecMode {
 	mode, err := cbor.DecOptions{
-		DupMapKey: cbor.DupMapKeyEnforcedAPF, FieldNameMatching: cbor.FieldNameMatchingCaseSensitive, MaxNestedLevels: 16, MaxArrayElements: maxListed, MaxMapPairs: 1024,
+		DupMapKey: cbor.DupMapKeyEnforcedAPF, FieldNameMatching: cbor.FieldNameMatchingCaseSensitive,
+		MaxNestedLevels: 16, MaxArrayElements: maxListed, MaxMapPairs: 1024,
 	}.DecMode()
 	if err != nil {
 		panic(err)

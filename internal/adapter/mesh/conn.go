@@ -101,7 +101,9 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 
 // newInlet returns an inlet for publishes or, with asides, for notices that need no subscriber.
 func (m *Mesh) newInlet(src *source, asides bool) *forwarder.Inlet {
-	return m.node.NewInlet(forwarder.InletOptions{Account: m.account, Source: src, Asides: asides, Own: "peer", MaxMessage: m.opts.MaxMessage + 16<<10})
+	return m.node.NewInlet(forwarder.InletOptions{
+		Account: m.account, Source: src, Asides: asides, Own: "peer", MaxMessage: m.opts.MaxMessage + 16<<10,
+	})
 }
 
 // addConn registers a connection with an anonymous session. It fails at shutdown or at the limit.

@@ -25,10 +25,11 @@ type gateway struct {
 //	POST /                      JSON-RPC 2.0, one or a batch
 //	POST /{topic}               publish; the body is its arguments, or empty
 //	GET /{topic}                call a method; the body is its arguments, or empty
-//	GET /admin/{command}        a privileged command; so are POST /private_topic/{topic}, /public_topic/{topic}, /authorize/{name}/{topic}
-//	                            and /unauthorize/{name}/{topic}
+//	GET /admin/{command}        a privileged command, as are the next two lines
+//	POST /private_topic/{topic}, /public_topic/{topic}
+//	POST /authorize/{name}/{topic}, /unauthorize/{name}/{topic}
 //	POST /subscribe/{topic}/{name}, /unsubscribe, /expose, /unexpose
-//	                            what a component has, said by anybody; where subscribe is set
+//	                            change a component's routes, unauthenticated; only if subscribe is set
 //
 // A slash within a topic or a name is written as %2F.
 func (m *Mesh) Gateway(subscribe bool) http.Handler {
@@ -196,7 +197,7 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	defer v.end()
-	topic := cmp.Or(r.PathValue("topic"), "__config__")
+	topic := cmp.Or(r.PathValue("topic"), configTopic)
 	known := adminCommands[name]
 	switch {
 	case !v.conn.isAdmin():
@@ -206,7 +207,7 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 		g.refuse(w, "no privileged command: "+name)
 		return
 	}
-	status, data := known.run(v.conn, &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte(topic)}, &command{Cmd: &name, CID: r.PathValue("cid")})
+	status, data := known.run(v.conn, newAdminFrame(topic, nil), &command{Cmd: &name, CID: r.PathValue("cid")})
 	respond(w, statusOf(status), data)
 }
 
@@ -224,7 +225,7 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 	defer g.m.names.release(cid)
 	v := g.m.newHTTPSession(cid, false, trust.Peer{}, r.RemoteAddr)
 	defer v.end()
-	status, data := adminCommands[name].run(v.conn, &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte(topic)}, &command{Cmd: &name})
+	status, data := adminCommands[name].run(v.conn, newAdminFrame(topic, nil), &command{Cmd: &name})
 	if status != wire.StatusOK {
 		g.m.count.refused.Add(1)
 	}

@@ -155,8 +155,9 @@ func newRouterID() uint64 { return rand.Uint64() | 1<<63 }
 func (m *Mesh) Counters() map[string]uint64 {
 	c := &m.count
 	all := map[string]uint64{
-		"meshPublished": c.published.Load(), "meshRequests": c.requests.Load(), "meshRefused": c.refused.Load(), "meshBadFrames": c.badFrames.Load(),
-		"meshGaveUp": c.gaveUp.Load(), "meshDropped": c.dropped.Load(), "meshFlooded": c.flooded.Load(), "meshFloodedTwice": c.floodedTwice.Load(),
+		"meshPublished": c.published.Load(), "meshRequests": c.requests.Load(), "meshRefused": c.refused.Load(),
+		"meshBadFrames": c.badFrames.Load(), "meshGaveUp": c.gaveUp.Load(), "meshDropped": c.dropped.Load(),
+		"meshFlooded": c.flooded.Load(), "meshFloodedTwice": c.floodedTwice.Load(),
 		"meshReplayed": c.replayed.Load(), "meshBehind": c.behind.Load(),
 	}
 	if m.retained != nil {

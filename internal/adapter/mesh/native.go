@@ -37,7 +37,10 @@ type nextHop struct {
 }
 
 func newNativePeers(m *Mesh) *nativePeers {
-	return &nativePeers{m: m, db: linkstate.New(m.routerID), adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1)}
+	return &nativePeers{
+		m: m, db: linkstate.New(m.routerID),
+		adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1),
+	}
 }
 
 // advertiseRetention advertises this router's node name, so that others replay what it misses.
@@ -141,7 +144,7 @@ func (np *nativePeers) send(s *session, list []linkstate.Advertisement) {
 			size += len(list[n].Name) + 32
 			n++
 		}
-		s.send(nil, &wire.Frame{Type: wire.Admin, ID: wire.NewID(), Name: []byte("__config__"), Data: appendAdvertisements(nil, np.m.routerID, list[:n])})
+		s.send(nil, newAdminFrame(configTopic, appendAdvertisements(nil, np.m.routerID, list[:n])))
 		list = list[n:]
 	}
 }

@@ -283,7 +283,7 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		}
 		p.identifiedOK = true
 		p.exports, p.superseded, p.token = append([]byte{}, f.Data...), map[string]map[string]bool{}, newToken()
-		p.request(c, &wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: p.m.setupCommand(c.session.Load(), p.token)}, p.handleSetupResponse)
+		p.request(c, newAdminFrame(configTopic, p.m.setupCommand(c.session.Load(), p.token)), p.handleSetupResponse)
 	case wire.StatusChallenge:
 		challenge, _, err := wire.ReadBytes(f.Data)
 		if err == nil && p.proven != nil && bytes.Equal(challenge, p.proven) {
@@ -363,5 +363,5 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 // adminOf returns a command whose only argument is status: true.
 func adminOf(cmd string) *wire.Frame {
 	b := wire.AppendText(wire.AppendText([]byte{wire.MajorMap<<5 | 2}, "cmd"), cmd)
-	return &wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: append(wire.AppendText(b, "status"), wire.True)}
+	return newAdminFrame(configTopic, append(wire.AppendText(b, "status"), wire.True))
 }

@@ -106,7 +106,8 @@ func (r *nameRegistry) ensureCapacity() bool {
 	}
 	if !r.warned {
 		r.warned = true
-		r.m.opts.Log.Warn("new names of components are refused: raise mesh.names, or forget one with routectl clear --origin peer:NAME/", "names", len(r.entries))
+		r.m.opts.Log.Warn("new names of components are refused: raise mesh.names, or forget one with routectl clear --origin peer:NAME/",
+			"names", len(r.entries))
 	}
 	return false
 }

@@ -107,7 +107,7 @@ func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame,
 	m, asker := c.m, q.from
 	err := c.inlet.Send(appendEnvelope(nil, scheme, name, e), func(o forwarder.Outcome) {
 		if o.Kind != amqpwire.Accepted && m.responder.session.takePending(id) != nil {
-			asker.send(nil, &wire.Frame{Type: wire.Response, ID: q.id, Status: wire.StatusMethodUnavailable, Data: wire.AppendText(nil, q.topic+": method unavailable")})
+			asker.send(nil, errorResponse(q.id, wire.StatusMethodUnavailable, q.topic+": method unavailable"))
 		}
 	})
 	c.inlet.Flush()
@@ -273,4 +273,8 @@ func (s *session) takePending(id wire.ID) *pendingRequest {
 // isPendingFull reports whether the session can take no more requests. The caller holds s.mu.
 func (s *session) isPendingFull() bool {
 	return len(s.pending) >= maxPending || s.pendingBytes >= 4*s.m.opts.HardQueue
+}
+
+func errorResponse(id wire.ID, status wire.Status, reason string) *wire.Frame {
+	return &wire.Frame{Type: wire.Response, ID: id, Status: status, Data: wire.AppendText(nil, reason)}
 }

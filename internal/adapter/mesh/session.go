@@ -53,7 +53,10 @@ type session struct {
 }
 
 func newSession(m *Mesh, name string) *session {
-	return &session{m: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name), escapedName: retain.EscapeName(name), meter: memory.Meter{Account: m.opts.memory}}
+	return &session{
+		m: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name),
+		escapedName: retain.EscapeName(name), meter: memory.Meter{Account: m.opts.memory},
+	}
 }
 
 // send buffers a frame and flushes it as flush does.
@@ -230,7 +233,7 @@ func (s *session) tick(now time.Time) (waits bool) {
 	}
 	s.flush(nil)
 	for _, q := range expired {
-		q.onResponse(&wire.Frame{Type: wire.Response, Status: StatusTimeout, Data: wire.AppendText(nil, q.topic+": no answer in time")})
+		q.onResponse(errorResponse(q.id, StatusTimeout, q.topic+": no answer in time"))
 	}
 	if lost != nil && lost.copy != nil {
 		lost.copy.Settle(inDoubt)
@@ -312,7 +315,10 @@ func (s *session) currentConn() *conn {
 func (s *session) describe() Peer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := Peer{Name: s.name, Hop: hopOf(s.name), Router: s.isRouter.Load(), Connected: s.conn != nil, Waiting: len(s.out.waiting), Asked: int(s.pendingCount.Load())}
+	p := Peer{
+		Name: s.name, Hop: hopOf(s.name), Router: s.isRouter.Load(), Connected: s.conn != nil,
+		Waiting: len(s.out.waiting), Asked: int(s.pendingCount.Load()),
+	}
 	if s.conn != nil {
 		p.Remote = s.conn.from
 	}

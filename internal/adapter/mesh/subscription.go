@@ -194,7 +194,9 @@ func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (keeps boo
 }
 
 // send is sendCopy for an opened envelope. cp may be nil if from is not.
-func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, stamp int64, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
+func (sub *subscription) send(
+	cp *forwarder.Copy, e *envelope, from *session, stamp int64, now *time.Time,
+) (keeps bool, bad *forwarder.Outcome, full bool) {
 	s := sub.session
 	wanted := from == nil && !cp.Message().Settled && sub.kind != toPattern // an AMQP sender waits for the ack
 	if from == s || from != nil && !from.mayRelayTo(s) || s.m.hasPrivateTopics.Load() && !s.m.mayReceive(s, sub.name) {
@@ -249,7 +251,8 @@ func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *sessi
 	if topic, ok := bytes.CutPrefix(e.to, []byte("topic:")); ok && string(topic) == sub.name || cp.Message().Tag() == 0 {
 		return cp.Message().Tag()
 	}
-	return log.AppendOnce(retain.CopyKey{Message: cp.Serial(), Topic: sub.name}, from.escapedName, func() (*wire.Frame, wire.ID) { return sub.redirectedFrame(e, from) })
+	key := retain.CopyKey{Message: cp.Serial(), Topic: sub.name}
+	return log.AppendOnce(key, from.escapedName, func() (*wire.Frame, wire.ID) { return sub.redirectedFrame(e, from) })
 }
 
 // redirectedFrame returns the record and the router id of a publish redirected to another topic.

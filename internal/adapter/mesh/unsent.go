@@ -95,7 +95,8 @@ func (m *Mesh) loadUnsent(s *session) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		m.opts.Log.Error("queued publishes of QoS 0 cannot be read, and are not sent", "component", s.name, "file", name, "error", err)
+		m.opts.Log.Error("queued publishes of QoS 0 cannot be read, and are not sent",
+			"component", s.name, "file", name, "error", err)
 	default:
 		s.out.clear()
 		for _, p := range queue {

@@ -71,7 +71,8 @@ func (r *Keyring) Add(name string, text []byte, kind uint64) error {
 	if err != nil {
 		return err
 	}
-	if len(text) > maxKey || kind == KeyRSA && k.rsa == nil || kind == KeyECDSA && k.ecdsa == nil || kind != KeyRSA && kind != KeyECDSA {
+	rightKind := kind == KeyRSA && k.rsa != nil || kind == KeyECDSA && k.ecdsa != nil
+	if len(text) > maxKey || !rightKind {
 		return errNoKey
 	}
 	r.mu.Lock()

@@ -67,7 +67,8 @@ func (l *Login) Attest(name string, key *Key, keyErr error, proof []byte) Result
 	}
 	l.challenge, l.challenged = nil, "" // a challenge allows one attempt
 	switch {
-	case wire.NameProblem(name) != "" || asked != "" && asked != name || keyErr != nil || key == nil || !key.verify(challenge, name, proof):
+	case wire.NameProblem(name) != "" || asked != "" && asked != name ||
+		keyErr != nil || key == nil || !key.verify(challenge, name, proof):
 		r := refusal("authentication failed")
 		r.Close = true
 		return r

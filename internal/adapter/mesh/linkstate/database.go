@@ -63,7 +63,10 @@ type Path struct {
 const maxWeight = 1 << 20
 
 func New(self uint64) *Database {
-	return &Database{self: self, origins: map[uint64]map[Key]Version{self: {}}, graph: map[uint64]map[uint64]bool{}, nodes: map[uint64]string{}}
+	return &Database{
+		self: self, origins: map[uint64]map[Key]Version{self: {}},
+		graph: map[uint64]map[uint64]bool{}, nodes: map[uint64]string{},
+	}
 }
 
 // Advertise changes an entry of this router. ok is false if there is nothing new to send.
