@@ -122,7 +122,7 @@ func appendAdvertisements(b []byte, self uint64, list []linkstate.Advertisement)
 }
 
 // parseSetupResponse returns the peer's router id (0 unless native) and whether it accepts AMQP.
-func parseSetupResponse(item []byte) (id uint64, token bool) {
+func parseSetupResponse(item []byte) (id uint64, hasAMQP bool) {
 	var cmd command
 	if len(item) == 0 || item[0]>>5 != wire.MajorMap || decoder.Unmarshal(item, &cmd) != nil {
 		return 0, false

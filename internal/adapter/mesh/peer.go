@@ -336,8 +336,8 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 		c.ending = true
 		return
 	}
-	if id, token := parseSetupResponse(f.Data); id != 0 {
-		if token {
+	if id, hasAMQP := parseSetupResponse(f.Data); id != 0 {
+		if hasAMQP {
 			url, key := p.url, p.token
 			s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, url, key) }))
 		}
