@@ -115,7 +115,7 @@ func (a *arena) reset(s *Snapshot) {
 	a.use = make([]chunkUse, len(a.chunks))
 	a.live, a.dead, a.free = 0, 0, nil
 	for i := range s.slots.n {
-		ref := *s.slots.at(i)
+		ref := *s.slots.At(i)
 		if ref == 0 {
 			continue
 		}

@@ -19,7 +19,7 @@ type bunch struct {
 
 	rows    []bunchRow
 	records []byte
-	order   []orderKey
+	order   []OrderKey
 	hashes  []uint32
 	forms   []int // where the keys of each end
 	keys    []wildKey
@@ -46,22 +46,22 @@ func (b *bunch) addRow(r *Route) {
 }
 
 // file notes where a row is filed, whose record is the last.
-func (b *bunch) file(r *Route, p *pattern) {
+func (b *bunch) file(r *Route, p *Pattern) {
 	b.order = append(b.order, r.orderKey())
 	if r.When != "" {
 		b.whens++
 	}
-	if !p.plain() {
-		b.hashes = append(b.hashes, uint32(hashText(kindText, p.text)>>32))
+	if !p.IsPlain() {
+		b.hashes = append(b.hashes, uint32(hashText(kindText, p.Text)>>32))
 	}
-	for _, lit := range p.lits {
+	for _, lit := range p.Literals {
 		b.hashes = append(b.hashes, uint32(hashText(kindExact, lit)>>32))
 	}
 	for h := range originKeys(r.Origin) {
 		b.hashes = append(b.hashes, uint32(h>>32))
 	}
-	for i := range p.forms {
-		b.keys = keysOf(b.keys, &p.forms[i])
+	for i := range p.Forms {
+		b.keys = keysOf(b.keys, &p.Forms[i])
 		b.forms = append(b.forms, len(b.keys))
 	}
 	b.rows = append(b.rows, bunchRow{uint32(r.ID), len(b.records), len(b.hashes), len(b.forms)})
@@ -120,7 +120,7 @@ func (e *edit) putBunch(b *bunch) error {
 		e.written = append(e.written, *at)
 		record = r.record
 		for ; hash < r.hashes; hash++ {
-			x.keys.add(b.hashes[hash], r.slot, e.owner)
+			x.keys.Add(b.hashes[hash], r.slot, e.owner)
 		}
 		for ; form < r.forms; form++ {
 			x.mark(x.fileForm(b.keys[key:b.forms[form]], r.slot, e.owner))
@@ -134,16 +134,16 @@ func (e *edit) putBunch(b *bunch) error {
 
 // putAll puts new rows that are compiled and have their positions.
 func (e *edit) putAll(rows []*Route) error {
-	var all []orderKey
+	var all []OrderKey
 	ids := e.ids
 	many := len(rows) >= bulk && len(rows) >= e.s.Len()/16
 	if many {
-		keys := make([]orderKey, len(rows), len(rows)+e.s.Len())
+		keys := make([]OrderKey, len(rows), len(rows)+e.s.Len())
 		for i, r := range rows {
 			r.ID = e.ids.next()
 			keys[i] = r.orderKey()
 		}
-		all, many = e.s.order.with(keys)
+		all, many = e.s.order.Merge(keys)
 	}
 	if !many { // or a position is taken already: whoever has it moves
 		e.ids = ids
@@ -156,10 +156,10 @@ func (e *edit) putAll(rows []*Route) error {
 	for _, r := range rows {
 		e.fresh = append(e.fresh, len(e.touched))
 		e.touched = append(e.touched, touch{id: r.ID, now: r})
-		words += len(r.c.pattern.forms)
+		words += len(r.c.pattern.Forms)
 	}
-	e.s.index.keys.reserve(words, e.owner)
-	e.s.order.fill(all, e.owner)
+	e.s.index.keys.Reserve(words, e.owner)
+	e.s.order.Fill(all, e.owner)
 	at := 0
 	return inBunches(func(b *bunch) bool {
 		b.from, b.to = at, min(at+bunchRows, len(rows))
@@ -191,17 +191,17 @@ func (e *edit) dropRows(rows []*Route) {
 		e.dropRecord(*at)
 		*at = 0
 	}
-	keys := make([]orderKey, 0, left)
-	e.s.order.each(0, func(k orderKey) bool {
-		if *e.s.slots.at(int(k.slot)) != 0 {
+	keys := make([]OrderKey, 0, left)
+	e.s.order.Each(0, func(k OrderKey) bool {
+		if *e.s.slots.At(int(k.Slot)) != 0 {
 			keys = append(keys, k)
 		}
 		return true
 	})
-	e.s.order.fill(keys, e.owner)
+	e.s.order.Fill(keys, e.owner)
 	e.s.index, e.s.whens = index{}, 0
 	for _, k := range keys {
-		r := e.s.lastOf(k.slot)
+		r := e.s.lastOf(k.Slot)
 		e.s.index.add(r, e.owner)
 		if r.c.when != nil {
 			e.s.whens++

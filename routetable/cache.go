@@ -80,7 +80,7 @@ func (c *caches) fit(n int) {
 }
 
 // routeOf returns the row of a slot that has one. It is shared.
-func (s *Snapshot) routeOf(slot uint32) *Route { return s.route(slot, *s.slots.at(int(slot))) }
+func (s *Snapshot) routeOf(slot uint32) *Route { return s.route(slot, *s.slots.At(int(slot))) }
 
 // route returns the row of a slot's ref. It is shared.
 func (s *Snapshot) route(slot uint32, ref uint64) *Route {
@@ -94,7 +94,7 @@ func (s *Snapshot) route(slot uint32, ref uint64) *Route {
 
 // lastOf is routeOf for a row that goes: the cache does not take it up.
 func (s *Snapshot) lastOf(slot uint32) *Route {
-	ref := *s.slots.at(int(slot))
+	ref := *s.slots.At(int(slot))
 	if r := s.kept(slot, ref); r != nil {
 		return r
 	}
@@ -111,7 +111,7 @@ type wholeRow struct {
 	Route
 	group   Group
 	c       compiled
-	pattern pattern
+	pattern Pattern
 	lit     [1]string
 	texts   [160]byte // of a usual record
 }
@@ -119,13 +119,13 @@ type wholeRow struct {
 // wildRow is a row whose pattern has wildcards.
 type wildRow struct {
 	wholeRow
-	room wildRoom
+	room WildStorage
 }
 
 // globRow is a row whose pattern is a glob.
 type globRow struct {
 	wholeRow
-	room globRoom
+	room GlobStorage
 }
 
 // decode makes the row of a record. The row has its own copy of the texts, so that it does not keep a chunk alive.
@@ -135,22 +135,22 @@ func (s *Snapshot) decode(rec record, key uint64) *Route {
 		w := &wholeRow{}
 		ok := w.read(rec)
 		w.lit[0] = w.Pattern
-		w.pattern = pattern{text: w.Pattern, lits: w.lit[:], isPlain: true}
+		w.pattern = Pattern{Text: w.Pattern, Literals: w.lit[:], plain: true}
 		return w.finish(key, ok)
-	case strings.HasPrefix(rec.pattern(), globPrefix):
-		if isStars(rec.pattern()) {
+	case strings.HasPrefix(rec.pattern(), GlobPrefix):
+		if IsStars(rec.pattern()) {
 			w := &wildRow{}
-			if ok := w.read(rec); w.pattern.compileStars(&w.room, w.Pattern) {
+			if ok := w.read(rec); w.pattern.CompileStars(&w.room, w.Pattern) {
 				return w.finish(key, ok)
 			}
 		}
 		w := &globRow{}
-		ok := w.read(rec) && w.pattern.compileGlob(&w.room, w.Pattern) == nil
+		ok := w.read(rec) && w.pattern.CompileGlob(&w.room, w.Pattern) == nil
 		return w.finish(key, ok)
 	}
 	w := &wildRow{}
 	ok := w.read(rec)
-	w.pattern.compileWild(&w.room, w.Pattern)
+	w.pattern.CompileWild(&w.room, w.Pattern)
 	return w.finish(key, ok)
 }
 
@@ -163,7 +163,7 @@ func (w *wholeRow) read(rec record) (ok bool) {
 func (w *wholeRow) finish(key uint64, ok bool) *Route {
 	r, c := &w.Route, &w.c
 	if !ok {
-		w.pattern.text = r.Pattern
+		w.pattern.Text = r.Pattern
 	}
 	if err := c.compile(r, &w.pattern); err != nil || !ok {
 		// Only a record that was damaged in a way that its checksum does not tell: the row is there and leads nowhere.
@@ -173,7 +173,7 @@ func (w *wholeRow) finish(key uint64, ok bool) *Route {
 	r.key = key
 	c.match[0].Route = r
 	w.group = Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: 1, Matches: c.match[:]}
-	r.group, r.plain = &w.group, w.pattern.isPlain
+	r.group, r.plain = &w.group, w.pattern.plain
 	r.simple = c.template.literal && c.when == nil && c.match[0].Problem == "" && !r.Optional && !r.Fallback && !w.pattern.competes()
 	return r
 }
@@ -357,7 +357,7 @@ type recentChanges struct {
 type recentChange struct {
 	generation uint64
 	hash       uint64   // of the one address that the pattern fits, or
-	pattern    *pattern // of what it fits
+	pattern    *Pattern // of what it fits
 }
 
 // Bounds: a change of more patterns than maxRecentPatterns counts as one of all; the list is cut to keepRecent when it is full.
@@ -384,7 +384,7 @@ func (c *recentChanges) touches(from, to uint64, addr string, hash uint64) bool 
 			if ch.hash == hash {
 				return true
 			}
-		} else if ch.pattern.match(addr) {
+		} else if ch.pattern.Match(addr) {
 			return true
 		}
 	}
@@ -392,7 +392,7 @@ func (c *recentChanges) touches(from, to uint64, addr string, hash uint64) bool 
 }
 
 // with returns the changes with those of one more generation. patterns nil is a change of everything.
-func (c recentChanges) with(generation uint64, patterns []*pattern) recentChanges {
+func (c recentChanges) with(generation uint64, patterns []*Pattern) recentChanges {
 	if patterns == nil {
 		return recentChanges{start: generation}
 	}
@@ -405,8 +405,8 @@ func (c recentChanges) with(generation uint64, patterns []*pattern) recentChange
 	}
 	for _, p := range patterns {
 		ch := recentChange{generation: generation, pattern: p}
-		if p.literal() {
-			ch.hash, ch.pattern = hashAddress(p.lits[0]), nil
+		if p.IsLiteral() {
+			ch.hash, ch.pattern = hashAddress(p.Literals[0]), nil
 		}
 		c.list = append(c.list, ch)
 	}

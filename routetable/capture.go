@@ -15,12 +15,12 @@ func (r *Route) Predicate() *When {
 // later counts. suffix is what a PathPrefix left of the path, without "/" around it; hasSuffix whether there was one. The predicate holds: Match
 // said so, or the row was found with the same properties.
 func (w *When) Capture(dst []Capture, property func(string) (string, bool)) (captures []Capture, suffix string, hasSuffix bool) {
-	c := capturing{property: property, captures: dst}
+	c := capturer{property: property, captures: dst}
 	switch {
 	case !w.captures:
-	case w.isPlain:
+	case w.isConjunction:
 		for i := range w.code {
-			c.take(&w.code[i].whenTest)
+			c.record(&w.code[i].test)
 		}
 	default:
 		c.node(w.root)
@@ -28,9 +28,9 @@ func (w *When) Capture(dst []Capture, property func(string) (string, bool)) (cap
 	return c.captures, c.suffix, c.hasSuffix
 }
 
-// isPlain reports whether n is a test, or tests that all have to hold.
-func (n *whenNode) isPlain() bool {
-	for _, kid := range n.kids {
+// isConjunction reports whether n is a test, or tests that all have to hold.
+func (n *expr) isConjunction() bool {
+	for _, kid := range n.operands {
 		if kid.kind != 'p' {
 			return false
 		}
@@ -38,8 +38,8 @@ func (n *whenNode) isPlain() bool {
 	return n.kind == 'p' || n.kind == '&'
 }
 
-// capturing is an evaluation that keeps captures. Its recursion is as deep as the predicate is nested: maxWhenDepth.
-type capturing struct {
+// capturer is an evaluation that keeps captures. Its recursion is as deep as the predicate is nested: maxWhenDepth.
+type capturer struct {
 	property  func(string) (string, bool)
 	captures  []Capture
 	suffix    string
@@ -47,17 +47,17 @@ type capturing struct {
 }
 
 // node evaluates n. What tests below it took is kept where it holds, and is not where it does not.
-func (c *capturing) node(n *whenNode) bool {
+func (c *capturer) node(n *expr) bool {
 	before := *c
 	switch n.kind {
 	case 'p':
 		return c.test(&n.test)
 	case '!':
-		holds := !c.node(n.kids[0])
+		holds := !c.node(n.operands[0])
 		*c = before
 		return holds
 	}
-	for _, kid := range n.kids {
+	for _, kid := range n.operands {
 		if c.node(kid) != (n.kind == '&') {
 			if n.kind == '&' {
 				*c = before
@@ -68,23 +68,23 @@ func (c *capturing) node(n *whenNode) bool {
 	return n.kind == '&'
 }
 
-func (c *capturing) test(t *whenTest) bool {
-	if !t.holds(c.property) {
+func (c *capturer) test(t *test) bool {
+	if !t.eval(c.property) {
 		return false
 	}
-	c.take(t)
+	c.record(t)
 	return true
 }
 
-// take keeps what a test took that holds.
-func (c *capturing) take(t *whenTest) {
+// record keeps what a test took that holds.
+func (c *capturer) record(t *test) {
 	if !t.captures() {
 		return
 	}
 	text, _ := c.property(t.key)
 	var suffix string
-	c.captures, suffix = t.places.capture(c.captures, text)
-	if t.places.prefix {
+	c.captures, suffix = t.path.capture(c.captures, text)
+	if t.path.prefix {
 		c.suffix, c.hasSuffix = suffix, true
 	}
 }
@@ -114,15 +114,15 @@ type covering struct {
 var coverAll = []covering{{"*", 0}}
 
 // cover gives patterns of the paths that n can hold for.
-func (n *whenNode) cover() []covering {
+func (n *expr) cover() []covering {
 	switch n.kind {
 	case 'p':
-		if n.test.kind == testPlaces && n.test.places.separator == '/' {
-			return n.test.places.cover()
+		if n.test.kind == testPath && n.test.path.separator == '/' {
+			return n.test.path.cover()
 		}
 	case '&':
 		best := coverAll
-		for _, kid := range n.kids {
+		for _, kid := range n.operands {
 			if c := kid.cover(); least(c) > least(best) || least(c) == least(best) && len(c) < len(best) {
 				best = c
 			}
@@ -130,7 +130,7 @@ func (n *whenNode) cover() []covering {
 		return best
 	case '|':
 		var all []covering
-		for _, kid := range n.kids {
+		for _, kid := range n.operands {
 			all = append(all, kid.cover()...)
 		}
 		if all = distinctCovers(all); len(all) <= maxCover {
@@ -163,7 +163,7 @@ func distinctCovers(all []covering) []covering {
 	return out
 }
 
-func (p *places) cover() []covering {
+func (p *pathPattern) cover() []covering {
 	var b []byte
 	literal := 0
 	for i := range p.parts {

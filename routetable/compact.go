@@ -51,7 +51,7 @@ const (
 
 // compact returns the index of a table of few rows; nil if it is not one, or was not asked for often enough.
 func (s *Snapshot) compact() *compact {
-	if s.order.len() > compactMost {
+	if s.order.Len() > compactMost {
 		return nil
 	}
 	c := s.caches.compact.Load()
@@ -82,10 +82,10 @@ func (c *compact) fill(s *Snapshot) {
 	var rows []*Route
 	s.records(func(rec record) bool { rows = append(rows, s.routeOf(rec.slot())); return true })
 	for _, r := range rows {
-		for _, lit := range r.c.pattern.lits {
+		for _, lit := range r.c.pattern.Literals {
 			literals = append(literals, exactRow{hashAddress(lit), r})
 		}
-		if len(r.c.pattern.forms) == 0 {
+		if len(r.c.pattern.Forms) == 0 {
 			continue
 		}
 		if len(c.wild) == 64 {
@@ -94,8 +94,8 @@ func (c *compact) fill(s *Snapshot) {
 		}
 		bit := rowSet(1) << len(c.wild)
 		c.wild = append(c.wild, r)
-		for i := range r.c.pattern.forms {
-			segs = c.fillForm(segs, &r.c.pattern.forms[i], bit)
+		for i := range r.c.pattern.Forms {
+			segs = c.fillForm(segs, &r.c.pattern.Forms[i], bit)
 		}
 	}
 	c.segments = make([]segmentRows, 1<<bits.Len(uint(2*len(segs))))
@@ -118,7 +118,7 @@ func (c *compact) fill(s *Snapshot) {
 }
 
 // fillForm puts a form of the row of a bit into the sets, and appends the segments that it asks for.
-func (c *compact) fillForm(segs []segmentRows, form *form, bit rowSet) []segmentRows {
+func (c *compact) fillForm(segs []segmentRows, form *Form, bit rowSet) []segmentRows {
 	var path segments
 	path.read(form)
 	least, most := len(path.before), len(path.before)
@@ -163,13 +163,13 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 		if e.row == nil {
 			break
 		}
-		if e.hash == hash && (e.row.plain && e.row.group.Pattern == addr || !e.row.plain && e.row.c.pattern.match(addr)) {
+		if e.hash == hash && (e.row.plain && e.row.group.Pattern == addr || !e.row.plain && e.row.c.pattern.Match(addr)) {
 			dst = append(dst, e.row)
 		}
 	}
 	for set := c.candidates(addr); set != 0; set &= set - 1 {
 		r := c.wild[bits.TrailingZeros64(uint64(set))]
-		if r.c.pattern.match(addr) {
+		if r.c.pattern.Match(addr) {
 			dst = append(dst, r)
 		}
 	}

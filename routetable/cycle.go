@@ -46,10 +46,10 @@ func (s *Snapshot) checkCycles(lists ...[]*Route) error {
 	}
 	for _, rows := range lists {
 		for _, r := range slices.Backward(rows) {
-			if _, ok := nextName(r); !ok || !r.c.pattern.literal() {
+			if _, ok := nextName(r); !ok || !r.c.pattern.IsLiteral() {
 				continue
 			}
-			name := r.c.pattern.lits[0]
+			name := r.c.pattern.Literals[0]
 			if state[name] != 0 {
 				continue
 			}
@@ -91,9 +91,9 @@ func (s *Snapshot) checkCycles(lists ...[]*Route) error {
 // namesBehind lists the names that the literal rows of a name lead to.
 func (s *Snapshot) namesBehind(name string) []string {
 	var names []string
-	for _, w := range s.index.keys.get(uint32(hashText(kindExact, name) >> 32)) {
+	for _, w := range s.index.keys.Get(uint32(hashText(kindExact, name) >> 32)) {
 		r := s.routeOf(uint32(w))
-		if next, ok := nextName(r); ok && slices.Contains(r.c.pattern.lits, name) {
+		if next, ok := nextName(r); ok && slices.Contains(r.c.pattern.Literals, name) {
 			names = append(names, next)
 		}
 	}

@@ -15,7 +15,7 @@ type edit struct {
 	t     *Table
 	base  *Snapshot
 	s     *Snapshot // the next one, under way: it can be read
-	owner owner
+	owner Owner
 
 	// The pages of base are those of a batch that nobody reads yet, and this edit may change them too.
 	shared bool
@@ -107,11 +107,11 @@ func (e *edit) forget() {
 }
 
 // pattern returns the compiled pattern of a text, that of a row that has it where there is one.
-func (e *edit) pattern(text string) (*pattern, error) {
-	if !strings.HasPrefix(text, globPrefix) {
+func (e *edit) pattern(text string) (*Pattern, error) {
+	if !strings.HasPrefix(text, GlobPrefix) {
 		return compilePattern(text)
 	}
-	var p *pattern
+	var p *Pattern
 	e.s.recordsOf(text, func(rec record) bool { p = e.s.routeOf(rec.slot()).c.pattern; return false })
 	if p != nil {
 		return p, nil
@@ -137,12 +137,12 @@ func (e *edit) touch(id uint64, was *Route) *touch {
 }
 
 // compile checks the texts and columns of r and fills r.c.
-func (e *edit) compile(r *Route, p *pattern) error {
+func (e *edit) compile(r *Route, p *Pattern) error {
 	return e.compileInto(new(compiled), r, p)
 }
 
 // compileInto is compile with c, which is empty.
-func (e *edit) compileInto(c *compiled, r *Route, p *pattern) error {
+func (e *edit) compileInto(c *compiled, r *Route, p *Pattern) error {
 	if err := checkColumns(r); err != nil {
 		return err
 	}
@@ -154,12 +154,12 @@ func (e *edit) compileInto(c *compiled, r *Route, p *pattern) error {
 }
 
 // compileRow makes what the table keeps of a row's texts. It refuses a bad predicate and a bad literal address.
-func compileRow(r *Route, p *pattern) (*compiled, error) {
+func compileRow(r *Route, p *Pattern) (*compiled, error) {
 	c := &compiled{}
 	return c, c.compile(r, p)
 }
 
-func (c *compiled) compile(r *Route, p *pattern) error {
+func (c *compiled) compile(r *Route, p *Pattern) error {
 	c.pattern = p
 	if len(r.Address) > MaxTextBytes {
 		return &RefusedError{What: "the address is longer than 64 KiB", Where: "address"}
@@ -195,7 +195,7 @@ func (c *compiled) compile(r *Route, p *pattern) error {
 
 // holds reports whether c is what compile makes of r.
 func (c *compiled) holds(r *Route) bool {
-	if c.pattern.text != r.Pattern || (c.when == nil) != (r.When == "") || c.when != nil && c.when.text != r.When {
+	if c.pattern.Text != r.Pattern || (c.when == nil) != (r.When == "") || c.when != nil && c.when.text != r.When {
 		return false
 	}
 	if c.template == &literalTemplate {
@@ -247,7 +247,7 @@ func (e *edit) put(r *Route) {
 // insertRow puts the row, which has its id, into the snapshot under way.
 func (e *edit) insertRow(r *Route) {
 	e.write(r)
-	e.s.order.add(r.orderKey(), e.owner)
+	e.s.order.Add(r.orderKey(), e.owner)
 	e.s.index.add(r, e.owner)
 	if r.c.when != nil {
 		e.s.whens++
@@ -270,7 +270,7 @@ func (e *edit) slot(r *Route) *uint64 { return e.slotPlace(uint32(r.ID)) }
 
 func (e *edit) slotPlace(at uint32) *uint64 {
 	slot := int(at)
-	return e.s.slots.edit(slot, e.owner)
+	return e.s.slots.Edit(slot, e.owner)
 }
 
 func (e *edit) dropRecord(ref uint64) {
@@ -289,8 +289,8 @@ func (e *edit) change(old, r *Route) {
 	e.touch(r.ID, old).now = r
 	e.write(r)
 	if r.orderKey() != old.orderKey() {
-		e.s.order.remove(old.orderKey(), e.owner)
-		e.s.order.add(r.orderKey(), e.owner)
+		e.s.order.Remove(old.orderKey(), e.owner)
+		e.s.order.Add(r.orderKey(), e.owner)
 	}
 	if r.Origin != old.Origin && (Learned(r.Origin) || Learned(old.Origin)) {
 		e.s.index.remove(old, e.owner)
@@ -316,7 +316,7 @@ func (e *edit) drop(r *Route) {
 	at := e.slot(r)
 	e.dropRecord(*at)
 	*at = 0
-	e.s.order.remove(r.orderKey(), e.owner)
+	e.s.order.Remove(r.orderKey(), e.owner)
 	e.s.index.remove(r, e.owner)
 	if r.c.when != nil {
 		e.s.whens--
@@ -338,18 +338,18 @@ func (e *edit) posBeside(anchor *Route, before bool) int64 {
 	e.appended = math.MinInt64
 	for {
 		k := anchor.orderKey()
-		prev, next, hasPrev, hasNext := e.s.order.around(k)
-		lo, hi := k.pos-2*gap, k.pos+2*gap
-		if hasPrev && prev.order == k.order {
-			lo = prev.pos
+		prev, next, hasPrev, hasNext := e.s.order.Around(k)
+		lo, hi := k.Pos-2*gap, k.Pos+2*gap
+		if hasPrev && prev.Order == k.Order {
+			lo = prev.Pos
 		}
-		if hasNext && next.order == k.order {
-			hi = next.pos
+		if hasNext && next.Order == k.Order {
+			hi = next.Pos
 		}
 		if before {
-			hi = k.pos
+			hi = k.Pos
 		} else {
-			lo = k.pos
+			lo = k.Pos
 		}
 		if hi-lo > 1 {
 			pos := lo + (hi-lo)/2
@@ -364,34 +364,34 @@ func (e *edit) posBeside(anchor *Route, before bool) int64 {
 // makePlace moves r just behind a row that has its place already: positions tell rows of one order apart, not those of two.
 func (e *edit) makePlace(r *Route) {
 	k := r.orderKey()
-	k.slot = 0
-	e.s.order.each(e.s.order.rank(k), func(o orderKey) bool {
-		if o.order == k.order && o.pos == k.pos && (r.ID == 0 || o.slot != uint32(r.ID)) {
-			r.pos = e.posBeside(e.s.routeOf(o.slot), false)
+	k.Slot = 0
+	e.s.order.Each(e.s.order.Rank(k), func(o OrderKey) bool {
+		if o.Order == k.Order && o.Pos == k.Pos && (r.ID == 0 || o.Slot != uint32(r.ID)) {
+			r.pos = e.posBeside(e.s.routeOf(o.Slot), false)
 		}
 		return false
 	})
 }
 
 // spread gives the rows about a place new positions, with room between them: so many rows that there is.
-func (e *edit) spread(k orderKey) {
+func (e *edit) spread(k OrderKey) {
 	const room = 1 << 10
-	at := e.s.order.rank(k)
+	at := e.s.order.Rank(k)
 	for width := 32; ; width *= 2 {
-		var keys []orderKey
+		var keys []OrderKey
 		from := max(at-width, 0)
-		e.s.order.each(from, func(o orderKey) bool {
-			if o.order == k.order {
+		e.s.order.Each(from, func(o OrderKey) bool {
+			if o.Order == k.Order {
 				keys = append(keys, o)
 			}
-			return o.order <= k.order && len(keys) < 2*width
+			return o.Order <= k.Order && len(keys) < 2*width
 		})
-		lo, hi := keys[0].pos-gap, keys[len(keys)-1].pos+gap
-		if prev, _, has, _ := e.s.order.around(keys[0]); has && prev.order == k.order {
-			lo = prev.pos
+		lo, hi := keys[0].Pos-gap, keys[len(keys)-1].Pos+gap
+		if prev, _, has, _ := e.s.order.Around(keys[0]); has && prev.Order == k.Order {
+			lo = prev.Pos
 		}
-		if _, next, _, has := e.s.order.around(keys[len(keys)-1]); has && next.order == k.order {
-			hi = next.pos
+		if _, next, _, has := e.s.order.Around(keys[len(keys)-1]); has && next.Order == k.Order {
+			hi = next.Pos
 		}
 		step := (hi - lo) / int64(len(keys)+1)
 		if step < room && len(keys) >= 2*width {
@@ -403,7 +403,7 @@ func (e *edit) spread(k orderKey) {
 		}
 		rows := make([]*Route, len(keys))
 		for i, o := range keys {
-			rows[i] = e.s.routeOf(o.slot)
+			rows[i] = e.s.routeOf(o.Slot)
 		}
 		for i, old := range rows {
 			r := *old
@@ -497,14 +497,14 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 }
 
 // patterns lists the patterns that a change touches; nil is too many, or all.
-func (e *edit) patterns(c *Change) []*pattern {
+func (e *edit) patterns(c *Change) []*Pattern {
 	if c.MatchSet || len(c.Added)+len(c.Removed)+len(c.Updated) > maxRecentPatterns {
 		return nil
 	}
-	list := make([]*pattern, 0, 4)
+	list := make([]*Pattern, 0, 4)
 	for _, rows := range [...][]*Route{c.Added, c.Removed, c.Updated} {
 		for _, r := range rows {
-			if !slices.ContainsFunc(list, func(p *pattern) bool { return p.text == r.Pattern }) {
+			if !slices.ContainsFunc(list, func(p *Pattern) bool { return p.Text == r.Pattern }) {
 				list = append(list, r.c.pattern)
 			}
 		}
@@ -539,8 +539,8 @@ func (e *edit) tidy() {
 		rec := b[at:]
 		rec = rec[:rec.size()]
 		ref := (uint64(worst)<<offsetBits | uint64(at)) + 1
-		if slot := int(rec.slot()); slot < e.s.slots.n && *e.s.slots.at(slot) == ref {
-			*e.s.slots.edit(slot, e.owner) = a.put(rec)
+		if slot := int(rec.slot()); slot < e.s.slots.n && *e.s.slots.At(slot) == ref {
+			*e.s.slots.Edit(slot, e.owner) = a.put(rec)
 		}
 		at += len(rec)
 	}

@@ -30,7 +30,7 @@ type emptied struct {
 
 type wildEmptied struct {
 	Emptied
-	p *pattern
+	p *Pattern
 }
 
 // Emptied reports whether addr, which finds nothing, found rows once: the last pattern that fits it and whose rows are all gone.
@@ -45,7 +45,7 @@ func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 	e, ok = m.names[addr]
 	for i := len(m.wild) - 1; i >= 0; i-- {
 		w := &m.wild[i]
-		if (!ok || w.At.After(e.At)) && holdsLiterals(w.Pattern, addr) && w.p.match(addr) {
+		if (!ok || w.At.After(e.At)) && MayMatch(w.Pattern, addr) && w.p.Match(addr) {
 			return w.Emptied, true
 		}
 	}
@@ -77,12 +77,12 @@ func (m *emptied) note(s *Snapshot, c *Change) {
 // does not, nor a catch-all, which fits addresses that nobody ever meant. The product's own names,
 // such as reply addresses, come and go all the time.
 func wasHandler(r *Route) bool {
-	return !strings.HasPrefix(r.Pattern, "$") && !r.Optional && (r.c.pattern.literal() || !isCatchAll(r.Pattern))
+	return !strings.HasPrefix(r.Pattern, "$") && !r.Optional && (r.c.pattern.IsLiteral() || !isCatchAll(r.Pattern))
 }
 
 // isCatchAll reports whether a wildcard pattern names nothing but a scheme: "*", "%/*", "event:req/*".
 func isCatchAll(pattern string) bool {
-	name := strings.TrimPrefix(pattern, globPrefix)
+	name := strings.TrimPrefix(pattern, GlobPrefix)
 	if scheme, ok := ReservedScheme(name); ok {
 		if name = name[len(scheme)+1:]; scheme == "event" {
 			name = strings.TrimPrefix(strings.TrimPrefix(name, "req/"), "res/")
@@ -92,7 +92,7 @@ func isCatchAll(pattern string) bool {
 }
 
 func (m *emptied) forget(r *Route) {
-	if r.c.pattern.plain() {
+	if r.c.pattern.IsPlain() {
 		delete(m.names, r.Pattern)
 		return
 	}
@@ -106,7 +106,7 @@ func (m *emptied) forget(r *Route) {
 
 func (m *emptied) add(r *Route, e Emptied) {
 	e.Pattern = strings.Clone(e.Pattern) // not to hold the chunk of its record
-	if !r.c.pattern.plain() {
+	if !r.c.pattern.IsPlain() {
 		p, err := compileChecked(e.Pattern)
 		if err != nil {
 			return

@@ -93,7 +93,7 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 	cands := groupRows(make([]cand, 0, len(rows)), rows, func(*Route) bool { return true })
 	for i := range cands {
 		c := &cands[i]
-		ends := c.pattern.capture(nil, addr)
+		ends := c.pattern.Capture(nil, addr)
 		captures := make([]string, 0, len(ends)/2)
 		for i := 0; i < len(ends); i += 2 {
 			captures = append(captures, addr[ends[i]:ends[i+1]])
@@ -175,7 +175,7 @@ func nowhere(candidates []Candidate, optional bool) string {
 	var why []string
 	for _, c := range candidates {
 		text := ""
-		switch leads := c.End == EndHop || c.End == EndEmpty && strings.HasPrefix(c.Name, topicPrefix); {
+		switch leads := c.End == EndHop || c.End == EndEmpty && strings.HasPrefix(c.Name, TopicPrefix); {
 		case leads && (optional || !c.Optional):
 			return ""
 		case leads:
@@ -244,7 +244,7 @@ const maxNear = 10
 
 // near lists patterns that would fit if their wildcards took the product's own names; see guard.
 func (s *Snapshot) near(addr string) []string {
-	g := guard(addr)
+	g := MinPrefix(addr)
 	if g == 0 || len(addr) > MaxTextBytes {
 		return nil
 	}
@@ -254,10 +254,10 @@ func (s *Snapshot) near(addr string) []string {
 	}
 	var near []string
 	for _, p := range s.unguarded(addr) {
-		text := short(arrowField(p.text)) + " does not match " + names
-		prefix := p.forms[0].prefix
-		if prefix == "" && len(p.lits) == 0 && !strings.HasPrefix(p.text, globPrefix) && !strings.HasPrefix(p.text, "\\") && (addr[:g] != topicPrefix || !strings.Contains(p.text, "%")) {
-			text += ": write " + short(arrowField(addr[:g]+p.text))
+		text := short(arrowField(p.Text)) + " does not match " + names
+		prefix := p.Forms[0].Prefix
+		if prefix == "" && len(p.Literals) == 0 && !strings.HasPrefix(p.Text, GlobPrefix) && !strings.HasPrefix(p.Text, "\\") && (addr[:g] != TopicPrefix || !strings.Contains(p.Text, "%")) {
+			text += ": write " + short(arrowField(addr[:g]+p.Text))
 		}
 		near = append(near, text)
 	}
@@ -266,8 +266,8 @@ func (s *Snapshot) near(addr string) []string {
 }
 
 // unguarded gives at most maxNear patterns that addr fits but for its guard.
-func (s *Snapshot) unguarded(addr string) []*pattern {
-	var found []*pattern
+func (s *Snapshot) unguarded(addr string) []*Pattern {
+	var found []*Pattern
 	var p probes
 	s.index.find(&p, addr, hashAddress(addr))
 	for _, slot := range p.slots() {
@@ -276,8 +276,8 @@ func (s *Snapshot) unguarded(addr string) []*pattern {
 			continue
 		}
 		p := s.routeOf(slot).c.pattern
-		fits := slices.ContainsFunc(p.forms, func(f form) bool { return f.fits(addr) })
-		if fits && !p.match(addr) && !slices.ContainsFunc(found, func(o *pattern) bool { return o.text == p.text }) {
+		fits := slices.ContainsFunc(p.Forms, func(f Form) bool { return f.Matches(addr) })
+		if fits && !p.Match(addr) && !slices.ContainsFunc(found, func(o *Pattern) bool { return o.Text == p.Text }) {
 			found = append(found, p)
 		}
 	}

@@ -293,7 +293,7 @@ func (f *File) compileMore(least int) {
 func compileRows(part []compiledRow, rows []Route) (ok bool) {
 	type plainRow struct {
 		compiled
-		pattern pattern
+		pattern Pattern
 		lit     [1]string
 	}
 	var room []plainRow
@@ -305,9 +305,9 @@ func compileRows(part []compiledRow, rows []Route) (ok bool) {
 		w := &room[0]
 		room = room[1:]
 		p := &w.pattern
-		if len(r.Pattern) <= MaxTextBytes && !strings.HasPrefix(r.Pattern, globPrefix) && isPlain(r.Pattern) {
+		if len(r.Pattern) <= MaxTextBytes && !strings.HasPrefix(r.Pattern, GlobPrefix) && isPlain(r.Pattern) {
 			w.lit[0] = r.Pattern
-			*p = pattern{text: r.Pattern, lits: w.lit[:], isPlain: true}
+			*p = Pattern{Text: r.Pattern, Literals: w.lit[:], plain: true}
 		} else {
 			var err error
 			if p, err = compilePattern(r.Pattern); err != nil {
@@ -401,7 +401,7 @@ func (f *File) check() error {
 func (f *File) looseRows() int {
 	n := 0
 	for _, c := range f.compiled {
-		if !c.pattern.plain() && c.pattern.loose() {
+		if !c.pattern.IsPlain() && c.pattern.loose() {
 			n++
 		}
 	}

@@ -404,11 +404,11 @@ func FuzzExpand(f *testing.F) {
 	f.Add("%@%", "amqp://$2:$1@h$3/$0", "x@y")
 	f.Fuzz(func(t *testing.T, pattern, address, addr string) {
 		p, err := compilePattern(pattern)
-		if err != nil || len(address) > MaxTextBytes || !p.match(addr) {
+		if err != nil || len(address) > MaxTextBytes || !p.Match(addr) {
 			return
 		}
 		tmpl := compileTemplate(address)
-		ends := p.capture(nil, addr)
+		ends := p.Capture(nil, addr)
 		result, ok := tmpl.expand(addr, ends)
 		hop, problem := tmpl.judge(result, ok, addr, ends, false)
 		if (hop == nil) == (problem == "") {

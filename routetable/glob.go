@@ -38,49 +38,49 @@ func (c *class) has(r rune) bool {
 // compileGlob reads the syntax of gobwas/glob, by that package's own lexer and its own refusals, and expands the braces. The forms are
 // matched here: gobwas/glob is wrong for some patterns of stars around alternatives, and exponential where several "*" precede a class
 // or a "?". Stars that meet are joined: two "*" are one, and "**" swallows its neighbours.
-func compileGlob(text string) (*pattern, error) {
-	if err := refuseGlob(text); err != nil {
+func compileGlob(text string) (*Pattern, error) {
+	if err := checkGlobSyntax(text); err != nil {
 		return nil, err
 	}
 	return compileChecked(text)
 }
 
-// globRoom is memory for what a usual glob: pattern consists of.
-type globRoom struct {
-	forms  [1]form
+// GlobStorage is memory for what a usual glob: pattern consists of.
+type GlobStorage struct {
+	forms  [1]Form
 	glob   globForm
 	tokens [7]globToken
 }
 
 // globPattern is a pattern with its room.
 type globPattern struct {
-	pattern
-	room globRoom
+	Pattern
+	storage GlobStorage
 }
 
-// refuseGlob is what gobwas/glob and the limits have against a pattern.
-func refuseGlob(text string) error {
+// checkGlobSyntax is what gobwas/glob and the limits have against a pattern.
+func checkGlobSyntax(text string) error {
 	if len(text) > maxGlobBytes {
 		return &RefusedError{What: "a glob: pattern is longer than 1 KiB", Where: "pattern"}
 	}
-	if _, err := glob.Compile(text[len(globPrefix):], '/'); err != nil {
+	if _, err := glob.Compile(text[len(GlobPrefix):], '/'); err != nil {
 		var se *glob.SyntaxError
 		if errors.As(err, &se) {
-			return &RefusedError{What: se.Reason, Where: "pattern, column " + strconv.Itoa(len(globPrefix)+se.Offset+1)}
+			return &RefusedError{What: se.Reason, Where: "pattern, column " + strconv.Itoa(len(GlobPrefix)+se.Offset+1)}
 		}
 		return &RefusedError{What: err.Error(), Where: "pattern"}
 	}
 	return nil
 }
 
-// isStars reports whether a glob: pattern has no special characters but stars, which is what wild matches.
-func isStars(text string) bool { return !strings.ContainsAny(text, `?[]{}\`) }
+// IsStars reports whether a glob: pattern has no special characters but stars, which is what wild matches.
+func IsStars(text string) bool { return !strings.ContainsAny(text, `?[]{}\`) }
 
-// compileStars compiles a glob: pattern that isStars. It reports false for one that is too much for wild.
-func (p *pattern) compileStars(room *wildRoom, text string) bool {
+// CompileStars compiles a glob: pattern that isStars. It reports false for one that is too much for wild.
+func (p *Pattern) CompileStars(room *WildStorage, text string) bool {
 	w := &room.wild
 	w.lits, w.kinds = room.lits[:0], room.kinds[:0]
-	for rest := text[len(globPrefix):]; ; {
+	for rest := text[len(GlobPrefix):]; ; {
 		i := strings.IndexByte(rest, '*')
 		if i < 0 {
 			w.lits = append(w.lits, rest)
@@ -94,15 +94,15 @@ func (p *pattern) compileStars(room *wildRoom, text string) bool {
 		w.lits, w.kinds = append(w.lits, rest[:i]), append(w.kinds, kind)
 		rest = rest[i+n:]
 	}
-	p.finish(room, text, form{ats: -1})
-	p.groups = 0
+	p.finish(room, text, Form{ats: -1})
+	p.Groups = 0
 	return w.check() == nil
 }
 
-// compileGlob compiles a glob that gobwas/glob and the limits have nothing against.
-func (p *pattern) compileGlob(room *globRoom, text string) error {
-	*p = pattern{text: text}
-	body := text[len(globPrefix):]
+// CompileGlob compiles a glob that gobwas/glob and the limits have nothing against.
+func (p *Pattern) CompileGlob(room *GlobStorage, text string) error {
+	*p = Pattern{Text: text}
+	body := text[len(GlobPrefix):]
 	if !strings.ContainsAny(body, `[]{}\`) {
 		p.addGlob(&room.glob, scanGlob(room.tokens[:0], body), room.forms[:0])
 		return nil
@@ -128,13 +128,13 @@ func (p *pattern) compileGlob(room *globRoom, text string) error {
 			}
 			seen[src.String()] = true
 		}
-		p.addGlob(g, tokens, p.forms)
+		p.addGlob(g, tokens, p.Forms)
 	}
 	return nil
 }
 
 // addGlob adds a brace-free glob to the forms so far, or to the literals where it is one.
-func (p *pattern) addGlob(g *globForm, tokens []globToken, forms []form) {
+func (p *Pattern) addGlob(g *globForm, tokens []globToken, forms []Form) {
 	g.tokens = tokens
 	g.finish()
 	first, last := "", ""
@@ -142,10 +142,10 @@ func (p *pattern) addGlob(g *globForm, tokens []globToken, forms []form) {
 		first, last = tokens[0].lit, tokens[n-1].lit
 	}
 	if n := len(tokens); n == 0 || n == 1 && tokens[0].kind == syntax.Text {
-		p.lits = append(p.lits, first)
+		p.Literals = append(p.Literals, first)
 		return
 	}
-	p.forms = append(forms, form{prefix: first, suffix: last, g: g, ats: -1})
+	p.Forms = append(forms, Form{Prefix: first, suffix: last, glob: g, ats: -1})
 }
 
 // scanGlob appends the tokens of a glob without brackets, braces and backslashes, joined: what expandBraces and joinTokens make of it.
@@ -281,9 +281,9 @@ func joinTokens(tokens []globToken) []globToken {
 
 // globForm is a brace-free glob.
 type globForm struct {
-	tokens []globToken
-	slashy bool       // a class takes "/" as well as others
-	elems  []globElem // of a slashy form
+	tokens          []globToken
+	classTakesSlash bool       // a class takes "/" as well as others
+	elems           []globElem // of a slashy form
 }
 
 // globElem is a token, or one character of a text.
@@ -296,10 +296,10 @@ type globElem struct {
 func (g *globForm) finish() {
 	for i := range g.tokens {
 		if t := &g.tokens[i]; t.kind == syntax.RangeOpen && t.has('/') {
-			g.slashy = true
+			g.classTakesSlash = true
 		}
 	}
-	if !g.slashy {
+	if !g.classTakesSlash {
 		return
 	}
 	for i := range g.tokens {
@@ -315,7 +315,7 @@ func (g *globForm) finish() {
 
 // match reports whether s fits.
 func (g *globForm) match(s string) bool {
-	if g.slashy {
+	if g.classTakesSlash {
 		return g.matchAll(s)
 	}
 	return g.matchStars(s)

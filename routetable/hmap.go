@@ -6,19 +6,19 @@ import (
 	"slices"
 )
 
-// hmap is a persistent multimap from hashes to the slots of rows. It does not keep the keys: two of 32 bits may share a hash, and whoever
+// Multimap is a persistent multimap from hashes to the slots of rows. It does not keep the keys: two of 32 bits may share a hash, and whoever
 // asks looks at the rows. The slots of one hash stand together, so that a name with ten thousand rows costs its neighbours nothing.
 //
 // It is a linear hash table: it grows by one bucket at a time, so no edit pays for all. A bucket is one sorted list of words without
 // pointers, hash<<32 | slot.
-type hmap struct {
-	buckets parray[bucket]
+type Multimap struct {
+	buckets Array[bucket]
 	n       int // words
 }
 
 type bucket struct {
 	words []uint64
-	owner owner // of words
+	owner Owner // of words
 }
 
 // bucketLoad is the mean number of words in a bucket.
@@ -34,20 +34,22 @@ func bucketOf(hash uint32, n int) int {
 	return i
 }
 
-// get returns the words of a hash. They are shared: do not write to them.
-func (m *hmap) get(hash uint32) []uint64 {
+// Get returns the words of a hash. They are shared: do not write to them.
+func (m *Multimap) Get(hash uint32) []uint64 {
 	if m.n == 0 {
 		return nil
 	}
-	return wordsOf(m.bucket(hash), hash)
+	return wordsOf(m.Bucket(hash), hash)
 }
 
-// bucket returns the words of the bucket of a hash, where the map is not empty.
-func (m *hmap) bucket(hash uint32) []uint64 { return m.buckets.at(bucketOf(hash, m.buckets.n)).words }
+// Bucket returns the words of the bucket of a hash, where the map is not empty.
+func (m *Multimap) Bucket(hash uint32) []uint64 {
+	return m.buckets.At(bucketOf(hash, m.buckets.n)).words
+}
 
 // wordsOf returns the words of a hash among those of its bucket.
 func wordsOf(words []uint64, hash uint32) []uint64 {
-	from := search(words, uint64(hash)<<32)
+	from := Search(words, uint64(hash)<<32)
 	to := from
 	for to < len(words) && uint32(words[to]>>32) == hash {
 		if to++; to-from == 2*bucketLoad { // they are many: most of a long bucket
@@ -59,8 +61,8 @@ func wordsOf(words []uint64, hash uint32) []uint64 {
 	return words[from:to:to]
 }
 
-// search returns the place of the first word that is not less than w.
-func search(words []uint64, w uint64) int {
+// Search returns the place of the first word that is not less than w.
+func Search(words []uint64, w uint64) int {
 	// Hashes are spread evenly: the place is near where the hash says, but where many words have one hash.
 	n := len(words)
 	i := int(w >> 32 * uint64(n) >> 32)
@@ -92,14 +94,14 @@ func search(words []uint64, w uint64) int {
 	return lo
 }
 
-// add files a slot under a hash, and reports whether it was not there already.
-func (m *hmap) add(hash uint32, slot uint32, o owner) bool {
+// Add files a slot under a hash, and reports whether it was not there already.
+func (m *Multimap) Add(hash uint32, slot uint32, o Owner) bool {
 	if m.n >= bucketLoad*m.buckets.n {
 		m.grow(o)
 	}
 	w := uint64(hash)<<32 | uint64(slot)
 	b := m.own(bucketOf(hash, m.buckets.n), o)
-	i := search(b.words, w)
+	i := Search(b.words, w)
 	if i < len(b.words) && b.words[i] == w {
 		return false
 	}
@@ -108,15 +110,15 @@ func (m *hmap) add(hash uint32, slot uint32, o owner) bool {
 	return true
 }
 
-// remove takes a slot from under a hash and reports whether it was there.
-func (m *hmap) remove(hash uint32, slot uint32, o owner) bool {
+// Remove takes a slot from under a hash and reports whether it was there.
+func (m *Multimap) Remove(hash uint32, slot uint32, o Owner) bool {
 	if m.n == 0 {
 		return false
 	}
 	w := uint64(hash)<<32 | uint64(slot)
 	at := bucketOf(hash, m.buckets.n)
-	words := m.buckets.at(at).words
-	i := search(words, w)
+	words := m.buckets.At(at).words
+	i := Search(words, w)
 	if i == len(words) || words[i] != w {
 		return false
 	}
@@ -126,16 +128,16 @@ func (m *hmap) remove(hash uint32, slot uint32, o owner) bool {
 	return true
 }
 
-// reserve makes as many buckets as more words ask for.
-func (m *hmap) reserve(more int, o owner) {
+// Reserve makes as many buckets as more words ask for.
+func (m *Multimap) Reserve(more int, o Owner) {
 	for m.n+more > bucketLoad*m.buckets.n {
 		m.grow(o)
 	}
 }
 
 // own makes a bucket writable, with room for a few words.
-func (m *hmap) own(at int, o owner) *bucket {
-	b := m.buckets.edit(at, o)
+func (m *Multimap) own(at int, o Owner) *bucket {
+	b := m.buckets.Edit(at, o)
 	if b.owner != o {
 		room := 4
 		if m.n < bucketLoad/2*m.buckets.n { // there is more to come
@@ -151,9 +153,9 @@ func (m *hmap) own(at int, o owner) *bucket {
 }
 
 // grow adds a bucket and moves to it what is its own.
-func (m *hmap) grow(o owner) {
+func (m *Multimap) grow(o Owner) {
 	n := m.buckets.n
-	m.buckets.edit(n, o)
+	m.buckets.Edit(n, o)
 	if m.n == 0 {
 		return
 	}
@@ -162,7 +164,7 @@ func (m *hmap) grow(o owner) {
 		mask <<= 1
 	}
 	from := n - mask/2 // bucket n was a part of this one
-	old := m.buckets.at(from).words
+	old := m.buckets.At(from).words
 	var stay, move []uint64
 	for _, w := range old {
 		if bucketOf(uint32(w>>32), n+1) == n {
@@ -174,6 +176,6 @@ func (m *hmap) grow(o owner) {
 	if len(move) == 0 {
 		return
 	}
-	*m.buckets.edit(from, o) = bucket{stay, o}
-	*m.buckets.edit(n, o) = bucket{move, o}
+	*m.buckets.Edit(from, o) = bucket{stay, o}
+	*m.buckets.Edit(n, o) = bucket{move, o}
 }

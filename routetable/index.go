@@ -28,7 +28,7 @@ import (
 // bits tells. A false yes costs a probe, no more: whoever asks matches the row that was found. Grams have a filter of their own: an
 // address has one for each byte, and few forms are filed under grams, so what is asked most is small.
 type index struct {
-	keys     hmap
+	keys     Multimap
 	outlines []outline    // of forms by segments: never changed, and none is taken out but when the filters are made anew
 	paths    *filter      // keys of segments; nil where there are no wildcard forms
 	grams    *filter      // cuts and grams
@@ -109,7 +109,7 @@ type wildKey struct {
 }
 
 // keysOf appends the keys that a form can be filed under, the first to be tried first.
-func keysOf(dst []wildKey, f *form) []wildKey {
+func keysOf(dst []wildKey, f *Form) []wildKey {
 	var path segments
 	if path.read(f); path.literals > 0 {
 		cost := 0
@@ -120,8 +120,8 @@ func keysOf(dst []wildKey, f *form) []wildKey {
 		dst = append(dst, wildKey{kindPath, key, cost, o})
 	}
 	for i := len(prefixCuts) - 1; i >= 0; i-- {
-		if cut := prefixCuts[i]; cut <= len(f.prefix) {
-			dst = append(dst, wildKey{kind: kindCut + i, hash: hashText(kindCut+i, f.prefix[:cut]), cost: gramSizes[0]})
+		if cut := prefixCuts[i]; cut <= len(f.Prefix) {
+			dst = append(dst, wildKey{kind: kindCut + i, hash: hashText(kindCut+i, f.Prefix[:cut]), cost: gramSizes[0]})
 			break
 		}
 	}
@@ -136,14 +136,14 @@ func keysOf(dst []wildKey, f *form) []wildKey {
 
 // loose reports whether a form of the pattern can be filed under nothing that is in it, though it asks for some text: the index has it looked
 // at for every address. One that takes all, such as "*" or "%/%", does not count: nothing else could be written for it.
-func (p *pattern) loose() bool {
-	for i := range p.forms {
-		f := &p.forms[i]
+func (p *Pattern) loose() bool {
+	for i := range p.Forms {
+		f := &p.Forms[i]
 		var room [maxGrams + 4]wildKey
 		if keysOf(room[:0], f)[0].kind != kindRest {
 			continue
 		}
-		for lit := range f.literals {
+		for lit := range f.Literals {
 			if strings.Trim(lit, "/") != "" {
 				return true
 			}
@@ -153,9 +153,9 @@ func (p *pattern) loose() bool {
 }
 
 // appendGrams appends the grams of a size that tell most, at most maxGrams of them.
-func appendGrams(dst []wildKey, f *form, kind, size int) []wildKey {
+func appendGrams(dst []wildKey, f *Form, kind, size int) []wildKey {
 	base, looked := len(dst), 0
-	for lit := range f.literals {
+	for lit := range f.Literals {
 		for at := 0; at+size <= len(lit) && looked < maxPlaces; at++ {
 			looked++
 			cost := size
@@ -183,55 +183,55 @@ func appendGrams(dst []wildKey, f *form, kind, size int) []wildKey {
 	return dst
 }
 
-// literals gives the literal runs of a form: every address that fits holds each.
-func (f *form) literals(yield func(string) bool) {
-	if f.w != nil {
-		for _, lit := range f.w.lits {
+// Literals gives the literal runs of a form: every address that fits holds each.
+func (f *Form) Literals(yield func(string) bool) {
+	if f.wild != nil {
+		for _, lit := range f.wild.lits {
 			if !yield(lit) {
 				return
 			}
 		}
 		return
 	}
-	for i := range f.g.tokens {
-		if t := &f.g.tokens[i]; t.kind == syntax.Text && !yield(t.lit) {
+	for i := range f.glob.tokens {
+		if t := &f.glob.tokens[i]; t.kind == syntax.Text && !yield(t.lit) {
 			return
 		}
 	}
 }
 
 // add files a row, which has its slot.
-func (x *index) add(r *Route, o owner) {
+func (x *index) add(r *Route, o Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
-	file := func(h uint64) { x.keys.add(uint32(h>>32), slot, o) }
-	if !p.plain() {
-		file(hashText(kindText, p.text))
+	file := func(h uint64) { x.keys.Add(uint32(h>>32), slot, o) }
+	if !p.IsPlain() {
+		file(hashText(kindText, p.Text))
 	}
-	for _, lit := range p.lits {
+	for _, lit := range p.Literals {
 		file(hashText(kindExact, lit))
 	}
-	for i := range p.forms {
-		x.addForm(&p.forms[i], slot, o)
+	for i := range p.Forms {
+		x.addForm(&p.Forms[i], slot, o)
 	}
 	for h := range originKeys(r.Origin) {
 		file(h)
 	}
 }
 
-func (x *index) addForm(f *form, slot uint32, o owner) {
+func (x *index) addForm(f *Form, slot uint32, o Owner) {
 	var room [maxGrams + 4]wildKey
 	x.mark(x.fileForm(keysOf(room[:0], f), slot, o))
 }
 
 // fileForm files a form under the one of its keys that has the fewest rows, which it returns.
-func (x *index) fileForm(keys []wildKey, slot uint32, o owner) wildKey {
+func (x *index) fileForm(keys []wildKey, slot uint32, o Owner) wildKey {
 	best, least := keys[len(keys)-1], -1
 	open, few := best, false // what there is instead of a gram; whether it leads to few rows
 	for _, k := range keys {
 		if k.kind == kindRest && least >= 0 || k.kind == kindPath && !x.hasOutline(k.outline) && len(x.outlines) >= maxOutlines {
 			continue
 		}
-		n := len(x.keys.get(uint32(k.hash >> 32)))
+		n := len(x.keys.Get(uint32(k.hash >> 32)))
 		if cost := 3*n + k.cost; least < 0 || cost < least {
 			best, least = k, cost
 		}
@@ -246,7 +246,7 @@ func (x *index) fileForm(keys []wildKey, slot uint32, o owner) wildKey {
 		best = open
 		x.few = x.few || best.kind == kindRest
 	}
-	if x.keys.add(uint32(best.hash>>32), slot, o) {
+	if x.keys.Add(uint32(best.hash>>32), slot, o) {
 		x.count(best.kind, 1)
 	}
 	return best
@@ -265,16 +265,16 @@ func (x *index) hasGrams() bool {
 }
 
 // spread files the first few forms with grams under them, where others are. s holds x.
-func (x *index) spread(s *Snapshot, o owner) {
+func (x *index) spread(s *Snapshot, o Owner) {
 	if !x.few || !x.hasGrams() {
 		return
 	}
 	x.few = false
-	for _, w := range slices.Clone(x.keys.get(uint32(restKey >> 32))) {
+	for _, w := range slices.Clone(x.keys.Get(uint32(restKey >> 32))) {
 		r := s.routeOf(uint32(w))
-		for i := range r.c.pattern.forms {
+		for i := range r.c.pattern.Forms {
 			var room [maxGrams + 4]wildKey
-			if keysOf(room[:0], &r.c.pattern.forms[i])[0].kind != kindRest {
+			if keysOf(room[:0], &r.c.pattern.Forms[i])[0].kind != kindRest {
 				x.remove(r, o)
 				x.add(r, o)
 				break
@@ -310,18 +310,18 @@ func (x *index) mark(k wildKey) {
 }
 
 // remove takes a row out.
-func (x *index) remove(r *Route, o owner) {
+func (x *index) remove(r *Route, o Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
-	unfile := func(h uint64) bool { return x.keys.remove(uint32(h>>32), slot, o) }
-	if !p.plain() {
-		unfile(hashText(kindText, p.text))
+	unfile := func(h uint64) bool { return x.keys.Remove(uint32(h>>32), slot, o) }
+	if !p.IsPlain() {
+		unfile(hashText(kindText, p.Text))
 	}
-	for _, lit := range p.lits {
+	for _, lit := range p.Literals {
 		unfile(hashText(kindExact, lit))
 	}
-	for i := range p.forms {
+	for i := range p.Forms {
 		var room [maxGrams + 4]wildKey
-		for _, k := range keysOf(room[:0], &p.forms[i]) {
+		for _, k := range keysOf(room[:0], &p.Forms[i]) {
 			if unfile(k.hash) {
 				x.count(k.kind, -1)
 				switch {
@@ -340,7 +340,7 @@ func (x *index) remove(r *Route, o owner) {
 }
 
 // refresh is done after an edit: it puts right what has grown out of its place. s holds x.
-func (x *index) refresh(s *Snapshot, o owner) {
+func (x *index) refresh(s *Snapshot, o Owner) {
 	x.spread(s, o)
 	if x.paths != nil && (x.paths.worn() || x.grams.worn()) {
 		x.renew(s, 0)
@@ -365,13 +365,13 @@ func (x *index) renew(s *Snapshot, more int) {
 		if rec.flags()&recWild == 0 {
 			return true
 		}
-		forms := s.routeOf(rec.slot()).c.pattern.forms
+		forms := s.routeOf(rec.slot()).c.pattern.Forms
 		for i := range forms {
 			var room [maxGrams + 4]wildKey
 			for _, k := range keysOf(room[:0], &forms[i]) {
-				words := x.keys.get(uint32(k.hash >> 32))
+				words := x.keys.Get(uint32(k.hash >> 32))
 				w := k.hash>>32<<32 | uint64(rec.slot())
-				if at := search(words, w); at < len(words) && words[at] == w {
+				if at := Search(words, w); at < len(words) && words[at] == w {
 					x.mark(k)
 				}
 			}
@@ -459,7 +459,7 @@ func (x *index) findOthers(p *probes, addr string) {
 func (p *probes) add(x *index, h uint64) {
 	if x.keys.n <= fewWords {
 		if x.keys.n > 0 {
-			p.take(x.keys.bucket(uint32(h>>32)), uint32(h>>32))
+			p.take(x.keys.Bucket(uint32(h>>32)), uint32(h>>32))
 		}
 		return
 	}
@@ -477,7 +477,7 @@ const fewWords = 1 << 12
 func (p *probes) flush(x *index) {
 	var lists [len(p.keys)][]uint64
 	for i, k := range p.keys[:p.n] {
-		lists[i] = x.keys.bucket(k)
+		lists[i] = x.keys.Bucket(k)
 	}
 	for i, k := range p.keys[:p.n] {
 		if words := lists[i]; len(words) > 0 {
@@ -492,7 +492,7 @@ func (p *probes) flush(x *index) {
 
 // take appends the slots that a bucket has for a key.
 func (p *probes) take(words []uint64, key uint32) {
-	for i := search(words, uint64(key)<<32); i < len(words) && uint32(words[i]>>32) == key; i++ {
+	for i := Search(words, uint64(key)<<32); i < len(words) && uint32(words[i]>>32) == key; i++ {
 		if p.found < len(p.few) {
 			p.few[p.found] = uint32(words[i])
 			p.found++

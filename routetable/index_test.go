@@ -23,9 +23,9 @@ func drawPattern(t *rapid.T) string {
 	}
 	switch rapid.IntRange(0, 5).Draw(t, "dialect") {
 	case 0:
-		return globPrefix + join(glob)
+		return GlobPrefix + join(glob)
 	case 1:
-		return topicPrefix + join(topic)
+		return TopicPrefix + join(topic)
 	case 2:
 		return rapid.SampledFrom([]string{"event:req/", "web:", "rpc:", "$", "long.common.prefix.of.everything/"}).Draw(t, "prefix") + join(segment)
 	}
@@ -105,7 +105,7 @@ func TestMayFitIsNecessary(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := drawPattern(t)
 		if rapid.Bool().Draw(t, "odd") {
-			text = rapid.SampledFrom([]string{"", globPrefix}).Draw(t, "kind") + rapid.StringMatching(`[ab/*%?\\{},\[\]!-]{0,12}`).Draw(t, "text")
+			text = rapid.SampledFrom([]string{"", GlobPrefix}).Draw(t, "kind") + rapid.StringMatching(`[ab/*%?\\{},\[\]!-]{0,12}`).Draw(t, "text")
 		}
 		p, err := compilePattern(text)
 		if err != nil {
@@ -115,7 +115,7 @@ func TestMayFitIsNecessary(t *testing.T) {
 		if rapid.Bool().Draw(t, "short") {
 			addr = rapid.StringMatching(`[ab/*%?\\{}!-]{0,8}`).Draw(t, "addr")
 		}
-		if p.match(addr) && !p.plain() && !holdsLiterals(text, addr) {
+		if p.Match(addr) && !p.IsPlain() && !MayMatch(text, addr) {
 			t.Fatalf("%q fits %q", addr, text)
 		}
 	})
@@ -310,7 +310,7 @@ func TestManyOutlines(t *testing.T) {
 		}
 		return strings.Join(parts, "/")
 	}
-	table, have := New(), map[string]*pattern{}
+	table, have := New(), map[string]*Pattern{}
 	do := must(t)
 	check := func() {
 		t.Helper()
@@ -321,11 +321,11 @@ func TestManyOutlines(t *testing.T) {
 		for range 300 {
 			addr := segments("")
 			if rnd.IntN(2) == 0 {
-				addr = topicPrefix + addr
+				addr = TopicPrefix + addr
 			}
 			want := 0
 			for _, p := range have {
-				if p.match(addr) {
+				if p.Match(addr) {
 					want++
 				}
 			}
@@ -338,7 +338,7 @@ func TestManyOutlines(t *testing.T) {
 		text := segments("%")
 		switch rnd.IntN(4) {
 		case 0:
-			text = topicPrefix + segments("*")
+			text = TopicPrefix + segments("*")
 		case 1:
 			text += "/*"
 		}
@@ -377,7 +377,7 @@ func TestLongPaths(t *testing.T) {
 	}
 	found := 0
 	for range 300 {
-		table, have := New(), map[string]*pattern{}
+		table, have := New(), map[string]*Pattern{}
 		do := must(t)
 		addr := path(40)
 		for range 20 {
@@ -394,7 +394,7 @@ func TestLongPaths(t *testing.T) {
 			if rnd.IntN(4) == 0 {
 				parts = append(parts, words[rnd.IntN(len(words))])
 			}
-			text := globPrefix + strings.Join(parts, "/")
+			text := GlobPrefix + strings.Join(parts, "/")
 			if have[text] == nil {
 				have[text] = must2(compilePattern(text))
 				do(table.Add(text, "h"))
@@ -405,7 +405,7 @@ func TestLongPaths(t *testing.T) {
 		for _, a := range []string{strings.Join(addr, "/"), strings.Join(path(40), "/"), strings.Join(addr[1:], "/")} {
 			want := 0
 			for _, p := range have {
-				if p.match(a) {
+				if p.Match(a) {
 					want++
 				}
 			}
@@ -437,7 +437,7 @@ func TestScanGlob(t *testing.T) {
 		for i := range body {
 			body[i] = "a/*?*-,!^.b"[rnd.IntN(11)]
 		}
-		if refuseGlob(globPrefix+string(body)) != nil {
+		if checkGlobSyntax(GlobPrefix+string(body)) != nil {
 			continue
 		}
 		forms, err := expandBraces(string(body))

@@ -106,18 +106,18 @@ func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
 	if sign, system := foreignWildcard(r.Pattern); sign != "" {
 		say(sign + " is a wildcard in " + system + ", and literal text here: write * to match any text")
 	}
-	if t.highest > p.groups {
+	if t.highest > p.Groups {
 		n := "$" + strconv.Itoa(t.highest)
 		if t.highest >= maxGroup {
 			n = "the group"
 		}
 		switch {
-		case strings.HasPrefix(p.text, globPrefix):
+		case strings.HasPrefix(p.Text, GlobPrefix):
 			say(n + " is empty: a glob: pattern has no groups but $0")
-		case p.groups == 0:
+		case p.Groups == 0:
 			say(n + " is empty: the pattern has no groups")
 		default:
-			say(n + " is empty: the pattern has " + strconv.Itoa(p.groups) + " group(s)")
+			say(n + " is empty: the pattern has " + strconv.Itoa(p.Groups) + " group(s)")
 		}
 	}
 	if t.lone {
@@ -246,14 +246,14 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *kin) []Warning {
 }
 
 // sample is an address that fits a pattern, each of whose wildcards takes something of its own. A glob with more than stars has none.
-func sample(p *pattern) (addr string, ok bool) {
-	if p.literal() {
-		return p.lits[0], true
+func sample(p *Pattern) (addr string, ok bool) {
+	if p.IsLiteral() {
+		return p.Literals[0], true
 	}
-	if len(p.lits) > 0 || len(p.forms) != 1 || p.forms[0].w == nil {
+	if len(p.Literals) > 0 || len(p.Forms) != 1 || p.Forms[0].wild == nil {
 		return "", false
 	}
-	w := p.forms[0].w
+	w := p.Forms[0].wild
 	var b strings.Builder
 	for i, lit := range w.lits {
 		b.WriteString(lit)
@@ -262,7 +262,7 @@ func sample(p *pattern) (addr string, ok bool) {
 		}
 	}
 	addr = b.String()
-	return addr, p.match(addr)
+	return addr, p.Match(addr)
 }
 
 // warnShadowed says where a row is never used because of the rows of another pattern.
@@ -294,12 +294,12 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 		}
 	}
 	p := r.c.pattern
-	if p.literal() {
-		look(l.s.rowsFor(nil, p.lits[0], hashAddress(p.lits[0])))
+	if p.IsLiteral() {
+		look(l.s.rowsFor(nil, p.Literals[0], hashAddress(p.Literals[0])))
 		return first
 	}
 	look(l.last.rows) // of r's pattern
-	common := p.prefix()
+	common := p.Prefix()
 	for _, n := range l.sizes {
 		if n > len(common) {
 			break
@@ -311,8 +311,8 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 	return first
 }
 
-// prefix is what every address that fits begins with.
-func (p *pattern) prefix() string {
+// Prefix is what every address that fits begins with.
+func (p *Pattern) Prefix() string {
 	common, begun := "", false
 	add := func(text string) {
 		if !begun {
@@ -325,21 +325,21 @@ func (p *pattern) prefix() string {
 		}
 		common = common[:n]
 	}
-	for _, lit := range p.lits {
+	for _, lit := range p.Literals {
 		add(lit)
 	}
-	for i := range p.forms {
-		add(p.forms[i].prefix)
+	for i := range p.Forms {
+		add(p.Forms[i].Prefix)
 	}
 	return common
 }
 
 // starOf is the prefix of a pattern that is "prefix*".
-func starOf(p *pattern) (prefix string, ok bool) {
-	if len(p.lits) > 0 || len(p.forms) != 1 || p.forms[0].w == nil || p.forms[0].topic {
+func starOf(p *Pattern) (prefix string, ok bool) {
+	if len(p.Literals) > 0 || len(p.Forms) != 1 || p.Forms[0].wild == nil || p.Forms[0].topic {
 		return "", false
 	}
-	w := p.forms[0].w
+	w := p.Forms[0].wild
 	if len(w.kinds) != 1 || w.kinds[0] != wildAny || w.lits[1] != "" {
 		return "", false
 	}
@@ -347,16 +347,16 @@ func starOf(p *pattern) (prefix string, ok bool) {
 }
 
 // covers reports whether all that fits b surely fits a, which is a "prefix*".
-func covers(a, b *pattern) bool {
+func covers(a, b *Pattern) bool {
 	star, _ := starOf(a)
-	for i := range b.lits {
-		if !a.match(b.lits[i]) {
+	for i := range b.Literals {
+		if !a.Match(b.Literals[i]) {
 			return false
 		}
 	}
-	for i := range b.forms {
-		prefix := b.forms[i].prefix
-		if !strings.HasPrefix(prefix, star) || guard(prefix) > len(star) {
+	for i := range b.Forms {
+		prefix := b.Forms[i].Prefix
+		if !strings.HasPrefix(prefix, star) || MinPrefix(prefix) > len(star) {
 			return false
 		}
 	}

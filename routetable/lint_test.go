@@ -48,15 +48,15 @@ func TestLintFindsWhatCoversARow(t *testing.T) {
 func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
 	p := r.c.pattern
 	rows := slices.Collect(s.Routes())
-	if p.literal() {
-		rows = s.rowsFor(nil, p.lits[0], hashAddress(p.lits[0]))
+	if p.IsLiteral() {
+		rows = s.rowsFor(nil, p.Literals[0], hashAddress(p.Literals[0]))
 	}
 	for _, o := range rows {
 		if !o.alwaysCounts() || !is(o) {
 			continue
 		}
 		_, star := starOf(o.c.pattern)
-		if p.literal() || o.Pattern == r.Pattern || star && covers(o.c.pattern, p) {
+		if p.IsLiteral() || o.Pattern == r.Pattern || star && covers(o.c.pattern, p) {
 			return o
 		}
 	}

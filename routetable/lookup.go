@@ -19,18 +19,18 @@ func (s *Snapshot) mode(addr string) address.Mode {
 
 // competes reports whether the pattern fits addresses of which not every row is used, in whatever match mode: a pattern fits names of a
 // reserved scheme only where it holds all of it.
-func (p *pattern) competes() bool {
+func (p *Pattern) competes() bool {
 	one := func(text string) bool {
 		mode := address.ModeOf(text)
 		return mode != address.TableMode && mode != address.AllRoutes
 	}
-	for _, lit := range p.lits {
+	for _, lit := range p.Literals {
 		if one(lit) {
 			return true
 		}
 	}
-	for i := range p.forms {
-		if one(p.forms[i].prefix) {
+	for i := range p.Forms {
+		if one(p.Forms[i].Prefix) {
 			return true
 		}
 	}
@@ -126,7 +126,7 @@ func (s *Snapshot) apart(addr string, rows []*Route) bool {
 
 // cand is a group on its way to the result: rows of one pattern with one pick.
 type cand struct {
-	pattern  *pattern
+	pattern  *Pattern
 	matches  []Match // addresses not yet expanded
 	template bool    // a row's address is a template
 }
@@ -279,7 +279,7 @@ func restrict(cands []cand, mode address.Mode) []cand {
 // expandAll returns the matches of c with the templates among them expanded.
 func (s *Snapshot) expandAll(c *cand, addr string) []Match {
 	var room [32]int
-	ends := c.pattern.capture(room[:0], addr)
+	ends := c.pattern.Capture(room[:0], addr)
 	out := make([]Match, len(c.matches))
 	copy(out, c.matches)
 	for i := range out {

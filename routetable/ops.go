@@ -478,7 +478,7 @@ func (e *edit) dropOrigin(origin string) int {
 		return e.dropAll(is)
 	}
 	var gone []uint32
-	for _, w := range e.s.index.keys.get(uint32(hashText(kindOrigin, origin) >> 32)) {
+	for _, w := range e.s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32)) {
 		if rec := e.s.record(uint32(w)); rec != nil && is(rec) {
 			gone = append(gone, rec.slot())
 		}
@@ -510,7 +510,7 @@ func (e *edit) load(op *Op) error {
 	}
 	wild := 0
 	for _, r := range rows {
-		if !r.c.pattern.plain() {
+		if !r.c.pattern.IsPlain() {
 			wild++
 		}
 	}
@@ -649,7 +649,7 @@ type loading struct {
 	keeps   []bool            // the row stands where it stood; set where inOrder
 	tail    []int             // rows that go behind all others
 	origins map[uint64]string // of rows that are taken out to stand elsewhere: an edit keeps a row's origin
-	first   map[int]orderKey  // where the first row of the origin stood, by order; of an origin other than operator
+	first   map[int]OrderKey  // where the first row of the origin stood, by order; of an origin other than operator
 }
 
 // ours reports whether the load answers for rows of an origin.
@@ -664,7 +664,7 @@ func (l *loading) ours(origin string) bool {
 // where they stand in the order of the file. A new row stands between those that it stands between in the file; rows of a file stand where
 // rows of that file stood before, also where none of them is left.
 func (e *edit) loadReplace(rows []*Route, origin string) error {
-	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, len(rows)), keeps: make([]bool, len(rows)), first: map[int]orderKey{}, origins: map[uint64]string{}}
+	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, len(rows)), keeps: make([]bool, len(rows)), first: map[int]OrderKey{}, origins: map[uint64]string{}}
 	inOrder := true
 	last := map[int]int64{} // by order: rows of two orders stand apart whatever their positions
 	keep := map[uint32]bool{}
@@ -686,7 +686,7 @@ func (e *edit) loadReplace(rows []*Route, origin string) error {
 	if origin != OriginOperator {
 		e.s.records(func(rec record) bool {
 			if _, known := l.first[rec.order()]; !known && l.ours(rec.origin()) {
-				l.first[rec.order()] = orderKey{pos: rec.pos(), order: int32(rec.order()), slot: rec.slot()}
+				l.first[rec.order()] = OrderKey{Pos: rec.pos(), Order: int32(rec.order()), Slot: rec.slot()}
 			}
 			return true
 		})
@@ -754,29 +754,29 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 	e, n := l.e, int64(to-from)
 	room := gap * (n + 1)
 	var lo, hi int64
-	var k orderKey
+	var k OrderKey
 	first, stood := l.first[order]
 	switch {
 	case to < len(list): // before the row that follows
-		k = orderKey{pos: l.rows[list[to]].pos, order: int32(order)}
-		prev, _, has, _ := e.s.order.around(k)
-		if lo, hi = k.pos-room, k.pos; has && prev.order == k.order {
-			lo = prev.pos
+		k = OrderKey{Pos: l.rows[list[to]].pos, Order: int32(order)}
+		prev, _, has, _ := e.s.order.Around(k)
+		if lo, hi = k.Pos-room, k.Pos; has && prev.Order == k.Order {
+			lo = prev.Pos
 		}
 	case l.origin != OriginOperator && (from > 0 || stood): // behind the one that they follow, or where the first stood
 		k = first
 		if from > 0 {
-			k = orderKey{pos: l.rows[list[from-1]].pos, order: int32(order), slot: math.MaxUint32}
+			k = OrderKey{Pos: l.rows[list[from-1]].pos, Order: int32(order), Slot: math.MaxUint32}
 		}
-		prev, next, hasPrev, hasNext := e.s.order.around(k)
-		lo, hi = k.pos-gap, k.pos+room
+		prev, next, hasPrev, hasNext := e.s.order.Around(k)
+		lo, hi = k.Pos-gap, k.Pos+room
 		if from > 0 {
-			lo = k.pos
-		} else if hasPrev && prev.order == k.order {
-			lo = prev.pos
+			lo = k.Pos
+		} else if hasPrev && prev.Order == k.Order {
+			lo = prev.Pos
 		}
-		if hasNext && next.order == k.order {
-			hi = next.pos
+		if hasNext && next.Order == k.Order {
+			hi = next.Pos
 		}
 	}
 	step := (hi - lo) / (n + 1)
@@ -836,7 +836,7 @@ func (e *edit) loadRow(r, from *Route, origin string, c *compiled) error {
 		r.c = c // shared with the file
 		return nil
 	}
-	var p *pattern
+	var p *Pattern
 	if err == nil {
 		p, err = e.pattern(r.Pattern)
 	}

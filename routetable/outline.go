@@ -61,18 +61,18 @@ type pathPart struct {
 }
 
 // read reads the segments of a form. One with too many has no literals.
-func (p *segments) read(f *form) {
+func (p *segments) read(f *Form) {
 	p.before, p.after = p.beforeRoom[:0], p.afterRoom[:0]
-	if f.w != nil {
-		for i, lit := range f.w.lits {
+	if f.wild != nil {
+		for i, lit := range f.wild.lits {
 			p.literal(lit)
-			if i < len(f.w.kinds) {
-				p.wildcard(f.w.kinds[i] == wildAny)
+			if i < len(f.wild.kinds) {
+				p.wildcard(f.wild.kinds[i] == wildAny)
 			}
 		}
 	} else {
-		for i := range f.g.tokens {
-			switch t := &f.g.tokens[i]; t.kind {
+		for i := range f.glob.tokens {
+			switch t := &f.glob.tokens[i]; t.kind {
 			case syntax.Text:
 				p.literal(t.lit)
 			default:

@@ -9,39 +9,39 @@ const (
 	perTrunk  = perBlock * trunkSize
 )
 
-// owner numbers the edits of a table: what carries an edit's number is that edit's alone and may be changed in place. It is a number, not
+// Owner numbers the edits of a table: what carries an edit's number is that edit's alone and may be changed in place. It is a number, not
 // a pointer, so that pages of plain words hold no pointers at all.
-type owner uint64
+type Owner uint64
 
-// parray is a persistent array: a copy of it is a snapshot, and a write copies the pages on its way that are not the edit's own yet.
-type parray[T any] struct {
+// Array is a persistent array: a copy of it is a snapshot, and a write copies the pages on its way that are not the edit's own yet.
+type Array[T any] struct {
 	root  []*trunk[T]
 	n     int
-	owner owner // of root
+	owner Owner // of root
 }
 
 type trunk[T any] struct {
-	owner  owner
+	owner  Owner
 	blocks [trunkSize]*block[T]
 }
 
 type block[T any] struct {
-	owner owner
-	leafs [blockSize]*leaf[T]
+	owner  Owner
+	leaves [blockSize]*leaf[T]
 }
 
 type leaf[T any] struct {
-	owner owner
+	owner Owner
 	v     [leafSize]T
 }
 
-// at returns the value at i, which is less than n.
-func (a *parray[T]) at(i int) *T {
-	return &a.root[i/perTrunk].blocks[i/perBlock%trunkSize].leafs[i/leafSize%blockSize].v[i%leafSize]
+// At returns the value at i, which is less than n.
+func (a *Array[T]) At(i int) *T {
+	return &a.root[i/perTrunk].blocks[i/perBlock%trunkSize].leaves[i/leafSize%blockSize].v[i%leafSize]
 }
 
-// edit returns the place of the value at i, for writing. i is at most n: at n the array grows.
-func (a *parray[T]) edit(i int, o owner) *T {
+// Edit returns the place of the value at i, for writing. i is at most n: at n the array grows.
+func (a *Array[T]) Edit(i int, o Owner) *T {
 	if a.owner != o {
 		a.root = append(make([]*trunk[T], 0, len(a.root)+1), a.root...)
 		a.owner = o
@@ -68,7 +68,7 @@ func (a *parray[T]) edit(i int, o owner) *T {
 		fresh.owner = o
 		*b = &fresh
 	}
-	l := &(*b).leafs[i/leafSize%blockSize]
+	l := &(*b).leaves[i/leafSize%blockSize]
 	if *l == nil {
 		*l = &leaf[T]{owner: o}
 	} else if (*l).owner != o {
@@ -79,23 +79,23 @@ func (a *parray[T]) edit(i int, o owner) *T {
 	return &(*l).v[i%leafSize]
 }
 
-// slotArray is a persistent array of the refs of records. Refs stand in pages, so that the pointers to them are few and stay in the
+// RefArray is a persistent array of the refs of records. Refs stand in pages, so that the pointers to them are few and stay in the
 // processor's caches.
-type slotArray struct {
-	pages parray[[slotPage]uint64]
+type RefArray struct {
+	pages Array[[slotPage]uint64]
 	n     int
 }
 
 const slotPage = 4
 
-// at returns the place of slot i, which is less than n.
-func (a *slotArray) at(i int) *uint64 { return &a.pages.at(i / slotPage)[i%slotPage] }
+// At returns the place of slot i, which is less than n.
+func (a *RefArray) At(i int) *uint64 { return &a.pages.At(i / slotPage)[i%slotPage] }
 
-// edit returns the place of slot i, for writing. The array grows as far as that.
-func (a *slotArray) edit(i int, o owner) *uint64 {
+// Edit returns the place of slot i, for writing. The array grows as far as that.
+func (a *RefArray) Edit(i int, o Owner) *uint64 {
 	for i/slotPage > a.pages.n {
-		a.pages.edit(a.pages.n, o)
+		a.pages.Edit(a.pages.n, o)
 	}
 	a.n = max(a.n, i+1)
-	return &a.pages.edit(i/slotPage, o)[i%slotPage]
+	return &a.pages.Edit(i/slotPage, o)[i%slotPage]
 }

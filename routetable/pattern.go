@@ -16,38 +16,38 @@ const (
 )
 
 const (
-	globPrefix  = "glob:"
-	topicPrefix = "topic:"
+	GlobPrefix  = "glob:"
+	TopicPrefix = "topic:"
 )
 
-// pattern is a compiled pattern: addresses that fit one of its literals or one of its forms.
-type pattern struct {
-	text   string
-	lits   []string // whole addresses
-	forms  []form
-	groups int // captures of the pattern, without $0
+// Pattern is a compiled pattern: addresses that fit one of its literals or one of its forms.
+type Pattern struct {
+	Text     string
+	Literals []string // whole addresses
+	Forms    []Form
+	Groups   int // captures of the pattern, without $0
 
-	isPlain bool // see plain
+	plain bool // see plain
 }
 
-// form is one wildcard shape of a pattern. Exactly one of w and g is set.
-type form struct {
-	prefix string // what every match begins with
+// Form is one wildcard shape of a pattern. Exactly one of w and g is set.
+type Form struct {
+	Prefix string // what every match begins with
 	suffix string // what every match ends with
-	w      *wild
-	g      *globForm
+	wild   *wild
+	glob   *globForm
 
 	// Topics: the stars may not take "@", and the pattern's own make up the count; a topic has a slash unless it is the whole space.
-	topic bool
-	ats   int  // number of "@" in the literals; -1 is any
-	slash bool // one is asked for, and no literal has one
+	topic      bool
+	ats        int  // number of "@" in the literals; -1 is any
+	needsSlash bool // one is asked for, and no literal has one
 }
 
-// literal reports whether the pattern is a single whole address.
-func (p *pattern) literal() bool { return len(p.forms) == 0 && len(p.lits) == 1 }
+// IsLiteral reports whether the pattern is a single whole address.
+func (p *Pattern) IsLiteral() bool { return len(p.Forms) == 0 && len(p.Literals) == 1 }
 
-// plain reports whether the pattern is its own text as a literal address.
-func (p *pattern) plain() bool { return p.isPlain }
+// IsPlain reports whether the pattern is its own text as a literal address.
+func (p *Pattern) IsPlain() bool { return p.plain }
 
 // ValidatePattern says what is wrong with a pattern, as an add does.
 func ValidatePattern(text string) error {
@@ -59,10 +59,10 @@ func ValidatePattern(text string) error {
 // cannot write, and for a glob: name that is not UTF-8 or too long.
 func QuotePattern(name string) (pattern string, ok bool) {
 	switch {
-	case strings.HasPrefix(name, globPrefix):
-		q := globPrefix + glob.QuoteMeta(name)
+	case strings.HasPrefix(name, GlobPrefix):
+		q := GlobPrefix + glob.QuoteMeta(name)
 		return q, utf8.ValidString(name) && len(q) <= maxGlobBytes
-	case strings.HasPrefix(name, topicPrefix):
+	case strings.HasPrefix(name, TopicPrefix):
 		return name, strings.IndexByte(name, '*') < 0
 	}
 	if !strings.ContainsAny(name, `*%\`) {
@@ -85,44 +85,44 @@ func QuotePattern(name string) (pattern string, ok bool) {
 //	anything else   Messenger: "*" any run, "%" any run without "/", "\" before "*", "%" or "\" takes it as it is
 //
 // The error is a *RefusedError.
-func compilePattern(text string) (*pattern, error) {
+func compilePattern(text string) (*Pattern, error) {
 	if len(text) > MaxTextBytes {
 		return nil, &RefusedError{What: "the pattern is longer than 64 KiB", Where: "pattern"}
 	}
-	if strings.HasPrefix(text, globPrefix) {
+	if strings.HasPrefix(text, GlobPrefix) {
 		return compileGlob(text)
 	}
 	if isPlain(text) {
 		p := &struct {
-			pattern
+			Pattern
 			lit [1]string
 		}{lit: [1]string{text}}
-		p.text, p.lits, p.isPlain = text, p.lit[:], true
-		return &p.pattern, nil
+		p.Text, p.Literals, p.plain = text, p.lit[:], true
+		return &p.Pattern, nil
 	}
 	p := &wildPattern{}
-	p.compileWild(&p.room, text)
-	return &p.pattern, p.room.wild.check()
+	p.CompileWild(&p.storage, text)
+	return &p.Pattern, p.storage.wild.check()
 }
 
 // compileChecked is compilePattern of a pattern that it compiled before: one of a row in the table.
-func compileChecked(text string) (*pattern, error) {
-	if !strings.HasPrefix(text, globPrefix) {
+func compileChecked(text string) (*Pattern, error) {
+	if !strings.HasPrefix(text, GlobPrefix) {
 		return compilePattern(text)
 	}
-	if isStars(text) {
+	if IsStars(text) {
 		p := &wildPattern{}
-		if p.compileStars(&p.room, text) {
-			return &p.pattern, nil
+		if p.CompileStars(&p.storage, text) {
+			return &p.Pattern, nil
 		}
 	}
 	g := &globPattern{}
-	return &g.pattern, g.pattern.compileGlob(&g.room, text)
+	return &g.Pattern, g.Pattern.CompileGlob(&g.storage, text)
 }
 
-// wildRoom is memory for what a usual pattern of the Messenger or the topic dialect consists of.
-type wildRoom struct {
-	forms [1]form
+// WildStorage is memory for what a usual pattern of the Messenger or the topic dialect consists of.
+type WildStorage struct {
+	forms [1]Form
 	wild  wild
 	lits  [5]string
 	kinds [4]byte
@@ -130,23 +130,23 @@ type wildRoom struct {
 
 // wildPattern is a pattern with its room.
 type wildPattern struct {
-	pattern
-	room wildRoom
+	Pattern
+	storage WildStorage
 }
 
 // isPlain reports whether a pattern that is no glob is its own text as a literal address.
 func isPlain(text string) bool {
-	if strings.HasPrefix(text, topicPrefix) {
+	if strings.HasPrefix(text, TopicPrefix) {
 		return strings.IndexByte(text, '*') < 0
 	}
 	return !strings.ContainsAny(text, `*%\`)
 }
 
-// compileWild compiles a pattern of the Messenger or the topic dialect that is not plain.
-func (p *pattern) compileWild(room *wildRoom, text string) {
+// CompileWild compiles a pattern of the Messenger or the topic dialect that is not plain.
+func (p *Pattern) CompileWild(room *WildStorage, text string) {
 	w := &room.wild
 	w.lits, w.kinds = room.lits[:0], room.kinds[:0]
-	if strings.HasPrefix(text, topicPrefix) {
+	if strings.HasPrefix(text, TopicPrefix) {
 		p.compileTopic(room, text)
 		return
 	}
@@ -169,7 +169,7 @@ func (p *pattern) compileWild(room *wildRoom, text string) {
 		}
 	}
 	w.lits = append(w.lits, lit(len(text)))
-	p.finish(room, text, form{ats: -1})
+	p.finish(room, text, Form{ats: -1})
 }
 
 // isEscaped reports whether a backslash before the character makes it literal.
@@ -187,11 +187,11 @@ func unescape(text string) string {
 	return string(b)
 }
 
-func (p *pattern) compileTopic(room *wildRoom, text string) {
+func (p *Pattern) compileTopic(room *WildStorage, text string) {
 	w := &room.wild
-	if text == topicPrefix+"*" {
-		w.lits, w.kinds = append(w.lits, topicPrefix, ""), append(w.kinds, wildAny)
-		p.finish(room, text, form{topic: true, ats: -1})
+	if text == TopicPrefix+"*" {
+		w.lits, w.kinds = append(w.lits, TopicPrefix, ""), append(w.kinds, wildAny)
+		p.finish(room, text, Form{topic: true, ats: -1})
 		return
 	}
 	rest := text
@@ -209,33 +209,33 @@ func (p *pattern) compileTopic(room *wildRoom, text string) {
 		rest = rest[i+size:]
 	}
 	w.lits = append(w.lits, rest)
-	p.finish(room, text, form{topic: true, ats: strings.Count(text, "@"), slash: text != topicPrefix+"**" && !strings.Contains(text, "/")})
+	p.finish(room, text, Form{topic: true, ats: strings.Count(text, "@"), needsSlash: text != TopicPrefix+"**" && !strings.Contains(text, "/")})
 }
 
 // finish makes p of the room's wild, which is its one form.
-func (p *pattern) finish(room *wildRoom, text string, f form) {
+func (p *Pattern) finish(room *WildStorage, text string, f Form) {
 	w := &room.wild
 	if len(w.kinds) == 0 {
-		*p = pattern{text: text, lits: w.lits}
+		*p = Pattern{Text: text, Literals: w.lits}
 		return
 	}
 	w.bindFirst()
 	for _, lit := range w.lits {
-		w.min += len(lit)
+		w.minLen += len(lit)
 	}
 	for _, k := range w.kinds {
 		if k == wildSeg1 {
-			w.min++
+			w.minLen++
 		}
 	}
-	f.prefix, f.suffix, f.w = w.lits[0], w.lits[len(w.lits)-1], w
+	f.Prefix, f.suffix, f.wild = w.lits[0], w.lits[len(w.lits)-1], w
 	room.forms[0] = f
-	*p = pattern{text: text, forms: room.forms[:], groups: len(w.kinds)}
+	*p = Pattern{Text: text, Forms: room.forms[:], Groups: len(w.kinds)}
 }
 
-// guard returns how long the literal prefix of a pattern must be to match addr: over the whole "scheme:" of a reserved scheme, over
+// MinPrefix returns how long the literal prefix of a pattern must be to match addr: over the whole "scheme:" of a reserved scheme, over
 // the "$" of names that begin with one. So a "*" does not swallow the product's own names.
-func guard(addr string) int {
+func MinPrefix(addr string) int {
 	if addr != "" && addr[0] == '$' {
 		return 1
 	}
@@ -245,20 +245,20 @@ func guard(addr string) int {
 	return 0
 }
 
-// fits reports whether addr fits the form but for its guard.
-func (f *form) fits(addr string) bool {
-	if f.w == nil {
-		return strings.HasPrefix(addr, f.prefix) && strings.HasSuffix(addr, f.suffix) && f.g.match(addr)
+// Matches reports whether addr fits the form but for its guard.
+func (f *Form) Matches(addr string) bool {
+	if f.wild == nil {
+		return strings.HasPrefix(addr, f.Prefix) && strings.HasSuffix(addr, f.suffix) && f.glob.match(addr)
 	}
-	if !f.w.match(addr, nil) {
+	if !f.wild.match(addr, nil) {
 		return false
 	}
-	return !f.topic || (f.ats < 0 || strings.Count(addr, "@") == f.ats) && (!f.slash || strings.IndexByte(addr, '/') >= 0)
+	return !f.topic || (f.ats < 0 || strings.Count(addr, "@") == f.ats) && (!f.needsSlash || strings.IndexByte(addr, '/') >= 0)
 }
 
-// match reports whether addr fits the pattern.
-func (p *pattern) match(addr string) bool {
-	for _, lit := range p.lits {
+// Match reports whether addr fits the pattern.
+func (p *Pattern) Match(addr string) bool {
+	for _, lit := range p.Literals {
 		if lit == addr {
 			return true
 		}
@@ -266,8 +266,8 @@ func (p *pattern) match(addr string) bool {
 	if len(addr) > MaxTextBytes {
 		return false
 	}
-	for i := range p.forms {
-		if f := &p.forms[i]; f.fits(addr) && (len(f.prefix) > address.MaxSchemeBytes || len(f.prefix) >= guard(addr)) {
+	for i := range p.Forms {
+		if f := &p.Forms[i]; f.Matches(addr) && (len(f.Prefix) > address.MaxSchemeBytes || len(f.Prefix) >= MinPrefix(addr)) {
 			return true
 		}
 	}
@@ -279,15 +279,15 @@ func mayFit(rec record, addr string) bool {
 	if rec.flags()&recWild == 0 {
 		return rec.pattern() == addr
 	}
-	return holdsLiterals(rec.pattern(), addr)
+	return MayMatch(rec.pattern(), addr)
 }
 
-// holdsLiterals reports whether addr holds the literals of a pattern's text in their order, which every address that fits does. It looks at the
+// MayMatch reports whether addr holds the literals of a pattern's text in their order, which every address that fits does. It looks at the
 // text alone: that is far cheaper than to compile it. What is in brackets, in braces or behind a backslash is not looked at.
-func holdsLiterals(text, addr string) bool {
-	isGlob := strings.HasPrefix(text, globPrefix)
+func MayMatch(text, addr string) bool {
+	isGlob := strings.HasPrefix(text, GlobPrefix)
 	if isGlob {
-		text = text[len(globPrefix):]
+		text = text[len(GlobPrefix):]
 	}
 	start, at, depth := 0, 0, 0
 	first := true
@@ -342,12 +342,12 @@ func holdsLiterals(text, addr string) bool {
 	return len(addr)-at >= len(lit) && strings.HasSuffix(addr, lit)
 }
 
-// capture appends the ends of the captures of addr to dst, two a group: group n took addr[dst[2n-2]:dst[2n-1]]. addr fits p.
-func (p *pattern) capture(dst []int, addr string) []int {
-	if p.groups == 0 {
+// Capture appends the ends of the captures of addr to dst, two a group: group n took addr[dst[2n-2]:dst[2n-1]]. addr fits p.
+func (p *Pattern) Capture(dst []int, addr string) []int {
+	if p.Groups == 0 {
 		return dst
 	}
-	w := p.forms[0].w
+	w := p.Forms[0].wild
 	var room [17]int
 	pos := room[:]
 	if len(w.lits) > len(pos) {

@@ -44,10 +44,10 @@ func naiveWild(p, s string) (captures []string, ok bool) {
 // naiveTopic is Rembus's own way: a regular expression, and no captured part with "@".
 func naiveTopic(p, s string) (captures []string, ok bool) {
 	if p == "topic:*" {
-		if !strings.HasPrefix(s, topicPrefix) {
+		if !strings.HasPrefix(s, TopicPrefix) {
 			return nil, false
 		}
-		return []string{s[len(topicPrefix):]}, true
+		return []string{s[len(TopicPrefix):]}, true
 	}
 	expr := regexp.QuoteMeta(p)
 	expr = strings.ReplaceAll(expr, `\*\*`, `(.*)`)
@@ -64,8 +64,8 @@ func naiveTopic(p, s string) (captures []string, ok bool) {
 	return m[1:], true
 }
 
-func captures(p *pattern, s string) []string {
-	ends := p.capture(nil, s)
+func captures(p *Pattern, s string) []string {
+	ends := p.Capture(nil, s)
 	var out []string
 	for i := 0; i < len(ends); i += 2 {
 		out = append(out, s[ends[i]:ends[i+1]])
@@ -79,13 +79,13 @@ func checkWild(t interface{ Fatalf(string, ...any) }, text, s string, naive func
 		t.Fatalf("pattern %q: %v", text, err)
 	}
 	want, ok := naive(text, s)
-	if guard(s) > 0 && len(p.forms) > 0 && len(p.forms[0].prefix) < guard(s) {
+	if MinPrefix(s) > 0 && len(p.Forms) > 0 && len(p.Forms[0].Prefix) < MinPrefix(s) {
 		ok = false
 	}
-	if got := p.match(s); got != ok {
+	if got := p.Match(s); got != ok {
 		t.Fatalf("pattern %q address %q: got %v, want %v", text, s, got, ok)
 	}
-	if got := captures(p, s); ok && len(p.forms) > 0 && !slices.Equal(got, want) {
+	if got := captures(p, s); ok && len(p.Forms) > 0 && !slices.Equal(got, want) {
 		t.Fatalf("pattern %q address %q: got %q, want %q", text, s, got, want)
 	}
 }
@@ -160,12 +160,12 @@ func TestTopicPatterns(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range c.yes {
-			if !p.match("topic:" + s) {
+			if !p.Match("topic:" + s) {
 				t.Errorf("%s does not match %s", c.pattern, s)
 			}
 		}
 		for _, s := range c.not {
-			if p.match("topic:" + s) {
+			if p.Match("topic:" + s) {
 				t.Errorf("%s matches %s", c.pattern, s)
 			}
 		}
@@ -254,7 +254,7 @@ func TestGlobAgainstNaive(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", body, err)
 		}
-		if got, want := p.match(s), naiveGlob(body, s); got != want {
+		if got, want := p.Match(s), naiveGlob(body, s); got != want {
 			t.Fatalf("glob:%s on %q: got %v, want %v", body, s, got, want)
 		}
 	})
@@ -279,8 +279,8 @@ func checkGlob(t interface{ Fatalf(string, ...any) }, body, s string) {
 	if err != nil {
 		return
 	}
-	want := g.Match(s) && (len(p.forms) == 0 || len(p.forms[0].prefix) >= guard(s))
-	if got := p.match(s); got != want {
+	want := g.Match(s) && (len(p.Forms) == 0 || len(p.Forms[0].Prefix) >= MinPrefix(s))
+	if got := p.Match(s); got != want {
 		t.Fatalf("glob:%s on %q: got %v, gobwas says %v", body, s, got, want)
 	}
 }
@@ -294,7 +294,7 @@ func TestGlobKnownFaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !p.match(c[1]) {
+		if !p.Match(c[1]) {
 			t.Errorf("glob:%s does not match %s", c[0], c[1])
 		}
 	}
@@ -331,7 +331,7 @@ func TestPatternGuard(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := p.match(c.address); got != c.want {
+		if got := p.Match(c.address); got != c.want {
 			t.Errorf("%s on %s: got %v, want %v", c.pattern, c.address, got, c.want)
 		}
 	}
@@ -343,7 +343,7 @@ func TestQuotePattern(t *testing.T) {
 			rapid.StringOfN(rapid.SampledFrom([]rune(`ab*%\{}[]?!`)), 0, 8, -1).Draw(t, "name")
 		q, ok := QuotePattern(name)
 		if !ok {
-			if !strings.HasPrefix(name, topicPrefix) {
+			if !strings.HasPrefix(name, TopicPrefix) {
 				t.Fatalf("no pattern for %q", name)
 			}
 			return
@@ -352,8 +352,8 @@ func TestQuotePattern(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !p.literal() || p.lits[0] != name {
-			t.Fatalf("%q is quoted as %q, which is %q", name, q, p.lits)
+		if !p.IsLiteral() || p.Literals[0] != name {
+			t.Fatalf("%q is quoted as %q, which is %q", name, q, p.Literals)
 		}
 	})
 }
@@ -383,7 +383,7 @@ func TestMatchingDoesNotBlowUp(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p.match(c.address)
+			p.Match(c.address)
 			if d := time.Since(start); d > 20*time.Second { // a blow-up takes hours; a busy machine with the race detector does not
 				t.Errorf("took %v", d)
 			} else {
@@ -405,18 +405,18 @@ func FuzzPattern(f *testing.F) {
 		if err != nil {
 			return
 		}
-		p.match(s)
+		p.Match(s)
 		if len(text) > 24 || len(s) > 24 {
 			return
 		}
-		if body, ok := strings.CutPrefix(text, globPrefix); ok {
+		if body, ok := strings.CutPrefix(text, GlobPrefix); ok {
 			// Three stars meet differently in gobwas, and braces it gets wrong.
 			if !strings.ContainsAny(body, "{}") && !strings.Contains(body, "***") {
 				checkGlob(t, body, s)
 			}
 			return
 		}
-		if strings.HasPrefix(text, topicPrefix) {
+		if strings.HasPrefix(text, TopicPrefix) {
 			if strings.Contains(text, "*") && utf8.ValidString(s) && utf8.ValidString(text) {
 				checkWild(t, text, s, naiveTopic)
 			}
@@ -488,7 +488,7 @@ func BenchmarkAdversarialMatch(b *testing.B) {
 		b.Run(strings.ReplaceAll(c.name, " ", "-"), func(b *testing.B) {
 			b.SetBytes(int64(len(c.pattern) + len(c.address)))
 			for b.Loop() {
-				p.match(c.address)
+				p.Match(c.address)
 			}
 		})
 	}

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// places is the pattern of a host or a path, taken apart at its separator.
-type places struct {
+// pathPattern is the pattern of a host or a path, taken apart at its separator.
+type pathPattern struct {
 	separator byte
 	prefix    bool // it fits more parts too
 	never     bool // it fits nothing: the pattern of Host or Path is empty
 	named     bool // a placeholder has a name
-	led       int32
+	leadParts int32
 	lead      string // the first led parts, which are literal, with separators between them
 	parts     []segment
 }
@@ -27,9 +27,9 @@ type segment struct {
 
 // Errors of a pattern.
 var (
-	errPlaceOpen  = errors.New("a placeholder is not closed: expected }")
-	errPlaceFirst = errors.New("text before { : a placeholder has to be a whole part")
-	errPlaceLast  = errors.New("text after } : a placeholder has to be a whole part")
+	errUnclosed   = errors.New("a placeholder is not closed: expected }")
+	errTextBefore = errors.New("text before { : a placeholder has to be a whole part")
+	errTextAfter  = errors.New("text after } : a placeholder has to be a whole part")
 )
 
 // parse reads a pattern:
@@ -42,7 +42,7 @@ var (
 // Without a regex a placeholder is one character or more. It ends at the "}" that fits its "{", where what is behind a backslash does not
 // count; where none fits (a "{" alone in the regex), at the first one that is not behind a backslash. In a host the colons in a regex are dropped, as
 // they are there where components were first routed.
-func (p *places) parse(text string, separator byte, prefix bool) error {
+func (p *pathPattern) parse(text string, separator byte, prefix bool) error {
 	p.separator, p.prefix = separator, prefix
 	for at := 0; at < len(text); {
 		if text[at] == separator {
@@ -62,11 +62,11 @@ func (p *places) parse(text string, separator byte, prefix bool) error {
 		p.named = p.named || one.name != ""
 		p.parts = append(p.parts, one)
 	}
-	for ; int(p.led) < len(p.parts) && !p.parts[p.led].wild; p.led++ {
-		if p.led > 0 {
+	for ; int(p.leadParts) < len(p.parts) && !p.parts[p.leadParts].wild; p.leadParts++ {
+		if p.leadParts > 0 {
 			p.lead += string(separator)
 		}
-		p.lead += p.parts[p.led].lit
+		p.lead += p.parts[p.leadParts].lit
 	}
 	p.never = len(p.parts) == 0 && !prefix && (text == "" || separator != '/')
 	return nil
@@ -79,7 +79,7 @@ func (one *segment) literal(text string, at int, separator byte) (int, error) {
 		case text[at] == '\\' && at+1 < len(text) && text[at+1] == '{':
 			at++
 		case text[at] == '{':
-			return at, errPlaceFirst
+			return at, errTextBefore
 		}
 		b = append(b, text[at])
 	}
@@ -90,12 +90,12 @@ func (one *segment) literal(text string, at int, separator byte) (int, error) {
 func (one *segment) placeholder(text string, at int, separator byte) (int, error) {
 	end := closing(text, at)
 	if end < 0 {
-		return at, errPlaceOpen
+		return at, errUnclosed
 	}
 	body := text[at+1 : end]
 	at = end + 1
 	if at < len(text) && text[at] != separator {
-		return at, errPlaceLast
+		return at, errTextAfter
 	}
 	one.wild = true
 	var re string
@@ -134,7 +134,7 @@ func closing(text string, open int) int {
 }
 
 // trim drops the separators at both ends.
-func (p *places) trim(text string) string {
+func (p *pathPattern) trim(text string) string {
 	for text != "" && text[0] == p.separator {
 		text = text[1:]
 	}
@@ -146,7 +146,7 @@ func (p *places) trim(text string) string {
 
 // match reports whether the text of the host or path fits; there is whether there is one. Separators at its ends do not matter, and between
 // two that stand together is an empty part.
-func (p *places) match(text string, there bool) bool {
+func (p *pathPattern) match(text string, there bool) bool {
 	if p.never {
 		return false
 	}
@@ -154,7 +154,7 @@ func (p *places) match(text string, there bool) bool {
 	if len(p.parts) == 0 {
 		return p.prefix || there && rest == ""
 	}
-	if p.led > 0 {
+	if p.leadParts > 0 {
 		if !strings.HasPrefix(rest, p.lead) {
 			return false
 		}
@@ -165,20 +165,20 @@ func (p *places) match(text string, there bool) bool {
 			rest = rest[1:]
 		}
 	}
-	for i := int(p.led); i < len(p.parts); i++ {
+	for i := int(p.leadParts); i < len(p.parts); i++ {
 		if !more {
 			return false
 		}
 		var one string
 		one, rest, more = p.cut(rest)
-		if !p.parts[i].fits(one) {
+		if !p.parts[i].match(one) {
 			return false
 		}
 	}
 	return p.prefix || !more
 }
 
-func (p *places) cut(text string) (one, rest string, more bool) {
+func (p *pathPattern) cut(text string) (one, rest string, more bool) {
 	i := strings.IndexByte(text, p.separator)
 	if i < 0 {
 		return text, "", false
@@ -186,7 +186,7 @@ func (p *places) cut(text string) (one, rest string, more bool) {
 	return text[:i], text[i+1:], true
 }
 
-func (one *segment) fits(text string) bool {
+func (one *segment) match(text string) bool {
 	switch {
 	case !one.wild:
 		return one.lit == text
@@ -197,12 +197,12 @@ func (one *segment) fits(text string) bool {
 }
 
 // capture appends what the placeholders took of a text that fits, and gives what is behind the parts of a prefix.
-func (p *places) capture(dst []Capture, text string) (captures []Capture, suffix string) {
+func (p *pathPattern) capture(dst []Capture, text string) (captures []Capture, suffix string) {
 	rest := p.trim(text)[len(p.lead):]
-	if p.led > 0 && rest != "" {
+	if p.leadParts > 0 && rest != "" {
 		rest = rest[1:]
 	}
-	for i := int(p.led); i < len(p.parts); i++ {
+	for i := int(p.leadParts); i < len(p.parts); i++ {
 		var one string
 		one, rest, _ = p.cut(rest)
 		if p.parts[i].name != "" {

@@ -12,12 +12,12 @@ func TestTheBeginningOfAPatternIsItsParts(t *testing.T) {
 	}
 	for _, pattern := range []string{"a", "/a/", "a/b", "ab", "a/{x}", "a/b/{x}", "{x}", "{x}/a", "a/{x}/b", "a/{x:a+}", "/a//b"} {
 		for _, prefix := range []bool{false, true} {
-			var fast places
+			var fast pathPattern
 			if err := fast.parse(pattern, '/', prefix); err != nil {
 				t.Fatal(err)
 			}
 			slow := fast
-			slow.led, slow.lead = 0, ""
+			slow.leadParts, slow.lead = 0, ""
 			for _, text := range texts {
 				got, want := fast.match(text, true), slow.match(text, true)
 				if got != want {

@@ -108,7 +108,7 @@ func appendRecord(dst []byte, r *Route) []byte {
 	for _, f := range [...]struct {
 		is   bool
 		flag byte
-	}{{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost}, {r.When != "", recWhen}, {!r.c.pattern.plain(), recWild}} {
+	}{{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost}, {r.When != "", recWhen}, {!r.c.pattern.IsPlain(), recWild}} {
 		if f.is {
 			head[30] |= f.flag
 		}

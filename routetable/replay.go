@@ -55,7 +55,7 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 	s.match, s.generation, s.revision = MatchMode(flags&flagMatchFirst), numbers[0], numbers[1]
 	r.e.ids.serial, r.e.nextPos = uint32(numbers[2]), pos
 	s.index.reserve(s, int(numbers[3]))
-	s.index.keys.reserve(int(rows+numbers[3]), r.e.owner)
+	s.index.keys.Reserve(int(rows+numbers[3]), r.e.owner)
 	if err := r.rows(b, size, int(rows)); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 // rows reads the records of a snapshot of at most size bytes, which are all there is.
 func (r *replay) rows(b *bufio.Reader, size int64, rows int) error {
 	var failed error
-	keys := make([]orderKey, 0, rows)
+	keys := make([]OrderKey, 0, rows)
 	err := inBunches(func(u *bunch) bool {
 		u.raw = u.raw[:0]
 		for u.to = 0; u.to < bunchRows && rows > 0 && failed == nil; u.to++ {
@@ -107,14 +107,14 @@ func (r *replay) rows(b *bufio.Reader, size int64, rows int) error {
 	if err != nil {
 		return err
 	}
-	all, ok := r.e.s.order.with(keys)
+	all, ok := r.e.s.order.Merge(keys)
 	if !ok { // one of an older version, where rows of one order could share a position
 		for _, k := range keys {
-			r.e.s.order.add(k, r.e.owner)
+			r.e.s.order.Add(k, r.e.owner)
 		}
 		return nil
 	}
-	r.e.s.order.fill(all, r.e.owner)
+	r.e.s.order.Fill(all, r.e.owner)
 	return nil
 }
 
@@ -145,7 +145,7 @@ func (u *bunch) addRecord(b []byte) (rest []byte, err error) {
 	}
 	u.records = append(u.records, rec...)
 	if rec.flags()&recWild == 0 {
-		u.file(&row, &pattern{text: row.Pattern, lits: []string{row.Pattern}, isPlain: true})
+		u.file(&row, &Pattern{Text: row.Pattern, Literals: []string{row.Pattern}, plain: true})
 		return rest, nil
 	}
 	p, err := compileChecked(row.Pattern)
@@ -280,14 +280,14 @@ func (r *replay) put(b []byte) error {
 	at := e.slot(&row)
 	*at = e.t.arena.put(rec)
 	e.s.chunks = e.t.arena.chunks
-	e.s.order.add(row.orderKey(), e.owner)
+	e.s.order.Add(row.orderKey(), e.owner)
 	if row.When != "" {
 		e.s.whens++
 	}
 	if rec.flags()&recWild == 0 {
-		e.s.index.keys.add(uint32(hashText(kindExact, row.Pattern)>>32), rec.slot(), e.owner)
+		e.s.index.keys.Add(uint32(hashText(kindExact, row.Pattern)>>32), rec.slot(), e.owner)
 		for h := range originKeys(row.Origin) {
-			e.s.index.keys.add(uint32(h>>32), rec.slot(), e.owner)
+			e.s.index.keys.Add(uint32(h>>32), rec.slot(), e.owner)
 		}
 		return nil
 	}
@@ -305,7 +305,7 @@ func (r *replay) remove(old *Route) {
 	at := e.slot(old)
 	e.t.arena.drop(*at)
 	*at = 0
-	e.s.order.remove(old.orderKey(), e.owner)
+	e.s.order.Remove(old.orderKey(), e.owner)
 	e.s.index.remove(old, e.owner)
 	if old.When != "" {
 		e.s.whens--

@@ -77,7 +77,7 @@ type Route struct {
 
 // compiled is what the table makes of a row's texts, once.
 type compiled struct {
-	pattern  *pattern
+	pattern  *Pattern
 	template *template
 	when     *When    // nil is always
 	key      string   // the address in normalised form: rows are told apart by it

@@ -16,8 +16,8 @@ type Snapshot struct {
 	dynamicHosts bool // captures may supply whole hosts in every row
 
 	chunks  []chunk   // records
-	slots   slotArray // ref of the record of each slot, 0 is none
-	order   orderTree // rows in table order
+	slots   RefArray  // ref of the record of each slot, 0 is none
+	order   OrderTree // rows in table order
 	index   index     // rows by pattern
 	whens   int       // rows with a predicate
 	marks   map[string]string
@@ -38,7 +38,7 @@ func (s *Snapshot) Revision() uint64 { return s.revision }
 func (s *Snapshot) Match() MatchMode { return s.match }
 
 // Len is the number of rows.
-func (s *Snapshot) Len() int { return s.order.len() }
+func (s *Snapshot) Len() int { return s.order.Len() }
 
 // HasWhen reports whether any row has a predicate, so that a lookup needs the message's properties.
 func (s *Snapshot) HasWhen() bool { return s.whens > 0 }
@@ -69,7 +69,7 @@ func (s *Snapshot) Routes() iter.Seq[*Route] { return s.RoutesFrom(0) }
 // RoutesFrom gives the rows in table order, from the one at position n (the first is 0) on.
 func (s *Snapshot) RoutesFrom(n int) iter.Seq[*Route] {
 	return func(yield func(*Route) bool) {
-		s.order.each(n, func(k orderKey) bool { return yield(s.decode(s.record(k.slot), 0)) })
+		s.order.Each(n, func(k OrderKey) bool { return yield(s.decode(s.record(k.Slot), 0)) })
 	}
 }
 
@@ -100,7 +100,7 @@ func (s *Snapshot) Where(takes func(pattern, origin string) bool) (n int, from f
 
 // records gives the records in table order.
 func (s *Snapshot) records(yield func(record) bool) {
-	s.order.each(0, func(k orderKey) bool { return yield(s.record(k.slot)) })
+	s.order.Each(0, func(k OrderKey) bool { return yield(s.record(k.Slot)) })
 }
 
 // Row returns the row with the id, or nil.
@@ -112,7 +112,7 @@ func (s *Snapshot) Row(id uint64) *Route {
 }
 
 // Position is the place of a row in the table, from 0.
-func (s *Snapshot) Position(r *Route) int { return s.order.rank(r.orderKey()) }
+func (s *Snapshot) Position(r *Route) int { return s.order.Rank(r.orderKey()) }
 
 // Find returns the row of a pattern and an address that an edit of the origin means, or nil: among configured rows pattern and address alone
 // decide. Addresses are compared by their normalised form.
@@ -139,7 +139,7 @@ func (s *Snapshot) record(slot uint32) record {
 	if int(slot) >= s.slots.n {
 		return nil
 	}
-	ref := *s.slots.at(int(slot))
+	ref := *s.slots.At(int(slot))
 	if ref == 0 {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (s *Snapshot) recordsOf(text string, yield func(record) bool) {
 
 // recordsOfKind is recordsOf where the text is a plain pattern (kindExact), or is not (kindText). It reports whether yield asks for more.
 func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool) bool {
-	for _, w := range s.index.keys.get(uint32(hashText(kind, text) >> 32)) {
+	for _, w := range s.index.keys.Get(uint32(hashText(kind, text) >> 32)) {
 		rec := s.record(uint32(w))
 		// A row whose literal happens to be this text is filed under kindExact too: its own text decides. A row filed under both
 		// kinds has two texts.
@@ -168,7 +168,7 @@ func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool)
 
 // recordsOfOrigin is recordsOf for the rows of one learned origin.
 func (s *Snapshot) recordsOfOrigin(origin, text string, yield func(record) bool) {
-	words := s.index.keys.get(uint32(hashText(kindOrigin, origin) >> 32))
+	words := s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32))
 	if len(words) > manyRows {
 		s.recordsOf(text, yield)
 		return
@@ -232,7 +232,7 @@ func (s *Snapshot) find(text, key, origin string) *Route {
 
 // findCompiled is find of the row that r, which is compiled, would be.
 func (s *Snapshot) findCompiled(r *Route, origin string) *Route {
-	if r.c.pattern.plain() {
+	if r.c.pattern.IsPlain() {
 		return s.findKind(kindExact, r.Pattern, r.c.key, origin)
 	}
 	return s.findKind(kindText, r.Pattern, r.c.key, origin)
@@ -306,7 +306,7 @@ func (s *Snapshot) matchSlots(dst []*Route, slots []uint32, m *matching) []*Rout
 		if int(slot) >= s.slots.n {
 			continue
 		}
-		ref := *s.slots.at(int(slot))
+		ref := *s.slots.At(int(slot))
 		if ref == 0 {
 			continue
 		}
@@ -339,7 +339,7 @@ func (m *matching) fit(r *Route) bool {
 		return r.group.Pattern == m.addr
 	}
 	if m.last == nil || m.last.Pattern != r.Pattern {
-		m.last, m.fits = r, r.c.pattern.match(m.addr)
+		m.last, m.fits = r, r.c.pattern.Match(m.addr)
 	}
 	return m.fits
 }
@@ -383,7 +383,7 @@ func (s *Snapshot) ChangedSince(generation uint64, addr string) bool {
 // OfOrigin gives the rows of a learned origin, or of all learned origins that begin with it where it ends with a slash, in table order.
 func (s *Snapshot) OfOrigin(origin string) []*Route {
 	var rows []*Route
-	for _, w := range s.index.keys.get(uint32(hashText(kindOrigin, origin) >> 32)) {
+	for _, w := range s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32)) {
 		rec := s.record(uint32(w))
 		if rec == nil {
 			continue

@@ -27,7 +27,7 @@ type Table struct {
 	spare   []*Request // room for the next line
 	arena   arena
 	ids     idSource
-	owner   owner    // the last edit's
+	owner   Owner    // the last edit's
 	nextPos int64    // the last position given
 	queue   []Change // to be seen and not yet told to the watchers
 	closed  bool
@@ -117,7 +117,7 @@ func (t *Table) resume(s *Snapshot) {
 	t.arena.reset(s)
 	t.ids.free, t.ids.slots = nil, uint32(s.slots.n)
 	for i := s.slots.n - 1; i >= 0; i-- {
-		ref := *s.slots.at(i)
+		ref := *s.slots.At(i)
 		if ref == 0 {
 			t.ids.free = append(t.ids.free, uint32(i))
 			continue

@@ -468,7 +468,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	}
 	used := 0
 	for i := range s.slots.n {
-		if *s.slots.at(i) != 0 {
+		if *s.slots.At(i) != 0 {
 			used++
 		}
 	}
@@ -497,7 +497,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	}
 	counted := 0
 	for i := range s.index.keys.buckets.n {
-		b := s.index.keys.buckets.at(i).words
+		b := s.index.keys.buckets.At(i).words
 		counted += len(b)
 		if !slices.IsSorted(b) {
 			t.Errorf("bucket %d is not sorted", i)
@@ -512,25 +512,25 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (words, forms int) {
 	p, seen := r.c.pattern, map[uint32]bool{}
 	must := func(h uint64) {
-		if !slices.Contains(s.index.keys.get(uint32(h>>32)), h>>32<<32|uint64(uint32(r.ID))) {
+		if !slices.Contains(s.index.keys.Get(uint32(h>>32)), h>>32<<32|uint64(uint32(r.ID))) {
 			t.Errorf("%q is not filed under a key of its own", r.Pattern)
 		}
 		seen[uint32(h>>32)] = true
 	}
-	if !p.plain() {
-		must(hashText(kindText, p.text))
+	if !p.IsPlain() {
+		must(hashText(kindText, p.Text))
 	}
-	for _, lit := range p.lits {
+	for _, lit := range p.Literals {
 		must(hashText(kindExact, lit))
 	}
 	for h := range originKeys(r.Origin) {
 		must(h)
 	}
 	filed := map[uint32]bool{}
-	for i := range p.forms {
+	for i := range p.Forms {
 		found := false
-		for _, k := range keysOf(nil, &p.forms[i]) {
-			if slices.Contains(s.index.keys.get(uint32(k.hash>>32)), k.hash>>32<<32|uint64(uint32(r.ID))) {
+		for _, k := range keysOf(nil, &p.Forms[i]) {
+			if slices.Contains(s.index.keys.Get(uint32(k.hash>>32)), k.hash>>32<<32|uint64(uint32(r.ID))) {
 				found = true
 				filed[uint32(k.hash>>32)] = true
 				if k.kind != kindRest && !s.index.paths.has(k.hash) && !s.index.grams.has(k.hash) {
@@ -552,7 +552,7 @@ func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)
 		var rows []*Route
 		var end *Route
 		for r := range s.Routes() {
-			if r.Fallback != fallback || !r.c.pattern.match(addr) || r.c.when != nil && (property == nil || !r.c.when.Match(property)) {
+			if r.Fallback != fallback || !r.c.pattern.Match(addr) || r.c.when != nil && (property == nil || !r.c.when.Match(property)) {
 				continue
 			}
 			rows = append(rows, r)
@@ -587,7 +587,7 @@ func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)
 			groups[i] = append(groups[i], r)
 			problem := r.c.match[0].Problem
 			if !r.c.template.literal {
-				ends := r.c.pattern.capture(nil, addr)
+				ends := r.c.pattern.Capture(nil, addr)
 				result, ok := r.c.template.expand(addr, ends)
 				_, problem = r.c.template.judge(result, ok, addr, ends, r.DynamicHost)
 			}
@@ -718,7 +718,7 @@ func TestRowsComeAndGoInFullChunks(t *testing.T) {
 	}
 	live := 0
 	for i := range table.Snapshot().slots.n {
-		if ref := *table.Snapshot().slots.at(i); ref != 0 {
+		if ref := *table.Snapshot().slots.At(i); ref != 0 {
 			live += recordAt(table.arena.chunks, ref).size()
 		}
 	}

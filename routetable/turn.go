@@ -36,7 +36,7 @@ type caller struct {
 
 // batch is edits that are shown together.
 type batch struct {
-	owner    owner     // of the pages that its edits made
+	owner    Owner     // of the pages that its edits made
 	snapshot *Snapshot // after the last; nil: nothing has changed
 	changes  []Change
 	entries  []*historyEntry

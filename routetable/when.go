@@ -15,25 +15,25 @@ const (
 //
 // What an evaluation looks at lies together: of many predicates each is not in the processor's cache, and every pointer on the way is waited for.
 type When struct {
-	code     []whenOp
-	captures bool // a test captures something
-	isPlain  bool // the steps are tests that all have to hold
-	first    [1]whenOp
+	code          []step
+	captures      bool // a test captures something
+	isConjunction bool // the steps are tests that all have to hold
+	first         [1]step
 
 	text string
-	root *whenNode
+	root *expr
 }
 
-// whenOp is one step: a test with where to go on. Steps only go forward, so evaluation ends.
-type whenOp struct {
+// step is one step: a test with where to go on. Steps only go forward, so evaluation ends.
+type step struct {
 	yes int32 // the next step if the test holds; whenTrue and whenFalse end
 	no  int32
-	whenTest
+	test
 }
 
 const (
-	whenTrue  = -1
-	whenFalse = -2
+	stepTrue  = -1
+	stepFalse = -2
 )
 
 // CompileWhen reads a predicate:
@@ -62,19 +62,19 @@ func CompileWhen(text string) (*When, error) {
 	if len(text) > maxWhenBytes {
 		return nil, &RefusedError{What: "the predicate is longer than 16 KiB", Where: "when"}
 	}
-	p := &whenParser{text: text}
+	p := &parser{text: text}
 	w := &When{text: text}
 	w.code = w.first[:0]
 	tree := p.or(0)
-	if p.err == nil && p.blank() < len(text) {
+	if p.err == nil && p.skipSpace() < len(text) {
 		p.fail("expected && or || or the end")
 	}
 	if p.err != nil {
 		return nil, p.err
 	}
-	tree.emit(w, whenTrue, whenFalse)
+	tree.emit(w, stepTrue, stepFalse)
 	w.reverse()
-	w.root, w.captures, w.isPlain = tree, p.captures, tree.isPlain()
+	w.root, w.captures, w.isConjunction = tree, p.captures, tree.isConjunction()
 	return w, nil
 }
 
@@ -83,39 +83,39 @@ func (w *When) Match(property func(string) (string, bool)) bool {
 	at := int32(0)
 	for at >= 0 {
 		op := &w.code[at]
-		if op.holds(property) {
+		if op.eval(property) {
 			at = op.yes
 		} else {
 			at = op.no
 		}
 	}
-	return at == whenTrue
+	return at == stepTrue
 }
 
-// whenNode is a node of the parsed predicate.
-type whenNode struct {
-	kind  byte // '&', '|', '!' or 'p'
-	group bool // it stood in parentheses
-	kids  []*whenNode
-	test  whenTest
+// expr is a node of the parsed predicate.
+type expr struct {
+	kind     byte // '&', '|', '!' or 'p'
+	group    bool // it stood in parentheses
+	operands []*expr
+	test     test
 }
 
 // emit appends the steps of n, last first, and returns the index of its first step. Indices count from the end until reverse.
-func (n *whenNode) emit(w *When, yes, no int32) int32 {
+func (n *expr) emit(w *When, yes, no int32) int32 {
 	switch n.kind {
 	case 'p':
-		w.code = append(w.code, whenOp{yes, no, n.test})
+		w.code = append(w.code, step{yes, no, n.test})
 		return int32(len(w.code) - 1)
 	case '!':
-		return n.kids[0].emit(w, no, yes)
+		return n.operands[0].emit(w, no, yes)
 	}
 	next := int32(0)
-	for i := len(n.kids) - 1; i >= 0; i-- {
+	for i := len(n.operands) - 1; i >= 0; i-- {
 		if n.kind == '&' {
-			next = n.kids[i].emit(w, yes, no)
+			next = n.operands[i].emit(w, yes, no)
 			yes = next
 		} else {
-			next = n.kids[i].emit(w, yes, no)
+			next = n.operands[i].emit(w, yes, no)
 			no = next
 		}
 	}
@@ -139,21 +139,21 @@ func (w *When) reverse() {
 	}
 }
 
-type whenParser struct {
+type parser struct {
 	text     string
 	at       int
 	err      error
 	captures bool // a test captures something
 }
 
-func (p *whenParser) fail(what string) {
+func (p *parser) fail(what string) {
 	if p.err == nil {
 		p.err = &RefusedError{What: what, Where: "when, column " + strconv.Itoa(p.at+1)}
 	}
 }
 
-// blank skips blanks and comments, and returns the offset.
-func (p *whenParser) blank() int {
+// skipSpace skips blanks and comments, and returns the offset.
+func (p *parser) skipSpace() int {
 	for p.at < len(p.text) {
 		rest, size := p.text[p.at:], 1
 		switch {
@@ -176,65 +176,65 @@ func (p *whenParser) blank() int {
 	return p.at
 }
 
-func (p *whenParser) take(token string) bool {
-	if !strings.HasPrefix(p.text[p.blank():], token) {
+func (p *parser) accept(token string) bool {
+	if !strings.HasPrefix(p.text[p.skipSpace():], token) {
 		return false
 	}
 	p.at += len(token)
 	return true
 }
 
-func (p *whenParser) or(depth int) *whenNode  { return p.chain(depth, '|', "||", p.and) }
-func (p *whenParser) and(depth int) *whenNode { return p.chain(depth, '&', "&&", p.not) }
+func (p *parser) or(depth int) *expr  { return p.chain(depth, '|', "||", p.and) }
+func (p *parser) and(depth int) *expr { return p.chain(depth, '&', "&&", p.not) }
 
-func (p *whenParser) chain(depth int, kind byte, token string, one func(int) *whenNode) *whenNode {
+func (p *parser) chain(depth int, kind byte, token string, one func(int) *expr) *expr {
 	n := one(depth)
-	for p.err == nil && p.take(token) {
-		if n.kind != kind || len(n.kids) == 0 || n.group {
-			n = &whenNode{kind: kind, kids: []*whenNode{n}}
+	for p.err == nil && p.accept(token) {
+		if n.kind != kind || len(n.operands) == 0 || n.group {
+			n = &expr{kind: kind, operands: []*expr{n}}
 		}
-		n.kids = append(n.kids, one(depth))
+		n.operands = append(n.operands, one(depth))
 	}
 	return n
 }
 
-func (p *whenParser) not(depth int) *whenNode {
+func (p *parser) not(depth int) *expr {
 	if depth > maxWhenDepth {
 		p.fail("the predicate is nested too deep")
-		return &whenNode{}
+		return &expr{}
 	}
 	switch {
-	case p.take("!"):
-		return &whenNode{kind: '!', kids: []*whenNode{p.not(depth + 1)}}
-	case p.take("("):
+	case p.accept("!"):
+		return &expr{kind: '!', operands: []*expr{p.not(depth + 1)}}
+	case p.accept("("):
 		n := p.or(depth + 1)
-		if !p.take(")") {
+		if !p.accept(")") {
 			p.fail("expected )")
 		}
 		// A group stays one operand.
-		return &whenNode{kind: '&', kids: []*whenNode{n}, group: true}
+		return &expr{kind: '&', operands: []*expr{n}, group: true}
 	}
 	return p.call()
 }
 
-func (p *whenParser) call() *whenNode {
-	start := p.blank()
+func (p *parser) call() *expr {
+	start := p.skipSpace()
 	for p.at < len(p.text) && (p.text[p.at] == '_' || p.text[p.at]|0x20 >= 'a' && p.text[p.at]|0x20 <= 'z') {
 		p.at++
 	}
 	name := p.text[start:p.at]
-	kind, known := whenTests[name]
+	kind, known := testsByName[name]
 	if !known {
 		p.at = start
 		if name == "" {
 			p.fail("expected a predicate such as Property(key, value), ! or (")
 		} else {
-			p.fail("unknown predicate " + strconv.Quote(name) + ", expected one of " + whenTestNames)
+			p.fail("unknown predicate " + strconv.Quote(name) + ", expected one of " + testNames)
 		}
-		return &whenNode{}
+		return &expr{}
 	}
 	args, places := p.arguments()
-	n := &whenNode{kind: 'p'}
+	n := &expr{kind: 'p'}
 	if p.err != nil {
 		return n
 	}
@@ -259,30 +259,30 @@ func (p *whenParser) call() *whenNode {
 }
 
 // arguments reads the strings in parentheses, and says where each is.
-func (p *whenParser) arguments() (args []string, places []int) {
-	if !p.take("(") {
+func (p *parser) arguments() (args []string, places []int) {
+	if !p.accept("(") {
 		p.fail("expected (")
 	}
-	for p.err == nil && !p.take(")") {
-		if len(args) > 0 && !p.take(",") {
+	for p.err == nil && !p.accept(")") {
+		if len(args) > 0 && !p.accept(",") {
 			p.fail("expected , or )")
 			break
 		}
-		if len(args) > 0 && p.take(")") { // after the last comma, as in Go
+		if len(args) > 0 && p.accept(")") { // after the last comma, as in Go
 			break
 		}
-		places = append(places, p.blank())
+		places = append(places, p.skipSpace())
 		args = append(args, p.str())
 	}
 	return args, places
 }
 
 // str reads a `raw` or "quoted" string.
-func (p *whenParser) str() string {
+func (p *parser) str() string {
 	if p.err != nil {
 		return ""
 	}
-	rest := p.text[p.blank():]
+	rest := p.text[p.skipSpace():]
 	quoted, err := strconv.QuotedPrefix(rest)
 	if err != nil || quoted[0] == '\'' {
 		p.fail("expected a string in \"\" or ``")

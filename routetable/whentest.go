@@ -7,56 +7,56 @@ import (
 	"strings"
 )
 
-// whenTest is one predicate of a when, compiled.
-type whenTest struct {
-	kind   whenTestKind
-	any    bool   // {}: any value
-	key    string // the property that it reads
-	places places
-	value  string
-	list   []string // Method
-	re     *regexp.Regexp
+// test is one predicate of a when, compiled.
+type test struct {
+	kind  testKind
+	any   bool   // {}: any value
+	key   string // the property that it reads
+	path  pathPattern
+	value string
+	list  []string // Method
+	re    *regexp.Regexp
 }
 
-type whenTestKind uint8
+type testKind uint8
 
 const (
-	testAll whenTestKind = iota
+	testAll testKind = iota
 	testProperty
 	testValues // one of the values of a property
 	testType
 	testMethod
-	testPlaces
+	testPath
 )
 
-// whenTests are the predicates by name: how many arguments each takes (-1 is any number), and what makes it of them. at is the argument
+// testsByName are the predicates by name: how many arguments each takes (-1 is any number), and what makes it of them. at is the argument
 // that is wrong, or -1.
-var whenTests = map[string]struct {
+var testsByName = map[string]struct {
 	arguments int
-	make      func(t *whenTest, args []string) (at int, err error)
+	make      func(t *test, args []string) (at int, err error)
 }{
-	"All":      {0, func(t *whenTest, _ []string) (int, error) { return 0, nil }},
-	"Property": {2, func(t *whenTest, a []string) (int, error) { return t.compare(testProperty, a[0], a[0], a[1]) }},
-	"Header": {2, func(t *whenTest, a []string) (int, error) {
+	"All":      {0, func(t *test, _ []string) (int, error) { return 0, nil }},
+	"Property": {2, func(t *test, a []string) (int, error) { return t.compare(testProperty, a[0], a[0], a[1]) }},
+	"Header": {2, func(t *test, a []string) (int, error) {
 		return t.compare(testValues, a[0], HeaderProperty(a[0]), a[1])
 	}},
-	"Query": {2, func(t *whenTest, a []string) (int, error) {
+	"Query": {2, func(t *test, a []string) (int, error) {
 		return t.compare(testValues, a[0], QueryProperty(a[0]), a[1])
 	}},
-	"Type": {1, func(t *whenTest, a []string) (int, error) {
+	"Type": {1, func(t *test, a []string) (int, error) {
 		t.kind, t.key, t.value = testType, "type", a[0]
 		return 0, nil
 	}},
-	"Method": {-1, func(t *whenTest, a []string) (int, error) {
+	"Method": {-1, func(t *test, a []string) (int, error) {
 		t.kind, t.key, t.list = testMethod, "method", a
 		return 0, nil
 	}},
-	"Host":       {1, func(t *whenTest, a []string) (int, error) { return t.place("host", a[0], '.', false) }},
-	"Path":       {1, func(t *whenTest, a []string) (int, error) { return t.place("path", a[0], '/', false) }},
-	"PathPrefix": {1, func(t *whenTest, a []string) (int, error) { return t.place("path", a[0], '/', true) }},
+	"Host":       {1, func(t *test, a []string) (int, error) { return t.parsePath("host", a[0], '.', false) }},
+	"Path":       {1, func(t *test, a []string) (int, error) { return t.parsePath("path", a[0], '/', false) }},
+	"PathPrefix": {1, func(t *test, a []string) (int, error) { return t.parsePath("path", a[0], '/', true) }},
 }
 
-const whenTestNames = "All, Property, Type, Method, Header, Query, Host, Path, PathPrefix"
+const testNames = "All, Property, Type, Method, Header, Query, Host, Path, PathPrefix"
 
 // HeaderProperty is the name of the property that Header(k, …) reads: the values of an HTTP header.
 func HeaderProperty(k string) string { return "header:" + textproto.CanonicalMIMEHeaderKey(k) }
@@ -86,7 +86,7 @@ var (
 )
 
 // compare makes a test of a property's text, or texts, against a value.
-func (t *whenTest) compare(kind whenTestKind, name, key, value string) (at int, err error) {
+func (t *test) compare(kind testKind, name, key, value string) (at int, err error) {
 	if name == "" {
 		return -1, errors.New("the property has no name")
 	}
@@ -108,25 +108,25 @@ func wholeRegexp(body string) (*regexp.Regexp, error) {
 	return regexp.Compile(`\A(?:` + body + `)\z`)
 }
 
-func (t *whenTest) place(key, text string, separator byte, prefix bool) (at int, err error) {
-	t.kind, t.key, t.value = testPlaces, key, text
-	return 0, t.places.parse(text, separator, prefix)
+func (t *test) parsePath(key, text string, separator byte, prefix bool) (at int, err error) {
+	t.kind, t.key, t.value = testPath, key, text
+	return 0, t.path.parse(text, separator, prefix)
 }
 
 // captures reports whether the test gives captures where it holds.
-func (t *whenTest) captures() bool {
-	return t.kind == testPlaces && (t.places.prefix || t.places.named)
+func (t *test) captures() bool {
+	return t.kind == testPath && (t.path.prefix || t.path.named)
 }
 
-// holds reports whether the test holds.
-func (t *whenTest) holds(property func(string) (string, bool)) bool {
+// eval reports whether the test holds.
+func (t *test) eval(property func(string) (string, bool)) bool {
 	if t.kind == testAll {
 		return true
 	}
 	v, ok := property(t.key)
 	switch t.kind {
-	case testPlaces:
-		return t.places.match(v, ok)
+	case testPath:
+		return t.path.match(v, ok)
 	case testType:
 		return ok && (v == t.value || len(v) >= len(t.value) && strings.EqualFold(v[len(v)-len(t.value):], t.value))
 	case testMethod:
@@ -137,12 +137,12 @@ func (t *whenTest) holds(property func(string) (string, bool)) bool {
 		}
 		return false
 	case testValues:
-		return ok && t.valuesHold(v)
+		return ok && t.matchAnyValue(v)
 	}
-	return ok && t.fits(v)
+	return ok && t.matchValue(v)
 }
 
-func (t *whenTest) fits(v string) bool {
+func (t *test) matchValue(v string) bool {
 	switch {
 	case t.any:
 		return true
@@ -152,14 +152,14 @@ func (t *whenTest) fits(v string) bool {
 	return v == t.value
 }
 
-// valuesHold reports whether one of the values in the text fits.
-func (t *whenTest) valuesHold(text string) bool {
+// matchAnyValue reports whether one of the values in the text fits.
+func (t *test) matchAnyValue(text string) bool {
 	for {
 		v, rest, more := strings.Cut(text, "\n")
 		if strings.IndexByte(v, '\\') >= 0 {
 			v = valueUnescape.Replace(v)
 		}
-		if t.fits(v) {
+		if t.matchValue(v) {
 			return true
 		}
 		if !more {

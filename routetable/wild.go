@@ -17,26 +17,26 @@ const (
 //
 // Invariant: len(lits) == len(kinds)+1.
 type wild struct {
-	lits  []string
-	kinds []byte
-	min   int // the least length of a match
-	first int // the literal before the first "*", where others with segment wildcards are before it; else 0
-	ahead int // slashes in the literals between the first and that one
+	lits        []string
+	kinds       []byte
+	minLen      int // the least length of a match
+	first       int // the literal before the first "*", where others with segment wildcards are before it; else 0
+	leadSlashes int // slashes in the literals between the first and that one
 }
 
 // bindFirst fills first and ahead.
 func (w *wild) bindFirst() {
 	n := max(bytes.IndexByte(w.kinds, wildAny), 0)
-	w.first, w.ahead = n, 0
+	w.first, w.leadSlashes = n, 0
 	for i := 1; i < n; i++ {
-		w.ahead += strings.Count(w.lits[i], "/")
+		w.leadSlashes += strings.Count(w.lits[i], "/")
 	}
 }
 
 // firstEnd is where the literal before the first "*" ends at the latest: what is before it has a fixed number of slashes.
 func (w *wild) firstEnd(s string, floor int) int {
 	at := floor
-	for range w.ahead + 1 {
+	for range w.leadSlashes + 1 {
 		n := strings.IndexByte(s[at:], '/')
 		if n < 0 {
 			return len(s)
@@ -82,7 +82,7 @@ func (w *wild) check() error {
 // right one did. The time is linear in the lengths; see maxRescans.
 func (w *wild) match(s string, pos []int) bool {
 	k := len(w.kinds)
-	if len(s) < w.min || !strings.HasPrefix(s, w.lits[0]) || !strings.HasSuffix(s, w.lits[k]) {
+	if len(s) < w.minLen || !strings.HasPrefix(s, w.lits[0]) || !strings.HasSuffix(s, w.lits[k]) {
 		return false
 	}
 	floor := len(w.lits[0])      // no literal but the first begins before
@@ -97,7 +97,7 @@ func (w *wild) match(s string, pos []int) bool {
 		gap := s[floor:e]
 		return w.kinds[0] == wildAny || strings.IndexByte(gap, '/') < 0 && (gap != "" || w.kinds[0] == wildSeg)
 	}
-	slashes := slashes{s: s, floor: floor, at: len(s)}
+	slashes := slashFinder{s: s, floor: floor, at: len(s)}
 	star, starAt := 0, 0 // the literal that follows no later "*" and may still move left; its place. 0 is none.
 	for i := k - 1; ; i-- {
 		if i == w.first && i > 0 {
@@ -133,7 +133,7 @@ func (w *wild) match(s string, pos []int) bool {
 }
 
 // place finds the place furthest right for literal i, so that wildcard i fills the gap from its end to e; -1 if there is none.
-func (w *wild) place(c *slashes, i, e int) int {
+func (w *wild) place(c *slashFinder, i, e int) int {
 	lit := w.lits[i]
 	lo, hi := c.floor, e // the literal lies in s[lo:hi]
 	if w.kinds[i] != wildAny {
@@ -166,8 +166,8 @@ func (w *wild) place(c *slashes, i, e int) int {
 	return lo + p
 }
 
-// slashes finds the last slash before a place. It goes over the bytes between two slashes once, while the places move left.
-type slashes struct {
+// slashFinder finds the last slash before a place. It goes over the bytes between two slashes once, while the places move left.
+type slashFinder struct {
 	s     string
 	floor int
 	at    int // there is no slash in s[at+1:end]
@@ -175,7 +175,7 @@ type slashes struct {
 }
 
 // before returns the place of the last slash in s[floor:e], floor-1 if there is none.
-func (c *slashes) before(e int) int {
+func (c *slashFinder) before(e int) int {
 	if e <= c.at || e > c.end {
 		c.at, c.end = c.floor-1, e
 		if e > c.floor {
