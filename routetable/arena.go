@@ -114,7 +114,7 @@ func (a *arena) reset(s *Snapshot) {
 	a.chunks = append([]chunk(nil), s.chunks...)
 	a.use = make([]chunkUse, len(a.chunks))
 	a.live, a.dead, a.free = 0, 0, nil
-	for i := range s.slots.n {
+	for i := range s.slots.Len() {
 		ref := *s.slots.At(i)
 		if ref == 0 {
 			continue

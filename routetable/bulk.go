@@ -4,6 +4,9 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // Many rows at once: what can be made of each by itself is made on all processors, bunch by bunch, and put into the edit in order.
@@ -19,7 +22,7 @@ type bunch struct {
 
 	rows    []bunchRow
 	records []byte
-	order   []OrderKey
+	order   []persistent.OrderKey
 	hashes  []uint32
 	forms   []int // where the keys of each end
 	keys    []wildKey
@@ -46,7 +49,7 @@ func (b *bunch) addRow(r *Route) {
 }
 
 // file notes where a row is filed, whose record is the last.
-func (b *bunch) file(r *Route, p *Pattern) {
+func (b *bunch) file(r *Route, p *pattern.Pattern) {
 	b.order = append(b.order, r.orderKey())
 	if r.When != "" {
 		b.whens++
@@ -134,11 +137,11 @@ func (e *edit) putBunch(b *bunch) error {
 
 // putAll puts new rows that are compiled and have their positions.
 func (e *edit) putAll(rows []*Route) error {
-	var all []OrderKey
+	var all []persistent.OrderKey
 	ids := e.ids
 	many := len(rows) >= bulk && len(rows) >= e.s.Len()/16
 	if many {
-		keys := make([]OrderKey, len(rows), len(rows)+e.s.Len())
+		keys := make([]persistent.OrderKey, len(rows), len(rows)+e.s.Len())
 		for i, r := range rows {
 			r.ID = e.ids.next()
 			keys[i] = r.orderKey()
@@ -191,8 +194,8 @@ func (e *edit) dropRows(rows []*Route) {
 		e.dropRecord(*at)
 		*at = 0
 	}
-	keys := make([]OrderKey, 0, left)
-	e.s.order.Each(0, func(k OrderKey) bool {
+	keys := make([]persistent.OrderKey, 0, left)
+	e.s.order.Each(0, func(k persistent.OrderKey) bool {
 		if *e.s.slots.At(int(k.Slot)) != 0 {
 			keys = append(keys, k)
 		}

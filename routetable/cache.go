@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // caches are what lookups keep between them, shared by all snapshots of a table. They only save work: an entry is used where it is known
@@ -111,21 +113,21 @@ type wholeRow struct {
 	Route
 	group   Group
 	c       compiled
-	pattern Pattern
-	lit     [1]string
+	pattern pattern.Pattern
+	literal pattern.PlainStorage
 	texts   [160]byte // of a usual record
 }
 
 // wildRow is a row whose pattern has wildcards.
 type wildRow struct {
 	wholeRow
-	room WildStorage
+	room pattern.WildStorage
 }
 
 // globRow is a row whose pattern is a glob.
 type globRow struct {
 	wholeRow
-	room GlobStorage
+	room pattern.GlobStorage
 }
 
 // decode makes the row of a record. The row has its own copy of the texts, so that it does not keep a chunk alive.
@@ -134,11 +136,10 @@ func (s *Snapshot) decode(rec record, key uint64) *Route {
 	case rec.flags()&recWild == 0:
 		w := &wholeRow{}
 		ok := w.read(rec)
-		w.lit[0] = w.Pattern
-		w.pattern = Pattern{Text: w.Pattern, Literals: w.lit[:], plain: true}
+		w.pattern.CompilePlain(&w.literal, w.Pattern)
 		return w.finish(key, ok)
-	case strings.HasPrefix(rec.pattern(), GlobPrefix):
-		if IsStars(rec.pattern()) {
+	case strings.HasPrefix(rec.pattern(), pattern.GlobPrefix):
+		if pattern.IsStars(rec.pattern()) {
 			w := &wildRow{}
 			if ok := w.read(rec); w.pattern.CompileStars(&w.room, w.Pattern) {
 				return w.finish(key, ok)
@@ -173,8 +174,8 @@ func (w *wholeRow) finish(key uint64, ok bool) *Route {
 	r.key = key
 	c.match[0].Route = r
 	w.group = Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: 1, Matches: c.match[:]}
-	r.group, r.plain = &w.group, w.pattern.plain
-	r.simple = c.template.literal && c.when == nil && c.match[0].Problem == "" && !r.Optional && !r.Fallback && !w.pattern.competes()
+	r.group, r.plain = &w.group, w.pattern.IsPlain()
+	r.simple = c.template.literal && c.when == nil && c.match[0].Problem == "" && !r.Optional && !r.Fallback && !w.pattern.Competes()
 	return r
 }
 
@@ -356,8 +357,8 @@ type recentChanges struct {
 
 type recentChange struct {
 	generation uint64
-	hash       uint64   // of the one address that the pattern fits, or
-	pattern    *Pattern // of what it fits
+	hash       uint64           // of the one address that the pattern fits, or
+	pattern    *pattern.Pattern // of what it fits
 }
 
 // Bounds: a change of more patterns than maxRecentPatterns counts as one of all; the list is cut to keepRecent when it is full.
@@ -392,7 +393,7 @@ func (c *recentChanges) touches(from, to uint64, addr string, hash uint64) bool 
 }
 
 // with returns the changes with those of one more generation. patterns nil is a change of everything.
-func (c recentChanges) with(generation uint64, patterns []*Pattern) recentChanges {
+func (c recentChanges) with(generation uint64, patterns []*pattern.Pattern) recentChanges {
 	if patterns == nil {
 		return recentChanges{start: generation}
 	}

@@ -5,6 +5,8 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // compact finds the rows of a table that has few. Instead of a key for each outline it has, for each place of a segment, the set of wildcard rows
@@ -118,7 +120,7 @@ func (c *compact) fill(s *Snapshot) {
 }
 
 // fillForm puts a form of the row of a bit into the sets, and appends the segments that it asks for.
-func (c *compact) fillForm(segs []segmentRows, form *Form, bit rowSet) []segmentRows {
+func (c *compact) fillForm(segs []segmentRows, form *pattern.Form, bit rowSet) []segmentRows {
 	var path segments
 	path.read(form)
 	least, most := len(path.before), len(path.before)

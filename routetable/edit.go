@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // edit is a batch of ops on its way from one snapshot to the next. Nothing of it shows before it is published.
@@ -15,7 +17,7 @@ type edit struct {
 	t     *Table
 	base  *Snapshot
 	s     *Snapshot // the next one, under way: it can be read
-	owner Owner
+	owner persistent.Owner
 
 	// The pages of base are those of a batch that nobody reads yet, and this edit may change them too.
 	shared bool
@@ -107,16 +109,16 @@ func (e *edit) forget() {
 }
 
 // pattern returns the compiled pattern of a text, that of a row that has it where there is one.
-func (e *edit) pattern(text string) (*Pattern, error) {
-	if !strings.HasPrefix(text, GlobPrefix) {
-		return compilePattern(text)
+func (e *edit) pattern(text string) (*pattern.Pattern, error) {
+	if !strings.HasPrefix(text, pattern.GlobPrefix) {
+		return pattern.Compile(text)
 	}
-	var p *Pattern
+	var p *pattern.Pattern
 	e.s.recordsOf(text, func(rec record) bool { p = e.s.routeOf(rec.slot()).c.pattern; return false })
 	if p != nil {
 		return p, nil
 	}
-	return compilePattern(text)
+	return pattern.Compile(text)
 }
 
 // touch returns the note of a row's change, made at the first. was is the row before.
@@ -137,12 +139,12 @@ func (e *edit) touch(id uint64, was *Route) *touch {
 }
 
 // compile checks the texts and columns of r and fills r.c.
-func (e *edit) compile(r *Route, p *Pattern) error {
+func (e *edit) compile(r *Route, p *pattern.Pattern) error {
 	return e.compileInto(new(compiled), r, p)
 }
 
 // compileInto is compile with c, which is empty.
-func (e *edit) compileInto(c *compiled, r *Route, p *Pattern) error {
+func (e *edit) compileInto(c *compiled, r *Route, p *pattern.Pattern) error {
 	if err := checkColumns(r); err != nil {
 		return err
 	}
@@ -154,12 +156,12 @@ func (e *edit) compileInto(c *compiled, r *Route, p *Pattern) error {
 }
 
 // compileRow makes what the table keeps of a row's texts. It refuses a bad predicate and a bad literal address.
-func compileRow(r *Route, p *Pattern) (*compiled, error) {
+func compileRow(r *Route, p *pattern.Pattern) (*compiled, error) {
 	c := &compiled{}
 	return c, c.compile(r, p)
 }
 
-func (c *compiled) compile(r *Route, p *Pattern) error {
+func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 	c.pattern = p
 	if len(r.Address) > MaxTextBytes {
 		return &RefusedError{What: "the address is longer than 64 KiB", Where: "address"}
@@ -195,7 +197,7 @@ func (c *compiled) compile(r *Route, p *Pattern) error {
 
 // holds reports whether c is what compile makes of r.
 func (c *compiled) holds(r *Route) bool {
-	if c.pattern.Text != r.Pattern || (c.when == nil) != (r.When == "") || c.when != nil && c.when.text != r.When {
+	if c.pattern.Text != r.Pattern || (c.when == nil) != (r.When == "") || c.when != nil && c.when.String() != r.When {
 		return false
 	}
 	if c.template == &literalTemplate {
@@ -365,7 +367,7 @@ func (e *edit) posBeside(anchor *Route, before bool) int64 {
 func (e *edit) makePlace(r *Route) {
 	k := r.orderKey()
 	k.Slot = 0
-	e.s.order.Each(e.s.order.Rank(k), func(o OrderKey) bool {
+	e.s.order.Each(e.s.order.Rank(k), func(o persistent.OrderKey) bool {
 		if o.Order == k.Order && o.Pos == k.Pos && (r.ID == 0 || o.Slot != uint32(r.ID)) {
 			r.pos = e.posBeside(e.s.routeOf(o.Slot), false)
 		}
@@ -374,13 +376,13 @@ func (e *edit) makePlace(r *Route) {
 }
 
 // spread gives the rows about a place new positions, with room between them: so many rows that there is.
-func (e *edit) spread(k OrderKey) {
+func (e *edit) spread(k persistent.OrderKey) {
 	const room = 1 << 10
 	at := e.s.order.Rank(k)
 	for width := 32; ; width *= 2 {
-		var keys []OrderKey
+		var keys []persistent.OrderKey
 		from := max(at-width, 0)
-		e.s.order.Each(from, func(o OrderKey) bool {
+		e.s.order.Each(from, func(o persistent.OrderKey) bool {
 			if o.Order == k.Order {
 				keys = append(keys, o)
 			}
@@ -497,14 +499,14 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 }
 
 // patterns lists the patterns that a change touches; nil is too many, or all.
-func (e *edit) patterns(c *Change) []*Pattern {
+func (e *edit) patterns(c *Change) []*pattern.Pattern {
 	if c.MatchSet || len(c.Added)+len(c.Removed)+len(c.Updated) > maxRecentPatterns {
 		return nil
 	}
-	list := make([]*Pattern, 0, 4)
+	list := make([]*pattern.Pattern, 0, 4)
 	for _, rows := range [...][]*Route{c.Added, c.Removed, c.Updated} {
 		for _, r := range rows {
-			if !slices.ContainsFunc(list, func(p *Pattern) bool { return p.Text == r.Pattern }) {
+			if !slices.ContainsFunc(list, func(p *pattern.Pattern) bool { return p.Text == r.Pattern }) {
 				list = append(list, r.c.pattern)
 			}
 		}
@@ -539,7 +541,7 @@ func (e *edit) tidy() {
 		rec := b[at:]
 		rec = rec[:rec.size()]
 		ref := (uint64(worst)<<offsetBits | uint64(at)) + 1
-		if slot := int(rec.slot()); slot < e.s.slots.n && *e.s.slots.At(slot) == ref {
+		if slot := int(rec.slot()); slot < e.s.slots.Len() && *e.s.slots.At(slot) == ref {
 			*e.s.slots.Edit(slot, e.owner) = a.put(rec)
 		}
 		at += len(rec)

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // Bounds of what is remembered of patterns without rows. What is oldest goes first.
@@ -30,7 +32,7 @@ type emptied struct {
 
 type wildEmptied struct {
 	Emptied
-	p *Pattern
+	p *pattern.Pattern
 }
 
 // Emptied reports whether addr, which finds nothing, found rows once: the last pattern that fits it and whose rows are all gone.
@@ -45,7 +47,7 @@ func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 	e, ok = m.names[addr]
 	for i := len(m.wild) - 1; i >= 0; i-- {
 		w := &m.wild[i]
-		if (!ok || w.At.After(e.At)) && MayMatch(w.Pattern, addr) && w.p.Match(addr) {
+		if (!ok || w.At.After(e.At)) && pattern.MayMatch(w.Pattern, addr) && w.p.Match(addr) {
 			return w.Emptied, true
 		}
 	}
@@ -81,8 +83,8 @@ func wasHandler(r *Route) bool {
 }
 
 // isCatchAll reports whether a wildcard pattern names nothing but a scheme: "*", "%/*", "event:req/*".
-func isCatchAll(pattern string) bool {
-	name := strings.TrimPrefix(pattern, GlobPrefix)
+func isCatchAll(text string) bool {
+	name := strings.TrimPrefix(text, pattern.GlobPrefix)
 	if scheme, ok := ReservedScheme(name); ok {
 		if name = name[len(scheme)+1:]; scheme == "event" {
 			name = strings.TrimPrefix(strings.TrimPrefix(name, "req/"), "res/")
@@ -107,7 +109,7 @@ func (m *emptied) forget(r *Route) {
 func (m *emptied) add(r *Route, e Emptied) {
 	e.Pattern = strings.Clone(e.Pattern) // not to hold the chunk of its record
 	if !r.c.pattern.IsPlain() {
-		p, err := compileChecked(e.Pattern)
+		p, err := pattern.Recompile(e.Pattern)
 		if err != nil {
 			return
 		}

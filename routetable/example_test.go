@@ -80,3 +80,9 @@ func ExampleTable_LookupInto() {
 	// 1 amqp://eu.example
 	// 0
 }
+
+func ExampleQuotePattern() {
+	p, _ := routetable.QuotePattern("50%")
+	fmt.Println(p)
+	// Output: 50\%
+}

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // Explanation is the answer of Explain.
@@ -175,7 +176,7 @@ func nowhere(candidates []Candidate, optional bool) string {
 	var why []string
 	for _, c := range candidates {
 		text := ""
-		switch leads := c.End == EndHop || c.End == EndEmpty && strings.HasPrefix(c.Name, TopicPrefix); {
+		switch leads := c.End == EndHop || c.End == EndEmpty && strings.HasPrefix(c.Name, pattern.TopicPrefix); {
 		case leads && (optional || !c.Optional):
 			return ""
 		case leads:
@@ -244,7 +245,7 @@ const maxNear = 10
 
 // near lists patterns that would fit if their wildcards took the product's own names; see guard.
 func (s *Snapshot) near(addr string) []string {
-	g := MinPrefix(addr)
+	g := pattern.MinPrefix(addr)
 	if g == 0 || len(addr) > MaxTextBytes {
 		return nil
 	}
@@ -256,7 +257,7 @@ func (s *Snapshot) near(addr string) []string {
 	for _, p := range s.unguarded(addr) {
 		text := short(arrowField(p.Text)) + " does not match " + names
 		prefix := p.Forms[0].Prefix
-		if prefix == "" && len(p.Literals) == 0 && !strings.HasPrefix(p.Text, GlobPrefix) && !strings.HasPrefix(p.Text, "\\") && (addr[:g] != TopicPrefix || !strings.Contains(p.Text, "%")) {
+		if prefix == "" && len(p.Literals) == 0 && !strings.HasPrefix(p.Text, pattern.GlobPrefix) && !strings.HasPrefix(p.Text, "\\") && (addr[:g] != pattern.TopicPrefix || !strings.Contains(p.Text, "%")) {
 			text += ": write " + short(arrowField(addr[:g]+p.Text))
 		}
 		near = append(near, text)
@@ -266,8 +267,8 @@ func (s *Snapshot) near(addr string) []string {
 }
 
 // unguarded gives at most maxNear patterns that addr fits but for its guard.
-func (s *Snapshot) unguarded(addr string) []*Pattern {
-	var found []*Pattern
+func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
+	var found []*pattern.Pattern
 	var p probes
 	s.index.find(&p, addr, hashAddress(addr))
 	for _, slot := range p.slots() {
@@ -276,8 +277,8 @@ func (s *Snapshot) unguarded(addr string) []*Pattern {
 			continue
 		}
 		p := s.routeOf(slot).c.pattern
-		fits := slices.ContainsFunc(p.Forms, func(f Form) bool { return f.Matches(addr) })
-		if fits && !p.Match(addr) && !slices.ContainsFunc(found, func(o *Pattern) bool { return o.Text == p.Text }) {
+		fits := slices.ContainsFunc(p.Forms, func(f pattern.Form) bool { return f.Matches(addr) })
+		if fits && !p.Match(addr) && !slices.ContainsFunc(found, func(o *pattern.Pattern) bool { return o.Text == p.Text }) {
 			found = append(found, p)
 		}
 	}

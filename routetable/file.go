@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // Limits of table files.
@@ -240,7 +242,7 @@ func (f *File) addRow(r *fileRow, at place) error {
 		f.compileMore(laterRows)
 		return nil
 	}
-	p, err := compilePattern(route.Pattern)
+	p, err := pattern.Compile(route.Pattern)
 	if err != nil {
 		return r.pattern.errorf("%s", err)
 	}
@@ -293,8 +295,8 @@ func (f *File) compileMore(least int) {
 func compileRows(part []compiledRow, rows []Route) (ok bool) {
 	type plainRow struct {
 		compiled
-		pattern Pattern
-		lit     [1]string
+		pattern pattern.Pattern
+		literal pattern.PlainStorage
 	}
 	var room []plainRow
 	for i := range rows {
@@ -305,12 +307,11 @@ func compileRows(part []compiledRow, rows []Route) (ok bool) {
 		w := &room[0]
 		room = room[1:]
 		p := &w.pattern
-		if len(r.Pattern) <= MaxTextBytes && !strings.HasPrefix(r.Pattern, GlobPrefix) && isPlain(r.Pattern) {
-			w.lit[0] = r.Pattern
-			*p = Pattern{Text: r.Pattern, Literals: w.lit[:], plain: true}
+		if len(r.Pattern) <= MaxTextBytes && pattern.IsPlain(r.Pattern) {
+			p.CompilePlain(&w.literal, r.Pattern)
 		} else {
 			var err error
-			if p, err = compilePattern(r.Pattern); err != nil {
+			if p, err = pattern.Compile(r.Pattern); err != nil {
 				return false
 			}
 		}
@@ -401,7 +402,7 @@ func (f *File) check() error {
 func (f *File) looseRows() int {
 	n := 0
 	for _, c := range f.compiled {
-		if !c.pattern.IsPlain() && c.pattern.loose() {
+		if !c.pattern.IsPlain() && loose(c.pattern) {
 			n++
 		}
 	}

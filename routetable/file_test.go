@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 func TestFileErrors(t *testing.T) {
@@ -184,7 +186,7 @@ func drawFile(t *rapid.T) *File {
 		r.Capabilities = rapid.SampledFrom([]string{"", "queue", "topic,shared", "null", "a:b,#c;d", "{x}=~"}).Draw(t, "capabilities")
 		r.Durability = Durability(rapid.IntRange(0, 2).Draw(t, "durability"))
 		r.Note, r.Name = text.Draw(t, "note"), text.Draw(t, "name")
-		if _, err := compilePattern(r.Pattern); err != nil || seen[keyOf(&r)] || r.Pattern == "a b" {
+		if _, err := pattern.Compile(r.Pattern); err != nil || seen[keyOf(&r)] || r.Pattern == "a b" {
 			continue
 		}
 		seen[keyOf(&r)] = true
@@ -376,34 +378,11 @@ func FuzzParseFile(f *testing.F) {
 	})
 }
 
-func FuzzWhen(f *testing.F) {
-	for _, s := range []string{"Property(`a`,`b`)", "!(Property(`a`, `{x+}`) || Property(\"b\",\"\")) && Property(`c`,`{}`)", "((("} {
-		f.Add(s, "b", true)
-	}
-	f.Fuzz(func(t *testing.T, text, value string, has bool) {
-		w, err := CompileWhen(text)
-		if err != nil {
-			return
-		}
-		property := func(string) (string, bool) { return value, has }
-		n, err := CompileWhen("!(" + text + ")")
-		if err != nil {
-			if len(text) < maxWhenBytes-3 && !strings.Contains(err.Error(), "too deep") {
-				t.Fatal(err)
-			}
-			return
-		}
-		if w.Match(property) == n.Match(property) {
-			t.Fatalf("%q is its own negation", text)
-		}
-	})
-}
-
 func FuzzExpand(f *testing.F) {
 	f.Add("a*", "amqp://h/${1}$$$2$", "abc")
 	f.Add("%@%", "amqp://$2:$1@h$3/$0", "x@y")
-	f.Fuzz(func(t *testing.T, pattern, address, addr string) {
-		p, err := compilePattern(pattern)
+	f.Fuzz(func(t *testing.T, text, address, addr string) {
+		p, err := pattern.Compile(text)
 		if err != nil || len(address) > MaxTextBytes || !p.Match(addr) {
 			return
 		}

@@ -9,7 +9,8 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/gobwas/glob/syntax"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // index finds the rows whose pattern may fit an address. It is a value: a copy is a snapshot, edits of one copy do not show in another.
@@ -28,7 +29,7 @@ import (
 // bits tells. A false yes costs a probe, no more: whoever asks matches the row that was found. Grams have a filter of their own: an
 // address has one for each byte, and few forms are filed under grams, so what is asked most is small.
 type index struct {
-	keys     Multimap
+	keys     persistent.Multimap
 	outlines []outline    // of forms by segments: never changed, and none is taken out but when the filters are made anew
 	paths    *filter      // keys of segments; nil where there are no wildcard forms
 	grams    *filter      // cuts and grams
@@ -109,7 +110,7 @@ type wildKey struct {
 }
 
 // keysOf appends the keys that a form can be filed under, the first to be tried first.
-func keysOf(dst []wildKey, f *Form) []wildKey {
+func keysOf(dst []wildKey, f *pattern.Form) []wildKey {
 	var path segments
 	if path.read(f); path.literals > 0 {
 		cost := 0
@@ -136,7 +137,7 @@ func keysOf(dst []wildKey, f *Form) []wildKey {
 
 // loose reports whether a form of the pattern can be filed under nothing that is in it, though it asks for some text: the index has it looked
 // at for every address. One that takes all, such as "*" or "%/%", does not count: nothing else could be written for it.
-func (p *Pattern) loose() bool {
+func loose(p *pattern.Pattern) bool {
 	for i := range p.Forms {
 		f := &p.Forms[i]
 		var room [maxGrams + 4]wildKey
@@ -153,7 +154,7 @@ func (p *Pattern) loose() bool {
 }
 
 // appendGrams appends the grams of a size that tell most, at most maxGrams of them.
-func appendGrams(dst []wildKey, f *Form, kind, size int) []wildKey {
+func appendGrams(dst []wildKey, f *pattern.Form, kind, size int) []wildKey {
 	base, looked := len(dst), 0
 	for lit := range f.Literals {
 		for at := 0; at+size <= len(lit) && looked < maxPlaces; at++ {
@@ -183,25 +184,8 @@ func appendGrams(dst []wildKey, f *Form, kind, size int) []wildKey {
 	return dst
 }
 
-// Literals gives the literal runs of a form: every address that fits holds each.
-func (f *Form) Literals(yield func(string) bool) {
-	if f.wild != nil {
-		for _, lit := range f.wild.lits {
-			if !yield(lit) {
-				return
-			}
-		}
-		return
-	}
-	for i := range f.glob.tokens {
-		if t := &f.glob.tokens[i]; t.kind == syntax.Text && !yield(t.lit) {
-			return
-		}
-	}
-}
-
 // add files a row, which has its slot.
-func (x *index) add(r *Route, o Owner) {
+func (x *index) add(r *Route, o persistent.Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
 	file := func(h uint64) { x.keys.Add(uint32(h>>32), slot, o) }
 	if !p.IsPlain() {
@@ -218,13 +202,13 @@ func (x *index) add(r *Route, o Owner) {
 	}
 }
 
-func (x *index) addForm(f *Form, slot uint32, o Owner) {
+func (x *index) addForm(f *pattern.Form, slot uint32, o persistent.Owner) {
 	var room [maxGrams + 4]wildKey
 	x.mark(x.fileForm(keysOf(room[:0], f), slot, o))
 }
 
 // fileForm files a form under the one of its keys that has the fewest rows, which it returns.
-func (x *index) fileForm(keys []wildKey, slot uint32, o Owner) wildKey {
+func (x *index) fileForm(keys []wildKey, slot uint32, o persistent.Owner) wildKey {
 	best, least := keys[len(keys)-1], -1
 	open, few := best, false // what there is instead of a gram; whether it leads to few rows
 	for _, k := range keys {
@@ -265,7 +249,7 @@ func (x *index) hasGrams() bool {
 }
 
 // spread files the first few forms with grams under them, where others are. s holds x.
-func (x *index) spread(s *Snapshot, o Owner) {
+func (x *index) spread(s *Snapshot, o persistent.Owner) {
 	if !x.few || !x.hasGrams() {
 		return
 	}
@@ -310,7 +294,7 @@ func (x *index) mark(k wildKey) {
 }
 
 // remove takes a row out.
-func (x *index) remove(r *Route, o Owner) {
+func (x *index) remove(r *Route, o persistent.Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
 	unfile := func(h uint64) bool { return x.keys.Remove(uint32(h>>32), slot, o) }
 	if !p.IsPlain() {
@@ -340,7 +324,7 @@ func (x *index) remove(r *Route, o Owner) {
 }
 
 // refresh is done after an edit: it puts right what has grown out of its place. s holds x.
-func (x *index) refresh(s *Snapshot, o Owner) {
+func (x *index) refresh(s *Snapshot, o persistent.Owner) {
 	x.spread(s, o)
 	if x.paths != nil && (x.paths.worn() || x.grams.worn()) {
 		x.renew(s, 0)
@@ -371,7 +355,7 @@ func (x *index) renew(s *Snapshot, more int) {
 			for _, k := range keysOf(room[:0], &forms[i]) {
 				words := x.keys.Get(uint32(k.hash >> 32))
 				w := k.hash>>32<<32 | uint64(rec.slot())
-				if at := Search(words, w); at < len(words) && words[at] == w {
+				if at := persistent.Search(words, w); at < len(words) && words[at] == w {
 					x.mark(k)
 				}
 			}
@@ -457,8 +441,8 @@ func (x *index) findOthers(p *probes, addr string) {
 }
 
 func (p *probes) add(x *index, h uint64) {
-	if x.keys.n <= fewWords {
-		if x.keys.n > 0 {
+	if x.keys.Len() <= fewWords {
+		if x.keys.Len() > 0 {
 			p.take(x.keys.Bucket(uint32(h>>32)), uint32(h>>32))
 		}
 		return
@@ -492,7 +476,7 @@ func (p *probes) flush(x *index) {
 
 // take appends the slots that a bucket has for a key.
 func (p *probes) take(words []uint64, key uint32) {
-	for i := Search(words, uint64(key)<<32); i < len(words) && uint32(words[i]>>32) == key; i++ {
+	for i := persistent.Search(words, uint64(key)<<32); i < len(words) && uint32(words[i]>>32) == key; i++ {
 		if p.found < len(p.few) {
 			p.few[p.found] = uint32(words[i])
 			p.found++

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // drawPattern makes patterns of every dialect that share much with each other and with the addresses of drawAddress.
@@ -23,9 +25,9 @@ func drawPattern(t *rapid.T) string {
 	}
 	switch rapid.IntRange(0, 5).Draw(t, "dialect") {
 	case 0:
-		return GlobPrefix + join(glob)
+		return pattern.GlobPrefix + join(glob)
 	case 1:
-		return TopicPrefix + join(topic)
+		return pattern.TopicPrefix + join(topic)
 	case 2:
 		return rapid.SampledFrom([]string{"event:req/", "web:", "rpc:", "$", "long.common.prefix.of.everything/"}).Draw(t, "prefix") + join(segment)
 	}
@@ -105,9 +107,9 @@ func TestMayFitIsNecessary(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := drawPattern(t)
 		if rapid.Bool().Draw(t, "odd") {
-			text = rapid.SampledFrom([]string{"", GlobPrefix}).Draw(t, "kind") + rapid.StringMatching(`[ab/*%?\\{},\[\]!-]{0,12}`).Draw(t, "text")
+			text = rapid.SampledFrom([]string{"", pattern.GlobPrefix}).Draw(t, "kind") + rapid.StringMatching(`[ab/*%?\\{},\[\]!-]{0,12}`).Draw(t, "text")
 		}
-		p, err := compilePattern(text)
+		p, err := pattern.Compile(text)
 		if err != nil {
 			t.Skip()
 		}
@@ -115,7 +117,7 @@ func TestMayFitIsNecessary(t *testing.T) {
 		if rapid.Bool().Draw(t, "short") {
 			addr = rapid.StringMatching(`[ab/*%?\\{}!-]{0,8}`).Draw(t, "addr")
 		}
-		if p.Match(addr) && !p.IsPlain() && !MayMatch(text, addr) {
+		if p.Match(addr) && !p.IsPlain() && !pattern.MayMatch(text, addr) {
 			t.Fatalf("%q fits %q", addr, text)
 		}
 	})
@@ -250,8 +252,8 @@ func TestChurnReusesMemory(t *testing.T) {
 	}
 	s := table.Snapshot()
 	checkTable(t, s)
-	if s.slots.n > 2000 {
-		t.Errorf("%d slots for at most 2000 rows", s.slots.n)
+	if s.slots.Len() > 2000 {
+		t.Errorf("%d slots for at most 2000 rows", s.slots.Len())
 	}
 	chunks := 0
 	for _, c := range s.chunks {
@@ -310,7 +312,7 @@ func TestManyOutlines(t *testing.T) {
 		}
 		return strings.Join(parts, "/")
 	}
-	table, have := New(), map[string]*Pattern{}
+	table, have := New(), map[string]*pattern.Pattern{}
 	do := must(t)
 	check := func() {
 		t.Helper()
@@ -321,7 +323,7 @@ func TestManyOutlines(t *testing.T) {
 		for range 300 {
 			addr := segments("")
 			if rnd.IntN(2) == 0 {
-				addr = TopicPrefix + addr
+				addr = pattern.TopicPrefix + addr
 			}
 			want := 0
 			for _, p := range have {
@@ -338,12 +340,12 @@ func TestManyOutlines(t *testing.T) {
 		text := segments("%")
 		switch rnd.IntN(4) {
 		case 0:
-			text = TopicPrefix + segments("*")
+			text = pattern.TopicPrefix + segments("*")
 		case 1:
 			text += "/*"
 		}
 		if have[text] == nil {
-			p, err := compilePattern(text)
+			p, err := pattern.Compile(text)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -377,7 +379,7 @@ func TestLongPaths(t *testing.T) {
 	}
 	found := 0
 	for range 300 {
-		table, have := New(), map[string]*Pattern{}
+		table, have := New(), map[string]*pattern.Pattern{}
 		do := must(t)
 		addr := path(40)
 		for range 20 {
@@ -394,9 +396,9 @@ func TestLongPaths(t *testing.T) {
 			if rnd.IntN(4) == 0 {
 				parts = append(parts, words[rnd.IntN(len(words))])
 			}
-			text := GlobPrefix + strings.Join(parts, "/")
+			text := pattern.GlobPrefix + strings.Join(parts, "/")
 			if have[text] == nil {
-				have[text] = must2(compilePattern(text))
+				have[text] = must2(pattern.Compile(text))
 				do(table.Add(text, "h"))
 			}
 		}
@@ -427,31 +429,4 @@ func must2[T any](x T, err error) T {
 		panic(err)
 	}
 	return x
-}
-
-// TestScanGlob holds the quick reader of simple globs to the one that takes all.
-func TestScanGlob(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(3, 4))
-	for range 20_000 {
-		body := make([]byte, rnd.IntN(12))
-		for i := range body {
-			body[i] = "a/*?*-,!^.b"[rnd.IntN(11)]
-		}
-		if checkGlobSyntax(GlobPrefix+string(body)) != nil {
-			continue
-		}
-		forms, err := expandBraces(string(body))
-		if err != nil || len(forms) != 1 {
-			t.Fatalf("%q: %d forms, %v", body, len(forms), err)
-		}
-		want, got := joinTokens(forms[0]), scanGlob(nil, string(body))
-		if len(got) != len(want) {
-			t.Fatalf("%q: got %v, want %v", body, got, want)
-		}
-		for i := range got {
-			if got[i].kind != want[i].kind || got[i].lit != want[i].lit {
-				t.Fatalf("%q: got %v, want %v", body, got, want)
-			}
-		}
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // Lint says what in the table is allowed and probably not meant: what an add warns about, rows that can never be used, names that lead
@@ -48,7 +49,7 @@ func newLinter(s *Snapshot) *linter {
 			return true
 		}
 		r := s.routeOf(rec.slot())
-		prefix, ok := starOf(r.c.pattern)
+		prefix, ok := r.c.pattern.StarPrefix()
 		if !ok || !r.alwaysCounts() {
 			return true
 		}
@@ -112,7 +113,7 @@ func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
 			n = "the group"
 		}
 		switch {
-		case strings.HasPrefix(p.Text, GlobPrefix):
+		case strings.HasPrefix(p.Text, pattern.GlobPrefix):
 			say(n + " is empty: a glob: pattern has no groups but $0")
 		case p.Groups == 0:
 			say(n + " is empty: the pattern has no groups")
@@ -165,7 +166,7 @@ const manyLoose = 64
 
 // warnLoose appends that the index cannot file the row's pattern by anything in it.
 func warnLoose(dst []Warning, r *Route) []Warning {
-	if !r.c.pattern.loose() {
+	if !loose(r.c.pattern) {
 		return dst
 	}
 	return append(dst, warning(r, "the pattern is looked at for every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
@@ -226,7 +227,7 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *kin) []Warning {
 		if len(g.matches) < 2 || g.first().ID != r.ID {
 			continue
 		}
-		addr, ok := sample(g.pattern)
+		addr, ok := g.pattern.Sample()
 		if !ok {
 			continue
 		}
@@ -243,26 +244,6 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *kin) []Warning {
 		}
 	}
 	return dst
-}
-
-// sample is an address that fits a pattern, each of whose wildcards takes something of its own. A glob with more than stars has none.
-func sample(p *Pattern) (addr string, ok bool) {
-	if p.IsLiteral() {
-		return p.Literals[0], true
-	}
-	if len(p.Literals) > 0 || len(p.Forms) != 1 || p.Forms[0].wild == nil {
-		return "", false
-	}
-	w := p.Forms[0].wild
-	var b strings.Builder
-	for i, lit := range w.lits {
-		b.WriteString(lit)
-		if i < len(w.kinds) {
-			b.WriteString("w" + strconv.Itoa(i) + "w")
-		}
-	}
-	addr = b.String()
-	return addr, p.Match(addr)
 }
 
 // warnShadowed says where a row is never used because of the rows of another pattern.
@@ -304,63 +285,11 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 		if n > len(common) {
 			break
 		}
-		if rows := l.stars[common[:n]]; len(rows) > 0 && covers(rows[0].c.pattern, p) {
+		if rows := l.stars[common[:n]]; len(rows) > 0 && rows[0].c.pattern.Covers(p) {
 			look(rows)
 		}
 	}
 	return first
-}
-
-// Prefix is what every address that fits begins with.
-func (p *Pattern) Prefix() string {
-	common, begun := "", false
-	add := func(text string) {
-		if !begun {
-			common, begun = text, true
-			return
-		}
-		n := 0
-		for n < min(len(common), len(text)) && common[n] == text[n] {
-			n++
-		}
-		common = common[:n]
-	}
-	for _, lit := range p.Literals {
-		add(lit)
-	}
-	for i := range p.Forms {
-		add(p.Forms[i].Prefix)
-	}
-	return common
-}
-
-// starOf is the prefix of a pattern that is "prefix*".
-func starOf(p *Pattern) (prefix string, ok bool) {
-	if len(p.Literals) > 0 || len(p.Forms) != 1 || p.Forms[0].wild == nil || p.Forms[0].topic {
-		return "", false
-	}
-	w := p.Forms[0].wild
-	if len(w.kinds) != 1 || w.kinds[0] != wildAny || w.lits[1] != "" {
-		return "", false
-	}
-	return w.lits[0], true
-}
-
-// covers reports whether all that fits b surely fits a, which is a "prefix*".
-func covers(a, b *Pattern) bool {
-	star, _ := starOf(a)
-	for i := range b.Literals {
-		if !a.Match(b.Literals[i]) {
-			return false
-		}
-	}
-	for i := range b.Forms {
-		prefix := b.Forms[i].Prefix
-		if !strings.HasPrefix(prefix, star) || MinPrefix(prefix) > len(star) {
-			return false
-		}
-	}
-	return true
 }
 
 // warnNames says where a literal name leads nowhere, or back to the row.

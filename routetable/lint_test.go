@@ -55,8 +55,8 @@ func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
 		if !o.alwaysCounts() || !is(o) {
 			continue
 		}
-		_, star := starOf(o.c.pattern)
-		if p.IsLiteral() || o.Pattern == r.Pattern || star && covers(o.c.pattern, p) {
+		_, star := o.c.pattern.StarPrefix()
+		if p.IsLiteral() || o.Pattern == r.Pattern || star && o.c.pattern.Covers(p) {
 			return o
 		}
 	}

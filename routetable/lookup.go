@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // mode returns how routes compete for addr: by the mode of its scheme, else by the table's.
@@ -15,26 +16,6 @@ func (s *Snapshot) mode(addr string) address.Mode {
 		return address.FirstPattern
 	}
 	return address.AllRoutes
-}
-
-// competes reports whether the pattern fits addresses of which not every row is used, in whatever match mode: a pattern fits names of a
-// reserved scheme only where it holds all of it.
-func (p *Pattern) competes() bool {
-	one := func(text string) bool {
-		mode := address.ModeOf(text)
-		return mode != address.TableMode && mode != address.AllRoutes
-	}
-	for _, lit := range p.Literals {
-		if one(lit) {
-			return true
-		}
-	}
-	for i := range p.Forms {
-		if one(p.Forms[i].Prefix) {
-			return true
-		}
-	}
-	return false
 }
 
 // LookupInto appends to dst the groups of rows whose pattern fits addr, in table order, fallback groups only where no other row was
@@ -126,7 +107,7 @@ func (s *Snapshot) apart(addr string, rows []*Route) bool {
 
 // cand is a group on its way to the result: rows of one pattern with one pick.
 type cand struct {
-	pattern  *Pattern
+	pattern  *pattern.Pattern
 	matches  []Match // addresses not yet expanded
 	template bool    // a row's address is a template
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // do plans one op into the edit. The verbs are described at the Table methods of the same names.
@@ -644,12 +646,12 @@ const bulk = 1000
 type loading struct {
 	e       *edit
 	origin  string
-	rows    []*Route          // of the file
-	old     []uint64          // ids of the rows that are there already, 0 for new ones
-	keeps   []bool            // the row stands where it stood; set where inOrder
-	tail    []int             // rows that go behind all others
-	origins map[uint64]string // of rows that are taken out to stand elsewhere: an edit keeps a row's origin
-	first   map[int]OrderKey  // where the first row of the origin stood, by order; of an origin other than operator
+	rows    []*Route                    // of the file
+	old     []uint64                    // ids of the rows that are there already, 0 for new ones
+	keeps   []bool                      // the row stands where it stood; set where inOrder
+	tail    []int                       // rows that go behind all others
+	origins map[uint64]string           // of rows that are taken out to stand elsewhere: an edit keeps a row's origin
+	first   map[int]persistent.OrderKey // where the first row of the origin stood, by order; of an origin other than operator
 }
 
 // ours reports whether the load answers for rows of an origin.
@@ -664,7 +666,7 @@ func (l *loading) ours(origin string) bool {
 // where they stand in the order of the file. A new row stands between those that it stands between in the file; rows of a file stand where
 // rows of that file stood before, also where none of them is left.
 func (e *edit) loadReplace(rows []*Route, origin string) error {
-	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, len(rows)), keeps: make([]bool, len(rows)), first: map[int]OrderKey{}, origins: map[uint64]string{}}
+	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, len(rows)), keeps: make([]bool, len(rows)), first: map[int]persistent.OrderKey{}, origins: map[uint64]string{}}
 	inOrder := true
 	last := map[int]int64{} // by order: rows of two orders stand apart whatever their positions
 	keep := map[uint32]bool{}
@@ -686,7 +688,7 @@ func (e *edit) loadReplace(rows []*Route, origin string) error {
 	if origin != OriginOperator {
 		e.s.records(func(rec record) bool {
 			if _, known := l.first[rec.order()]; !known && l.ours(rec.origin()) {
-				l.first[rec.order()] = OrderKey{Pos: rec.pos(), Order: int32(rec.order()), Slot: rec.slot()}
+				l.first[rec.order()] = persistent.OrderKey{Pos: rec.pos(), Order: int32(rec.order()), Slot: rec.slot()}
 			}
 			return true
 		})
@@ -754,11 +756,11 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 	e, n := l.e, int64(to-from)
 	room := gap * (n + 1)
 	var lo, hi int64
-	var k OrderKey
+	var k persistent.OrderKey
 	first, stood := l.first[order]
 	switch {
 	case to < len(list): // before the row that follows
-		k = OrderKey{Pos: l.rows[list[to]].pos, Order: int32(order)}
+		k = persistent.OrderKey{Pos: l.rows[list[to]].pos, Order: int32(order)}
 		prev, _, has, _ := e.s.order.Around(k)
 		if lo, hi = k.Pos-room, k.Pos; has && prev.Order == k.Order {
 			lo = prev.Pos
@@ -766,7 +768,7 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 	case l.origin != OriginOperator && (from > 0 || stood): // behind the one that they follow, or where the first stood
 		k = first
 		if from > 0 {
-			k = OrderKey{Pos: l.rows[list[from-1]].pos, Order: int32(order), Slot: math.MaxUint32}
+			k = persistent.OrderKey{Pos: l.rows[list[from-1]].pos, Order: int32(order), Slot: math.MaxUint32}
 		}
 		prev, next, hasPrev, hasNext := e.s.order.Around(k)
 		lo, hi = k.Pos-gap, k.Pos+room
@@ -836,7 +838,7 @@ func (e *edit) loadRow(r, from *Route, origin string, c *compiled) error {
 		r.c = c // shared with the file
 		return nil
 	}
-	var p *Pattern
+	var p *pattern.Pattern
 	if err == nil {
 		p, err = e.pattern(r.Pattern)
 	}

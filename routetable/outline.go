@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/gobwas/glob/syntax"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // outline is which segments of an address a form leaves open: a number of segments from the start, and where a wildcard takes slashes any
@@ -61,25 +61,9 @@ type pathPart struct {
 }
 
 // read reads the segments of a form. One with too many has no literals.
-func (p *segments) read(f *Form) {
+func (p *segments) read(f *pattern.Form) {
 	p.before, p.after = p.beforeRoom[:0], p.afterRoom[:0]
-	if f.wild != nil {
-		for i, lit := range f.wild.lits {
-			p.literal(lit)
-			if i < len(f.wild.kinds) {
-				p.wildcard(f.wild.kinds[i] == wildAny)
-			}
-		}
-	} else {
-		for i := range f.glob.tokens {
-			switch t := &f.glob.tokens[i]; t.kind {
-			case syntax.Text:
-				p.literal(t.lit)
-			default:
-				p.wildcard(t.kind == syntax.Super || t.kind == syntax.RangeOpen && t.has('/'))
-			}
-		}
-	}
+	f.Walk(p.literal, p.wildcard)
 	p.step()
 	for _, list := range [][]pathPart{p.before, p.after} {
 		for i := range list {

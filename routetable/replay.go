@@ -9,6 +9,9 @@ import (
 	"io"
 	"os"
 	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 var (
@@ -85,7 +88,7 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 // rows reads the records of a snapshot of at most size bytes, which are all there is.
 func (r *replay) rows(b *bufio.Reader, size int64, rows int) error {
 	var failed error
-	keys := make([]OrderKey, 0, rows)
+	keys := make([]persistent.OrderKey, 0, rows)
 	err := inBunches(func(u *bunch) bool {
 		u.raw = u.raw[:0]
 		for u.to = 0; u.to < bunchRows && rows > 0 && failed == nil; u.to++ {
@@ -145,10 +148,12 @@ func (u *bunch) addRecord(b []byte) (rest []byte, err error) {
 	}
 	u.records = append(u.records, rec...)
 	if rec.flags()&recWild == 0 {
-		u.file(&row, &Pattern{Text: row.Pattern, Literals: []string{row.Pattern}, plain: true})
+		var p pattern.Pattern
+		p.CompilePlain(new(pattern.PlainStorage), row.Pattern)
+		u.file(&row, &p)
 		return rest, nil
 	}
-	p, err := compileChecked(row.Pattern)
+	p, err := pattern.Recompile(row.Pattern)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errChange, err)
 	}
@@ -291,7 +296,7 @@ func (r *replay) put(b []byte) error {
 		}
 		return nil
 	}
-	p, err := compileChecked(row.Pattern)
+	p, err := pattern.Recompile(row.Pattern)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errChange, err)
 	}

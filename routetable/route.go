@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // Pick says how the rows of a group are used.
@@ -77,7 +79,7 @@ type Route struct {
 
 // compiled is what the table makes of a row's texts, once.
 type compiled struct {
-	pattern  *Pattern
+	pattern  *pattern.Pattern
 	template *template
 	when     *When    // nil is always
 	key      string   // the address in normalised form: rows are told apart by it
@@ -149,4 +151,16 @@ func compareRoutes(a, b *Route) int {
 		return -1
 	}
 	return 1
+}
+
+func (r *Route) orderKey() persistent.OrderKey {
+	return persistent.OrderKey{Pos: r.pos, Order: int32(r.Order), Slot: uint32(r.ID)}
+}
+
+// Predicate is the row's When, compiled; nil where the row has none.
+func (r *Route) Predicate() *When {
+	if r.c == nil {
+		return nil
+	}
+	return r.c.when
 }

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"unsafe"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // Snapshot is the table at one moment, immutable. Every lookup of a message should use the same one.
@@ -15,11 +18,11 @@ type Snapshot struct {
 	match        MatchMode
 	dynamicHosts bool // captures may supply whole hosts in every row
 
-	chunks  []chunk   // records
-	slots   RefArray  // ref of the record of each slot, 0 is none
-	order   OrderTree // rows in table order
-	index   index     // rows by pattern
-	whens   int       // rows with a predicate
+	chunks  []chunk              // records
+	slots   persistent.RefArray  // ref of the record of each slot, 0 is none
+	order   persistent.OrderTree // rows in table order
+	index   index                // rows by pattern
+	whens   int                  // rows with a predicate
 	marks   map[string]string
 	objects map[string]string // by name
 	recent  recentChanges
@@ -69,7 +72,7 @@ func (s *Snapshot) Routes() iter.Seq[*Route] { return s.RoutesFrom(0) }
 // RoutesFrom gives the rows in table order, from the one at position n (the first is 0) on.
 func (s *Snapshot) RoutesFrom(n int) iter.Seq[*Route] {
 	return func(yield func(*Route) bool) {
-		s.order.Each(n, func(k OrderKey) bool { return yield(s.decode(s.record(k.Slot), 0)) })
+		s.order.Each(n, func(k persistent.OrderKey) bool { return yield(s.decode(s.record(k.Slot), 0)) })
 	}
 }
 
@@ -100,7 +103,7 @@ func (s *Snapshot) Where(takes func(pattern, origin string) bool) (n int, from f
 
 // records gives the records in table order.
 func (s *Snapshot) records(yield func(record) bool) {
-	s.order.Each(0, func(k OrderKey) bool { return yield(s.record(k.Slot)) })
+	s.order.Each(0, func(k persistent.OrderKey) bool { return yield(s.record(k.Slot)) })
 }
 
 // Row returns the row with the id, or nil.
@@ -136,7 +139,7 @@ func (s *Snapshot) Named(name string) *Route {
 
 // record returns the record of a slot, or nil.
 func (s *Snapshot) record(slot uint32) record {
-	if int(slot) >= s.slots.n {
+	if int(slot) >= s.slots.Len() {
 		return nil
 	}
 	ref := *s.slots.At(int(slot))
@@ -303,7 +306,7 @@ func (s *Snapshot) matchSlots(dst []*Route, slots []uint32, m *matching) []*Rout
 		row *Route
 	}
 	for i, slot := range slots {
-		if int(slot) >= s.slots.n {
+		if int(slot) >= s.slots.Len() {
 			continue
 		}
 		ref := *s.slots.At(int(slot))
@@ -394,4 +397,12 @@ func (s *Snapshot) OfOrigin(origin string) []*Route {
 	}
 	slices.SortFunc(rows, compareRoutes)
 	return rows
+}
+
+// mayFit reports whether a record may fit addr.
+func mayFit(rec record, addr string) bool {
+	if rec.flags()&recWild == 0 {
+		return rec.pattern() == addr
+	}
+	return pattern.MayMatch(rec.pattern(), addr)
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // Table is the live table: one snapshot behind an atomic pointer. Lookups take no lock; edits follow each other in a line (turn.go).
@@ -27,9 +29,9 @@ type Table struct {
 	spare   []*Request // room for the next line
 	arena   arena
 	ids     idSource
-	owner   Owner    // the last edit's
-	nextPos int64    // the last position given
-	queue   []Change // to be seen and not yet told to the watchers
+	owner   persistent.Owner // the last edit's
+	nextPos int64            // the last position given
+	queue   []Change         // to be seen and not yet told to the watchers
 	closed  bool
 
 	state   *state // set before the table is used; nil is none
@@ -115,8 +117,8 @@ func (t *Table) Plan(a Author, plan func(*Snapshot) ([]Op, error)) (Change, erro
 // resume makes the table that of a snapshot: one read from disk, or an older one where newer ones were given up.
 func (t *Table) resume(s *Snapshot) {
 	t.arena.reset(s)
-	t.ids.free, t.ids.slots = nil, uint32(s.slots.n)
-	for i := s.slots.n - 1; i >= 0; i-- {
+	t.ids.free, t.ids.slots = nil, uint32(s.slots.Len())
+	for i := s.slots.Len() - 1; i >= 0; i-- {
 		ref := *s.slots.At(i)
 		if ref == 0 {
 			t.ids.free = append(t.ids.free, uint32(i))
@@ -129,7 +131,7 @@ func (t *Table) resume(s *Snapshot) {
 	next := *s
 	next.chunks = t.arena.chunks
 	t.snapshot.Store(&next)
-	next.caches.fit(next.slots.n)
+	next.caches.fit(next.slots.Len())
 }
 
 // run does the ops, in order, and finishes.

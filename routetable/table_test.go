@@ -467,7 +467,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 		t.Errorf("got %d predicates, counted %d", s.whens, whens)
 	}
 	used := 0
-	for i := range s.slots.n {
+	for i := range s.slots.Len() {
 		if *s.slots.At(i) != 0 {
 			used++
 		}
@@ -492,19 +492,8 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	for _, n := range s.index.filed {
 		total += int(n)
 	}
-	if total != forms || s.index.keys.n != words {
-		t.Errorf("%d forms are filed, not %d, with %d words, not %d", total, forms, s.index.keys.n, words)
-	}
-	counted := 0
-	for i := range s.index.keys.buckets.n {
-		b := s.index.keys.buckets.At(i).words
-		counted += len(b)
-		if !slices.IsSorted(b) {
-			t.Errorf("bucket %d is not sorted", i)
-		}
-	}
-	if counted != words {
-		t.Errorf("the buckets hold %d words, not %d", counted, words)
+	if total != forms || s.index.keys.Len() != words {
+		t.Errorf("%d forms are filed, not %d, with %d words, not %d", total, forms, s.index.keys.Len(), words)
 	}
 }
 
@@ -717,7 +706,7 @@ func TestRowsComeAndGoInFullChunks(t *testing.T) {
 		t.Error("the table is another")
 	}
 	live := 0
-	for i := range table.Snapshot().slots.n {
+	for i := range table.Snapshot().slots.Len() {
 		if ref := *table.Snapshot().slots.At(i); ref != 0 {
 			live += recordAt(table.arena.chunks, ref).size()
 		}

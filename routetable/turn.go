@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // Edits are asked for in a line. Whoever finds the line empty waits for the turn, takes all that is in line by then, and does it in order:
@@ -36,8 +38,8 @@ type caller struct {
 
 // batch is edits that are shown together.
 type batch struct {
-	owner    Owner     // of the pages that its edits made
-	snapshot *Snapshot // after the last; nil: nothing has changed
+	owner    persistent.Owner // of the pages that its edits made
+	snapshot *Snapshot        // after the last; nil: nothing has changed
 	changes  []Change
 	entries  []*historyEntry
 	frames   []frame    // for the journal
@@ -293,7 +295,7 @@ func (t *Table) publish() {
 	}
 	t.snapshot.Store(b.snapshot)
 	t.mu.Unlock()
-	b.snapshot.caches.fit(b.snapshot.slots.n)
+	b.snapshot.caches.fit(b.snapshot.slots.Len())
 	for i, c := range b.changes {
 		b.snapshot.emptied.note(b.snapshot, &b.changes[i])
 		if c.Changed() {

@@ -1,42 +1,25 @@
 package routetable
 
-import (
-	"strconv"
-	"strings"
-)
+import "github.com/fingerpost/fingerpost/routetable/internal/predicate"
 
-// Limits of a when predicate.
-const (
-	maxWhenBytes = 16 << 10
-	maxWhenDepth = 64
-)
-
-// When is a compiled predicate over the properties of a message.
+// When is a compiled predicate over the properties of a message. In its methods, property is a
+// func(name string) (text string, ok bool):
 //
-// What an evaluation looks at lies together: of many predicates each is not in the processor's cache, and every pointer on the way is waited for.
-type When struct {
-	code          []step
-	captures      bool // a test captures something
-	isConjunction bool // the steps are tests that all have to hold
-	first         [1]step
+//	Match(property) bool
+//		evaluates the predicate.
+//	Capture(dst []Capture, property) (captures []Capture, suffix string, hasSuffix bool)
+//		appends what the placeholders of a predicate that holds have matched, and returns the
+//		part of the path behind a PathPrefix. Of two captures with one name the later counts.
+//	Cover(prefix string) []string
+//		returns patterns that match prefix followed by every path for which the predicate can hold.
+//	String() string
+//		returns the source text.
+type When = predicate.When
 
-	text string
-	root *expr
-}
+// Capture is what a placeholder of a predicate matched. Its fields are the strings Name and Value.
+type Capture = predicate.Capture
 
-// step is one step: a test with where to go on. Steps only go forward, so evaluation ends.
-type step struct {
-	yes int32 // the next step if the test holds; whenTrue and whenFalse end
-	no  int32
-	test
-}
-
-const (
-	stepTrue  = -1
-	stepFalse = -2
-)
-
-// CompileWhen reads a predicate:
+// CompileWhen parses a predicate:
 //
 //	rule   = and { "||" and }
 //	and    = not { "&&" not }
@@ -44,255 +27,30 @@ const (
 //	call   = NAME "(" [ STRING { "," STRING } [ "," ] ] ")"
 //	STRING = `raw` | "Go-quoted"
 //
-// Blanks and Go comments may stand between words. These are the names, which are case-sensitive:
+// Spaces and Go comments may stand between words. The names are case-sensitive:
 //
-//	All()            always
-//	Property(k, v)   the message has the property k and its text is v; a value that is wholly {regex} holds where the whole text
-//	                 matches the regular expression (Go syntax), and {} where the property is there at all
-//	Type(t)          the property type is t, or ends with t in any case
-//	Method(m, ...)   the property method is one of them in any case; none given: never
-//	Header(k, v)     the property header:K, where K is k as HTTP writes it, has among its values (JoinValues) one that v holds for, as in Property
-//	Query(k, v)      the same of the property query:k
-//	Host(p)          the property host fits p, taken apart at "."
-//	Path(p)          the property path fits p, taken apart at "/"
-//	PathPrefix(p)    the first parts of the path fit p
+//	All()            always holds
+//	Property(k, v)   the property k has the text v; a v of the form {regex} must match the whole
+//	                 text, and {} only requires that the property is present
+//	Type(t)          the property type ends with t, in any letter case
+//	Method(m, ...)   the property method is one of the arguments, in any letter case
+//	Header(k, v)     one of the values (JoinValues) of HeaderProperty(k) matches v, as in Property
+//	Query(k, v)      the same for QueryProperty(k)
+//	Host(p)          the property host matches p, split at "."
+//	Path(p)          the property path matches p, split at "/"
+//	PathPrefix(p)    the first parts of the path match p
 //
-// The patterns of the last three are those of parsePlaces. The error is a *RefusedError.
-func CompileWhen(text string) (*When, error) {
-	if len(text) > maxWhenBytes {
-		return nil, &RefusedError{What: "the predicate is longer than 16 KiB", Where: "when"}
-	}
-	p := &parser{text: text}
-	w := &When{text: text}
-	w.code = w.first[:0]
-	tree := p.or(0)
-	if p.err == nil && p.skipSpace() < len(text) {
-		p.fail("expected && or || or the end")
-	}
-	if p.err != nil {
-		return nil, p.err
-	}
-	tree.emit(w, stepTrue, stepFalse)
-	w.reverse()
-	w.root, w.captures, w.isConjunction = tree, p.captures, tree.isConjunction()
-	return w, nil
-}
+// Each part of p is a literal or a placeholder: {}, {name} or {name:regex}. The error is a
+// *RefusedError.
+func CompileWhen(text string) (*When, error) { return predicate.Compile(text) }
 
-// Match evaluates the predicate. property returns the text of a property by name.
-func (w *When) Match(property func(string) (string, bool)) bool {
-	at := int32(0)
-	for at >= 0 {
-		op := &w.code[at]
-		if op.eval(property) {
-			at = op.yes
-		} else {
-			at = op.no
-		}
-	}
-	return at == stepTrue
-}
+// HeaderProperty returns the name of the property that holds the values of the HTTP header k.
+func HeaderProperty(k string) string { return predicate.HeaderProperty(k) }
 
-// expr is a node of the parsed predicate.
-type expr struct {
-	kind     byte // '&', '|', '!' or 'p'
-	group    bool // it stood in parentheses
-	operands []*expr
-	test     test
-}
+// QueryProperty returns the name of the property that holds the values of the query parameter k.
+func QueryProperty(k string) string { return predicate.QueryProperty(k) }
 
-// emit appends the steps of n, last first, and returns the index of its first step. Indices count from the end until reverse.
-func (n *expr) emit(w *When, yes, no int32) int32 {
-	switch n.kind {
-	case 'p':
-		w.code = append(w.code, step{yes, no, n.test})
-		return int32(len(w.code) - 1)
-	case '!':
-		return n.operands[0].emit(w, no, yes)
-	}
-	next := int32(0)
-	for i := len(n.operands) - 1; i >= 0; i-- {
-		if n.kind == '&' {
-			next = n.operands[i].emit(w, yes, no)
-			yes = next
-		} else {
-			next = n.operands[i].emit(w, yes, no)
-			no = next
-		}
-	}
-	return next
-}
-
-// reverse puts the first step first.
-func (w *When) reverse() {
-	n := len(w.code)
-	flip := func(i int32) int32 {
-		if i < 0 {
-			return i
-		}
-		return int32(n) - 1 - i
-	}
-	for i := range w.code {
-		w.code[i].yes, w.code[i].no = flip(w.code[i].yes), flip(w.code[i].no)
-	}
-	for i := 0; i < n/2; i++ {
-		w.code[i], w.code[n-1-i] = w.code[n-1-i], w.code[i]
-	}
-}
-
-type parser struct {
-	text     string
-	at       int
-	err      error
-	captures bool // a test captures something
-}
-
-func (p *parser) fail(what string) {
-	if p.err == nil {
-		p.err = &RefusedError{What: what, Where: "when, column " + strconv.Itoa(p.at+1)}
-	}
-}
-
-// skipSpace skips blanks and comments, and returns the offset.
-func (p *parser) skipSpace() int {
-	for p.at < len(p.text) {
-		rest, size := p.text[p.at:], 1
-		switch {
-		case strings.IndexByte(" \t\r\n", rest[0]) >= 0:
-		case strings.HasPrefix(rest, "//"):
-			if size = strings.IndexByte(rest, '\n'); size < 0 {
-				size = len(rest)
-			}
-		case strings.HasPrefix(rest, "/*"):
-			end := strings.Index(rest[2:], "*/")
-			if end < 0 {
-				return p.at
-			}
-			size = end + 4
-		default:
-			return p.at
-		}
-		p.at += size
-	}
-	return p.at
-}
-
-func (p *parser) accept(token string) bool {
-	if !strings.HasPrefix(p.text[p.skipSpace():], token) {
-		return false
-	}
-	p.at += len(token)
-	return true
-}
-
-func (p *parser) or(depth int) *expr  { return p.chain(depth, '|', "||", p.and) }
-func (p *parser) and(depth int) *expr { return p.chain(depth, '&', "&&", p.not) }
-
-func (p *parser) chain(depth int, kind byte, token string, one func(int) *expr) *expr {
-	n := one(depth)
-	for p.err == nil && p.accept(token) {
-		if n.kind != kind || len(n.operands) == 0 || n.group {
-			n = &expr{kind: kind, operands: []*expr{n}}
-		}
-		n.operands = append(n.operands, one(depth))
-	}
-	return n
-}
-
-func (p *parser) not(depth int) *expr {
-	if depth > maxWhenDepth {
-		p.fail("the predicate is nested too deep")
-		return &expr{}
-	}
-	switch {
-	case p.accept("!"):
-		return &expr{kind: '!', operands: []*expr{p.not(depth + 1)}}
-	case p.accept("("):
-		n := p.or(depth + 1)
-		if !p.accept(")") {
-			p.fail("expected )")
-		}
-		// A group stays one operand.
-		return &expr{kind: '&', operands: []*expr{n}, group: true}
-	}
-	return p.call()
-}
-
-func (p *parser) call() *expr {
-	start := p.skipSpace()
-	for p.at < len(p.text) && (p.text[p.at] == '_' || p.text[p.at]|0x20 >= 'a' && p.text[p.at]|0x20 <= 'z') {
-		p.at++
-	}
-	name := p.text[start:p.at]
-	kind, known := testsByName[name]
-	if !known {
-		p.at = start
-		if name == "" {
-			p.fail("expected a predicate such as Property(key, value), ! or (")
-		} else {
-			p.fail("unknown predicate " + strconv.Quote(name) + ", expected one of " + testNames)
-		}
-		return &expr{}
-	}
-	args, places := p.arguments()
-	n := &expr{kind: 'p'}
-	if p.err != nil {
-		return n
-	}
-	if want := kind.arguments; want >= 0 && len(args) != want {
-		p.at = start
-		p.fail(name + " takes " + strconv.Itoa(want) + " arguments, not " + strconv.Itoa(len(args)))
-		return n
-	}
-	end := p.at
-	at, err := kind.make(&n.test, args)
-	if err != nil {
-		p.at = start
-		if at >= 0 {
-			p.at = places[at]
-		}
-		p.fail(err.Error())
-		return n
-	}
-	p.at = end
-	p.captures = p.captures || n.test.captures()
-	return n
-}
-
-// arguments reads the strings in parentheses, and says where each is.
-func (p *parser) arguments() (args []string, places []int) {
-	if !p.accept("(") {
-		p.fail("expected (")
-	}
-	for p.err == nil && !p.accept(")") {
-		if len(args) > 0 && !p.accept(",") {
-			p.fail("expected , or )")
-			break
-		}
-		if len(args) > 0 && p.accept(")") { // after the last comma, as in Go
-			break
-		}
-		places = append(places, p.skipSpace())
-		args = append(args, p.str())
-	}
-	return args, places
-}
-
-// str reads a `raw` or "quoted" string.
-func (p *parser) str() string {
-	if p.err != nil {
-		return ""
-	}
-	rest := p.text[p.skipSpace():]
-	quoted, err := strconv.QuotedPrefix(rest)
-	if err != nil || quoted[0] == '\'' {
-		p.fail("expected a string in \"\" or ``")
-		return ""
-	}
-	s, err := strconv.Unquote(quoted)
-	if err != nil {
-		p.fail("not a string")
-		return ""
-	}
-	p.at += len(quoted)
-	return s
-}
+// JoinValues returns the text of a property with several values. Line feeds separate the values;
+// within a value a backslash is doubled and a line feed is written "\n". A property without values
+// must be reported as absent.
+func JoinValues(values []string) string { return predicate.JoinValues(values) }

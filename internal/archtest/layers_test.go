@@ -62,7 +62,7 @@ func (l layers) folderOf(pkg string) string {
 var dependencies = map[string][]string{
 	"github.com/fsnotify/fsnotify":          {"internal/app"},
 	"github.com/KimMachineGun/automemlimit": {"internal/memory"},
-	"github.com/gobwas/glob":                {"routetable"},
+	"github.com/gobwas/glob":                {"routetable/internal/pattern"},
 	"gopkg.in/yaml.v3":                      {"routetable", "internal/users", "internal/app", "internal/ctl", "internal/adapter/mesh/wire", "internal/adapter/components"},
 	"github.com/xdg-go/scram":               {"internal/amqp"},
 	"github.com/xdg-go/stringprep":          {"internal/amqp"},

@@ -1,9 +1,11 @@
-package routetable
+package pattern
 
 import (
 	"bytes"
 	"fmt"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
 )
 
 // The kinds of wildcard.
@@ -62,7 +64,7 @@ func (w *wild) check() error {
 			continue
 		}
 		if floating && segments && slashes > maxRescans {
-			return &RefusedError{
+			return &refusal.Error{
 				What:  fmt.Sprintf("the pattern has %d slashes, and segment wildcards, between two wildcards that take slashes", slashes),
 				Where: "pattern", Hint: fmt.Sprintf("at most %d can be matched in linear time", maxRescans),
 			}

@@ -1,15 +1,9 @@
-package routetable
+package predicate
+
+import "github.com/fingerpost/fingerpost/routetable/internal/pattern"
 
 // Capture is what a placeholder of a predicate took.
 type Capture struct{ Name, Value string }
-
-// Predicate is the row's When, compiled; nil where the row has none.
-func (r *Route) Predicate() *When {
-	if r.c == nil {
-		return nil
-	}
-	return r.c.when
-}
 
 // Capture appends to dst what the placeholders took in the tests that make the predicate hold, in their order: where a name occurs twice the
 // later counts. suffix is what a PathPrefix left of the path, without "/" around it; hasSuffix whether there was one. The predicate holds: Match
@@ -96,7 +90,7 @@ const maxCover = 16
 // without "/" at its ends. It is what a row with this predicate has for patterns, so that the table looks at the predicate of few rows.
 // Prefix is taken as it is written, without wildcards.
 func (w *When) Cover(prefix string) []string {
-	p, _ := QuotePattern(prefix)
+	p, _ := pattern.Quote(prefix)
 	paths := w.root.cover()
 	out := make([]string, len(paths))
 	for i, path := range paths {
@@ -174,7 +168,7 @@ func (p *pathPattern) cover() []covering {
 		if one := &p.parts[i]; one.wild {
 			b = append(b, '%')
 		} else {
-			q, _ := QuotePattern(one.lit)
+			q, _ := pattern.Quote(one.lit)
 			b = append(b, q...)
 			literal += len(one.lit)
 		}

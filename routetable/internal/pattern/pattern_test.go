@@ -1,7 +1,7 @@
-package routetable
+package pattern
 
 import (
-	"fmt"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,6 +11,8 @@ import (
 
 	"github.com/gobwas/glob"
 	"pgregory.net/rapid"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // naiveWild matches Messenger's wildcards by plain recursion: each takes the longest run that lets the rest match.
@@ -74,7 +76,7 @@ func captures(p *Pattern, s string) []string {
 }
 
 func checkWild(t interface{ Fatalf(string, ...any) }, text, s string, naive func(p, s string) ([]string, bool)) {
-	p, err := compilePattern(text)
+	p, err := Compile(text)
 	if err != nil {
 		t.Fatalf("pattern %q: %v", text, err)
 	}
@@ -155,7 +157,7 @@ func TestTopicPatterns(t *testing.T) {
 		{"a*/c", []string{"ab/c"}, []string{"a/c"}},
 		{"a/%/c", []string{"a/%/c"}, []string{"a/b/c"}},
 	} {
-		p, err := compilePattern("topic:" + c.pattern)
+		p, err := Compile("topic:" + c.pattern)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +252,7 @@ func TestGlobAgainstNaive(t *testing.T) {
 			body += a
 		}
 		s := rapid.StringOfN(rapid.SampledFrom([]rune(`aab/é`)), 0, 10, -1).Draw(t, "address")
-		p, err := compilePattern("glob:" + body)
+		p, err := Compile("glob:" + body)
 		if err != nil {
 			t.Fatalf("%q: %v", body, err)
 		}
@@ -272,7 +274,7 @@ func TestGlobAgainstGobwas(t *testing.T) {
 
 func checkGlob(t interface{ Fatalf(string, ...any) }, body, s string) {
 	g, err := glob.Compile(body, '/')
-	p, ours := compilePattern("glob:" + body)
+	p, ours := Compile("glob:" + body)
 	if (err == nil) != (ours == nil) {
 		t.Fatalf("glob:%s: gobwas says %v, we say %v", body, err, ours)
 	}
@@ -290,7 +292,7 @@ func TestGlobKnownFaults(t *testing.T) {
 		{"*{ba,}a*?a", "baaa"}, {"*{*b,}b*?a", "abba"}, {"*{*a,}a*?b", "baab"}, {"*{*bb,b}*?b", "abbb"}, {"*{abb,b}*b*b", "abbab"},
 		{"{*{aba,b}*,}ab", "abab"}, {"*{ba,}a**?/", "baa/"}, {"a[!x]b", "a/b"}, {"[{,}]", ","}, {"{a,b}{c,d}", "bc"},
 	} {
-		p, err := compilePattern("glob:" + c[0])
+		p, err := Compile("glob:" + c[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -299,7 +301,7 @@ func TestGlobKnownFaults(t *testing.T) {
 		}
 	}
 	for _, c := range []string{"{a,b", "[a", `a\`, "[b-a]", strings.Repeat("{a,b}", 9), strings.Repeat("a", 1024), "\xff"} {
-		if _, err := compilePattern("glob:" + c); err == nil {
+		if _, err := Compile("glob:" + c); err == nil {
 			t.Errorf("glob:%.20s is taken", c)
 		}
 	}
@@ -327,7 +329,7 @@ func TestPatternGuard(t *testing.T) {
 		{"*", "topical:orders", true},
 		{`\**`, "*x", true},
 	} {
-		p, err := compilePattern(c.pattern)
+		p, err := Compile(c.pattern)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -341,14 +343,14 @@ func TestQuotePattern(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		name := rapid.SampledFrom([]string{"", "glob:", "topic:", "$"}).Draw(t, "scheme") +
 			rapid.StringOfN(rapid.SampledFrom([]rune(`ab*%\{}[]?!`)), 0, 8, -1).Draw(t, "name")
-		q, ok := QuotePattern(name)
+		q, ok := Quote(name)
 		if !ok {
 			if !strings.HasPrefix(name, TopicPrefix) {
 				t.Fatalf("no pattern for %q", name)
 			}
 			return
 		}
-		p, err := compilePattern(q)
+		p, err := Compile(q)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -360,7 +362,7 @@ func TestQuotePattern(t *testing.T) {
 
 // TestMatchingDoesNotBlowUp gives each matcher what hurts backtracking ones.
 func TestMatchingDoesNotBlowUp(t *testing.T) {
-	long := strings.Repeat("a", MaxTextBytes-1)
+	long := strings.Repeat("a", address.MaxBytes-1)
 	for _, c := range []struct{ name, pattern, address string }{
 		{"six stars", strings.Repeat("*a", 6) + "b", strings.Repeat("a", 100)},
 		{"10 000 wildcards", strings.Repeat("*a", 10_000) + "b", long},
@@ -379,7 +381,7 @@ func TestMatchingDoesNotBlowUp(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			start := time.Now()
-			p, err := compilePattern(c.pattern)
+			p, err := Compile(c.pattern)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -401,7 +403,7 @@ func FuzzPattern(f *testing.F) {
 		f.Add(s[0], s[1])
 	}
 	f.Fuzz(func(t *testing.T, text, s string) {
-		p, err := compilePattern(text)
+		p, err := Compile(text)
 		if err != nil {
 			return
 		}
@@ -426,15 +428,9 @@ func FuzzPattern(f *testing.F) {
 	})
 }
 
-func ExampleQuotePattern() {
-	p, _ := QuotePattern("50%")
-	fmt.Println(p)
-	// Output: 50\%
-}
-
 // adversarial are patterns and addresses that a matcher which looks again at what it has seen takes long for.
 func adversarial() []struct{ name, pattern, address string } {
-	long := MaxTextBytes
+	long := address.MaxBytes
 	fill := func(s string) string { return strings.Repeat(s, long/len(s)) }
 	return []struct{ name, pattern, address string }{
 		{"many %", strings.Repeat("%", 30_000), fill("a")},
@@ -469,7 +465,7 @@ func TestPatternsThatCannotBeMatchedInLinearTimeAreRefused(t *testing.T) {
 		{"a topic", "topic:**x" + strings.Repeat("*/", 33) + "**", false},
 		{"a topic before the first star", "topic:" + strings.Repeat("*/", 1000) + "**", true},
 	} {
-		err := ValidatePattern(c.pattern)
+		_, err := Compile(c.pattern)
 		if (err == nil) != c.ok {
 			t.Errorf("%s: got %v", c.name, err)
 		}
@@ -481,7 +477,7 @@ func TestPatternsThatCannotBeMatchedInLinearTimeAreRefused(t *testing.T) {
 
 func BenchmarkAdversarialMatch(b *testing.B) {
 	for _, c := range adversarial() {
-		p, err := compilePattern(c.pattern)
+		p, err := Compile(c.pattern)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -491,5 +487,32 @@ func BenchmarkAdversarialMatch(b *testing.B) {
 				p.Match(c.address)
 			}
 		})
+	}
+}
+
+// TestScanGlob holds the quick reader of simple globs to the one that takes all.
+func TestScanGlob(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(3, 4))
+	for range 20_000 {
+		body := make([]byte, rnd.IntN(12))
+		for i := range body {
+			body[i] = "a/*?*-,!^.b"[rnd.IntN(11)]
+		}
+		if checkGlobSyntax(GlobPrefix+string(body)) != nil {
+			continue
+		}
+		forms, err := expandBraces(string(body))
+		if err != nil || len(forms) != 1 {
+			t.Fatalf("%q: %d forms, %v", body, len(forms), err)
+		}
+		want, got := joinTokens(forms[0]), scanGlob(nil, string(body))
+		if len(got) != len(want) {
+			t.Fatalf("%q: got %v, want %v", body, got, want)
+		}
+		for i := range got {
+			if got[i].kind != want[i].kind || got[i].lit != want[i].lit {
+				t.Fatalf("%q: got %v, want %v", body, got, want)
+			}
+		}
 	}
 }

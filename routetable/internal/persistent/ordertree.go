@@ -1,4 +1,4 @@
-package routetable
+package persistent
 
 import "slices"
 
@@ -33,10 +33,6 @@ const (
 	maxOrderLeaf     = 64
 	maxOrderChildren = 32
 )
-
-func (r *Route) orderKey() OrderKey {
-	return OrderKey{Pos: r.pos, Order: int32(r.Order), Slot: uint32(r.ID)}
-}
 
 func (n *orderNode) own(o Owner) *orderNode {
 	if n.owner == o {

@@ -1,4 +1,4 @@
-package routetable
+package persistent
 
 import (
 	"cmp"
@@ -139,11 +139,11 @@ func (m *Multimap) Reserve(more int, o Owner) {
 func (m *Multimap) own(at int, o Owner) *bucket {
 	b := m.buckets.Edit(at, o)
 	if b.owner != o {
-		room := 4
+		storage := 4
 		if m.n < bucketLoad/2*m.buckets.n { // there is more to come
-			room = bucketLoad + 4
+			storage = bucketLoad + 4
 		}
-		b.words = append(make([]uint64, 0, len(b.words)+room), b.words...)
+		b.words = append(make([]uint64, 0, len(b.words)+storage), b.words...)
 		b.owner = o
 	}
 	if len(b.words) == cap(b.words) {
@@ -179,3 +179,6 @@ func (m *Multimap) grow(o Owner) {
 	*m.buckets.Edit(from, o) = bucket{stay, o}
 	*m.buckets.Edit(n, o) = bucket{move, o}
 }
+
+// Len returns the number of words.
+func (m *Multimap) Len() int { return m.n }

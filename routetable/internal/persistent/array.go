@@ -1,4 +1,4 @@
-package routetable
+package persistent
 
 // Sizes of the pages of a persistent array. A write copies one of each kind on its way: small ones, so that an edit costs little.
 const (
@@ -99,3 +99,6 @@ func (a *RefArray) Edit(i int, o Owner) *uint64 {
 	a.n = max(a.n, i+1)
 	return &a.pages.Edit(i/slotPage, o)[i%slotPage]
 }
+
+// Len returns the number of slots.
+func (a *RefArray) Len() int { return a.n }

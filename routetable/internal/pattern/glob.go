@@ -1,4 +1,4 @@
-package routetable
+package pattern
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/gobwas/glob"
 	"github.com/gobwas/glob/syntax"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
 )
 
 // globToken is one token of a brace-free glob.
@@ -42,7 +44,7 @@ func compileGlob(text string) (*Pattern, error) {
 	if err := checkGlobSyntax(text); err != nil {
 		return nil, err
 	}
-	return compileChecked(text)
+	return Recompile(text)
 }
 
 // GlobStorage is memory for what a usual glob: pattern consists of.
@@ -61,14 +63,14 @@ type globPattern struct {
 // checkGlobSyntax is what gobwas/glob and the limits have against a pattern.
 func checkGlobSyntax(text string) error {
 	if len(text) > maxGlobBytes {
-		return &RefusedError{What: "a glob: pattern is longer than 1 KiB", Where: "pattern"}
+		return &refusal.Error{What: "a glob: pattern is longer than 1 KiB", Where: "pattern"}
 	}
 	if _, err := glob.Compile(text[len(GlobPrefix):], '/'); err != nil {
 		var se *glob.SyntaxError
 		if errors.As(err, &se) {
-			return &RefusedError{What: se.Reason, Where: "pattern, column " + strconv.Itoa(len(GlobPrefix)+se.Offset+1)}
+			return &refusal.Error{What: se.Reason, Where: "pattern, column " + strconv.Itoa(len(GlobPrefix)+se.Offset+1)}
 		}
-		return &RefusedError{What: err.Error(), Where: "pattern"}
+		return &refusal.Error{What: err.Error(), Where: "pattern"}
 	}
 	return nil
 }
@@ -77,9 +79,9 @@ func checkGlobSyntax(text string) error {
 func IsStars(text string) bool { return !strings.ContainsAny(text, `?[]{}\`) }
 
 // CompileStars compiles a glob: pattern that isStars. It reports false for one that is too much for wild.
-func (p *Pattern) CompileStars(room *WildStorage, text string) bool {
-	w := &room.wild
-	w.lits, w.kinds = room.lits[:0], room.kinds[:0]
+func (p *Pattern) CompileStars(storage *WildStorage, text string) bool {
+	w := &storage.wild
+	w.lits, w.kinds = storage.lits[:0], storage.kinds[:0]
 	for rest := text[len(GlobPrefix):]; ; {
 		i := strings.IndexByte(rest, '*')
 		if i < 0 {
@@ -94,17 +96,17 @@ func (p *Pattern) CompileStars(room *WildStorage, text string) bool {
 		w.lits, w.kinds = append(w.lits, rest[:i]), append(w.kinds, kind)
 		rest = rest[i+n:]
 	}
-	p.finish(room, text, Form{ats: -1})
+	p.finish(storage, text, Form{ats: -1})
 	p.Groups = 0
 	return w.check() == nil
 }
 
 // CompileGlob compiles a glob that gobwas/glob and the limits have nothing against.
-func (p *Pattern) CompileGlob(room *GlobStorage, text string) error {
+func (p *Pattern) CompileGlob(storage *GlobStorage, text string) error {
 	*p = Pattern{Text: text}
 	body := text[len(GlobPrefix):]
 	if !strings.ContainsAny(body, `[]{}\`) {
-		p.addGlob(&room.glob, scanGlob(room.tokens[:0], body), room.forms[:0])
+		p.addGlob(&storage.glob, scanGlob(storage.tokens[:0], body), storage.forms[:0])
 		return nil
 	}
 	forms, err := expandBraces(body)
@@ -196,19 +198,19 @@ func expandBraces(body string) ([][]globToken, error) {
 		case syntax.EOF:
 			return current, nil
 		case syntax.Error:
-			return nil, &RefusedError{What: t.Data, Where: "pattern"}
+			return nil, &refusal.Error{What: t.Data, Where: "pattern"}
 		case syntax.TermsOpen:
 			stack = append(stack, frame{before: current})
 			current = [][]globToken{nil}
 			continue
 		case syntax.TermSeparator, syntax.TermsClose:
 			if len(stack) == 0 {
-				return nil, &RefusedError{What: "a brace is not open", Where: "pattern"}
+				return nil, &refusal.Error{What: "a brace is not open", Where: "pattern"}
 			}
 			top := &stack[len(stack)-1]
 			top.done = append(top.done, current...)
 			if len(top.done)*len(top.before) > maxGlobForms {
-				return nil, &RefusedError{What: "the braces of the pattern have more than 256 forms", Where: "pattern", Hint: "write several rows"}
+				return nil, &refusal.Error{What: "the braces of the pattern have more than 256 forms", Where: "pattern", Hint: "write several rows"}
 			}
 			current = [][]globToken{nil}
 			if t.Type == syntax.TermsClose {
@@ -323,8 +325,8 @@ func (g *globForm) match(s string) bool {
 
 // matchAll follows every way to match at once: where a class may take a "/" or not, any star may have to take more.
 func (g *globForm) matchAll(s string) bool {
-	var room [2][maxGlobBytes/64 + 1]uint64 // bit i: what is before element i has matched
-	now, next := room[0][:], room[1][:]
+	var storage [2][maxGlobBytes/64 + 1]uint64 // bit i: what is before element i has matched
+	now, next := storage[0][:], storage[1][:]
 	enter := func(set []uint64, i int) {
 		set[i/64] |= 1 << (i % 64)
 		if i < len(g.elems) && (g.elems[i].token.kind == syntax.Any || g.elems[i].token.kind == syntax.Super) {

@@ -1,0 +1,6 @@
+//go:build race
+
+package pattern
+
+// underRace tells that everything takes ten times as long.
+const underRace = true
