@@ -53,6 +53,9 @@ func MaskUserinfo(text string) string { return address.MaskUserinfo(text) }
 // "topic:orders".
 func ReservedScheme(name string) (scheme string, ok bool) { return address.ReservedScheme(name) }
 
+// ReservedSchemes lists the reserved schemes.
+func ReservedSchemes() []string { return address.Schemes() }
+
 // IsPubSub reports whether AMQP clients publish and subscribe to the names of a lower-case scheme,
 // as they do with topic and event.
 func IsPubSub(scheme string) bool { return address.TraitsOf(scheme).PubSub }

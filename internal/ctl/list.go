@@ -74,12 +74,6 @@ func originOf(x *routetable.Route) string {
 	return x.Origin
 }
 
-// reservedSchemes are the name spaces beside the plain one (DESIGN §3).
-var reservedSchemes = []string{
-	"link", "peer", "relay-conn", "event-conn", "grpc", "nats", "replay", "admin",
-	"route", "topic", "rpc", "relay", "event", "web", "comp", "node",
-}
-
 func listCommand(r *run) *cobra.Command {
 	var f filter
 	c := &cobra.Command{
@@ -87,8 +81,8 @@ func listCommand(r *run) *cobra.Command {
 		Short: "list the routes in table order",
 		Args:  arguments(cobra.ExactArgs(0)),
 		RunE: func(c *cobra.Command, _ []string) error {
-			if f.Space != "" && f.Space != admin.PlainSpace && !slices.Contains(reservedSchemes, f.Space) {
-				return usage("--space %q: plain, %s", f.Space, strings.Join(reservedSchemes, ", "))
+			if f.Space != "" && f.Space != admin.PlainSpace && !slices.Contains(routetable.ReservedSchemes(), f.Space) {
+				return usage("--space %q: plain, %s", f.Space, strings.Join(routetable.ReservedSchemes(), ", "))
 			}
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {

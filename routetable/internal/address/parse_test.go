@@ -96,3 +96,14 @@ func FuzzParseHop(f *testing.F) {
 		}
 	})
 }
+
+func TestEverySchemeIsRecognised(t *testing.T) {
+	for _, want := range Schemes() {
+		if got, ok := ReservedScheme(strings.ToUpper(want) + ":x"); !ok || got != want {
+			t.Errorf("%s: got %q, %v", want, got, ok)
+		}
+		if got, ok := ReservedScheme(want + "x:x"); ok {
+			t.Errorf("%sx is taken for %q", want, got)
+		}
+	}
+}

@@ -21,23 +21,60 @@ type Traits struct {
 	Mode               Mode
 }
 
-// TraitsOf returns the traits of a lower-case scheme. It is the only list of the reserved schemes.
-func TraitsOf(scheme string) Traits {
-	switch scheme {
-	case "link", "peer", "relay-conn", "event-conn", "grpc", "nats", "replay", "admin":
-		return Traits{Reserved: true}
-	case "route":
-		return Traits{Reserved: true, Name: true}
-	case "topic":
-		return Traits{Reserved: true, Name: true, Mode: AllRoutes, PubSub: true, AllowsNoSubscriber: true}
-	case "event":
-		return Traits{Reserved: true, Name: true, Mode: AllRoutes, PubSub: true}
-	case "relay", "rpc", "comp", "node":
-		return Traits{Reserved: true, Name: true, Mode: FirstGroup}
-	case "web":
-		return Traits{Reserved: true, Name: true, Mode: FirstRoute}
+type scheme struct {
+	name string
+	Traits
+}
+
+// schemes is the only list of the reserved schemes. byLength sets Reserved.
+var schemes = []scheme{
+	{name: "link"},
+	{name: "peer"},
+	{name: "relay-conn"},
+	{name: "event-conn"},
+	{name: "grpc"},
+	{name: "nats"},
+	{name: "replay"},
+	{name: "admin"},
+	{"route", Traits{Name: true}},
+	{"topic", Traits{Name: true, Mode: AllRoutes, PubSub: true, AllowsNoSubscriber: true}},
+	{"rpc", Traits{Name: true, Mode: FirstGroup}},
+	{"relay", Traits{Name: true, Mode: FirstGroup}},
+	{"event", Traits{Name: true, Mode: AllRoutes, PubSub: true}},
+	{"web", Traits{Name: true, Mode: FirstRoute}},
+	{"comp", Traits{Name: true, Mode: FirstGroup}},
+	{"node", Traits{Name: true, Mode: FirstGroup}},
+}
+
+// byLength indexes schemes, so that a lookup compares few names.
+var byLength = func() (index [MaxSchemeBytes + 1][]scheme) {
+	for _, s := range schemes {
+		s.Reserved = true
+		index[len(s.name)] = append(index[len(s.name)], s)
+	}
+	return index
+}()
+
+// TraitsOf returns the traits of a lower-case scheme.
+func TraitsOf(name string) Traits {
+	if name == "" || len(name) > MaxSchemeBytes {
+		return Traits{}
+	}
+	for _, s := range byLength[len(name)] {
+		if s.name[0] == name[0] && s.name == name {
+			return s.Traits
+		}
 	}
 	return Traits{}
+}
+
+// Schemes returns the reserved schemes.
+func Schemes() []string {
+	names := make([]string, len(schemes))
+	for i, s := range schemes {
+		names[i] = s.name
+	}
+	return names
 }
 
 // MaxSchemeBytes is the length of the longest reserved scheme.
