@@ -214,7 +214,7 @@ func (f *File) arrowColumns(l *arrowLine, set func(name, value string, at place)
 			if value, err = f.arrowValue(l, name, func() (string, error) { return l.field(name, false) }); err != nil {
 				return "", err
 			}
-		} else if c := findColumn(name); c != nil && c.set&(ColFallback|ColOptional|ColDynamicHost) == 0 {
+		} else if c := findColumn(name); c != nil && c.kind != flagColumn {
 			return "", at.errorf("%s has no value", name)
 		}
 		if err := set(name, value, at); err != nil {

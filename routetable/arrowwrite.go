@@ -145,7 +145,7 @@ func arrowJoin(r *Route, pattern, address string, width int, field func(string) 
 	line := pattern + " " + arrow + " " + address
 	for _, kv := range FormatColumns(r) {
 		line += " ; " + kv.Key
-		if c := findColumn(kv.Key); c.set&(ColFallback|ColOptional|ColDynamicHost) == 0 {
+		if !isFlag(kv.Key) {
 			line += "=" + field(kv.Value)
 		}
 	}

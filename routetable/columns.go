@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -11,7 +12,7 @@ import (
 // ColumnSet is a set of columns.
 type ColumnSet uint32
 
-// The columns. Name is the operator's own name for a row; it is not one of DESIGN §2's and mostly empty.
+// The columns. ColName is the name that an operator gave the route through management.
 const (
 	ColPick ColumnSet = 1 << iota
 	ColBalance
@@ -29,6 +30,9 @@ const (
 	ColCapabilities
 	ColDurability
 )
+
+// AllColumns is the set of every column.
+const AllColumns = ^ColumnSet(0)
 
 // Names of picks and balances, by value.
 var (
@@ -75,93 +79,90 @@ func readName(column string, names []string, text string) (int, error) {
 	return 0, &RefusedError{What: "unknown " + column + " " + strconv.Quote(text), Where: column, Hint: "use " + strings.Join(names, ", ")}
 }
 
-// column is one column: how its text is read, whether a row has another value than the default, and its text.
+// columnKind tells the file formats how to write a column's text.
+type columnKind uint8
+
+const (
+	flagColumn   columnKind = iota // true or false; the name alone means true
+	numberColumn                   // an integer
+	wordColumn                     // a keyword or a duration, which YAML needs no quotes for
+	textColumn                     // any text
+)
+
+// column describes one column. Files, commands, JSON, comparisons and edits all work from it.
 type column struct {
 	name   string
 	set    ColumnSet
+	kind   columnKind
 	parse  func(r *Route, value string) error
-	isSet  func(r *Route) bool
+	isSet  func(r *Route) bool // the value is not the default
 	format func(r *Route) string
+	equal  func(a, b *Route) bool
 	copy   func(dst, src *Route)
 }
 
-// columns lists the columns in canonical order. ColName is last and not among ColumnNames.
+// columns lists the columns in canonical order. The package comment says how to add one.
 var columns = []column{
-	{"pick", ColPick,
-		func(r *Route, v string) (err error) { return r.Pick.UnmarshalText([]byte(v)) },
-		func(r *Route) bool { return r.Pick != PickAll },
-		func(r *Route) string { return r.Pick.String() },
-		func(d, s *Route) { d.Pick = s.Pick }},
-	{"balance", ColBalance,
-		func(r *Route, v string) (err error) { return r.Balance.UnmarshalText([]byte(v)) },
-		func(r *Route) bool { return r.Balance != LeastBusy },
-		func(r *Route) string { return r.Balance.String() },
-		func(d, s *Route) { d.Balance = s.Balance }},
-	{"weight", ColWeight,
-		func(r *Route, v string) (err error) { r.Weight, err = parseInt("weight", v, 0, maxWeight); return },
-		func(r *Route) bool { return r.Weight != 0 },
-		func(r *Route) string { return strconv.Itoa(r.Weight) },
-		func(d, s *Route) { d.Weight = s.Weight }},
-	{"hash-key", ColHashKey,
-		func(r *Route, v string) error { r.HashKey = v; return nil },
-		func(r *Route) bool { return r.HashKey != "" },
-		func(r *Route) string { return r.HashKey },
-		func(d, s *Route) { d.HashKey = s.HashKey }},
-	{"order", ColOrder,
-		func(r *Route, v string) (err error) { r.Order, err = parseInt("order", v, -maxOrder, maxOrder); return },
-		func(r *Route) bool { return r.Order != 0 },
-		func(r *Route) string { return strconv.Itoa(r.Order) },
-		func(d, s *Route) { d.Order = s.Order }},
-	{"fallback", ColFallback,
-		func(r *Route, v string) (err error) { r.Fallback, err = parseBool("fallback", v); return },
-		func(r *Route) bool { return r.Fallback },
-		func(r *Route) string { return strconv.FormatBool(r.Fallback) },
-		func(d, s *Route) { d.Fallback = s.Fallback }},
-	{"optional", ColOptional,
-		func(r *Route, v string) (err error) { r.Optional, err = parseBool("optional", v); return },
-		func(r *Route) bool { return r.Optional },
-		func(r *Route) string { return strconv.FormatBool(r.Optional) },
-		func(d, s *Route) { d.Optional = s.Optional }},
-	{"when", ColWhen,
-		func(r *Route, v string) error { r.When = v; return nil },
-		func(r *Route) bool { return r.When != "" },
-		func(r *Route) string { return r.When },
-		func(d, s *Route) { d.When = s.When }},
-	{"timeout", ColTimeout,
-		func(r *Route, v string) (err error) { r.Timeout, err = parseTimeout(v); return },
-		func(r *Route) bool { return r.Timeout != 0 },
-		func(r *Route) string { return r.Timeout.String() },
-		func(d, s *Route) { d.Timeout = s.Timeout }},
-	{"retry", ColRetry,
-		func(r *Route, v string) (err error) { r.Retry, err = parseRetry(v); return },
-		func(r *Route) bool { return r.Retry >= 0 },
-		func(r *Route) string { return strconv.Itoa(r.Retry) },
-		func(d, s *Route) { d.Retry = s.Retry }},
-	{"dynamic-host", ColDynamicHost,
-		func(r *Route, v string) (err error) { r.DynamicHost, err = parseBool("dynamic-host", v); return },
-		func(r *Route) bool { return r.DynamicHost },
-		func(r *Route) string { return strconv.FormatBool(r.DynamicHost) },
-		func(d, s *Route) { d.DynamicHost = s.DynamicHost }},
-	{"capabilities", ColCapabilities,
-		func(r *Route, v string) (err error) { r.Capabilities, err = parseCapabilities(v); return },
-		func(r *Route) bool { return r.Capabilities != "" },
-		func(r *Route) string { return r.Capabilities },
-		func(d, s *Route) { d.Capabilities = s.Capabilities }},
-	{"durability", ColDurability,
-		func(r *Route, v string) error { return r.Durability.UnmarshalText([]byte(v)) },
-		func(r *Route) bool { return r.Durability != DurabilityNone },
-		func(r *Route) string { return r.Durability.String() },
-		func(d, s *Route) { d.Durability = s.Durability }},
-	{"note", ColNote,
-		func(r *Route, v string) error { r.Note = v; return nil },
-		func(r *Route) bool { return r.Note != "" },
-		func(r *Route) string { return r.Note },
-		func(d, s *Route) { d.Note = s.Note }},
-	{"name", ColName,
-		func(r *Route, v string) error { r.Name = v; return nil },
-		func(r *Route) bool { return r.Name != "" },
-		func(r *Route) string { return r.Name },
-		func(d, s *Route) { d.Name = s.Name }},
+	keyword("pick", ColPick, pickNames[:], func(r *Route) *Pick { return &r.Pick }),
+	keyword("balance", ColBalance, balanceNames[:], func(r *Route) *Balance { return &r.Balance }),
+	integer("weight", ColWeight, 0, maxWeight, func(r *Route) *int { return &r.Weight }),
+	freeText("hash-key", ColHashKey, func(r *Route) *string { return &r.HashKey }),
+	integer("order", ColOrder, -maxOrder, maxOrder, func(r *Route) *int { return &r.Order }),
+	boolean("fallback", ColFallback, func(r *Route) *bool { return &r.Fallback }),
+	boolean("optional", ColOptional, func(r *Route) *bool { return &r.Optional }),
+	freeText("when", ColWhen, func(r *Route) *string { return &r.When }),
+	newColumn("timeout", ColTimeout, wordColumn, parseTimeout, time.Duration.String,
+		func(r *Route) *time.Duration { return &r.Timeout }),
+	retryColumn(),
+	boolean("dynamic-host", ColDynamicHost, func(r *Route) *bool { return &r.DynamicHost }),
+	newColumn("capabilities", ColCapabilities, textColumn, parseCapabilities, identity,
+		func(r *Route) *string { return &r.Capabilities }),
+	keyword("durability", ColDurability, durabilityNames[:], func(r *Route) *Durability { return &r.Durability }),
+	freeText("note", ColNote, func(r *Route) *string { return &r.Note }),
+	freeText("name", ColName, func(r *Route) *string { return &r.Name }),
+}
+
+// newColumn describes a column whose default is the zero value of its field.
+func newColumn[T comparable](name string, set ColumnSet, kind columnKind,
+	parse func(string) (T, error), format func(T) string, field func(*Route) *T) column {
+	var zero T
+	return column{
+		name: name, set: set, kind: kind,
+		parse:  func(r *Route, v string) (err error) { *field(r), err = parse(v); return err },
+		isSet:  func(r *Route) bool { return *field(r) != zero },
+		format: func(r *Route) string { return format(*field(r)) },
+		equal:  func(a, b *Route) bool { return *field(a) == *field(b) },
+		copy:   func(dst, src *Route) { *field(dst) = *field(src) },
+	}
+}
+
+func boolean(name string, set ColumnSet, field func(*Route) *bool) column {
+	parse := func(v string) (bool, error) { return parseBool(name, v) }
+	return newColumn(name, set, flagColumn, parse, strconv.FormatBool, field)
+}
+
+func integer(name string, set ColumnSet, low, high int, field func(*Route) *int) column {
+	parse := func(v string) (int, error) { return parseInt(name, v, low, high) }
+	return newColumn(name, set, numberColumn, parse, strconv.Itoa, field)
+}
+
+func keyword[T ~uint8](name string, set ColumnSet, names []string, field func(*Route) *T) column {
+	parse := func(v string) (T, error) { n, err := readName(name, names, v); return T(n), err }
+	return newColumn(name, set, wordColumn, parse, func(v T) string { return nameOf(names, int(v)) }, field)
+}
+
+func freeText(name string, set ColumnSet, field func(*Route) *string) column {
+	return newColumn(name, set, textColumn, func(v string) (string, error) { return v, nil }, identity, field)
+}
+
+func identity(s string) string { return s }
+
+// retryColumn is the one column whose default is not zero: every negative value means none.
+func retryColumn() column {
+	c := newColumn("retry", ColRetry, numberColumn, parseRetry, strconv.Itoa, func(r *Route) *int { return &r.Retry })
+	c.isSet = func(r *Route) bool { return r.Retry >= 0 }
+	c.equal = func(a, b *Route) bool { return max(a.Retry, -1) == max(b.Retry, -1) }
+	return c
 }
 
 // Bounds of the numbers in a row.
@@ -171,7 +172,7 @@ const (
 	maxRetry  = 1 << 20
 )
 
-// ColumnNames lists the columns of DESIGN §2 that a row may name, in canonical order.
+// ColumnNames lists the columns in canonical order, except for name.
 func ColumnNames() []string {
 	var names []string
 	for _, c := range columns {
@@ -191,8 +192,30 @@ func findColumn(name string) *column {
 	return nil
 }
 
-// SetColumn sets a column of op.Route from its text and marks it as named. The value of a boolean may be empty: true. Texts are those that
-// FormatColumns gives; a retry may also be "none", a timeout is a Go duration.
+// kindOfKey returns the kind of a key of a route. Pattern and address are text.
+func kindOfKey(name string) columnKind {
+	if c := findColumn(name); c != nil {
+		return c.kind
+	}
+	return textColumn
+}
+
+func isFlag(name string) bool { return kindOfKey(name) == flagColumn }
+
+// ResetColumn sets a column of op.Route to its default and marks it as named. It reports false, and
+// changes nothing, if ColumnNames does not list name.
+func ResetColumn(op *Op, name string) bool {
+	c, defaults := findColumn(name), NewRoute("", "")
+	if c == nil || c.set == ColName {
+		return false
+	}
+	c.copy(&op.Route, &defaults)
+	op.Columns |= c.set
+	return true
+}
+
+// SetColumn sets a column of op.Route from its text and marks it as named. The texts are those of
+// FormatColumns. An empty boolean is true, retry may be "none", and timeout is a Go duration.
 func SetColumn(op *Op, name, value string) error {
 	c := findColumn(name)
 	if c == nil {
@@ -208,7 +231,7 @@ func SetColumn(op *Op, name, value string) error {
 // KV is a column's name and text.
 type KV struct{ Key, Value string }
 
-// FormatColumns gives the columns of r that have another value than the default, in canonical order, as text.
+// FormatColumns returns the columns of r that are not at their default, in canonical order.
 func FormatColumns(r *Route) []KV {
 	var kvs []KV
 	for i := range columns {
@@ -219,51 +242,34 @@ func FormatColumns(r *Route) []KV {
 	return kvs
 }
 
-// MarshalJSON gives the row with the column names of DESIGN §2: pattern, address, pick, order, fallback, optional and origin always, the
-// others where they are not the default. The id is left out.
+// MarshalJSON returns the route as an object keyed by column names. It always has pattern, address,
+// pick, order, fallback, optional and origin, and the other columns where they are not the default.
+// The id is left out.
 func (r *Route) MarshalJSON() ([]byte, error) {
-	origin := r.Origin
-	if origin == "" {
-		origin = OriginOperator
+	const always = ColPick | ColOrder | ColFallback | ColOptional
+	out := make([]byte, 0, 256)
+	put := func(key, value string, kind columnKind) {
+		out = append(append(append(out, `,"`...), key...), `":`...)
+		if kind == flagColumn || kind == numberColumn {
+			out = append(out, value...)
+			return
+		}
+		quoted, _ := json.Marshal(value) // A string always encodes.
+		out = append(out, quoted...)
 	}
-	return json.Marshal(struct {
-		Pattern      string     `json:"pattern"`
-		Address      string     `json:"address"`
-		Pick         string     `json:"pick"`
-		Balance      string     `json:"balance,omitempty"`
-		Weight       int        `json:"weight,omitempty"`
-		HashKey      string     `json:"hash-key,omitempty"`
-		Order        int        `json:"order"`
-		Fallback     bool       `json:"fallback"`
-		Optional     bool       `json:"optional"`
-		When         string     `json:"when,omitempty"`
-		Timeout      string     `json:"timeout,omitempty"`
-		Retry        *int       `json:"retry,omitempty"`
-		DynamicHost  bool       `json:"dynamic-host,omitempty"`
-		Capabilities string     `json:"capabilities,omitempty"`
-		Durability   Durability `json:"durability,omitempty"`
-		Origin       string     `json:"origin"`
-		Note         string     `json:"note,omitempty"`
-		Name         string     `json:"name,omitempty"`
-	}{
-		r.Pattern, r.Address, r.Pick.String(), textIf(r.Balance != LeastBusy, r.Balance.String()), r.Weight, r.HashKey, r.Order,
-		r.Fallback, r.Optional, r.When, textIf(r.Timeout != 0, r.Timeout.String()), retryPointer(r.Retry), r.DynamicHost,
-		r.Capabilities, r.Durability, origin, r.Note, r.Name,
-	})
-}
-
-func textIf(is bool, text string) string {
-	if is {
-		return text
+	put("pattern", r.Pattern, textColumn)
+	put("address", r.Address, textColumn)
+	for i := range columns {
+		c := &columns[i]
+		if c.set == ColNote {
+			put("origin", cmp.Or(r.Origin, OriginOperator), textColumn)
+		}
+		if c.set&always != 0 || c.isSet(r) {
+			put(c.name, c.format(r), c.kind)
+		}
 	}
-	return ""
-}
-
-func retryPointer(n int) *int {
-	if n < 0 {
-		return nil
-	}
-	return &n
+	out[0] = '{'
+	return append(out, '}'), nil
 }
 
 func parseInt(column, text string, low, high int) (int, error) {
@@ -323,26 +329,29 @@ func checkColumns(r *Route) error {
 	return checkTarget(r)
 }
 
-// sameColumns names a column of those in set in which a and b differ, or "".
-func sameColumns(a, b *Route, set ColumnSet) string {
+// differingColumn returns the name of the first column of set in which a and b differ, or "".
+func differingColumn(a, b *Route, set ColumnSet) string {
 	for i := range columns {
-		c := &columns[i]
-		if set&c.set == 0 {
-			continue
-		}
-		if c.isSet(a) != c.isSet(b) || c.isSet(a) && c.format(a) != c.format(b) {
+		if c := &columns[i]; set&c.set != 0 && !c.equal(a, b) {
 			return c.name
 		}
 	}
 	return ""
 }
 
-// namedColumns is the set of columns that the caller gave a value: those it says, and those of the row that are not zero.
+// sameColumns reports whether a and b are equal in every column.
+func sameColumns(a, b *Route) bool { return differingColumn(a, b, AllColumns) == "" }
+
+// namedColumns returns the columns to which the caller gave a value: those in op.Columns, and those
+// that are not zero in op.Route.
 func namedColumns(op *Op) ColumnSet {
 	set := op.Columns
-	if r := &op.Route; r.Pick == PickAll && r.Balance == LeastBusy && r.Weight == 0 && r.HashKey == "" && r.Order == 0 && !r.Fallback && !r.Optional &&
-		r.When == "" && r.Timeout == 0 && (r.Retry == 0 || r.Retry == -1) && !r.DynamicHost && !r.setsTarget() && r.Note == "" && r.Name == "" {
-		return set // most rows
+	// Most routes have no column at all, which one comparison shows.
+	r := &op.Route
+	bare := Route{Pattern: r.Pattern, Address: r.Address, Origin: r.Origin, Retry: min(r.Retry, 0),
+		ID: r.ID, line: r.line, column: r.column, c: r.c}
+	if *r == bare {
+		return set
 	}
 	for i := range columns {
 		c := &columns[i]

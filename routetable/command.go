@@ -125,7 +125,7 @@ func (w *commandWriter) columns(op *Op) {
 		w.WriteString(" --")
 		w.WriteString(c.name)
 		switch {
-		case c.set&(ColFallback|ColOptional|ColDynamicHost) == 0:
+		case c.kind != flagColumn:
 			w.word(c.format(&op.Route))
 		case !c.isSet(&op.Route):
 			w.WriteString("=false")

@@ -148,7 +148,7 @@ func (s *Snapshot) DiffFile(f *File) (*Diff, error) {
 
 // sameRow reports whether two rows of one identity are the same but for their places.
 func sameRow(a, b *Route) bool {
-	return a.Address == b.Address && a.Origin == b.Origin && sameColumns(a, b, ^ColumnSet(0)) == ""
+	return a.Address == b.Address && a.Origin == b.Origin && sameColumns(a, b)
 }
 
 // between compares two pasts of the snapshot.

@@ -461,7 +461,7 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 			c.Added = append(c.Added, now)
 		case now == nil:
 			c.Removed = append(c.Removed, was)
-		case was.c.key == now.c.key && was.Address == now.Address && was.Origin == now.Origin && !e.moved[was.ID] && sameColumns(was, now, ^ColumnSet(0)) == "":
+		case was.c.key == now.c.key && was.Address == now.Address && was.Origin == now.Origin && !e.moved[was.ID] && sameColumns(was, now):
 			if was.pos != now.pos {
 				c.moved = append(c.moved, now)
 			}

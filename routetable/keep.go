@@ -129,7 +129,7 @@ func sameExpects(a, b []Expect) bool {
 
 // sameText reports whether two rows are the same to a reader of the file.
 func sameText(a, b *Route) bool {
-	return a.Pattern == b.Pattern && a.Address == b.Address && sameColumns(a, b, ^ColumnSet(0)) == ""
+	return a.Pattern == b.Pattern && a.Address == b.Address && sameColumns(a, b)
 }
 
 // sameTables reports whether two lists of rows make the same table.

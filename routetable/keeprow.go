@@ -79,7 +79,7 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 	}
 	for i := range columns {
 		c := &columns[i]
-		if sameColumns(p.row, r, c.set) == "" {
+		if differingColumn(p.row, r, c.set) == "" {
 			continue
 		}
 		f := p.field(c.name)
@@ -204,11 +204,6 @@ func (p *piece) value(f *field, r *Route) string {
 	return value
 }
 
-func isFlag(name string) bool {
-	c := findColumn(name)
-	return c != nil && c.set&(ColFallback|ColOptional|ColDynamicHost) != 0
-}
-
 // added is a field that the item has not, with what separates it from the one before.
 func (p *piece) added(name string, r *Route, eol string) string {
 	text := textOf(r, name)
@@ -255,8 +250,7 @@ func (p *piece) keyLike(name string) (key, like string) {
 			return name, ""
 		}
 	}
-	switch name {
-	case "pick", "balance", "hash-key", "when", "timeout", "capabilities", "durability", "note", "name", "pattern", "address":
+	if kind := kindOfKey(name); kind == wordColumn || kind == textColumn {
 		like = `"`
 	}
 	return `"` + name + `"`, like

@@ -118,7 +118,7 @@ func (e *edit) add(op *Op, place func(*Route)) error {
 		return err
 	}
 	if old := e.s.findCompiled(r, r.Origin); old != nil {
-		if c := sameColumns(old, r, named); c != "" {
+		if c := differingColumn(old, r, named); c != "" {
 			return &ConflictError{
 				What:     fmt.Sprintf("%s --> %s is there with another %s", arrowField(old.Pattern), arrowField(MaskUserinfo(old.Address)), c),
 				Hint:     "use set to change its columns",
@@ -227,7 +227,7 @@ func (e *edit) set(op *Op) error {
 	if !Configured(old.Origin) && named&^(ColOrder|ColWeight) != 0 {
 		return &RefusedError{What: "only order and weight of a learned row can be set", Where: "row of " + old.Origin}
 	}
-	if sameColumns(old, &op.Route, named) == "" {
+	if differingColumn(old, &op.Route, named) == "" {
 		e.note("already so")
 		return nil
 	}
@@ -275,7 +275,7 @@ func (e *edit) replace(op *Op) error {
 	if r.c.key == first.c.key {
 		// The address is kept as it was written.
 		r.Address, r.c = first.Address, r.c.withAddress(first.c, r)
-		if sameColumns(first, r, ^ColumnSet(0)) == "" {
+		if sameColumns(first, r) {
 			e.note("already there")
 			return nil
 		}
@@ -350,7 +350,7 @@ func (e *edit) replaceAll(op *Op) error {
 	if len(rows) == len(old) {
 		same := true
 		for i, r := range rows {
-			same = same && r.ID == old[i].ID && sameColumns(old[i], r, ^ColumnSet(0)) == ""
+			same = same && r.ID == old[i].ID && sameColumns(old[i], r)
 		}
 		if same {
 			e.note("already so")
@@ -529,7 +529,7 @@ func (e *edit) load(op *Op) error {
 		case old == nil:
 			r.pos = e.lastPos()
 			fresh = append(fresh, r)
-		case sameColumns(old, r, ^ColumnSet(0)) != "":
+		case !sameColumns(old, r):
 			r.Address, r.Origin, r.pos = old.Address, old.Origin, old.pos
 			e.change(old, r)
 		}
@@ -632,7 +632,7 @@ func (s seen) put(rows []Route, compiled []*compiled, i int, hash uint64) int {
 
 // twice judges that row r is there already, as o.
 func (e *edit) twice(o, r *Route) error {
-	if c := sameColumns(o, r, ^ColumnSet(0)); c != "" {
+	if c := differingColumn(o, r, AllColumns); c != "" {
 		return atLine(r, &RefusedError{What: fmt.Sprintf("%s --> %s is there twice, with another %s", arrowField(r.Pattern), arrowField(MaskUserinfo(r.Address)), c)})
 	}
 	e.warn = append(e.warn, Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: "the row is there twice"})
@@ -817,7 +817,7 @@ func (l *loading) put() error {
 		case !l.ours(o.Origin):
 			// Another configured origin asserts the row: it stays that one's.
 			e.warn = append(e.warn, Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: "the row is there already, of " + o.Origin})
-		case r.Address == o.Address && r.pos == o.pos && sameColumns(o, r, ^ColumnSet(0)) == "":
+		case r.Address == o.Address && r.pos == o.pos && sameColumns(o, r):
 		default:
 			r.Origin = o.Origin
 			e.change(o, r)

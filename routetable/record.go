@@ -178,58 +178,70 @@ func (b record) row(r *Route) bool {
 		Fallback: flags&recFallback != 0, Optional: flags&recOptional != 0, DynamicHost: flags&recDynamicHost != 0,
 		Retry: -1, ID: b.id(), pos: b.pos(),
 	}
-	rest := record(b.tail())
-	for len(rest) > 0 {
-		tag := rest[0]
-		rest = rest[1:]
+	for tail := (tagReader{rest: b.tail()}); len(tail.rest) > 0; {
+		tag := tail.rest[0]
+		tail.rest = tail.rest[1:]
 		switch tag {
 		case tagEnd:
-			continue
-		case tagHashKey, tagWhen, tagNote, tagName, tagCapabilities:
-			n, used := binary.Uvarint(rest)
-			if used <= 0 || n > uint64(len(rest)-used) {
+		case tagWeight:
+			r.Weight = tail.number()
+		case tagHashKey:
+			r.HashKey = tail.text()
+		case tagWhen:
+			r.When = tail.text()
+		case tagTimeout:
+			r.Timeout = time.Duration(tail.number())
+		case tagRetry:
+			r.Retry = tail.number() - 1
+		case tagNote:
+			r.Note = tail.text()
+		case tagName:
+			r.Name = tail.text()
+		case tagLine:
+			r.line = tail.number()
+		case tagColumn:
+			r.column = tail.number()
+		case tagCapabilities:
+			r.Capabilities = tail.text()
+		case tagDurability:
+			n := tail.number()
+			if uint(n) >= uint(len(durabilityNames)) {
 				return false
 			}
-			s := rest.text(used, int(n))
-			rest = rest[used+int(n):]
-			switch tag {
-			case tagHashKey:
-				r.HashKey = s
-			case tagWhen:
-				r.When = s
-			case tagNote:
-				r.Note = s
-			case tagName:
-				r.Name = s
-			case tagCapabilities:
-				r.Capabilities = s
-			}
-		case tagWeight, tagTimeout, tagRetry, tagLine, tagColumn, tagDurability:
-			n, used := binary.Varint(rest)
-			if used <= 0 || n > math.MaxInt || n < math.MinInt {
-				return false
-			}
-			rest = rest[used:]
-			switch tag {
-			case tagWeight:
-				r.Weight = int(n)
-			case tagTimeout:
-				r.Timeout = time.Duration(n)
-			case tagRetry:
-				r.Retry = int(n) - 1
-			case tagLine:
-				r.line = int(n)
-			case tagColumn:
-				r.column = int(n)
-			case tagDurability:
-				if uint64(n) >= uint64(len(durabilityNames)) {
-					return false
-				}
-				r.Durability = Durability(n)
-			}
+			r.Durability = Durability(n)
 		default:
+			return false
+		}
+		if tail.bad {
 			return false
 		}
 	}
 	return int(r.Pick) < len(pickNames) && int(r.Balance) < len(balanceNames)
+}
+
+// tagReader reads the values of the tagged columns of a record.
+type tagReader struct {
+	rest record
+	bad  bool // a value was malformed
+}
+
+func (t *tagReader) number() int {
+	n, used := binary.Varint(t.rest)
+	if used <= 0 || n > math.MaxInt || n < math.MinInt {
+		t.bad = true
+		return 0
+	}
+	t.rest = t.rest[used:]
+	return int(n)
+}
+
+func (t *tagReader) text() string {
+	n, used := binary.Uvarint(t.rest)
+	if used <= 0 || n > uint64(len(t.rest)-used) {
+		t.bad = true
+		return ""
+	}
+	s := t.rest.text(used, int(n))
+	t.rest = t.rest[used+int(n):]
+	return s
 }

@@ -159,7 +159,7 @@ func (f *File) yamlRow(n *yaml.Node) error {
 		if findColumn(key) == nil {
 			return placeOf(k).errorf("unknown key %q, the keys of a row are pattern, address, %s", key, strings.Join(ColumnNames(), ", "))
 		}
-		if text == "" && findColumn(key).set&(ColFallback|ColOptional|ColDynamicHost) != 0 {
+		if text == "" && isFlag(key) {
 			return placeOf(v).errorf("%s: write true or false", key)
 		}
 		if v.Tag == "!!null" && !missing {

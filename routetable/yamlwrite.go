@@ -78,8 +78,7 @@ func yamlMapping(r *Route, address string) string {
 	line := "{pattern: " + yamlScalar(r.Pattern) + ", address: " + address
 	for _, kv := range FormatColumns(r) {
 		value := kv.Value
-		switch kv.Key {
-		case "hash-key", "when", "capabilities", "note", "name":
+		if kindOfKey(kv.Key) == textColumn {
 			value = yamlScalar(value)
 		}
 		line += ", " + kv.Key + ": " + value
@@ -156,11 +155,7 @@ var looseScalar = regexp.MustCompile(`^[A-Za-z0-9_/$][A-Za-z0-9_./@+$%:-]*[A-Za-
 
 // yamlValue is the value of a key of a row, quoted as the value like is. An empty like is the writers' own way.
 func yamlValue(name, text, like string) string {
-	own := false // it may be any text
-	switch name {
-	case "pattern", "address", "hash-key", "when", "capabilities", "note", "name":
-		own = true
-	}
+	own := kindOfKey(name) == textColumn
 	switch {
 	case name == "address" && (text == NullAddress || isOddAddress(text)):
 		return yamlAddress(text)

@@ -223,38 +223,7 @@ func setColumn(op *routetable.Op, column string, v any) error {
 
 // resetColumn names a column with its default value.
 func resetColumn(op *routetable.Op, column string) error {
-	blank := routetable.NewRoute("", "")
-	r := &op.Route
-	switch column {
-	case "pick":
-		r.Pick, op.Columns = blank.Pick, op.Columns|routetable.ColPick
-	case "balance":
-		r.Balance, op.Columns = blank.Balance, op.Columns|routetable.ColBalance
-	case "weight":
-		r.Weight, op.Columns = blank.Weight, op.Columns|routetable.ColWeight
-	case "hash-key":
-		r.HashKey, op.Columns = blank.HashKey, op.Columns|routetable.ColHashKey
-	case "order":
-		r.Order, op.Columns = blank.Order, op.Columns|routetable.ColOrder
-	case "fallback":
-		r.Fallback, op.Columns = blank.Fallback, op.Columns|routetable.ColFallback
-	case "optional":
-		r.Optional, op.Columns = blank.Optional, op.Columns|routetable.ColOptional
-	case "when":
-		r.When, op.Columns = blank.When, op.Columns|routetable.ColWhen
-	case "timeout":
-		r.Timeout, op.Columns = blank.Timeout, op.Columns|routetable.ColTimeout
-	case "retry":
-		r.Retry, op.Columns = blank.Retry, op.Columns|routetable.ColRetry
-	case "dynamic-host":
-		r.DynamicHost, op.Columns = blank.DynamicHost, op.Columns|routetable.ColDynamicHost
-	case "capabilities":
-		r.Capabilities, op.Columns = blank.Capabilities, op.Columns|routetable.ColCapabilities
-	case "durability":
-		r.Durability, op.Columns = blank.Durability, op.Columns|routetable.ColDurability
-	case "note":
-		r.Note, op.Columns = blank.Note, op.Columns|routetable.ColNote
-	default:
+	if !routetable.ResetColumn(op, column) {
 		return refuse(StatusBadRequest, "%s: cannot be null", AttributeName(column))
 	}
 	return nil

@@ -284,15 +284,11 @@ func copyTable(s *routetable.Snapshot) (*routetable.Table, error) {
 	for r := range s.Routes() {
 		row := *r
 		row.ID = 0
-		ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: row, Columns: allColumns})
+		ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: row, Columns: routetable.AllColumns})
 	}
 	_, err := t.Apply(ops...)
 	return t, err
 }
-
-const allColumns = routetable.ColPick | routetable.ColBalance | routetable.ColWeight | routetable.ColHashKey | routetable.ColOrder |
-	routetable.ColFallback | routetable.ColOptional | routetable.ColWhen | routetable.ColTimeout | routetable.ColRetry |
-	routetable.ColDynamicHost | routetable.ColCapabilities | routetable.ColDurability | routetable.ColNote | routetable.ColName
 
 // storePageBytes bounds the text of one STORE page.
 const storePageBytes = 1 << 20
