@@ -243,7 +243,7 @@ func short(text string) string {
 // maxNear bounds the patterns that nearly fit.
 const maxNear = 10
 
-// near lists patterns that would fit if their wildcards took the product's own names; see guard.
+// near lists patterns that would fit if their wildcards took the product's own names; see pattern.MinPrefix.
 func (s *Snapshot) near(addr string) []string {
 	g := pattern.MinPrefix(addr)
 	if g == 0 || len(addr) > MaxTextBytes {
@@ -266,7 +266,7 @@ func (s *Snapshot) near(addr string) []string {
 	return near
 }
 
-// unguarded gives at most maxNear patterns that addr fits but for its guard.
+// unguarded gives at most maxNear patterns that addr fits but for pattern.MinPrefix.
 func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
 	var found []*pattern.Pattern
 	var p probes

@@ -9,7 +9,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
-// sample is an address that fits a pattern, each of whose wildcards takes something of its own. A glob with more than stars has none.
+// Sample returns a matching address in which each wildcard matches a different text. There is none
+// for a glob with more than stars.
 func (p *Pattern) Sample() (addr string, ok bool) {
 	if p.IsLiteral() {
 		return p.Literals[0], true
@@ -29,7 +30,7 @@ func (p *Pattern) Sample() (addr string, ok bool) {
 	return addr, p.Match(addr)
 }
 
-// Prefix is what every address that fits begins with.
+// Prefix returns the common prefix of all matching addresses.
 func (p *Pattern) Prefix() string {
 	common, begun := "", false
 	add := func(text string) {
@@ -52,7 +53,7 @@ func (p *Pattern) Prefix() string {
 	return common
 }
 
-// starOf is the prefix of a pattern that is "prefix*".
+// StarPrefix returns the prefix of a pattern of the form "prefix*".
 func (p *Pattern) StarPrefix() (prefix string, ok bool) {
 	if len(p.Literals) > 0 || len(p.Forms) != 1 || p.Forms[0].wild == nil || p.Forms[0].topic {
 		return "", false
@@ -64,7 +65,7 @@ func (p *Pattern) StarPrefix() (prefix string, ok bool) {
 	return w.lits[0], true
 }
 
-// covers reports whether all that fits b surely fits a, which is a "prefix*".
+// Covers reports whether p, of the form "prefix*", certainly matches all that b matches.
 func (p *Pattern) Covers(b *Pattern) bool {
 	star, _ := p.StarPrefix()
 	for i := range b.Literals {
@@ -81,8 +82,8 @@ func (p *Pattern) Covers(b *Pattern) bool {
 	return true
 }
 
-// competes reports whether the pattern fits addresses of which not every row is used, in whatever match mode: a pattern fits names of a
-// reserved scheme only where it holds all of it.
+// Competes reports whether the pattern matches names of a scheme that uses only the first route or
+// group. The prefix decides, because it has to contain the whole scheme (MinPrefix).
 func (p *Pattern) Competes() bool {
 	one := func(text string) bool {
 		mode := address.ModeOf(text)
@@ -101,7 +102,7 @@ func (p *Pattern) Competes() bool {
 	return false
 }
 
-// Literals gives the literal runs of a form: every address that fits holds each.
+// Literals yields the literal runs of the form. Every match contains each of them.
 func (f *Form) Literals(yield func(string) bool) {
 	if f.wild != nil {
 		for _, lit := range f.wild.lits {

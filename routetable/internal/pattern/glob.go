@@ -37,9 +37,9 @@ func (c *class) has(r rune) bool {
 	return in != c.not
 }
 
-// compileGlob reads the syntax of gobwas/glob, by that package's own lexer and its own refusals, and expands the braces. The forms are
-// matched here: gobwas/glob is wrong for some patterns of stars around alternatives, and exponential where several "*" precede a class
-// or a "?". Stars that meet are joined: two "*" are one, and "**" swallows its neighbours.
+// compileGlob checks and tokenises a pattern with gobwas/glob, and expands its braces. Matching is
+// done here, because gobwas/glob is wrong for some stars around alternatives, and takes exponential
+// time when several "*" precede a class or a "?".
 func compileGlob(text string) (*Pattern, error) {
 	if err := checkGlobSyntax(text); err != nil {
 		return nil, err
@@ -47,20 +47,19 @@ func compileGlob(text string) (*Pattern, error) {
 	return Recompile(text)
 }
 
-// GlobStorage is memory for what a usual glob: pattern consists of.
+// GlobStorage is to a glob: pattern what WildStorage is to the others.
 type GlobStorage struct {
 	forms  [1]Form
 	glob   globForm
 	tokens [7]globToken
 }
 
-// globPattern is a pattern with its room.
 type globPattern struct {
 	Pattern
 	storage GlobStorage
 }
 
-// checkGlobSyntax is what gobwas/glob and the limits have against a pattern.
+// checkGlobSyntax refuses a pattern that is too long or that gobwas/glob does not compile.
 func checkGlobSyntax(text string) error {
 	if len(text) > maxGlobBytes {
 		return &refusal.Error{What: "a glob: pattern is longer than 1 KiB", Where: "pattern"}
@@ -75,10 +74,11 @@ func checkGlobSyntax(text string) error {
 	return nil
 }
 
-// IsStars reports whether a glob: pattern has no special characters but stars, which is what wild matches.
+// IsStars reports whether stars are the only special characters of a glob: pattern.
 func IsStars(text string) bool { return !strings.ContainsAny(text, `?[]{}\`) }
 
-// CompileStars compiles a glob: pattern that isStars. It reports false for one that is too much for wild.
+// CompileStars compiles a pattern for which IsStars holds. It reports false if the pattern exceeds
+// maxRescans; CompileGlob accepts such a pattern.
 func (p *Pattern) CompileStars(storage *WildStorage, text string) bool {
 	w := &storage.wild
 	w.lits, w.kinds = storage.lits[:0], storage.kinds[:0]
@@ -101,7 +101,7 @@ func (p *Pattern) CompileStars(storage *WildStorage, text string) bool {
 	return w.check() == nil
 }
 
-// CompileGlob compiles a glob that gobwas/glob and the limits have nothing against.
+// CompileGlob compiles a glob: pattern that has passed the syntax check.
 func (p *Pattern) CompileGlob(storage *GlobStorage, text string) error {
 	*p = Pattern{Text: text}
 	body := text[len(GlobPrefix):]
@@ -135,7 +135,7 @@ func (p *Pattern) CompileGlob(storage *GlobStorage, text string) error {
 	return nil
 }
 
-// addGlob adds a brace-free glob to the forms so far, or to the literals where it is one.
+// addGlob appends a brace-free glob to forms, or to the literals if it has no wildcard.
 func (p *Pattern) addGlob(g *globForm, tokens []globToken, forms []Form) {
 	g.tokens = tokens
 	g.finish()
@@ -150,7 +150,8 @@ func (p *Pattern) addGlob(g *globForm, tokens []globToken, forms []Form) {
 	p.Forms = append(forms, Form{Prefix: first, suffix: last, glob: g, ats: -1})
 }
 
-// scanGlob appends the tokens of a glob without brackets, braces and backslashes, joined: what expandBraces and joinTokens make of it.
+// scanGlob is the fast path of expandBraces and joinTokens, for a glob without brackets, braces or
+// backslashes.
 func scanGlob(tokens []globToken, body string) []globToken {
 	start := 0
 	text := func(end int) {
@@ -230,7 +231,7 @@ func expandBraces(body string) ([][]globToken, error) {
 	}
 }
 
-// readClass reads a class after its "[". That it is well formed is known.
+// readClass reads a well-formed class after its "[".
 func readClass(lex *syntax.Lexer) class {
 	c := class{lo: 1}
 	for {
@@ -259,7 +260,7 @@ func product(left, right [][]globToken) [][]globToken {
 	return out
 }
 
-// joinTokens joins stars that meet, and texts that meet.
+// joinTokens merges adjacent texts and adjacent stars. A "**" absorbs the stars beside it.
 func joinTokens(tokens []globToken) []globToken {
 	out := make([]globToken, 0, len(tokens))
 	isStar := func(t *globToken) bool { return t.kind == syntax.Any || t.kind == syntax.Super }
@@ -285,7 +286,7 @@ func joinTokens(tokens []globToken) []globToken {
 type globForm struct {
 	tokens          []globToken
 	classTakesSlash bool       // a class takes "/" as well as others
-	elems           []globElem // of a slashy form
+	elems           []globElem // set if classTakesSlash
 }
 
 // globElem is a token, or one character of a text.
@@ -315,7 +316,6 @@ func (g *globForm) finish() {
 	}
 }
 
-// match reports whether s fits.
 func (g *globForm) match(s string) bool {
 	if g.classTakesSlash {
 		return g.matchAll(s)
@@ -323,14 +323,15 @@ func (g *globForm) match(s string) bool {
 	return g.matchStars(s)
 }
 
-// matchAll follows every way to match at once: where a class may take a "/" or not, any star may have to take more.
+// matchAll simulates all ways to match at once. It is needed when a class can match "/", because
+// then any star may have to backtrack.
 func (g *globForm) matchAll(s string) bool {
 	var storage [2][maxGlobBytes/64 + 1]uint64 // bit i: what is before element i has matched
 	now, next := storage[0][:], storage[1][:]
 	enter := func(set []uint64, i int) {
 		set[i/64] |= 1 << (i % 64)
 		if i < len(g.elems) && (g.elems[i].token.kind == syntax.Any || g.elems[i].token.kind == syntax.Super) {
-			i++ // stars do not meet
+			i++ // stars are never adjacent
 			set[i/64] |= 1 << (i % 64)
 		}
 	}
@@ -366,9 +367,10 @@ func (g *globForm) matchAll(s string) bool {
 	return now[len(g.elems)/64]&(1<<(len(g.elems)%64)) != 0
 }
 
-// matchStars matches a form whose classes do not take "/". Each star first takes nothing and then more, a character at a time. Only
-// the last "*" may have to take more, and where it comes to a "/", the last "**"; that one then moves on so far that the first "*"
-// behind it begins after that "/", since from anywhere before it the "*" reaches no more than it did.
+// matchStars matches a form whose classes do not match "/". Each star starts empty and grows by one
+// character at a time. Only the last "*" backtracks, and when it reaches a "/", the last "**" does.
+// That "**" then advances until the first "*" after it starts past the "/", because an earlier
+// start reaches no further.
 func (g *globForm) matchStars(s string) bool {
 	const none = -1
 	ti, si := 0, 0
@@ -411,7 +413,7 @@ func (g *globForm) matchStars(s string) bool {
 			_, n := utf8.DecodeRuneInString(s[segAt:])
 			segAt += n
 			if next := g.textAfter(seg); next != "" {
-				// No place before the text is one to go on from.
+				// Skip to the next occurrence of the text.
 				slash, at := strings.IndexByte(s[segAt:], '/'), strings.Index(s[segAt:], next)
 				switch {
 				case at >= 0 && (slash < 0 || at <= slash):
@@ -448,7 +450,7 @@ func (g *globForm) matchStars(s string) bool {
 	}
 }
 
-// textAfter is the text of the token behind token i, or nothing.
+// textAfter returns the text of the token after token i, or "".
 func (g *globForm) textAfter(i int) string {
 	if i+1 < len(g.tokens) {
 		return g.tokens[i+1].lit
@@ -456,7 +458,7 @@ func (g *globForm) textAfter(i int) string {
 	return ""
 }
 
-// matchOne matches a token that is no star at the start of s, and returns how much it took.
+// matchOne matches a token other than a star at the start of s, and returns the bytes consumed.
 func (t *globToken) matchOne(s string) (n int, ok bool) {
 	if t.kind == syntax.Text {
 		return len(t.lit), strings.HasPrefix(s, t.lit)

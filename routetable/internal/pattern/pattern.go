@@ -21,37 +21,37 @@ const (
 	TopicPrefix = "topic:"
 )
 
-// Pattern is a compiled pattern: addresses that fit one of its literals or one of its forms.
+// Pattern is a compiled pattern. An address matches if it equals a literal or matches a form.
 type Pattern struct {
 	Text     string
 	Literals []string // whole addresses
 	Forms    []Form
 	Groups   int // captures of the pattern, without $0
 
-	plain bool // see plain
+	plain bool // the pattern matches only its own text
 }
 
-// Form is one wildcard shape of a pattern. Exactly one of w and g is set.
+// Form is one wildcard alternative of a pattern. Exactly one of wild and glob is set.
 type Form struct {
 	Prefix string // what every match begins with
 	suffix string // what every match ends with
 	wild   *wild
 	glob   *globForm
 
-	// Topics: the stars may not take "@", and the pattern's own make up the count; a topic has a slash unless it is the whole space.
+	// In a topic pattern no star matches "@", so a match has as many as the pattern. A match also
+	// needs a slash, unless the pattern is topic:* or topic:**.
 	topic      bool
 	ats        int  // number of "@" in the literals; -1 is any
-	needsSlash bool // one is asked for, and no literal has one
+	needsSlash bool // a slash is required, and no literal has one
 }
 
-// IsLiteral reports whether the pattern is a single whole address.
+// IsLiteral reports whether the pattern matches exactly one address.
 func (p *Pattern) IsLiteral() bool { return len(p.Forms) == 0 && len(p.Literals) == 1 }
 
-// IsPlain reports whether the pattern is its own text as a literal address.
+// IsPlain reports whether the pattern matches only its own text.
 func (p *Pattern) IsPlain() bool { return p.plain }
 
-// QuotePattern returns the pattern that matches exactly name. There is none (ok is false) for a topic: name with a star, which Rembus
-// cannot write, and for a glob: name that is not UTF-8 or too long.
+// Quote implements routetable.QuotePattern.
 func Quote(name string) (pattern string, ok bool) {
 	switch {
 	case strings.HasPrefix(name, GlobPrefix):
@@ -73,13 +73,8 @@ func Quote(name string) (pattern string, ok bool) {
 	return b.String(), b.Len() <= address.MaxBytes
 }
 
-// Compile reads a pattern; its prefix names the dialect.
-//
-//	glob:…          the syntax of gobwas/glob with "/" as separator. It has no captures but $0.
-//	topic:… with *  Rembus: "*" one or more bytes without "/", "**" any run; neither takes "@". topic:* and topic:** are every topic.
-//	anything else   Messenger: "*" any run, "%" any run without "/", "\" before "*", "%" or "\" takes it as it is
-//
-// The error is a *refusal.Error.
+// Compile parses a pattern in one of the dialects that routetable.ValidatePattern lists. The error
+// is a *refusal.Error.
 func Compile(text string) (*Pattern, error) {
 	if len(text) > address.MaxBytes {
 		return nil, &refusal.Error{What: "the pattern is longer than 64 KiB", Where: "pattern"}
@@ -100,7 +95,7 @@ func Compile(text string) (*Pattern, error) {
 	return &p.Pattern, p.storage.wild.check()
 }
 
-// Recompile is Compile of a pattern that it compiled before: one of a row in the table.
+// Recompile compiles a pattern that Compile has accepted before. It skips the glob syntax check.
 func Recompile(text string) (*Pattern, error) {
 	if !strings.HasPrefix(text, GlobPrefix) {
 		return Compile(text)
@@ -124,7 +119,8 @@ func (p *Pattern) CompilePlain(storage *PlainStorage, text string) {
 	*p = Pattern{Text: text, Literals: storage[:], plain: true}
 }
 
-// WildStorage is memory for what a usual pattern of the Messenger or the topic dialect consists of.
+// WildStorage is the memory that a typical pattern with only stars points into. A caller can place
+// it beside the Pattern, so that both take one allocation.
 type WildStorage struct {
 	forms [1]Form
 	wild  wild
@@ -132,13 +128,12 @@ type WildStorage struct {
 	kinds [4]byte
 }
 
-// wildPattern is a pattern with its room.
 type wildPattern struct {
 	Pattern
 	storage WildStorage
 }
 
-// isPlain reports whether a pattern that is no glob is its own text as a literal address.
+// IsPlain reports whether a pattern matches only its own text.
 func IsPlain(text string) bool {
 	if strings.HasPrefix(text, GlobPrefix) {
 		return false
@@ -219,7 +214,7 @@ func (p *Pattern) compileTopic(storage *WildStorage, text string) {
 	p.finish(storage, text, Form{topic: true, ats: strings.Count(text, "@"), needsSlash: text != TopicPrefix+"**" && !strings.Contains(text, "/")})
 }
 
-// finish makes p of the room's wild, which is its one form.
+// finish makes storage.wild the only form of p.
 func (p *Pattern) finish(storage *WildStorage, text string, f Form) {
 	w := &storage.wild
 	if len(w.kinds) == 0 {
@@ -240,8 +235,9 @@ func (p *Pattern) finish(storage *WildStorage, text string, f Form) {
 	*p = Pattern{Text: text, Forms: storage.forms[:], Groups: len(w.kinds)}
 }
 
-// MinPrefix returns how long the literal prefix of a pattern must be to match addr: over the whole "scheme:" of a reserved scheme, over
-// the "$" of names that begin with one. So a "*" does not swallow the product's own names.
+// MinPrefix returns how long the literal prefix of a pattern must be to match addr. The prefix has
+// to cover a reserved "scheme:" or a leading "$", so that "*" does not match the product's own
+// names.
 func MinPrefix(addr string) int {
 	if addr != "" && addr[0] == '$' {
 		return 1
@@ -252,7 +248,7 @@ func MinPrefix(addr string) int {
 	return 0
 }
 
-// Matches reports whether addr fits the form but for its guard.
+// Matches reports whether addr matches the form, ignoring MinPrefix.
 func (f *Form) Matches(addr string) bool {
 	if f.wild == nil {
 		return strings.HasPrefix(addr, f.Prefix) && strings.HasSuffix(addr, f.suffix) && f.glob.match(addr)
@@ -263,7 +259,7 @@ func (f *Form) Matches(addr string) bool {
 	return !f.topic || (f.ats < 0 || strings.Count(addr, "@") == f.ats) && (!f.needsSlash || strings.IndexByte(addr, '/') >= 0)
 }
 
-// Match reports whether addr fits the pattern.
+// Match reports whether addr matches the pattern.
 func (p *Pattern) Match(addr string) bool {
 	for _, lit := range p.Literals {
 		if lit == addr {
@@ -281,8 +277,9 @@ func (p *Pattern) Match(addr string) bool {
 	return false
 }
 
-// MayMatch reports whether addr holds the literals of a pattern's text in their order, which every address that fits does. It looks at the
-// text alone: that is far cheaper than to compile it. What is in brackets, in braces or behind a backslash is not looked at.
+// MayMatch reports whether addr contains the literals of a pattern in order, as every match does.
+// It reads only the text, which is much cheaper than compiling it. It skips brackets, braces and
+// escaped characters.
 func MayMatch(text, addr string) bool {
 	isGlob := strings.HasPrefix(text, GlobPrefix)
 	if isGlob {
@@ -341,7 +338,8 @@ func MayMatch(text, addr string) bool {
 	return len(addr)-at >= len(lit) && strings.HasSuffix(addr, lit)
 }
 
-// Capture appends the ends of the captures of addr to dst, two a group: group n took addr[dst[2n-2]:dst[2n-1]]. addr fits p.
+// Capture appends two offsets for each group: group n matched addr[dst[2n-2]:dst[2n-1]]. The
+// address must match p.
 func (p *Pattern) Capture(dst []int, addr string) []int {
 	if p.Groups == 0 {
 		return dst
@@ -361,7 +359,7 @@ func (p *Pattern) Capture(dst []int, addr string) []int {
 	return dst
 }
 
-// LiteralOf is the way back from QuotePattern, in the Messenger dialect: the one name that a pattern without wildcards fits; ok is false for others.
+// LiteralOf implements routetable.LiteralOf.
 func LiteralOf(pattern string) (name string, ok bool) {
 	if !strings.ContainsAny(pattern, `*%\`) {
 		return pattern, true

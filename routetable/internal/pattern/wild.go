@@ -26,7 +26,7 @@ type wild struct {
 	leadSlashes int // slashes in the literals between the first and that one
 }
 
-// bindFirst fills first and ahead.
+// bindFirst sets first and leadSlashes.
 func (w *wild) bindFirst() {
 	n := max(bytes.IndexByte(w.kinds, wildAny), 0)
 	w.first, w.leadSlashes = n, 0
@@ -35,7 +35,8 @@ func (w *wild) bindFirst() {
 	}
 }
 
-// firstEnd is where the literal before the first "*" ends at the latest: what is before it has a fixed number of slashes.
+// firstEnd returns the latest end of the literal before the first "*". The text before that literal
+// has a fixed number of slashes.
 func (w *wild) firstEnd(s string, floor int) int {
 	at := floor
 	for range w.leadSlashes + 1 {
@@ -48,13 +49,13 @@ func (w *wild) firstEnd(s string, floor int) int {
 	return at - 1 + len(w.lits[w.first])
 }
 
-// maxRescans bounds how often a match looks at the same place of an address: the slashes that the literals of one run between two "*" may
-// hold. Without it the time would be a product of the lengths of pattern and address.
+// maxRescans limits the slashes in the literals between two "*", and so how often a match reads one
+// byte of the address. Without it, time would grow with the product of the two lengths.
 const maxRescans = 32
 
-// check refuses a pattern that would take too long to match. Between two "*" a run of literals with segment wildcards may lie anywhere, and each
-// place in the address is tried for it: one for each segment, and each looks at as many segments as the run has. (No linear way is known for
-// such runs.) A run before the first "*" or behind the last lies where it lies.
+// check refuses a pattern that would take too long to match. A run of literals and segment
+// wildcards between two "*" can start at any segment, and each attempt reads as many segments as
+// the run has. A run before the first "*" or after the last has a fixed place.
 func (w *wild) check() error {
 	slashes, segments, floating := 0, false, false
 	for i, kind := range w.kinds {
@@ -74,14 +75,14 @@ func (w *wild) check() error {
 	return nil
 }
 
-// match reports whether s fits, and where pos is not nil puts the start of every literal into it: wildcard i took
-// s[pos[i]+len(lits[i]):pos[i+1]]. pos has room for len(lits).
+// match reports whether s matches. If pos is not nil it must have len(lits) elements, and receives
+// the start of each literal: wildcard i matched s[pos[i]+len(lits[i]):pos[i+1]].
 //
-// Wildcards are greedy, the left one first. The placements of the literals that fit form a lattice (the right one of two places
-// for every literal fits as well: a gap only shrinks, or lies inside a gap that fitted), so what left-first greed finds is the greatest
-// placement, and that is found from the right, each literal as far right as it goes. Going back is needed only to the last "*": of two
-// places for the literal before a segment wildcard, both without a slash up to where it starts, the left one reaches no more than the
-// right one did. The time is linear in the lengths; see maxRescans.
+// Wildcards are greedy, from the left. Valid placements of the literals form a lattice: taking the
+// rightmost of two placements for every literal is valid too. The greedy result is therefore the
+// greatest placement, which match finds from the right by putting each literal as far right as it
+// goes. It backtracks only to the last "*", because moving a literal left within a segment gains
+// nothing for the segment wildcard before it. Time is linear; see maxRescans.
 func (w *wild) match(s string, pos []int) bool {
 	k := len(w.kinds)
 	if len(s) < w.minLen || !strings.HasPrefix(s, w.lits[0]) || !strings.HasSuffix(s, w.lits[k]) {
@@ -95,23 +96,23 @@ func (w *wild) match(s string, pos []int) bool {
 	switch {
 	case k == 0:
 		return len(s) == floor
-	case k == 1: // as most are
+	case k == 1: // the common case
 		gap := s[floor:e]
 		return w.kinds[0] == wildAny || strings.IndexByte(gap, '/') < 0 && (gap != "" || w.kinds[0] == wildSeg)
 	}
 	slashes := slashFinder{s: s, floor: floor, at: len(s)}
-	star, starAt := 0, 0 // the literal that follows no later "*" and may still move left; its place. 0 is none.
+	star, starAt := 0, 0 // the literal to backtrack to (0 is none), and its offset
 	for i := k - 1; ; i-- {
 		if i == w.first && i > 0 {
 			e = min(e, w.firstEnd(s, floor))
 		}
 		p := w.place(&slashes, i, e)
 		if p < 0 {
-			// A literal behind a star has nowhere to go, and what is before the first star lies where it lies: nothing helps.
+			// Backtracking helps neither a literal next to a star nor the run before the first star.
 			if w.kinds[i] == wildAny || star == 0 || star == w.first {
 				return false
 			}
-			// The segment wildcard left of the star's literal gets no further from another place in the same segment.
+			// Another offset in the same segment would fail too, so move to the previous segment.
 			slash := slashes.before(starAt)
 			if slash < floor {
 				return false
@@ -134,7 +135,7 @@ func (w *wild) match(s string, pos []int) bool {
 	}
 }
 
-// place finds the place furthest right for literal i, so that wildcard i fills the gap from its end to e; -1 if there is none.
+// place returns the rightmost offset of literal i at which wildcard i fills the gap up to e, or -1.
 func (w *wild) place(c *slashFinder, i, e int) int {
 	lit := w.lits[i]
 	lo, hi := c.floor, e // the literal lies in s[lo:hi]
@@ -144,7 +145,7 @@ func (w *wild) place(c *slashFinder, i, e int) int {
 		}
 		slash := c.before(e)
 		if own := strings.LastIndexByte(lit, '/'); own >= 0 && i > 0 {
-			// It lies with its last slash on the last one.
+			// The literal's last slash must be the last slash before e.
 			p := slash - own
 			if p < lo || p+len(lit) > hi || c.s[p:p+len(lit)] != lit {
 				return -1
@@ -168,7 +169,8 @@ func (w *wild) place(c *slashFinder, i, e int) int {
 	return lo + p
 }
 
-// slashFinder finds the last slash before a place. It goes over the bytes between two slashes once, while the places move left.
+// slashFinder finds the last slash before an offset. While the offsets decrease, it reads each byte
+// once.
 type slashFinder struct {
 	s     string
 	floor int

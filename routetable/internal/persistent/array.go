@@ -1,6 +1,6 @@
 package persistent
 
-// Sizes of the pages of a persistent array. A write copies one of each kind on its way: small ones, so that an edit costs little.
+// Page sizes of an Array. A write copies one page of each level, so the pages are small.
 const (
 	leafSize  = 16
 	blockSize = 64
@@ -9,11 +9,12 @@ const (
 	perTrunk  = perBlock * trunkSize
 )
 
-// Owner numbers the edits of a table: what carries an edit's number is that edit's alone and may be changed in place. It is a number, not
-// a pointer, so that pages of plain words hold no pointers at all.
+// Owner identifies an edit. A page that carries the edit's number belongs to that edit alone and is
+// changed in place. It is not a pointer, so that the garbage collector need not scan pages of
+// numbers.
 type Owner uint64
 
-// Array is a persistent array: a copy of it is a snapshot, and a write copies the pages on its way that are not the edit's own yet.
+// Array is a copy-on-write array.
 type Array[T any] struct {
 	root  []*trunk[T]
 	n     int
@@ -35,12 +36,12 @@ type leaf[T any] struct {
 	v     [leafSize]T
 }
 
-// At returns the value at i, which is less than n.
+// At returns element i for reading.
 func (a *Array[T]) At(i int) *T {
 	return &a.root[i/perTrunk].blocks[i/perBlock%trunkSize].leaves[i/leafSize%blockSize].v[i%leafSize]
 }
 
-// Edit returns the place of the value at i, for writing. i is at most n: at n the array grows.
+// Edit returns element i for writing. If i equals the length, the array grows by one.
 func (a *Array[T]) Edit(i int, o Owner) *T {
 	if a.owner != o {
 		a.root = append(make([]*trunk[T], 0, len(a.root)+1), a.root...)
@@ -79,8 +80,8 @@ func (a *Array[T]) Edit(i int, o Owner) *T {
 	return &(*l).v[i%leafSize]
 }
 
-// RefArray is a persistent array of the refs of records. Refs stand in pages, so that the pointers to them are few and stay in the
-// processor's caches.
+// RefArray is a copy-on-write array of record references. It packs several into each element, so
+// that the pointers above them are few and stay in the CPU cache.
 type RefArray struct {
 	pages Array[[slotPage]uint64]
 	n     int
@@ -88,10 +89,10 @@ type RefArray struct {
 
 const slotPage = 4
 
-// At returns the place of slot i, which is less than n.
+// At returns slot i for reading. i must be less than Len.
 func (a *RefArray) At(i int) *uint64 { return &a.pages.At(i / slotPage)[i%slotPage] }
 
-// Edit returns the place of slot i, for writing. The array grows as far as that.
+// Edit returns slot i for writing, and grows the array as needed.
 func (a *RefArray) Edit(i int, o Owner) *uint64 {
 	for i/slotPage > a.pages.n {
 		a.pages.Edit(a.pages.n, o)

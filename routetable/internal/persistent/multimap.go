@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// Multimap is a persistent multimap from hashes to the slots of rows. It does not keep the keys: two of 32 bits may share a hash, and whoever
-// asks looks at the rows. The slots of one hash stand together, so that a name with ten thousand rows costs its neighbours nothing.
+// Multimap is a copy-on-write map from 32-bit hashes to slots. It does not store keys, so the
+// caller must check the slots that it gets.
 //
-// It is a linear hash table: it grows by one bucket at a time, so no edit pays for all. A bucket is one sorted list of words without
-// pointers, hash<<32 | slot.
+// It is a linear hash table: it grows by one bucket at a time, so no edit rehashes everything. A
+// bucket is a sorted list of words, hash<<32 | slot. The slots of one hash are adjacent, so a hash
+// with many slots does not slow its neighbours.
 type Multimap struct {
 	buckets Array[bucket]
 	n       int // words
@@ -24,7 +25,7 @@ type bucket struct {
 // bucketLoad is the mean number of words in a bucket.
 const bucketLoad = 20
 
-// bucketOf is the place of a hash among n buckets.
+// bucketOf returns the index of a hash among n buckets.
 func bucketOf(hash uint32, n int) int {
 	mask := uint32(1)<<bits.Len32(uint32(n-1)) - 1
 	i := int(hash & mask)
@@ -42,7 +43,7 @@ func (m *Multimap) Get(hash uint32) []uint64 {
 	return wordsOf(m.Bucket(hash), hash)
 }
 
-// Bucket returns the words of the bucket of a hash, where the map is not empty.
+// Bucket returns all words in the bucket of a hash. The map must not be empty.
 func (m *Multimap) Bucket(hash uint32) []uint64 {
 	return m.buckets.At(bucketOf(hash, m.buckets.n)).words
 }
@@ -52,7 +53,7 @@ func wordsOf(words []uint64, hash uint32) []uint64 {
 	from := Search(words, uint64(hash)<<32)
 	to := from
 	for to < len(words) && uint32(words[to]>>32) == hash {
-		if to++; to-from == 2*bucketLoad { // they are many: most of a long bucket
+		if to++; to-from == 2*bucketLoad { // A long run is searched, not scanned.
 			n, _ := slices.BinarySearchFunc(words[to:], hash, func(w uint64, hash uint32) int { return cmp.Compare(w>>32, uint64(hash)+1) })
 			to += n
 			break
@@ -61,9 +62,9 @@ func wordsOf(words []uint64, hash uint32) []uint64 {
 	return words[from:to:to]
 }
 
-// Search returns the place of the first word that is not less than w.
+// Search returns the index of the first word that is not less than w.
 func Search(words []uint64, w uint64) int {
-	// Hashes are spread evenly: the place is near where the hash says, but where many words have one hash.
+	// Hashes are spread evenly, so interpolate first. Binary search covers long runs of one hash.
 	n := len(words)
 	i := int(w >> 32 * uint64(n) >> 32)
 	if i < n && words[i] < w {
@@ -94,7 +95,7 @@ func Search(words []uint64, w uint64) int {
 	return lo
 }
 
-// Add files a slot under a hash, and reports whether it was not there already.
+// Add adds a slot under a hash and reports whether it is new.
 func (m *Multimap) Add(hash uint32, slot uint32, o Owner) bool {
 	if m.n >= bucketLoad*m.buckets.n {
 		m.grow(o)
@@ -110,7 +111,7 @@ func (m *Multimap) Add(hash uint32, slot uint32, o Owner) bool {
 	return true
 }
 
-// Remove takes a slot from under a hash and reports whether it was there.
+// Remove removes a slot from a hash and reports whether it was there.
 func (m *Multimap) Remove(hash uint32, slot uint32, o Owner) bool {
 	if m.n == 0 {
 		return false
@@ -128,22 +129,22 @@ func (m *Multimap) Remove(hash uint32, slot uint32, o Owner) bool {
 	return true
 }
 
-// Reserve makes as many buckets as more words ask for.
+// Reserve adds the buckets that more words will need.
 func (m *Multimap) Reserve(more int, o Owner) {
 	for m.n+more > bucketLoad*m.buckets.n {
 		m.grow(o)
 	}
 }
 
-// own makes a bucket writable, with room for a few words.
+// own makes a bucket writable, with spare capacity.
 func (m *Multimap) own(at int, o Owner) *bucket {
 	b := m.buckets.Edit(at, o)
 	if b.owner != o {
-		storage := 4
-		if m.n < bucketLoad/2*m.buckets.n { // there is more to come
-			storage = bucketLoad + 4
+		spare := 4
+		if m.n < bucketLoad/2*m.buckets.n { // Reserve has announced more words.
+			spare = bucketLoad + 4
 		}
-		b.words = append(make([]uint64, 0, len(b.words)+storage), b.words...)
+		b.words = append(make([]uint64, 0, len(b.words)+spare), b.words...)
 		b.owner = o
 	}
 	if len(b.words) == cap(b.words) {
@@ -152,7 +153,7 @@ func (m *Multimap) own(at int, o Owner) *bucket {
 	return b
 }
 
-// grow adds a bucket and moves to it what is its own.
+// grow adds a bucket by splitting an existing one.
 func (m *Multimap) grow(o Owner) {
 	n := m.buckets.n
 	m.buckets.Edit(n, o)

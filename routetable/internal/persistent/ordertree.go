@@ -2,10 +2,11 @@ package persistent
 
 import "slices"
 
-// OrderTree is the rows in table order: a persistent B+ tree of their keys. Its leaves have no pointers.
+// OrderTree is a copy-on-write B+ tree that keeps the routes in table order. Its leaves hold no
+// pointers.
 type OrderTree struct{ root *orderNode }
 
-// OrderKey is where a row stands: by order, then by position, then by slot.
+// OrderKey sorts routes by Order, then Pos, then Slot.
 type OrderKey struct {
 	Pos   int64
 	Order int32
@@ -24,8 +25,8 @@ func (a OrderKey) less(b OrderKey) bool {
 
 type orderNode struct {
 	owner    Owner
-	n        int          // rows beneath
-	keys     []OrderKey   // of a leaf; of an inner node the first key of each child but that the first is a lower bound
+	n        int          // the number of keys in the subtree
+	keys     []OrderKey   // in an inner node, a lower bound of each child's keys
 	children []*orderNode // nil in a leaf
 }
 
@@ -46,7 +47,7 @@ func (n *orderNode) own(o Owner) *orderNode {
 	return fresh
 }
 
-// child is the place of the child that k is or would be in.
+// child returns the index of the child that k belongs in.
 func (n *orderNode) child(k OrderKey) int {
 	i := n.search(k)
 	if i == len(n.keys) || k.less(n.keys[i]) {
@@ -55,7 +56,7 @@ func (n *orderNode) child(k OrderKey) int {
 	return max(i, 0)
 }
 
-// search is the place of the first key that is not less than k.
+// search returns the index of the first key that is not less than k.
 func (n *orderNode) search(k OrderKey) int {
 	lo, hi := 0, len(n.keys)
 	for lo < hi {
@@ -69,7 +70,7 @@ func (n *orderNode) search(k OrderKey) int {
 	return lo
 }
 
-// Add puts a key in. It is not there yet.
+// Add inserts a key that is not in the tree.
 func (t *OrderTree) Add(k OrderKey, o Owner) {
 	if t.root == nil {
 		t.root = &orderNode{owner: o}
@@ -99,8 +100,8 @@ func (n *orderNode) add(k OrderKey, o Owner) (left, right *orderNode) {
 	if k.less(n.keys[i]) {
 		n.keys[i] = k
 	}
-	kid, more := n.children[i].add(k, o)
-	n.children[i] = kid
+	child, more := n.children[i].add(k, o)
+	n.children[i] = child
 	if more == nil {
 		return n, nil
 	}
@@ -115,7 +116,8 @@ func (n *orderNode) add(k OrderKey, o Owner) (left, right *orderNode) {
 	return n.split(i+1, o)
 }
 
-// split cuts a full node in two: in the middle, or where rows are appended, near the end, so that a table that was loaded has full pages.
+// split halves a full node. After an append it splits near the end, so that a loaded table has full
+// pages.
 func (n *orderNode) split(last int, o Owner) (left, right *orderNode) {
 	at := len(n.keys) / 2
 	if last == len(n.keys)-1 {
@@ -128,15 +130,16 @@ func (n *orderNode) split(last int, o Owner) (left, right *orderNode) {
 	} else {
 		right.children = append(make([]*orderNode, 0, len(n.children)-at+8), n.children[at:]...)
 		n.children = append(make([]*orderNode, 0, at), n.children[:at]...)
-		for _, kid := range right.children {
-			right.n += kid.n
+		for _, child := range right.children {
+			right.n += child.n
 		}
 	}
 	n.n -= right.n
 	return n, right
 }
 
-// Merge returns keys with those of the tree, sorted; not ok where two of them have one place.
+// Merge returns keys and the keys of the tree, sorted. It reports false if two have the same order
+// and position.
 func (t *OrderTree) Merge(keys []OrderKey) (all []OrderKey, ok bool) {
 	t.Each(0, func(k OrderKey) bool { keys = append(keys, k); return true })
 	compare := func(a, b OrderKey) int {
@@ -159,7 +162,7 @@ func (t *OrderTree) Merge(keys []OrderKey) (all []OrderKey, ok bool) {
 	return keys, true
 }
 
-// Fill makes the tree one of sorted keys, with full pages.
+// Fill replaces the contents of the tree by sorted keys, in full pages.
 func (t *OrderTree) Fill(keys []OrderKey, o Owner) {
 	var level []*orderNode
 	for len(keys) > 0 {
@@ -172,9 +175,9 @@ func (t *OrderTree) Fill(keys []OrderKey, o Owner) {
 		for len(level) > 0 {
 			n := min(len(level), maxOrderChildren)
 			x := &orderNode{owner: o, children: slices.Clone(level[:n])}
-			for _, kid := range x.children {
-				x.keys = append(x.keys, kid.keys[0])
-				x.n += kid.n
+			for _, child := range x.children {
+				x.keys = append(x.keys, child.keys[0])
+				x.n += child.n
 			}
 			above, level = append(above, x), level[n:]
 		}
@@ -186,7 +189,7 @@ func (t *OrderTree) Fill(keys []OrderKey, o Owner) {
 	}
 }
 
-// Remove takes a key out, which is there.
+// Remove removes a key that is in the tree.
 func (t *OrderTree) Remove(k OrderKey, o Owner) {
 	t.root = t.root.remove(k, o)
 	for t.root != nil && len(t.root.children) == 1 {
@@ -194,7 +197,8 @@ func (t *OrderTree) Remove(k OrderKey, o Owner) {
 	}
 }
 
-// remove returns the node without k, nil where nothing is left. Nodes are joined only when they are empty: rows come and go at random.
+// remove returns the node without k, or nil if it is then empty. Nodes are never merged, because
+// routes come and go at random.
 func (n *orderNode) remove(k OrderKey, o Owner) *orderNode {
 	if n.n == 1 {
 		return nil
@@ -207,8 +211,8 @@ func (n *orderNode) remove(k OrderKey, o Owner) *orderNode {
 		return n
 	}
 	i := n.child(k)
-	if kid := n.children[i].remove(k, o); kid != nil {
-		n.children[i] = kid
+	if child := n.children[i].remove(k, o); child != nil {
+		n.children[i] = child
 	} else {
 		n.keys = append(n.keys[:i], n.keys[i+1:]...)
 		n.children = append(n.children[:i], n.children[i+1:]...)
@@ -216,7 +220,7 @@ func (n *orderNode) remove(k OrderKey, o Owner) *orderNode {
 	return n
 }
 
-// Each gives the slots in table order, from the nth on.
+// Each yields the keys in order, skipping the first from.
 func (t *OrderTree) Each(from int, yield func(OrderKey) bool) {
 	if t.root != nil {
 		t.root.each(from, yield)
@@ -232,12 +236,12 @@ func (n *orderNode) each(from int, yield func(OrderKey) bool) bool {
 		}
 		return true
 	}
-	for _, kid := range n.children {
-		if from >= kid.n {
-			from -= kid.n
+	for _, child := range n.children {
+		if from >= child.n {
+			from -= child.n
 			continue
 		}
-		if !kid.each(from, yield) {
+		if !child.each(from, yield) {
 			return false
 		}
 		from = 0
@@ -245,7 +249,7 @@ func (n *orderNode) each(from int, yield func(OrderKey) bool) bool {
 	return true
 }
 
-// Rank is how many keys are less than k.
+// Rank returns the number of keys less than k.
 func (t *OrderTree) Rank(k OrderKey) int {
 	rank := 0
 	for n := t.root; n != nil; {
@@ -253,15 +257,15 @@ func (t *OrderTree) Rank(k OrderKey) int {
 			return rank + n.search(k)
 		}
 		i := n.child(k)
-		for _, kid := range n.children[:i] {
-			rank += kid.n
+		for _, child := range n.children[:i] {
+			rank += child.n
 		}
 		n = n.children[i]
 	}
 	return rank
 }
 
-// Len is the number of rows.
+// Len returns the number of keys.
 func (t *OrderTree) Len() int {
 	if t.root == nil {
 		return 0
@@ -269,7 +273,7 @@ func (t *OrderTree) Len() int {
 	return t.root.n
 }
 
-// Around returns the keys next to k on either side, which need not be in the tree itself.
+// Around returns the neighbours of k, which need not be in the tree.
 func (t *OrderTree) Around(k OrderKey) (before, after OrderKey, hasBefore, hasAfter bool) {
 	at := t.Rank(k)
 	from := max(at-1, 0)

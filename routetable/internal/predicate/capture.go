@@ -2,12 +2,11 @@ package predicate
 
 import "github.com/fingerpost/fingerpost/routetable/internal/pattern"
 
-// Capture is what a placeholder of a predicate took.
+// Capture is what a placeholder matched.
 type Capture struct{ Name, Value string }
 
-// Capture appends to dst what the placeholders took in the tests that make the predicate hold, in their order: where a name occurs twice the
-// later counts. suffix is what a PathPrefix left of the path, without "/" around it; hasSuffix whether there was one. The predicate holds: Match
-// said so, or the row was found with the same properties.
+// Capture appends what the placeholders matched in the tests that make the predicate hold. The
+// predicate must hold. suffix is the rest of the path after a PathPrefix, without outer slashes.
 func (w *When) Capture(dst []Capture, property func(string) (string, bool)) (captures []Capture, suffix string, hasSuffix bool) {
 	c := capturer{property: property, captures: dst}
 	switch {
@@ -24,8 +23,8 @@ func (w *When) Capture(dst []Capture, property func(string) (string, bool)) (cap
 
 // isConjunction reports whether n is a test, or tests that all have to hold.
 func (n *expr) isConjunction() bool {
-	for _, kid := range n.operands {
-		if kid.kind != 'p' {
+	for _, operand := range n.operands {
+		if operand.kind != 'p' {
 			return false
 		}
 	}
@@ -40,7 +39,7 @@ type capturer struct {
 	hasSuffix bool
 }
 
-// node evaluates n. What tests below it took is kept where it holds, and is not where it does not.
+// node evaluates n, and keeps the captures below n only if n holds.
 func (c *capturer) node(n *expr) bool {
 	before := *c
 	switch n.kind {
@@ -51,8 +50,8 @@ func (c *capturer) node(n *expr) bool {
 		*c = before
 		return holds
 	}
-	for _, kid := range n.operands {
-		if c.node(kid) != (n.kind == '&') {
+	for _, operand := range n.operands {
+		if c.node(operand) != (n.kind == '&') {
 			if n.kind == '&' {
 				*c = before
 			}
@@ -70,7 +69,7 @@ func (c *capturer) test(t *test) bool {
 	return true
 }
 
-// record keeps what a test took that holds.
+// record keeps the captures of a test that holds.
 func (c *capturer) record(t *test) {
 	if !t.captures() {
 		return
@@ -83,12 +82,12 @@ func (c *capturer) record(t *test) {
 	}
 }
 
-// maxCover is how many patterns Cover gives at most.
+// maxCover limits the patterns that Cover returns.
 const maxCover = 16
 
-// Cover gives patterns that together fit every address for which the predicate can hold, where an address is prefix and behind it the path
-// without "/" at its ends. It is what a row with this predicate has for patterns, so that the table looks at the predicate of few rows.
-// Prefix is taken as it is written, without wildcards.
+// Cover returns patterns that together match prefix followed by each path, without outer slashes,
+// for which the predicate can hold. Routes with these patterns let the index rule out most
+// predicates. The prefix is literal.
 func (w *When) Cover(prefix string) []string {
 	p, _ := pattern.Quote(prefix)
 	paths := w.root.cover()
@@ -107,7 +106,7 @@ type covering struct {
 
 var coverAll = []covering{{"*", 0}}
 
-// cover gives patterns of the paths that n can hold for.
+// cover returns patterns of the paths for which n can hold.
 func (n *expr) cover() []covering {
 	switch n.kind {
 	case 'p':
@@ -116,16 +115,16 @@ func (n *expr) cover() []covering {
 		}
 	case '&':
 		best := coverAll
-		for _, kid := range n.operands {
-			if c := kid.cover(); least(c) > least(best) || least(c) == least(best) && len(c) < len(best) {
+		for _, operand := range n.operands {
+			if c := operand.cover(); least(c) > least(best) || least(c) == least(best) && len(c) < len(best) {
 				best = c
 			}
 		}
 		return best
 	case '|':
 		var all []covering
-		for _, kid := range n.operands {
-			all = append(all, kid.cover()...)
+		for _, operand := range n.operands {
+			all = append(all, operand.cover()...)
 		}
 		if all = distinctCovers(all); len(all) <= maxCover {
 			return all

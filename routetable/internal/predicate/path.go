@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// pathPattern is the pattern of a host or a path, taken apart at its separator.
+// pathPattern is the pattern of a host or a path, split at its separator.
 type pathPattern struct {
 	separator byte
-	prefix    bool // it fits more parts too
-	never     bool // it fits nothing: the pattern of Host or Path is empty
+	prefix    bool // further parts may follow
+	never     bool // the pattern of Host or Path is empty, so nothing matches
 	named     bool // a placeholder has a name
 	leadParts int32
-	lead      string // the first led parts, which are literal, with separators between them
+	lead      string // the first leadParts parts, which are literal, joined by the separator
 	parts     []segment
 }
 
@@ -22,7 +22,7 @@ type segment struct {
 	lit  string
 	wild bool
 	name string         // of a placeholder; may be empty
-	re   *regexp.Regexp // of a placeholder; nil is any text but none
+	re   *regexp.Regexp // of a placeholder; nil is any non-empty text
 }
 
 // Errors of a pattern.
@@ -39,9 +39,9 @@ var (
 //	literal     = text without separator; \{ is a {
 //	placeholder = "{" [ name ] [ ":" regex ] "}" | "{^" regex "}"
 //
-// Without a regex a placeholder is one character or more. It ends at the "}" that fits its "{", where what is behind a backslash does not
-// count; where none fits (a "{" alone in the regex), at the first one that is not behind a backslash. In a host the colons in a regex are dropped, as
-// they are there where components were first routed.
+// A placeholder without a regex matches any non-empty part. It ends at the "}" that balances its "{",
+// or at the first "}" if none does; escaped braces do not count. In a host pattern the colons of a
+// regex are dropped, as KubeFox does.
 func (p *pathPattern) parse(text string, separator byte, prefix bool) error {
 	p.separator, p.prefix = separator, prefix
 	for at := 0; at < len(text); {
@@ -99,7 +99,7 @@ func (one *segment) placeholder(text string, at int, separator byte) (int, error
 	}
 	one.wild = true
 	var re string
-	if strings.HasPrefix(body, "^") { // an array of a template: it has no name
+	if strings.HasPrefix(body, "^") { // a regex without a name
 		re = body
 	} else if one.name, re, _ = strings.Cut(body, ":"); separator == '.' {
 		re = strings.ReplaceAll(re, ":", "")
@@ -112,7 +112,7 @@ func (one *segment) placeholder(text string, at int, separator byte) (int, error
 	return at, err
 }
 
-// closing is the place of the } that closes the { at open, or -1.
+// closing returns the offset of the "}" that closes the "{" at open, or -1.
 func closing(text string, open int) int {
 	depth, first := 0, -1
 	for i := open; i < len(text); i++ {
@@ -144,15 +144,15 @@ func (p *pathPattern) trim(text string) string {
 	return text
 }
 
-// match reports whether the text of the host or path fits; there is whether there is one. Separators at its ends do not matter, and between
-// two that stand together is an empty part.
-func (p *pathPattern) match(text string, there bool) bool {
+// match reports whether a host or path matches. Separators at its ends are ignored, and two
+// adjacent separators enclose an empty part.
+func (p *pathPattern) match(text string, present bool) bool {
 	if p.never {
 		return false
 	}
 	rest, more := p.trim(text), true
 	if len(p.parts) == 0 {
-		return p.prefix || there && rest == ""
+		return p.prefix || present && rest == ""
 	}
 	if p.leadParts > 0 {
 		if !strings.HasPrefix(rest, p.lead) {
@@ -196,7 +196,7 @@ func (one *segment) match(text string) bool {
 	return text != ""
 }
 
-// capture appends what the placeholders took of a text that fits, and gives what is behind the parts of a prefix.
+// capture appends what the placeholders matched, and returns the text after the last part.
 func (p *pathPattern) capture(dst []Capture, text string) (captures []Capture, suffix string) {
 	rest := p.trim(text)[len(p.lead):]
 	if p.leadParts > 0 && rest != "" {

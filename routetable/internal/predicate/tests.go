@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// test is one predicate of a when, compiled.
+// test is one compiled call, such as Path("/a").
 type test struct {
 	kind  testKind
 	any   bool   // {}: any value
@@ -29,8 +29,8 @@ const (
 	testPath
 )
 
-// testsByName are the predicates by name: how many arguments each takes (-1 is any number), and what makes it of them. at is the argument
-// that is wrong, or -1.
+// testsByName gives each test's number of arguments (-1 is any) and its constructor. On an error,
+// at is the index of the bad argument, or -1.
 var testsByName = map[string]struct {
 	arguments int
 	make      func(t *test, args []string) (at int, err error)
@@ -58,14 +58,13 @@ var testsByName = map[string]struct {
 
 const testNames = "All, Property, Type, Method, Header, Query, Host, Path, PathPrefix"
 
-// HeaderProperty is the name of the property that Header(k, …) reads: the values of an HTTP header.
+// HeaderProperty returns the name of the property that Header(k, …) reads.
 func HeaderProperty(k string) string { return "header:" + textproto.CanonicalMIMEHeaderKey(k) }
 
-// QueryProperty is the name of the property that Query(k, …) reads: the values of a parameter of an HTTP query.
+// QueryProperty returns the name of the property that Query(k, …) reads.
 func QueryProperty(k string) string { return "query:" + k }
 
-// JoinValues is the text of a property that has several values: they are separated by line feeds; a backslash is written before a
-// backslash, and a line feed in a value as "\n". No value at all is no property.
+// JoinValues implements routetable.JoinValues.
 func JoinValues(values []string) string {
 	if len(values) == 1 && strings.IndexByte(values[0], '\n') < 0 && strings.IndexByte(values[0], '\\') < 0 {
 		return values[0]
@@ -85,7 +84,7 @@ var (
 	valueUnescape = strings.NewReplacer(`\\`, `\`, `\n`, "\n")
 )
 
-// compare makes a test of a property's text, or texts, against a value.
+// compare makes t a comparison of a property with a value or a {regex}.
 func (t *test) compare(kind testKind, name, key, value string) (at int, err error) {
 	if name == "" {
 		return -1, errors.New("the property has no name")
@@ -102,7 +101,7 @@ func (t *test) compare(kind testKind, name, key, value string) (at int, err erro
 
 // wholeRegexp compiles a regular expression that a whole text has to match.
 func wholeRegexp(body string) (*regexp.Regexp, error) {
-	if _, err := regexp.Compile(body); err != nil { // alone, lest a ")" closes our group
+	if _, err := regexp.Compile(body); err != nil { // A stray ")" must not close the group below.
 		return nil, err
 	}
 	return regexp.Compile(`\A(?:` + body + `)\z`)
@@ -152,7 +151,7 @@ func (t *test) matchValue(v string) bool {
 	return v == t.value
 }
 
-// matchAnyValue reports whether one of the values in the text fits.
+// matchAnyValue reports whether one of the joined values in text matches.
 func (t *test) matchAnyValue(text string) bool {
 	for {
 		v, rest, more := strings.Cut(text, "\n")

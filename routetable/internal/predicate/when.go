@@ -13,9 +13,8 @@ const (
 	maxWhenDepth = 64
 )
 
-// When is a compiled predicate over the properties of a message.
-//
-// What an evaluation looks at lies together: of many predicates each is not in the processor's cache, and every pointer on the way is waited for.
+// When is a compiled predicate. The first step is stored inline, so that evaluating a simple
+// predicate follows few pointers.
 type When struct {
 	code          []step
 	captures      bool // a test captures something
@@ -26,9 +25,9 @@ type When struct {
 	root *expr
 }
 
-// step is one step: a test with where to go on. Steps only go forward, so evaluation ends.
+// step is a test and the steps that follow it. Steps only lead forward, so evaluation ends.
 type step struct {
-	yes int32 // the next step if the test holds; whenTrue and whenFalse end
+	yes int32 // the next step if the test holds; stepTrue and stepFalse end the evaluation
 	no  int32
 	test
 }

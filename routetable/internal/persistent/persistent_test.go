@@ -1,0 +1,94 @@
+package persistent
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// checkVersions applies random edits to a structure and to a set of numbers. It then compares every
+// earlier copy of the structure with the set as it was at that time.
+func checkVersions[T any](t *testing.T, toggle func(x *T, n uint32, add bool, o Owner), list func(x *T) []uint32) {
+	rnd := rand.New(rand.NewPCG(1, 2))
+	var current T
+	var versions []T
+	var want [][]uint32
+	set := map[uint32]bool{}
+	for owner := Owner(1); owner <= 20; owner++ {
+		for range 500 {
+			n := rnd.Uint32N(numbers)
+			toggle(&current, n, !set[n], owner)
+			if set[n] = !set[n]; !set[n] {
+				delete(set, n)
+			}
+		}
+		versions, want = append(versions, current), append(want, slices.Sorted(maps.Keys(set)))
+	}
+	for i := range versions {
+		if got := list(&versions[i]); !slices.Equal(got, want[i]) {
+			t.Fatalf("version %d differs: it has %d numbers, want %d", i, len(got), len(want[i]))
+		}
+	}
+}
+
+const numbers = 8000
+
+func TestRefArrayKeepsEveryVersion(t *testing.T) {
+	checkVersions(t, func(a *RefArray, n uint32, _ bool, o Owner) { *a.Edit(int(n), o) ^= 1 },
+		func(a *RefArray) (all []uint32) {
+			for i := range a.Len() {
+				if *a.At(i) == 1 {
+					all = append(all, uint32(i))
+				}
+			}
+			return all
+		})
+}
+
+func TestMultimapKeepsEveryVersion(t *testing.T) {
+	const hashes = 300
+	hash := func(n uint32) uint32 { return n % hashes * 2654435761 }
+	checkVersions(t, func(m *Multimap, n uint32, add bool, o Owner) {
+		if add && !m.Add(hash(n), n, o) || !add && !m.Remove(hash(n), n, o) {
+			t.Fatalf("%d, add %v: no change", n, add)
+		}
+	}, func(m *Multimap) (all []uint32) {
+		for n := range uint32(hashes) {
+			for _, word := range m.Get(hash(n)) {
+				all = append(all, uint32(word))
+			}
+		}
+		stored := 0
+		for i := range m.buckets.n {
+			words := m.buckets.At(i).words
+			if stored += len(words); !slices.IsSorted(words) {
+				t.Errorf("bucket %d is not sorted", i)
+			}
+		}
+		if stored != m.Len() || stored != len(all) {
+			t.Errorf("the buckets hold %d words, Len is %d, Get finds %d", stored, m.Len(), len(all))
+		}
+		slices.Sort(all)
+		return all
+	})
+}
+
+func TestOrderTreeKeepsEveryVersion(t *testing.T) {
+	checkVersions(t, func(tree *OrderTree, n uint32, add bool, o Owner) {
+		if key := (OrderKey{Order: int32(n / 100), Pos: int64(n % 100), Slot: n}); add {
+			tree.Add(key, o)
+		} else {
+			tree.Remove(key, o)
+		}
+	}, func(tree *OrderTree) (all []uint32) {
+		tree.Each(0, func(k OrderKey) bool {
+			if got := tree.Rank(k); got != len(all) {
+				t.Fatalf("the rank of %v is %d, want %d", k, got, len(all))
+			}
+			all = append(all, k.Slot)
+			return true
+		})
+		return all
+	})
+}
