@@ -198,19 +198,7 @@ func (h *history) since(s *Snapshot, revision uint64) ([]*historyEntry, error) {
 	return slices.Clone(kept[first:]), nil
 }
 
-// historyBytes gives the entries, oldest first, each as readEntry reads it. What it gives is not used again.
-func (t *Table) historyBytes(yield func([]byte) bool) {
-	t.mu.Lock()
-	entries := slices.Clone(t.history.entries)
-	t.mu.Unlock()
-	for _, x := range entries {
-		if !yield(x.appendTo(nil)) {
-			return
-		}
-	}
-}
-
-// restoreHistory appends an entry that historyBytes or a journal gave, oldest first, before the table is used. Where entries do not follow
+// restoreHistory appends an entry that a snapshot or a journal gave, oldest first, before the table is used. Where entries do not follow
 // each other, those before the gap are listed and cannot be undone.
 func (t *Table) restoreHistory(entry []byte) error {
 	x, err := readEntry(entry)

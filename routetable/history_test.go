@@ -623,3 +623,15 @@ func BenchmarkHistoryRecord(b *testing.B) {
 		c.Revision++
 	}
 }
+
+// historyBytes gives the entries, oldest first, each as readEntry reads it. What it gives is not used again.
+func (t *Table) historyBytes(yield func([]byte) bool) {
+	t.mu.Lock()
+	entries := slices.Clone(t.history.entries)
+	t.mu.Unlock()
+	for _, x := range entries {
+		if !yield(x.appendTo(nil)) {
+			return
+		}
+	}
+}
