@@ -1,94 +1,121 @@
-// Package routetable is the live, ordered table of routes: pattern → address, asserted by an origin.
+// Package routetable is the live, ordered table of routes. A route maps a pattern to an address and
+// belongs to an origin: an operator, a table file, or the connection that subscribed. Columns such
+// as pick and timeout say how the route is used. Much of the API calls a route a row.
 //
-// Read Table.Plan first (every edit goes through it), then Snapshot.LookupInto (what an address finds), then Snapshot.Resolve (where that
-// leads). The rest serves these three:
+// Read [Snapshot.LookupInto] first, then [Table.Plan], which every edit goes through. The package
+// uses no network. A Route, Group or Match that the table returns is shared and must not be changed.
 //
-//	route.go, columns.go, group.go  a row and its columns; a column as text; what a lookup gives
-//	op.go, verbs.go         edits and what they answer
-//	table.go, turn.go       the table, its watchers; the line of edits, and batches of them that go to disk together
-//	ops.go, edit.go         how an edit is done: ops, verb by verb, on a snapshot under way that nobody sees yet
-//	bulk.go                 many rows at once, on all processors
-//	snapshot.go             the immutable table that readers hold
-//	record.go, arena.go     a row as bytes without pointers, and the chunks that hold them
-//	parray.go, hmap.go, order.go    persistent array, multimap and tree: records by slot, slots by hash, rows in table order
-//	index.go, outline.go    which rows may fit an address
-//	compact.go              the same in a table of few rows
-//	cache.go                rows made of records; what addresses led to, and whether that still holds
-//	pattern.go, wild.go, glob.go    dialects of patterns; their matchers
-//	lookup.go, expand.go    groups, match modes, fallback, the routing address; "$1" in addresses, and whether the result may be used
-//	hop.go                  addresses taken apart, canonical text
-//	when.go                 predicates over message properties
-//	resolve.go, cycle.go    names that lead to names
-//	object.go               named texts beside the rows
-//	emptied.go              patterns whose rows are gone
-//	state.go, replay.go     the table on disk: what is written of a change and of a table, and how a table is made of that again
-//	history.go, command.go  who changed what, and when
-//	undo.go, diff.go, rollback.go   earlier revisions: how they are remembered, compared, brought back
-//	explain.go, lint.go     for people
-//	file.go, expect.go      table files and their own tests
-//	decode.go, form.go, field.go    a file as a person saved it: its encoding, its form, its unquoted fields
-//	arrow.go, arrowline.go, arrowwrite.go   the arrow form: its lines, their tokens, its writer
-//	yamlscan.go, yaml.go, yamlwrite.go      the YAML form: a pass before the parser, its reader, its writer
-//	released.go             how a file that release 0.1.0 stored is recognised
-//	keep.go, keepyaml.go, keeparrow.go      edits of a table file that leave the rest of its text alone
+// # Files
 //
-// A lookup asks the match cache (cache.go). What is not there it asks of the index: rows are filed under hashes in one multimap (a literal
-// under itself; a wildcard form under its literal segments, a cut of its prefix or a gram of its literals, whichever has the fewest
-// rows), and filters of bits tell which of the address's own keys are worth a look. Each slot that comes out leads by the array of refs to its
-// record; the row is taken from the row cache, or made of its record where the record may fit, and matched. A lookup waits for memory more than
-// for anything else, so each step is done for all candidates before the next. The rows are sorted into table order, and lookup.go makes
-// groups of them. Tables of few rows, of which most are, have a simpler index of the whole snapshot, made when lookups have asked for it often
-// enough: sets of rows by the segments that they take.
+//	routes     route.go, columns.go, target.go; expand.go substitutes "$1" in addresses
+//	lookups    lookup.go, group.go, snapshot.go, cache.go; resolve.go follows names that lead to names
+//	indexes    index.go, outline.go; compact.go for small tables
+//	memory     record.go encodes a route as bytes; arena.go holds the records
+//	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (each verb),
+//	           edit.go, bulk.go, cycle.go; object.go (named texts); emptied.go (patterns that lost their routes)
+//	disk       state.go writes, replay.go reads
+//	history    history.go, command.go, undo.go, diff.go, rollback.go
+//	diagnosis  explain.go, lint.go
+//	files      file.go, decode.go, form.go, field.go, expect.go; arrow*.go and yaml*.go (the two formats);
+//	           keep*.go (edits that preserve the rest of a file); released.go (files of release 0.1.0)
 //
-// An edit (Plan, by whoever has the turn) copies the newest snapshot, which is a handful of words, and does its ops on the copy: it writes
-// a record behind the others in the arena, its ref to the row's slot, the row's place to the order tree, its hashes to the index. Each copies
-// the pages on its way at their first write in that batch of edits, and no other, so published snapshots stay as they are. finish says what changed and
-// files it with the recent changes, by which caches tell what still holds. Edits that were asked for while others were being done
-// or written are one batch: whoever has the turn does them in order, writes them to the journal where there is one, syncs once, publishes, and
-// tells the watchers. A batch that cannot be written takes the table back to the snapshot that readers have.
+// address.go, pattern.go and when.go export parts of the sub-packages internal/address (addresses and
+// the list of schemes), internal/pattern (the matchers) and internal/predicate (the when column).
+// internal/persistent has the copy-on-write structures of a snapshot.
 //
-// There is no network and no log here. A Route, Group or Match that the table gave out is shared and must not be written to.
+// # A lookup
 //
-// # Where Messenger decides otherwise
+// A lookup takes no lock. It reads one immutable [Snapshot].
 //
-// Patterns, expansion and the parsing of addresses are those of Apache Qpid Proton's Messenger 0.37, whose observed behaviour is in
-// testdata/messenger. All of its translations hold here under match first, as the result of Explain, and its addresses are taken apart
-// in the same way, but for these differences, which are meant (refusedHere in messenger_test.go lists the addresses):
+//  1. Snapshot.look asks the match cache. An entry stays valid until a change touches its address
+//     (recentChanges.touches). Callers with caches of their own use [Snapshot.ChangedSince].
+//  2. On a miss, index.find hashes parts of the address and collects candidate slots from one
+//     multimap. A literal pattern is indexed by its text, a wildcard pattern by its rarest literal
+//     part. Bit filters skip the hashes that have no routes.
+//  3. Snapshot.matchSlots follows each slot to its record, gets the Route from the route cache or
+//     decodes it, and matches its pattern. Records hold no pointers, so the garbage collector does
+//     not scan them.
+//  4. Snapshot.compute takes the matches in table order (order, then position), applies when, the
+//     match mode and fallback, and returns groups.
 //
-//   - a pattern escapes "*", "%" and "\" by "\"; "${1}" is a group
-//   - a group number that overflows is a group that is not there; Messenger's wraps
-//   - an address is refused where its host or port is empty, its port is no number up to 65535 (so there are no service names), or it
-//     is an IPv6 address without brackets (fe80::1%eth0, ::1), or its host holds "@", "[" or "]" (u@v@host, which has no
-//     canonical text, and of which v is more likely a user than a host)
-//   - scheme and host fold case: AMQPS is TLS, and 05672 is 5672
-//   - reserved schemes win over host and port: topic:5672 is a name
-//   - a null row discards; Messenger's sends to the last address used
+// # An edit
 //
-// # Decisions that the design leaves open
+//  1. [Table.Plan] queues the request. One caller at a time holds Table.turn and runs all queued
+//     requests as a batch (Table.do).
+//  2. edit.do applies each op to a copy of the newest snapshot. A page is copied at its first write,
+//     so published snapshots do not change. edit.finish lists the changes.
+//  3. With a state directory, Table.commit writes the batch to the journal and syncs once. If that
+//     fails, the table returns to the snapshot that readers have.
+//  4. Table.publish makes the new snapshot visible, and the watchers are told.
 //
-//   - A glob: pattern has no groups but $0; $1 in its row is empty and warned about. It does not match addresses over 4 KiB.
-//   - Of relay:, rpc:, comp: and node: names the first matching group is used, of web: names the first matching row.
-//   - In match mode first the optional rows that stand before the winning pattern's first counting row are used too, those behind it not.
-//   - An add compares only the columns that it names with a row that is there; a group's balance is inherited where it is not named.
-//   - An insert takes its anchor's order where none is named. After a pattern means after its last row.
-//   - A replace keeps the row's id, origin, position, note and name; every other column that is not named is reset, order too.
-//   - A system row is neither configured nor learned: verbs without an origin do not touch it, and it is not stored.
-//   - A load with an origin (file:NAME) replaces the rows of that origin alone; a row that another configured origin asserts already
-//     stays that one's, with a warning. The rows of a file stay together where they stood, whatever of them changes.
-//   - An edit keeps a row's origin, a load too: it makes operator rows of what is new.
-//   - Marks (Author.Marks) are kept with the rows, in the same step: which content of a table file is in force.
-//   - A rollback gives rows the positions that they had. Where rows were renumbered since, or a learned row has taken a position, it numbers
-//     all anew, and learned rows stay behind the configured row that they stand behind, of those that keep their places.
-//   - An entry of the history that is older than 30 days goes with the next change, not by itself.
-//   - Positions are unique among the rows of one order: a row that would share one is put just behind the row that has it.
-//   - An id is a slot (low 32 bits) and a serial. Slots are used again, with another serial, so an id does not come to mean another row.
-//   - A record on disk with a right checksum and a bad frame, column or wildcard pattern is an error of Open. One whose address or predicate
-//     cannot be used is a row that leads nowhere, with a problem: one bad row does not keep the others from being used.
-//   - Caches only save work: what a lookup gives is what its own snapshot says, whatever other snapshots left in them. An entry holds from
-//     the generation that it was made at up to the last one that is known not to have touched it. An address is kept when it is missed the
-//     second time, up to 1 KiB, and never what depends on a predicate.
-//   - After a restart the generation goes on from the last change on disk, so numbers that only changes of live rows had come again.
-//   - An inner row is optional where it or a row outside is; the outer timeout and retry override where they are set.
-//   - Text of a capture never supplies a reserved scheme or "null", dynamic-host or not.
-//   - Userinfo is masked whole: amqp://***@host.
+// # The state directory
+//
+// [Open] keeps a table in a directory. Each change is one journal entry: the records of the changed
+// routes, the ids of the removed ones, and the history entry. When the journal outgrows the table
+// and 8 MiB, a snapshot file replaces it. Routes of a live connection ([Live]) and system routes are
+// not stored. The package internal/store/journal does framing, checksums, fsync and repair.
+//
+// # Adding a column
+//
+//  1. Add the field to [Route] (route.go).
+//  2. In columns.go add a Col constant at the end, and an entry to columns. Table files, JSON, diffs,
+//     the history and the verbs then know the column. If the field can hold an invalid value, refuse
+//     that in checkColumns. A With function in op.go is optional.
+//  3. In record.go add a tag at the end, write it in appendRecord and read it in record.row. Older
+//     routers refuse the tag, so it needs a new format version and fixtures; see versionTargets.
+//  4. Add a value to sampleValues in columns_test.go, which then checks steps 2 and 3.
+//  5. Add the flag to columnFlags (internal/ctl/edit.go), the management attribute to
+//     routeKind.reader (internal/admin/route.go), and a line to the manual.
+//  6. Use the field where it takes effect: Match.Route has it.
+//
+// # Differences from Qpid Messenger
+//
+// Patterns, expansion and address parsing follow Apache Qpid Proton's Messenger 0.37, whose observed
+// behaviour is in testdata/messenger. Under match first, Explain gives the same translations, with
+// these intended differences:
+//
+//   - In a pattern "\" escapes "*", "%" and "\". In an address "${1}" is a group.
+//   - A group number that overflows names no group; in Messenger it wraps.
+//   - ParseHop refuses more addresses, including service names as ports and "@", "[" or "]" in a host.
+//   - Scheme, host and port are normalised: AMQPS is TLS, and 05672 is 5672.
+//   - A reserved scheme wins over host and port: topic:5672 is a name.
+//   - A null route discards; Messenger sends to the last address used.
+//
+// # Details
+//
+// Lookups:
+//
+//   - A glob: pattern has no groups but $0; $1 in its route is empty and causes a warning.
+//   - In match mode first, optional routes are used if they precede the first counting route of the
+//     winning pattern.
+//   - A route reached through a name is optional if it or an outer route is. An outer timeout or
+//     retry overrides the inner one.
+//   - Captured text never supplies a reserved scheme or "null", even with dynamic-host.
+//   - Caches never change a result. An address of up to 1 KiB is cached at its second miss, and
+//     predicates are evaluated every time.
+//
+// Edits:
+//
+//   - An add compares only the columns that it names with an existing route. It inherits the group's
+//     balance unless it names one.
+//   - An insert takes its anchor's order unless it names one. "After a pattern" means after the
+//     pattern's last route.
+//   - A replace keeps id, origin, position, note and name, and resets every other unnamed column.
+//   - Edits and loads keep a route's origin. New routes of a load without an origin are the operator's.
+//   - A load with an origin (file:NAME) replaces only that origin's routes, which stay together in
+//     their place. A route that another configured origin has already stays there, with a warning.
+//   - Verbs without an origin do not touch system routes.
+//   - Positions are unique within one order: a route that would share one goes just after it.
+//   - An id is a slot (the low 32 bits) and a serial. A reused slot gets a new serial.
+//
+// History and state:
+//
+//   - A rollback restores positions. If routes were renumbered since, or a learned route has taken a
+//     position, it renumbers all, and each learned route stays after the configured one before it.
+//   - History entries older than 30 days are dropped at the next change.
+//   - Author.Marks are stored in the same step as the routes.
+//   - A record with a valid checksum but a bad frame, column or wildcard pattern makes Open fail. A
+//     record with an unusable address or predicate becomes a route with a Problem.
+//   - After a restart the generation continues from the last stored change, so generations that only
+//     live routes used occur again.
 package routetable
