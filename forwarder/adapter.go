@@ -7,38 +7,42 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// What the adapters of other protocols see of the node: the outlets of their schemes (Handle, Scheme, Outlet, Copy), and the way in for
-// what their connections send (Inlet). Their connections ask for rows by commands (admin.Subscribe, admin.Withdraw).
+// This file is what an adapter of another protocol needs to act as an Outlet. It sends through an
+// Inlet, and changes routes by commands (admin.Subscribe, admin.Withdraw).
 
-// Handle has the hops of a scheme reached by s, as "relay-conn:7" by that of "relay-conn". Where the scheme is one of names ("event"), messages to its
-// names go to s as they are, and s does what the table says of them. Call it before the node listens.
+// Handle registers s for the hops of a scheme: "relay-conn" for the hop "relay-conn:7". For a scheme
+// of names, such as "event", the node does not look the names up; it passes their messages to s,
+// which follows the table itself. Call Handle before the node listens.
 func (n *Node) Handle(scheme string, s Scheme) { n.schemes[scheme] = s }
 
-// Source is what the inlet that the message came by was made with; nil for one that came over AMQP.
+// Source returns the InletOptions.Source of the message's inlet, or nil if it came over AMQP.
 func (m *Message) Source() any { return m.extras().source }
 
-// Tag is what the inlet had as its Tag when the message was sent; 0 for one that came over AMQP.
+// Tag returns the inlet's Tag at the time the message was sent, or 0 if it came over AMQP.
 func (m *Message) Tag() int64 { return m.extras().tag }
 
-// Keep makes the copy's message one that outlives Deliver: what an outlet keeps until later.
+// Keep makes the message's payload outlive the call of Deliver. An outlet that queues a copy calls
+// it.
 func (c *Copy) Keep() { c.in.retainPayload() }
 
-// Expires is when a copy that was not sent is given back (Released), and whether it is the message's life that ends then (Expired).
+// Expires returns when an unsent copy has to be given back. If life is true, its time to live ends
+// then, and its outcome is Expired; otherwise it is released.
 func (c *Copy) Expires() (at time.Time, life bool) {
 	return time.Unix(0, c.expires), c.in.isExpired(c.expires)
 }
 
-// Expired is the outcome of a copy whose message's life was over before it was sent.
+// Expired returns the outcome of a copy whose time to live ended before it was sent.
 func Expired() Outcome { return expiredOutcome() }
 
-// Rejected is the outcome of a copy that its hop cannot take, and why.
+// Rejected returns the outcome of a copy that its hop cannot take.
 func Rejected(condition wire.Symbol, text string) Outcome { return rejected(condition, text) }
 
-// Property gives a property of the message as text: an application property, else a standard one by its name in the specification ("reply-to",
-// "correlation-id"). ok is false where there is none, or one without a text.
+// Property returns an application property as text, or else the standard property of that name
+// ("reply-to", "correlation-id"). ok is false if there is none, or if it has no text form.
 func (m *Message) Property(name string) (text string, ok bool) { return m.property(name) }
 
-// Data gives the body of a message whose body is one data section, aliasing the payload, and its content-type.
+// Data returns the body and the content-type of a message whose body is one data section. The result
+// aliases the payload.
 func (m *Message) Data() (data []byte, contentType string, ok bool) {
 	var s wire.Sections
 	if wire.ScanMessage(m.Payload, &s) != nil {
@@ -53,7 +57,7 @@ func (m *Message) Data() (data []byte, contentType string, ok bool) {
 	return data, contentType, true
 }
 
-// SettleAll gives copies one outcome: as Settle of each, for less. The slice is the node's scratch until it returns.
+// SettleAll gives all copies one outcome, at less cost than Settle of each. It overwrites the slice.
 func SettleAll(copies []*Copy, o Outcome) {
 	if len(copies) == 0 {
 		return
@@ -64,7 +68,8 @@ func SettleAll(copies []*Copy, o Outcome) {
 	copies[0].in.conn.node().settle(copies)
 }
 
-// Serial tells copies of different messages apart, and not those of one: an outlet may draw an id from it that all hops of the message share.
+// Serial returns a number that all copies of one message share and other messages do not. An outlet
+// may derive a message id from it.
 func (c *Copy) Serial() uint64 {
 	return maphash.Comparable(planSeed, struct {
 		link      *inboundLink

@@ -6,23 +6,23 @@ import (
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
-// With thousands of addresses, what a message needs (the place of its plan, the plan, the line) is in no cache of the processor, and
-// each is found only by the one before: one message at a time waits for memory three times. So the messages of anonymous links that follow
-// each other in a read are looked up together, each step asked for ahead for all of them. They go on in their order, before anything else
-// that came by the connection.
+// With thousands of addresses, a message's bucket, plan and send queue are in no processor cache, and
+// each is found only through the one before. So consecutive messages of anonymous links are looked up
+// together, and each step is prefetched for all of them. They are forwarded in their order, before
+// any other frame of the connection is handled.
 
-// pendingLookup is a message that is not looked up yet.
+// pendingLookup is a message whose lookup was deferred.
 type pendingLookup struct {
 	d      *delivery
 	bucket *planBucket
 	tag    uint8
-	guess  *plan // what had the tag; perhaps nil, rarely that of another address
+	guess  *plan // the plan with that tag; may be nil or, rarely, another address's
 }
 
-// maxPendingLookups is how many messages are looked up together at most.
 const maxPendingLookups = 96
 
-// deferLookup leaves a message for forwardGathered; false says that it is none to be left. Called by the reader, under the lock.
+// deferLookup leaves a message for forwardPending, and reports whether it did. The reader calls it
+// under the lock.
 func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 	if l.hasTarget || d.stream != nil || !l.recent.areSeveral(d.receivedAt) {
 		return false
@@ -43,10 +43,10 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 	return true
 }
 
-// TransfersEnded: no more messages follow at once.
+// TransfersEnded forwards the pending messages when no further transfer follows at once.
 func (c *conn) TransfersEnded() { c.forwardPending() }
 
-// forwardPending sends the gathered messages on their way.
+// forwardPending forwards the messages whose lookup was deferred.
 func (c *conn) forwardPending() {
 	all := c.reader.pending
 	if len(all) == 0 {
@@ -70,7 +70,7 @@ func (c *conn) forwardPending() {
 	}
 	for _, g := range all {
 		if l := g.d.link; g.guess != nil && g.guess.scheme == l.inlet.own {
-			l.plans.last = g.guess // route tries that first
+			l.plans.last = g.guess // findPlan tries this one first.
 		}
 		c.forward(g.d.link, g.d)
 	}
@@ -78,5 +78,5 @@ func (c *conn) forwardPending() {
 	c.reader.pending = all[:0]
 }
 
-// planHead is how much of a plan every message reads.
+// planHead is the size of the part of a plan that every message reads.
 const planHead = unsafe.Offsetof(plan{}.target) + unsafe.Offsetof(planTarget{}.hop)

@@ -5,9 +5,10 @@ import (
 	"sync"
 )
 
-// alarms call lines at a time of their own, sooner than the node's tick. A line has one at most: the soonest it asked for.
+// alarms calls send queues back at times between the ticks of the node's clock. A queue has at most
+// one alarm: the earliest that it asked for.
 type alarms struct {
-	sooner chan struct{} // the first alarm is another one
+	sooner chan struct{} // signals that the earliest alarm has changed
 
 	mu   sync.Mutex // a leaf
 	list alarmList
@@ -19,7 +20,7 @@ type alarmSlot struct {
 	index int
 }
 
-// set has the line called at a time, or before.
+// set has the queue's handleAlarm called at a time, or earlier.
 func (a *alarms) set(q *sendQueue, at int64) {
 	a.mu.Lock()
 	switch {
@@ -37,7 +38,7 @@ func (a *alarms) set(q *sendQueue, at int64) {
 	}
 }
 
-// next is when the first alarm is; 0 if there is none.
+// next returns the time of the earliest alarm, or 0.
 func (a *alarms) next() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -47,7 +48,7 @@ func (a *alarms) next() int64 {
 	return a.list[0].alarm.at
 }
 
-// due takes out the lines whose time has come.
+// due removes and returns the queues whose alarm is due.
 func (a *alarms) due(at int64) (queues []*sendQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

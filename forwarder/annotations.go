@@ -4,12 +4,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// scanOpaque finds in a message of another format than AMQP's what another node has put in front of it: annotations with x-opt-via. Nothing else
-// of it is looked at or changed, and it has no address of its own.
+// scanOpaque scans a message whose format is not AMQP's. It finds only the annotations that another
+// router put in front. The rest is never read or changed, so such a message has no address of its
+// own.
 func (m *Message) scanOpaque(fromNode bool) {
 	var s wire.Sections
 	if fromNode {
-		_ = wire.ScanHead(m.Payload, &s) // ends in the message
+		_ = wire.ScanHead(m.Payload, &s) // The scan fails where the opaque part begins.
 	}
 	if s.Header.Present() || !hasAnnotation(s.MessageAnnotations.Of(m.Payload), viaKey) {
 		m.scan = wire.Sections{}
@@ -18,7 +19,8 @@ func (m *Message) scanOpaque(fromNode bool) {
 	m.scan = wire.Sections{DeliveryAnnotations: s.DeliveryAnnotations, MessageAnnotations: s.MessageAnnotations, Bare: int(s.MessageAnnotations.End)}
 }
 
-// makeHead writes what goes before the bare message toward dialled hops: the sections as received, and this node added to x-opt-via.
+// makeHead encodes what precedes the bare message toward dialled hops: the sections as received, with
+// this node added to x-opt-via.
 func (d *delivery) makeHead(node string) {
 	if d.plan.hops.replyLink {
 		if to, ok := d.To(); !ok || string(to) != d.plan.address || d.annotated {
@@ -55,7 +57,7 @@ func (m *Message) appendAnnotations(dst []byte, node string) []byte {
 	return appendWith(dst, section, wire.CodeMessageAnnotations, viaKey, raw)
 }
 
-// appendToward appends the delivery annotations as received, and where the reply goes.
+// appendToward appends the delivery annotations as received, and the address of a reply.
 func (m *Message) appendToward(dst []byte) []byte {
 	section := m.scan.DeliveryAnnotations.Of(m.Payload)
 	if m.extras().replyAddress == "" {
@@ -68,7 +70,7 @@ func (m *Message) appendToward(dst []byte) []byte {
 	return appendWith(dst, section, wire.CodeDeliveryAnnotations, towardKey, raw)
 }
 
-// findRouterAnnotations finds out whether the message has annotations of nodes.
+// findRouterAnnotations sets annotated if routers have annotated the message.
 func (m *Message) findRouterAnnotations() {
 	if !m.scan.MessageAnnotations.Present() && !m.scan.DeliveryAnnotations.Present() {
 		return
@@ -85,7 +87,7 @@ func hasAnnotation(section []byte, key string) bool {
 	return ok && err == nil
 }
 
-// appendPlain appends the annotations as receivers get them: without those of nodes.
+// appendPlain appends the annotations without those of routers, as receivers get them.
 func (m *Message) appendPlain(dst []byte) []byte {
 	s := &m.scan
 	if !m.annotated {
@@ -101,7 +103,8 @@ func (m *Message) appendPlain(dst []byte) []byte {
 	return appendWith(dst, annotations, wire.CodeMessageAnnotations, viaKey, nil)
 }
 
-// appendWith appends a section with another value, as encoded, for a key, nil for none; one that cannot be read stays as it is.
+// appendWith appends a section in which a key has a new encoded value; nil removes the key. A section
+// that cannot be parsed is appended unchanged.
 func appendWith(dst, section []byte, code uint64, key string, value []byte) []byte {
 	out, err := wire.AppendMapWithEntry(dst, section, code, key, value)
 	if err != nil {
@@ -110,7 +113,8 @@ func appendWith(dst, section []byte, code uint64, key string, value []byte) []by
 	return out
 }
 
-// remoteNode is the id of the node at the other end; ok is false for a receiver that is none.
+// remoteNode returns the node id of the other end, which is empty for a broker. ok is false for a
+// client's receiver.
 func (q *sendQueue) remoteNode() (id string, ok bool) {
 	if q.peer != nil {
 		return q.peer.nodeID, true

@@ -7,17 +7,17 @@ import (
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
-// batch collects the copies of a part of a read for each outlet, so that each destination is locked once for it, and written to once for
-// the read.
+// batch collects copies by destination while a reader handles its input. Each destination is then
+// locked once for each part of a read, and written to once for the whole read.
 type batch struct {
-	queues   buckets[*sync.Mutex] // by their lock: the lines of one connection have one pile
+	queues   buckets[*sync.Mutex] // by lock, so the queues of one connection share a bucket
 	others   buckets[Outlet]
-	chosen   map[*sendQueue]int // copies of lines that were picked as the least busy
-	messages int                // of the read so far
-	fanOut   int                // copies of the last of them
-	held     heldConns          // connections that got copies of this read and were not flushed since
-	adding   []*sendQueue       // scratch of deliverToLines: those that wait for taken
-	ended    []*Copy            // scratch of deliver: copies that have their outcome
+	chosen   map[*sendQueue]int // counts the copies for queues that were picked as the least busy
+	messages int                // counts the messages of this read
+	fanOut   int                // the number of copies of the latest message
+	held     heldConns          // connections that got copies and are not flushed yet
+	adding   []*sendQueue       // scratch: queues that need commitAdded
+	ended    []*Copy            // scratch: copies that have their outcome
 }
 
 func (b *batch) add(c *Copy) {
@@ -29,7 +29,7 @@ func (b *batch) add(c *Copy) {
 	}
 }
 
-// choose notes that a target was picked as the least busy. A nil batch notes nothing.
+// choose records that a target was picked as the least busy. The batch may be nil.
 func (b *batch) choose(t *planTarget) {
 	if b == nil || t.queue == nil {
 		return
@@ -40,7 +40,7 @@ func (b *batch) choose(t *planTarget) {
 	b.chosen[t.queue]++
 }
 
-// count tells how much busier the batch is going to make a target. A nil batch has nothing for anybody.
+// count returns how many copies the batch will add to a target's load. The batch may be nil.
 func (b *batch) count(t *planTarget) int {
 	if b == nil {
 		return 0
@@ -54,7 +54,8 @@ func (b *batch) count(t *planTarget) int {
 	return 0
 }
 
-// deliver hands every outlet its copies, and settles those that come to an end by that. Connections are flushed, unless there is more to come.
+// deliver hands each outlet its copies, and settles those that end at once. It flushes the
+// connections unless more input follows. The caller holds no lock.
 func (b *batch) deliver(n *Node, more bool) {
 	for i := range b.queues.all {
 		b.deliverToQueues(n, &b.queues.all[i], more)
@@ -75,7 +76,7 @@ func (b *batch) deliver(n *Node, more bool) {
 	}
 }
 
-// deliverToQueues hands the lines of one lock their copies.
+// deliverToQueues delivers to all send queues that share one lock.
 func (b *batch) deliverToQueues(n *Node, p *bucket[*sync.Mutex], more bool) {
 	mu := p.key
 	var c *conn
@@ -130,7 +131,7 @@ func (b *batch) deliverToQueues(n *Node, p *bucket[*sync.Mutex], more bool) {
 	}
 }
 
-// prefetchLinks has the links of copies for many lines come into the processor's cache together. Called under their lock.
+// prefetchLinks prefetches the links of copies for different queues. The caller holds their lock.
 func prefetchLinks(copies []*Copy) {
 	if copies[0].queue == copies[len(copies)-1].queue {
 		return
@@ -145,7 +146,7 @@ func (b *batch) deliverTo(o Outlet, copies []*Copy) {
 	b.refuse(copies[taken:], err)
 }
 
-// refuse notes the copies that an outlet did not take.
+// refuse ends the copies that an outlet did not take.
 func (b *batch) refuse(copies []*Copy, err error) {
 	for _, c := range copies {
 		c.markRefused(err)
@@ -153,22 +154,23 @@ func (b *batch) refuse(copies []*Copy, err error) {
 	}
 }
 
-// heldConns are connections that have something to write, and wait for others who have something for them too: a write costs as much as some twenty
-// messages.
+// heldConns are connections whose flush is put off so that other readers can add to it. One write
+// costs about as much as twenty messages.
 type heldConns []*conn
 
-// manyMessages is from how many at a time connections wait: with many at once more are on their way, and what comes alone is in no company.
+// manyMessages is the size of a read from which flushes are put off. A large read suggests that more
+// is coming; a lone message should not wait.
 const manyMessages = 16
 
-// hold unlocks a connection, and has release see to its flush.
+// hold unlocks a connection and leaves its flush to release.
 func (h *heldConns) hold(c *conn) {
 	if c.c.Hold(h) {
 		*h = append(*h, c)
 	}
 }
 
-// release flushes the connections. Those that may have company it lets wait for the goroutines that can run: for each, up to where that waits for
-// its peer. Called without a lock.
+// release flushes the connections. If other readers may have copies for one, it first yields the
+// processor to them. The caller holds no lock.
 func (h *heldConns) release() {
 	all := *h
 	waits := 0

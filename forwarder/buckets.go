@@ -2,11 +2,14 @@ package forwarder
 
 import "unsafe"
 
-// buckets sorts copies by whom they are for, so that each is visited once. The copies of a pile keep their order, and piles have that of their
-// first copies. Its memory is used again: in steady state it allocates nothing.
+// buckets groups copies by destination, so that each destination is visited once. Copies keep their
+// order within a bucket, and buckets the order of their first copies. The memory is reused, so
+// nothing is allocated in steady state.
 type buckets[K comparable] struct {
-	all   []bucket[K]
-	index []int32 // by hash, with linear probing: a place in all, plus 1. Invariant: len(index) is a power of two, and >= 4*len(all)
+	all []bucket[K]
+	// index is a hash table with linear probing. An entry is a position in all, plus 1. Invariant:
+	// len(index) is a power of two, and >= 4*len(all).
+	index []int32
 }
 
 type bucket[K comparable] struct {
@@ -15,12 +18,11 @@ type bucket[K comparable] struct {
 	copies []*Copy
 }
 
-// hashOf hashes the address of something on the heap.
+// hashOf hashes a heap address.
 func hashOf[T any](p *T) uint32 {
 	return uint32(uint64(uintptr(unsafe.Pointer(p))) * 0x9e3779b97f4a7c15 >> 40)
 }
 
-// add puts a copy on the pile of a key.
 func (x *buckets[K]) add(key K, hash uint32, c *Copy) {
 	p := x.find(key, hash)
 	if p == nil {
@@ -29,7 +31,7 @@ func (x *buckets[K]) add(key K, hash uint32, c *Copy) {
 	p.copies = append(p.copies, c)
 }
 
-// find gives the pile of a key, nil where it has none.
+// find returns the bucket of a key, or nil.
 func (x *buckets[K]) find(key K, hash uint32) *bucket[K] {
 	for ; len(x.index) > 0; hash++ {
 		at := x.index[hash&uint32(len(x.index)-1)]
@@ -60,7 +62,7 @@ func (x *buckets[K]) create(key K, hash uint32) *bucket[K] {
 	return &x.all[n]
 }
 
-// place is the first in the index that holds a value, of those where pile i may be.
+// place returns the first index entry on the probe path of bucket i that holds a value.
 func (x *buckets[K]) place(i int, holds int32) *int32 {
 	for hash := x.all[i].hash; ; hash++ {
 		if at := &x.index[hash&uint32(len(x.index)-1)]; *at == holds {
@@ -69,7 +71,7 @@ func (x *buckets[K]) place(i int, holds int32) *int32 {
 	}
 }
 
-// reset takes all piles away. It costs by how many there are, not by how many there once were.
+// reset removes all buckets, in time proportional to their number and not to the size of the index.
 func (x *buckets[K]) reset() {
 	for i := range x.all {
 		*x.place(i, int32(i+1)) = 0

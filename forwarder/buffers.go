@@ -7,10 +7,11 @@ import (
 // maxKeptBuffer is the largest buffer that stays with a pooled delivery.
 const maxKeptBuffer = 8 << 10
 
-// getBig gives an empty buffer with room for n bytes, for a payload that comes in parts or has more than maxKeptBuffer. They are used again, by size.
+// getBig returns an empty pooled buffer with a capacity of at least n bytes. It is for payloads that
+// arrive in parts or exceed maxKeptBuffer.
 func getBig(n int) []byte { return (*socket.Get(n))[:0] }
 
-// appendBig is append to such a buffer, or to nil.
+// appendBig appends to a buffer from getBig, or to nil.
 func appendBig(b, p []byte) []byte {
 	if n := len(b) + len(p); n > cap(b) {
 		old := b
@@ -20,7 +21,7 @@ func appendBig(b, p []byte) []byte {
 	return append(b, p...)
 }
 
-// putBig takes one back.
+// putBig returns a buffer to the pool.
 func putBig(b []byte) {
 	if cap(b) > 0 {
 		whole := b[:cap(b)]

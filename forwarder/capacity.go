@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// Credit and room (DESIGN §5, credit). A link with a target gets no more credit than its hops have room; a line tells its room in
-// atomics, and wakes the links that wait for some. What is pre-settled has no outcome that could hold its sender to a slow hop's
-// pace: a copy for a hop that was over its soft limit for slowAfter stops counting where the sender has others to go on with.
+// A link with a target gets no more credit than the send queues of that target have capacity for. A
+// queue publishes its level in atomics, so that other connections can read it without its lock, and
+// wakes the links that are blocked on it when it drains.
 
 const unlimited = math.MaxInt32
 
@@ -39,7 +39,8 @@ func (v *queueLevel) capacity(o *Options, size int) int {
 	return max(capacity, 0)
 }
 
-// creditThreshold is the room for messages of a size from which a link that waits gets credit: with less, it would get a message at a time.
+// creditThreshold returns the capacity, in messages of a size, from which a blocked link gets credit.
+// With less it would get one credit at a time.
 func (o *Options) creditThreshold(size int) int {
 	enough := max(o.SoftQueue/4, 1)
 	if size > 0 {
@@ -54,7 +55,8 @@ func (v *queueLevel) hasCapacity(o *Options) bool {
 	return o.SoftQueue-queued >= o.creditThreshold(0) && (queued == 0 || o.SoftQueueBytes-int(v.bytes.Load()) >= o.SoftQueueBytes/4)
 }
 
-// capacity is the least room over the groups. What is pre-settled is not held up by slow hops where others are free.
+// capacity returns the smallest capacity among the groups, in messages of a size. With pastSlow, slow
+// hops do not limit it.
 func (p *plan) capacity(groups []int32, size int, pastSlow bool) int {
 	least := unlimited
 	for _, gi := range groups {
@@ -114,7 +116,7 @@ func (v *queueLevel) block(l *inboundLink) {
 	v.hasBlocked.Store(true)
 }
 
-// takeBlocked gives the links that wait for room, if there is enough. Called under the line's lock.
+// takeBlocked returns the blocked links, if the queue has drained enough. The caller holds the lock.
 func (q *sendQueue) takeBlocked() []*inboundLink {
 	if !q.level.hasBlocked.Load() || !q.gone.Load() && !q.level.hasCapacity(&q.n.options) {
 		return nil
@@ -127,8 +129,8 @@ func (q *sendQueue) takeBlocked() []*inboundLink {
 	return w
 }
 
-// publishCapacity publishes how full the line is, where that has changed, and gives the links to wake that the connection does not wake itself.
-// Called under the lock.
+// publishCapacity publishes the queue's level if that has changed. It returns the links to wake if
+// the queue has no connection that could wake them. The caller holds the lock.
 func (q *sendQueue) publishCapacity() (wake []*inboundLink) {
 	if q.waiting.n == int(q.published) {
 		return nil
@@ -141,7 +143,7 @@ func (q *sendQueue) publishCapacity() (wake []*inboundLink) {
 	return nil
 }
 
-// publish tells how full the line is, and gives the links that waited for room. Called under the lock.
+// publish updates level and the slow mark, and returns the links to wake. The caller holds the lock.
 func (q *sendQueue) publish() (wake []*inboundLink) {
 	o := &q.n.options
 	if p := q.peer; p != nil {
@@ -171,7 +173,7 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 	return q.takeBlocked()
 }
 
-// deferWake has the line's connection wake links. Called under the lock.
+// deferWake has links woken after the queue's lock is released.
 func (q *sendQueue) deferWake(wake []*inboundLink) {
 	if wake != nil {
 		w := q.c.deferred()

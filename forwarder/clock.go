@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// loop is the node's clock: timeouts, links that wait for a row, peers to be closed. It does what has its turn, too.
+// loop is the node's clock. It handles timeouts, alarms, tasks, and the links that wait for a route.
 func (n *Node) loop() {
 	t := time.NewTicker(250 * time.Millisecond)
 	defer t.Stop()
@@ -38,13 +38,13 @@ func (n *Node) loop() {
 		if n.recheckLimited(began.UnixNano()) == 0 {
 			continue
 		}
-		// However fast the table changes and however many links wait, looking at them takes a fifth of the time.
+		// The pause keeps rechecking to a fifth of the time, however fast the table changes.
 		changed = nil
 		coolDown.Reset(min(4*time.Since(began), maxCoolDown))
 	}
 }
 
-// maxCoolDown is how long a link that waits for a row may be left alone after a change because others were looked at before.
+// maxCoolDown bounds the pause between two rechecks of the links that wait for a route.
 const maxCoolDown = 100 * time.Millisecond
 
 func (n *Node) tick(at int64) {
@@ -76,7 +76,7 @@ func (n *Node) tick(at int64) {
 	n.shared.sweep(n, at)
 }
 
-// fireAlarms calls the lines whose alarm is due, and sets the timer to the next.
+// fireAlarms calls the queues whose alarm is due, and sets the timer to the next alarm.
 func (n *Node) fireAlarms(t *time.Timer) {
 	at := now()
 	for _, q := range n.alarms.due(at) {
@@ -87,11 +87,11 @@ func (n *Node) fireAlarms(t *time.Timer) {
 	}
 }
 
-// scheduleRecheck has the loop look at the waiting messages.
+// scheduleRecheck has the clock recheck the messages that wait for a route.
 func (n *Node) scheduleRecheck() { signal(n.changed) }
 
-// runOnClock has f called soon, without a lock and behind what was put in before: what concerns an order may not be done by who may be within it. It may be
-// called with a connection's lock.
+// runOnClock has the clock's goroutine call f soon, in order and without a lock. It is for work that
+// needs an adapter's lock, which the caller may hold. The caller may also hold a connection's lock.
 func (n *Node) runOnClock(f func()) {
 	n.mu.Lock()
 	n.tasks = append(n.tasks, f)
@@ -109,7 +109,8 @@ func (n *Node) runTasks() {
 	}
 }
 
-// activate has the clock look at a receiver's line. Called when the line has got its first copy for long.
+// activate has the clock check a receiver's queue at each tick. Idle receivers cost the clock
+// nothing.
 func (n *Node) activate(q *sendQueue) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -118,8 +119,8 @@ func (n *Node) activate(q *sendQueue) {
 	}
 }
 
-// deactivate takes the mark off a line that has no copies; false where it has. One that gets a copy meanwhile is seen here, or finds the mark
-// gone. Called under Node.mu.
+// deactivate clears active if the queue has no copies, and reports whether it did. A copy that
+// arrives meanwhile is either seen here or finds active cleared. The caller holds Node.mu.
 func (q *sendQueue) deactivate() bool {
 	if q.busy.Load() > 0 {
 		return false

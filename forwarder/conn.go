@@ -88,7 +88,7 @@ func (c *conn) release() {
 	c.c.Release()
 }
 
-// Opened notes who the peer is.
+// Opened identifies the other end.
 func (c *conn) Opened() {
 	if id, ok := c.c.Engine.Remote().Properties.Get(nodeIDProperty); ok {
 		if text, _ := id.(string); isNodeID(text) {
@@ -103,7 +103,7 @@ func (c *conn) Opened() {
 	c.n.admit(c)
 }
 
-// AfterInput hands over the copies of a part of a read. Outlets of other packages get theirs after the last.
+// AfterInput delivers the copies of one part of a read. Adapters get theirs only after the last part.
 func (c *conn) AfterInput(more bool) {
 	if more && len(c.reader.batch.others.all) > 0 {
 		return
@@ -124,7 +124,7 @@ func (c *conn) AfterInput(more bool) {
 	}
 }
 
-// clock gives the time, once for each read. Called under the lock.
+// clock returns the time, which is read once for each hold of the lock.
 func (c *conn) clock() int64 {
 	if c.at == 0 {
 		c.at = now()
@@ -132,7 +132,8 @@ func (c *conn) clock() int64 {
 	return c.at
 }
 
-// BeforeFlush writes the rows of links that came or went, adds what was counted to the rows, and gives new credit to the links that have room.
+// BeforeFlush does the work that was put off until the connection writes: it commits the routes of
+// receivers, adds up the counters, and grants credit.
 func (c *conn) BeforeFlush() {
 	c.copyBorrowed()
 	if len(c.c.Engine.Spoiled()) > 0 {
@@ -156,7 +157,7 @@ func (c *conn) BeforeFlush() {
 	c.needCredit = c.needCredit[:0]
 }
 
-// Closed: the connection is over.
+// Closed unregisters the connection. Its links were reported detached before.
 func (c *conn) Closed(err error) {
 	c.commitRoutes()
 	c.flushCounters()

@@ -2,14 +2,14 @@ package forwarder
 
 import "sync/atomic"
 
-// connClass is what a connection is for.
+// connClass is the label of a connection in metrics.
 type connClass uint8
 
 const (
-	connClient    connClass = iota // of a client, straight over TCP or TLS
-	connWebSocket                  // of a client, over WebSocket
-	connRouter                     // of another of our kind, which dialled
-	connHop                        // to a hop, which we dialled
+	connClient    connClass = iota // a client over TCP or TLS
+	connWebSocket                  // a client over WebSocket
+	connRouter                     // a Fingerpost router that dialled this one
+	connHop                        // a hop that this router dialled
 	connClasses
 )
 
@@ -17,16 +17,16 @@ var connClassNames = [connClasses]string{"client", "websocket", "router", "hop"}
 
 func (k connClass) String() string { return connClassNames[k] }
 
-// linkClass is what a link is for.
+// linkClass is the label of a link in metrics.
 type linkClass uint8
 
 const (
-	linkSender     linkClass = iota // a client sends, to a target
-	linkAnonymous                   // a client sends, to whatever its messages say
-	linkManagement                  // a client sends to the door
+	linkSender     linkClass = iota // a client sends to a target
+	linkAnonymous                   // a client sends to each message's own address
+	linkManagement                  // a client sends to $management
 	linkReceiver                    // a client receives
-	linkHop                         // to a hop
-	linkInlet                       // the way in of a connection of another protocol
+	linkHop                         // the router sends to a dialled hop
+	linkInlet                       // an adapter sends
 	linkClasses
 )
 
@@ -53,12 +53,11 @@ func (q *sendQueue) class() linkClass {
 	return linkReceiver
 }
 
-// classCounters count by class.
 type classCounters struct {
 	connections [connClasses]atomic.Int64  // open now
-	links       [linkClasses]atomic.Int64  // open now; those to hops are not among them
+	links       [linkClasses]atomic.Int64  // open now, without links to hops
 	received    [linkClasses]atomic.Uint64 // messages
-	copies      [linkClasses]atomic.Uint64 // handed to a link
+	copies      [linkClasses]atomic.Uint64 // copies handed to a link
 }
 
 func sumOf(counts []atomic.Uint64) (n uint64) {
@@ -100,14 +99,14 @@ func (c *connCounters) addTo(node *counters) {
 	*x = connCounts{}
 }
 
-// addTo adds what is mostly nothing.
+// addTo spares the atomic write where there is nothing to add.
 func addTo(to *atomic.Uint64, n uint32) {
 	if n > 0 {
 		to.Add(uint64(n))
 	}
 }
 
-// countMessages notes messages that came in. Called under the lock.
+// countMessages counts messages that have arrived. The caller holds the lock.
 func (l *inboundLink) countMessages(n int) {
 	l.messages += uint64(n)
 	l.c.counters.received += uint64(n)
@@ -117,11 +116,11 @@ func (l *inboundLink) countMessages(n int) {
 	}
 }
 
-// countCopy notes a copy that is handed to the link. Called under the lock.
+// countCopy counts a copy that was handed to the link. The caller holds the lock.
 func (q *sendQueue) countCopy(cp *Copy) {
 	q.sent++
 	q.c.counters.sent++
-	if cp.in.conn == q.c.n.self { // ln.n lies beyond what a copy touches
+	if cp.in.conn == q.c.n.self { // q.n is in a cache line that a copy does not otherwise touch.
 		q.n.count.managementAnswers.Add(1)
 		return
 	}
@@ -131,10 +130,11 @@ func (q *sendQueue) countCopy(cp *Copy) {
 	}
 }
 
-// maxHopSeries bounds the hops that have counters of their own; the others share one. A hop keeps its own for as long as the node runs.
+// maxHopSeries bounds the hops that have a counter of their own; the others share one. A hop keeps
+// its counter until the node stops.
 const maxHopSeries = 100
 
-// otherSeries is the name of what shares a counter.
+// otherSeries is the name of a shared counter.
 const otherSeries = "other"
 
 // hopCount is what the node counts for one hop.
@@ -143,7 +143,7 @@ type hopCount struct {
 	copies atomic.Uint64
 }
 
-// hopCountFor gives the counters of a hop. Called with n.mu.
+// hopCountFor returns the counters of a hop. The caller holds n.mu.
 func (n *Node) hopCountFor(name string) *hopCount {
 	if h := n.hopCounts[name]; h != nil {
 		return h
@@ -156,7 +156,7 @@ func (n *Node) hopCountFor(name string) *hopCount {
 	return h
 }
 
-// join lists a connection that has opened. Called under its lock.
+// join registers a connection that has opened. The caller holds its lock.
 func (n *Node) join(c *conn) {
 	c.class = connClient
 	switch {
@@ -174,7 +174,7 @@ func (n *Node) join(c *conn) {
 	n.mu.Unlock()
 }
 
-// leave takes a connection off the list. Called under its lock.
+// leave unregisters a connection. The caller holds its lock.
 func (n *Node) leave(c *conn) {
 	n.mu.Lock()
 	_, there := n.conns[c.id]

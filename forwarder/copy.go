@@ -7,47 +7,48 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Copy is one message on its way to one hop. There are as many as the sender's window times the hops of a fan-out: 112 bytes.
+// Copy is one message on its way to one hop. It is kept small, since there are as many as the
+// sender's window times the hops of a fan-out.
 type Copy struct {
-	out   engine.OutDelivery // the outlet's; first, as the engine asks for the memory from here on ahead of an outcome
-	in    *delivery          // set by the node before an outlet gets the copy
-	queue *sendQueue         // the outlet's, until it settles the copy
+	out   engine.OutDelivery // owned by the outlet; first, since the engine prefetches from here
+	in    *delivery          // the message
+	queue *sendQueue         // nil for an adapter's outlet
 
-	// Set by the node before an outlet gets the copy, and not changed while it has it.
-	group, target int32       // of in.plan, and of the group
-	route         *routeCount // of the target
-	expires       int64       // Unix nanoseconds: not sent by then, it is given back
-	droppable     bool        // a full hop drops it: it does not count, or nothing holds its sender back
-	timed         bool        // its time with a receiver has a limit
-	acquired      bool        // somebody had it before
+	// The node sets these before an outlet gets the copy. They do not change while the outlet has it.
+	group, target int32 // the target's position in in.plan
+	route         *routeCount
+	expires       int64 // when it is given back if still unsent, in Unix nanoseconds
+	droppable     bool  // no credit covers it, so a hop at its hard limit drops it
+	timed         bool  // its receiver has Options.FanOutTimeout to settle it
+	acquired      bool  // a receiver has had it before
 
-	// Under the lock of in.conn.
-	tap   bool // does not count: optional, or pre-settled and of a hop that is slow
-	ended bool // has its outcome
+	// The lock of in.conn guards these. A copy "counts" if the sender's outcome waits for it.
+	tap   bool // it does not count: it is optional, or pre-settled and for a slow hop
+	ended bool // it has its outcome
 
-	// The outlet's, until it settles the copy.
+	// The outlet owns these until it settles the copy.
 	state    copyState
-	inDoubt  bool // it was with a peer that went away
+	inDoubt  bool // it was in flight on a link that broke
 	reason   endReason
 	outcome  Outcome
-	answerBy int64 // Unix nanoseconds: where timed, and sent
+	answerBy int64 // the deadline of a timed copy that was sent, in Unix nanoseconds
 
-	extra *copyExtras // nil: none of it
+	extra *copyExtras // nil until needed
 }
 
-// copyExtras is what few copies have.
+// copyExtras holds the fields that only streamed and retried copies need.
 type copyExtras struct {
-	reader      *streamReader // of a message that cuts through
-	due         int64         // Unix nanoseconds: a receiver released it, it is tried again then; 0 at once
-	releases    uint32        // times that it was tried again because it was released
-	attempts    uint32        // times it was sent before, to a peer that went away
-	tried       pick.Tried    // any and first groups: the rows tried before the copy's own, of the first 63
-	triedAround []triedGroup  // what tried is, of groups around the copy's own
+	reader      *streamReader // the copy's position in a stream
+	due         int64         // when a released copy is sent again, in Unix nanoseconds; 0 is now
+	releases    uint32        // how often it was sent again after a release
+	attempts    uint32        // how often it was in flight on a link that broke
+	tried       pick.Tried    // the targets of its group that were tried before
+	triedAround []triedGroup  // the same for outer groups
 }
 
 var noCopyExtras copyExtras // never written
 
-// extras is what the copy has of it, to be read.
+// extras returns the extras for reading, without allocating. Writers use ensureExtras.
 func (c *Copy) extras() *copyExtras {
 	if c.extra == nil {
 		return &noCopyExtras
@@ -55,7 +56,6 @@ func (c *Copy) extras() *copyExtras {
 	return c.extra
 }
 
-// ensureExtras is the same to be written.
 func (c *Copy) ensureExtras() *copyExtras {
 	if c.extra == nil {
 		c.extra = &copyExtras{}
@@ -67,28 +67,28 @@ type copyState uint8
 
 const (
 	copyQueued copyState = iota
-	copySent             // some of it is with the peer
+	copySent             // the peer has some or all of it
 )
 
-// endReason tells why a copy without an outcome of a receiver's ended.
+// endReason says why a copy ended.
 type endReason uint8
 
 const (
-	endedByReceiver endReason = iota // no such reason
-	endedBusy                        // the hop's line was full, or a hop that takes nothing had its share of the link's credit
-	endedGone                        // there is no such hop any more
-	endedLate                        // not sent in time
-	endedExpired                     // its ttl was over
-	endedOverdue                     // a receiver had it for too long
-	endedStalled                     // it took nothing of a message that cuts through
-	endedYielded                     // its receiver takes nothing, and another is free
-	endedAborted                     // the message was taken back, or came to its end otherwise
+	endedByReceiver endReason = iota // the hop gave the outcome
+	endedBusy                        // the queue was full, or a stuck hop had its share of the link's credit
+	endedGone                        // the hop no longer exists
+	endedLate                        // it was not sent in time
+	endedExpired                     // its time to live ended
+	endedOverdue                     // its receiver did not settle it in time
+	endedStalled                     // its receiver took nothing of a stream
+	endedYielded                     // its receiver takes nothing, and another is idle
+	endedAborted                     // its stream was aborted, or ended early
 )
 
-// Message is the message, shared by all its copies.
+// Message returns the message, which all its copies share.
 func (c *Copy) Message() *Message { return &c.in.Message }
 
-// Hop is where the copy goes.
+// Hop returns where the copy goes.
 func (c *Copy) Hop() *routetable.Hop { return c.plannedTarget().hop }
 
 // plannedTarget returns the target that the copy goes to.
@@ -96,13 +96,14 @@ func (c *Copy) plannedTarget() *planTarget { return c.in.plan.at(c.group, c.targ
 
 func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 
-// Settle reports what became of the copy. Once, from any goroutine that holds no connection's lock.
+// Settle reports the copy's outcome. It is called once, by any goroutine that holds no connection's
+// lock.
 func (c *Copy) Settle(o Outcome) {
 	c.outcome = o
 	c.in.conn.node().settle([]*Copy{c})
 }
 
-// markRefused gives the copy the outcome of a Deliver that did not take it.
+// markRefused sets the outcome of a copy that Deliver did not take.
 func (c *Copy) markRefused(err error) {
 	c.outcome = Outcome{Kind: wire.Released}
 	c.reason = endedGone
@@ -111,8 +112,8 @@ func (c *Copy) markRefused(err error) {
 	}
 }
 
-// timeOut gives a copy that was not sent in time its outcome: released; where it was sent once and the connection broke, modified; where its
-// life is over, rejected.
+// timeOut sets the outcome of a copy that was not sent in time: modified if it is in doubt, rejected
+// if it has expired, and otherwise released.
 func (cp *Copy) timeOut(at int64) {
 	cp.reason = endedLate
 	switch {
@@ -125,7 +126,8 @@ func (cp *Copy) timeOut(at int64) {
 	}
 }
 
-// copyRef points to a copy that may be over, and its memory another's, by the time that it is looked at.
+// copyRef points to a copy whose delivery may be recycled before it is used. It is valid, under the
+// lock of conn, while d.serial equals serial.
 type copyRef struct {
 	d      *delivery
 	serial uint32

@@ -7,56 +7,58 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// counters of a node. Every message that goes nowhere is in one of them by its reason.
+// counters are the node's totals. Every message that goes nowhere is counted under its reason.
 type counters struct {
-	connections atomic.Int64 // open now, of listeners
+	connections atomic.Int64 // client connections that are open now
 
 	by classCounters
 
-	outcomes  [outcomeKinds]atomic.Uint64 // told to senders
-	discarded atomic.Uint64               // by a null row
-	unrouted  atomic.Uint64               // no row
+	outcomes  [outcomeKinds]atomic.Uint64 // outcomes that senders were told
+	discarded atomic.Uint64               // messages that a null route discarded
+	unrouted  atomic.Uint64               // messages without a route
 
-	// Of these, what was refused.
-	handlerGone atomic.Uint64 // the address had rows once
-	notWired    atomic.Uint64 // it had none, as far as is remembered
+	// These divide the unrouted messages that failed.
+	handlerGone atomic.Uint64 // the address once had routes
+	notWired    atomic.Uint64 // it never had any, as far as the table remembers
 
 	loops    atomic.Uint64
-	repeats  atomic.Uint64 // messages that neighbours brought by a second way
-	problems atomic.Uint64 // rows of a message whose address cannot be reached
-	plans    atomic.Uint64 // made
+	repeats  atomic.Uint64 // duplicates that came from neighbours
+	problems atomic.Uint64 // matched routes whose address cannot be reached
+	plans    atomic.Uint64 // plans that were made
 
-	connectionsRefused atomic.Uint64 // there were too many
-	handshakesFailed   atomic.Uint64 // of TLS
+	connectionsRefused atomic.Uint64 // connections beyond the limit
+	handshakesFailed   atomic.Uint64 // TLS handshakes
 	loginsFailed       atomic.Uint64
-	unauthorized       atomic.Uint64 // messages and links to addresses that the client may not name
-	linksRefused       atomic.Uint64 // the connection had too many
-	tooLarge           atomic.Uint64 // links that ended by a message larger than is taken
+	unauthorized       atomic.Uint64 // messages and links for addresses that the client may not use
+	linksRefused       atomic.Uint64 // links beyond a connection's limit
+	tooLarge           atomic.Uint64 // links that were ended by an oversized message
 
-	replayed atomic.Uint64 // events that receivers got again
+	replayed atomic.Uint64 // events that were replayed to receivers
 
-	streamed atomic.Uint64 // messages that cut through
-	aborted  atomic.Uint64 // of these, those that their sender took back, or did not send to the end
-	stalled  atomic.Uint64 // copies of them that were ended because their receiver took nothing
+	streamed atomic.Uint64 // messages that were streamed
+	aborted  atomic.Uint64 // those that their sender aborted or did not finish
+	stalled  atomic.Uint64 // copies of them whose receiver took nothing
 
-	droppedBusy       dropCounter   // pre-settled or a tap's, the hop's line was full
-	droppedGone       dropCounter   // pre-settled or a tap's, the hop was gone
-	droppedLate       dropCounter   // pre-settled or a tap's, not sent by the delivery timeout
-	droppedRefused    dropCounter   // pre-settled, no row, not allowed, or more than the hop takes
-	droppedExpired    dropCounter   // those of expired that are pre-settled or a tap's
-	droppedUnfinished dropCounter   // those of overdue and stalled that are
+	// The dropped counters count pre-settled messages and optional copies, of which no sender is
+	// told.
+	droppedBusy       dropCounter
+	droppedGone       dropCounter   // the hop was gone
+	droppedLate       dropCounter   // the delivery timeout ran out
+	droppedRefused    dropCounter   // no route, not allowed, or refused by the hop
+	droppedExpired    dropCounter   // the time to live ended
+	droppedUnfinished dropCounter   // overdue or stalled
 	behind            atomic.Uint64 // receivers that were detached because too many events waited for them
-	eventsMissed      atomic.Uint64 // copies of events that did not reach a hop, which cannot be told
-	expired           atomic.Uint64 // messages, or copies, whose time to live was over
-	overdue           atomic.Uint64 // copies of a fan-out that their receiver had for too long
+	eventsMissed      atomic.Uint64 // copies of events that missed a hop which cannot be told
+	expired           atomic.Uint64 // messages or copies whose time to live ended
+	overdue           atomic.Uint64 // copies of a fan-out that were not settled in time
 
-	// What the door does is in these, and in none above.
+	// Management traffic is counted here, and in none of the above.
 	management           atomic.Uint64 // requests
-	managementAnswers    atomic.Uint64 // and what watchers are told
-	managementUnanswered atomic.Uint64 // where whoever asked was gone
+	managementAnswers    atomic.Uint64 // answers and watch notifications
+	managementUnanswered atomic.Uint64 // answers whose requester was gone
 }
 
-// ended counts a copy that came to an end without its receiver's word, where that is nobody's outcome, or has a name of its own.
+// ended counts a copy that was not accepted, if it has a reason of its own or no sender hears of it.
 func (c *counters) ended(cp *Copy) {
 	quiet := cp.in.Settled || cp.tap
 	switch {
@@ -84,10 +86,10 @@ func (c *counters) ended(cp *Copy) {
 	}
 }
 
-// outcomeKinds are accepted, rejected, released, and modified.
+// outcomeKinds counts accepted, rejected, released and modified.
 const outcomeKinds = 4
 
-// countOutcome notes an outcome that a sender on the link is told; l may be nil. Called under the lock.
+// countOutcome counts an outcome that a sender is told. l may be nil. The caller holds the lock.
 func (c *conn) countOutcome(l *inboundLink, k wire.StateKind) {
 	if l != nil && l.kind == managementLink {
 		return
@@ -98,17 +100,17 @@ func (c *conn) countOutcome(l *inboundLink, k wire.StateKind) {
 	c.counters.pending.outcomes[k-wire.Accepted]++
 }
 
-// outcome is how often senders were told it.
+// outcome returns how often senders were told an outcome.
 func (c *counters) outcome(k wire.StateKind) uint64 { return c.outcomes[k-wire.Accepted].Load() }
 
-// linkEnded counts a link that ended by a limit.
+// linkEnded counts a link that was ended by an oversized message.
 func (c *counters) linkEnded(err error) {
 	if le, ok := err.(*engine.LinkError); ok && !le.Remote && le.Condition == wire.CondMessageSizeExceeded {
 		c.tooLarge.Add(1)
 	}
 }
 
-// Counters gives the node's counters by name.
+// Counters returns the node's counters by name.
 func (n *Node) Counters() map[string]uint64 {
 	c := &n.count
 	return map[string]uint64{

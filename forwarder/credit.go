@@ -83,12 +83,13 @@ func (l *inboundLink) maxInFlight() int {
 	return max(1, min(o.LinkCredit, o.LinkBytes/l.credit.meanSize, int(n.linkShare()/(int64(l.credit.meanSize)+deliveryBytes))))
 }
 
-// limitToCapacity is what the link may have of the credit free, which is more than have. A link that has none and finds no room waits on
-// the lines that are full. Called under the lock.
+// limitToCapacity lowers the credit that a link could have, free, to the capacity of its target. If
+// the link has no credit and gets none, it is blocked on the queues that are full. The caller holds
+// the lock.
 func (l *inboundLink) limitToCapacity(free, have int) int {
 	p, n := l.plans.last, l.c.n
 	if p == nil || !p.isValid(n, n.table.Snapshot()) {
-		if p = l.targetPlan(); p == nil { // the next message finds out
+		if p = l.targetPlan(); p == nil { // The next message will find the route.
 			return free
 		}
 	}
@@ -108,23 +109,24 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 			}
 		}
 	}
-	if capacity = p.capacity(p.roots, l.credit.meanSize, l.credit.preSettled && p.hasFastHop()); capacity >= min(free, enough) { // it came meanwhile
+	if capacity = p.capacity(p.roots, l.credit.meanSize, l.credit.preSettled && p.hasFastHop()); capacity >= min(free, enough) { // A queue drained meanwhile.
 		return min(free, capacity)
 	}
 	return 0
 }
 
-// targetPlan is the plan of the link's target, as the table is; nil where nothing matches it. Called under the lock.
+// targetPlan returns the current plan of the link's target, or nil if no route counts. The caller
+// holds the lock.
 func (l *inboundLink) targetPlan() *plan {
 	p := l.c.n.findPlan(l, &Message{}, new([]routetable.Group))
 	if !l.isRouted(p) {
-		return nil // l.last still says who served the link
+		return nil // plans.last still says who served the link.
 	}
 	l.plans.last = p
 	return p
 }
 
-// returnCredit notes that n messages are done with.
+// returnCredit frees the credit of n messages that have ended.
 func (l *inboundLink) returnCredit(n int) {
 	l.credit.inFlight -= n
 	if l.l == nil {
@@ -133,7 +135,7 @@ func (l *inboundLink) returnCredit(n int) {
 	l.scheduleCredit()
 }
 
-// scheduleCredit has the link's credit looked at before the next flush.
+// scheduleCredit has grantCredit called before the next flush.
 func (l *inboundLink) scheduleCredit() {
 	if !l.credit.scheduled && l.l != nil {
 		l.credit.scheduled = true
@@ -141,13 +143,13 @@ func (l *inboundLink) scheduleCredit() {
 	}
 }
 
-// limitCredit takes the link down to one message at a time.
+// limitCredit shrinks the link's window to one message, because its target has no route.
 func (l *inboundLink) limitCredit() {
-	l.credit.limited = true // what is on its way with credit given before is taken, and waits too
+	l.credit.limited = true // Messages sent on earlier credit are still taken, and wait too.
 	l.c.n.watchLimited(l)
 }
 
-// found: a message of the link was routed, so it has its full credit.
+// restoreCredit gives the link its full window again after a message was routed.
 func (l *inboundLink) restoreCredit() {
 	if l.credit.limited || l.wait.timedOut {
 		l.credit.limited, l.wait.timedOut = false, false
@@ -155,7 +157,8 @@ func (l *inboundLink) restoreCredit() {
 	}
 }
 
-// blockLink remembers a link without credit for want of room: rows may change, or a hop go, without any line having more of it.
+// blockLink has the clock recheck a link that has no credit. A change of routes or hops can give it
+// capacity without any queue draining.
 func (n *Node) blockLink(l *inboundLink) {
 	if l.credit.blocked {
 		return
@@ -166,7 +169,7 @@ func (n *Node) blockLink(l *inboundLink) {
 	n.mu.Unlock()
 }
 
-// wake has links look at their credit. Called without a lock.
+// wake schedules the credit of links. The caller holds no lock.
 func (n *Node) wake(links []*inboundLink) {
 	for _, l := range links {
 		l.c.lock()
@@ -175,7 +178,7 @@ func (n *Node) wake(links []*inboundLink) {
 	}
 }
 
-// recheckBlocked looks at the links without credit again.
+// recheckBlocked schedules the credit of all blocked links.
 func (n *Node) recheckBlocked() {
 	n.mu.Lock()
 	links := make([]*inboundLink, 0, len(n.blocked))
@@ -192,10 +195,11 @@ func (n *Node) recheckBlocked() {
 	}
 }
 
-// maxUncredited is how many times its credit a link may have set aside.
+// maxUncredited bounds linkCredit.uncredited, as a multiple of the link's window.
 const maxUncredited = 4
 
-// releaseCredit gives links back the credit of messages that still wait for their outcome. Called without a lock.
+// releaseCredit frees the credit of messages that still wait for their outcome, so that one slow
+// receiver does not stop an anonymous link. The caller holds no lock.
 func releaseCredit(refs []copyRef) {
 	for len(refs) > 0 {
 		c := refs[0].conn

@@ -8,37 +8,39 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// cursor is what a receiver from an order has besides: where it is in that order, so that it can go on there when it comes back. It is known again by
-// its user, container, link and address.
+// cursor is the position of a receiver in an ordered stream, such as events, so that it can resume
+// there when it attaches again. A receiver is recognised by its user, container, link name and
+// address.
 type cursor struct {
 	r        *receiver
 	scheme   Replayer
 	key      string
-	previous *cursor // the one that was known by this when it came
+	previous *cursor // the cursor that had the same key when this one began
 
-	// Under the lock of the line.
-	next        int64        // the place in the order from which on it was sent nothing
-	missed      int64        // of the first message that its link went with; 0 none
-	checkpoints []checkpoint // of what was sent settled and is not with the transport, the oldest first
+	// The lock of the send queue guards these.
+	next        int64        // the first position that was not sent
+	missed      int64        // the first position that was lost with the link, or 0
+	checkpoints []checkpoint // pre-settled messages that the socket has not taken, oldest first
 
-	// Under Node.mu.
-	gone bool   // the scheme knows that it has gone
-	then func() // called when it does
+	// Node.mu guards these.
+	gone bool   // the scheme knows that the receiver has left
+	then func() // called when gone is set
 }
 
-// checkpoint is some of what was sent: from which place in the order on, and where it ends in the stream of bytes to the peer.
+// checkpoint maps a run of sent messages, from position tag on, to their offsets in the connection's
+// output.
 type checkpoint struct {
 	tag        int64
 	begin, end uint64
 }
 
-// checkpointBytes is how finely it is known what the transport has.
+// checkpointBytes is the size up to which checkpoints are merged.
 const checkpointBytes = 16 << 10
 
-// maxCursorKey bounds the names that a receiver is known again by: one with longer ones is not.
+// maxCursorKey bounds a cursor's key. A receiver with longer names is not recognised again.
 const maxCursorKey = 1024
 
-// startCursor makes the receiver one of an order. Called under the lock.
+// startCursor gives the receiver a cursor. The caller holds the lock.
 func (r *receiver) startCursor(scheme Replayer, l *engine.Link) {
 	c := r.c
 	f := &cursor{r: r, scheme: scheme, next: scheme.Now()}
@@ -54,7 +56,7 @@ func (r *receiver) startCursor(scheme Replayer, l *engine.Link) {
 	c.n.mu.Unlock()
 }
 
-// noteSent notes that a message was sent, or part of one.
+// noteSent records that a message, or a part of it, was sent.
 func (f *cursor) noteSent(tag int64, settled bool, r engine.SendResult) {
 	if r == engine.Refused {
 		return
@@ -65,7 +67,7 @@ func (f *cursor) noteSent(tag int64, settled bool, r engine.SendResult) {
 	}
 }
 
-// checkpoint notes that a message that was sent settled is encoded to its end.
+// checkpoint records that a pre-settled message is completely encoded.
 func (f *cursor) checkpoint(tag int64) {
 	e := f.r.c.c.Engine
 	end, written := e.Encoded(), e.Written()
@@ -81,14 +83,14 @@ func (f *cursor) checkpoint(tag int64) {
 	f.checkpoints = append(f.checkpoints, checkpoint{tag, end, end})
 }
 
-// noteLost notes that a message went with its link.
+// noteLost records that a message was lost with the link.
 func (f *cursor) noteLost(tag int64) {
 	if f.missed == 0 || tag < f.missed {
 		f.missed = tag
 	}
 }
 
-// resumePoint is the place in the order from which on the receiver was not handed what came. Called under the lock.
+// resumePoint returns the first position that the receiver was not given. The caller holds the lock.
 func (f *cursor) resumePoint() int64 {
 	from, written := f.next, f.r.c.c.Engine.Written()
 	if f.missed != 0 {
@@ -102,7 +104,8 @@ func (f *cursor) resumePoint() int64 {
 	return from
 }
 
-// end has the receiver gone, since somebody else is it now; false: the scheme does not know yet, b begins when it does. Called in turn.
+// end detaches the receiver because b takes its place. If the scheme does not know that yet, end
+// returns false and has b begin when it does. It runs on the clock.
 func (f *cursor) end(b *pendingReplay) bool {
 	c := f.r.c
 	c.lock()
@@ -119,7 +122,8 @@ func (f *cursor) end(b *pendingReplay) bool {
 	return f.gone
 }
 
-// leave has the scheme told that the receiver has gone, and from where on it has missed what came. Called under the lock.
+// leave has the scheme told that the receiver has left, and where it should resume. The caller holds
+// the lock.
 func (f *cursor) leave() {
 	from := int64(0)
 	if f.r.routeState == routeAdded && f.key != "" {

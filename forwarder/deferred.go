@@ -8,20 +8,21 @@ import (
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
-// deferredWork is what a connection's lock holder leaves for after the release: copies that are done, and links that wait for room.
+// deferredWork is work on other connections. It is collected under one connection's lock and run
+// after the release, since no goroutine may hold two such locks.
 type deferredWork struct {
 	n      *Node
 	copies []*Copy
-	busy   []*sendQueue // once for each of copies that still counts as making its line busy
+	busy   []*sendQueue // one entry for each of copies that its queue still counts as busy
 	wake   []*inboundLink
 
 	progress []progress
-	settled  map[*sendQueue]int // how many copies of each their senders have settled
-	demoted  []copyRef          // of fan-outs, that are not to count any more
+	settled  map[*sendQueue]int // counts, by queue, the copies whose senders have settled
+	demoted  []copyRef          // copies of fan-outs that are to stop counting
 	streams  []*stream
 }
 
-// progress is what a receiver told of a copy that it has not answered.
+// progress is a received state that a receiver reported for an unsettled copy.
 type progress struct {
 	copyRef
 	state []byte
@@ -29,7 +30,7 @@ type progress struct {
 
 var deferredWorkPool = sync.Pool{New: func() any { return &deferredWork{} }}
 
-// deferred is the work that the lock's holder leaves.
+// deferred returns the work that runs when the lock is released.
 func (c *conn) deferred() *deferredWork {
 	if c.work == nil {
 		c.work = deferredWorkPool.Get().(*deferredWork)
@@ -38,7 +39,7 @@ func (c *conn) deferred() *deferredWork {
 	return c.work
 }
 
-// TakeWork gives the copies that are done.
+// TakeWork hands the deferred work to the goroutine that releases the lock.
 func (c *conn) TakeWork() amqp.Work {
 	if c.work == nil {
 		return nil
@@ -48,7 +49,7 @@ func (c *conn) TakeWork() amqp.Work {
 	return w
 }
 
-// Run settles the copies with the connections that they came from.
+// Run does the work. The caller holds no lock.
 func (w *deferredWork) Run() {
 	if w.progress != nil || w.settled != nil || w.demoted != nil {
 		w.forwardUpdates()
@@ -67,7 +68,7 @@ func (w *deferredWork) Run() {
 	deferredWorkPool.Put(w)
 }
 
-// flushBusy takes the copies that were accepted off what their lines are busy with.
+// flushBusy subtracts the accepted copies from their queues' busy counts.
 func (w *deferredWork) flushBusy() {
 	for rest := w.busy; len(rest) > 0; {
 		k := 1
@@ -81,7 +82,7 @@ func (w *deferredWork) flushBusy() {
 	w.busy = w.busy[:0]
 }
 
-// forwardUpdates tells senders of the progress of copies, and receivers that senders have settled.
+// forwardUpdates passes progress on to senders, and early settlement on to receivers.
 func (w *deferredWork) forwardUpdates() {
 	for _, p := range w.progress {
 		p.conn.lock()
@@ -97,14 +98,15 @@ func (w *deferredWork) forwardUpdates() {
 	w.progress, w.settled, w.demoted = nil, nil, nil
 }
 
-// deferSettle notes, under the connection's lock, that a copy has its outcome.
+// deferSettle gives a copy its outcome, which reaches its delivery after the lock is released.
 func (c *conn) deferSettle(cp *Copy, o Outcome) {
 	cp.outcome = o
 	w := c.deferred()
 	w.copies = append(w.copies, cp)
 }
 
-// deferAccepted is line.over for a whole copy that its receiver accepted. It leaves the line, and the delivery, time to come into the cache.
+// deferAccepted is the fast path of sendQueue.finish for an accepted copy that is no stream. It only
+// prefetches the queue and the delivery, and leaves the rest to Run.
 func (c *conn) deferAccepted(cp *Copy) {
 	prefetch.Start(&cp.queue.busy)
 	prefetch.Start(cp.in)
@@ -112,10 +114,11 @@ func (c *conn) deferAccepted(cp *Copy) {
 	c.work.busy = append(c.work.busy, cp.queue)
 }
 
-// takeDone moves the copies that are done to a list, for who settles those of several connections together. Called under the lock.
+// takeDone moves the finished copies to a list, for a caller that settles those of several
+// connections together. The caller holds the lock.
 func (c *conn) takeDone(list []*Copy) []*Copy {
 	w := c.work
-	if w == nil || len(w.busy) > 0 || w.progress != nil { // the reader's, between two parts: these come first
+	if w == nil || len(w.busy) > 0 || w.progress != nil { // This work is the reader's, and has to run first.
 		return list
 	}
 	list = append(list, w.copies...)

@@ -8,49 +8,51 @@ import (
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
-// delivery is a message that came in, until the last of its copies is done. The lock of conn guards it; the node's own messages
-// come by Node.self.
+// delivery is a message from its arrival until its last copy has ended. The lock of conn guards it.
+// The node's own messages come by Node.self.
 //
-// There are as many as are in flight, and one that ends is in no cache: what its end touches comes first, in a line with the outcome's ways.
-// It fills six cache lines exactly; with one field more the allocator would not align it to them.
+// A delivery is in no processor cache when it ends, so the fields that its end touches come first. It
+// fills exactly six cache lines; with one more field the allocator would not align it to them.
 type delivery struct {
 	conn   *conn
 	link   *inboundLink
-	in     *engine.InDelivery // nil: no answer is wanted, or nobody is there to take it
+	in     *engine.InDelivery // nil if the sender wants no outcome or is gone
 	plan   *plan
 	copies []Copy
 
-	// Invariant: counting <= pending; answered where nothing counts any more.
-	pending  int32 // copies without an outcome
-	counting int32 // of these, those that the sender's outcome waits for
+	// pending counts the copies without an outcome, and counting those of them that the sender waits
+	// for. Invariant: counting <= pending, and the delivery is answered once counting is 0.
+	pending  int32
+	counting int32
 
-	serial      atomic.Uint32 // goes up when the memory is given back: what was seen of it before is another message's
+	serial      atomic.Uint32 // increases when the delivery is recycled: see copyRef
 	answered    bool          // the sender has its outcome
-	uncredited  bool          // it holds none of its link's credit, though it is not answered
-	chainLength uint8         // while it is free: how many follow it in its chain
+	uncredited  bool          // it holds no credit although it is not answered
+	chainLength uint8         // in a free list: how many deliveries follow it
 	relieved    bool          // its memory no longer counts against its sender
 
 	nextFree *delivery
 
 	Message
-	seq uint64  // among the messages of its link
-	one [1]Copy // for copies, where one is enough
+	seq uint64  // its number on the link
+	one [1]Copy // backs copies where there is only one
 }
 
 // deliveries holds chains of free deliveries.
 var deliveries = sync.Pool{New: func() any { return allocDelivery() }}
 
-// maxChain bounds the deliveries that go to the pool as one: the collector takes back none of a chain whose first is in use again and again.
+// maxChain bounds the length of a free list. While its head is reused, the garbage collector can free
+// none of it.
 const maxChain = 64
 
-// newDelivery takes memory for a message. Called under the lock.
+// newDelivery returns an empty delivery. The caller holds the lock.
 func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 	d := c.free
 	if d == nil {
 		d = deliveries.Get().(*delivery)
 	}
 	c.free, d.nextFree = d.nextFree, nil
-	prefetch.Whole(c.free) // with many in flight it is in no cache
+	prefetch.Whole(c.free)
 	d.conn, d.link, d.in, d.seq = c, l, in, 0
 	return d
 }
@@ -61,7 +63,8 @@ func allocDelivery() *delivery {
 	return d
 }
 
-// recycle gives the memory back. Nothing may point to the delivery or its copies any more. Called under the lock of d.conn.
+// recycle frees the delivery for reuse. Nothing may point to it or its copies any more. The caller
+// holds the lock of d.conn.
 func (d *delivery) recycle() {
 	c := d.conn
 	if d.stream != nil {
@@ -89,7 +92,8 @@ func (d *delivery) recycle() {
 	}
 }
 
-// releaseFreeList gives the pool the deliveries that are free, so that an idle connection holds none. Called under the lock.
+// releaseFreeList moves the free deliveries to the pool, so that an idle connection holds none. The
+// caller holds the lock.
 func (c *conn) releaseFreeList() {
 	if c.free != nil {
 		deliveries.Put(c.free)

@@ -5,7 +5,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Attached answers a link of the peer's, or takes its answer to one of ours.
+// The engine calls the methods in this file under the connection's lock.
+
+// Attached answers the peer's attach, or takes its answer to ours.
 func (c *conn) Attached(l *engine.Link) {
 	if l.Local() {
 		c.handleAttachReply(l)
@@ -15,7 +17,7 @@ func (c *conn) Attached(l *engine.Link) {
 		return
 	}
 	if c.dialled != nil {
-		c.account = c.dialled.grants() // a row may have come to name it
+		c.account = c.dialled.grants() // A route may have come to name the peer.
 	}
 	if l.IsSender() {
 		c.handleReceiverAttach(l)
@@ -27,7 +29,7 @@ func (c *conn) Attached(l *engine.Link) {
 	}
 }
 
-// answered: the peer took a link of ours.
+// handleAttachReply continues a link of ours that the peer has accepted.
 func (c *conn) handleAttachReply(l *engine.Link) {
 	switch x := l.Context.(type) {
 	case *sendQueue:
@@ -42,13 +44,13 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 	}
 }
 
-// Detached: a link is gone.
+// Detached cleans up after a link.
 func (c *conn) Detached(l *engine.Link, err error) {
 	c.n.count.linkEnded(err)
 	switch x := l.Context.(type) {
 	case *inboundLink:
 		x.close()
-		if x.kind == replyLink { // our own, which is not counted
+		if x.kind == replyLink { // This link is our own and is not counted.
 			c.dialled.repliesEnded(x, err)
 			return
 		}
@@ -63,7 +65,7 @@ func (c *conn) Detached(l *engine.Link, err error) {
 	}
 }
 
-// Flow: a receiver takes more, or a sender has given credit back.
+// Flow reacts to a receiver that gives credit, or a sender that returns it.
 func (c *conn) Flow(l *engine.Link) {
 	switch x := l.Context.(type) {
 	case *inboundLink:
@@ -81,7 +83,7 @@ func (c *conn) Flow(l *engine.Link) {
 	}
 }
 
-// Transfer takes a part of a message.
+// Transfer takes a message or a part of one.
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l := d.Link().Context.(*inboundLink)
 	if c.memory.throttled {
@@ -97,7 +99,7 @@ func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	}
 }
 
-// Aborted throws away what had come of a message.
+// Aborted discards the parts of a message that its sender aborted.
 func (c *conn) Aborted(d *engine.InDelivery) {
 	l := d.Link().Context.(*inboundLink)
 	l.dropParts()
@@ -107,7 +109,7 @@ func (c *conn) Aborted(d *engine.InDelivery) {
 	l.scheduleCredit()
 }
 
-// RemoteSettled: the sender does not wait for the outcome.
+// RemoteSettled notes that the sender no longer waits for the outcome.
 func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 	d, ok := in.Context.(*delivery)
 	detachDelivery(in)
@@ -116,20 +118,20 @@ func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 	}
 }
 
-// InDropped: the link is gone, so nobody waits for the outcome; the copies go on.
+// InDropped notes that the sender's link is gone. The copies go on.
 func (c *conn) InDropped(in *engine.InDelivery) { detachDelivery(in) }
 
 func detachDelivery(in *engine.InDelivery) {
 	switch x := in.Context.(type) {
 	case *delivery:
 		x.in = nil
-	case *inboundLink: // answered, and kept by the sender until now
+	case *inboundLink: // The delivery was answered, and kept its credit until the sender settled it.
 		x.returnCredit(1)
 	}
 	in.Context = nil
 }
 
-// Sent: a pre-settled copy that went in pieces has left.
+// Sent notes that the last part of a copy that went in several transfers has left.
 func (c *conn) Sent(d *engine.OutDelivery) {
 	if x, ok := d.Context.(*replayed); ok && d.Link() == nil {
 		x.to.checkpoint(x.tag)
@@ -145,7 +147,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 	if t != nil && cp.queue.sending == t {
 		cp.queue.sending, cp.queue.streamEndedAt = nil, c.clock()
 	}
-	if t != nil && cp.timed { // its time with the receiver begins
+	if t != nil && cp.timed { // The receiver's time to answer begins now.
 		cp.answerBy = c.clock() + int64(c.n.options.FanOutTimeout)
 	}
 	if d.Link() == nil || cp.in.wantsNoOutcome() && cp.queue.settlesEarly(cp) {
@@ -153,7 +155,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 	}
 }
 
-// Received: a receiver has some of a message. Where it is the only one that counts, the sender hears of it.
+// Received passes a receiver's progress on to the sender, if that copy is the only one that counts.
 func (c *conn) Received(out *engine.OutDelivery, state []byte) {
 	if cp, ok := out.Context.(*Copy); ok && !cp.timed {
 		w := c.deferred()
@@ -161,7 +163,7 @@ func (c *conn) Received(out *engine.OutDelivery, state []byte) {
 	}
 }
 
-// Settled: a receiver's outcome.
+// Settled takes a receiver's outcome.
 func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	cp, ok := d.Context.(*Copy)
 	if !ok {
@@ -170,8 +172,8 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
 		c.dialled.noteAccepted(cp.queue)
 	}
-	isTail := cp.extras().reader != nil
-	if kind == wire.Accepted && !isTail { // mostly
+	isStream := cp.extras().reader != nil
+	if kind == wire.Accepted && !isStream {
 		c.deferAccepted(cp)
 		return
 	}
@@ -182,12 +184,12 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 		}
 	}
 	cp.queue.finish(cp, o)
-	if isTail { // the link may be free by it
+	if isStream { // The link may be free for the next copy now.
 		cp.queue.resume()
 	}
 }
 
-// OutDropped: a copy was on a link that is gone.
+// OutDropped takes back a copy that was on a link that is gone.
 func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
 	switch x := d.Context.(type) {
 	case *Copy:

@@ -4,15 +4,17 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A message has a life: the ttl of its header, from when it came, or its absolute-expiry-time, whichever ends first.
+// A message expires after the ttl of its header, counted from its arrival, or at its
+// absolute-expiry-time, whichever comes first.
 
-// headerWithTTL is the shortest header section that has a priority, a ttl or what comes behind them.
+// headerWithTTL is the size of the shortest header section that has a priority or a later field.
 const headerWithTTL = 9
 
-// highestPriority is the last of ten; a higher one counts as this (AMQP 1.0 part 3, 3.2.1).
+// highestPriority is the highest of ten levels; a higher value counts as this (AMQP 1.0 part 3,
+// 3.2.1).
 const highestPriority = 9
 
-// readHeader finds out how long the message may live, how urgent it is, and whether it is the first attempt.
+// readHeader sets the message's expiry, its priority, and whether it was delivered before.
 func (m *Message) readHeader() {
 	if h := m.scan.Header; h.End-h.Start >= headerWithTTL {
 		var header wire.Header
@@ -30,7 +32,7 @@ func (m *Message) readHeader() {
 	}
 }
 
-// Fields of the properties, counted from 1 (AMQP 1.0 part 3, 3.2.4).
+// These are positions in the properties section, counted from 1 (AMQP 1.0 part 3, 3.2.4).
 const (
 	replyToField = 5
 	expiryField  = 9
@@ -39,7 +41,8 @@ const (
 // isExpired reports whether the message's time to live is over at a time, in Unix nanoseconds.
 func (m *Message) isExpired(at int64) bool { return m.expiresAt != 0 && m.expiresAt <= at }
 
-// mayHaveField tells whether a properties section that was scanned, and so has at most 13 fields, may have as many as n.
+// mayHaveField reports whether a properties section may have n fields. The section was scanned, so it
+// has at most 13.
 func mayHaveField(section []byte, n byte) bool {
 	const smallUlong, list8, list32 = 0x53, 0xc0, 0xd0
 	switch {
@@ -53,7 +56,7 @@ func mayHaveField(section []byte, n byte) bool {
 	return true
 }
 
-// expiryOf is the absolute-expiry-time, in Unix nanoseconds; 0 where there is none.
+// expiryOf returns the absolute-expiry-time in Unix nanoseconds, or 0.
 func expiryOf(section []byte) int64 {
 	raw, ok, err := wire.LookupProperty(section, "absolute-expiry-time")
 	if !ok || err != nil {
@@ -67,8 +70,8 @@ func expiryOf(section []byte) int64 {
 	return 0
 }
 
-// expiryNanos makes Unix nanoseconds of a timestamp; one before 1970 or after 2262 is the first or the last moment there is. 0 is what
-// clients write that mean none.
+// expiryNanos converts a timestamp to Unix nanoseconds, clamped to the years 1970 to 2262. Clients
+// write 0 to mean none.
 func expiryNanos(ms wire.Timestamp) int64 {
 	const last = (1<<63 - 1) / 1_000_000
 	switch {
@@ -82,8 +85,8 @@ func expiryNanos(ms wire.Timestamp) int64 {
 	return int64(ms) * 1_000_000
 }
 
-// appendHead is what goes in front of the bare message of a copy whose header differs from the one that came: less time to live, more
-// attempts, not the first to have it. It is appended to dst.
+// appendHead appends what precedes the bare message of a copy whose header has changed: its ttl, its
+// delivery-count or its first-acquirer flag.
 func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	m := &c.in.Message
 	dst = m.appendHeader(dst, c, at)
@@ -93,7 +96,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	return m.appendPlain(dst)
 }
 
-// needsNewHeader tells whether the copy's header is not the one that came.
+// needsNewHeader reports whether the copy's header differs from the one that arrived.
 func (c *Copy) needsNewHeader(at int64) bool {
 	m := &c.in.Message
 	return m.Format == 0 && (c.extras().attempts > 0 || c.acquired && m.firstAcquirer || m.ttl > 0 && at-m.receivedAt >= 1e6)

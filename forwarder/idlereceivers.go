@@ -5,9 +5,11 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A receiver that idles, taking nothing or answering nothing, keeps neither work from consumers that compete with it nor credit from other addresses.
+// A receiver that takes or answers nothing must not keep work from competing consumers, nor hold the
+// credit that an anonymous link needs for other addresses.
 
-// yield takes up to half of the queue of a receiver that is stuck, for competing consumers that have none; they are added to out. Called under the lock.
+// yield moves up to half of a stuck receiver's queue to out, for idle competing consumers. The caller
+// holds the lock.
 func (q *sendQueue) yield(out []*Copy) []*Copy {
 	if q.stall.stuckAt == 0 || !q.isClientReceiver() {
 		return out
@@ -24,7 +26,8 @@ func (q *sendQueue) yield(out []*Copy) []*Copy {
 	})
 }
 
-// idleRival is a row that competes with the copy's for the least busy, has not released it, and is free; where there is none, its own.
+// idleRival returns an idle target that competes with the copy's by load and has not released it. If
+// there is none, it returns the copy's own.
 func (c *Copy) idleRival() int32 {
 	g := &c.in.plan.groups[c.group]
 	if !g.rule.ByLoad() {
@@ -40,10 +43,12 @@ func (c *Copy) idleRival() int32 {
 	return c.target
 }
 
-// isIdle tells whether the hop has nothing queued, and not because it has yielded it all. From any goroutine.
+// isIdle reports whether the queue is empty, and not merely because it has yielded everything. Any
+// goroutine may call it.
 func (q *sendQueue) isIdle() bool { return q.Present() && q.level.copies.Load() == 0 && !q.idle.Load() }
 
-// moveToRival has a copy that was yielded go on; back to its own line, where the rival is not free any more or has a copy. Called under the lock of d.conn.
+// moveToRival moves a yielded copy to an idle rival. It returns to its own queue if the rival has
+// become busy or has a copy already. The caller holds the lock of d.conn.
 func (d *delivery) moveToRival(c *Copy) {
 	to := targetRef{c.group, c.idleRival()}
 	if d.copyTo(to.in(d.plan).outlet) != nil {
@@ -52,8 +57,8 @@ func (d *delivery) moveToRival(c *Copy) {
 	d.move(c, to, c.extras().tried)
 }
 
-// unanswered are the copies with the receiver that came more than stuckAfter ago, by anonymous links that carry messages for others. It also
-// sets line.owing. Called under the lock.
+// unanswered returns the sent copies that arrived more than stuckAfter ago on anonymous links that
+// serve several hops. It also sets stall.slowToSettle. The caller holds the lock.
 func (q *sendQueue) unanswered(at int64) (refs []copyRef) {
 	owing := false
 	defer func() { q.stall.slowToSettle.Store(owing) }()

@@ -142,7 +142,8 @@ func (l *inboundLink) take(d *delivery) {
 	d.charge(deliveryBytes + d.bufferBytes())
 }
 
-// close forgets a link that is gone. What waited goes with it: nobody was told that it was taken.
+// close ends a link that is gone. Messages that wait for a route end with it; their sender was not
+// told that they were taken.
 func (l *inboundLink) close() {
 	l.dropPlans()
 	l.l = nil
@@ -157,7 +158,7 @@ func (l *inboundLink) close() {
 		d.in = nil
 		d.fail(failSenderGone, Outcome{Kind: wire.Released})
 	}
-	if l.wait.messages = nil; l.wait.watched { // who comes and goes often is not to leave many until the table changes
+	if l.wait.messages = nil; l.wait.watched { // Otherwise links that come and go would accumulate.
 		l.c.n.unwatch(l)
 	}
 }

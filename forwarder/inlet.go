@@ -7,15 +7,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// InletOptions say what an inlet is for. The zero value is usable.
+// InletOptions configures an Inlet. The zero value is usable.
 type InletOptions struct {
-	Account    *admin.Account // what may be sent to; nil is all plain names, and no scheme
-	Source     any            // given back by Message.Source: an outlet knows by it where a message came from
-	Own        string         // the scheme of the adapter's own hops: what it sends reaches them by their outlets, though they are neighbours
-	Inside     string         // the scheme whose outlet the adapter is: for this inlet its names are looked up in the table
-	MaxMessage int            // bytes of a message; 0 is 1 MiB, with Inside 16 MiB, the most
-	Asides     bool           // what it sends is said by the way: what finds no row is nobody's loss, and not told among what is unrouted
-	Window     int            // messages without an outcome that the adapter lets its connection have; 0 is Options.LinkCredit
+	// Account says which addresses the inlet may send to. Nil allows all names without a scheme.
+	Account *admin.Account
+	// Source is returned by Message.Source, so that an outlet can tell where a message came from.
+	Source any
+	// Own is the scheme of the adapter's own hops. Its messages reach them by their outlets, even if
+	// they are neighbours.
+	Own string
+	// Inside is the scheme of names that the adapter handles (see Node.Handle). For this inlet the
+	// node looks those names up in the table.
+	Inside string
+	// MaxMessage is the largest message in bytes, at most 16 MiB. Zero is 1 MiB, or 16 MiB with
+	// Inside.
+	MaxMessage int
+	// Asides says that nobody need receive the messages: one without a route is not counted as
+	// unrouted.
+	Asides bool
+	// Window is how many messages the adapter lets be without an outcome. Zero is Options.LinkCredit.
+	Window int
 }
 
 // PropertySource is an InletOptions.Source that gives its messages further properties, for `when`
@@ -24,19 +35,19 @@ type PropertySource interface {
 	MessageProperty(m *Message, name string) (text string, ok bool)
 }
 
-// Inlet is the way in for the messages of one connection of another protocol. Its methods are not safe for concurrent use, as those of a
-// connection's reader need not be. What it sends goes out in the order that it was sent in, to each hop.
+// Inlet is the way into the node for the messages of one connection of another protocol. Its methods
+// are not safe for concurrent use. Messages reach each hop in the order in which they were sent.
 //
-// An inlet has no credit: the adapter stops reading its connection while Window messages have no outcome. What wants no outcome is
-// dropped and counted at the hard limit of a hop.
+// An inlet has no credit: the adapter stops reading its connection while Window messages have no
+// outcome. Pre-settled messages are dropped and counted at a hop's hard limit.
 type Inlet struct {
-	Tag int64 // given back by Message.Tag of what is sent from now on
+	Tag int64 // Message.Tag returns it for the messages sent from now on.
 
 	c    *conn
 	l    *inboundLink
-	most int // bytes of a message
+	most int // the largest message in bytes
 
-	given []directResult // scratch of SendStraight
+	given []directResult // scratch for SendStraight
 }
 
 // inletTraits holds the InletOptions that routing needs. It is zero for the other kinds of link.
@@ -46,7 +57,7 @@ type inletTraits struct {
 	inside, own string
 }
 
-// NewInlet makes an inlet. It needs no closing: it is gone when what it sent has its outcomes.
+// NewInlet returns a new inlet. It needs no closing.
 func (n *Node) NewInlet(o InletOptions) *Inlet {
 	if o.Account == nil {
 		o.Account = &admin.Account{}
@@ -56,7 +67,7 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 	}
 	if o.MaxMessage == 0 {
 		if o.MaxMessage = streamThreshold; o.Inside != "" {
-			o.MaxMessage = maxWhole // what has its place in an order is not left out of it
+			o.MaxMessage = maxWhole // An ordered stream must not have gaps.
 		}
 	}
 	c := &conn{n: n, account: o.Account}
@@ -65,29 +76,32 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 	return &Inlet{c: c, l: l, most: min(o.MaxMessage, maxWhole)}
 }
 
-// MaxMessage is the most bytes of a message that the inlet takes.
+// MaxMessage returns the size in bytes of the largest message that the inlet takes.
 func (in *Inlet) MaxMessage() int { return in.most }
 
-// ErrTooLarge refuses a message that an inlet does not take: they do not cut through.
+// ErrTooLarge is returned for a message larger than MaxMessage. An inlet does not stream.
 var ErrTooLarge = errors.New("the message is too large")
 
-// Send takes a whole AMQP message, which has its address as `to`, and works out who gets it. The copies leave with Flush, up to which
-// payload must stay as it is. told gets the outcome once, from any goroutine and perhaps before Send returns: a lock of the inlet is held, so
-// it may only enqueue, and Send must not be called with what it locks. Where told is nil the message is pre-settled.
+// Send routes a whole AMQP message by its `to` address. The copies leave with Flush, and payload must
+// not change until then.
 //
-// An address that matches nothing is rejected, amqp:not-found. An error says that the payload is no message, or too large: told is not
-// called. Cost: that of a transfer without the AMQP, no allocation in steady state.
+// If onOutcome is nil, the message is pre-settled. Otherwise onOutcome is called once, from any
+// goroutine and perhaps before Send returns. It runs under a lock of the inlet, so it may only
+// enqueue, and Send must not be called under a lock that it takes.
+//
+// An address without a route is rejected with amqp:not-found. An error means that the payload is
+// malformed or too large, and onOutcome is not called. Send does not allocate in steady state.
 func (in *Inlet) Send(payload []byte, onOutcome func(Outcome)) error {
 	return in.SendAs("", payload, onOutcome)
 }
 
-// SendAs is Send of a message that is looked up by another address than its own; empty is its own.
+// SendAs is Send for a message that is looked up by another address. An empty address means its own.
 func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome)) error {
 	if len(payload) > in.most {
 		return ErrTooLarge
 	}
 	c, l := in.c, in.l
-	c.mu.Lock() // and not release: the clock and what is counted serve all that is sent up to Flush
+	c.mu.Lock() // Unlike release, Unlock keeps the cached time and the counts until Flush.
 	defer c.mu.Unlock()
 	d := newDelivery(c, l, nil)
 	d.Payload, d.Settled = payload, onOutcome == nil
@@ -103,18 +117,18 @@ func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome))
 	return nil
 }
 
-// Flush hands the copies of what was sent to their outlets.
+// Flush hands the copies of the messages sent so far to their outlets.
 func (in *Inlet) Flush() {
 	in.c.lock()
 	in.c.release()
 	in.c.AfterInput(false)
 }
 
-// Send sends a message of the node's own to an address. It reports whether somebody gets it.
+// Send sends a message from the node itself to an address, and reports whether it has any copy.
 func (n *Node) Send(to string, payload []byte) bool { return n.sendOwn(to, payload, nil) }
 
-// sendOwn sends a message of the node's own to an address. It reports whether somebody gets it; told, where not nil, hears what became of
-// it then, under a lock: it may only enqueue.
+// sendOwn is Send with a callback for the outcome, which may be nil. The callback runs under a lock,
+// so it may only enqueue.
 func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool {
 	l := &inboundLink{c: n.self, target: to, hasTarget: true}
 	var scan wire.Sections

@@ -8,19 +8,21 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// managementAddress is the door's name: a link on it is always the door, whatever messages say.
+// managementAddress is the name of the management endpoint. Every message on a link with this target
+// is a request, whatever its own address.
 const managementAddress = "$management"
 
-// managementEndpoint is the outlet of requests to the door (admin:). Those of one connection are answered in order, and edits that follow each other share
-// a sync of the disk; a big one holds up neither the data path nor the requests of others.
+// managementEndpoint is the outlet of management requests. It answers those of one connection in
+// order, and consecutive edits share one fsync. A large request delays neither the data path nor
+// other connections.
 type managementEndpoint struct {
 	n     *Node
-	queue chan *conn // connections with requests that wait, each once
+	queue chan *conn // the connections that have requests, each once
 
 	mu      sync.Mutex // guards what follows; a leaf
 	waiting map[*conn][]managementRequest
-	count   int // of all waiting
-	due     int // of these, what came before the node began to end
+	count   int // all waiting requests
+	due     int // those that arrived before the shutdown began
 }
 
 type managementRequest struct {
@@ -28,7 +30,8 @@ type managementRequest struct {
 	due  bool
 }
 
-// The bounds of the door: what waits, and what is answered at once. Most of those that are answered may wait for a large load to be done.
+// These bound the requests that wait and those that are answered at once. There are many workers
+// because most may be waiting for one large load.
 const (
 	maxRequests       = 4096
 	managementWorkers = 16
@@ -40,7 +43,8 @@ func newManagementEndpoint(n *Node) *managementEndpoint {
 
 func (d *managementEndpoint) Present() bool { return true }
 
-// Busy is how many requests have to be answered before the node ends. Those that clients send while it ends do not hold it up.
+// Busy returns how many requests a shutdown has to wait for. Those that arrive during it do not
+// count.
 func (d *managementEndpoint) Busy() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,7 +68,7 @@ func (d *managementEndpoint) Deliver(batch []*Copy) (int, error) {
 			d.due++
 		}
 		if !isWaiting {
-			d.queue <- from // has room: each in it has a request
+			d.queue <- from // This does not block: each connection in the queue has a request.
 		}
 	}
 	return len(batch), nil
@@ -93,10 +97,10 @@ func (d *managementEndpoint) work() {
 	}
 }
 
-// maxRequestBatch is how many requests of one connection are taken at once: edits among them share a sync of the disk.
+// maxRequestBatch is how many requests of one connection are taken together.
 const maxRequestBatch = 512
 
-// first gives the requests of a connection that are answered next.
+// first returns the requests of a connection that are answered next.
 func (d *managementEndpoint) first(from *conn) (list []*Copy) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -106,7 +110,7 @@ func (d *managementEndpoint) first(from *conn) (list []*Copy) {
 	return list
 }
 
-// next takes the n requests that were answered out, and puts the connection in line again if it has more.
+// next removes n answered requests, and queues the connection again if it has more.
 func (d *managementEndpoint) next(from *conn, n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -125,7 +129,6 @@ func (d *managementEndpoint) next(from *conn, n int) {
 	d.queue <- from
 }
 
-// answer answers requests of a connection.
 func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 	messages := make([][]byte, len(list))
 	for i, c := range list {
@@ -146,8 +149,9 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 	})
 }
 
-// handleRequest sends a message to the door. The answer is the node's own message, so it is here that its address is held to what the client may name.
-// Called by the reader, under the lock.
+// handleRequest passes a request to the management endpoint. The answer will be the node's own
+// message, so the reply address is checked against the client's permissions here. The reader calls it
+// under the lock.
 func (c *conn) handleRequest(d *delivery) {
 	switch to := string(d.replyTo()); {
 	case d.Format != 0:
@@ -159,14 +163,14 @@ func (c *conn) handleRequest(d *delivery) {
 	}
 }
 
-// currentCaller is the caller at the other end, for commands.
+// currentCaller returns who is at the other end. It takes the lock.
 func (c *conn) currentCaller() admin.Caller {
 	c.lock()
 	defer c.release()
 	return c.caller
 }
 
-// newManagementPlan is the plan of every message on a link to the door.
+// newManagementPlan returns the plan of every message on a management link.
 func newManagementPlan(d *managementEndpoint) *plan {
 	p := &plan{address: managementAddress, found: true}
 	p.setOnlyHop(d, &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"}, 0)

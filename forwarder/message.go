@@ -6,57 +6,57 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Message is one message, shared by all its copies. It is immutable once a copy was handed to an outlet.
+// Message is one message, shared by all its copies. It does not change once an outlet has a copy.
 type Message struct {
 	Payload []byte // as received: header and annotations, then the bare message
 	Format  uint32 // message-format of the transfer
 	Settled bool   // the sender wants no outcome
 
-	owned         bool           // Payload is ours; else it lies in the reader's buffer and is gone after the batch
-	annotated     bool           // it has annotations of nodes, which receivers do not get
-	firstAcquirer bool           // the header says that nobody had it before
-	extra         *messageExtras // nil: none of it; once there, it stays with the memory
-	stream        *stream        // of a message that cuts through: Payload is its first part
-	buf           []byte         // memory for Payload, used again
+	owned         bool           // Payload is ours; otherwise it is in the reader's buffer until the batch is delivered
+	annotated     bool           // routers have added annotations, which receivers do not get
+	firstAcquirer bool           // from the header
+	extra         *messageExtras // nil until needed, and then reused
+	stream        *stream        // set for a large message, of which Payload is the first part
+	buf           []byte         // reused memory for Payload
 
-	receivedAt int64  // Unix nanoseconds: when it came
-	expiresAt  int64  // Unix nanoseconds: its life ends then; 0 never
-	ttl        uint32 // of the header, milliseconds; 0 none
+	receivedAt int64  // Unix nanoseconds
+	expiresAt  int64  // Unix nanoseconds; 0 means never
+	ttl        uint32 // from the header, in milliseconds; 0 means none
 
 	charged int32 // bytes that the budget counts for it
 
-	settledLate atomic.Bool // the sender has settled it after sending: it wants no outcome any more
+	settledLate atomic.Bool // the sender settled the message after sending it
 
-	priority int8 // by how much its priority is above the default; below it, negative
-	resent   bool // the header says that it was sent before
+	priority int8 // relative to the default priority
+	resent   bool // the header's delivery-count is above 0
 
 	scan wire.Sections
 }
 
-// messageExtras is what few messages have: those from and to other nodes, and those of inlets.
+// messageExtras holds the fields that only messages of inlets and between routers need.
 type messageExtras struct {
-	head  []byte // what goes in front of the bare message toward other nodes, made when one is picked
-	plain []byte // what goes there toward receivers, where the message is marked
+	head  []byte // precedes the bare message toward dialled hops
+	plain []byte // precedes it toward receivers, if the message is annotated
 
-	replyAddress string     // the address that it goes back to another node by; empty: its own
-	lookupAs     string     // the address that it is looked up by; empty: its own
-	source       any        // of the inlet that it came by
-	tag          int64      // that its sender gave it there
-	stamp        stamp      // by which nodes know it again; zero: it has none yet
-	arrival      arrivalKey // by which it came, of a message that may come by another; zero: none
+	replyAddress string     // the address that a reply returns to a router by, if not its own
+	lookupAs     string     // the address to look up, if not its own
+	source       any        // InletOptions.Source
+	tag          int64      // Inlet.Tag
+	stamp        stamp      // identifies the message in the mesh; zero until it needs one
+	arrival      arrivalKey // its entry in Node.repeats, or zero
 
-	routed   string // the address that this node has routed it by
+	routed   string // the address that this node routed it by
 	returned bool   // it has been at this node before
 	byTarget bool   // it has returned, and the link's target outranks its own address
 
-	onOutcome func(Outcome) // of the node's own messages: gets the outcome, under the lock of conn; nil where nobody asks
+	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
 	orphaned  bool          // it was queued for a receiver that left
-	waitUntil int64         // Unix nanoseconds: on the link's waiting list until then
+	waitUntil int64         // the end of its wait for a route, in Unix nanoseconds
 }
 
 var noMessageExtras messageExtras // never written
 
-// extras is what the message has of it, to be read; has the same to be written.
+// extras returns the extras for reading, without allocating. Writers use ensureExtras.
 func (m *Message) extras() *messageExtras {
 	if m.extra == nil {
 		return &noMessageExtras
@@ -71,12 +71,12 @@ func (m *Message) ensureExtras() *messageExtras {
 	return m.extra
 }
 
-// To is the message's own address, as written; ok is false where it has none.
+// To returns the message's own address as written. ok is false if it has none.
 func (m *Message) To() (to []byte, ok bool) {
 	return m.scan.ToText(m.Payload), m.scan.HasTo
 }
 
-// retainPayload moves the payload out of the reader's buffer.
+// retainPayload copies the payload out of the reader's buffer.
 func (m *Message) retainPayload() {
 	if m.owned {
 		return
@@ -88,14 +88,14 @@ func (m *Message) retainPayload() {
 	m.Payload, m.owned = m.buf, true
 }
 
-// retainIfUnsettled keeps a message that may have to be sent again.
+// retainIfUnsettled retains a message that may have to be sent again.
 func (m *Message) retainIfUnsettled() {
 	if !m.Settled {
 		m.retainPayload()
 	}
 }
 
-// reset forgets the message. What was found in it, a scan writes anew.
+// reset clears the message, except for scan, which the next message overwrites.
 func (m *Message) reset() {
 	m.Payload, m.stream = nil, nil
 	m.Settled, m.owned, m.annotated, m.firstAcquirer = false, false, false, false

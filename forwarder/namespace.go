@@ -4,11 +4,13 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A name space may have an outlet of its own, as event: has, whose names have one order whoever sends to them. Then names of it are not looked
-// up here: messages to them go to that outlet (Handle), which looks up the same table and sends on by an inlet that is inside the space what other
-// outlets have to deliver.
+// A scheme of names may have an outlet of its own. Events do, because they have one order whoever
+// sends them. The node then passes their messages to that outlet without a lookup. The adapter
+// follows the table itself, and sends what other outlets must deliver through an inlet with
+// InletOptions.Inside.
 
-// owned gives the outlet of the name's space; nil where it has none of its own, or the message comes from inside.
+// owned returns the outlet of the name's scheme. It returns nil if there is none, or if the message
+// comes from that outlet's own inlet.
 func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 	scheme, ok := routetable.ReservedScheme(name)
 	if !ok || scheme == inside {
@@ -25,7 +27,7 @@ func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 	return s.Outlet(hop, nil, name), hop
 }
 
-// ownedPlan makes the plan of an address whose space has an outlet of its own, and reports whether it has.
+// ownedPlan makes the plan of an address whose scheme has an outlet, and reports whether it has one.
 func (n *Node) ownedPlan(p *plan, l *inboundLink, to string, hasTo bool) bool {
 	name := to
 	outlet, hop := n.owned(to, l.inlet.inside)

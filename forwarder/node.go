@@ -21,13 +21,14 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// nodeIDProperty is the open property by which nodes know each other.
+// nodeIDProperty is the property of the open frame by which routers recognise each other.
 const nodeIDProperty = "fingerpost-node-id"
 
-// capAnonymous is the capability of a peer that takes messages for any address on a link without one.
+// capAnonymous is offered by a peer that accepts anonymous links.
 const capAnonymous = wire.Symbol("ANONYMOUS-RELAY")
 
-// Node is a router: listeners, the links of their clients, and the lines to the hops that the table names.
+// Node is a router: its listeners, the links of their clients, and the send queues to the hops that
+// the table names.
 type Node struct {
 	options     Options
 	name        string
@@ -36,7 +37,7 @@ type Node struct {
 	table       *routetable.Table
 	core        *admin.Core
 	budget      *Budget
-	account     *memory.Account // of AMQP messages, in budget
+	account     *memory.Account // the part of budget that AMQP messages use
 	wasShort    atomic.Bool     // a connection may be throttled
 	self        *conn           // the inlet of the node's own messages
 	management  *managementEndpoint
@@ -44,11 +45,11 @@ type Node struct {
 	count       counters
 	routeCounts routeCounts
 	shared      sharedPlans
-	cachedPlans atomic.Int64              // plans that links keep for themselves
-	stamps      atomic.Uint64             // messages that were sent to neighbours first from here
+	cachedPlans atomic.Int64              // counts the plans in the caches of links
+	stamps      atomic.Uint64             // numbers the messages that enter the mesh here
 	repeats     *dedup.Window[arrivalKey] // messages that neighbours have delivered
 	shards      shardTable
-	pruned      atomic.Uint64 // times that lines of peers were given up or replaced: plans that point to such lines are made anew
+	pruned      atomic.Uint64 // increases when a peer's queue is replaced, which invalidates plans
 
 	alarms  alarms
 	spool   spool.Store
@@ -58,19 +59,19 @@ type Node struct {
 
 	access  atomic.Pointer[access]
 	hops    atomic.Pointer[hops]
-	guard   *amqp.Guard  // against guessed passwords
-	sockets atomic.Int64 // of clients, with those that have not opened yet
+	guard   *amqp.Guard  // slows down password guessing
+	sockets atomic.Int64 // counts the clients' sockets, even before their open frame
 	hosts   hosts
 
 	loneAfter time.Duration // the constant of that name; tests shorten it
 
-	// changedSince is routetable.Snapshot.ChangedSince; tests put another in its place.
+	// changedSince is routetable.Snapshot.ChangedSince; tests replace it.
 	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
 
 	draining   atomic.Bool       // no more credit is given
-	schemes    map[string]Scheme // outlets of other packages, by scheme
-	changed    chan struct{}     // the table has changed
-	tasksReady chan struct{}     // there are turns
+	schemes    map[string]Scheme // the outlets of adapters
+	changed    chan struct{}     // signals that the table has changed
+	tasksReady chan struct{}     // signals that tasks is not empty
 	ctx        context.Context
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
@@ -78,13 +79,13 @@ type Node struct {
 	mu        sync.Mutex // guards what follows; a leaf
 	stopping  bool
 	receivers map[uint64]*receiver // by id
-	cursors   map[string]*cursor   // by who they are
+	cursors   map[string]*cursor   // by key
 	tasks     []func()
 	peers     map[string]*peer
-	active    []*sendQueue            // of receivers: all that have copies, and some that had
-	queues    map[*sendQueue]struct{} // of peers
+	active    []*sendQueue            // the receivers' queues that have copies, or lately had
+	queues    map[*sendQueue]struct{} // the queues of dialled hops
 	limited   map[*inboundLink]struct{}
-	blocked   map[*inboundLink]struct{} // without credit for want of room
+	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
 	listeners []*amqp.Listener
 	streams   map[*stream]struct{}
 	conns     map[uint64]*conn     // open, by id
@@ -132,10 +133,10 @@ func New(core *admin.Core, o Options) *Node {
 	return n
 }
 
-// ID is the node's id, 16 hexadecimal digits.
+// ID returns the node's id, 16 hexadecimal digits.
 func (n *Node) ID() string { return n.id }
 
-// Name is the node's container id.
+// Name returns the node's container id.
 func (n *Node) Name() string { return n.name }
 
 // Budget counts the memory of messages against Options.Memory.
@@ -156,7 +157,7 @@ func (n *Node) engineConfig() engine.Config {
 	}
 }
 
-// start takes a place in the list of goroutines that Stop waits for; false when the node is stopping.
+// start registers a goroutine that Stop waits for. It returns false if the node is stopping.
 func (n *Node) start() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -167,7 +168,7 @@ func (n *Node) start() bool {
 	return true
 }
 
-// StopListening takes no more connections; those that are there live on until Stop.
+// StopListening closes the listeners. Open connections stay until Stop.
 func (n *Node) StopListening() {
 	n.mu.Lock()
 	listeners := n.listeners
@@ -177,7 +178,8 @@ func (n *Node) StopListening() {
 	}
 }
 
-// Stop takes no more connections, waits until what is in flight is settled or ctx ends, and closes everything.
+// Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then
+// closes all connections.
 func (n *Node) Stop(ctx context.Context) {
 	n.mu.Lock()
 	n.stopping = true
@@ -191,7 +193,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.awaitOutcomes(ctx)
 	closing, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
-	var closed sync.WaitGroup // all at once: a mute client of each is waited for
+	var closed sync.WaitGroup // The listeners close in parallel, since each may wait for a silent client.
 	for _, l := range listeners {
 		closed.Go(func() { l.Close(closing) })
 	}
@@ -200,7 +202,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.running.Wait()
 }
 
-// drain waits for the lines to be empty.
+// drain waits until no copy is queued or unsettled.
 func (n *Node) drain(ctx context.Context) {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
@@ -214,7 +216,8 @@ func (n *Node) drain(ctx context.Context) {
 	}
 }
 
-// awaitOutcomes gives the last outcomes a moment on their way from the lines to the senders; no more, as a message that waits for a row gets none.
+// awaitOutcomes gives the last outcomes a moment to reach their senders. It waits no longer, because
+// a message that waits for a route gets none.
 func (n *Node) awaitOutcomes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 	defer cancel()
@@ -253,7 +256,7 @@ func (n *Node) removeQueue(q *sendQueue) {
 	n.mu.Unlock()
 }
 
-// receiver gives the receiver of a link: hop by its name; nil where there is none.
+// receiver returns the receiver that a link: hop names, or nil.
 func (n *Node) receiver(name string) *receiver {
 	id, err := strconv.ParseUint(name, 10, 64)
 	if err != nil || name[0] == '0' {
@@ -264,10 +267,10 @@ func (n *Node) receiver(name string) *receiver {
 	return n.receivers[id]
 }
 
-// newReplyAddress makes a name for a dynamic source.
+// newReplyAddress returns a new address for a dynamic source.
 func (n *Node) newReplyAddress() string { return replyPrefix + n.id + "/" + randomID(12) }
 
-// NewID makes a node id: 64 random bits.
+// NewID returns a new node id of 64 random bits.
 func NewID() string { return randomID(8) }
 
 func randomID(bytes int) string {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The limits of a hop's line where the options give none.
+// These are the default limits of a hop's send queue.
 const (
 	DefaultSoftQueue      = 800
 	DefaultSoftQueueBytes = 16 << 20
@@ -13,32 +13,32 @@ const (
 	DefaultHardQueueBytes = 64 << 20
 )
 
-// Options of a node. The zero value is usable.
+// Options configures a node. The zero value is usable; each comment ends with the default.
 type Options struct {
-	Name string // container id; empty: "fingerpost-" and a part of the node id
-	ID   string // node id, 16 hexadecimal digits; empty: a random one
+	Name string // the container id; "fingerpost-" and a part of ID
+	ID   string // the node id, 16 hexadecimal digits; random
 
-	LinkCredit      int           // messages a sender may have in flight on a link; 0 is 1000
-	LinkBytes       int           // the same in bytes, by the mean size of the link's messages; 0 is 64 MiB
-	SoftQueue       int           // messages in a hop's line from which links with that target get no more credit; 0 is 800
-	SoftQueueBytes  int           // the same in bytes; 0 is 16 MiB
-	HardQueue       int           // messages in a hop's line beyond which what does not count is dropped; 0 is 5000
-	HardQueueBytes  int           // the same in bytes; 0 is 64 MiB
-	DeliveryTimeout time.Duration // for copies not yet sent; 0 is 30 s
-	RouteWait       time.Duration // how long a message on a link with a target waits for a route; 0 is DeliveryTimeout, negative not at all
-	FanOutTimeout   time.Duration // for a copy with its receiver, where it is not the only one; 0 is 5 minutes
-	StalledAfter    time.Duration // a copy of a large message is ended when its receiver takes nothing of it for so long; 0 is 5 s
-	ReturnEvery     time.Duration // how often a hop that another place stands in for is looked for in its own; 0 is 15 s
-	IdleLink        time.Duration // how long the link to a hop's target is kept without traffic; 0 is a minute
-	MaxFrame        uint32        // bytes; 0 is 64 KiB
-	MaxMessage      uint64        // bytes; 0 is no limit: a large message cuts through
-	Spool           int64         // bytes of temporary files for large messages that would hold up other links; 0 is 4 GiB, less than 16 MiB none
-	Memory          int64         // bytes that the messages of all protocols may occupy; 0 is 60 % of the cgroup's or the machine's memory
-	Version         string        // told to peers
-	Access          Access        // who may come in; SetAccess changes it
+	LinkCredit      int           // messages that a sender may have in flight on a link; 1000
+	LinkBytes       int           // the same in bytes, judged by the mean message size; 64 MiB
+	SoftQueue       int           // length of a send queue at which its senders get no more credit; 800
+	SoftQueueBytes  int           // the same in bytes; 16 MiB
+	HardQueue       int           // length at which copies that no credit covers are dropped; 5000
+	HardQueueBytes  int           // the same in bytes; 64 MiB
+	DeliveryTimeout time.Duration // how long a copy may wait to be sent; 30 s
+	RouteWait       time.Duration // how long a message waits for a route, if not negative; DeliveryTimeout
+	FanOutTimeout   time.Duration // how long one of several receivers may take to settle; 5 minutes
+	StalledAfter    time.Duration // how long a receiver may take nothing of a large message; 5 s
+	ReturnEvery     time.Duration // how often a hop that has failed over tries its own address; 15 s
+	IdleLink        time.Duration // how long an unused link to a hop stays attached; one minute
+	MaxFrame        uint32        // the largest frame in bytes; 64 KiB
+	MaxMessage      uint64        // the largest message in bytes; no limit
+	Spool           int64         // bytes of temporary files for large messages, none below 16 MiB; 4 GiB
+	Memory          int64         // bytes for the messages of all protocols; 60 % of the cgroup or machine
+	Version         string        // the version that peers are told
+	Access          Access        // who may connect; SetAccess changes it
 	Hops            Hops          // how hops are dialled; SetHops changes it
 
-	Log *slog.Logger // nil: no log
+	Log *slog.Logger // no log if nil
 }
 
 func (o Options) withDefaults() Options {
@@ -76,7 +76,7 @@ func (o Options) withDefaults() Options {
 		o.ReturnEvery = 15 * time.Second
 	}
 	if o.IdleLink == 0 {
-		o.IdleLink = time.Minute // a wildcard row can name a great many targets
+		o.IdleLink = time.Minute // A wildcard route can name very many targets.
 	}
 	if o.Spool == 0 {
 		o.Spool = 4 << 30

@@ -7,7 +7,7 @@ import (
 // Outcome is what became of a copy.
 type Outcome struct {
 	Kind  wire.StateKind // Accepted, Rejected, Released or Modified
-	State *wire.State    // the whole of it, where it says more than its kind
+	State *wire.State    // the full state, if it says more than Kind
 }
 
 // finish ends a message once all copies that count have their outcomes. The caller holds the lock
@@ -69,7 +69,7 @@ func (d *delivery) combineOutcomes() Outcome {
 func (d *delivery) combineRejections() Outcome {
 	e := &wire.Error{Condition: wire.CondInternalError}
 	for i := range d.copies {
-		if d.copies[i].tap { // it may still get its outcome
+		if d.copies[i].tap { // Another goroutine may still write its outcome.
 			continue
 		}
 		if o := d.copies[i].outcome; o.Kind == wire.Rejected && o.State != nil && o.State.Error != nil {
@@ -81,7 +81,7 @@ func (d *delivery) combineRejections() Outcome {
 	return Outcome{Kind: wire.Rejected, State: &wire.State{Kind: wire.Rejected, Error: e}}
 }
 
-// copyList tells of each non-optional copy where it went and what became of it.
+// copyList lists the hop and the outcome of each copy that counts.
 func (d *delivery) copyList() wire.List {
 	var list wire.List
 	for i := range d.copies {
@@ -114,7 +114,7 @@ func kindName(k wire.StateKind) string {
 	return "modified"
 }
 
-// remoteOutcome is the outcome that a receiver gave. One that settles without a word has taken the message.
+// remoteOutcome decodes a receiver's outcome. Settling without an outcome counts as accepting.
 func remoteOutcome(kind wire.StateKind, raw []byte) Outcome {
 	switch kind {
 	case wire.StateNone, wire.Received, wire.Accepted:

@@ -8,38 +8,45 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// ErrGone says that there is no such hop (any more): the node takes another row, or gives the copy back as released.
+// ErrGone means that the hop does not exist, or no longer does. The node tries another route, or
+// releases the copy.
 var ErrGone = errors.New("no such hop")
 
-// ErrBusy says that the hop's line is full: the node takes another row of an any group, else a pre-settled copy is dropped by
-// name and an unsettled one given back as released.
-var ErrBusy = errors.New("the hop's line is full")
+// ErrBusy means that the hop's queue is full. The node tries another route of the group. If there is
+// none, it releases an unsettled copy, and drops and counts a pre-settled one.
+var ErrBusy = errors.New("the hop's queue is full")
 
-// Outlet is one hop, as the outlet of its scheme reaches it.
+// Outlet delivers copies to one hop.
 type Outlet interface {
-	// Deliver queues the copies, in order, and returns how many it took; the rest got err: ErrGone or ErrBusy. For each one
-	// taken the outlet settles exactly once. No lock is held by the caller.
+	// Deliver queues the copies in order, and returns how many it took. The rest failed with err,
+	// which is ErrGone or ErrBusy. The outlet settles each copy that it took exactly once. The caller
+	// holds no lock.
 	Deliver(batch []*Copy) (taken int, err error)
 
-	// Present tells whether the hop can be expected to take a copy now; Busy how many copies it has and has not settled.
+	// Present reports whether the hop can be expected to take a copy now. Busy returns how many
+	// copies it has and has not settled.
 	Present() bool
 	Busy() int
 }
 
-// Asked is an Outlet that may be one of requests: of those that are equally busy the first gets the next, where receivers take turns.
+// Asked is an Outlet that may serve requests. Among equally busy outlets of that kind the first gets
+// the next message; others take turns.
 type Asked interface {
 	IsAsked() bool
 }
 
 // Scheme finds the outlets of one scheme of hop addresses.
 type Scheme interface {
-	// Outlet gives the hop's outlet; nil where there is no such hop. row is the one that leads to it, and name what was looked up last and led to
-	// that: topic:T where an operator's row leads there. Both are empty where only Present is asked for. A hop gets a copy for each of its outlets: in
-	// topic: a peer has one for each of its patterns that fits (DESIGN §2).
+	// Outlet returns the hop's outlet, or nil if there is no such hop. route leads to the hop, and
+	// name is the name whose lookup found that route. Both are empty if the caller only wants
+	// Present.
+	//
+	// A message gets one copy for each distinct outlet, so a scheme can give one hop several copies
+	// by returning different outlets for its routes.
 	Outlet(hop *routetable.Hop, route *routetable.Route, name string) Outlet
 }
 
-// discard is the outlet of null rows.
+// discard is the outlet of null routes.
 type discard struct{ n *Node }
 
 func (discard) Present() bool { return true }

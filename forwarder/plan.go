@@ -72,7 +72,7 @@ type planProblem struct {
 	unmatchedName string // a name that a route leads to and that no route matches
 }
 
-// fixedCopy is a row that a plan reaches by groups with pick all alone.
+// fixedCopy is a target that is reached only through groups with pick=all.
 type fixedCopy struct {
 	targetRef
 	to *planTarget
@@ -82,36 +82,36 @@ type fixedCopy struct {
 type planGroup struct {
 	targets []planTarget
 	rule    pick.Group
-	outer   targetRef // the row, a name, that led here
-	isOnly  bool      // what that row leads to is one hop of this group
+	outer   targetRef // the target, a name, that led to this group
+	isOnly  bool      // that name leads to nothing but one hop of this group
 }
 
-// planTarget is a row: a hop's outlet, or a name with the groups that it leads to. What every message asks comes first.
+// planTarget is one route in a plan. It has either a hop's outlet or, for a name, the groups that the
+// name leads to. The fields that every message reads come first.
 type planTarget struct {
 	outlet   Outlet
-	queue    *sendQueue    // the outlet, where it is one
-	route    *routeCount   // nil: no row of the table
-	timeout  time.Duration // of a name, 0: none of its own
+	queue    *sendQueue    // the outlet, if that is a send queue
+	route    *routeCount   // nil if the hop comes from no route
+	timeout  time.Duration // for a name, 0 if it sets none
 	optional bool
-	isNull   bool   // it discards
-	maybe    bool   // beneath a row of an any or first group: it may get no copy
-	isShard  bool   // line is the lane of the link that made the plan: see lineTo
-	hash     uint32 // of the outlet
+	isNull   bool
+	maybe    bool   // a group above it picks one target, so it may get no copy
+	isShard  bool   // queue is the shard of the link that made the plan: see queueFor
+	hash     uint32 // the hash of outlet
 
 	hop    *routetable.Hop
 	inner  []int32
-	retry  int     // times that a copy is tried again; -1 no limit
-	lookup *lookup // of a name that is maybe followed: the rows that are used with it
+	retry  int     // how often a copy may be sent again; -1 means no limit
+	lookup *lookup // for a name with maybe set: the routes that count if it is followed
 }
 
-// setOutlet gives the target its outlet.
 func (t *planTarget) setOutlet(o Outlet) {
 	t.outlet, t.hash = o, uint32(maphash.Comparable(planSeed, o))
 	t.queue, _ = o.(*sendQueue)
 	t.isShard = t.queue != nil && t.queue.isShard()
 }
 
-// setOnlyHop makes the plan one of a single hop that is no row of the table.
+// setOnlyHop makes the plan lead to one hop that comes from no route.
 func (p *plan) setOnlyHop(o Outlet, hop *routetable.Hop, timeout time.Duration) {
 	t := planTarget{hop: hop, timeout: timeout, retry: -1}
 	t.setOutlet(o)
@@ -120,7 +120,7 @@ func (p *plan) setOnlyHop(o Outlet, hop *routetable.Hop, timeout time.Duration) 
 	p.collectCopies(p.roots)
 }
 
-// present tells whether the target can be expected to take a copy; a name always is.
+// present reports whether the target can be expected to take a copy. A name always can.
 func (t *planTarget) present() bool {
 	if t.queue != nil {
 		return t.queue.Present()
@@ -132,7 +132,7 @@ func (t *planTarget) busy() int {
 	if t.outlet == nil {
 		return 0
 	}
-	if t.isShard { // the hop is busy with what all senders gave it
+	if t.isShard { // The hop's load is that of all its shards.
 		return int(t.queue.peer.busyShards.Load())
 	}
 	if t.queue != nil {
@@ -141,7 +141,7 @@ func (t *planTarget) busy() int {
 	return t.outlet.Busy()
 }
 
-// collectCopies adds what groups lead to, to the certain copies and the groups that pick.
+// collectCopies fills fixed and picking from groups.
 func (p *plan) collectCopies(groups []int32) {
 	for _, gi := range groups {
 		g := &p.groups[gi]
@@ -159,7 +159,7 @@ func (p *plan) collectCopies(groups []int32) {
 	}
 }
 
-// findSingle finds out whether the plan is one row's.
+// findSingle sets single if the plan is one route to one hop.
 func (p *plan) findSingle() {
 	if len(p.groups) != 1 || len(p.roots) != 1 || len(p.lookup.routes) != 1 || len(p.lookup.nulls) != 0 {
 		return
@@ -170,7 +170,7 @@ func (p *plan) findSingle() {
 	}
 }
 
-// at is a row in its group.
+// at returns a target by its position.
 func (p *plan) at(group, target int32) *planTarget {
 	if p.single {
 		return &p.target
@@ -202,7 +202,7 @@ func (p *plan) hasQueue(f func(*planTarget) bool) bool {
 	return false
 }
 
-// hasFastHop tells whether a hop that counts is not slow.
+// hasFastHop reports whether some hop that counts is not slow.
 func (p *plan) hasFastHop() bool {
 	return p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.slow.Load() })
 }

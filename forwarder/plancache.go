@@ -9,28 +9,31 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// planCache are the plans of one link, by address.
+// planCache holds the plans of one link, by address. A hit saves the lookup and its allocations.
 type planCache struct {
 	byTo map[string]*plan
 	last *plan // the plan of the latest message that was routed
-	noTo *plan // of messages without an address of their own
+	noTo *plan // the plan of messages without an address of their own
 
-	generation uint64 // of the table, when a plan was last asked for
+	generation uint64 // the table's generation at the latest lookup
 	sweptAt    int64  // Unix nanoseconds
 }
 
 const (
-	maxPlans    = 16 << 10  // of one link
-	allPlans    = 128 << 10 // of all links; beyond it each has fewPlans
+	maxPlans    = 16 << 10  // in one link's cache
+	allPlans    = 128 << 10 // in all caches; beyond it a link keeps only fewPlans
 	fewPlans    = 16
-	maxPlanName = 1 << 10 // bytes: a longer address is looked up for each message
-	maxNames    = 32      // that a plan remembers
+	maxPlanName = 1 << 10 // a longer address, in bytes, is looked up for each message
+	maxNames    = 32      // in planDeps.names
 
-	// planSweepInterval is how often, at most, plans that hold no more are looked for: they keep connections in memory that are over.
+	// planSweepInterval is how often invalid plans are removed. They keep closed connections in
+	// memory.
 	planSweepInterval = 10 * time.Second
 )
 
-// findPlan gives the plan of a message that came by l. The address is the message's own, or the link's target. Called under the lock.
+// findPlan returns the plan for a message's own address or, failing that, for its link's target. It
+// tries the link's latest plan, the shared cache and the link's cache before it makes a new one. The
+// caller holds the lock.
 func (n *Node) findPlan(l *inboundLink, m *Message, scratch *[]routetable.Group) *plan {
 	s := n.table.Snapshot()
 	if g := s.Generation(); g != l.plans.generation {
@@ -78,7 +81,7 @@ func (n *Node) findPlan(l *inboundLink, m *Message, scratch *[]routetable.Group)
 	return p
 }
 
-// cachePlan remembers the plan of an address.
+// cachePlan adds a plan to the link's cache, which is emptied when it is full.
 func (l *inboundLink) cachePlan(p *plan) {
 	x := &l.plans
 	defer l.countPlans(len(x.byTo))
@@ -88,7 +91,7 @@ func (l *inboundLink) cachePlan(p *plan) {
 	x.byTo[p.name] = p
 }
 
-// sweepPlans lets go of plans that hold no more.
+// sweepPlans removes the plans that are no longer valid.
 func (l *inboundLink) sweepPlans(s *routetable.Snapshot) {
 	x := &l.plans
 	defer l.countPlans(len(x.byTo))
@@ -98,20 +101,20 @@ func (l *inboundLink) sweepPlans(s *routetable.Snapshot) {
 	}
 }
 
-// dropPlans lets go of all.
+// dropPlans empties the link's cache.
 func (l *inboundLink) dropPlans() {
 	defer l.countPlans(len(l.plans.byTo))
 	l.plans.byTo = nil
 }
 
-// countPlans adds to the node's count what the link has more than before. Inlets, whose end nobody tells, are not counted.
+// countPlans updates Node.cachedPlans. Inlets are not counted, since nothing reports their end.
 func (l *inboundLink) countPlans(before int) {
 	if l.l != nil {
 		l.c.n.cachedPlans.Add(int64(len(l.plans.byTo) - before))
 	}
 }
 
-// isValid tells whether the plan would be made the same way now.
+// isValid reports whether makePlan would make the same plan now.
 func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
 	if p.hops.dialled && p.deps.pruned != n.pruned.Load() {
 		return false
@@ -158,8 +161,8 @@ func (d *planDeps) add(name string) {
 	}
 }
 
-// dependOnFirstLookup notes the names of the first lookup (routetable.Snapshot.Route): those that come before the one found, and all where
-// none was or fallback rows were.
+// dependOnFirstLookup records the names that routetable.Snapshot.Route tried, up to the one that it
+// found. If it found none, or only fallback routes, the plan depends on all of them.
 func (p *plan) dependOnFirstLookup(to string, hasTo bool, l *inboundLink, groups []routetable.Group, found bool) {
 	for i := range groups {
 		found = found && !groups[i].Fallback
@@ -170,7 +173,7 @@ func (p *plan) dependOnFirstLookup(to string, hasTo bool, l *inboundLink, groups
 			return
 		}
 		if _, rest, ok := strings.Cut(to, "://"); ok {
-			if _, name, ok := strings.Cut(rest, "/"); ok { // of an amqp URL; a name too many does no harm
+			if _, name, ok := strings.Cut(rest, "/"); ok { // This is the name in an amqp URL. An extra name does no harm.
 				p.deps.add(name)
 				if found && p.address == name {
 					return

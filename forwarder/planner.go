@@ -9,7 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// makePlan makes the plan of an address.
+// makePlan looks an address up, follows the names that it leads to, and resolves the hops to outlets.
 func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboundLink, property func(string) (string, bool), scratch *[]routetable.Group) *plan {
 	n.count.plans.Add(1)
 	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
@@ -29,7 +29,7 @@ func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboun
 	groups, address, found := s.Route((*scratch)[:0], to, hasTo, l.target, l.hasTarget, property)
 	p.address = address
 	p.dependOnFirstLookup(to, hasTo, l, groups, found)
-	if !found && len(groups) == 0 { // taps alone are groups that do not count
+	if !found && len(groups) == 0 { // Taps alone give groups although nothing is found.
 		n.direct(p, l, to, hasTo)
 		return p
 	}
@@ -44,8 +44,8 @@ func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboun
 	return p
 }
 
-// direct makes the plan of an address that matches nothing, where the client came by a listener that dials such an amqp URL. The plan
-// knows already which names were looked up. Called under the lock.
+// direct plans an unmatched address that is an amqp URL, if the client's listener dials those. The
+// caller holds the lock.
 func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
 	if !l.c.client.direct {
 		return
@@ -73,7 +73,7 @@ func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
 	p.setOnlyHop(q, hop, n.options.DeliveryTimeout)
 }
 
-// planner makes one plan.
+// planner is the state of one call of makePlan.
 type planner struct {
 	n        *Node
 	s        *routetable.Snapshot
@@ -82,20 +82,20 @@ type planner struct {
 	hasTo    bool
 	property func(string) (string, bool)
 
-	all      map[Outlet]*planTarget // targets of all groups that get a copy in any case: one for each distinct hop
-	termini  map[hopTarget]terminus // of the dialled targets so far
+	all      map[Outlet]*planTarget // the targets that always get a copy, one for each hop
+	termini  map[hopTarget]terminus // the terminus of each dialled target so far
 	counted  int                    // targets that are not optional
 	optional int
-	nulls    int      // rows that discard and are not optional
-	quiet    int      // topics without a subscriber, likewise
+	nulls    int      // null routes that are not optional
+	quiet    int      // topics without a subscriber that are not optional
 	through  []uint64 // the ids of the routes that led to the name being looked up
 	deep     bool
 	lookups  int
 	problem  string
 }
 
-// groups adds the groups of one lookup and gives their places; their rows are of the lookup used. outer is the row that led here: where
-// it has a timeout or is optional, that holds.
+// groups adds the groups of one lookup to the plan, adds their routes to used, and returns their
+// positions. outer is the target that led here; its timeout, retry and optional columns apply.
 func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarget, depth int) []int32 {
 	var at []int32
 	for i := range groups {
@@ -105,12 +105,12 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		var targets []planTarget
 		members := make([]routetable.Match, 0, 8) // the matches of the targets, if the group picks one
 		if pick.All(g) {
-			targets = make([]planTarget, 0, len(g.Matches)) // pointed at by b.all: must not move
+			targets = make([]planTarget, 0, len(g.Matches)) // b.all points into it, so it must not grow.
 		}
 		routes := b.n.routeCounts.find(g.Matches)
 		certain := pick.All(g) && !outer.maybe
 		for j := range g.Matches {
-			if g.Fallback && slices.Contains(b.through, g.Matches[j].Route.ID) { // not the fallback of the names that it leads to
+			if g.Fallback && slices.Contains(b.through, g.Matches[j].Route.ID) { // A fallback does not catch the names that it leads to.
 				continue
 			}
 			if g.Matches[j].Hop == nil {
@@ -147,7 +147,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 	return at
 }
 
-// nest notes, with the group that a name alone leads to, where that row is.
+// nest links a group to the target that leads to it, if that name leads to nothing else.
 func (b *planner) nest(t *planTarget, at targetRef) {
 	if len(t.inner) != 1 {
 		return
@@ -156,7 +156,8 @@ func (b *planner) nest(t *planTarget, at targetRef) {
 	g.outer, g.isOnly = at, !g.rule.All() || len(g.targets) == 1
 }
 
-// merge makes one copy of rows that lead to one hop: not optional beats optional, the first row gives the rest.
+// merge folds a target into an earlier one for the same hop, and reports whether it did. The result
+// is optional only if both are, and has the larger retry; the other columns are the first route's.
 func (b *planner) merge(t *planTarget) bool {
 	old := b.all[t.outlet]
 	if t.outlet == nil || old == nil {
@@ -173,7 +174,7 @@ func (b *planner) merge(t *planTarget) bool {
 	return true
 }
 
-// target makes a row's target; false where the row leads nowhere.
+// target resolves a route to its target. It returns false if the route leads nowhere.
 func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, depth int, picksOne bool) (planTarget, bool) {
 	t := planTarget{hop: m.Hop, optional: m.Route.Optional || outer.optional, timeout: m.Route.Timeout, retry: m.Route.Retry}
 	t.maybe = outer.maybe || picksOne
@@ -200,7 +201,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			} else {
 				b.p.hops.receiver = true
 			}
-			if m.Route.Origin != "link:"+m.Hop.Name { // else the row goes with the receiver
+			if m.Route.Origin != "link:"+m.Hop.Name { // Otherwise the route is removed with the receiver.
 				b.p.deps.queues = append(b.p.deps.queues, &r.sendQueue)
 			}
 		}
@@ -215,7 +216,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			q.peer.named.Store(true)
 		}
 		b.p.hops.dialled, b.p.hops.onward = true, true
-		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // else the row that led here has written it
+		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // Otherwise the outer route has named it.
 			b.p.noteTarget(m.Hop.Name, m.Route.Address)
 		}
 	case m.Hop.IsName():
@@ -244,7 +245,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		}
 	}
 	if t.outlet == nil {
-		b.p.deps.volatile, b.p.problem.absentHop = true, m.Hop.Text // nothing tells when there is one
+		b.p.deps.volatile, b.p.problem.absentHop = true, m.Hop.Text // Nothing signals when the hop appears.
 		return t, false
 	}
 	if t.timeout == 0 {
@@ -277,7 +278,8 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 	return b.n.queueFor(m.Hop, key)
 }
 
-// neighbour gives the line to a hop that is one, nil for others. What its own adapter sends goes by its outlet.
+// neighbour returns the send queue to a hop that is a neighbour, or nil. Messages from the hop's own
+// adapter go by its outlet instead.
 func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQueue {
 	x, ok := s.(Neighbourly)
 	if !ok || b.from.inlet.own == hop.Scheme {
@@ -303,10 +305,10 @@ func (b *planner) tally(t *planTarget) {
 	}
 }
 
-// maxLookups bounds the names that one address leads through: a small table can name a great many.
+// maxLookups bounds the names that one address leads through. A small table can name very many.
 const maxLookups = 256
 
-// name looks up a row that names another name.
+// name follows a route whose address is another name.
 func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool) {
 	if b.lookups++; depth > routetable.MaxDepth || b.lookups > maxLookups {
 		b.deep = true
@@ -320,11 +322,11 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 	}
 	t.inner = b.groups(b.s.Inner(nil, t.hop, b.property), used, t, depth+1)
 	if len(t.inner) == 0 {
-		if t.maybe { // it is never picked: what was looked up is known now
+		if t.maybe { // It can never be picked, so its routes count now.
 			outer.routes = append(outer.routes, used.routes...)
 		}
 		switch {
-		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional: // says nothing of the message
+		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional:
 		case routetable.AllowsNoSubscriber(t.hop.Scheme):
 			b.quiet++
 		case b.p.problem.unmatchedName == "":
@@ -335,7 +337,7 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 	return t, true
 }
 
-// conclude says what the targets amount to.
+// conclude sets the plan's result from the targets that were counted.
 func (b *planner) conclude() {
 	p := b.p
 	if b.lookups > 0 {
@@ -350,7 +352,7 @@ func (b *planner) conclude() {
 	case b.counted > 0 || b.optional == 0 && len(p.roots) > 0:
 		p.found = true
 	case b.optional > 0 && b.nulls+b.quiet > 0:
-		p.found = true // discarded, but for the taps
+		p.found = true // The message is discarded, except for the taps.
 	case b.optional > 0:
 		p.found, p.tapsOnly, p.problem.text = true, true, "no route that counts matches the address "+p.address
 	case b.nulls > 0 || b.quiet > 0:

@@ -5,14 +5,14 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Copies that go unsettled though nobody waits for their outcome: their sender has settled since (part 2, 2.6.12), or their receiver takes
-// nothing pre-settled.
+// A copy may be sent unsettled although nobody waits for its outcome: its sender has settled it since
+// (AMQP 1.0 part 2, 2.6.12), or its receiver takes no pre-settled messages.
 
-// wantsNoOutcome tells whether the sender has settled the message, with it or since. From any goroutine.
+// wantsNoOutcome reports whether the sender has settled the message. Any goroutine may call it.
 func (m *Message) wantsNoOutcome() bool { return m.Settled || m.settledLate.Load() }
 
-// handleSenderSettled passes on that the sender has settled: to receivers that have the message now, to others when they get it. Called under the lock
-// of d.conn.
+// handleSenderSettled passes the sender's settlement on: at once to receivers that have the message,
+// and to the others when they get it. The caller holds the lock of d.conn.
 func (d *delivery) handleSenderSettled() {
 	d.settledLate.Store(true)
 	for i := range d.copies {
@@ -26,11 +26,11 @@ func (d *delivery) handleSenderSettled() {
 	}
 }
 
-// walkPerCopy is how many copies of a line may be looked at to find one whose sender has settled.
+// walkPerCopy is how many unsettled copies may be scanned to find one whose sender has settled.
 const walkPerCopy = 1024
 
-// noteSenderSettled notes that the senders of some copies have settled. A long line is walked when there are enough of them, or by the clock. Called
-// without a lock.
+// noteSenderSettled records that the senders of some copies have settled. A link with many unsettled
+// copies is scanned only when enough have collected, or at the next tick. The caller holds no lock.
 func (q *sendQueue) noteSenderSettled(copies int) {
 	q.mu.Lock()
 	q = q.mergedInto()
@@ -43,7 +43,7 @@ func (q *sendQueue) noteSenderSettled(copies int) {
 	}
 }
 
-// passSettled settles the copies with the receiver whose senders have settled. Called under the lock.
+// passSettled settles the sent copies whose senders have settled. The caller holds the lock.
 func (q *sendQueue) passSettled() {
 	if q.l == nil || q.toSettle == 0 {
 		return
@@ -61,14 +61,15 @@ func (q *sendQueue) passSettled() {
 	}
 }
 
-// settlesEarly settles such a copy when all of it has left, and tells whether it did. One of a pre-settled message is left to its receiver, unless that holds
-// a quarter of the credit of a fan-out: waiting for its answers would slow the others. Called under the lock.
+// settlesEarly settles a sent copy that nobody waits for, and reports whether it did. It leaves a
+// pre-settled message to its receiver, unless that receiver holds a quarter of a fan-out's credit and
+// would slow the others. The caller holds the lock.
 func (q *sendQueue) settlesEarly(cp *Copy) bool {
 	if from := cp.in.link; cp.in.Settled {
 		if !cp.timed || from == nil || from.kind == inletLink || q.busy.Load()+q.arriving <= from.credit.window.Load()/4 {
 			return false
 		}
-		if q.l.ReceiverMode() == engine.ReceiverSecond { // it speaks first, but is not waited for: checkHardLimit bounds what it holds
+		if q.l.ReceiverMode() == engine.ReceiverSecond { // The receiver must answer first. checkHardLimit bounds what it holds.
 			cp.droppable = true
 			w := q.c.deferred()
 			w.demoted = append(w.demoted, refTo(cp))

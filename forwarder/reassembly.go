@@ -33,8 +33,9 @@ func (r *connReassembly) hasStream(session *inboundSession) bool {
 	return slices.ContainsFunc(r.streams, func(s *stream) bool { return s.session == session.engine })
 }
 
-// handleFirstPart takes the first of several parts of a message. It stays where it lies in the reader's buffer until the next flush: what comes right
-// behind it, as the rest of a message that is little larger than a frame does, joins it there and not all of it has to be copied.
+// handleFirstPart takes the first part of a message. The part stays in the reader's buffer until the
+// next flush. If the last part follows directly, the two are joined there, which saves a copy for
+// messages that are a little larger than a frame.
 func (c *conn) handleFirstPart(l *inboundLink, in *engine.InDelivery, payload []byte) {
 	c.copyBorrowed()
 	l.reassembly.stream = nil
@@ -49,7 +50,7 @@ func (c *conn) handleFirstPart(l *inboundLink, in *engine.InDelivery, payload []
 	c.reassembly.borrowing, l.reassembly.borrowed = l, payload
 }
 
-// handleNextPart takes a part of a message behind its first.
+// handleNextPart takes a later part of a message.
 func (c *conn) handleNextPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
 	if c.reassembly.borrowing == l {
 		if last && isAdjacent(l.reassembly.borrowed, payload) {
@@ -65,11 +66,11 @@ func (c *conn) handleNextPart(l *inboundLink, in *engine.InDelivery, payload []b
 	c.appendPart(l, in, payload, last)
 }
 
-// copyBorrowed copies the part that lies in the reader's buffer. Called under the lock.
+// copyBorrowed copies the borrowed part out of the reader's buffer. The caller holds the lock.
 func (c *conn) copyBorrowed() {
 	if l := c.reassembly.borrowing; l != nil {
 		likely := max(len(l.reassembly.borrowed), min(l.credit.meanSize, streamThreshold))
-		if c.memory.throttled { // it may be paused for long
+		if c.memory.throttled { // The sender may be paused for long.
 			likely = len(l.reassembly.borrowed)
 		}
 		l.setParts(append(getBig(likely), l.reassembly.borrowed...))
@@ -77,7 +78,7 @@ func (c *conn) copyBorrowed() {
 	}
 }
 
-// dropParts forgets what has come of a message. Called under the lock.
+// dropParts discards an unfinished message. The caller holds the lock.
 func (l *inboundLink) dropParts() {
 	if l.c.reassembly.borrowing == l {
 		l.c.reassembly.borrowing = nil
@@ -86,20 +87,22 @@ func (l *inboundLink) dropParts() {
 	l.setParts(nil)
 }
 
-// frameHead is more than the head of a frame that goes on with a message, and less than those of two frames and a message between them.
+// frameHead is larger than the header of a continuation frame, and smaller than two headers with a
+// message between them.
 const frameHead = 40
 
-// isAdjacent reports whether b lies in memory right behind a, but for the head of a frame, and may be moved to a's end: nothing else is there.
+// isAdjacent reports whether only a frame header lies between a and b in memory, so that b may be
+// moved to the end of a.
 func isAdjacent(a, b []byte) bool {
 	gap := uintptr(unsafe.Pointer(unsafe.SliceData(b))) - uintptr(unsafe.Pointer(unsafe.SliceData(a))) - uintptr(len(a))
 	return gap <= frameHead && cap(a)-len(a) >= int(gap)+len(b)
 }
 
-// maxPartialBytes bounds the memory of the messages that one connection has begun and not ended, as the budget does where that is less. Credit cannot:
-// each link may begin one.
+// maxPartialBytes bounds the memory of a connection's unfinished messages, unless the budget is
+// smaller. Credit cannot bound it, since every link may begin a message.
 const maxPartialBytes = 1 << 30
 
-// setParts changes what has come of a message, and counts it. Called under the lock.
+// setParts replaces the parts and charges the difference. The caller holds the lock.
 func (l *inboundLink) setParts(parts []byte) {
 	grown := cap(parts) - cap(l.reassembly.parts)
 	l.c.reassembly.bytes += grown
@@ -113,17 +116,19 @@ func (l *inboundLink) setParts(parts []byte) {
 	l.reassembly.parts = parts
 }
 
-// detachIfOverLimit closes the link where its connection has begun too much, and tells whether it did. Called under the lock.
+// detachIfOverLimit detaches the link if its connection has too much unfinished, and reports whether
+// it did. The caller holds the lock.
 func (l *inboundLink) detachIfOverLimit() bool {
 	if int64(l.c.reassembly.bytes+len(l.c.reassembly.streams)*streamThreshold) <= min(maxPartialBytes, l.c.n.budget.Limit()) {
 		return false
 	}
-	l.c.forwardPending() // while their link is there
+	l.c.forwardPending() // Their link must still be there.
 	l.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take too much memory"})
 	return true
 }
 
-// appendPart takes a part of a message behind its first. Called under the lock.
+// appendPart adds a part to the unfinished message, and forwards the message once it is whole or
+// large enough to stream. The caller holds the lock.
 func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
 	l.reassembly.frame = max(l.reassembly.frame, len(payload))
 	if s := l.reassembly.stream; s != nil {

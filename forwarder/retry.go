@@ -7,25 +7,28 @@ import (
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
-// What becomes of a copy that came back released, and when waiting is over (DESIGN §5, waiting and retrying, failures).
+// A copy that comes back released has not been consumed, so it may go elsewhere. In a group that
+// picks one route it goes to the next route. Otherwise it is sent to the same hop again after a
+// delay, until its timeout or the route's retry limit.
 
 // retryStep is what a released copy does next.
 type retryStep uint8
 
 const (
 	retryEnded      retryStep = iota
-	retryResend               // to an outlet
-	retryAwaitRoute           // the whole message, for a row
-	retryMerged               // it is over: another's outcome is its own
+	retryResend               // it goes to an outlet
+	retryAwaitRoute           // the whole message waits for a route
+	retryMerged               // it ends, and another copy's outcome counts for it
 )
 
-// A copy of an all group that a receiver released is tried again after that, doubled each time.
+// The delay before a released copy goes to the same hop again doubles between these.
 const (
 	firstBackOff = 100 * time.Millisecond
 	lastBackOff  = time.Second
 )
 
-// nextStep says what a copy does that came back released; copies that it makes beside it are added to more. Called under the lock of d.conn.
+// nextStep decides what a released copy does. Further copies that it makes are added to more. The
+// caller holds the lock of d.conn.
 func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if c.reason == endedYielded {
 		d.moveToRival(c)
@@ -37,7 +40,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if t := c.extras().reader; t != nil && !t.mayBegin() {
 		return retryEnded
 	}
-	picked := false // some group picked one of its rows for the copy
+	picked := false // Some group picked one of its routes for the copy.
 	for gi, tried := range c.enclosingGroups() {
 		if d.plan.groups[gi].rule.All() {
 			continue
@@ -60,8 +63,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	return retryEnded
 }
 
-// enclosingGroups gives the copy's group and the rows of it that were tried, and then those around it: of a name that is nothing but the copy's way to its
-// hop, the group that it is a row of.
+// enclosingGroups yields the copy's group with the targets that were tried, and then each outer group
+// whose route is a name that leads only to this copy.
 func (c *Copy) enclosingGroups() iter.Seq2[int32, pick.Tried] {
 	return func(yield func(int32, pick.Tried) bool) {
 		groups := c.in.plan.groups
@@ -73,7 +76,7 @@ func (c *Copy) enclosingGroups() iter.Seq2[int32, pick.Tried] {
 	}
 }
 
-// triedGroup is the rows of a group around the copy's own that were tried.
+// triedGroup records the tried targets of an outer group.
 type triedGroup struct {
 	group int32
 	tried pick.Tried
@@ -99,7 +102,7 @@ func (c *Copy) noteTried(group int32, tried pick.Tried) {
 	x.triedAround = append(x.triedAround, triedGroup{group, tried})
 }
 
-// tryNextRoute sends a copy on to another row of its group, or of one around it.
+// tryNextRoute moves a copy to an untried route of a group.
 func (d *delivery) tryNextRoute(c *Copy, gi int32, tried pick.Tried, more *[]*Copy) retryStep {
 	g := &d.plan.groups[gi]
 	ti := d.choose(g, nil, tried)
@@ -119,7 +122,7 @@ func (d *delivery) tryNextRoute(c *Copy, gi int32, tried pick.Tried, more *[]*Co
 	return retryResend
 }
 
-// move has a copy that came back go to another target.
+// move gives a copy that came back another target.
 func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	t := to.in(d.plan)
 	d.conn.tally(c.route).released++
@@ -135,19 +138,18 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	d.retainPayload()
 }
 
-// clearDelay has the copy tried again at once.
 func (c *Copy) clearDelay() {
 	if c.extra != nil {
 		c.extra.due = 0
 	}
 }
 
-// targetRef is a target that is no name, in its group.
+// targetRef is the position of a target in a plan.
 type targetRef struct{ group, target int32 }
 
 func (x targetRef) in(p *plan) *planTarget { return p.at(x.group, x.target) }
 
-// leaves adds to all the hops that the groups of a name pick.
+// leaves appends the hops that the groups of a name pick.
 func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 	for _, gi := range groups {
 		g := &d.plan.groups[gi]
@@ -167,7 +169,7 @@ func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 	return all
 }
 
-// tryName sends a copy on to a row that is a name: to the first hop that it leads to. The others get copies of their own.
+// tryName moves a copy to the first hop that a name leads to. The name's other hops get new copies.
 func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	d.conn.countMatches(name.lookup, 1)
 	s := retryEnded
@@ -198,7 +200,8 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	return s
 }
 
-// lend: the hop that a copy would go to has another one already, whose outcome counts for this one too.
+// mergeCopy stops counting a copy whose new hop already has another, and counts that one in its
+// place.
 func (d *delivery) mergeCopy(c, other *Copy, optional bool) {
 	if !c.tap && !optional && other.tap {
 		other.tap = false
@@ -212,7 +215,7 @@ func (d *delivery) mergeCopy(c, other *Copy, optional bool) {
 	}
 }
 
-// retry has a copy tried again at the same hop, behind later ones.
+// retry schedules a copy for the same hop, behind later messages, and reports whether it did.
 func (d *delivery) retry(c *Copy) bool {
 	t := c.plannedTarget()
 	at, x := now(), c.ensureExtras()
@@ -223,7 +226,7 @@ func (d *delivery) retry(c *Copy) bool {
 		return false
 	}
 	x.due = at + int64(min(firstBackOff<<min(x.releases, 10), lastBackOff))
-	if x.due >= c.expires && c.expires != d.expiresAt { // one whose life ends first waits for that, and is told so
+	if x.due >= c.expires && c.expires != d.expiresAt { // If the message expires first, it waits and is rejected as expired.
 		return false
 	}
 	x.releases++
@@ -231,7 +234,7 @@ func (d *delivery) retry(c *Copy) bool {
 	return true
 }
 
-// expiry is when a copy that is not sent is given back.
+// expiry returns when an unsent copy is given back.
 func (d *delivery) expiry(from int64, t *planTarget) int64 {
 	at := from + int64(t.timeout)
 	if d.expiresAt != 0 && d.expiresAt < at {
@@ -240,11 +243,11 @@ func (d *delivery) expiry(from int64, t *planTarget) int64 {
 	return at
 }
 
-// waitAgain puts a message of a targeted link whose only hop went away, and that nobody has seen, back among those that wait for a row
-// (DESIGN §4).
+// waitAgain returns a message to those that wait for a route, if its link has a target and its only
+// receiver left without seeing it.
 func (d *delivery) waitAgain(c *Copy) bool {
 	l, q := d.link, c.plannedTarget().queue
-	if q == nil || q.peer != nil { // what else says that it is gone may say so again
+	if q == nil || q.peer != nil { // Any other hop that is gone might be found gone again, without end.
 		return false
 	}
 	if l == nil || d.in == nil || !l.hasTarget || l.kind == managementLink || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {
@@ -260,7 +263,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	return true
 }
 
-// hasAlternative tells whether another row of the copy's group, or of one around it, could take it now.
+// hasAlternative reports whether another route of an enclosing group could take the copy now.
 func (c *Copy) hasAlternative() bool {
 	for gi, tried := range c.enclosingGroups() {
 		g := &c.in.plan.groups[gi]
@@ -276,7 +279,7 @@ func (c *Copy) hasAlternative() bool {
 	return false
 }
 
-// reaches tells whether a target is a hop that is present, or a name that leads to one.
+// reaches reports whether a target is a hop that is present, or a name that leads to one.
 func (p *plan) reaches(t *planTarget) bool {
 	if t.outlet != nil {
 		return t.outlet.Present()

@@ -1,15 +1,15 @@
 package forwarder
 
-// ring is a queue of copies.
+// ring is a double-ended queue of copies.
 type ring struct {
 	n     int
 	first int
-	buf   []*Copy // length a power of two
+	buf   []*Copy // its length is a power of two
 }
 
 func (r *ring) front() *Copy { return r.buf[r.first] }
 
-// at is the copy at a place from the front.
+// at returns the i-th copy from the front.
 func (r *ring) at(i int) *Copy { return r.buf[(r.first+i)&(len(r.buf)-1)] }
 
 func (r *ring) push(c *Copy) {
@@ -18,7 +18,8 @@ func (r *ring) push(c *Copy) {
 	r.n++
 }
 
-// pushByPriority puts a copy behind the last that it does not overtake. It costs by how many it does, which are no more than most.
+// pushByPriority inserts a copy behind the last one that it does not overtake. It overtakes at most
+// the given number, which bounds its cost.
 func (r *ring) pushByPriority(c *Copy, most int) {
 	r.push(c)
 	for i, mask := r.n-1, len(r.buf)-1; i > 0 && c.overtakes(r.at(i-1)) && r.n-i <= most; i-- {
@@ -26,13 +27,13 @@ func (r *ring) pushByPriority(c *Copy, most int) {
 	}
 }
 
-// overtakes tells whether a copy goes before one that waits. The messages of one link keep their order (DESIGN §5), and so do events. So do
-// large messages: two in different orders on two lines would wait for each other.
+// overtakes reports whether a copy goes before one that waits. The messages of one link keep their
+// order, and so do events. So do large messages: two that were ordered differently in two queues
+// would wait for each other.
 func (c *Copy) overtakes(other *Copy) bool {
 	return c.in.priority > other.in.priority && c.in.link != other.in.link && !c.isOrdered() && c.in.stream == nil
 }
 
-// pushFront puts a copy before all others.
 func (r *ring) pushFront(c *Copy) {
 	r.room()
 	r.first = (r.first - 1) & (len(r.buf) - 1)
@@ -57,7 +58,7 @@ func (r *ring) pop() *Copy {
 	r.first = (r.first + 1) & (len(r.buf) - 1)
 	r.n--
 	if r.n == 0 && len(r.buf) > 1024 {
-		r.buf, r.first = nil, 0 // a long line is over: its memory goes
+		r.buf, r.first = nil, 0 // A large buffer is freed once it is empty.
 	}
 	return c
 }

@@ -13,31 +13,32 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// routeCount is what the node counts for one row. It is made when the row is first planned, and goes with the row.
+// routeCount holds the counters of one route. It is made when the route is first planned, and removed
+// with the route.
 //
-// Invariant, where the address is not null: copied - delivered - released - dropped copies are on their way.
+// Invariant, unless the route discards: copies in flight = copied - delivered - released - dropped.
 type routeCount struct {
-	matched   atomic.Uint64 // messages whose lookup used the row
-	copied    atomic.Uint64 // copies handed to an outlet for it
-	delivered atomic.Uint64 // copies accepted; of a null row, messages discarded
-	released  atomic.Uint64 // copies that a receiver released or modified, or that went on to another row
-	dropped   atomic.Uint64 // copies rejected, not taken, not sent in time; pre-settled ones that nobody took
-	lastUsed  atomic.Int64  // Unix nanoseconds of the batch; 0 never
+	matched   atomic.Uint64 // messages whose lookup used the route
+	copied    atomic.Uint64 // copies handed to an outlet
+	delivered atomic.Uint64 // copies accepted, or messages discarded by a null route
+	released  atomic.Uint64 // copies released, modified, or moved to another route
+	dropped   atomic.Uint64 // copies rejected, refused or timed out, and lost pre-settled ones
+	lastUsed  atomic.Int64  // Unix nanoseconds; 0 means never
 	cursor    pick.Cursor   // of the group that begins with this route
 
-	isOther bool // it has no series of its own: what it counts is counted in rowCounts.other too
+	isOther bool // it has no metric series, so it also counts in routeCounts.other
 }
 
-// routeCounts finds the counters of rows.
+// routeCounts maps routes to their counters.
 type routeCounts struct {
 	mu sync.Mutex             // a leaf
 	of map[uint64]*routeCount // by Route.ID
 
-	series map[uint64]routeName // rows with metrics of their own
-	other  routeCount           // of all others
+	series map[uint64]routeName // the routes that have their own metric series
+	other  routeCount           // the sum of all other routes
 }
 
-// find gives the counters of rows, in their order.
+// find returns the counters of the matched routes, in their order.
 func (c *routeCounts) find(matches []routetable.Match) []*routeCount {
 	found := make([]*routeCount, len(matches))
 	c.mu.Lock()
@@ -48,7 +49,7 @@ func (c *routeCounts) find(matches []routetable.Match) []*routeCount {
 	return found
 }
 
-// one gives the counters of a row. Called with mu.
+// one returns the counters of a route. The caller holds mu.
 func (c *routeCounts) one(route *routetable.Route) *routeCount {
 	r := c.of[route.ID]
 	if r == nil {
@@ -58,10 +59,12 @@ func (c *routeCounts) one(route *routetable.Route) *routeCount {
 	return r
 }
 
-// RowCounter counts what an adapter has done by a row itself, without the node. It is good for as long as the row is in the table.
+// RowCounter counts for a route that an adapter follows without the node. It is valid while the route
+// is in the table.
 type RowCounter struct{ row, other *routeCount }
 
-// CounterOf finds the counter of a row, under a lock that all rows share. It takes no lock of a connection.
+// CounterOf returns the counter of a route. It takes a lock that all routes share, and no
+// connection's.
 func (n *Node) CounterOf(route *routetable.Route) RowCounter {
 	n.routeCounts.mu.Lock()
 	defer n.routeCounts.mu.Unlock()
@@ -75,7 +78,7 @@ type Cursor = pick.Cursor
 // itself uses it, so that it shares the rotation with the node and with Choose.
 func (c RowCounter) Cursor() *Cursor { return &c.row.cursor }
 
-// Add counts, without a lock. LastUsed is not the zero time.
+// Add adds to the counters without a lock. x.LastUsed must be set.
 func (c RowCounter) Add(x admin.RowCounters) {
 	t := routeTally{route: c.row, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
 	var other routeTally
@@ -83,7 +86,7 @@ func (c RowCounter) Add(x admin.RowCounters) {
 	other.addTo(c.other)
 }
 
-// forget lets go of the counters of rows that were removed.
+// forget drops the counters of removed routes.
 func (c *routeCounts) forget(removed []*routetable.Route) {
 	if len(removed) == 0 {
 		return
@@ -96,12 +99,12 @@ func (c *routeCounts) forget(removed []*routetable.Route) {
 	}
 }
 
-// sweep lets go of counters without a row: a plan that was made while its row was removed leaves one. It looks only where
-// there are more counters than rows, which bounds them.
+// sweep drops counters that have no route. A plan that is made while its route is being removed
+// leaves one. It acts only when there are more counters than routes, which is enough to bound them.
 func (c *routeCounts) sweep(t *routetable.Table) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := t.Snapshot() // under the lock: not older than that of any plan whose counters are here
+	s := t.Snapshot() // Taken under the lock, it is at least as new as any plan with counters here.
 	if len(c.of) <= s.Len() {
 		return
 	}
@@ -115,7 +118,7 @@ func (c *routeCounts) sweep(t *routetable.Table) {
 	maps.DeleteFunc(c.series, func(id uint64, _ routeName) bool { return kept[id] == nil })
 }
 
-// rename keeps the names of series up to date with rows that changed.
+// rename updates the series names of changed routes.
 func (c *routeCounts) rename(updated []*routetable.Route) {
 	if len(updated) == 0 {
 		return
@@ -129,7 +132,7 @@ func (c *routeCounts) rename(updated []*routetable.Route) {
 	}
 }
 
-// RowCounters gives the counters of a row.
+// RowCounters returns the counters of a route.
 func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
 	n.routeCounts.mu.Lock()
 	c := n.routeCounts.of[r.ID]
@@ -147,32 +150,32 @@ func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
 	return x
 }
 
-// routeTally is what one connection adds to a row with the next flush.
+// routeTally is what one connection will add to a route's counters at the next flush.
 type routeTally struct {
-	route *routeCount // nil: none
+	route *routeCount
 
 	matched, copied, delivered, released, dropped uint32
 }
 
-// tallies are those of one connection, under its lock. A row's own memory is not touched until they are added, all together: of many rows, none
-// is in the processor's cache, and there is time to ask for it.
+// tallies holds a connection's route tallies, under its lock. With many routes no routeCount is in
+// the processor's cache, so each is prefetched here and written only at the flush.
 type tallies struct {
-	used    int        // of slots
-	index   [256]uint8 // by the hash of a row: the slot that it may have. Of two rows with one hash, each takes a new slot after the other
+	used    int        // how many slots are in use
+	index   [256]uint8 // the likely slot by hash; on a collision a route takes a new slot
 	slots   [tallySlots]routeTally
 	noRoute routeTally
-	other   routeTally // of the rows without a series of their own that were added to
+	other   routeTally // the sum for routes that have no metric series
 }
 
 const tallySlots = 64
 
-// lookup is the rows that a lookup used; each is matched once for each message.
+// lookup lists the routes that a lookup used. Each counts as matched once for each message.
 type lookup struct {
 	routes []*routeCount
-	nulls  []*routeCount // those of rows that discard, where they make no copy
+	nulls  []*routeCount // the null routes that make no copy
 }
 
-// countMatches notes that n messages used the rows of a lookup. Called under the lock.
+// countMatches counts n messages for the routes of a lookup. The caller holds the lock.
 func (c *conn) countMatches(l *lookup, n uint32) {
 	for _, r := range l.routes {
 		c.tally(r).matched += n
@@ -182,19 +185,20 @@ func (c *conn) countMatches(l *lookup, n uint32) {
 	}
 }
 
-// countLookup notes that a message was looked up by a plan, and gets no copies by it. Called under the lock.
+// countLookup counts a message that got no copies from its plan. The caller holds the lock.
 func (c *conn) countLookup(p *plan) {
 	c.countMatches(&p.lookup, 1)
 	addTo(&c.n.count.problems, uint32(p.unreachable))
 }
 
-// planRun is messages in a row that followed one plan. What they all have, the lookup and the copies that go in any case, is tallied once.
+// planRun is a run of consecutive messages with one plan. Their lookup and fixed copies are tallied
+// once.
 type planRun struct {
 	plan *plan
 	n    uint32
 }
 
-// countPlanUse notes that a message gets its copies by a plan. Called under the lock.
+// countPlanUse counts a message that gets its copies from a plan. The caller holds the lock.
 func (c *conn) countPlanUse(p *plan) {
 	if c.counters.run.plan != p {
 		c.endRun()
@@ -221,7 +225,7 @@ func (c *conn) endRun() {
 	addTo(&c.n.count.problems, n*uint32(p.unreachable))
 }
 
-// tally gives the tally of a row, to be added to; nil is no row of the table. Called under the lock.
+// tally returns the tally of a route, which may be nil. The caller holds the lock.
 func (c *conn) tally(r *routeCount) *routeTally {
 	if c.counters.tallies == nil {
 		c.counters.tallies = &tallies{}
@@ -244,7 +248,7 @@ func (c *conn) tally(r *routeCount) *routeTally {
 	return &x.slots[*at]
 }
 
-// countEnded tallies what became of a copy. Called under the lock.
+// countEnded counts the end of a copy. The caller holds the lock.
 func (c *conn) countEnded(cp *Copy) {
 	t := c.tally(cp.route)
 	if cp.outcome.Kind == wire.Accepted {
@@ -265,7 +269,8 @@ func (c *conn) countEnded(cp *Copy) {
 	}
 }
 
-// flushCounters adds what was tallied since the last time to the rows, and what was counted to the node's counters. Called under the lock, before it is released.
+// flushCounters adds the connection's counts to the routes, the node and the memory budget. The
+// caller holds the lock.
 func (c *conn) flushCounters() {
 	c.counters.addTo(&c.n.count)
 	c.countMemory()
@@ -287,7 +292,7 @@ func (c *conn) flushTallies() {
 	x.used = 0
 }
 
-// add adds the tally to its row, and to other where that has no series of its own.
+// add adds the tally to its route, and to other if the route has no metric series.
 func (t *routeTally) add(at int64, other *routeTally) {
 	t.addTo(t.route)
 	if t.matched > 0 {
@@ -310,7 +315,7 @@ func (t *routeTally) addTo(r *routeCount) {
 	addTo(&r.dropped, t.dropped)
 }
 
-// dedupe takes out rows that a message's names led to more than once.
+// dedupe removes routes that several names led to.
 func (l *lookup) dedupe() {
 	seen := make(map[*routeCount]struct{}, len(l.routes))
 	routes := l.routes[:0]

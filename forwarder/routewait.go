@@ -41,7 +41,7 @@ func (w *routeWait) remove(d *delivery) {
 	}
 }
 
-// waitForRoute puts a message on the link's waiting list. Called under the connection's lock.
+// waitForRoute appends a message to those that wait. The caller holds the lock.
 func (l *inboundLink) waitForRoute(d *delivery) {
 	d.retainPayload()
 	until := now() + int64(l.c.n.options.RouteWait)
@@ -53,8 +53,8 @@ func (l *inboundLink) waitForRoute(d *delivery) {
 	l.limitCredit()
 }
 
-// waitForRouteInOrder puts a message on the waiting list whose hop went away before it was sent: before those that came later. Called under the
-// connection's lock.
+// waitForRouteInOrder inserts a message whose receiver left before it was sent, ahead of those that
+// arrived later. The caller holds the lock.
 func (l *inboundLink) waitForRouteInOrder(d *delivery) {
 	l.waitForRoute(d)
 	d.extra.orphaned = true
@@ -102,15 +102,15 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 	d.fail(failNoRoute, Outcome{Kind: wire.Released})
 }
 
-// recheckWaiting looks at the waiting messages again: those that match a row now go on, those that waited too long are ended. While
-// it has messages that are not with their outlets yet, what comes in waits behind them, so that order is kept. A link that waits for
-// nothing any more is not watched any more. Called by the node's loop without a lock.
+// recheckWaiting forwards the waiting messages that have a route now, and ends those that have waited
+// too long. Until their copies are with the outlets, new messages wait behind them, which keeps the
+// order. The clock calls it without a lock.
 func (l *inboundLink) recheckWaiting(at int64) {
 	c := l.c
 	var b batch
 	for {
 		c.lock()
-		if c.reader.delivering.Load() { // the reader's batch, which came before what waits, is on its way: its end asks for another look
+		if c.reader.delivering.Load() { // Earlier copies are still on their way. AfterInput asks again.
 			c.reader.recheckWanted.Store(true)
 			c.release()
 			return
@@ -118,7 +118,7 @@ func (l *inboundLink) recheckWaiting(at int64) {
 		l.wait.resuming = l.resumeWaiting(&b, at)
 		more := l.wait.resuming
 		if !more && (l.l == nil || !l.credit.limited && len(l.wait.messages) == 0) {
-			c.n.unwatch(l) // under the lock: a message that waits from now on has it watched again
+			c.n.unwatch(l) // This is under the lock, so a message that waits later watches it again.
 		}
 		c.release()
 		if !more {
@@ -128,7 +128,8 @@ func (l *inboundLink) recheckWaiting(at int64) {
 	}
 }
 
-// resumeWaiting sends the waiting messages on their way, by b; true where there were any. Called under the lock.
+// resumeWaiting adds the copies of waiting messages to b, and reports whether there were any. The
+// caller holds the lock.
 func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 	c := l.c
 	if l.l == nil {
@@ -151,7 +152,7 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 		switch {
 		case d.isExpired(at):
 			if !p.found {
-				c.n.countNotFound(l, d, p) // that is why it grew too old
+				c.n.countNotFound(l, d, p) // That is why it expired.
 			}
 			d.fail(failExpired, expiredOutcome())
 		case !p.found, !l.isRouted(p) && !d.Settled && l.isOrphaned(d):
@@ -162,14 +163,15 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 	}
 	l.expireWaiting(at)
 	if len(l.wait.messages) == 0 && l.credit.limited && l.targetHasRoute() {
-		unserved := l.targetPlan() == nil && l.wait.timedOut // its route may lead to a name that has none
+		unserved := l.targetPlan() == nil && l.wait.timedOut // Its route may lead to a name that has none.
 		l.restoreCredit()
 		l.wait.timedOut = unserved
 	}
 	return sent
 }
 
-// expireWaiting rejects the messages whose life has ended behind one that still waits. Called under the lock.
+// expireWaiting fails the messages that have expired behind one that still waits. The caller holds
+// the lock.
 func (l *inboundLink) expireWaiting(at int64) {
 	var over []*delivery
 	l.wait.messages = slices.DeleteFunc(l.wait.messages, func(d *delivery) bool {
@@ -184,7 +186,7 @@ func (l *inboundLink) expireWaiting(at int64) {
 	}
 }
 
-// targetHasRoute tells whether any row fits the link's target. Called under the lock.
+// targetHasRoute reports whether any route matches the link's target. The caller holds the lock.
 func (l *inboundLink) targetHasRoute() bool {
 	if o, _ := l.c.n.owned(l.target, l.inlet.inside); o != nil {
 		return true
@@ -200,7 +202,7 @@ func (l *inboundLink) targetHasRoute() bool {
 	return ok
 }
 
-// watchLimited has a link looked at when the table changes. Called under the lock of its connection.
+// watchLimited has a link rechecked when the table changes. The caller holds the link's lock.
 func (n *Node) watchLimited(l *inboundLink) {
 	l.wait.watched = true
 	n.mu.Lock()
@@ -208,7 +210,7 @@ func (n *Node) watchLimited(l *inboundLink) {
 	n.mu.Unlock()
 }
 
-// unwatch ends that. Called under the lock of the link's connection.
+// unwatch undoes watchLimited.
 func (n *Node) unwatch(l *inboundLink) {
 	l.wait.watched = false
 	n.mu.Lock()
@@ -216,7 +218,7 @@ func (n *Node) unwatch(l *inboundLink) {
 	n.mu.Unlock()
 }
 
-// recheckLimited looks at all links that wait, and returns how many there are.
+// recheckLimited rechecks all watched links, and returns their number.
 func (n *Node) recheckLimited(at int64) int {
 	n.mu.Lock()
 	links := make([]*inboundLink, 0, len(n.limited))

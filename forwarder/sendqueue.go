@@ -64,7 +64,7 @@ type backlog struct {
 	alarm alarmSlot
 }
 
-// Present tells whether the hop can be expected to take copies.
+// Present reports whether the hop can be expected to take copies.
 func (q *sendQueue) Present() bool {
 	switch p := q.peer; {
 	case q.gone.Load():
@@ -78,10 +78,10 @@ func (q *sendQueue) Present() bool {
 	}
 }
 
-// Busy is the number of copies that are queued or unsettled.
+// Busy returns the number of copies that are queued or unsettled.
 func (q *sendQueue) Busy() int { return int(q.busy.Load()) }
 
-// Deliver queues copies for the link, and sends what credit allows at once.
+// Deliver sends as many copies as the link's credit allows, and queues the rest.
 func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 	q.mu.Lock()
 	q = q.current()
@@ -101,11 +101,11 @@ func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 	return len(copies), nil
 }
 
-// errMoved says that the line is over and another one has its place: a plan outlived its peer.
-var errMoved = errors.New("another line leads there")
+// errMoved means that a plan has outlived its peer, and another queue has replaced this one.
+var errMoved = errors.New("another queue leads there")
 
-// add is Deliver under the lock, by the line that is serving, of all copies or none; those that came to an end are added to back. Who holds the lock calls taken, tells the room
-// and flushes the connection afterwards, once for all its lines.
+// add is Deliver under the lock, for all of the copies or none. Copies that end at once are added to
+// back. The caller then calls commitAdded and publishCapacity, and flushes the connection.
 func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 	if q.gone.Load() {
 		return back, ErrGone
@@ -137,8 +137,8 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 	return back, nil
 }
 
-// commitAdded follows take, under the same hold of the lock: the copies that are not over yet make the line busy. A write that other processors see
-// at once waits for all writes before it, so it is best left until many lines have theirs.
+// commitAdded adds the copies that add left in flight to busy. An atomic write waits for all earlier
+// writes, so a caller with many queues does this last.
 func (q *sendQueue) commitAdded() {
 	if q.arriving == 0 {
 		return
@@ -150,7 +150,7 @@ func (q *sendQueue) commitAdded() {
 	}
 }
 
-// addBusy counts copies that come to the line, or leave it. From any goroutine.
+// addBusy changes the number of busy copies. Any goroutine may call it.
 func (q *sendQueue) addBusy(copies int32) {
 	q.busy.Add(copies)
 	if q.isShard() {
@@ -158,7 +158,7 @@ func (q *sendQueue) addBusy(copies int32) {
 	}
 }
 
-// decBusy notes that a copy is off the line. Called under the lock.
+// decBusy notes that a copy has left the queue and the link. The caller holds the lock.
 func (q *sendQueue) decBusy() {
 	if q.arriving > 0 {
 		q.arriving--
@@ -167,7 +167,7 @@ func (q *sendQueue) decBusy() {
 	}
 }
 
-// unlock tells the room, sends what there is to send, and gives the lock back.
+// unlock publishes the queue's level, releases the lock, and flushes the connection.
 func (q *sendQueue) unlock() {
 	wake := q.publishCapacity()
 	if q.c != nil {
@@ -180,7 +180,7 @@ func (q *sendQueue) unlock() {
 	}
 }
 
-// enqueue puts a copy in the line; one that the line does not take is added to back, with its outcome.
+// enqueue queues a copy. One that the queue does not admit is added to back, with its outcome.
 func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
 	if !q.admits(cp) {
 		if q.isClientReceiver() && cp.mayNotMiss() && !cp.hasAlternative() {
@@ -197,7 +197,6 @@ func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
 	return back
 }
 
-// refuseBusy adds a copy that has no place to back, with its outcome.
 func (q *sendQueue) refuseBusy(cp *Copy, back []*Copy) []*Copy {
 	q.decBusy()
 	cp.markRefused(ErrBusy)
@@ -218,7 +217,7 @@ func (q *sendQueue) push(cp *Copy) {
 	}
 }
 
-// noteRemoved takes note of a copy that left the queue.
+// noteRemoved updates the counts for a copy that was removed from waiting.
 func (q *sendQueue) noteRemoved(cp *Copy) {
 	q.bytes -= len(cp.in.Payload)
 	if q.stall.shares != nil {
@@ -226,7 +225,7 @@ func (q *sendQueue) noteRemoved(cp *Copy) {
 	}
 }
 
-// removeIf takes the copies that f says out of the queue, and adds them to out. Called under the lock.
+// removeIf moves the waiting copies for which f is true to out. The caller holds the lock.
 func (q *sendQueue) removeIf(out []*Copy, f func(*Copy) bool) []*Copy {
 	q.earliest = 1<<63 - 1
 	for range q.waiting.n {
@@ -243,7 +242,7 @@ func (q *sendQueue) removeIf(out []*Copy, f func(*Copy) bool) []*Copy {
 	return out
 }
 
-// close ends the line of a receiver: what is queued is given back. Called under the lock of ln.c.
+// close ends a receiver's queue and releases its waiting copies. The caller holds the lock.
 func (q *sendQueue) close() {
 	q.gone.Store(true)
 	q.l = nil

@@ -9,7 +9,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
-// settle brings the outcomes of copies to the deliveries that they belong to, and clears the slice. It takes each source's lock once, one at a time.
+// settle takes the outcomes of copies to their deliveries, and clears the slice. It locks each
+// sender's connection once. The caller holds no connection's lock.
 func (n *Node) settle(copies []*Copy) {
 	if len(copies) == 0 {
 		return
@@ -32,7 +33,7 @@ func (n *Node) settle(copies []*Copy) {
 	x.held.release()
 	settleScratches.Put(x)
 	for _, cp := range again {
-		if cp.Hop().IsName() { // the outlet of a name space: who settles may be within its order
+		if cp.Hop().IsName() { // The caller may hold the lock of that name's adapter.
 			n.runOnClock(func() { n.deliverAgain(cp) })
 		} else {
 			n.deliverAgain(cp)
@@ -40,7 +41,7 @@ func (n *Node) settle(copies []*Copy) {
 	}
 }
 
-// deliverAgain hands a copy that came back to the outlet that it has now.
+// deliverAgain hands a copy that is retried to its current outlet.
 func (n *Node) deliverAgain(cp *Copy) {
 	to := cp.outlet()
 	if cp.queue != nil {
@@ -52,7 +53,7 @@ func (n *Node) deliverAgain(cp *Copy) {
 	}
 }
 
-// settleScratch is memory for settle.
+// settleScratch is reusable memory for settle.
 type settleScratch struct {
 	from buckets[*conn]
 	held heldConns
@@ -60,7 +61,7 @@ type settleScratch struct {
 
 var settleScratches = sync.Pool{New: func() any { return new(settleScratch) }}
 
-// soleSource is the connection that all the copies came by; nil where there are several.
+// soleSource returns the connection that all the copies came by, or nil if there are several.
 func soleSource(copies []*Copy) *conn {
 	src := copies[0].in.conn
 	for _, cp := range copies[1:] {
@@ -71,14 +72,14 @@ func soleSource(copies []*Copy) *conn {
 	return src
 }
 
-// settleAhead is by how many copies what their ends touch is asked for ahead.
+// settleAhead is how many copies ahead settleAt prefetches.
 const settleAhead = 6
 
-// settleAt settles copies of one source.
+// settleAt settles copies that came by one connection.
 func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy) {
 	src.lock()
 	asked := 0
-	if len(x.from.all) == 0 { // one source has too few in flight to push them out of the cache
+	if len(x.from.all) == 0 { // One sender's deliveries are few enough to be in the cache.
 		asked = len(copies)
 	}
 	for i, cp := range copies {
@@ -96,7 +97,8 @@ func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]
 	}
 }
 
-// handleCopyOutcome takes the outcome of one copy. Copies that go on their way again are added to again. Called under the lock of d.conn.
+// handleCopyOutcome takes the outcome of one copy, and finishes the delivery after the last one that
+// counts. Copies that are retried are added to again. The caller holds the lock of d.conn.
 func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind == wire.Released {
 		switch d.nextStep(c, again) {
@@ -107,7 +109,7 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 		case retryAwaitRoute:
 			return
 		}
-		if c.inDoubt { // released would say that nobody has it
+		if c.inDoubt { // Released would promise that nobody has it.
 			c.outcome = modifiedFailed()
 		}
 	}
@@ -128,8 +130,8 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	}
 }
 
-// settle tells the sender, where it waits for that, and gives the link room for another message. The delivery is over, but for copies
-// that do not count.
+// settle gives the sender its outcome and frees the message's credit. Only copies that do not count
+// may still be in flight. A message that was not delivered comes here through fail.
 func (d *delivery) settle(o Outcome) {
 	if d.stream != nil && d.stream.delayOutcome(o) {
 		return
@@ -160,7 +162,8 @@ func (d *delivery) settle(o Outcome) {
 	}
 }
 
-// sendDisposition gives the sender its outcome; held says that it keeps the delivery until it settles it (mode second), and its place.
+// sendDisposition sends the outcome. It returns true if the delivery keeps its credit until the
+// sender settles it (receiver settle mode second).
 func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	d.in.Context = nil
 	if d.in.Link().ReceiverMode() == engine.ReceiverSecond {

@@ -8,20 +8,22 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// sharedPlans are the plans of messages that came by links without a target, by address: what these links would make for themselves is the same,
-// since it is what the table says. Links of listeners that dial what the table does not know take no part. One place in memory for all links
-// is in the processor's cache where one for each would not be. Reading takes no lock; of writers that meet, one is late, and its plan is made again.
+// sharedPlans caches the plans of anonymous links by address. All such links would make the same
+// plans, and one table stays in the processor's cache where one for each link would not. Links of
+// direct listeners do not use it. Readers take no lock. If two writers collide, one plan is lost and
+// made again.
 type sharedPlans struct {
-	buckets atomic.Pointer[[sharedBuckets]planBucket] // nil until the first
+	buckets atomic.Pointer[[sharedBuckets]planBucket] // nil until the first put
 
-	// Of the node's tick.
-	generation uint64 // of the table at the last sweep
+	// The node's clock owns these.
+	generation uint64 // the table's generation at the last sweep
 	sweptAt    int64
 }
 
-// planBucket is a line of a processor's cache. Its tags tell which plan is worth looking at; they are hints, and the plan's name decides.
+// planBucket fills one cache line. Its tags are hints at which plan to compare; the plan's name
+// decides.
 type planBucket struct {
-	tags  atomic.Uint64 // a byte for each plan, the lowest for the first
+	tags  atomic.Uint64 // one byte for each plan, lowest first
 	plans [bucketPlans]atomic.Pointer[plan]
 }
 
@@ -32,7 +34,7 @@ const (
 
 var planSeed = maphash.MakeSeed()
 
-// bucket is where the plan of an address is, and its tag there, which is not 0. There is none before the first put.
+// bucket returns the bucket of an address, or nil before the first put, and its tag, which is not 0.
 func (x *sharedPlans) bucket(to []byte) (b *planBucket, tag uint8) {
 	all := x.buckets.Load()
 	if all == nil {
@@ -42,14 +44,14 @@ func (x *sharedPlans) bucket(to []byte) (b *planBucket, tag uint8) {
 	return &all[h%sharedBuckets], max(uint8(h>>56), 1)
 }
 
-// tagged has the top bit set in the byte of each place with a tag, and rarely in one above such a place.
+// tagged sets the top bit in the byte of each slot that has a tag, and rarely in the byte above one.
 func (b *planBucket) tagged(tag uint8) uint64 {
-	const ones = 0x01010101010101 // one for each place
+	const ones = 0x01010101010101 // one for each slot
 	x := b.tags.Load() ^ uint64(tag)*ones
 	return (x - ones) &^ x & (ones << 7)
 }
 
-// first is the plan at the first of some places that tagged gave; nil where there is none.
+// first returns the plan in the first slot that tagged found, or nil.
 func (b *planBucket) first(places uint64) *plan {
 	if places == 0 {
 		return nil
@@ -57,7 +59,7 @@ func (b *planBucket) first(places uint64) *plan {
 	return b.plans[bits.TrailingZeros64(places)/8].Load()
 }
 
-// get gives the plan of an address for messages of an adapter's, or of nobody's; nil where there is none that holds.
+// get returns the valid plan of an address for links with that InletOptions.Own, or nil.
 func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, to []byte) *plan {
 	b, tag := x.bucket(to)
 	if b == nil {
@@ -71,7 +73,6 @@ func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, to []byte
 	return nil
 }
 
-// put keeps a plan.
 func (x *sharedPlans) put(own string, p *plan) {
 	if x.buckets.Load() == nil {
 		x.buckets.CompareAndSwap(nil, new([sharedBuckets]planBucket))
@@ -84,7 +85,7 @@ func (x *sharedPlans) put(own string, p *plan) {
 	b.tags.Or(uint64(tag) << (8 * at))
 }
 
-// placeFor is the place of a plan for the same, else one that is free, else any.
+// placeFor returns the slot of a plan for the same address, else a free one, else any.
 func (b *planBucket) placeFor(p *plan, tag uint8) int {
 	at := int(tag) % bucketPlans
 	for i := bucketPlans - 1; i >= 0; i-- {
@@ -97,7 +98,7 @@ func (b *planBucket) placeFor(p *plan, tag uint8) int {
 	return at
 }
 
-// sweep lets go of plans that hold no more, now and then.
+// sweep removes invalid plans, at most once in planSweepInterval.
 func (x *sharedPlans) sweep(n *Node, at int64) {
 	s := n.table.Snapshot()
 	if s.Generation() == x.generation || at-x.sweptAt < int64(planSweepInterval) {

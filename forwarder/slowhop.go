@@ -6,14 +6,19 @@ import (
 	"time"
 )
 
-// slowAfter is how long a line may be over its soft limit before its hop is slow: one that takes 8000 messages a second is below half of
-// it by then. stuckAfter is how long a hop may take nothing before it may hold no more than a quarter of a link's credit.
+// A hop is slow when its queue has been over the soft limit for slowAfter. One that takes 8000
+// messages a second is below half of the limit by then. A pre-settled copy for a slow hop is demoted:
+// it stops counting, so that it does not hold back a sender that has faster hops.
+//
+// A hop is stuck when it has taken nothing for stuckAfter. It may then hold only a share of an
+// anonymous link's credit.
 const (
 	slowAfter  = 100 * time.Millisecond
 	stuckAfter = time.Second
 )
 
-// multiHopFor is how long a link is held for one that carries messages to several hops: longer than a hop that takes nothing can stop it.
+// multiHopFor is how long a link counts as serving several hops. It is longer than a stuck hop can
+// stop the link.
 const multiHopFor = 10 * time.Second
 
 // recentHops remembers where the latest messages of a link went. Times are Unix nanoseconds.
@@ -59,8 +64,7 @@ type stallState struct {
 	slowToSettle atomic.Bool
 }
 
-// checkSlow calls the hop slow where its line was over the soft limit for slowAfter. The result is what is queued pre-settled and
-// counts: it may stop to.
+// checkSlow marks the hop slow if it is, and then returns the queued copies that may be demoted.
 func (q *sendQueue) checkSlow(at int64) (refs []copyRef) {
 	if q.stall.fullSince == 0 || q.slow.Load() {
 		return nil
@@ -81,8 +85,8 @@ func (q *sendQueue) checkSlow(at int64) (refs []copyRef) {
 	return refs
 }
 
-// demoteIfSlow lets a pre-settled copy for a slow hop not count, where its link has lately sent to one that is not slow. Called under the lock
-// of d.conn.
+// demoteIfSlow demotes the only copy of a pre-settled message if its hop is slow and its link has a
+// faster one. The caller holds the lock of d.conn.
 func (d *delivery) demoteIfSlow(c *Copy, q *sendQueue, at int64) {
 	l := d.link
 	if l == nil {
@@ -97,7 +101,8 @@ func (d *delivery) demoteIfSlow(c *Copy, q *sendQueue, at int64) {
 	}
 }
 
-// demoteSlowCopies lets the copies of a pre-settled message for slow hops not count. Where all are slow, the one with the shortest queue does.
+// demoteSlowCopies demotes the copies of a pre-settled fan-out whose hops are slow. If all are slow,
+// the one with the shortest queue still counts.
 func (d *delivery) demoteSlowCopies() {
 	slow, best, least := 0, -1, int32(math.MaxInt32)
 	for i := range d.copies {
@@ -125,7 +130,8 @@ func (d *delivery) demoteSlowCopies() {
 	}
 }
 
-// demoteQueued lets pre-settled copies in the line of a hop that turned slow not count. Called without a lock.
+// demoteQueued demotes copies that were queued before their hop became slow. The caller holds no
+// lock.
 func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	for _, r := range refs {
 		r.conn.lock()
@@ -139,8 +145,8 @@ func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	}
 }
 
-// checkStuck finds out whether the hop takes anything. When it has taken nothing for stuckAfter, what anonymous links have here beyond
-// their share is given back.
+// checkStuck updates stall at a tick. When the hop becomes stuck, the copies of anonymous links
+// beyond their share are added to over.
 func (q *sendQueue) checkStuck(at int64, over []*Copy) []*Copy {
 	switch {
 	case q.sent != q.stall.sentAtTick || q.waiting.n == 0:
@@ -162,7 +168,7 @@ func (q *sendQueue) checkStuck(at int64, over []*Copy) []*Copy {
 			q.stall.shares[cp.in.link]++
 			return false
 		}
-		q.stall.shares[cp.in.link]++ // takeOut takes it off
+		q.stall.shares[cp.in.link]++ // removeIf subtracts it again.
 		cp.markRefused(ErrBusy)
 		return true
 	})

@@ -7,9 +7,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
-// What the clock does with a line: copies whose time is over, copies to be tried again, hops that are slow or take nothing.
-
-// check looks at the line at a tick of the node's clock. Called without the lock.
+// check applies the timeouts and limits of a send queue at a tick of the clock. The caller holds no
+// lock.
 func (q *sendQueue) check(at int64) {
 	q.mu.Lock()
 	var over []*Copy
@@ -33,7 +32,7 @@ func (q *sendQueue) check(at int64) {
 	unanswered := q.unanswered(at)
 	over = q.mergeShard(over)
 	refused := q.peer != nil && q.refused.Load()
-	if refused { // no copy comes that would ask for its link
+	if refused { // No new copy will come to trigger the attach.
 		q.attach()
 	}
 	q.unlock()
@@ -44,15 +43,16 @@ func (q *sendQueue) check(at int64) {
 	}
 }
 
-// isBehindStream tells whether a large message is why a copy is not sent yet: its timeout begins when that has left.
+// isBehindStream reports whether a large message is why a copy is still unsent. The copy's timeout
+// begins when that has left.
 func (q *sendQueue) isBehindStream(cp *Copy, at int64) bool {
 	return q.sending != nil || at-q.streamEndedAt < int64(cp.plannedTarget().timeout)
 }
 
-// delay puts a copy among those to be tried again. Called under the lock.
+// delay holds a released copy until it is due. The caller holds the lock.
 func (q *sendQueue) delay(cp *Copy) {
 	i, _ := slices.BinarySearchFunc(q.delayed, cp, func(x, y *Copy) int {
-		if x.extras().due <= y.extras().due { // behind those of the same time
+		if x.extras().due <= y.extras().due { // Copies with equal times keep their order.
 			return -1
 		}
 		return 1
@@ -61,7 +61,7 @@ func (q *sendQueue) delay(cp *Copy) {
 	q.n.alarms.set(q, q.delayed[0].extras().due)
 }
 
-// expireDelayed takes those whose time is over out of the copies to be tried again. They come back released, as the receiver said.
+// expireDelayed moves the delayed copies that have timed out to over.
 func (q *sendQueue) expireDelayed(at int64, over []*Copy) []*Copy {
 	q.delayed = slices.DeleteFunc(q.delayed, func(cp *Copy) bool {
 		if cp.expires > at {
@@ -75,7 +75,7 @@ func (q *sendQueue) expireDelayed(at int64, over []*Copy) []*Copy {
 	return over
 }
 
-// handleAlarm is called when what the line waits for may be due: copies to be tried again, or the judgement that its hop is slow.
+// handleAlarm queues the delayed copies that are due, and checks whether the hop is slow.
 func (q *sendQueue) handleAlarm(at int64) {
 	q.mu.Lock()
 	if q.behind && q.l != nil {
@@ -99,7 +99,8 @@ func (q *sendQueue) handleAlarm(at int64) {
 	q.n.demoteQueued(refs, q, at)
 }
 
-// checkOverdue ends the copies that a receiver has had for too long. Called under the lock.
+// checkOverdue ends the timed copies that the receiver has not settled in time. The caller holds the
+// lock.
 func (q *sendQueue) checkOverdue(at int64) {
 	if q.overdueAt == 0 || at < q.overdueAt || q.l == nil {
 		return
@@ -110,7 +111,7 @@ func (q *sendQueue) checkOverdue(at int64) {
 		switch cp, ok := d.Context.(*Copy); {
 		case !ok || !cp.timed:
 		case cp.extras().reader != nil && cp.extra.reader.sending():
-			q.overdueAt = at // it has not all of it
+			q.overdueAt = at // The receiver does not have all of it yet.
 		case at >= cp.answerBy:
 			overdue = append(overdue, cp)
 		case q.overdueAt == 0 || cp.answerBy < q.overdueAt:
@@ -120,7 +121,8 @@ func (q *sendQueue) checkOverdue(at int64) {
 	q.abandon(overdue)
 }
 
-// forgetGone lets go of links that are gone: a line may be full for as long as its receiver likes. Called under the lock.
+// forgetGone drops references to links that are gone, since a queue may stay full indefinitely. The
+// caller holds the lock.
 func (q *sendQueue) forgetGone() {
 	maps.DeleteFunc(q.stall.shares, func(_ *inboundLink, copies int) bool { return copies == 0 })
 	if q.level.hasBlocked.Load() {
@@ -130,7 +132,7 @@ func (q *sendQueue) forgetGone() {
 	}
 }
 
-// abandon settles copies whose receiver has not answered. Called under the lock.
+// abandon settles copies without their receiver's answer. The caller holds the lock.
 func (q *sendQueue) abandon(copies []*Copy) {
 	for _, cp := range copies {
 		cp.out.Settle()

@@ -5,7 +5,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// sendWaiting sends what is queued as far as credit and room allow. Called under the lock.
+// sendWaiting sends waiting copies while the link takes them. The caller holds the lock.
 func (q *sendQueue) sendWaiting() {
 	if q.backlog == nil || q.replay != nil && !q.sendReplay() {
 		return
@@ -26,14 +26,15 @@ func (q *sendQueue) sendWaiting() {
 	q.publishCapacity()
 }
 
-// resume goes on behind a large message that has ended early: with the queue, and with a drain that waited. Called under the lock.
+// resume continues with the queue, and with a pending drain, after a stream has ended early. The
+// caller holds the lock.
 func (q *sendQueue) resume() {
 	if q.l != nil {
 		q.l.Resume()
 	}
 }
 
-// trySend sends one copy if the link takes it now; false leaves it for later.
+// trySend sends a copy, or ends one that cannot be sent. It returns false if the copy has to wait.
 func (q *sendQueue) trySend(cp *Copy) bool {
 	if q.outboundLink != nil && q.suspects != nil {
 		if s := q.suspects[cp.in.link]; s != nil && s.holdsBack(cp) {
@@ -53,7 +54,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 			return true
 		}
 		head, body = m.extras().head, m.Payload[m.scan.Bare:]
-		if id == "" && m.Format != 0 { // only a node knows where that ends
+		if id == "" && m.Format != 0 { // Only a router can tell where the head ends.
 			head = nil
 		}
 	} else if m.annotated {
@@ -86,7 +87,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 	if !l.Fits(len(head) + len(body)) {
 		whole := len(body) == len(m.Payload)
-		m.retainPayload() // the engine may look at it after the batch
+		m.retainPayload() // The engine may read it after the reader's buffer is reused.
 		if whole {
 			body = m.Payload
 		} else {
@@ -97,7 +98,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	return q.noteResult(cp, settled, l.Send(&cp.out, settled, m.Format, head, body))
 }
 
-// trySendStream sends a copy of a stream, as far as it has come, from a place in the message.
+// trySendStream starts to send a streamed copy, from an offset in the message.
 func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int) bool {
 	t := cp.extras().reader
 	if !t.begin(q, from) {
@@ -121,7 +122,7 @@ func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int)
 	return q.noteResult(cp, settled, r)
 }
 
-// noteResult notes what the link made of a copy; false leaves it for later.
+// noteResult records the result of a send. It returns false if the link refused the copy for now.
 func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool {
 	if r == engine.Refused {
 		return false
@@ -136,7 +137,7 @@ func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool
 	return true
 }
 
-// noteSent notes that a copy is on its way to the peer.
+// noteSent records that a copy is on its way to the peer.
 func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 	cp.state = copySent
 	q.countCopy(cp)
@@ -148,7 +149,7 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 	}
 }
 
-// rewriteHead is the copy's own head, in memory that is used again where the message goes in one frame.
+// rewriteHead returns the copy's changed head, in reused memory if the message fits one frame.
 func (q *sendQueue) rewriteHead(cp *Copy, at int64) []byte {
 	m := &cp.in.Message
 	if m.stream == nil && q.l.Fits(len(m.Payload)+len(m.extras().head)+64) {
@@ -158,7 +159,7 @@ func (q *sendQueue) rewriteHead(cp *Copy, at int64) []byte {
 	return q.appendHead(nil, cp, at)
 }
 
-// finish ends a copy's time on the line. Called under the lock.
+// finish gives a copy its outcome and takes it off the queue's counts. The caller holds the lock.
 func (q *sendQueue) finish(cp *Copy, o Outcome) {
 	q.decBusy()
 	if t := cp.extras().reader; t != nil {
@@ -170,7 +171,8 @@ func (q *sendQueue) finish(cp *Copy, o Outcome) {
 	q.c.deferSettle(cp, o)
 }
 
-// dropped: the link went with a copy on it. Nobody can tell whether the receiver had it, so it is not sent again here.
+// handleLostCopy takes back a copy that was in flight when its link ended. A dialled hop gets it
+// again if possible. A receiver that attached is gone, and nobody can tell whether it had the copy.
 func (q *sendQueue) handleLostCopy(cp *Copy) {
 	if t := cp.extras().reader; q.peer != nil && (t == nil || q.rewind(t)) {
 		q.resendLater(cp)
@@ -182,7 +184,7 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 		return
 	}
 	o, said := q.defaultOutcome()
-	if !said || cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done() { // it may never have left here
+	if !said || cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done() { // It may never have left the router.
 		o = modifiedFailed()
 	}
 	q.finish(cp, o)
