@@ -29,7 +29,8 @@ const ttl = time.Minute
 
 // parts are the programs of which the measurement of components consists: this one again, with the name of a part and an address as its arguments.
 var parts = map[string]func(address string){
-	"part-proxy": partProxy, "part-handler": partHandler, "part-server": partServer, "part-components": partComponents, "part-relay": partRelay,
+	"part-proxy": partProxy, "part-handler": partHandler, "part-server": partServer, "part-components": partComponents,
+	"part-stream-relay": partStreamRelay,
 }
 
 // lab is what the router of the measurement is told: two components, and that one is released.
@@ -62,7 +63,7 @@ func measureComponents(s settings) []figure {
 	router := startPart(s.router(), "--config", filepath.Join(dir, "router.yaml"))
 	defer router.end()
 	grpcAt, webAt := router.ready("ready grpc://"), router.ready("ready genesis+http://")
-	components := startPart(os.Args[0], "part-components", grpcAt+","+grpcAt)
+	components := startPart(os.Args[0], "part-components", grpcAt)
 	defer components.end()
 	components.ready("ready")
 	server := startPart(os.Args[0], "part-server", "127.0.0.1:0")
@@ -93,17 +94,17 @@ func measureComponents(s settings) []figure {
 	return append(lines, measureCalls(s, router, grpcAt, webAt)...)
 }
 
-// measureCalls has one component call another through the router. Beside it is a program that only copies their bytes, in turns of its own: it stands
-// between the backend and the router, and so reads and writes once for the request and once for the response, as the router does.
+// measureCalls has one component call another, in turns through the router and through a bare
+// grpc-go stream relay. A call is a request and its response.
 func measureCalls(s settings, router *part, grpcAt, webAt string) (lines []figure) {
-	relay := startPart(os.Args[0], "part-relay", grpcAt)
+	relay := startPart(os.Args[0], "part-stream-relay", "127.0.0.1:0")
 	defer relay.end()
-	relayAt := relay.ready("ready ")
+	relayGRPC, relayWeb := relay.ready("ready "), relay.ready("ready ")
 	for _, clients := range []int{1, 8, 64} {
 		calls := 1 + int(s.turn.Milliseconds())*10/clients // for each of the requests
-		turn := func(p *part, backendAt string) func() float64 {
+		turn := func(p *part, grpcAt, webAt string) func() float64 {
 			return func() float64 {
-				components := startPart(os.Args[0], "part-components", grpcAt+","+backendAt)
+				components := startPart(os.Args[0], "part-components", grpcAt)
 				defer components.end()
 				components.ready("ready")
 				get(webAt, "/calls/100", clients, clients)
@@ -112,33 +113,11 @@ func measureCalls(s settings, router *part, grpcAt, webAt string) (lines []figur
 				return float64(p.cpu()-start) / float64(calls*clients)
 			}
 		}
-		took := interleave(s.count, turn(router, grpcAt), turn(relay, relayAt))
+		took := interleave(s.count, turn(router, grpcAt, webAt), turn(relay, relayGRPC, relayWeb))
 		what := fmt.Sprintf("Call between components, %d in flight: CPU per call", clients)
-		lines = append(lines, compare(what, ns, took[0], "byte relay", took[1]))
+		lines = append(lines, compare(what, ns, took[0], "bare grpc-go stream relay", took[1]))
 	}
 	return lines
-}
-
-// partRelay copies bytes between those that connect and a server.
-func partRelay(server string) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	check(err)
-	pass := func(to, from net.Conn) {
-		defer to.Close()
-		io.Copy(struct{ io.Writer }{to}, struct{ io.Reader }{from}) // by read and write, not by splice
-	}
-	go func() {
-		for {
-			near, err := ln.Accept()
-			check(err)
-			far, err := net.Dial("tcp", server)
-			check(err)
-			go pass(near, far)
-			go pass(far, near)
-		}
-	}()
-	fmt.Println("ready " + ln.Addr().String())
-	whileRead()
 }
 
 // get makes requests over so many connections, the next on each when the last is answered.
@@ -175,18 +154,16 @@ func get(at, path string, requests, clients int) {
 func whileRead() { io.Copy(io.Discard, os.Stdin) }
 
 // partComponents is the two components: the frontend answers, or has the backend answer n requests, one after the other.
-// brokers is where each connects, with a comma between.
-func partComponents(brokers string) {
-	frontendAt, backendAt, _ := strings.Cut(brokers, ",")
-	connect := func(broker, name, hash string, handle func(context.Context, *component.Component, *component.Request) (*component.Response, error)) {
+func partComponents(broker string) {
+	connect := func(name, hash string, handle func(context.Context, *component.Component, *component.Request) (*component.Response, error)) {
 		_, err := component.Connect(context.Background(), component.Options{Broker: broker, Platform: "lab", App: "hello", Name: name, Hash: hash, Token: "t", Handle: handle})
 		check(err)
 	}
 	hello := &component.Response{ContentType: "text/plain", Content: []byte("hello")}
-	connect(backendAt, "backend", "bbbbbbb", func(context.Context, *component.Component, *component.Request) (*component.Response, error) {
+	connect("backend", "bbbbbbb", func(context.Context, *component.Component, *component.Request) (*component.Response, error) {
 		return hello, nil
 	})
-	connect(frontendAt, "frontend", "aaaaaaa", func(ctx context.Context, c *component.Component, r *component.Request) (*component.Response, error) {
+	connect("frontend", "aaaaaaa", func(ctx context.Context, c *component.Component, r *component.Request) (*component.Response, error) {
 		n := 0
 		fmt.Sscanf(r.Params["n"], "%d", &n)
 		for range n {
