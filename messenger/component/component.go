@@ -110,6 +110,10 @@ type Component struct {
 	calls map[string]chan *proto.Event
 }
 
+// receiveWindow is how many bytes the broker may send ahead. Without a fixed window grpc-go measures
+// the link with pings, which at a low rate cost both ends as many system calls as the events do.
+const receiveWindow = 4 << 20
+
 // ErrEnded says that the stream has ended: connect again.
 var ErrEnded = errors.New("the stream has ended")
 
@@ -126,6 +130,7 @@ func Connect(ctx context.Context, o Options) (*Component, error) {
 	}
 	var err error
 	c.conn, err = grpc.NewClient(o.Broker, grpc.WithTransportCredentials(secure),
+		grpc.WithStaticStreamWindowSize(receiveWindow), grpc.WithStaticConnWindowSize(receiveWindow),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(frames{}), grpc.MaxCallRecvMsgSize(o.MaxEvent), grpc.MaxCallSendMsgSize(o.MaxEvent)))
 	if err != nil {
