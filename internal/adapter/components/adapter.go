@@ -41,11 +41,11 @@ func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	case !c.has(&e.Source):
 		return routed{}, fail(codeComponentMismatch, "")
 	}
-	a := c.adapters[name]
+	a := c.Adapters[name]
 	if a == nil {
 		return routed{}, fail(codeNotFound, "HTTPAdapter %q not found", name)
 	}
-	spec, err := a.resolve(c.bound)
+	spec, err := resolveAdapter(a, &c.Scope)
 	if err != nil {
 		return routed{}, fail(codeInvalid, "%v", err)
 	}
@@ -77,34 +77,18 @@ func (x *streams) idlest(group string) (best *stream) {
 	return best
 }
 
-// resolve puts variables and secrets into the adapter's templates.
-func (a *HTTPAdapter) resolve(b *bound) (s adapterSpec, err error) {
+// resolveAdapter puts variables and secrets into the adapter's templates.
+func resolveAdapter(a *HTTPAdapter, scope *Scope) (s adapterSpec, err error) {
 	s = adapterSpec{Headers: map[string]string{}, InsecureSkipVerify: a.InsecureSkipVerify, FollowRedirects: a.FollowRedirects}
-	if s.URL, err = b.resolveText(a.URL); err != nil {
+	if s.URL, err = scope.Resolve(a.URL); err != nil {
 		return s, fmt.Errorf("url: %w", err)
 	}
 	for name, text := range a.Headers {
-		if s.Headers[name], err = b.resolveText(text); err != nil {
+		if s.Headers[name], err = scope.Resolve(text); err != nil {
 			return s, fmt.Errorf("headers.%s: %w", name, err)
 		}
 	}
 	return s, nil
-}
-
-func (b *bound) resolveText(text string) (string, error) {
-	t, err := ParseTemplate(text)
-	if err != nil {
-		return "", err
-	}
-	secrets := map[string]string{}
-	for _, f := range t.fields {
-		if s, ok := b.secrets[f.name]; ok && f.kind == "Secrets" {
-			if secrets[f.name], ok = s.read(); !ok {
-				return "", fmt.Errorf("secret %q cannot be read", f.name)
-			}
-		}
-	}
-	return t.Resolve(b.vars, secrets)
 }
 
 // call makes the request of an event outside, and sends what comes back to its source. It has a goroutine of its own, up to the event's life.

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"iter"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
@@ -31,15 +30,6 @@ func (c *Credentials) account() string {
 	return c.Platform + "-" + c.ID.Name
 }
 
-// Verifier judges a token. ErrPass says that it is of another kind, for the next verifier.
-type Verifier interface {
-	// Verify tells whose token it is: the name of the account.
-	Verify(ctx context.Context, token string) (account string, err error)
-}
-
-// ErrPass says that a token is none of the verifier's: ask the next.
-var ErrPass = errors.New("a token of another kind")
-
 // UseVerifiers replaces Options.Verifiers, for components that connect from now on.
 func (b *Broker) UseVerifiers(list []Verifier) { b.verifiers.Store(&list) }
 
@@ -49,15 +39,15 @@ func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 	if c.Platform != o.Platform {
 		return fmt.Errorf("platform %q", c.Platform)
 	}
-	if err := o.knows(c); err != nil {
+	if err := o.knows(c.ID, c.Pod); err != nil {
 		return err
 	}
 	unread := ""
-	for id := range o.identities(c) {
+	for id := range o.identities(c.ID, c.Pod) {
 		c.dialect = cmp.Or(id.Dialect, c.dialect)
 		want, ok := id.Token.read()
-		if !ok && (id.Token.file != "" || id.Token.env != "") {
-			unread = "; the one of its identity cannot be read: " + cmp.Or(id.Token.file, id.Token.env)
+		if !ok && id.Token.Source() != "" {
+			unread = "; the one of its identity cannot be read: " + id.Token.Source()
 		}
 		if ok && c.Token != "" && subtle.ConstantTimeCompare([]byte(want), []byte(c.Token)) == 1 {
 			return nil
@@ -85,42 +75,4 @@ func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 		return nil
 	}
 	return errors.New("nobody vouches for the token" + unread)
-}
-
-// knows checks that there is such a component: in some deployment with the same type and the whole hash, or in the platform.
-func (o *Objects) knows(c *Credentials) error {
-	if c.ID.Type != typeKubeFox {
-		for i := range o.Adapters {
-			if o.Adapters[i].isOf(c) {
-				return nil
-			}
-		}
-		return errors.New("no such component of the platform")
-	}
-	for _, d := range o.Deployments {
-		for name, x := range d.Components {
-			if cleanName(d.App) == c.ID.App && cleanName(name) == c.ID.Name && x.Type == c.ID.Type && x.Hash == c.ID.Hash {
-				return nil
-			}
-		}
-	}
-	return errors.New("no deployment has such a component")
-}
-
-// identities are what the file says of the component's tokens: it may have several, as each pod of an adapter its own.
-func (o *Objects) identities(c *Credentials) iter.Seq[*Identity] {
-	return func(yield func(*Identity) bool) {
-		for _, list := range [][]Identity{o.Components, o.Adapters} {
-			for i := range list {
-				if x := &list[i]; x.isOf(c) && !yield(x) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// isOf tells whether the identity is that of a component.
-func (x *Identity) isOf(c *Credentials) bool {
-	return x.Type == c.ID.Type && cleanName(x.App) == c.ID.App && cleanName(x.Name) == c.ID.Name && x.Hash == c.ID.Hash && (x.Pod == "" || x.Pod == c.Pod)
 }

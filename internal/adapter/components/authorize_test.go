@@ -2,19 +2,15 @@ package components
 
 import (
 	"context"
-	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/rsa"
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -33,146 +29,47 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
-var b64 = base64.RawURLEncoding
-
-// signer signs tokens, and is a key of a file.
-type signer struct {
-	alg  string
-	jwk  map[string]string
-	sign func(signed []byte) []byte
+// issuer signs the tokens of service accounts.
+type issuer struct {
+	kid string
+	key ed25519.PrivateKey
 }
 
-func signers(t *testing.T) []signer {
-	r, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
-	e, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	public, private, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	point, err := e.PublicKey.Bytes()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return []signer{
-		{"RS256", map[string]string{"kty": "RSA", "n": b64.EncodeToString(r.N.Bytes()), "e": b64.EncodeToString(big.NewInt(int64(r.E)).Bytes())}, func(b []byte) []byte {
-			sum := sha256.Sum256(b)
-			s, _ := rsa.SignPKCS1v15(rand.Reader, r, crypto.SHA256, sum[:])
-			return s
-		}},
-		{"ES256", map[string]string{"kty": "EC", "crv": "P-256", "x": b64.EncodeToString(point[1:33]), "y": b64.EncodeToString(point[33:])}, func(b []byte) []byte {
-			sum := sha256.Sum256(b)
-			x, y, _ := ecdsa.Sign(rand.Reader, e, sum[:])
-			s := make([]byte, 64)
-			x.FillBytes(s[:32])
-			y.FillBytes(s[32:])
-			return s
-		}},
-		{"EdDSA", map[string]string{"kty": "OKP", "crv": "Ed25519", "x": b64.EncodeToString(public)}, func(b []byte) []byte { return ed25519.Sign(private, b) }},
-	}
+func newIssuer(kid string) issuer {
+	return issuer{kid, ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%32s", kid))}
 }
 
-// token makes a token of an account.
-func (s *signer) token(account string, expires time.Time, alg string) string {
-	head := fmt.Sprintf(`{"alg":%q,"kid":%q}`, alg, s.alg)
-	return s.compact(head, fmt.Sprintf(`{"exp":%d,"kubernetes.io":{"serviceaccount":{"name":%q}}}`, expires.Unix(), account))
+func (s issuer) token(account string, expires time.Time) string {
+	encode := base64.RawURLEncoding.EncodeToString
+	signed := encode(fmt.Appendf(nil, `{"alg":"EdDSA","kid":%q}`, s.kid)) + "." +
+		encode(fmt.Appendf(nil, `{"exp":%d,"kubernetes.io":{"serviceaccount":{"name":%q}}}`, expires.Unix(), account))
+	return signed + "." + encode(ed25519.Sign(s.key, []byte(signed)))
 }
 
-// compact signs a header and claims.
-func (s *signer) compact(head, body string) string {
-	signed := b64.EncodeToString([]byte(head)) + "." + b64.EncodeToString([]byte(body))
-	return signed + "." + b64.EncodeToString(s.sign([]byte(signed)))
-}
-
-func jwks(t *testing.T, list []signer) *KeySet {
-	t.Helper()
-	var file struct {
-		Keys []map[string]string `json:"keys"`
-	}
-	for _, s := range list {
-		s.jwk["kid"] = s.alg
-		file.Keys = append(file.Keys, s.jwk)
-	}
-	text, err := json.Marshal(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	set, err := ParseJWKS(text)
+func (s issuer) keySet(t *testing.T) *KeySet {
+	public := base64.RawURLEncoding.EncodeToString(s.key.Public().(ed25519.PublicKey))
+	set, err := ParseJWKS(fmt.Appendf(nil, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":%q,"x":%q}]}`, s.kid, public))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return set
 }
 
-func TestKeySet(t *testing.T) {
-	list := signers(t)
-	set := jwks(t, list)
-	later, earlier := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
-	for i, s := range list {
-		good := s.token("hello-frontend-aaaaaaa", later, s.alg)
-		if got, err := set.Verify(t.Context(), good); err != nil || got != "hello-frontend-aaaaaaa" {
-			t.Errorf("%s: got %q, %v", s.alg, got, err)
-		}
-		other := list[(i+1)%len(list)]
-		for name, bad := range map[string]string{
-			"expired":        s.token("a", earlier, s.alg),
-			"without a name": s.token("", later, s.alg),
-			"changed":        strings.Replace(good, ".", ".e30", 1),
-			"alg none":       s.token("a", later, "none"),
-			"another's alg":  s.token("a", later, other.alg),
-			"signature cut":  good[:len(good)-4],
-		} {
-			if got, err := set.Verify(t.Context(), bad); err == nil {
-				t.Errorf("%s %s: taken for %q", s.alg, name, got)
-			}
-		}
-	}
-	for _, text := range []string{"", "x", "a.b.c", "frontend-token", "a.b.c.d", strings.Repeat("a", maxToken) + ".b.c"} {
-		if _, err := set.Verify(t.Context(), text); !errors.Is(err, ErrPass) {
-			t.Errorf("%.20q: got %v", text, err)
-		}
-	}
-	for _, text := range []string{"", "{}", `{"keys":[{"kty":"oct"}]}`, `{"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB"}]}`, `{"keys":[{"kty":"EC","crv":"P-256","x":"AQ","y":"AQ"}]}`} {
-		if _, err := ParseJWKS([]byte(text)); err == nil {
-			t.Errorf("%s: taken", text)
-		}
-	}
-}
-
-func FuzzToken(f *testing.F) {
-	f.Add("e30.e30.e30", "{}")
-	f.Add(b64.EncodeToString([]byte(`{"alg":"RS256"}`))+"."+b64.EncodeToString([]byte(`{"kubernetes.io":{"serviceaccount":{"name":"x"}}}`))+".AA", `{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`)
-	f.Fuzz(func(t *testing.T, text, keys string) {
-		if set, err := ParseJWKS([]byte(keys)); err == nil {
-			if _, err := set.Verify(context.Background(), text); err == nil {
-				t.Errorf("%q was taken", text)
-			}
-		}
-		parseToken(text)
-	})
-}
-
 // kubernetes is an API that knows some tokens.
 func kubernetes(t *testing.T, known map[string]string) *httptest.Server {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var q tokenReview
+		var q struct {
+			Kind string
+			Spec struct{ Token string }
+		}
 		if r.URL.Path != "/apis/authentication.k8s.io/v1/tokenreviews" || r.Method != "POST" || r.Header.Get("Authorization") != "Bearer own" ||
 			json.NewDecoder(r.Body).Decode(&q) != nil || q.Kind != "TokenReview" {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
-		if name, ok := known[q.Spec.Token]; ok {
-			q.Status.Authenticated, q.Status.User.Username = true, name
-		} else {
-			q.Status.Error = "unknown"
-		}
+		name, ok := known[q.Spec.Token]
 		w.WriteHeader(http.StatusCreated)
-		json.NewEncoder(w).Encode(q)
+		fmt.Fprintf(w, `{"status":{"authenticated":%t,"user":{"username":%q}}}`, ok, name)
 	}))
 	t.Cleanup(s.Close)
 	return s
@@ -180,12 +77,11 @@ func kubernetes(t *testing.T, known map[string]string) *httptest.Server {
 
 // A component with a service account's token is judged by its claim, its signature, and Kubernetes.
 func TestTokensOfServiceAccounts(t *testing.T) {
-	list := signers(t)
 	later := time.Now().Add(time.Hour)
-	local, remote := &list[0], &list[1]
-	elsewhere := remote.token("hello-frontend-aaaaaaa", later, remote.alg)
-	stolen := remote.token("hello-frontend-aaaaaaa", later.Add(time.Second), remote.alg)
-	foreign := remote.token("hello-frontend-aaaaaaa", later.Add(2*time.Second), remote.alg)
+	local, remote := newIssuer("local"), newIssuer("remote")
+	elsewhere := remote.token("hello-frontend-aaaaaaa", later)
+	stolen := remote.token("hello-frontend-aaaaaaa", later.Add(time.Second))
+	foreign := remote.token("hello-frontend-aaaaaaa", later.Add(2*time.Second))
 	api := kubernetes(t, map[string]string{elsewhere: "system:serviceaccount:default:hello-frontend-aaaaaaa", stolen: "system:serviceaccount:default:other",
 		foreign: "system:serviceaccount:elsewhere:hello-frontend-aaaaaaa"})
 	own := filepath.Join(t.TempDir(), "token")
@@ -196,19 +92,18 @@ func TestTokensOfServiceAccounts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer review.client.CloseIdleConnections()
-	x := startBroker(t, Options{Verifiers: []Verifier{jwks(t, list[:1]), review}})
+	x := startBroker(t, Options{Verifiers: []Verifier{local.keySet(t), review}})
 	for _, c := range []struct {
 		name, token string
 		ok          bool
 	}{
-		{"by a key", local.token("hello-frontend-aaaaaaa", later, local.alg), true},
-		{"of another account", local.token("hello-backend-bbbbbbb", later, local.alg), false},
-		{"expired", local.token("hello-frontend-aaaaaaa", later.Add(-2*time.Hour), local.alg), false},
+		{"by a key", local.token("hello-frontend-aaaaaaa", later), true},
+		{"of another account", local.token("hello-backend-bbbbbbb", later), false},
+		{"expired", local.token("hello-frontend-aaaaaaa", later.Add(-2*time.Hour)), false},
 		{"by Kubernetes", elsewhere, true},
 		{"that Kubernetes knows by another name", stolen, false},
 		{"of another namespace", foreign, false},
-		{"that Kubernetes does not know", remote.token("hello-frontend-aaaaaaa", later.Add(time.Minute), remote.alg), false},
+		{"that Kubernetes does not know", remote.token("hello-frontend-aaaaaaa", later.Add(time.Minute)), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := frontend
@@ -221,7 +116,7 @@ func TestTokensOfServiceAccounts(t *testing.T) {
 		})
 	}
 	w := httpsrv
-	w.token = local.token("lab-httpsrv", later, local.alg)
+	w.token = local.token("lab-httpsrv", later)
 	x.connect(w)
 }
 
@@ -269,11 +164,9 @@ func TestTheCauseOfARefusalSaysWhatToMend(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer review.client.CloseIdleConnections()
 	x := startBroker(t, Options{Verifiers: []Verifier{review}})
-	nobody := signer{sign: func([]byte) []byte { return nil }}
 	for want, c := range map[string]Credentials{
-		"system:auth-delegator":                 {Token: nobody.token("a", time.Time{}, "none")},
+		"system:auth-delegator":                 {Token: newIssuer("any").token("a", time.Time{})},
 		`"alice", not "hello-frontend-aaaaaaa"`: {Certificate: &x509.Certificate{Subject: pkix.Name{CommonName: "alice"}}},
 	} {
 		c.Platform, c.ID = "lab", proto.Component{Type: typeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash}

@@ -5,7 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -16,12 +17,10 @@ import (
 // bound is a deployment in an environment: rules resolved, problems found. It is immutable.
 type bound struct {
 	contextKey
+	Scope
 
 	d         *Deployment
 	app       string // of the deployment, cleaned
-	vars      Vars
-	secrets   map[string]Secret
-	adapters  map[string]*HTTPAdapter
 	problems  []Problem
 	ailing    map[string]*Failure // by component, where all problems come of registrations: the other components work
 	invalid   error               // a rule was refused
@@ -44,7 +43,7 @@ type boundRoute struct {
 }
 
 // bind makes a deployment work in an environment. notFound says which of the two is not there, or what one of them names.
-func (o *Objects) bind(k contextKey) (b *bound, notFound error) {
+func bind(o *Objects, k contextKey) (b *bound, notFound error) {
 	ve := o.VirtualEnvironments[k.environment]
 	if ve == nil {
 		return nil, fmt.Errorf("VirtualEnvironment %q not found", k.environment)
@@ -53,31 +52,19 @@ func (o *Objects) bind(k contextKey) (b *bound, notFound error) {
 	if d == nil {
 		return nil, fmt.Errorf("AppDeployment %q not found", k.deployment)
 	}
-	e := o.Environments[ve.Environment]
-	if e == nil {
-		return nil, fmt.Errorf("Environment %q not found", ve.Environment)
+	scope, err := o.Scope(ve, k.manifest)
+	if err != nil {
+		return nil, err
 	}
-	b = &bound{contextKey: k, d: d, app: cleanName(d.App), adapters: o.HTTPAdapters, env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
-	if k.manifest == "" {
-		b.vars, _ = varsOf(mergedMap(e.Vars, ve.Vars)) // checked when they were read
-		b.secrets = mergedMap(e.Secrets, ve.Secrets)
-	} else {
-		m := o.Manifests[k.manifest]
-		if m == nil {
-			return nil, fmt.Errorf("ReleaseManifest %q not found", k.manifest)
-		}
-		b.vars, _ = varsOf(m.Vars)
-		b.secrets, b.adapters = m.Secrets, m.HTTPAdapters
-	}
+	b = &bound{contextKey: k, Scope: scope, d: d, app: cleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
 	b.rules = b.bindRoutes()
-	b.problems = b.problemsOf(sortedKeys(d.Components)...)
+	b.problems = b.problemsOf(slices.Sorted(maps.Keys(d.Components))...)
 	return b, nil
 }
 
 // problemsOf are the problems of some components.
 func (b *bound) problemsOf(names ...string) []Problem {
-	f := finding{adapters: b.adapters, deployment: b.deployment, d: b.d, vars: b.vars, secrets: b.secrets}
-	return f.problems(names, b.rules)
+	return b.Problems(b.deployment, b.d, names, b.rules)
 }
 
 // confine has each problem fail only the events for the component that has it; before anybody else has b.
@@ -92,35 +79,35 @@ func (b *bound) confine() {
 
 // bindRoutes compiles the routes of all components, in the order of the components' names.
 func (b *bound) bindRoutes() map[string][]*Rule {
-	rules := map[string][]*Rule{}
-	for _, name := range sortedKeys(b.d.Components) {
+	compiled := map[string][]*Rule{}
+	for _, name := range slices.Sorted(maps.Keys(b.d.Components)) {
 		c := b.d.Components[name]
 		target := b.d.id(name)
 		for _, r := range c.Routes {
-			rule, err := CompileRule(r.ID, r.Rule, b.vars)
+			rule, err := CompileRule(r.ID, r.Rule, b.Vars)
 			if err != nil {
 				err = fmt.Errorf("component %s: %w", name, err)
-				if c.registered {
+				if c.Registered() {
 					b.leftOut = cmp.Or(b.leftOut, err)
 				} else {
 					b.invalid = cmp.Or(b.invalid, err)
 				}
 				continue
 			}
-			rules[name] = append(rules[name], rule)
+			compiled[name] = append(compiled[name], rule)
 			b.hasRoutes[target.Name] = true
 			b.routes = append(b.routes, &boundRoute{Rule: rule, in: b, name: target.Name, target: target})
 		}
 		b.env[target.Name] = b.environmentOf(c)
 	}
-	return rules
+	return compiled
 }
 
 // environmentOf is what a component is told of the environment: the variables of its schema, as JSON text; null is one that is not there.
 func (b *bound) environmentOf(c *Component) []proto.Entry {
 	var list []proto.Entry
-	for _, name := range sortedKeys(c.EnvVarSchema) {
-		text, err := json.Marshal(b.vars[name])
+	for _, name := range slices.Sorted(maps.Keys(c.EnvVarSchema)) {
+		text, err := json.Marshal(b.Vars[name])
 		if err != nil {
 			text = []byte("null")
 		}
@@ -214,12 +201,12 @@ type releasedApp struct {
 
 // release binds all that is released: environment by environment, app by app, in the order of their names. An app with a rule that is refused, a deployment that
 // is not available or an object that is not there is left out, and told.
-func (o *Objects) release(bind func(contextKey) (*bound, error)) *released {
+func release(o *Objects, bind func(contextKey) (*bound, error)) *released {
 	r := &released{routes: map[string]*boundRoute{}, apps: map[string]releasedApp{}}
 	first := map[string]*boundRoute{}
-	for _, ve := range sortedKeys(o.VirtualEnvironments) {
+	for _, ve := range slices.Sorted(maps.Keys(o.VirtualEnvironments)) {
 		releases := o.releasesOf(ve)
-		for _, app := range sortedKeys(releases) {
+		for _, app := range slices.Sorted(maps.Keys(releases)) {
 			x := releases[app]
 			name := x.AppDeployment
 			b, err := bind(contextKey{ve, name, o.VirtualEnvironments[ve].Manifest})
@@ -268,20 +255,4 @@ func routeCause(r *boundRoute) Cause {
 		Kind: "AppDeployment", Name: r.in.deployment, ObservedGeneration: 1, Value: r.in.environment + ": " + r.Resolved,
 		Path: fmt.Sprintf("$.spec.components.%s.routes[%d]", r.name, r.ID),
 	}
-}
-
-// cleanName is a name as identities have it: the base of a path, in lower case, "-" for all but a to z and 0 to 9, none of it at the ends, at
-// most 63 characters.
-func cleanName(s string) string {
-	if s == "" {
-		return ""
-	}
-	clean := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
-			return r
-		}
-		return '-'
-	}, strings.ToLower(path.Base(s)))
-	clean = strings.TrimPrefix(strings.TrimSuffix(clean, "-"), "-")
-	return clean[:min(len(clean), 63)]
 }

@@ -256,7 +256,7 @@ func (b *Broker) noteChange(c routetable.Change) {
 func (b *Broker) situation(file *Objects, held map[string]string) *situation {
 	s := &situation{file: file, held: held}
 	s.objects, s.left = layer(file, held)
-	s.released = s.objects.release(func(k contextKey) (*bound, error) { return b.bind(s.objects, k) })
+	s.released = release(s.objects, func(k contextKey) (*bound, error) { return b.bind(s.objects, k) })
 	return s
 }
 
@@ -311,24 +311,22 @@ func contextOrigin(k contextKey) string {
 	return "context:" + k.name() + "/"
 }
 
-// bind is Objects.bind, with the routes that components registered where the deployment gives none.
+// bind is the function bind, with the routes that components registered where the deployment gives none.
 func (b *Broker) bind(o *Objects, k contextKey) (*bound, error) {
 	d := o.Deployments[k.deployment]
 	if d == nil {
-		return o.bind(k)
+		return bind(o, k)
 	}
 	with := b.registry.complete(d)
 	if with == d {
-		return o.bind(k)
+		return bind(o, k)
 	}
-	n := new(*o)
-	put(&n.Deployments, map[string]*Deployment{k.deployment: with})
-	x, err := n.bind(k)
+	x, err := bind(o.WithDeployment(k.deployment, with), k)
 	if err == nil && x.leftOut != nil {
 		b.warn(x.leftOut.Error(), "a route of a registration is left out", "deployment", k.deployment, "error", x.leftOut)
 	}
 	if err == nil && len(x.problems) > 0 {
-		if plain, err := o.bind(k); err == nil && len(plain.problems) == 0 {
+		if plain, err := bind(o, k); err == nil && len(plain.problems) == 0 {
 			x.confine()
 		}
 	}
@@ -463,20 +461,6 @@ func (r *registry) note(c *proto.Component, def *Component) (changed bool) {
 
 func sameDefinition(a, b *Component) bool {
 	return fmt.Sprintf("%+v", *a) == fmt.Sprintf("%+v", *b)
-}
-
-// with is the component with what it registered, where the deployment says nothing.
-func (c *Component) with(def *Component) *Component {
-	full := *c
-	full.registered = true
-	full.Routes, full.DefaultHandler = def.Routes, c.DefaultHandler || def.DefaultHandler
-	if c.EnvVarSchema == nil {
-		full.EnvVarSchema = def.EnvVarSchema
-	}
-	if c.Dependencies == nil {
-		full.Dependencies = def.Dependencies
-	}
-	return &full
 }
 
 // complete gives the deployment with the routes, variables and dependencies that components registered, for those that it gives no routes.

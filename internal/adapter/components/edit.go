@@ -2,7 +2,6 @@ package components
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,7 +33,7 @@ const maxPut = 4 << 20
 // Edit changes the objects that operators put. Objects and the rows that follow from them are one change of the table: a request goes by what was
 // there before it, or by what is there after it. Problems that were not there before refuse it.
 func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
-	puts, role, err := x.puts(b.now.Load().file.dir)
+	puts, role, err := x.puts(b.now.Load().file)
 	if err != nil {
 		return Edited{}, admin.Refuse(admin.StatusBadRequest, "%v", err)
 	}
@@ -88,48 +87,15 @@ type ProblemsError struct{ Problems []Problem }
 func (e *ProblemsError) Error() string { return problemWords(e.Problems) }
 
 // puts takes the text apart, and says which role its objects need.
-func (x *Edit) puts(dir string) (texts map[string]string, role admin.Role, err error) {
+func (x *Edit) puts(file *Objects) (texts map[string]string, role admin.Role, err error) {
 	if len(x.Put) > maxPut {
 		return nil, 0, fmt.Errorf("%d bytes: at most %d in one change", len(x.Put), maxPut)
 	}
-	part, err := parsePart([]byte(x.Put))
-	if err != nil {
-		return nil, 0, err
+	texts, privileged, err := file.ParsePut([]byte(x.Put))
+	if privileged {
+		return texts, admin.RoleAdmin, err
 	}
-	role = admin.RoleOperator
-	if len(part.Adapters)+len(part.Components) > 0 || part.sendSecrets() {
-		role = admin.RoleAdmin
-	}
-	for _, s := range part.secrets() {
-		if s.written() {
-			return nil, 0, errors.New("a secret or token that is put would be kept in the journal: write {file: NAME} or {env: NAME} for it")
-		}
-		if s != (Secret{}) {
-			role = admin.RoleAdmin // it reads the router's files and environment
-		}
-	}
-	if texts, err = splitObjects([]byte(x.Put)); err != nil {
-		return nil, 0, err
-	}
-	for name, text := range texts {
-		if _, err := parseHeld(name, text, dir); err != nil {
-			return nil, 0, fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	return texts, role, nil
-}
-
-// sendSecrets tells whether there is an adapter that has secrets in what it sends: to a place that who puts it chose.
-func (o *Objects) sendSecrets() bool {
-	all := slices.Collect(maps.Values(o.HTTPAdapters))
-	for _, m := range o.Manifests {
-		if m != nil {
-			all = slices.AppendSeq(all, maps.Values(m.HTTPAdapters))
-		}
-	}
-	return slices.ContainsFunc(all, func(a *HTTPAdapter) bool {
-		return a != nil && strings.Contains(strings.Join(slices.Collect(maps.Values(a.Headers)), "\n")+a.URL, "Secrets")
-	})
+	return texts, admin.RoleOperator, err
 }
 
 // apply gives the objects after the edit, and those that it makes others.
@@ -140,7 +106,7 @@ func (x *Edit) apply(now *situation, held, puts map[string]string) (next, change
 	}
 	var notes []string
 	for _, name := range x.Delete {
-		switch _, file := now.file.texts[name]; {
+		switch _, file := now.file.Texts()[name]; {
 		case held[name] != "":
 			delete(next, name)
 			changes[name] = ""
@@ -212,42 +178,9 @@ func changesOf(held, changes map[string]string) (list []routetable.ObjectChange)
 	return list
 }
 
-// problems are those of what is released, and what can be told of objects that are not.
+// problems returns the problems of the releases and of the objects themselves.
 func (s *situation) problems() []Problem {
-	list := slices.Clone(s.released.problems)
-	o := s.objects
-	for _, name := range sortedKeys(o.VirtualEnvironments) {
-		if e := o.VirtualEnvironments[name].Environment; o.Environments[e] == nil {
-			at := Cause{Kind: "VirtualEnvironment", Name: name, Path: "$.spec.environment", Value: e}
-			list = append(list, Problem{[]Cause{at}, fmt.Sprintf("Environment %q not found", e), "EnvironmentNotFound"})
-		}
-	}
-	for _, name := range sortedKeys(o.Deployments) {
-		list = append(list, s.deploymentProblems(name, o.Deployments[name])...)
-	}
-	return list
-}
-
-// deploymentProblems are those that a deployment has in every environment.
-func (s *situation) deploymentProblems(name string, d *Deployment) []Problem {
-	adapters := s.objects.HTTPAdapters
-	for _, m := range s.objects.Manifests {
-		adapters = mergedMap(adapters, m.HTTPAdapters)
-	}
-	f := finding{adapters: adapters, deployment: name, d: d}
-	for _, component := range sortedKeys(d.Components) {
-		c := d.Components[component]
-		for i, r := range c.Routes {
-			at := f.at(component, fmt.Sprintf("routes[%d]", i))
-			if _, err := ParseTemplate(r.Rule); err != nil {
-				f.add(parseError, err.Error(), at)
-			} else if _, err := CompileRule(r.ID, r.Rule, nil); err != nil && !strings.Contains(r.Rule, "{{") {
-				f.add(parseError, err.Error(), at)
-			}
-		}
-		f.dependencies(component, c, map[string]bool{})
-	}
-	return f.found
+	return slices.Concat(s.released.problems, s.objects.Problems())
 }
 
 // newProblems are those of a list that are not in another.
@@ -263,12 +196,6 @@ func newProblems(list, old []Problem) (fresh []Problem) {
 		}
 	}
 	return fresh
-}
-
-// words is the problem on a line.
-func (p *Problem) words() string {
-	at := p.Causes[0]
-	return fmt.Sprintf("%s %s %s %s: %s", p.Type, at.Kind, at.Name, at.Path, p.Message)
 }
 
 // maxProblemWords is how many problems a refusal names.
@@ -302,13 +229,13 @@ func (b *Broker) Objects() []Object {
 	var list []Object
 	for name, text := range s.held {
 		x := Object{Name: name, Origin: routetable.OriginOperator, Text: text}
-		_, x.Over = s.file.texts[name]
+		_, x.Over = s.file.Texts()[name]
 		if err := s.left[name]; err != nil {
 			x.Why = err.Error()
 		}
 		list = append(list, x)
 	}
-	for name, text := range s.file.texts {
+	for name, text := range s.file.Texts() {
 		if _, over := s.held[name]; !over {
 			list = append(list, Object{Name: name, Origin: "file", Text: text})
 		}

@@ -353,12 +353,12 @@ func FuzzEdit(f *testing.F) {
 	file := objects(f, lab)
 	f.Fuzz(func(t *testing.T, text string) {
 		x := Edit{Put: text}
-		puts, _, err := x.puts("")
+		puts, _, err := x.puts(file)
 		if err != nil {
 			return
 		}
 		o, _ := layer(file, puts)
-		s := &situation{file: file, held: puts, objects: o, released: o.release(o.bind)}
+		s := &situation{file: file, held: puts, objects: o, released: releaseAll(o)}
 		problemWords(s.problems())
 	})
 }

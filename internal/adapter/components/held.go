@@ -129,28 +129,17 @@ func target(n *yaml.Node) *yaml.Node {
 }
 
 func (s *splitting) object(name string, n *yaml.Node) {
-	plain := s.plain(n)
+	if s.err != nil {
+		return
+	}
+	var plain *yaml.Node
+	plain, s.err = ExpandAliases(n, &s.room)
 	if kind, _, _ := strings.Cut(name, "/"); s.err == nil {
 		hideSecrets(plain, kind == "adapter" || kind == "component")
 		var text []byte
 		text, s.err = yaml.Marshal(plain)
 		s.texts[name] = string(text)
 	}
-}
-
-// plain is a copy of a node, without aliases, and without comments, in which may be secrets of old.
-func (s *splitting) plain(n *yaml.Node) *yaml.Node {
-	n = target(n)
-	c := *n
-	c.Anchor, c.Content, c.HeadComment, c.LineComment, c.FootComment = "", nil, "", "", ""
-	if s.room--; s.room < 0 {
-		s.err = errors.New("too many aliases")
-		return &c
-	}
-	for _, x := range n.Content {
-		c.Content = append(c.Content, s.plain(x))
-	}
-	return &c
 }
 
 // hideSecrets hides the secrets that are written in an object; those that come from elsewhere show where from.
@@ -200,6 +189,44 @@ func hide(n *yaml.Node) {
 	if n.Kind == yaml.ScalarNode {
 		*n = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "***"}
 	}
+}
+
+// ParsePut checks the objects that an operator puts over o, and returns their texts by name.
+// privileged is true if they define identities, or read or send secrets.
+func (o *Objects) ParsePut(text []byte) (texts map[string]string, privileged bool, err error) {
+	part, err := parsePart(text)
+	if err != nil {
+		return nil, false, err
+	}
+	privileged = len(part.Adapters)+len(part.Components) > 0 || part.sendSecrets()
+	for _, s := range part.secrets() {
+		if s.text != "" {
+			return nil, false, errors.New("a secret or token that is put would be kept in the journal: write {file: NAME} or {env: NAME} for it")
+		}
+		privileged = privileged || s.Source() != ""
+	}
+	if texts, err = splitObjects(text); err != nil {
+		return nil, false, err
+	}
+	for name, text := range texts {
+		if _, err := parseHeld(name, text, o.dir); err != nil {
+			return nil, false, fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return texts, privileged, nil
+}
+
+// sendSecrets tells whether there is an adapter that has secrets in what it sends: to a place that who puts it chose.
+func (o *Objects) sendSecrets() bool {
+	all := slices.Collect(maps.Values(o.HTTPAdapters))
+	for _, m := range o.Manifests {
+		if m != nil {
+			all = slices.AppendSeq(all, maps.Values(m.HTTPAdapters))
+		}
+	}
+	return slices.ContainsFunc(all, func(a *HTTPAdapter) bool {
+		return a != nil && strings.Contains(strings.Join(slices.Collect(maps.Values(a.Headers)), "\n")+a.URL, "Secrets")
+	})
 }
 
 // parsePart reads a part of components.yaml that is to be put: as a file, but for the platform, which it may not have.

@@ -1,6 +1,7 @@
 package components
 
 import (
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -115,7 +116,7 @@ func copyHeader(h http.Header, e *proto.Event) {
 	if text, ok := proto.Find(e.Values, "header"); ok && len(text) > len("{}") {
 		v, _ := parseValue(text)
 		lists, _ := v.(map[string][]string)
-		for _, given := range sortedKeys(lists) {
+		for _, given := range slices.Sorted(maps.Keys(lists)) {
 			name := http.CanonicalHeaderKey(given)
 			if isReservedHeader(name) && name != "Content-Length" { // writeReply decides on the length
 				continue

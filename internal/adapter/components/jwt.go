@@ -12,6 +12,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/fingerpost/fingerpost/internal/smallfile"
 )
 
 const (
@@ -71,7 +73,7 @@ type KeySet struct {
 
 // ReadJWKS reads a JSON Web Key Set (RFC 7517) from a file.
 func ReadJWKS(file string) (*KeySet, error) {
-	text, err := readBounded(file, 1<<20)
+	text, err := smallfile.Read(file, 1<<20)
 	if err != nil {
 		return nil, err
 	}

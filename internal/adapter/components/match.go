@@ -1,15 +1,12 @@
 package components
 
 import (
+	"strconv"
 	"strings"
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
-
-// space is the beginning of the addresses of the events of a deployment in an environment. Events that name neither are in the space
-// of both empty, where what is released is found.
-func (k contextKey) space() string { return "web:" + k.name() + "/" }
 
 // Found is the route that an event goes to.
 type Found struct {
@@ -54,6 +51,9 @@ func (f *Finder) Find(s *routetable.Snapshot, space string, v *View) (found Foun
 	return found, false
 }
 
+// trialSpace is the address prefix of the routes of a RuleSet.
+const trialSpace = "web://"
+
 // RuleSet is rules in a table of their own, to try them out.
 type RuleSet struct {
 	Conflicts []Conflict
@@ -67,9 +67,9 @@ func NewRuleSet(rules []*Rule) (*RuleSet, error) {
 	s := &RuleSet{Conflicts: conflicts(rules), table: routetable.New(), rules: map[string]*Rule{}}
 	var ops []routetable.Op
 	for i, r := range rules {
-		origin := originOf("rules", "", "", i)
+		origin := "rules://r" + strconv.Itoa(i)
 		s.rules[origin] = r
-		for _, row := range r.rows(contextKey{}.space(), "comp:rules", origin) {
+		for _, row := range r.rows(trialSpace, "comp:rules", origin) {
 			ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: row})
 		}
 	}
@@ -79,7 +79,7 @@ func NewRuleSet(rules []*Rule) (*RuleSet, error) {
 
 // Match tells which rule takes the event.
 func (s *RuleSet) Match(v *View) (*Rule, Found, bool) {
-	f, ok := NewFinder().Find(s.table.Snapshot(), contextKey{}.space(), v)
+	f, ok := NewFinder().Find(s.table.Snapshot(), trialSpace, v)
 	if !ok {
 		return nil, f, false
 	}

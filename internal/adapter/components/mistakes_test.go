@@ -1,6 +1,9 @@
 package components
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // What is wrong with components.yaml is told in the words of its keys, without what it holds.
 func TestMistakesOfAFileAreToldInItsWords(t *testing.T) {
@@ -13,6 +16,14 @@ func TestMistakesOfAFileAreToldInItsWords(t *testing.T) {
 	} {
 		if _, err := ParseObjects([]byte(c.text)); err == nil || err.Error() != c.want {
 			t.Errorf("%q: got %v, want %s", c.text, err, c.want)
+		}
+	}
+}
+
+func TestCleanName(t *testing.T) {
+	for in, want := range map[string]string{"": "", "A_b": "a-b", "x/Y.z": "y-z", "--a--": "-a-", strings.Repeat("a", 70): strings.Repeat("a", 63), "é": ""} {
+		if got := cleanName(in); got != want {
+			t.Errorf("%q: got %q, want %q", in, got, want)
 		}
 	}
 }

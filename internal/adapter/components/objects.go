@@ -15,6 +15,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/smallfile"
 )
 
 // Objects are what the broker goes by: which components there are, in which environments, and what is released. A change makes new ones.
@@ -29,8 +30,19 @@ type Objects struct {
 	Releases            map[string]map[string]Release  `yaml:"releases"`   // by virtual environment and app: before those that the virtual environment has
 	Components          []Identity                     `yaml:"components"` // who the holder of a token is
 
-	dir   string            // of the file, which names of files are relative to
-	texts map[string]string // of the objects of a file, by name, without secrets
+	dir   string            // of the file; the paths of secrets are relative to it
+	texts map[string]string // see Texts
+}
+
+// Texts returns the YAML text of each object of the file, by name, with literal secrets hidden.
+// The caller must not change the map.
+func (o *Objects) Texts() map[string]string { return o.texts }
+
+// WithDeployment returns a copy of the objects in which d is the deployment of that name.
+func (o *Objects) WithDeployment(name string, d *Deployment) *Objects {
+	n := new(*o)
+	put(&n.Deployments, map[string]*Deployment{name: d})
+	return n
 }
 
 // Identity is a component, and the token that it shows.
@@ -91,7 +103,24 @@ type Component struct {
 	EnvVarSchema   map[string]VarSchema  `yaml:"envVarSchema" json:"envVarSchema,omitempty"`
 	Dependencies   map[string]Dependency `yaml:"dependencies" json:"dependencies,omitempty"`
 
-	registered bool // its routes are those of its registration, which no operator has checked
+	registered bool
+}
+
+// Registered reports whether the routes come from a registration, which no operator has checked.
+func (c *Component) Registered() bool { return c.registered }
+
+// with is the component with what it registered, where the deployment says nothing.
+func (c *Component) with(def *Component) *Component {
+	full := *c
+	full.registered = true
+	full.Routes, full.DefaultHandler = def.Routes, c.DefaultHandler || def.DefaultHandler
+	if c.EnvVarSchema == nil {
+		full.EnvVarSchema = def.EnvVarSchema
+	}
+	if c.Dependencies == nil {
+		full.Dependencies = def.Dependencies
+	}
+	return &full
 }
 
 // ComponentRoute is a route of a component; its id is the component's own.
@@ -154,8 +183,8 @@ func (Secret) GoString() string { return "***" }
 // MarshalYAML hides it.
 func (Secret) MarshalYAML() (any, error) { return "***", nil }
 
-// written tells whether it is written as it is.
-func (s Secret) written() bool { return s.text != "" }
+// Source returns the name of the file or environment variable that holds the secret, if any.
+func (s Secret) Source() string { return cmp.Or(s.file, s.env) }
 
 // maxSecret is the largest file of a secret.
 const maxSecret = 1 << 20
@@ -166,7 +195,7 @@ func (s Secret) read() (string, bool) {
 	case s.env != "":
 		return os.LookupEnv(s.env)
 	case s.file != "":
-		text, err := readBounded(s.file, maxSecret)
+		text, err := smallfile.Read(s.file, maxSecret)
 		return strings.TrimRight(string(text), "\r\n"), err == nil
 	}
 	return s.text, s.text != ""
@@ -177,7 +206,7 @@ const maxObjects = 16 << 20
 
 // ReadObjects reads components.yaml. Files that it names are relative to it.
 func ReadObjects(file string) (*Objects, error) {
-	text, err := readBounded(file, maxObjects)
+	text, err := smallfile.Read(file, maxObjects)
 	if err != nil {
 		return nil, err
 	}
@@ -187,22 +216,6 @@ func ReadObjects(file string) (*Objects, error) {
 	}
 	o.resolve(filepath.Dir(file))
 	return o, nil
-}
-
-func readBounded(name string, most int64) ([]byte, error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s: not a regular file", name) // to open a pipe may take for ever
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err == nil && int64(len(text)) > most {
-		err = fmt.Errorf("%s: larger than %d bytes", name, most)
-	}
-	return text, err
 }
 
 // resolve makes the names of files relative to a directory.
@@ -462,18 +475,7 @@ func checkAdapters(key string, all map[string]*HTTPAdapter) error {
 	return nil
 }
 
-func varsOf(m map[string]any) (Vars, error) {
-	vars := make(Vars, len(m))
-	for name, x := range m {
-		v, err := valueOf(x)
-		if err != nil {
-			return nil, fmt.Errorf("vars.%s: %w", name, err)
-		}
-		vars[name] = v
-	}
-	return vars, nil
-}
-
+// available reports whether the deployment may be released.
 func (d *Deployment) available() bool { return d.Available == nil || *d.Available }
 
 // id is who a component of the platform is.

@@ -22,3 +22,7 @@ func (k contextKey) name() string {
 	}
 	return name + "/" + url.PathEscape(k.deployment)
 }
+
+// space is the beginning of the addresses of the events of a deployment in an environment. Events that name neither are in the space
+// of both empty, where what is released is found.
+func (k contextKey) space() string { return "web:" + k.name() + "/" }

@@ -45,11 +45,9 @@ func problemText(list []Problem) string {
 
 // finding collects the problems of a deployment in an environment.
 type finding struct {
-	adapters   map[string]*HTTPAdapter
+	*Scope
 	deployment string
 	d          *Deployment
-	vars       Vars
-	secrets    map[string]Secret
 	found      []Problem
 }
 
@@ -62,13 +60,15 @@ func (f *finding) at(component, rest string) Cause {
 	return Cause{Kind: "AppDeployment", Name: f.deployment, ObservedGeneration: 1, Path: "$.spec.components." + component + "." + rest}
 }
 
-// problems are those of the named components, in a fixed order.
-func (f *finding) problems(names []string, rules map[string][]*Rule) []Problem {
+// Problems returns the problems that some components of a deployment have in the scope, in a fixed
+// order. compiled has the rules of each component.
+func (s *Scope) Problems(deployment string, d *Deployment, components []string, compiled map[string][]*Rule) []Problem {
+	f := finding{Scope: s, deployment: deployment, d: d}
 	used := map[string]bool{}
-	for _, name := range names {
+	for _, name := range components {
 		c := f.d.Components[name]
 		f.schema(name, c)
-		for i, r := range rules[name] {
+		for i, r := range compiled[name] {
 			for _, v := range r.Missing {
 				v = strings.TrimPrefix(v, "Vars.")
 				at := f.at(name, fmt.Sprintf("routes[%d].%s", i, v))
@@ -78,7 +78,7 @@ func (f *finding) problems(names []string, rules map[string][]*Rule) []Problem {
 		f.dependencies(name, c, used)
 	}
 	for _, name := range sortedKeys(used) {
-		f.adapter(name, f.adapters[name])
+		f.adapter(name, f.Adapters[name])
 	}
 	return f.found
 }
@@ -87,7 +87,7 @@ func (f *finding) schema(name string, c *Component) {
 	for _, v := range sortedKeys(c.EnvVarSchema) {
 		s := c.EnvVarSchema[v]
 		at := f.at(name, "envVarSchema."+v)
-		x, there := f.vars[v]
+		x, there := f.Vars[v]
 		switch {
 		case !there && s.Required:
 			f.add(varNotFound, fmt.Sprintf("variable %q is missing", v), at)
@@ -124,7 +124,7 @@ func (f *finding) dependencies(name string, c *Component, used map[string]bool) 
 				f.add(dependencyNotFound, fmt.Sprintf("component %q is not part of the deployment", dep), at)
 			}
 		case typeHTTPAdapter:
-			if f.adapters[dep] == nil {
+			if f.Adapters[dep] == nil {
 				f.add(dependencyNotFound, fmt.Sprintf("there is no HTTPAdapter %q", dep), at)
 			} else {
 				used[dep] = true
@@ -153,7 +153,7 @@ func (f *finding) adapterText(name, path, text string) {
 	}
 	for _, v := range t.Required() {
 		_, secret := f.secrets[strings.TrimPrefix(v, "Secrets.")]
-		if !f.vars.has(v) && !(secret && strings.HasPrefix(v, "Secrets.")) {
+		if !f.Vars.has(v) && !(secret && strings.HasPrefix(v, "Secrets.")) {
 			f.add(varNotFound, fmt.Sprintf("variable %q is missing", v), at)
 		}
 	}
@@ -166,4 +166,46 @@ func sortedKeys[V any](m map[string]V) []string {
 	}
 	slices.Sort(keys)
 	return keys
+}
+
+// Problems returns the problems that the objects have whether or not they are released.
+func (o *Objects) Problems() (list []Problem) {
+	for _, name := range sortedKeys(o.VirtualEnvironments) {
+		if e := o.VirtualEnvironments[name].Environment; o.Environments[e] == nil {
+			at := Cause{Kind: "VirtualEnvironment", Name: name, Path: "$.spec.environment", Value: e}
+			list = append(list, Problem{[]Cause{at}, fmt.Sprintf("Environment %q not found", e), "EnvironmentNotFound"})
+		}
+	}
+	for _, name := range sortedKeys(o.Deployments) {
+		list = append(list, o.deploymentProblems(name, o.Deployments[name])...)
+	}
+	return list
+}
+
+// deploymentProblems are those that a deployment has in every environment.
+func (o *Objects) deploymentProblems(name string, d *Deployment) []Problem {
+	adapters := o.HTTPAdapters
+	for _, m := range o.Manifests {
+		adapters = mergedMap(adapters, m.HTTPAdapters)
+	}
+	f := finding{Scope: &Scope{Adapters: adapters}, deployment: name, d: d}
+	for _, component := range sortedKeys(d.Components) {
+		c := d.Components[component]
+		for i, r := range c.Routes {
+			at := f.at(component, fmt.Sprintf("routes[%d]", i))
+			if _, err := ParseTemplate(r.Rule); err != nil {
+				f.add(parseError, err.Error(), at)
+			} else if _, err := CompileRule(r.ID, r.Rule, nil); err != nil && !strings.Contains(r.Rule, "{{") {
+				f.add(parseError, err.Error(), at)
+			}
+		}
+		f.dependencies(component, c, map[string]bool{})
+	}
+	return f.found
+}
+
+// words is the problem on a line.
+func (p *Problem) words() string {
+	at := p.Causes[0]
+	return fmt.Sprintf("%s %s %s %s: %s", p.Type, at.Kind, at.Name, at.Path, p.Message)
 }

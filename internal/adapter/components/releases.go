@@ -2,6 +2,7 @@ package components
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -40,7 +41,7 @@ func (b *Broker) absent(app releasedApp) (addresses []string) {
 	if app.err != nil {
 		return nil
 	}
-	for _, name := range sortedKeys(app.in.d.Components) {
+	for _, name := range slices.Sorted(maps.Keys(app.in.d.Components)) {
 		c := proto.Component{App: app.in.app, Name: cleanName(name), Hash: app.in.d.Components[name].Hash}
 		if !b.hasRows(&c) {
 			addresses = append(addresses, c.Address())
@@ -51,7 +52,7 @@ func (b *Broker) absent(app releasedApp) (addresses []string) {
 
 // absences are a warning for each component that is released and absent.
 func (b *Broker) absences(s *situation) (list []Problem) {
-	for _, name := range sortedKeys(s.released.apps) {
+	for _, name := range slices.Sorted(maps.Keys(s.released.apps)) {
 		app := s.released.apps[name]
 		for _, address := range b.absent(app) {
 			list = append(list, Problem{[]Cause{app.at}, fmt.Sprintf("%s is not connected: its requests fail until it is", address), "ComponentAbsent"})

@@ -15,28 +15,30 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/smallfile"
 )
 
-// TokenReviewOptions say where the Kubernetes API is.
+// TokenReviewOptions say where the Kubernetes API is, and which tokens are accepted.
 type TokenReviewOptions struct {
 	URL       string // https://HOST:PORT, or "in-cluster"
-	CA        string // file of who signs its certificate; empty: the system's authorities, in a cluster the cluster's
-	TokenFile string // our own token, read for each question; empty: none, in a cluster that of the pod
-	Namespace string // of the accounts of components; empty: any
-	Audience  string // that a token must be for; empty: the API server's own
+	CA        string // file of the server's authority; empty: the system's, or the cluster's
+	TokenFile string // the router's own token, read for each request; empty: none, or the pod's
+	Namespace string // of the components' accounts; empty: any
+	Audience  string // that a token must name; empty: the API server's own
 }
 
-// TokenReview has the Kubernetes API judge tokens.
+// TokenReview verifies tokens by asking the Kubernetes API.
 type TokenReview struct {
 	url, tokenFile      string
 	namespace, audience string
 	client              *http.Client
 }
 
-// serviceAccount is where a pod finds what it needs to ask.
+// serviceAccount is the folder with a pod's token and the cluster's authority.
 const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
 
-// NewTokenReview makes it. Nothing is asked yet.
+// NewTokenReview returns a verifier. It does not contact the API server.
 func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 	if o.URL == "in-cluster" {
 		host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
@@ -53,7 +55,7 @@ func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 	}
 	transport := &http.Transport{TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: time.Minute, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if o.CA != "" {
-		text, err := readBounded(o.CA, 1<<20)
+		text, err := smallfile.Read(o.CA, 1<<20)
 		if err != nil {
 			return nil, err
 		}
@@ -131,7 +133,7 @@ func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error
 	}
 	request.Header.Set("Content-Type", "application/json")
 	if r.tokenFile != "" {
-		own, err := readBounded(r.tokenFile, maxToken)
+		own, err := smallfile.Read(r.tokenFile, maxToken)
 		if err != nil {
 			return nil, err
 		}

@@ -42,15 +42,11 @@ func ParseRuleFile(text []byte) (*RuleFile, error) {
 	if err := yaml.Unmarshal(text, &file); err != nil {
 		return nil, err
 	}
-	f := &RuleFile{Vars: Vars{}, Routes: file.Routes}
-	for name, x := range file.Vars {
-		v, err := valueOf(x)
-		if err != nil {
-			return nil, fmt.Errorf("vars.%s: %w", name, err)
-		}
-		f.Vars[name] = v
+	vars, err := varsOf(file.Vars)
+	if err != nil {
+		return nil, err
 	}
-	return f, nil
+	return &RuleFile{Vars: vars, Routes: file.Routes}, nil
 }
 
 // EventFile is an event to try rules on: a request, or a type with values.

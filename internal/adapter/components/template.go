@@ -153,6 +153,16 @@ type variables struct{ Vars, Env, Secrets map[string]any }
 // Required are the variables and secrets that the template names outside of every if, range and with: Vars.sub, Secrets.pw.
 func (t *Template) Required() []string { return t.required }
 
+// Secrets returns the names of all secrets that the template mentions.
+func (t *Template) Secrets() (names []string) {
+	for _, f := range t.fields {
+		if f.kind == "Secrets" {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
 // Resolve gives the text with the variables and secrets in their places. What is not there is "<nil>".
 func (t *Template) Resolve(vars Vars, secrets map[string]string) (string, error) {
 	if len(t.fields) == 0 && onlyText(t.tree.Root) {

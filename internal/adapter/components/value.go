@@ -74,3 +74,16 @@ func parseValue(text []byte) (Value, error) {
 	}
 	return valueOf(v)
 }
+
+// varsOf converts decoded YAML to variables.
+func varsOf(m map[string]any) (Vars, error) {
+	vars := make(Vars, len(m))
+	for name, x := range m {
+		v, err := valueOf(x)
+		if err != nil {
+			return nil, fmt.Errorf("vars.%s: %w", name, err)
+		}
+		vars[name] = v
+	}
+	return vars, nil
+}

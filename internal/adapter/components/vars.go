@@ -1,6 +1,7 @@
 package components
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,16 +15,38 @@ type WrittenVars map[string]any
 
 // UnmarshalYAML reads the variables.
 func (v *WrittenVars) UnmarshalYAML(n *yaml.Node) error {
-	s := splitting{room: maxVarNodes}
-	if n = s.plain(n); s.err != nil {
-		return fmt.Errorf("line %d: vars: %w", n.Line, s.err)
+	budget := maxVarNodes
+	plain, err := ExpandAliases(n, &budget)
+	if err != nil {
+		return fmt.Errorf("line %d: vars: %w", n.Line, err)
 	}
-	keepSpelling(n)
-	return n.Decode((*map[string]any)(v))
+	keepSpelling(plain)
+	return plain.Decode((*map[string]any)(v))
 }
 
 // maxVarNodes bounds what aliases, which may be cyclic, make of one set of variables.
 const maxVarNodes = 1 << 17
+
+// ExpandAliases returns a copy of a node without aliases, and without comments, which may hold old
+// secrets. It takes one from *budget for each node, and fails when that is used up.
+func ExpandAliases(n *yaml.Node, budget *int) (*yaml.Node, error) {
+	if *budget--; *budget < 0 {
+		return nil, errors.New("too many aliases")
+	}
+	if n.Kind == yaml.AliasNode {
+		n = n.Alias
+	}
+	c := *n
+	c.Anchor, c.Content, c.HeadComment, c.LineComment, c.FootComment = "", nil, "", "", ""
+	for _, x := range n.Content {
+		x, err := ExpandAliases(x, budget)
+		if err != nil {
+			return nil, err
+		}
+		c.Content = append(c.Content, x)
+	}
+	return &c, nil
+}
 
 // keepSpelling makes strings of the scalars that YAML would alter. A list has one type, so one such
 // scalar makes strings of all numbers in its list.

@@ -32,7 +32,11 @@ func TestVariablesReadBackAsWritten(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.written, err)
 		}
-		held, err := parseHeld("environment/e", objects(t, "platform: p\nenvironments: {e: {vars: "+vars+"}}").texts["environment/e"], "")
+		o, err := ParseObjects([]byte("platform: p\nenvironments: {e: {vars: " + vars + "}}"))
+		if err != nil {
+			t.Fatalf("%s: %v", c.written, err)
+		}
+		held, err := parseHeld("environment/e", o.texts["environment/e"], "")
 		if err != nil {
 			t.Fatalf("%s: %v", c.written, err)
 		}

@@ -43,7 +43,7 @@ func objects(t testing.TB, text string) *Objects {
 
 func TestObjects(t *testing.T) {
 	o := objects(t, lab)
-	b, err := o.bind(contextKey{environment: "qa", deployment: "hello-main"})
+	b, err := bind(o, contextKey{environment: "qa", deployment: "hello-main"})
 	if err != nil || len(b.problems) > 0 || b.invalid != nil {
 		t.Fatalf("%v, %s, %v", err, problemText(b.problems), b.invalid)
 	}
@@ -53,7 +53,7 @@ func TestObjects(t *testing.T) {
 	if len(b.routes) != 2 || b.routes[0].Resolved != "All() && Path(`/qa/hello`)" || b.routes[0].target.Address() != "hello/frontend@aaaaaaa" {
 		t.Errorf("routes: %+v", b.routes)
 	}
-	r := o.release(o.bind)
+	r := releaseAll(o)
 	if len(r.problems) > 0 || len(r.rows) != 2 || r.rows[0].Pattern != "web://prod/hello" || r.rows[1].Pattern != "web://prod/%*" {
 		t.Errorf("released: %s, %+v", problemText(r.problems), r.rows)
 	}
@@ -61,7 +61,7 @@ func TestObjects(t *testing.T) {
 		t.Errorf("a secret is shown: %s", text)
 	}
 	for _, pair := range [][2]string{{"none", "hello-main"}, {"qa", "none"}} {
-		if _, err := o.bind(contextKey{environment: pair[0], deployment: pair[1]}); err == nil || !strings.Contains(err.Error(), `"none" not found`) {
+		if _, err := bind(o, contextKey{environment: pair[0], deployment: pair[1]}); err == nil || !strings.Contains(err.Error(), `"none" not found`) {
 			t.Errorf("%v: got %v", pair, err)
 		}
 	}
@@ -111,7 +111,7 @@ func TestProblems(t *testing.T) {
 		{"a secret in a template", "{{.Vars.who}}", "{{.Secrets.pw}}{{.Secrets.none}}", "VarNotFound HTTPAdapter echo $.spec.headers.X-A"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b, err := objects(t, strings.Replace(lab, c.from, c.to, 1)).bind(contextKey{environment: "qa", deployment: "hello-main"})
+			b, err := bind(objects(t, strings.Replace(lab, c.from, c.to, 1)), contextKey{environment: "qa", deployment: "hello-main"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -146,7 +146,7 @@ func TestReleaseProblems(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			o := objects(t, strings.Replace(both, c.from, c.to, 1))
-			r := o.release(o.bind)
+			r := releaseAll(o)
 			var got []string
 			for _, p := range r.problems {
 				got = append(got, p.Type)
@@ -158,14 +158,6 @@ func TestReleaseProblems(t *testing.T) {
 	}
 }
 
-func TestCleanName(t *testing.T) {
-	for in, want := range map[string]string{"": "", "A_b": "a-b", "x/Y.z": "y-z", "--a--": "-a-", strings.Repeat("a", 70): strings.Repeat("a", 63), "é": ""} {
-		if got := cleanName(in); got != want {
-			t.Errorf("%q: got %q, want %q", in, got, want)
-		}
-	}
-}
-
 func FuzzObjects(f *testing.F) {
 	f.Add(lab, "qa", "hello-main")
 	f.Fuzz(func(t *testing.T, text, environment, deployment string) {
@@ -173,9 +165,13 @@ func FuzzObjects(f *testing.F) {
 		if err != nil {
 			return
 		}
-		o.release(o.bind)
-		if b, err := o.bind(contextKey{environment: environment, deployment: deployment}); err == nil {
+		releaseAll(o)
+		if b, err := bind(o, contextKey{environment: environment, deployment: deployment}); err == nil {
 			problemText(b.problems)
 		}
 	})
+}
+
+func releaseAll(o *Objects) *released {
+	return release(o, func(k contextKey) (*bound, error) { return bind(o, k) })
 }

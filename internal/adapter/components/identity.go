@@ -1,0 +1,66 @@
+package components
+
+import (
+	"errors"
+	"iter"
+	"path"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+)
+
+// knows returns an error unless the component is an adapter of the platform, or is in a deployment
+// with the same type and full hash.
+func (o *Objects) knows(c proto.Component, pod string) error {
+	if c.Type != typeKubeFox {
+		for i := range o.Adapters {
+			if o.Adapters[i].isOf(c, pod) {
+				return nil
+			}
+		}
+		return errors.New("no such component of the platform")
+	}
+	for _, d := range o.Deployments {
+		for name, x := range d.Components {
+			if cleanName(d.App) == c.App && cleanName(name) == c.Name && x.Type == c.Type && x.Hash == c.Hash {
+				return nil
+			}
+		}
+	}
+	return errors.New("no deployment has such a component")
+}
+
+// identities yields the component's identities. It may have several, such as one for each pod.
+func (o *Objects) identities(c proto.Component, pod string) iter.Seq[*Identity] {
+	return func(yield func(*Identity) bool) {
+		for _, list := range [][]Identity{o.Components, o.Adapters} {
+			for i := range list {
+				if x := &list[i]; x.isOf(c, pod) && !yield(x) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// isOf reports whether the identity belongs to the component.
+func (x *Identity) isOf(c proto.Component, pod string) bool {
+	return x.Type == c.Type && cleanName(x.App) == c.App && cleanName(x.Name) == c.Name &&
+		x.Hash == c.Hash && (x.Pod == "" || x.Pod == pod)
+}
+
+// cleanName is a name as identities have it: the base of a path, in lower case, "-" for all but a to z and 0 to 9, none of it at the ends, at
+// most 63 characters.
+func cleanName(s string) string {
+	if s == "" {
+		return ""
+	}
+	clean := strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
+			return r
+		}
+		return '-'
+	}, strings.ToLower(path.Base(s)))
+	clean = strings.TrimPrefix(strings.TrimSuffix(clean, "-"), "-")
+	return clean[:min(len(clean), 63)]
+}

@@ -1,0 +1,45 @@
+package components
+
+import "fmt"
+
+// Scope is what a deployment sees of a virtual environment.
+type Scope struct {
+	Vars     Vars
+	Adapters map[string]*HTTPAdapter
+	secrets  map[string]Secret
+}
+
+// Scope returns the scope of a virtual environment, or that of a manifest if one is named.
+func (o *Objects) Scope(ve *VirtualEnvironment, manifest string) (Scope, error) {
+	e := o.Environments[ve.Environment]
+	if e == nil {
+		return Scope{}, fmt.Errorf("Environment %q not found", ve.Environment)
+	}
+	if manifest == "" {
+		vars, err := varsOf(mergedMap(e.Vars, ve.Vars))
+		return Scope{vars, o.HTTPAdapters, mergedMap(e.Secrets, ve.Secrets)}, err
+	}
+	m := o.Manifests[manifest]
+	if m == nil {
+		return Scope{}, fmt.Errorf("ReleaseManifest %q not found", manifest)
+	}
+	vars, err := varsOf(m.Vars)
+	return Scope{vars, m.HTTPAdapters, m.Secrets}, err
+}
+
+// Resolve fills a template with the scope's variables and secrets.
+func (s *Scope) Resolve(text string) (string, error) {
+	t, err := ParseTemplate(text)
+	if err != nil {
+		return "", err
+	}
+	secrets := map[string]string{}
+	for _, name := range t.Secrets() {
+		if secret, ok := s.secrets[name]; ok {
+			if secrets[name], ok = secret.read(); !ok {
+				return "", fmt.Errorf("secret %q cannot be read", name)
+			}
+		}
+	}
+	return t.Resolve(s.Vars, secrets)
+}
