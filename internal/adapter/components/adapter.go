@@ -32,11 +32,11 @@ type adapterCall struct{ spec adapterSpec }
 func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	kind, name := e.Target.Type, e.Target.Name
 	switch {
-	case kind != typeHTTPAdapter && kind != typeDBAdapter: // Only components and adapters have routes.
+	case kind != TypeHTTPAdapter && kind != TypeDBAdapter: // Only components and adapters have routes.
 		return routed{}, fail(codeRouteNotFound, "")
 	case !c.dependsOn(kind, name):
 		return routed{}, fail(codeComponentMismatch, "")
-	case kind != typeHTTPAdapter:
+	case kind != TypeHTTPAdapter:
 		return routed{}, fail(codeUnsupportedAdapter, "%s", kind)
 	case !c.has(&e.Source):
 		return routed{}, fail(codeComponentMismatch, "")
@@ -51,7 +51,7 @@ func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	}
 	for i := range b.now.Load().objects.Adapters {
 		x := &b.now.Load().objects.Adapters[i]
-		id := x.id()
+		id := x.ID()
 		if s := b.streams.idlest(id.Group()); s != nil && x.Type == kind {
 			text, err := json.Marshal(spec)
 			if err != nil {
@@ -125,7 +125,7 @@ func (b *Broker) call(a *adapterCall, e *proto.Event, from sender) {
 // answerCall sends the response to a call to its source.
 func (b *Broker) answerCall(e, answer *proto.Event, left int64, from sender) {
 	answer.ID, answer.ParentID, answer.TTL, answer.Category = proto.NewID(), e.ID, left, proto.Response
-	answer.CreateTime, answer.Span, answer.Type = b.o.Now().UnixNano(), e.Span, typeHTTP
+	answer.CreateTime, answer.Span, answer.Type = b.o.Now().UnixNano(), e.Span, TypeHTTP
 	answer.HasContext, answer.Context, answer.HasSource, answer.Source = true, e.Context, true, b.web
 	answer.HasTarget, answer.Target = true, e.Source
 	in, f := b.inlets.Get().(*inlet), b.finders.Get().(*Finder)
@@ -246,7 +246,7 @@ func textValue(e *proto.Event, key string) string {
 	if !ok {
 		return ""
 	}
-	v, _ := parseValue(text)
+	v, _ := ParseValue(text)
 	s, _ := v.(string)
 	return s
 }

@@ -18,12 +18,12 @@ func withOutside(t *testing.T, contentType string) *testBroker {
 		io.WriteString(w, "outside")
 	}))
 	t.Cleanup(place.Close)
-	return startBroker(t, Options{Objects: objects(t, strings.Replace(lab, "http://127.0.0.1:9000", place.URL, 1))})
+	return startBroker(t, Options{Objects: parseObjects(t, strings.Replace(lab, "http://127.0.0.1:9000", place.URL, 1))})
 }
 
 func (s *standin) callEcho() *proto.Event {
 	e := s.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
-	e.Target.Type = typeHTTPAdapter
+	e.Target.Type = TypeHTTPAdapter
 	return s.request(e)
 }
 

@@ -24,7 +24,7 @@ type Credentials struct {
 
 // account is the name of the account that the component has to have: its group's, or that of a part of the platform.
 func (c *Credentials) account() string {
-	if c.ID.Type == typeKubeFox {
+	if c.ID.Type == TypeKubeFox {
 		return c.ID.Group()
 	}
 	return c.Platform + "-" + c.ID.Name
@@ -39,13 +39,13 @@ func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 	if c.Platform != o.Platform {
 		return fmt.Errorf("platform %q", c.Platform)
 	}
-	if err := o.knows(c.ID, c.Pod); err != nil {
+	if err := o.Knows(c.ID, c.Pod); err != nil {
 		return err
 	}
 	unread := ""
-	for id := range o.identities(c.ID, c.Pod) {
+	for id := range o.Identities(c.ID, c.Pod) {
 		c.dialect = cmp.Or(id.Dialect, c.dialect)
-		want, ok := id.Token.read()
+		want, ok := id.Token.Read()
 		if !ok && id.Token.Source() != "" {
 			unread = "; the one of its identity cannot be read: " + id.Token.Source()
 		}

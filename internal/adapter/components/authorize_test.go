@@ -145,11 +145,11 @@ func TestCertificatesOfComponents(t *testing.T) {
 			conn, err := grpc.NewClient("passthrough:///"+s.Addr().String(), grpc.WithTransportCredentials(credentials.NewTLS(c)), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(frames{})))
 			x.must(err)
 			defer conn.Close()
-			ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(t.Context(), "app", "hello", "component", "frontend", "hash", frontend.hash, "id", "x", "platform", "lab", "type", typeKubeFox))
+			ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(t.Context(), "app", "hello", "component", "frontend", "hash", frontend.hash, "id", "x", "platform", "lab", "type", TypeKubeFox))
 			defer cancel()
 			stream, err := conn.NewStream(ctx, &grpc.StreamDesc{StreamName: "Subscribe", ServerStreams: true, ClientStreams: true}, "/kubefox.proto.v1.Broker/Subscribe")
 			x.must(err)
-			me := &standin{t: t, id: proto.Component{Type: typeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "x"}, stream: stream, ended: make(chan struct{})}
+			me := &standin{t: t, id: proto.Component{Type: TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "x"}, stream: stream, ended: make(chan struct{})}
 			if err := me.register(who{}); (err == nil) != ok {
 				t.Errorf("got %v", err)
 			}
@@ -169,7 +169,7 @@ func TestTheCauseOfARefusalSaysWhatToMend(t *testing.T) {
 		"system:auth-delegator":                 {Token: newIssuer("any").token("a", time.Time{})},
 		`"alice", not "hello-frontend-aaaaaaa"`: {Certificate: &x509.Certificate{Subject: pkix.Name{CommonName: "alice"}}},
 	} {
-		c.Platform, c.ID = "lab", proto.Component{Type: typeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash}
+		c.Platform, c.ID = "lab", proto.Component{Type: TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash}
 		if err := x.b.authorize(t.Context(), &c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}

@@ -35,7 +35,7 @@ func BenchmarkComponentToComponent(b *testing.B) {
 	x := startBroker(b, Options{})
 	make := func(w who) *stream {
 		s := newStream(x.b)
-		s.id = proto.Component{Type: typeKubeFox, App: w.app, Name: w.name, Hash: w.hash, ID: randomID()}
+		s.id = proto.Component{Type: TypeKubeFox, App: w.app, Name: w.name, Hash: w.hash, ID: randomID()}
 		s.key = s.id.Key()
 		x.b.streams.put(s)
 		x.must(x.b.join(s))
@@ -46,9 +46,9 @@ func BenchmarkComponentToComponent(b *testing.B) {
 	defer x.b.leave(from)
 	defer x.b.leave(to)
 	e := &proto.Event{
-		ID: proto.NewID(), ParentID: proto.NewID(), Type: typeHTTP, Category: proto.Request, CreateTime: 1 << 60, TTL: int64(time.Minute), ContentType: "text/plain", Content: []byte("hello"),
+		ID: proto.NewID(), ParentID: proto.NewID(), Type: TypeHTTP, Category: proto.Request, CreateTime: 1 << 60, TTL: int64(time.Minute), ContentType: "text/plain", Content: []byte("hello"),
 		HasContext: true, Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}, HasSource: true, Source: from.id,
-		HasTarget: true, Target: proto.Component{Type: typeKubeFox, Name: "backend"},
+		HasTarget: true, Target: proto.Component{Type: TypeKubeFox, Name: "backend"},
 		Values: []proto.Entry{{Key: "list", Value: []byte(`["a","b"]`)}, {Key: "map", Value: []byte(`{"k":["v","w"],"l":[]}`)}, {Key: "n", Value: []byte("1.5")}, {Key: "none", Value: []byte("null")}, {Key: "two", Value: []byte("2")}, {Key: "yes", Value: []byte("true")}},
 	}
 	m := e.Append(nil, proto.D4)

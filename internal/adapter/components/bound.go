@@ -56,7 +56,7 @@ func bind(o *Objects, k contextKey) (b *bound, notFound error) {
 	if err != nil {
 		return nil, err
 	}
-	b = &bound{contextKey: k, Scope: scope, d: d, app: cleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
+	b = &bound{contextKey: k, Scope: scope, d: d, app: CleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
 	b.rules = b.bindRoutes()
 	b.problems = b.problemsOf(slices.Sorted(maps.Keys(d.Components))...)
 	return b, nil
@@ -72,7 +72,7 @@ func (b *bound) confine() {
 	b.ailing = map[string]*Failure{}
 	for name := range b.d.Components {
 		if list := b.problemsOf(name); len(list) > 0 {
-			b.ailing[cleanName(name)] = fail(codeInvalid, "%s", problemText(list))
+			b.ailing[CleanName(name)] = fail(codeInvalid, "%s", ProblemsYAML(list))
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (b *bound) bindRoutes() map[string][]*Rule {
 	compiled := map[string][]*Rule{}
 	for _, name := range slices.Sorted(maps.Keys(b.d.Components)) {
 		c := b.d.Components[name]
-		target := b.d.id(name)
+		target := b.d.ComponentID(name)
 		for _, r := range c.Routes {
 			rule, err := CompileRule(r.ID, r.Rule, b.Vars)
 			if err != nil {
@@ -122,7 +122,7 @@ func (b *bound) component(name string) *Component {
 		return c
 	}
 	for n, c := range b.d.Components {
-		if cleanName(n) == name {
+		if CleanName(n) == name {
 			return c
 		}
 	}
@@ -154,7 +154,7 @@ func (b *bound) rows(kind, space string, routes map[string]*boundRoute) (rows []
 	}
 	for i, r := range b.routes {
 		origin := originOf(kind, key.name(), r.target.Address(), i)
-		more := r.Rule.rows(space, "comp:"+r.target.Address(), origin)
+		more := r.Rule.Routes(space, "comp:"+r.target.Address(), origin)
 		if len(more) > 0 {
 			routes[origin] = r
 		}
@@ -205,7 +205,7 @@ func release(o *Objects, bind func(contextKey) (*bound, error)) *released {
 	r := &released{routes: map[string]*boundRoute{}, apps: map[string]releasedApp{}}
 	first := map[string]*boundRoute{}
 	for _, ve := range slices.Sorted(maps.Keys(o.VirtualEnvironments)) {
-		releases := o.releasesOf(ve)
+		releases := o.ReleasesOf(ve)
 		for _, app := range slices.Sorted(maps.Keys(releases)) {
 			x := releases[app]
 			name := x.AppDeployment
@@ -218,7 +218,7 @@ func release(o *Objects, bind func(contextKey) (*bound, error)) *released {
 				err = fmt.Errorf("AppDeployment %q has version %q, not %q", name, b.d.Version, x.Version)
 			case b.invalid != nil:
 				err = b.invalid
-			case !b.d.available():
+			case !b.d.IsAvailable():
 				err = fmt.Errorf("AppDeployment %q is not available", name)
 			}
 			at := Cause{Kind: "VirtualEnvironment", Name: ve, Path: "$.spec.release.apps." + app, Value: name}
@@ -246,7 +246,7 @@ func (r *released) conflicts(b *bound, first map[string]*boundRoute) {
 			first[x.Resolved] = x
 			continue
 		}
-		r.problems = append(r.problems, Problem{[]Cause{routeCause(o), routeCause(x)}, "the rules are equal: the first takes all", routeConflict})
+		r.problems = append(r.problems, Problem{[]Cause{routeCause(o), routeCause(x)}, "the rules are equal: the first takes all", RouteConflict})
 	}
 }
 

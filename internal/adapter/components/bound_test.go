@@ -32,9 +32,9 @@ components:
   - {app: hello, name: backend, hash: bbbbbbbbbbbb, token: backend-token}
 `
 
-func objects(t testing.TB, text string) *Objects {
+func parseObjects(t testing.TB, text string) *Objects {
 	t.Helper()
-	o, err := ParseObjects([]byte(text))
+	o, err := Parse([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,10 +42,10 @@ func objects(t testing.TB, text string) *Objects {
 }
 
 func TestObjects(t *testing.T) {
-	o := objects(t, lab)
+	o := parseObjects(t, lab)
 	b, err := bind(o, contextKey{environment: "qa", deployment: "hello-main"})
 	if err != nil || len(b.problems) > 0 || b.invalid != nil {
-		t.Fatalf("%v, %s, %v", err, problemText(b.problems), b.invalid)
+		t.Fatalf("%v, %s, %v", err, ProblemsYAML(b.problems), b.invalid)
 	}
 	if got := fmt.Sprintf("%s %s", b.env["backend"][0], b.env["backend"][1]); got != `{n 3} {who "World"}` {
 		t.Errorf("env of the backend: %s", got)
@@ -55,7 +55,7 @@ func TestObjects(t *testing.T) {
 	}
 	r := releaseAll(o)
 	if len(r.problems) > 0 || len(r.rows) != 2 || r.rows[0].Pattern != "web://prod/hello" || r.rows[1].Pattern != "web://prod/%*" {
-		t.Errorf("released: %s, %+v", problemText(r.problems), r.rows)
+		t.Errorf("released: %s, %+v", ProblemsYAML(r.problems), r.rows)
 	}
 	if text := fmt.Sprintf("%v %+v %#v", o.Environments["qa"], o.Environments["qa"], o.Components[0].Token); strings.Contains(text, "hidden") || strings.Contains(text, "-token") {
 		t.Errorf("a secret is shown: %s", text)
@@ -91,7 +91,7 @@ func TestObjectsRefused(t *testing.T) {
 		if text == lab {
 			t.Fatalf("%q is not in the file", c.from)
 		}
-		if _, err := ParseObjects([]byte(text)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.to, err, c.want)
 		}
 	}
@@ -111,7 +111,7 @@ func TestProblems(t *testing.T) {
 		{"a secret in a template", "{{.Vars.who}}", "{{.Secrets.pw}}{{.Secrets.none}}", "VarNotFound HTTPAdapter echo $.spec.headers.X-A"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b, err := bind(objects(t, strings.Replace(lab, c.from, c.to, 1)), contextKey{environment: "qa", deployment: "hello-main"})
+			b, err := bind(parseObjects(t, strings.Replace(lab, c.from, c.to, 1)), contextKey{environment: "qa", deployment: "hello-main"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,7 +122,7 @@ func TestProblems(t *testing.T) {
 			if text := strings.Join(got, "; "); text != c.want {
 				t.Errorf("got  %s\nwant %s", text, c.want)
 			}
-			if text := problemText(b.problems); c.want != "" && (!strings.Contains(text, "path: $.spec.") || !strings.Contains(text, "type: "+b.problems[0].Type)) {
+			if text := ProblemsYAML(b.problems); c.want != "" && (!strings.Contains(text, "path: $.spec.") || !strings.Contains(text, "type: "+b.problems[0].Type)) {
 				t.Errorf("as YAML: %s", text)
 			}
 		})
@@ -138,21 +138,21 @@ func TestReleaseProblems(t *testing.T) {
 		want           []string
 	}{
 		{"two environments", "subPath: qa", "subPath: qa", 4, nil},
-		{"one route in two environments", "subPath: qa", "subPath: prod", 4, []string{routeConflict, routeConflict}},
+		{"one route in two environments", "subPath: qa", "subPath: prod", 4, []string{RouteConflict, RouteConflict}},
 		{"not available", "app: hello", "app: hello\n    available: false", 0, []string{"ReleaseInvalid", "ReleaseInvalid"}},
 		{"a bad rule", "PathPrefix", "PathSuffix", 0, []string{"ReleaseInvalid", "ReleaseInvalid"}},
 		{"a stable environment without a version", "policy: testing, vars: {who: Universe", "policy: stable, vars: {who: Universe", 2, []string{"ReleaseInvalid"}},
 		{"no deployment", "appDeployment: hello-main", "appDeployment: hello-none", 2, []string{"ReleaseInvalid"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			o := objects(t, strings.Replace(both, c.from, c.to, 1))
+			o := parseObjects(t, strings.Replace(both, c.from, c.to, 1))
 			r := releaseAll(o)
 			var got []string
 			for _, p := range r.problems {
 				got = append(got, p.Type)
 			}
 			if len(r.rows) != c.rows || !slices.Equal(got, c.want) {
-				t.Errorf("%d rows, %s", len(r.rows), problemText(r.problems))
+				t.Errorf("%d rows, %s", len(r.rows), ProblemsYAML(r.problems))
 			}
 		})
 	}
@@ -161,13 +161,13 @@ func TestReleaseProblems(t *testing.T) {
 func FuzzObjects(f *testing.F) {
 	f.Add(lab, "qa", "hello-main")
 	f.Fuzz(func(t *testing.T, text, environment, deployment string) {
-		o, err := ParseObjects([]byte(text))
+		o, err := Parse([]byte(text))
 		if err != nil {
 			return
 		}
 		releaseAll(o)
 		if b, err := bind(o, contextKey{environment: environment, deployment: deployment}); err == nil {
-			problemText(b.problems)
+			ProblemsYAML(b.problems)
 		}
 	})
 }

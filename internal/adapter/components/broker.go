@@ -125,10 +125,10 @@ type pairing struct {
 func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	o = o.withDefaults()
 	b := &Broker{o: o, log: o.Log, node: node, core: core}
-	b.id = proto.Component{Type: typeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
+	b.id = proto.Component{Type: TypeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
 	b.id.BrokerID = b.id.ID
 	b.memory = node.Budget().Account("components")
-	b.web = proto.Component{Type: typeHTTPAdapter, Name: "genesis", Hash: o.Hash, ID: randomID(), BrokerID: b.id.ID}
+	b.web = proto.Component{Type: TypeHTTPAdapter, Name: "genesis", Hash: o.Hash, ID: randomID(), BrokerID: b.id.ID}
 	b.UseVerifiers(o.Verifiers)
 	b.webKey = b.web.Key()
 	b.inlets.New = func() any { return b.newInlet(o.Queue) }
@@ -183,7 +183,7 @@ func (b *Broker) Drain(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if idle++; b.owesOutside() {
+		if idle++; b.hasExternalPending() {
 			idle = 0
 		}
 	}
@@ -211,7 +211,7 @@ func (b *Broker) Use(file *Objects) error {
 	defer b.mu.Unlock()
 	now := b.now.Load()
 	next := b.situation(file, now.held)
-	for _, name := range heldOrder(now.held) {
+	for _, name := range DependencyOrder(now.held) {
 		if err := next.left[name]; err != nil && now.left[name] == nil {
 			return fmt.Errorf("%s, which an operator put, does not go with it: %w", name, err)
 		}
@@ -255,7 +255,7 @@ func (b *Broker) noteChange(c routetable.Change) {
 // situation is what the objects of the file and those that the table holds make together.
 func (b *Broker) situation(file *Objects, held map[string]string) *situation {
 	s := &situation{file: file, held: held}
-	s.objects, s.left = layer(file, held)
+	s.objects, s.left = Layer(file, held)
 	s.released = release(s.objects, func(k contextKey) (*bound, error) { return b.bind(s.objects, k) })
 	return s
 }
@@ -279,7 +279,7 @@ func (b *Broker) use(next *situation) error {
 func (b *Broker) replace(who admin.Caller, next *situation, command admin.Renew) (routetable.Change, error) {
 	now := b.now.Load()
 	for ve := range now.objects.VirtualEnvironments {
-		if len(now.objects.releasesOf(ve)) > 0 {
+		if len(now.objects.ReleasesOf(ve)) > 0 {
 			command.Withdraw = append(command.Withdraw, "release:"+contextKey{environment: ve}.name())
 		}
 	}
@@ -387,7 +387,7 @@ func oldestContext(all map[contextKey]*pairing) (oldest contextKey) {
 func (x *bound) failure() *Failure {
 	switch {
 	case len(x.problems) > 0 && x.ailing == nil:
-		return fail(codeInvalid, "%s", problemText(x.problems))
+		return fail(codeInvalid, "%s", ProblemsYAML(x.problems))
 	case x.invalid != nil:
 		return fail(codeUnexpected, "%v", x.invalid)
 	}
@@ -469,7 +469,7 @@ func (r *registry) complete(d *Deployment) *Deployment {
 	defer r.mu.Unlock()
 	var n *Deployment
 	for name, c := range d.Components {
-		def := r.known[cleanName(d.App)+"/"+cleanName(name)+"@"+c.Hash]
+		def := r.known[CleanName(d.App)+"/"+CleanName(name)+"@"+c.Hash]
 		if c.Routes != nil || def == nil {
 			continue
 		}
@@ -477,7 +477,7 @@ func (r *registry) complete(d *Deployment) *Deployment {
 			n = new(*d)
 			n.Components = maps.Clone(d.Components)
 		}
-		n.Components[name] = c.with(def)
+		n.Components[name] = c.WithRegistration(def)
 	}
 	if n == nil {
 		return d

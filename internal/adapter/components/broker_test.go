@@ -73,7 +73,7 @@ func TestWhatAComponentGets(t *testing.T) {
 		done <- body
 	}()
 	r := f.takes(0)
-	if r.route != 1 || string(r.Content) != "body" || r.ContentType != "text/x" || r.Type != typeHTTP || r.Category != proto.Request || len(r.ID) != 36 {
+	if r.route != 1 || string(r.Content) != "body" || r.ContentType != "text/x" || r.Type != TypeHTTP || r.Category != proto.Request || len(r.ID) != 36 {
 		t.Errorf("%+v", r)
 	}
 	for key, want := range map[string]string{
@@ -156,8 +156,8 @@ func TestEventsOfComponents(t *testing.T) {
 		{"a target of another app whose name has routes here", func(e *proto.Event) {
 			e.Target.App, e.Target.Name, e.Values = "other", "frontend", []proto.Entry{{Key: "path", Value: []byte(`"/qa/hello"`)}}
 		}, "502 component mismatch"},
-		{"the broker as target", func(e *proto.Event) { e.Target = proto.Component{Type: typeBroker, Name: "broker"} }, "404 route not found"},
-		{"an adapter that nobody depends on", func(e *proto.Event) { e.Target = proto.Component{Type: typeHTTPAdapter, Name: "none"} }, "502 component mismatch"},
+		{"the broker as target", func(e *proto.Event) { e.Target = proto.Component{Type: TypeBroker, Name: "broker"} }, "404 route not found"},
+		{"an adapter that nobody depends on", func(e *proto.Event) { e.Target = proto.Component{Type: TypeHTTPAdapter, Name: "none"} }, "502 component mismatch"},
 		{"an environment that is not there", func(e *proto.Event) { e.Context.Environment = "none" }, `404 not found: VirtualEnvironment "none" not found`},
 		{"no target, and no route", func(e *proto.Event) { e.HasTarget = false }, "404 route not found"},
 	} {
@@ -296,7 +296,7 @@ func TestFieldsOfTheConnection(t *testing.T) {
 
 // OPTIONS of all, which has no path, is routed as any other request.
 func TestOptionsOfAll(t *testing.T) {
-	x := startBroker(t, Options{Objects: objects(t, strings.Replace(lab, "All() && Path(`/{{.Vars.subPath}}/hello`)", "Method(`OPTIONS`)", 1))})
+	x := startBroker(t, Options{Objects: parseObjects(t, strings.Replace(lab, "All() && Path(`/{{.Vars.subPath}}/hello`)", "Method(`OPTIONS`)", 1))})
 	f := x.connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "options", nil) }
 	c, err := net.Dial("tcp", strings.TrimPrefix(x.http, "http://"))
@@ -389,12 +389,12 @@ func TestHTTPAdapter(t *testing.T) {
 	defer outside.Close()
 	text := strings.Replace(lab, "http://127.0.0.1:9000/base", outside.URL+"/base?k=v", 1)
 	text = strings.Replace(text, "{{.Vars.who}}", "{{.Vars.who}} {{.Secrets.pw}}", 1)
-	x := startBroker(t, Options{Objects: objects(t, text)})
+	x := startBroker(t, Options{Objects: parseObjects(t, text)})
 	f := x.connect(frontend)
 	base := &proto.Event{ID: proto.NewID(), TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}
 	call := func(path string) *proto.Event {
 		e := f.child(base, "echo")
-		e.Target.Type, e.Type = typeHTTPAdapter, typeHTTP
+		e.Target.Type, e.Type = TypeHTTPAdapter, TypeHTTP
 		e.Values = []proto.Entry{{Key: "url", Value: jsonText("http://ignored" + path)}, {Key: "method", Value: []byte(`"POST"`)}}
 		return f.request(e)
 	}
@@ -410,7 +410,7 @@ func TestHTTPAdapter(t *testing.T) {
 		}
 	}
 	flat := f.child(base, "echo")
-	flat.Target.Type, flat.Values = typeHTTPAdapter, []proto.Entry{{Key: "header", Value: []byte(`{"X-B":"1"}`)}}
+	flat.Target.Type, flat.Values = TypeHTTPAdapter, []proto.Entry{{Key: "header", Value: []byte(`{"X-B":"1"}`)}}
 	if got := errorOf(f.request(flat)); got != "400 invalid: the event's header is no map of lists of texts" {
 		t.Errorf("headers of another shape: %s", got)
 	}
@@ -445,14 +445,14 @@ func TestReleaseMoves(t *testing.T) {
 		t.Errorf("without a variable: %s", err)
 	}
 	want("201 Hello All!")
-	x.must(x.b.Use(objects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
+	x.must(x.b.Use(parseObjects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
 	want("201 Hello All!")
 	if err := x.refused("", "environment/prod"); !strings.Contains(err, "VarNotFound") {
 		t.Errorf("the file's environment lacks a variable: %s", err)
 	}
-	x.must(x.b.Use(objects(t, lab)))
+	x.must(x.b.Use(parseObjects(t, lab)))
 	x.edit("", "environment/prod")
-	x.must(x.b.Use(objects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
+	x.must(x.b.Use(parseObjects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
 	if got := x.get("/prod/hello"); !strings.HasPrefix(got, "400 invalid: ") || !strings.Contains(got, "type: VarNotFound") {
 		t.Errorf("without a variable: %s", got)
 	}
@@ -465,12 +465,12 @@ func TestReleaseMoves(t *testing.T) {
 // A component whose deployment gives it no routes brings them.
 func TestRoutesOfTheRegistration(t *testing.T) {
 	text := strings.Replace(lab, "routes: [{id: 0, rule: \"All() && Path(`/{{.Vars.subPath}}/hello`)\"}, {id: 1, rule: \"PathPrefix(`/{{.Vars.subPath}}/{x}`)\"}],", "", 1)
-	x := startBroker(t, Options{Objects: objects(t, text)})
+	x := startBroker(t, Options{Objects: parseObjects(t, text)})
 	if got := x.get("/prod/hello"); got != "404 route not found" {
 		t.Errorf("before: %s", got)
 	}
 	w := frontend
-	w.def = &Component{Type: typeKubeFox, Routes: []ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
+	w.def = &Component{Type: TypeKubeFox, Routes: []ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
 	f := x.connect(w)
 	f.handler = func(r *received) { f.respond(r, 200, fmt.Sprint(r.route), nil) }
 	if got := x.get("/prod/hello"); got != "200 4" {
@@ -582,7 +582,7 @@ func TestSeveralTokens(t *testing.T) {
   - {name: httpsrv, hash: debug, pod: pod-2, token: token-3}
   - {name: httpsrv, hash: debug, pod: pod-4, app: hello, token: adapter-token}
 `
-	x := startBroker(t, Options{Objects: objects(t, strings.Replace(lab, "adapters:\n", more, 1))})
+	x := startBroker(t, Options{Objects: parseObjects(t, strings.Replace(lab, "adapters:\n", more, 1))})
 	for _, c := range []struct {
 		pod, token string
 		may        bool
@@ -621,7 +621,7 @@ func TestDialectThatWasNotUnderstood(t *testing.T) {
 func TestBadBeginnings(t *testing.T) {
 	x := startBroker(t, Options{})
 	for name, change := range map[string]func(e *proto.Event){
-		"no registration": func(e *proto.Event) { e.Type = typeHTTP },
+		"no registration": func(e *proto.Event) { e.Type = TypeHTTP },
 		"no request":      func(e *proto.Event) { e.Category = proto.Message },
 		"no JSON":         func(e *proto.Event) { e.Content = []byte("x") },
 		"another type":    func(e *proto.Event) { e.ContentType = "text/plain" },

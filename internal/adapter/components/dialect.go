@@ -80,7 +80,7 @@ func (s *stream) chooseDialect(setting string, seen proto.Dialects) (env []proto
 	}
 	s.dialect = s.b.dialects.of(&s.id)
 	s.learn(seen)
-	if s.learned || !s.isKit || s.id.Type != typeKubeFox {
+	if s.learned || !s.isKit || s.id.Type != TypeKubeFox {
 		return nil
 	}
 	s.probed, s.tried = true, s.b.o.Now()

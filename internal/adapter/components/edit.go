@@ -61,13 +61,13 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 			return Edited{}, admin.Refuse(admin.StatusBadRequest, "%v", err)
 		}
 	}
-	for _, name := range heldOrder(next) {
+	for _, name := range DependencyOrder(next) {
 		if err := s.left[name]; err != nil && now.left[name] == nil {
 			return Edited{}, admin.Refuse(admin.StatusConflict, "%s needs what this takes away: %v", name, err)
 		}
 	}
 	worse := newProblems(s.problems(), now.problems())
-	if refused := slices.DeleteFunc(slices.Clone(worse), func(p Problem) bool { return p.Type == routeConflict }); len(refused) > 0 {
+	if refused := slices.DeleteFunc(slices.Clone(worse), func(p Problem) bool { return p.Type == RouteConflict }); len(refused) > 0 {
 		return Edited{}, &admin.Error{Status: admin.StatusBadRequest, Text: "refused: " + problemWords(refused), Err: &ProblemsError{refused}}
 	}
 	out := Edited{Warnings: append(worse, newProblems(b.absences(s), b.absences(now))...)}
@@ -187,10 +187,10 @@ func (s *situation) problems() []Problem {
 func newProblems(list, old []Problem) (fresh []Problem) {
 	known := map[string]bool{}
 	for _, p := range old {
-		known[p.words()] = true
+		known[p.Summary()] = true
 	}
 	for _, p := range list {
-		if w := p.words(); !known[w] {
+		if w := p.Summary(); !known[w] {
 			known[w] = true
 			fresh = append(fresh, p)
 		}
@@ -208,7 +208,7 @@ func problemWords(list []Problem) string {
 			parts = append(parts, fmt.Sprintf("and %d more", len(list)-i))
 			break
 		}
-		parts = append(parts, list[i].words())
+		parts = append(parts, list[i].Summary())
 	}
 	return strings.Join(parts, "; ")
 }

@@ -138,7 +138,7 @@ func TestFileAndOperators(t *testing.T) {
 	x := startBroker(t, Options{})
 	x.hello(proto.D4)
 	x.edit("environments: {prod: {vars: {who: Operators, subPath: prod}}, extra: {vars: {a: 1}}}\nvirtualEnvironments: {extra: {environment: extra}}")
-	x.must(x.b.Use(objects(t, strings.Replace(lab, "Universe", "World", 1))))
+	x.must(x.b.Use(parseObjects(t, strings.Replace(lab, "Universe", "World", 1))))
 	if got := x.get("/prod/hello"); got != "201 Hello Operators!" {
 		t.Errorf("got %s", got)
 	}
@@ -154,14 +154,14 @@ func TestFileAndOperators(t *testing.T) {
 	x.edit("virtualEnvironments: {prod: {environment: prod}}\nreleases: {prod: {hello: {appDeployment: hello-main}}}")
 	x.edit("", "virtualEnvironment/prod")
 	without := strings.Replace(lab, "  prod: {environment: prod, vars: {n: 4}, release: {hello: {appDeployment: hello-main}}}\n", "", 1)
-	if err := x.b.Use(objects(t, without)); err == nil || !strings.Contains(err.Error(), "release/prod/hello, which an operator put") {
+	if err := x.b.Use(parseObjects(t, without)); err == nil || !strings.Contains(err.Error(), "release/prod/hello, which an operator put") {
 		t.Errorf("a file that does not go with a release: %v", err)
 	}
 	if got := x.get("/prod/hello"); got != "201 Hello World!" {
 		t.Errorf("after the refusal: %s", got)
 	}
 	// A file that was changed while the router was away is used as far as it goes.
-	o, left := layer(objects(t, without), x.core.Table().Snapshot().Objects())
+	o, left := Layer(parseObjects(t, without), x.core.Table().Snapshot().Objects())
 	if o.VirtualEnvironments["extra"] == nil || len(left) != 1 || left["release/prod/hello"] == nil {
 		t.Errorf("got %v, left %v", slices.Collect(maps.Keys(o.VirtualEnvironments)), left)
 	}
@@ -232,7 +232,7 @@ func TestSecretsInOddPlaces(t *testing.T) {
 // A token that is put takes the place of those of all pods.
 func TestTokenOfAllPods(t *testing.T) {
 	more := "adapters:\n  - {name: httpsrv, hash: debug, pod: pod-2, token: token-2}\n"
-	x := startBroker(t, Options{Objects: objects(t, strings.Replace(lab, "adapters:\n", more, 1))})
+	x := startBroker(t, Options{Objects: parseObjects(t, strings.Replace(lab, "adapters:\n", more, 1))})
 	x.edit("adapters: [{name: httpsrv, hash: debug, token: {env: FINGERPOST_TEST_NO_SUCH}}]")
 	for pod, token := range map[string]string{"pod-1": "adapter-token", "pod-2": "token-2"} {
 		w := httpsrv
@@ -350,14 +350,14 @@ func FuzzEdit(f *testing.F) {
 	f.Add("environments: {prod: {<<: [{secrets: {a: b}}], secrets: }}")
 	f.Add("components: [{name: n, hash: h, token: {env: x}}]\nreleases: {a: {b: {appDeployment: c}}}")
 	f.Add("manifests: {m: {httpAdapters: {a: {url: x}}}}")
-	file := objects(f, lab)
+	file := parseObjects(f, lab)
 	f.Fuzz(func(t *testing.T, text string) {
 		x := Edit{Put: text}
 		puts, _, err := x.puts(file)
 		if err != nil {
 			return
 		}
-		o, _ := layer(file, puts)
+		o, _ := Layer(file, puts)
 		s := &situation{file: file, held: puts, objects: o, released: releaseAll(o)}
 		problemWords(s.problems())
 	})

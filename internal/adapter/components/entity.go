@@ -6,10 +6,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
-// objectEntity is the objects at the door: entities of the type object, which viewers read, and the operation EDIT-OBJECTS.
-//
-// EDIT-OBJECTS takes put (a text in the form of components.yaml), delete (a list of names), ifRevision and dryRun. It answers revision, generation,
-// objects (a list of maps with name and change), rows (how many were added and removed), note and warnings.
+// objectEntity serves the objects at the management endpoint: viewers read entities of the type
+// object, and EDIT-OBJECTS changes them.
 type objectEntity struct{ b *Broker }
 
 const editObjects = "EDIT-OBJECTS"
@@ -69,7 +67,7 @@ func (x objectEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	}
 	warnings := []any{}
 	for _, p := range done.Warnings {
-		warnings = append(warnings, p.words())
+		warnings = append(warnings, p.Summary())
 	}
 	return map[string]any{
 		"revision": done.Revision, "generation": done.Generation, "objects": admin.ObjectMaps(done.Objects),

@@ -45,7 +45,7 @@ func (x *testBroker) dialTCP(address string) *net.TCPConn {
 func (c *frameClient) subscribe(more ...string) {
 	pairs := append([]string{
 		":method", "POST", ":scheme", "http", ":path", "/kubefox.proto.v1.Broker/Subscribe", ":authority", "a",
-		"content-type", "application/grpc", "te", "trailers", "platform", "lab", "type", typeKubeFox,
+		"content-type", "application/grpc", "te", "trailers", "platform", "lab", "type", TypeKubeFox,
 		"app", frontend.app, "component", frontend.name, "hash", frontend.hash, "id", "raw", "token", frontend.token,
 	}, more...)
 	var block bytes.Buffer
@@ -62,7 +62,7 @@ func (c *frameClient) register(endStream bool) {
 	e := proto.Event{
 		ID: "1", Type: proto.TypeRegister, Category: proto.Request, ContentType: "application/json", Content: []byte("{}"),
 		HasContext: true, Context: proto.Context{Platform: "lab"},
-		HasSource: true, Source: proto.Component{Type: typeKubeFox, App: frontend.app, Name: frontend.name, Hash: frontend.hash, ID: "raw"},
+		HasSource: true, Source: proto.Component{Type: TypeKubeFox, App: frontend.app, Name: frontend.name, Hash: frontend.hash, ID: "raw"},
 	}
 	m := e.Append(nil, proto.D4)
 	c.x.must(c.WriteData(1, endStream, append(messagePrefix(len(m)), m...)))

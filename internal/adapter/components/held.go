@@ -69,7 +69,7 @@ func splitObjects(text []byte) (map[string]string, error) {
 	if err := yaml.Unmarshal(text, &root); err != nil {
 		return nil, plainYAML(err)
 	}
-	s := splitting{texts: map[string]string{}, room: maxNodes}
+	s := splitter{texts: map[string]string{}, budget: maxNodes}
 	if len(root.Content) == 0 || root.Content[0].Kind != yaml.MappingNode {
 		return s.texts, nil
 	}
@@ -83,13 +83,13 @@ func splitObjects(text []byte) (map[string]string, error) {
 // maxNodes bounds what aliases make of a file.
 const maxNodes = 1 << 20
 
-type splitting struct {
-	texts map[string]string
-	room  int // nodes
-	err   error
+type splitter struct {
+	texts  map[string]string
+	budget int // nodes
+	err    error
 }
 
-func (s *splitting) section(section string, n *yaml.Node) {
+func (s *splitter) section(section string, n *yaml.Node) {
 	n = target(n)
 	for _, k := range kinds {
 		switch {
@@ -111,7 +111,7 @@ func (s *splitting) section(section string, n *yaml.Node) {
 	}
 }
 
-func (s *splitting) pairs(n *yaml.Node, f func(name string, x *yaml.Node)) {
+func (s *splitter) pairs(n *yaml.Node, f func(name string, x *yaml.Node)) {
 	if n.Kind != yaml.MappingNode {
 		return
 	}
@@ -128,12 +128,12 @@ func target(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-func (s *splitting) object(name string, n *yaml.Node) {
+func (s *splitter) object(name string, n *yaml.Node) {
 	if s.err != nil {
 		return
 	}
 	var plain *yaml.Node
-	plain, s.err = ExpandAliases(n, &s.room)
+	plain, s.err = ExpandAliases(n, &s.budget)
 	if kind, _, _ := strings.Cut(name, "/"); s.err == nil {
 		hideSecrets(plain, kind == "adapter" || kind == "component")
 		var text []byte
@@ -198,7 +198,7 @@ func (o *Objects) ParsePut(text []byte) (texts map[string]string, privileged boo
 	if err != nil {
 		return nil, false, err
 	}
-	privileged = len(part.Adapters)+len(part.Components) > 0 || part.sendSecrets()
+	privileged = len(part.Adapters)+len(part.Components) > 0 || part.sendsSecrets()
 	for _, s := range part.secrets() {
 		if s.text != "" {
 			return nil, false, errors.New("a secret or token that is put would be kept in the journal: write {file: NAME} or {env: NAME} for it")
@@ -209,15 +209,15 @@ func (o *Objects) ParsePut(text []byte) (texts map[string]string, privileged boo
 		return nil, false, err
 	}
 	for name, text := range texts {
-		if _, err := parseHeld(name, text, o.dir); err != nil {
+		if _, err := parseStored(name, text, o.dir); err != nil {
 			return nil, false, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return texts, privileged, nil
 }
 
-// sendSecrets tells whether there is an adapter that has secrets in what it sends: to a place that who puts it chose.
-func (o *Objects) sendSecrets() bool {
+// sendsSecrets tells whether there is an adapter that has secrets in what it sends: to a place that who puts it chose.
+func (o *Objects) sendsSecrets() bool {
 	all := slices.Collect(maps.Values(o.HTTPAdapters))
 	for _, m := range o.Manifests {
 		if m != nil {
@@ -274,8 +274,8 @@ func Part(name, text string) (string, error) {
 	return string(b), err
 }
 
-// parseHeld reads an object of the table.
-func parseHeld(name, text, dir string) (*Objects, error) {
+// parseStored reads an object of the table.
+func parseStored(name, text, dir string) (*Objects, error) {
 	part, err := Part(name, text)
 	if err != nil {
 		return nil, err
@@ -312,8 +312,8 @@ func (o *Objects) secrets() (list []Secret) {
 	return list
 }
 
-// over lays objects over those of o, which are changed.
-func (o *Objects) over(with *Objects) {
+// overlay lays objects over those of o, which are changed.
+func (o *Objects) overlay(with *Objects) {
 	put(&o.Environments, with.Environments)
 	put(&o.VirtualEnvironments, with.VirtualEnvironments)
 	put(&o.Deployments, with.Deployments)
@@ -322,8 +322,8 @@ func (o *Objects) over(with *Objects) {
 	for environment, apps := range with.Releases {
 		put(&o.Releases, map[string]map[string]Release{environment: mergedMap(o.Releases[environment], apps)})
 	}
-	o.Adapters = overIdentities(o.Adapters, with.Adapters)
-	o.Components = overIdentities(o.Components, with.Components)
+	o.Adapters = overlayIdentities(o.Adapters, with.Adapters)
+	o.Components = overlayIdentities(o.Components, with.Components)
 }
 
 func put[V any](dst *map[string]V, with map[string]V) {
@@ -339,37 +339,37 @@ func mergedMap[V any](a, b map[string]V) map[string]V {
 	return n
 }
 
-func overIdentities(list, with []Identity) []Identity {
+func overlayIdentities(list, with []Identity) []Identity {
 	list = slices.DeleteFunc(slices.Clone(list), func(o Identity) bool { // of all pods, else a token that is taken away would still do
 		return slices.ContainsFunc(with, func(x Identity) bool { return o.name() == x.name() })
 	})
 	return append(list, with...)
 }
 
-// layer lays the objects of the table over those of the file. One that does not go with the others is left out, and told.
-func layer(file *Objects, held map[string]string) (o *Objects, left map[string]error) {
+// Layer lays the objects of the table over those of the file. One that does not go with the others is left out, and told.
+func Layer(file *Objects, held map[string]string) (o *Objects, left map[string]error) {
 	left = map[string]error{}
 	parts := map[string]*Objects{}
 	all := new(*file)
-	for _, name := range heldOrder(held) {
-		part, err := parseHeld(name, held[name], file.dir)
+	for _, name := range DependencyOrder(held) {
+		part, err := parseStored(name, held[name], file.dir)
 		if err != nil {
 			left[name] = err
 			continue
 		}
 		parts[name] = part
-		all.over(part)
+		all.overlay(part)
 	}
 	if all.check() == nil {
 		return all, left
 	}
 	o = new(*file)
-	for _, name := range heldOrder(held) {
+	for _, name := range DependencyOrder(held) {
 		if parts[name] == nil {
 			continue
 		}
 		next := new(*o)
-		next.over(parts[name])
+		next.overlay(parts[name])
 		if err := next.check(); err != nil {
 			left[name] = err
 			continue
@@ -379,8 +379,8 @@ func layer(file *Objects, held map[string]string) (o *Objects, left map[string]e
 	return o, left
 }
 
-// heldOrder is the order in which objects need each other, and that of their names.
-func heldOrder(held map[string]string) []string {
+// DependencyOrder is the order in which objects need each other, and that of their names.
+func DependencyOrder(held map[string]string) []string {
 	rank := func(name string) int {
 		kind, _, _ := strings.Cut(name, "/")
 		return slices.Index(Kinds(), kind)

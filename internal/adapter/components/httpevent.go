@@ -114,7 +114,7 @@ func (b *Broker) writeFailure(w http.ResponseWriter, f *Failure) {
 // copyHeader adds the headers of a component's response to h.
 func copyHeader(h http.Header, e *proto.Event) {
 	if text, ok := proto.Find(e.Values, "header"); ok && len(text) > len("{}") {
-		v, _ := parseValue(text)
+		v, _ := ParseValue(text)
 		lists, _ := v.(map[string][]string)
 		for _, given := range slices.Sorted(maps.Keys(lists)) {
 			name := http.CanonicalHeaderKey(given)
@@ -160,7 +160,7 @@ func statusOf(e *proto.Event) int {
 		if n, err := strconv.Atoi(string(text)); err == nil && n >= 200 && n <= 599 { // the common case
 			return n
 		}
-		if v, err := parseValue(text); err == nil {
+		if v, err := ParseValue(text); err == nil {
 			if n, ok := v.(float64); ok && n >= 200 && n <= 599 {
 				return int(n)
 			}

@@ -9,10 +9,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
-// knows returns an error unless the component is an adapter of the platform, or is in a deployment
+// Knows returns an error unless the component is an adapter of the platform, or is in a deployment
 // with the same type and full hash.
-func (o *Objects) knows(c proto.Component, pod string) error {
-	if c.Type != typeKubeFox {
+func (o *Objects) Knows(c proto.Component, pod string) error {
+	if c.Type != TypeKubeFox {
 		for i := range o.Adapters {
 			if o.Adapters[i].isOf(c, pod) {
 				return nil
@@ -22,7 +22,7 @@ func (o *Objects) knows(c proto.Component, pod string) error {
 	}
 	for _, d := range o.Deployments {
 		for name, x := range d.Components {
-			if cleanName(d.App) == c.App && cleanName(name) == c.Name && x.Type == c.Type && x.Hash == c.Hash {
+			if CleanName(d.App) == c.App && CleanName(name) == c.Name && x.Type == c.Type && x.Hash == c.Hash {
 				return nil
 			}
 		}
@@ -30,8 +30,8 @@ func (o *Objects) knows(c proto.Component, pod string) error {
 	return errors.New("no deployment has such a component")
 }
 
-// identities yields the component's identities. It may have several, such as one for each pod.
-func (o *Objects) identities(c proto.Component, pod string) iter.Seq[*Identity] {
+// Identities yields the component's identities. It may have several, such as one for each pod.
+func (o *Objects) Identities(c proto.Component, pod string) iter.Seq[*Identity] {
 	return func(yield func(*Identity) bool) {
 		for _, list := range [][]Identity{o.Components, o.Adapters} {
 			for i := range list {
@@ -45,13 +45,13 @@ func (o *Objects) identities(c proto.Component, pod string) iter.Seq[*Identity] 
 
 // isOf reports whether the identity belongs to the component.
 func (x *Identity) isOf(c proto.Component, pod string) bool {
-	return x.Type == c.Type && cleanName(x.App) == c.App && cleanName(x.Name) == c.Name &&
+	return x.Type == c.Type && CleanName(x.App) == c.App && CleanName(x.Name) == c.Name &&
 		x.Hash == c.Hash && (x.Pod == "" || x.Pod == pod)
 }
 
-// cleanName is a name as identities have it: the base of a path, in lower case, "-" for all but a to z and 0 to 9, none of it at the ends, at
+// CleanName is a name as identities have it: the base of a path, in lower case, "-" for all but a to z and 0 to 9, none of it at the ends, at
 // most 63 characters.
-func cleanName(s string) string {
+func CleanName(s string) string {
 	if s == "" {
 		return ""
 	}

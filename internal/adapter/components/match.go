@@ -69,7 +69,7 @@ func NewRuleSet(rules []*Rule) (*RuleSet, error) {
 	for i, r := range rules {
 		origin := "rules://r" + strconv.Itoa(i)
 		s.rules[origin] = r
-		for _, row := range r.rows(trialSpace, "comp:rules", origin) {
+		for _, row := range r.Routes(trialSpace, "comp:rules", origin) {
 			ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: row})
 		}
 	}
@@ -124,8 +124,8 @@ func (v *View) property(name string) (string, bool) {
 	return "", false
 }
 
-// set takes a value of an event that rules see.
-func (v *View) set(name string, x Value) {
+// Set takes a value of an event that rules see.
+func (v *View) Set(name string, x Value) {
 	switch x := x.(type) {
 	case string:
 		switch name {

@@ -14,7 +14,7 @@ func TestMistakesOfAFileAreToldInItsWords(t *testing.T) {
 		{"components:\n- {ap: x}", `line 2: unknown key "ap" of Identity`},
 		{"a: 1\nb: 1\nc: 1\nd: 1\ne: 1", `line 1: unknown key "a" of Objects; line 2: unknown key "b" of Objects; line 3: unknown key "c" of Objects; and 2 more`},
 	} {
-		if _, err := ParseObjects([]byte(c.text)); err == nil || err.Error() != c.want {
+		if _, err := Parse([]byte(c.text)); err == nil || err.Error() != c.want {
 			t.Errorf("%q: got %v, want %s", c.text, err, c.want)
 		}
 	}
@@ -22,7 +22,7 @@ func TestMistakesOfAFileAreToldInItsWords(t *testing.T) {
 
 func TestCleanName(t *testing.T) {
 	for in, want := range map[string]string{"": "", "A_b": "a-b", "x/Y.z": "y-z", "--a--": "-a-", strings.Repeat("a", 70): strings.Repeat("a", 63), "é": ""} {
-		if got := cleanName(in); got != want {
+		if got := CleanName(in); got != want {
 			t.Errorf("%q: got %q, want %q", in, got, want)
 		}
 	}

@@ -104,13 +104,13 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 			s.Stop()
 		}
 	}
-	for _, lane := range nc.Lanes() {
-		knocks, err := lane.Subscribe(door(b.id.ID), "", func(m *nats.Message) { o.handleDoor(lane, m) })
+	for _, conn := range nc.Lanes() {
+		probes, err := conn.Subscribe(probeSubject(b.id.ID), "", func(m *nats.Message) { o.handleProbe(conn, m) })
 		if err != nil {
 			stop()
 			return fmt.Errorf("nats: %w", err)
 		}
-		subs = append(subs, knocks)
+		subs = append(subs, probes)
 	}
 	b.others = o
 	b.node.Handle("nats", o)
@@ -279,7 +279,7 @@ func (b *Broker) groupRows(o *Objects) (rows []routetable.Route) {
 	if b.o.NATS == nil || !b.o.Current {
 		return nil
 	}
-	for _, id := range o.groups() {
+	for _, id := range o.Groups() {
 		if r, ok := groupRow(id.Address(), currentSubjects+id.Subject(), groupsOrigin); ok {
 			rows = append(rows, r)
 		}
@@ -443,7 +443,7 @@ func (o *others) putRegistrations(ctx context.Context) error {
 			return err
 		}
 		kind := "component/"
-		if g.id.Type != typeKubeFox {
+		if g.id.Type != TypeKubeFox {
 			kind = "adapter/"
 		}
 		ctx, cancel := context.WithTimeout(ctx, opening)

@@ -65,7 +65,7 @@ func TestThreeBrokers(t *testing.T) {
 		}
 	}
 	// A failure at the far broker comes back.
-	without := objects(t, lab)
+	without := parseObjects(t, lab)
 	delete(without.Deployments, "hello-main")
 	two.must(two.b.Use(without))
 	base := &proto.Event{ID: proto.NewID(), TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}
@@ -106,7 +106,7 @@ func TestLongIDs(t *testing.T) {
 
 // A hash may have dots, which the names of consumers may not.
 func TestHashWithDots(t *testing.T) {
-	list := together(t, 2, Options{Objects: objects(t, strings.ReplaceAll(lab, "aaaaaaaaaaaa", "v1.2.34-x"))})
+	list := together(t, 2, Options{Objects: parseObjects(t, strings.ReplaceAll(lab, "aaaaaaaaaaaa", "v1.2.34-x"))})
 	w := frontend
 	w.hash = "v1.2.34-x"
 	f := list[0].connect(w)
@@ -120,9 +120,9 @@ func TestHashWithDots(t *testing.T) {
 // What a component registers at one broker another uses, where the deployment gives no routes; NATS keeps it.
 func TestRegistrationsAreShared(t *testing.T) {
 	text := strings.Replace(lab, "routes: [{id: 0, rule: \"All() && Path(`/{{.Vars.subPath}}/hello`)\"}, {id: 1, rule: \"PathPrefix(`/{{.Vars.subPath}}/{x}`)\"}],", "", 1)
-	list := together(t, 2, Options{Objects: objects(t, text)})
+	list := together(t, 2, Options{Objects: parseObjects(t, text)})
 	w := frontend
-	w.def = &Component{Type: typeKubeFox, Routes: []ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
+	w.def = &Component{Type: TypeKubeFox, Routes: []ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
 	f := list[0].connect(w)
 	f.handler = func(r *received) { f.respond(r, 200, fmt.Sprint(r.route), nil) }
 	list[1].knows("hello/frontend@aaaaaaa", 1)
@@ -222,7 +222,7 @@ func takesPart(t *testing.T, d proto.Dialect) {
 		}
 		answer := proto.Event{
 			ID: proto.NewID(), ParentID: e.ID, Type: e.Type, Category: proto.Response, TTL: e.TTL, HasContext: true, Context: e.Context, HasTarget: true, Target: e.Source,
-			HasSource: true, Source: proto.Component{Type: typeKubeFox, App: "hello", Name: "backend", Hash: "bbbbbbbbbbbb", ID: "replica001", BrokerID: "broker0001"}, Content: []byte("from afar"),
+			HasSource: true, Source: proto.Component{Type: TypeKubeFox, App: "hello", Name: "backend", Hash: "bbbbbbbbbbbb", ID: "replica001", BrokerID: "broker0001"}, Content: []byte("from afar"),
 		}
 		if err := nc.Publish("evt.brk."+e.Source.BrokerID, answer.ID, answer.Append(nil, d)); err != nil {
 			t.Error(err)
@@ -243,8 +243,8 @@ func takesPart(t *testing.T, d proto.Dialect) {
 	})
 	web.must(err)
 	request := proto.Event{
-		ID: proto.NewID(), Type: typeHTTP, Category: proto.Request, TTL: int64(time.Minute), HasContext: true, Context: proto.Context{Platform: "lab", Environment: "prod", Deployment: "hello-main"},
-		HasSource: true, Source: proto.Component{Type: typeHTTPAdapter, Name: "httpsrv", Hash: "debug", ID: "replica002", BrokerID: "broker0001"}, Values: []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}},
+		ID: proto.NewID(), Type: TypeHTTP, Category: proto.Request, TTL: int64(time.Minute), HasContext: true, Context: proto.Context{Platform: "lab", Environment: "prod", Deployment: "hello-main"},
+		HasSource: true, Source: proto.Component{Type: TypeHTTPAdapter, Name: "httpsrv", Hash: "debug", ID: "replica002", BrokerID: "broker0001"}, Values: []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}},
 	}
 	for _, c := range []struct{ deployment, want string }{{"hello-main", "200 0 from afar"}, {"none", `404 not found: AppDeployment "none" not found`}} {
 		request.Context.Deployment = c.deployment
@@ -294,7 +294,7 @@ func TestNATSIsAway(t *testing.T) {
 
 // An event for an adapter has secrets. No row leads it to NATS, which would keep them: not even when the adapter here has none.
 func TestSecretsStayOutOfNATS(t *testing.T) {
-	list := together(t, 2, Options{Objects: objects(t, strings.Replace(lab, "{{.Vars.who}}", "{{.Secrets.pw}}", 1))})
+	list := together(t, 2, Options{Objects: parseObjects(t, strings.Replace(lab, "{{.Vars.who}}", "{{.Secrets.pw}}", 1))})
 	x := list[0]
 	list[1].connect(httpsrv)
 	a, f := x.connect(httpsrv), x.connect(frontend)
@@ -306,7 +306,7 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 	x.must(err)
 	defer sub.Stop()
 	e := f.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
-	e.Target.Type = typeHTTPAdapter
+	e.Target.Type = TypeHTTPAdapter
 	if got := errorOrContent(f.request(e)); !strings.Contains(got, `"X-A":"hidden"`) {
 		t.Errorf("got %s", got)
 	}
@@ -314,7 +314,7 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 
 // A component that has only a default handler registers no routes, but the variables that it reads: they count at once, at every broker.
 func TestRegistrationWithoutRoutes(t *testing.T) {
-	list := together(t, 2, Options{Objects: objects(t, strings.Replace(lab, ", envVarSchema: {who: {required: true}, n: {type: Number}}", "", 1))})
+	list := together(t, 2, Options{Objects: parseObjects(t, strings.Replace(lab, ", envVarSchema: {who: {required: true}, n: {type: Number}}", "", 1))})
 	env := func(x *testBroker) []proto.Entry {
 		c, _ := x.b.context(contextKey{environment: "qa", deployment: "hello-main"}, time.Now())
 		return c.env["backend"]
@@ -325,7 +325,7 @@ func TestRegistrationWithoutRoutes(t *testing.T) {
 		}
 	}
 	w := backend
-	w.def = &Component{Type: typeKubeFox, DefaultHandler: true, EnvVarSchema: map[string]VarSchema{"who": {}}}
+	w.def = &Component{Type: TypeKubeFox, DefaultHandler: true, EnvVarSchema: map[string]VarSchema{"who": {}}}
 	list[0].connect(w)
 	if got := env(list[0]); len(got) != 1 {
 		t.Fatalf("its variables are %s", got)

@@ -21,7 +21,7 @@ func (o *others) handle(in *inlet, f *Finder, m *nats.Message) {
 		return
 	}
 	switch {
-	case e.Type == typeKnock && e.TTL == 0:
+	case e.Type == typeProbe && e.TTL == 0:
 		m.Done(true)
 		return
 	case e.Category == proto.Response:
@@ -112,8 +112,8 @@ func (o *others) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forw
 	if !strings.HasPrefix(hop.Name, o.b.groupSubjects()) {
 		return nil
 	}
-	_, knockAt := o.servers(hop.Name)
-	return subject{o, hop.Name, len(knockAt) > 0}
+	_, probeAt := o.servers(hop.Name)
+	return subject{o, hop.Name, len(probeAt) > 0}
 }
 
 // subject is a NATS subject as an outlet. Two that say the same are equal.

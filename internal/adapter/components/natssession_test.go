@@ -63,7 +63,7 @@ func TestOthersAreToldBeforeTheComponent(t *testing.T) {
 	bucket, err := x.b.o.NATS.Bucket(t.Context(), servings, lifeless)
 	x.must(err)
 	for range 10 {
-		id, began := proto.Component{Type: typeKubeFox, Name: randomID(), Hash: "aaaaaaa"}, time.Now()
+		id, began := proto.Component{Type: TypeKubeFox, Name: randomID(), Hash: "aaaaaaa"}, time.Now()
 		x.b.others.join(id, &Component{})
 		if time.Since(began) >= maxAnnouncing {
 			continue // nobody waits for a NATS that is so slow

@@ -109,8 +109,8 @@ type Component struct {
 // Registered reports whether the routes come from a registration, which no operator has checked.
 func (c *Component) Registered() bool { return c.registered }
 
-// with is the component with what it registered, where the deployment says nothing.
-func (c *Component) with(def *Component) *Component {
+// WithRegistration is the component with what it registered, where the deployment says nothing.
+func (c *Component) WithRegistration(def *Component) *Component {
 	full := *c
 	full.registered = true
 	full.Routes, full.DefaultHandler = def.Routes, c.DefaultHandler || def.DefaultHandler
@@ -152,10 +152,10 @@ type HTTPAdapter struct {
 
 // Types of components.
 const (
-	typeKubeFox     = "KubeFox"
-	typeHTTPAdapter = "HTTPAdapter"
-	typeDBAdapter   = "DBAdapter"
-	typeBroker      = "Broker"
+	TypeKubeFox     = "KubeFox"
+	TypeHTTPAdapter = "HTTPAdapter"
+	TypeDBAdapter   = "DBAdapter"
+	TypeBroker      = "Broker"
 )
 
 // Secret is a text that is never shown: written as it is, or {file: NAME}, or {env: NAME}.
@@ -189,8 +189,8 @@ func (s Secret) Source() string { return cmp.Or(s.file, s.env) }
 // maxSecret is the largest file of a secret.
 const maxSecret = 1 << 20
 
-// read gives the secret's text; ok is false where it cannot be had.
-func (s Secret) read() (string, bool) {
+// Read gives the secret's text; ok is false where it cannot be had.
+func (s Secret) Read() (string, bool) {
 	switch {
 	case s.env != "":
 		return os.LookupEnv(s.env)
@@ -204,13 +204,13 @@ func (s Secret) read() (string, bool) {
 // maxObjects is the largest components.yaml.
 const maxObjects = 16 << 20
 
-// ReadObjects reads components.yaml. Files that it names are relative to it.
-func ReadObjects(file string) (*Objects, error) {
+// Read reads components.yaml. Files that it names are relative to it.
+func Read(file string) (*Objects, error) {
 	text, err := smallfile.Read(file, maxObjects)
 	if err != nil {
 		return nil, err
 	}
-	o, err := ParseObjects(text)
+	o, err := Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -255,9 +255,9 @@ func (o *Objects) resolve(dir string) {
 	}
 }
 
-// ParseObjects reads the text of components.yaml. Unknown keys and what no broker can use are errors; what only a deployment or an environment
+// Parse reads the text of components.yaml. Unknown keys and what no broker can use are errors; what only a deployment or an environment
 // lacks is not: see Problem.
-func ParseObjects(text []byte) (*Objects, error) {
+func Parse(text []byte) (*Objects, error) {
 	o, err := decodeObjects(text)
 	if err != nil {
 		return nil, err
@@ -322,7 +322,7 @@ func (o *Objects) check() error {
 		key  string
 		ids  []Identity
 		kind string
-	}{{"adapters", o.Adapters, typeHTTPAdapter}, {"components", o.Components, typeKubeFox}} {
+	}{{"adapters", o.Adapters, TypeHTTPAdapter}, {"components", o.Components, TypeKubeFox}} {
 		for i := range list.ids {
 			id := &list.ids[i]
 			if id.Type == "" {
@@ -361,7 +361,7 @@ func (o *Objects) checkReleases() error {
 		if m == nil {
 			return fmt.Errorf("manifests.%s: empty", name)
 		}
-		if _, err := varsOf(m.Vars); err != nil {
+		if _, err := VarsOf(m.Vars); err != nil {
 			return fmt.Errorf("manifests.%s.%w", name, err)
 		}
 		if err := checkAdapters("manifests."+name+".httpAdapters", m.HTTPAdapters); err != nil {
@@ -371,8 +371,8 @@ func (o *Objects) checkReleases() error {
 	return nil
 }
 
-// releasesOf is what is released to a virtual environment, by app.
-func (o *Objects) releasesOf(environment string) map[string]Release {
+// ReleasesOf is what is released to a virtual environment, by app.
+func (o *Objects) ReleasesOf(environment string) map[string]Release {
 	all := mergedMap(o.VirtualEnvironments[environment].Release, o.Releases[environment])
 	maps.DeleteFunc(all, func(_ string, r Release) bool { return r.AppDeployment == "" })
 	return all
@@ -383,7 +383,7 @@ func (o *Objects) checkEnvironments() error {
 		if e == nil {
 			return fmt.Errorf("environments.%s: empty", name)
 		}
-		if _, err := varsOf(e.Vars); err != nil {
+		if _, err := VarsOf(e.Vars); err != nil {
 			return fmt.Errorf("environments.%s.%w", name, err)
 		}
 		if e.Policy != "" && !strings.EqualFold(e.Policy, "testing") && !strings.EqualFold(e.Policy, "stable") {
@@ -394,7 +394,7 @@ func (o *Objects) checkEnvironments() error {
 		if v == nil {
 			return fmt.Errorf("virtualEnvironments.%s: empty", name)
 		}
-		if _, err := varsOf(v.Vars); err != nil {
+		if _, err := VarsOf(v.Vars); err != nil {
 			return fmt.Errorf("virtualEnvironments.%s.%w", name, err)
 		}
 	}
@@ -404,7 +404,7 @@ func (o *Objects) checkEnvironments() error {
 // checkType checks the type of a component.
 func checkType(s string) error {
 	switch s {
-	case typeKubeFox, typeHTTPAdapter, typeDBAdapter, typeBroker, "NATS":
+	case TypeKubeFox, TypeHTTPAdapter, TypeDBAdapter, TypeBroker, "NATS":
 		return nil
 	}
 	return fmt.Errorf("%q: write KubeFox, HTTPAdapter or DBAdapter", s)
@@ -414,7 +414,7 @@ func checkType(s string) error {
 func (d *Deployment) checkNames() error {
 	seen := map[string]string{}
 	for _, name := range sortedKeys(d.Components) {
-		clean := cleanName(name)
+		clean := CleanName(name)
 		switch other, twice := seen[clean]; {
 		case clean == "":
 			return fmt.Errorf("%s: %s", name, nameForm)
@@ -437,7 +437,7 @@ func (o *Objects) checkDeployments() error {
 		if d == nil || d.App == "" {
 			return fmt.Errorf("deployments.%s.app: missing", name)
 		}
-		if cleanName(d.App) == "" {
+		if CleanName(d.App) == "" {
 			return fmt.Errorf("deployments.%s.app: %q: %s", name, d.App, nameForm)
 		}
 		if err := d.checkNames(); err != nil {
@@ -451,7 +451,7 @@ func (o *Objects) checkDeployments() error {
 				return fmt.Errorf("deployments.%s.components.%s.hash: %q: %s", name, c, x.Hash, hashForm)
 			}
 			if x.Type == "" {
-				x.Type = typeKubeFox
+				x.Type = TypeKubeFox
 			}
 			if err := checkType(x.Type); err != nil {
 				return fmt.Errorf("deployments.%s.components.%s.type: %w", name, c, err)
@@ -475,30 +475,30 @@ func checkAdapters(key string, all map[string]*HTTPAdapter) error {
 	return nil
 }
 
-// available reports whether the deployment may be released.
-func (d *Deployment) available() bool { return d.Available == nil || *d.Available }
+// IsAvailable reports whether the deployment may be released.
+func (d *Deployment) IsAvailable() bool { return d.Available == nil || *d.Available }
 
-// id is who a component of the platform is.
-func (x *Identity) id() proto.Component {
-	return proto.Component{Type: x.Type, App: cleanName(x.App), Name: cleanName(x.Name), Hash: x.Hash}
+// ID is who a component of the platform is.
+func (x *Identity) ID() proto.Component {
+	return proto.Component{Type: x.Type, App: CleanName(x.App), Name: CleanName(x.Name), Hash: x.Hash}
 }
 
-// id is who a component of the deployment is.
-func (d *Deployment) id(name string) proto.Component {
+// ComponentID is who a component of the deployment is.
+func (d *Deployment) ComponentID(name string) proto.Component {
 	c := d.Components[name]
-	return proto.Component{Type: c.Type, App: cleanName(d.App), Name: cleanName(name), Hash: c.Hash}
+	return proto.Component{Type: c.Type, App: CleanName(d.App), Name: CleanName(name), Hash: c.Hash}
 }
 
-// groups are all groups of components that there may be.
-func (o *Objects) groups() (list []proto.Component) {
+// Groups are all groups of components that there may be.
+func (o *Objects) Groups() (list []proto.Component) {
 	for i := range o.Adapters {
-		list = append(list, o.Adapters[i].id())
+		list = append(list, o.Adapters[i].ID())
 	}
 	seen := map[string]bool{} // components are shared by deployments
 	for _, name := range sortedKeys(o.Deployments) {
 		d := o.Deployments[name]
 		for _, c := range sortedKeys(d.Components) {
-			id := d.id(c)
+			id := d.ComponentID(c)
 			if !seen[id.Address()] {
 				seen[id.Address()] = true
 				list = append(list, id)

@@ -31,11 +31,11 @@ const (
 	dependencyNotFound = "DependencyNotFound"
 	dependencyInvalid  = "DependencyInvalid"
 	parseError         = "ParseError"
-	routeConflict      = "RouteConflict"
+	RouteConflict      = "RouteConflict"
 )
 
-// problemText is problems as YAML.
-func problemText(list []Problem) string {
+// ProblemsYAML is problems as YAML.
+func ProblemsYAML(list []Problem) string {
 	text, err := yaml.Marshal(list)
 	if err != nil {
 		return err.Error()
@@ -43,27 +43,27 @@ func problemText(list []Problem) string {
 	return string(text)
 }
 
-// finding collects the problems of a deployment in an environment.
-type finding struct {
+// checker collects the problems of a deployment in an environment.
+type checker struct {
 	*Scope
 	deployment string
 	d          *Deployment
 	found      []Problem
 }
 
-func (f *finding) add(kind, message string, c Cause) {
+func (f *checker) add(kind, message string, c Cause) {
 	f.found = append(f.found, Problem{[]Cause{c}, message, kind})
 }
 
 // at is a cause in the deployment.
-func (f *finding) at(component, rest string) Cause {
+func (f *checker) at(component, rest string) Cause {
 	return Cause{Kind: "AppDeployment", Name: f.deployment, ObservedGeneration: 1, Path: "$.spec.components." + component + "." + rest}
 }
 
 // Problems returns the problems that some components of a deployment have in the scope, in a fixed
 // order. compiled has the rules of each component.
 func (s *Scope) Problems(deployment string, d *Deployment, components []string, compiled map[string][]*Rule) []Problem {
-	f := finding{Scope: s, deployment: deployment, d: d}
+	f := checker{Scope: s, deployment: deployment, d: d}
 	used := map[string]bool{}
 	for _, name := range components {
 		c := f.d.Components[name]
@@ -83,7 +83,7 @@ func (s *Scope) Problems(deployment string, d *Deployment, components []string, 
 	return f.found
 }
 
-func (f *finding) schema(name string, c *Component) {
+func (f *checker) schema(name string, c *Component) {
 	for _, v := range sortedKeys(c.EnvVarSchema) {
 		s := c.EnvVarSchema[v]
 		at := f.at(name, "envVarSchema."+v)
@@ -115,15 +115,15 @@ func hasType(v Value, want string) bool {
 	return want == "" || want == "String" || strings.EqualFold(kindOf(v), want)
 }
 
-func (f *finding) dependencies(name string, c *Component, used map[string]bool) {
+func (f *checker) dependencies(name string, c *Component, used map[string]bool) {
 	for _, dep := range sortedKeys(c.Dependencies) {
 		at := f.at(name, "dependencies."+dep)
 		switch kind := c.Dependencies[dep].Type; kind {
-		case typeKubeFox, "":
+		case TypeKubeFox, "":
 			if f.d.Components[dep] == nil {
 				f.add(dependencyNotFound, fmt.Sprintf("component %q is not part of the deployment", dep), at)
 			}
-		case typeHTTPAdapter:
+		case TypeHTTPAdapter:
 			if f.Adapters[dep] == nil {
 				f.add(dependencyNotFound, fmt.Sprintf("there is no HTTPAdapter %q", dep), at)
 			} else {
@@ -137,14 +137,14 @@ func (f *finding) dependencies(name string, c *Component, used map[string]bool) 
 }
 
 // adapter checks the templates of an adapter that the deployment uses.
-func (f *finding) adapter(name string, a *HTTPAdapter) {
+func (f *checker) adapter(name string, a *HTTPAdapter) {
 	f.adapterText(name, "$.spec.url", a.URL)
 	for _, h := range sortedKeys(a.Headers) {
 		f.adapterText(name, "$.spec.headers."+h, a.Headers[h])
 	}
 }
 
-func (f *finding) adapterText(name, path, text string) {
+func (f *checker) adapterText(name, path, text string) {
 	at := Cause{Kind: "HTTPAdapter", Name: name, ObservedGeneration: 1, Path: path}
 	t, err := ParseTemplate(text)
 	if err != nil {
@@ -153,7 +153,7 @@ func (f *finding) adapterText(name, path, text string) {
 	}
 	for _, v := range t.Required() {
 		_, secret := f.secrets[strings.TrimPrefix(v, "Secrets.")]
-		if !f.Vars.has(v) && !(secret && strings.HasPrefix(v, "Secrets.")) {
+		if !f.Vars.Has(v) && !(secret && strings.HasPrefix(v, "Secrets.")) {
 			f.add(varNotFound, fmt.Sprintf("variable %q is missing", v), at)
 		}
 	}
@@ -188,7 +188,7 @@ func (o *Objects) deploymentProblems(name string, d *Deployment) []Problem {
 	for _, m := range o.Manifests {
 		adapters = mergedMap(adapters, m.HTTPAdapters)
 	}
-	f := finding{Scope: &Scope{Adapters: adapters}, deployment: name, d: d}
+	f := checker{Scope: &Scope{Adapters: adapters}, deployment: name, d: d}
 	for _, component := range sortedKeys(d.Components) {
 		c := d.Components[component]
 		for i, r := range c.Routes {
@@ -204,8 +204,8 @@ func (o *Objects) deploymentProblems(name string, d *Deployment) []Problem {
 	return f.found
 }
 
-// words is the problem on a line.
-func (p *Problem) words() string {
+// Summary is the problem on a line.
+func (p *Problem) Summary() string {
 	at := p.Causes[0]
 	return fmt.Sprintf("%s %s %s %s: %s", p.Type, at.Kind, at.Name, at.Path, p.Message)
 }

@@ -42,7 +42,7 @@ func (b *Broker) absent(app releasedApp) (addresses []string) {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(app.in.d.Components)) {
-		c := proto.Component{App: app.in.app, Name: cleanName(name), Hash: app.in.d.Components[name].Hash}
+		c := proto.Component{App: app.in.app, Name: CleanName(name), Hash: app.in.d.Components[name].Hash}
 		if !b.hasRows(&c) {
 			addresses = append(addresses, c.Address())
 		}

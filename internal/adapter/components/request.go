@@ -30,8 +30,8 @@ func requestNames(names ...string) []requestName {
 	return list
 }
 
-// typeHTTP is the type of an event that was a request and says no other.
-const typeHTTP = "io.kubefox.http"
+// TypeHTTP is the type of an event that was a request and says no other.
+const TypeHTTP = "io.kubefox.http"
 
 // Request is a request as an event.
 type Request struct {
@@ -48,11 +48,11 @@ func MapRequest(r *http.Request) Request {
 		query = r.URL.Query()
 	}
 	var q Request
-	q.Header, q.Query, q.Type = r.Header, query, typeHTTP
+	q.Header, q.Query, q.Type = r.Header, query, TypeHTTP
 	if mayName(r.Header, "K") || mayName(query, "k") { // mostly not
 		q.Context.Environment = q.takeOut(environmentNames)
 		q.Context.Deployment = q.takeOut(deploymentNames)
-		q.Type = cmp.Or(q.takeOut(typeNames), typeHTTP)
+		q.Type = cmp.Or(q.takeOut(typeNames), TypeHTTP)
 		sample := q.first(sampleNames)
 		q.Sampled = sample == "true" || sample == "1"
 	}

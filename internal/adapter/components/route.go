@@ -97,10 +97,10 @@ func (b *Broker) find(e *proto.Event, f *Finder, now time.Time) (routed, *Failur
 		}
 		return routed{env: c.env[e.Target.Name]}, nil
 	}
-	if e.HasTarget && e.Target.Type != typeKubeFox {
+	if e.HasTarget && e.Target.Type != TypeKubeFox {
 		return b.routeAdapter(e, c)
 	}
-	if app := e.Target.App; e.HasTarget && app != "" && app != c.app && cleanName(app) != c.app {
+	if app := e.Target.App; e.HasTarget && app != "" && app != c.app && CleanName(app) != c.app {
 		return routed{}, fail(codeComponentMismatch, "")
 	}
 	r, failure := b.routeRules(e, c, f, now)
@@ -127,7 +127,7 @@ func (b *Broker) validate(e *proto.Event, how via) *Failure {
 		return fail(codeInvalid, "event context is invalid")
 	case len(e.Content) > b.o.MaxEvent:
 		return fail(codeContentTooLarge, "")
-	case b.draining.Load() && how == viaStream && e.Category == proto.Request && e.Source.Type == typeHTTPAdapter:
+	case b.draining.Load() && how == viaStream && e.Category == proto.Request && e.Source.Type == TypeHTTPAdapter:
 		return fail(codeBrokerUnavailable, "%v", errShutdown)
 	}
 	e.HasTarget = e.HasTarget && e.Target != proto.Component{}
@@ -217,14 +217,14 @@ func appendJSON(b []byte, s string) []byte {
 
 // isAdapter reports whether a component is one that requests come in by: of the platform, or the listener of a router, of whatever version.
 func (b *Broker) isAdapter(c *proto.Component) bool {
-	if c.Type != typeHTTPAdapter {
+	if c.Type != TypeHTTPAdapter {
 		return false
 	}
 	if c.Name == b.web.Name {
 		return true
 	}
 	for i := range b.now.Load().objects.Adapters {
-		if a := &b.now.Load().objects.Adapters[i]; a.Type == c.Type && cleanName(a.Name) == c.Name && a.Hash == c.Hash {
+		if a := &b.now.Load().objects.Adapters[i]; a.Type == c.Type && CleanName(a.Name) == c.Name && a.Hash == c.Hash {
 			return true
 		}
 	}
@@ -240,8 +240,8 @@ func viewOf(e *proto.Event) *View {
 	for _, x := range e.Values {
 		switch x.Key {
 		case "method", "host", "path", "header", "queryParam":
-			if value, err := parseValue(x.Value); err == nil {
-				v.set(x.Key, value)
+			if value, err := ParseValue(x.Value); err == nil {
+				v.Set(x.Key, value)
 			}
 		}
 	}

@@ -59,7 +59,7 @@ func CompileRule(id int, text string, vars Vars) (*Rule, error) {
 		return nil, &RuleError{id, StageRuleParse, err}
 	}
 	for _, name := range r.Required {
-		if !vars.has(name) {
+		if !vars.Has(name) {
 			r.Missing = append(r.Missing, name)
 		}
 	}
@@ -85,8 +85,8 @@ func priority(text string) int {
 // topOrder is the order of a rule without priority: rows come by falling priority.
 const topOrder = maxRule
 
-// rows are the rows that send the events of a space (see space) that the rule fits to an address. A rule that lacks a variable has none.
-func (r *Rule) rows(space, address, origin string) []routetable.Route {
+// Routes are the rows that send the events of a space (see space) that the rule fits to an address. A rule that lacks a variable has none.
+func (r *Rule) Routes(space, address, origin string) []routetable.Route {
 	if len(r.Missing) > 0 {
 		return nil
 	}
@@ -119,8 +119,8 @@ func conflicts(rules []*Rule) []Conflict {
 // Vars are the variables of an environment, by name.
 type Vars map[string]Value
 
-// has tells whether there is a variable "Vars.x". Secrets never are.
-func (v Vars) has(name string) bool {
+// Has tells whether there is a variable "Vars.x". Secrets never are.
+func (v Vars) Has(name string) bool {
 	name, ok := strings.CutPrefix(name, "Vars.")
 	_, there := v[name]
 	return ok && there

@@ -42,7 +42,7 @@ func ParseRuleFile(text []byte) (*RuleFile, error) {
 	if err := yaml.Unmarshal(text, &file); err != nil {
 		return nil, err
 	}
-	vars, err := varsOf(file.Vars)
+	vars, err := VarsOf(file.Vars)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (e *EventFile) View() (*View, error) {
 			return nil, err
 		}
 		q := MapRequest(r)
-		if q.Type == typeHTTP && e.Type != "" {
+		if q.Type == TypeHTTP && e.Type != "" {
 			q.Type = e.Type
 		}
 		return &q.View, nil
@@ -87,7 +87,7 @@ func (e *EventFile) View() (*View, error) {
 		if err != nil {
 			return nil, fmt.Errorf("values.%s: %w", name, err)
 		}
-		v.set(name, value)
+		v.Set(name, value)
 	}
 	return v, nil
 }

@@ -287,7 +287,7 @@ func FuzzRule(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		v := &View{Type: typeHTTP, Method: "GET", Path: address, HasMethod: true, HasPath: true}
+		v := &View{Type: TypeHTTP, Method: "GET", Path: address, HasMethod: true, HasPath: true}
 		if u, err := url.Parse(address); err == nil && u.Host != "" {
 			v.Host, v.HasHost, v.Path, v.Query = u.Host, true, u.Path, u.Query()
 		}
@@ -338,7 +338,7 @@ func thousands(t testing.TB, form string) (*RuleSet, []View) {
 			t.Fatal(err)
 		}
 		rules = append(rules, r)
-		views = append(views, View{Type: typeHTTP, Method: "GET", Path: fmt.Sprintf("/shop-%d/jobs/a17/log", i), HasMethod: true, HasPath: true})
+		views = append(views, View{Type: TypeHTTP, Method: "GET", Path: fmt.Sprintf("/shop-%d/jobs/a17/log", i), HasMethod: true, HasPath: true})
 	}
 	set, err := NewRuleSet(rules)
 	if err != nil {

@@ -16,14 +16,14 @@ func (o *Objects) Scope(ve *VirtualEnvironment, manifest string) (Scope, error) 
 		return Scope{}, fmt.Errorf("Environment %q not found", ve.Environment)
 	}
 	if manifest == "" {
-		vars, err := varsOf(mergedMap(e.Vars, ve.Vars))
+		vars, err := VarsOf(mergedMap(e.Vars, ve.Vars))
 		return Scope{vars, o.HTTPAdapters, mergedMap(e.Secrets, ve.Secrets)}, err
 	}
 	m := o.Manifests[manifest]
 	if m == nil {
 		return Scope{}, fmt.Errorf("ReleaseManifest %q not found", manifest)
 	}
-	vars, err := varsOf(m.Vars)
+	vars, err := VarsOf(m.Vars)
 	return Scope{vars, m.HTTPAdapters, m.Secrets}, err
 }
 
@@ -36,7 +36,7 @@ func (s *Scope) Resolve(text string) (string, error) {
 	secrets := map[string]string{}
 	for _, name := range t.Secrets() {
 		if secret, ok := s.secrets[name]; ok {
-			if secrets[name], ok = secret.read(); !ok {
+			if secrets[name], ok = secret.Read(); !ok {
 				return "", fmt.Errorf("secret %q cannot be read", name)
 			}
 		}

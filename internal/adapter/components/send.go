@@ -54,7 +54,7 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 		b.warnOfEvent(&e.Source, failure)
 		if failure.Code == codeComponentMismatch { // the wire's answer names nobody
 			b.warn(e.Source.Group()+failure.Msg, "an event's source or target is not in its deployment, or not of that type",
-				"source", e.Source.Address(), "target", cleanName(e.Target.Name), "deployment", e.Context.Deployment)
+				"source", e.Source.Address(), "target", CleanName(e.Target.Name), "deployment", e.Context.Deployment)
 		}
 		from.answer(e, failure)
 		return

@@ -42,7 +42,7 @@ func startBroker(t testing.TB, o Options) *testBroker {
 func startBrokerOn(t testing.TB, table *routetable.Table, o Options) *testBroker {
 	t.Helper()
 	if o.Objects == nil {
-		o.Objects = objects(t, lab)
+		o.Objects = parseObjects(t, lab)
 	}
 	core := admin.New(table, admin.Options{})
 	node := forwarder.New(core, forwarder.Options{})
@@ -168,7 +168,7 @@ func (x *testBroker) must(err error) {
 func (x *testBroker) begin(w who) *standin {
 	x.t.Helper()
 	if w.kind == "" {
-		w.kind = typeKubeFox
+		w.kind = TypeKubeFox
 	}
 	if w.id == "" {
 		w.id = randomID()
@@ -208,7 +208,7 @@ func (s *standin) register(w who) error {
 		close(s.ended)
 		return err
 	}
-	if first.Type != proto.TypeRegister || first.Category != proto.Response || first.Source.Type != typeBroker || first.Target != s.id || len(first.Content) > 0 {
+	if first.Type != proto.TypeRegister || first.Category != proto.Response || first.Source.Type != TypeBroker || first.Target != s.id || len(first.Content) > 0 {
 		s.t.Errorf("answer to the registration: %+v", first)
 	}
 	s.broker = first.Source
@@ -291,7 +291,7 @@ func (s *standin) request(e *proto.Event) *proto.Event {
 func (s *standin) child(of *proto.Event, name string) *proto.Event {
 	return &proto.Event{
 		ID: proto.NewID(), ParentID: of.ID, Type: proto.TypeComponent, Category: proto.Request, TTL: of.TTL, HasContext: true, Context: of.Context,
-		HasSource: true, Source: s.id, HasTarget: true, Target: proto.Component{Type: typeKubeFox, Name: name},
+		HasSource: true, Source: s.id, HasTarget: true, Target: proto.Component{Type: TypeKubeFox, Name: name},
 	}
 }
 

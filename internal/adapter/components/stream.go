@@ -31,7 +31,7 @@ type stream struct {
 	mu             sync.Mutex // guards the fields below; a leaf
 	reason         error      // why the stream ended
 	received, sent uint64     // events
-	owed           owed
+	pending        pendingRequests
 
 	// The send queue is queue[next:].
 	queue         []outgoing

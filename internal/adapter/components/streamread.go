@@ -69,7 +69,7 @@ func (r *incoming) answer(e *proto.Event, f *Failure) {
 	case f == nil:
 		// An event for a component was encoded anew, so its bytes can be reused. The gateway and the
 		// HTTP adapter may still be reading theirs.
-		if e.Target.Type == typeKubeFox && e.Target.ID != s.b.web.ID && cap(r.bytes) <= 16<<10 {
+		if e.Target.Type == TypeKubeFox && e.Target.ID != s.b.web.ID && cap(r.bytes) <= 16<<10 {
 			r.s = nil
 			incomings.Put(r)
 		}
@@ -87,7 +87,7 @@ func (s *stream) noteReceived(e *proto.Event) error {
 		return s.reason
 	}
 	if e.Category == proto.Response {
-		delete(s.owed.all, e.ParentID)
+		delete(s.pending.all, e.ParentID)
 		if _, id := proto.RequestHead(s.sending); id == e.ParentID {
 			s.answeredEarly = true
 		}

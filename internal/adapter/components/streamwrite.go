@@ -96,7 +96,7 @@ func (s *stream) writeLoop(g *grpcStream, first chan<- struct{}) {
 		for s.sendNext(g) {
 		}
 	}
-	s.b.failOwed(s) // the event that was being sent when the stream ended
+	s.b.failPending(s) // the event that was being sent when the stream ended
 }
 
 // sendNext sends the first event of the queue, or drops it if it has expired. It returns false if
@@ -153,7 +153,7 @@ func (s *stream) finish(x outgoing, outcome wire.StateKind) {
 		s.sent++
 	}
 	if outcome == wire.Accepted && !s.answeredEarly || outcome == wire.Released && x.copy == nil {
-		s.owed.add(x.msg, x.at)
+		s.pending.add(x.msg, x.at)
 	}
 }
 

@@ -51,7 +51,7 @@ func (b *Broker) handleSubscribe(g *grpcStream, loops *sync.WaitGroup) error {
 		b.log.Error("component could not be taken in", "component", s.key, "error", err)
 		s.end(err)
 		s.releaseQueue()
-		b.failOwed(s)
+		b.failPending(s)
 		return s.endStatus()
 	}
 	b.log.Info("component connected", "component", s.key, "remote", s.remote)
@@ -71,7 +71,7 @@ func (b *Broker) handleSubscribe(g *grpcStream, loops *sync.WaitGroup) error {
 		b.warn(s.id.Group()+s.reason.Error(), "component sent away", "component", s.key, "remote", s.remote, "error", s.reason)
 	}
 	s.releaseQueue()
-	b.failOwed(s) // before the component learns of the end, because its next stream may answer at once
+	b.failPending(s) // before the component learns of the end, because its next stream may answer at once
 	return status
 }
 
@@ -222,7 +222,7 @@ func credentialsOf(g *grpcStream) (*Credentials, error) {
 	if !proto.IsPlain(c.ID.ID) { // the id becomes part of routes
 		return c, errors.New("metadata id: write letters, digits, \"-\", \"_\" and \".\", at most 128")
 	}
-	c.ID.Name, c.ID.App = cleanName(c.ID.Name), cleanName(c.ID.App)
+	c.ID.Name, c.ID.App = CleanName(c.ID.Name), CleanName(c.ID.App)
 	if t := g.tls; t != nil && len(t.VerifiedChains) > 0 {
 		c.Certificate = t.VerifiedChains[0][0]
 	}

@@ -66,8 +66,8 @@ func listOf(list []any) (Value, error) {
 	return nil, errValue
 }
 
-// parseValue reads a value's JSON text.
-func parseValue(text []byte) (Value, error) {
+// ParseValue reads a value's JSON text.
+func ParseValue(text []byte) (Value, error) {
 	var v any
 	if err := json.Unmarshal(text, &v); err != nil {
 		return nil, fmt.Errorf("value: %w", err)
@@ -75,8 +75,8 @@ func parseValue(text []byte) (Value, error) {
 	return valueOf(v)
 }
 
-// varsOf converts decoded YAML to variables.
-func varsOf(m map[string]any) (Vars, error) {
+// VarsOf converts decoded YAML to variables.
+func VarsOf(m map[string]any) (Vars, error) {
 	vars := make(Vars, len(m))
 	for name, x := range m {
 		v, err := valueOf(x)

@@ -32,15 +32,15 @@ func TestVariablesReadBackAsWritten(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.written, err)
 		}
-		o, err := ParseObjects([]byte("platform: p\nenvironments: {e: {vars: " + vars + "}}"))
+		o, err := Parse([]byte("platform: p\nenvironments: {e: {vars: " + vars + "}}"))
 		if err != nil {
 			t.Fatalf("%s: %v", c.written, err)
 		}
-		held, err := parseHeld("environment/e", o.texts["environment/e"], "")
+		held, err := parseStored("environment/e", o.texts["environment/e"], "")
 		if err != nil {
 			t.Fatalf("%s: %v", c.written, err)
 		}
-		stored, err := varsOf(held.Environments["e"].Vars)
+		stored, err := VarsOf(held.Environments["e"].Vars)
 		if err != nil || !reflect.DeepEqual(file.Vars["x"], c.value) || !reflect.DeepEqual(stored, file.Vars) {
 			t.Errorf("%s: got %#v, and as a stored object %#v, %v", c.written, file.Vars["x"], stored["x"], err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/testutil/tube"
 )
 
-// Of two brokers with the backend one dies: a slow call at the other is not given up, however often there is a knock. When that dies too, the caller is told.
+// Of two brokers with the backend one dies: a slow call at the other is not given up, however often it is probed. When that dies too, the caller is told.
 func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 	for name, current := range map[string]bool{"JetStream": false, "current": true} {
 		t.Run(name, func(t *testing.T) {
@@ -21,7 +21,7 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 			f.handler = func(r *received) { f.respond(r, 200, errorOrContent(f.request(f.child(&r.Event, "backend"))), nil) }
 			web.until("alice serves", func() bool {
 				_, subjects := o.servers(o.subject(&slow.id))
-				return o.knock(subjects, nil) == nil
+				return o.probe(subjects, nil) == nil
 			})
 			web.knows("hello/backend@bbbbbbb", 1)
 			got := make(chan string, 2)
@@ -38,7 +38,7 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 				var m misses
 				for range 2 * maxSilent {
 					before := time.Now()
-					m = o.lookFor(p, m, before)
+					m = o.checkGroup(p, m, before)
 					web.until("alice has answered", func() bool { return current || o.lastHeard([]string{alice.b.id.ID}).After(before) })
 				}
 			}
@@ -64,11 +64,11 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 }
 
 // A broker that hangs has told what it serves, and NATS has its subscriptions. It has its rows again with its next word.
-func TestABrokerThatAnswersNoKnock(t *testing.T) {
+func TestABrokerThatAnswersNoProbe(t *testing.T) {
 	web := together(t, 1, Options{})[0]
 	o := web.b.others
-	web.until("the stream is there", func() bool { return o.knock([]string{groupSubjects + "any"}, nil) == nil })
-	sub, err := o.nc.Subscribe(door("alice"), "", func(*nats.Message) {})
+	web.until("the stream is there", func() bool { return o.probe([]string{groupSubjects + "any"}, nil) == nil })
+	sub, err := o.nc.Subscribe(probeSubject("alice"), "", func(*nats.Message) {})
 	web.must(err)
 	defer sub.Stop()
 	said := []byte(`[{"address": "hello/frontend@aaaaaaa", "subject": "evt.js.hello.frontend.aaaaaaa"}]`)
@@ -76,7 +76,7 @@ func TestABrokerThatAnswersNoKnock(t *testing.T) {
 	var m misses
 	for range maxSilent + 1 {
 		web.knows("hello/frontend@aaaaaaa", 1)
-		m = o.lookFor(published{subject: "evt.js.hello.frontend.aaaaaaa"}, m, time.Now())
+		m = o.checkGroup(published{subject: "evt.js.hello.frontend.aaaaaaa"}, m, time.Now())
 	}
 	if len(web.core.Table().Lookup("comp:hello/frontend@aaaaaaa")) > 0 {
 		t.Error("it still has its row")
@@ -85,7 +85,7 @@ func TestABrokerThatAnswersNoKnock(t *testing.T) {
 	web.knows("hello/frontend@aaaaaaa", 1)
 }
 
-func TestAKnockIsAnsweredWhileALargeEventIsOnItsWay(t *testing.T) {
+func TestAProbeIsAnsweredWhileALargeEventIsOnItsWay(t *testing.T) {
 	web := together(t, 1, Options{})[0]
 	link := tube.Lay(t)
 	link.Lead(strings.TrimPrefix(web.b.o.NATS.URL(), "nats://"))
@@ -97,10 +97,10 @@ func TestAKnockIsAnsweredWhileALargeEventIsOnItsWay(t *testing.T) {
 	alice := startBroker(t, Options{NATS: nc})
 	web.must(nc.Publish("large", "", make([]byte, 2<<20)))
 	answers := make(chan *nats.Message, 2)
-	sub, err := web.b.o.NATS.Subscribe(door("bob"), "", func(m *nats.Message) { answers <- m })
+	sub, err := web.b.o.NATS.Subscribe(probeSubject("bob"), "", func(m *nats.Message) { answers <- m })
 	web.must(err)
 	defer sub.Stop()
-	web.must(web.b.others.publish(door(alice.b.id.ID), &proto.Event{Type: typeKnock, HasSource: true, Source: proto.Component{BrokerID: "bob"}}))
+	web.must(web.b.others.publish(probeSubject(alice.b.id.ID), &proto.Event{Type: typeProbe, HasSource: true, Source: proto.Component{BrokerID: "bob"}}))
 	web.until("alice has answered", func() bool { return len(answers) > 0 })
 }
 
@@ -112,7 +112,7 @@ func TestJetStreamTakesNothing(t *testing.T) {
 	web.knows("hello/frontend@aaaaaaa", 1)
 	config := `{"name": "EVENTS", "subjects": ["elsewhere"], "storage": "memory"}`
 	web.must(o.nc.Post("$JS.API.STREAM.UPDATE."+eventStream, "", [2]string{}, []byte(config), func(error) {}))
-	web.until("nobody takes the subjects", func() bool { return o.knock([]string{groupSubjects + "any"}, nil) != nil })
+	web.until("nobody takes the subjects", func() bool { return o.probe([]string{groupSubjects + "any"}, nil) != nil })
 	if got := web.get("/prod/hello"); got != "502 broker unavailable" {
 		t.Errorf("got %s", got)
 	}

@@ -49,7 +49,7 @@ func TestAStreamThatEndsBeforeItAnswers(t *testing.T) {
 	}
 }
 
-// A stream in the place of another owes what that owed: the program is the same, and may answer yet.
+// A stream that replaces another inherits its pending requests: the program is the same, and may answer yet.
 func TestAStreamInheritsWhatItsForerunnerOwed(t *testing.T) {
 	x := startBroker(t, Options{TTL: 5 * time.Minute})
 	w := frontend
@@ -60,25 +60,25 @@ func TestAStreamInheritsWhatItsForerunnerOwed(t *testing.T) {
 		go func() { got <- x.get("/prod/hello") }()
 	}
 	first, _ := old.takes(0), old.takes(1)
-	heir := x.connect(w)
+	successor := x.connect(w)
 	if status := old.end(); status != "Aborted another stream has the same id" {
 		t.Errorf("ended with %s", status)
 	}
-	heir.respond(first, 200, "late", nil)
+	successor.respond(first, 200, "late", nil)
 	if got := <-got; got != "200 late" {
 		t.Errorf("got %s", got)
 	}
 	s := x.b.streams.get("hello-frontend-aaaaaaa-replica001")
-	x.until("the stream owes what its forerunner did", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.owed.all) == 1 })
-	heir.stream.CloseSend()
+	x.until("the stream has inherited the request", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.pending.all) == 1 })
+	successor.stream.CloseSend()
 	if got := <-got; got != "502 component gone: its stream ended before it answered" {
 		t.Errorf("got %s", got)
 	}
 }
 
-// What nobody waits for any more is forgotten, responses and messages are not owed, and there is a bound.
+// What nobody waits for any more is forgotten, responses and messages are not pending, and there is a bound.
 func TestOwedIsBounded(t *testing.T) {
-	var o owed
+	var o pendingRequests
 	at := time.Unix(1000, 0)
 	add := func(e proto.Event, n int) {
 		for i := range n {
@@ -90,31 +90,31 @@ func TestOwedIsBounded(t *testing.T) {
 		add(proto.Event{Category: c, TTL: int64(time.Minute)}, 1)
 	}
 	if len(o.all) != 0 {
-		t.Errorf("%d are owed", len(o.all))
+		t.Errorf("%d are pending", len(o.all))
 	}
-	add(proto.Event{Category: proto.Request, TTL: 1}, fewOwed)
+	add(proto.Event{Category: proto.Request, TTL: 1}, minSweep)
 	at = at.Add(time.Second)
 	add(proto.Event{Category: proto.Request, TTL: int64(time.Minute), Content: make([]byte, 2000)}, 10)
 	if len(o.all) != 10 {
-		t.Errorf("%d are owed, want 10", len(o.all))
+		t.Errorf("%d are pending, want 10", len(o.all))
 	}
 	for id, d := range o.all {
 		if len(d.head) > 100 || !strings.Contains(string(d.head), id) || !d.until.Equal(at.Add(time.Minute)) {
 			t.Errorf("%q until %v: %q", id, d.until, d.head)
 		}
 	}
-	add(proto.Event{Category: proto.Request, TTL: int64(time.Hour)}, maxOwed)
-	if len(o.all) != maxOwed {
-		t.Errorf("%d are owed, want %d", len(o.all), maxOwed)
+	add(proto.Event{Category: proto.Request, TTL: int64(time.Hour)}, maxPending)
+	if len(o.all) != maxPending {
+		t.Errorf("%d are pending, want %d", len(o.all), maxPending)
 	}
 }
 
-// A request that did not come by the node, and was never written, is owed too: nobody else tells who waits for it.
-func TestWhatWasNotWrittenIsOwed(t *testing.T) {
+// A request that did not come by the node, and was never written, is pending too: nobody else tells who waits for it.
+func TestWhatWasNotWrittenIsPending(t *testing.T) {
 	s := newStream(startBroker(t, Options{}).b)
 	s.put(outgoing{msg: proto.AppendMatched(nil, &proto.Event{ID: "i", Category: proto.Request, TTL: 1}, 0, nil, proto.D4)})
 	s.releaseQueue()
-	if all := s.takeOwed(); len(all) != 1 {
+	if all := s.takePending(); len(all) != 1 {
 		t.Errorf("got %v", all)
 	}
 }
