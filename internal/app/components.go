@@ -13,6 +13,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/nats"
@@ -178,11 +180,11 @@ func (c *Components) options() (o components.Options, key string, err error) {
 	if c.Subjects == "current-D3" {
 		o.Between = proto.D3
 	}
-	if o.Objects, err = components.ReadObjects(c.File); err != nil {
+	if o.Objects, err = objects.Read(c.File); err != nil {
 		return o, ".file", err
 	}
 	if c.JWKS.File != "" {
-		keys, err := components.ReadJWKS(c.JWKS.File)
+		keys, err := auth.ReadJWKS(c.JWKS.File)
 		if err != nil {
 			return o, ".jwks", err
 		}
@@ -190,7 +192,7 @@ func (c *Components) options() (o components.Options, key string, err error) {
 		o.Verifiers = append(o.Verifiers, keys)
 	}
 	if r := c.TokenReview; r.URL != "" {
-		review, err := components.NewTokenReview(components.TokenReviewOptions{
+		review, err := auth.NewTokenReview(auth.TokenReviewOptions{
 			URL: r.URL, CA: r.CA, TokenFile: r.TokenFile, Namespace: r.Namespace, Audience: cmp.Or(r.Audience, c.JWKS.Audience),
 		})
 		if err != nil {
@@ -247,9 +249,9 @@ func (a *App) startComponents(core *admin.Core) error {
 }
 
 // warnOfIgnoredKeys logs the keys of components.jwks that verify no token.
-func (a *App) warnOfIgnoredKeys(verifiers []components.Verifier) {
+func (a *App) warnOfIgnoredKeys(verifiers []auth.Verifier) {
 	for _, v := range verifiers {
-		if keys, ok := v.(*components.KeySet); ok {
+		if keys, ok := v.(*auth.KeySet); ok {
 			for _, err := range keys.Ignored {
 				a.log.Warn("a key of components.jwks is ignored", "error", err)
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 )
 
 func componentCommand(r *run) *cobra.Command {
@@ -142,7 +142,7 @@ func componentDeleteCommand(r *run) *cobra.Command {
 		Args:  arguments(cobra.MinimumNArgs(2)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			for _, name := range argv[1:] {
-				full, err := components.ObjectName(argv[0], name)
+				full, err := objects.ObjectName(argv[0], name)
 				if err != nil {
 					return usage("component delete: %v", err)
 				}
@@ -226,7 +226,7 @@ func componentListCommand(r *run) *cobra.Command {
 		RunE: func(c *cobra.Command, argv []string) error {
 			kind := ""
 			if len(argv) > 0 {
-				full, err := components.ObjectName(argv[0], "x")
+				full, err := objects.ObjectName(argv[0], "x")
 				if err != nil {
 					return usage("component list: %v", err)
 				}
@@ -272,7 +272,7 @@ func componentGetCommand(r *run) *cobra.Command {
 		Short: "print an object",
 		Args:  arguments(cobra.ExactArgs(2)),
 		RunE: func(c *cobra.Command, argv []string) error {
-			full, err := components.ObjectName(argv[0], argv[1])
+			full, err := objects.ObjectName(argv[0], argv[1])
 			if err != nil {
 				return usage("component get: %v", err)
 			}
@@ -282,7 +282,7 @@ func componentGetCommand(r *run) *cobra.Command {
 			}
 			for _, o := range all {
 				if o.Kind+"/"+o.Name == full {
-					part, err := components.Part(full, o.Text)
+					part, err := objects.Part(full, o.Text)
 					if err != nil {
 						return no("%s: %v", full, err)
 					}

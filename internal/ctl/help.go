@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 )
 
 //go:embed help.txt
@@ -19,7 +19,7 @@ func Command() *cobra.Command { return new(run).root() }
 func addLongHelp(c *cobra.Command) {
 	if _, section, ok := strings.Cut(helpText, "\n== "+c.CommandPath()+"\n"); ok {
 		section, _, _ = strings.Cut(section, "\n== ")
-		section = strings.Replace(section, "KINDS", strings.Join(components.Kinds(), ", "), 1)
+		section = strings.Replace(section, "KINDS", strings.Join(objects.Kinds(), ", "), 1)
 		c.Long, c.Example, _ = strings.Cut(strings.TrimSpace(section), "\n\nExamples:\n")
 	}
 	for _, sub := range c.Commands() {

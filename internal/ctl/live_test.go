@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/users"
@@ -46,7 +47,7 @@ func startNode(t *testing.T) (core *admin.Core, n *forwarder.Node, host string) 
 // startBroker gives the router a broker of components.
 func startBroker(t *testing.T, core *admin.Core, n *forwarder.Node, file string) {
 	t.Helper()
-	o, err := components.ReadObjects(file)
+	o, err := objects.Read(file)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 )
 
 func ruleCommand(r *run) *cobra.Command {
@@ -86,7 +86,7 @@ func (r *run) ruleMatch(q *ruleQuestion) error {
 	return r.print(m, func(p *printer) { drawRule(p, m, rule, found.HasSuffix) })
 }
 
-func drawRule(p *printer, m ruleMatched, rule *components.Rule, hasSuffix bool) {
+func drawRule(p *printer, m ruleMatched, rule *rules.Rule, hasSuffix bool) {
 	p.line(fmt.Sprintf("route %d, priority %d: %s", m.RouteID, m.Priority, cell(rule.Resolved)))
 	names := make([]string, 0, len(m.Params))
 	for name := range m.Params {
@@ -102,28 +102,28 @@ func drawRule(p *printer, m ruleMatched, rule *components.Rule, hasSuffix bool) 
 }
 
 // ruleSet reads and compiles the rules of a file.
-func (r *run) ruleSet(name string) (*components.RuleSet, error) {
+func (r *run) ruleSet(name string) (*rules.RuleSet, error) {
 	text, err := r.readInput(name)
 	if err != nil {
 		return nil, err
 	}
-	file, err := components.ParseRuleFile(text)
+	file, err := rules.ParseRuleFile(text)
 	if err != nil {
 		return nil, usage("%s: %v", inputName(name), err)
 	}
-	rules, err := file.Compile()
-	if refused, ok := errors.AsType[*components.RuleError](err); ok {
+	compiled, err := file.Compile()
+	if refused, ok := errors.AsType[*rules.RuleError](err); ok {
 		return nil, usage("%s: route %d: refused at %s: %v", inputName(name), refused.ID, refused.Stage, refused.Err)
 	}
 	if err != nil {
 		return nil, usage("%s: %v", inputName(name), err)
 	}
-	for _, rule := range rules {
+	for _, rule := range compiled {
 		if len(rule.Missing) > 0 {
 			fmt.Fprintf(r.env.Stderr, "warning: route %d takes part in nothing: missing %s\n", rule.ID, strings.Join(rule.Missing, ", "))
 		}
 	}
-	set, err := components.NewRuleSet(rules)
+	set, err := rules.NewRuleSet(compiled)
 	if err != nil {
 		return nil, usage("%s: %v", inputName(name), err)
 	}
@@ -134,13 +134,13 @@ func (r *run) ruleSet(name string) (*components.RuleSet, error) {
 }
 
 // ruleEvent reads what the rules are tried on.
-func (r *run) ruleEvent(q *ruleQuestion) (*components.View, error) {
+func (r *run) ruleEvent(q *ruleQuestion) (*rules.View, error) {
 	if q.event != "" {
 		text, err := r.readInput(q.event)
 		if err != nil {
 			return nil, err
 		}
-		v, err := components.ParseEventFile(text)
+		v, err := rules.ParseEventFile(text)
 		if err != nil {
 			return nil, usage("%s: %v", inputName(q.event), err)
 		}
@@ -150,7 +150,7 @@ func (r *run) ruleEvent(q *ruleQuestion) (*components.View, error) {
 	if !ok {
 		method, url = "GET", method
 	}
-	e := components.EventFile{Method: method, URL: strings.TrimSpace(url)}
+	e := rules.EventFile{Method: method, URL: strings.TrimSpace(url)}
 	if !strings.Contains(e.URL, "://") {
 		return nil, usage("--request %q: give 'METHOD http://host/path'", q.request)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 	"github.com/fingerpost/fingerpost/messenger/component"
@@ -24,13 +25,13 @@ func TestMain(m *testing.M) { leaks.Main(m) }
 // router is a broker of the components of testdata/components/components.yaml.
 func router(t *testing.T) (broker *components.Broker, grpc, http string) {
 	t.Helper()
-	objects, err := components.ReadObjects("../../testdata/components/components.yaml")
+	file, err := objects.Read("../../testdata/components/components.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	core := admin.New(routetable.New(), admin.Options{})
 	node := forwarder.New(core, forwarder.Options{})
-	b, err := components.New(node, core, components.Options{Objects: objects, TTL: 5 * time.Second})
+	b, err := components.New(node, core, components.Options{Objects: file, TTL: 5 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
@@ -32,11 +34,11 @@ type adapterCall struct{ spec adapterSpec }
 func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	kind, name := e.Target.Type, e.Target.Name
 	switch {
-	case kind != TypeHTTPAdapter && kind != TypeDBAdapter: // Only components and adapters have routes.
+	case kind != objects.TypeHTTPAdapter && kind != objects.TypeDBAdapter: // Only components and adapters have routes.
 		return routed{}, fail(codeRouteNotFound, "")
 	case !c.dependsOn(kind, name):
 		return routed{}, fail(codeComponentMismatch, "")
-	case kind != TypeHTTPAdapter:
+	case kind != objects.TypeHTTPAdapter:
 		return routed{}, fail(codeUnsupportedAdapter, "%s", kind)
 	case !c.has(&e.Source):
 		return routed{}, fail(codeComponentMismatch, "")
@@ -78,7 +80,7 @@ func (x *streams) idlest(group string) (best *stream) {
 }
 
 // resolveAdapter puts variables and secrets into the adapter's templates.
-func resolveAdapter(a *HTTPAdapter, scope *Scope) (s adapterSpec, err error) {
+func resolveAdapter(a *objects.HTTPAdapter, scope *objects.Scope) (s adapterSpec, err error) {
 	s = adapterSpec{Headers: map[string]string{}, InsecureSkipVerify: a.InsecureSkipVerify, FollowRedirects: a.FollowRedirects}
 	if s.URL, err = scope.Resolve(a.URL); err != nil {
 		return s, fmt.Errorf("url: %w", err)
@@ -125,10 +127,10 @@ func (b *Broker) call(a *adapterCall, e *proto.Event, from sender) {
 // answerCall sends the response to a call to its source.
 func (b *Broker) answerCall(e, answer *proto.Event, left int64, from sender) {
 	answer.ID, answer.ParentID, answer.TTL, answer.Category = proto.NewID(), e.ID, left, proto.Response
-	answer.CreateTime, answer.Span, answer.Type = b.o.Now().UnixNano(), e.Span, TypeHTTP
+	answer.CreateTime, answer.Span, answer.Type = b.o.Now().UnixNano(), e.Span, rules.TypeHTTP
 	answer.HasContext, answer.Context, answer.HasSource, answer.Source = true, e.Context, true, b.web
 	answer.HasTarget, answer.Target = true, e.Source
-	in, f := b.inlets.Get().(*inlet), b.finders.Get().(*Finder)
+	in, f := b.inlets.Get().(*inlet), b.finders.Get().(*rules.Finder)
 	defer b.inlets.Put(in)
 	defer b.finders.Put(f)
 	b.send(in, f, answer, viaRequest, done{e, from})
@@ -246,7 +248,7 @@ func textValue(e *proto.Event, key string) string {
 	if !ok {
 		return ""
 	}
-	v, _ := ParseValue(text)
+	v, _ := rules.ParseValue(text)
 	s, _ := v.(string)
 	return s
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
@@ -23,7 +24,7 @@ func withOutside(t *testing.T, contentType string) *testBroker {
 
 func (s *standin) callEcho() *proto.Event {
 	e := s.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
-	e.Target.Type = TypeHTTPAdapter
+	e.Target.Type = objects.TypeHTTPAdapter
 	return s.request(e)
 }
 

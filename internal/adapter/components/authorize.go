@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
@@ -24,14 +26,14 @@ type Credentials struct {
 
 // account is the name of the account that the component has to have: its group's, or that of a part of the platform.
 func (c *Credentials) account() string {
-	if c.ID.Type == TypeKubeFox {
+	if c.ID.Type == objects.TypeKubeFox {
 		return c.ID.Group()
 	}
 	return c.Platform + "-" + c.ID.Name
 }
 
 // UseVerifiers replaces Options.Verifiers, for components that connect from now on.
-func (b *Broker) UseVerifiers(list []Verifier) { b.verifiers.Store(&list) }
+func (b *Broker) UseVerifiers(list []auth.Verifier) { b.verifiers.Store(&list) }
 
 // authorize checks, in this order, the platform, that the component is known, and that what it shows is that of its account.
 func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
@@ -65,7 +67,7 @@ func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 	for _, v := range *b.verifiers.Load() {
 		account, err := v.Verify(ctx, c.Token)
 		switch {
-		case errors.Is(err, ErrPass):
+		case errors.Is(err, auth.ErrPass):
 			continue
 		case err != nil:
 			return err

@@ -26,6 +26,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
@@ -46,9 +48,9 @@ func (s issuer) token(account string, expires time.Time) string {
 	return signed + "." + encode(ed25519.Sign(s.key, []byte(signed)))
 }
 
-func (s issuer) keySet(t *testing.T) *KeySet {
+func (s issuer) keySet(t *testing.T) *auth.KeySet {
 	public := base64.RawURLEncoding.EncodeToString(s.key.Public().(ed25519.PublicKey))
-	set, err := ParseJWKS(fmt.Appendf(nil, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":%q,"x":%q}]}`, s.kid, public))
+	set, err := auth.ParseJWKS(fmt.Appendf(nil, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":%q,"x":%q}]}`, s.kid, public))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,11 +90,11 @@ func TestTokensOfServiceAccounts(t *testing.T) {
 	if err := os.WriteFile(own, []byte("own\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	review, err := NewTokenReview(TokenReviewOptions{URL: api.URL, TokenFile: own, Namespace: "default"})
+	review, err := auth.NewTokenReview(auth.TokenReviewOptions{URL: api.URL, TokenFile: own, Namespace: "default"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := startBroker(t, Options{Verifiers: []Verifier{local.keySet(t), review}})
+	x := startBroker(t, Options{Verifiers: []auth.Verifier{local.keySet(t), review}})
 	for _, c := range []struct {
 		name, token string
 		ok          bool
@@ -145,11 +147,11 @@ func TestCertificatesOfComponents(t *testing.T) {
 			conn, err := grpc.NewClient("passthrough:///"+s.Addr().String(), grpc.WithTransportCredentials(credentials.NewTLS(c)), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(frames{})))
 			x.must(err)
 			defer conn.Close()
-			ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(t.Context(), "app", "hello", "component", "frontend", "hash", frontend.hash, "id", "x", "platform", "lab", "type", TypeKubeFox))
+			ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(t.Context(), "app", "hello", "component", "frontend", "hash", frontend.hash, "id", "x", "platform", "lab", "type", objects.TypeKubeFox))
 			defer cancel()
 			stream, err := conn.NewStream(ctx, &grpc.StreamDesc{StreamName: "Subscribe", ServerStreams: true, ClientStreams: true}, "/kubefox.proto.v1.Broker/Subscribe")
 			x.must(err)
-			me := &standin{t: t, id: proto.Component{Type: TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "x"}, stream: stream, ended: make(chan struct{})}
+			me := &standin{t: t, id: proto.Component{Type: objects.TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "x"}, stream: stream, ended: make(chan struct{})}
 			if err := me.register(who{}); (err == nil) != ok {
 				t.Errorf("got %v", err)
 			}
@@ -160,16 +162,16 @@ func TestCertificatesOfComponents(t *testing.T) {
 }
 
 func TestTheCauseOfARefusalSaysWhatToMend(t *testing.T) {
-	review, err := NewTokenReview(TokenReviewOptions{URL: kubernetes(t, nil).URL})
+	review, err := auth.NewTokenReview(auth.TokenReviewOptions{URL: kubernetes(t, nil).URL})
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := startBroker(t, Options{Verifiers: []Verifier{review}})
+	x := startBroker(t, Options{Verifiers: []auth.Verifier{review}})
 	for want, c := range map[string]Credentials{
 		"system:auth-delegator":                 {Token: newIssuer("any").token("a", time.Time{})},
 		`"alice", not "hello-frontend-aaaaaaa"`: {Certificate: &x509.Certificate{Subject: pkix.Name{CommonName: "alice"}}},
 	} {
-		c.Platform, c.ID = "lab", proto.Component{Type: TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash}
+		c.Platform, c.ID = "lab", proto.Component{Type: objects.TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash}
 		if err := x.b.authorize(t.Context(), &c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
@@ -42,7 +43,7 @@ func TestARegisteredRuleThatIsNone(t *testing.T) {
 	log := make(warnings, 100)
 	x := startBroker(t, Options{Log: log.log()})
 	w := backend
-	w.def = &Component{Type: TypeKubeFox, Routes: []ComponentRoute{{ID: 0, Rule: "`x`"}, {ID: 1, Rule: "Path(`/back`)"}}}
+	w.def = &objects.Component{Type: objects.TypeKubeFox, Routes: []objects.ComponentRoute{{ID: 0, Rule: "`x`"}, {ID: 1, Rule: "Path(`/back`)"}}}
 	for path, s := range map[string]*standin{"/prod/hello": x.connect(frontend), "/back": x.connect(w)} {
 		s.handler = func(r *received) { s.respond(r, 200, "ok", nil) }
 		if got := x.get(path); got != "200 ok" {
@@ -122,7 +123,7 @@ func TestAnEventThatIsTooLargeByItsValues(t *testing.T) {
 func TestARegistrationThatNeedsWhatIsNotThere(t *testing.T) {
 	x := startBroker(t, Options{})
 	w := backend
-	w.def = &Component{Type: TypeKubeFox, Routes: []ComponentRoute{{ID: 0, Rule: "Path(`/{{.Vars.none}}`)"}, {ID: 1, Rule: "Path(`/back`)"}}}
+	w.def = &objects.Component{Type: objects.TypeKubeFox, Routes: []objects.ComponentRoute{{ID: 0, Rule: "Path(`/{{.Vars.none}}`)"}, {ID: 1, Rule: "Path(`/back`)"}}}
 	x.connect(w)
 	f := x.connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
@@ -163,7 +164,7 @@ func TestAFullQueueIsLoggedOnce(t *testing.T) {
 	log := make(warnings, 100)
 	x := startBroker(t, Options{Log: log.log(), Queue: 1})
 	s := newStream(x.b) // without a writer
-	s.id = proto.Component{Type: TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "deaf"}
+	s.id = proto.Component{Type: objects.TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "deaf"}
 	s.key = s.id.Key()
 	x.b.streams.put(s)
 	defer x.b.leave(s)

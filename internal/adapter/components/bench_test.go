@@ -16,7 +16,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -35,7 +37,7 @@ func BenchmarkComponentToComponent(b *testing.B) {
 	x := startBroker(b, Options{})
 	make := func(w who) *stream {
 		s := newStream(x.b)
-		s.id = proto.Component{Type: TypeKubeFox, App: w.app, Name: w.name, Hash: w.hash, ID: randomID()}
+		s.id = proto.Component{Type: objects.TypeKubeFox, App: w.app, Name: w.name, Hash: w.hash, ID: randomID()}
 		s.key = s.id.Key()
 		x.b.streams.put(s)
 		x.must(x.b.join(s))
@@ -46,13 +48,13 @@ func BenchmarkComponentToComponent(b *testing.B) {
 	defer x.b.leave(from)
 	defer x.b.leave(to)
 	e := &proto.Event{
-		ID: proto.NewID(), ParentID: proto.NewID(), Type: TypeHTTP, Category: proto.Request, CreateTime: 1 << 60, TTL: int64(time.Minute), ContentType: "text/plain", Content: []byte("hello"),
+		ID: proto.NewID(), ParentID: proto.NewID(), Type: rules.TypeHTTP, Category: proto.Request, CreateTime: 1 << 60, TTL: int64(time.Minute), ContentType: "text/plain", Content: []byte("hello"),
 		HasContext: true, Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}, HasSource: true, Source: from.id,
-		HasTarget: true, Target: proto.Component{Type: TypeKubeFox, Name: "backend"},
+		HasTarget: true, Target: proto.Component{Type: objects.TypeKubeFox, Name: "backend"},
 		Values: []proto.Entry{{Key: "list", Value: []byte(`["a","b"]`)}, {Key: "map", Value: []byte(`{"k":["v","w"],"l":[]}`)}, {Key: "n", Value: []byte("1.5")}, {Key: "none", Value: []byte("null")}, {Key: "two", Value: []byte("2")}, {Key: "yes", Value: []byte("true")}},
 	}
 	m := e.Append(nil, proto.D4)
-	in, f := x.b.newInlet(1000), NewFinder()
+	in, f := x.b.newInlet(1000), rules.NewFinder()
 	b.ReportAllocs()
 	start := cpu()
 	n := 0
@@ -109,7 +111,7 @@ func BenchmarkRequest(b *testing.B) {
 			b.Fatal(err)
 		}
 		h := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			q := MapRequest(r)
+			q := rules.MapRequest(r)
 			e := (&Broker{o: Options{}.withDefaults()}).requestOf(&q, r)
 			var answer frame
 			if err := conn.Invoke(r.Context(), "/s/m", frame(e.Append(nil, proto.D4)), &answer); err != nil {
@@ -125,8 +127,8 @@ func BenchmarkRequest(b *testing.B) {
 }
 
 // requestOf is the event of a request without a body.
-func (b *Broker) requestOf(q *Request, r *http.Request) *proto.Event {
-	b.now.Store(&situation{objects: &Objects{Platform: "lab"}, released: &released{}})
+func (b *Broker) requestOf(q *rules.Request, r *http.Request) *proto.Event {
+	b.now.Store(&situation{objects: &objects.Objects{Platform: "lab"}, released: &released{}})
 	return b.requestEvent(q, r, nil)
 }
 

@@ -10,30 +10,32 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // bound is a deployment in an environment: rules resolved, problems found. It is immutable.
 type bound struct {
 	contextKey
-	Scope
+	objects.Scope
 
-	d         *Deployment
+	d         *objects.Deployment
 	app       string // of the deployment, cleaned
-	problems  []Problem
+	problems  []objects.Problem
 	ailing    map[string]*Failure // by component, where all problems come of registrations: the other components work
 	invalid   error               // a rule was refused
 	leftOut   error               // the first rule of a registration that was: the others work without it
 	routes    []*boundRoute
-	rules     map[string][]*Rule       // by the name that the deployment has for a component
+	rules     map[string][]*rules.Rule // by the name that the deployment has for a component
 	hasRoutes map[string]bool          // by the name of a component
 	env       map[string][]proto.Entry // what each component is told of the environment, by its name
 }
 
 // boundRoute is a route of a component, in a deployment and an environment.
 type boundRoute struct {
-	*Rule
+	*rules.Rule
 	in     *bound
 	name   string // of the component
 	when   string // of its rows
@@ -43,7 +45,7 @@ type boundRoute struct {
 }
 
 // bind makes a deployment work in an environment. notFound says which of the two is not there, or what one of them names.
-func bind(o *Objects, k contextKey) (b *bound, notFound error) {
+func bind(o *objects.Objects, k contextKey) (b *bound, notFound error) {
 	ve := o.VirtualEnvironments[k.environment]
 	if ve == nil {
 		return nil, fmt.Errorf("VirtualEnvironment %q not found", k.environment)
@@ -56,14 +58,14 @@ func bind(o *Objects, k contextKey) (b *bound, notFound error) {
 	if err != nil {
 		return nil, err
 	}
-	b = &bound{contextKey: k, Scope: scope, d: d, app: CleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
+	b = &bound{contextKey: k, Scope: scope, d: d, app: objects.CleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
 	b.rules = b.bindRoutes()
 	b.problems = b.problemsOf(slices.Sorted(maps.Keys(d.Components))...)
 	return b, nil
 }
 
 // problemsOf are the problems of some components.
-func (b *bound) problemsOf(names ...string) []Problem {
+func (b *bound) problemsOf(names ...string) []objects.Problem {
 	return b.Problems(b.deployment, b.d, names, b.rules)
 }
 
@@ -72,19 +74,19 @@ func (b *bound) confine() {
 	b.ailing = map[string]*Failure{}
 	for name := range b.d.Components {
 		if list := b.problemsOf(name); len(list) > 0 {
-			b.ailing[CleanName(name)] = fail(codeInvalid, "%s", ProblemsYAML(list))
+			b.ailing[objects.CleanName(name)] = fail(codeInvalid, "%s", objects.ProblemsYAML(list))
 		}
 	}
 }
 
 // bindRoutes compiles the routes of all components, in the order of the components' names.
-func (b *bound) bindRoutes() map[string][]*Rule {
-	compiled := map[string][]*Rule{}
+func (b *bound) bindRoutes() map[string][]*rules.Rule {
+	compiled := map[string][]*rules.Rule{}
 	for _, name := range slices.Sorted(maps.Keys(b.d.Components)) {
 		c := b.d.Components[name]
 		target := b.d.ComponentID(name)
 		for _, r := range c.Routes {
-			rule, err := CompileRule(r.ID, r.Rule, b.Vars)
+			rule, err := rules.CompileRule(r.ID, r.Rule, b.Vars)
 			if err != nil {
 				err = fmt.Errorf("component %s: %w", name, err)
 				if c.Registered() {
@@ -104,7 +106,7 @@ func (b *bound) bindRoutes() map[string][]*Rule {
 }
 
 // environmentOf is what a component is told of the environment: the variables of its schema, as JSON text; null is one that is not there.
-func (b *bound) environmentOf(c *Component) []proto.Entry {
+func (b *bound) environmentOf(c *objects.Component) []proto.Entry {
 	var list []proto.Entry
 	for _, name := range slices.Sorted(maps.Keys(c.EnvVarSchema)) {
 		text, err := json.Marshal(b.Vars[name])
@@ -117,12 +119,12 @@ func (b *bound) environmentOf(c *Component) []proto.Entry {
 }
 
 // component finds a component of the deployment.
-func (b *bound) component(name string) *Component {
+func (b *bound) component(name string) *objects.Component {
 	if c := b.d.Components[name]; c != nil {
 		return c
 	}
 	for n, c := range b.d.Components {
-		if CleanName(n) == name {
+		if objects.CleanName(n) == name {
 			return c
 		}
 	}
@@ -187,21 +189,21 @@ func routeOf(routes map[string]*boundRoute, row *routetable.Route) *boundRoute {
 type released struct {
 	rows     []routetable.Route
 	routes   map[string]*boundRoute // by origin
-	problems []Problem              // apps that are left out, equal rules, and what contexts lack
+	problems []objects.Problem      // apps that are left out, equal rules, and what contexts lack
 	apps     map[string]releasedApp // by the name of the object
 }
 
 // releasedApp is a release, and what became of it.
 type releasedApp struct {
-	Release
-	at  Cause
+	objects.Release
+	at  objects.Cause
 	in  *bound
 	err error // why it is left out; in may be nil then
 }
 
 // release binds all that is released: environment by environment, app by app, in the order of their names. An app with a rule that is refused, a deployment that
 // is not available or an object that is not there is left out, and told.
-func release(o *Objects, bind func(contextKey) (*bound, error)) *released {
+func release(o *objects.Objects, bind func(contextKey) (*bound, error)) *released {
 	r := &released{routes: map[string]*boundRoute{}, apps: map[string]releasedApp{}}
 	first := map[string]*boundRoute{}
 	for _, ve := range slices.Sorted(maps.Keys(o.VirtualEnvironments)) {
@@ -221,10 +223,10 @@ func release(o *Objects, bind func(contextKey) (*bound, error)) *released {
 			case !b.d.IsAvailable():
 				err = fmt.Errorf("AppDeployment %q is not available", name)
 			}
-			at := Cause{Kind: "VirtualEnvironment", Name: ve, Path: "$.spec.release.apps." + app, Value: name}
+			at := objects.Cause{Kind: "VirtualEnvironment", Name: ve, Path: "$.spec.release.apps." + app, Value: name}
 			r.apps["release/"+ve+"/"+app] = releasedApp{x, at, b, err}
 			if err != nil {
-				r.problems = append(r.problems, Problem{[]Cause{at}, err.Error(), "ReleaseInvalid"})
+				r.problems = append(r.problems, objects.Problem{Type: "ReleaseInvalid", Message: err.Error(), Causes: []objects.Cause{at}})
 				continue
 			}
 			r.problems = append(r.problems, b.problems...)
@@ -246,12 +248,15 @@ func (r *released) conflicts(b *bound, first map[string]*boundRoute) {
 			first[x.Resolved] = x
 			continue
 		}
-		r.problems = append(r.problems, Problem{[]Cause{routeCause(o), routeCause(x)}, "the rules are equal: the first takes all", RouteConflict})
+		r.problems = append(r.problems, objects.Problem{
+			Type: objects.RouteConflict, Message: "the rules are equal: the first takes all",
+			Causes: []objects.Cause{routeCause(o), routeCause(x)},
+		})
 	}
 }
 
-func routeCause(r *boundRoute) Cause {
-	return Cause{
+func routeCause(r *boundRoute) objects.Cause {
+	return objects.Cause{
 		Kind: "AppDeployment", Name: r.in.deployment, ObservedGeneration: 1, Value: r.in.environment + ": " + r.Resolved,
 		Path: fmt.Sprintf("$.spec.components.%s.routes[%d]", r.name, r.ID),
 	}

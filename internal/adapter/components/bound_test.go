@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 )
 
 const lab = `
@@ -32,9 +34,9 @@ components:
   - {app: hello, name: backend, hash: bbbbbbbbbbbb, token: backend-token}
 `
 
-func parseObjects(t testing.TB, text string) *Objects {
+func parseObjects(t testing.TB, text string) *objects.Objects {
 	t.Helper()
-	o, err := Parse([]byte(text))
+	o, err := objects.Parse([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +47,7 @@ func TestObjects(t *testing.T) {
 	o := parseObjects(t, lab)
 	b, err := bind(o, contextKey{environment: "qa", deployment: "hello-main"})
 	if err != nil || len(b.problems) > 0 || b.invalid != nil {
-		t.Fatalf("%v, %s, %v", err, ProblemsYAML(b.problems), b.invalid)
+		t.Fatalf("%v, %s, %v", err, objects.ProblemsYAML(b.problems), b.invalid)
 	}
 	if got := fmt.Sprintf("%s %s", b.env["backend"][0], b.env["backend"][1]); got != `{n 3} {who "World"}` {
 		t.Errorf("env of the backend: %s", got)
@@ -55,7 +57,7 @@ func TestObjects(t *testing.T) {
 	}
 	r := releaseAll(o)
 	if len(r.problems) > 0 || len(r.rows) != 2 || r.rows[0].Pattern != "web://prod/hello" || r.rows[1].Pattern != "web://prod/%*" {
-		t.Errorf("released: %s, %+v", ProblemsYAML(r.problems), r.rows)
+		t.Errorf("released: %s, %+v", objects.ProblemsYAML(r.problems), r.rows)
 	}
 	if text := fmt.Sprintf("%v %+v %#v", o.Environments["qa"], o.Environments["qa"], o.Components[0].Token); strings.Contains(text, "hidden") || strings.Contains(text, "-token") {
 		t.Errorf("a secret is shown: %s", text)
@@ -91,7 +93,7 @@ func TestObjectsRefused(t *testing.T) {
 		if text == lab {
 			t.Fatalf("%q is not in the file", c.from)
 		}
-		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := objects.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.to, err, c.want)
 		}
 	}
@@ -122,7 +124,7 @@ func TestProblems(t *testing.T) {
 			if text := strings.Join(got, "; "); text != c.want {
 				t.Errorf("got  %s\nwant %s", text, c.want)
 			}
-			if text := ProblemsYAML(b.problems); c.want != "" && (!strings.Contains(text, "path: $.spec.") || !strings.Contains(text, "type: "+b.problems[0].Type)) {
+			if text := objects.ProblemsYAML(b.problems); c.want != "" && (!strings.Contains(text, "path: $.spec.") || !strings.Contains(text, "type: "+b.problems[0].Type)) {
 				t.Errorf("as YAML: %s", text)
 			}
 		})
@@ -138,7 +140,7 @@ func TestReleaseProblems(t *testing.T) {
 		want           []string
 	}{
 		{"two environments", "subPath: qa", "subPath: qa", 4, nil},
-		{"one route in two environments", "subPath: qa", "subPath: prod", 4, []string{RouteConflict, RouteConflict}},
+		{"one route in two environments", "subPath: qa", "subPath: prod", 4, []string{objects.RouteConflict, objects.RouteConflict}},
 		{"not available", "app: hello", "app: hello\n    available: false", 0, []string{"ReleaseInvalid", "ReleaseInvalid"}},
 		{"a bad rule", "PathPrefix", "PathSuffix", 0, []string{"ReleaseInvalid", "ReleaseInvalid"}},
 		{"a stable environment without a version", "policy: testing, vars: {who: Universe", "policy: stable, vars: {who: Universe", 2, []string{"ReleaseInvalid"}},
@@ -152,7 +154,7 @@ func TestReleaseProblems(t *testing.T) {
 				got = append(got, p.Type)
 			}
 			if len(r.rows) != c.rows || !slices.Equal(got, c.want) {
-				t.Errorf("%d rows, %s", len(r.rows), ProblemsYAML(r.problems))
+				t.Errorf("%d rows, %s", len(r.rows), objects.ProblemsYAML(r.problems))
 			}
 		})
 	}
@@ -161,17 +163,17 @@ func TestReleaseProblems(t *testing.T) {
 func FuzzObjects(f *testing.F) {
 	f.Add(lab, "qa", "hello-main")
 	f.Fuzz(func(t *testing.T, text, environment, deployment string) {
-		o, err := Parse([]byte(text))
+		o, err := objects.Parse([]byte(text))
 		if err != nil {
 			return
 		}
 		releaseAll(o)
 		if b, err := bind(o, contextKey{environment: environment, deployment: deployment}); err == nil {
-			ProblemsYAML(b.problems)
+			objects.ProblemsYAML(b.problems)
 		}
 	})
 }
 
-func releaseAll(o *Objects) *released {
+func releaseAll(o *objects.Objects) *released {
 	return release(o, func(k contextKey) (*bound, error) { return bind(o, k) })
 }

@@ -13,7 +13,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/auth"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/nats"
@@ -22,17 +25,17 @@ import (
 
 // Options of a broker. The zero value of each field but Objects works.
 type Options struct {
-	Objects       *Objects
-	MaxEvent      int           // bytes of an event's content; 0 is 5 MiB
-	TTL           time.Duration // of requests that come in; 0 is 60 s
-	ExpiredStatus int           // of an HTTP request that was not answered within its ttl; 0 is 503
-	Queue         int           // events in the line of one stream; 0 is 1000
-	Verifiers     []Verifier    // how tokens that no identity of Objects lists are judged: the first that does not pass on decides
-	NATS          *nats.Conn    // to other brokers; nil: there are none. It is not closed here
-	Current       bool          // events go to other brokers by the subjects of today's brokers, which keep nothing; else by JetStream
-	Between       proto.Dialect // of values on their way to other brokers; those that come may have either
-	Hash          string        // of this build, for the broker's own name; empty is "fingerpost"
-	Log           *slog.Logger  // nil: no log
+	Objects       *objects.Objects
+	MaxEvent      int             // bytes of an event's content; 0 is 5 MiB
+	TTL           time.Duration   // of requests that come in; 0 is 60 s
+	ExpiredStatus int             // of an HTTP request that was not answered within its ttl; 0 is 503
+	Queue         int             // events in the line of one stream; 0 is 1000
+	Verifiers     []auth.Verifier // how tokens that no identity of Objects lists are judged: the first that does not pass on decides
+	NATS          *nats.Conn      // to other brokers; nil: there are none. It is not closed here
+	Current       bool            // events go to other brokers by the subjects of today's brokers, which keep nothing; else by JetStream
+	Between       proto.Dialect   // of values on their way to other brokers; those that come may have either
+	Hash          string          // of this build, for the broker's own name; empty is "fingerpost"
+	Log           *slog.Logger    // nil: no log
 	Now           func() time.Time
 }
 
@@ -88,7 +91,7 @@ type Broker struct {
 	contexts atomic.Pointer[map[contextKey]*pairing]
 	registry registry
 
-	verifiers atomic.Pointer[[]Verifier]
+	verifiers atomic.Pointer[[]auth.Verifier]
 	draining  atomic.Bool
 
 	turns          atomic.Uint64 // odd while rows change: see turn
@@ -107,9 +110,9 @@ type Broker struct {
 
 // situation is the objects in force, and what is released by them. It is immutable.
 type situation struct {
-	file     *Objects
+	file     *objects.Objects
 	held     map[string]string // objects that the table holds, by name
-	objects  *Objects          // both
+	objects  *objects.Objects  // both
 	left     map[string]error  // of held, what is not in objects, and why
 	released *released
 }
@@ -125,16 +128,16 @@ type pairing struct {
 func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	o = o.withDefaults()
 	b := &Broker{o: o, log: o.Log, node: node, core: core}
-	b.id = proto.Component{Type: TypeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
+	b.id = proto.Component{Type: objects.TypeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
 	b.id.BrokerID = b.id.ID
 	b.memory = node.Budget().Account("components")
-	b.web = proto.Component{Type: TypeHTTPAdapter, Name: "genesis", Hash: o.Hash, ID: randomID(), BrokerID: b.id.ID}
+	b.web = proto.Component{Type: objects.TypeHTTPAdapter, Name: "genesis", Hash: o.Hash, ID: randomID(), BrokerID: b.id.ID}
 	b.UseVerifiers(o.Verifiers)
 	b.webKey = b.web.Key()
 	b.inlets.New = func() any { return b.newInlet(o.Queue) }
-	b.finders.New = func() any { return NewFinder() }
+	b.finders.New = func() any { return rules.NewFinder() }
 	b.contexts.Store(&map[contextKey]*pairing{})
-	b.now.Store(&situation{objects: &Objects{}, released: &released{}})
+	b.now.Store(&situation{objects: &objects.Objects{}, released: &released{}})
 	b.objectsChanged = make(chan struct{}, 1)
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	node.Handle("grpc", &b.streams)
@@ -206,12 +209,12 @@ func (b *Broker) Close() {
 var caller = admin.Caller{Via: "components"}
 
 // Use puts other objects of the file in force. Where one that an operator put does not go with them, nothing is changed.
-func (b *Broker) Use(file *Objects) error {
+func (b *Broker) Use(file *objects.Objects) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now.Load()
 	next := b.situation(file, now.held)
-	for _, name := range DependencyOrder(now.held) {
+	for _, name := range objects.DependencyOrder(now.held) {
 		if err := next.left[name]; err != nil && now.left[name] == nil {
 			return fmt.Errorf("%s, which an operator put, does not go with it: %w", name, err)
 		}
@@ -253,9 +256,9 @@ func (b *Broker) noteChange(c routetable.Change) {
 }
 
 // situation is what the objects of the file and those that the table holds make together.
-func (b *Broker) situation(file *Objects, held map[string]string) *situation {
+func (b *Broker) situation(file *objects.Objects, held map[string]string) *situation {
 	s := &situation{file: file, held: held}
-	s.objects, s.left = Layer(file, held)
+	s.objects, s.left = objects.Layer(file, held)
 	s.released = release(s.objects, func(k contextKey) (*bound, error) { return b.bind(s.objects, k) })
 	return s
 }
@@ -312,7 +315,7 @@ func contextOrigin(k contextKey) string {
 }
 
 // bind is the function bind, with the routes that components registered where the deployment gives none.
-func (b *Broker) bind(o *Objects, k contextKey) (*bound, error) {
+func (b *Broker) bind(o *objects.Objects, k contextKey) (*bound, error) {
 	d := o.Deployments[k.deployment]
 	if d == nil {
 		return bind(o, k)
@@ -387,7 +390,7 @@ func oldestContext(all map[contextKey]*pairing) (oldest contextKey) {
 func (x *bound) failure() *Failure {
 	switch {
 	case len(x.problems) > 0 && x.ailing == nil:
-		return fail(codeInvalid, "%s", ProblemsYAML(x.problems))
+		return fail(codeInvalid, "%s", objects.ProblemsYAML(x.problems))
 	case x.invalid != nil:
 		return fail(codeUnexpected, "%v", x.invalid)
 	}
@@ -433,24 +436,24 @@ func (b *Broker) forgetBefore(t time.Time) {
 }
 
 // Problems are those of what is released: apps that are left out, and why.
-func (b *Broker) Problems() []Problem { return b.now.Load().released.problems }
+func (b *Broker) Problems() []objects.Problem { return b.now.Load().released.problems }
 
 var errShutdown = errors.New("the broker ends")
 
 // registry is what components said of themselves when they registered, by name and hash.
 type registry struct {
 	mu    sync.Mutex
-	known map[string]*Component // by app/name@hash, the whole hash
+	known map[string]*objects.Component // by app/name@hash, the whole hash
 }
 
 // note keeps a registration, and tells whether it gives deployments something else than the one before.
-func (r *registry) note(c *proto.Component, def *Component) (changed bool) {
+func (r *registry) note(c *proto.Component, def *objects.Component) (changed bool) {
 	key := c.App + "/" + c.Name + "@" + c.Hash
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.known[key]
 	if r.known == nil {
-		r.known = map[string]*Component{}
+		r.known = map[string]*objects.Component{}
 	}
 	r.known[key] = def
 	if old == nil {
@@ -459,17 +462,17 @@ func (r *registry) note(c *proto.Component, def *Component) (changed bool) {
 	return !sameDefinition(old, def)
 }
 
-func sameDefinition(a, b *Component) bool {
+func sameDefinition(a, b *objects.Component) bool {
 	return fmt.Sprintf("%+v", *a) == fmt.Sprintf("%+v", *b)
 }
 
 // complete gives the deployment with the routes, variables and dependencies that components registered, for those that it gives no routes.
-func (r *registry) complete(d *Deployment) *Deployment {
+func (r *registry) complete(d *objects.Deployment) *objects.Deployment {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var n *Deployment
+	var n *objects.Deployment
 	for name, c := range d.Components {
-		def := r.known[CleanName(d.App)+"/"+CleanName(name)+"@"+c.Hash]
+		def := r.known[objects.CleanName(d.App)+"/"+objects.CleanName(name)+"@"+c.Hash]
 		if c.Routes != nil || def == nil {
 			continue
 		}

@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 )
 
 // hello serves the deployment hello-main: the frontend asks the backend whom to greet.
@@ -73,7 +75,7 @@ func TestWhatAComponentGets(t *testing.T) {
 		done <- body
 	}()
 	r := f.takes(0)
-	if r.route != 1 || string(r.Content) != "body" || r.ContentType != "text/x" || r.Type != TypeHTTP || r.Category != proto.Request || len(r.ID) != 36 {
+	if r.route != 1 || string(r.Content) != "body" || r.ContentType != "text/x" || r.Type != rules.TypeHTTP || r.Category != proto.Request || len(r.ID) != 36 {
 		t.Errorf("%+v", r)
 	}
 	for key, want := range map[string]string{
@@ -156,8 +158,8 @@ func TestEventsOfComponents(t *testing.T) {
 		{"a target of another app whose name has routes here", func(e *proto.Event) {
 			e.Target.App, e.Target.Name, e.Values = "other", "frontend", []proto.Entry{{Key: "path", Value: []byte(`"/qa/hello"`)}}
 		}, "502 component mismatch"},
-		{"the broker as target", func(e *proto.Event) { e.Target = proto.Component{Type: TypeBroker, Name: "broker"} }, "404 route not found"},
-		{"an adapter that nobody depends on", func(e *proto.Event) { e.Target = proto.Component{Type: TypeHTTPAdapter, Name: "none"} }, "502 component mismatch"},
+		{"the broker as target", func(e *proto.Event) { e.Target = proto.Component{Type: objects.TypeBroker, Name: "broker"} }, "404 route not found"},
+		{"an adapter that nobody depends on", func(e *proto.Event) { e.Target = proto.Component{Type: objects.TypeHTTPAdapter, Name: "none"} }, "502 component mismatch"},
 		{"an environment that is not there", func(e *proto.Event) { e.Context.Environment = "none" }, `404 not found: VirtualEnvironment "none" not found`},
 		{"no target, and no route", func(e *proto.Event) { e.HasTarget = false }, "404 route not found"},
 	} {
@@ -394,7 +396,7 @@ func TestHTTPAdapter(t *testing.T) {
 	base := &proto.Event{ID: proto.NewID(), TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}
 	call := func(path string) *proto.Event {
 		e := f.child(base, "echo")
-		e.Target.Type, e.Type = TypeHTTPAdapter, TypeHTTP
+		e.Target.Type, e.Type = objects.TypeHTTPAdapter, rules.TypeHTTP
 		e.Values = []proto.Entry{{Key: "url", Value: jsonText("http://ignored" + path)}, {Key: "method", Value: []byte(`"POST"`)}}
 		return f.request(e)
 	}
@@ -410,7 +412,7 @@ func TestHTTPAdapter(t *testing.T) {
 		}
 	}
 	flat := f.child(base, "echo")
-	flat.Target.Type, flat.Values = TypeHTTPAdapter, []proto.Entry{{Key: "header", Value: []byte(`{"X-B":"1"}`)}}
+	flat.Target.Type, flat.Values = objects.TypeHTTPAdapter, []proto.Entry{{Key: "header", Value: []byte(`{"X-B":"1"}`)}}
 	if got := errorOf(f.request(flat)); got != "400 invalid: the event's header is no map of lists of texts" {
 		t.Errorf("headers of another shape: %s", got)
 	}
@@ -470,7 +472,7 @@ func TestRoutesOfTheRegistration(t *testing.T) {
 		t.Errorf("before: %s", got)
 	}
 	w := frontend
-	w.def = &Component{Type: TypeKubeFox, Routes: []ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
+	w.def = &objects.Component{Type: objects.TypeKubeFox, Routes: []objects.ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
 	f := x.connect(w)
 	f.handler = func(r *received) { f.respond(r, 200, fmt.Sprint(r.route), nil) }
 	if got := x.get("/prod/hello"); got != "200 4" {
@@ -621,7 +623,7 @@ func TestDialectThatWasNotUnderstood(t *testing.T) {
 func TestBadBeginnings(t *testing.T) {
 	x := startBroker(t, Options{})
 	for name, change := range map[string]func(e *proto.Event){
-		"no registration": func(e *proto.Event) { e.Type = TypeHTTP },
+		"no registration": func(e *proto.Event) { e.Type = rules.TypeHTTP },
 		"no request":      func(e *proto.Event) { e.Category = proto.Message },
 		"no JSON":         func(e *proto.Event) { e.Content = []byte("x") },
 		"another type":    func(e *proto.Event) { e.ContentType = "text/plain" },

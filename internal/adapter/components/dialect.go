@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
@@ -80,7 +81,7 @@ func (s *stream) chooseDialect(setting string, seen proto.Dialects) (env []proto
 	}
 	s.dialect = s.b.dialects.of(&s.id)
 	s.learn(seen)
-	if s.learned || !s.isKit || s.id.Type != TypeKubeFox {
+	if s.learned || !s.isKit || s.id.Type != objects.TypeKubeFox {
 		return nil
 	}
 	s.probed, s.tried = true, s.b.o.Now()

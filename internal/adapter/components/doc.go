@@ -1,5 +1,17 @@
-// Package components is the broker of components: programs that take events over gRPC streams, and get those that the rules of their routes fit.
+// Package components is the KubeFox component broker. It routes events between components, which
+// connect by gRPC streams, and turns HTTP requests into events.
 //
-// Read Match in match.go first: which route an event goes to. A rule (rule.go) becomes rows of the route table, a pattern of the address web:<environment>/<deployment>/<path> with
-// the rule as predicate, and the table finds the row.
+// Read first: readLoop in streamread.go. An event takes this path:
+//
+//  1. grpc-go serves the port (grpcserver.go), and handleSubscribe admits the stream (subscribe.go).
+//     Requests come from net/http instead (gateway.go), and other brokers' events from NATS (nats.go).
+//  2. The stream's reader parses the event in place (package proto) and checks its source.
+//  3. Broker.send (send.go) has route.go find the target, and passes the event through the node, or
+//     straight to the replica that it names.
+//  4. The target's writer takes it from the send queue and sends it in that stream's dialect
+//     (streamwrite.go, dialect.go). A request is then pending until it is answered (pending.go).
+//
+// Package objects holds the configuration, package rules the rule language, and package auth the
+// token verifiers. bound.go makes routes of a deployment in an environment, and edit.go changes
+// objects and routes in one change of the table.
 package components

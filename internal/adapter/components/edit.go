@@ -9,6 +9,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -24,7 +25,7 @@ type Edit struct {
 // Edited is what an edit did.
 type Edited struct {
 	routetable.Change
-	Warnings []Problem // that are there and refuse nothing
+	Warnings []objects.Problem // that are there and refuse nothing
 }
 
 // maxPut is the longest text of an edit.
@@ -61,13 +62,13 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 			return Edited{}, admin.Refuse(admin.StatusBadRequest, "%v", err)
 		}
 	}
-	for _, name := range DependencyOrder(next) {
+	for _, name := range objects.DependencyOrder(next) {
 		if err := s.left[name]; err != nil && now.left[name] == nil {
 			return Edited{}, admin.Refuse(admin.StatusConflict, "%s needs what this takes away: %v", name, err)
 		}
 	}
 	worse := newProblems(s.problems(), now.problems())
-	if refused := slices.DeleteFunc(slices.Clone(worse), func(p Problem) bool { return p.Type == RouteConflict }); len(refused) > 0 {
+	if refused := slices.DeleteFunc(slices.Clone(worse), func(p objects.Problem) bool { return p.Type == objects.RouteConflict }); len(refused) > 0 {
 		return Edited{}, &admin.Error{Status: admin.StatusBadRequest, Text: "refused: " + problemWords(refused), Err: &ProblemsError{refused}}
 	}
 	out := Edited{Warnings: append(worse, newProblems(b.absences(s), b.absences(now))...)}
@@ -82,12 +83,12 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 }
 
 // ProblemsError is why a change of objects was refused.
-type ProblemsError struct{ Problems []Problem }
+type ProblemsError struct{ Problems []objects.Problem }
 
 func (e *ProblemsError) Error() string { return problemWords(e.Problems) }
 
 // puts takes the text apart, and says which role its objects need.
-func (x *Edit) puts(file *Objects) (texts map[string]string, role admin.Role, err error) {
+func (x *Edit) puts(file *objects.Objects) (texts map[string]string, role admin.Role, err error) {
 	if len(x.Put) > maxPut {
 		return nil, 0, fmt.Errorf("%d bytes: at most %d in one change", len(x.Put), maxPut)
 	}
@@ -160,7 +161,7 @@ func words(changes map[string]string) string {
 func releaseWords(name, text string) (words string, is bool) {
 	rest, is := strings.CutPrefix(name, "release/")
 	environment, app, ok := strings.Cut(rest, "/")
-	var r Release
+	var r objects.Release
 	if !is || !ok || yaml.Unmarshal([]byte(text), &r) != nil {
 		return "", false
 	}
@@ -179,12 +180,12 @@ func changesOf(held, changes map[string]string) (list []routetable.ObjectChange)
 }
 
 // problems returns the problems of the releases and of the objects themselves.
-func (s *situation) problems() []Problem {
+func (s *situation) problems() []objects.Problem {
 	return slices.Concat(s.released.problems, s.objects.Problems())
 }
 
 // newProblems are those of a list that are not in another.
-func newProblems(list, old []Problem) (fresh []Problem) {
+func newProblems(list, old []objects.Problem) (fresh []objects.Problem) {
 	known := map[string]bool{}
 	for _, p := range old {
 		known[p.Summary()] = true
@@ -201,7 +202,7 @@ func newProblems(list, old []Problem) (fresh []Problem) {
 // maxProblemWords is how many problems a refusal names.
 const maxProblemWords = 10
 
-func problemWords(list []Problem) string {
+func problemWords(list []objects.Problem) string {
 	var parts []string
 	for i := range list {
 		if i == maxProblemWords {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -161,7 +162,7 @@ func TestFileAndOperators(t *testing.T) {
 		t.Errorf("after the refusal: %s", got)
 	}
 	// A file that was changed while the router was away is used as far as it goes.
-	o, left := Layer(parseObjects(t, without), x.core.Table().Snapshot().Objects())
+	o, left := objects.Layer(parseObjects(t, without), x.core.Table().Snapshot().Objects())
 	if o.VirtualEnvironments["extra"] == nil || len(left) != 1 || left["release/prod/hello"] == nil {
 		t.Errorf("got %v, left %v", slices.Collect(maps.Keys(o.VirtualEnvironments)), left)
 	}
@@ -196,35 +197,13 @@ func TestObjectsShowNoSecrets(t *testing.T) {
 		if o.Origin != "file" && !strings.Contains(o.Text, "{file: pw.txt}") && !strings.Contains(o.Text, "file: pw.txt") {
 			t.Errorf("%s does not show where its secret is: %s", o.Name, o.Text)
 		}
-		part, err := Part(o.Name, o.Text)
+		part, err := objects.Part(o.Name, o.Text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if texts, err := splitObjects([]byte(part)); err != nil || texts[o.Name] != o.Text {
-			t.Errorf("%s: put again it is %q, %v, not %q", o.Name, texts[o.Name], err, o.Text)
-		}
-	}
-}
-
-// Secrets that are merged into others, and comments, are not shown either; nor are secrets in the wrong place, by what is said about that.
-func TestSecretsInOddPlaces(t *testing.T) {
-	texts, err := splitObjects([]byte("x: &x {pw: hidden}\nenvironments:\n  # hidden\n  e: {secrets: {<<: *x, b: hidden}} # hidden\n  f: {secrets: {<<: [*x, {<<: {c: hidden}}]}}\n"))
-	for name, text := range texts {
-		if strings.Contains(text, "hidden") {
-			t.Errorf("%s shows a secret: %s", name, text)
-		}
-	}
-	if err != nil || len(texts) != 2 {
-		t.Errorf("%v, %v", texts, err)
-	}
-	for _, text := range []string{
-		"environments: {e: {secrets: hidden}}", "components: [hidden]", "components: [{token: !!int hidden}]", "components: [{token: *hidden}]", "environments: {e: {secrets: {a: !!float 'hidden'}}}",
-	} {
-		if _, err := decodeObjects([]byte(text)); err == nil || strings.Contains(err.Error(), "hidden") {
-			t.Errorf("%s: %v", text, err)
-		}
-		if _, err := splitObjects([]byte(text)); err != nil && strings.Contains(err.Error(), "hidden") {
-			t.Errorf("%s: %v", text, err)
+		// Alone, an object may fail the check of its references. Its text is there all the same.
+		if again, err := objects.Parse([]byte("platform: p\n" + part)); again == nil || again.Texts()[o.Name] != o.Text {
+			t.Errorf("%s: put again it is %+v, %v, not %q", o.Name, again, err, o.Text)
 		}
 	}
 }
@@ -357,7 +336,7 @@ func FuzzEdit(f *testing.F) {
 		if err != nil {
 			return
 		}
-		o, _ := Layer(file, puts)
+		o, _ := objects.Layer(file, puts)
 		s := &situation{file: file, held: puts, objects: o, released: releaseAll(o)}
 		problemWords(s.problems())
 	})

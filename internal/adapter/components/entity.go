@@ -3,6 +3,7 @@ package components
 import (
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -57,7 +58,7 @@ func (x objectEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	}
 	for i, name := range e.Delete {
 		kind, rest, _ := strings.Cut(name, "/")
-		if e.Delete[i], err = ObjectName(kind, rest); err != nil {
+		if e.Delete[i], err = objects.ObjectName(kind, rest); err != nil {
 			return nil, admin.Refuse(admin.StatusBadRequest, "delete: %v", err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/net/listen"
 )
 
@@ -91,7 +92,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// Content-Length beside chunks and the Transfer-Encoding of HTTP/1.0.
 		w.Header().Set("Connection", "close")
 	}
-	q := MapRequest(r)
+	q := rules.MapRequest(r)
 	body, failure := b.readBody(w, r)
 	if failure != nil {
 		b.warnOfEvent(&b.web, failure)
@@ -107,7 +108,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	replies := b.waiting.add(id)
 	defer b.waiting.take(id)
 
-	in, finder := b.inlets.Get().(*inlet), b.finders.Get().(*Finder)
+	in, finder := b.inlets.Get().(*inlet), b.finders.Get().(*rules.Finder)
 	e.TTL = int64(deadline.Sub(b.o.Now()))
 	b.send(in, finder, e, viaRequest, &b.waiting)
 	in.flush()

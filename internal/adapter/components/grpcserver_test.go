@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
@@ -45,7 +46,7 @@ func (x *testBroker) dialTCP(address string) *net.TCPConn {
 func (c *frameClient) subscribe(more ...string) {
 	pairs := append([]string{
 		":method", "POST", ":scheme", "http", ":path", "/kubefox.proto.v1.Broker/Subscribe", ":authority", "a",
-		"content-type", "application/grpc", "te", "trailers", "platform", "lab", "type", TypeKubeFox,
+		"content-type", "application/grpc", "te", "trailers", "platform", "lab", "type", objects.TypeKubeFox,
 		"app", frontend.app, "component", frontend.name, "hash", frontend.hash, "id", "raw", "token", frontend.token,
 	}, more...)
 	var block bytes.Buffer
@@ -62,7 +63,7 @@ func (c *frameClient) register(endStream bool) {
 	e := proto.Event{
 		ID: "1", Type: proto.TypeRegister, Category: proto.Request, ContentType: "application/json", Content: []byte("{}"),
 		HasContext: true, Context: proto.Context{Platform: "lab"},
-		HasSource: true, Source: proto.Component{Type: TypeKubeFox, App: frontend.app, Name: frontend.name, Hash: frontend.hash, ID: "raw"},
+		HasSource: true, Source: proto.Component{Type: objects.TypeKubeFox, App: frontend.app, Name: frontend.name, Hash: frontend.hash, ID: "raw"},
 	}
 	m := e.Append(nil, proto.D4)
 	c.x.must(c.WriteData(1, endStream, append(messagePrefix(len(m)), m...)))

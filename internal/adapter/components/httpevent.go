@@ -8,11 +8,12 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // requestEvent returns the event for an HTTP request.
-func (b *Broker) requestEvent(q *Request, r *http.Request, body []byte) *proto.Event {
+func (b *Broker) requestEvent(q *rules.Request, r *http.Request, body []byte) *proto.Event {
 	e := &proto.Event{
 		ID: proto.NewID(), Type: utf8Text(q.Type), Category: proto.Request, CreateTime: b.o.Now().UnixNano(),
 		HasContext: true, Context: q.Context, HasSource: true, Source: b.web,
@@ -114,7 +115,7 @@ func (b *Broker) writeFailure(w http.ResponseWriter, f *Failure) {
 // copyHeader adds the headers of a component's response to h.
 func copyHeader(h http.Header, e *proto.Event) {
 	if text, ok := proto.Find(e.Values, "header"); ok && len(text) > len("{}") {
-		v, _ := ParseValue(text)
+		v, _ := rules.ParseValue(text)
 		lists, _ := v.(map[string][]string)
 		for _, given := range slices.Sorted(maps.Keys(lists)) {
 			name := http.CanonicalHeaderKey(given)
@@ -160,7 +161,7 @@ func statusOf(e *proto.Event) int {
 		if n, err := strconv.Atoi(string(text)); err == nil && n >= 200 && n <= 599 { // the common case
 			return n
 		}
-		if v, err := ParseValue(text); err == nil {
+		if v, err := rules.ParseValue(text); err == nil {
 			if n, ok := v.(float64); ok && n >= 200 && n <= 599 {
 				return int(n)
 			}

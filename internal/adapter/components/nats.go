@@ -11,7 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
@@ -70,8 +72,8 @@ type word struct {
 // group is a component group with replicas here.
 type group struct {
 	id       proto.Component
-	def      *Component // what the last one registered
-	told     time.Time  // when others were told of it
+	def      *objects.Component // what the last one registered
+	told     time.Time          // when others were told of it
 	replicas int
 	taking   bool               // its subscription is made
 	served   bool               // others are told so; also while the subscription is made anew
@@ -88,7 +90,7 @@ type natsSource struct{}
 func (b *Broker) joinNATS(nc *nats.Conn) error {
 	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), echoed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
 	o.awaited = awaited{wake: make(chan struct{}, 1), all: map[string]published{}}
-	in, f, mu := b.newInletOf(natsSource{}), NewFinder(), &sync.Mutex{}
+	in, f, mu := b.newInletOf(natsSource{}), rules.NewFinder(), &sync.Mutex{}
 	// In no queue: it would share that with its own old subscription, at a server that hangs.
 	sub, err := nc.Subscribe(brokerSubjects+b.id.ID, "", func(m *nats.Message) {
 		mu.Lock()
@@ -275,7 +277,7 @@ func (b *Broker) groupSubjects() string {
 }
 
 // groupRows are the rows of all groups that there may be, where no broker tells of its own.
-func (b *Broker) groupRows(o *Objects) (rows []routetable.Route) {
+func (b *Broker) groupRows(o *objects.Objects) (rows []routetable.Route) {
 	if b.o.NATS == nil || !b.o.Current {
 		return nil
 	}
@@ -420,10 +422,10 @@ func (o *others) forget(gone []string) {
 
 // registered is a registration as the bucket has it.
 type registered struct {
-	App        string     `json:"app,omitempty"`
-	Name       string     `json:"name"`
-	Hash       string     `json:"hash"`
-	Definition *Component `json:"definition"`
+	App        string             `json:"app,omitempty"`
+	Name       string             `json:"name"`
+	Hash       string             `json:"hash"`
+	Definition *objects.Component `json:"definition"`
 }
 
 // putRegistrations keeps for all brokers what the components here registered, again before the bucket forgets it.
@@ -443,7 +445,7 @@ func (o *others) putRegistrations(ctx context.Context) error {
 			return err
 		}
 		kind := "component/"
-		if g.id.Type != TypeKubeFox {
+		if g.id.Type != objects.TypeKubeFox {
 			kind = "adapter/"
 		}
 		ctx, cancel := context.WithTimeout(ctx, opening)

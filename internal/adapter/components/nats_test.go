@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
@@ -122,7 +124,7 @@ func TestRegistrationsAreShared(t *testing.T) {
 	text := strings.Replace(lab, "routes: [{id: 0, rule: \"All() && Path(`/{{.Vars.subPath}}/hello`)\"}, {id: 1, rule: \"PathPrefix(`/{{.Vars.subPath}}/{x}`)\"}],", "", 1)
 	list := together(t, 2, Options{Objects: parseObjects(t, text)})
 	w := frontend
-	w.def = &Component{Type: TypeKubeFox, Routes: []ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
+	w.def = &objects.Component{Type: objects.TypeKubeFox, Routes: []objects.ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
 	f := list[0].connect(w)
 	f.handler = func(r *received) { f.respond(r, 200, fmt.Sprint(r.route), nil) }
 	list[1].knows("hello/frontend@aaaaaaa", 1)
@@ -222,7 +224,7 @@ func takesPart(t *testing.T, d proto.Dialect) {
 		}
 		answer := proto.Event{
 			ID: proto.NewID(), ParentID: e.ID, Type: e.Type, Category: proto.Response, TTL: e.TTL, HasContext: true, Context: e.Context, HasTarget: true, Target: e.Source,
-			HasSource: true, Source: proto.Component{Type: TypeKubeFox, App: "hello", Name: "backend", Hash: "bbbbbbbbbbbb", ID: "replica001", BrokerID: "broker0001"}, Content: []byte("from afar"),
+			HasSource: true, Source: proto.Component{Type: objects.TypeKubeFox, App: "hello", Name: "backend", Hash: "bbbbbbbbbbbb", ID: "replica001", BrokerID: "broker0001"}, Content: []byte("from afar"),
 		}
 		if err := nc.Publish("evt.brk."+e.Source.BrokerID, answer.ID, answer.Append(nil, d)); err != nil {
 			t.Error(err)
@@ -243,8 +245,8 @@ func takesPart(t *testing.T, d proto.Dialect) {
 	})
 	web.must(err)
 	request := proto.Event{
-		ID: proto.NewID(), Type: TypeHTTP, Category: proto.Request, TTL: int64(time.Minute), HasContext: true, Context: proto.Context{Platform: "lab", Environment: "prod", Deployment: "hello-main"},
-		HasSource: true, Source: proto.Component{Type: TypeHTTPAdapter, Name: "httpsrv", Hash: "debug", ID: "replica002", BrokerID: "broker0001"}, Values: []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}},
+		ID: proto.NewID(), Type: rules.TypeHTTP, Category: proto.Request, TTL: int64(time.Minute), HasContext: true, Context: proto.Context{Platform: "lab", Environment: "prod", Deployment: "hello-main"},
+		HasSource: true, Source: proto.Component{Type: objects.TypeHTTPAdapter, Name: "httpsrv", Hash: "debug", ID: "replica002", BrokerID: "broker0001"}, Values: []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}},
 	}
 	for _, c := range []struct{ deployment, want string }{{"hello-main", "200 0 from afar"}, {"none", `404 not found: AppDeployment "none" not found`}} {
 		request.Context.Deployment = c.deployment
@@ -306,7 +308,7 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 	x.must(err)
 	defer sub.Stop()
 	e := f.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
-	e.Target.Type = TypeHTTPAdapter
+	e.Target.Type = objects.TypeHTTPAdapter
 	if got := errorOrContent(f.request(e)); !strings.Contains(got, `"X-A":"hidden"`) {
 		t.Errorf("got %s", got)
 	}
@@ -325,7 +327,7 @@ func TestRegistrationWithoutRoutes(t *testing.T) {
 		}
 	}
 	w := backend
-	w.def = &Component{Type: TypeKubeFox, DefaultHandler: true, EnvVarSchema: map[string]VarSchema{"who": {}}}
+	w.def = &objects.Component{Type: objects.TypeKubeFox, DefaultHandler: true, EnvVarSchema: map[string]objects.VarSchema{"who": {}}}
 	list[0].connect(w)
 	if got := env(list[0]); len(got) != 1 {
 		t.Fatalf("its variables are %s", got)

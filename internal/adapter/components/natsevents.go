@@ -7,13 +7,14 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // handle takes an event that came by NATS.
-func (o *others) handle(in *inlet, f *Finder, m *nats.Message) {
+func (o *others) handle(in *inlet, f *rules.Finder, m *nats.Message) {
 	e := &proto.Event{}
 	if _, err := e.Parse(bytes.Clone(m.Data)); err != nil {
 		o.b.warn(m.Subject, "nats: a message that is no event", "subject", m.Subject)

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
@@ -15,7 +17,7 @@ const maxAnnouncing = time.Second
 
 // join notes a replica here, and what it registered; the first of a group begins to take the group's events, where NATS was there already.
 // It returns when other brokers can reach the group, unless NATS is away or slow.
-func (o *others) join(id proto.Component, def *Component) {
+func (o *others) join(id proto.Component, def *objects.Component) {
 	id.ID = ""
 	o.mu.Lock()
 	g := o.groups[id.Group()]
@@ -49,7 +51,7 @@ func (o *others) take(g *group) {
 	if !o.mayTake(g) {
 		return
 	}
-	in, f, mu := o.b.newInletOf(natsSource{}), NewFinder(), &sync.Mutex{}
+	in, f, mu := o.b.newInletOf(natsSource{}), rules.NewFinder(), &sync.Mutex{}
 	handle := func(m *nats.Message) {
 		mu.Lock()
 		defer mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
@@ -63,8 +64,8 @@ func TestOthersAreToldBeforeTheComponent(t *testing.T) {
 	bucket, err := x.b.o.NATS.Bucket(t.Context(), servings, lifeless)
 	x.must(err)
 	for range 10 {
-		id, began := proto.Component{Type: TypeKubeFox, Name: randomID(), Hash: "aaaaaaa"}, time.Now()
-		x.b.others.join(id, &Component{})
+		id, began := proto.Component{Type: objects.TypeKubeFox, Name: randomID(), Hash: "aaaaaaa"}, time.Now()
+		x.b.others.join(id, &objects.Component{})
 		if time.Since(began) >= maxAnnouncing {
 			continue // nobody waits for a NATS that is so slow
 		}

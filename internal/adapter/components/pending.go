@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
@@ -74,7 +75,7 @@ func (b *Broker) hasExternalPending() bool {
 	b.streams.mu.Lock()
 	defer b.streams.mu.Unlock()
 	for _, s := range b.streams.all {
-		if s.hasExternalPending() || s.id.Type == TypeHTTPAdapter && s.Busy() > 0 {
+		if s.hasExternalPending() || s.id.Type == objects.TypeHTTPAdapter && s.Busy() > 0 {
 			return true
 		}
 	}
@@ -99,7 +100,7 @@ func (b *Broker) isExternal(d pendingRequest) bool {
 	if _, err := e.Parse(d.head); err != nil || !d.until.After(b.o.Now()) {
 		return false
 	}
-	return e.Source.BrokerID != b.id.ID || e.Source.Type == TypeHTTPAdapter && e.Source != b.web
+	return e.Source.BrokerID != b.id.ID || e.Source.Type == objects.TypeHTTPAdapter && e.Source != b.web
 }
 
 // inherit takes over the pending requests of the stream that s replaces, since the same program may

@@ -1,13 +1,13 @@
 package components
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -42,7 +42,7 @@ func (b *Broker) absent(app releasedApp) (addresses []string) {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(app.in.d.Components)) {
-		c := proto.Component{App: app.in.app, Name: CleanName(name), Hash: app.in.d.Components[name].Hash}
+		c := proto.Component{App: app.in.app, Name: objects.CleanName(name), Hash: app.in.d.Components[name].Hash}
 		if !b.hasRows(&c) {
 			addresses = append(addresses, c.Address())
 		}
@@ -51,11 +51,14 @@ func (b *Broker) absent(app releasedApp) (addresses []string) {
 }
 
 // absences are a warning for each component that is released and absent.
-func (b *Broker) absences(s *situation) (list []Problem) {
+func (b *Broker) absences(s *situation) (list []objects.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(s.released.apps)) {
 		app := s.released.apps[name]
 		for _, address := range b.absent(app) {
-			list = append(list, Problem{[]Cause{app.at}, fmt.Sprintf("%s is not connected: its requests fail until it is", address), "ComponentAbsent"})
+			list = append(list, objects.Problem{
+				Type: "ComponentAbsent", Causes: []objects.Cause{app.at},
+				Message: address + " is not connected: its requests fail until it is",
+			})
 		}
 	}
 	return list

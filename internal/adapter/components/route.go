@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -24,7 +26,7 @@ type routed struct {
 // Rows and objects change in one step each, one after the other: an event that came between looks again.
 //
 // The checks and their order are those of the wire's description: life, source, target, context, then the objects that the context names.
-func (b *Broker) route(e *proto.Event, how via, f *Finder, now time.Time) (routed, *Failure) {
+func (b *Broker) route(e *proto.Event, how via, f *rules.Finder, now time.Time) (routed, *Failure) {
 	if failure := b.validate(e, how); failure != nil {
 		return routed{}, failure
 	}
@@ -83,7 +85,7 @@ func (x *pairing) partners(b *Broker, e *proto.Event) *Failure {
 }
 
 // find finds the target of an event; errMissed says that there is no route.
-func (b *Broker) find(e *proto.Event, f *Finder, now time.Time) (routed, *Failure) {
+func (b *Broker) find(e *proto.Event, f *rules.Finder, now time.Time) (routed, *Failure) {
 	if e.Context.Environment == "" {
 		return b.routeReleased(e, f, now)
 	}
@@ -97,10 +99,10 @@ func (b *Broker) find(e *proto.Event, f *Finder, now time.Time) (routed, *Failur
 		}
 		return routed{env: c.env[e.Target.Name]}, nil
 	}
-	if e.HasTarget && e.Target.Type != TypeKubeFox {
+	if e.HasTarget && e.Target.Type != objects.TypeKubeFox {
 		return b.routeAdapter(e, c)
 	}
-	if app := e.Target.App; e.HasTarget && app != "" && app != c.app && CleanName(app) != c.app {
+	if app := e.Target.App; e.HasTarget && app != "" && app != c.app && objects.CleanName(app) != c.app {
 		return routed{}, fail(codeComponentMismatch, "")
 	}
 	r, failure := b.routeRules(e, c, f, now)
@@ -127,7 +129,7 @@ func (b *Broker) validate(e *proto.Event, how via) *Failure {
 		return fail(codeInvalid, "event context is invalid")
 	case len(e.Content) > b.o.MaxEvent:
 		return fail(codeContentTooLarge, "")
-	case b.draining.Load() && how == viaStream && e.Category == proto.Request && e.Source.Type == TypeHTTPAdapter:
+	case b.draining.Load() && how == viaStream && e.Category == proto.Request && e.Source.Type == objects.TypeHTTPAdapter:
 		return fail(codeBrokerUnavailable, "%v", errShutdown)
 	}
 	e.HasTarget = e.HasTarget && e.Target != proto.Component{}
@@ -135,7 +137,7 @@ func (b *Broker) validate(e *proto.Event, how via) *Failure {
 }
 
 // routeReleased finds the target of a request that names no context, by what is released.
-func (b *Broker) routeReleased(e *proto.Event, f *Finder, now time.Time) (routed, *Failure) {
+func (b *Broker) routeReleased(e *proto.Event, f *rules.Finder, now time.Time) (routed, *Failure) {
 	switch {
 	case e.Category == proto.Response:
 		return routed{}, fail(codeInvalid, "event context is invalid")
@@ -157,7 +159,7 @@ func (b *Broker) routeReleased(e *proto.Event, f *Finder, now time.Time) (routed
 }
 
 // routeRules finds the target by the rules of the context; of an event that names its target by the rules of that one.
-func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder, now time.Time) (routed, *Failure) {
+func (b *Broker) routeRules(e *proto.Event, c *pairing, f *rules.Finder, now time.Time) (routed, *Failure) {
 	if e.HasTarget && !c.hasRoutes[e.Target.Name] {
 		return routed{}, errMissed
 	}
@@ -178,7 +180,7 @@ func (b *Broker) routeRules(e *proto.Event, c *pairing, f *Finder, now time.Time
 }
 
 // take gives the event the target of a route, and what its placeholders took.
-func (b *Broker) take(e *proto.Event, r *boundRoute, found Found, now time.Time) routed {
+func (b *Broker) take(e *proto.Event, r *boundRoute, found rules.Found, now time.Time) routed {
 	counter, ok := r.counters.Load(found.Row)
 	if !ok {
 		counter = b.node.CounterOf(found.Row)
@@ -217,14 +219,14 @@ func appendJSON(b []byte, s string) []byte {
 
 // isAdapter reports whether a component is one that requests come in by: of the platform, or the listener of a router, of whatever version.
 func (b *Broker) isAdapter(c *proto.Component) bool {
-	if c.Type != TypeHTTPAdapter {
+	if c.Type != objects.TypeHTTPAdapter {
 		return false
 	}
 	if c.Name == b.web.Name {
 		return true
 	}
 	for i := range b.now.Load().objects.Adapters {
-		if a := &b.now.Load().objects.Adapters[i]; a.Type == c.Type && CleanName(a.Name) == c.Name && a.Hash == c.Hash {
+		if a := &b.now.Load().objects.Adapters[i]; a.Type == c.Type && objects.CleanName(a.Name) == c.Name && a.Hash == c.Hash {
 			return true
 		}
 	}
@@ -232,15 +234,15 @@ func (b *Broker) isAdapter(c *proto.Component) bool {
 }
 
 // viewOf is what rules see of an event.
-func viewOf(e *proto.Event) *View {
-	if v, ok := e.View.(*View); ok {
+func viewOf(e *proto.Event) *rules.View {
+	if v, ok := e.View.(*rules.View); ok {
 		return v
 	}
-	v := &View{Type: e.Type}
+	v := &rules.View{Type: e.Type}
 	for _, x := range e.Values {
 		switch x.Key {
 		case "method", "host", "path", "header", "queryParam":
-			if value, err := ParseValue(x.Value); err == nil {
+			if value, err := rules.ParseValue(x.Value); err == nil {
 				v.Set(x.Key, value)
 			}
 		}

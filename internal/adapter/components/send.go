@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
@@ -31,7 +33,7 @@ type sender interface {
 }
 
 // send routes an event and brings it on its way. e and all that it aliases stay as they are until from has its answer.
-func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender) {
+func (b *Broker) send(in *inlet, f *rules.Finder, e *proto.Event, how via, from sender) {
 	start := b.o.Now()
 	b.count.events.Add(1)
 	r, failure := b.route(e, how, f, start)
@@ -54,7 +56,7 @@ func (b *Broker) send(in *inlet, f *Finder, e *proto.Event, how via, from sender
 		b.warnOfEvent(&e.Source, failure)
 		if failure.Code == codeComponentMismatch { // the wire's answer names nobody
 			b.warn(e.Source.Group()+failure.Msg, "an event's source or target is not in its deployment, or not of that type",
-				"source", e.Source.Address(), "target", CleanName(e.Target.Name), "deployment", e.Context.Deployment)
+				"source", e.Source.Address(), "target", objects.CleanName(e.Target.Name), "deployment", e.Context.Deployment)
 		}
 		from.answer(e, failure)
 		return

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -123,7 +124,7 @@ type received struct {
 type who struct {
 	app, name, hash, kind, id, token, pod string
 	d                                     proto.Dialect
-	def                                   *Component
+	def                                   *objects.Component
 	platform                              string
 	ttl                                   time.Duration // of the registration; 0 is 5 s, below that there is none
 }
@@ -168,7 +169,7 @@ func (x *testBroker) must(err error) {
 func (x *testBroker) begin(w who) *standin {
 	x.t.Helper()
 	if w.kind == "" {
-		w.kind = TypeKubeFox
+		w.kind = objects.TypeKubeFox
 	}
 	if w.id == "" {
 		w.id = randomID()
@@ -188,7 +189,7 @@ func (x *testBroker) begin(w who) *standin {
 func (s *standin) register(w who) error {
 	def := w.def
 	if def == nil {
-		def = &Component{Type: s.id.Type}
+		def = &objects.Component{Type: s.id.Type}
 	}
 	content, err := json.Marshal(def)
 	if err != nil {
@@ -208,7 +209,7 @@ func (s *standin) register(w who) error {
 		close(s.ended)
 		return err
 	}
-	if first.Type != proto.TypeRegister || first.Category != proto.Response || first.Source.Type != TypeBroker || first.Target != s.id || len(first.Content) > 0 {
+	if first.Type != proto.TypeRegister || first.Category != proto.Response || first.Source.Type != objects.TypeBroker || first.Target != s.id || len(first.Content) > 0 {
 		s.t.Errorf("answer to the registration: %+v", first)
 	}
 	s.broker = first.Source
@@ -291,7 +292,7 @@ func (s *standin) request(e *proto.Event) *proto.Event {
 func (s *standin) child(of *proto.Event, name string) *proto.Event {
 	return &proto.Event{
 		ID: proto.NewID(), ParentID: of.ID, Type: proto.TypeComponent, Category: proto.Request, TTL: of.TTL, HasContext: true, Context: of.Context,
-		HasSource: true, Source: s.id, HasTarget: true, Target: proto.Component{Type: TypeKubeFox, Name: name},
+		HasSource: true, Source: s.id, HasTarget: true, Target: proto.Component{Type: objects.TypeKubeFox, Name: name},
 	}
 }
 

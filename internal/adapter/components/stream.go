@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
@@ -13,12 +14,12 @@ import (
 type stream struct {
 	// These fields are set during admission and do not change afterwards.
 	b       *Broker
-	id      proto.Component // as the component names itself, so without a BrokerID
-	key     string          // the hop is grpc:KEY
-	def     *Component      // what the component registered
-	fixed   bool            // the dialect is configured
-	isKit   bool            // see isKit
-	joined  bool            // other brokers have been told of the replica
+	id      proto.Component    // as the component names itself, so without a BrokerID
+	key     string             // the hop is grpc:KEY
+	def     *objects.Component // what the component registered
+	fixed   bool               // the dialect is configured
+	isKit   bool               // see isKit
+	joined  bool               // other brokers have been told of the replica
 	since   time.Time
 	account string
 	remote  string

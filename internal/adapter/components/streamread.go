@@ -3,12 +3,14 @@ package components
 import (
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 )
 
 // readLoop routes the component's events, and returns the reason for which the stream ends.
 func (s *stream) readLoop(g *grpcStream) error {
-	in, finder := s.b.newInlet(s.b.o.Queue), NewFinder()
+	in, finder := s.b.newInlet(s.b.o.Queue), rules.NewFinder()
 	for {
 		r := incomings.Get().(*incoming)
 		var err error
@@ -39,7 +41,7 @@ type incoming struct {
 var incomings = sync.Pool{New: func() any { return new(incoming) }}
 
 // handleEvent parses r.bytes, checks that the event is the component's own, and routes it.
-func (s *stream) handleEvent(in *inlet, f *Finder, r *incoming) error {
+func (s *stream) handleEvent(in *inlet, f *rules.Finder, r *incoming) error {
 	r.s = s
 	e := &r.event
 	seen, err := e.Parse(r.bytes)
@@ -69,7 +71,7 @@ func (r *incoming) answer(e *proto.Event, f *Failure) {
 	case f == nil:
 		// An event for a component was encoded anew, so its bytes can be reused. The gateway and the
 		// HTTP adapter may still be reading theirs.
-		if e.Target.Type == TypeKubeFox && e.Target.ID != s.b.web.ID && cap(r.bytes) <= 16<<10 {
+		if e.Target.Type == objects.TypeKubeFox && e.Target.ID != s.b.web.ID && cap(r.bytes) <= 16<<10 {
 			r.s = nil
 			incomings.Put(r)
 		}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -148,7 +149,7 @@ func (b *Broker) admit(g *grpcStream, s *stream, loops *sync.WaitGroup) error {
 }
 
 // registration reads the first event of a stream.
-func (b *Broker) registration(e *proto.Event, who *proto.Component) (*Component, error) {
+func (b *Broker) registration(e *proto.Event, who *proto.Component) (*objects.Component, error) {
 	switch {
 	case e.Type != proto.TypeRegister || e.Category != proto.Request:
 		return nil, errors.New("the first event is no registration")
@@ -158,7 +159,7 @@ func (b *Broker) registration(e *proto.Event, who *proto.Component) (*Component,
 	if kind, _, err := mime.ParseMediaType(e.ContentType); err != nil || kind != "application/json" {
 		return nil, fmt.Errorf("registration: content type %q", e.ContentType)
 	}
-	def := &Component{}
+	def := &objects.Component{}
 	if err := json.Unmarshal(e.Content, def); err != nil {
 		return nil, fmt.Errorf("registration: %w", err)
 	}
@@ -222,7 +223,7 @@ func credentialsOf(g *grpcStream) (*Credentials, error) {
 	if !proto.IsPlain(c.ID.ID) { // the id becomes part of routes
 		return c, errors.New("metadata id: write letters, digits, \"-\", \"_\" and \".\", at most 128")
 	}
-	c.ID.Name, c.ID.App = CleanName(c.ID.Name), CleanName(c.ID.App)
+	c.ID.Name, c.ID.App = objects.CleanName(c.ID.Name), objects.CleanName(c.ID.App)
 	if t := g.tls; t != nil && len(t.VerifiedChains) > 0 {
 		c.Certificate = t.VerifiedChains[0][0]
 	}

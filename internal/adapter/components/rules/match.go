@@ -1,4 +1,4 @@
-package components
+package rules
 
 import (
 	"strconv"

@@ -1,4 +1,4 @@
-package components
+package objects
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 )
 
 // Problem is what keeps a deployment from working in an environment.
@@ -62,7 +64,7 @@ func (f *checker) at(component, rest string) Cause {
 
 // Problems returns the problems that some components of a deployment have in the scope, in a fixed
 // order. compiled has the rules of each component.
-func (s *Scope) Problems(deployment string, d *Deployment, components []string, compiled map[string][]*Rule) []Problem {
+func (s *Scope) Problems(deployment string, d *Deployment, components []string, compiled map[string][]*rules.Rule) []Problem {
 	f := checker{Scope: s, deployment: deployment, d: d}
 	used := map[string]bool{}
 	for _, name := range components {
@@ -99,7 +101,7 @@ func (f *checker) schema(name string, c *Component) {
 }
 
 // kindOf is the type of a variable as schemas call it.
-func kindOf(v Value) string {
+func kindOf(v rules.Value) string {
 	switch v.(type) {
 	case bool:
 		return "Boolean"
@@ -111,7 +113,7 @@ func kindOf(v Value) string {
 	return "String"
 }
 
-func hasType(v Value, want string) bool {
+func hasType(v rules.Value, want string) bool {
 	return want == "" || want == "String" || strings.EqualFold(kindOf(v), want)
 }
 
@@ -146,7 +148,7 @@ func (f *checker) adapter(name string, a *HTTPAdapter) {
 
 func (f *checker) adapterText(name, path, text string) {
 	at := Cause{Kind: "HTTPAdapter", Name: name, ObservedGeneration: 1, Path: path}
-	t, err := ParseTemplate(text)
+	t, err := rules.ParseTemplate(text)
 	if err != nil {
 		f.add(parseError, err.Error(), at)
 		return
@@ -193,9 +195,9 @@ func (o *Objects) deploymentProblems(name string, d *Deployment) []Problem {
 		c := d.Components[component]
 		for i, r := range c.Routes {
 			at := f.at(component, fmt.Sprintf("routes[%d]", i))
-			if _, err := ParseTemplate(r.Rule); err != nil {
+			if _, err := rules.ParseTemplate(r.Rule); err != nil {
 				f.add(parseError, err.Error(), at)
-			} else if _, err := CompileRule(r.ID, r.Rule, nil); err != nil && !strings.Contains(r.Rule, "{{") {
+			} else if _, err := rules.CompileRule(r.ID, r.Rule, nil); err != nil && !strings.Contains(r.Rule, "{{") {
 				f.add(parseError, err.Error(), at)
 			}
 		}

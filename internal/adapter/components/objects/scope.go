@@ -1,10 +1,14 @@
-package components
+package objects
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
+)
 
 // Scope is what a deployment sees of a virtual environment.
 type Scope struct {
-	Vars     Vars
+	Vars     rules.Vars
 	Adapters map[string]*HTTPAdapter
 	secrets  map[string]Secret
 }
@@ -16,20 +20,20 @@ func (o *Objects) Scope(ve *VirtualEnvironment, manifest string) (Scope, error) 
 		return Scope{}, fmt.Errorf("Environment %q not found", ve.Environment)
 	}
 	if manifest == "" {
-		vars, err := VarsOf(mergedMap(e.Vars, ve.Vars))
+		vars, err := rules.VarsOf(mergedMap(e.Vars, ve.Vars))
 		return Scope{vars, o.HTTPAdapters, mergedMap(e.Secrets, ve.Secrets)}, err
 	}
 	m := o.Manifests[manifest]
 	if m == nil {
 		return Scope{}, fmt.Errorf("ReleaseManifest %q not found", manifest)
 	}
-	vars, err := VarsOf(m.Vars)
+	vars, err := rules.VarsOf(m.Vars)
 	return Scope{vars, m.HTTPAdapters, m.Secrets}, err
 }
 
 // Resolve fills a template with the scope's variables and secrets.
 func (s *Scope) Resolve(text string) (string, error) {
-	t, err := ParseTemplate(text)
+	t, err := rules.ParseTemplate(text)
 	if err != nil {
 		return "", err
 	}

@@ -1,4 +1,4 @@
-package components
+package rules
 
 import (
 	"errors"
@@ -62,7 +62,7 @@ type vectorEvent struct {
 }
 
 func vectors(t testing.TB) []vector {
-	text, err := os.ReadFile("../../../testdata/components/rules.yaml")
+	text, err := os.ReadFile("../../../../testdata/components/rules.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package components
+package objects
 
 import (
 	"strings"
@@ -24,6 +24,29 @@ func TestCleanName(t *testing.T) {
 	for in, want := range map[string]string{"": "", "A_b": "a-b", "x/Y.z": "y-z", "--a--": "-a-", strings.Repeat("a", 70): strings.Repeat("a", 63), "é": ""} {
 		if got := CleanName(in); got != want {
 			t.Errorf("%q: got %q, want %q", in, got, want)
+		}
+	}
+}
+
+// Secrets that are merged into others, and comments, are not shown either; nor are secrets in the wrong place, by what is said about that.
+func TestSecretsInOddPlaces(t *testing.T) {
+	texts, err := splitObjects([]byte("x: &x {pw: hidden}\nenvironments:\n  # hidden\n  e: {secrets: {<<: *x, b: hidden}} # hidden\n  f: {secrets: {<<: [*x, {<<: {c: hidden}}]}}\n"))
+	for name, text := range texts {
+		if strings.Contains(text, "hidden") {
+			t.Errorf("%s shows a secret: %s", name, text)
+		}
+	}
+	if err != nil || len(texts) != 2 {
+		t.Errorf("%v, %v", texts, err)
+	}
+	for _, text := range []string{
+		"environments: {e: {secrets: hidden}}", "components: [hidden]", "components: [{token: !!int hidden}]", "components: [{token: *hidden}]", "environments: {e: {secrets: {a: !!float 'hidden'}}}",
+	} {
+		if _, err := decodeObjects([]byte(text)); err == nil || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: %v", text, err)
+		}
+		if _, err := splitObjects([]byte(text)); err != nil && strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package components
+package objects
 
 import (
 	"errors"
@@ -63,4 +63,42 @@ func CleanName(s string) string {
 	}, strings.ToLower(path.Base(s)))
 	clean = strings.TrimPrefix(strings.TrimSuffix(clean, "-"), "-")
 	return clean[:min(len(clean), 63)]
+}
+
+// ID is who a component of the platform is.
+func (x *Identity) ID() proto.Component {
+	return proto.Component{Type: x.Type, App: CleanName(x.App), Name: CleanName(x.Name), Hash: x.Hash}
+}
+
+// name is the name of an identity among those of its section.
+func (i *Identity) name() string {
+	if i.App != "" {
+		return i.App + "/" + i.Name + "@" + i.Hash
+	}
+	return i.Name + "@" + i.Hash
+}
+
+// ComponentID is who a component of the deployment is.
+func (d *Deployment) ComponentID(name string) proto.Component {
+	c := d.Components[name]
+	return proto.Component{Type: c.Type, App: CleanName(d.App), Name: CleanName(name), Hash: c.Hash}
+}
+
+// Groups are all groups of components that there may be.
+func (o *Objects) Groups() (list []proto.Component) {
+	for i := range o.Adapters {
+		list = append(list, o.Adapters[i].ID())
+	}
+	seen := map[string]bool{} // components are shared by deployments
+	for _, name := range sortedKeys(o.Deployments) {
+		d := o.Deployments[name]
+		for _, c := range sortedKeys(d.Components) {
+			id := d.ComponentID(c)
+			if !seen[id.Address()] {
+				seen[id.Address()] = true
+				list = append(list, id)
+			}
+		}
+	}
+	return list
 }

@@ -1,14 +1,16 @@
-package components
+package objects
 
 import (
 	"reflect"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 )
 
 func TestVariablesReadBackAsWritten(t *testing.T) {
 	for _, c := range []struct {
 		written string
-		value   Value
+		value   rules.Value
 		inRule  string
 	}{
 		{"01234", "01234", "01234"},
@@ -28,7 +30,7 @@ func TestVariablesReadBackAsWritten(t *testing.T) {
 		{"true", true, "true"},
 	} {
 		vars := "{zip: &zip 007, <<: {x: " + c.written + "}}"
-		file, err := ParseRuleFile([]byte("vars: " + vars))
+		file, err := rules.ParseRuleFile([]byte("vars: " + vars))
 		if err != nil {
 			t.Fatalf("%s: %v", c.written, err)
 		}
@@ -40,11 +42,11 @@ func TestVariablesReadBackAsWritten(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.written, err)
 		}
-		stored, err := VarsOf(held.Environments["e"].Vars)
+		stored, err := rules.VarsOf(held.Environments["e"].Vars)
 		if err != nil || !reflect.DeepEqual(file.Vars["x"], c.value) || !reflect.DeepEqual(stored, file.Vars) {
 			t.Errorf("%s: got %#v, and as a stored object %#v, %v", c.written, file.Vars["x"], stored["x"], err)
 		}
-		template, _ := ParseTemplate("{{.Vars.x}}")
+		template, _ := rules.ParseTemplate("{{.Vars.x}}")
 		if got, err := template.Resolve(stored, nil); got != c.inRule {
 			t.Errorf("%s: a rule has %s, %v", c.written, got, err)
 		}
@@ -53,7 +55,7 @@ func TestVariablesReadBackAsWritten(t *testing.T) {
 
 func TestVariablesThatContainThemselvesAreRefused(t *testing.T) {
 	for _, vars := range []string{"&a {x: *a}", "&a {<<: *a}", "&a {x: 1, <<: {x: *a}}"} {
-		if _, err := ParseRuleFile([]byte("vars: " + vars)); err == nil {
+		if _, err := rules.ParseRuleFile([]byte("vars: " + vars)); err == nil {
 			t.Errorf("%s was read", vars)
 		}
 	}
