@@ -10,7 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 )
 
-// check says what no broker can use, by its path.
+// check returns the first error that makes the objects unusable, with its YAML path.
 func (o *Objects) check() error {
 	if o.Platform == "" {
 		return errors.New("platform: missing")
@@ -94,7 +94,7 @@ func (o *Objects) checkDeployments() error {
 	return checkAdapters("httpAdapters", o.HTTPAdapters)
 }
 
-// checkReleases checks what names other objects.
+// checkReleases checks the references between releases, virtual environments and manifests.
 func (o *Objects) checkReleases() error {
 	for name, v := range o.VirtualEnvironments {
 		if v.Manifest != "" && o.Manifests[v.Manifest] == nil {
@@ -143,7 +143,7 @@ func checkType(s string) error {
 	return fmt.Errorf("%q: write KubeFox, HTTPAdapter or DBAdapter", s)
 }
 
-// checkNames checks that the components have names, and that those are different as identities have them.
+// checkNames checks that the components' names are neither empty nor equal after CleanName.
 func (d *Deployment) checkNames() error {
 	seen := map[string]string{}
 	for _, name := range sortedKeys(d.Components) {
@@ -159,8 +159,8 @@ func (d *Deployment) checkNames() error {
 	return nil
 }
 
-// nameForm says what a name is.
+// nameForm is the advice for an invalid name.
 const nameForm = `write letters, digits and "-", at most 63`
 
-// hashForm says what a hash is.
+// hashForm is the advice for an invalid hash.
 const hashForm = `write letters, digits, "-", "_" and single dots, at most 128`

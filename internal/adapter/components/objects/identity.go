@@ -49,8 +49,8 @@ func (x *Identity) isOf(c proto.Component, pod string) bool {
 		x.Hash == c.Hash && (x.Pod == "" || x.Pod == pod)
 }
 
-// CleanName is a name as identities have it: the base of a path, in lower case, "-" for all but a to z and 0 to 9, none of it at the ends, at
-// most 63 characters.
+// CleanName normalizes a name as KubeFox does. It takes the last element of a path in lower case,
+// replaces all but a-z and 0-9 by "-", trims one "-" from each end, and keeps 63 characters.
 func CleanName(s string) string {
 	if s == "" {
 		return ""
@@ -65,12 +65,12 @@ func CleanName(s string) string {
 	return clean[:min(len(clean), 63)]
 }
 
-// ID is who a component of the platform is.
+// ID returns the identity as events name it.
 func (x *Identity) ID() proto.Component {
 	return proto.Component{Type: x.Type, App: CleanName(x.App), Name: CleanName(x.Name), Hash: x.Hash}
 }
 
-// name is the name of an identity among those of its section.
+// name returns the identity's object name within its section.
 func (i *Identity) name() string {
 	if i.App != "" {
 		return i.App + "/" + i.Name + "@" + i.Hash
@@ -78,13 +78,13 @@ func (i *Identity) name() string {
 	return i.Name + "@" + i.Hash
 }
 
-// ComponentID is who a component of the deployment is.
+// ComponentID returns a component of the deployment as events name it.
 func (d *Deployment) ComponentID(name string) proto.Component {
 	c := d.Components[name]
 	return proto.Component{Type: c.Type, App: CleanName(d.App), Name: CleanName(name), Hash: c.Hash}
 }
 
-// Groups are all groups of components that there may be.
+// Groups returns every group of replicas that may connect.
 func (o *Objects) Groups() (list []proto.Component) {
 	for i := range o.Adapters {
 		list = append(list, o.Adapters[i].ID())

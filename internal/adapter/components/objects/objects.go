@@ -6,17 +6,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 )
 
-// Objects are what the broker goes by: which components there are, in which environments, and what is released. A change makes new ones.
+// Objects is the broker's configuration: components, environments and releases. It is immutable
+// once in use; a change makes a new value.
 type Objects struct {
 	Platform            string                         `yaml:"platform"`
-	Adapters            []Identity                     `yaml:"adapters"` // components of the platform: where requests come in, and go out
+	Adapters            []Identity                     `yaml:"adapters"` // the platform's own components
 	Environments        map[string]*Environment        `yaml:"environments"`
 	VirtualEnvironments map[string]*VirtualEnvironment `yaml:"virtualEnvironments"`
 	Deployments         map[string]*Deployment         `yaml:"deployments"`
 	HTTPAdapters        map[string]*HTTPAdapter        `yaml:"httpAdapters"`
 	Manifests           map[string]*Manifest           `yaml:"manifests"`
-	Releases            map[string]map[string]Release  `yaml:"releases"`   // by virtual environment and app: before those that the virtual environment has
-	Components          []Identity                     `yaml:"components"` // who the holder of a token is
+	Releases            map[string]map[string]Release  `yaml:"releases"`   // by virtual environment and app; overrides Release
+	Components          []Identity                     `yaml:"components"` // the components' tokens
 
 	dir   string            // of the file; the paths of secrets are relative to it
 	texts map[string]string // see Texts
@@ -33,15 +34,15 @@ func (o *Objects) WithDeployment(name string, d *Deployment) *Objects {
 	return n
 }
 
-// Identity is a component, and the token that it shows.
+// Identity names a component and the token with which it logs in.
 type Identity struct {
 	App     string `yaml:"app"`
 	Name    string `yaml:"name"`
 	Type    string `yaml:"type"` // empty is KubeFox for components
 	Hash    string `yaml:"hash"`
 	Pod     string `yaml:"pod"`     // of an adapter; empty is any
-	Token   Secret `yaml:"token"`   // empty: it is known by something else
-	Dialect string `yaml:"dialect"` // D3 or D4; empty: it shows
+	Token   Secret `yaml:"token"`   // empty if it logs in by JWT or certificate
+	Dialect string `yaml:"dialect"` // D3 or D4; empty is detected
 }
 
 // Environment is a set of variables.
@@ -51,37 +52,37 @@ type Environment struct {
 	Secrets map[string]Secret `yaml:"secrets"`
 }
 
-// VirtualEnvironment is an environment with changes, and what is released to it.
+// VirtualEnvironment overrides an environment's variables, and has apps released to it.
 type VirtualEnvironment struct {
 	Environment string             `yaml:"environment"`
 	Vars        rules.WrittenVars  `yaml:"vars"`
 	Secrets     map[string]Secret  `yaml:"secrets"`
 	Release     map[string]Release `yaml:"release"`  // by app
-	Manifest    string             `yaml:"manifest"` // whose variables and adapters what is released has, and no others; empty: those of the environment
+	Manifest    string             `yaml:"manifest"` // if set, releases see its variables and adapters only
 }
 
-// Manifest is what a release was made with.
+// Manifest freezes the variables, secrets and adapters of a release.
 type Manifest struct {
 	Vars         rules.WrittenVars       `yaml:"vars"`
 	Secrets      map[string]Secret       `yaml:"secrets"`
 	HTTPAdapters map[string]*HTTPAdapter `yaml:"httpAdapters"`
 }
 
-// Release is a deployment that takes the requests of an app which name none.
+// Release names the deployment that serves an app's requests which name no deployment.
 type Release struct {
 	AppDeployment string `yaml:"appDeployment"` // empty: the app is not released
 	Version       string `yaml:"version,omitempty"`
 }
 
-// Deployment is components of an app that belong together.
+// Deployment is one version of an app's components.
 type Deployment struct {
 	App        string                `yaml:"app"`
 	Version    string                `yaml:"version"`
-	Available  *bool                 `yaml:"available"` // nil is true: only what is available can be released
+	Available  *bool                 `yaml:"available"` // nil is true; see IsAvailable
 	Components map[string]*Component `yaml:"components"`
 }
 
-// Component is a component of a deployment, as it says of itself when it registers.
+// Component defines a component, in a deployment or in its registration.
 type Component struct {
 	Type           string                `yaml:"type" json:"type"`
 	Hash           string                `yaml:"hash" json:"hash"`
@@ -97,7 +98,7 @@ type Component struct {
 // Registered reports whether the routes come from a registration, which no operator has checked.
 func (c *Component) Registered() bool { return c.registered }
 
-// WithRegistration is the component with what it registered, where the deployment says nothing.
+// WithRegistration returns a copy of the component, completed by its registration.
 func (c *Component) WithRegistration(def *Component) *Component {
 	full := *c
 	full.registered = true
@@ -111,11 +112,11 @@ func (c *Component) WithRegistration(def *Component) *Component {
 	return &full
 }
 
-// ComponentRoute is a route of a component; its id is the component's own.
+// ComponentRoute is a route of a component. The component chooses the id.
 type ComponentRoute struct {
 	ID           int                  `yaml:"id" json:"id"`
 	Rule         string               `yaml:"rule" json:"rule"`
-	Priority     int                  `yaml:"priority" json:"priority,omitempty"` // not looked at
+	Priority     int                  `yaml:"priority" json:"priority,omitempty"` // ignored
 	EnvVarSchema map[string]VarSchema `yaml:"envVarSchema" json:"envVarSchema,omitempty"`
 }
 
@@ -130,7 +131,7 @@ type Dependency struct {
 	Type string `yaml:"type" json:"type"`
 }
 
-// HTTPAdapter is a place outside that components call by name.
+// HTTPAdapter is an external HTTP service that components call by name.
 type HTTPAdapter struct {
 	URL                string            `yaml:"url"` // a template, as the headers' values are
 	Headers            map[string]string `yaml:"headers"`
@@ -146,7 +147,7 @@ const (
 	TypeBroker      = "Broker"
 )
 
-// ReleasesOf is what is released to a virtual environment, by app.
+// ReleasesOf returns the releases of a virtual environment, by app.
 func (o *Objects) ReleasesOf(environment string) map[string]Release {
 	all := mergedMap(o.VirtualEnvironments[environment].Release, o.Releases[environment])
 	maps.DeleteFunc(all, func(_ string, r Release) bool { return r.AppDeployment == "" })

@@ -13,7 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxObjects is the largest components.yaml.
+// maxObjects is the size limit of components.yaml.
 const maxObjects = 16 << 20
 
 // Read reads components.yaml. Files that it names are relative to it.
@@ -30,8 +30,8 @@ func Read(file string) (*Objects, error) {
 	return o, nil
 }
 
-// Parse reads the text of components.yaml. Unknown keys and what no broker can use are errors; what only a deployment or an environment
-// lacks is not: see Problem.
+// Parse parses the text of components.yaml. Unknown keys and unusable values are errors. What a
+// deployment lacks in an environment is not an error but a Problem.
 func Parse(text []byte) (*Objects, error) {
 	o, err := decodeObjects(text)
 	if err != nil {
@@ -43,7 +43,7 @@ func Parse(text []byte) (*Objects, error) {
 	return o, o.check()
 }
 
-// decodeObjects reads a text of the form of components.yaml, and checks nothing else of it.
+// decodeObjects decodes a text in the form of components.yaml, without checking its values.
 func decodeObjects(text []byte) (*Objects, error) {
 	o := &Objects{}
 	d := yaml.NewDecoder(bytes.NewReader(text))
@@ -57,7 +57,7 @@ func decodeObjects(text []byte) (*Objects, error) {
 	return o, nil
 }
 
-// What the YAML reader says: what it shows of a file may be a secret that is in the wrong place, and its words are those of a programmer.
+// These rewrite the YAML decoder's errors, which name Go types and may quote a misplaced secret.
 var (
 	quoted     = regexp.MustCompile("(?s) `.*?`|( anchor) '.*?'")
 	unknownKey = regexp.MustCompile(`field (\S+) not found in type (?:objects\.)?(\w+)`)
@@ -65,10 +65,10 @@ var (
 	otherWords = strings.NewReplacer("seq", "a list", "map", "a map", "str", "a text", "int", "a number", "float", "a number", "bool", "true or false")
 )
 
-// maxMistakes are told of one text.
+// maxMistakes is how many errors are reported for one text.
 const maxMistakes = 3
 
-// plainYAML puts what the YAML reader says on one line, without what is in the file.
+// plainYAML returns a decoder's error on one line, without any of the file's content.
 func plainYAML(err error) error {
 	te, ok := errors.AsType[*yaml.TypeError](err)
 	if !ok {

@@ -36,7 +36,7 @@ const (
 	RouteConflict      = "RouteConflict"
 )
 
-// ProblemsYAML is problems as YAML.
+// ProblemsYAML formats problems as YAML.
 func ProblemsYAML(list []Problem) string {
 	text, err := yaml.Marshal(list)
 	if err != nil {
@@ -57,7 +57,7 @@ func (f *checker) add(kind, message string, c Cause) {
 	f.found = append(f.found, Problem{[]Cause{c}, message, kind})
 }
 
-// at is a cause in the deployment.
+// at returns a cause that points into the deployment.
 func (f *checker) at(component, rest string) Cause {
 	return Cause{Kind: "AppDeployment", Name: f.deployment, ObservedGeneration: 1, Path: "$.spec.components." + component + "." + rest}
 }
@@ -100,7 +100,7 @@ func (f *checker) schema(name string, c *Component) {
 	}
 }
 
-// kindOf is the type of a variable as schemas call it.
+// kindOf returns the schema's name for the type of a variable.
 func kindOf(v rules.Value) string {
 	switch v.(type) {
 	case bool:
@@ -184,7 +184,7 @@ func (o *Objects) Problems() (list []Problem) {
 	return list
 }
 
-// deploymentProblems are those that a deployment has in every environment.
+// deploymentProblems returns the problems that a deployment has in every environment.
 func (o *Objects) deploymentProblems(name string, d *Deployment) []Problem {
 	adapters := o.HTTPAdapters
 	for _, m := range o.Manifests {
@@ -206,7 +206,7 @@ func (o *Objects) deploymentProblems(name string, d *Deployment) []Problem {
 	return f.found
 }
 
-// Summary is the problem on a line.
+// Summary returns the problem on one line.
 func (p *Problem) Summary() string {
 	at := p.Causes[0]
 	return fmt.Sprintf("%s %s %s %s: %s", p.Type, at.Kind, at.Name, at.Path, p.Message)

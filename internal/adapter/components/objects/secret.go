@@ -13,7 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Secret is a text that is never shown: written as it is, or {file: NAME}, or {env: NAME}.
+// Secret is a text that is never printed. In YAML it is a literal, {file: NAME} or {env: NAME}.
 type Secret struct{ text, file, env string }
 
 // UnmarshalYAML reads a secret.
@@ -29,22 +29,22 @@ func (s *Secret) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// String hides it.
+// String hides the secret.
 func (Secret) String() string { return "***" }
 
-// GoString hides it.
+// GoString hides the secret.
 func (Secret) GoString() string { return "***" }
 
-// MarshalYAML hides it.
+// MarshalYAML hides the secret.
 func (Secret) MarshalYAML() (any, error) { return "***", nil }
 
 // Source returns the name of the file or environment variable that holds the secret, if any.
 func (s Secret) Source() string { return cmp.Or(s.file, s.env) }
 
-// maxSecret is the largest file of a secret.
+// maxSecret is the size limit of a secret's file.
 const maxSecret = 1 << 20
 
-// Read gives the secret's text; ok is false where it cannot be had.
+// Read returns the secret's text, and whether it could be read.
 func (s Secret) Read() (string, bool) {
 	switch {
 	case s.env != "":
@@ -56,7 +56,7 @@ func (s Secret) Read() (string, bool) {
 	return s.text, s.text != ""
 }
 
-// resolve makes the names of files relative to a directory.
+// resolve makes the paths of secrets relative to dir.
 func (o *Objects) resolve(dir string) {
 	o.dir = dir
 	at := func(s *Secret) {
@@ -93,7 +93,7 @@ func (o *Objects) resolve(dir string) {
 	}
 }
 
-// secrets are all that the objects have.
+// secrets returns all secrets and tokens of the objects.
 func (o *Objects) secrets() (list []Secret) {
 	for _, ids := range [][]Identity{o.Adapters, o.Components} {
 		for _, id := range ids {
@@ -118,7 +118,8 @@ func (o *Objects) secrets() (list []Secret) {
 	return list
 }
 
-// sendsSecrets tells whether there is an adapter that has secrets in what it sends: to a place that who puts it chose.
+// sendsSecrets reports whether an HTTP adapter sends secrets. Whoever puts it chooses where they
+// go.
 func (o *Objects) sendsSecrets() bool {
 	all := slices.Collect(maps.Values(o.HTTPAdapters))
 	for _, m := range o.Manifests {

@@ -7,7 +7,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// splitObjects takes a text in the form of components.yaml apart: the text of each object by its name. Literal secrets are hidden.
+// splitObjects returns the text of each object of a components.yaml, by name, with literal secrets
+// hidden.
 func splitObjects(text []byte) (map[string]string, error) {
 	var root yaml.Node
 	if err := yaml.Unmarshal(text, &root); err != nil {
@@ -24,7 +25,7 @@ func splitObjects(text []byte) (map[string]string, error) {
 	return s.texts, s.err
 }
 
-// maxNodes bounds what aliases make of a file.
+// maxNodes bounds the size of a file after its aliases are expanded.
 const maxNodes = 1 << 20
 
 type splitter struct {
@@ -64,7 +65,7 @@ func (s *splitter) pairs(n *yaml.Node, f func(name string, x *yaml.Node)) {
 	}
 }
 
-// target is what an alias stands for.
+// target resolves an alias.
 func target(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
@@ -86,7 +87,7 @@ func (s *splitter) object(name string, n *yaml.Node) {
 	}
 }
 
-// hideSecrets hides the secrets that are written in an object; those that come from elsewhere show where from.
+// hideSecrets masks an object's literal secrets. References to files and variables stay visible.
 func hideSecrets(n *yaml.Node, identity bool) {
 	for i := 1; i < len(n.Content) && n.Kind == yaml.MappingNode; i += 2 {
 		key, value := n.Content[i-1].Value, n.Content[i]
@@ -109,7 +110,7 @@ func hideSecrets(n *yaml.Node, identity bool) {
 	}
 }
 
-// hideMerged hides the secrets that are merged into others.
+// hideMerged masks the secrets that a merge key (<<) brings in.
 func hideMerged(n *yaml.Node) {
 	for i := 1; i < len(n.Content) && n.Kind == yaml.MappingNode; i += 2 {
 		if n.Content[i-1].Value != "<<" {

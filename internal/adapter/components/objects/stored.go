@@ -10,11 +10,11 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Objects that operators put are held by the table, each as YAML text under a name, KIND/NAME: deployment/hello-main. The form of the text is
-// that of components.yaml. They lie over those of the file: what is put under the name of one of the file is in force until it is deleted, and
-// a reload of the file leaves it alone.
+// The table stores the objects that operators put, each as YAML text under a name such as
+// deployment/hello-main. A stored object overrides the file's object of the same name until it is
+// deleted. Reloading the file does not change it.
 
-// Kinds are the kinds of objects, in the order in which they need each other.
+// Kinds returns the kinds of objects. Each depends on earlier ones only.
 func Kinds() []string {
 	names := make([]string, len(kinds))
 	for i, k := range kinds {
@@ -23,7 +23,7 @@ func Kinds() []string {
 	return names
 }
 
-// kinds are the kinds of objects, their sections of components.yaml, and what Kubernetes calls them.
+// kinds lists each kind with its section of components.yaml and its Kubernetes resource.
 var kinds = []struct{ name, section, resource string }{
 	{"environment", "environments", "Environment"},
 	{"httpAdapter", "httpAdapters", "HTTPAdapter"},
@@ -35,7 +35,8 @@ var kinds = []struct{ name, section, resource string }{
 	{"component", "components", ""},
 }
 
-// ObjectName is the name of an object, as the table has it. The kind may be written as here, as its section or as Kubernetes does.
+// ObjectName returns the name under which the table stores an object. kind may also be the name of
+// its section or of its Kubernetes resource.
 func ObjectName(kind, name string) (string, error) {
 	for _, k := range kinds {
 		if name != "" && kind != "" && (strings.EqualFold(kind, k.name) || strings.EqualFold(kind, k.section) || strings.EqualFold(kind, k.resource)) {
@@ -45,7 +46,6 @@ func ObjectName(kind, name string) (string, error) {
 	return "", fmt.Errorf("no object %q %q: the kinds are %s", kind, name, strings.Join(Kinds(), ", "))
 }
 
-// sectionOf is the section of a kind.
 func sectionOf(kind string) string {
 	for _, k := range kinds {
 		if k.name == kind {
@@ -80,7 +80,7 @@ func (o *Objects) ParsePut(text []byte) (texts map[string]string, privileged boo
 	return texts, privileged, nil
 }
 
-// parsePart reads a part of components.yaml that is to be put: as a file, but for the platform, which it may not have.
+// parsePart decodes objects that an operator puts. They may not set the platform.
 func parsePart(text []byte) (*Objects, error) {
 	o, err := decodeObjects(text)
 	if err != nil {
@@ -99,7 +99,7 @@ func parsePart(text []byte) (*Objects, error) {
 	return o, nil
 }
 
-// Part makes the text of an object one of a part of components.yaml.
+// Part wraps an object's text in its section, as it would stand in components.yaml.
 func Part(name, text string) (string, error) {
 	kind, name, _ := strings.Cut(name, "/")
 	section := sectionOf(kind)
@@ -125,7 +125,7 @@ func Part(name, text string) (string, error) {
 	return string(b), err
 }
 
-// parseStored reads an object of the table.
+// parseStored decodes an object that the table stores.
 func parseStored(name, text, dir string) (*Objects, error) {
 	part, err := Part(name, text)
 	if err != nil {
@@ -138,7 +138,7 @@ func parseStored(name, text, dir string) (*Objects, error) {
 	return o, err
 }
 
-// overlay lays objects over those of o, which are changed.
+// overlay adds objects to o, replacing those of the same name.
 func (o *Objects) overlay(with *Objects) {
 	put(&o.Environments, with.Environments)
 	put(&o.VirtualEnvironments, with.VirtualEnvironments)
@@ -166,13 +166,14 @@ func mergedMap[V any](a, b map[string]V) map[string]V {
 }
 
 func overlayIdentities(list, with []Identity) []Identity {
-	list = slices.DeleteFunc(slices.Clone(list), func(o Identity) bool { // of all pods, else a token that is taken away would still do
+	list = slices.DeleteFunc(slices.Clone(list), func(o Identity) bool { // for all pods, or an old token would stay valid
 		return slices.ContainsFunc(with, func(x Identity) bool { return o.name() == x.name() })
 	})
 	return append(list, with...)
 }
 
-// Layer lays the objects of the table over those of the file. One that does not go with the others is left out, and told.
+// Layer overlays the file's objects with the stored ones. A stored object that is invalid together
+// with the others is left out, and left has its error.
 func Layer(file *Objects, held map[string]string) (o *Objects, left map[string]error) {
 	left = map[string]error{}
 	parts := map[string]*Objects{}
@@ -205,7 +206,7 @@ func Layer(file *Objects, held map[string]string) (o *Objects, left map[string]e
 	return o, left
 }
 
-// DependencyOrder is the order in which objects need each other, and that of their names.
+// DependencyOrder returns the names of stored objects, sorted by kind as in Kinds and then by name.
 func DependencyOrder(held map[string]string) []string {
 	rank := func(name string) int {
 		kind, _, _ := strings.Cut(name, "/")

@@ -11,12 +11,12 @@ import (
 // Found is the route that an event goes to.
 type Found struct {
 	Row       *routetable.Route
-	Params    []routetable.Capture // what its placeholders took: of a name that occurs twice the last counts
+	Params    []routetable.Capture // captured by placeholders; of equal names the last counts
 	Suffix    string               // what a PathPrefix left of the path
 	HasSuffix bool
 }
 
-// Finder is room to look for the routes of events, one after the other. Not for concurrent use.
+// Finder looks up the routes of events, and reuses its buffers. It is not safe for concurrent use.
 type Finder struct {
 	view     *View
 	property func(string) (string, bool) // of view
@@ -25,18 +25,19 @@ type Finder struct {
 	params   []routetable.Capture
 }
 
-// NewFinder makes a finder.
+// NewFinder returns a Finder.
 func NewFinder() *Finder {
 	f := &Finder{}
 	f.property = func(name string) (string, bool) { return f.view.property(name) }
 	return f
 }
 
-// Find looks for the first row of the space that the event fits. What is found is good until the next Find.
+// Find returns the first route under the address prefix space that the event matches. The result is
+// valid until the next call.
 func (f *Finder) Find(s *routetable.Snapshot, space string, v *View) (found Found, ok bool) {
 	f.view = v
 	f.address = append(append(f.address[:0], space...), strings.Trim(v.Path, "/")...)
-	address := unsafe.String(unsafe.SliceData(f.address), len(f.address)) // a lookup keeps no address: it copies it
+	address := unsafe.String(unsafe.SliceData(f.address), len(f.address)) // a lookup copies what it keeps
 	f.groups = s.LookupInto(f.groups[:0], address, f.property)
 	for _, g := range f.groups {
 		for i := range g.Matches {
@@ -54,15 +55,15 @@ func (f *Finder) Find(s *routetable.Snapshot, space string, v *View) (found Foun
 // trialSpace is the address prefix of the routes of a RuleSet.
 const trialSpace = "web://"
 
-// RuleSet is rules in a table of their own, to try them out.
+// RuleSet holds rules in a table of their own, for trying them out.
 type RuleSet struct {
 	Conflicts []Conflict
 
 	table *routetable.Table
-	rules map[string]*Rule // by the origin of their rows
+	rules map[string]*Rule // by the origin of their routes
 }
 
-// NewRuleSet makes a table of rules; where they have one priority the earlier is tried first.
+// NewRuleSet builds the table. Of rules with equal priority the earlier is tried first.
 func NewRuleSet(rules []*Rule) (*RuleSet, error) {
 	s := &RuleSet{Conflicts: conflicts(rules), table: routetable.New(), rules: map[string]*Rule{}}
 	var ops []routetable.Op
@@ -77,7 +78,7 @@ func NewRuleSet(rules []*Rule) (*RuleSet, error) {
 	return s, err
 }
 
-// Match tells which rule takes the event.
+// Match returns the rule that takes the event.
 func (s *RuleSet) Match(v *View) (*Rule, Found, bool) {
 	f, ok := NewFinder().Find(s.table.Snapshot(), trialSpace, v)
 	if !ok {
@@ -86,7 +87,7 @@ func (s *RuleSet) Match(v *View) (*Rule, Found, bool) {
 	return s.rules[f.Row.Origin], f, true
 }
 
-// View is what rules see of an event. An event that came by no HTTP request has no method, host or path.
+// View is what rules see of an event. Only an event from an HTTP request has method, host and path.
 type View struct {
 	Type         string
 	Target       string // the name of the component that the event is for; empty: any
@@ -98,7 +99,7 @@ type View struct {
 	HasMethod, HasHost, HasPath bool
 }
 
-// property is what the predicates of routetable.CompileWhen ask for.
+// property returns a property for the predicates of routetable.CompileWhen.
 func (v *View) property(name string) (string, bool) {
 	switch name {
 	case "type":
@@ -124,7 +125,7 @@ func (v *View) property(name string) (string, bool) {
 	return "", false
 }
 
-// Set takes a value of an event that rules see.
+// Set stores one of an event's values, if rules can see it.
 func (v *View) Set(name string, x Value) {
 	switch x := x.(type) {
 	case string:

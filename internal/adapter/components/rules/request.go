@@ -10,8 +10,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
-// Names of query parameters and headers that say where a request belongs and what type of event it is, the first that is there counts. Those
-// from the third on are of older releases.
+// These query parameters and headers name a request's context and event type. The first that is
+// present counts. Those from the third on are of older KubeFox releases.
 var (
 	environmentNames = requestNames("kubefox-virtual-environment", "kf-ve", "kubefox-environment", "kf-env", "kfe", "kfv")
 	deploymentNames  = requestNames("kubefox-app-deployment", "kf-dep", "kubefox-deployment", "kfd")
@@ -19,7 +19,7 @@ var (
 	sampleNames      = requestNames("kubefox-telemetry-sample", "kf-sample")
 )
 
-// requestName is a name, as a query has it and as headers do.
+// requestName is a name in its query and header spellings.
 type requestName struct{ query, header string }
 
 func requestNames(names ...string) []requestName {
@@ -30,18 +30,19 @@ func requestNames(names ...string) []requestName {
 	return list
 }
 
-// TypeHTTP is the type of an event that was a request and says no other.
+// TypeHTTP is the default type of an event that comes from an HTTP request.
 const TypeHTTP = "io.kubefox.http"
 
-// Request is a request as an event.
+// Request is an HTTP request as an event.
 type Request struct {
 	View
 	Context proto.Context // without the platform
 	URL     string
-	Sampled bool // its trace is wanted
+	Sampled bool // the client asked for a trace
 }
 
-// MapRequest makes an event of a request. What names its context and type is taken out of its headers, which the event has, and out of the query.
+// MapRequest maps a request to an event. It removes the headers and query parameters that name the
+// context and the type; the headers are removed from r itself.
 func MapRequest(r *http.Request) Request {
 	var query url.Values
 	if r.URL.RawQuery != "" {
@@ -49,7 +50,7 @@ func MapRequest(r *http.Request) Request {
 	}
 	var q Request
 	q.Header, q.Query, q.Type = r.Header, query, TypeHTTP
-	if mayName(r.Header, "K") || mayName(query, "k") { // mostly not
+	if mayName(r.Header, "K") || mayName(query, "k") { // rare
 		q.Context.Environment = q.takeOut(environmentNames)
 		q.Context.Deployment = q.takeOut(deploymentNames)
 		q.Type = cmp.Or(q.takeOut(typeNames), TypeHTTP)
@@ -77,7 +78,7 @@ func MapRequest(r *http.Request) Request {
 	return q
 }
 
-// mayName tells whether there is a name with the letter that all those above begin with.
+// mayName reports whether any name begins with the letter, as all the names above do.
 func mayName(names map[string][]string, letter string) bool {
 	for name := range names {
 		if strings.HasPrefix(name, letter) {
@@ -87,7 +88,7 @@ func mayName(names map[string][]string, letter string) bool {
 	return false
 }
 
-// takeOut gives the first of the names that is there, and removes them all.
+// takeOut returns the value of the first name that is present, and removes all of the names.
 func (q *Request) takeOut(names []requestName) string {
 	v := q.first(names)
 	for _, n := range names {
@@ -97,7 +98,7 @@ func (q *Request) takeOut(names []requestName) string {
 	return v
 }
 
-// first gives the first of the names that has a value: for each, the query before the headers.
+// first returns the value of the first name that has one. The query takes precedence over headers.
 func (q *Request) first(names []requestName) string {
 	for _, n := range names {
 		for _, list := range [2][]string{q.Query[n.query], q.Header[n.header]} {

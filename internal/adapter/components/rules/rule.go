@@ -8,13 +8,13 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Rule is the rule of a component's route, resolved with the variables of an environment and compiled.
+// Rule is the compiled rule of a component's route, in one environment.
 type Rule struct {
 	ID       int
-	Resolved string   // its text with the variables in their places
+	Resolved string   // the text with the variables filled in
 	Priority int      // the rule with the highest is tried first
-	Required []string // variables that it cannot do without: Vars.sub
-	Missing  []string // those of them that the environment lacks: the rule takes part in nothing
+	Required []string // variables that the rule needs, such as Vars.sub
+	Missing  []string // required variables that the environment lacks; the rule then matches nothing
 
 	when *routetable.When
 }
@@ -43,8 +43,8 @@ var errRuleSize = errors.New("longer than 16 KiB")
 
 // CompileRule compiles the rule of the route with the id. The error is a *RuleError.
 //
-// The text is a template without functions (see Template), and what comes of it a predicate (routetable.CompileWhen): runs of blanks count as one, in
-// strings too.
+// The text is a Template, and its result is a predicate (routetable.CompileWhen). Runs of blanks
+// count as one, also inside strings.
 func CompileRule(id int, text string, vars Vars) (*Rule, error) {
 	t, err := ParseTemplate(text)
 	if err != nil {
@@ -66,7 +66,8 @@ func CompileRule(id int, text string, vars Vars) (*Rule, error) {
 	return r, nil
 }
 
-// priority is the length of a rule in bytes, where every {...} counts as {}: from a { that is neither first nor behind a backslash, to the first }.
+// priority returns the length of a rule in bytes, counting each placeholder as {}. A placeholder
+// runs from a { that is neither the first byte nor escaped to the next }.
 func priority(text string) int {
 	n := 0
 	for i := 0; i < len(text); i++ {
@@ -82,10 +83,11 @@ func priority(text string) int {
 	return n
 }
 
-// topOrder is the order of a rule without priority: rows come by falling priority.
+// topOrder is the table order of priority 0. Higher priorities come earlier.
 const topOrder = maxRule
 
-// Routes are the rows that send the events of a space (see space) that the rule fits to an address. A rule that lacks a variable has none.
+// Routes returns the routes that send matching events under the address prefix space to an address.
+// A rule with missing variables has none.
 func (r *Rule) Routes(space, address, origin string) []routetable.Route {
 	if len(r.Missing) > 0 {
 		return nil
@@ -99,10 +101,10 @@ func (r *Rule) Routes(space, address, origin string) []routetable.Route {
 	return rows
 }
 
-// Conflict is two routes whose rules take the same events: the first gets them.
+// Conflict is a pair of equal rules. First gets all their events.
 type Conflict struct{ First, Second *Rule }
 
-// conflicts finds rules that are equal, by their text. The rules are in the order in which they are tried where they have one priority.
+// conflicts finds rules with equal text. It expects them in the order in which they are tried.
 func conflicts(rules []*Rule) []Conflict {
 	var found []Conflict
 	seen := map[string]*Rule{}
@@ -119,7 +121,7 @@ func conflicts(rules []*Rule) []Conflict {
 // Vars are the variables of an environment, by name.
 type Vars map[string]Value
 
-// Has tells whether there is a variable "Vars.x". Secrets never are.
+// Has reports whether a name such as "Vars.x" is defined. It is false for secrets.
 func (v Vars) Has(name string) bool {
 	name, ok := strings.CutPrefix(name, "Vars.")
 	_, there := v[name]

@@ -33,7 +33,7 @@ func (f *RuleFile) Compile() ([]*Rule, error) {
 	return rules, nil
 }
 
-// ParseRuleFile reads {vars: {...}, routes: [{id: 0, rule: "..."}]}. Other keys are not looked at.
+// ParseRuleFile reads {vars: {...}, routes: [{id: 0, rule: "..."}]}, and ignores other keys.
 func ParseRuleFile(text []byte) (*RuleFile, error) {
 	var file struct {
 		Vars   WrittenVars `yaml:"vars"`
@@ -59,7 +59,8 @@ type EventFile struct {
 	Values  map[string]any `yaml:"values"`
 }
 
-// ParseEventFile reads {method, url, host, headers: [[k, v]], type} or {type, values}. Other keys are not looked at.
+// ParseEventFile reads {method, url, host, headers: [[k, v]], type} or {type, values}, and ignores
+// other keys.
 func ParseEventFile(text []byte) (*View, error) {
 	var e EventFile
 	if err := yaml.Unmarshal(text, &e); err != nil {
@@ -68,7 +69,7 @@ func ParseEventFile(text []byte) (*View, error) {
 	return e.View()
 }
 
-// View is what rules see of the event.
+// View returns what rules see of the event.
 func (e *EventFile) View() (*View, error) {
 	if e.URL != "" || e.Method != "" {
 		r, err := e.request()

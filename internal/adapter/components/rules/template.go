@@ -10,7 +10,8 @@ import (
 	"text/template/parse"
 )
 
-// Template is text with {{ }} in it: Go's text/template without functions. .Vars.NAME and .Env.NAME are variables, .Secrets.NAME secrets.
+// Template is a text/template without functions. .Vars.NAME and .Env.NAME are variables, and
+// .Secrets.NAME is a secret.
 type Template struct {
 	tree     *parse.Tree
 	fields   []field // all that it names
@@ -26,7 +27,8 @@ var (
 	errLoop   = errors.New("a range in a range, or over a number")
 )
 
-// ParseTemplate reads a template; runs of blanks are one blank of it. Its loops are bounded by the variables: a range may not stand in another, or count.
+// ParseTemplate parses a template, and collapses runs of blanks. To bound its running time, a range
+// may neither be nested nor run over a number.
 func ParseTemplate(text string) (*Template, error) {
 	if len(text) > maxRule {
 		return nil, errRuleSize
@@ -51,7 +53,7 @@ func ParseTemplate(text string) (*Template, error) {
 	return t, nil
 }
 
-// plainError drops the place in front of an error of text/template, which means nothing in a text of one line, and behind it our own type.
+// plainError strips the position and the Go type from an error of text/template.
 func plainError(err error) error {
 	text := err.Error()
 	if _, after, ok := strings.Cut(text, `executing "rule" at `); ok {
@@ -64,7 +66,7 @@ func plainError(err error) error {
 	return errors.New(text)
 }
 
-// walk collects the fields below n. top is whether it is outside of every if, range and with.
+// walk collects the fields below n. top is true outside of every if, range and with.
 func (t *Template) walk(n parse.Node, top, inRange bool) (err error) {
 	switch n := n.(type) {
 	case *parse.ListNode:
@@ -150,7 +152,8 @@ func (t *Template) field(ident []string, top bool) {
 // variables are what a template names.
 type variables struct{ Vars, Env, Secrets map[string]any }
 
-// Required are the variables and secrets that the template names outside of every if, range and with: Vars.sub, Secrets.pw.
+// Required returns the variables and secrets that the template uses outside of every if, range and
+// with, such as Vars.sub and Secrets.pw.
 func (t *Template) Required() []string { return t.required }
 
 // Secrets returns the names of all secrets that the template mentions.
@@ -163,7 +166,7 @@ func (t *Template) Secrets() (names []string) {
 	return names
 }
 
-// Resolve gives the text with the variables and secrets in their places. What is not there is "<nil>".
+// Resolve fills in variables and secrets. A missing one prints as "<nil>".
 func (t *Template) Resolve(vars Vars, secrets map[string]string) (string, error) {
 	if len(t.fields) == 0 && onlyText(t.tree.Root) {
 		return strings.TrimSpace(t.tree.Root.String()), nil
@@ -201,7 +204,7 @@ func onlyText(l *parse.ListNode) bool {
 	return true
 }
 
-// boundedText takes what a template writes, up to the longest rule.
+// boundedText collects a template's output, up to maxRule bytes.
 type boundedText struct{ b []byte }
 
 func (w *boundedText) Write(p []byte) (int, error) {
@@ -228,7 +231,7 @@ func (a alternatives) String() string {
 	return "{" + strings.Join(quoted, "|") + "}"
 }
 
-// inTemplate is a variable as templates see it.
+// inTemplate returns a variable as templates see it.
 func inTemplate(vars Vars, name string) any {
 	v, ok := vars[name]
 	if !ok {

@@ -6,12 +6,13 @@ import (
 	"fmt"
 )
 
-// Value is a variable, a parameter or a value of an event: nil, bool, float64, string, []float64, []string, or map[string][]string.
+// Value is a variable, or a parameter or value of an event. Its type is nil, bool, float64, string,
+// []float64, []string or map[string][]string.
 type Value any
 
 var errValue = errors.New("neither a boolean, a number, a text, a list of numbers or of texts, nor a map of lists of texts")
 
-// valueOf makes a Value of what a reader of JSON or YAML gave.
+// valueOf converts decoded JSON or YAML to a Value.
 func valueOf(v any) (Value, error) {
 	switch v := v.(type) {
 	case nil, bool, float64, string:
@@ -42,7 +43,7 @@ func valueOf(v any) (Value, error) {
 	return nil, errValue
 }
 
-// listOf makes a list of numbers, which an empty one is, or of texts.
+// listOf converts a list of numbers or of strings. An empty list counts as numbers.
 func listOf(list []any) (Value, error) {
 	numbers, texts := make([]float64, 0, len(list)), make([]string, 0, len(list))
 	for _, x := range list {
