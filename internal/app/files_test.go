@@ -535,7 +535,7 @@ func TestWhatCannotBeKeptIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer table.Close()
-	d.files.table = table
+	d.files = newTableFiles(admin.New(table, admin.Options{}), d.files.log)
 	d.write("a.routes", "A --> amqp://a\n")
 	if err := d.use("a.routes"); err != nil {
 		t.Fatal(err)
