@@ -137,9 +137,13 @@ func (s *Suite) relayTurn(ctx context.Context, o Options, d time.Duration) func(
 	return turn(ctx, o, d, runRelay)
 }
 
-// turn treats a run that was cut short as an error. The default warm-up is a quarter of d.
+// minWarmup lets the queues of a fan-out fill. Until then the router works on copies that no
+// receiver has counted yet.
+const minWarmup = 150 * time.Millisecond
+
+// turn treats a run that was cut short as an error.
 func turn(ctx context.Context, o Options, d time.Duration, run func(context.Context, Options) (*Figures, error)) func() (*Figures, error) {
-	o.Duration, o.Warmup = d, cmp.Or(o.Warmup, d/4)
+	o.Duration, o.Warmup = d, max(o.Warmup, d/4, minWarmup)
 	return func() (*Figures, error) {
 		o, err := o.withDefaults()
 		if err != nil {
