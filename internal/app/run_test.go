@@ -72,9 +72,15 @@ func TestARouterFollowsItsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := regexp.MustCompile(`fingerpost_[a-z_]+`).FindAllString(string(docs), -1)
+	absent := regexp.MustCompile(`^fingerpost_(component_|nats_|relay_ops_)`) // no components here, and no relay ops
 	for _, name := range names {
-		if !strings.Contains(string(page), "\n# TYPE "+name+" ") {
+		if !strings.Contains(string(page), "\n# TYPE "+name+" ") && !absent.MatchString(name) {
 			t.Errorf("the docs have %s, /metrics has not", name)
+		}
+	}
+	for _, m := range regexp.MustCompile(`# TYPE (fingerpost_\w+)`).FindAllSubmatch(page, -1) {
+		if !bytes.Contains(docs, []byte("`"+string(m[1])+"`")) {
+			t.Errorf("/metrics has %s, the docs have not", m[1])
 		}
 	}
 	if len(names) < 10 {
