@@ -60,15 +60,16 @@ type Resolver struct {
 // result of its first lookup. A hop may be listed more than once, and still gets one copy.
 func (r *Resolver) Resolve(dst []routetable.Candidate, groups []routetable.Group) []routetable.Candidate {
 	r.roots = groups
-	return r.Table.Resolve(dst, groups, r.choose, r.Property)
+	return r.Table.Resolve(dst, groups, r.Choose, r.Property)
 }
 
-func (r *Resolver) choose(g *routetable.Group) []routetable.Match {
+// Choose returns the matches of one group that the message takes.
+func (r *Resolver) Choose(g *routetable.Group) []routetable.Match {
 	if r.Single && All(g) {
 		g = &routetable.Group{Pick: routetable.PickFirst, Matches: g.Matches}
 	}
 	var chosen []routetable.Match
-	if g.Pick == routetable.PickFirst && g.Matches[0].Hop != nil && r.Hop(&g.Matches[0]).Status == Up {
+	if g.Pick == routetable.PickFirst && len(g.Matches) > 0 && g.Matches[0].Hop != nil && r.Hop(&g.Matches[0]).Status == Up {
 		chosen = g.Matches[:1] // This saves a look at every standby.
 	} else if chosen = r.existing(g); !All(g) && len(chosen) > 0 {
 		chosen = r.chooseOne(g, chosen)

@@ -25,15 +25,21 @@ func (s *Static) Property(string) (string, bool) {
 	return "", false
 }
 
-// Choose returns the matches of g that do not depend on the message.
-func (s *Static) Choose(g *routetable.Group) []routetable.Match {
+// Unconditional returns g without the matches that depend on the message's properties.
+func (s *Static) Unconditional(g routetable.Group) routetable.Group {
 	switch {
 	case !s.tested:
-		return Certain(g)
 	case g.Fallback: // Another message may satisfy a predicate, and then not fall back.
-		return nil
+		g.Matches = nil
+	default:
+		g.Matches = slices.DeleteFunc(slices.Clone(g.Matches), func(m routetable.Match) bool { return m.Route.When != "" })
 	}
-	return slices.DeleteFunc(slices.Clone(Certain(g)), func(m routetable.Match) bool { return m.Route.When != "" })
+	return g
+}
+
+// Choose returns the matches of g that depend neither on the message nor on the hops.
+func (s *Static) Choose(g *routetable.Group) []routetable.Match {
+	return Certain(new(s.Unconditional(*g)))
 }
 
 // Conditional reports whether a route with a predicate matches the address, so that messages may be

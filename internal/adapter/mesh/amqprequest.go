@@ -92,9 +92,9 @@ const maxPending = 100_000
 func (m *Mesh) replyPrefix() string { return "$reply/" + m.node.ID() + "/rembus/" }
 
 // leadsToOtherProtocol reports whether an address has a route to something other than a peer.
-func (m *Mesh) leadsToOtherProtocol(address string) bool {
+func (m *Mesh) leadsToOtherProtocol(address string, f *wire.Frame) bool {
 	var scratch [4]routetable.Group
-	for hop := range hopsOf(m.table.Snapshot().LookupInto(scratch[:0], address, nil)) {
+	for hop := range hopsOf(m.lookup(scratch[:0], address, f)) {
 		if hop.Scheme != "peer" && hop.Scheme != "null" {
 			return true
 		}

@@ -40,7 +40,7 @@ func (c *conn) awaitSubscribers(f *wire.Frame) bool {
 	name, end := "topic:"+string(f.Name), time.Now().Add(m.opts.RequestTimeout)
 	for {
 		m.admitting.Lock()
-		if m.haveSpace(name, c.session.Load(), len(f.Data)) {
+		if m.haveSpace(name, c.session.Load(), f) {
 			return true
 		}
 		m.admitting.Unlock()
@@ -53,10 +53,18 @@ func (c *conn) awaitSubscribers(f *wire.Frame) bool {
 	}
 }
 
-// haveSpace reports whether each subscriber of a name can hold a publish of size bytes.
-func (m *Mesh) haveSpace(name string, from *session, size int) bool {
-	snap := m.table.Snapshot()
-	all := m.appendSubscribers(nil, snap, snap.LookupInto(nil, name, nil), 1)
+// haveSpace reports whether each session that may get a publish can hold it.
+func (m *Mesh) haveSpace(name string, from *session, f *wire.Frame) bool {
+	snap, size := m.table.Snapshot(), len(f.Data)
+	property := propertiesOf(snap, name, f)
+	var all []*session
+	for _, end := range snap.Resolve(nil, snap.LookupInto(nil, name, property), nil, property) {
+		if end.End == routetable.EndHop && end.Hop.Scheme == "peer" {
+			if s := m.findSession(end.Hop.Name); s != nil {
+				all = append(all, s)
+			}
+		}
+	}
 	for _, s := range all {
 		if s != from && from.mayRelayTo(s) && !s.hasSpace(size, len(all)) {
 			return false
@@ -76,21 +84,6 @@ func (s *session) hasSpace(size, copies int) bool {
 		size *= 2 * copies // one copy waits for the ack, and one for the socket
 	}
 	return s.fits(size)
-}
-
-// appendSubscribers appends the sessions that the routes lead to, directly or through other names.
-func (m *Mesh) appendSubscribers(all []*session, snap *routetable.Snapshot, groups []routetable.Group, depth int) []*session {
-	for hop := range hopsOf(groups) {
-		switch {
-		case hop.Scheme == "peer":
-			if s := m.findSession(hop.Name); s != nil {
-				all = append(all, s)
-			}
-		case hop.IsName() && depth < routetable.MaxDepth:
-			all = m.appendSubscribers(all, snap, snap.Inner(nil, hop, nil), depth+1)
-		}
-	}
-	return all
 }
 
 // smallAnswer is the size up to which an answer is sent whatever the budget: an error in its place

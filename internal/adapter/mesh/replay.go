@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -254,7 +255,8 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		return // AMQP messages reach native peers over AMQP
 	}
 	now := time.Time{}
-	for _, k := range s.replayKeys(r, topic, stamp) {
+	covered := func(route *routetable.Route) bool { return stamp > r.live || r.covers(route, stamp) }
+	for _, k := range s.replayKeys(topic, covered) {
 		sub, e := &subscription{s, k}, envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
 		head := wire.Frame{Type: wire.Publish}
 		if native {
@@ -278,17 +280,27 @@ func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame
 	return head
 }
 
-// replayKeys returns the subscriptions through which the session gets a retained publish.
-func (s *session) replayKeys(r *replay, topic string, stamp int64) (keys []subscriptionKey) {
+// replayKeys returns the subscriptions by which the session is replayed the publishes of a topic.
+// keep, unless nil, filters the routes. The log holds neither the properties of a publish nor the
+// choice of a group. So routes with a predicate are left out (send delivers their copies at once),
+// and every member of an any group's active tier counts.
+func (s *session) replayKeys(topic string, keep func(*routetable.Route) bool) (keys []subscriptionKey) {
 	var scratch [4]routetable.Group
+	var static pick.Static
 	name := "topic:" + topic
-	for _, g := range s.m.table.Snapshot().LookupInto(scratch[:0], name, nil) {
-		for i := range g.Matches {
-			hop, route := g.Matches[i].Hop, g.Matches[i].Route
-			if hop == nil || hop.Scheme != "peer" || hop.Name != s.name || stamp <= r.live && !r.covers(route, stamp) {
+	peers := pick.Resolver{WholeTier: true, Hop: func(m *routetable.Match) pick.Hop {
+		if m.Hop.Scheme != "peer" {
+			return pick.Hop{Status: pick.Missing}
+		}
+		return pick.Hop{Status: pick.Up}
+	}}
+	for _, g := range s.m.table.Snapshot().LookupInto(scratch[:0], name, static.Property) {
+		g = static.Unconditional(g)
+		for _, m := range peers.Choose(&g) {
+			if m.Hop.Name != s.name || keep != nil && !keep(m.Route) {
 				continue
 			}
-			if k := subscriptionKeyOf(route.Pattern, name, isLearned(route.Origin)); !slices.Contains(keys, k) {
+			if k := subscriptionKeyOf(m.Route.Pattern, name, isLearned(m.Route.Origin)); !slices.Contains(keys, k) {
 				keys = append(keys, k)
 			}
 		}

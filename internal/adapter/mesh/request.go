@@ -30,7 +30,7 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 	}
 	c.flushBatch()                        // earlier publishes go first
 	if f.Target != nil && c.json.Load() { // in JSON the slash may belong to the method's name
-		if whole := string(f.Target) + "/" + string(f.Name); c.m.hasMethod(whole) {
+		if whole := string(f.Target) + "/" + string(f.Name); c.m.hasMethod(whole, f) {
 			f.Target, f.Name = nil, []byte(whole)
 		}
 	}
@@ -47,7 +47,7 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 		c.respond(f.ID, wire.StatusOK, answer)
 		return nil
 	}
-	if status, reason := c.m.checkMethod(s, topic); status != wire.StatusOK {
+	if status, reason := c.m.checkMethod(s, topic, f); status != wire.StatusOK {
 		c.refuse(f.ID, status, reason)
 		return nil
 	}
@@ -56,7 +56,7 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 
 func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) error {
 	target := string(f.Target)
-	switch status := c.m.checkTarget(s, target, topic); status {
+	switch status := c.m.checkTarget(s, target, topic, f); status {
 	case wire.StatusOK:
 		return c.forwardRequest("node:", f.Target, f)
 	case wire.StatusNoMethod:
@@ -80,7 +80,7 @@ func (c *conn) forwardRequest(scheme string, name []byte, f *wire.Frame) error {
 	if f.Target != nil {
 		e.subject = f.Name
 	}
-	if c.m.leadsToOtherProtocol(scheme + string(name)) {
+	if c.m.leadsToOtherProtocol(scheme+string(name), f) {
 		return c.forwardToOtherProtocol(scheme, name, f, e)
 	}
 	b := appendEnvelope(nil, scheme, name, e)
@@ -156,10 +156,10 @@ func (m *Mesh) builtin(topic string) (answer []byte, ok bool) {
 }
 
 // checkMethod returns StatusOK if someone can run a method, and otherwise a status and a reason.
-func (m *Mesh) checkMethod(s *session, topic string) (wire.Status, string) {
+func (m *Mesh) checkMethod(s *session, topic string, f *wire.Frame) (wire.Status, string) {
 	var scratch [4]routetable.Group
-	groups := m.table.Snapshot().LookupInto(scratch[:0], "rpc:"+topic, nil)
-	if len(groups) == 0 || m.opts.Server && !m.leadsToOtherProtocol("rpc:"+topic) {
+	groups := m.lookup(scratch[:0], "rpc:"+topic, f)
+	if len(groups) == 0 || m.opts.Server && !m.leadsToOtherProtocol("rpc:"+topic, f) {
 		return wire.StatusNoMethod, topic + ": method unknown"
 	}
 	own := false
@@ -181,12 +181,12 @@ func (m *Mesh) checkMethod(s *session, topic string) (wire.Status, string) {
 }
 
 // checkTarget returns StatusOK if a request can reach the component that it names.
-func (m *Mesh) checkTarget(s *session, target, topic string) wire.Status {
-	if wire.NameProblem(target) != "" || m.opts.Server && !m.leadsToOtherProtocol("node:"+target) {
+func (m *Mesh) checkTarget(s *session, target, topic string, f *wire.Frame) wire.Status {
+	if wire.NameProblem(target) != "" || m.opts.Server && !m.leadsToOtherProtocol("node:"+target, f) {
 		return wire.StatusNoTarget
 	}
 	var scratch [2]routetable.Group
-	groups := m.table.Snapshot().LookupInto(scratch[:0], "node:"+target, nil)
+	groups := m.lookup(scratch[:0], "node:"+target, f)
 	status := wire.StatusNoTarget
 	for hop := range hopsOf(groups) {
 		other := m.findSession(hop.Name)
@@ -201,18 +201,18 @@ func (m *Mesh) checkTarget(s *session, target, topic string) wire.Status {
 			status = wire.StatusOK
 		}
 	}
-	if status == wire.StatusOK && !m.hasMethod(topic) {
+	if status == wire.StatusOK && !m.hasMethod(topic, f) {
 		return wire.StatusNoMethod
 	}
 	return status
 }
 
-func (m *Mesh) hasMethod(topic string) bool {
+func (m *Mesh) hasMethod(topic string, f *wire.Frame) bool {
 	if _, ok := m.builtin(topic); ok {
 		return true
 	}
 	var scratch [2]routetable.Group
-	return len(m.table.Snapshot().LookupInto(scratch[:0], "rpc:"+topic, nil)) > 0
+	return len(m.lookup(scratch[:0], "rpc:"+topic, f)) > 0
 }
 
 // sendRequest sends a request and records it as pending, under a new id if its own is in use. It

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -278,4 +279,29 @@ func hopsOf(groups []routetable.Group) iter.Seq[*routetable.Hop] {
 			}
 		}
 	}
+}
+
+// lookup appends the groups of routes that the node will find for a frame to an address.
+func (m *Mesh) lookup(dst []routetable.Group, address string, f *wire.Frame) []routetable.Group {
+	snap := m.table.Snapshot()
+	return snap.LookupInto(dst, address, propertiesOf(snap, address, f))
+}
+
+// propertiesOf returns a reader of the properties that a publish or a request has in its envelope,
+// or nil if no route tests any. The envelope's content-type is all that depends on the payload.
+func propertiesOf(snap *routetable.Snapshot, address string, f *wire.Frame) func(string) (string, bool) {
+	if !snap.HasWhen() {
+		return nil
+	}
+	e := envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags}
+	if f.Type == wire.Request {
+		e.hasID, e.flags = true, byte(f.ID.Form)
+	}
+	if f.Target != nil {
+		e.subject = f.Name
+	}
+	if _, raw := oneByteString(f.Data); raw {
+		e.data = []byte{0x81, 0x40} // an array of one empty byte string
+	}
+	return (&forwarder.Message{Payload: appendEnvelope(nil, address, nil, &e)}).Property
 }

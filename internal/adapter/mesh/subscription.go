@@ -3,6 +3,7 @@ package mesh
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"strings"
 	"time"
 
@@ -206,6 +207,10 @@ func (sub *subscription) send(
 	admitted := from != nil && e.flags&wire.QoSMask != 0 // awaitSubscribers has found space
 	if !full && !admitted && s.m.mayOverflow(len(e.data)) && s.reactive {
 		full = !s.fits(len(e.data))
+	}
+	if stamp != 0 && (full || s.replay != nil || stamp <= s.replayedUpTo) &&
+		!slices.Contains(s.replayKeys(sub.name, nil), sub.subscriptionKey) {
+		stamp = 0 // A replay would not find this copy's route, so the copy must go out now.
 	}
 	if full && stamp != 0 && s.switchToReplay() {
 		full = false // the replay will send it
