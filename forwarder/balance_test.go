@@ -204,3 +204,41 @@ func TestTapsAloneAreNoRoute(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestPickingAllocatesNothing(t *testing.T) {
+	for _, balance := range []routetable.Balance{routetable.LeastBusy, routetable.RoundRobin, routetable.Weighted, routetable.Hash} {
+		r := start(t, forwarder.Options{})
+		var hops sinks
+		r.node.Handle("peer", &hops)
+		for _, address := range []string{"peer:0", "peer:1"} {
+			r.rows(row{"A", address, []routetable.Column{routetable.WithPick(routetable.PickAny), routetable.WithBalance(balance)}})
+		}
+		in, payload := r.node.NewInlet(forwarder.InletOptions{}), encoded(t, body("A", 100))
+		n := testing.AllocsPerRun(1000, func() {
+			in.Send(payload, nil)
+			in.Flush()
+		})
+		if n > allocationsAllowed || hops[0]+hops[1] != 1001 {
+			t.Errorf("%s: %v allocations for the copies %v", balance, n, hops)
+		}
+	}
+}
+
+// sinks are the hops peer:0 and peer:1.
+type sinks [2]sink
+
+func (s *sinks) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
+	return &s[hop.Name[0]-'0']
+}
+
+// sink accepts copies and counts them.
+type sink int
+
+func (*sink) Present() bool { return true }
+func (*sink) Busy() int     { return 0 }
+
+func (s *sink) Deliver(batch []*forwarder.Copy) (int, error) {
+	*s += sink(len(batch))
+	forwarder.SettleAll(batch, forwarder.Outcome{Kind: wire.Accepted})
+	return len(batch), nil
+}

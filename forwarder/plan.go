@@ -103,6 +103,10 @@ type planTarget struct {
 	inner  []int32
 	retry  int     // how often a copy may be sent again; -1 means no limit
 	lookup *lookup // for a name with maybe set: the routes that count if it is followed
+
+	// onlyTaps marks a name that leads to optional routes alone, as an event name without a
+	// subscriber does. A group treats it as a hop that is down.
+	onlyTaps bool
 }
 
 func (t *planTarget) setOutlet(o Outlet) {
@@ -120,12 +124,15 @@ func (p *plan) setOnlyHop(o Outlet, hop *routetable.Hop, timeout time.Duration) 
 	p.collectCopies(p.roots)
 }
 
-// present reports whether the target can be expected to take a copy. A name always can.
+// present reports whether the target can be expected to take a copy.
 func (t *planTarget) present() bool {
 	if t.queue != nil {
 		return t.queue.Present()
 	}
-	return t.outlet == nil || t.outlet.Present()
+	if t.outlet == nil {
+		return !t.onlyTaps
+	}
+	return t.outlet.Present()
 }
 
 func (t *planTarget) busy() int {

@@ -320,7 +320,9 @@ func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool
 		used = &lookup{}
 		t.lookup = used
 	}
+	counted := b.counted + b.nulls
 	t.inner = b.groups(b.s.Inner(nil, t.hop, b.property), used, t, depth+1)
+	t.onlyTaps = !t.optional && b.counted+b.nulls == counted
 	if len(t.inner) == 0 {
 		if t.maybe { // It can never be picked, so its routes count now.
 			outer.routes = append(outer.routes, used.routes...)

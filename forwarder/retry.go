@@ -281,8 +281,8 @@ func (c *Copy) hasAlternative() bool {
 
 // reaches reports whether a target is a hop that is present, or a name that leads to one.
 func (p *plan) reaches(t *planTarget) bool {
-	if t.outlet != nil {
-		return t.outlet.Present()
+	if t.outlet != nil || t.onlyTaps {
+		return t.present()
 	}
 	for _, gi := range t.inner {
 		for i := range p.groups[gi].targets {

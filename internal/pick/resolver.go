@@ -14,7 +14,7 @@ const (
 	Missing Status = iota // The caller has no such hop. The route counts as absent.
 	Down                  // The hop cannot take a copy now, but a copy can wait for it.
 	Up                    // The hop can take a copy.
-	Name                  // The address is a name. It is up if it leads to a hop that is not missing.
+	Name                  // The address is a name, and the Resolver finds its status.
 )
 
 // Hop describes the address of a route.
@@ -99,7 +99,11 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	hops := make([]Hop, 0, len(matches))
 	preferFirst := true
 	for i := range matches {
-		if hop := r.Hop(&matches[i]); hop.Status != Name || r.leadsToHop(matches[i:i+1]) {
+		hop := r.Hop(&matches[i])
+		if hop.Status == Name {
+			hop.Status = r.statusOfName(matches[i : i+1])
+		}
+		if hop.Status != Missing {
 			members, hops = append(members, matches[i]), append(hops, hop)
 			preferFirst = preferFirst && hop.PreferFirst
 		}
@@ -132,10 +136,20 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	return members[i : i+1]
 }
 
-// leadsToHop reports whether a name leads to a hop that is not missing.
-func (r *Resolver) leadsToHop(name []routetable.Match) bool {
-	ends := r.Table.Resolve(nil, []routetable.Group{{Matches: name}}, r.existing, r.Property)
-	return slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.End == routetable.EndHop })
+// statusOfName returns Missing for a name that leads to no hop, Down for one that leads to optional
+// routes alone, and otherwise Up, even if its hops are down: the copy then waits for them.
+func (r *Resolver) statusOfName(name []routetable.Match) Status {
+	status := Missing
+	for _, end := range r.Table.Resolve(nil, []routetable.Group{{Matches: name}}, r.existing, r.Property) {
+		if end.End != routetable.EndHop {
+			continue
+		}
+		if end.Optional == name[0].Route.Optional {
+			return Up
+		}
+		status = Down
+	}
+	return status
 }
 
 // copied returns the keys of the hops that get a copy in any case, or by an earlier choice.
