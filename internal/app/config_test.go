@@ -156,6 +156,8 @@ func TestARestartIsNeededByWhatAConfigurationSays(t *testing.T) {
 		"two pointers to the same": {Config{Events: Events{Topology: &yes}}, Config{Events: Events{Topology: &yesToo}}, ""},
 		"unset and false":          {Config{}, Config{Events: Events{Topology: &no}}, "events"},
 		"no list and an empty one": {Config{}, Config{HTTP: HTTP{Origins: []string{}}}, ""},
+		"a first components file":  {Config{}, Config{Components: Components{File: "a.yaml"}}, "components.file"},
+		"another components file":  {Config{Components: Components{File: "a.yaml"}}, Config{Components: Components{File: "b.yaml"}}, ""},
 		"two arguments and one": {
 			Config{Events: Events{Restart: []EventRestart{{Command: []string{"a", "b"}}}}},
 			Config{Events: Events{Restart: []EventRestart{{Command: []string{"a b"}}}}}, "events",

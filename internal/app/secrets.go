@@ -313,6 +313,7 @@ func needRestart(old, now *Config) (keys []string) {
 		z.JWKS, z.TokenReview = JWKS{}, TokenReview{}
 	}
 	add("components", x, y)
+	add("components.file", old.Components.File == "", now.Components.File == "") // It turns the broker on.
 	add("nats", old.NATS, now.NATS)
 	a, b := old.Limits, now.Limits
 	for _, l := range []*Limits{&a, &b} { // those that change at once
