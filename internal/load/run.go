@@ -343,7 +343,7 @@ func (r *runner) drain(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		if x.fresh >= x.sent*r.fan() && (r.o.Settled || x.answered == x.sent) {
+		if x.fresh >= x.sent*r.o.fan() && (r.o.Settled || x.answered == x.sent) {
 			return
 		}
 		if x.fresh != last.fresh || x.answered != last.answered {
@@ -352,8 +352,6 @@ func (r *runner) drain(ctx context.Context) {
 		time.Sleep(drainLook)
 	}
 }
-
-func (r *runner) fan() uint64 { return r.o.fan() }
 
 // count puts what became of all messages into the figures.
 func (r *runner) count(f *Figures) {
@@ -376,7 +374,7 @@ func (r *runner) count(f *Figures) {
 		hist.Merge(&x.hist)
 		x.c.Mutex().Unlock()
 	}
-	if want := (f.Sent - f.Rejected - f.Released - f.Modified) * r.fan(); want > fresh {
+	if want := (f.Sent - f.Rejected - f.Released - f.Modified) * r.o.fan(); want > fresh {
 		f.Lost = want - fresh
 	}
 	if !r.o.Settled {

@@ -102,7 +102,8 @@ func (s *Suite) runWorkload(ctx context.Context, w workload, report func(Compari
 	defer router.Stop()
 	split := max(w.split, 1)
 	d := s.Duration / time.Duration(split)
-	yardstick := s.relayTurn(ctx, w.o, d)
+	w.o.RelayCommand = s.RelayCommand
+	yardstick := turn(ctx, w.o, d, runRelay)
 	if w.base != nil {
 		yardstick = router.Turn(ctx, *w.base, d)
 	}
@@ -130,11 +131,6 @@ func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*
 	return turn(ctx, o, d, func(ctx context.Context, o Options) (*Figures, error) {
 		return measure(ctx, o, direct(o.Dial))
 	})
-}
-
-func (s *Suite) relayTurn(ctx context.Context, o Options, d time.Duration) func() (*Figures, error) {
-	o.RelayCommand = s.RelayCommand
-	return turn(ctx, o, d, runRelay)
 }
 
 // minWarmup lets the queues of a fan-out fill. Until then the router works on copies that no
