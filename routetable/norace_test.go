@@ -1,5 +1,0 @@
-//go:build !race
-
-package routetable
-
-const underRace = false

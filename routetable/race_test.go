@@ -1,6 +1,0 @@
-//go:build race
-
-package routetable
-
-// underRace tells that everything takes ten times as long.
-const underRace = true
