@@ -46,7 +46,7 @@ func (o Options) validate() error {
 	var faults []error
 	check := func(ok bool, name string, value any, want string) {
 		if !ok {
-			faults = append(faults, fmt.Errorf("Options.%s is %v: it must be %s", name, value, want))
+			faults = append(faults, fmt.Errorf("option %s is %v: it must be %s", name, value, want))
 		}
 	}
 	count := func(name string, value, most int) {
