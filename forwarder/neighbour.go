@@ -22,12 +22,9 @@ type Neighbour struct{ p *peer }
 
 // NeighbourOptions of a Neighbour. Name is needed.
 type NeighbourOptions struct {
-	Name string                                      // its hop is Scheme:Name
+	Name string                                      // the name of its hop
 	Dial func(ctx context.Context) (net.Conn, error) // opens a connection; nil: the other end does, and Take is given it
 	May  func(address string) bool                   // whether messages from there may be sent to an address; nil: to all
-
-	Scheme  string   // the scheme of the adapter's hops
-	Carries []string // the schemes whose names the neighbour may send to, besides plain names
 }
 
 // Neighbourly is a Scheme some of whose hops are neighbours.
@@ -38,10 +35,11 @@ type Neighbourly interface {
 
 // NewNeighbour makes a neighbour; Leave ends it.
 func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
-	hop := routetable.Hop{Scheme: o.Scheme, Name: o.Name, Text: o.Scheme + ":" + o.Name}
+	scheme, carried := routetable.NeighbourSchemes()
+	hop := routetable.Hop{Scheme: scheme, Name: o.Name, Text: scheme + ":" + o.Name}
 	p := &peer{
 		n: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), queues: map[queueKey]*sendQueue{},
-		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes(o.Carries...), Receive: nobody()},
+		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes(carried...), Receive: nobody()},
 	}
 	n.mu.Lock()
 	p.count = n.hopCountFor(endpointText(&hop))

@@ -63,3 +63,7 @@ func IsPubSub(scheme string) bool { return address.TraitsOf(scheme).PubSub }
 // AllowsNoSubscriber reports whether a message to a name of a lower-case scheme is dropped, and not
 // refused, when the name has no route. That is so for topic.
 func AllowsNoSubscriber(scheme string) bool { return address.TraitsOf(scheme).AllowsNoSubscriber }
+
+// NeighbourSchemes returns the scheme of the hops that are routers of the mesh, and the schemes of
+// the names that these may send to.
+func NeighbourSchemes() (hop string, names []string) { return address.NeighbourSchemes() }

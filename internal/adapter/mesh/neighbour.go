@@ -38,7 +38,7 @@ func newToken() (k amqpToken) {
 
 // newNeighbour returns the AMQP neighbour for a session. open is nil if the peer dials.
 func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
-	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Scheme: "peer", Carries: []string{"topic"}, Dial: open,
+	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Dial: open,
 		May: func(address string) bool {
 			topic, ok := strings.CutPrefix(address, "topic:")
 			return ok && m.checkTopic(s, topic) == ""

@@ -18,6 +18,7 @@ type Traits struct {
 	Name               bool // an address of the scheme is looked up in the table again
 	PubSub             bool // AMQP clients publish and subscribe to its names
 	AllowsNoSubscriber bool // a message to a name without a route is dropped, not refused
+	Neighbours         bool // its hops may be neighbouring routers, or its names may be sent to those
 	Mode               Mode
 }
 
@@ -29,7 +30,7 @@ type scheme struct {
 // schemes is the only list of the reserved schemes. byLength sets Reserved.
 var schemes = []scheme{
 	{name: "link"},
-	{name: "peer"},
+	{"peer", Traits{Neighbours: true}},
 	{name: "relay-conn"},
 	{name: "event-conn"},
 	{name: "grpc"},
@@ -37,7 +38,7 @@ var schemes = []scheme{
 	{name: "replay"},
 	{name: "admin"},
 	{"route", Traits{Name: true}},
-	{"topic", Traits{Name: true, Mode: AllRoutes, PubSub: true, AllowsNoSubscriber: true}},
+	{"topic", Traits{Name: true, Mode: AllRoutes, PubSub: true, AllowsNoSubscriber: true, Neighbours: true}},
 	{"rpc", Traits{Name: true, Mode: FirstGroup}},
 	{"relay", Traits{Name: true, Mode: FirstGroup}},
 	{"event", Traits{Name: true, Mode: AllRoutes, PubSub: true}},
@@ -75,6 +76,19 @@ func Schemes() []string {
 		names[i] = s.name
 	}
 	return names
+}
+
+// NeighbourSchemes returns the scheme of the hops that are neighbouring routers, and the schemes of
+// the names that these may send to.
+func NeighbourSchemes() (hop string, names []string) {
+	for _, s := range schemes {
+		if s.Neighbours && s.Name {
+			names = append(names, s.name)
+		} else if s.Neighbours {
+			hop = s.name
+		}
+	}
+	return hop, names
 }
 
 // MaxSchemeBytes is the length of the longest reserved scheme.
