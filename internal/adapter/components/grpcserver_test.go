@@ -3,6 +3,7 @@ package components
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -236,4 +237,24 @@ func TestCloseInterruptsAHandshake(t *testing.T) {
 		t.Error(err)
 	}
 	x.must(<-served)
+}
+
+// A proxy that adds TLS to a plain connection offers no ALPN, and grpc-go alone would refuse it.
+func TestAClientWithoutALPNIsServed(t *testing.T) {
+	t.Parallel()
+	x, ca := startBroker(t, Options{}), newSelfSigned(t)
+	s, err := x.b.Listen("127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{ca.pair("broker")}})
+	x.must(err)
+	go s.Serve()
+	t.Cleanup(func() { s.Close(context.Background()) })
+	nc := tls.Client(x.dialTCP(s.Addr().String()), &tls.Config{RootCAs: ca.pool, ServerName: "127.0.0.1"})
+	io.WriteString(nc, http2.ClientPreface)
+	c := &frameClient{x, http2.NewFramer(nc, nc)}
+	x.must(c.WriteSettings())
+	c.subscribe()
+	c.register(false)
+	nextFrame[*http2.DataFrame](c)
+	if streams := x.b.Streams(1); len(streams) != 1 || !streams[0].Secure {
+		t.Errorf("got %+v", streams)
+	}
 }
