@@ -175,8 +175,13 @@ func (d *delivery) countCopy(t *planTarget) {
 // take it were tried. The batch may be nil.
 func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 	i := g.rule.Choose(&pick.Input{
-		Up:       func(i int) bool { return g.targets[i].present() },
-		Busy:     func(i int) int { return g.targets[i].busy() + b.count(&g.targets[i]) },
+		Up: func(i int) bool { return g.targets[i].present() },
+		Busy: func(i int) (int, bool) {
+			if t := &g.targets[i]; t.present() {
+				return t.busy() + b.count(t), true
+			}
+			return 0, false
+		},
 		Property: d.property,
 		Tried:    tried,
 	})

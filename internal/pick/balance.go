@@ -12,12 +12,11 @@ func leastBusy(in *Input, lo, hi int, turn uint32) int {
 	best, least := -1, 0
 	i := lo + int(turn%uint32(hi-lo))
 	for range hi - lo {
-		if in.usable(i) {
-			if busy := in.Busy(i); best < 0 || busy < least {
+		if !in.Tried.Has(i) {
+			if busy, up := in.Busy(i); up && busy <= 0 {
+				return i
+			} else if up && (best < 0 || busy < least) {
 				best, least = i, busy
-			}
-			if least == 0 {
-				break
 			}
 		}
 		if i++; i == hi {

@@ -104,8 +104,8 @@ func (g *Group) ActiveTier(up func(member int) bool) (lo, hi int) {
 // Input is what a choice depends on besides the routes. No function is called unless the group's
 // rule needs it, and none is retained.
 type Input struct {
-	Up       func(member int) bool // whether the member's hop can take a copy now
-	Busy     func(member int) int  // how many unsettled copies the member's hop has
+	Up       func(member int) bool                     // whether the member's hop can take a copy now
+	Busy     func(member int) (unsettled int, up bool) // includes Up, which saves a call for each member
 	Property func(name string) (string, bool)
 	Tried    Tried
 	DryRun   bool // leaves the rotation where it is, so that the next real choice is the same

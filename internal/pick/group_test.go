@@ -31,7 +31,7 @@ func ruleOf(t testing.TB, p routetable.Pick, b routetable.Balance, members []mem
 	}
 	return pick.New(&g, g.Matches, cursor), &pick.Input{
 		Up:       func(i int) bool { return !members[i].down },
-		Busy:     func(i int) int { return members[i].busy },
+		Busy:     func(i int) (int, bool) { return members[i].busy, !members[i].down },
 		Property: keyed("k"),
 	}
 }

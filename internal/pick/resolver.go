@@ -20,7 +20,7 @@ const (
 // Hop describes the address of a route.
 type Hop struct {
 	Status      Status
-	Busy        func() int // see Input.Busy; nil for a hop that is never busy
+	Busy        func() int // counts the hop's unsettled copies; nil if it never has any
 	PreferFirst bool       // see Group.PreferFirst, which holds if all members ask for it
 }
 
@@ -128,7 +128,7 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	if i < 0 {
 		i = rule.Choose(&Input{
 			Up:       up,
-			Busy:     func(i int) int { return hops[i].busy() },
+			Busy:     func(i int) (int, bool) { return hops[i].busy(), up(i) },
 			Property: r.Property,
 			DryRun:   r.DryRun,
 		})
