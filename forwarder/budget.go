@@ -13,7 +13,7 @@ import (
 //  2. The session window (throttle.go), for senders that have credit from a better time.
 //  3. Not reading (throttle.go), for senders that go on although their window is closed.
 //
-// Copies that no sender's credit covers are bounded by the hard limit (limit.go) instead.
+// Copies that no sender's credit covers are bounded by the hard limit (hardlimit.go) instead.
 
 // pressure is how much of the budget is used.
 type pressure uint8
@@ -80,17 +80,18 @@ func (m *Message) bufferBytes() int64 {
 }
 
 // charge counts more memory of the message until it is recycled. Until it is answered, that memory
-// also counts against its sender. Called under the lock of d.conn.
+// also counts against its sender. The caller holds the lock of d.conn.
 func (d *delivery) charge(bytes int64) {
 	d.charged += int32(bytes)
 	d.conn.memory.uncounted += bytes
-	if l := d.link; l != nil && l.session != nil && !d.relieved { // inlets keep no such count
+	if l := d.link; l != nil && l.session != nil && !d.relieved { // Inlets keep no such count.
 		d.conn.memory.inFlight += bytes
 		l.session.held += bytes
 	}
 }
 
-// relieveSender stops counting the message against its connection and session. Called under the lock of d.conn.
+// relieveSender stops counting the message against its connection and session. The caller holds the
+// lock of d.conn.
 func (d *delivery) relieveSender() {
 	if l := d.link; l != nil && l.session != nil && !d.relieved {
 		d.conn.memory.inFlight -= int64(d.charged)
@@ -99,7 +100,8 @@ func (d *delivery) relieveSender() {
 	}
 }
 
-// countMemory adds to the budget what the connection has charged since the last call. Called under the lock.
+// countMemory adds to the budget what the connection has charged since the last call. The caller
+// holds the lock.
 func (c *conn) countMemory() {
 	if c.memory.uncounted != 0 {
 		c.n.account.Add(c.memory.uncounted)
@@ -107,8 +109,8 @@ func (c *conn) countMemory() {
 	}
 }
 
-// countMemory brings the budget up to date with what the stream holds behind its first part. Called
-// under the stream's mutex.
+// countMemory updates the budget with what the stream holds beyond its first part. The caller holds
+// s.mu.
 func (s *stream) countMemory() {
 	bytes := len(s.chunks) * chunkSize
 	if s.overflow != nil {

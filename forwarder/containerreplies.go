@@ -11,24 +11,26 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A client that Qpid Messenger taught to write reply-to amqp://<its container id>/<name> gets its replies over its own connection, as
-// Messenger does it: we attach a sender with the name as target. The row, amqp://<container id>/<name> → link:N, is there from the first
-// request with that reply-to, and for no other name.
+// A client that follows Qpid Messenger writes reply-to amqp://<its container id>/<name>, and expects
+// the replies over its own connection. The node attaches a sender with the name as target. The first
+// request with that reply-to adds the route amqp://<container id>/<name> → link:N, for that name
+// only.
 
-// The bounds of such rows.
+// These bound the number of such routes.
 const (
 	maxReturnsOfConn = 64
-	maxReturns       = 10_000 // in all: beyond it no row is made until another goes
+	maxReturns       = 10_000 // beyond this, no route is added until another is removed
 )
 
-// containerReplies are the rows for a client's container id.
+// containerReplies holds the routes for a client's container id.
 type containerReplies struct {
 	session *engine.Session
 	of      map[string]*list.Element // by address
-	recent  list.List                // of *receiver; the one asked for last is first
+	recent  list.List                // of *receiver, most recently used first
 }
 
-// learnReturn makes the row of a reply-to that names the client's own container. Called under the lock.
+// learnContainerRoute adds the route for a reply-to that names the client's own container. The caller
+// holds the lock.
 func (c *conn) learnReturn(to []byte) {
 	const scheme = "amqp://"
 	if len(to) < len(scheme) || string(to[:len(scheme)]) != scheme {
@@ -57,12 +59,13 @@ func (c *conn) learnReturn(to []byte) {
 	}
 }
 
-// isPlainContainer tells whether a container id cannot be taken for a host: else a client would get what is for that host.
+// isPlainContainer reports whether a container id cannot be mistaken for a host. Otherwise a client
+// could get the messages for that host.
 func isPlainContainer(id string) bool {
 	return id != "" && len(id) <= 256 && !strings.ContainsAny(id, `.:@[]%*\`) && !strings.EqualFold(id, "localhost")
 }
 
-// attachReturn attaches a sender at the client and makes its row.
+// attachContainerLink attaches a sender at the client and adds its route.
 func (c *conn) attachReturn(address, name string, hasName bool) error {
 	x := c.replies.container
 	for _, g := range c.n.table.Snapshot().LookupInto(nil, address, nil) {
@@ -113,7 +116,7 @@ func (c *conn) attachReturn(address, name string, hasName bool) error {
 	return err
 }
 
-// returnEnded: a link that was attached for replies is gone. Called under the lock.
+// containerLinkEnded forgets a link that attachContainerLink made. The caller holds the lock.
 func (c *conn) returnEnded(r *receiver) {
 	if e := c.replies.container.of[r.address]; e != nil && e.Value == any(r) {
 		c.replies.container.recent.Remove(e)
@@ -122,8 +125,9 @@ func (c *conn) returnEnded(r *receiver) {
 	c.n.replies.less()
 }
 
-// enter gives a container id to a connection, where no other that is there has it: who came first keeps it. The other's requests go on
-// their way, and it is said once; replies to that name go to the first.
+// claimContainer reports whether the connection holds a container id, which the first to claim it
+// does. A second client's requests are still forwarded, with one warning, but the replies go to the
+// first.
 func (x *replyRoutes) enter(c *conn, container string) bool {
 	x.mu.Lock()
 	holder := x.containers[container]
@@ -143,7 +147,7 @@ func (x *replyRoutes) enter(c *conn, container string) bool {
 	return holder == nil || holder == c
 }
 
-// leave gives the container id of a connection that is over free. Called under the connection's lock.
+// releaseContainer frees the container id of a closed connection. The caller holds the lock.
 func (x *replyRoutes) leave(c *conn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -152,7 +156,7 @@ func (x *replyRoutes) leave(c *conn) {
 	}
 }
 
-// more takes a place among the rows of container ids; false where there is none.
+// reserveContainerRoute counts one more route, or returns false at the limit.
 func (x *replyRoutes) more() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()

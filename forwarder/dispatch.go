@@ -158,7 +158,7 @@ func (d *delivery) addCopy(group, target int32, at int64) {
 
 func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	n := len(d.copies)
-	d.copies = d.copies[:n+1] // dispatch reserved the element, and recycle zeroed it.
+	d.copies = d.copies[:n+1] // makeCopies reserved the element, and recycle zeroed it.
 	c := &d.copies[n]
 	c.in, c.group, c.target, c.tap = d, group, target, t.optional
 	c.queue, c.route, c.expires = d.link.queueFor(t), t.route, d.expiry(at, t)

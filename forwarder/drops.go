@@ -7,16 +7,16 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// dropWarnEvery is how often the log tells of drops for one reason.
+// dropWarnEvery is the least time between warnings of drops for one reason.
 const dropWarnEvery = 10 * time.Second
 
 // dropCounter counts the messages or copies that were dropped for one reason, and of which no sender
 // is told: pre-settled ones, and those of optional routes.
 type dropCounter struct {
 	atomic.Uint64
-	lastHop atomic.Pointer[routetable.Hop] // of the last copy since the last warning; nil: none
+	lastHop atomic.Pointer[routetable.Hop] // the hop of the latest copy since the last warning, or nil
 
-	// Owned by the node's clock.
+	// The node's clock owns these.
 	warned   uint64
 	warnedAt int64
 }
@@ -27,7 +27,7 @@ func (c *dropCounter) addCopy(cp *Copy) {
 	c.Add(1)
 }
 
-// warnOfDrops logs the drops since the last warning. Called by the node's clock.
+// warnOfDrops logs the drops since the last warning. The node's clock calls it.
 func (n *Node) warnOfDrops(at int64) {
 	c := &n.count
 	for _, x := range []struct {

@@ -20,21 +20,22 @@ import (
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-// ListenOptions say how clients come in. Only the address is needed.
+// ListenOptions configures a listener. Only Address is required.
 type ListenOptions struct {
 	Address string      // host:port; port 0 takes a free one
-	TLS     *tls.Config // nil: plain TCP
+	TLS     *tls.Config // nil for plain TCP
 
-	WebSocket *amqp.WebSocketOptions // nil: AMQP straight over it
+	WebSocket *amqp.WebSocketOptions // nil for plain AMQP
 
-	// SASL are the mechanisms offered, by name. Empty is ANONYMOUS, and SCRAM and PLAIN where there are users, and EXTERNAL where a
-	// client has shown a certificate. Without ANONYMOUS among them every client has to log in.
+	// SASL names the mechanisms to offer. Empty offers ANONYMOUS, plus SCRAM and PLAIN if there are
+	// users, plus EXTERNAL if the client has shown a certificate. Without ANONYMOUS every client has
+	// to log in.
 	SASL []string
 
-	AllowInsecurePlain bool // PLAIN without TLS for clients that are not local
-	Direct             bool // an address that matches nothing and is an amqp URL is dialled
-	Shared             bool // receivers share a plain name (pick any) where they ask for neither that nor copies
-	WholeOnly          bool // receivers get a large message only when all of it has arrived; it waits in the spool
+	AllowInsecurePlain bool // allows PLAIN without TLS for clients that are not local
+	Direct             bool // an amqp URL that matches no route is dialled
+	Shared             bool // receivers of a plain name compete (pick any) unless they ask otherwise
+	WholeOnly          bool // a large message waits in the spool until all of it has arrived
 }
 
 // mechanisms returns the names of the SASL mechanisms that the listener may offer.
@@ -45,26 +46,26 @@ func (o *ListenOptions) mechanisms() []string {
 	return o.SASL
 }
 
-// Mechanisms are the names of all SASL mechanisms, the one to be preferred first.
+// Mechanisms returns the names of all SASL mechanisms, the most preferred first.
 func Mechanisms() []string {
 	return []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "SCRAM-SHA-1", "EXTERNAL", "PLAIN", "ANONYMOUS"}
 }
 
-// Users are those who may log in.
+// Users is the set of users who may log in.
 type Users interface {
-	Account(name string) *admin.Account // nil: no such user
+	Account(name string) *admin.Account // nil if there is no such user
 	Logins() *amqp.Logins
 }
 
-// Limits bound what clients take. Zero is the default of each.
+// Limits bounds what clients may use. A zero field takes its default.
 type Limits struct {
 	Connections        int // of clients; 0 is 10000
-	ConnectionsPerHost int // of one address; 0 is no limit of its own
+	ConnectionsPerHost int // from one address; 0 is unlimited
 	Sessions           int // of a connection; 0 is 1024
 	Links              int // of a connection; 0 is 65536
 }
 
-// WithDefaults puts the defaults in the place of zero.
+// WithDefaults replaces zero fields by their defaults.
 func (l Limits) WithDefaults() Limits {
 	if l.Connections == 0 {
 		l.Connections = 10_000
@@ -78,13 +79,13 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
-// courtesy is how many connections beyond a limit are let in to be told so; more are closed without a word. A low limit may be that of open
-// files, which they take too.
+// refusalSlots returns how many connections beyond a limit are accepted just to be sent an error. Any
+// more are closed silently. A low limit may stand for that of open files, which these use too.
 func courtesy(limit int) int { return min(100, max(8, limit/4)) }
 
-// Access is who may come in and what they may do. It can be changed while the node runs.
+// Access says who may connect and what they may do. SetAccess changes it while the node runs.
 type Access struct {
-	Users         Users      // nil: nobody has a name, but by a certificate
+	Users         Users      // if nil, only a certificate gives a client a name
 	AnonymousRole admin.Role // for ANONYMOUS clients that are not local
 	Limits        Limits
 
@@ -95,12 +96,12 @@ type Access struct {
 	HTTP *HTTPAccess // nil is the zero value; the node keeps it, and it must not be changed
 }
 
-// access is an Access made ready.
+// access is an Access with the values derived from it.
 type access struct {
 	Access
-	local, remote *admin.Account // of ANONYMOUS
+	local, remote *admin.Account // the accounts of ANONYMOUS
 	trust         trust.Policy
-	http          ListenOptions // of the handler of Node.WebSocket
+	http          ListenOptions // for the handler of Node.WebSocket
 }
 
 func newAccess(a Access) *access {
@@ -115,8 +116,8 @@ func newAccess(a Access) *access {
 	}
 }
 
-// grants gives what a peer may do by links of its own. One that only clients have named may be a server of theirs, so it has no more than
-// any of them.
+// grants returns what a peer may do on links that it attaches. A peer that only senders have named
+// may be their own server, so it gets no more than any client.
 func (p *peer) grants() *admin.Account {
 	switch {
 	case p.account != nil:
@@ -161,7 +162,7 @@ func (a *access) account(user string, from trust.Peer, listener *ListenOptions) 
 // user returns the account of a user who has logged in, or nil if there is no such user.
 func (a *access) user(name string) *admin.Account {
 	if a.Users == nil {
-		return &admin.Account{Name: name} // by a certificate
+		return &admin.Account{Name: name} // A certificate named the user.
 	}
 	return a.Users.Account(name)
 }
@@ -192,7 +193,7 @@ func (h *hosts) add(from net.Addr, n, limit int) bool {
 	return true
 }
 
-// Listen opens an AMQP listener; Addr of the result tells the port. Its connections end with the node.
+// Listen opens an AMQP listener and returns its address. Its connections end with the node.
 func (n *Node) Listen(address string) (net.Addr, error) {
 	return n.ListenWith(ListenOptions{Address: address})
 }
@@ -220,7 +221,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	return ln.Addr(), nil
 }
 
-// mayConnect tells whether a socket is taken, before anything of it is read.
+// mayConnect reports whether a socket is accepted, before anything is read from it.
 func (n *Node) mayConnect(nc net.Conn) bool {
 	limits := &n.access.Load().Limits
 	if n.sockets.Add(1) <= int64(limits.Connections+courtesy(limits.Connections)) {
@@ -233,16 +234,17 @@ func (n *Node) mayConnect(nc net.Conn) bool {
 	return false
 }
 
-// Seats bound the sockets of a listener that is not the node's, as that of HTTP, by the same number as its own. Some more are taken, to be told.
+// Seats bounds the sockets of another listener, such as the HTTP one, by Limits.Connections. It
+// accepts a few more, so that they can be sent an error.
 type Seats struct {
 	n     *Node
 	taken atomic.Int64
 }
 
-// Seats gives the seats of another listener.
+// Seats returns a new count for another listener.
 func (n *Node) Seats() *Seats { return &Seats{n: n} }
 
-// Take tells whether a socket is taken; then Leave has to be called.
+// Take reports whether a socket is accepted. If it is, Leave must be called.
 func (s *Seats) Take(nc net.Conn) bool {
 	most := s.n.access.Load().Limits.Connections
 	taken := s.taken.Add(1)
@@ -256,19 +258,19 @@ func (s *Seats) Take(nc net.Conn) bool {
 	return true
 }
 
-// Leave gives a seat back.
+// Leave undoes Take.
 func (s *Seats) Leave(net.Conn) { s.taken.Add(-1) }
 
-// Full tells whether the last one who was taken is one too many.
+// Full reports whether more sockets are open than the limit allows.
 func (s *Seats) Full() bool { return s.taken.Load() > int64(s.n.access.Load().Limits.Connections) }
 
-// tooMany counts and tells that a client is turned away.
+// tooMany counts and logs a refused connection.
 func (n *Node) tooMany(nc net.Conn) {
 	n.count.connectionsRefused.Add(1)
 	n.log.Warn("a connection is refused: there are as many as limits.connections or connectionsPerHost allow", "from", nc.RemoteAddr())
 }
 
-// disconnected: a socket that mayConnect took is closed.
+// disconnected undoes mayConnect when the socket is closed.
 func (n *Node) disconnected(nc net.Conn, err error) {
 	n.sockets.Add(-1)
 	n.hosts.add(nc.RemoteAddr(), -1, 0)
@@ -302,7 +304,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	return ac
 }
 
-// mechanisms are those that a client is offered, and whether it has to use one.
+// mechanisms returns the mechanisms that a client is offered, and whether it has to use one.
 func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
 	names := o.mechanisms()
 	isTLS := amqp.Secured(nc) != nil
@@ -351,13 +353,14 @@ func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 	}
 }
 
-// admit says who a client is and what it may do. Called under the lock.
+// admit sets who a client is and what it may do. The caller holds the lock.
 func (n *Node) admit(c *conn) {
 	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.c.Engine.User()
-	c.updateAccount(n.access.Load()) // SetAccess sees it on the list, or has changed access before
+	c.updateAccount(n.access.Load()) // A concurrent SetAccess either finds c listed or has already stored.
 }
 
-// updateAccount takes what the client may do from a, and closes the connection of one who is nobody any more. Called under the lock.
+// updateAccount sets the client's account from a, or closes the connection if it has none any more.
+// The caller holds the lock.
 func (c *conn) updateAccount(a *access) {
 	account, err := a.account(c.caller.User, c.client.from, c.client.listener)
 	if err != nil {
@@ -378,14 +381,15 @@ func (c *conn) arrival() trust.Peer {
 	return trust.SocketPeer(c.c.RemoteAddr())
 }
 
-// nobody may name no address.
+// nobody returns grants that allow no address.
 func nobody() *admin.Grants {
-	g, _ := admin.NewGrants(nil) // no pattern is wrong
+	g, _ := admin.NewGrants(nil) // An empty list cannot fail.
 	return g
 }
 
-// SetAccess changes who may come in and what they may do. Connections that are there go on as the users they are: with other grants and
-// another role where these have changed, and not at all where the user is gone. Receivers of what is not allowed any more are detached.
+// SetAccess changes who may connect and what they may do. Open connections get their user's new
+// grants and role, or are closed if the user is gone. Receivers that are no longer allowed are
+// detached.
 func (n *Node) SetAccess(a Access) {
 	now := newAccess(a)
 	n.access.Store(now)
@@ -400,10 +404,9 @@ func (n *Node) SetAccess(a Access) {
 			}
 		})
 	}
-	n.detachForbidden() // only now: until here receivers came by the old grants
+	n.detachForbidden() // This comes last, as receivers could attach under the old grants until now.
 }
 
-// detachForbidden detaches the receivers that their clients may not have any more.
 func (n *Node) detachForbidden() {
 	receivers := map[*conn][]*receiver{}
 	n.mu.Lock()
@@ -420,7 +423,7 @@ func (n *Node) detachForbidden() {
 	}
 }
 
-// checkGrant detaches the receiver where its client may not have it any more. Called under the lock.
+// checkGrant detaches the receiver if it is no longer allowed. The caller holds the lock.
 func (r *receiver) checkGrant() {
 	if r.l != nil && r.c.c.Engine.IsOpen() && !r.c.isGranted(r) {
 		r.l.Refuse(unauthorized("this client may not receive from this address any more"))

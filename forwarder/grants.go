@@ -9,14 +9,15 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// mayUse tells whether the client may send by a plan: the address that it was found by has to be among its grants, or the one that
-// was asked for where none was. It is looked up once for each plan. Called under the lock.
+// mayUse reports whether the client may send by a plan. Its grants must allow the address that the
+// plan was found by or, if none was found, the address asked for. The plan caches the answer. The
+// caller holds the lock.
 func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)) {
 		return false
 	}
 	if d.annotated && d.extras().byTarget && c.client.accepted && p.hops.onward {
-		if to, ok := d.To(); ok && !allowsNameIn(c.account.Send, string(to)) { // the next node may go by it
+		if to, ok := d.To(); ok && !allowsNameIn(c.account.Send, string(to)) { // The next node may route by it.
 			return false
 		}
 	}
@@ -30,8 +31,9 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	return true
 }
 
-// mayGoOn tells whether the client may name what the next node will go by. That node knows our grants, not the client's, and it prefers a
-// message's own address to the target that it was found by here.
+// mayUseOnward reports whether the client may send to what the next node will route by. That node
+// knows only this node's grants, and prefers a message's own address to the target that it was routed
+// by here.
 func (c *conn) mayGoOn(p *plan) bool {
 	for _, target := range p.chosen {
 		if toManagement := target == managementAddress; toManagement && c.account.Role < admin.RoleAdmin || !toManagement && !c.account.Send.Allow(target) {
@@ -41,7 +43,8 @@ func (c *conn) mayGoOn(p *plan) bool {
 	return p.name == "" || allowsNameIn(c.account.Send, p.name)
 }
 
-// noteTarget notes the target at a dialled hop where it is the door or of a scheme, and the row's address as written does not say so.
+// noteTarget records a target at a dialled hop that is the management endpoint or has a reserved
+// scheme, unless the route's address as written says so.
 func (p *plan) noteTarget(target, written string) {
 	scheme, reserved := routetable.ReservedScheme(target)
 	_, written = cutName(written)
@@ -50,7 +53,8 @@ func (p *plan) noteTarget(target, written string) {
 	}
 }
 
-// allowsNameIn tells whether grants allow the name that an address stands for. An amqp URL that is allowed as a whole gives no scheme.
+// allowsNameIn reports whether grants allow the name that an address stands for. A grant for a whole
+// amqp URL does not extend to a name with a reserved scheme.
 func allowsNameIn(g *admin.Grants, address string) bool {
 	name, isURL := routetable.URLName(address)
 	if !isURL {
@@ -73,7 +77,7 @@ func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 	return l.target
 }
 
-// mayName tells whether a sender may attach to its target.
+// mayName returns an error if a sender may not attach to its target.
 func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	switch {
 	case !in.hasTarget:
@@ -91,7 +95,8 @@ func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	return nil
 }
 
-// mayReceive tells whether a receiver may attach to its address: its source, or the name that it chose for answers of the door.
+// mayReceive returns an error if a receiver may not attach to its address, which is its source or the
+// name that it chose for management replies.
 func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	switch {
 	case isSource && strings.HasPrefix(r.address, "$"), !r.private && strings.HasPrefix(r.address, replyPrefix):
@@ -106,7 +111,8 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	return unauthorized("this client may not receive from this address")
 }
 
-// isGranted tells whether its account lets a client receive. A pattern is for who may write such rows: it takes what no list of addresses foresees.
+// isGranted reports whether the client's account allows a receiver. A pattern needs the role that may
+// write such routes, since it matches what no list of addresses foresees.
 func (c *conn) isGranted(r *receiver) bool {
 	switch {
 	case r.toRouter:
@@ -121,12 +127,14 @@ func (c *conn) isGranted(r *receiver) bool {
 	return c.account.Receive.Allow(r.address) && allowsNameIn(c.account.Receive, r.address)
 }
 
-// mayTakeReplies tells whether the other end may have the replies of the node that it says it is. Anybody can say that.
+// mayTakeReplies reports whether the other end may have the replies for the node id that it claims.
+// Anybody can claim one.
 func (c *conn) mayTakeReplies() bool {
 	return c.dialled != nil && c.dialled.neighbour != nil || c.account.Receive.Cover(replyPattern(c.peerID))
 }
 
-// admitLink tells whether the client may have one more link, and refuses it where it may not. Called under the lock.
+// admitLink reports whether the client may have one more link, and refuses the link if not. The
+// caller holds the lock.
 func (c *conn) admitLink(l *engine.Link) bool {
 	if !c.client.accepted && (c.dialled == nil || c.dialled.neighbour == nil) || c.links < c.n.access.Load().Limits.Links {
 		return true

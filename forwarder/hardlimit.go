@@ -4,9 +4,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
-// The hard limit has one rule: a hop holds no more than that of copies that no sender's credit
-// covers. These are optional copies, pre-settled ones of inlets or beside quicker hops, and those
-// whose sender has gone. All other copies wait, since credit holds their senders back.
+// The hard limit has one rule: it bounds the copies at a hop that no sender's credit covers. These
+// are optional copies, pre-settled ones from inlets or beside quicker hops, and those whose sender
+// has gone. All other copies wait, since credit holds their senders back.
 
 // allowance is a number of copies and of bytes.
 type allowance struct{ copies, bytes int }
@@ -32,14 +32,14 @@ func (q *sendQueue) hardLimit() allowance {
 	return limit
 }
 
-// isLagging tells whether the line does not keep up.
+// isLagging reports whether the queue's receiver does not keep up.
 func (q *sendQueue) isLagging() bool { return q.l == nil || q.stall.stuckAt != 0 || q.slow.Load() }
 
 // peerQueues is how many times the hard limit may wait for all targets of a peer.
 const peerQueues = 4
 
 // isFull reports whether the hop is at its hard limit. Senders can open many queues to one peer, so
-// one that is not known to keep up also counts what waits in the others. Called under the lock.
+// one that is not known to keep up also counts what waits in the others. The caller holds the lock.
 func (q *sendQueue) isFull() bool {
 	copies, bytes := q.waiting.n+len(q.delayed), q.bytes
 	if p := q.peer; p != nil {
@@ -64,15 +64,15 @@ func (q *sendQueue) admits(cp *Copy) bool {
 	return !q.isFull() || !cp.droppable && !cp.hasAlternative()
 }
 
-// senderIsGone tells whether the link that the message came by is gone. From any goroutine that has a copy.
+// senderIsGone reports whether the message's link is detached. Any holder of a copy may call it.
 func (d *delivery) senderIsGone() bool { return d.link != nil && d.link.gone.Load() }
 
 // isUncovered reports whether no sender's credit covers the copy, and its hop may miss it unnoticed.
 func (c *Copy) isUncovered() bool { return (c.droppable || c.in.senderIsGone()) && !c.mayNotMiss() }
 
 // checkHardLimit applies the rule to what the hop already has, as senders leave and the limit falls.
-// Copies with the receiver and copies in the queue have a limit each. Those taken out of the queue
-// are added to over. Called under the lock.
+// Sent copies and queued copies each have the limit. Those taken out of the queue are added to over.
+// The caller holds the lock.
 func (q *sendQueue) checkHardLimit(over []*Copy) []*Copy {
 	limit := q.hardLimit()
 	if q.l != nil {

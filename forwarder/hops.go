@@ -15,29 +15,29 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Hops say how the peers that rows name are dialled. The zero value dials them without a login.
+// Hops says how the peers that routes name are dialled. The zero value dials them without a login.
 type Hops struct {
 	By map[string]*Hop // by HopKey
 
-	// TableCredentials has the user and password that a row's address holds used, where By has no entry for the hop.
+	// TableCredentials allows the user and password in a route's address to be used, if By has no
+	// entry for the hop.
 	TableCredentials bool
 }
 
-// Hop is how one peer is dialled.
+// Hop says how one peer is dialled.
 type Hop struct {
 	User, Password string
 	HasPassword    bool
-	TLS            *tls.Config // of amqps; nil: the system's roots. ServerName is the host dialled where it is empty
-	SASL           []string    // the mechanisms to use; empty: any that fits
+	TLS            *tls.Config // for amqps; nil uses the system's roots, an empty ServerName the dialled host
+	SASL           []string    // the mechanisms to use; empty allows any that fits
 
-	AllowInsecurePlain bool              // PLAIN without TLS beyond loopback
-	Failover           []*routetable.Hop // to be dialled, in order, while the hop itself is away
+	AllowInsecurePlain bool              // allows PLAIN without TLS beyond loopback
+	Failover           []*routetable.Hop // dialled in order while the hop itself is unreachable
 
-	VirtualHost string // the hostname of the open frame, verbatim; empty: the host dialled
+	VirtualHost string // the hostname of the open frame, verbatim; defaults to the dialled host
 
-	// IdleTimeout is announced to the hop, which counts as away after twice as long without a
-	// frame. Where it is set, copies that a silent hop has not answered go to a standby route.
-	// 0 is 60 s.
+	// IdleTimeout is announced to the hop, which counts as down after twice as long without a frame.
+	// If it is set, copies that a silent hop has not answered go to a standby route. 0 is 60 s.
 	IdleTimeout time.Duration
 
 	// WholeOnly keeps a large message in the spool until all of it has arrived.
@@ -49,24 +49,24 @@ func HopKey(h *routetable.Hop) string { return h.Scheme + "://" + addressOf(h) }
 
 func addressOf(h *routetable.Hop) string { return net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))) }
 
-// SetHops changes how hops are dialled from now on. Connections that are there stay.
+// SetHops changes how hops are dialled from now on. Open connections stay.
 func (n *Node) SetHops(h Hops) {
 	old := n.hops.Swap(newHops(h))
 	close(old.changed)
 }
 
-// hops are Hops in force.
+// hops is the Hops in force.
 type hops struct {
 	Hops
-	changed chan struct{} // closed when others take their place: hops that are away are tried again
+	changed chan struct{} // closed by SetHops, so that hops that are down are redialled at once
 }
 
 func newHops(h Hops) *hops { return &hops{h, make(chan struct{})} }
 
-// errTableCredentials keeps a hop away whose row has a password that is not to be used.
+// errTableCredentials fails the dial of a hop whose route has credentials that may not be used.
 var errTableCredentials = errors.New("the row's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
 
-// ways gives how an endpoint is dialled: first by its own address.
+// dialOptions returns the options for an endpoint's own address, then for each failover address.
 func (n *Node) ways(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	hops := n.hops.Load()
 	h := hops.By[HopKey(e)]
@@ -109,10 +109,10 @@ func (p *peer) settings() *Hop {
 	return &Hop{}
 }
 
-// minDialTimeout lets a refused login be heard: RabbitMQ delays that answer by 3 s.
+// minDialTimeout leaves time to learn of a refused login: RabbitMQ delays that answer by 3 s.
 const minDialTimeout = 4 * time.Second
 
-// dialTimeout is how long a hop may take to open: no longer than it may be silent afterwards.
+// dialTimeout returns how long a hop may take to open: no longer than it may be silent afterwards.
 func dialTimeout(o *amqp.DialOptions) time.Duration {
 	if idle := o.Engine.IdleTimeout; idle > 0 {
 		return min(amqp.HandshakeTimeout, max(2*idle, minDialTimeout))
@@ -120,7 +120,8 @@ func dialTimeout(o *amqp.DialOptions) time.Duration {
 	return amqp.HandshakeTimeout
 }
 
-// connectBy dials one of the ways and stays until the connection is over. opened tells whether the peer took us.
+// connectBy dials addresses[i] and returns when the connection has ended. It reports whether the peer
+// accepted the connection.
 func (p *peer) connectBy(ways []amqp.DialOptions, i int) (opened bool, err error) {
 	o := ways[i]
 	ctx, cancel := context.WithTimeout(p.n.ctx, dialTimeout(&o))
@@ -160,7 +161,7 @@ func (p *peer) connectBy(ways []amqp.DialOptions, i int) (opened bool, err error
 	}
 }
 
-// wasServed tells, once, whether the connection that has ended was of any use.
+// wasServed returns peer.served and clears it.
 func (p *peer) wasServed() (served bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -168,7 +169,7 @@ func (p *peer) wasServed() (served bool) {
 	return served
 }
 
-// quiet tells whether nothing is on its way to the peer: only then may the connection be given up for another.
+// quiet reports whether no copy is queued or unsettled. Only then may the connection be replaced.
 func (p *peer) quiet() bool {
 	for _, q := range p.allQueues() {
 		if q.busy.Load() > 0 {
@@ -180,7 +181,7 @@ func (p *peer) quiet() bool {
 
 var errGoingHome = errors.New("its own place is back")
 
-// reachable tells whether a peer takes us there. It is not waited for beyond the end of another connection.
+// reachable reports whether a peer accepts a connection. It gives up when over is closed.
 func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bool {
 	ctx, cancel := context.WithTimeout(ctx, amqp.HandshakeTimeout)
 	defer cancel()
@@ -197,11 +198,11 @@ func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bo
 	}
 	c.Close(nil)
 	<-c.Done()
-	_, refused := errors.AsType[*engine.ConnectionError](c.Err()) // AMQP refuses by an open and a close
+	_, refused := errors.AsType[*engine.ConnectionError](c.Err()) // AMQP refuses by an open and a close.
 	return !refused
 }
 
-// visitor is a connection that only looks whether it is let in.
+// idleOwner owns a connection that carries no messages.
 type visitor struct{ engine.NoHandler }
 
 func (visitor) AfterInput(bool)     {}

@@ -14,52 +14,53 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Connection is a connection that is open, for people.
+// Connection describes an open connection for operators.
 type Connection struct {
 	ID        uint64
 	Class     string // client, websocket, router, hop
-	Container string // the peer's name for itself
+	Container string // the other end's container id
 	Remote    string // its address
 	Transport string // tcp, tls, websocket, websocket+tls
 	User      string // empty for ANONYMOUS
-	Mechanism string // of SASL; empty where there was none
+	Mechanism string // the SASL mechanism, if any
 	Role      string // at $management
-	NodeID    string // of one of our kind
-	Hop       string // the peer that it was dialled for, or the neighbour that it is of; empty: a client's
+	NodeID    string // set if the other end is a Fingerpost router
+	Hop       string // the dialled hop or the neighbour; empty for a client
 	Since     time.Time
 	Links     int
 	Received  uint64 // messages
 	Sent      uint64 // copies
 }
 
-// Link is a link of a connection, for people.
+// Link describes a link for operators.
 type Link struct {
 	Connection uint64
 	Container  string
 	Name       string
 	Class      string // sender, anonymous, management, receiver, hop
 	Address    string // the target that a sender named, the source of a receiver, the target at a hop
-	Credit     uint32 // what the sending end has
-	InFlight   int    // messages taken and not done with; copies queued, or sent without an outcome
-	Messages   uint64 // that came, or copies that were handed over
-	Limited    bool   // no row matches its target: one message at a time
-	Backlog           // of a receiver
+	Credit     uint32 // the sending end's credit
+	InFlight   int    // messages without an outcome, or copies that are queued or unsettled
+	Messages   uint64 // messages received, or copies sent
+	Limited    bool   // no route matches its target, so it may send one message at a time
+	Backlog           // only for a receiver
 }
 
-// HopState is a peer that the table names and the node dials, for people.
+// HopState describes a dialled hop for operators. State is "connected", "refused" (connected, but a
+// link is refused), "away" (reconnecting), "failed" (unreachable, and no longer needed) or "idle".
 type HopState struct {
 	Hop       string
-	State     string // connected; refused: it is connected and refuses a link; away: it is tried again and again; failed: it was not there, and nothing waits for it now; idle
-	Reason    string // the last error, of one that is refused, away or failed, or has messages in doubt
-	Condition string // the AMQP error condition in Reason; empty where the hop gave none
-	NodeID    string // of one of our kind
+	State     string
+	Reason    string // the last error, if it is refused, away or failed, or has messages in doubt
+	Condition string // the AMQP error condition in Reason, if the hop gave one
+	NodeID    string // set if the hop is a Fingerpost router
 	Links     int
-	Waiting   int    // copies queued, and sent without an outcome
-	Copies    uint64 // that were handed to it; of hops beyond the hundredth, of all of those
+	Waiting   int    // copies that are queued or unsettled
+	Copies    uint64 // copies sent; hops beyond the hundredth share one count
 	Backlog
 }
 
-// connections gives the connections in the order of their ids.
+// connections returns the connections in the order of their ids.
 func (n *Node) connections() []*conn {
 	n.mu.Lock()
 	all := slices.Collect(maps.Values(n.conns))
@@ -68,7 +69,7 @@ func (n *Node) connections() []*conn {
 	return all
 }
 
-// Connections gives the connections that are open, oldest first. It takes the lock of each, one at a time.
+// Connections returns the open connections, oldest first. It takes their locks one at a time.
 func (n *Node) Connections() []Connection {
 	var all []Connection
 	for _, c := range n.connections() {
@@ -93,10 +94,9 @@ func (c *conn) container() string {
 	return id[:min(len(id), 200)]
 }
 
-// maxListedLinks bounds the answer of Links: it is for people.
 const maxListedLinks = 10_000
 
-// Links gives links that are attached, those of the oldest connection first, at most 10,000.
+// Links returns at most 10,000 attached links, those of the oldest connection first.
 func (n *Node) Links() []Link {
 	var all []Link
 	for _, c := range n.connections() {
@@ -137,13 +137,13 @@ func (c *conn) listLinks(most int) []Link {
 
 // Backlog is what waits for a hop.
 type Backlog struct {
-	Depth   int           // copies queued
-	Bytes   int           // of these
-	Slow    bool          // it was over the soft limit, and has not had all since
-	Stalled time.Duration // it has taken nothing of it for so long, as far as the clock has seen
+	Depth   int           // queued copies
+	Bytes   int           // their size
+	Slow    bool          // the queue was over its soft limit, and has not been empty since
+	Stalled time.Duration // how long the hop has taken nothing, as of the last tick
 }
 
-// describeBacklog is what waits for the line. Called under the lock.
+// describeBacklog returns what waits in the queue. The caller holds the lock.
 func (q *sendQueue) describeBacklog() (b Backlog) {
 	if q.backlog == nil {
 		return b
@@ -155,7 +155,7 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	return b
 }
 
-// add adds what waits for another line of the same hop.
+// add adds the backlog of another queue of the same hop.
 func (b *Backlog) add(x Backlog) {
 	b.Depth += x.Depth
 	b.Bytes += x.Bytes
@@ -163,7 +163,7 @@ func (b *Backlog) add(x Backlog) {
 	b.Stalled = max(b.Stalled, x.Stalled)
 }
 
-// name is what the hop is called, for people.
+// name names the hop for operators.
 func (q *sendQueue) name() string {
 	switch {
 	case q.peer != nil:
@@ -176,7 +176,7 @@ func (q *sendQueue) name() string {
 	return "a receiver"
 }
 
-// HopName is what Hops calls the peer that a row's address leads to; empty where it is none that is dialled.
+// HopName returns the name under which Hops lists a route's address, or "" if it is not dialled.
 func HopName(address string) string {
 	h, err := routetable.ParseHop(address)
 	if err != nil || h.Scheme != "amqp" && h.Scheme != "amqps" {
@@ -185,7 +185,7 @@ func HopName(address string) string {
 	return endpointText(h)
 }
 
-// Hops gives the peers that the node keeps, by name.
+// Hops returns the node's dialled hops, sorted by name.
 func (n *Node) Hops() []HopState {
 	n.mu.Lock()
 	peers := slices.Collect(maps.Values(n.peers))
@@ -234,7 +234,8 @@ func (p *peer) state() HopState {
 	return x
 }
 
-// CloseConnection closes a connection, in order. It reports whether there was one; one to a hop is dialled again when it is wanted.
+// CloseConnection closes a connection with a close frame, and reports whether it existed. A hop is
+// dialled again when it is needed.
 func (n *Node) CloseConnection(id string) bool {
 	number, err := strconv.ParseUint(id, 10, 64)
 	if err != nil {

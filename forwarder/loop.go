@@ -55,7 +55,7 @@ func (m *Message) passesWith(node, address string) []byte {
 	before, _ := textOf(m.annotation(passesKey))
 	raw, err := wire.AppendValue(nil, string(before)+string(passMark(node, address)))
 	if err != nil {
-		return nil // the sender wrote something that is no text: the passes are still counted
+		return nil // The sender wrote an invalid text. The passes are still counted.
 	}
 	return raw
 }
@@ -80,8 +80,8 @@ func (q *sendQueue) wouldLoop(m *Message) bool {
 	return !s.isOf(q.n.id) && m.passedInMesh(p.nodeID)
 }
 
-// checkReturn notes whether a message has been here before, and rejects it if that was too often.
-// It reports whether the message goes on. Called under the lock.
+// checkReturn notes whether a message has been here before, and rejects it if that was too often. It
+// reports whether the message goes on. The caller holds the lock.
 func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 	// Ids have a fixed length and are random, so one that is in the list's bytes is in the list.
 	passes := bytes.Count(d.annotation(viaKey), []byte(c.n.id))

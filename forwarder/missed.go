@@ -10,25 +10,25 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Missed is a hop that did not get all messages that have their place in an order, as events have, and that cannot be told so. What attached here is
-// told, by the end of its link.
+// Missed is a hop that did not get all ordered messages, such as events, and cannot be told so. A
+// receiver that attached here is told by a detach instead.
 type Missed struct {
 	Hop   string
 	Count uint64
 	Last  time.Time
 }
 
-// maxMissed bounds the hops that are told apart.
+// maxMissed bounds the hops that are counted separately.
 const maxMissed = 100
 
-// missedSayEvery is how often the log tells of a hop that goes on missing messages.
+// missedLogEvery is the least time between warnings about one hop.
 const missedSayEvery = 5 * time.Second
 
-// missedTally counts them by hop.
+// missedTally counts missed messages by hop.
 type missedTally struct {
 	mu  sync.Mutex // guards what follows; a leaf
 	of  map[string]*missedHop
-	new bool // there may be something to tell
+	new bool // there may be something to log
 }
 
 type missedHop struct {
@@ -37,7 +37,6 @@ type missedHop struct {
 	toldAt time.Time
 }
 
-// note counts a copy.
 func (t *missedTally) note(hop string, at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,7 +55,7 @@ func (t *missedTally) note(hop string, at time.Time) {
 	x.Last, t.new = at, true
 }
 
-// toTell gives the hops that the log is to tell of now, with what they missed since the last time.
+// dueForLog returns the hops to log now, with what they missed since they were last logged.
 func (t *missedTally) toTell(now time.Time) (all []Missed) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,27 +76,26 @@ func (t *missedTally) toTell(now time.Time) (all []Missed) {
 	return all
 }
 
-// missed counts a copy of an order that did not reach its hop. Called under the lock of d.conn.
+// missed counts an ordered copy that did not reach its hop. The caller holds the lock of its sender.
 func (n *Node) missed(cp *Copy) {
 	t := cp.plannedTarget()
 	if t.optional || cp.outcome.Kind == wire.Accepted {
 		return
 	}
 	if q := t.queue; q != nil && q.isClientReceiver() && (cp.reason == endedBusy || cp.reason == endedGone) {
-		return // its link ends by it, or did
+		return // The receiver learns of it by the detach.
 	}
 	n.count.eventsMissed.Add(1)
 	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), time.Unix(0, cp.in.conn.clock()))
 }
 
-// tellMissed has the log tell of hops that miss messages.
 func (n *Node) tellMissed() {
 	for _, x := range n.missedEvents.toTell(time.Now()) {
 		n.log.Warn("events did not reach a hop that rows lead them to: it takes too few, or is away", "hop", x.Hop, "events", x.Count)
 	}
 }
 
-// Missed gives the hops that did not get all events, by name.
+// Missed returns the hops that did not get all events, sorted by name.
 func (n *Node) Missed() []Missed {
 	t := &n.missedEvents
 	t.mu.Lock()

@@ -15,21 +15,22 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Neighbour is another node of an adapter's, by a connection of AMQP that the adapter has one of them open to the other. Messages that came over AMQP
-// go there over it, whatever the adapter speaks itself: settled end to end, and cut through. A link is for one name, its target, which is what they are
-// looked up by at the other end; one that has been there by another way, to the same name, is accepted and goes no further.
+// Neighbour is another node of an adapter, reached over an AMQP connection that the adapter opens
+// from either end. AMQP messages go there over that connection, whatever the adapter itself speaks,
+// and are streamed and settled end to end. Each link carries one name, its target, by which the other
+// end routes. A message that has already arrived there for that name is accepted and dropped.
 type Neighbour struct{ p *peer }
 
-// NeighbourOptions of a Neighbour. Name is needed.
+// NeighbourOptions configures a Neighbour. Name is required.
 type NeighbourOptions struct {
 	Name string                                      // the name of its hop
-	Dial func(ctx context.Context) (net.Conn, error) // opens a connection; nil: the other end does, and Take is given it
-	May  func(address string) bool                   // whether messages from there may be sent to an address; nil: to all
+	Dial func(ctx context.Context) (net.Conn, error) // nil if the other end dials: see Take
+	May  func(address string) bool                   // whether it may send to an address; nil allows all
 }
 
-// Neighbourly is a Scheme some of whose hops are neighbours.
+// Neighbourly is a Scheme that has neighbours among its hops.
 type Neighbourly interface {
-	// Neighbour gives what a hop is, and the name that it is to look up; nil for a hop that is none.
+	// Neighbour returns the neighbour that a hop stands for, or nil, and the name to route by there.
 	Neighbour(hop *routetable.Hop, name string) (*Neighbour, string)
 }
 
@@ -51,7 +52,7 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 	return &Neighbour{p}
 }
 
-// queueFor gives the line for a name, nil where the neighbour has left.
+// queueFor returns the send queue for a name, or nil if the neighbour has left.
 func (b *Neighbour) queueFor(hop *routetable.Hop, name string) *sendQueue {
 	return b.p.queueFor(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, queueKey{target: name})
 }
@@ -90,7 +91,8 @@ func (p *peer) serve(nc net.Conn) {
 	}
 }
 
-// Leave ends a neighbour: what is with it gets its outcomes, for as long as a delivery may wait; what is not goes back.
+// Leave ends a neighbour. Unsent copies are released. Sent ones have the delivery timeout to get
+// their outcomes.
 func (b *Neighbour) Leave() {
 	p := b.p
 	p.mu.Lock()
@@ -101,8 +103,8 @@ func (b *Neighbour) Leave() {
 	p.leave(now())
 }
 
-// leave gives back what the lines have not sent. Where nothing that was sent waits for its outcome any more, or for too long, the connection is
-// closed, and when that is over the neighbour given up.
+// leave releases the unsent copies. It closes the connection when the sent ones are settled or the
+// deadline has passed, and removes the neighbour once the connection has ended.
 func (p *peer) leave(at int64) {
 	queues := p.allQueues()
 	busy := false
@@ -124,7 +126,8 @@ func (p *peer) leave(at int64) {
 	p.mu.Unlock()
 }
 
-// leave takes no more copies, and gives back those that were not sent. It reports whether some are with the peer.
+// leave closes the queue to new copies and releases the unsent ones. It reports whether the peer
+// still has some.
 func (q *sendQueue) leave() (busy bool) {
 	q.mu.Lock()
 	q.gone.Store(true)
@@ -151,7 +154,8 @@ func (q *sendQueue) leave() (busy bool) {
 	return busy
 }
 
-// mayPass tells whether a neighbour may send by a plan. What it may changes without the table, and so it is asked each time.
+// mayPass reports whether a neighbour may send to an address. The answer changes independently of the
+// table, so it is not cached.
 func (c *conn) mayPass(l *inboundLink, address string) bool {
 	if l.kind != neighbourLink || c.dialled.neighbour.May == nil {
 		return true
@@ -159,16 +163,16 @@ func (c *conn) mayPass(l *inboundLink, address string) bool {
 	return c.dialled.neighbour.May(address)
 }
 
-// stampKey is the annotation, between nodes only, by which a message that comes by two ways is known again: 16 bytes, the id of the node that it came
-// to first and its number there.
+// stampKey is the annotation between nodes that identifies a message arriving by two paths. Its 16
+// bytes are the id of the first node and the message's number there.
 const stampKey = "x-opt-fingerpost-id"
 
 type stamp [16]byte
 
-// firstStamp is where the numbers begin: anywhere, as the node's id outlives the process, and neighbours remember what they have been brought.
+// firstStamp returns a random first number, since the node's id outlives the process and neighbours
+// remember the stamps that they have seen.
 func firstStamp() uint64 { return rand.Uint64() }
 
-// newStamp makes the stamp of a message that has none.
 func (n *Node) newStamp() (s stamp) {
 	hex.Decode(s[:8], []byte(n.id))
 	for i, number := 8, n.stamps.Add(1); i < 16; i++ {
@@ -177,7 +181,6 @@ func (n *Node) newStamp() (s stamp) {
 	return s
 }
 
-// readStamp finds the stamp of a message.
 func (m *Message) readStamp() {
 	const bin8 = 0xa0
 	raw, ok, err := wire.LookupAnnotation(m.scan.MessageAnnotations.Of(m.Payload), stampKey)
@@ -188,17 +191,18 @@ func (m *Message) readStamp() {
 
 func (s *stamp) encoded() []byte { return append([]byte{0xa0, byte(len(s))}, s[:]...) }
 
-// arrivalKey is a message on its way to a name, which it may come to by several links.
+// arrivalKey identifies a message for one name, whichever link it arrives on.
 type arrivalKey struct {
 	stamp stamp
-	name  uint64 // its hash
+	name  uint64 // a hash
 }
 
 // maxRepeats is the number of recent messages from neighbours that the node recognises as repeats.
 const maxRepeats = 1 << 16
 
-// isDuplicate tells whether a message has come by another way already, to the same name: of a neighbour's, or by an amqp: hop of the node where it was
-// stamped, which is a neighbour of some node then. One that is sent again may be one that was lost.
+// isDuplicate reports whether a message has already arrived for the same name by another path. It
+// checks messages from neighbours, and those that the stamping node sent by an amqp: hop. A resent
+// message is no duplicate, since the first may have been lost.
 func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
 	if l.kind != neighbourLink && (l.kind != senderLink || c.peerID == "" || c.peerID == c.n.id || !d.annotated) {
 		return false
@@ -223,7 +227,7 @@ func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
 	return false
 }
 
-// isOf tells whether a node made the stamp.
+// isOf reports whether a node made the stamp.
 func (s *stamp) isOf(node string) bool {
 	var id [8]byte
 	_, err := hex.Decode(id[:], []byte(node))

@@ -8,16 +8,16 @@ import (
 )
 
 // A hop without a name is reached by anonymous links. Some peers, such as Service Bus, have no
-// anonymous terminus. Others have one and do not say so, so the node tries first. A peer that
-// neither offers one nor takes such a link gets one link for each address instead.
+// anonymous terminus. Others have one and do not say so, so the node tries first. A peer that neither
+// offers one nor takes such a link gets one link for each address instead.
 
-// offersRelay reports whether the peer has offered an anonymous terminus. Called under the lock.
+// offersRelay reports whether the peer has offered an anonymous terminus. The caller holds the lock.
 func (p *peer) offersRelay() bool {
 	return slices.Contains(p.c.c.Engine.Remote().OfferedCapabilities, capAnonymous)
 }
 
-// lacksRelay reports whether the end of an unused link shows that the peer has no anonymous
-// terminus. Called under the lock.
+// lacksRelay reports whether the end of an unused link shows that the peer has no anonymous terminus.
+// The caller holds the lock.
 func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
 	p := q.peer
 	if !q.anonymous || !p.s.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
@@ -29,7 +29,7 @@ func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
 	return refusalOf(err).mayBeMessage() || err == nil && unanswered && p.c.c.Engine.IsOpen()
 }
 
-// giveUpRelay has the peer's copies go by one link for each address. Called under the lock.
+// giveUpRelay switches the peer to one link for each address. The caller holds the lock.
 func (p *peer) giveUpRelay() {
 	if !p.noRelay.Swap(true) {
 		p.n.log.Info("hop takes no anonymous link: each address gets a link of its own", "hop", p.endpoint.Text)
@@ -38,7 +38,8 @@ func (p *peer) giveUpRelay() {
 	p.recovery.rerouteDue, p.recovery.attachDue = true, true
 }
 
-// rerouteShards moves what waits for anonymous links to the links of its addresses. Called under the lock.
+// rerouteShards moves the copies in shards to the queues of their addresses. The caller holds the
+// lock.
 func (p *peer) rerouteShards(c *conn) {
 	p.recovery.rerouteDue = false
 	for _, q := range p.shards() {
@@ -49,15 +50,15 @@ func (p *peer) rerouteShards(c *conn) {
 	}
 }
 
-// takeByAddress gives each copy to the queue of its own address, behind any that the lane still
-// has, and adds those that end to over. Called under the lock.
+// takeByAddress gives each copy to the queue of its own address, behind any that the shard still has,
+// and adds those that end to over. The caller holds the lock.
 func (q *sendQueue) takeByAddress(copies, over []*Copy) []*Copy {
 	if q.waiting.n > 0 {
 		copies = append(q.takeAll(), copies...)
 	}
 	for _, cp := range copies {
 		key := queueKey{target: cp.in.plan.ownTarget(), terminus: q.terminus}
-		over = q.peer.queueFor(cp.Hop(), key).adopt([]*Copy{cp}, over) // the lane keeps the peer from being given up
+		over = q.peer.queueFor(cp.Hop(), key).adopt([]*Copy{cp}, over) // The shard keeps the peer from being removed.
 	}
 	return over
 }

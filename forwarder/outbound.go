@@ -12,7 +12,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// This file attaches the outbound link of a send queue at a dialled hop, and replaces it when it is lost.
+// This file attaches the outbound link of a send queue at a dialled hop, and replaces it when it is
+// lost.
 
 // terminus is what a route says of its link's target, besides the address.
 type terminus struct {
@@ -20,11 +21,12 @@ type terminus struct {
 	durability   routetable.Durability
 }
 
-// reattachAfter is the pause before a link that the peer refused is asked for again.
+// reattachAfter is the pause before a refused link is attached again.
 const reattachAfter = time.Second
 
-// sessionFor gives the session for a line's link: one for all, until the peer ends it. It may have done so because of one link (RabbitMQ
-// does where it refuses one), so from then on each line has its own, as long as there are channels. Called under the lock.
+// sessionFor returns the session for a queue's link. All links share one until the peer ends it. One
+// link may have been the cause (RabbitMQ refuses a link that way), so from then on each queue has its
+// own session while channels last. The caller holds the lock.
 func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
 	if p.s.Ended() {
 		if s, err = p.c.c.Engine.Begin(); err != nil {
@@ -44,7 +46,8 @@ func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
 	return q.session, nil
 }
 
-// attach asks the peer for the line's link, where the peer is there and the link is not. Called under the lock.
+// attach attaches the queue's link, if the peer is connected and the link is missing. The caller
+// holds the lock.
 func (q *sendQueue) attach() {
 	c := q.peer.c
 	if c == nil || q.l != nil || q.merged != nil || q.attachment.retryAt > now() || !c.c.Engine.IsOpen() {
@@ -57,13 +60,13 @@ func (q *sendQueue) attach() {
 	if err != nil {
 		return
 	}
-	if !s.Begun() && s.Links() > 0 { // there may be no room for a second link: wait for the peer's word
+	if !s.Begun() && s.Links() > 0 { // The peer's begin may allow only one link.
 		q.peer.held = true
 		return
 	}
 	q.c, q.attachment.sentBefore = c, q.sent
 	l, err := s.Attach(q.attachOptions())
-	if q.attachment.overLimit = isLimit(err); q.attachment.overLimit { // the session has no handle left: another has
+	if q.attachment.overLimit = isLimit(err); q.attachment.overLimit { // This session has no handle left.
 		if s, err = c.c.Engine.Begin(); err == nil {
 			q.peer.s = s
 			l, err = s.Attach(q.attachOptions())
@@ -75,7 +78,7 @@ func (q *sendQueue) attach() {
 		q.attachment.refusal, q.attachment.retryAt = refusalOf(err), now()+int64(reattachAfter)
 		return
 	}
-	if c.peerID == "" { // only routers of our kind are known to honour the aborted flag
+	if c.peerID == "" { // Only Fingerpost routers are known to honour the aborted flag.
 		l.NeverAbort()
 	}
 	q.l, q.attachment.askedIn = l, s
@@ -106,8 +109,8 @@ func (p *peer) attachHeld() {
 }
 
 // attachLost replaces the links that were lost since the last flush. It cannot be done when the
-// engine reports the loss, as the answer to the peer's detach or end has to go out first. Called
-// under the lock.
+// engine reports the loss, as the answer to the peer's detach or end has to go out first. The caller
+// holds the lock.
 func (p *peer) attachLost(c *conn) {
 	p.recovery.attachDue = false
 	if p.recovery.rerouteDue {
@@ -120,7 +123,7 @@ func (p *peer) attachLost(c *conn) {
 	}
 }
 
-// attached: the peer took the link.
+// handleAttached starts sending when the peer has accepted the link.
 func (q *sendQueue) handleAttached(l *engine.Link) {
 	q.attachment.askedIn = nil
 	q.sendWaiting()
@@ -139,7 +142,7 @@ func (q *sendQueue) resendLater(cp *Copy) {
 		return
 	}
 	cp.ensureExtras().attempts++
-	if !cp.inDoubt { // one that breaks its hop each time is not sent for ever
+	if !cp.inDoubt { // A message that breaks its hop each time must not be sent for ever.
 		cp.expires = cp.in.expiry(now(), cp.plannedTarget())
 	}
 	cp.inDoubt, cp.acquired = true, true
@@ -152,7 +155,7 @@ func (c *Copy) hasAttemptLeft() bool {
 	return retry < 0 || int(c.extras().attempts) < retry
 }
 
-// requeue puts copies before all others in the queue, in their order. Called under the lock.
+// requeue puts copies at the front of the queue, in their order. The caller holds the lock.
 func (q *sendQueue) requeue(copies []*Copy) {
 	for i := len(copies) - 1; i >= 0; i-- {
 		cp := copies[i]
@@ -170,7 +173,8 @@ func (q *sendQueue) requeue(copies []*Copy) {
 	}
 }
 
-// detached: the link is gone; what waits stays in line for the next one. Called under the lock.
+// handleDetached decides when a lost link is replaced. Waiting copies stay queued for the next link.
+// The caller holds the lock.
 func (q *sendQueue) handleDetached(err error) {
 	p, at := q.peer, now()
 	carried, spoiled := q.sent != q.attachment.sentBefore, q.attachment.spoiledAt != 0 && err == nil
@@ -190,7 +194,7 @@ func (q *sendQueue) handleDetached(err error) {
 	open := q.c.c.Engine.IsOpen()
 	switch why := refusalOf(err); {
 	case q.retired:
-	case spoiled, why.condition == wire.CondUnattachedHandle: // the echo of frames that crossed a detach
+	case spoiled, why.condition == wire.CondUnattachedHandle: // Frames crossed a detach.
 		q.attachment.retryAt, p.recovery.attachDue = 0, true
 	case !carried && q.lacksRelay(err, unanswered):
 		p.giveUpRelay()
@@ -204,14 +208,13 @@ func (q *sendQueue) handleDetached(err error) {
 	}
 }
 
-// endedForLink reports whether the peer ended a session to refuse a link that it was asked for.
-// Called under the lock.
+// endedForLink reports whether the peer ended a session to refuse a link. The caller holds the lock.
 func (p *peer) endedForLink(s *engine.Session, why refusal) bool {
 	return why.mayRefuseLink() && s.Ended() && slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool { return q.attachment.askedIn == s })
 }
 
-// noteBreak has a link replaced at once that a message may have broken: the other messages are not
-// to wait. A link that breaks again and again counts as refused in between. Called under the lock.
+// noteBreak has a link that a message may have broken replaced at once, so that other messages do not
+// wait. A link that keeps breaking counts as refused in between. The caller holds the lock.
 func (q *sendQueue) noteBreak(why refusal, at int64) {
 	again := at-q.attachment.brokeAt < int64(reattachAfter)
 	q.attachment.brokeAt = at
@@ -227,7 +230,8 @@ func (q *sendQueue) noteBreak(why refusal, at int64) {
 	}
 }
 
-// markRefused has the link count as refused until the peer gives credit to another. Called under the lock.
+// markRefused marks the link refused until the peer gives credit on a new one. The caller holds the
+// lock.
 func (q *sendQueue) markRefused(why refusal) {
 	if why.reason == "" {
 		why.reason = "link detached by peer, without an error"
@@ -250,8 +254,9 @@ func (q *sendQueue) describe() string {
 // RabbitMQ stores these but sends no outcome after a detach, so they would be stored twice.
 const awaitBeforeDetach = 2 * time.Second
 
-// detachSpoiled detaches the links that end in a message that was taken back, where an abort would
-// not do. The node's clock flushes every dialled connection, which ends the wait. Called under the lock.
+// detachSpoiled detaches the links that end in an aborted message and cannot use the aborted flag.
+// The node's clock flushes every dialled connection, which ends the wait for earlier outcomes. The
+// caller holds the lock.
 func (c *conn) detachSpoiled() {
 	if !c.c.Engine.IsOpen() {
 		return
@@ -303,8 +308,9 @@ type attachment struct {
 	spoiledAt int64 // since when the link waits to be replaced, or 0
 }
 
-// failOver gives back, from the line to a hop that went away, the copies that another row of their group could take now. The rest
-// waits for the hop to return, and so do copies that the hop may have, unless inDoubtToo. Called without the lock.
+// failOver takes from the queue of a disconnected hop the copies that another route of their group
+// could take now. The others wait for the hop to return. So do copies in doubt, unless inDoubtToo is
+// set. The caller holds no lock.
 func (q *sendQueue) failOver(inDoubtToo bool) {
 	q.mu.Lock()
 	moved := q.removeIf(nil, func(cp *Copy) bool {

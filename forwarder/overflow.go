@@ -4,31 +4,33 @@ import (
 	"github.com/fingerpost/fingerpost/internal/store/spool"
 )
 
-// AMQP can pace a sender within a message only by the window of its session (part 2, 2.5.6), which holds up all links of that. So where a
-// session has other senders, a stream that is ahead of its copies overflows: the rest of it is taken as it comes and waits in the node's spool.
-// Where that is full, or cannot be written, it waits in memory and the window closes after all.
-const overflowAhead = 1 << 20 // bytes that the stream is filled to, ahead of its slowest copy
+// Within a message, AMQP can pace a sender only by the session window (AMQP 1.0 part 2, 2.5.6), which
+// holds up all links of the session. So if the session has other senders, a stream that is ahead of
+// its copies overflows: the rest is read as it arrives and waits in the node's spool. If the spool is
+// full or cannot be written, the rest waits in memory and the window closes after all.
+const overflowAhead = 1 << 20 // the bytes that refill keeps ready ahead of the slowest copy
 
-// overflow is what has come of a stream behind its end: first what is in the queue, then piece, then came. A goroutine of its own moves it
-// on, so that nobody else waits for the disk.
+// overflow holds the bytes beyond stream.end, in this order: queue, piece, arrived. Its own goroutine
+// moves them, so that no other waits for the disk.
 type overflow struct {
 	s    *stream
 	wake chan struct{}
 
-	// Under the mutex of the stream.
-	arrived  [][]byte // each the beginning of a chunk
-	inMemory int      // bytes of came and piece
-	bytes    int      // of all three
-	last     bool     // the message ends with them
+	// The stream's mutex guards these.
+	arrived  [][]byte // each is a prefix of a chunk
+	inMemory int      // the bytes in arrived and piece
+	bytes    int      // the bytes in arrived, piece and queue
+	last     bool     // the last frame has arrived
 
-	// Owned by run.
+	// The goroutine of run owns these.
 	queue *spool.Queue
-	piece []byte // what is left of taken
+	piece []byte // the unused part of taken
 	taken *chunk
 }
 
-// holdsUpOthers tells whether other links are about to wait for the stream, by how many bytes it is ahead, and its session: those of the session
-// for their window, or those of the connection for its reader. Called under the lock of c.
+// holdsUpOthers reports whether other links are about to wait for the stream, given its lead and that
+// of its session. Links of the session would wait for the window, and other links of the connection
+// for the reader. The caller holds the lock of c.
 func (s *stream) holdsUpOthers(own, ofSession, capacity int) bool {
 	if s.session.Receivers() > 1 || s.deferred.Load() {
 		return ofSession >= capacity*3/4 || s.l.reassembly.overflows.Load() > 0
@@ -36,7 +38,7 @@ func (s *stream) holdsUpOthers(own, ofSession, capacity int) bool {
 	return own > maxStreamLead && s.c.links > 1
 }
 
-// beginOverflow has the stream overflow from now on, where the spool has room. Called under the lock of c.
+// beginOverflow makes the stream overflow, if the spool has space. The caller holds the lock of c.
 func (s *stream) beginOverflow() {
 	n := s.c.n
 	queue, err := n.spool.Open()
@@ -55,14 +57,14 @@ func (s *stream) beginOverflow() {
 	go s.overflow.run()
 }
 
-// warnOfSpool logs that the spool does not take the stream, once.
+// warnOfSpool logs once that the spool refuses the stream.
 func (s *stream) warnOfSpool(err error) {
-	if !s.warned.Swap(true) && s.c.n.spool.Limit >= spool.FileSize && !s.deferred.Load() { // with less, no spool is wanted
+	if !s.warned.Swap(true) && s.c.n.spool.Limit >= spool.FileSize && !s.deferred.Load() { // A smaller limit turns the spool off.
 		s.c.n.log.Warn("a large message holds up its sender's session: see to limits.spool and TMPDIR", "error", err)
 	}
 }
 
-// add keeps a part. Called under the mutex.
+// add stores a part. The caller holds the stream's mutex.
 func (o *overflow) add(p []byte, last bool, at int64) {
 	defer o.wakeUp()
 	defer o.s.countMemory()
@@ -83,14 +85,14 @@ func (o *overflow) add(p []byte, last bool, at int64) {
 	}
 }
 
-// wakeUp has run see what it can do now. A nil overflow does nothing.
+// wakeUp wakes run. The overflow may be nil.
 func (o *overflow) wakeUp() {
 	if o != nil {
 		signal(o.wake)
 	}
 }
 
-// run moves bytes on until the stream has them all, or nobody wants them.
+// run moves bytes until the stream has them all, or no copy wants them.
 func (o *overflow) run() {
 	s, n := o.s, o.s.c.n
 	defer n.running.Done()
@@ -118,7 +120,7 @@ func (o *overflow) run() {
 	}
 }
 
-// refill gives the stream what its copies need next.
+// refill gives the stream the bytes that its copies need next.
 func (o *overflow) refill(buf *chunk) error {
 	s := o.s
 	for s.runsLow() {
@@ -133,7 +135,7 @@ func (o *overflow) refill(buf *chunk) error {
 			o.used(len(p))
 		}
 		s.mu.Lock()
-		if o.bytes -= len(p); !s.unwanted() { // it may have ended during the read, and have no chunks
+		if o.bytes -= len(p); !s.unwanted() { // It may have ended during the read.
 			s.extend(p, o.last && o.bytes == 0, now())
 		}
 		s.mu.Unlock()
@@ -141,7 +143,7 @@ func (o *overflow) refill(buf *chunk) error {
 	return nil
 }
 
-// store moves what is in memory to the queue: so much at a time that neither the copies nor the sender wait long.
+// store moves bytes from memory to the spool, few enough that neither copies nor sender wait long.
 func (o *overflow) store() {
 	for range overflowAhead / chunkSize {
 		n, err := o.queue.Write(o.next())
@@ -156,7 +158,7 @@ func (o *overflow) store() {
 	o.wakeUp()
 }
 
-// next gives the oldest bytes that are in memory, none where there are none. They are valid until the next call.
+// next returns the oldest bytes in memory, if any. They are valid until the next call.
 func (o *overflow) next() []byte {
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
@@ -170,7 +172,7 @@ func (o *overflow) next() []byte {
 	return o.piece
 }
 
-// used says that n bytes of what next gave have gone on.
+// used consumes n of the bytes that next returned.
 func (o *overflow) used(n int) {
 	o.s.mu.Lock()
 	o.piece = o.piece[n:]
@@ -179,7 +181,7 @@ func (o *overflow) used(n int) {
 	o.s.mu.Unlock()
 }
 
-// ends tells whether nothing is left to do, and leaves the stream so.
+// ends reports whether run is done, and if so leaves the stream in its final state.
 func (o *overflow) ends() bool {
 	s := o.s
 	s.mu.Lock()
@@ -189,16 +191,17 @@ func (o *overflow) ends() bool {
 		o.arrived, o.inMemory, o.bytes = nil, 0, 0
 		s.whole = o.last && !s.dead
 		return true
-	case o.last && o.bytes == 0 && !s.whole: // the last frame was empty
+	case o.last && o.bytes == 0 && !s.whole: // The last frame was empty.
 		s.extend(nil, true, now())
 	}
 	return s.whole
 }
 
-// unwanted tells whether no copy is going to take more of the stream. Called under the mutex.
+// unwanted reports whether no copy will take more of the stream. The caller holds s.mu.
 func (s *stream) unwanted() bool { return s.dead || s.dispatched && len(s.readers) == 0 }
 
-// runsLow tells whether the copies that set the pace are near the stream's end: those that count, or where none does, all.
+// runsLow reports whether the slowest copy is within overflowAhead of the available bytes. Optional
+// copies are considered only if there are no others.
 func (s *stream) runsLow() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,47 +16,47 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// peer is a node that the table's amqp: hops name: one endpoint with its credentials, and one line for each target name on it. It
-// is dialled when a copy wants to go there, again with back-off when it goes away, and closed when it is idle.
+// peer is a dialled hop: one endpoint with its credentials, and a send queue for each target on it.
+// It is dialled when a copy needs it, redialled with back-off, and closed when idle.
 type peer struct {
 	n        *Node
-	endpoint routetable.Hop // without a name
+	endpoint routetable.Hop // has no name
 	key      string
 	count    *hopCount
 	up       atomic.Bool // connected
-	down     atomic.Bool // the last try failed, or the connection broke
+	down     atomic.Bool // the last dial failed, or the connection broke
 	noRelay  atomic.Bool // it has no anonymous terminus: see norelay.go
-	named    atomic.Bool // a row names its host: it is not only where clients have chosen to send
+	named    atomic.Bool // a route names its host, so it is not just a sender's choice
 
-	busyShards   atomic.Int32              // the sum of line.busy over its lanes
-	refusedShard atomic.Pointer[sendQueue] // one that has no link, and shares none
+	busyShards   atomic.Int32              // the sum of sendQueue.busy over its shards
+	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and shares none
 
-	neighbour *NeighbourOptions // nil: a hop that rows name by its address
-	account   *admin.Account    // what its connections may do; nil: see grants
+	neighbour *NeighbourOptions // nil unless the peer is a mesh neighbour
+	account   *admin.Account    // what its connections may do; if nil, grants decides
 
 	queuesMu sync.Mutex // guards what follows; Node.mu may be taken under it
 	queues   map[queueKey]*sendQueue
-	removed  bool // given up, and off the node's list
+	removed  bool // the peer is no longer in Node.peers
 
-	mu             sync.Mutex // the lock of its connections and lines; guards what follows
-	c              *conn      // nil while away
+	mu             sync.Mutex // the lock of its connections and queues; guards what follows
+	c              *conn      // nil while not connected
 	s              *engine.Session
-	held           bool // lines wait for the peer to begin its session
-	sessionPerLink bool // each line has a session of its own
-	served         bool // on the last connection the peer began a session: one that turns us away opens too, to say why
+	held           bool // queues wait for the peer to begin its session
+	sessionPerLink bool // each queue has its own session
+	served         bool // it began a session on the last connection; even a refusal sends an open
 	nodeID         string
-	running        bool        // a goroutine keeps the connection
-	failure        refusal     // why the last try failed, or the connection broke; zero: it did not
+	running        bool        // the goroutine of run exists
+	failure        refusal     // why the last dial failed or the connection broke, or zero
 	relayed        bool        // an anonymous link has carried messages
-	quarantine     *quarantine // nil: no copy is retried singly
-	taken          bool        // of a neighbour: the other end has opened one
-	leaving        int64       // of a neighbour that leaves: at the latest then
+	quarantine     *quarantine // nil unless copies are in quarantine
+	taken          bool        // a neighbour has opened a connection to this node
+	leaving        int64       // the deadline of a neighbour that is leaving, or 0
 	recovery       peerRecovery
 	replies        peerReplies
 	lastUse        int64
 
-	queued, queuedBytes     int // in all lines, as last published
-	inShards, inShardsBytes int // queued in all lines without a target, as last published
+	queued, queuedBytes     int // in all queues, as last published
+	inShards, inShardsBytes int // in all shards, as last published
 
 }
 
@@ -73,25 +73,25 @@ type peerRecovery struct {
 
 type queueKey struct {
 	target    string
-	anonymous bool   // null target
-	shard     uint16 // where noName: see lanes.go
+	anonymous bool   // the link has a null target
+	shard     uint16 // only if anonymous is set: see shards.go
 	terminus
 }
 
 // idlePeer is how long a connection to a peer is kept without traffic.
 const idlePeer = 5 * time.Minute
 
-// stableAfter is how long a connection must last for the next try to come at once; one that breaks sooner counts as a failure.
+// stableAfter is how long a connection must last to reset the back-off.
 const stableAfter = 5 * time.Second
 
 func peerKey(hop *routetable.Hop) string {
 	return fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
 }
 
-// maxChosen is how many peers there may be for one more to be dialled that a sender has chosen: by a direct URL, or by a capture.
+// maxChosen is the number of peers from which senders can add no more, by a direct URL or a capture.
 const maxChosen = 1000
 
-// mayChoose tells whether a sender may have the hop's peer dialled.
+// mayChoose reports whether a sender may have the hop's peer dialled.
 func (n *Node) mayChoose(hop *routetable.Hop) bool {
 	key := peerKey(hop)
 	n.mu.Lock()
@@ -99,19 +99,19 @@ func (n *Node) mayChoose(hop *routetable.Hop) bool {
 	return len(n.peers) < maxChosen || n.peers[key] != nil
 }
 
-// cutName splits a row's address, as written, where its name begins.
+// cutName splits a route's address, as written, where its name begins.
 func cutName(written string) (before, name string) {
 	before, name, _ = strings.Cut(strings.Replace(written, "://", "", 1), "/")
 	return before, name
 }
 
-// capturesPeer tells whether a row's address has a capture before its name.
+// capturesPeer reports whether a route's address has a capture before its name.
 func capturesPeer(written string) bool {
 	authority, _ := cutName(written)
 	return strings.Contains(authority, "$")
 }
 
-// peerFor gives the peer of a hop, one for each endpoint and its credentials.
+// peerFor returns the peer for a hop's endpoint and credentials, and creates it if necessary.
 func (n *Node) peerFor(hop *routetable.Hop) *peer {
 	key := peerKey(hop)
 	n.mu.Lock()
@@ -124,7 +124,7 @@ func (n *Node) peerFor(hop *routetable.Hop) *peer {
 	return p
 }
 
-// queueFor gives the line to a hop of another node's.
+// queueFor returns the send queue to a dialled hop.
 func (n *Node) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	for {
 		if q := n.peerFor(hop).queueFor(hop, k); q != nil {
@@ -133,7 +133,7 @@ func (n *Node) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	}
 }
 
-// queueFor gives one line of the peer, nil where the peer was given up: then there is another.
+// queueFor returns a send queue of the peer, or nil if the peer was removed.
 func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	p.queuesMu.Lock()
 	defer p.queuesMu.Unlock()
@@ -146,8 +146,8 @@ func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	return q.mergedInto()
 }
 
-// retire takes a line that nothing has used for long off the peer's list, and its link with it. A plan may still point to it: then
-// enlist brings it back. Called under the lock.
+// retire removes an idle queue from the peer and detaches its link. A plan may still point to the
+// queue, and reinstate then brings it back. The caller holds the lock.
 func (p *peer) retire(q *sendQueue) {
 	p.queuesMu.Lock()
 	delete(p.queues, q.queueKey)
@@ -169,7 +169,8 @@ func (p *peer) retire(q *sendQueue) {
 	}
 }
 
-// current gives the line that takes the copies for this one: mostly itself. Both have the same lock, under which it is called.
+// current returns the queue that takes this one's copies, usually itself. The caller holds the lock,
+// which both share.
 func (q *sendQueue) current() *sendQueue {
 	if q.peer != nil && (q.retired || q.merged != nil) {
 		return q.peer.reinstate(q)
@@ -177,7 +178,8 @@ func (q *sendQueue) current() *sendQueue {
 	return q
 }
 
-// reinstate brings a retired line back, or gives the one that has taken its place. It stays retired where the peer was given up. Called under the lock.
+// reinstate brings a retired queue back, or returns the one that has replaced it. The queue stays
+// retired if the peer was removed. The caller holds the lock.
 func (p *peer) reinstate(q *sendQueue) *sendQueue {
 	p.queuesMu.Lock()
 	defer p.queuesMu.Unlock()
@@ -188,7 +190,7 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 			p.queues[q.queueKey] = q
 			p.n.addQueue(q)
 		case listed != q:
-			p.n.pruned.Add(1) // a plan asks the wrong line for its room
+			p.n.pruned.Add(1) // A plan reads the capacity of the wrong queue.
 			q = listed
 		case q.merged != nil:
 			q = q.merged
@@ -199,7 +201,7 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 	return q
 }
 
-// removeIfUnused takes a peer that has no line off the node's list. Called under the lock.
+// removeIfUnused removes a peer without queues from the node. The caller holds the lock.
 func (p *peer) removeIfUnused() {
 	p.queuesMu.Lock()
 	defer p.queuesMu.Unlock()
@@ -213,7 +215,6 @@ func (p *peer) removeIfUnused() {
 	p.n.pruned.Add(1)
 }
 
-// allQueues gives the peer's lines.
 func (p *peer) allQueues() []*sendQueue {
 	p.queuesMu.Lock()
 	defer p.queuesMu.Unlock()
@@ -224,7 +225,7 @@ func (p *peer) allQueues() []*sendQueue {
 	return queues
 }
 
-// ensureConnected sees to it that somebody connects. Called under the lock.
+// ensureConnected starts run, unless it is running or the other end dials. The caller holds the lock.
 func (p *peer) ensureConnected() {
 	if p.running || p.neighbour != nil && (p.neighbour.Dial == nil || p.leaving != 0) || !p.n.start() {
 		return
@@ -234,7 +235,7 @@ func (p *peer) ensureConnected() {
 	go p.run()
 }
 
-// run keeps the peer connected while it is wanted.
+// run keeps the peer connected while it is needed.
 func (p *peer) run() {
 	defer p.n.running.Done()
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
@@ -252,7 +253,7 @@ func (p *peer) run() {
 		if p.stopped(err) {
 			return
 		}
-		level := slog.LevelDebug // said once, until the hop is back
+		level := slog.LevelDebug // An outage gets only one warning.
 		if opened && !retry.Failing() || !wasDown {
 			level = slog.LevelWarn
 		}
@@ -265,7 +266,7 @@ func (p *peer) run() {
 	}
 }
 
-// takeRejoin returns p.rejoin and clears it.
+// takeRedial returns recovery.redial and clears it.
 func (p *peer) takeRejoin() (rejoin bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -273,7 +274,7 @@ func (p *peer) takeRejoin() (rejoin bool) {
 	return rejoin
 }
 
-// stopped notes how the connection ended, and ends the keeping of a peer that nothing waits for.
+// stopped records how the connection ended, and reports whether run ends as nothing needs the peer.
 func (p *peer) stopped(err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -292,7 +293,7 @@ func (p *peer) stopped(err error) bool {
 		}
 	}
 	p.running = false
-	p.down.Store(false) // to be tried again when wanted
+	p.down.Store(false) // The next copy has it dialled again.
 	return true
 }
 
@@ -303,7 +304,8 @@ func reasonOf(err error) string {
 	return refusalOf(err).reason
 }
 
-// connect dials, first the hop's own place and then those that stand in for it, and stays until the connection is over. opened tells whether there was one.
+// connect dials the hop's own address, then its failover addresses, and returns when the connection
+// has ended. It reports whether one was opened.
 func (p *peer) connect() (opened bool, err error) {
 	if p.neighbour != nil {
 		return p.connectBy([]amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
@@ -315,7 +317,7 @@ func (p *peer) connect() (opened bool, err error) {
 	return opened, err
 }
 
-// opened: the peer is there. Called under the lock.
+// opened begins a session and attaches the peer's links. The caller holds the lock.
 func (p *peer) opened(c *conn) {
 	s, err := c.c.Engine.Begin()
 	if err != nil {
@@ -330,13 +332,13 @@ func (p *peer) opened(c *conn) {
 	c.account = p.grants()
 	p.down.Store(false)
 	p.replies.retryAt = 0
-	p.attachReplyLink(now()) // before the first request
+	p.attachReplyLink(now()) // It must precede the first request.
 	for _, q := range p.allQueues() {
 		q.attach()
 	}
 }
 
-// closed: the connection is over. Its links were reported detached. Called under the lock.
+// closed forgets a connection whose links were reported detached. The caller holds the lock.
 func (p *peer) closed(c *conn, err error) {
 	if p.c != c {
 		return
@@ -350,8 +352,8 @@ func (p *peer) closed(c *conn, err error) {
 	}
 }
 
-// tick attaches links that were refused a while ago, takes lines off the list that nobody has used for long, and then closes the
-// connection and gives the peer up.
+// tick retries refused links, retires idle queues, closes an idle connection, and finally removes the
+// peer.
 func (p *peer) tick(at int64) {
 	p.mu.Lock()
 	p.tickQueues(at)
@@ -374,7 +376,8 @@ func (p *peer) tick(at int64) {
 	}
 }
 
-// tickNeighbour keeps what a neighbour needs, and sees to its end. Called under the lock, which it gives back.
+// tickNeighbour keeps a neighbour's reply link attached, and continues its leaving. The caller holds
+// the lock, and tickNeighbour releases it.
 func (p *peer) tickNeighbour(at int64) {
 	leaving := p.leaving
 	if p.c == nil {
@@ -388,13 +391,15 @@ func (p *peer) tickNeighbour(at int64) {
 	}
 }
 
-// maxQueueWeight is the weight of a peer's lines beyond which idle ones are not kept: by a row with a capture, senders choose the targets.
+// maxQueueWeight is the total weight of a peer's queues above which idle ones are retired early. A
+// route with a capture lets senders choose any number of targets.
 const maxQueueWeight = 32 << 10
 
 // weight is 1, and more for a long target.
 func (q *sendQueue) weight() int { return 1 + len(q.target)/256 }
 
-// excessOf is the weight of the idle lines that are to go before their time: all, where copies wait because the peer takes no more links.
+// excessOf returns the weight of idle queues to retire early. That is all of them if copies wait
+// because the peer takes no more links.
 func excessOf(queues []*sendQueue) int {
 	weight, kept := 0, maxQueueWeight
 	for _, q := range queues {
@@ -406,13 +411,13 @@ func excessOf(queues []*sendQueue) int {
 	return weight - kept
 }
 
-// isLimit tells whether a link failed because there are too many.
+// isLimit reports whether a link failed because there are too many.
 func isLimit(err error) bool {
 	e, ok := err.(*engine.LinkError)
 	return ok && e.Condition == wire.CondResourceLimitExceeded
 }
 
-// tickQueues looks at the peer's lines. Called under the lock.
+// tickQueues attaches busy queues and retires idle ones. The caller holds the lock.
 func (p *peer) tickQueues(at int64) {
 	used := false
 	queues := p.allQueues()
@@ -422,7 +427,7 @@ func (p *peer) tickQueues(at int64) {
 			q.attach()
 		}
 		switch {
-		case q.merged != nil || q.retired: // it goes with the lane that it has joined
+		case q.merged != nil || q.retired: // A merged shard is retired with the one it joined.
 		case q.used || q.busy.Load() > 0:
 			q.used, q.usedAt = false, at
 			used = true

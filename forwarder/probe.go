@@ -17,11 +17,11 @@ const (
 	probeCreditWait = 5 * time.Second
 )
 
-// prober is a goroutine that sends the copies of a quarantine one at a time. It is started by
-// line.isolate, and Node.Stop waits for it.
+// prober is a goroutine that sends the copies of a quarantine one at a time. sendQueue.isolate starts
+// it, and Node.Stop waits for it.
 type prober struct {
 	q    *quarantine
-	conn *probeConn // nil: none is open
+	conn *probeConn // nil if none is open
 }
 
 // probe is one copy, made ready under the peer's lock.
@@ -71,7 +71,7 @@ func (w *prober) run() {
 	}
 }
 
-// prepare encodes the copy that a group probes next. Called under the peer's lock.
+// prepare encodes the copy that a group probes next. The caller holds the peer's lock.
 func (qu *quarantine) prepare(s *suspects) probe {
 	cp := s.probing.cp
 	m := &cp.in.Message
@@ -123,12 +123,12 @@ type probeConn struct {
 	c       *amqp.Conn
 	changed chan struct{}
 
-	// Guarded by the connection's lock.
+	// The connection's lock guards these.
 	session *engine.Session
 	link    *engine.Link
 	out     engine.OutDelivery
 	outcome Outcome
-	ended   error // why the link did
+	ended   error // why the link ended
 }
 
 // isUsable reports whether the connection and its link have lasted since the last probe.
@@ -158,7 +158,7 @@ func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
 	return r
 }
 
-// attach makes the connection's link one to the probe's target. Called under the lock.
+// attach makes the connection's link one to the probe's target. The caller holds the lock.
 func (pc *probeConn) attach(o engine.AttachOptions) (err error) {
 	if pc.link != nil && pc.link.Context == o.Context {
 		return nil
@@ -210,7 +210,7 @@ func (pc *probeConn) Detached(l *engine.Link, err error) {
 	}
 }
 
-// signal leaves a wake-up in a channel with room for one. It does not block.
+// signal leaves a wake-up in a channel of capacity one. It does not block.
 func signal(ch chan<- struct{}) {
 	select {
 	case ch <- struct{}{}:

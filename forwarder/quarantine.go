@@ -48,33 +48,33 @@ type quarantine struct {
 // targetRecord is what has lately become of the messages for one target.
 type targetRecord struct {
 	accepted int   // messages
-	failures int   // since the last of these
-	probeAt  int64 // Unix nanoseconds: no probe begins before
+	failures int   // since the last accepted message
+	probeAt  int64 // no probe begins before this time, in Unix nanoseconds
 }
 
 // suspects are the copies in doubt that came by one link and go to one send queue. They still count
-// as making that queue busy.
+// as making that queue busy. Times here and in suspect are Unix nanoseconds.
 type suspects struct {
 	queue  *sendQueue
 	from   *inboundLink
 	target *targetRecord
 
-	list   []*suspect // in the order that they came in
+	list   []*suspect // in order of arrival
 	parked []*Copy    // later copies from the link, which wait so that the order holds
 
-	probing     *suspect // is with a prober; nil: none is
+	probing     *suspect // the one that a prober has, or nil
 	unreachable int      // probes in a row that got no link
-	movedAt     int64    // Unix nanoseconds: when the hop last answered one; the others do not time out meanwhile
+	movedAt     int64    // when the hop last answered one; the others time out from then
 }
 
 // suspect is one copy in doubt.
 type suspect struct {
 	cp        *Copy
-	failedAt  int64       // Unix nanoseconds: when it last failed alone; 0 never
+	failedAt  int64       // when it last failed alone, or 0
 	accepted  int         // targetRecord.accepted at that time
 	condition wire.Symbol // of that failure
 	errors    int         // failures in a row that a message may be blamed for
-	firstAt   int64       // Unix nanoseconds: the first of these
+	firstAt   int64       // when the first of these was
 	compared  bool        // the target accepted another message between its last failure and this probe
 }
 
@@ -91,7 +91,7 @@ func (q *sendQueue) isolate(copies []*Copy, session *engine.Session, err error) 
 	if len(copies) == 0 || !lostTwice && !wordless && (!why.mayBeMessage() || p.endedForLink(session, why)) {
 		return false
 	}
-	if c.peerID != "" || c.dialledBy == nil || p.n.draining.Load() { // a router of our kind rejects a bad message
+	if c.peerID != "" || c.dialledBy == nil || p.n.draining.Load() { // A Fingerpost router rejects a bad message instead.
 		return false
 	}
 	if p.quarantine == nil {

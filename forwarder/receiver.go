@@ -13,29 +13,30 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// receiver is a link by which a client takes messages: the outlet link:ID. Its attach is a row, gone with the link.
+// receiver is a link on which a client takes messages: the outlet link:ID. Its attach adds a route,
+// which is removed with the link.
 type receiver struct {
 	sendQueue
 	id           uint64
 	address      string
-	private      bool // the address was made for it
-	isPattern    bool // the address is a pattern
-	isTap        bool // it only watches: its route is optional
+	private      bool // the node generated the address
+	isPattern    bool
+	isTap        bool // it only watches, so its route is optional
 	pick         routetable.Pick
-	isAnswered   bool // a client took the link that we attached
-	isReturn     bool // attached by us, for the replies to a client's container id
+	isAnswered   bool // the client accepted a link that the node attached
+	isReturn     bool // the node attached it: see containerreplies.go
 	routeState   routeState
-	defaultState *wire.State // the outcome of what it settles, or leaves, without one; nil: it did not say
-	paths        *list.List  // of *path, that lead by it, of another node; guarded by replies.mu
+	defaultState *wire.State // the source's default outcome, or nil
+	paths        *list.List  // the *replyPath that lead over it; guarded by replyRoutes.mu
 }
 
-// routeState tells where the row of a receiver is.
+// routeState says whether a receiver's route is in the table.
 type routeState uint8
 
 const (
-	routePending routeState = iota // on conn.rows
+	routePending routeState = iota // it is in conn.pendingRoutes
 	routeAdded
-	routeRemoved // it is not to be, or to be withdrawn
+	routeRemoved // it is not to be added, or is to be withdrawn
 )
 
 func (r *receiver) origin() string { return "link:" + strconv.FormatUint(r.id, 10) }
@@ -43,14 +44,14 @@ func (r *receiver) origin() string { return "link:" + strconv.FormatUint(r.id, 1
 // capQueue is the source capability of competing consumers.
 const capQueue = wire.Symbol("queue")
 
-// capTopic is that of receivers that get a copy each, which all do that do not share.
+// capTopic is the source capability of receivers that each get a copy, which is the default.
 const capTopic = wire.Symbol("topic")
 
-// capTap is that of receivers that only watch. The answer has it as a link property too, which more
-// client libraries can read.
+// capTap is the source capability of receivers that only watch. The answer also has it as a link
+// property, which more client libraries can read.
 const capTap = wire.Symbol("fingerpost:tap")
 
-// handleReceiverAttach answers a peer that wants to receive: a row leads its address to the link.
+// handleReceiverAttach answers a peer that wants to receive, and routes its address to the link.
 func (c *conn) handleReceiverAttach(l *engine.Link) {
 	src := l.Remote().Source
 	if src == nil {
@@ -62,7 +63,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	case src.Dynamic:
 		address = c.n.newReplyAddress()
 	case address == managementAddress && l.Remote().Target != nil && l.Remote().Target.Address != "":
-		address = l.Remote().Target.Address // answers of the door, by the name that requests give in reply-to
+		address = l.Remote().Target.Address // Management requests name it in reply-to.
 	case address == "":
 		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a receiver needs a source address, or a dynamic source"})
 		return
@@ -124,11 +125,11 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	if r.isTap {
 		answer.Capabilities, options.Properties = append(answer.Capabilities, capTap), wire.Map{{Key: capTap, Value: true}}
 	}
-	l.Accept(answer, l.Remote().Target, 0, options) // leaves with the next flush, when the row is there
+	l.Accept(answer, l.Remote().Target, 0, options) // The next flush adds the route, then sends this.
 }
 
-// answerTo gives the source that is there, whatever more was asked for (AMQP 1.0 part 3, 3.5.3): nothing is durable, all goes with the
-// link, and there are no filters but that of a replay.
+// answerTo returns the source that the node provides, whatever was asked for (AMQP 1.0 part 3,
+// 3.5.3). It is not durable, expires with the link, and has no filter except that of a replay.
 func answerTo(src *wire.Source, address string) *wire.Source {
 	answer := &wire.Source{
 		Address: src.Address, HasAddress: true, ExpiryPolicy: wire.ExpireLinkDetach,
@@ -149,7 +150,7 @@ func answerTo(src *wire.Source, address string) *wire.Source {
 	return answer
 }
 
-// defaultOutcome is the source's default-outcome; nil where it has none, or what it has is no outcome.
+// defaultOutcome returns the source's default-outcome, or nil if it has no valid one.
 func defaultOutcome(src *wire.Source) *wire.State {
 	s := &wire.State{}
 	if src.DefaultOutcome == nil || s.Parse(src.DefaultOutcome) != nil || s.Kind < wire.Accepted || s.Kind > wire.Modified {
@@ -158,8 +159,8 @@ func defaultOutcome(src *wire.Source) *wire.State {
 	return s
 }
 
-// defaultOutcome is the outcome of a copy on the line that its receiver was sent and gave none; ok is false where the receiver did not say
-// what that is (AMQP 1.0 part 3, 3.5.3). Called under the lock.
+// defaultOutcome returns the outcome of a sent copy to which the receiver gave none, if the receiver
+// has named one (AMQP 1.0 part 3, 3.5.3). The caller holds the lock.
 func (q *sendQueue) defaultOutcome() (o Outcome, ok bool) {
 	if q.l == nil {
 		return o, false
@@ -171,7 +172,7 @@ func (q *sendQueue) defaultOutcome() (o Outcome, ok bool) {
 	return Outcome{Kind: r.defaultState.Kind, State: r.defaultState}, true
 }
 
-// checkReceivable says why an address cannot be received from.
+// checkReceivable returns an error if the address cannot be received from.
 func (n *Node) checkReceivable(r *receiver) error {
 	ordered, _ := n.replayer(r.address)
 	switch {
@@ -179,7 +180,7 @@ func (n *Node) checkReceivable(r *receiver) error {
 		return errors.New("a tap gets a copy of every message: it cannot be a competing consumer too")
 	case r.isTap && ordered != nil:
 		return fmt.Errorf("%.200q: every receiver of events gets its own copy: attach without the tap", r.address)
-	case r.address == routetable.NullAddress: // a row that leads there discards: a receiver would wait for ever
+	case r.address == routetable.NullAddress: // Routes to it discard, so a receiver would wait for ever.
 		return errors.New("nothing is received from null: it is where rows discard")
 	case !r.isPattern:
 		if pattern := r.pattern(); pattern == "" || len(pattern) > routetable.MaxTextBytes {
@@ -193,7 +194,7 @@ func (n *Node) checkReceivable(r *receiver) error {
 	return routetable.ValidatePattern(r.address)
 }
 
-// pattern is that of its row; empty where there is none that fits its address alone.
+// pattern returns the pattern of the receiver's route, or "" if none matches just its address.
 func (r *receiver) pattern() string {
 	if r.isPattern {
 		return r.address
@@ -205,11 +206,11 @@ func (r *receiver) pattern() string {
 	return pattern
 }
 
-// commitRoutes makes the rows of receivers that attached and withdraws those of receivers that are gone, all that there are since the last time
-// as one batch. It is called before anything can depend on them: before the answers leave, and before a message or a target is looked up.
-// Called under the lock.
+// commitRoutes adds the routes of new receivers and withdraws those of detached ones, in one batch.
+// It is called before anything can depend on them: before the attaches are answered, and before a
+// message or a target is looked up. The caller holds the lock.
 func (c *conn) commitRoutes() {
-	for len(c.pendingRoutes) > 0 { // a receiver that is refused its row is detached, and comes again
+	for len(c.pendingRoutes) > 0 { // A receiver whose route is refused is detached, and listed again.
 		list := c.pendingRoutes
 		c.pendingRoutes = nil
 		c.n.core.DoAll(c.caller, c.n.commandsOf(list), func(i int, err error) {
@@ -227,7 +228,7 @@ func (c *conn) commitRoutes() {
 	}
 }
 
-// unwritten: the table did not take what was to become of the receiver's row.
+// handleCommitError detaches a receiver whose route the table refused.
 func (r *receiver) handleCommitError(err error) {
 	r.n.log.Error("the row of a receiver could not be written", "origin", r.origin(), "error", err)
 	if r.routeState == routeAdded && r.l != nil {
@@ -235,10 +236,10 @@ func (r *receiver) handleCommitError(err error) {
 	}
 }
 
-// maxKeptRoutes is how many rows the list of a connection keeps room for.
+// maxKeptRoutes bounds the capacity of conn.pendingRoutes that is kept for reuse.
 const maxKeptRoutes = 64
 
-// commandsOf gives what is to be told to the table of each receiver, and keeps the list of receivers.
+// commandsOf returns the table command for each receiver, and updates Node.receivers.
 func (n *Node) commandsOf(list []*receiver) []admin.Command {
 	commands := make([]admin.Command, len(list))
 	n.mu.Lock()
@@ -257,7 +258,7 @@ func (n *Node) commandsOf(list []*receiver) []admin.Command {
 	return commands
 }
 
-// newReceiver makes the outlet of a link for replies, whose row its maker writes. Called under the lock.
+// newReceiver makes the outlet of a link for replies. The caller holds the lock, and adds the route.
 func (c *conn) newReceiver(l *engine.Link, address string) *receiver {
 	r := &receiver{id: c.n.nextID.Add(1), address: address, private: true, routeState: routeRemoved}
 	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}
@@ -276,7 +277,7 @@ func (n *Node) removeReceiver(r *receiver) {
 	n.mu.Unlock()
 }
 
-// pickOf tells how a receiver asks to share its address: every receiver gets a copy, unless it asks for a queue.
+// pickOf returns how a receiver shares its address: it gets every message unless it asks for a queue.
 func pickOf(src *wire.Source) routetable.Pick {
 	if src.DistributionMode == "move" {
 		return routetable.PickAny
@@ -289,13 +290,14 @@ func pickOf(src *wire.Source) routetable.Pick {
 	return routetable.PickAll
 }
 
-// sharesByDefault tells whether a receiver says nothing of how it shares its address, and may: names of a scheme have rules of their own.
+// sharesByDefault reports whether the listener's default decides how a receiver shares its address.
+// Names of a scheme have their own rules.
 func sharesByDefault(src *wire.Source, address string) bool {
 	_, reserved := routetable.ReservedScheme(address)
 	return !reserved && src.DistributionMode == "" && !slices.Contains(src.Capabilities, capQueue) && !slices.Contains(src.Capabilities, capTopic)
 }
 
-// close gives back what the receiver did not take, and has its row withdrawn.
+// close gives back the copies that the receiver did not take, and has its route withdrawn.
 func (r *receiver) close() {
 	if r.cursor != nil {
 		r.cursor.leave()
@@ -314,7 +316,7 @@ func (r *receiver) close() {
 	}
 	if r.routeState == routeAdded {
 		r.c.pendingRoutes = append(r.c.pendingRoutes, r)
-	} else if i := slices.Index(r.c.pendingRoutes, r); i >= 0 { // nobody has seen it
+	} else if i := slices.Index(r.c.pendingRoutes, r); i >= 0 { // The route was never added.
 		r.c.pendingRoutes = slices.Delete(r.c.pendingRoutes, i, i+1)
 	}
 	r.routeState = routeRemoved

@@ -12,43 +12,46 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Receivers of names whose scheme keeps an order, as event: does: they can have what came before, and are told when they miss something.
-
-// Replayer is a Scheme whose names have an order, and can be received from as of a time gone by. A receiver asks for that with from_time, as a filter
-// of its source or a property of its link.
+// Replayer is a Scheme whose messages have an order, as those of event: do. A receiver can ask for
+// past messages with from_time, as a source filter or a link property, and is detached rather than
+// left to miss one.
 type Replayer interface {
-	// CheckName says why nothing can be received from name.
+	// CheckName returns an error if name cannot be received from.
 	CheckName(name string) error
 
-	// CheckFrom says why a receiver cannot have what came from then on: what it asked for, as text; empty is everything.
+	// CheckFrom returns an error if from is not a valid start of a replay. Empty means everything.
 	CheckFrom(from string) error
 
-	// Replay calls begin once, with what came to name from then on; nil is nothing. begin makes the receiver's row: what comes to the name later is not
-	// to be sent on before begin returns. With from Restart that is what it has missed by what Left was told of who; all where nothing is known.
+	// Replay calls begin once, with the messages for name since from, or nil if there are none. Since
+	// begin adds the receiver's route, no later message may be forwarded before it returns. With from
+	// Restart, the replay starts where Left last recorded for who, or else at the oldest.
 	Replay(name, who, from string, begin func(Replay))
 
-	// Now gives a place in the order before all that is to come. It takes no lock.
+	// Now returns a position before all future messages. It takes no lock.
 	Now() int64
 
-	// Left is told of a receiver that has gone, and from which place in the order on it was not handed what came.
+	// Left records that a receiver has gone, and the position of the first message that it did not
+	// get.
 	Left(who string, from int64)
 }
 
-// Restart is what a receiver asks for that was here before: to go on where it was when it went.
+// Restart is the from_time of a receiver that wants to continue where it left off.
 const Restart = "restart"
 
-// Replay is what came before, oldest first. Its methods are called under a connection's lock, and take none.
+// Replay is a sequence of past messages, oldest first. Its methods are called under a connection's
+// lock, and take none.
 type Replay interface {
-	// Append appends the next message, whole; nothing where there is none. Next takes it off, Tag is its place in the order.
+	// Append appends the current message, if there is one. Next advances, and Tag returns its
+	// position.
 	Append(dst []byte) []byte
 	Next()
 	Tag() int64
 }
 
-// fromTime is the name of the filter, and of the property.
+// fromTime is the name of the filter and of the property.
 const fromTime = "from_time"
 
-// replayer finds the scheme of a name that has an order; nil: it has none.
+// replayer returns the scheme of an address and the name in it, or nil if the scheme is no Replayer.
 func (n *Node) replayer(address string) (r Replayer, name string) {
 	scheme, ok := routetable.ReservedScheme(address)
 	if !ok || n.schemes[scheme] == nil {
@@ -60,7 +63,8 @@ func (n *Node) replayer(address string) (r Replayer, name string) {
 	return r, address[len(scheme)+1:]
 }
 
-// checkOrdered says why an address whose scheme has an order cannot be received from. What comes there is sent on by the name as the scheme writes it.
+// checkOrdered returns an error if an address of a Replayer cannot be received from. The scheme
+// forwards its messages under its lower-case name.
 func checkOrdered(address string, scheme Replayer, name string) *engine.LinkError {
 	written := address[:len(address)-len(name)]
 	err := scheme.CheckName(name)
@@ -73,7 +77,7 @@ func checkOrdered(address string, scheme Replayer, name string) *engine.LinkErro
 	return nil
 }
 
-// pendingReplay is a receiver whose row is yet to be made, by the scheme of its address.
+// pendingReplay is a receiver whose route is yet to be added, by the scheme of its address.
 type pendingReplay struct {
 	r          *receiver
 	name, from string
@@ -81,7 +85,7 @@ type pendingReplay struct {
 	target     *wire.Target
 }
 
-// replayAsked gives what a receiver asks to have again; nil: nothing.
+// replayAsked returns the replay that a receiver asks for, or nil.
 func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string) (*pendingReplay, *engine.LinkError) {
 	src := l.Remote().Source
 	v, asked := src.Filter.Get(fromTime)
@@ -106,7 +110,7 @@ func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string
 	return &pendingReplay{name: name, from: from, answer: answer, target: l.Remote().Target}, nil
 }
 
-// The first and the last time that RFC 3339 writes.
+// These are the first and the last time that RFC 3339 can express.
 const (
 	firstMilli wire.Timestamp = -62_167_219_200_000
 	lastMilli  wire.Timestamp = 253_402_300_799_999
@@ -125,13 +129,13 @@ func timeText(v any) (string, error) {
 	case wire.Symbol:
 		return string(v), nil
 	case wire.Timestamp:
-		v = max(firstMilli, min(v, lastMilli)) // the least and greatest of a language are asked for, and their years have more digits
+		v = max(firstMilli, min(v, lastMilli)) // Clients send their language's extremes, whose years are too long.
 		return time.UnixMilli(int64(v)).UTC().Format(time.RFC3339Nano), nil
 	}
 	return "", fmt.Errorf("%s: a text or a timestamp is wanted", fromTime)
 }
 
-// begin has the scheme make the receiver's row. Called in turn.
+// begin has the scheme add the receiver's route. It runs on the node's clock.
 func (b *pendingReplay) begin() {
 	r, f := b.r, b.r.cursor
 	if b.from == Restart && f.previous != nil && !f.previous.end(b) {
@@ -142,7 +146,7 @@ func (b *pendingReplay) begin() {
 		c := r.c
 		c.lock()
 		defer c.release()
-		if r.checkGrant(); r.routeState == routeRemoved || r.l == nil { // it went meanwhile
+		if r.checkGrant(); r.routeState == routeRemoved || r.l == nil { // It was detached meanwhile.
 			return
 		}
 		if p != nil {
@@ -157,14 +161,15 @@ func (b *pendingReplay) begin() {
 	})
 }
 
-// replayed is a message of a replay on its way: its outcome is of no consequence.
+// replayed is a replayed message in flight. Its outcome is ignored.
 type replayed struct {
 	out engine.OutDelivery
 	to  *cursor
 	tag int64
 }
 
-// sendReplay sends of a replay what the link takes; true when there is no more of it. Called under the lock.
+// sendReplay sends as much of the replay as the link takes, and reports whether it is finished. The
+// caller holds the lock.
 func (q *sendQueue) sendReplay() (done bool) {
 	for q.l != nil && q.l.CanSend() {
 		b := q.replay.Append(q.scratch[:0])
@@ -201,16 +206,18 @@ func (q *sendQueue) sendReplayed(b []byte) bool {
 	return sent != engine.Refused
 }
 
-// isOrdered tells whether the copy has a place in an order.
+// isOrdered reports whether the copy has a position in a Replayer's order.
 func (c *Copy) isOrdered() bool { return c.in.link != nil && c.in.link.inlet.inside != "" }
 
-// mayNotMiss tells whether its hop has to be told where it misses the copy: an optional row's may.
+// mayNotMiss reports whether the hop must learn of it if it misses the copy.
 func (c *Copy) mayNotMiss() bool { return c.isOrdered() && !c.plannedTarget().optional }
 
-// isClientReceiver tells whether the line is that of a receiver that a client attached, which can be told: whichever row leads there, and whatever its address.
+// isClientReceiver reports whether a client attached the queue's link. Such a receiver can be told of
+// a gap, whatever its route and address.
 func (q *sendQueue) isClientReceiver() bool { return q.peer == nil && !q.toRouter }
 
-// orderedDeadline is when the life of an ordered copy is over: it waits for as long as there is room.
+// orderedDeadline returns when an ordered copy expires. Without a time to live it waits for as long
+// as the queue has capacity.
 func (c *Copy) orderedDeadline() int64 {
 	if c.in.expiresAt != 0 {
 		return c.in.expiresAt
@@ -218,13 +225,14 @@ func (c *Copy) orderedDeadline() int64 {
 	return math.MaxInt64
 }
 
-// mustWait tells whether a copy may not be offered to the link before others are.
+// mustWait reports whether a copy has to be queued rather than offered to the link at once.
 func (q *sendQueue) mustWait(cp *Copy) bool {
 	return q.waiting.n > 0 || cp.extras().due != 0 || q.cursor != nil && q.replay != nil || q.behind
 }
 
-// fallBehind: a line of an order does not take a copy. The link is detached, so that the receiver comes back for what it has missed; nothing of
-// that order is sent any more until then. Called under the lock; perhaps under that of the order, so that others have to do it.
+// fallBehind notes that the queue refused an ordered copy. It sends no more of those, and its link is
+// detached so that the receiver comes back for what it missed. The caller holds the lock and perhaps
+// the scheme's, so an alarm does the detaching.
 func (q *sendQueue) fallBehind() {
 	if !q.behind {
 		q.behind = true
@@ -232,7 +240,7 @@ func (q *sendQueue) fallBehind() {
 	}
 }
 
-// detachBehind detaches a link that has fallen behind. Called under the lock.
+// detachBehind detaches a link that has fallen behind. The caller holds the lock.
 func (q *sendQueue) detachBehind() {
 	r, ok := q.l.Context.(*receiver)
 	if !ok {

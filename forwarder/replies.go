@@ -20,32 +20,33 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Replies find their way back over routers that dial nobody back (DESIGN §5, Replies). A node that dials another one attaches a receiver on
-// $reply/<its id>/*, by which the other sends what is for it and for those behind it. The other learns from the requests that come by the
-// connection whose replies go back there: rows $reply/<id>/* → link:N, of the origin link:N/<id>.
+// Replies return across routers without any router dialling back. A node that dials another attaches
+// a receiver on $reply/<its id>/*, over which the other sends the replies for it and for the nodes
+// behind it. The other node learns those from the requests that arrive on the connection, and adds a
+// route $reply/<id>/* → link:N with the origin link:N/<id> for each.
 
-// replyPrefix begins the addresses that are made for dynamic sources: $reply/<node id>/<random>.
+// replyPrefix begins the addresses of dynamic sources: $reply/<node id>/<random>.
 const replyPrefix = "$reply/"
 
 // nodeIDLen is the length of a node id in hexadecimal digits.
 const nodeIDLen = 16
 
-// keyProperty is the property of a link for a node's replies by which the other end knows that two connections are of one node: nobody
-// but the two of them knows its value.
+// keyProperty is the property of a reply link that proves two connections to be from the same node.
+// Only the two ends know its value.
 const keyProperty = wire.Symbol("fingerpost-reply-key")
 
-// towardKey is the delivery annotation, between nodes only, with the address that a reply was found by where that is not its own.
+// towardKey is a delivery annotation between nodes. It holds the address that a reply was routed by,
+// if that is not the reply's own.
 const towardKey = "x-opt-fingerpost-to"
 
-// The bounds of what is learned.
+// These bound the learned paths.
 const (
-	maxPathsOfConn = 1000             // by one connection
-	maxPaths       = 10_000           // in all
-	pathLife       = 30 * time.Minute // without a request
-	pathHold       = 10 * time.Second // after a request, nobody else gets the path
+	maxPathsOfConn = 1000
+	maxPaths       = 10_000
+	pathLife       = 30 * time.Minute // a path without requests is removed after this
+	pathHold       = 10 * time.Second // no other connection gets a path this soon after a request
 )
 
-// isNodeID tells whether a text is a node id.
 func isNodeID[T string | []byte](s T) bool {
 	if len(s) != nodeIDLen {
 		return false
@@ -58,7 +59,7 @@ func isNodeID[T string | []byte](s T) bool {
 	return true
 }
 
-// replyNode is the node whose address for replies it is; ok is false for every other address.
+// replyNode returns the node id in a reply address, and false for any other address.
 func replyNode(address []byte) (id []byte, ok bool) {
 	const end = len(replyPrefix) + nodeIDLen
 	if len(address) <= end+1 || string(address[:len(replyPrefix)]) != replyPrefix || address[end] != '/' {
@@ -70,22 +71,22 @@ func replyNode(address []byte) (id []byte, ok bool) {
 
 func replyPattern(id string) string { return replyPrefix + id + "/*" }
 
-// replyRoutes are the ways back to other nodes. They lie in the table; this remembers who holds them and which were used last.
+// replyRoutes tracks the table's routes for replies: who holds them, and which were used last.
 type replyRoutes struct {
-	secret [32]byte // of this node's run; see key
+	secret [32]byte // new for each process: see key
 
-	mu     sync.Mutex // guards what follows. A connection's lock may be held when it is taken, and the table is written under it
+	mu     sync.Mutex // guards what follows; taken under a connection's lock, held while writing the table
 	nodes  map[string]*replyHolder
-	recent list.List // of *path; the one used last is first
+	recent list.List // of *replyPath, most recently used first
 
-	containers map[string]*conn // clients whose container id has rows, by that
-	returns    int              // rows of container ids
+	containers map[string]*conn // the clients whose container id has routes, by that id
+	returns    int              // counts those routes
 }
 
 // connReplies is how replies go back over a connection. The connection's lock guards it.
 type connReplies struct {
 	link  *receiver             // where another router takes the replies for itself and those behind it
-	paths map[string]*replyPath // the learned paths that lead by link, by node id
+	paths map[string]*replyPath // the learned paths that lead over link, by node id
 
 	container *containerReplies // the replies to a client's container id
 	warned    bool              // the log has said that another client has that id
@@ -98,26 +99,25 @@ type peerReplies struct {
 	warned  bool  // the log has said that the peer refuses the link
 }
 
-// replyHolder is who gets the replies to one node's addresses: links of its own, or else the connection that its requests come by.
-//
-// Invariant: len(own) == 0 or path == nil.
+// replyHolder is who gets the replies for one node: that node's own links, or else the connection on
+// which its requests arrive. Invariant: len(own) == 0 or path == nil.
 type replyHolder struct {
 	key   string
 	own   map[*receiver]struct{}
 	path  *replyPath
-	order int // of the row of the next link of its own: the newest comes first, as the others may be of connections that are dead
+	order int // of the next own link's route; the newest goes first, as older connections may be dead
 }
 
-// replyPath is a learned row $reply/<id>/* → link:N.
+// replyPath is a learned route $reply/<id>/* → link:N.
 type replyPath struct {
 	id     string
 	to     *receiver
 	usedAt atomic.Int64
 	gone   atomic.Bool
 
-	// Guarded by replies.mu.
-	movedAt  int64         // when it had been used last, when it was put first
-	all, own *list.Element // of replies.recent and to.paths
+	// replyRoutes.mu guards these.
+	movedAt  int64         // usedAt when the path was last moved to the front
+	all, own *list.Element // in replyRoutes.recent and in to.paths
 }
 
 func (x *replyRoutes) init() {
@@ -125,14 +125,15 @@ func (x *replyRoutes) init() {
 	x.nodes, x.containers = map[string]*replyHolder{}, map[string]*conn{}
 }
 
-// key is what this node shows another to prove that two connections are its own.
+// key returns the value of keyProperty that this node shows to a peer.
 func (x *replyRoutes) key(peer string) string {
 	h := hmac.New(sha256.New, x.secret[:])
 	h.Write([]byte(peer))
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// attachReplyLink attaches the receiver for this node's replies at a peer that is a node too. Called under the lock.
+// attachReplyLink attaches the receiver for this node's replies, if the peer is a router. The caller
+// holds the lock.
 func (p *peer) attachReplyLink(at int64) {
 	c := p.c
 	if c == nil || c.peerID == "" || c.peerID == p.n.id || p.replies.link != nil || at < p.replies.retryAt || !c.c.Engine.IsOpen() {
@@ -166,7 +167,7 @@ func (p *peer) attachReplyLink(at int64) {
 // capPattern is the source capability of a receiver whose address is a pattern.
 const capPattern = wire.Symbol("fingerpost:pattern")
 
-// repliesEnded: the receiver for this node's replies is gone; it is attached again in a while. Called under the lock.
+// repliesEnded schedules a new attach after the reply link was lost. The caller holds the lock.
 func (p *peer) repliesEnded(in *inboundLink, err error) {
 	if p.replies.link != in {
 		return
@@ -181,7 +182,8 @@ func (p *peer) repliesEnded(in *inboundLink, err error) {
 	}
 }
 
-// checkReply finds out where a message that another node sent back goes: to an address for replies, nowhere else. False where it was refused.
+// checkReply finds the address of a message on a reply link. It rejects the message and returns false
+// unless that is a reply address.
 func (c *conn) checkReply(d *delivery) bool {
 	if c.dialled != nil {
 		c.dialled.lastUse = c.clock()
@@ -189,7 +191,7 @@ func (c *conn) checkReply(d *delivery) bool {
 	s := &d.scan
 	if raw, ok, err := wire.LookupAnnotation(s.DeliveryAnnotations.Of(d.Payload), towardKey); err == nil && ok {
 		if text, ok := textOf(raw); ok {
-			at := s.DeliveryAnnotations.Start + uint32(bytes.Index(s.DeliveryAnnotations.Of(d.Payload), text)) // or the same text, before it
+			at := s.DeliveryAnnotations.Start + uint32(bytes.Index(s.DeliveryAnnotations.Of(d.Payload), text)) // An earlier occurrence of the same text serves as well.
 			s.To, s.HasTo = wire.Span{Start: at, End: at + uint32(len(text))}, true
 		}
 	}
@@ -203,7 +205,8 @@ func (c *conn) checkReply(d *delivery) bool {
 	return false
 }
 
-// replyTo is the reply-to of a message; nil where it has none. It looks at the properties only where they have as many fields.
+// replyTo returns the message's reply-to, or nil. It decodes the properties only if they have enough
+// fields.
 func (m *Message) replyTo() []byte {
 	p := m.scan.Properties.Of(m.Payload)
 	if !mayHaveField(p, replyToField) {
@@ -217,7 +220,7 @@ func (m *Message) replyTo() []byte {
 	return text
 }
 
-// textOf gives the content of an encoded string or symbol that was skipped over before, aliasing raw.
+// textOf returns the content of an encoded string or symbol that was already scanned. It aliases raw.
 func textOf(raw []byte) (text []byte, ok bool) {
 	const str8, sym8, str32, sym32 = 0xa1, 0xa3, 0xb1, 0xb3
 	switch {
@@ -229,12 +232,13 @@ func textOf(raw []byte) (text []byte, ok bool) {
 	return nil, false
 }
 
-// isDead tells whether an address is one of this node's for replies that nobody has any more: waiting for it helps nobody.
+// isDead reports whether an unrouted address is one of this node's reply addresses. These never come
+// back, so no message waits for one.
 func (n *Node) isDead(address string) bool {
 	return strings.HasPrefix(address, replyPrefix+n.id+"/")
 }
 
-// learnReplyRoute takes note of where the replies to a message go. Called under the lock.
+// learnReplyRoute learns where the replies to a message go. The caller holds the lock.
 func (c *conn) learnReplyRoute(d *delivery) {
 	switch {
 	case c.replies.link != nil:
@@ -248,7 +252,7 @@ func (c *conn) learnReplyRoute(d *delivery) {
 	}
 }
 
-// learnPath has the replies to a node go back by this connection.
+// learnPath routes the replies for a node over this connection.
 func (c *conn) learnPath(id []byte) {
 	at := c.clock()
 	if p := c.replies.paths[string(id)]; p != nil && !p.gone.Load() {
@@ -256,19 +260,20 @@ func (c *conn) learnPath(id []byte) {
 		return
 	}
 	if string(id) == c.peerID || string(id) == c.n.id {
-		return // its own link's row, or our own addresses
+		return // The reply link's own route covers the first, and the second is local.
 	}
 	x := &c.n.replies
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.nodes[string(id)]
 	if h != nil && (len(h.own) > 0 || h.path != nil && at-h.path.usedAt.Load() < int64(pathHold)) {
-		return // first come, first served
+		return // The first holder keeps it.
 	}
 	x.lead(string(id), c.replies.link, at)
 }
 
-// lead has the replies to a node go by a link, in place of the way that they had. Called under x.mu and the lock of the link's connection.
+// addPath routes the replies for a node to a link, replacing any earlier path. The caller holds x.mu
+// and the lock of the link's connection.
 func (x *replyRoutes) lead(id string, r *receiver, usedAt int64) {
 	c := r.c
 	p := &replyPath{id: id, to: r, movedAt: usedAt}
@@ -294,7 +299,7 @@ func (x *replyRoutes) lead(id string, r *receiver, usedAt int64) {
 
 func (p *replyPath) origin() string { return p.to.origin() + "/" + p.id }
 
-// keepPath remembers a path that leads by the connection.
+// keepPath remembers a path that leads over the connection.
 func (r *connReplies) keepPath(p *replyPath) {
 	if len(r.paths) >= 2*maxPathsOfConn {
 		maps.DeleteFunc(r.paths, func(_ string, old *replyPath) bool { return old.gone.Load() })
@@ -305,8 +310,8 @@ func (r *connReplies) keepPath(p *replyPath) {
 	r.paths[p.id] = p
 }
 
-// oldest gives the path of a list that was used least recently, nil where it is empty: those that were used since they were put first
-// are put first again. Called under x.mu.
+// oldest returns the least recently used path of a list, or nil. Paths that were used since they were
+// last moved go to the front on the way. The caller holds x.mu.
 func (x *replyRoutes) oldest(l *list.List) *replyPath {
 	for e := l.Back(); e != nil; e = l.Back() {
 		p := e.Value.(*replyPath)
@@ -321,7 +326,7 @@ func (x *replyRoutes) oldest(l *list.List) *replyPath {
 	return nil
 }
 
-// drop takes a path and its row away. Called under x.mu.
+// drop removes a path and its route. The caller holds x.mu.
 func (x *replyRoutes) drop(p *replyPath) {
 	if p == nil || p.gone.Load() {
 		return
@@ -333,7 +338,7 @@ func (x *replyRoutes) drop(p *replyPath) {
 	}
 }
 
-// forget takes a path off the lists. Called under x.mu.
+// forget takes a path off the lists. The caller holds x.mu.
 func (x *replyRoutes) forget(p *replyPath) {
 	p.gone.Store(true)
 	x.recent.Remove(p.all)
@@ -341,7 +346,7 @@ func (x *replyRoutes) forget(p *replyPath) {
 	delete(x.nodes, p.id)
 }
 
-// sweep takes the paths away that no request has come by for long.
+// sweep removes the paths that have had no request for pathLife.
 func (x *replyRoutes) sweep(at int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -350,8 +355,9 @@ func (x *replyRoutes) sweep(at int64) {
 	}
 }
 
-// handleReplyAttach answers a node that wants its replies here: those to addresses of its own, and of nodes whose requests it brings. Its id is
-// what it says it is; who came first has it, and another connection only with the same key.
+// handleReplyAttach answers a node that asks for the replies to itself and to the nodes whose
+// requests it forwards. Its id cannot be verified, so the first connection to claim an id gets it,
+// and another only with the same key.
 func (c *conn) handleReplyAttach(l *engine.Link) {
 	key, _ := l.Remote().Properties.Get(string(keyProperty))
 	text, _ := key.(string)
@@ -377,13 +383,14 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 }
 
-// isRouter tells whether what says that it is a node is treated as one: where there are users it has to be one of them.
+// isRouter reports whether a peer that claims a node id is treated as a router. If there are users,
+// it has to be one of them, a neighbour, or local.
 func (c *conn) isRouter() bool {
 	a := c.n.access.Load()
 	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || a.Users == nil || a.trust.Local(c.arrival()))
 }
 
-// claim gives a node's own link its replies, and those that went by older links of that node.
+// claim routes a node's replies to its own link, along with the paths over its older links.
 func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -413,7 +420,7 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	return nil
 }
 
-// release takes the rows away that lead to a link for replies that is gone. Called under the connection's lock.
+// release removes the routes to a detached reply link. The caller holds the connection's lock.
 func (x *replyRoutes) release(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

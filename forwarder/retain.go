@@ -5,10 +5,10 @@ package forwarder
 // quarantine.go). So a copy for a broker retains its stream's chunks until the outcome, as long as
 // the message is no larger than maxRetained and the memory budget is not tight.
 
-// maxRetained is the largest message that can be sent again: the most that RabbitMQ 4 takes by default.
+// maxRetained is the largest message that can be sent again: RabbitMQ 4's default maximum.
 const maxRetained = 16 << 20
 
-// firstNeeded returns the offset of the first byte that the copy may still send. Called under the
+// firstNeeded returns the offset of the first byte that the copy may still send. The caller holds the
 // stream's mutex.
 func (t *streamReader) firstNeeded() int {
 	s := t.s
@@ -18,16 +18,16 @@ func (t *streamReader) firstNeeded() int {
 	return t.at
 }
 
-// isRetained reports whether the stream has all its bytes so far and may keep them. Called under
-// its mutex.
+// isRetained reports whether the stream has all its bytes and may keep them. The caller holds s.mu.
 func (s *stream) isRetained() bool { return s.base == len(s.first) && s.end <= maxRetained }
 
 // setsPace reports whether the sender has to wait for the copy. It does not wait for one in
-// quarantine, which is sent only when the whole message has arrived. Called under the stream's mutex.
+// quarantine, which is sent only when the whole message has arrived. The caller holds the stream's
+// mutex.
 func (t *streamReader) setsPace() bool { return !t.tap && !(t.quarantined && t.s.isRetained()) }
 
-// rewind prepares a copy whose link was lost to be sent from its beginning, and reports whether
-// that is possible. Called under the lock of the send queue.
+// rewind prepares a copy whose link was lost to be sent from its beginning, and reports whether that
+// is possible. The caller holds the queue's lock.
 func (q *sendQueue) rewind(t *streamReader) bool {
 	s := t.s
 	s.mu.Lock()

@@ -9,13 +9,16 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A hop without a name leads to the peer's anonymous terminus. On one link there, a slow receiver behind it or a large message would hold up all
-// senders, so there are several: lanes. A link that comes in always takes the same, which keeps its order. Lane 0 is that of inlets; then come
-// maxLanes for links with a target, by the target; then maxLanes that links without one have to themselves, until there are more.
+// A hop without a name leads to the peer's anonymous terminus. On a single link, one slow receiver or
+// large message would hold up all senders, so there are several links, called shards. An inbound link
+// always uses the same shard, which keeps its order. Shard 0 is for inlets. The next maxShards are
+// for links with a target, by a hash of the target. The last maxShards are for anonymous links, which
+// share one only when all are in use.
 const maxShards = 255
 
-// queueKeyFor tells by which line the link's messages go to a hop, where p is their plan. Where the hop has no name and the message no address, the
-// target is what it was routed by here. Called under the lock.
+// queueKeyFor returns the key of the queue that takes the link's messages to a hop under plan p. If
+// the hop has no name and the message no address, the target is the address that the message was
+// routed by. The caller holds the lock.
 func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queueKey {
 	switch {
 	case hop.HasName:
@@ -28,10 +31,10 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 	return l.shardKey()
 }
 
-// shardKey names the link's lane. Called under the lock.
+// shardKey returns the key of the link's shard. The caller holds the lock.
 func (l *inboundLink) shardKey() queueKey {
 	switch {
-	case l.l == nil: // an inlet, or gone
+	case l.l == nil: // It is an inlet, or detached.
 	case l.hasTarget:
 		return queueKey{anonymous: true, shard: uint16(1 + crc32.ChecksumIEEE([]byte(l.target))%maxShards)}
 	case l.shard == 0:
@@ -40,8 +43,8 @@ func (l *inboundLink) shardKey() queueKey {
 	return queueKey{anonymous: true, shard: l.shard}
 }
 
-// queueFor is the line by which the link's copies go to a target, nil where that is none. Anonymous links share plans, and not lanes. Called under
-// the lock; l may be nil.
+// queueFor returns the link's send queue for a target, or nil if that has none. Anonymous links share
+// plans but not shards. The caller holds the lock; l may be nil.
 func (l *inboundLink) queueFor(t *planTarget) *sendQueue {
 	if !t.isShard {
 		return t.queue
@@ -49,9 +52,9 @@ func (l *inboundLink) queueFor(t *planTarget) *sendQueue {
 	return l.shardQueueFor(t)
 }
 
-// shardCache are the lanes of one link, as of a value of Node.pruned.
+// shardCache holds one link's shards. It is valid while Node.pruned equals pruned.
 type shardCache struct {
-	to     map[*sendQueue]*sendQueue // by the lane in the plan
+	to     map[*sendQueue]*sendQueue // by the shard in the plan
 	pruned uint64
 }
 
@@ -73,13 +76,13 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 	return q
 }
 
-// shardTable counts the links without a target in each of their lanes.
+// shardTable counts the anonymous links in each of their shards.
 type shardTable struct {
 	mu    sync.Mutex // a leaf
 	links [maxShards]int32
 }
 
-// acquire gives the first of the lanes with the fewest links: senders that follow each other find theirs attached.
+// acquire returns the first shard with the fewest links, so that successive senders find it attached.
 func (x *shardTable) acquire() uint16 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -88,8 +91,8 @@ func (x *shardTable) acquire() uint16 {
 	return uint16(1 + maxShards + i)
 }
 
-// leaveShard frees the lane of a link that is gone, once its last message is over: until then the next sender would wait behind them. Called
-// under the lock.
+// leaveShard frees the shard of a detached link after its last message has ended. Any earlier, the
+// next sender would wait behind those messages. The caller holds the lock.
 func (l *inboundLink) leaveShard() {
 	if l.shard != 0 && l.credit.inFlight == 0 {
 		l.c.n.shards.release(l.shard)
@@ -97,7 +100,7 @@ func (l *inboundLink) leaveShard() {
 	}
 }
 
-// release takes back what enter gave.
+// release undoes acquire.
 func (x *shardTable) release(shard uint16) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -106,7 +109,7 @@ func (x *shardTable) release(shard uint16) {
 
 func (q *sendQueue) isShard() bool { return q.outboundLink != nil && q.anonymous }
 
-// shards gives the peer's lanes.
+// shards returns the peer's shards in order.
 func (p *peer) shards() (all []*sendQueue) {
 	p.queuesMu.Lock()
 	defer p.queuesMu.Unlock()
@@ -119,13 +122,15 @@ func (p *peer) shards() (all []*sendQueue) {
 	return all
 }
 
-// refusesShards tells whether the peer turns lanes away: each new sender need not find that out with its first messages.
+// refusesShards reports whether the peer refuses shards. This saves each new sender from finding out
+// with its first messages.
 func (p *peer) refusesShards() bool {
 	q := p.refusedShard.Load()
 	return q != nil && q.refused.Load()
 }
 
-// noteRefusal has the hop of a lane that was refused or closed count as away, unless the lane may join another. Called under the lock.
+// noteRefusal makes the hop of a refused or closed shard count as down, unless the shard can be
+// merged into another. The caller holds the lock.
 func (q *sendQueue) noteRefusal() {
 	if !q.isShard() || q.retired {
 		return
@@ -135,8 +140,9 @@ func (q *sendQueue) noteRefusal() {
 	}
 }
 
-// mergeShard has a lane that the peer gave no link share that of the least busy other lane: a peer may take few links. One that had a link and lost it
-// stays apart, as its message may be why. Copies that end by it are added to over. Called under the lock.
+// mergeShard merges a shard that got no link into the least busy other shard, since a peer may allow
+// only a few links. A shard that had a link and lost it stays apart, as its message may be the cause.
+// Copies that end are added to over. The caller holds the lock.
 func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
 	if !q.isShard() || !q.refused.Load() || q.l != nil || q.sent != q.attachment.sentBefore || q.suspects != nil {
 		return over
@@ -158,7 +164,7 @@ func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
 	return other.adopt(q.takeAll(), over)
 }
 
-// takeAll empties the queue and returns its copies. Called under the lock.
+// takeAll empties the queue and returns its copies. The caller holds the lock.
 func (q *sendQueue) takeAll() []*Copy {
 	copies := append(q.removeIf(nil, func(*Copy) bool { return true }), q.delayed...)
 	q.addBusy(-int32(len(q.delayed)))
@@ -168,7 +174,7 @@ func (q *sendQueue) takeAll() []*Copy {
 }
 
 // adopt takes copies from another queue of the same peer, and adds those that end to over. The queue
-// must be neither gone nor retired. Called under the lock.
+// must be neither gone nor retired. The caller holds the lock.
 func (q *sendQueue) adopt(copies, over []*Copy) []*Copy {
 	over, _ = q.add(copies, over)
 	q.commitAdded()
@@ -176,7 +182,8 @@ func (q *sendQueue) adopt(copies, over []*Copy) []*Copy {
 	return over
 }
 
-// mergedInto is the lane that the line has joined, else the line itself, which may be nil. Called under the lock, or under peer.linesMu.
+// mergedInto returns the shard that q was merged into, or else q, which may be nil. The caller holds
+// the lock or peer.queuesMu.
 func (q *sendQueue) mergedInto() *sendQueue {
 	for q != nil && q.isShard() && q.merged != nil {
 		q = q.merged
@@ -184,8 +191,8 @@ func (q *sendQueue) mergedInto() *sendQueue {
 	return q
 }
 
-// retireMerged retires the lanes that have joined one that is retired. Only then can they try for links of their own and keep their order.
-// Called under the lock.
+// retireMerged retires the shards that were merged into a retired one. Only then can they try for
+// their own links without losing their order. The caller holds the lock.
 func (p *peer) retireMerged(q *sendQueue) {
 	if !q.isShard() {
 		return

@@ -8,41 +8,41 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Stats is what a node counts, in series whose number is bounded: for metrics.
+// Stats holds a node's counters for metrics, in a bounded number of series.
 type Stats struct {
 	Connections map[string]int64  // open now, by class
 	Links       map[string]int64  // open now, by class
-	Received    map[string]uint64 // messages, by the class of the link they came by
-	Copies      map[string]uint64 // by the class of the link they were handed to
-	Routes      []RouteStats      // the first 100 configured rows that were used, then one for all others
+	Received    map[string]uint64 // messages, by the class of their inbound link
+	Copies      map[string]uint64 // by the class of their outbound link
+	Routes      []RouteStats      // the first 100 configured routes that were used, then one for all others
 	Hops        []HopStats        // the first 100 that were dialled, then one for all others
 }
 
-// RouteStats are the counters of a row.
+// RouteStats holds the counters of a route.
 type RouteStats struct {
 	Pattern, Address                              string // "other" for all that have no series of their own
 	Matched, Copied, Delivered, Released, Dropped uint64
 }
 
-// HopStats are of a peer that the node dials.
+// HopStats holds the counters of a dialled hop.
 type HopStats struct {
 	Hop       string // "other" for all that have no series of their own
 	Copies    uint64
 	Connected int // connections that are open
-	Waiting   int // copies queued, and sent without an outcome
+	Waiting   int // copies that are queued or unsettled
 }
 
-// maxRouteSeries bounds the rows that have metrics of their own.
+// maxRouteSeries bounds the routes that have their own metrics.
 const maxRouteSeries = 100
 
-// routeName is how a row is called in metrics.
+// routeName identifies a route in metrics.
 type routeName struct{ pattern, address string }
 
 func nameOf(r *routetable.Route) routeName {
 	return routeName{label(r.Pattern), label(routetable.MaskUserinfo(r.Address))}
 }
 
-// maxLabel is the most of a text that a series is named by.
+// maxLabel bounds the bytes of a label's value.
 const maxLabel = 200
 
 // label makes a text fit for a metric: patterns and addresses are bytes, and may be long.
@@ -50,7 +50,8 @@ func label(text string) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxLabel)], "\ufffd")
 }
 
-// newCount makes the counters of a row. The first rows that somebody configured have series of their own while they are there. Called with mu.
+// newCount makes the counters of a route. The first configured routes have their own series while
+// they exist. The caller holds c.mu.
 func (c *routeCounts) newCount(r *routetable.Route) *routeCount {
 	if !routetable.Configured(r.Origin) || len(c.series) >= maxRouteSeries {
 		return &routeCount{isOther: true}
@@ -62,7 +63,7 @@ func (c *routeCounts) newCount(r *routetable.Route) *routeCount {
 	return &routeCount{}
 }
 
-// stats gives the series. Rows that are called the same share one.
+// stats returns the series. Routes with the same name share one.
 func (c *routeCounts) stats() []RouteStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,7 +92,7 @@ func (c *routeCounts) stats() []RouteStats {
 	return all
 }
 
-// Stats gives the node's counters. It takes no connection's lock.
+// Stats returns the node's counters. It takes no connection's lock.
 func (n *Node) Stats() Stats {
 	s := Stats{
 		Connections: map[string]int64{}, Links: map[string]int64{}, Received: map[string]uint64{}, Copies: map[string]uint64{},
@@ -129,7 +130,7 @@ func (n *Node) hopStats() []HopStats {
 	for _, p := range peers {
 		h := stats[p.count]
 		if h == nil {
-			continue // came after
+			continue // The peer is newer than stats.
 		}
 		if p.up.Load() {
 			h.Connected++

@@ -1,13 +1,16 @@
 package forwarder
 
-// SendStraight is Send and Flush of n pre-settled messages to one address, where they need not become AMQP messages: the table gives a copy of
-// each, whatever is in it, to hops of the adapter's own scheme and to nobody else. give is called for each of these hops, without a lock, and
-// answers as Outlet.Deliver does; what it took is delivered. Rows and counters count as with Send.
+// SendStraight does what Send and Flush would for n pre-settled messages to one address, without
+// making AMQP messages of them. It applies only if the table copies every message, whatever its
+// content, to hops of the adapter's own scheme and to no others. Otherwise it does nothing and
+// returns false.
 //
-// Where the table says anything else, nothing is done and the result is false. Cost: one lookup for all n; no allocation in steady state.
+// It calls give for each hop, without a lock. That answers as Outlet.Deliver does, and what it takes
+// counts as delivered. Counters advance as with Send. The cost is one lookup for all n, and no
+// allocation in steady state.
 func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken int, err error)) bool {
 	c, l := in.c, in.l
-	p := c.n.shared.get(c.n, c.n.table.Snapshot(), l.inlet.own, address) // the first message, by Send, makes it
+	p := c.n.shared.get(c.n, c.n.table.Snapshot(), l.inlet.own, address) // The first message, by Send, makes the plan.
 	if p == nil || !p.straight || p.allowed.Load() != c.account && !c.account.Send.Allow(p.address) {
 		return false
 	}
@@ -39,13 +42,13 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 	return true
 }
 
-// directResult is how many copies the hop of a row took.
+// directResult is how many copies the hop of a route took.
 type directResult struct {
 	route *routeCount
 	taken int
 }
 
-// isStraight tells whether every message gets a copy for each of the plan's rows, and these are all hops of one scheme.
+// isStraight reports whether every route of the plan gets every message and leads to one scheme.
 func (p *plan) isStraight(scheme string) bool {
 	for i := range p.groups {
 		g := &p.groups[i]

@@ -9,66 +9,70 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A message of more than streamFrom bytes cuts through (DESIGN §5, streaming): it is looked up by what has come of it, and each copy is sent
-// as far as it has come. Message.Payload is its first part, kept to the end; what follows is kept until the slowest copy has it.
+// A message larger than streamThreshold is streamed: it is routed by its first part, and each copy is
+// sent as the bytes arrive. Message.Payload is that first part and is kept to the end. Later bytes
+// are kept until the slowest copy has sent them.
 //
-// Its sender may be ahead of the slowest copy that counts by streamRoom: the window of its session is narrowed to that. Where it is further
-// ahead in spite of it (what was on its way when it was told), its connection is not read for a while. An optional copy that lags by more
-// is aborted, and so is any that takes nothing for Options.StalledAfter. overflow.go keeps the window open for the session's other links.
+// The session window holds the sender to streamWindow bytes ahead of the slowest copy that counts. If
+// bytes already in transit put it further ahead, the node pauses reading the connection. An optional
+// copy that lags by more is aborted, and so is any copy that takes nothing for Options.StalledAfter.
+// overflow.go keeps the window open for the session's other links.
 const (
 	streamThreshold = 1 << 20
-	streamWindow    = 4 << 20                             // of all streams of a session
-	maxStreamLead   = 24 << 20                            // of one: what the buffers of two sockets hold comes in any case
-	minStreamLead   = streamThreshold + streamThreshold/4 // the same in an exhausted budget: a little more than its first part
+	streamWindow    = 4 << 20                             // for all streams of a session together
+	maxStreamLead   = 24 << 20                            // for one stream; two full socket buffers arrive regardless
+	minStreamLead   = streamThreshold + streamThreshold/4 // replaces maxStreamLead in an exhausted budget
 
-	// maxWhole bounds what has to be held whole: requests to the door, and what routing looks at of any message.
+	// maxWhole bounds what must be held whole: a management request, or the sections of a message
+	// that routing reads.
 	maxWhole = 16 << 20
 
 	chunkSize = 64 << 10
 )
 
-// stream is a message that is still coming in, or has copies that are still going out.
+// stream is a large message that is still arriving, or whose copies are still being sent.
 type stream struct {
-	// Set at construction, never changed.
+	// These never change.
 	c       *conn
 	l       *inboundLink
 	session *engine.Session
 
-	// Under the lock of c.
-	d       *delivery // nil: it was answered
-	frame   int       // bytes of the largest frame so far
-	verdict *Outcome  // the outcome, told when all of it has come
-	arrived bool      // whole, for who holds that lock
+	// The lock of c guards these.
+	d       *delivery // nil once the sender has its outcome
+	frame   int       // the size of the largest frame so far
+	verdict *Outcome  // the outcome, held back until the last frame
+	arrived bool      // the same as whole, for holders of this lock
 
-	fullAt   atomic.Int64 // Unix nanoseconds: since then the rest waits for room, at the sender or in overflow; 0 it does not
-	deferred atomic.Bool  // it is not sent on until all of it has arrived: see whole.go
-	warned   atomic.Bool  // the spool has refused some of it
+	fullAt   atomic.Int64 // since when the rest is held up at the sender or in overflow, or 0
+	deferred atomic.Bool  // nothing is sent before the last frame: see whole.go
+	warned   atomic.Bool  // the spool has refused some of the message
 
-	overflow *overflow // nil: none; set once, under both the lock of c and mu
+	overflow *overflow // may be nil; set once, under both the lock of c and mu
 
-	mu          sync.Mutex // a leaf; guards what follows
+	mu          sync.Mutex // guards what follows; a leaf. Times are Unix nanoseconds.
 	first       []byte     // Message.Payload
 	chunks      []*chunk
-	base        int // where chunks[0] begins in the message
-	end         int // as far as it has come
-	pace        int // as far as all copies that count are
+	base        int // the offset of chunks[0] in the message
+	end         int // the offset up to which bytes are available
+	pace        int // the offset that all copies that count have reached
 	readers     []*streamReader
-	dispatched  bool // the copies are made: what all of them have is let go
+	dispatched  bool // the copies exist, so bytes that all have sent can be freed
 	whole       bool
-	dead        bool  // taken back, or with an outcome other than accepted before it was whole
-	outcomeOwed bool  // it is dead, and the sender is told when it has sent the rest, or stops
-	lastPartAt  int64 // Unix nanoseconds: when the last of it came
-	freed       int   // bytes that the pace has gone on since the sender was told of room
-	charged     int   // bytes that the budget counts for chunks and overflow
-	forgotten   bool  // the node's clock has let go of it
-	notifyDue   bool  // attend is going to be called
+	dead        bool  // it was aborted, or failed before it was whole
+	outcomeOwed bool  // it is dead, and the outcome is due when the sender ends or stops
+	lastPartAt  int64 // when the latest frame arrived
+	freed       int   // how far pace has advanced since the window was last reopened
+	charged     int   // the bytes of chunks and overflow that the budget counts
+	forgotten   bool  // the node's clock no longer checks it
+	notifyDue   bool  // a call of notifyCopies is scheduled
 }
 
 type chunk [chunkSize]byte
 
 var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
-// startStream makes a stream of the message whose parts the link has, where they are large and complete enough. Called under the lock.
+// startStream turns the link's partial message into a stream, if it is large enough and its
+// properties are complete. The caller holds the lock.
 func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 	if l.kind == managementLink || len(l.reassembly.parts) <= streamThreshold {
 		return false
@@ -79,7 +83,7 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 		return false
 	}
 	first := l.reassembly.parts
-	if c.n.budget.Tight() { // half of its buffer is empty
+	if c.n.budget.Tight() { // Half of the buffer may be unused.
 		first = slices.Clone(first)
 		putBig(l.reassembly.parts)
 	}
@@ -94,14 +98,14 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 	return true
 }
 
-// handlePart adds what came of the stream. Called under the lock of c.
+// handlePart adds a frame's payload to the stream. The caller holds the lock of c.
 func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	if last {
 		s.l.reassembly.stream = nil
 	}
 	d := s.d
 	if d == nil {
-		return // its copies are over: the rest is thrown away
+		return // The message has ended, so the rest is discarded.
 	}
 	attend := s.add(payload, last, s.c.clock())
 	if last {
@@ -125,14 +129,14 @@ func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	}
 }
 
-// add keeps a part, and says whether a copy waits for it, or lags too far.
+// add stores a part. It reports whether a copy waits for it or has to be dropped.
 func (s *stream) add(p []byte, last bool, at int64) (attend bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastPartAt = at
 	if s.outcomeOwed {
 		s.outcomeOwed = !last
-		return false // nobody gets it
+		return false
 	}
 	if s.overflow != nil {
 		s.overflow.add(p, last, at)
@@ -141,7 +145,7 @@ func (s *stream) add(p []byte, last bool, at int64) (attend bool) {
 	return s.extend(p, last, at)
 }
 
-// extend is add for what copies may take at once. Called under the mutex.
+// extend makes bytes available to the copies, and reports as add does. The caller holds s.mu.
 func (s *stream) extend(p []byte, last bool, at int64) (attend bool) {
 	before := s.end
 	for len(p) > 0 {
@@ -166,7 +170,8 @@ func (s *stream) extend(p []byte, last bool, at int64) (attend bool) {
 	return attend
 }
 
-// freeChunks lets go of what all copies have, and says whether the sender can go on by it. Called under the mutex.
+// freeChunks frees the chunks that all copies have sent, and reports whether the sender's window
+// should be reopened. The caller holds s.mu.
 func (s *stream) freeChunks() (reopen bool) {
 	defer s.countMemory()
 	s.overflow.wakeUp()
@@ -203,7 +208,7 @@ func (s *stream) freeChunks() (reopen bool) {
 	return !s.whole && s.overflow == nil && s.freed > 0 && (s.freed >= streamWindow/8 || s.fullAt.Load() != 0)
 }
 
-// unlist takes the stream off the list of those that come in. Called under the lock of c.
+// unlist removes the stream from the connection's arriving streams. The caller holds the lock of c.
 func (s *stream) unlist() {
 	for i, x := range s.c.reassembly.streams {
 		if x == s {
@@ -214,7 +219,7 @@ func (s *stream) unlist() {
 	}
 }
 
-// deferNotify has attend called once the lock of c is released.
+// deferNotify has notifyCopies called after the lock of c is released.
 func (s *stream) deferNotify(c *conn) {
 	s.mu.Lock()
 	due := s.notifyDue
@@ -226,8 +231,8 @@ func (s *stream) deferNotify(c *conn) {
 	}
 }
 
-// notifyCopies does what concerns other connections: copies that wait get what has come, those that lag or have lost their message are ended,
-// and the sender may go on. Called without a lock.
+// notifyCopies does the work on other connections: it feeds waiting copies, drops those that lag or
+// have lost their message, and reopens the sender's window. The caller holds no lock.
 func (s *stream) notifyCopies() {
 	type found struct {
 		t          *streamReader
@@ -246,7 +251,7 @@ func (s *stream) notifyCopies() {
 			all = append(all, found{t, t.lagging, t.tooLarge})
 		}
 	}
-	tell := s.freed > 0 && !s.whole && s.overflow == nil // an overflow tells of room itself
+	tell := s.freed > 0 && !s.whole && s.overflow == nil // An overflow reopens the window itself.
 	s.freed = 0
 	s.mu.Unlock()
 	for _, x := range all {
@@ -266,7 +271,7 @@ func (s *stream) notifyCopies() {
 	}
 }
 
-// appendRange appends the bytes between two offsets of the message. Called under the mutex.
+// appendRange appends the bytes between two offsets of the message. The caller holds s.mu.
 func (s *stream) appendRange(dst []byte, from, to int) []byte {
 	if from < len(s.first) {
 		dst = append(dst, s.first[from:min(to, len(s.first))]...)
@@ -281,25 +286,25 @@ func (s *stream) appendRange(dst []byte, from, to int) []byte {
 	return dst
 }
 
-// delayOutcome tells whether the sender is to wait for its outcome, which is until all of the message has come: there are senders that look for an
-// outcome only from then on, and wait for ever for one that came before. Any other outcome than accepted ends the stream: who still gets it, gets no
-// more. Called under the lock of c.
+// delayOutcome reports whether the outcome is held back until the last frame. Some senders look for
+// an outcome only from then on, and would wait for ever for one that came earlier. Any outcome but
+// accepted also stops the remaining copies. The caller holds the lock of c.
 func (s *stream) delayOutcome(o Outcome) bool {
 	if s.arrived || s.d == nil {
 		return false
 	}
 	dead := s.isDead()
 	if dead && s.verdict != nil {
-		return true // what ended it is the outcome
+		return true // The first failure stays the outcome.
 	}
 	s.verdict = &o
 	if o.Kind != wire.Accepted || dead {
-		s.d.relieveSender() // who has to send the rest to hear the outcome
+		s.d.relieveSender() // It has to send the rest to get the outcome.
 		s.stop(true)
 		return true
 	}
 	s.mu.Lock()
-	s.dispatched = true // also where there are no copies
+	s.dispatched = true // There may be no copies at all.
 	s.freeChunks()
 	s.mu.Unlock()
 	return true
@@ -311,13 +316,14 @@ func (s *stream) isDead() bool {
 	return s.dead
 }
 
-// die: nothing more of it goes out, and its sender is told nothing more by it. Called under the lock of c.
+// cancel stops the stream and detaches it from its delivery, so that it gives the sender no outcome.
+// The caller holds the lock of c.
 func (s *stream) cancel() {
 	s.d = nil
 	s.stop(false)
 }
 
-// stop: nothing more of it goes out, and what still comes is thrown away. Called under the lock of c.
+// stop ends all copies and discards what still arrives. The caller holds the lock of c.
 func (s *stream) stop(owed bool) {
 	s.mu.Lock()
 	s.dead, s.outcomeOwed = true, owed
@@ -327,7 +333,7 @@ func (s *stream) stop(owed bool) {
 	s.deferNotify(s.c)
 }
 
-// discard frees what is left of a stream whose message is over. Called under the lock of c.
+// discard frees what is left of a stream whose delivery has ended. The caller holds the lock of c.
 func (s *stream) discard() {
 	if s.overflow != nil {
 		s.stop(false)
@@ -335,11 +341,12 @@ func (s *stream) discard() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.dispatched = true // also where it never had copies
+	s.dispatched = true // It may never have had copies.
 	s.freeChunks()
 }
 
-// abort: the sender took the message back, or is gone. Copies that have begun are aborted, the others vanish. Called under the lock of c.
+// abort ends a stream whose sender has aborted it or is gone. Copies that have begun are aborted, and
+// the others are removed. The caller holds the lock of c.
 func (s *stream) abort() {
 	d, l := s.d, s.l
 	l.reassembly.stream = nil
@@ -355,18 +362,18 @@ func (s *stream) abort() {
 	}
 }
 
-// check ends copies that take nothing, and a message of which nothing comes. over says that there is nothing left to look after.
-// Called by the node's clock, without a lock.
+// check drops stalled copies, and gives up a message whose sender has gone silent. It reports whether
+// the stream needs no more checks. The node's clock calls it without a lock.
 func (s *stream) check(at int64) (over bool) {
 	var stalled []*streamReader
 	s.mu.Lock()
-	s.freeChunks() // the budget may have become tight, or the spool may have space again
+	s.freeChunks() // The budget may have become tight, or the spool may have space again.
 	waitedFor := false
 	for _, t := range s.readers {
 		waitedFor = waitedFor || t.begun && at-t.begunAt >= int64(s.c.n.options.StalledAfter)
 	}
 	full := s.fullAt.Load()
-	waitedFor = waitedFor && full != 0 && at-full >= int64(s.c.n.options.StalledAfter) // the others hold these up
+	waitedFor = waitedFor && full != 0 && at-full >= int64(s.c.n.options.StalledAfter) // Unstarted copies hold up the others.
 	for _, t := range s.readers {
 		if s.dead || t.isStalled(at) || waitedFor && !t.begun && !t.tap {
 			stalled = append(stalled, t)
@@ -388,7 +395,7 @@ func (s *stream) check(at int64) (over bool) {
 		}
 	}
 	if shut {
-		s.reopenWindow() // it may find room in the spool now
+		s.reopenWindow() // The spool may have space now.
 	}
 	if s.deferred.Load() && s.warned.Load() {
 		s.c.lock()
@@ -397,7 +404,7 @@ func (s *stream) check(at int64) (over bool) {
 	}
 	if silent || late {
 		s.c.lock()
-		if late && isPaused(s.session) { // the sender cannot send the rest
+		if late && isPaused(s.session) { // The sender cannot send the rest.
 			s.resetSilence()
 		} else {
 			s.giveUp()
@@ -407,14 +414,14 @@ func (s *stream) check(at int64) (over bool) {
 	return over
 }
 
-// resetSilence restarts the time in which more of the message has to come.
+// resetSilence restarts the timeout for the next frame.
 func (s *stream) resetSilence() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastPartAt = now()
 }
 
-// giveUp tells the sender of a message that does not go on. Called under the lock of c.
+// giveUp settles a message that will not be completed. The caller holds the lock of c.
 func (s *stream) giveUp() {
 	d, o := s.d, s.verdict
 	if d == nil || s.arrived {
@@ -436,7 +443,6 @@ func (n *Node) addStream(s *stream) {
 	n.mu.Unlock()
 }
 
-// checkStreams looks at the streams at a tick of the node's clock.
 func (n *Node) checkStreams(at int64) {
 	n.mu.Lock()
 	streams := make([]*stream, 0, len(n.streams))

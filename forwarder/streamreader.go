@@ -4,27 +4,28 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// streamReader is the place of one copy in a stream. Its mutex is the stream's.
+// streamReader is the position of one copy in a stream. The stream's mutex guards it. Times are Unix
+// nanoseconds.
 type streamReader struct {
 	s        *stream
-	cp       *Copy      // nil: it is over
-	queue    *sendQueue // where it is queued, or sent
+	cp       *Copy      // nil once the copy has ended
+	queue    *sendQueue // where the copy waits or is sent
 	tap      bool
 	at       int
-	movedAt  int64  // Unix nanoseconds: when it last took something, or there came to be something to take
-	begunAt  int64  // Unix nanoseconds, where begun
-	begun    bool   // some of it is with the peer
-	starved  bool   // it has all that has come
-	done     bool   // it has all
-	lagging  bool   // it lags too far
-	limit    uint64 // bytes that its receiver takes; 0 no limit
-	tooLarge bool   // there are more than that
+	movedAt  int64  // when it last took bytes, or new bytes became available to it
+	begunAt  int64  // valid if begun is set
+	begun    bool   // the receiver has some of it
+	starved  bool   // it has taken all bytes so far
+	done     bool   // it has taken the whole message
+	lagging  bool   // it is optional and too far behind
+	limit    uint64 // the receiver's maximum message size, or 0
+	tooLarge bool   // the message exceeds limit
 
 	retains     bool // the copy may have to be sent again: see retain.go
 	quarantined bool
 }
 
-// makeReaders gives each copy its place. Called under the lock of c, before an outlet has any.
+// makeReaders gives each copy a reader, before any outlet has it. The caller holds the lock of c.
 func (s *stream) makeReaders(d *delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -38,7 +39,7 @@ func (s *stream) makeReaders(d *delivery) {
 	s.freeChunks()
 }
 
-// forgetTails: no copy was sent, and the message waits for other rows.
+// forgetReaders undoes makeReaders when no copy was sent and the message waits for another route.
 func (s *stream) forgetReaders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +49,7 @@ func (s *stream) forgetReaders() {
 	s.readers, s.dispatched, s.pace = nil, false, 0
 }
 
-// Ready tells what there is for the copy.
+// Ready returns how many of the next n bytes are available, and whether more follow them.
 func (t *streamReader) Ready(n int) (k int, more bool) {
 	s := t.s
 	s.mu.Lock()
@@ -59,7 +60,7 @@ func (t *streamReader) Ready(n int) (k int, more bool) {
 	return k, more
 }
 
-// Append gives the next k bytes.
+// Append appends the next k bytes and advances the reader.
 func (t *streamReader) Append(dst []byte, k int) []byte {
 	s := t.s
 	s.mu.Lock()
@@ -75,14 +76,14 @@ func (t *streamReader) Append(dst []byte, k int) []byte {
 	return dst
 }
 
-// setQueue notes where the copy waits.
 func (t *streamReader) setQueue(q *sendQueue) {
 	t.s.mu.Lock()
 	t.queue = q
 	t.s.mu.Unlock()
 }
 
-// begin notes that the copy is going to be sent, from a place in the message; false: there is no message any more.
+// begin notes that the copy is about to be sent from an offset. It returns false if the stream is
+// dead or the copy lags.
 func (t *streamReader) begin(q *sendQueue, from int) bool {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
@@ -95,33 +96,34 @@ func (t *streamReader) begin(q *sendQueue, from int) bool {
 	return true
 }
 
-// cancelBegin takes begin back.
+// cancelBegin undoes begin.
 func (t *streamReader) cancelBegin() {
 	t.s.mu.Lock()
 	t.begun, t.at = false, 0
 	t.s.mu.Unlock()
 }
 
-// sending tells whether some of the copy is still to be sent.
+// sending reports whether some of the copy is still to be sent.
 func (t *streamReader) sending() bool {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	return !t.done
 }
 
-// mayBegin tells whether the copy can still go to some hop: none has any of it, and there is a message.
+// mayBegin reports whether the copy can still go to any hop.
 func (t *streamReader) mayBegin() bool {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	return !t.begun && !t.lagging && !t.s.dead
 }
 
-// isStalled tells whether the copy has something to take and takes nothing. Called under the mutex.
+// isStalled reports whether the copy has left available bytes untaken for too long. The caller holds
+// the stream's mutex.
 func (t *streamReader) isStalled(at int64) bool {
 	return t.begun && !t.done && (t.at < t.s.end || t.s.whole) && at-t.movedAt >= int64(t.s.c.n.options.StalledAfter)
 }
 
-// remove takes the copy's place away, and says whether the sender can go on by it.
+// remove takes the reader off the stream, and reports whether the sender's window should be reopened.
 func (t *streamReader) remove() (reopen bool) {
 	s := t.s
 	s.mu.Lock()
@@ -136,8 +138,8 @@ func (t *streamReader) remove() (reopen bool) {
 	return s.freeChunks()
 }
 
-// finish ends the place of a copy that was begun, and gives its outcome: who has not got all of it has not accepted it. Called under the lock
-// of its line.
+// finish removes the reader of a copy that was begun, and returns the copy's outcome. A receiver that
+// lacks part of the message cannot have accepted it. The caller holds the queue's lock.
 func (t *streamReader) finish(c *conn, o Outcome) Outcome {
 	t.s.mu.Lock()
 	begun, done := t.begun, t.done
@@ -154,7 +156,7 @@ func (t *streamReader) finish(c *conn, o Outcome) Outcome {
 	return o
 }
 
-// feed goes on with a copy that had all that had come.
+// feed continues sending a copy that had run out of bytes.
 func (t *streamReader) feed() {
 	t.s.mu.Lock()
 	q := t.queue
@@ -166,20 +168,21 @@ func (t *streamReader) feed() {
 	q.unlock()
 }
 
-// copy is the tail's copy, nil where it is over.
+// copy returns the reader's copy, or nil if that has ended.
 func (t *streamReader) copy() *Copy {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	return t.cp
 }
 
-// drop ends a copy whose hop may not have had its say: what has begun is aborted, what has not is taken out of the line.
+// drop ends a copy without waiting for its receiver. It aborts a copy that has begun, and removes any
+// other from its queue.
 func (t *streamReader) drop(why endReason, o Outcome) {
 	t.s.mu.Lock()
 	q := t.queue
 	t.s.mu.Unlock()
 	if q == nil {
-		return // on its way to a line, which will see
+		return // The copy is on its way to a queue, which will notice.
 	}
 	q.mu.Lock()
 	t.s.mu.Lock()

@@ -7,7 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
-// updateWindow sets how much a session's sender may send. Called under the lock.
+// updateWindow sets a session's window by how far its streams are ahead. The caller holds the lock.
 func (c *conn) updateWindow(session *engine.Session) {
 	held, frame, streams, capacity := 0, 512, 0, c.n.streamWindow()
 	for _, s := range c.reassembly.streams {
@@ -53,7 +53,7 @@ func (n *Node) streamWindow() int {
 	return streamWindow
 }
 
-// lead is how far the sender is ahead: of the copies, or of the spool.
+// lead returns how many bytes the sender is ahead of the copies, or of the spool.
 func (s *stream) lead() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +63,7 @@ func (s *stream) lead() int {
 	return s.end - s.pace
 }
 
-// noteWindow notes whether the sender may send.
+// noteWindow records whether the sender's window is open.
 func (s *stream) noteWindow(may bool, at int64) {
 	full := s.fullAt.Load()
 	switch {
@@ -79,14 +79,14 @@ func (s *stream) noteWindow(may bool, at int64) {
 	}
 }
 
-// reopenWindow lets the sender go on as far as it may now. Called without a lock.
+// reopenWindow updates the sender's window. The caller holds no lock.
 func (s *stream) reopenWindow() {
 	s.c.lock()
 	s.c.updateWindow(s.session)
 	s.c.release()
 }
 
-// isFarAhead reports whether the reader has to wait for the copies of a stream. Called under the lock.
+// isFarAhead reports whether reading has to pause for a stream's copies. The caller holds the lock.
 func (c *conn) isFarAhead() bool {
 	most := maxStreamLead
 	if pressureOf(c.n.budget) == exhausted {

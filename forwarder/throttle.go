@@ -9,13 +9,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Credit counts messages, and cannot safely be taken back. When the budget runs short, a sender
-// that holds too much is therefore paused by closing its session's window. Outcomes and other
-// sessions of its connection go on. Windows are either open or closed, because some clients (rhea)
-// send nothing of a message unless the window takes all of it.
+// Credit counts messages, and cannot safely be taken back. When the budget runs short, a sender that
+// holds too much is therefore paused by closing its session's window. Outcomes and other sessions of
+// its connection go on. Windows are either open or closed, because some clients (rhea) send nothing
+// of a message unless the window takes all of it.
 //
 // Partial messages hold memory that only their completion frees. From a full budget on they are
-// paused too, and the node's clock lets as many finish as the rest of the budget has room for.
+// paused too, and the node's clock lets as many finish as the rest of the budget allows.
 
 // connMemory is a connection's part of the memory budget. The connection's lock guards it.
 type connMemory struct {
@@ -34,7 +34,8 @@ type connMemory struct {
 	wakeReader chan struct{}
 }
 
-// inboundSession is a session by which messages come in. The lock of its connection guards it.
+// inboundSession is a session that has inbound links. The connection's lock guards it. Times are Unix
+// nanoseconds.
 type inboundSession struct {
 	engine *engine.Session
 	links  int
@@ -43,12 +44,12 @@ type inboundSession struct {
 	partialBytes int64 // bytes of its partial messages, except requests to the management endpoint
 
 	lastPartial *inboundLink // the link whose partial message grew last
-	overdrawn   *inboundLink // a link that has credit for far more than its share; nil: none
-	pausedAt    int64        // Unix nanoseconds: since when its window is closed; 0 it is open
-	finishBy    int64        // Unix nanoseconds: it may finish a partial message, and has to by then; 0 it may not
+	overdrawn   *inboundLink // a link that has credit for far more than its share, or nil
+	pausedAt    int64        // since when its window is closed, or 0
+	finishBy    int64        // its deadline if it may finish a partial message, or 0
 }
 
-// joinSession makes the link one of its session's. Called under the lock.
+// joinSession adds the link to its session. The caller holds the lock.
 func (l *inboundLink) joinSession() {
 	s := l.l.Session()
 	f, _ := s.Context.(*inboundSession)
@@ -62,7 +63,7 @@ func (l *inboundLink) joinSession() {
 	l.session = f
 }
 
-// leaveSession undoes joinSession. What the link has left still counts against the session.
+// leaveSession undoes joinSession. The link's remaining messages still count against the session.
 func (l *inboundLink) leaveSession() {
 	c, f := l.c, l.session
 	if f.links--; f.links == 0 {
@@ -77,11 +78,11 @@ func (l *inboundLink) isOverdrawn() bool {
 }
 
 // noteComplete notes that a whole message has arrived, or the first part of a stream, before it is
-// charged. Called under the lock, while the connection is throttled.
+// charged. The caller holds the lock, and the connection is throttled.
 func (l *inboundLink) noteComplete() {
 	f := l.session
 	f.finishBy = 0
-	if f.held == 0 { // the outcome of its only message may come by this very connection
+	if f.held == 0 { // The outcome of its only message may arrive on this very connection.
 		l.c.memory.overrunning = nil
 	}
 	if l.isOverdrawn() {
@@ -89,7 +90,8 @@ func (l *inboundLink) noteComplete() {
 	}
 }
 
-// throttle opens and closes the windows of the connection's sessions. Called under the lock, before a flush.
+// throttle opens and closes the windows of the connection's sessions before a flush. The caller holds
+// the lock.
 func (c *conn) throttle() {
 	level := pressureOf(c.n.budget)
 	if level == relaxed && !c.memory.throttled {
@@ -115,7 +117,7 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 		f.finishBy = 0
 	}
 	if level < exhausted && c.reassembly.hasStream(f) {
-		return false // its other messages may be queued behind that one, which has a window of its own
+		return false // Its other messages may be queued behind the stream, which has its own window.
 	}
 	if f.overdrawn != nil || level >= full && c.holdsTooMuch(f) {
 		return true
@@ -152,8 +154,8 @@ func isPaused(s *engine.Session) bool {
 }
 
 // noteTransfer finds a sender that goes on with its window closed, or is about to: the rest of a
-// partial message is usually in the socket already. The next flush decides whether that matters.
-// Called by the reader, under the lock, while the connection is throttled.
+// partial message is usually in the socket already. The next flush decides whether that matters. The
+// reader calls it under the lock, while the connection is throttled.
 func (c *conn) noteTransfer(l *inboundLink, last bool) {
 	switch {
 	case l.kind == managementLink:
@@ -172,8 +174,8 @@ func (c *conn) isUnreadTooLong() bool {
 	return c.memory.unreadAt != 0 && now()-c.memory.unreadAt >= int64(c.n.options.DeliveryTimeout)
 }
 
-// AwaitRoom has the reader wait where a closed window does not stop a sender: it is too far ahead
-// of the copies of a large message, or the budget is exhausted.
+// AwaitRoom blocks the reader while a closed window does not stop a sender that is too far ahead of a
+// stream's copies, or that sends into an exhausted budget.
 func (c *conn) AwaitRoom(quit <-chan struct{}) {
 	for c.memory.mayWait.Load() {
 		c.lock()
@@ -199,7 +201,7 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 	}
 }
 
-// pausedPart is a session that waits for nothing but the room to finish a partial message.
+// pausedPart is a session that waits only for the memory to finish a partial message.
 type pausedPart struct {
 	c      *conn
 	f      *inboundSession
@@ -207,14 +209,15 @@ type pausedPart struct {
 	queues bool // the message would wait behind others
 }
 
-// finishBytes is what one partial message may still need, with its buffer's slack: beyond streamFrom it is a stream.
+// finishBytes is what one partial message may still need, with its buffer's slack. Beyond
+// streamThreshold it becomes a stream.
 const finishBytes = streamThreshold * 3 / 2
 
 // fewFinishers is how many partial messages may be finishing beyond the limit.
 const fewFinishers = 4
 
-// throttleAll looks at every connection while memory is short, and once more afterwards: what others
-// have freed reaches a paused sender in no other way. Called by the node's clock.
+// throttleAll throttles every connection while memory is short, and once more afterwards. A paused
+// sender has no other way to benefit from what others have freed. The node's clock calls it.
 func (n *Node) throttleAll(at int64) {
 	if !n.wasShort.Swap(false) && !n.budget.Tight() {
 		return
@@ -243,13 +246,13 @@ func (n *Node) throttleAll(at int64) {
 	}
 	slices.SortFunc(waiting, func(a, b pausedPart) int { return cmp.Compare(a.since, b.since) })
 	used := n.budget.Used()
-	deadlocked := begun > used/2 // nothing else is going to free memory
+	deadlocked := begun > used/2 // Nothing else is going to free memory.
 	for _, w := range waiting {
 		ceiling := n.budget.Limit()
-		if w.queues { // the last of the budget is for messages that will leave
+		if w.queues { // The last of the budget is for messages that will leave.
 			ceiling = exhaustedFrom(n.budget)
 		}
-		if !w.queues && finishing < fewFinishers { // what was in the sockets may have overrun the limit
+		if !w.queues && finishing < fewFinishers { // What was in the sockets may have overrun the limit.
 			ceiling += ceiling / 8
 		}
 		if used+(finishing+1)*finishBytes > ceiling && !(deadlocked && finishing == 0) {
@@ -269,8 +272,8 @@ func (l *inboundLink) wouldQueue() bool {
 	})
 }
 
-// endUnfinished closes the links of a session that was given room to finish a partial message and
-// has not. Called under the lock.
+// endUnfinished detaches the links of a session that was allowed to finish a partial message and has
+// not. The caller holds the lock.
 func (c *conn) endUnfinished(f *inboundSession) {
 	f.finishBy = 0
 	c.c.Engine.Links(func(l *engine.Link) {

@@ -14,26 +14,26 @@ import (
 // Lost is an address whose messages went nowhere.
 type Lost struct {
 	Address     string
-	Reason      string // why the last of them did
+	Reason      string // why the latest one did
 	Count       uint64
 	First, Last time.Time
 }
 
-// maxLost bounds the tally of unrouted addresses: those that were seen last are kept.
+// maxLost bounds the tally of unrouted addresses. The most recent ones are kept.
 const maxLost = 1000
 
-// The lengths to which what a peer says is cut for people.
+// A peer's texts are cut to these lengths for display.
 const (
 	maxLostAddress = 200
 	maxLostReason  = 200
 )
 
-// The reasons of an address that nothing matches, or nothing that is there. A table remembers ten thousand patterns that have no rows any more, not those of before
-// it was opened.
+// These are the reasons why an address leads nowhere. A table remembers ten thousand patterns whose
+// routes were all removed, but none from before it was opened.
 const (
-	reasonHandlerGone = "handler gone" // it had rows once
-	reasonNotWired    = "not wired"    // it had none, as far as is remembered
-	reasonNobodyReads = "nobody reads" // it has, to a hop where nobody is, or a topic without a subscriber
+	reasonHandlerGone = "handler gone" // it had routes once
+	reasonNotWired    = "not wired"    // it had none, as far as the table remembers
+	reasonNobodyReads = "nobody reads" // it leads to an absent hop, or a topic without a subscriber
 )
 
 // lostTally counts messages that went nowhere, by address.
@@ -43,9 +43,9 @@ type lostTally struct {
 	recent list.List // of *Lost, the latest first
 }
 
-// add notes a message. What is cut off may make two addresses one.
+// add counts a message. Long addresses with the same beginning share an entry.
 func (t *lostTally) add(address, reason string, at time.Time) {
-	address = strings.ToValidUTF8(address[:min(len(address), maxLostAddress)], "\uFFFD") // it is told as an AMQP string
+	address = strings.ToValidUTF8(address[:min(len(address), maxLostAddress)], "\uFFFD") // It is reported as an AMQP string.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.of[address]
@@ -67,7 +67,7 @@ func (t *lostTally) add(address, reason string, at time.Time) {
 	x.Last, x.Reason = at, reason
 }
 
-// newest gives the addresses, that of the latest message first.
+// newest returns the addresses, the most recent first.
 func (t *lostTally) newest() []Lost {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,7 +78,7 @@ func (t *lostTally) newest() []Lost {
 	return all
 }
 
-// addressOf is the address of a message as a person would look for it.
+// addressOf returns the address of a message for display.
 func (l *inboundLink) addressOf(d *delivery) string {
 	addr := masked(string(l.wholeAddress(d)))
 	return addr[:min(len(addr), maxLostAddress)]
@@ -99,7 +99,7 @@ func (l *inboundLink) wholeAddress(d *delivery) []byte {
 	return []byte(l.target)
 }
 
-// noRouteText says why a message finds no row, or none that leads to a hop.
+// noRouteText says why a message finds no route, or none that leads to a hop.
 func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	if n := len(l.wholeAddress(d)); n > routetable.MaxTextBytes {
 		return fmt.Sprintf("the address is longer than %d KiB (%d bytes)", routetable.MaxTextBytes>>10, n)
@@ -115,7 +115,7 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
 }
 
-// countNotFound tallies an address that nothing matches. Called under the connection's lock.
+// countNotFound tallies an address that nothing matches. The caller holds the lock.
 func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
 	reason := reasonNotWired
 	if p.problem.absentHop != "" {
@@ -130,19 +130,20 @@ func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
 	n.noteUnrouted(l, d, reason)
 }
 
-// noteUnrouted tallies an address whose message goes nowhere, and why. Called under the connection's lock.
+// noteUnrouted tallies an address whose message goes nowhere, and why. The caller holds the lock.
 func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
 	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], time.Unix(0, l.c.clock()))
 }
 
-// AddUnrouted tallies an address that an adapter has looked up itself, and found no row for. It takes no lock of a connection.
+// AddUnrouted tallies an address for which an adapter's own lookup found no route. It takes no
+// connection's lock.
 func (n *Node) AddUnrouted(address string, at time.Time) {
 	n.count.unrouted.Add(1)
 	n.count.notWired.Add(1)
 	n.lost.add(address, reasonNotWired, at)
 }
 
-// Unrouted gives addresses whose messages went nowhere, at most 1000, that of the latest first.
+// Unrouted returns at most 1000 addresses whose messages went nowhere, the most recent first.
 func (n *Node) Unrouted() []Lost { return n.lost.newest() }
 
 // countTapsOnly counts a message that only taps get as unrouted.

@@ -8,16 +8,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// The bounds of what is on its way to one watcher.
+// These bound what is in flight to one watcher.
 const (
 	maxWatchMessages = 32
 	maxWatchBytes    = 4 << 20
 )
 
-// watchPause is how long a watcher that did not take a message is left alone.
+// watchPause is the pause after a watcher has failed to take a message.
 const watchPause = time.Second
 
-// watch carries what a watch has to say, on a goroutine of its own, until the connection that asked is over at the latest.
+// watch starts a goroutine that sends a watch's messages, at most until over is closed.
 func (d *managementEndpoint) watch(w *admin.Watch, over <-chan struct{}) {
 	if !d.n.start() {
 		w.Close()
@@ -30,7 +30,7 @@ func (d *managementEndpoint) watch(w *admin.Watch, over <-chan struct{}) {
 	}()
 }
 
-// watchesAs notes that the client has begun a watch, which shows what a role may see.
+// watchesAs records that the client has begun a watch that needs a role.
 func (c *conn) watchesAs(role admin.Role) {
 	c.lock()
 	defer c.release()
@@ -38,24 +38,25 @@ func (c *conn) watchesAs(role admin.Role) {
 	c.checkWatchRole()
 }
 
-// checkWatchRole closes the connection of a client that has lost the role of its watch: so it hears of the end. Called under the lock.
+// checkWatchRole closes the connection of a client that has lost the role of its watch, so that the
+// client learns that the watch has ended. The caller holds the lock.
 func (c *conn) checkWatchRole() {
 	if c.caller.Role < c.watchRole {
 		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the role that it began a watch with"})
 	}
 }
 
-// watcher is the way to one watcher. It sends no more than the watcher takes: the rest waits, bounded, in w.
+// watcher sends to one watching client, no faster than that takes. The rest waits, bounded, in w.
 type watcher struct {
 	n        *Node
 	w        *admin.Watch
-	outcomes chan watchOutcome // one for each message on its way; never full
+	outcomes chan watchOutcome // has a slot for each message in flight
 
 	onWay int
 	bytes int
-	last  uint64 // number of the last message sent
-	valid uint64 // messages up to this number count no more: what they said is said again
-	mark  uint64 // what the watcher has for sure
+	last  uint64 // the number of the last message sent
+	valid uint64 // outcomes up to this number are ignored, since their content is sent again
+	mark  uint64 // the position that the client has acknowledged
 }
 
 type watchOutcome struct {
@@ -64,7 +65,7 @@ type watchOutcome struct {
 	kind         wire.StateKind
 }
 
-// run ends when the link that reply-to leads to is gone, or refuses, or over is closed, or the node stops.
+// run returns when the reply-to link is gone or rejects a message, over is closed, or the node stops.
 func (x *watcher) run(over <-chan struct{}) {
 	var pause <-chan time.Time
 	for !x.n.draining.Load() {
@@ -85,7 +86,7 @@ func (x *watcher) run(over <-chan struct{}) {
 				}
 			case o.kind == wire.Rejected || !x.n.leadsToLink(x.w.ReplyTo()):
 				return
-			case o.number > x.valid: // not taken in time: what it said is lost
+			case o.number > x.valid: // The client did not take it in time, so its content is lost.
 				x.w.Missed(x.mark)
 				x.valid = x.last
 				pause = time.After(watchPause)
@@ -98,7 +99,7 @@ func (x *watcher) run(over <-chan struct{}) {
 	}
 }
 
-// send sends what there is, as far as there is room; false where nobody is there.
+// send sends what is ready, within the bounds. It returns false if reply-to leads nowhere.
 func (x *watcher) send() bool {
 	for x.onWay < maxWatchMessages && x.bytes < maxWatchBytes {
 		m, mark := x.w.Next()
@@ -120,7 +121,7 @@ func (x *watcher) send() bool {
 	return true
 }
 
-// leadsToLink tells whether an address still has a receiver here.
+// leadsToLink reports whether an address still has a receiver here.
 func (n *Node) leadsToLink(address string) bool {
 	for _, g := range n.table.Lookup(address) {
 		for _, m := range g.Matches {

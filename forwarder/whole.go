@@ -22,9 +22,9 @@ func (q *sendQueue) wantsWhole() bool {
 	return q.c.client.wholeOnly
 }
 
-// deferUntilWhole leaves the message where it is until its last frame. Called under the lock of c.
+// deferUntilWhole puts off dispatching until the last frame. The caller holds the lock of c.
 func (s *stream) deferUntilWhole() {
-	s.resetSilence() // it may have waited for a route with its window closed
+	s.resetSilence() // It may have waited for a route with its window closed.
 	s.warned.Store(false)
 	s.deferred.Store(true)
 	s.c.updateWindow(s.session)
@@ -41,7 +41,7 @@ func (s *stream) size() int {
 }
 
 // refuseUnspooled ends a deferred message that the spool does not take, since it could never arrive
-// whole. It is released where other messages may be the reason. Called under the lock of c.
+// whole. It is released if other messages may be the reason. The caller holds the lock of c.
 func (s *stream) refuseUnspooled() {
 	if !s.deferred.Load() || s.fullAt.Load() == 0 {
 		return
