@@ -687,7 +687,7 @@ func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := r.node.Lines(); got < 150 || got > 255 {
+	if got := r.node.SendQueues(); got < 150 || got > 255 {
 		t.Errorf("got %d links, want most of 255", got)
 	}
 }
@@ -703,7 +703,7 @@ func TestASenderThatPausedGoesBackToAHopThatRefused(t *testing.T) {
 	r.verdict(r.sender("B"), message("", "x")) // both peers stay connected, and so plans hold
 	paused := r.sender("A")
 	r.verdict(paused, message("", "x"))
-	r.node.RetireLines()
+	r.node.RetireQueues()
 	first.node.SetAccess(accessOf(t, users.User{Name: "alice", Send: []string{}}))
 	r.verdict(r.sender("A"), message("", "x"))
 	r.verdict(paused, message("", "x"))
@@ -711,7 +711,7 @@ func TestASenderThatPausedGoesBackToAHopThatRefused(t *testing.T) {
 	r.until("the first is used again", func() bool {
 		return r.verdict(paused, message("", "x")) == "Accepted" && first.counter("received") > 1
 	})
-	if got := r.node.Lines(); got != 2 {
+	if got := r.node.SendQueues(); got != 2 {
 		t.Errorf("%d lines, want one to each hop", got)
 	}
 }

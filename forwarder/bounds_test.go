@@ -41,7 +41,7 @@ func TestTheIdleLinksOfAHopAreBounded(t *testing.T) {
 	for i := range 400 {
 		s.outcome(s.put(body(fmt.Sprint(strings.Repeat("x", 30_000), i), 1), false))
 	}
-	r.until("some are gone", func() bool { return r.node.Lines() < 300 })
+	r.until("some are gone", func() bool { return r.node.SendQueues() < 300 })
 }
 
 func TestOptionalCopiesForManyTargetsAreBounded(t *testing.T) {
@@ -98,7 +98,7 @@ func TestAFullLineForgetsLinksThatAreGone(t *testing.T) {
 	r.send("").put(body("A", 1), false)
 	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
 	r.send("A").close()
-	r.until("it is forgotten", func() bool { return r.node.Wants() == 0 })
+	r.until("it is forgotten", func() bool { return r.node.BlockedLinks() == 0 })
 }
 
 func TestPriorityOvertakesNoMoreThanTheHardLimit(t *testing.T) {

@@ -71,7 +71,7 @@ func (n *Node) tick(at int64) {
 		p.tick(at)
 	}
 	n.routeCounts.sweep(n.table)
-	n.tellMissed()
+	n.logMissed()
 	n.warnOfDrops(at)
 	n.shared.sweep(n, at)
 }

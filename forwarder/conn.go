@@ -166,6 +166,6 @@ func (c *conn) Closed(err error) {
 		c.dialled.closed(c, err)
 	}
 	if c.replies.container != nil {
-		c.n.replies.leave(c)
+		c.n.replies.releaseContainer(c)
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 // These bound the number of such routes.
 const (
-	maxReturnsOfConn = 64
-	maxReturns       = 10_000 // beyond this, no route is added until another is removed
+	maxContainerRoutesOfConn = 64
+	maxContainerRoutes       = 10_000 // beyond this, no route is added until another is removed
 )
 
 // containerReplies holds the routes for a client's container id.
@@ -31,7 +31,7 @@ type containerReplies struct {
 
 // learnContainerRoute adds the route for a reply-to that names the client's own container. The caller
 // holds the lock.
-func (c *conn) learnReturn(to []byte) {
+func (c *conn) learnContainerRoute(to []byte) {
 	const scheme = "amqp://"
 	if len(to) < len(scheme) || string(to[:len(scheme)]) != scheme {
 		return
@@ -51,10 +51,10 @@ func (c *conn) learnReturn(to []byte) {
 		c.n.log.Warn("a client gets no replies: its reply-to is not among what it may receive", "user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
 		return
 	}
-	if !c.n.replies.enter(c, container) {
+	if !c.n.replies.claimContainer(c, container) {
 		return
 	}
-	if err := c.attachReturn(address, name, hasName); err != nil {
+	if err := c.attachContainerLink(address, name, hasName); err != nil {
 		c.n.log.Debug("no way back for replies", "address", address, "error", err)
 	}
 }
@@ -66,14 +66,14 @@ func isPlainContainer(id string) bool {
 }
 
 // attachContainerLink attaches a sender at the client and adds its route.
-func (c *conn) attachReturn(address, name string, hasName bool) error {
+func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	x := c.replies.container
 	for _, g := range c.n.table.Snapshot().LookupInto(nil, address, nil) {
 		if !g.Fallback {
 			return fmt.Errorf("the table has a row for it")
 		}
 	}
-	if x.recent.Len() >= maxReturnsOfConn {
+	if x.recent.Len() >= maxContainerRoutesOfConn {
 		oldest := x.recent.Back().Value.(*receiver)
 		if !oldest.isAnswered {
 			return fmt.Errorf("the client takes no links")
@@ -87,11 +87,11 @@ func (c *conn) attachReturn(address, name string, hasName bool) error {
 		}
 		x.session = s
 	}
-	if !c.n.replies.more() {
+	if !c.n.replies.reserveContainerRoute() {
 		return fmt.Errorf("there are too many")
 	}
 	r := c.newReceiver(nil, address)
-	r.isReturn = true
+	r.isContainerReply = true
 	l, err := x.session.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/%d", c.n.name, r.id), Role: engine.RoleSender,
 		Source:     &wire.Source{Address: name, HasAddress: hasName},
@@ -112,23 +112,23 @@ func (c *conn) attachReturn(address, name string, hasName bool) error {
 		return nil
 	}
 	c.n.removeReceiver(r)
-	c.n.replies.less()
+	c.n.replies.releaseContainerRoute()
 	return err
 }
 
 // containerLinkEnded forgets a link that attachContainerLink made. The caller holds the lock.
-func (c *conn) returnEnded(r *receiver) {
+func (c *conn) containerLinkEnded(r *receiver) {
 	if e := c.replies.container.of[r.address]; e != nil && e.Value == any(r) {
 		c.replies.container.recent.Remove(e)
 		delete(c.replies.container.of, r.address)
 	}
-	c.n.replies.less()
+	c.n.replies.releaseContainerRoute()
 }
 
 // claimContainer reports whether the connection holds a container id, which the first to claim it
 // does. A second client's requests are still forwarded, with one warning, but the replies go to the
 // first.
-func (x *replyRoutes) enter(c *conn, container string) bool {
+func (x *replyRoutes) claimContainer(c *conn, container string) bool {
 	x.mu.Lock()
 	holder := x.containers[container]
 	if holder == nil {
@@ -148,7 +148,7 @@ func (x *replyRoutes) enter(c *conn, container string) bool {
 }
 
 // releaseContainer frees the container id of a closed connection. The caller holds the lock.
-func (x *replyRoutes) leave(c *conn) {
+func (x *replyRoutes) releaseContainer(c *conn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if id := c.c.Engine.Remote().ContainerID; x.containers[id] == c {
@@ -157,18 +157,18 @@ func (x *replyRoutes) leave(c *conn) {
 }
 
 // reserveContainerRoute counts one more route, or returns false at the limit.
-func (x *replyRoutes) more() bool {
+func (x *replyRoutes) reserveContainerRoute() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.returns >= maxReturns {
+	if x.containerRoutes >= maxContainerRoutes {
 		return false
 	}
-	x.returns++
+	x.containerRoutes++
 	return true
 }
 
-func (x *replyRoutes) less() {
+func (x *replyRoutes) releaseContainerRoute() {
 	x.mu.Lock()
-	x.returns--
+	x.containerRoutes--
 	x.mu.Unlock()
 }

@@ -80,7 +80,7 @@ func (d *delivery) classifyFanOut(at int64) {
 			d.counting++
 		}
 	}
-	many, loose := d.counting > 1, d.isUnthrottled()
+	many, unthrottled := d.counting > 1, d.isUnthrottled()
 	if q := d.copies[0].queue; d.link != nil && q != nil {
 		d.link.recent.note(q, d.copies[len(d.copies)-1].queue, at)
 	}
@@ -89,7 +89,7 @@ func (d *delivery) classifyFanOut(at int64) {
 	}
 	for i := range d.copies {
 		c := &d.copies[i]
-		c.timed, c.droppable = many || c.tap, loose || c.tap
+		c.timed, c.droppable = many || c.tap, unthrottled || c.tap
 	}
 }
 

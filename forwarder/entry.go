@@ -81,7 +81,7 @@ func (l Limits) WithDefaults() Limits {
 
 // refusalSlots returns how many connections beyond a limit are accepted just to be sent an error. Any
 // more are closed silently. A low limit may stand for that of open files, which these use too.
-func courtesy(limit int) int { return min(100, max(8, limit/4)) }
+func refusalSlots(limit int) int { return min(100, max(8, limit/4)) }
 
 // Access says who may connect and what they may do. SetAccess changes it while the node runs.
 type Access struct {
@@ -224,7 +224,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 // mayConnect reports whether a socket is accepted, before anything is read from it.
 func (n *Node) mayConnect(nc net.Conn) bool {
 	limits := &n.access.Load().Limits
-	if n.sockets.Add(1) <= int64(limits.Connections+courtesy(limits.Connections)) {
+	if n.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)) {
 		if n.hosts.add(nc.RemoteAddr(), 1, limits.ConnectionsPerHost) {
 			return true
 		}
@@ -251,7 +251,7 @@ func (s *Seats) Take(nc net.Conn) bool {
 	if taken > int64(most) {
 		s.n.tooMany(nc)
 	}
-	if taken > int64(most+courtesy(most)) {
+	if taken > int64(most+refusalSlots(most)) {
 		s.taken.Add(-1)
 		return false
 	}
@@ -348,7 +348,7 @@ func (n *Node) connEnded(c *amqp.Conn, err error) {
 // reportFailedLogin counts a failed login, and logs it as often as the guard allows.
 func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 	n.count.loginsFailed.Add(1)
-	if failures, tell := n.guard.Tell(from, time.Now()); tell {
+	if failures, mayLog := n.guard.Tell(from, time.Now()); mayLog {
 		n.log.Warn("login failed", "from", from.String(), "reason", reason, "failures", failures)
 	}
 }

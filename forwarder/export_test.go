@@ -19,8 +19,8 @@ func Reachable(ctx context.Context, address string) bool {
 	return reachable(ctx, amqp.DialOptions{Address: address, Engine: engine.Config{ContainerID: "visitor"}}, nil)
 }
 
-// Lines is the number of lines to dialled hops.
-func (n *Node) Lines() int {
+// SendQueues is the number of send queues to dialled hops.
+func (n *Node) SendQueues() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.queues)
@@ -45,8 +45,8 @@ func (n *Node) FillPlans() (undo func()) {
 // Plans is how many plans were made.
 func (n *Node) Plans() uint64 { return n.count.plans.Load() }
 
-// CountedRows is the number of rows that have counters.
-func (n *Node) CountedRows() int {
+// CountedRoutes is the number of routes that have counters.
+func (n *Node) CountedRoutes() int {
 	n.routeCounts.mu.Lock()
 	defer n.routeCounts.mu.Unlock()
 	return len(n.routeCounts.of)
@@ -143,7 +143,7 @@ func (n *Node) ServeConn(nc net.Conn) {
 // CheckStreams does what the clock does with large messages, as if it were that time.
 func (n *Node) CheckStreams(at time.Time) { n.checkStreams(at.UnixNano()) }
 
-// CheckReceivers does what the clock does with the lines of receivers, as if it were that time, and tells how many copies are still queued.
+// CheckReceivers does what the clock does with the send queues of receivers, as if it were that time, and tells how many copies are still queued.
 func (n *Node) CheckReceivers(at time.Time) (queued int) {
 	n.mu.Lock()
 	queues := slices.Clone(n.active)
@@ -185,7 +185,7 @@ func (n *Node) Kept() map[string]int {
 		c.release()
 	}
 	n.replies.mu.Lock()
-	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + n.replies.returns
+	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + n.replies.containerRoutes
 	n.replies.mu.Unlock()
 	n.mu.Lock()
 	kept["connections"], kept["receivers"], kept["followers"] = len(n.conns), len(n.receivers), len(n.cursors)
@@ -206,8 +206,8 @@ func (n *Node) QueueLengths() map[uint64]int32 {
 	return lengths
 }
 
-// RetireLines does to the lines of dialled hops what the clock does when nothing has used them for long.
-func (n *Node) RetireLines() {
+// RetireQueues does to the send queues of dialled hops what the clock does when nothing has used them for long.
+func (n *Node) RetireQueues() {
 	n.mu.Lock()
 	queues := slices.Collect(maps.Keys(n.queues))
 	n.mu.Unlock()
@@ -218,8 +218,8 @@ func (n *Node) RetireLines() {
 	}
 }
 
-// Wants is the number of links that the lines of receivers remember, for want of room.
-func (n *Node) Wants() (links int) {
+// BlockedLinks is the number of links that the send queues of receivers remember, as blocked.
+func (n *Node) BlockedLinks() (links int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, r := range n.receivers {

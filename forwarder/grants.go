@@ -24,7 +24,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if p.allowed.Load() == c.account {
 		return true
 	}
-	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayGoOn(p) {
+	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayUseOnward(p) {
 		return false
 	}
 	p.allowed.Store(c.account)
@@ -34,7 +34,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 // mayUseOnward reports whether the client may send to what the next node will route by. That node
 // knows only this node's grants, and prefers a message's own address to the target that it was routed
 // by here.
-func (c *conn) mayGoOn(p *plan) bool {
+func (c *conn) mayUseOnward(p *plan) bool {
 	for _, target := range p.chosen {
 		if toManagement := target == managementAddress; toManagement && c.account.Role < admin.RoleAdmin || !toManagement && !c.account.Send.Allow(target) {
 			return false
@@ -117,7 +117,7 @@ func (c *conn) isGranted(r *receiver) bool {
 	switch {
 	case r.toRouter:
 		return c.mayTakeReplies()
-	case r.isReturn:
+	case r.isContainerReply:
 		return allowsNameIn(c.account.Receive, r.address)
 	case r.private:
 		return true

@@ -67,7 +67,7 @@ func newHops(h Hops) *hops { return &hops{h, make(chan struct{})} }
 var errTableCredentials = errors.New("the row's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
 
 // dialOptions returns the options for an endpoint's own address, then for each failover address.
-func (n *Node) ways(e *routetable.Hop) ([]amqp.DialOptions, error) {
+func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	hops := n.hops.Load()
 	h := hops.By[HopKey(e)]
 	switch {
@@ -79,7 +79,7 @@ func (n *Node) ways(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	default:
 		return nil, errTableCredentials
 	}
-	var ways []amqp.DialOptions
+	var addresses []amqp.DialOptions
 	for _, at := range append([]*routetable.Hop{e}, h.Failover...) {
 		o := amqp.DialOptions{
 			Address: addressOf(at), User: h.User, Password: h.Password, PLAIN: h.HasPassword,
@@ -96,9 +96,9 @@ func (n *Node) ways(e *routetable.Hop) ([]amqp.DialOptions, error) {
 				o.TLS.ServerName = at.Host
 			}
 		}
-		ways = append(ways, o)
+		addresses = append(addresses, o)
 	}
-	return ways, nil
+	return addresses, nil
 }
 
 // settings returns the entry of Hops.By for the peer, or the defaults.
@@ -122,36 +122,36 @@ func dialTimeout(o *amqp.DialOptions) time.Duration {
 
 // connectBy dials addresses[i] and returns when the connection has ended. It reports whether the peer
 // accepted the connection.
-func (p *peer) connectBy(ways []amqp.DialOptions, i int) (opened bool, err error) {
-	o := ways[i]
+func (p *peer) connectBy(addresses []amqp.DialOptions, i int) (opened bool, err error) {
+	o := addresses[i]
 	ctx, cancel := context.WithTimeout(p.n.ctx, dialTimeout(&o))
 	defer cancel()
 	o.Lock = &p.mu
 	c, err := amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
-		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &ways[i]}
+		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &addresses[i]}
 	})
 	if err != nil {
-		if i > 0 || len(ways) > 1 {
+		if i > 0 || len(addresses) > 1 {
 			err = fmt.Errorf("%s: %w", o.Address, err)
 		}
 		return false, err
 	}
 	p.n.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.RemoteAddr().String()))
-	var home <-chan time.Time
+	var checkPrimary <-chan time.Time
 	if i > 0 {
 		t := time.NewTicker(p.n.options.ReturnEvery)
 		defer t.Stop()
-		home = t.C
+		checkPrimary = t.C
 	}
 	for {
 		select {
 		case <-c.Done():
 			return p.wasServed(), c.Err()
-		case <-home:
-			if p.quiet() && reachable(p.n.ctx, ways[0], c.Done()) && p.quiet() {
+		case <-checkPrimary:
+			if p.quiet() && reachable(p.n.ctx, addresses[0], c.Done()) && p.quiet() {
 				c.Close(nil)
 				<-c.Done()
-				return true, errGoingHome
+				return true, errPrimaryBack
 			}
 		case <-p.n.ctx.Done():
 			c.Close(nil)
@@ -179,7 +179,7 @@ func (p *peer) quiet() bool {
 	return true
 }
 
-var errGoingHome = errors.New("its own place is back")
+var errPrimaryBack = errors.New("its own place is back")
 
 // reachable reports whether a peer accepts a connection. It gives up when over is closed.
 func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bool {
@@ -192,7 +192,7 @@ func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bo
 		case <-ctx.Done():
 		}
 	}()
-	c, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return visitor{} })
+	c, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return idleOwner{} })
 	if err != nil {
 		return false
 	}
@@ -203,8 +203,8 @@ func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bo
 }
 
 // idleOwner owns a connection that carries no messages.
-type visitor struct{ engine.NoHandler }
+type idleOwner struct{ engine.NoHandler }
 
-func (visitor) AfterInput(bool)     {}
-func (visitor) BeforeFlush()        {}
-func (visitor) TakeWork() amqp.Work { return nil }
+func (idleOwner) AfterInput(bool)     {}
+func (idleOwner) BeforeFlush()        {}
+func (idleOwner) TakeWork() amqp.Work { return nil }

@@ -22,7 +22,7 @@ type Missed struct {
 const maxMissed = 100
 
 // missedLogEvery is the least time between warnings about one hop.
-const missedSayEvery = 5 * time.Second
+const missedLogEvery = 5 * time.Second
 
 // missedTally counts missed messages by hop.
 type missedTally struct {
@@ -33,8 +33,8 @@ type missedTally struct {
 
 type missedHop struct {
 	Missed
-	told   uint64
-	toldAt time.Time
+	logged   uint64
+	loggedAt time.Time
 }
 
 func (t *missedTally) note(hop string, at time.Time) {
@@ -56,7 +56,7 @@ func (t *missedTally) note(hop string, at time.Time) {
 }
 
 // dueForLog returns the hops to log now, with what they missed since they were last logged.
-func (t *missedTally) toTell(now time.Time) (all []Missed) {
+func (t *missedTally) dueForLog(now time.Time) (all []Missed) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.new {
@@ -65,12 +65,12 @@ func (t *missedTally) toTell(now time.Time) (all []Missed) {
 	t.new = false
 	for _, x := range t.of {
 		switch {
-		case x.Count == x.told:
-		case now.Sub(x.toldAt) < missedSayEvery:
+		case x.Count == x.logged:
+		case now.Sub(x.loggedAt) < missedLogEvery:
 			t.new = true
 		default:
-			all = append(all, Missed{x.Hop, x.Count - x.told, x.Last})
-			x.told, x.toldAt = x.Count, now
+			all = append(all, Missed{x.Hop, x.Count - x.logged, x.Last})
+			x.logged, x.loggedAt = x.Count, now
 		}
 	}
 	return all
@@ -89,8 +89,8 @@ func (n *Node) missed(cp *Copy) {
 	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), time.Unix(0, cp.in.conn.clock()))
 }
 
-func (n *Node) tellMissed() {
-	for _, x := range n.missedEvents.toTell(time.Now()) {
+func (n *Node) logMissed() {
+	for _, x := range n.missedEvents.dueForLog(time.Now()) {
 		n.log.Warn("events did not reach a hop that rows lead them to: it takes too few, or is away", "hop", x.Hop, "events", x.Count)
 	}
 }

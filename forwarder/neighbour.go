@@ -133,13 +133,13 @@ func (q *sendQueue) leave() (busy bool) {
 	q.gone.Store(true)
 	var over []*Copy
 	if q.backlog != nil {
-		away := q.c == nil
+		disconnected := q.c == nil
 		over = q.removeIf(nil, func(cp *Copy) bool {
 			cp.reason, cp.outcome = endedGone, Outcome{Kind: wire.Released}
 			if cp.inDoubt {
 				cp.outcome = modifiedFailed()
 			}
-			return away || !cp.inDoubt
+			return disconnected || !cp.inDoubt
 		})
 		q.addBusy(-int32(len(q.delayed)))
 		for _, cp := range q.delayed {

@@ -479,7 +479,7 @@ func TestIdleLinksToHopsGo(t *testing.T) {
 				t.Fatalf("z/%d: %s", i, got)
 			}
 		}
-		r.until("no line is left", func() bool { return r.node.Lines() == 0 })
+		r.until("no line is left", func() bool { return r.node.SendQueues() == 0 })
 	}
 }
 
@@ -491,7 +491,7 @@ func TestIdleHopsGo(t *testing.T) {
 		if got := r.outcome(s, message("A", "x")); got != "Released" {
 			t.Fatal(got)
 		}
-		r.until("no hop is left", func() bool { return r.node.Peers() == 0 && r.node.Lines() == 0 })
+		r.until("no hop is left", func() bool { return r.node.Peers() == 0 && r.node.SendQueues() == 0 })
 	}
 	r.counts("A", "amqp://127.0.0.1:1", "matched 3 copied 3 delivered 0 released 0 dropped 3")
 }

@@ -97,7 +97,8 @@ func (q *sendQueue) attachOptions() engine.AttachOptions {
 	}
 }
 
-// attachHeld attaches the lines that waited for the peer to begin its session. Called under the lock.
+// attachHeld attaches the queues that waited for the peer to begin its session. The caller holds the
+// lock.
 func (p *peer) attachHeld() {
 	if !p.held || !p.s.Begun() {
 		return

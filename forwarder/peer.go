@@ -242,7 +242,7 @@ func (p *peer) run() {
 	for {
 		started := time.Now()
 		opened, err := p.connect()
-		if p.takeRejoin() || time.Since(started) > stableAfter {
+		if p.takeRedial() || time.Since(started) > stableAfter {
 			retry.Reset()
 		}
 		wasDown := p.down.Swap(true)
@@ -267,11 +267,11 @@ func (p *peer) run() {
 }
 
 // takeRedial returns recovery.redial and clears it.
-func (p *peer) takeRejoin() (rejoin bool) {
+func (p *peer) takeRedial() (redial bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	rejoin, p.recovery.redial = p.recovery.redial, false
-	return rejoin
+	redial, p.recovery.redial = p.recovery.redial, false
+	return redial
 }
 
 // stopped records how the connection ended, and reports whether run ends as nothing needs the peer.
@@ -310,9 +310,9 @@ func (p *peer) connect() (opened bool, err error) {
 	if p.neighbour != nil {
 		return p.connectBy([]amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
 	}
-	ways, err := p.n.ways(&p.endpoint)
-	for i := 0; i < len(ways) && !opened && p.n.ctx.Err() == nil; i++ {
-		opened, err = p.connectBy(ways, i)
+	addresses, err := p.n.dialOptions(&p.endpoint)
+	for i := 0; i < len(addresses) && !opened && p.n.ctx.Err() == nil; i++ {
+		opened, err = p.connectBy(addresses, i)
 	}
 	return opened, err
 }

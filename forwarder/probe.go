@@ -119,7 +119,7 @@ func (w *prober) hangUp() {
 
 // probeConn is a prober's connection, with at most one link and one delivery.
 type probeConn struct {
-	visitor
+	idleOwner
 	c       *amqp.Conn
 	changed chan struct{}
 
@@ -192,7 +192,7 @@ func (pc *probeConn) await(ctx context.Context, timeout time.Duration, done func
 
 func (pc *probeConn) Attached(l *engine.Link) {
 	if !l.Local() {
-		pc.visitor.Attached(l)
+		pc.idleOwner.Attached(l)
 	}
 }
 

@@ -196,7 +196,7 @@ func (qu *quarantine) next(at int64) *suspects {
 
 // due returns the first copy that is untried or can be compared with a success, else the first
 // whose pause is over.
-func (s *suspects) due(at int64) (rested *suspect) {
+func (s *suspects) due(at int64) (retest *suspect) {
 	for _, x := range s.list {
 		if ready, _ := x.cp.probeState(); !ready {
 			continue
@@ -205,11 +205,11 @@ func (s *suspects) due(at int64) (rested *suspect) {
 		if x.failedAt == 0 || x.compared {
 			return x
 		}
-		if rested == nil && at-x.failedAt >= int64(retestAfter) {
-			rested = x
+		if retest == nil && at-x.failedAt >= int64(retestAfter) {
+			retest = x
 		}
 	}
-	return rested
+	return retest
 }
 
 // judge takes the result of a probe. It returns the copy if that has its outcome now.

@@ -17,17 +17,17 @@ import (
 // which is removed with the link.
 type receiver struct {
 	sendQueue
-	id           uint64
-	address      string
-	private      bool // the node generated the address
-	isPattern    bool
-	isTap        bool // it only watches, so its route is optional
-	pick         routetable.Pick
-	isAnswered   bool // the client accepted a link that the node attached
-	isReturn     bool // the node attached it: see containerreplies.go
-	routeState   routeState
-	defaultState *wire.State // the source's default outcome, or nil
-	paths        *list.List  // the *replyPath that lead over it; guarded by replyRoutes.mu
+	id               uint64
+	address          string
+	private          bool // the node generated the address
+	isPattern        bool
+	isTap            bool // it only watches, so its route is optional
+	pick             routetable.Pick
+	isAnswered       bool // the client accepted a link that the node attached
+	isContainerReply bool // the node attached it: see containerreplies.go
+	routeState       routeState
+	defaultState     *wire.State // the source's default outcome, or nil
+	paths            *list.List  // the *replyPath that lead over it; guarded by replyRoutes.mu
 }
 
 // routeState says whether a receiver's route is in the table.
@@ -308,8 +308,8 @@ func (r *receiver) close() {
 		r.n.removeReceiver(r)
 		r.n.replies.release(r)
 		return
-	case r.isReturn:
-		r.c.returnEnded(r)
+	case r.isContainerReply:
+		r.c.containerLinkEnded(r)
 		if r.routeState != routeAdded {
 			r.n.removeReceiver(r)
 		}

@@ -79,8 +79,8 @@ type replyRoutes struct {
 	nodes  map[string]*replyHolder
 	recent list.List // of *replyPath, most recently used first
 
-	containers map[string]*conn // the clients whose container id has routes, by that id
-	returns    int              // counts those routes
+	containers      map[string]*conn // the clients whose container id has routes, by that id
+	containerRoutes int              // counts those routes
 }
 
 // connReplies is how replies go back over a connection. The connection's lock guards it.
@@ -247,7 +247,7 @@ func (c *conn) learnReplyRoute(d *delivery) {
 		}
 	case c.client.accepted && c.peerID == "":
 		if to := d.replyTo(); to != nil {
-			c.learnReturn(to)
+			c.learnContainerRoute(to)
 		}
 	}
 }
@@ -269,12 +269,12 @@ func (c *conn) learnPath(id []byte) {
 	if h != nil && (len(h.own) > 0 || h.path != nil && at-h.path.usedAt.Load() < int64(pathHold)) {
 		return // The first holder keeps it.
 	}
-	x.lead(string(id), c.replies.link, at)
+	x.addPath(string(id), c.replies.link, at)
 }
 
 // addPath routes the replies for a node to a link, replacing any earlier path. The caller holds x.mu
 // and the lock of the link's connection.
-func (x *replyRoutes) lead(id string, r *receiver, usedAt int64) {
+func (x *replyRoutes) addPath(id string, r *receiver, usedAt int64) {
 	c := r.c
 	p := &replyPath{id: id, to: r, movedAt: usedAt}
 	p.usedAt.Store(usedAt)
@@ -411,7 +411,7 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	for old := range h.own {
 		for n := old.paths.Len(); n > 0 && old.paths.Len() > 0; n-- {
 			p := old.paths.Back().Value.(*replyPath)
-			x.lead(p.id, r, p.usedAt.Load())
+			x.addPath(p.id, r, p.usedAt.Load())
 		}
 	}
 	h.own[r] = struct{}{}

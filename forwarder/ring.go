@@ -13,7 +13,7 @@ func (r *ring) front() *Copy { return r.buf[r.first] }
 func (r *ring) at(i int) *Copy { return r.buf[(r.first+i)&(len(r.buf)-1)] }
 
 func (r *ring) push(c *Copy) {
-	r.room()
+	r.growIfFull()
 	r.buf[(r.first+r.n)&(len(r.buf)-1)] = c
 	r.n++
 }
@@ -35,13 +35,13 @@ func (c *Copy) overtakes(other *Copy) bool {
 }
 
 func (r *ring) pushFront(c *Copy) {
-	r.room()
+	r.growIfFull()
 	r.first = (r.first - 1) & (len(r.buf) - 1)
 	r.buf[r.first] = c
 	r.n++
 }
 
-func (r *ring) room() {
+func (r *ring) growIfFull() {
 	if r.n < len(r.buf) {
 		return
 	}

@@ -61,7 +61,7 @@ func (c *routeCounts) one(route *routetable.Route) *routeCount {
 
 // RowCounter counts for a route that an adapter follows without the node. It is valid while the route
 // is in the table.
-type RowCounter struct{ row, other *routeCount }
+type RowCounter struct{ route, other *routeCount }
 
 // CounterOf returns the counter of a route. It takes a lock that all routes share, and no
 // connection's.
@@ -76,11 +76,11 @@ type Cursor = pick.Cursor
 
 // Cursor returns the cursor of the group that begins with the route. An adapter that picks routes
 // itself uses it, so that it shares the rotation with the node and with Choose.
-func (c RowCounter) Cursor() *Cursor { return &c.row.cursor }
+func (c RowCounter) Cursor() *Cursor { return &c.route.cursor }
 
 // Add adds to the counters without a lock. x.LastUsed must be set.
 func (c RowCounter) Add(x admin.RowCounters) {
-	t := routeTally{route: c.row, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
+	t := routeTally{route: c.route, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
 	var other routeTally
 	t.add(x.LastUsed.UnixNano(), &other)
 	other.addTo(c.other)

@@ -180,7 +180,7 @@ func TestCountersGoWithTheRow(t *testing.T) {
 		if _, err := r.table.Delete("A", "null"); err != nil {
 			t.Fatal(err)
 		}
-		if n := r.node.CountedRows(); n != 0 {
+		if n := r.node.CountedRoutes(); n != 0 {
 			t.Errorf("%d rows have counters, and there is none", n)
 		}
 	}

@@ -35,7 +35,7 @@ func TestSendersThatFollowEachOtherTakeOneLane(t *testing.T) {
 		r.verdict(s, message("A", "x"))
 		s.Close(within(t))
 	}
-	if got := r.node.Lines(); got != 1 {
+	if got := r.node.SendQueues(); got != 1 {
 		t.Errorf("got %d links, want 1", got)
 	}
 }
@@ -113,10 +113,10 @@ func TestAnOldPlanMakesNoSecondLinkToATarget(t *testing.T) {
 	r := start(t, patient, "A --> "+start(t, patient, "q --> null").url+"/q")
 	paused := r.sender("A")
 	r.verdict(paused, message("", "x"))
-	r.node.RetireLines()
+	r.node.RetireQueues()
 	r.verdict(r.sender("A"), message("", "x"))
 	r.verdict(paused, message("", "x"))
-	if got := r.node.Lines(); got != 1 {
+	if got := r.node.SendQueues(); got != 1 {
 		t.Errorf("got %d links, want 1", got)
 	}
 }
@@ -135,7 +135,7 @@ func TestSendersInDifferentLanesShareAPlan(t *testing.T) {
 	for range 5 {
 		r.verdict(r.sender(""), message("A", "x"))
 	}
-	if plans, lanes := r.node.Plans(), r.node.Lines(); plans > 2 || lanes != 5 {
+	if plans, lanes := r.node.Plans(), r.node.SendQueues(); plans > 2 || lanes != 5 {
 		t.Errorf("got %d plans and %d lanes, want 1 or 2, and 5", plans, lanes)
 	}
 }

@@ -107,7 +107,7 @@ func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	if d == nil {
 		return // The message has ended, so the rest is discarded.
 	}
-	attend := s.add(payload, last, s.c.clock())
+	notify := s.add(payload, last, s.c.clock())
 	if last {
 		s.arrived = true
 		s.unlist()
@@ -118,7 +118,7 @@ func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	} else {
 		s.c.updateWindow(s.session)
 	}
-	if attend {
+	if notify {
 		s.deferNotify(s.c)
 	}
 	if last && s.verdict != nil {
@@ -130,7 +130,7 @@ func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 }
 
 // add stores a part. It reports whether a copy waits for it or has to be dropped.
-func (s *stream) add(p []byte, last bool, at int64) (attend bool) {
+func (s *stream) add(p []byte, last bool, at int64) (notify bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastPartAt = at
@@ -146,7 +146,7 @@ func (s *stream) add(p []byte, last bool, at int64) (attend bool) {
 }
 
 // extend makes bytes available to the copies, and reports as add does. The caller holds s.mu.
-func (s *stream) extend(p []byte, last bool, at int64) (attend bool) {
+func (s *stream) extend(p []byte, last bool, at int64) (notify bool) {
 	before := s.end
 	for len(p) > 0 {
 		n := s.end - s.base
@@ -164,10 +164,10 @@ func (s *stream) extend(p []byte, last bool, at int64) (attend bool) {
 		}
 		t.lagging = t.lagging || t.tap && s.end-t.at > streamWindow && t.at < s.pace
 		t.tooLarge = t.limit > 0 && uint64(s.end) > t.limit
-		attend = attend || t.starved || t.lagging || t.tooLarge
+		notify = notify || t.starved || t.lagging || t.tooLarge
 	}
 	s.freeChunks()
-	return attend
+	return notify
 }
 
 // freeChunks frees the chunks that all copies have sent, and reports whether the sender's window
@@ -251,7 +251,7 @@ func (s *stream) notifyCopies() {
 			all = append(all, found{t, t.lagging, t.tooLarge})
 		}
 	}
-	tell := s.freed > 0 && !s.whole && s.overflow == nil // An overflow reopens the window itself.
+	reopen := s.freed > 0 && !s.whole && s.overflow == nil // An overflow reopens the window itself.
 	s.freed = 0
 	s.mu.Unlock()
 	for _, x := range all {
@@ -266,7 +266,7 @@ func (s *stream) notifyCopies() {
 			x.t.feed()
 		}
 	}
-	if tell {
+	if reopen {
 		s.reopenWindow()
 	}
 }
@@ -384,7 +384,7 @@ func (s *stream) check(at int64) (over bool) {
 	s.forgotten = over
 	s.countMemory()
 	silent := !dead && !s.whole && (full == 0 || s.deferred.Load()) && at-s.lastPartAt >= int64(s.c.n.options.DeliveryTimeout)
-	shut := !dead && !s.whole && full != 0 && s.overflow == nil
+	windowClosed := !dead && !s.whole && full != 0 && s.overflow == nil
 	late := s.outcomeOwed && at-s.lastPartAt >= int64(s.c.n.options.StalledAfter)
 	s.mu.Unlock()
 	for _, t := range stalled {
@@ -394,7 +394,7 @@ func (s *stream) check(at int64) (over bool) {
 			t.drop(endedStalled, modifiedFailed())
 		}
 	}
-	if shut {
+	if windowClosed {
 		s.reopenWindow() // The spool may have space now.
 	}
 	if s.deferred.Load() && s.warned.Load() {

@@ -52,11 +52,11 @@ type watcher struct {
 	w        *admin.Watch
 	outcomes chan watchOutcome // has a slot for each message in flight
 
-	onWay int
-	bytes int
-	last  uint64 // the number of the last message sent
-	valid uint64 // outcomes up to this number are ignored, since their content is sent again
-	mark  uint64 // the position that the client has acknowledged
+	inFlight int
+	bytes    int
+	last     uint64 // the number of the last message sent
+	valid    uint64 // outcomes up to this number are ignored, since their content is sent again
+	mark     uint64 // the position that the client has acknowledged
 }
 
 type watchOutcome struct {
@@ -77,7 +77,7 @@ func (x *watcher) run(over <-chan struct{}) {
 		case <-pause:
 			pause = nil
 		case o := <-x.outcomes:
-			x.onWay--
+			x.inFlight--
 			x.bytes -= o.size
 			switch {
 			case o.kind == wire.Accepted:
@@ -101,7 +101,7 @@ func (x *watcher) run(over <-chan struct{}) {
 
 // send sends what is ready, within the bounds. It returns false if reply-to leads nowhere.
 func (x *watcher) send() bool {
-	for x.onWay < maxWatchMessages && x.bytes < maxWatchBytes {
+	for x.inFlight < maxWatchMessages && x.bytes < maxWatchBytes {
 		m, mark := x.w.Next()
 		if m == nil {
 			return true
@@ -115,7 +115,7 @@ func (x *watcher) send() bool {
 		if !ok {
 			return false
 		}
-		x.onWay++
+		x.inFlight++
 		x.bytes += o.size
 	}
 	return true
