@@ -70,7 +70,7 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	x := c.replies.container
 	for _, g := range c.n.table.Snapshot().LookupInto(nil, address, nil) {
 		if !g.Fallback {
-			return fmt.Errorf("the table has a row for it")
+			return fmt.Errorf("the table has a route for it")
 		}
 	}
 	if x.recent.Len() >= maxContainerRoutesOfConn {

@@ -64,7 +64,7 @@ type hops struct {
 func newHops(h Hops) *hops { return &hops{h, make(chan struct{})} }
 
 // errTableCredentials fails the dial of a hop whose route has credentials that may not be used.
-var errTableCredentials = errors.New("the row's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
+var errTableCredentials = errors.New("the route's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
 
 // dialOptions returns the options for an endpoint's own address, then for each failover address.
 func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
@@ -179,7 +179,7 @@ func (p *peer) quiet() bool {
 	return true
 }
 
-var errPrimaryBack = errors.New("its own place is back")
+var errPrimaryBack = errors.New("its primary address is reachable again")
 
 // reachable reports whether a peer accepts a connection. It gives up when over is closed.
 func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bool {

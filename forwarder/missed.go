@@ -91,7 +91,7 @@ func (n *Node) missed(cp *Copy) {
 
 func (n *Node) logMissed() {
 	for _, x := range n.missedEvents.dueForLog(time.Now()) {
-		n.log.Warn("events did not reach a hop that rows lead them to: it takes too few, or is away", "hop", x.Hop, "events", x.Count)
+		n.log.Warn("events did not reach a hop that they are routed to: it is too slow or not connected", "hop", x.Hop, "events", x.Count)
 	}
 }
 

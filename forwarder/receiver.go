@@ -181,7 +181,7 @@ func (n *Node) checkReceivable(r *receiver) error {
 	case r.isTap && ordered != nil:
 		return fmt.Errorf("%.200q: every receiver of events gets its own copy: attach without the tap", r.address)
 	case r.address == routetable.NullAddress: // Routes to it discard, so a receiver would wait for ever.
-		return errors.New("nothing is received from null: it is where rows discard")
+		return errors.New("nothing is received from null: routes to it discard their messages")
 	case !r.isPattern:
 		if pattern := r.pattern(); pattern == "" || len(pattern) > routetable.MaxTextBytes {
 			return fmt.Errorf("the address %.200q cannot be received from", r.address)
@@ -230,7 +230,7 @@ func (c *conn) commitRoutes() {
 
 // handleCommitError detaches a receiver whose route the table refused.
 func (r *receiver) handleCommitError(err error) {
-	r.n.log.Error("the row of a receiver could not be written", "origin", r.origin(), "error", err)
+	r.n.log.Error("the route of a receiver could not be written", "origin", r.origin(), "error", err)
 	if r.routeState == routeAdded && r.l != nil {
 		r.l.Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 	}
