@@ -306,7 +306,7 @@ func (s nameScheme) Left(who string, from int64) {
 	r := s.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.points.keep(linkWho(who), from, r.now())
+	r.restartPoints.keep(linkWho(who), from, r.now())
 }
 
 // Replay has a receiver given what came to a name from a time on, and then what comes, with no gap and no double in between.

@@ -83,8 +83,8 @@ func (c *conn) leave(why error) {
 	rec.conn, rec.since = nil, now
 	point, stopping := cmp.Or(earlier(unread, c.missed), max(now, r.last+1)), r.stopping
 	if had > 0 {
-		r.points.keep(c.key, point, now)
-	} else if before := r.points.at(c.key, now); before != 0 { // one that has subscribed to nothing goes on where it was before
+		r.restartPoints.keep(c.key, point, now)
+	} else if before := r.restartPoints.at(c.key, now); before != 0 { // one that has subscribed to nothing goes on where it was before
 		point = before
 	}
 	r.mu.Unlock()
@@ -221,7 +221,7 @@ func (r *Router) sweep(now int64) {
 	defer r.mu.Unlock()
 	r.countAll()
 	r.ring.evict(now)
-	r.points.forget(now)
+	r.restartPoints.forget(now)
 	r.clearUnrouted()
 	for _, s := range r.seen[1:] {
 		s.forget(now - 2*r.ring.window) // longer than what is sent again can be

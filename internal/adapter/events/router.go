@@ -108,38 +108,38 @@ type Router struct {
 	// large is taken before mu for a large event, so that a small one waits behind one at most.
 	large sync.Mutex
 
-	mu          sync.Mutex // the sequencer: an event is stamped, kept, looked up and queued under it, and a subscription made
-	last        int64      // the last stamp
-	taken       uint64     // events
-	nowhere     uint64     // events that nobody had subscribed to
-	copies      uint64     // queued for components and routers; what the node sends on is the node's
-	ring        ring
-	pinned      memory.Meter        // chunks that the ring has dropped and replays still read
-	kinds       [2]map[string]*kind // requests and responses that are in the ring, by type
-	leading     map[*kind]struct{}  // of these, those that rows lead on to other names
-	open        map[*conn]struct{}  // connections, whether or not they have a name
-	conns       map[string]*conn    // those that have, by key
-	joined      uint64              // counts comings and goings of conns: plans from before are made anew
-	records     map[string]*record  // by key
-	points      points
-	unrouted    tally
-	shareable   map[string]bool
-	origins     []string // routers whose events came here, by number; this one is 0. What is in it does not change
-	seen        []*seen  // of each, but of this one
-	ownSeq      uint64   // of the last shareable event that came to this router first
-	groups      []routetable.Group
-	ends        []routetable.Candidate
-	round       uint64  // counts the lists of recipients that were made
-	to, toLinks []*conn // scratch of sendOn
-	frame       []byte  // scratch, as body and sent are
-	body        []byte
-	linkFrame   []byte
-	sent        []byte
-	inlet       *forwarder.Inlet // for hops that are not ours; nil: there is no node
-	node        *forwarder.Node  // the same
-	stamp       stamp
-	stopping    bool
-	kept        bool // the row of the ring is there
+	mu            sync.Mutex // the sequencer: an event is stamped, kept, looked up and queued under it, and a subscription made
+	last          int64      // the last stamp
+	taken         uint64     // events
+	nowhere       uint64     // events that nobody had subscribed to
+	copies        uint64     // queued for components and routers; what the node sends on is the node's
+	ring          ring
+	pinned        memory.Meter        // chunks that the ring has dropped and replays still read
+	kinds         [2]map[string]*kind // requests and responses that are in the ring, by type
+	leading       map[*kind]struct{}  // of these, those that rows lead on to other names
+	open          map[*conn]struct{}  // connections, whether or not they have a name
+	conns         map[string]*conn    // those that have, by key
+	joined        uint64              // counts comings and goings of conns: plans from before are made anew
+	records       map[string]*record  // by key
+	restartPoints restartPoints
+	unrouted      tally
+	shareable     map[string]bool
+	origins       []string // routers whose events came here, by number; this one is 0. What is in it does not change
+	seen          []*seen  // of each, but of this one
+	ownSeq        uint64   // of the last shareable event that came to this router first
+	groups        []routetable.Group
+	ends          []routetable.Candidate
+	round         uint64  // counts the lists of recipients that were made
+	to, toLinks   []*conn // scratch of sendOn
+	frame         []byte  // scratch, as body and sent are
+	body          []byte
+	linkFrame     []byte
+	sent          []byte
+	inlet         *forwarder.Inlet // for hops that are not ours; nil: there is no node
+	node          *forwarder.Node  // the same
+	stamp         stamp
+	stopping      bool
+	kept          bool // the row of the ring is there
 }
 
 // New makes the event router of a node. Close ends it.
@@ -149,9 +149,9 @@ func New(core *admin.Core, o Options) *Router {
 		o: o, log: o.Log, core: core, table: core.Table(), began: time.Now(), stop: make(chan struct{}),
 		open: map[*conn]struct{}{}, conns: map[string]*conn{}, records: map[string]*record{}, shareable: map[string]bool{},
 		kinds: [2]map[string]*kind{{}, {}}, leading: map[*kind]struct{}{},
-		ring:    ring{window: int64(o.Window), max: o.WindowBytes},
-		points:  points{window: int64(o.Window)},
-		demands: make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()), // numbers rise over a restart too
+		ring:          ring{window: int64(o.Window), max: o.WindowBytes},
+		restartPoints: restartPoints{window: int64(o.Window)},
+		demands:       make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()), // numbers rise over a restart too
 		origins: []string{o.ID}, seen: []*seen{nil},
 	}
 	r.unwatch = r.table.OnChange(r.noteChange)

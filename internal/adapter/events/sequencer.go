@@ -232,7 +232,7 @@ func (r *Router) withdraw(c *conn) {
 func (r *Router) restartPoint(who string) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.points.at(who, r.now())
+	return r.restartPoints.at(who, r.now())
 }
 
 // Unrouted is a type of events that nobody had subscribed to when the last came.

@@ -75,8 +75,8 @@ func appendCode(dst []byte, c code, words string) []byte {
 	return append(dst, `"}`...)
 }
 
-// outbox is answers on their way to those who wait for them. A connection has one for the ops of its line: their answers go in their order, by
-// one goroutine at a time.
+// outbox holds answers on their way to the senders. A connection has one for the ops in its send
+// queue; one goroutine at a time delivers them, in order.
 type outbox struct {
 	answers []answer
 	settles []settled
@@ -127,7 +127,7 @@ func (x *outbox) add(to *Conn, k kind, tail []byte, bytes int, c code, last bool
 	x.answers = append(x.answers, answer{to, begin, len(x.text), bytes, c != codeNone, last})
 }
 
-// note makes the answer to an op of the connection's line. Called under the lock.
+// note makes the answer to an op in the connection's send queue. The caller holds the lock.
 func (c *Conn) note(w *waiting, reason code) {
 	if w.from == nil && w.settle == nil {
 		return
@@ -140,13 +140,13 @@ func (c *Conn) note(w *waiting, reason code) {
 		c.outbox.settles = append(c.outbox.settles, settled{w.settle, reason})
 		return
 	}
-	c.outbox.add(w.from, w.kind, c.line.tailOf(w), w.size(), reason, w.last)
+	c.outbox.add(w.from, w.kind, c.sendQueue.tailOf(w), w.size(), reason, w.last)
 }
 
 // batch is the connections that are to be written to because of what was done on others, when no lock is held.
 type batch struct {
 	b      *Broker
-	own    outbox  // answers to ops that are in no line
+	own    outbox  // answers to ops that were never queued
 	dirty  []*Conn // have something to write
 	done   int     // of dirty
 	counts tally
@@ -209,25 +209,25 @@ func (b *batch) bring(x *outbox) {
 func (c *Conn) answered(x *outbox, list []answer) bool {
 	bytes := 0
 	c.mu.Lock()
-	is, rests := !c.over, false
+	is, delayed := !c.over, false
 	if is {
-		rests = c.mayRest(list)
-		before := len(c.line.buf)
-		buf, at := websocket.BeginFrame(c.line.buf, false)
+		delayed = c.mayDelay(list)
+		before := len(c.sendQueue.buf)
+		buf, at := websocket.BeginFrame(c.sendQueue.buf, false)
 		sep := byte('[')
 		for i := range list {
 			a := &list[i]
 			buf = append(append(buf, sep), x.text[a.begin:a.end]...)
 			sep = ','
 		}
-		c.line.buf = websocket.EndFrame(append(buf, ']'), at, true, false)
-		c.line.end += uint64(len(c.line.buf) - before)
-		c.meter.Set(c.line.size())
+		c.sendQueue.buf = websocket.EndFrame(append(buf, ']'), at, true, false)
+		c.sendQueue.end += uint64(len(c.sendQueue.buf) - before)
+		c.meter.Set(c.sendQueue.size())
 	}
-	isNew := rests && c.rest()
+	isNew := delayed && c.delayQueued()
 	c.mu.Unlock()
 	if isNew {
-		c.b.rests.add(c)
+		c.b.delayed.add(c)
 	}
 	for i := range list {
 		bytes += list[i].bytes
@@ -235,13 +235,14 @@ func (c *Conn) answered(x *outbox, list []answer) bool {
 	c.pending.Add(-int32(len(list)))
 	c.pendingBytes.Add(-int64(bytes))
 	c.signalRoom()
-	return is && !rests
+	return is && !delayed
 }
 
-// flush writes what there is for a connection, as far as its socket takes it; answers that rest alone go on resting.
+// flush writes as much of a connection's queue as its socket takes, unless it has only delayed
+// answers.
 func (c *Conn) flush(b *batch) {
 	c.mu.Lock()
-	if !c.line.rests() {
+	if !c.sendQueue.onlyDelayed() {
 		c.ws.Flush()
 	}
 	c.unlock(b)

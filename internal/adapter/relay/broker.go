@@ -35,7 +35,7 @@ type Options struct {
 	Log *slog.Logger // nil: no log
 
 	received func([]byte)  // of tests: called with each message
-	rest     time.Duration // of tests: see restFor
+	delay    time.Duration // for tests: see answerDelay
 }
 
 func (o Options) withDefaults() Options {
@@ -54,8 +54,8 @@ func (o Options) withDefaults() Options {
 	if o.PingEvery == 0 {
 		o.PingEvery = 30 * time.Second
 	}
-	if o.rest == 0 {
-		o.rest = restFor
+	if o.delay == 0 {
+		o.delay = answerDelay
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -81,7 +81,7 @@ type Broker struct {
 	stats  stats
 	serial atomic.Uint64
 
-	rests     rests       // who has answers that rest
+	delayed   delayList
 	aliased   atomic.Bool // a topic has led to another once: a change of one topic's rows may be one of others' roles
 	ownCursor pick.Cursor // stands in for the cursors of a node while there is no bridge
 
@@ -90,7 +90,7 @@ type Broker struct {
 
 	mu       sync.RWMutex // guards what follows; a leaf
 	conns    map[uint64]*Conn
-	lateList []*Conn // whose lines have ops that the socket did not take
+	lateList []*Conn // those with ops that the socket did not take
 	stopping bool
 }
 
@@ -103,7 +103,7 @@ func New(core *admin.Core, o Options) *Broker {
 	b.prefix = hex.EncodeToString(tag[:]) + "-"
 	b.now.Store(time.Now().UnixNano())
 	b.roles = newRoles(b)
-	b.rests.b = b
+	b.delayed.b = b
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	unwatch := b.table.OnChange(b.roles.note)
@@ -261,7 +261,7 @@ func (b *Broker) newConn(nc net.Conn, already []byte, key *Key, secure bool) *Co
 	name := b.prefix + strconv.FormatUint(c.serial, 10)
 	c.address, c.origin = "relay-conn:"+name, "relay:"+name
 	c.caller = admin.Caller{Remote: c.remote, Via: "relay"}
-	c.line.layered, c.meter.Account = secure, b.o.Memory
+	c.sendQueue.layered, c.meter.Account = secure, b.o.Memory
 	c.ws = websocket.New(nc, already, false, websocket.Options{
 		MaxMessage: b.o.MaxMessage, PingEvery: b.o.PingEvery, PongWait: 2 * b.o.PingEvery, Mutex: &c.mu, Line: c, Release: c.release, Aborted: c.aborted,
 		Memory: b.o.Memory,
@@ -338,7 +338,7 @@ func (b *Broker) Stop(ctx context.Context) {
 		<-over
 	}
 	b.cancel()
-	b.rests.stop()
+	b.delayed.stop()
 	b.running.Wait()
 }
 
@@ -364,7 +364,7 @@ func (b *Broker) Connections() []Connection {
 		c.mu.Lock()
 		list = append(list, Connection{
 			Name: c.name(), Key: c.key, Domain: c.domain, Remote: c.remote, Secure: c.secure, Since: c.since, Topics: c.served,
-			Pending: int(max(c.pending.Load(), 0)), Waiting: len(c.line.ops) - c.line.first, Received: c.receivedOps.Load(), Sent: c.sent,
+			Pending: int(max(c.pending.Load(), 0)), Waiting: len(c.sendQueue.ops) - c.sendQueue.first, Received: c.receivedOps.Load(), Sent: c.sent,
 		})
 		c.mu.Unlock()
 	}

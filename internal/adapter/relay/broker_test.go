@@ -394,7 +394,7 @@ func TestAClientThatReadsNothing(t *testing.T) {
 	conn := h.b.all()[0]
 	sent := c.flood(conn, n)
 	conn.mu.Lock()
-	if own := conn.line.own(); own < maxOwnBytes || own > maxOwnBytes+100<<10 {
+	if own := conn.sendQueue.own(); own < maxOwnBytes || own > maxOwnBytes+100<<10 {
 		t.Errorf("%d bytes of answers wait", own)
 	}
 	conn.mu.Unlock()
@@ -563,7 +563,7 @@ func TestARoleThatChangesDuringAServe(t *testing.T) {
 	})
 	b.commit(w)
 	b.mu.Lock()
-	got := string(b.line.buf)
+	got := string(b.sendQueue.buf)
 	b.mu.Unlock()
 	reply, role, head := strings.Index(got, `"role":"standby"`), strings.Index(got, `"role":"active"`), strings.Index(got, `"head"`)
 	if reply < 0 || role < reply || head < role {
@@ -645,7 +645,7 @@ func TestWhatIsOnItsWayWhenOneEnds(t *testing.T) {
 	waits := func() (n int) {
 		server.mu.Lock()
 		defer server.mu.Unlock()
-		return len(server.line.ops) - server.line.first
+		return len(server.sendQueue.ops) - server.sendQueue.first
 	}
 	answered := func(wait time.Duration) bool {
 		a.nc.SetReadDeadline(time.Now().Add(wait))

@@ -42,7 +42,7 @@ type Conn struct {
 	plans   map[string]*plan
 	returns map[string]returnPath
 	pinned  pinned
-	crowded bool // it sends to a line that is long
+	crowded bool // it sends to a long queue
 	stall   *time.Timer
 
 	receivedOps  atomic.Uint64
@@ -54,17 +54,17 @@ type Conn struct {
 	gone         atomic.Bool // it has ended: nobody finds it any more
 
 	mu             sync.Mutex // guards what follows, and the writing side of ws; a leaf
-	line           line
-	meter          memory.Meter    // counts line
+	sendQueue      sendQueue
+	meter          memory.Meter    // counts the memory of sendQueue
 	told           map[string]told // by what its topics are looked up by
 	toldGeneration uint64          // of told
 	served         int             // topics
 	over           bool            // nothing is queued any more
 	late           bool            // it is on the broker's list
-	outbox         *outbox         // answers to ops of line; nil: none wait
+	outbox         *outbox         // answers to the ops in sendQueue, or nil
 	answering      bool            // somebody brings them
 	closing        int             // the code of a close that we began; 0: none
-	resting        resting
+	delay          delayState
 	sent           uint64 // ops
 }
 
@@ -73,21 +73,21 @@ func (c *Conn) name() string { return c.origin[len("relay:"):] }
 
 // Output, Wrote and Trim are the websocket's Line. They are called under the lock.
 func (c *Conn) Output(spare []byte) []byte {
-	c.wakeRest()
-	out := c.line.output(spare)
-	c.meter.Set(c.line.size())
-	if c.line.layered {
-		c.line.handOver(len(out), func(w *waiting) { c.note(w, codeNone) })
+	c.noteDelaySaved()
+	out := c.sendQueue.output(spare)
+	c.meter.Set(c.sendQueue.size())
+	if c.sendQueue.layered {
+		c.sendQueue.handOver(len(out), func(w *waiting) { c.note(w, codeNone) })
 	}
 	return out
 }
 
 func (c *Conn) Wrote(n int) {
-	c.line.wrote(n, func(w *waiting) { c.note(w, codeNone) })
+	c.sendQueue.wrote(n, func(w *waiting) { c.note(w, codeNone) })
 	c.signalRoom()
 }
 
-func (c *Conn) Trim(rest []byte) int { return c.line.trim(rest) }
+func (c *Conn) Trim(rest []byte) int { return c.sendQueue.trim(rest) }
 
 // release unlocks where the websocket has locked: by the writer's goroutine, and for pings and closes.
 func (c *Conn) release() {
@@ -103,7 +103,7 @@ func (c *Conn) release() {
 
 // lateLocked tells whether ops wait for the socket and nobody looks at the time yet.
 func (c *Conn) lateLocked() bool {
-	if c.late || c.over || len(c.line.ops) == c.line.first {
+	if c.late || c.over || len(c.sendQueue.ops) == c.sendQueue.first {
 		return false
 	}
 	c.late = true
@@ -170,7 +170,7 @@ func (c *Conn) takeSafely(w *work, m websocket.Message) (err error) {
 // letGo lets ops go on that were held behind a reply.
 func (c *Conn) letGo() {
 	c.mu.Lock()
-	c.line.letGo()
+	c.sendQueue.letGo()
 	c.mu.Unlock()
 }
 
@@ -241,7 +241,7 @@ func (c *Conn) awaitRoom() {
 func (c *Conn) answersWait() (took uint64, tooMuch bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.line.took, !c.over && c.line.own() >= c.ownLimit()
+	return c.sendQueue.took, !c.over && c.sendQueue.own() >= c.ownLimit()
 }
 
 // ownLimit is how many bytes of answers the connection may leave unread before it is not read itself.
@@ -287,17 +287,17 @@ func (c *Conn) end(err error) {
 	}
 	b := c.b.newBatch()
 	c.mu.Lock()
-	c.ws.Flush() // answers that rest
+	c.ws.Flush() // There may be delayed answers.
 	c.over = true
-	for i := c.line.first; i < len(c.line.ops); i++ {
-		w := &c.line.ops[i]
+	for i := c.sendQueue.first; i < len(c.sendQueue.ops); i++ {
+		w := &c.sendQueue.ops[i]
 		reason := serverGone
 		if w.response {
 			reason = clientGone
 		}
 		c.note(w, reason)
 	}
-	c.line = line{}
+	c.sendQueue = sendQueue{}
 	c.meter.Close()
 	topics := make([]string, 0, len(c.told))
 	for t := range c.told {
@@ -351,14 +351,14 @@ func (c *Conn) close(code int, text string) {
 func (c *Conn) expire(before int64) (more bool) {
 	b := c.b.newBatch()
 	c.mu.Lock()
-	l := &c.line
-	if l.first < len(l.ops) && l.ops[l.first].at <= before {
-		l.drop(func(w *waiting) bool {
+	q := &c.sendQueue
+	if q.first < len(q.ops) && q.ops[q.first].at <= before {
+		q.drop(func(w *waiting) bool {
 			return w.at <= before && (w.from != nil || w.settle != nil || w.kind == kindCancel)
 		}, func(w *waiting) { c.note(w, busy) })
-		c.meter.Set(l.size())
+		c.meter.Set(q.size())
 	}
-	more = !c.over && l.first < len(l.ops)
+	more = !c.over && q.first < len(q.ops)
 	c.late = more
 	c.unlock(b)
 	b.run()
@@ -370,6 +370,6 @@ func (c *Conn) expire(before int64) (more bool) {
 func (c *Conn) dropFrom(from *Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.line.drop(func(w *waiting) bool { return w.from == from }, func(*waiting) {})
-	c.meter.Set(c.line.size())
+	c.sendQueue.drop(func(w *waiting) bool { return w.from == from }, func(*waiting) {})
+	c.meter.Set(c.sendQueue.size())
 }

@@ -41,8 +41,8 @@ func FuzzMessage(f *testing.F) {
 		w := newWork(h.b)
 		c.take(w, websocket.Message{Text: json.Valid(text) || len(text)%2 == 0, Data: text})
 		c.mu.Lock()
-		out := append([]byte(nil), c.line.buf...)
-		c.line = line{}
+		out := append([]byte(nil), c.sendQueue.buf...)
+		c.sendQueue = sendQueue{}
 		c.mu.Unlock()
 		c.pending.Store(0)
 		c.pendingBytes.Store(0)

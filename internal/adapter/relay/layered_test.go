@@ -20,21 +20,21 @@ func TestBusyOpsDoNotArriveUnderTLS(t *testing.T) {
 	s, c := &testPeer{h: h, nc: far, in: bufio.NewReader(far)}, h.dial("client")
 	s.send(serveOf("t"))
 	s.expect(servedAs("t", "active"))
-	lineIs := func(what string, holds func(*line) bool) {
+	queueIs := func(what string, holds func(*sendQueue) bool) {
 		h.eventually(what, func() bool {
 			served.mu.Lock()
 			defer served.mu.Unlock()
-			return holds(&served.line)
+			return holds(&served.sendQueue)
 		})
 	}
-	lineIs("the writer has ended", (*line).empty)
+	queueIs("the writer has ended", (*sendQueue).empty)
 
 	ops := make([]string, 100)
 	for i := range ops {
 		ops[i] = fmt.Sprintf(`{"op":"head","topic":"t","id":"%d","data":"%s"}`, i, strings.Repeat("x", 1000))
 	}
 	c.send("[" + strings.Join(ops, ",") + "]")
-	lineIs("the writer has begun", func(l *line) bool { return l.back != nil })
+	queueIs("the writer has begun", func(q *sendQueue) bool { return q.back != nil })
 	served.expire(math.MaxInt64)
 	taken, late := 0, 0
 	for taken+late < len(ops) {

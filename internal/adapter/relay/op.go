@@ -264,19 +264,20 @@ const (
 	maxLine     = 256 << 20
 )
 
-// queue puts an op of another connection in c's line. n is the length of its frame; told: c was told first that it is active; crowded: its
-// sender is to wait. The reason is codeStale where c's role may have changed since p looked.
+// queue puts another connection's op in c's send queue. n is the length of its frame, told says that
+// c was first told that it is active, and crowded that the sender has to wait. The reason is
+// codeStale if c's role may have changed since p was looked up.
 func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crowded bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l := &c.line
+	q := &c.sendQueue
 	response := o.to != nil
 	switch {
 	case c.over && response:
 		return 0, clientGone, false, false
 	case c.over:
 		return 0, serverGone, false, false
-	case l.bytes+len(o.data) > maxLine, !c.b.o.Memory.Fits(l.bytes + len(o.data)):
+	case q.bytes+len(o.data) > maxLine, !c.b.o.Memory.Fits(q.bytes + len(o.data)):
 		return 0, busy, false, false
 	}
 	if !response && p.told != c.toldGeneration {
@@ -286,7 +287,7 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 		told = c.tellActive(p)
 		p.told = c.toldGeneration
 	}
-	buf, place := l.at()
+	buf, place := q.at()
 	before := len(*buf)
 	*buf = appendPushed(*buf, o, p)
 	n = len(*buf) - before
@@ -294,10 +295,10 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 	if o.kind != kindCancel && o.settle == nil {
 		entry.from = from
 	}
-	l.add(entry, place, n, o)
-	c.meter.Set(l.size())
+	q.add(entry, place, n, o)
+	c.meter.Set(q.size())
 	c.sent++
-	return n, codeNone, told, l.bytes >= crowdedLine || l.bytes > memory.Light && c.b.o.Memory.Tight()
+	return n, codeNone, told, q.bytes >= crowdedLine || q.bytes > memory.Light && c.b.o.Memory.Tight()
 }
 
 // appendPushed appends the frame of an op as the other side gets it: a request op with from, a response op without anything of that.

@@ -173,7 +173,7 @@ func (b *Broker) cursor(first *routetable.Route) *pick.Cursor {
 func (c *Conn) queuedBytes() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.line.bytes
+	return c.sendQueue.bytes
 }
 
 // servers returns the connections that r finds for an address. A nil one stands for a null route.

@@ -121,8 +121,8 @@ func literalOf(pattern string) (name string, ok bool) {
 
 // run looks at things until ctx ends.
 func (r *roles) run(ctx context.Context) {
-	rest := time.NewTicker(time.Second)
-	defer rest.Stop()
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -136,7 +136,7 @@ func (r *roles) run(ctx context.Context) {
 			r.mu.Lock()
 			r.busy = false
 			r.mu.Unlock()
-		case <-rest.C:
+		case <-ticker.C:
 			r.forget()
 		}
 	}
@@ -280,11 +280,11 @@ func (c *Conn) setTold(address string, now told) {
 
 // sayRole queues a role op. Called under the lock.
 func (c *Conn) sayRole(address string, is role) {
-	buf, _ := c.line.at()
+	buf, _ := c.sendQueue.at()
 	before := len(*buf)
 	b, at := websocket.BeginFrame(*buf, false)
 	*buf = websocket.EndFrame(c.appendRole(b, address, is), at, true, false)
-	c.line.grew(len(*buf) - before)
+	c.sendQueue.grew(len(*buf) - before)
 }
 
 // appendRole appends the message of a role op.
@@ -297,7 +297,7 @@ func (c *Conn) appendRole(b []byte, address string, is role) []byte {
 // tellActive tells a server that it is active, before the first op that comes of that; false: it knows. Called under the lock.
 func (c *Conn) tellActive(p *plan) bool {
 	t := c.told[p.address]
-	if t.role == roleActive || t.asking && c.line.holds { // the reply tells
+	if t.role == roleActive || t.asking && c.sendQueue.holds { // the reply tells
 		return false
 	}
 	c.sayRole(p.address, roleActive)
@@ -333,7 +333,7 @@ func (c *Conn) asks(p *plan, hold bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if hold {
-		c.line.hold()
+		c.sendQueue.hold()
 	}
 	t := c.told[p.address]
 	t.asking = true
@@ -355,7 +355,7 @@ func (c *Conn) commit(w *work) {
 	}
 	defer c.mu.Unlock()
 	if len(w.reply) > 0 && !c.over {
-		c.line.say(append(w.reply, ']'))
+		c.sendQueue.say(append(w.reply, ']'))
 	}
 	for i := range w.asked {
 		a := &w.asked[i]
@@ -363,11 +363,11 @@ func (c *Conn) commit(w *work) {
 			continue
 		}
 		if a.is != a.role && !c.over {
-			c.line.say(c.appendRole(nil, a.plan.address, a.is))
+			c.sendQueue.say(c.appendRole(nil, a.plan.address, a.is))
 		}
 		c.setTold(a.plan.address, told{role: a.is, own: a.own})
 	}
-	c.line.letGo()
+	c.sendQueue.letGo()
 	w.reply, w.asked = w.reply[:0], w.asked[:0]
 }
 

@@ -9,11 +9,12 @@ import (
 	"testing"
 )
 
-// modelLine holds a line to what it promises: whatever a socket takes of it, in whatever pieces, what arrives is whole frames in their order, each op
-// is answered once, in order, and with success just when its last byte is gone; ops that were dropped before they were begun never arrive.
-type modelLine struct {
+// modelQueue checks a send queue against its promises. However the socket takes the bytes, whole
+// frames arrive in order. Each op is answered once, in order, and with success exactly when its last
+// byte is gone. Ops that were dropped before they were begun never arrive.
+type modelQueue struct {
 	t       *testing.T
-	l       line
+	l       sendQueue
 	senders [2]*Conn
 	plan    plan
 	n       int
@@ -27,13 +28,13 @@ type modelLine struct {
 	order   [2][]int // of answers with success
 }
 
-func (m *modelLine) op() op {
+func (m *modelQueue) op() op {
 	m.n++
 	id := fmt.Appendf(nil, `"%d"`, m.n)
 	return op{kind: kindBody, topic: []byte(`"t"`), id: id, ref: id, data: bytes.Repeat([]byte{'1'}, rand.IntN(200))}
 }
 
-func (m *modelLine) add() {
+func (m *modelQueue) add() {
 	o := m.op()
 	w := waiting{kind: o.kind, from: m.senders[rand.IntN(2)], at: m.clock}
 	if rand.IntN(10) == 0 {
@@ -45,7 +46,7 @@ func (m *modelLine) add() {
 	m.l.add(w, place, len(*buf)-before, &o)
 }
 
-func (m *modelLine) answer(what string) func(*waiting) {
+func (m *modelQueue) answer(what string) func(*waiting) {
 	return func(w *waiting) {
 		if w.from == nil {
 			return
@@ -64,7 +65,7 @@ func (m *modelLine) answer(what string) func(*waiting) {
 }
 
 // write has the writer go on, by some bytes or by all that it has to.
-func (m *modelLine) write() {
+func (m *modelQueue) write() {
 	if m.with != nil { // the goroutine writes its rest to the end
 		m.taken(len(m.with))
 		m.with = nil
@@ -100,27 +101,27 @@ func (m *modelLine) write() {
 	}
 }
 
-func (m *modelLine) taken(n int) {
+func (m *modelQueue) taken(n int) {
 	m.wire = append(m.wire, m.with[:n]...)
 	m.l.wrote(n, m.answer("ok"))
 }
 
-func (m *modelLine) check() {
-	l := &m.l
-	if got := l.end - l.took; got != uint64(len(m.with)+len(l.back)+len(l.buf)) {
-		m.t.Fatalf("%d bytes are on their way, and the line says %d", len(m.with)+len(l.back)+len(l.buf), got)
+func (m *modelQueue) check() {
+	q := &m.l
+	if got := q.end - q.took; got != uint64(len(m.with)+len(q.back)+len(q.buf)) {
+		m.t.Fatalf("%d bytes are on their way, and the line says %d", len(m.with)+len(q.back)+len(q.buf), got)
 	}
 	bytes := 0
-	for _, w := range l.ops[l.first:] {
+	for _, w := range q.ops[q.first:] {
 		bytes += w.size()
 	}
-	if bytes != l.bytes {
-		m.t.Fatalf("%d bytes of ops, and the line says %d", bytes, l.bytes)
+	if bytes != q.bytes {
+		m.t.Fatalf("%d bytes of ops, and the line says %d", bytes, q.bytes)
 	}
 }
 
 // arrived parses what arrived: frames, whole and in order.
-func (m *modelLine) arrived() (ids []int) {
+func (m *modelQueue) arrived() (ids []int) {
 	for b := m.wire; len(b) > 0; {
 		n, head := int(b[1]), 2
 		if n == 126 {
@@ -141,7 +142,7 @@ func (m *modelLine) arrived() (ids []int) {
 
 func TestLine(t *testing.T) {
 	for round := range 150 {
-		m := &modelLine{t: t, senders: [2]*Conn{{}, {}}, answers: map[int]string{}}
+		m := &modelQueue{t: t, senders: [2]*Conn{{}, {}}, answers: map[int]string{}}
 		m.plan.begins[kindBody], m.plan.begins[kindCancel] = []byte(`[{"op":"body","topic":"t","id":`), []byte(`[{"op":"cancel","topic":"t","id":`)
 		m.l.layered = round%3 == 0
 		for range rand.IntN(300) {

@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// newResting is a server of the topic t and a client of a relay whose answers rest until something else is written.
-func newResting(t *testing.T) (h *harness, s, c *testPeer) {
+// newDelaying returns a server of the topic t and a client, on a relay that delays answers until
+// something else is written.
+func newDelaying(t *testing.T) (h *harness, s, c *testPeer) {
 	t.Helper()
-	h = newHarness(t, Options{rest: time.Hour})
+	h = newHarness(t, Options{delay: time.Hour})
 	s, c = h.dial("full"), h.dial("full")
 	s.send(serveOf("t"))
 	s.expect(servedAs("t", "active"))
@@ -20,7 +21,7 @@ func newResting(t *testing.T) (h *harness, s, c *testPeer) {
 }
 
 func TestAnswersToTheLastOpGoWithWhatComesNext(t *testing.T) {
-	h, s, c := newResting(t)
+	h, s, c := newDelaying(t)
 	answered := func() { // an op is written before it is answered: a quick peer may come in between
 		h.eventually("the answers are in their lines", func() bool {
 			return !slices.ContainsFunc(h.b.all(), func(c *Conn) bool { return c.pending.Load() > 0 })
@@ -44,14 +45,14 @@ func TestAnswersToTheLastOpGoWithWhatComesNext(t *testing.T) {
 	s.expect(`[{"op":"body:ok","topic":"t","id":"1","ref":"r"}]`, `[{"op":"unserve:ok","topic":"t","ref":"u"}]`)
 }
 
-// Only the answer to a last op rests.
+// Only the answer to a last op is delayed.
 func TestAnswersThatAWindowWaitsForGoAtOnce(t *testing.T) {
 	for _, what := range []string{
 		`"op":"head","topic":"t","id":"1"`,
 		`"op":"body","topic":"t","id":"1","data":1`,
 		`"op":"body","topic":"t","id":"1","done":false`,
 	} {
-		_, s, c := newResting(t)
+		_, s, c := newDelaying(t)
 		c.send(`[{` + what + `}]`)
 		s.next()
 		if got := c.next(); !bytes.Contains(got, []byte(`:ok"`)) {
@@ -80,13 +81,13 @@ func TestAnswersThatRestComeBeforeTheEnd(t *testing.T) {
 		{"the client breaks the rules", func(_ *harness, _, c *testPeer) { c.nc.Write(maskedFrame(0x8f, "")) }, 1002},
 		{"the client says no more", func(_ *harness, _, c *testPeer) { c.nc.(interface{ CloseWrite() error }).CloseWrite() }, 0},
 	} {
-		h, s, c := newResting(t)
+		h, s, c := newDelaying(t)
 		c.send(`[{"op":"head","topic":"t","id":"1","done":true,"ref":"h"}]`)
 		s.next()
 		h.eventually("the answer rests", func() bool {
-			h.b.rests.mu.Lock()
-			defer h.b.rests.mu.Unlock()
-			return len(h.b.rests.list) > 0
+			h.b.delayed.mu.Lock()
+			defer h.b.delayed.mu.Unlock()
+			return len(h.b.delayed.list) > 0
 		})
 		test.end(h, s, c)
 		c.expect(`[{"op":"head:ok","topic":"t","id":"1","ref":"h"}]`)
@@ -99,7 +100,7 @@ func TestAnswersThatRestComeBeforeTheEnd(t *testing.T) {
 	}
 }
 
-// Who waits for each answer before it says more, waits for few that rest.
+// A client that waits for each answer before it sends more has few of them delayed.
 func TestAnswersThatRestForNothingAreFewerAndFewer(t *testing.T) {
 	h := newHarness(t, Options{})
 	s := h.dial("full")
@@ -113,9 +114,9 @@ func TestAnswersThatRestForNothingAreFewerAndFewer(t *testing.T) {
 	}
 	conn := h.b.all()[1]
 	conn.mu.Lock()
-	got := conn.resting.alone
+	got := conn.delay.backoff
 	conn.mu.Unlock()
-	if got != 63 { // the 1st, 3rd, 7th, 15th, 31st and 63rd rested
+	if got != 63 { // The 1st, 3rd, 7th, 15th, 31st and 63rd were delayed.
 		t.Errorf("an answer of %d rests next, want 63", got+1)
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 func TestPoints(t *testing.T) {
-	p := points{window: 30}
+	p := restartPoints{window: 30}
 	if got := p.at("A", 0); got != 0 {
 		t.Errorf("of nobody: %d", got)
 	}

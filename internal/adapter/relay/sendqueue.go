@@ -1,0 +1,270 @@
+package relay
+
+import (
+	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
+)
+
+// sendQueue holds the frames that wait for a connection, in order, and for each op among them who
+// waits for its answer. An op is begun when the socket has taken the first byte of its frame, and
+// taken when the socket has the last. Positions count from the first byte ever written.
+//
+// Invariant: end - took is the size of what the writer has, plus back, plus buf.
+type sendQueue struct {
+	back  []byte // what the writer gave back; it goes out before buf
+	buf   []byte
+	given int    // the memory of the last buf given to the writer, which back is part of
+	took  uint64 // the position up to which the socket has taken
+	end   uint64
+
+	layered bool // a layer such as TLS takes the bytes before the socket does
+
+	ops   []waiting // valid from first on
+	first int
+	tails []byte
+	bytes int // the size of their frames
+
+	// delayedTo equals end if only delayed answers wait: see delayed.go.
+	delayedTo uint64
+
+	// holds is set while the reply to the connection's own serve is being made. What others send
+	// waits in held meanwhile: see Conn.asks.
+	holds    bool
+	held     []byte
+	heldFrom int // ops from this index on have positions within held
+}
+
+// waiting is a queued op.
+type waiting struct {
+	begin, end uint64
+	at         int64      // when it arrived, by the broker's clock
+	from       *Conn      // who waits for the answer, or nil
+	settle     func(code) // replaces from for another protocol; called without a lock
+	tail       int        // the offset in tails of the answer's topic, id and ref
+	tailLen    int
+	kind       kind
+	response   bool // it has a "to"
+	last       bool // it ends its request or response
+}
+
+// size returns the size of the frame.
+func (w *waiting) size() int { return int(w.end - w.begin) }
+
+// own returns the queued bytes that are not ops of other connections.
+func (q *sendQueue) own() int { return int(q.end-q.took) + len(q.held) - q.bytes }
+
+// size returns the memory of the queued frames.
+func (q *sendQueue) size() int { return q.given + memory.SizeOf(q.buf) + memory.SizeOf(q.held) }
+
+func (q *sendQueue) empty() bool { return q.end == q.took && len(q.held) == 0 }
+
+// tailOf returns what the answer to an op echoes.
+func (q *sendQueue) tailOf(w *waiting) []byte { return q.tails[w.tail : w.tail+w.tailLen] }
+
+// at returns the buffer and the position for the next frame from another connection.
+func (q *sendQueue) at() (buf *[]byte, place uint64) {
+	if q.holds {
+		return &q.held, uint64(len(q.held))
+	}
+	return &q.buf, q.end
+}
+
+// add queues an op whose n bytes were appended to the buffer of at, from place on.
+func (q *sendQueue) add(w waiting, place uint64, n int, o *op) {
+	q.tidy()
+	w.begin, w.end = place, place+uint64(n)
+	if w.from != nil {
+		w.tail = len(q.tails)
+		q.tails = appendTail(q.tails, o)
+		w.tailLen = len(q.tails) - w.tail
+	}
+	q.ops = append(q.ops, w)
+	q.bytes += n
+	q.grew(n)
+}
+
+// grew counts bytes that were appended to the buffer of at.
+func (q *sendQueue) grew(n int) {
+	if !q.holds {
+		q.end += uint64(n)
+	}
+}
+
+// say queues a frame of the broker's own, for which nobody waits.
+func (q *sendQueue) say(payload []byte) {
+	before := len(q.buf)
+	q.buf = websocket.AppendFrame(q.buf, true, payload, false)
+	q.end += uint64(len(q.buf) - before)
+}
+
+// tidy moves the ops to the front once most of the list is done.
+func (q *sendQueue) tidy() {
+	if q.first < 64 || 2*q.first < len(q.ops) || q.holds {
+		return
+	}
+	cut := len(q.tails)
+	for i := q.first; i < len(q.ops); i++ {
+		if q.ops[i].from != nil {
+			cut = q.ops[i].tail
+			break
+		}
+	}
+	n := copy(q.ops, q.ops[q.first:])
+	clear(q.ops[n:])
+	q.ops, q.first = q.ops[:n], 0
+	for i := range q.ops {
+		q.ops[i].tail -= cut
+	}
+	q.tails = q.tails[:copy(q.tails, q.tails[cut:])]
+}
+
+// hold makes frames from other connections wait until letGo.
+func (q *sendQueue) hold() {
+	if !q.holds {
+		q.holds, q.heldFrom = true, len(q.ops)
+	}
+}
+
+// letGo queues what was held.
+func (q *sendQueue) letGo() {
+	if !q.holds {
+		return
+	}
+	for i := q.heldFrom; i < len(q.ops); i++ {
+		q.ops[i].begin += q.end
+		q.ops[i].end += q.end
+	}
+	q.end += uint64(len(q.held))
+	q.buf = append(q.buf, q.held...)
+	q.held, q.holds = nil, false
+}
+
+// placed returns the ops that are not held.
+func (q *sendQueue) placed() []waiting {
+	if q.holds {
+		return q.ops[q.first:q.heldFrom]
+	}
+	return q.ops[q.first:]
+}
+
+// output returns what the writer is to write next. spare is an empty buffer.
+func (q *sendQueue) output(spare []byte) []byte {
+	out := q.back
+	if out != nil {
+		q.back = nil // spare is part of the same memory, and is dropped.
+	} else {
+		if len(q.buf) == 0 {
+			q.given = 0
+			return nil
+		}
+		q.given = memory.SizeOf(q.buf)
+		out, q.buf = q.buf, spare
+	}
+	if q.layered && len(out) > layeredBytes {
+		n := q.border(q.end-uint64(len(out)+len(q.buf)), len(out), layeredBytes)
+		if n < len(out) {
+			q.back, out = out[n:], out[:n]
+		}
+	}
+	return out
+}
+
+// layeredBytes is about how much is written at a time through a layer, which cannot give bytes back.
+const layeredBytes = 32 << 10
+
+// handOver calls done for the ops that a layer has for good after getting n bytes. They count as
+// taken, since they would arrive even if they were answered busy. An op that ends beyond layeredBytes
+// is the one being written.
+func (q *sendQueue) handOver(n int, done func(*waiting)) {
+	list, to := q.placed(), q.took+uint64(min(n, layeredBytes))
+	for i := 0; i < len(list) && list[i].end <= to; i++ {
+		done(&list[i])
+		list[i].from, list[i].settle = nil, nil
+	}
+}
+
+// border returns the first boundary of an op that is least bytes or more after from, as an offset
+// from there. It returns at most n.
+func (q *sendQueue) border(from uint64, n, least int) int {
+	for i := range q.placed() {
+		w := &q.placed()[i]
+		for _, place := range [...]uint64{w.begin, w.end} {
+			if place >= from+uint64(least) {
+				return min(int(place-from), n)
+			}
+		}
+	}
+	return n
+}
+
+// keepBuffer is the largest write buffer that a connection keeps.
+const keepBuffer = 256 << 10
+
+// wrote counts n bytes that the socket took, and calls done for the ops that they complete.
+func (q *sendQueue) wrote(n int, done func(*waiting)) {
+	q.took += uint64(n)
+	list := q.placed()
+	i := 0
+	for ; i < len(list) && list[i].end <= q.took; i++ {
+		w := &list[i]
+		q.bytes -= w.size()
+		done(w)
+		*w = waiting{}
+	}
+	if q.first += i; q.first == len(q.ops) {
+		q.first, q.ops, q.tails = 0, q.ops[:0], q.tails[:0]
+		if q.heldFrom = 0; cap(q.tails) > keepBuffer {
+			q.tails, q.ops = nil, nil
+		}
+	}
+}
+
+// trim takes back from the writer everything after the frame that the socket has begun, and returns
+// how much of rest the writer keeps.
+func (q *sendQueue) trim(rest []byte) int {
+	keep := q.border(q.took, len(rest), 1)
+	if keep < len(rest) {
+		q.back = append(rest[keep:len(rest):len(rest)], q.back...)
+	}
+	return keep
+}
+
+// drop gives up the ops for which over is true, and calls told to answer each. Those that the writer
+// has not begun leave the queue; the others may still arrive.
+func (q *sendQueue) drop(over func(*waiting) bool, told func(*waiting)) {
+	if q.holds { // The hold ends in a moment.
+		return
+	}
+	free := q.end - uint64(len(q.back)+len(q.buf))
+	rest := q.buf
+	if q.back != nil {
+		rest = append(q.back[:len(q.back):len(q.back)], q.buf...)
+	}
+	var kept []byte
+	from, gone := 0, 0
+	out := q.ops[:q.first]
+	for i := q.first; i < len(q.ops); i++ {
+		w := q.ops[i]
+		if over(&w) {
+			told(&w)
+			w.from, w.settle = nil, nil
+			if w.begin >= free {
+				at := int(w.begin - free)
+				kept = append(kept, rest[from:at]...)
+				from = at + w.size()
+				gone += w.size()
+				continue
+			}
+		}
+		w.begin -= uint64(gone)
+		w.end -= uint64(gone)
+		out = append(out, w)
+	}
+	clear(q.ops[len(out):])
+	q.ops = out
+	if gone > 0 {
+		q.back, q.buf = nil, append(kept, rest[from:]...)
+		q.end -= uint64(gone)
+		q.bytes -= gone
+	}
+}
