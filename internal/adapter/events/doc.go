@@ -1,8 +1,33 @@
-// Package events is the event router: it gives events one order, keeps those of a window for replay, and speaks edri.v1 with components over
-// WebSocket. Who gets an event is in the table: a subscription is the row event:req/TYPE (or event:res/TYPE) → event-conn:NAME.
+// Package events is the event router. It puts all events in one order, retains the recent ones for
+// replay, and speaks EDRI's protocol edri.v1 with components over WebSocket.
 //
-// Read first: (*Router).publish in sequencer.go, where an event is stamped, kept, looked up and queued for its components; then push in outbox.go.
-// ring.go keeps events for replay, conn.go speaks with a component, frame.go is the wire, health.go the clock.
+// An event is addressed to event:req/TYPE, or to event:res/TYPE if it has a response. The route
+// table says who gets it: a subscription is the route event:req/TYPE → event-conn:NAME.
 //
-// Order of locks: Router.mu (the sequencer), then that of one component's connection; never two connections.
+// Read Router.publish in sequencer.go first. This is the path of an event:
+//
+//	conn.go       reads it from a component; frame.go has the wire format
+//	sequencer.go  stamps it and, under the same lock, does the next three steps
+//	plan.go       looks up its type, and caches the result until the table changes it
+//	ring.go       retains it for replay
+//	outbox.go     queues the one encoded frame for each subscriber
+//
+// The subscribers' sockets are flushed when the sender's input is drained. Router.subscribe adds a
+// route under the sequencer's lock too, and queues the answer, the replay and the later events in
+// that order, with no gap and no duplicate. Replayed frames are made as the socket takes them.
+//
+// The forwarder passes an AMQP message for an event: name to amqp.go without a lookup, and it is
+// published like any other event. Router.sendOn gives an event to the forwarder, through an inlet,
+// if routes lead to hops other than components. For an AMQP receiver with from_time, the forwarder
+// calls nameScheme.Replay, which has the attach answered under the sequencer's lock.
+//
+// health.go checks the components. restartpoints.go remembers where a component or receiver that
+// has left resumes, and restart.go runs the command that starts a component again.
+//
+// Linked routers (link.go) demand event types of each other, as routes to event-conn:@ROUTER. A
+// demand carries its path, so that no cycle keeps it alive. An event carries the router that it
+// reached first and its number there, by which seen.go drops duplicates.
+//
+// Router.mu, the sequencer's lock, is taken before the lock of a connection, whether a component's
+// or the forwarder's. No goroutine holds the locks of two connections.
 package events

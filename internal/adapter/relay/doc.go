@@ -1,15 +1,32 @@
-// Package relay is the relay protocol: clients ask, servers serve topics and answer, over WebSockets.
+// Package relay speaks the relay protocol over WebSocket. Servers serve topics, clients send
+// requests to topics, and the active server of a topic responds. A message is a list of operations
+// (ops), each of which the broker answers.
 //
-// A serve is a row, relay:<domain>/<topic> → relay-conn:C, pick first, of the origin relay:C. The table alone knows who serves a topic:
-// a request looks it up (plan.go), and roles.go tells connections what the table makes of them. What is kept here is connections, with the
-// ops that are on their way to each.
+// Only the route table knows who serves a topic. A serve op subscribes the route
+// relay:<domain>/<topic> → relay-conn:C, with pick first and the origin relay:C. An unserve op
+// unsubscribes it, and the end of the connection withdraws the origin. roles.go follows the table
+// and tells each server whether it is the active one.
 //
-// Read first: Conn.do in op.go, which takes the ops of a message one by one. scan.go takes them out of the text; line.go is what is on the way
-// to a connection; batch.go brings answers back; conn.go is a connection, its reader and its writer. address.go makes and checks the
-// addresses of clients, keys.go says who may do what.
+// Read Conn.do in op.go first. This is the path of an op:
 //
-// Locks: every connection has one (Conn.mu, a leaf: nothing is called under it but a write that does not block). Nobody holds two: answers that
-// come of a write are collected in a batch and brought to their connections after the release. Broker.mu is a leaf too, never taken under it.
+//	conn.go       Conn.run reads a message, and scan.go slices the ops out of its text
+//	op.go         Conn.do checks each op; keys.go says who may do what
+//	plan.go       finds the server for a request, cached until the table changes
+//	address.go    finds the client for a response, by an address that is checked once
+//	sendqueue.go  holds the frame for the destination, under that connection's lock
+//	batch.go      writes once to each destination after the read, and answers the senders
 //
-// What passes in data is never looked at beyond its end, never kept longer than it is on its way, never logged and never in an error.
+// An op is answered, in order, when the destination's socket has taken it; delayed.go may hold the
+// answer back briefly to save a write. What the socket does not take at once is written frame by
+// frame in the background, so that Conn.expire can still fail the ops that are not begun as busy.
+//
+// bridge.go is the forwarder's outlet for relay-conn: hops. It turns messages of other protocols
+// into requests, and sends the responses to their reply-to.
+//
+// Each connection has one lock, Conn.mu. It is a leaf: only a write that does not block happens
+// under it. No goroutine holds two, so the answers that result from a write are collected in a
+// batch and delivered after the release. Broker.mu is a leaf too, and never taken under Conn.mu.
+//
+// The data of an op is scanned only to find its end. It is kept only while in transit, and never
+// appears in a log or an error.
 package relay
