@@ -90,7 +90,7 @@ func (l *inboundLink) mayWait(d *delivery) bool {
 	return l.c.n.options.RouteWait > 0 && !(l.wait.timedOut && l.isOrphaned(d))
 }
 
-// endUnrouted gives a message that found no route its outcome. Called under the lock.
+// endUnrouted gives a message that found no route its outcome. The caller holds the lock.
 func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
 	c.n.countNotFound(l, d, p)
