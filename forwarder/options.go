@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 )
@@ -42,45 +43,19 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.LinkCredit == 0 {
-		o.LinkCredit = 1000
-	}
-	if o.LinkBytes == 0 {
-		o.LinkBytes = 64 << 20
-	}
-	if o.SoftQueue == 0 {
-		o.SoftQueue = DefaultSoftQueue
-	}
-	if o.SoftQueueBytes == 0 {
-		o.SoftQueueBytes = DefaultSoftQueueBytes
-	}
-	if o.FanOutTimeout == 0 {
-		o.FanOutTimeout = 5 * time.Minute
-	}
-	if o.HardQueue == 0 {
-		o.HardQueue = DefaultHardQueue
-	}
-	if o.HardQueueBytes == 0 {
-		o.HardQueueBytes = DefaultHardQueueBytes
-	}
-	if o.DeliveryTimeout == 0 {
-		o.DeliveryTimeout = 30 * time.Second
-	}
-	if o.RouteWait == 0 {
-		o.RouteWait = o.DeliveryTimeout
-	}
-	if o.StalledAfter == 0 {
-		o.StalledAfter = 5 * time.Second
-	}
-	if o.ReturnEvery == 0 {
-		o.ReturnEvery = 15 * time.Second
-	}
-	if o.IdleLink == 0 {
-		o.IdleLink = time.Minute // A wildcard route can name very many targets.
-	}
-	if o.Spool == 0 {
-		o.Spool = 4 << 30
-	}
+	o.LinkCredit = cmp.Or(o.LinkCredit, 1000)
+	o.LinkBytes = cmp.Or(o.LinkBytes, 64<<20)
+	o.SoftQueue = cmp.Or(o.SoftQueue, DefaultSoftQueue)
+	o.SoftQueueBytes = cmp.Or(o.SoftQueueBytes, DefaultSoftQueueBytes)
+	o.HardQueue = cmp.Or(o.HardQueue, DefaultHardQueue)
+	o.HardQueueBytes = cmp.Or(o.HardQueueBytes, DefaultHardQueueBytes)
+	o.DeliveryTimeout = cmp.Or(o.DeliveryTimeout, 30*time.Second)
+	o.RouteWait = cmp.Or(o.RouteWait, o.DeliveryTimeout)
+	o.FanOutTimeout = cmp.Or(o.FanOutTimeout, 5*time.Minute)
+	o.StalledAfter = cmp.Or(o.StalledAfter, 5*time.Second)
+	o.ReturnEvery = cmp.Or(o.ReturnEvery, 15*time.Second)
+	o.IdleLink = cmp.Or(o.IdleLink, time.Minute) // A wildcard route can name very many targets.
+	o.Spool = cmp.Or(o.Spool, 4<<30)
 	if o.ID == "" {
 		o.ID = NewID()
 	}

@@ -400,18 +400,20 @@ func (x *bound) failure() *Failure {
 // contextLife is how long a context that nobody names keeps its rows.
 const contextLife = 15 * time.Minute
 
-// forget takes away the rows of contexts that nobody has named for long.
-func (b *Broker) forget() {
-	tick := time.NewTicker(time.Minute)
-	defer tick.Stop()
-	for {
+// every calls f periodically until the broker ends.
+func (b *Broker) every(period time.Duration, f func()) {
+	for tick := time.Tick(period); ; f() {
 		select {
 		case <-b.ctx.Done():
 			return
-		case <-tick.C:
-			b.forgetBefore(b.o.Now().Add(-contextLife))
+		case <-tick:
 		}
 	}
+}
+
+// forget periodically removes the routes of contexts that nobody has named for contextLife.
+func (b *Broker) forget() {
+	b.every(time.Minute, func() { b.forgetBefore(b.o.Now().Add(-contextLife)) })
 }
 
 func (b *Broker) forgetBefore(t time.Time) {

@@ -109,16 +109,9 @@ func (b *Broker) Streams(most int) []Stream {
 // expire drops queued events whose life is over, until the broker ends. A component that has stopped
 // reading would otherwise hold their memory for as long as it stays connected.
 func (b *Broker) expire() {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-b.ctx.Done():
-			return
-		case <-tick.C:
-		}
+	b.every(time.Second, func() {
 		for _, s := range b.streams.list() {
 			s.expire(b.o.Now())
 		}
-	}
+	})
 }

@@ -1,7 +1,5 @@
 package wire
 
-import "fmt"
-
 // Format codes (AMQP 1.0 part 1, 1.2 and 1.6).
 const (
 	fmtDescribed  = 0x00
@@ -259,29 +257,9 @@ const (
 	SASLSysTemp = 4
 )
 
-// ProtoHeader is what each side of a connection sends first (AMQP 1.0 part 2, 2.2).
-type ProtoHeader [8]byte
-
 // The protocol headers of AMQP 1.0, for plain AMQP, TLS (part 5, 5.2) and SASL (part 5, 5.3).
 const (
 	ProtoAMQP = "AMQP\x00\x01\x00\x00"
 	ProtoTLS  = "AMQP\x02\x01\x00\x00"
 	ProtoSASL = "AMQP\x03\x01\x00\x00"
 )
-
-// ParseProtoHeader takes the first eight bytes of b. An error says that they begin no AMQP protocol header; a header of
-// another protocol id or version is not an error.
-func ParseProtoHeader(b []byte) (h ProtoHeader, err error) {
-	if n := copy(h[:], b); n < len(h) || string(h[:4]) != "AMQP" {
-		return h, &DecodeError{What: "not an AMQP protocol header", Short: n < len(h) && string(b[:min(n, 4)]) == "AMQP"[:min(n, 4)]}
-	}
-	return h, nil
-}
-
-// Is tells whether h is the header proto, one of ProtoAMQP, ProtoTLS, ProtoSASL.
-func (h ProtoHeader) Is(proto string) bool { return string(h[:]) == proto }
-
-// String gives the header in words, such as "AMQP id 3 version 1.0.0".
-func (h ProtoHeader) String() string {
-	return fmt.Sprintf("%q id %d version %d.%d.%d", h[:4], h[4], h[5], h[6], h[7])
-}

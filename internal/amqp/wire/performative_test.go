@@ -278,16 +278,6 @@ func TestFrames(t *testing.T) {
 			t.Errorf("%s: got %+v", name, h)
 		}
 	}
-	ph, err := wire.ParseProtoHeader([]byte(wire.ProtoSASL + "more"))
-	if err != nil || !ph.Is(wire.ProtoSASL) || ph.Is(wire.ProtoAMQP) || ph.String() != `"AMQP" id 3 version 1.0.0` {
-		t.Errorf("got %v, %v", ph, err)
-	}
-	if _, err := wire.ParseProtoHeader([]byte("HTTP/1.1")); err == nil || err.(*wire.DecodeError).Short {
-		t.Errorf("HTTP: got %v", err)
-	}
-	if _, err := wire.ParseProtoHeader([]byte("AM")); err == nil || !err.(*wire.DecodeError).Short {
-		t.Errorf("AM: got %v", err)
-	}
 }
 
 func TestTransferHeadersSayWhatTheTransferSays(t *testing.T) {
