@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
@@ -24,6 +25,10 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 	if err := o.validate(); err != nil {
 		return nil, fmt.Errorf("new node: %w", err)
 	}
+	release, ok := table.Claim()
+	if !ok {
+		return nil, errors.New("new node: another node is running on this table: stop it, or make another table")
+	}
 	o = o.withDefaults()
 	var n *Node // no request reaches the core before the node listens
 	core := admin.New(table, admin.Options{
@@ -33,6 +38,7 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 		RowCounters: func(r *routetable.Route) RowCounters { return n.RowCounters(r) },
 	})
 	n = New(core, o)
+	n.releaseTable = sync.OnceFunc(release)
 	n.running.Go(func() {
 		<-n.ctx.Done()
 		core.Close()

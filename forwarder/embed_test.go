@@ -96,6 +96,9 @@ func TestStopLeavesTheTableOpenAndNoGoroutine(t *testing.T) {
 			r := embed(t, table, forwarder.Options{})
 			r.edited(table.Add("COLOSSUS", "route:a"))
 			r.receiver("a", nil)
+			if _, err := forwarder.NewNode(table, forwarder.Options{}); err == nil {
+				t.Fatal("a second node runs on the table")
+			}
 			r.node.Stop(within(t))
 			if n := table.Snapshot().Len(); n != 1 {
 				t.Errorf("the table has %d routes after Stop, want only the caller's", n)

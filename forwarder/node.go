@@ -56,6 +56,7 @@ type Node struct {
 	replies replyRoutes
 
 	managementPlan *plan
+	releaseTable   func() // ends the claim of NewNode; nil after New
 
 	access  atomic.Pointer[access]
 	hops    atomic.Pointer[hops]
@@ -200,6 +201,9 @@ func (n *Node) Stop(ctx context.Context) {
 	closed.Wait()
 	n.cancel()
 	n.running.Wait()
+	if n.releaseTable != nil {
+		n.releaseTable()
+	}
 }
 
 // drain waits until no copy is queued or unsettled.

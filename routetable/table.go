@@ -14,6 +14,7 @@ import (
 // Table is the live table: one snapshot behind an atomic pointer. Lookups take no lock; edits follow each other in a line (turn.go).
 type Table struct {
 	snapshot atomic.Pointer[Snapshot]
+	claimed  atomic.Bool
 
 	asking  sync.Mutex // guards asked; a leaf
 	asked   []*Request // in line; whoever finds it empty works it off
@@ -178,6 +179,15 @@ func (t *Table) OnChange(f func(Change)) (cancel func()) {
 		t.watchers = slices.DeleteFunc(slices.Clone(t.watchers), func(o *watcher) bool { return o == w })
 		t.mu.Unlock()
 	}
+}
+
+// Claim reserves the table for the one router that adds the routes of its receivers to it. It returns
+// false if the table is reserved already. The claim lasts until release is called.
+func (t *Table) Claim() (release func(), ok bool) {
+	if t.claimed.Swap(true) {
+		return nil, false
+	}
+	return func() { t.claimed.Store(false) }, true
 }
 
 // tellWatchers is called by whoever has the turn.
