@@ -35,7 +35,14 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Cursor: func(first *routetable.Route) *pick.Cursor { return n.CounterOf(first).Cursor() },
 		DryRun: true,
 	}
-	r.Resolve(nil, groups)
+	ends := r.Resolve(nil, groups)
+	if slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.Depth > 0 }) {
+		for _, c := range ends {
+			if c.End == routetable.EndHop && !c.Optional && !slices.Contains(x.Next, c.Hop.Text) {
+				x.Next = append(x.Next, c.Hop.Text)
+			}
+		}
+	}
 	for i := range groups {
 		for _, m := range groups[i].Matches {
 			if m.Hop != nil && (pick.All(&groups[i]) || slices.Contains(r.Picked, m.Route)) {

@@ -20,6 +20,10 @@ type Explanation struct {
 	Emptied  *Emptied    `json:"emptied,omitempty"` // where no row matches: the pattern that did, and has no row any more
 	Near     []string    `json:"near,omitempty"`    // patterns that nearly fit, and why they do not: at most maxNear
 
+	// Next lists the hops that the next such message must reach, where it gets there through other
+	// names. A running router fills it.
+	Next []string `json:"next,omitempty"`
+
 	table    *Snapshot
 	groups   []Group
 	property func(string) (string, bool)

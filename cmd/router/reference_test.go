@@ -112,7 +112,7 @@ func flagRow(f *pflag.Flag) string {
 func unindent(text string) string { return strings.ReplaceAll("\n"+text, "\n  ", "\n")[1:] }
 
 // code matches flags, quoted words, URLs, and the words that Markdown would take for markup.
-var code = regexp.MustCompile(`--(?:pick|balance) [a-z]+|--[a-z][a-z-]*|\B-o [a-z]+|'[^' ]*\(.*\)'|"[^" ]+(?: --> [A-Z]+)?"|[^\s("]*(?:[*$<~_]|://)(?:[^\s,;)]*[^\s,;).])?`)
+var code = regexp.MustCompile(`\{"[^ ]*\}|--(?:pick|balance) [a-z]+|--[a-z][a-z-]*|\B-o [a-z]+|'[^' ]*\(.*\)'|"[^" ]+(?: --> [A-Z]+)?"|[^\s("]*(?:[*$<~_]|://)(?:[^\s,;)]*[^\s,;).])?`)
 
 func markCode(text string) string {
 	return code.ReplaceAllStringFunc(text, func(s string) string { return "`" + strings.Trim(s, `"'`) + "`" })

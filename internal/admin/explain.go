@@ -103,6 +103,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 	if e := x.Emptied; e != nil {
 		body["emptied"] = map[string]any{"pattern": e.Pattern, "revision": e.Revision, "at": wire.Timestamp(e.At.UnixMilli())}
 	}
+	if len(x.Next) > 0 {
+		body["next"] = listOf(x.Next)
+	}
 	if len(x.Near) > 0 {
 		body["near"] = listOf(x.Near)
 	}

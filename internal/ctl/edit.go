@@ -26,7 +26,7 @@ var columnFlags = []columnFlag{
 	{name: "hash-key", usage: "with --balance hash, the message `PROPERTY` to hash (default: group-id)"},
 	{name: "order", usage: "sort key `N`: routes are ordered by it, and then by position"},
 	{name: "fallback", usage: "use the route only if no other route matches", bare: true},
-	{name: "optional", usage: "make the route a tap: it gets a copy, and does not affect the outcome", bare: true},
+	{name: "optional", usage: "give the route a copy that does not affect the sender's outcome", bare: true},
 	{name: "when", usage: "use the route only for messages that satisfy `PREDICATE`, such as 'Property(\"colour\", \"blue\")'"},
 	{name: "timeout", usage: "delivery timeout of the route, a `DURATION` (default: limits.deliveryTimeout)"},
 	{name: "retry", usage: "retry a delivery at most `N` times (default: until the timeout)"},

@@ -23,6 +23,7 @@ type explanation struct {
 	Routed   string         `json:"routed,omitempty"`  // what was looked up, where it is not the address as written
 	Emptied  *emptied       `json:"emptied,omitempty"` // the pattern that matched, and has no row any more
 	Near     []string       `json:"near,omitempty"`    // patterns that nearly fit, and why they do not
+	Next     []string       `json:"next,omitempty"`    // the hops that the next message takes through other names
 }
 
 // emptied is a pattern that had rows.
@@ -124,7 +125,7 @@ func explainCommand(r *run) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringArrayVar(&properties, "property", nil, "message property `K=V` for the routes' --when predicates; may be repeated")
+	c.Flags().StringArrayVar(&properties, "property", nil, "message property `K=V` for the routes' --when and --hash-key; may be repeated")
 	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which is used if the address matches no route")
 	return c
 }
@@ -207,6 +208,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		return
 	}
 	p.line("hops: " + strings.Join(x.Hops, " "))
+	if len(x.Next) > 0 {
+		p.line("next message: " + strings.Join(x.Next, " "))
+	}
 }
 
 // drawTaken says which rule takes a request to components: the first, whatever the rows' pick is.
@@ -264,7 +268,7 @@ func readExplanation(body any) (explanation, error) {
 
 // explanationOf is what a table file says.
 func explanationOf(t *routetable.Explanation) explanation {
-	x := explanation{Address: t.Address, Revision: t.Revision, Hops: t.Hops, Routed: t.Routed, Near: t.Near}
+	x := explanation{Address: t.Address, Revision: t.Revision, Hops: t.Hops, Routed: t.Routed, Near: t.Near, Next: t.Next}
 	for _, m := range t.Matches {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
