@@ -234,7 +234,9 @@ func TestEventRoutesWithWhenFire(t *testing.T) {
 	x.ctl(t, "add", "topic:t", "null", "--when", "Property(`region`, `eu`)")
 	x.send("topic:t", "1", nil)
 	x.send("event:req/U", "2", nil)
-	if got := x.ctl(t, "unrouted"); !strings.Contains(got, "event:req/U") || !strings.Contains(got, "topic:t") || strings.Contains(got, "event:req/T") {
+	x.route("V", "event-conn:absent", "") // So is one whose component is not connected.
+	x.send("event:req/V", "3", nil)
+	if got := x.ctl(t, "unrouted"); !strings.Contains(got, "event:req/V") || !strings.Contains(got, "event:req/U") || !strings.Contains(got, "topic:t") || strings.Contains(got, "event:req/T") {
 		t.Errorf("unrouted:\n%s", got)
 	}
 }
@@ -278,6 +280,7 @@ func TestRouterExplainAndLibraryChooseAlike(t *testing.T) {
 			}
 		}
 	}
+	r.ctl(t, "add", "alias", "route:"+routetable.Hash.String())
 	put := func(m *messenger.Messenger, to, key string) string {
 		tracker, err := m.Put(within(t), &messenger.Message{Address: to, GroupID: key})
 		if err != nil {
@@ -295,6 +298,10 @@ func TestRouterExplainAndLibraryChooseAlike(t *testing.T) {
 			if routed, library := put(viaRouter, b.String(), key), put(direct, b.String(), key); routed != explained || routed != library {
 				t.Errorf("%s, message %d: the router took %s, explain %s, the library %s", b, i, routed, explained, library)
 			}
+		}
+		key := fmt.Sprint("k", i)
+		if got, want := r.ctl(t, "explain", "alias", "--property", "group-id="+key), put(viaRouter, "alias", key); !strings.Contains(got, "next message: "+want+"\n") {
+			t.Errorf("through a name, the router took %s:\n%s", want, got)
 		}
 	}
 }

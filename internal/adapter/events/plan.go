@@ -50,7 +50,7 @@ func (r *Router) planOf(k *kind, e *event) *plan {
 		property = r.properties(k, *e)
 	}
 	r.groups = s.LookupInto(r.groups[:0], k.address, property)
-	p.routed = hasSubscriber(r.groups)
+	p.routed = hasSubscriber(r.groups, r.isAbsent)
 	r.ends = s.Resolve(r.ends[:0], r.groups, func(g *routetable.Group) []routetable.Match {
 		if !pick.All(g) {
 			p.picks, p.viaNode, p.volatile = true, true, true
@@ -150,11 +150,17 @@ func memberOf(json []byte, name string) []byte {
 	return nil
 }
 
-// hasSubscriber reports whether a route that is not optional leads elsewhere than to a linked router.
-func hasSubscriber(groups []routetable.Group) bool {
+// isAbsent reports whether a hop is a linked router, or a component that is not connected. The
+// caller holds r.mu.
+func (r *Router) isAbsent(hop *routetable.Hop) bool {
+	return isLink(hop) || hop.Scheme == "event-conn" && r.conns[hop.Name] == nil
+}
+
+// hasSubscriber reports whether a route that is not optional leads to a hop that is not ignored.
+func hasSubscriber(groups []routetable.Group, ignored func(*routetable.Hop) bool) bool {
 	return slices.ContainsFunc(groups, func(g routetable.Group) bool {
 		return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool {
-			return m.Hop != nil && !m.Route.Optional && !isLink(m.Hop)
+			return m.Hop != nil && !m.Route.Optional && !ignored(m.Hop)
 		})
 	})
 }
@@ -162,7 +168,7 @@ func hasSubscriber(groups []routetable.Group) bool {
 // isWanted reports whether some events to an address have a subscriber here. The caller holds r.mu.
 func (r *Router) isWanted(s *routetable.Snapshot, address string) bool {
 	r.groups = s.LookupInto(r.groups[:0], address, nil)
-	return hasSubscriber(r.groups) || pick.Conditional(s, address)
+	return hasSubscriber(r.groups, isLink) || pick.Conditional(s, address)
 }
 
 // alwaysLeadsTo reports whether every event to an address also reaches another name.
