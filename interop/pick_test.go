@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -37,7 +38,8 @@ func startEventRig(t *testing.T) *eventRig {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { c.End(websocket.Normal, "") })
+		var reader sync.WaitGroup
+		t.Cleanup(func() { c.Close(websocket.Normal, ""); reader.Wait(); c.End(0, "") })
 		subscribe := `{"op":"subscribe","direction":"request","from_time":"now","type":%q}`
 		for _, frame := range []string{fmt.Sprintf(`{"op":"hello","name":%q}`, name), fmt.Sprintf(subscribe, "End"), fmt.Sprintf(subscribe, strings.ToUpper(name))} {
 			c.Lock()
@@ -48,14 +50,14 @@ func startEventRig(t *testing.T) *eventRig {
 				t.Fatal(err)
 			}
 		}
-		go func() {
+		reader.Go(func() {
 			for m, _, err := c.Next(); err == nil; m, _, err = c.Next() {
 				var f heardFrame
 				if json.Unmarshal(m.Data, &f) == nil && f.Op == "event" {
 					x.arrivals <- [2]string{name, f.ID}
 				}
 			}
-		}()
+		})
 	}
 	x.native = newManager(t, page, "sender")
 	runManager(t, x.native)
