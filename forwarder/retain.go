@@ -3,7 +3,7 @@ package forwarder
 // A stream normally frees each chunk as soon as all copies have sent it. A broker may end a link
 // because of any one message, though, and every copy in flight then has to be sent again (see
 // quarantine.go). So a copy for a broker retains its stream's chunks until the outcome, as long as
-// the message is no larger than maxRetained and the memory budget is not tight.
+// the message is no larger than maxRetained and the memory budget is not full.
 
 // maxRetained is the largest message that can be sent again: RabbitMQ 4's default maximum.
 const maxRetained = 16 << 20
@@ -12,7 +12,7 @@ const maxRetained = 16 << 20
 // stream's mutex.
 func (t *streamReader) firstNeeded() int {
 	s := t.s
-	if t.retains && s.isRetained() && !s.c.n.budget.Tight() {
+	if t.retains && s.isRetained() && !s.c.n.budget.Full() {
 		return 0
 	}
 	return t.at
@@ -32,6 +32,9 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if t.retains && !s.isRetained() {
+		q.n.log.Warn("a large message is in doubt and is not sent again: it is over 16 MiB, or limits.memory was short", "hop", q.hop.Text, "bytes", s.end)
+	}
 	if !t.retains || !s.isRetained() || s.dead || t.lagging {
 		return false
 	}

@@ -367,7 +367,7 @@ func (s *stream) abort() {
 func (s *stream) check(at int64) (over bool) {
 	var stalled []*streamReader
 	s.mu.Lock()
-	s.freeChunks() // The budget may have become tight, or the spool may have space again.
+	s.freeChunks() // The budget may have become full, or the spool may have space again.
 	waitedFor := false
 	for _, t := range s.readers {
 		waitedFor = waitedFor || t.begun && at-t.begunAt >= int64(s.c.n.options.StalledAfter)
