@@ -21,10 +21,10 @@ type pendingLookup struct {
 
 const maxPendingLookups = 96
 
-// deferLookup leaves a message for forwardPending, and reports whether it did. The reader calls it
-// under the lock.
+// deferLookup leaves a message of an anonymous link for forwardPending, and reports whether it did.
+// The reader calls it under the lock.
 func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
-	if l.hasTarget || d.stream != nil || !l.recent.areSeveral(d.receivedAt) {
+	if d.stream != nil || !l.recent.areSeveral(d.receivedAt) {
 		return false
 	}
 	to, _ := d.To()

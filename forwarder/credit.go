@@ -126,9 +126,9 @@ func (l *inboundLink) targetPlan() *plan {
 	return p
 }
 
-// returnCredit frees the credit of n messages that have ended.
-func (l *inboundLink) returnCredit(n int) {
-	l.credit.inFlight -= n
+// returnCredit frees the credit of a message that has ended.
+func (l *inboundLink) returnCredit() {
+	l.credit.inFlight--
 	if l.l == nil {
 		l.leaveShard()
 	}

@@ -34,6 +34,9 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 // screen makes the checks that need no lookup, by the kind of link, and reports whether the message
 // goes on. If it does not, it has its outcome.
 func (l *inboundLink) screen(d *delivery) bool {
+	if l.kind != replyLink && l.kind != neighbourLink && d.isPlain() {
+		return true
+	}
 	c := l.c
 	if d.stream != nil && d.stream.arrived { // It was screened by its first part, and then deferred.
 		return true

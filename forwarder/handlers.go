@@ -126,7 +126,7 @@ func detachDelivery(in *engine.InDelivery) {
 	case *delivery:
 		x.in = nil
 	case *inboundLink: // The delivery was answered, and kept its credit until the sender settled it.
-		x.returnCredit(1)
+		x.returnCredit()
 	}
 	in.Context = nil
 }

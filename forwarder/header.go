@@ -38,6 +38,14 @@ const (
 	expiryField  = 9
 )
 
+// isPlain reports whether the message is too bare to have annotations, a priority, an expiry or a
+// reply-to. Most messages are, and screen has nothing to check of them.
+func (m *Message) isPlain() bool {
+	s := &m.scan
+	return uint32(s.Bare) == s.Header.End && s.Header.End-s.Header.Start < headerWithTTL &&
+		!mayHaveField(s.Properties.Of(m.Payload), replyToField)
+}
+
 // isExpired reports whether the message's time to live is over at a time, in Unix nanoseconds.
 func (m *Message) isExpired(at int64) bool { return m.expiresAt != 0 && m.expiresAt <= at }
 

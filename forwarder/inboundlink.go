@@ -122,10 +122,13 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		d.reject(failRefused, wire.CondDecodeError, err.Error())
 		return
 	}
-	if !c.deferLookup(l, d) {
-		c.forwardPending()
-		c.forward(l, d)
+	if !l.hasTarget && c.deferLookup(l, d) {
+		return
 	}
+	if len(c.reader.pending) > 0 {
+		c.forwardPending()
+	}
+	c.forward(l, d)
 }
 
 // take counts a new message against the link's credit and the memory budget. delivery.settle

@@ -13,7 +13,9 @@ type Outcome struct {
 // finish ends a message once all copies that count have their outcomes. The caller holds the lock
 // of d.conn.
 func (d *delivery) finish() {
-	if o := d.combineOutcomes(); o.Kind == wire.Accepted {
+	if c := d.copies; len(c) == 1 && !c[0].tap && c[0].outcome.Kind == wire.Accepted { // This is the usual case.
+		d.settle(Outcome{Kind: wire.Accepted})
+	} else if o := d.combineOutcomes(); o.Kind == wire.Accepted {
 		d.settle(o)
 	} else {
 		d.fail(failCopies, o)

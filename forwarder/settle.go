@@ -155,7 +155,7 @@ func (d *delivery) settle(o Outcome) {
 		d.link.credit.uncredited--
 	}
 	if d.link != nil && !held {
-		d.link.returnCredit(1)
+		d.link.returnCredit()
 	}
 	if d.pending == 0 {
 		d.recycle()
