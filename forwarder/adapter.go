@@ -44,12 +44,17 @@ func (m *Message) Property(name string) (text string, ok bool) { return m.proper
 // Data returns the body and the content-type of a message whose body is one data section. The result
 // aliases the payload.
 func (m *Message) Data() (data []byte, contentType string, ok bool) {
-	var s wire.Sections
-	if wire.ScanMessage(m.Payload, &s) != nil {
-		return nil, "", false
+	s := m.scan
+	if s.Properties.Present() { // The body usually follows the properties, which saves a second scan.
+		data, ok = wire.OneData(m.Payload[s.Properties.End:])
 	}
-	if data, ok = wire.OneData(s.Body.Of(m.Payload)); !ok {
-		return nil, "", false
+	if !ok {
+		if wire.ScanMessage(m.Payload, &s) != nil {
+			return nil, "", false
+		}
+		if data, ok = wire.OneData(s.Body.Of(m.Payload)); !ok {
+			return nil, "", false
+		}
 	}
 	if p := s.Properties; p.End > p.Start {
 		contentType, _, _ = wire.StandardProperty(p.Of(m.Payload), "content-type")

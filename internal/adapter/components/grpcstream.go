@@ -34,10 +34,19 @@ type codec struct{ encoding.CodecV2 }
 func newCodec() codec { return codec{encoding.GetCodecV2(protocodec.Name)} }
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	if b, ok := v.(mem.Buffer); ok {
+	switch b := v.(type) {
+	case *smallMessage:
+		return b.list[:], nil
+	case mem.Buffer:
 		return mem.BufferSlice{b}, nil
 	}
 	return c.CodecV2.Marshal(v)
+}
+
+// smallMessage is an encoded event in the form that grpc-go takes, in a single allocation.
+type smallMessage struct {
+	bytes mem.SliceBuffer
+	list  [1]mem.Buffer
 }
 
 // messageReader is the part of grpc-go's transport stream on which RecvMsg is built. RecvMsg itself
@@ -113,7 +122,9 @@ func (g *grpcStream) Read(p []byte) (int, error) {
 // has ended. The message thus stays in the memory budget for as long as it occupies memory.
 func (g *grpcStream) send(msg []byte) error {
 	if len(msg) <= memory.Light {
-		return g.ss.SendMsg(mem.SliceBuffer(msg))
+		m := &smallMessage{bytes: msg}
+		m.list[0] = &m.bytes
+		return g.ss.SendMsg(m)
 	}
 	written, large := make(freeSignal), msg
 	if err := g.ss.SendMsg(mem.NewBuffer(&large, written)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,6 +123,9 @@ type inlet struct {
 	msg []byte // a MatchedEvent
 	buf []byte // a message
 
+	lastTarget proto.Component
+	properties []byte // the encoded properties for lastTarget
+
 	sent bool // an event has gone into the node since the last flush
 }
 
@@ -168,8 +172,7 @@ func (x *inlet) send(e *proto.Event, r routed, from sender) {
 		data, x.msg = nil, nil
 	}
 	h := wire.Header{TTL: uint32(min(e.TTL/int64(time.Millisecond)+1, 1<<32-1)), HasTTL: true}
-	p := wire.Properties{To: "comp:" + e.Target.Address(), Subject: ticket, ContentType: contentType}
-	x.buf = appendData(p.Append(h.Append(x.buf[:0])), data)
+	x.buf = appendData(x.appendProperties(h.Append(x.buf[:0]), &e.Target, ticket), data)
 	x.b.memory.Add(held)
 	err := x.in.Send(x.buf, func(o forwarder.Outcome) {
 		x.b.memory.Add(-held)
@@ -183,6 +186,22 @@ func (x *inlet) send(e *proto.Event, r routed, from sender) {
 		return
 	}
 	x.sent = true
+}
+
+// appendProperties appends the properties section of a message to a component. A stream mostly
+// calls the same component again, so the last section is kept.
+func (x *inlet) appendProperties(dst []byte, to *proto.Component, ticket string) []byte {
+	last := &x.lastTarget
+	if ticket == "" && x.properties != nil && to.Name == last.Name && to.App == last.App && to.Hash == last.Hash {
+		return append(dst, x.properties...)
+	}
+	p := wire.Properties{To: "comp:" + to.Address(), Subject: ticket, ContentType: contentType}
+	section := p.Append(nil)
+	if ticket == "" { // The names lie in the event's buffer, which is reused.
+		x.properties = section
+		*last = proto.Component{App: strings.Clone(to.App), Name: strings.Clone(to.Name), Hash: strings.Clone(to.Hash)}
+	}
+	return append(dst, section...)
 }
 
 // heldBy is the memory that an event of so many encoded bytes holds until its outcome: its content,

@@ -66,7 +66,9 @@ func (s *stream) put(x outgoing) error {
 	x.msg = slices.Clone(x.msg)
 	s.queue = append(s.queue, x)
 	s.addBytes(len(x.msg))
-	signal(s.queued)
+	if len(s.queue)-s.next == 1 { // Otherwise the writer has been woken already.
+		signal(s.queued)
+	}
 	return nil
 }
 
