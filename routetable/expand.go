@@ -272,3 +272,33 @@ func forbidden(s string) int {
 	}
 	return -1
 }
+
+// HasCaptures reports whether the route's address depends on the address that was looked up. It is
+// false for a Route that is not in a table.
+func (r *Route) HasCaptures() bool { return r.c != nil && !r.c.template.literal }
+
+// AppendName appends the name that a route to a template "route:…" leads to for an address that
+// fits its pattern: the LookupName of the hop. It reports false, and returns dst unchanged, for any
+// other route and where the expansion would be a Problem. It does not allocate while dst has space.
+func (r *Route) AppendName(dst []byte, address string) ([]byte, bool) {
+	const scheme = "route:"
+	if !r.HasCaptures() || !strings.HasPrefix(r.Address, scheme) {
+		return dst, false
+	}
+	var room [32]int
+	ends := r.c.pattern.Capture(room[:0], address)
+	out := dst
+	for i, p := range r.c.template.parts {
+		text := p.lit
+		if i == 0 {
+			text = text[len(scheme):]
+		} else if text == "" {
+			text = group(address, ends, p.group)
+		}
+		if len(scheme)+len(out)-len(dst)+len(text) > MaxTextBytes {
+			return dst, false
+		}
+		out = append(out, text...)
+	}
+	return out, len(out) > len(dst)
+}
