@@ -1,7 +1,9 @@
 package mesh
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net"
 	"testing"
 	"time"
@@ -10,30 +12,31 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// A peer that asks and asks and never reads its answers is closed; nobody else notices.
+// A peer that keeps asking and never reads its answers is closed, and nobody else notices.
+//
+// The connection is a pipe. Over TCP the answers would first have to fill megabytes of kernel
+// buffers. Shrinking the peer's buffer is no remedy: Linux then drops the router's segments with
+// their window updates, and the peer's requests stop for good.
 func TestAPeerThatDoesNotRead(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, Options{HardQueue: 64 << 10})
 	alice := r.component("alice", "t")
-	nc, err := net.Dial("tcp", r.tcp)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
-	nc.(*net.TCPConn).SetReadBuffer(4 << 10) // what it does not read is soon enough
+	peer, nc := net.Pipe()
+	defer peer.Close()
+	ended := make(chan error, 1)
+	r.m.start(func() { ended <- r.m.serve(newTCPTransport(nc, &r.m.opts), nil) })
+
 	request := wire.AppendFrame(nil, &wire.Frame{Type: wire.Request, ID: number(1), Name: []byte("version"), Data: []byte{0x80}})
-	request = append(wire.AppendTCPHeader(nil, len(request)), request...)
-	var batch []byte
-	for range 1000 {
-		batch = append(batch, request...)
+	batch := bytes.Repeat(append(wire.AppendTCPHeader(nil, len(request)), request...), 1000)
+	err := peer.SetWriteDeadline(time.Now().Add(time.Minute))
+	for err == nil {
+		_, err = peer.Write(batch)
 	}
-	nc.SetWriteDeadline(time.Now().Add(time.Minute))
-	for end := time.Now().Add(time.Minute); ; {
-		if _, err := nc.Write(batch); err != nil {
-			if time.Now().After(end) {
-				t.Fatal("it is not closed")
-			}
-			break
-		}
+	if err != io.ErrClosedPipe {
+		t.Fatalf("it is not closed: %v", err)
+	}
+	if err := <-ended; err != errBacklog {
+		t.Errorf("it was closed because of %v", err)
 	}
 	alice.barrier()
 	r.forgets(1)
