@@ -15,8 +15,8 @@ RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 
 export PYTHON RABBITMQ
 
-# go test, with the summary line "N passed, M failed" at the end.
-SUMMED = go build -o bin/testsum ./internal/testutil/testsum && bin/testsum -- go test -json -race -vet=off -count=1
+# go test, with the summary line "N passed, M failed" at the end. By default the race detector sleeps for a second at each exit.
+SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="atexit_sleep_ms=0 $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
 
 HARNESS = go run -C bench .
 
@@ -32,8 +32,11 @@ build: ## bin/router and bin/routectl
 docs: ## regenerate docs/commands.md, docs/configuration.md and docs/metrics.md
 	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs
 
+# Many tests wait for a timer or a process, so four packages run at a time, the longest first. interop builds the programs
+# itself, and would compile their packages a second time if they were not in the build cache yet.
 test: parts ## the whole suite
-	@$(SUMMED) -timeout 14m ./...
+	@go build -race ./internal/app ./internal/ctl
+	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
 interop: parts broker ## foreign clients and bad peers, with more messages and the slow cases
 	@$(SUMMED) -timeout 40m -tags heavy ./interop
