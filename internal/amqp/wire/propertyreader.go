@@ -1,0 +1,314 @@
+package wire
+
+import (
+	"hash/maphash"
+	"math/bits"
+	"slices"
+	"strings"
+	"unsafe"
+)
+
+// TypedPrefix before a name asks PropertyReader.Get for the encoded value instead of its text.
+const TypedPrefix = "\x00"
+
+// PropertyReader reads the properties of one message in place. It scans the application properties
+// once, and only as far as the names that are asked for require. A section that is cut short has no
+// properties, and a malformed entry hides itself and those behind it.
+//
+// The zero value reads an empty message. A reader that is reused allocates nothing once its buffers
+// have grown to fit the messages. It is not safe for concurrent use.
+type PropertyReader struct {
+	payload            []byte
+	header, properties Span
+	afterHead          int // where the application properties begin, if there are any
+
+	// These flags say which parts of the message have been read since Reset.
+	located, opened, hasStandard, hasJMS bool
+
+	// entries holds the application properties before the offset next. unread counts those from
+	// next to end.
+	entries           []property
+	next, end, unread int
+
+	// slots is a hash table of positions in entries, plus one. It is empty until searches, the
+	// number of linear searches in many entries, exceeds maxSearches.
+	slots    []uint32
+	seed     maphash.Seed
+	searches int
+
+	standard [propertyFields]property
+	jms      jmsFields
+	scratch  []byte // the texts of values that are not texts, each encoded as a string
+}
+
+// property locates one property. An absent one has no value.
+type property struct {
+	key, value Span   // in the payload
+	formatted  uint32 // the offset of its text in scratch; 0 until it is formatted
+}
+
+const (
+	// fewEntries is the number of entries up to which a linear search beats hashing.
+	fewEntries = 16
+	// maxSearches is the number of linear searches that cost about as much as building the hash table.
+	maxSearches = 8
+	// maxIdleEntries bounds the buffers that one large message leaves behind.
+	maxIdleEntries = 1024
+)
+
+// Reset makes r read another message, and invalidates what Get has returned. payload may be the first
+// part of a message, and must not change while r reads it. s is what ScanHead or ScanMessage found in
+// it, or nil, in which case r scans the head when it needs it.
+func (r *PropertyReader) Reset(payload []byte, s *Sections) {
+	if cap(r.entries) > maxIdleEntries && r.opened && len(r.entries) < cap(r.entries)/8 {
+		r.entries, r.slots, r.scratch = nil, nil, nil
+	}
+	r.payload = payload
+	r.located, r.opened, r.hasStandard, r.hasJMS = false, false, false, false
+	r.scratch = r.scratch[:0]
+	if s != nil {
+		r.locate(s)
+	}
+}
+
+func (r *PropertyReader) locate(s *Sections) {
+	r.header, r.properties, r.afterHead = s.Header, s.Properties, max(s.Bare, int(s.Properties.End))
+	r.located = true
+}
+
+// Get returns a property. The result is a view of the payload or of r, and is valid until Reset.
+//
+// For a plain name it returns the text (see ApplicationProperty) of the application property, or else
+// of the standard property of that name.
+//
+// For TypedPrefix and a name it returns the encoded value of the JMS header (see JMSHeader), or else of
+// the application property, or else null; ok is always true. A uuid or a char is given as a string.
+func (r *PropertyReader) Get(name string) (value string, ok bool) {
+	if !r.located {
+		var s Sections
+		_ = ScanHead(r.payload, &s) // What lies before a fault is still located.
+		r.locate(&s)
+	}
+	if name, typed := strings.CutPrefix(name, TypedPrefix); typed {
+		return r.typed(name), true
+	}
+	if value, ok = r.text(r.application(name)); ok {
+		return value, true
+	}
+	return r.text(r.standardField(name))
+}
+
+func (r *PropertyReader) typed(name string) string {
+	if strings.HasPrefix(name, "JMS") {
+		if field, absent, ok := JMSHeader(name); ok {
+			return r.jmsHeader(name, field, absent)
+		}
+	}
+	return r.encoded(r.application(name), EncodedNull)
+}
+
+func (r *PropertyReader) jmsHeader(name, field, absent string) string {
+	switch {
+	case field != "":
+		return r.encoded(r.standardField(field), absent)
+	case !r.header.Present():
+		return absent
+	case !r.hasJMS:
+		r.jms.parse(r.header.Of(r.payload))
+		r.hasJMS = true
+	}
+	return r.jms.get(name, absent)
+}
+
+// encoded returns the encoded value of p, or absent if p is nil or null.
+func (r *PropertyReader) encoded(p *property, absent string) string {
+	if p == nil {
+		return absent
+	}
+	raw := r.payload[p.value.Start:p.value.End]
+	switch raw[0] {
+	case fmtNull:
+		return absent
+	case fmtUUID, fmtChar:
+		raw = r.format(p)
+	}
+	return view(raw)
+}
+
+// text returns the canonical text of p, which may be nil.
+func (r *PropertyReader) text(p *property) (string, bool) {
+	if p == nil {
+		return "", false
+	}
+	raw := r.payload[p.value.Start:p.value.End]
+	switch raw[0] {
+	case fmtStr8, fmtSym8, fmtBin8:
+		return view(raw[2:]), true
+	case fmtStr32, fmtSym32, fmtBin32:
+		return view(raw[5:]), true
+	}
+	if raw = r.format(p); raw == nil {
+		return "", false
+	}
+	return view(raw[2:]), true
+}
+
+// format returns the text of a value of fixed width, encoded as a string, or nil if the value has no
+// text. Each value is formatted once, so scratch does not grow with the number of calls.
+func (r *PropertyReader) format(p *property) []byte {
+	if p.formatted == 0 {
+		at := len(r.scratch) + 2
+		out, ok := AppendText(append(r.scratch, fmtStr8, 0), p.value.Of(r.payload))
+		if !ok {
+			r.scratch = out[:at-2]
+			return nil
+		}
+		out[at-1] = byte(len(out) - at)
+		r.scratch, p.formatted = out, uint32(at)
+	}
+	at := int(p.formatted)
+	return r.scratch[at-2 : at+int(r.scratch[at-1])]
+}
+
+// standardField returns the standard property of a name, or nil.
+func (r *PropertyReader) standardField(name string) *property {
+	index := propertyIndex(name)
+	if index < 0 || !r.properties.Present() {
+		return nil
+	}
+	if !r.hasStandard {
+		r.scanStandard()
+	}
+	if p := &r.standard[index]; p.value.Present() {
+		return p
+	}
+	return nil
+}
+
+func (r *PropertyReader) scanStandard() {
+	r.standard, r.hasStandard = [propertyFields]property{}, true
+	_, i, _ := descriptor(r.payload, int(r.properties.Start))
+	i, count, end, _ := listHead(r.payload, i)
+	for field := range min(count, propertyFields) {
+		next, bad := skip(r.payload[:end], i)
+		if bad != "" {
+			return
+		}
+		r.standard[field].value, i = span(i, next), next
+	}
+}
+
+// application returns the first application property of a name, or nil.
+func (r *PropertyReader) application(name string) *property {
+	if !r.opened {
+		r.open()
+	}
+	if len(r.entries) > fewEntries {
+		if r.searches++; r.searches > maxSearches {
+			return r.hashed(name)
+		}
+	}
+	for i := range r.entries {
+		if p := &r.entries[i]; r.key(p) == name {
+			return p
+		}
+	}
+	return r.scanTo(name)
+}
+
+func (r *PropertyReader) key(p *property) string { return view(r.payload[p.key.Start:p.key.End]) }
+
+// open reads the head of the application properties.
+func (r *PropertyReader) open() {
+	r.opened, r.entries, r.slots, r.searches, r.unread = true, r.entries[:0], r.slots[:0], 0, 0
+	if code, i, bad := descriptor(r.payload, r.afterHead); bad == "" && code == CodeApplicationProperties {
+		first, count, end, _ := mapHead(r.payload, i)
+		r.next, r.end, r.unread = first, end, count/2
+	}
+}
+
+// scanTo adds entries until it has added one of the name, which it returns. It returns nil at the end.
+func (r *PropertyReader) scanTo(name string) *property {
+	if r.unread == 0 {
+		return nil
+	}
+	b := r.payload[:r.end]
+	for i, unread := r.next, r.unread; unread > 0; unread-- {
+		key, at, named := shortText(b, i)
+		bad := ""
+		if !named {
+			if key, at, named = text(b, i); !named {
+				if at, bad = skip(b, i); bad != "" {
+					break
+				}
+			}
+		}
+		var short bool
+		if _, i, short = shortText(b, at); !short {
+			if i, bad = skip(b, at); bad != "" {
+				break
+			}
+		}
+		if !named {
+			continue
+		}
+		r.entries = append(r.entries, property{key: span(at-len(key), at), value: span(at, i)})
+		if string(key) == name {
+			r.next, r.unread = i, unread-1
+			return &r.entries[len(r.entries)-1]
+		}
+	}
+	r.unread = 0
+	return nil
+}
+
+// shortText is text for a string of the 8-bit form, which most keys and values are. It is inlined.
+func shortText(b []byte, i int) (v []byte, next int, ok bool) {
+	if i+1 < len(b) && b[i] == fmtStr8 {
+		if next = i + 2 + int(b[i+1]); next <= len(b) {
+			return b[i+2 : next], next, true
+		}
+	}
+	return nil, i, false
+}
+
+// hashed is application for a message with many properties, of which many are asked for.
+func (r *PropertyReader) hashed(name string) *property {
+	if len(r.slots) == 0 {
+		r.buildSlots()
+	}
+	if position := *r.slot(name); position != 0 {
+		return &r.entries[position-1]
+	}
+	return nil
+}
+
+func (r *PropertyReader) buildSlots() {
+	for r.unread > 0 {
+		r.scanTo("")
+	}
+	if r.seed == (maphash.Seed{}) {
+		r.seed = maphash.MakeSeed() // A sender must not be able to choose keys that collide.
+	}
+	size := 2 << bits.Len(uint(len(r.entries)))
+	r.slots = slices.Grow(r.slots, size)[:size]
+	clear(r.slots)
+	for i := range r.entries {
+		if slot := r.slot(r.key(&r.entries[i])); *slot == 0 {
+			*slot = uint32(i + 1)
+		}
+	}
+}
+
+// slot returns the slot that holds a name, or the free one where it belongs.
+func (r *PropertyReader) slot(name string) *uint32 {
+	for h := maphash.String(r.seed, name); ; h++ {
+		slot := &r.slots[h&uint64(len(r.slots)-1)]
+		if *slot == 0 || r.key(&r.entries[*slot-1]) == name {
+			return slot
+		}
+	}
+}
+
+// view returns b as a string without copying it.
+func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
