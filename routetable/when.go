@@ -44,6 +44,29 @@ type Capture = predicate.Capture
 // *RefusedError.
 func CompileWhen(text string) (*When, error) { return predicate.Compile(text) }
 
+// CompileSelector parses a JMS message selector, such as "region = 'eu' AND amount > 1000". The
+// language is that of JMS 2.0, section 3.8.1; docs/selectors.md describes it. A blank selector always
+// holds. The error is a *RefusedError that gives the column.
+//
+// A selector asks its property function for TypedProperty(name). If the function answers false, the
+// selector asks for the plain name and takes the text as a string.
+func CompileSelector(text string) (*When, error) { return predicate.CompileBoth("", text) }
+
+// TypedProperty returns the name under which a selector asks for a property or a JMS header with its
+// type. A property function that knows types answers with the AMQP encoding of the value, or of null
+// if there is none. It gives a uuid or a char as a string. PropertiesOf makes such a function.
+func TypedProperty(name string) string { return predicate.TypedProperty(name) }
+
+// PropertiesOf returns a property function for when predicates and selectors, which answers from a
+// copy of values. A value is a string, a []byte, a bool, a number, a time.Time, a [16]byte (a uuid) or
+// nil. A value of another type is present but equals nothing.
+//
+// A JMS header is looked up by its own name ("JMSType"), then by that of its AMQP field ("subject"),
+// and otherwise has its default. The function is safe for concurrent use.
+func PropertiesOf(values map[string]any) func(name string) (string, bool) {
+	return predicate.PropertiesOf(values)
+}
+
 // HeaderProperty returns the name of the property that holds the values of the HTTP header k.
 func HeaderProperty(k string) string { return predicate.HeaderProperty(k) }
 

@@ -1,6 +1,9 @@
-// Package predicate compiles and evaluates the when column of a route: a condition on the
-// properties of a message.
+// Package predicate compiles and evaluates the columns when and selector of a route: conditions on
+// the properties of a message.
 //
-// Read Compile first. It parses the text into a tree and flattens the tree into steps, which Match
-// runs. To add a test such as Method, add it to testsByName and testNames, and to test.eval.
+// Read CompileBoth first. Each language has a parser (when.go, selector.go) that makes the same kind
+// of tree. The tree is flattened into steps, which Match runs. Index finds the predicates of a long
+// list that hold without running them all.
+//
+// To add a test such as Method, add it to testsByName and testNames, and to test.eval.
 package predicate

@@ -7,11 +7,18 @@ import (
 	"strings"
 )
 
-// test is one compiled call, such as Path("/a").
+// test is one compiled call, such as Path("/a"), or one comparison of a selector.
 type test struct {
-	kind  testKind
-	any   bool   // {}: any value
-	key   string // the property that it reads
+	kind testKind
+	any  bool // {}: any value
+
+	// negated is set under an odd number of negations. There an unknown result counts as holding, so
+	// that the negation does not. This reduces three-valued logic to two-way steps.
+	negated bool
+
+	key       string     // the property that it reads
+	condition *condition // set for the tests of a selector
+
 	path  pathPattern
 	value string
 	list  []string // Method
@@ -27,6 +34,12 @@ const (
 	testType
 	testMethod
 	testPath
+
+	// The tests of a selector follow.
+	testIn // also a property that equals a literal
+	testLike
+	testNull
+	testCompare
 )
 
 // testsByName gives each test's number of arguments (-1 is any) and its constructor. On an error,
@@ -84,6 +97,14 @@ var (
 	valueUnescape = strings.NewReplacer(`\\`, `\`, `\n`, "\n")
 )
 
+// unescapeValue returns one of the values that JoinValues has joined.
+func unescapeValue(v string) string {
+	if strings.IndexByte(v, '\\') < 0 {
+		return v
+	}
+	return valueUnescape.Replace(v)
+}
+
 // compare makes t a comparison of a property with a value or a {regex}.
 func (t *test) compare(kind testKind, name, key, value string) (at int, err error) {
 	if name == "" {
@@ -119,6 +140,10 @@ func (t *test) captures() bool {
 
 // eval reports whether the test holds.
 func (t *test) eval(property func(string) (string, bool)) bool {
+	if t.condition != nil {
+		result := t.truth(property)
+		return result == isTrue || result == isUnknown && t.negated
+	}
 	if t.kind == testAll {
 		return true
 	}
@@ -155,10 +180,7 @@ func (t *test) matchValue(v string) bool {
 func (t *test) matchAnyValue(text string) bool {
 	for {
 		v, rest, more := strings.Cut(text, "\n")
-		if strings.IndexByte(v, '\\') >= 0 {
-			v = valueUnescape.Replace(v)
-		}
-		if t.matchValue(v) {
+		if t.matchValue(unescapeValue(v)) {
 			return true
 		}
 		if !more {

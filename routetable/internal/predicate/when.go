@@ -40,23 +40,43 @@ const (
 // Compile parses a predicate, whose grammar is at routetable.CompileWhen. The error is a
 // *refusal.Error.
 func Compile(text string) (*When, error) {
-	if len(text) > maxWhenBytes {
-		return nil, &refusal.Error{What: "the predicate is longer than 16 KiB", Where: "when"}
+	tree, captures, err := parseWhen(text)
+	if err != nil {
+		return nil, err
 	}
-	p := &parser{text: text}
-	w := &When{text: text}
+	return newWhen(text, tree, captures), nil
+}
+
+// CompileBoth compiles a predicate that holds when both when and selector do. An empty when and a
+// blank selector always hold. The error is a *refusal.Error.
+func CompileBoth(when, selector string) (*When, error) {
+	tree, captures, err := &expr{kind: 'p'}, false, error(nil)
+	if when != "" {
+		if tree, captures, err = parseWhen(when); err != nil {
+			return nil, err
+		}
+	}
+	if strings.TrimSpace(selector) == "" {
+		return newWhen(when, tree, captures), nil
+	}
+	selected, err := parseSelector(selector)
+	if err != nil {
+		return nil, err
+	}
+	if when == "" {
+		return newWhen(selector, selected, false), nil
+	}
+	both := &expr{kind: '&', operands: []*expr{tree, selected}}
+	return newWhen("("+when+") AND ("+selector+")", both, captures), nil
+}
+
+// newWhen flattens a tree into steps.
+func newWhen(text string, tree *expr, captures bool) *When {
+	w := &When{text: text, root: tree, captures: captures, isConjunction: tree.isConjunction()}
 	w.code = w.first[:0]
-	tree := p.or(0)
-	if p.err == nil && p.skipSpace() < len(text) {
-		p.fail("expected && or || or the end")
-	}
-	if p.err != nil {
-		return nil, p.err
-	}
-	tree.emit(w, stepTrue, stepFalse)
+	tree.emit(w, false, stepTrue, stepFalse)
 	w.reverse()
-	w.root, w.captures, w.isConjunction = tree, p.captures, tree.isConjunction()
-	return w, nil
+	return w
 }
 
 // Match evaluates the predicate. property returns the text of a property by name.
@@ -82,21 +102,22 @@ type expr struct {
 }
 
 // emit appends the steps of n, last first, and returns the index of its first step. Indices count from the end until reverse.
-func (n *expr) emit(w *When, yes, no int32) int32 {
+func (n *expr) emit(w *When, negated bool, yes, no int32) int32 {
 	switch n.kind {
 	case 'p':
+		n.test.negated = negated
 		w.code = append(w.code, step{yes, no, n.test})
 		return int32(len(w.code) - 1)
 	case '!':
-		return n.operands[0].emit(w, no, yes)
+		return n.operands[0].emit(w, !negated, no, yes)
 	}
 	next := int32(0)
 	for i := len(n.operands) - 1; i >= 0; i-- {
 		if n.kind == '&' {
-			next = n.operands[i].emit(w, yes, no)
+			next = n.operands[i].emit(w, negated, yes, no)
 			yes = next
 		} else {
-			next = n.operands[i].emit(w, yes, no)
+			next = n.operands[i].emit(w, negated, yes, no)
 			no = next
 		}
 	}
@@ -125,6 +146,19 @@ type parser struct {
 	at       int
 	err      error
 	captures bool // a test captures something
+}
+
+// parseWhen returns the tree of a when predicate, and whether a test of it captures something.
+func parseWhen(text string) (tree *expr, captures bool, err error) {
+	if len(text) > maxWhenBytes {
+		return nil, false, &refusal.Error{What: "the predicate is longer than 16 KiB", Where: "when"}
+	}
+	p := &parser{text: text}
+	tree = p.or(0)
+	if p.err == nil && p.skipSpace() < len(text) {
+		p.fail("expected && or || or the end")
+	}
+	return tree, p.captures, p.err
 }
 
 func (p *parser) fail(what string) {

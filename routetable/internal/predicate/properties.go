@@ -1,0 +1,85 @@
+package predicate
+
+import (
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// TypedProperty implements routetable.TypedProperty.
+func TypedProperty(name string) string { return wire.TypedPrefix + name }
+
+// readValue returns the property whose typed name is key.
+func readValue(property func(string) (string, bool), key string) value {
+	if encoded, ok := property(key); ok {
+		return wire.ParseScalar(encoded)
+	}
+	if text, ok := property(key[len(wire.TypedPrefix):]); ok {
+		return textValue(text)
+	}
+	return value{}
+}
+
+// PropertiesOf implements routetable.PropertiesOf.
+func PropertiesOf(values map[string]any) func(string) (string, bool) {
+	texts, typed := make(map[string]string, len(values)), make(map[string]string, len(values))
+	for name, v := range values {
+		encoded := encode(v)
+		text, ok := wire.AppendText(nil, encoded)
+		if ok {
+			texts[name] = string(text)
+		}
+		if ok && wire.ParseScalar(string(encoded)).Kind == wire.ScalarOther { // a uuid or a char
+			encoded = encode(text)
+		}
+		if v != nil {
+			typed[name] = string(encoded)
+		}
+	}
+	return func(name string) (string, bool) {
+		name, isTyped := strings.CutPrefix(name, wire.TypedPrefix)
+		if !isTyped {
+			text, ok := texts[name]
+			return text, ok
+		}
+		if encoded, ok := typed[name]; ok {
+			return encoded, true
+		}
+		field, absent, isHeader := wire.JMSHeader(name)
+		if !isHeader {
+			return wire.EncodedNull, true
+		}
+		if encoded, ok := typed[field]; ok && field != "" {
+			return encoded, true
+		}
+		return absent, true
+	}
+}
+
+// encode returns the AMQP encoding of a Go value. A value that has none becomes an empty list, which
+// is present and equals nothing.
+func encode(v any) []byte {
+	if t, ok := v.(time.Time); ok {
+		v = wire.TimestampOf(t)
+	}
+	if encoded, err := wire.AppendValue(nil, v); err == nil {
+		return encoded
+	}
+	switch r := reflect.ValueOf(v); {
+	case r.Kind() == reflect.String:
+		return encode([]byte(r.String())) // It need not be UTF-8.
+	case r.Kind() == reflect.Bool:
+		return encode(r.Bool())
+	case r.CanInt():
+		return encode(r.Int())
+	case r.CanUint():
+		return encode(r.Uint())
+	case r.CanFloat():
+		return encode(r.Float())
+	case r.Kind() == reflect.Array && r.CanConvert(reflect.TypeFor[wire.UUID]()):
+		return encode(r.Convert(reflect.TypeFor[wire.UUID]()).Interface())
+	}
+	return encode(wire.List{})
+}
