@@ -16,8 +16,24 @@ type Index struct {
 // table holds the predicates that are filed under the values of one property.
 type table struct {
 	source
-	buckets valueMap[[]candidate]
+	buckets valueMap[*bucket]
 }
+
+// bucket holds the predicates that are filed under one value. If many of them need further tests, as
+// in a grid of regions and kinds, finer indexes those by their other properties.
+type bucket struct {
+	candidates []candidate
+	finer      *Index
+	first      [1]candidate // the storage of a single candidate
+}
+
+// A predicate that is filed under n values is indexed again n times at each level. These limits keep
+// the size of an index in proportion to that of its predicates.
+const (
+	maxUnrefined = 8 // candidates of a bucket that are evaluated one by one
+	maxRefiled   = 4 // values under which a predicate may be filed, to be indexed again
+	maxLevels    = 3
+)
 
 // source is a property and the way in which it is read: testIn, testProperty or testValues.
 type source struct {
@@ -28,6 +44,7 @@ type source struct {
 // candidate is a predicate that may hold.
 type candidate struct {
 	position int32
+	refile   bool  // a finer index may take it
 	check    *When // nil if the predicate is known to hold
 }
 
@@ -37,51 +54,150 @@ type equality struct {
 	value value
 }
 
-// guard is a list of equalities of which one holds whenever a predicate does.
-type guard struct {
-	equalities []equality // nil if the predicate has no guard
-	cost       int        // how often the predicates of the index name these equalities
-	sufficient bool       // the predicate holds whenever one of them does
-}
-
 // NewIndex indexes a list of predicates. A nil predicate always holds.
 func NewIndex(list []*When) *Index {
-	uses := map[equality]int{}
-	for _, w := range list {
-		for i := 0; w != nil && i < len(w.code); i++ {
-			for _, e := range w.code[i].equalities() {
-				uses[e]++
-			}
-		}
-	}
-	x, tables := &Index{}, map[source]int{}
+	candidates := make([]candidate, len(list))
 	for i, w := range list {
-		c, g := candidate{int32(i), w}, guard{}
-		if w != nil {
-			g = w.root.guard(false, uses)
-		}
-		if g.equalities == nil {
-			x.rest = append(x.rest, c)
-		} else if g.sufficient {
+		candidates[i] = candidate{position: int32(i), check: w}
+	}
+	return (&indexer{candidates: candidates}).build()
+}
+
+// indexer builds one level of an index.
+type indexer struct {
+	candidates []candidate
+	above      []source         // the properties of the levels above, which select nothing further
+	uses       map[equality]int // how many candidates name each equality; counted when first needed
+	stack      []equality       // the guards that are being compared
+}
+
+func (b *indexer) build() *Index {
+	x, tables := &Index{}, map[source]int{}
+	crowded := map[*bucket]source{}
+	for _, c := range b.candidates {
+		b.stack = b.stack[:0]
+		if c.check != nil && b.pushGuard(c.check.root, false) {
 			c.check = nil
 		}
-		for _, e := range g.equalities {
+		if len(b.stack) == 0 {
+			x.rest = append(x.rest, c)
+		}
+		c.refile = c.check != nil && len(b.stack) <= maxRefiled && len(b.above)+1 < maxLevels
+		for _, e := range b.stack {
 			at, ok := tables[e.source]
 			if !ok {
 				at, tables[e.source] = len(x.tables), len(x.tables)
 				x.tables = append(x.tables, table{source: e.source})
 			}
-			buckets := &x.tables[at].buckets
-			if bucket := buckets.get(e.value); len(bucket) == 0 || bucket[len(bucket)-1] != c {
-				buckets.put(e.value, append(bucket, c))
+			if filed := x.tables[at].file(e.value, c); len(filed.candidates) == maxUnrefined+1 {
+				crowded[filed] = e.source
 			}
 		}
+	}
+	for filed, from := range crowded {
+		filed.refine(append(slices.Clip(b.above), from))
 	}
 	return x
 }
 
-// equalities returns the equalities of which one holds exactly when t does, or nil.
-func (t *test) equalities() (list []equality) {
+// file adds a candidate to the bucket of a value, unless it has just been added.
+func (t *table) file(v value, c candidate) *bucket {
+	b := t.buckets.get(v)
+	if b == nil {
+		b = &bucket{}
+		b.candidates = b.first[:0]
+		t.buckets.put(v, b)
+	}
+	if n := len(b.candidates); n == 0 || b.candidates[n-1] != c {
+		b.candidates = append(b.candidates, c)
+	}
+	return b
+}
+
+// refine moves candidates to a finer index.
+func (b *bucket) refine(above []source) {
+	finer, kept := indexer{above: above}, []candidate(nil)
+	for _, c := range b.candidates {
+		if c.refile {
+			finer.candidates = append(finer.candidates, c)
+		} else {
+			kept = append(kept, c)
+		}
+	}
+	if len(finer.candidates) > maxUnrefined {
+		b.candidates, b.finer = kept, finer.build()
+	}
+}
+
+// pushGuard pushes the guard of n, or of its negation, on the stack. A guard is a list of equalities of
+// which one holds whenever n does; nothing is pushed if n has none. sufficient says that n also holds
+// whenever one of them does.
+func (b *indexer) pushGuard(n *expr, negated bool) (sufficient bool) {
+	start := len(b.stack)
+	switch {
+	case n.kind == 'p':
+		if !negated && !slices.Contains(b.above, source{n.test.kind, n.test.key}) {
+			b.stack = n.test.appendEqualities(b.stack)
+		}
+		return len(b.stack) > start
+	case len(n.operands) == 1:
+		return b.pushGuard(n.operands[0], negated != (n.kind == '!'))
+	case (n.kind == '&') != negated:
+		b.pushCheapest(n.operands, negated)
+		return false
+	}
+	sufficient = true
+	for _, operand := range n.operands {
+		at := len(b.stack)
+		if sufficient = b.pushGuard(operand, negated) && sufficient; len(b.stack) == at {
+			b.stack = b.stack[:start]
+			return false
+		}
+	}
+	return sufficient
+}
+
+// pushCheapest pushes the guard of the conjunct that the fewest candidates share.
+func (b *indexer) pushCheapest(conjuncts []*expr, negated bool) {
+	start, least := len(b.stack), 0
+	for _, n := range conjuncts {
+		at := len(b.stack)
+		if b.pushGuard(n, negated); at == start || at == len(b.stack) {
+			continue
+		}
+		if least == 0 {
+			least = b.cost(b.stack[start:at])
+		}
+		if cost := b.cost(b.stack[at:]); cost < least {
+			b.stack, least = slices.Delete(b.stack, start, at), cost
+		} else {
+			b.stack = b.stack[:at]
+		}
+	}
+}
+
+// cost returns how often the candidates name the equalities of a guard.
+func (b *indexer) cost(guard []equality) (sum int) {
+	if b.uses == nil {
+		b.uses = make(map[equality]int, len(b.candidates))
+		var named []equality
+		for _, c := range b.candidates {
+			for i := 0; c.check != nil && i < len(c.check.code); i++ {
+				named = c.check.code[i].appendEqualities(named[:0])
+				for _, e := range named {
+					b.uses[e]++
+				}
+			}
+		}
+	}
+	for _, e := range guard {
+		sum += b.uses[e]
+	}
+	return sum
+}
+
+// appendEqualities appends the equalities of which one holds exactly when t does, if there are such.
+func (t *test) appendEqualities(list []equality) []equality {
 	switch from := (source{t.kind, t.key}); {
 	case t.kind == testIn:
 		for _, literal := range t.condition.literals {
@@ -93,47 +209,11 @@ func (t *test) equalities() (list []equality) {
 	return list
 }
 
-// guard returns the guard of n, or of its negation. Among conjuncts it chooses the one whose
-// equalities the fewest other predicates share.
-func (n *expr) guard(negated bool, uses map[equality]int) (g guard) {
-	switch {
-	case n.kind == 'p':
-		if !negated {
-			g.equalities, g.sufficient = n.test.equalities(), true
-		}
-		for _, e := range g.equalities {
-			g.cost += uses[e]
-		}
-	case n.kind == '!':
-		return n.operands[0].guard(!negated, uses)
-	case (n.kind == '&') != negated:
-		for _, operand := range n.operands {
-			if one := operand.guard(negated, uses); one.equalities != nil && (g.equalities == nil || one.cost < g.cost) {
-				g = one
-			}
-		}
-		g.sufficient = g.sufficient && len(n.operands) == 1
-	default:
-		g.sufficient = true
-		for _, operand := range n.operands {
-			one := operand.guard(negated, uses)
-			if one.equalities == nil {
-				return guard{}
-			}
-			g = guard{append(g.equalities, one.equalities...), g.cost + one.cost, g.sufficient && one.sufficient}
-		}
-	}
-	return g
-}
-
 // Append appends the positions of the predicates that hold, in ascending order. It allocates nothing
-// while dst has capacity.
+// while dst has capacity, and is safe for concurrent use.
 func (x *Index) Append(dst []int32, property func(string) (string, bool)) []int32 {
 	start := len(dst)
-	for i := range x.tables {
-		dst = x.tables[i].append(dst, property)
-	}
-	dst = appendHolding(dst, x.rest, property)
+	dst = x.collect(dst, property)
 	if found := dst[start:]; len(found) > 1 {
 		slices.Sort(found)
 		dst = dst[:start+len(slices.Compact(found))]
@@ -141,21 +221,37 @@ func (x *Index) Append(dst []int32, property func(string) (string, bool)) []int3
 	return dst
 }
 
-func (t *table) append(dst []int32, property func(string) (string, bool)) []int32 {
-	if t.kind == testIn {
-		return appendHolding(dst, t.buckets.get(readValue(property, t.key)), property)
+// collect is Append in any order. A predicate that is filed under several properties may be repeated.
+func (x *Index) collect(dst []int32, property func(string) (string, bool)) []int32 {
+	for i := range x.tables {
+		t := &x.tables[i]
+		if t.kind == testIn {
+			dst = t.buckets.get(readValue(property, t.key)).collect(dst, property)
+		} else if text, ok := property(t.key); ok && t.kind == testProperty {
+			dst = t.buckets.texts[text].collect(dst, property)
+		} else if ok {
+			dst = t.collectValues(dst, text, property)
+		}
 	}
-	text, ok := property(t.key)
-	if !ok {
-		return dst
-	}
-	if t.kind == testProperty {
-		return appendHolding(dst, t.buckets.texts[text], property)
-	}
+	return appendHolding(dst, x.rest, property)
+}
+
+// collectValues collects the bucket of each of the values that JoinValues has joined in text.
+func (t *table) collectValues(dst []int32, text string, property func(string) (string, bool)) []int32 {
 	for v := range strings.SplitSeq(text, "\n") {
-		dst = appendHolding(dst, t.buckets.texts[unescapeValue(v)], property)
+		dst = t.buckets.texts[unescapeValue(v)].collect(dst, property)
 	}
 	return dst
+}
+
+func (b *bucket) collect(dst []int32, property func(string) (string, bool)) []int32 {
+	if b == nil {
+		return dst
+	}
+	if b.finer != nil {
+		dst = b.finer.collect(dst, property)
+	}
+	return appendHolding(dst, b.candidates, property)
 }
 
 func appendHolding(dst []int32, candidates []candidate, property func(string) (string, bool)) []int32 {

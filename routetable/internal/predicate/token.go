@@ -203,6 +203,7 @@ var (
 	javaInteger = regexp.MustCompile(`^(` + digits + `|0x` + hexDigits + `|0b[01]([01_]*[01])?)l?$`)
 	javaFloat   = regexp.MustCompile(`^((` + digits + `(\.(` + digits + `)?)?|\.` + digits + `)(e[+-]?` + digits + `)?` +
 		`|0x(` + hexDigits + `\.?|(` + hexDigits + `)?\.` + hexDigits + `)p[+-]?` + digits + `)[fd]?$`)
+	javaZero = regexp.MustCompile(`^(0x[0.]+p|[0.]+([efd]|$))`)
 )
 
 // parseNumber converts a literal in lower case. A decimal integer without L may be as large as a ulong.
@@ -223,10 +224,14 @@ func parseNumber(text string, afterMinus bool) (value, error) {
 		return integerValue(false, n), nil
 	case !javaFloat.MatchString(text):
 		return value{}, strconv.ErrSyntax
-	case strings.HasSuffix(plain, "f"):
-		f, err := strconv.ParseFloat(plain[:len(plain)-1], 32)
-		return floatValue(wire.ScalarFloat, f), err
 	}
-	f, err := strconv.ParseFloat(strings.TrimSuffix(plain, "d"), 64)
-	return floatValue(wire.ScalarDouble, f), err
+	kind, size := wire.ScalarDouble, 64
+	if strings.HasSuffix(plain, "f") {
+		kind, size = wire.ScalarFloat, 32
+	}
+	f, err := strconv.ParseFloat(strings.TrimRight(plain, "fd"), size)
+	if err == nil && f == 0 && !javaZero.MatchString(plain) {
+		err = strconv.ErrRange
+	}
+	return floatValue(kind, f), err
 }
