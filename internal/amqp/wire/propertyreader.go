@@ -4,7 +4,6 @@ import (
 	"hash/maphash"
 	"math/bits"
 	"slices"
-	"strings"
 	"unsafe"
 )
 
@@ -89,22 +88,18 @@ func (r *PropertyReader) Get(name string) (value string, ok bool) {
 		_ = ScanHead(r.payload, &s) // What lies before a fault is still located.
 		r.locate(&s)
 	}
-	if name, typed := strings.CutPrefix(name, TypedPrefix); typed {
-		return r.typed(name), true
+	if name != "" && name[0] == TypedPrefix[0] {
+		if name = name[1:]; len(name) > 3 && name[:3] == "JMS" {
+			if field, absent, ok := JMSHeader(name); ok {
+				return r.jmsHeader(name, field, absent), true
+			}
+		}
+		return r.encoded(r.application(name), EncodedNull), true
 	}
 	if value, ok = r.text(r.application(name)); ok {
 		return value, true
 	}
 	return r.text(r.standardField(name))
-}
-
-func (r *PropertyReader) typed(name string) string {
-	if strings.HasPrefix(name, "JMS") {
-		if field, absent, ok := JMSHeader(name); ok {
-			return r.jmsHeader(name, field, absent)
-		}
-	}
-	return r.encoded(r.application(name), EncodedNull)
 }
 
 func (r *PropertyReader) jmsHeader(name, field, absent string) string {
@@ -221,55 +216,85 @@ func (r *PropertyReader) key(p *property) string { return view(r.payload[p.key.S
 // open reads the head of the application properties.
 func (r *PropertyReader) open() {
 	r.opened, r.entries, r.slots, r.searches, r.unread = true, r.entries[:0], r.slots[:0], 0, 0
-	if code, i, bad := descriptor(r.payload, r.afterHead); bad == "" && code == CodeApplicationProperties {
-		first, count, end, _ := mapHead(r.payload, i)
+	b, i := r.payload, r.afterHead
+	if i+6 <= len(b) && string(b[i:i+4]) == shortApplicationProperties {
+		size, count := int(b[i+4]), int(b[i+5])
+		if end := i + 5 + size; end <= len(b) && count < size && count%2 == 0 {
+			r.next, r.end, r.unread = i+6, end, count/2
+		}
+	} else if code, i, bad := descriptor(b, i); bad == "" && code == CodeApplicationProperties {
+		first, count, end, _ := mapHead(b, i)
 		r.next, r.end, r.unread = first, end, count/2
 	}
 }
 
+// shortApplicationProperties begins the section in its usual form: a small descriptor and a map8.
+const shortApplicationProperties = "\x00\x53\x74\xc1"
+
 // scanTo adds entries until it has added one of the name, which it returns. It returns nil at the end.
 func (r *PropertyReader) scanTo(name string) *property {
-	if r.unread == 0 {
-		return nil
-	}
-	b := r.payload[:r.end]
-	for i, unread := r.next, r.unread; unread > 0; unread-- {
-		key, at, named := shortText(b, i)
-		bad := ""
-		if !named {
-			if key, at, named = text(b, i); !named {
-				if at, bad = skip(b, i); bad != "" {
-					break
-				}
+	for r.unread > 0 {
+		if r.addShort(len(name)) || r.unread > 0 && r.addAny() {
+			if p := &r.entries[len(r.entries)-1]; r.key(p) == name {
+				return p
 			}
 		}
-		var short bool
-		if _, i, short = shortText(b, at); !short {
-			if i, bad = skip(b, at); bad != "" {
-				break
-			}
-		}
-		if !named {
-			continue
-		}
-		r.entries = append(r.entries, property{key: span(at-len(key), at), value: span(at, i)})
-		if string(key) == name {
-			r.next, r.unread = i, unread-1
-			return &r.entries[len(r.entries)-1]
-		}
 	}
-	r.unread = 0
 	return nil
 }
 
-// shortText is text for a string of the 8-bit form, which most keys and values are. It is inlined.
-func shortText(b []byte, i int) (v []byte, next int, ok bool) {
-	if i+1 < len(b) && b[i] == fmtStr8 {
-		if next = i + 2 + int(b[i+1]); next <= len(b) {
-			return b[i+2 : next], next, true
+// addShort adds entries of the usual form while entries has capacity. It stops behind a key of the given
+// size, and reports whether it did. Its loop makes no call, so its state stays in registers.
+func (r *PropertyReader) addShort(keySize int) (found bool) {
+	b, i, n := r.payload[:r.end], r.next, len(r.entries)
+	entries := r.entries[:min(cap(r.entries), n+r.unread)]
+	for ; !found && n < len(entries) && i+1 < len(b) && b[i] == fmtStr8; n++ {
+		at := i + 2 + int(b[i+1])
+		if at >= len(b) {
+			break
 		}
+		next := at + int(shortSizes[b[at]])
+		if b[at] == fmtStr8 && at+1 < len(b) {
+			next = at + 2 + int(b[at+1])
+		}
+		if next == at || next > len(b) {
+			break
+		}
+		entries[n] = property{key: span(i+2, at), value: span(at, next)}
+		found, i = at-i-2 == keySize, next
 	}
-	return nil, i, false
+	r.next, r.unread, r.entries = i, r.unread-(n-len(r.entries)), r.entries[:n]
+	return found
+}
+
+// shortSizes gives the size of an encoded value by its format code, for the common codes of fixed width.
+var shortSizes = [256]uint8{
+	fmtNull: 1, fmtTrue: 1, fmtFalse: 1, fmtUint0: 1, fmtUlong0: 1,
+	fmtUbyte: 2, fmtByte: 2, fmtSmallUint: 2, fmtSmallUlong: 2, fmtSmallInt: 2, fmtSmallLong: 2, fmtBool: 2,
+	fmtUshort: 3, fmtShort: 3, fmtUint: 5, fmtInt: 5, fmtFloat: 5,
+	fmtUlong: 9, fmtLong: 9, fmtDouble: 9, fmtTimestamp: 9, fmtUUID: 17,
+}
+
+// addAny reads one entry of any form, and reports whether it added it. It passes over an entry whose
+// key is no text, and ends the scan at a malformed one.
+func (r *PropertyReader) addAny() bool {
+	b := r.payload[:r.end]
+	key, at, named := text(b, r.next)
+	bad := ""
+	if !named {
+		at, bad = skip(b, r.next)
+	}
+	if bad == "" {
+		r.next, bad = skip(b, at)
+	}
+	if r.unread--; bad != "" {
+		r.unread = 0
+		return false
+	}
+	if named {
+		r.entries = append(r.entries, property{key: span(at-len(key), at), value: span(at, r.next)})
+	}
+	return named
 }
 
 // hashed is application for a message with many properties, of which many are asked for.

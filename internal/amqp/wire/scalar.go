@@ -38,6 +38,9 @@ func ParseScalar(encoded string) Scalar {
 		return Scalar{Kind: ScalarOther}
 	}
 	code, rest := encoded[0], encoded[1:]
+	if code == fmtStr8 && rest != "" && int(rest[0]) == len(rest)-1 {
+		return Scalar{Kind: ScalarText, Text: rest[1:]}
+	}
 	width := minWidth(code)
 	if len(rest) < width || width > 8 {
 		return Scalar{Kind: ScalarOther}

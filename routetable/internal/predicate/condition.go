@@ -1,10 +1,14 @@
 package predicate
 
-import "github.com/fingerpost/fingerpost/internal/amqp/wire"
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
 
 // condition is what a test of a selector needs besides its kind and its key.
 type condition struct {
-	literals []value         // testIn: the property must equal one of these
+	literals []value         // testIn: the property must equal one of these, which are canonical
 	set      *valueMap[bool] // testIn: the literals, if they are many
 	like     *likePattern    // testLike
 
@@ -92,12 +96,7 @@ func (t *test) truth(property func(string) (string, bool)) truth {
 	case t.kind == testLike:
 		return truthOf(v.Kind == wire.ScalarText && c.like.match(v.Text))
 	case c.set != nil:
-		return truthOf(c.set.get(v))
+		return truthOf(c.set.get(canonical(v)))
 	}
-	for _, literal := range c.literals {
-		if compare(v, equals, literal) == isTrue {
-			return isTrue
-		}
-	}
-	return isFalse
+	return truthOf(slices.Contains(c.literals, canonical(v)))
 }

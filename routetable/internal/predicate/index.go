@@ -201,7 +201,7 @@ func (t *test) appendEqualities(list []equality) []equality {
 	switch from := (source{t.kind, t.key}); {
 	case t.kind == testIn:
 		for _, literal := range t.condition.literals {
-			list = append(list, equality{from, canonical(literal)})
+			list = append(list, equality{from, literal})
 		}
 	case (t.kind == testProperty || t.kind == testValues) && t.re == nil:
 		list = append(list, equality{from, textValue(t.value)})
@@ -209,8 +209,8 @@ func (t *test) appendEqualities(list []equality) []equality {
 	return list
 }
 
-// Append appends the positions of the predicates that hold, in ascending order. It allocates nothing
-// while dst has capacity, and is safe for concurrent use.
+// Append appends the positions of the predicates that hold, in ascending order. It is safe for
+// concurrent use. It allocates only to grow dst, or to unescape a value of a Header or a Query.
 func (x *Index) Append(dst []int32, property func(string) (string, bool)) []int32 {
 	start := len(dst)
 	dst = x.collect(dst, property)
@@ -226,7 +226,7 @@ func (x *Index) collect(dst []int32, property func(string) (string, bool)) []int
 	for i := range x.tables {
 		t := &x.tables[i]
 		if t.kind == testIn {
-			dst = t.buckets.get(readValue(property, t.key)).collect(dst, property)
+			dst = t.buckets.get(canonical(readValue(property, t.key))).collect(dst, property)
 		} else if text, ok := property(t.key); ok && t.kind == testProperty {
 			dst = t.buckets.texts[text].collect(dst, property)
 		} else if ok {

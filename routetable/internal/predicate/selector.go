@@ -290,7 +290,7 @@ func inTest(key string, literals []value) *expr {
 		c.set = &valueMap[bool]{}
 	}
 	for i := range literals {
-		if literals[i] = literalFor(key, literals[i]); c.set != nil {
+		if literals[i] = canonical(literalFor(key, literals[i])); c.set != nil {
 			c.set.put(literals[i], true)
 		}
 	}

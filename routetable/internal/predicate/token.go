@@ -216,7 +216,7 @@ func parseNumber(text string, afterMinus bool) (value, error) {
 		switch {
 		case err != nil:
 			return value{}, err
-		case plain[0] == '0': // The other bases are two's complement.
+		case plain[0] == '0': // Hexadecimal, octal and binary literals are two's complement.
 			return wire.IntegerScalar(int64(n)), nil
 		case isLong && (n > 1<<63 || n == 1<<63 && !afterMinus):
 			return value{}, strconv.ErrRange

@@ -64,6 +64,10 @@ func canonical(v value) value {
 	if v.Kind < wire.ScalarFloat {
 		return v
 	}
+	return canonicalFloat(v)
+}
+
+func canonicalFloat(v value) value {
 	if f := toFloat(v); f == math.Trunc(f) && math.Abs(f) < 1<<64 {
 		return integerValue(f < 0, uint64(math.Abs(f)))
 	}
@@ -174,37 +178,37 @@ func calculateIntegers(a value, operator byte, b value) (v value, fits bool) {
 	return integerValue(b.Negative, b.Bits-a.Bits), true
 }
 
-// valueMap is a map whose keys are compared as by the operator =. No key may be NULL or NaN.
+// valueMap is a map whose keys are canonical values. The common kinds have maps with faster keys.
 type valueMap[T any] struct {
-	texts  map[string]T
-	others map[[2]uint64]T
-}
-
-func otherKey(v value) [2]uint64 {
-	v = canonical(v)
-	if v.Negative {
-		return [2]uint64{v.Bits, math.MaxUint64}
-	}
-	return [2]uint64{v.Bits, uint64(v.Kind)}
+	texts    map[string]T
+	naturals map[uint64]T
+	others   map[value]T
 }
 
 func (m *valueMap[T]) get(key value) T {
-	if key.Kind == wire.ScalarText {
+	switch {
+	case key.Kind == wire.ScalarText:
 		return m.texts[key.Text]
+	case key.Kind == wire.ScalarInteger && !key.Negative:
+		return m.naturals[key.Bits]
 	}
-	return m.others[otherKey(key)]
+	return m.others[key]
 }
 
 func (m *valueMap[T]) put(key value, element T) {
-	if key.Kind == wire.ScalarText {
-		if m.texts == nil {
-			m.texts = map[string]T{}
-		}
-		m.texts[key.Text] = element
-		return
+	switch {
+	case key.Kind == wire.ScalarText:
+		put(&m.texts, key.Text, element)
+	case key.Kind == wire.ScalarInteger && !key.Negative:
+		put(&m.naturals, key.Bits, element)
+	default:
+		put(&m.others, key, element)
 	}
-	if m.others == nil {
-		m.others = map[[2]uint64]T{}
+}
+
+func put[K comparable, T any](m *map[K]T, key K, element T) {
+	if *m == nil {
+		*m = map[K]T{}
 	}
-	m.others[otherKey(key)] = element
+	(*m)[key] = element
 }
