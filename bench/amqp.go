@@ -9,10 +9,14 @@ import (
 	"github.com/fingerpost/fingerpost/internal/load"
 )
 
-// measureAMQP reports the standard workloads of the load generator.
-func measureAMQP(s settings) (figures []figure) {
+// workloads returns a suite that reports some groups of the load generator's standard workloads.
+func workloads(groups ...string) func(settings) []figure {
+	return func(s settings) []figure { return measureWorkloads(s, groups) }
+}
+
+func measureWorkloads(s settings, groups []string) (figures []figure) {
 	suite := load.Suite{
-		Program: s.router(), RelayCommand: []string{os.Args[0], "part-bytes"},
+		Only: groups, Program: s.router(), RelayCommand: []string{os.Args[0], "part-bytes"},
 		Count: s.count, IdleCount: s.memoryRounds(), Duration: s.turn,
 		Rows: s.rows, Connections: s.connections, Links: s.links,
 	}

@@ -37,7 +37,11 @@ type suite struct {
 
 // suites are listed in the order of docs/speed.md, which has one table for each.
 var suites = []suite{
-	{"amqp", measureAMQP},
+	{"amqp", workloads("literal", "idle")},
+	{"predicates", workloads("predicates")},
+	{"wildcards", workloads("wildcards")},
+	{"transports", workloads("transports")},
+	{"clients", measureClients},
 	{"release", measureRelease},
 	{"relay", measureRelay},
 	{"events", measureEvents},

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/load"
@@ -102,13 +101,7 @@ func digits(v float64) string {
 }
 
 // thousands formats n as in 1,000,000.
-func thousands(n int) string {
-	s := strconv.Itoa(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func thousands(n int) string { return load.Thousands(n) }
 
 // machine describes the hardware and the toolchain.
 func machine() string {

@@ -23,6 +23,7 @@ type benchOptions struct {
 	self, relay, goals bool
 	rows, count        int
 	connections, links int
+	workloads          []string
 }
 
 // defaultGoals are the sizes of the product's table where the flags do not say others.
@@ -51,6 +52,15 @@ func benchCommand(r *run) *cobra.Command {
 		Short: "measure the throughput, latency and CPU use of a router or any AMQP 1.0 peer",
 		Args:  arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
+			if c.Flags().Changed("workload") {
+				if len(o.workloads) == 0 {
+					return usage("--workload: give a name, such as when or wildcards")
+				}
+				if c.Flags().Changed("url") || o.PID != 0 {
+					return usage("--workload: the routers are started here: leave --url and --pid out")
+				}
+				o.goals = true
+			}
 			if o.goals {
 				o.defaultGoals(c)
 			}
@@ -85,6 +95,7 @@ func benchCommand(r *run) *cobra.Command {
 	f.IntVar(&o.connections, "idle-connections", 0, "measure the cost of `N` idle connections instead of traffic")
 	f.IntVar(&o.links, "idle-links", 0, "measure the cost of `N` idle links, on four connections")
 	f.BoolVar(&o.goals, "goals", false, "run the standard workloads, and print a Markdown table of the results and their limits")
+	f.StringSliceVar(&o.workloads, "workload", nil, "like --goals, but run only the workloads or groups with these `NAMES`, separated by commas")
 	f.IntVar(&o.count, "count", 5, "with --goals, how often to run each workload; the median is reported")
 	return c
 }
@@ -259,13 +270,16 @@ func times(x float64) string {
 
 // benchGoals judges the standard workloads and prints each row as soon as it is measured.
 func (r *run) benchGoals(ctx context.Context, o benchOptions) error {
-	program, err := load.FindRouter()
-	if err != nil {
-		return no("--goals: %v", err)
-	}
 	s := load.Suite{
-		Program: program, RelayCommand: o.RelayCommand, Count: o.count, Duration: o.Duration,
+		Only: o.workloads, RelayCommand: o.RelayCommand, Count: o.count, Duration: o.Duration,
 		Rows: o.rows, Connections: o.connections, Links: o.links,
+	}
+	err := s.Check()
+	if err != nil {
+		return usage("--workload: %v", err)
+	}
+	if s.Program, err = load.FindRouter(); err != nil {
+		return no("--goals: %v", err)
 	}
 	isTable := r.output == "table" || r.output == "wide"
 	if isTable {

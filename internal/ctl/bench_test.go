@@ -36,6 +36,9 @@ func TestBenchRefusals(t *testing.T) {
 		{"a size out of range", []string{"bench", "--size", "-1"}, exitUsage, "out of range"},
 		{"no senders", []string{"bench", "--senders", "0", "--duration", "1ms"}, exitUsage, "senders: more than 0"},
 		{"no time", []string{"bench", "--duration", "0"}, exitUsage, "duration: more than 0"},
+		{"an unknown workload", []string{"-o", "table", "bench", "--workload", "when,whence"}, exitUsage, `no workload "whence": choose from settled,`},
+		{"no workload", []string{"bench", "--workload", ""}, exitUsage, "give a name"},
+		{"a workload on a live router", []string{"bench", "--workload", "when"}, exitUsage, "leave --url and --pid out"},
 		{"a process that is not there", []string{"bench", "--pid", "999999999"}, exitNo, "999999999"},
 	} {
 		_, host := startRouter(t)

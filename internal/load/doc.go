@@ -3,5 +3,5 @@
 // client library cannot.
 //
 // Read Run in run.go first, then (*sender).pump and (*receiver).Transfer. The standard workloads
-// and their yardsticks are listed in suite.go.
+// and their yardsticks are listed in workloads.go.
 package load

@@ -2,11 +2,15 @@ package load
 
 import (
 	"fmt"
+	"math"
 	"slices"
 )
 
 // goal is a fixed upper bound, on a value or on its ratio to the yardstick. The zero goal is none.
 type goal struct{ value, ratio float64 }
+
+// unlimited is the goal of a ratio that is reported and always holds.
+var unlimited = goal{ratio: math.Inf(1)}
 
 // Verdict is one row of `routectl bench --goals`.
 type Verdict struct {
@@ -14,7 +18,7 @@ type Verdict struct {
 	Unit   string    `json:"unit"` // µs, ×, B, s
 	Values []float64 `json:"values"`
 	Median float64   `json:"median"`
-	Goal   float64   `json:"goal"` // upper bound
+	Goal   float64   `json:"goal"` // upper bound; 0 is none
 	Beside string    `json:"beside,omitempty"`
 	Held   bool      `json:"held"`
 }
@@ -32,7 +36,10 @@ func (c Comparison) Judge() (Verdict, bool) {
 	}
 	v.Median = Median(v.Values)
 	v.Held = v.Median <= v.Goal
-	return v, v.Goal > 0
+	if c.goal == unlimited {
+		v.Goal = 0
+	}
+	return v, c.goal != goal{}
 }
 
 // MarkdownHead is the header of the table whose rows Markdown returns.
@@ -40,12 +47,15 @@ const MarkdownHead = "| what | value | least – most | goal | verdict |\n|---|-
 
 // Markdown returns v as a table row.
 func (v Verdict) Markdown() string {
-	verdict := "held"
-	if !v.Held {
+	limit, verdict := "≤ "+v.amount(v.Goal), "held"
+	switch {
+	case v.Goal == 0:
+		limit, verdict = "none", "reported"
+	case !v.Held:
 		verdict = "**missed**"
 	}
-	return fmt.Sprintf("| %s | %s | %s – %s | ≤ %s | %s, %s |", v.What, v.amount(v.Median),
-		v.amount(slices.Min(v.Values)), v.amount(slices.Max(v.Values)), v.amount(v.Goal), verdict, v.Beside)
+	return fmt.Sprintf("| %s | %s | %s – %s | %s | %s, %s |", v.What, v.amount(v.Median),
+		v.amount(slices.Min(v.Values)), v.amount(slices.Max(v.Values)), limit, verdict, v.Beside)
 }
 
 func (v Verdict) amount(x float64) string {

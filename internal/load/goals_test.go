@@ -29,6 +29,8 @@ func TestJudge(t *testing.T) {
 			want: "| CPU | 3.00 µs | 2.00 µs – 8.00 µs | ≤ 2.00 µs | **missed**, relay: 4.00 µs |"},
 		"a ratio is taken round by round": {goal: goal{ratio: 1.5}, lost: 2,
 			want: "| CPU, relative to relay | 1.00 × | 0.50 × – 1.50 × | ≤ 1.50 × | held, relay: 4.00 µs, 2 copies lost |"},
+		"an unlimited ratio is reported": {goal: unlimited,
+			want: "| CPU, relative to relay | 1.00 × | 0.50 × – 1.50 × | none | reported, relay: 4.00 µs |"},
 		"a comparison without a goal has no row": {},
 	} {
 		v, ok := Comparison{

@@ -24,14 +24,20 @@ type Options struct {
 	Address   string // the name; of more than one what stands before "/0", "/1", …. Empty: one of its own
 	Anonymous bool   // one link without a target for each sender, and the address in each message
 
+	Routed *Routed // nil: the messages go to the receivers' own addresses
+
 	Rate     float64       // messages a second, of all senders together; 0 is as many as there is room for
 	Warmup   time.Duration // before the measurement, or before idle memory is looked at; 0 is half a second
 	Duration time.Duration // of the measurement; 0 is 5 s
+	Messages uint64        // ends the measurement early, when each sender has sent so many; 0 is no limit
+	Patience time.Duration // how long the end of a run waits for a peer that makes no progress; 0 is 1 s
 	PID      int           // the process to measure; 0 is none
 
 	RelayCommand []string // starts a relay (Relay); empty: none is measured
 
-	relayed bool // behind a relay: senders attach to receivers as they are
+	relayed   bool // behind a relay: senders attach to receivers as they are
+	awaitCopy bool // the measurement lasts until a copy has arrived, within Patience
+	nextPID   int  // a second process, whose CPU time is added; 0 is none
 }
 
 // OptionError says which option cannot be.
@@ -56,6 +62,9 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Warmup == 0 {
 		o.Warmup = 500 * time.Millisecond
 	}
+	if o.Patience == 0 {
+		o.Patience = time.Second
+	}
 	if o.Duration == 0 {
 		o.Duration = 5 * time.Second
 	}
@@ -73,6 +82,8 @@ func (o Options) withDefaults() (Options, error) {
 		return o, optionErrorf("addresses: %d is out of range: 1 to 1000000", o.Addresses)
 	case o.Addresses > 1 && o.Addresses < o.Receivers:
 		return o, optionErrorf("addresses: %d for %d receivers: 1, or at least as many as there are receivers", o.Addresses, o.Receivers)
+	case o.Routed != nil && max(o.Senders, o.Receivers, o.Addresses) > 1:
+		return o, optionErrorf("routed messages have one sender, one receiver and one address")
 	case o.Rate < 0 || o.Rate > 1e9:
 		return o, optionErrorf("rate: 0 to 1000000000 messages a second")
 	case o.Duration < 0 || o.Warmup < 0:
@@ -99,6 +110,16 @@ func direct(o amqp.DialOptions) connect {
 		one := o
 		one.Engine.ContainerID = "fingerpost-bench-" + randomName()
 		return amqp.Dial(ctx, one, newOwner)
+	}
+}
+
+// between connects senders to one peer and receivers to another.
+func between(senders, receivers connect) connect {
+	return func(ctx context.Context, receives bool, index int, newOwner func(*amqp.Conn) amqp.Owner) (*amqp.Conn, error) {
+		if receives {
+			return receivers(ctx, receives, index, newOwner)
+		}
+		return senders(ctx, receives, index, newOwner)
 	}
 }
 

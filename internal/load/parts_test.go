@@ -119,11 +119,12 @@ func TestStampsAreFoundInMessages(t *testing.T) {
 	}
 }
 
-func TestStrideReachesAll(t *testing.T) {
+func TestScatterReachesAll(t *testing.T) {
 	for n := 1; n < 200; n++ {
 		seen := map[int]bool{}
-		for i, at := 0, 0; i < n; i, at = i+1, (at+stride(n))%n {
-			seen[at] = true
+		next := Scatter(n)
+		for range n {
+			seen[next()] = true
 		}
 		if len(seen) != n {
 			t.Errorf("%d of %d", len(seen), n)

@@ -1,6 +1,8 @@
 package load
 
 import (
+	"strings"
+
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -32,15 +34,28 @@ func (r *runner) newReceiver(i int, c *amqp.Conn) *receiver {
 // plan attaches to the receiver's addresses: to the only one, or to its share.
 func (x *receiver) plan(session *engine.Session, attach func(engine.AttachOptions, *engine.Session) (*engine.Link, error)) error {
 	o := &x.r.o
+	from := func(k int, address string, in *inlet) error {
+		source := &wire.Source{Address: address, HasAddress: true}
+		if o.Routed != nil && strings.HasSuffix(address, "*") {
+			source.Capabilities = []wire.Symbol{"fingerpost:pattern"}
+		}
+		_, err := attach(engine.AttachOptions{
+			Name: x.r.linkName("r", x.index, k), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Credit: x.credit,
+			Source: source, Target: &wire.Target{}, Context: in,
+		}, session)
+		return err
+	}
+	if o.Routed != nil {
+		if err := from(0, o.Routed.Source, x.newInlet()); err != nil || o.Routed.Decoy == "" {
+			return err
+		}
+		return from(1, o.Routed.Decoy, &inlet{}) // it expects no sender, so every message is a stray
+	}
 	for k := range o.Addresses {
 		if o.Addresses >= o.Receivers && o.Addresses > 1 && k%o.Receivers != int(x.index) {
 			continue
 		}
-		_, err := attach(engine.AttachOptions{
-			Name: x.r.linkName("r", x.index, k), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Credit: x.credit,
-			Source: &wire.Source{Address: x.r.address(k), HasAddress: true}, Target: &wire.Target{}, Context: x.newInlet(),
-		}, session)
-		if err != nil {
+		if err := from(k, x.r.address(k), x.newInlet()); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,10 @@
 package load
 
-import "time"
+import (
+	"fmt"
+	"strconv"
+	"time"
+)
 
 // Result is what a run gave.
 type Result struct {
@@ -43,6 +47,16 @@ type Figures struct {
 	Strays     uint64 `json:"strays"`     // of somebody else
 }
 
+// check returns an error unless every message was accepted, and arrived once and only where it
+// should. A router may drop pre-settled messages, so their losses are no error.
+func (f *Figures) check(settled bool) error {
+	if f.Strays == 0 && (settled || f.Accepted == f.Sent && f.Lost+f.Duplicates == 0) {
+		return nil
+	}
+	return fmt.Errorf("of %d messages, %d were accepted; %d copies were lost, %d came twice and %d came to the wrong receiver",
+		f.Sent, f.Accepted, f.Lost, f.Duplicates, f.Strays)
+}
+
 // Ratio compares with the relay. What was not measured is 0.
 type Ratio struct {
 	PerMsg  float64 `json:"cpu_per_message,omitempty"`
@@ -76,4 +90,13 @@ func (x *Result) compare() {
 	if p.Latency != nil && r.Latency != nil {
 		x.Ratio.P50, x.Ratio.P99 = over(p.Latency.P50, r.Latency.P50), over(p.Latency.P99, r.Latency.P99)
 	}
+}
+
+// Thousands formats n as in 1,000,000.
+func Thousands(n int) string {
+	s := strconv.Itoa(n)
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
 }

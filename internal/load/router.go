@@ -2,17 +2,27 @@ package load
 
 import (
 	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
 )
 
 // Router is a router that was started for a run.
 type Router struct {
-	c   *child
-	dir string
+	c    *child
+	dir  string
+	tls  *tls.Config // what its clients use; nil is plain TCP
+	next *Router     // the router to which it forwards, and where the receivers attach; nil is none
+
 	// Address is host:port where it takes AMQP connections, PID its process.
 	Address string
 	PID     int
@@ -39,61 +49,85 @@ func isFile(path string) bool {
 
 // StartRouter starts a router on a free port of loopback, with a table of rows that no message of a run matches.
 func StartRouter(program string, rows int) (*Router, error) {
-	dir, err := os.MkdirTemp("", "fingerpost-bench-")
-	if err != nil {
+	return startRouter(program, unmatchedRoutes(rows), false)
+}
+
+// startUpstream starts a router that forwards the messages for one address to r.
+func (r *Router) startUpstream(program, address string) (*Router, error) {
+	up, err := startRouter(program, func(w io.Writer) { fmt.Fprintf(w, "%s --> amqp://%s/%[1]s\n", address, r.Address) }, false)
+	if err == nil {
+		up.next = r
+	}
+	return up, err
+}
+
+// startRouter starts a router with the routes that table writes, if it is not nil.
+func startRouter(program string, table func(io.Writer), withTLS bool) (_ *Router, err error) {
+	r := &Router{}
+	if r.dir, err = os.MkdirTemp("", "fingerpost-bench-"); err != nil {
 		return nil, err
 	}
-	r := &Router{dir: dir}
-	command := []string{program, "--listen", "amqp://127.0.0.1:0", "--http", "off", "--log-level", "error"}
-	if rows > 0 {
-		table := filepath.Join(dir, "bench.routes")
-		if err := writeRows(table, rows); err != nil {
-			os.RemoveAll(dir)
+	defer func() {
+		if err != nil {
+			r.Stop()
+		}
+	}()
+	command := []string{program, "--http", "off", "--log-level", "error"}
+	if table != nil {
+		path := filepath.Join(r.dir, "bench.routes")
+		if err := writeFile(path, table); err != nil {
 			return nil, err
 		}
-		command = append(command, "--table", table)
+		command = append(command, "--table", path)
+	}
+	scheme, listen := "amqp", []string{"--listen", "amqp://127.0.0.1:0"}
+	if withTLS {
+		pem, config := filepath.Join(r.dir, "tls.pem"), filepath.Join(r.dir, "router.yaml")
+		if r.tls, err = writeCertificate(pem); err != nil {
+			return nil, err
+		}
+		text := fmt.Appendf(nil, `listeners: [{url: "amqps://127.0.0.1:0", tls: {cert: %q, key: %[1]q}}]`, pem)
+		if err := os.WriteFile(config, text, 0o600); err != nil {
+			return nil, err
+		}
+		scheme, listen = "amqps", []string{"--config", config}
 	}
 	var line string
-	if r.c, line, err = startChild(command); err != nil {
-		os.RemoveAll(dir)
+	if r.c, line, err = startChild(append(command, listen...)); err != nil {
 		return nil, err
 	}
-	address, ok := strings.CutPrefix(line, "ready amqp://")
+	address, ok := strings.CutPrefix(line, "ready "+scheme+"://")
 	if !ok {
-		r.Stop()
 		return nil, fmt.Errorf("%s said %q, and not where it listens", program, line)
 	}
 	r.Address, r.PID = address, r.c.pid()
 	return r, nil
 }
 
-// Stop ends it.
+// Stop ends the router and removes its files.
 func (r *Router) Stop() {
-	r.c.stop()
+	if r.c != nil {
+		r.c.stop()
+	}
 	os.RemoveAll(r.dir)
 }
 
-// writeRows writes a table: of twenty rows, eighteen are names, one has a wildcard in a segment and one a run at its end.
-func writeRows(name string, rows int) error {
-	f, err := os.Create(name)
+func writeFile(path string, write func(io.Writer)) error {
+	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriterSize(f, 1<<20)
-	for i := range rows {
-		host := fmt.Sprintf("amqp://10.%d.%d.%d:5672", i>>16&255, i>>8&255, i&255)
-		switch i % 20 {
-		case 0:
-			fmt.Fprintf(w, "plant/%d/%%/temperature --> %s/$1\n", i, host)
-		case 1:
-			fmt.Fprintf(w, "fleet/%d/* --> %s\n", i, host)
-		default:
-			fmt.Fprintf(w, "site/%d/line/%d/device-%d --> %s\n", i%97, i%1009, i, host)
-		}
+	write(w)
+	return errors.Join(w.Flush(), f.Close())
+}
+
+// Turn returns a function that puts the load o on the router and measures it for d.
+func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*Figures, error) {
+	o.Dial.Address, o.Dial.TLS, o.PID = r.Address, r.tls, r.PID
+	dial := direct(o.Dial)
+	if r.next != nil {
+		dial, o.nextPID = between(dial, direct(amqp.DialOptions{Address: r.next.Address})), r.next.PID
 	}
-	if err := w.Flush(); err != nil {
-		f.Close()
-		return err
-	}
-	return f.Close()
+	return turn(ctx, o, d, func(ctx context.Context, o Options) (*Figures, error) { return measure(ctx, o, dial) })
 }

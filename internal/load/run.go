@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -56,6 +57,9 @@ type runner struct {
 	from   atomic.Int64  // messages that are due from here on
 	until  atomic.Int64  // and before this are measured
 
+	finished atomic.Int64  // senders that have sent Options.Messages
+	allSent  chan struct{} // closed when all have
+
 	ending atomic.Bool
 	cancel context.CancelCauseFunc
 
@@ -68,12 +72,15 @@ type runner struct {
 var ErrLost = errors.New("the peer ended it")
 
 func newRunner(o Options) *runner {
-	r := &runner{o: o, began: time.Now(), upped: make(chan struct{}, 1), filler: make([]byte, o.Size-min(o.Size, stampSize))}
+	r := &runner{o: o, began: time.Now(), upped: make(chan struct{}, 1), allSent: make(chan struct{}), filler: make([]byte, o.Size-min(o.Size, stampSize))}
 	var id [4]byte
 	rand.Read(id[:])
 	r.id = binary.BigEndian.Uint32(id[:])
 	if r.name = o.Address; r.name == "" {
 		r.name = "bench-" + hex.EncodeToString(id[:])
+	}
+	if o.Routed != nil {
+		r.name = o.Routed.To
 	}
 	r.from.Store(math.MaxInt64)
 	r.until.Store(math.MaxInt64)
@@ -272,8 +279,16 @@ func (r *runner) watch(ctx context.Context) (*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	sleep(ctx, r.o.Duration)
+	select {
+	case <-time.After(r.o.Duration):
+	case <-r.allSent:
+	case <-ctx.Done():
+	}
 	b, err := r.sample()
+	for end := b.at + int64(r.o.Patience); r.o.awaitCopy && b.copies == a.copies && b.at < end && cmp.Or(err, ctx.Err()) == nil; {
+		sleep(ctx, drainLook)
+		b, err = r.sample()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -294,6 +309,7 @@ func sleep(ctx context.Context, d time.Duration) {
 type sample struct {
 	at             int64
 	sent, answered uint64
+	refused        uint64 // answered, and not accepted
 	copies, fresh  uint64
 	Usage
 }
@@ -302,10 +318,16 @@ func (r *runner) sample() (x sample, err error) {
 	if x.Usage, err = UsageOf(r.o.PID); err != nil {
 		return x, err
 	}
+	next, err := UsageOf(r.o.nextPID)
+	if err != nil {
+		return x, err
+	}
+	x.CPU += next.CPU
 	for _, s := range r.senders {
 		s.c.Lock()
 		x.sent += s.n
 		x.answered += s.answered()
+		x.refused += s.answered() - s.accepted
 		s.c.Mutex().Unlock()
 	}
 	for _, y := range r.receivers {
@@ -324,26 +346,21 @@ func (r *runner) stop() {
 	}
 }
 
-// How long the end of a run waits for what is on its way, after the last of it that came.
 const (
-	drainGrace = time.Second
-	drainLook  = 5 * time.Millisecond
+	drainLook           = 5 * time.Millisecond   // between two looks at a run that waits for the peer
+	interruptedPatience = 250 * time.Millisecond // replaces Options.Patience after an interrupt
 )
 
 // drain waits until everything that was sent has arrived and has its outcome, or nothing more comes.
 func (r *runner) drain(ctx context.Context) {
-	grace := drainGrace
-	if ctx.Err() != nil {
-		grace /= 4
-	}
 	var last sample
 	moved := time.Now()
-	for time.Since(moved) < grace {
+	for time.Since(moved) < r.o.Patience && (ctx.Err() == nil || time.Since(moved) < interruptedPatience) {
 		x, err := r.sample()
 		if err != nil {
 			return
 		}
-		if x.fresh >= x.sent*r.o.fan() && (r.o.Settled || x.answered == x.sent) {
+		if x.fresh >= (x.sent-x.refused)*r.o.fan() && (r.o.Settled || x.answered == x.sent) {
 			return
 		}
 		if x.fresh != last.fresh || x.answered != last.answered {

@@ -22,10 +22,11 @@ type sender struct {
 
 // target is one address that a sender sends to.
 type target struct {
-	link *engine.Link
-	head []byte // before the stamp
-	id   uint32
-	seq  uint64
+	link   *engine.Link
+	head   []byte // before the stamp
+	number []byte // the part of head that differs from message to message; nil is none
+	id     uint32
+	seq    uint64
 }
 
 // slot is the memory of one message on its way.
@@ -55,6 +56,14 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 	if o.Settled {
 		mode = engine.SenderSettled
 	}
+	add := func(l *engine.Link, k int, to string) (err error) {
+		t := target{link: l, id: uint32(k), head: appendHead(nil, to, o.Size)}
+		if o.Routed != nil {
+			t.head, t.number, err = o.Routed.head(o)
+		}
+		s.to = append(s.to, t)
+		return err
+	}
 	n := o.Addresses
 	if o.Anonymous {
 		l, err := attach(engine.AttachOptions{Name: s.r.linkName("s", s.index, 0), Role: engine.RoleSender, SenderMode: mode, Source: &wire.Source{}, Target: &wire.Target{}, Context: s}, session)
@@ -62,7 +71,9 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 			return err
 		}
 		for k := range n {
-			s.to = append(s.to, target{link: l, id: uint32(k), head: appendHead(nil, s.r.address(k), o.Size)})
+			if err := add(l, k, s.r.address(k)); err != nil {
+				return err
+			}
 		}
 		s.step = stride(n)
 		s.turn = int(s.index) * n / o.Senders
@@ -79,7 +90,9 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 		if err != nil {
 			return err
 		}
-		s.to = append(s.to, target{link: l, id: uint32(k), head: appendHead(nil, "", o.Size)})
+		if err := add(l, k, ""); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -118,6 +131,9 @@ func (s *sender) pump() {
 		if !t.link.CanSend() {
 			return
 		}
+		if t.number != nil {
+			putNumber(t.number, o.Routed.Next())
+		}
 		m := s.slots[len(s.slots)-1]
 		st := stamp{run: s.r.id, sender: s.index, address: t.id, seq: t.seq, at: at}
 		m.head = st.append(append(m.head[:0], t.head...))
@@ -136,6 +152,18 @@ func (s *sender) pump() {
 		if s.turn += s.step; s.turn >= len(s.to) {
 			s.turn -= len(s.to)
 		}
+		if s.n == o.Messages {
+			s.finish()
+			return
+		}
+	}
+}
+
+// finish stops a sender that has sent all its messages.
+func (s *sender) finish() {
+	s.going = false
+	if s.r.finished.Add(1) == int64(s.r.o.Senders) {
+		close(s.r.allSent)
 	}
 }
 

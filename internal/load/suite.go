@@ -3,8 +3,11 @@ package load
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -12,6 +15,7 @@ import (
 // yardstick. Both `routectl bench --goals` and the harness in bench/ report its results.
 type Suite struct {
 	Program      string        // path of the router
+	Only         []string      // the names of the workloads or groups to run; empty is all
 	RelayCommand []string      // see Options
 	Count        int           // rounds
 	IdleCount    int           // rounds of the idle measurements; 0 means Count
@@ -26,80 +30,63 @@ type Comparison struct {
 	What, Yardstick         string
 	Unit                    string // µs, s, B or /s
 	Values, YardstickValues []float64
-	Lost                    uint64 // copies that the router lost or duplicated, in all rounds
+	Lost                    uint64 // pre-settled copies that the router lost or duplicated, in all rounds
 	goal                    goal
 }
 
-// workload is a kind of traffic and the metrics that are taken from it.
-type workload struct {
-	name       string
-	o          Options
-	largeTable bool
-	base       *Options // the yardstick, run on the same router; nil means the byte relay
-	baseName   string
-	split      int // divides a turn into several, so that one stall decides few of them
-	metrics    []metric
-}
+// idleName selects the measurements of idle connections and links.
+const idleName = "idle"
 
-type metric struct {
-	name, unit string
-	value      func(*Figures) float64
-	goal       goal
-}
-
-func workloads() []workload {
-	perCopy := func(f *Figures) float64 { return f.PerCopy }
-	message := func(g goal) []metric { return []metric{{"CPU per message", "µs", perCopy, g}} }
-	fanOut := func(g goal) []metric { return []metric{{"CPU per copy", "µs", perCopy, g}} }
-	rate := metric{"throughput", "/s", func(f *Figures) float64 { return f.PerSecond }, goal{}}
-	latency := func(f *Figures) Latency { return *cmp.Or(f.Latency, &Latency{}) }
-	mixed := func(how string, settled bool) workload {
-		return workload{
-			name: "16 → 16 over 10,000 addresses, anonymous links, " + how, largeTable: true,
-			o: Options{
-				Size: 100, Settled: settled, Senders: 16, Receivers: 16, Addresses: 10_000,
-				Anonymous: true, Warmup: 1500 * time.Millisecond,
-			},
-			base: &Options{Size: 100, Settled: settled}, baseName: "1 → 1",
-			metrics: message(goal{ratio: 1.5}),
+// Check returns an OptionError if an element of s.Only selects nothing.
+func (s *Suite) Check() error {
+	names, groups := []string{}, []string{}
+	for _, w := range workloads(s.Rows) {
+		names, groups = append(names, w.name), append(groups, w.group)
+	}
+	names, groups = append(names, idleName), slices.Compact(groups)
+	for _, name := range s.Only {
+		if !slices.Contains(names, name) && !slices.Contains(groups, name) {
+			return optionErrorf("there is no workload %q: choose from %s, or the groups %s", name, strings.Join(names, ", "), strings.Join(groups, ", "))
 		}
 	}
-	return []workload{
-		{name: "1 → 1, 100 B, pre-settled", o: Options{Size: 100, Settled: true}, metrics: append(message(goal{value: .8}), rate)},
-		{name: "1 → 1, 100 B, unsettled, window 1000", o: Options{Size: 100}, metrics: append(message(goal{value: 1.2}), rate)},
-		{name: "1 → 16, 100 B, pre-settled", o: Options{Size: 100, Settled: true, Receivers: 16}, metrics: fanOut(goal{value: .3})},
-		{name: "1 → 16, 100 B, unsettled", o: Options{Size: 100, Receivers: 16}, metrics: fanOut(goal{value: .45})},
-		{name: "1 → 1, 1 KiB, pre-settled", o: Options{Size: 1 << 10, Settled: true}, metrics: message(goal{value: 1.6})},
-		{name: "1 → 1, 64 KiB, pre-settled", o: Options{Size: 64 << 10, Settled: true}, metrics: message(goal{ratio: 1.5})},
-		mixed("pre-settled", true),
-		mixed("unsettled", false),
-		{name: "1 → 1, 100 B, unsettled, 10,000 messages/s", o: Options{Size: 100, Rate: 10_000}, split: 5, metrics: []metric{
-			{"median latency", "µs", func(f *Figures) float64 { return latency(f).P50 }, goal{ratio: 1.3}},
-			{"p99 latency", "µs", func(f *Figures) float64 { return latency(f).P99 }, goal{ratio: 1.3}},
-		}},
-	}
+	return nil
 }
 
-// Run measures the workloads in order and reports each comparison as soon as it is complete.
+func (s *Suite) selects(name string) bool { return len(s.Only) == 0 || slices.Contains(s.Only, name) }
+
+// Run measures the workloads in order and reports each comparison as soon as it is complete. It
+// stops with an error at the first turn whose messages do not arrive where they should.
 func (s *Suite) Run(ctx context.Context, report func(Comparison)) error {
-	for _, w := range workloads() {
-		if err := s.runWorkload(ctx, w, report); err != nil {
-			return fmt.Errorf("%s: %w", w.name, err)
+	if err := s.Check(); err != nil {
+		return err
+	}
+	for _, w := range workloads(s.Rows) {
+		if !s.selects(w.name) && !s.selects(w.group) {
+			continue
 		}
+		if err := s.runWorkload(ctx, w, report); err != nil {
+			return fmt.Errorf("%s: %w", w.title, err)
+		}
+	}
+	if !s.selects(idleName) {
+		return nil
 	}
 	return s.runIdle(ctx, report)
 }
 
 func (s *Suite) runWorkload(ctx context.Context, w workload, report func(Comparison)) error {
-	rows := 0
-	if w.largeTable {
-		rows = s.Rows
-	}
-	router, err := StartRouter(s.Program, rows)
+	router, err := startRouter(s.Program, w.table, false)
 	if err != nil {
 		return err
 	}
 	defer router.Stop()
+	front := router
+	if w.front != nil {
+		if front, err = w.front(s.Program, router); err != nil {
+			return err
+		}
+		defer front.Stop()
+	}
 	split := max(w.split, 1)
 	d := s.Duration / time.Duration(split)
 	w.o.RelayCommand = s.RelayCommand
@@ -107,7 +94,7 @@ func (s *Suite) runWorkload(ctx context.Context, w workload, report func(Compari
 	if w.base != nil {
 		yardstick = router.Turn(ctx, *w.base, d)
 	}
-	results, err := Alternate(s.Count*split, router.Turn(ctx, w.o, d), yardstick)
+	results, err := Alternate(s.Count*split, front.Turn(ctx, w.o, d), yardstick)
 	if err != nil {
 		return err
 	}
@@ -117,7 +104,7 @@ func (s *Suite) runWorkload(ctx context.Context, w workload, report func(Compari
 	}
 	for _, m := range w.metrics {
 		report(Comparison{
-			What: w.name + ": " + m.name, Unit: m.unit, Values: Column(results[0], m.value),
+			What: w.title + ": " + m.name, Unit: m.unit, Values: Column(results[0], m.value),
 			Yardstick: cmp.Or(w.baseName, "byte relay"), YardstickValues: Column(results[1], m.value),
 			Lost: lost, goal: m.goal,
 		})
@@ -125,28 +112,30 @@ func (s *Suite) runWorkload(ctx context.Context, w workload, report func(Compari
 	return nil
 }
 
-// Turn returns a function that puts the load o on the router and measures it for d.
-func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*Figures, error) {
-	o.Dial.Address, o.PID = r.Address, r.PID
-	return turn(ctx, o, d, func(ctx context.Context, o Options) (*Figures, error) {
-		return measure(ctx, o, direct(o.Dial))
-	})
-}
-
 // minWarmup lets the queues of a fan-out fill. Until then the router works on copies that no
 // receiver has counted yet.
 const minWarmup = 150 * time.Millisecond
 
-// turn treats a run that was cut short as an error.
+// turn treats a run that was cut short, or whose messages went astray, as an error.
 func turn(ctx context.Context, o Options, d time.Duration, run func(context.Context, Options) (*Figures, error)) func() (*Figures, error) {
 	o.Duration, o.Warmup = d, max(o.Warmup, d/4, minWarmup)
+	o.awaitCopy = true // a stall must not give a cost of zero
+	if !o.Settled {
+		o.Patience = 10 * time.Second // every outcome will come, however slow the router is
+	}
 	return func() (*Figures, error) {
 		o, err := o.withDefaults()
 		if err != nil {
 			return nil, err
 		}
 		f, err := run(ctx, o)
-		return f, cmp.Or(err, context.Cause(ctx))
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+			return nil, err
+		}
+		if f.Copies == 0 {
+			return nil, cmp.Or(f.check(o.Settled), errors.New("no message arrived during the measurement"))
+		}
+		return f, f.check(o.Settled)
 	}
 }
 
