@@ -1,9 +1,14 @@
 package components
 
 import (
+	"io"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/net/http2"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
@@ -44,4 +49,56 @@ func TestExpiredEventsLeaveAQueueThatIsNotRead(t *testing.T) {
 	if s.expire(now.Add(time.Minute)); s.Busy() != 1 || x.b.memory.Used() != 1<<20 {
 		t.Errorf("%d events wait, and %d bytes are counted", s.Busy(), x.b.memory.Used())
 	}
+}
+
+// grpc-go holds the event that it was sending when a stream ended until the peer reads it.
+func TestTheLastEventOfAnEndedStreamIsCountedUntilItIsFreed(t *testing.T) {
+	t.Parallel()
+	const size, ttl = 1 << 20, 50 * time.Millisecond
+	// The peer never opens its window, so it gets only the beginning of the event.
+	stall := func(t *testing.T, ttl time.Duration) (*testBroker, *frameClient) {
+		x := startBroker(t, Options{TTL: ttl})
+		c := x.dialFrames()
+		c.subscribe()
+		c.register(false)
+		nextFrame[*http2.DataFrame](c)
+		e := &proto.Event{TTL: int64(time.Hour), Content: make([]byte, size)}
+		x.b.streams.mu.Lock()
+		all := slices.Collect(maps.Values(x.b.streams.all))
+		x.b.streams.mu.Unlock()
+		x.must(all[0].put(outgoing{msg: proto.AppendMatched(nil, e, 0, nil, proto.D4), at: time.Now()}))
+		nextFrame[*http2.DataFrame](c)
+		return x, c
+	}
+	lingers := func(x *testBroker) {
+		x.until("the event is counted by its exact size", func() bool { return x.b.memory.Used() > size })
+	}
+	t.Run("the peer reads late", func(t *testing.T) {
+		x, c := stall(t, time.Minute)
+		x.must(c.WriteData(1, true, nil))
+		lingers(x)
+		x.must(c.WriteWindowUpdate(0, 2*size))
+		x.must(c.WriteWindowUpdate(1, 2*size))
+		nextFrame[*http2.HeadersFrame](c)
+		x.until("nothing is counted", func() bool { return x.b.memory.Used() == 0 })
+	})
+	t.Run("the connection is closed after its last stream", func(t *testing.T) {
+		x, c := stall(t, ttl)
+		c.stream = 3
+		c.subscribe()
+		c.register(false) // this stream replaces the first
+		lingers(x)
+		time.Sleep(3 * ttl)
+		x.must(c.WritePing(false, [8]byte{}))
+		nextFrame[*http2.PingFrame](c)
+		x.must(c.WriteData(3, true, nil))
+		var err error
+		for err == nil {
+			_, err = c.ReadFrame()
+		}
+		if err != io.EOF {
+			t.Errorf("the connection is not closed: %v", err)
+		}
+		x.until("nothing is counted", func() bool { return x.b.memory.Used() == 0 })
+	})
 }

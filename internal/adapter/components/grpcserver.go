@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -30,7 +31,8 @@ const (
 	handshakeTimeout = 10 * time.Second // for TLS and the HTTP/2 preface
 	pingAfter        = 10 * time.Second // of silence
 	pingTimeout      = 5 * time.Second
-	closeGrace       = time.Second / 2 // for peers to read their status at shutdown
+	lingerTimeout    = 10 * time.Second // for a peer to read the last event of a stream that has ended
+	closeGrace       = time.Second / 2  // for peers to read their status at shutdown
 )
 
 // Server is the gRPC port to which components connect.
@@ -69,7 +71,7 @@ func (b *Broker) Listen(address string, t *tls.Config) (*Server, error) {
 		options = append(options, grpc.Creds(serverTLS{credentials.NewTLS(t), t, b.log}))
 	}
 	s := &Server{b: b, grpc: grpc.NewServer(options...)}
-	s.conns = connSet{limit: b.node.Seats(), open: map[net.Conn]struct{}{}}
+	s.conns = connSet{limit: b.node.Seats(), open: map[net.Addr]*grpcConn{}}
 	s.ln = listen.Limit(ln, s.conns.add, s.conns.remove)
 	brokerpb.RegisterBrokerServer(s.grpc, brokerService{server: s})
 	reflection.Register(listedServices{s.grpc, s.grpc.GetServiceInfo()})
@@ -105,10 +107,12 @@ type brokerService struct {
 
 func (x brokerService) Subscribe(ss brokerpb.Broker_SubscribeServer) error {
 	b := x.server.b
-	g, err := newGRPCStream(ss, b.maxMessage(), b.memory)
+	g, err := newGRPCStream(ss, &x.server.conns, b.maxMessage(), b.memory)
 	if err != nil {
 		return err
 	}
+	g.conn.calls.Add(1)
+	defer g.conn.calls.Add(-1)
 	return b.handleSubscribe(g, &x.server.loops)
 }
 
@@ -126,7 +130,14 @@ type connSet struct {
 	limit *forwarder.Seats
 
 	mu   sync.Mutex
-	open map[net.Conn]struct{} // nil after closeAll
+	open map[net.Addr]*grpcConn // by the pointer that RemoteAddr returns; nil after closeAll
+}
+
+// grpcConn is a connection that grpc-go serves.
+type grpcConn struct {
+	net.Conn
+	closed chan struct{}
+	calls  atomic.Int32 // the Subscribe handlers that are running
 }
 
 func (c *connSet) add(nc net.Conn) bool {
@@ -135,22 +146,33 @@ func (c *connSet) add(nc net.Conn) bool {
 	if c.open == nil || !c.limit.Take(nc) {
 		return false
 	}
-	c.open[nc] = struct{}{}
+	c.open[nc.RemoteAddr()] = &grpcConn{Conn: nc, closed: make(chan struct{})}
 	return true
+}
+
+// find returns the connection of a stream's peer, or nil if it is closed.
+func (c *connSet) find(remote net.Addr) *grpcConn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.open[remote]
 }
 
 func (c *connSet) remove(nc net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.open, nc)
+	if conn := c.open[nc.RemoteAddr()]; conn != nil {
+		delete(c.open, nc.RemoteAddr())
+		close(conn.closed)
+	}
 	c.limit.Leave(nc)
 }
 
 func (c *connSet) closeAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for nc := range c.open {
-		nc.Close()
+	for _, conn := range c.open {
+		conn.Close()
+		close(conn.closed)
 	}
 	c.open = nil
 }

@@ -19,17 +19,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 )
 
-// frameClient speaks HTTP/2 frame by frame, on stream 1.
+// frameClient speaks HTTP/2 frame by frame.
 type frameClient struct {
 	x *testBroker
 	*http2.Framer
+	stream uint32 // the one that subscribe and register use
 }
 
 func (x *testBroker) dialFrames(settings ...http2.Setting) *frameClient {
 	x.t.Helper()
 	nc := x.dialTCP(x.grpc)
 	io.WriteString(nc, http2.ClientPreface)
-	c := &frameClient{x, http2.NewFramer(nc, nc)}
+	c := &frameClient{x, http2.NewFramer(nc, nc), 1}
 	x.must(c.WriteSettings(settings...))
 	return c
 }
@@ -55,7 +56,7 @@ func (c *frameClient) subscribe(more ...string) {
 	for i := 0; i < len(pairs); i += 2 {
 		enc.WriteField(hpack.HeaderField{Name: pairs[i], Value: pairs[i+1]})
 	}
-	c.x.must(c.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndHeaders: true}))
+	c.x.must(c.WriteHeaders(http2.HeadersFrameParam{StreamID: c.stream, BlockFragment: block.Bytes(), EndHeaders: true}))
 }
 
 func messagePrefix(size int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(size)) }
@@ -67,7 +68,7 @@ func (c *frameClient) register(endStream bool) {
 		HasSource: true, Source: proto.Component{Type: objects.TypeKubeFox, App: frontend.app, Name: frontend.name, Hash: frontend.hash, ID: "raw"},
 	}
 	m := e.Append(nil, proto.D4)
-	c.x.must(c.WriteData(1, endStream, append(messagePrefix(len(m)), m...)))
+	c.x.must(c.WriteData(c.stream, endStream, append(messagePrefix(len(m)), m...)))
 }
 
 // nextFrame returns the next frame of type F. It fails the test at a GOAWAY.
@@ -249,7 +250,7 @@ func TestAClientWithoutALPNIsServed(t *testing.T) {
 	t.Cleanup(func() { s.Close(context.Background()) })
 	nc := tls.Client(x.dialTCP(s.Addr().String()), &tls.Config{RootCAs: ca.pool, ServerName: "127.0.0.1"})
 	io.WriteString(nc, http2.ClientPreface)
-	c := &frameClient{x, http2.NewFramer(nc, nc)}
+	c := &frameClient{x, http2.NewFramer(nc, nc), 1}
 	x.must(c.WriteSettings())
 	c.subscribe()
 	c.register(false)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"io"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -63,6 +64,7 @@ type messageReader interface {
 type grpcStream struct {
 	ss     grpc.ServerStream
 	ctx    context.Context
+	conn   *grpcConn
 	remote string
 	tls    *tls.ConnectionState // nil without TLS
 
@@ -71,9 +73,13 @@ type grpcStream struct {
 	header     [5]byte // the compressed flag and the length (gRPC over HTTP/2, Length-Prefixed-Message)
 	maxMessage int
 	memory     *memory.Account
+
+	// Owned by the goroutine that sends.
+	unwritten int        // the size of the large message that was being sent when the stream ended
+	written   freeSignal // of that message
 }
 
-func newGRPCStream(ss grpc.ServerStream, maxMessage int, account *memory.Account) (*grpcStream, error) {
+func newGRPCStream(ss grpc.ServerStream, conns *connSet, maxMessage int, account *memory.Account) (*grpcStream, error) {
 	ctx := ss.Context()
 	in, canRead := grpc.ServerTransportStreamFromContext(ctx).(messageReader)
 	p, hasPeer := peer.FromContext(ctx)
@@ -81,6 +87,9 @@ func newGRPCStream(ss grpc.ServerStream, maxMessage int, account *memory.Account
 		return nil, status.Error(codes.Internal, "the router was built with an unsupported version of grpc-go")
 	}
 	g := &grpcStream{ss: ss, ctx: ctx, remote: p.Addr.String(), in: in, maxMessage: maxMessage, memory: account}
+	if g.conn = conns.find(p.Addr); g.conn == nil {
+		return nil, status.Error(codes.Unavailable, "the connection is closed")
+	}
 	if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
 		g.tls = &info.State
 	}
@@ -119,7 +128,7 @@ func (g *grpcStream) Read(p []byte) (int, error) {
 
 // send hands a message to grpc-go, and waits while that holds 64 KiB for the stream. grpc-go takes
 // a message of any size below that mark, so send waits until a large one is written or the stream
-// has ended. The message thus stays in the memory budget for as long as it occupies memory.
+// has ended. The message thus stays in the memory budget. After the last send, call linger.
 func (g *grpcStream) send(msg []byte) error {
 	if len(msg) <= memory.Light {
 		m := &smallMessage{bytes: msg}
@@ -133,8 +142,33 @@ func (g *grpcStream) send(msg []byte) error {
 	select {
 	case <-written:
 	case <-g.ctx.Done():
+		g.written, g.unwritten = written, len(msg)
 	}
 	return nil
+}
+
+// linger counts the large message that grpc-go still holds for a stream that has ended, until it is
+// written. A server cannot reset one stream in grpc-go, so a peer that does not read would keep the
+// message for ever. After the timeout linger therefore closes the connection, as soon as no other
+// component uses it.
+func (g *grpcStream) linger(timeout time.Duration) {
+	if g.unwritten == 0 {
+		return
+	}
+	g.memory.Add(int64(g.unwritten))
+	defer g.memory.Add(-int64(g.unwritten))
+	for {
+		select {
+		case <-g.written:
+			return
+		case <-g.conn.closed:
+			return
+		case <-time.After(timeout):
+			if g.conn.calls.Load() == 0 {
+				g.conn.Close()
+			}
+		}
+	}
 }
 
 // freeSignal is the mem.BufferPool of a single buffer. It is closed when grpc-go frees that buffer.

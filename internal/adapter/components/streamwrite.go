@@ -99,6 +99,7 @@ func (s *stream) writeLoop(g *grpcStream, first chan<- struct{}) {
 		}
 	}
 	s.b.failPending(s) // the event that was being sent when the stream ended
+	g.linger(min(s.b.o.TTL, lingerTimeout))
 }
 
 // sendNext sends the first event of the queue, or drops it if it has expired. It returns false if
