@@ -32,10 +32,11 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t.retains && !s.isRetained() {
-		q.n.log.Warn("a large message is in doubt and is not sent again: it is over 16 MiB, or limits.memory was short", "hop", q.hop.Text, "bytes", s.end)
+	if !t.retains || s.dead || t.lagging {
+		return false
 	}
-	if !t.retains || !s.isRetained() || s.dead || t.lagging {
+	if !s.isRetained() {
+		q.n.log.Warn("a large message is in doubt and is not sent again: it is over 16 MiB, or limits.memory was short", "hop", q.hop.Text, "bytes", s.end)
 		return false
 	}
 	t.at, t.begun, t.starved, t.done, t.tooLarge = 0, false, false, false, false
