@@ -82,8 +82,8 @@ type run struct {
 
 	showing bool // it may be shown to whoever listens
 
-	open func(ctx context.Context) (editor, error) // the tests' own editor; nil is by flags
-	door caller                                    // the tests' own management; nil is by flags
+	open       func(ctx context.Context) (editor, error) // the tests' own editor; nil is by flags
+	management caller                                    // the tests' own management endpoint; nil is by flags
 }
 
 func (r *run) root() *cobra.Command {
@@ -334,8 +334,8 @@ func flagText(err error) string {
 
 // caller opens the management of the router.
 func (r *run) caller(ctx context.Context) (caller, error) {
-	if r.door != nil {
-		return r.door, nil
+	if r.management != nil {
+		return r.management, nil
 	}
 	m, err := r.manager(ctx)
 	if err != nil {

@@ -18,7 +18,7 @@ func (fakeFiles) Attributes() []string   { return []string{"path", "rows", "load
 func (f fakeFiles) List() []admin.Entity { return f }
 
 func TestListWarnsOfFilesThatAreNotInForce(t *testing.T) {
-	d := newDoor(t, admin.RoleViewer)
+	d := newCoreCaller(t, admin.RoleViewer)
 	if _, err := d.core.Table().Add("A", "amqp://h"); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestListShowsWhatTheRouterCounted(t *testing.T) {
 	at := time.Date(2026, 11, 30, 12, 0, 0, 5e8, time.UTC)
-	d := newDoor(t, admin.RoleViewer)
+	d := newCoreCaller(t, admin.RoleViewer)
 	d.core = admin.New(routetable.New(), admin.Options{
 		Name: "r",
 		RowCounters: func(r *routetable.Route) admin.RowCounters {

@@ -82,7 +82,8 @@ const detachTimeout = 2 * time.Second
 
 func (m *manager) replyTo() string { return m.receiver.Address() }
 
-// failed turns the failure of a link or connection into words: the door is closed to us (1), or gone (3).
+// failed explains the failure of a link or connection: the management endpoint refuses us (status 1),
+// or is gone (status 3).
 func (m *manager) failed(err error, within time.Duration) error {
 	if errors.Is(err, context.Canceled) {
 		return no("interrupted")

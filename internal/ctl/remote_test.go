@@ -16,8 +16,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// doorCaller makes calls on a core in this process, by the bytes that would be on the wire.
-type doorCaller struct {
+// coreCaller makes calls on a core in this process, by the bytes that would be on the wire.
+type coreCaller struct {
 	t    *testing.T
 	core *admin.Core
 	as   admin.Caller
@@ -25,10 +25,10 @@ type doorCaller struct {
 	log  []string // operations called
 }
 
-func (d *doorCaller) close()          {}
-func (d *doorCaller) replyTo() string { return "back" }
+func (d *coreCaller) close()          {}
+func (d *coreCaller) replyTo() string { return "back" }
 
-func (d *doorCaller) call(_ context.Context, q call) (reply, error) {
+func (d *coreCaller) call(_ context.Context, q call) (reply, error) {
 	d.next++
 	d.log = append(d.log, q.operation)
 	request, err := q.message(d.next, "back").MarshalBinary()
@@ -50,10 +50,10 @@ func (d *doorCaller) call(_ context.Context, q call) (reply, error) {
 	return readReply(&m)
 }
 
-func newDoor(t *testing.T, role admin.Role) *doorCaller {
+func newCoreCaller(t *testing.T, role admin.Role) *coreCaller {
 	noon := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	core := admin.New(routetable.New(), admin.Options{Name: "r", Now: func() time.Time { return noon }})
-	return &doorCaller{t: t, as: admin.Caller{User: "u", Remote: "127.0.0.1:4711", Role: role}, core: core}
+	return &coreCaller{t: t, as: admin.Caller{User: "u", Remote: "127.0.0.1:4711", Role: role}, core: core}
 }
 
 // The verbs do the same on a router: each session of testdata/ctl/router is run on one.
@@ -77,7 +77,7 @@ func TestRouterSessions(t *testing.T) {
 			if strings.HasPrefix(filepath.Base(file), "viewer") {
 				role = admin.RoleViewer
 			}
-			d := newDoor(t, role)
+			d := newCoreCaller(t, role)
 			if _, err := d.core.Do(admin.Caller{}, admin.Subscribe{Pattern: "learned", Address: "link:7", Origin: "link:7"}); err != nil {
 				t.Fatal(err)
 			}
@@ -102,7 +102,7 @@ func TestRouterSessions(t *testing.T) {
 }
 
 func TestListPagesOverOneSnapshot(t *testing.T) {
-	d := newDoor(t, admin.RoleAdmin)
+	d := newCoreCaller(t, admin.RoleAdmin)
 	var ops []routetable.Op
 	for i := range 2*pageRows + 7 {
 		ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: routetable.NewRoute("name-"+string(rune('a'+i%26))+strings.Repeat("x", i/26), "amqp://h")})
@@ -136,7 +136,7 @@ func TestListPagesOverOneSnapshot(t *testing.T) {
 }
 
 func TestLoadGoesInChunks(t *testing.T) {
-	d := newDoor(t, admin.RoleAdmin)
+	d := newCoreCaller(t, admin.RoleAdmin)
 	f := &routetable.File{}
 	for i := range 12_000 {
 		f.Routes = append(f.Routes, routetable.NewRoute("some/rather/long/name/for/a/pattern/"+string(rune('a'+i%26))+strings.Repeat("é", i%40)+strings.Repeat("z", i/400)+strings.Repeat("y", i%400/40), "amqp://host.example:5672/some/where"))
@@ -162,7 +162,7 @@ func TestLoadGoesInChunks(t *testing.T) {
 }
 
 func TestRefusedLoadIsAborted(t *testing.T) {
-	d := newDoor(t, admin.RoleAdmin)
+	d := newCoreCaller(t, admin.RoleAdmin)
 	_, err := (&remote{caller: d}).load(context.Background(), &routetable.File{Routes: []routetable.Route{routetable.NewRoute("A", "amqp://:99999")}}, loadOptions{})
 	if statusOf(err) != exitNo {
 		t.Errorf("got %v", err)
@@ -203,7 +203,7 @@ func (failing) replyTo() string                             { return "" }
 
 // interruptedAt is a caller whose user interrupts at the first call of an operation, once it was answered.
 type interruptedAt struct {
-	*doorCaller
+	*coreCaller
 	operation string
 	interrupt context.CancelFunc
 }
@@ -212,7 +212,7 @@ func (c interruptedAt) call(ctx context.Context, q call) (reply, error) {
 	if ctx.Err() != nil {
 		return reply{}, no("interrupted")
 	}
-	a, err := c.doorCaller.call(ctx, q)
+	a, err := c.coreCaller.call(ctx, q)
 	if q.operation == c.operation {
 		c.interrupt()
 	}
@@ -234,7 +234,7 @@ func TestInterruptedLoadChangesNothingOrAll(t *testing.T) {
 		{"LOAD-COMMIT", 200, "[LOAD-BEGIN LOAD-CHUNK LOAD-CHUNK LOAD-COMMIT]"},
 	} {
 		t.Run(c.at, func(t *testing.T) {
-			d := newDoor(t, admin.RoleAdmin)
+			d := newCoreCaller(t, admin.RoleAdmin)
 			ctx, interrupt := context.WithCancel(context.Background())
 			defer interrupt()
 			said := ""
@@ -255,7 +255,7 @@ func TestInterruptedLoadChangesNothingOrAll(t *testing.T) {
 
 // lostAt is a caller whose connection ends at an operation, before the answer.
 type lostAt struct {
-	*doorCaller
+	*coreCaller
 	operation string
 }
 
@@ -263,23 +263,23 @@ func (c lostAt) call(ctx context.Context, q call) (reply, error) {
 	if q.operation == c.operation {
 		return reply{}, unreachable("h: connection lost")
 	}
-	return c.doorCaller.call(ctx, q)
+	return c.coreCaller.call(ctx, q)
 }
 
 func TestALoadWhoseAnswerIsLostSaysSo(t *testing.T) {
 	f := &routetable.File{Routes: []routetable.Route{routetable.NewRoute("A", "amqp://h")}}
-	_, err := (&remote{caller: lostAt{newDoor(t, admin.RoleAdmin), "LOAD-COMMIT"}}).load(context.Background(), f, loadOptions{})
+	_, err := (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-COMMIT"}}).load(context.Background(), f, loadOptions{})
 	if statusOf(err) != exitUnreachable || !strings.Contains(errorText(err), "whether the load was done is not known") {
 		t.Errorf("got %v", err)
 	}
-	_, err = (&remote{caller: lostAt{newDoor(t, admin.RoleAdmin), "LOAD-CHUNK"}}).load(context.Background(), f, loadOptions{})
+	_, err = (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-CHUNK"}}).load(context.Background(), f, loadOptions{})
 	if statusOf(err) != exitUnreachable || strings.Contains(errorText(err), "not known") {
 		t.Errorf("before the commit: got %v", err)
 	}
 }
 
 func TestDiffComesInPages(t *testing.T) {
-	d := newDoor(t, admin.RoleAdmin)
+	d := newCoreCaller(t, admin.RoleAdmin)
 	f := &routetable.File{}
 	for i := range 10_500 {
 		f.Routes = append(f.Routes, routetable.NewRoute(fmt.Sprintf("N%05d", i), "amqp://h"))

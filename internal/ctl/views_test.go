@@ -41,17 +41,17 @@ func (f fakeEntities) Delete(id string) error {
 	return admin.Refuse(404, "gone")
 }
 
-// view runs a verb on a door.
-func runView(t *testing.T, d *doorCaller, args ...string) (stdout, stderr string, status int) {
+// runView runs a verb with d as the management endpoint.
+func runView(t *testing.T, d *coreCaller, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	r := &run{env: Env{Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" }}, door: d}
+	r := &run{env: Env{Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" }}, management: d}
 	status = r.run(context.Background(), args)
 	return out.String(), errs.String(), status
 }
 
 func TestViews(t *testing.T) {
-	d := newDoor(t, admin.RoleAdmin)
+	d := newCoreCaller(t, admin.RoleAdmin)
 	connections := []admin.Entity{
 		{"name": "1", "identity": "connection/1", "class": "client", "container": "a\tb", "remote": "1.2.3.4:5", "links": uint64(2), "received": uint64(7), "since": "2026-11-30T10:11:12Z"},
 		{"name": "2", "identity": "connection/2", "class": "hop", "container": "c", "remote": "h:5672", "links": uint64(1), "sent": uint64(9)},
@@ -104,7 +104,7 @@ func TestViews(t *testing.T) {
 }
 
 func TestTopIsWhatHappenedBetweenTwoLooks(t *testing.T) {
-	d := newDoor(t, admin.RoleViewer)
+	d := newCoreCaller(t, admin.RoleViewer)
 	n := uint64(0)
 	connection := []admin.Entity{{}}
 	hop, lost := []admin.Entity{{}}, []admin.Entity{{}}
@@ -169,7 +169,7 @@ func TestViewsNeedARouter(t *testing.T) {
 
 // A status shows what there is to see; the counters at 0 are in the other forms.
 func TestStatusLeavesOutZeros(t *testing.T) {
-	d := newDoor(t, admin.RoleAdmin)
+	d := newCoreCaller(t, admin.RoleAdmin)
 	d.core = admin.New(routetable.New(), admin.Options{Name: "r", Counters: func() map[string]uint64 {
 		return map[string]uint64{"accepted": 7, "looped": 0, "expired": 0}
 	}})
