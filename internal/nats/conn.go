@@ -83,7 +83,7 @@ type Conn struct {
 	nc            *nats.Conn
 	js            jetstream.JetStream
 	server        *embedded // nil: another's
-	second        *Conn     // see Lanes; nil where the server is ours
+	second        *Conn     // see Connections; nil where the server is ours
 	memory        bool
 	cluster       Cluster
 	fixedReplicas int // Options.Replicas
@@ -113,9 +113,9 @@ func Open(o Options) (*Conn, error) {
 	return c, nil
 }
 
-// Lanes are the connection and, where the server is another's, a second one: for small messages that must not wait behind large ones.
-// In a cluster the two may lead to different servers.
-func (c *Conn) Lanes() []*Conn {
+// Connections returns c and, with an external server, a second connection for small messages that
+// must not wait behind large ones. In a cluster the two may lead to different servers.
+func (c *Conn) Connections() []*Conn {
 	if c.second == nil {
 		return []*Conn{c}
 	}

@@ -21,8 +21,8 @@ type secrets struct {
 // drops the clients and routes that logged in with a former password or token.
 func (c *Conn) UseSecrets(login Login, t *tls.Config) error {
 	next := &secrets{login, t}
-	for _, lane := range c.Lanes() {
-		lane.secrets.Store(next)
+	for _, conn := range c.Connections() {
+		conn.secrets.Store(next)
 	}
 	if c.server == nil {
 		return nil

@@ -106,7 +106,7 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 			s.Stop()
 		}
 	}
-	for _, conn := range nc.Lanes() {
+	for _, conn := range nc.Connections() {
 		probes, err := conn.Subscribe(probeSubject(b.id.ID), "", func(m *nats.Message) { o.handleProbe(conn, m) })
 		if err != nil {
 			stop()
