@@ -15,12 +15,12 @@ func (s *Snapshot) Lint() []Warning {
 	l := newLinter(s)
 	var warnings []Warning
 	for r := range s.Routes() {
-		kin := l.kinOf(r.Pattern)
+		same := l.routesOf(r.Pattern)
 		warnings = s.warnRow(warnings, r)
 		warnings = warnLoose(warnings, r)
-		warnings = warnGroup(warnings, r, kin)
+		warnings = warnGroup(warnings, r, same)
 		warnings = l.warnShadowed(warnings, r)
-		warnings = s.warnDuplicates(warnings, r, kin)
+		warnings = s.warnDuplicates(warnings, r, same)
 		warnings = s.warnNames(warnings, r)
 	}
 	return warnings
@@ -31,19 +31,19 @@ type linter struct {
 	s     *Snapshot
 	stars map[string][]*Route // rows of a "prefix*" that always count, by prefix: the first, and the first of another pattern, fallbacks by themselves
 	sizes []int               // of the prefixes, ascending
-	last  *kin
-	many  map[string]*kin // of patterns with many rows
+	last  *patternRoutes
+	many  map[string]*patternRoutes // of patterns with many rows
 }
 
-// kin is the rows of one pattern, in table order, and their groups where there are several.
-type kin struct {
+// patternRoutes holds the routes of one pattern in table order, and their groups if there are several.
+type patternRoutes struct {
 	pattern string
 	rows    []*Route
 	groups  []cand
 }
 
 func newLinter(s *Snapshot) *linter {
-	l := &linter{s: s, stars: map[string][]*Route{}, last: &kin{}, many: map[string]*kin{}}
+	l := &linter{s: s, stars: map[string][]*Route{}, last: &patternRoutes{}, many: map[string]*patternRoutes{}}
 	s.records(func(rec record) bool {
 		if rec.flags()&recWild == 0 {
 			return true
@@ -70,13 +70,13 @@ func newLinter(s *Snapshot) *linter {
 	return l
 }
 
-func (l *linter) kinOf(pattern string) *kin {
+func (l *linter) routesOf(pattern string) *patternRoutes {
 	if l.last.pattern == pattern {
 		return l.last
 	}
 	k := l.many[pattern]
 	if k == nil {
-		k = &kin{pattern: pattern, rows: l.s.rowsOf(pattern)}
+		k = &patternRoutes{pattern: pattern, rows: l.s.rowsOf(pattern)}
 		if len(k.rows) > 1 {
 			k.groups = groupRows(nil, k.rows, func(*Route) bool { return true })
 		}
@@ -205,7 +205,7 @@ func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 func bare(text string) bool { return !strings.ContainsAny(text, ":/@[") }
 
 // warnGroup says where a row of an any group does not agree with the first.
-func warnGroup(dst []Warning, r *Route, k *kin) []Warning {
+func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	if r.Pick != PickAny {
 		return dst
 	}
@@ -221,7 +221,7 @@ func warnGroup(dst []Warning, r *Route, k *kin) []Warning {
 }
 
 // warnDuplicates says, for the first row of a group, which rows of the group lead to the hop of one before by another text.
-func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *kin) []Warning {
+func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	for i := range k.groups {
 		g := &k.groups[i]
 		if len(g.matches) < 2 || g.first().ID != r.ID {

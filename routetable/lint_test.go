@@ -32,7 +32,7 @@ func TestLintFindsWhatCoversARow(t *testing.T) {
 		s := tb.Snapshot()
 		l := newLinter(s)
 		for r := range s.Routes() {
-			l.kinOf(r.Pattern)
+			l.routesOf(r.Pattern)
 			for what, is := range map[string]func(*Route) bool{
 				"a row":      func(o *Route) bool { return !o.Fallback },
 				"one before": func(o *Route) bool { return o.Fallback == r.Fallback && o.before(r) && o.Pattern != r.Pattern },

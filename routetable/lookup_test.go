@@ -58,7 +58,7 @@ func TestExplainHops(t *testing.T) {
 		{"TLS over", "amqp:* --> amqps:$1 ; dynamic-host", "amqp://h.example/q", "", []string{"amqps://h.example/q"}},
 		{"the empty address", "\"\" --> h", "", "", []string{"amqp://h"}},
 		{"the mesh is not swallowed", "* --> h/$1", "topic:x", "", []string{}},
-		{"nor the door", "* --> h/$1", "$management", "", []string{}},
+		{"nor the management endpoint", "* --> h/$1", "$management", "", []string{}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := tableOf(t, c.table).Snapshot()
