@@ -122,11 +122,12 @@ func (e *edit) putBunch(b *bunch) error {
 		*at = e.t.arena.put(b.records[record:r.record])
 		e.written = append(e.written, *at)
 		record = r.record
+		first := hash // A pattern that has forms is filed under its text first.
 		for ; hash < r.hashes; hash++ {
 			x.keys.Add(b.hashes[hash], r.slot, e.owner)
 		}
 		for ; form < r.forms; form++ {
-			x.mark(x.fileForm(b.keys[key:b.forms[form]], r.slot, e.owner))
+			x.mark(x.fileForm(b.keys[key:b.forms[form]], b.hashes[first], r.slot, e.owner))
 			key = b.forms[form]
 		}
 	}

@@ -3,8 +3,8 @@ package routetable
 import (
 	"hash/maphash"
 	"math/rand/v2"
-	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -17,6 +17,21 @@ type caches struct {
 	rows    atomic.Pointer[rowCache]
 	matches atomic.Pointer[matchCache]
 	compact atomic.Pointer[compact]
+	crowds  crowdCache
+
+	published atomic.Uint64 // the newest generation that readers have
+	matchers  sync.Pool     // of *Matcher, for the lookups of Snapshot
+}
+
+// isPublished reports whether readers have s. A snapshot that only an edit has seen may still change
+// or be given up, so what is cached by generation must not come from it.
+func (s *Snapshot) isPublished() bool { return s.generation <= s.caches.published.Load() }
+
+// prepareCaches is called just before s is published.
+func (s *Snapshot) prepareCaches() {
+	s.caches.fit(s.slots.Len())
+	s.caches.crowds.noteEdit(s)
+	s.caches.published.Store(s.generation)
 }
 
 // rowCache is rows made of their records, at the place that their slot gives: a table that fits has a place for each. What is in a place
@@ -64,6 +79,7 @@ const (
 
 func newCaches() *caches {
 	c := &caches{}
+	c.matchers.New = func() any { return newMatcher() }
 	c.rows.Store(newRowCache(minRowCache))
 	c.matches.Store(newMatchCache(minMatchCache))
 	return c
@@ -155,6 +171,27 @@ func (s *Snapshot) decode(rec record, key uint64) *Route {
 	return w.finish(key, ok)
 }
 
+// borrowedRow is memory that a Matcher decodes one route after another into.
+type borrowedRow struct {
+	wholeRow
+	scratch pattern.Scratch
+}
+
+// decode makes the row of a record, whose texts it shares. It returns nil for a row that would
+// allocate each time, which is better taken from the route cache.
+func (w *borrowedRow) decode(rec record) *Route {
+	switch {
+	case rec.flags()&recWhen != 0 || strings.IndexByte(rec.address(), '$') >= 0:
+		return nil
+	case rec.flags()&recWild == 0:
+		w.pattern.CompilePlain(&w.literal, rec.pattern())
+	case !w.scratch.Compile(&w.pattern, rec.pattern()):
+		return nil
+	}
+	w.c = compiled{}
+	return w.finish(0, rec.row(&w.Route))
+}
+
 // read fills the columns of the row from a copy of the record.
 func (w *wholeRow) read(rec record) (ok bool) {
 	return append(record(w.texts[:0]), rec...).row(&w.Route)
@@ -175,7 +212,7 @@ func (w *wholeRow) finish(key uint64, ok bool) *Route {
 	c.match[0].Route = r
 	w.group = Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: 1, Matches: c.match[:]}
 	r.group, r.plain = &w.group, w.pattern.IsPlain()
-	r.simple = c.template.literal && c.when == nil && c.match[0].Problem == "" && !r.Optional && !r.Fallback && !w.pattern.Competes()
+	r.simple = c.template.literal && c.match[0].Problem == "" && !r.Optional && !r.Fallback && !w.pattern.Competes()
 	return r
 }
 
@@ -206,9 +243,7 @@ type cached struct {
 	groups []Group
 	first  bool // a row counts in the first pass
 	found  bool // a row counts, be it a fallback
-	when   bool // it depends on properties: there are no groups here, but the rows
 	text   [48]byte
-	rows   []*Route // that fit the address, in table order
 	few    [2]Group
 }
 
@@ -300,7 +335,7 @@ func (s *Snapshot) holds(e *cached) bool {
 		return true
 	case until > s.generation:
 		return e.from <= s.generation
-	case s.recent.touches(until, s.generation, e.addr, e.hash):
+	case !s.isPublished() || s.recent.touches(until, s.generation, e.addr, e.hash):
 		return false
 	}
 	e.until.CompareAndSwap(until, s.generation)
@@ -308,7 +343,7 @@ func (s *Snapshot) holds(e *cached) bool {
 }
 
 // keep makes an entry for addr, where it was asked for before.
-func (s *Snapshot) keep(addr string, hash uint64, groups []Group, rows []*Route, first, found, when bool) {
+func (s *Snapshot) keep(addr string, hash uint64, groups []Group, first, found bool) {
 	c, tag := s.caches.matches.Load(), matchTag(hash)
 	if at := &c.seen[hash>>16&uint64(len(c.seen)-1)]; at.Load() != tag {
 		at.Store(tag)
@@ -319,18 +354,14 @@ func (s *Snapshot) keep(addr string, hash uint64, groups []Group, rows []*Route,
 	if len(addr) > maxCachedBytes {
 		return
 	}
-	e := &cached{hash: hash, from: s.generation, first: first, found: found, when: when}
+	e := &cached{hash: hash, from: s.generation, first: first, found: found}
 	if len(addr) <= len(e.text) {
 		e.addr = unsafe.String(&e.text[0], copy(e.text[:], addr))
 	} else {
 		e.addr = strings.Clone(addr)
 	}
 	e.until.Store(s.generation)
-	if when {
-		e.rows = slices.Clone(rows)
-	} else {
-		e.groups = append(e.few[:0], groups...)
-	}
+	e.groups = append(e.few[:0], groups...)
 	// The place of an older entry of the same address, or a free one, or any.
 	old, set, at := c.find(addr, hash)
 	if old == nil {
@@ -369,27 +400,51 @@ const (
 	maxRecentPatterns = 64
 )
 
+// since returns the changes after a generation. known is false if they are too many or too old.
+func (c *recentChanges) since(generation uint64) (changes []recentChange, known bool) {
+	if generation < c.start {
+		return nil, false
+	}
+	i := len(c.list)
+	for i > 0 && c.list[i-1].generation > generation {
+		if i--; len(c.list)-i > maxReplay {
+			return nil, false
+		}
+	}
+	return c.list[i:], true
+}
+
 // touches reports whether a change after from and up to to may have changed what addr finds.
 func (c *recentChanges) touches(from, to uint64, addr string, hash uint64) bool {
-	if from < c.start || to < from {
+	changes, known := c.since(from)
+	if !known || to < from {
 		return true
 	}
-	list := c.list
-	i := len(list)
-	for i > 0 && list[i-1].generation > from {
-		i--
-		if len(list)-i > maxReplay {
-			return true
-		}
-		if ch := &list[i]; ch.pattern == nil {
-			if ch.hash == hash {
-				return true
-			}
-		} else if ch.pattern.Match(addr) {
+	for i := range changes {
+		if ch := &changes[i]; ch.pattern == nil && ch.hash == hash || ch.pattern != nil && ch.pattern.Match(addr) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasPattern reports whether one of the changes may be of a route with the pattern p.
+func hasPattern(changes []recentChange, p *pattern.Pattern) bool {
+	want := changeOf(p)
+	for i := range changes {
+		if ch := &changes[i]; ch.hash == want.hash && (ch.pattern == nil || ch.pattern.Text == p.Text) {
+			return true
+		}
+	}
+	return false
+}
+
+// changeOf returns the note of a change of a pattern, without its generation.
+func changeOf(p *pattern.Pattern) recentChange {
+	if p.IsLiteral() {
+		return recentChange{hash: hashAddress(p.Literals[0])}
+	}
+	return recentChange{pattern: p}
 }
 
 // with returns the changes with those of one more generation. patterns nil is a change of everything.
@@ -405,10 +460,8 @@ func (c recentChanges) with(generation uint64, patterns []*pattern.Pattern) rece
 		}
 	}
 	for _, p := range patterns {
-		ch := recentChange{generation: generation, pattern: p}
-		if p.IsLiteral() {
-			ch.hash, ch.pattern = hashAddress(p.Literals[0]), nil
-		}
+		ch := changeOf(p)
+		ch.generation = generation
 		c.list = append(c.list, ch)
 	}
 	return c

@@ -15,7 +15,7 @@ import (
 // cheaper.
 //
 // It is built from a whole snapshot, after compactAfter lookups. A snapshot with more than 64
-// wildcard routes has none.
+// wildcard routes has none, and neither has one with a crowd.
 type compact struct {
 	generation uint64
 	asked      atomic.Int32 // lookups before it was made
@@ -51,12 +51,13 @@ const (
 	compactMost   = 256 // what a change makes anew
 	compactLevels = 8   // segments from the start that are looked at
 	compactEnds   = 2   // and from the end, where any number of them may be before
+	compactTried  = 4   // wildcard rows that cost less to try than to choose among
 	compactAfter  = 16  // lookups that do without: rows that change all the time are not worth the making
 )
 
 // compact returns the index of a table of few rows; nil if it is not one, or was not asked for often enough.
 func (s *Snapshot) compact() *compact {
-	if s.order.Len() > compactMost {
+	if s.order.Len() > compactMost || !s.isPublished() {
 		return nil
 	}
 	c := s.caches.compact.Load()
@@ -80,13 +81,18 @@ func (s *Snapshot) compact() *compact {
 	return c
 }
 
-// fill makes the index, unless there are too many wildcard rows.
+// fill makes the index, unless there are too many wildcard rows or too many rows of one pattern.
 func (c *compact) fill(s *Snapshot) {
 	var literals []exactRow
 	var segs []segmentRows
 	var rows []*Route
 	s.records(func(rec record) bool { rows = append(rows, s.routeOf(rec.slot())); return true })
+	perPattern := map[string]int{}
 	for _, r := range rows {
+		if perPattern[r.Pattern]++; perPattern[r.Pattern] > fewSlots {
+			c.wild = nil
+			return
+		}
 		for _, lit := range r.c.pattern.Literals {
 			literals = append(literals, exactRow{hashAddress(lit), r})
 		}
@@ -175,7 +181,11 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	if len(c.wild) == 0 {
 		return dst
 	}
-	for set := c.candidates(addr); set != 0; set &= set - 1 {
+	set := rowSet(1)<<len(c.wild) - 1
+	if len(c.wild) > compactTried {
+		set = c.candidates(addr)
+	}
+	for ; set != 0; set &= set - 1 {
 		r := c.wild[bits.TrailingZeros64(uint64(set))]
 		if r.c.pattern.Match(addr) {
 			dst = append(dst, r)

@@ -8,8 +8,9 @@
 // # Files
 //
 //	routes     route.go, columns.go, target.go; expand.go substitutes "$1" in addresses
-//	lookups    lookup.go, group.go, snapshot.go, cache.go; resolve.go follows names that lead to names
-//	indexes    index.go, outline.go; compact.go for small tables
+//	lookups    matcher.go finds routes, lookup.go groups them; group.go, snapshot.go, cache.go;
+//	           resolve.go follows names that lead to names
+//	indexes    index.go, outline.go; compact.go for small tables; crowd.go for many routes of a pattern
 //	memory     record.go encodes a route as bytes; arena.go holds the records
 //	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (each verb),
 //	           edit.go, bulk.go, cycle.go; object.go (named texts); emptied.go (patterns that lost their routes)
@@ -25,18 +26,28 @@
 //
 // # A lookup
 //
-// A lookup takes no lock. It reads one immutable [Snapshot].
+// A lookup reads one immutable [Snapshot]. Every kind of lookup finds its routes with Matcher.find:
 //
-//  1. Snapshot.look asks the match cache. An entry stays valid until a change touches its address
-//     (recentChanges.touches). Callers with caches of their own use [Snapshot.ChangedSince].
-//  2. On a miss, index.find hashes parts of the address and collects candidate slots from one
-//     multimap. A literal pattern is indexed by its text, a wildcard pattern by its rarest literal
-//     part. Bit filters skip the hashes that have no routes.
-//  3. Snapshot.matchSlots follows each slot to its record, gets the Route from the route cache or
-//     decodes it, and matches its pattern. Records hold no pointers, so the garbage collector does
-//     not scan them.
-//  4. Snapshot.compute takes the matches in table order (order, then position), applies when, the
-//     match mode and fallback, and returns groups.
+//  1. index.find hashes parts of the address and collects candidate slots from one multimap. A
+//     literal pattern is indexed by its text, a wildcard pattern by its rarest literal part, and the
+//     routes of one pattern share a key. Bit filters skip the hashes that have no routes. A small
+//     table uses compact.find instead.
+//  2. Matcher.trySlots matches each candidate and tests its predicate. It uses the Route if the route
+//     cache has it, and otherwise reads the record in place. Records hold no pointers, so the garbage
+//     collector does not scan them.
+//  3. More than eight routes under one key are a crowd, which is compiled at its first lookup. Each
+//     of its patterns is matched once, and a predicate.Index says which predicates hold. A crowd stays
+//     valid until one of its routes changes. Lookups wait while it is compiled, and take no other lock.
+//
+// [Matcher.Match] stops there, and returns keys that identify the routes. The others go on:
+//
+//  4. Matcher.routes decodes the routes that apply, and sorts them in table order (order, then
+//     position). [Matcher.Lookup] decodes into its own memory; the lookups of Snapshot share theirs.
+//  5. Matcher.compute applies fallback and the match mode, expands addresses, and returns groups.
+//
+// [Snapshot.LookupInto] first asks the match cache, which has results by address. An entry stays valid
+// until a change touches its address (recentChanges.touches). Callers with caches of their own use
+// [Snapshot.ChangedSince], or key them by what Match returns.
 //
 // # An edit
 //
@@ -91,8 +102,8 @@
 //   - A route reached through a name is optional if it or an outer route is. An outer timeout or
 //     retry overrides the inner one.
 //   - Captured text never supplies a reserved scheme or "null", even with dynamic-host.
-//   - Caches never change a result. An address of up to 1 KiB is cached at its second miss, and
-//     predicates are evaluated every time.
+//   - Caches never change a result. An address of up to 1 KiB is cached at its second miss, unless
+//     it meets a predicate. Only published snapshots fill the caches that go by generation.
 //
 // Edits:
 //

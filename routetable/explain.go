@@ -94,8 +94,8 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 
 // explainRows appends every row whose pattern fits addr. Groups that are not used get the numbers after n.
 func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int, n int, property func(string) (string, bool)) []Explained {
-	rows := s.rowsFor(nil, addr, hashAddress(addr))
-	cands := groupRows(make([]cand, 0, len(rows)), rows, func(*Route) bool { return true })
+	rows := s.rowsFor(addr)
+	cands := groupRows(make([]cand, 0, len(rows)), rows, func(*Route) bool { return true }, nil)
 	for i := range cands {
 		c := &cands[i]
 		ends := c.pattern.Capture(nil, addr)
@@ -113,7 +113,7 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 			n++
 			number = n
 		}
-		for _, m := range s.expandAll(c, addr) {
+		for _, m := range s.expandAll(c, addr, nil) {
 			r := m.Route
 			_, isUsed := used[r.ID]
 			e := Explained{
@@ -275,7 +275,7 @@ func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
 	var found []*pattern.Pattern
 	var p probes
 	s.index.find(&p, addr, hashAddress(addr))
-	for _, slot := range p.slots() {
+	for _, slot := range p.expand(&s.index) {
 		rec := s.record(slot)
 		if len(found) == maxNear || rec == nil || rec.flags()&recWild == 0 {
 			continue

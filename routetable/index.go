@@ -188,27 +188,61 @@ func appendGrams(dst []wildKey, f *pattern.Form, kind, size int) []wildKey {
 func (x *index) add(r *Route, o persistent.Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
 	file := func(h uint64) { x.keys.Add(uint32(h>>32), slot, o) }
+	var text uint64
 	if !p.IsPlain() {
-		file(hashText(kindText, p.Text))
+		text = hashText(kindText, p.Text)
+		file(text)
 	}
 	for _, lit := range p.Literals {
 		file(hashText(kindExact, lit))
 	}
 	for i := range p.Forms {
-		x.addForm(&p.Forms[i], slot, o)
+		var room [maxGrams + 4]wildKey
+		x.mark(x.fileForm(keysOf(room[:0], &p.Forms[i]), uint32(text>>32), slot, o))
 	}
 	for h := range originKeys(r.Origin) {
 		file(h)
 	}
 }
 
-func (x *index) addForm(f *pattern.Form, slot uint32, o persistent.Owner) {
-	var room [maxGrams + 4]wildKey
-	x.mark(x.fileForm(keysOf(room[:0], f), slot, o))
+// fileForm files a form under one of its keys, which it returns. text is the key of its pattern's text.
+func (x *index) fileForm(keys []wildKey, text, slot uint32, o persistent.Owner) wildKey {
+	key, ok := x.sharedKey(keys, text, slot)
+	if !ok {
+		key = x.rarestKey(keys)
+	}
+	if x.keys.Add(uint32(key.hash>>32), slot, o) {
+		x.count(key.kind, 1)
+	}
+	return key
 }
 
-// fileForm files a form under the one of its keys that has the fewest rows, which it returns.
-func (x *index) fileForm(keys []wildKey, slot uint32, o persistent.Owner) wildKey {
+// sharedKey returns the key that another route of the same pattern is filed under, unless that is the
+// key of last resort. The routes of a pattern then form one crowd.
+func (x *index) sharedKey(keys []wildKey, text, slot uint32) (wildKey, bool) {
+	others := x.keys.Get(text)
+	if n := len(others); n > 0 && uint32(others[n-1]) == slot {
+		others = others[:n-1]
+	}
+	if len(others) > 0 {
+		for _, k := range keys {
+			if k.kind != kindRest && x.isFiled(k, uint32(others[len(others)-1])) {
+				return k, true
+			}
+		}
+	}
+	return wildKey{}, false
+}
+
+// isFiled reports whether a slot is filed under k.
+func (x *index) isFiled(k wildKey, slot uint32) bool {
+	words, w := x.keys.Get(uint32(k.hash>>32)), k.hash>>32<<32|uint64(slot)
+	at := persistent.Search(words, w)
+	return at < len(words) && words[at] == w
+}
+
+// rarestKey returns the one of a form's keys that has the fewest rows.
+func (x *index) rarestKey(keys []wildKey) wildKey {
 	best, least := keys[len(keys)-1], -1
 	open, few := best, false // what there is instead of a gram; whether it leads to few rows
 	for _, k := range keys {
@@ -229,9 +263,6 @@ func (x *index) fileForm(keys []wildKey, slot uint32, o persistent.Owner) wildKe
 	if best.kind >= kindGram && x.filed[kindRest] < fewGrams && !x.hasGrams() {
 		best = open
 		x.few = x.few || best.kind == kindRest
-	}
-	if x.keys.Add(uint32(best.hash>>32), slot, o) {
-		x.count(best.kind, 1)
 	}
 	return best
 }
@@ -353,9 +384,7 @@ func (x *index) renew(s *Snapshot, more int) {
 		for i := range forms {
 			var room [maxGrams + 4]wildKey
 			for _, k := range keysOf(room[:0], &forms[i]) {
-				words := x.keys.Get(uint32(k.hash >> 32))
-				w := k.hash>>32<<32 | uint64(rec.slot())
-				if at := persistent.Search(words, w); at < len(words) && words[at] == w {
+				if x.isFiled(k, rec.slot()) {
 					x.mark(k)
 				}
 			}
@@ -384,21 +413,23 @@ func originKeys(origin string) func(yield func(uint64) bool) {
 // probes are the keys under which a lookup looks for rows, and the slots that it finds: first all keys are gathered, then what they lead to
 // is read side by side, so that the processor waits for the memory of all of them at once.
 type probes struct {
-	keys  [8]uint32
-	n     int
-	few   [16]uint32 // slots, unless they are more
-	found int
-	many  []uint32
-	grams map[uint64]bool // those of a long address
-	touch uint64
+	keys    [8]uint32
+	n       int
+	slots   []uint32        // one can be there more than once
+	crowded []uint32        // the keys that have more than fewSlots slots, which are not in slots
+	grams   map[uint64]bool // those of a long address
+	touch   uint64
 }
 
-// slots are what was found. One can be there more than once.
-func (p *probes) slots() []uint32 {
-	if p.many != nil {
-		return p.many
+// expand adds the slots of the crowded keys to the others, and returns all.
+func (p *probes) expand(x *index) []uint32 {
+	for _, key := range p.crowded {
+		for _, w := range x.keys.Get(key) {
+			p.slots = append(p.slots, uint32(w))
+		}
 	}
-	return p.few[:p.found]
+	p.crowded = p.crowded[:0]
+	return p.slots
 }
 
 // find looks for the slots of rows that may fit addr, whose hash is given.
@@ -406,6 +437,10 @@ func (p *probes) slots() []uint32 {
 // Cost: a step for each segment of the address, for each outline and, where forms are filed under grams, for each byte, and a probe of the
 // multimap for each key that may have rows.
 func (x *index) find(p *probes, addr string, hash uint64) {
+	p.slots, p.crowded = p.slots[:0], p.crowded[:0]
+	if p.grams != nil {
+		clear(p.grams)
+	}
 	p.add(x, mix(hash, kindExact+1))
 	if x.filed[kindRest] > 0 {
 		p.add(x, restKey)
@@ -474,18 +509,15 @@ func (p *probes) flush(x *index) {
 	p.n = 0
 }
 
-// take appends the slots that a bucket has for a key.
+// take appends the slots that a bucket has for a key, or the key if they are a crowd.
 func (p *probes) take(words []uint64, key uint32) {
-	for i := persistent.Search(words, uint64(key)<<32); i < len(words) && uint32(words[i]>>32) == key; i++ {
-		if p.found < len(p.few) {
-			p.few[p.found] = uint32(words[i])
-			p.found++
-			continue
-		}
-		if p.many == nil {
-			p.many = append(make([]uint32, 0, 4*len(p.few)), p.few[:]...)
-		}
-		p.many = append(p.many, uint32(words[i]))
+	i := persistent.Search(words, uint64(key)<<32)
+	if i+fewSlots < len(words) && uint32(words[i+fewSlots]>>32) == key {
+		p.crowded = append(p.crowded, key)
+		return
+	}
+	for ; i < len(words) && uint32(words[i]>>32) == key; i++ {
+		p.slots = append(p.slots, uint32(words[i]))
 	}
 }
 

@@ -132,7 +132,7 @@ func TestRepeatedGramsCostLittle(t *testing.T) {
 	s, addr := table.Snapshot(), strings.Repeat("temperature", 5900)
 	var p probes
 	s.index.find(&p, addr, hashAddress(addr))
-	found := p.slots()
+	found := p.expand(&s.index)
 	if n := len(found); n > 40*len("temperature") {
 		t.Errorf("%d are found", n)
 	}

@@ -78,7 +78,7 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 	if k == nil {
 		k = &patternRoutes{pattern: pattern, rows: l.s.rowsOf(pattern)}
 		if len(k.rows) > 1 {
-			k.groups = groupRows(nil, k.rows, func(*Route) bool { return true })
+			k.groups = groupRows(nil, k.rows, func(*Route) bool { return true }, nil)
 		}
 		if len(k.rows) > manyRows {
 			l.many[pattern] = k
@@ -232,7 +232,7 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []W
 			continue
 		}
 		seen := map[string]*Route{}
-		for _, m := range s.expandAll(g, addr) {
+		for _, m := range s.expandAll(g, addr, nil) {
 			if m.Hop == nil || m.Problem != "" || m.Route.When != "" {
 				continue
 			}
@@ -276,7 +276,7 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 	}
 	p := r.c.pattern
 	if p.IsLiteral() {
-		look(l.s.rowsFor(nil, p.Literals[0], hashAddress(p.Literals[0])))
+		look(l.s.rowsFor(p.Literals[0]))
 		return first
 	}
 	look(l.last.rows) // of r's pattern
@@ -298,7 +298,7 @@ func (s *Snapshot) warnNames(dst []Warning, r *Route) []Warning {
 	if !ok {
 		return dst
 	}
-	if r.c.match[0].Hop.Scheme == "route" && len(s.rowsFor(nil, name, hashAddress(name))) == 0 {
+	if r.c.match[0].Hop.Scheme == "route" && !s.hasRowFor(name) {
 		return append(dst, warning(r, "no row matches the name "+arrowField(name)))
 	}
 	any := func(string) (string, bool) { return "", false }

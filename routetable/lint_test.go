@@ -49,7 +49,7 @@ func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
 	p := r.c.pattern
 	rows := slices.Collect(s.Routes())
 	if p.IsLiteral() {
-		rows = s.rowsFor(nil, p.Literals[0], hashAddress(p.Literals[0]))
+		rows = s.rowsFor(p.Literals[0])
 	}
 	for _, o := range rows {
 		if !o.alwaysCounts() || !is(o) {

@@ -1,8 +1,6 @@
 package routetable
 
 import (
-	"slices"
-
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
@@ -23,8 +21,8 @@ func (s *Snapshot) mode(addr string) address.Mode {
 //
 // The address is matched as written: no case folding, no default port. property returns a message property by name; where it is nil,
 // rows with a When are left out. Rows carry their address with captures substituted, and what is wrong with it where it is not a
-// usable hop. No fitting row is an empty result, not an error. It takes no lock, and where the rows found have literal addresses and
-// no When it allocates nothing while dst has room.
+// usable hop. No fitting row is an empty result, not an error. It allocates nothing while dst has room, if addr was looked up before
+// and either meets no predicate or finds one route with a literal address for each pattern.
 //
 // How patterns compete depends on the name space of addr:
 //
@@ -36,39 +34,67 @@ func (s *Snapshot) mode(addr string) address.Mode {
 // Optional rows never decide this: they are found as far as the search goes, which is to the row that ends it.
 //
 // Cost: tens of nanoseconds where addr was looked up before and no change has touched it, else a probe of each index that the table has
-// rows in: some hundred nanoseconds, and microseconds where the rows are not in the processor's caches.
+// rows in: some hundred nanoseconds, and microseconds where the rows are not in the processor's caches. The predicates of
+// one pattern that test a property for equality cost one probe together.
 func (s *Snapshot) LookupInto(dst []Group, addr string, property func(string) (string, bool)) []Group {
 	dst, _, _ = s.look(dst, addr, property)
 	return dst
 }
 
-// LookupUncached is LookupInto without the cache of addresses.
+// LookupUncached is LookupInto without the cache of addresses. It allocates each route that is not in
+// the route cache; [Matcher.Lookup] does not.
 func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string) (string, bool)) []Group {
-	var room [8]*Route
-	dst, _, _ = s.compute(dst, addr, s.rowsFor(room[:0], addr, hashAddress(addr)), property)
+	dst, _, _, _ = s.search(dst, addr, hashAddress(addr), property)
 	return dst
 }
 
 // look appends the groups for addr, and reports whether a row counts (is not optional and has no problem) in the first pass, and at all.
 func (s *Snapshot) look(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
 	hash := hashAddress(addr)
-	e := s.cached(addr, hash)
-	if e != nil {
-		if !e.when {
-			return append(dst, e.groups...), e.first, e.found
-		}
-		return s.compute(dst, addr, e.rows, property)
+	if e := s.cached(addr, hash); e != nil {
+		return append(dst, e.groups...), e.first, e.found
 	}
-	var room [8]*Route
-	rows := s.rowsFor(room[:0], addr, hash)
-	out, first, found = s.compute(dst, addr, rows, property)
-	when := s.whens > 0 && slices.ContainsFunc(rows, func(r *Route) bool { return r.c.when != nil })
-	s.keep(addr, hash, out[len(dst):], rows, first, found, when)
+	out, first, found, tested := s.search(dst, addr, hash, property)
+	if !tested && s.isPublished() {
+		s.keep(addr, hash, out[len(dst):], first, found)
+	}
 	return out, first, found
 }
 
-// compute is look on the rows that fit addr.
-func (s *Snapshot) compute(dst []Group, addr string, rows []*Route, property func(string) (string, bool)) (out []Group, first, found bool) {
+// search is look without the cache of addresses. tested reports whether a predicate had a say.
+func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
+	m := s.caches.matchers.Get().(*Matcher)
+	m.find(s, addr, hash, property)
+	out, first, found = m.compute(dst, s, addr, m.routes(s, false), nil)
+	tested = m.matched.Tested
+	if len(m.hits) <= maxPooledHits {
+		s.caches.matchers.Put(m)
+	}
+	return out, first, found, tested
+}
+
+// maxPooledHits keeps the buffers of a very large result, and the routes in them, out of the pool.
+const maxPooledHits = 1 << 10
+
+// newMatcher returns a Matcher that has the buffers for a usual lookup, in one allocation.
+func newMatcher() *Matcher {
+	x := &struct {
+		Matcher
+		slots, crowded [16]uint32
+		holding        [16]int32
+		hits           [16]hit
+		always         [8]*family
+		rows           [16]*Route
+		cands          [8]cand
+	}{}
+	m := &x.Matcher
+	m.probes.slots, m.probes.crowded, m.holding = x.slots[:0], x.crowded[:0], x.holding[:0]
+	m.hits, m.always, m.rows, m.cands = x.hits[:0], x.always[:0], x.rows[:0], x.cands[:0]
+	return m
+}
+
+// compute appends the groups of the routes that apply to addr, and reports what look does.
+func (m *Matcher) compute(dst []Group, s *Snapshot, addr string, rows []*Route, space *matchSpace) (out []Group, first, found bool) {
 	if len(rows) == 0 {
 		return dst, false, false
 	}
@@ -80,11 +106,32 @@ func (s *Snapshot) compute(dst []Group, addr string, rows []*Route, property fun
 		return dst, true, true
 	}
 	base := len(dst)
-	dst, first = s.pass(dst, base, addr, rows, false, property)
-	if found = first; !found {
-		dst, found = s.pass(dst, base, addr, rows, true, property)
+	for _, fallback := range [...]bool{false, true} {
+		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback }, space)
+		if dst, found = s.pass(dst, base, addr, m.cands, space); found {
+			return dst, !fallback, true
+		}
 	}
-	return dst, first, found
+	return dst, false, false
+}
+
+// matchSpace is memory for the matches of groups that a Matcher uses again. A nil matchSpace
+// allocates each list, which the caller can then keep.
+type matchSpace struct{ block []Match }
+
+func (s *matchSpace) reset() { s.block = s.block[:0] }
+
+// list returns an empty list with capacity n.
+func (s *matchSpace) list(n int) []Match {
+	if s == nil {
+		return make([]Match, 0, n)
+	}
+	if len(s.block)+n > cap(s.block) {
+		s.block = make([]Match, 0, 2*(cap(s.block)+n))
+	}
+	at := len(s.block)
+	s.block = s.block[:at+n]
+	return s.block[at : at : at+n]
 }
 
 // fewRows is up to how many rows the common case is looked for.
@@ -113,12 +160,9 @@ type cand struct {
 }
 
 // groupRows appends the groups of the rows for which holds is true, in table order of their first rows.
-func groupRows(cands []cand, rows []*Route, holds func(*Route) bool) []cand {
+func groupRows(cands []cand, rows []*Route, holds func(*Route) bool, space *matchSpace) []cand {
 	base := len(cands)
 	var at map[groupKey]int
-	if len(rows) > manyRows {
-		at = map[groupKey]int{}
-	}
 	for _, r := range rows {
 		if !holds(r) {
 			continue
@@ -139,12 +183,19 @@ func groupRows(cands []cand, rows []*Route, holds func(*Route) bool) []cand {
 		if i < 0 {
 			i = len(cands)
 			cands = append(cands, cand{pattern: r.c.pattern, matches: r.c.match[:], template: !r.c.template.literal})
-			if at != nil {
-				at[groupKey{r.Pattern, r.Pick, r.Fallback}] = i
+			if at == nil && i-base == manyRows {
+				at = map[groupKey]int{}
+			}
+			for n := base + len(at); at != nil && n <= i; n++ {
+				o := cands[n].first()
+				at[groupKey{o.Pattern, o.Pick, o.Fallback}] = n
 			}
 			continue
 		}
 		c := &cands[i]
+		if n := len(c.matches); n == cap(c.matches) {
+			c.matches = append(space.list(min(2*n, len(rows))), c.matches...)
+		}
 		c.matches = append(c.matches, r.c.match[0])
 		c.template = c.template || !r.c.template.literal
 	}
@@ -162,24 +213,20 @@ type groupKey struct {
 
 // pass appends the groups of the first pass, or of the fallback rows, and reports whether a row counts as found: not optional, no
 // problem. Groups get the numbers that follow base.
-func (s *Snapshot) pass(dst []Group, base int, addr string, rows []*Route, fallback bool, property func(string) (string, bool)) ([]Group, bool) {
-	var room [8]cand
-	cands := groupRows(room[:0], rows, func(r *Route) bool {
-		return r.Fallback == fallback && (r.c.when == nil || property != nil && r.c.when.Match(property))
-	})
+func (s *Snapshot) pass(dst []Group, base int, addr string, cands []cand, space *matchSpace) ([]Group, bool) {
 	if len(cands) == 0 {
 		return dst, false
 	}
 	if mode := s.mode(addr); mode != address.AllRoutes {
-		cands = restrict(cands, mode)
+		cands = restrict(cands, mode, space)
 	}
 	found := false
 	for i := range cands {
 		c := &cands[i]
 		r := c.first()
-		g := Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: fallback, Number: len(dst) - base + 1, Matches: c.matches}
+		g := Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: len(dst) - base + 1, Matches: c.matches}
 		if c.template {
-			g.Matches = s.expandAll(c, addr)
+			g.Matches = s.expandAll(c, addr, space)
 		}
 		for j := range g.Matches {
 			found = found || g.Matches[j].Problem == "" && !g.Matches[j].Route.Optional
@@ -214,7 +261,7 @@ func (c *cand) firstCounting() *Route {
 
 // restrict keeps the rows of the pattern, the group or the row that is first, and the optional rows before it. Where every row is
 // optional it keeps all.
-func restrict(cands []cand, mode address.Mode) []cand {
+func restrict(cands []cand, mode address.Mode, space *matchSpace) []cand {
 	winner := -1
 	var end *Route
 	for i := range cands {
@@ -244,7 +291,7 @@ func restrict(cands []cand, mode address.Mode) []cand {
 			continue
 		}
 		if n < len(c.matches) {
-			kept := make([]Match, 0, n)
+			kept := space.list(n)
 			for j := range c.matches {
 				if keep(c.matches[j].Route) {
 					kept = append(kept, c.matches[j])
@@ -258,11 +305,10 @@ func restrict(cands []cand, mode address.Mode) []cand {
 }
 
 // expandAll returns the matches of c with the templates among them expanded.
-func (s *Snapshot) expandAll(c *cand, addr string) []Match {
+func (s *Snapshot) expandAll(c *cand, addr string, space *matchSpace) []Match {
 	var room [32]int
 	ends := c.pattern.Capture(room[:0], addr)
-	out := make([]Match, len(c.matches))
-	copy(out, c.matches)
+	out := append(space.list(len(c.matches)), c.matches...)
 	for i := range out {
 		m := &out[i]
 		t := m.Route.c.template

@@ -1,12 +1,42 @@
 package routetable
 
-import "strings"
+import (
+	"slices"
+	"strings"
 
-// A Matcher finds the routes that apply to a message without allocating. The zero value works. Only
-// one goroutine may use it at a time.
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// A Matcher finds the routes that apply to a message without allocating, and without a cache of
+// addresses. The zero value works. Only one goroutine may use it at a time.
+//
+// Predicates, and patterns with escapes or with glob syntax other than stars, are compiled at their
+// first use. That allocates; the table then caches them.
 type Matcher struct {
 	matched Matched
-	rows    []*Route
+	hits    []hit     // the routes that apply, in no order; one may be there twice
+	always  []*family // the routes of these that have no predicate apply too
+
+	// Buffers of the search.
+	probes  probes
+	pattern pattern.Pattern // of a record that is not in the route cache
+	scratch pattern.Scratch
+	holding []int32
+	touch   uint32 // the sum of loads that only prefetch
+
+	// Buffers of the result.
+	rows     []*Route
+	cands    []cand
+	groups   []Group
+	space    matchSpace
+	borrowed []*borrowedRow
+}
+
+// hit is a route that applies.
+type hit struct {
+	key   uint64 // of its record
+	route *Route // nil if the search did without it
+	slot  uint32 // set if route is nil
 }
 
 // Matched identifies the routes that apply to a message. Two names with equal Keys and Mode get the
@@ -14,7 +44,8 @@ type Matcher struct {
 type Matched struct {
 	// Keys lists the routes whose pattern fits and whose predicate holds, fallback and optional
 	// routes included, in a deterministic order. In all snapshots of one table, equal keys mean the
-	// same route with the same columns and position.
+	// same route with the same columns and the same place among the others. If a pattern has many
+	// routes, one key may stand for all of them that have no predicate.
 	Keys []uint64
 	// Mode differs whenever the same Keys could give other groups.
 	Mode uint8
@@ -53,22 +84,202 @@ func (r *Route) selective() Selective {
 // Match finds the routes of s that apply to a message for name. If property is nil, no predicate
 // holds. The result is valid until the next call of m. Match retains neither name nor property.
 func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string, bool)) *Matched {
+	m.find(s, name, hashAddress(name), property)
 	out := &m.matched
-	*out = Matched{Keys: out.Keys[:0], Mode: uint8(s.mode(name)) << 1}
-	if s.dynamicHosts {
+	if out.Mode = uint8(s.mode(name)) << 1; s.dynamicHosts {
 		out.Mode |= 1
 	}
-	m.rows = s.rowsFor(m.rows[:0], name, hashAddress(name))
-	for _, r := range m.rows {
-		if r.c.when != nil {
-			out.Tested = true
-			out.Selective |= r.selective()
-			if property == nil || !r.c.when.Match(property) {
-				continue
-			}
-		}
-		out.Keys = append(out.Keys, r.key)
-		out.Plain = out.Plain || r.c.pattern.IsLiteral()
+	for _, h := range m.hits {
+		out.Keys = append(out.Keys, h.key)
+	}
+	for _, f := range m.always {
+		out.Keys = append(out.Keys, f.alwaysKey)
+	}
+	if len(out.Keys) > 1 {
+		slices.Sort(out.Keys)
+		out.Keys = slices.Compact(out.Keys)
 	}
 	return out
+}
+
+// Lookup returns the groups that [Snapshot.LookupUncached] would. The groups and their routes are
+// valid until the next call of m, so a route that is not cached can be decoded into m's memory.
+// Lookup allocates for a route whose address has captures or, in a large table, is not canonical.
+func (m *Matcher) Lookup(s *Snapshot, name string, property func(string) (string, bool)) []Group {
+	m.find(s, name, hashAddress(name), property)
+	m.space.reset()
+	m.groups, _, _ = m.compute(m.groups[:0], s, name, m.routes(s, s.slots.Len() > maxRowCache), &m.space)
+	return m.groups
+}
+
+// find sets hits, always and the flags of matched for an address whose hash is given.
+func (m *Matcher) find(s *Snapshot, addr string, hash uint64, property func(string) (string, bool)) {
+	m.matched = Matched{Keys: m.matched.Keys[:0]}
+	clear(m.always) // A family can be large, and its routes may be gone.
+	m.hits, m.always = m.hits[:0], m.always[:0]
+	if len(addr) > MaxTextBytes {
+		return
+	}
+	if c := s.compact(); c != nil {
+		m.rows = c.find(m.rows[:0], addr, hash)
+		for _, r := range m.rows {
+			m.takeRoute(r, property)
+		}
+		return
+	}
+	p := &m.probes
+	s.index.find(p, addr, hash)
+	if len(p.crowded) > 0 && !s.isPublished() {
+		p.expand(&s.index)
+	}
+	for slots := range slices.Chunk(p.slots, sideBySide) {
+		m.trySlots(s, slots, addr, property)
+	}
+	for _, key := range p.crowded {
+		for _, f := range s.crowd(key).families {
+			if f.pattern.Match(addr) {
+				m.takeFamily(f, property)
+			}
+		}
+	}
+}
+
+// sideBySide is how many records are fetched at once.
+const sideBySide = 8
+
+// trySlots takes those of at most sideBySide routes that apply. It loads all records before it reads
+// any, so that the processor waits for their memory at once.
+func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string, property func(string) (string, bool)) {
+	var refs [sideBySide]uint64
+	for i, slot := range slots {
+		if int(slot) < s.slots.Len() {
+			refs[i] = *s.slots.At(int(slot))
+		}
+	}
+	var rows [sideBySide]*Route
+	cache := s.caches.rows.Load()
+	for i, slot := range slots {
+		if refs[i] == 0 {
+			continue
+		}
+		if rows[i] = cache.get(slot, recordKey(s.chunks, refs[i])); rows[i] == nil {
+			m.touch += prefetchRecord(s.chunks, refs[i])
+		}
+	}
+	for i, slot := range slots {
+		r := rows[i]
+		if r == nil && refs[i] != 0 && !m.tryRecord(recordAt(s.chunks, refs[i]), recordKey(s.chunks, refs[i]), addr) {
+			r = s.route(slot, refs[i])
+		}
+		if r != nil && (r.plain && r.group.Pattern == addr || !r.plain && r.c.pattern.Match(addr)) {
+			m.takeRoute(r, property)
+		}
+	}
+}
+
+// prefetchRecord reads a byte of each cache line that a usual record has, and returns their sum.
+func prefetchRecord(chunks []chunk, ref uint64) uint32 {
+	ref--
+	b, at := chunks[ref>>offsetBits].b, int(uint32(ref))
+	return uint32(b[at]) + uint32(b[min(at+64, len(b)-1)]) + uint32(b[min(at+128, len(b)-1)])
+}
+
+// tryRecord takes a route that applies without decoding it. It reports false if only the decoded
+// route can tell.
+func (m *Matcher) tryRecord(rec record, key uint64, addr string) (decided bool) {
+	var fits, literal bool
+	switch text := rec.pattern(); {
+	case rec.flags()&recWild == 0:
+		fits, literal = text == addr, true
+	case m.pattern.Text == text || m.scratch.Compile(&m.pattern, text):
+		fits, literal = m.pattern.Match(addr), m.pattern.IsLiteral()
+	default:
+		return !pattern.MayMatch(text, addr)
+	}
+	if fits && rec.flags()&recWhen != 0 {
+		return false
+	}
+	if fits {
+		m.hits = append(m.hits, hit{key: key, slot: rec.slot()})
+		m.matched.Plain = m.matched.Plain || literal
+	}
+	return true
+}
+
+// takeRoute takes a route whose pattern fits, if its predicate holds.
+func (m *Matcher) takeRoute(r *Route, property func(string) (string, bool)) {
+	if when := r.c.when; when != nil {
+		m.matched.Tested = true
+		m.matched.Selective |= r.selective()
+		if property == nil || !when.Match(property) {
+			return
+		}
+	}
+	m.hits = append(m.hits, hit{key: r.key, route: r})
+	m.matched.Plain = m.matched.Plain || r.plain || r.c.pattern.IsLiteral()
+}
+
+// takeFamily takes the routes that apply of a family whose pattern fits.
+func (m *Matcher) takeFamily(f *family, property func(string) (string, bool)) {
+	before := len(m.hits)
+	if len(f.always) > 0 {
+		m.always = append(m.always, f)
+	}
+	if f.base != nil {
+		m.matched.Tested = true
+		m.matched.Selective |= f.selective
+		m.takeHolding(f.base, f.gone, property)
+		m.takeHolding(f.recent, nil, property)
+	}
+	if (len(f.always) > 0 || len(m.hits) > before) && f.pattern.IsLiteral() {
+		m.matched.Plain = true
+	}
+}
+
+// takeHolding takes the routes of a set whose predicates hold, except those that are gone.
+func (m *Matcher) takeHolding(set *predicateSet, gone []bool, property func(string) (string, bool)) {
+	if set == nil || property == nil {
+		return
+	}
+	m.holding = set.index.Append(m.holding[:0], property)
+	for _, i := range m.holding {
+		if gone == nil || !gone[i] {
+			m.hits = append(m.hits, hit{key: set.members[i].key, slot: set.members[i].slot})
+		}
+	}
+}
+
+// maxBorrowed bounds the routes that a Matcher decodes into its own memory for one lookup.
+const maxBorrowed = 64
+
+// routes returns the routes that find has found, in table order. With borrow, those that are not in
+// the route cache are decoded into m's memory.
+func (m *Matcher) routes(s *Snapshot, borrow bool) []*Route {
+	for _, f := range m.always {
+		for i := range f.always {
+			m.hits = append(m.hits, hit{key: f.always[i].key, slot: f.always[i].slot})
+		}
+	}
+	rows, used := m.rows[:0], 0
+	for _, h := range m.hits {
+		if h.route != nil {
+			rows = append(rows, h.route)
+			continue
+		}
+		ref := *s.slots.At(int(h.slot))
+		r := s.kept(h.slot, ref)
+		if r == nil && borrow && used < maxBorrowed {
+			if used == len(m.borrowed) {
+				m.borrowed = append(m.borrowed, &borrowedRow{})
+			}
+			r = m.borrowed[used].decode(recordAt(s.chunks, ref))
+			used++
+		}
+		if r == nil {
+			r = s.route(h.slot, ref)
+		}
+		rows = append(rows, r)
+	}
+	m.rows = rows
+	return rows[:sortRoutes(rows)]
 }

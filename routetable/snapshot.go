@@ -264,87 +264,38 @@ func (s *Snapshot) findKind(kind int, text, key, origin string) *Route {
 	return found
 }
 
-// rowsFor appends the rows whose pattern fits addr, whose hash is given, in table order.
-func (s *Snapshot) rowsFor(dst []*Route, addr string, hash uint64) []*Route {
-	if len(addr) > MaxTextBytes {
-		return dst
-	}
-	base := len(dst)
-	if c := s.compact(); c != nil {
-		dst = c.find(dst, addr, hash)
-		return dst[:base+sortRoutes(dst[base:])]
-	}
-	var p probes
-	s.index.find(&p, addr, hash)
-	slots := p.slots()
-	m := matching{addr: addr, cache: s.caches.rows.Load()}
-	for len(slots) > sideBySide {
-		dst = s.matchSlots(dst, slots[:sideBySide], &m)
-		slots = slots[sideBySide:]
-	}
-	dst = s.matchSlots(dst, slots, &m)
-	return dst[:base+sortRoutes(dst[base:])]
-}
-
-// matching is an address on its way past the rows that may fit it.
-type matching struct {
-	addr  string
-	cache *rowCache
-	last  *Route // the last wildcard row, and whether it fits: many rows of one pattern come one after the other
-	fits  bool
-	touch uint32
-}
-
-// sideBySide is how many rows are fetched at once.
-const sideBySide = 8
-
-// matchSlots appends the rows of the slots, at most sideBySide, that fit. What no step depends on another for is read before it is looked at,
-// so that the processor waits for the memory of all rows at once.
-func (s *Snapshot) matchSlots(dst []*Route, slots []uint32, m *matching) []*Route {
-	var found [sideBySide]struct {
-		ref uint64
-		row *Route
-	}
-	for i, slot := range slots {
-		if int(slot) >= s.slots.Len() {
-			continue
+// fitting yields the routes whose pattern fits addr, whatever their predicates, in no order. One can
+// come more than once. It tries every candidate, so it is for diagnosis and not for messages.
+func (s *Snapshot) fitting(addr string) iter.Seq[*Route] {
+	return func(yield func(*Route) bool) {
+		if len(addr) > MaxTextBytes {
+			return
 		}
-		ref := *s.slots.At(int(slot))
-		if ref == 0 {
-			continue
-		}
-		f := &found[i&(sideBySide-1)]
-		f.ref = ref
-		if f.row = m.cache.get(slot, recordKey(s.chunks, ref)); f.row == nil {
-			m.touch += recordAt(s.chunks, ref).u32(recordHeader)
-		} else if text := f.row.group.Pattern; text != "" {
-			m.touch += uint32(text[0])
-		}
-	}
-	for i, slot := range slots {
-		f := &found[i&(sideBySide-1)]
-		if f.row == nil {
-			if f.ref == 0 || !mayFit(recordAt(s.chunks, f.ref), m.addr) {
+		var p probes
+		s.index.find(&p, addr, hashAddress(addr))
+		for _, slot := range p.expand(&s.index) {
+			if rec := s.record(slot); rec == nil || !mayFit(rec, addr) {
 				continue
 			}
-			f.row = s.route(slot, f.ref)
-		}
-		if m.fit(f.row) {
-			dst = append(dst, f.row)
+			if r := s.routeOf(slot); r.c.pattern.Match(addr) && !yield(r) {
+				return
+			}
 		}
 	}
-	return dst
 }
 
-// fit reports whether the row fits.
-func (m *matching) fit(r *Route) bool {
-	if r.plain {
-		return r.group.Pattern == m.addr
+// rowsFor returns the routes whose pattern fits addr, in table order.
+func (s *Snapshot) rowsFor(addr string) []*Route {
+	rows := slices.Collect(s.fitting(addr))
+	return rows[:sortRoutes(rows)]
+}
+
+// hasRowFor reports whether the pattern of any route fits addr.
+func (s *Snapshot) hasRowFor(addr string) bool {
+	for range s.fitting(addr) {
+		return true
 	}
-	if m.last == nil || m.last.Pattern != r.Pattern {
-		m.last, m.fits = r, r.c.pattern.Match(m.addr)
-	}
-	return m.fits
+	return false
 }
 
 // sortRoutes puts rows in table order, each once, and returns how many they are: a row is found once for each of its forms that fits, and a false

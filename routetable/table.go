@@ -131,8 +131,8 @@ func (t *Table) resume(s *Snapshot) {
 	}
 	next := *s
 	next.chunks = t.arena.chunks
+	next.prepareCaches()
 	t.snapshot.Store(&next)
-	next.caches.fit(next.slots.Len())
 }
 
 // run does the ops, in order, and finishes.

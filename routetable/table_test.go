@@ -3,6 +3,7 @@ package routetable
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -535,12 +536,17 @@ func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (w
 }
 
 // naiveMatches is the documented meaning of a lookup, row by row.
-func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)) (groups [][]*Route) {
+func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)) [][]*Route {
+	return naiveAmong(s, s.Routes(), addr, property)
+}
+
+// naiveAmong is naiveMatches for a caller that has the routes of s.
+func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(string) (string, bool)) (groups [][]*Route) {
 	mode := s.mode(addr)
 	for _, fallback := range []bool{false, true} {
 		var rows []*Route
 		var end *Route
-		for r := range s.Routes() {
+		for r := range all {
 			if r.Fallback != fallback || !r.c.pattern.Match(addr) || r.c.when != nil && (property == nil || !r.c.when.Match(property)) {
 				continue
 			}

@@ -287,6 +287,7 @@ func (t *Table) publish() {
 	if b.snapshot == nil {
 		return
 	}
+	b.snapshot.prepareCaches()
 	t.mu.Lock()
 	for _, x := range b.entries {
 		if x != nil {
@@ -295,7 +296,6 @@ func (t *Table) publish() {
 	}
 	t.snapshot.Store(b.snapshot)
 	t.mu.Unlock()
-	b.snapshot.caches.fit(b.snapshot.slots.Len())
 	for i, c := range b.changes {
 		b.snapshot.emptied.note(b.snapshot, &b.changes[i])
 		if c.Changed() {

@@ -113,6 +113,9 @@ func ReservedScheme(name string) (scheme string, ok bool) {
 
 // ModeOf returns the mode of the scheme that name, or a prefix of a name, begins with.
 func ModeOf(name string) Mode {
-	scheme, _ := ReservedScheme(name)
+	scheme, ok := ReservedScheme(name)
+	if !ok {
+		return TableMode
+	}
 	return TraitsOf(scheme).Mode
 }

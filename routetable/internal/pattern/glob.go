@@ -80,8 +80,7 @@ func IsStars(text string) bool { return !strings.ContainsAny(text, `?[]{}\`) }
 // CompileStars compiles a pattern for which IsStars holds. It reports false if the pattern exceeds
 // maxRescans; CompileGlob accepts such a pattern.
 func (p *Pattern) CompileStars(storage *WildStorage, text string) bool {
-	w := &storage.wild
-	w.lits, w.kinds = storage.lits[:0], storage.kinds[:0]
+	w := storage.reset()
 	for rest := text[len(GlobPrefix):]; ; {
 		i := strings.IndexByte(rest, '*')
 		if i < 0 {

@@ -128,6 +128,35 @@ type WildStorage struct {
 	kinds [4]byte
 }
 
+// reset empties the storage for a pattern. It keeps the lists that a long pattern has made grow.
+func (s *WildStorage) reset() *wild {
+	w := &s.wild
+	if w.lits == nil {
+		w.lits, w.kinds = s.lits[:], s.kinds[:]
+	}
+	w.lits, w.kinds, w.minLen = w.lits[:0], w.kinds[:0], 0
+	return w
+}
+
+// Scratch is memory that one pattern after another is compiled into.
+type Scratch struct{ storage WildStorage }
+
+// Compile makes p a pattern that Compile has accepted before and that is not plain. p is valid until
+// the next call. For a pattern that would allocate each time it reports false, and p is then empty.
+func (s *Scratch) Compile(p *Pattern, text string) bool {
+	switch {
+	case strings.HasPrefix(text, GlobPrefix):
+		if IsStars(text) && p.CompileStars(&s.storage, text) {
+			return true
+		}
+	case strings.IndexByte(text, '\\') < 0:
+		p.CompileWild(&s.storage, text)
+		return true
+	}
+	*p = Pattern{}
+	return false
+}
+
 type wildPattern struct {
 	Pattern
 	storage WildStorage
@@ -146,8 +175,7 @@ func IsPlain(text string) bool {
 
 // CompileWild compiles a pattern of the Messenger or the topic dialect that is not plain.
 func (p *Pattern) CompileWild(storage *WildStorage, text string) {
-	w := &storage.wild
-	w.lits, w.kinds = storage.lits[:0], storage.kinds[:0]
+	w := storage.reset()
 	if strings.HasPrefix(text, TopicPrefix) {
 		p.compileTopic(storage, text)
 		return

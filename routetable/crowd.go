@@ -1,0 +1,314 @@
+package routetable
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/predicate"
+)
+
+// A crowd is the routes under one key of the index, where they are too many to try one by one. They
+// are compiled by pattern, so a lookup matches each pattern once and asks an index of its predicates.
+// A crowd is immutable, except that until grows.
+type crowd struct {
+	from     uint64        // the generation that it was made at
+	until    atomic.Uint64 // it holds for from <= generation <= until
+	words    []uint64      // of the multimap, which copies them when one is added or removed
+	families []*family
+}
+
+// fewSlots is the number of routes under one key that a lookup still tries one by one.
+const fewSlots = 8
+
+// family is the routes of a crowd that have one pattern.
+type family struct {
+	pattern   *pattern.Pattern
+	always    []member // the routes without a predicate
+	alwaysKey uint64   // stands for all of them in Matched.Keys
+	selective Selective
+
+	// The routes with a predicate are base - gone + recent. An edit of a large family then indexes
+	// only the few recent routes again.
+	base, recent *predicateSet
+	gone         []bool // by position in base; nil if none is gone
+}
+
+// member is a route of a family. Lists of members ascend by slot.
+type member struct {
+	key       uint64 // of its record
+	when      *When
+	slot      uint32
+	selective Selective
+}
+
+// predicateSet is routes with an index of their predicates. It is nil if there are none.
+type predicateSet struct {
+	members []member
+	index   *predicate.Index
+}
+
+func newPredicateSet(members []member) *predicateSet {
+	if len(members) == 0 {
+		return nil
+	}
+	list := make([]*When, len(members))
+	for i := range members {
+		list[i] = members[i].when
+	}
+	return &predicateSet{members, predicate.NewIndex(list)}
+}
+
+func (p *predicateSet) list() []member {
+	if p == nil {
+		return nil
+	}
+	return p.members
+}
+
+// crowdCache holds the crowds that lookups have met, by key. It never has more routes than the table
+// had, and sweep drops those that are removed or unused.
+type crowdCache struct {
+	entries  sync.Map // of uint32 to *crowdEntry
+	count    atomic.Int64
+	compiled atomic.Int64  // routes added since the last sweep for unused crowds
+	lastKey  atomic.Uint64 // of family.alwaysKey
+
+	// These belong to whoever publishes snapshots.
+	edits  int // since the last sweep for removed routes
+	routes int // in the table at the last edit
+}
+
+type crowdEntry struct {
+	building sync.Mutex            // makes other goroutines wait for a crowd instead of building it too
+	now      atomic.Pointer[crowd] // the newest
+	before   atomic.Pointer[crowd] // for readers of older snapshots
+	used     atomic.Bool           // since the last sweep for unused crowds
+}
+
+// sweepAfter is the number of newly compiled routes after which unused crowds are dropped. So many
+// routes with a predicate take some tens of megabytes.
+const sweepAfter = 1 << 16
+
+// crowd returns the crowd under a key that has more than fewSlots routes. s must be published.
+func (s *Snapshot) crowd(key uint32) *crowd {
+	cache := &s.caches.crowds
+	v, ok := cache.entries.Load(key)
+	if !ok {
+		if v, ok = cache.entries.LoadOrStore(key, &crowdEntry{}); !ok {
+			cache.count.Add(1)
+		}
+	}
+	e := v.(*crowdEntry)
+	if !e.used.Load() {
+		e.used.Store(true)
+	}
+	if c := e.find(s, key); c != nil {
+		return c
+	}
+	e.building.Lock()
+	defer e.building.Unlock()
+	if c := e.find(s, key); c != nil {
+		return c
+	}
+	old := e.now.Load()
+	c := s.buildCrowd(key, old)
+	switch {
+	case old == nil:
+		e.now.Store(c)
+		if cache.compiled.Add(int64(len(c.words))) > sweepAfter {
+			cache.compiled.Store(0)
+			cache.sweep(func(_ uint32, e *crowdEntry) bool { return e.used.Swap(false) })
+		}
+	case old.from < c.from:
+		e.before.Store(old)
+		e.now.Store(c)
+	default:
+		e.before.Store(c)
+	}
+	return c
+}
+
+// find returns the version of the crowd that holds in s, or nil.
+func (e *crowdEntry) find(s *Snapshot, key uint32) *crowd {
+	if c := e.now.Load(); c != nil && c.holds(s, key) {
+		return c
+	}
+	if c := e.before.Load(); c != nil && c.holds(s, key) {
+		return c
+	}
+	return nil
+}
+
+// holds reports whether c is what s has under the key.
+func (c *crowd) holds(s *Snapshot, key uint32) bool {
+	until := c.until.Load()
+	if s.generation <= until {
+		return c.from <= s.generation
+	}
+	words := s.index.keys.Get(key)
+	changes, known := s.recent.since(until)
+	if !known || len(words) != len(c.words) || &words[0] != &c.words[0] {
+		return false
+	}
+	for _, f := range c.families {
+		if hasPattern(changes, f.pattern) {
+			return false
+		}
+	}
+	c.until.CompareAndSwap(until, s.generation)
+	return true
+}
+
+// sweep drops the entries that keep does not ask for.
+func (c *crowdCache) sweep(keep func(key uint32, e *crowdEntry) bool) {
+	c.entries.Range(func(key, e any) bool {
+		if !keep(key.(uint32), e.(*crowdEntry)) && c.entries.CompareAndDelete(key, e) {
+			c.count.Add(-1)
+		}
+		return true
+	})
+}
+
+// noteEdit drops the crowds that have lost half of their routes in s. It looks only after several
+// edits or removals for each crowd, so that an edit pays a constant share.
+func (c *crowdCache) noteEdit(s *Snapshot) {
+	c.edits += max(1, c.routes-s.Len())
+	if c.routes = s.Len(); c.edits < fewSlots*int(c.count.Load()) {
+		return
+	}
+	c.edits = 0
+	if c.count.Load() == 0 {
+		return
+	}
+	c.sweep(func(key uint32, e *crowdEntry) bool {
+		e.before.Store(nil)
+		now := e.now.Load()
+		return now == nil || len(s.index.keys.Get(key)) > max(fewSlots, len(now.words)/2)
+	})
+}
+
+// buildCrowd compiles the routes under a key. It takes what has not changed from old, which may be nil.
+func (s *Snapshot) buildCrowd(key uint32, old *crowd) *crowd {
+	c := &crowd{from: s.generation, words: s.index.keys.Get(key)}
+	c.until.Store(s.generation)
+	type run struct {
+		text  string
+		slots []uint32
+	}
+	var runs []*run
+	var last *run
+	byText := map[string]*run{}
+	for _, w := range c.words {
+		rec := s.record(uint32(w))
+		if rec == nil {
+			continue
+		}
+		if text := rec.pattern(); last == nil || last.text != text {
+			if last = byText[text]; last == nil {
+				last = &run{text: text}
+				byText[text], runs = last, append(runs, last)
+			}
+		}
+		last.slots = append(last.slots, uint32(w))
+	}
+	known := map[string]*family{}
+	if old != nil {
+		for _, f := range old.families {
+			known[f.pattern.Text] = f
+		}
+	}
+	for _, r := range runs {
+		was := known[r.text]
+		if was == nil {
+			p, _ := pattern.Recompile(strings.Clone(r.text)) // The table has checked the text.
+			was = &family{pattern: p}
+		}
+		c.families = append(c.families, s.buildFamily(r.slots, was))
+	}
+	return c
+}
+
+// buildFamily compiles the routes of one pattern, whose slots ascend. It takes what has not changed
+// from old.
+func (s *Snapshot) buildFamily(slots []uint32, old *family) *family {
+	f := &family{pattern: old.pattern, alwaysKey: old.alwaysKey, base: old.base, recent: old.recent}
+	inBase, inRecent := cursor{list: old.base.list()}, cursor{list: old.recent.list()}
+	gone, kept := slices.Repeat([]bool{true}, len(inBase.list)), 0
+	var recent []member
+	for _, slot := range slots {
+		ref := *s.slots.At(int(slot))
+		m := member{key: recordKey(s.chunks, ref), slot: slot}
+		if inBase.seek(m) {
+			gone[inBase.at] = false
+			f.selective |= inBase.list[inBase.at].selective
+			kept++
+			continue
+		}
+		if inRecent.seek(m) {
+			m = inRecent.list[inRecent.at]
+		} else {
+			m.compile(recordAt(s.chunks, ref))
+		}
+		if m.when == nil {
+			f.always = append(f.always, m)
+		} else {
+			f.selective |= m.selective
+			recent = append(recent, m)
+		}
+	}
+	if !slices.Equal(f.always, old.always) {
+		f.alwaysKey = 1<<63 | s.caches.crowds.lastKey.Add(1) // No record's key has the top bit.
+	}
+	if kept < len(gone) {
+		f.gone = gone
+	}
+	// The base is indexed again when the changes exceed 4√n, which balances the two costs.
+	n, changed := kept+len(recent), len(gone)-kept+len(recent)
+	switch {
+	case changed > 0 && n <= smallFamily || changed*changed > 16*n:
+		for i, m := range inBase.list {
+			if !gone[i] {
+				recent = append(recent, m)
+			}
+		}
+		slices.SortFunc(recent, func(a, b member) int { return cmp.Compare(a.slot, b.slot) })
+		f.base, f.recent, f.gone = newPredicateSet(recent), nil, nil
+	case !slices.Equal(recent, inRecent.list):
+		f.recent = newPredicateSet(recent)
+	}
+	return f
+}
+
+// smallFamily is the number of predicates that are indexed again at every change, in about 0.1 ms.
+const smallFamily = 128
+
+// compile reads the predicate of the member's record, and keeps nothing else of the route. A damaged
+// record has no predicate, as in decode.
+func (m *member) compile(rec record) {
+	if rec.flags()&recWhen == 0 {
+		return
+	}
+	var r Route
+	var c compiled
+	if slices.Clone(rec).row(&r) && c.compile(&r, nil) == nil { // The copy lets go of the chunk.
+		m.when, m.selective = c.when, r.selective()
+	}
+}
+
+// cursor finds members in a list, when it is asked for them in ascending order.
+type cursor struct {
+	list []member
+	at   int
+}
+
+// seek reports whether the list has the record of m, which is then list[at].
+func (c *cursor) seek(m member) bool {
+	for c.at < len(c.list) && c.list[c.at].slot < m.slot {
+		c.at++
+	}
+	return c.at < len(c.list) && c.list[c.at].key == m.key
+}
