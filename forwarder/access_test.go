@@ -536,7 +536,7 @@ func TestAMessageThatIsTooLargeEndsItsLink(t *testing.T) {
 	}
 }
 
-// A look-up in a list of a thousand patterns allocates nothing; it is made once for each plan.
+// A look-up in a list of a thousand patterns allocates nothing.
 func TestListsCostAMessageNothing(t *testing.T) {
 	patterns := []string{"a"}
 	for i := range 999 {

@@ -24,7 +24,7 @@ const maxPendingLookups = 96
 // deferLookup leaves a message of an anonymous link for forwardPending, and reports whether it did.
 // The reader calls it under the lock.
 func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
-	if d.stream != nil || !l.recent.areSeveral(d.receivedAt) {
+	if d.stream != nil || l.plans.last != nil && l.plans.last.isByAnswers() || !l.recent.areSeveral(d.receivedAt) {
 		return false
 	}
 	to, _ := d.To()
@@ -61,7 +61,7 @@ func (c *conn) forwardPending() {
 	for _, g := range all {
 		g.d.retainIfUnsettled()
 		if p := g.guess; p != nil {
-			prefetch.ToRead(unsafe.StringData(p.name), 1)
+			prefetch.ToRead(unsafe.StringData(p.key), 1)
 			if q := p.target.queue; q != nil {
 				prefetch.ToRead(q, 1)
 				prefetch.Start(&q.busy)

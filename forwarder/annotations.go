@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"strings"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -22,16 +24,20 @@ func (m *Message) scanOpaque(fromNode bool) {
 // makeHead encodes what precedes the bare message toward dialled hops: the sections as received, with
 // this node added to x-opt-via.
 func (d *delivery) makeHead(node string) {
+	address := d.plan.address
+	if d.plan.byOwnName {
+		address = strings.Clone(d.plan.nameOf(&d.Message)) // The payload may move.
+	}
 	if d.plan.hops.replyLink {
-		if to, ok := d.To(); !ok || string(to) != d.plan.address || d.annotated {
-			d.ensureExtras().replyAddress = d.plan.address
+		if to, ok := d.To(); !ok || string(to) != address || d.annotated {
+			d.ensureExtras().replyAddress = address
 		}
 	}
 	if d.plan.hops.neighbour && d.extras().stamp == (stamp{}) {
 		d.ensureExtras().stamp = d.conn.n.newStamp()
 	}
 	x := d.ensureExtras()
-	x.routed = d.plan.address
+	x.routed = address
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node)
 }
 
@@ -125,7 +131,8 @@ func (q *sendQueue) remoteNode() (id string, ok bool) {
 	return q.node, true
 }
 
-// property gives a message property for predicates and hashing: an application property, else a standard one by its specification name.
+// property returns a copy of a property as text: an application property, else a standard one by its
+// name in the specification. Predicates use inquiry.readProperty instead.
 func (m *Message) property(name string) (string, bool) {
 	var s wire.Sections
 	if m.Format != 0 || wire.ScanMessage(m.Payload, &s) != nil && (m.stream == nil || !s.PropertiesComplete) {

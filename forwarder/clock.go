@@ -74,6 +74,7 @@ func (n *Node) tick(at int64) {
 	n.logMissed()
 	n.warnOfDrops(at)
 	n.shared.sweep(n, at)
+	n.byAnswers.sweep(n, at)
 }
 
 // fireAlarms calls the queues whose alarm is due, and sets the timer to the next alarm.

@@ -7,7 +7,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/trust"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // conn is the node's side of one AMQP connection, whichever end opened it. It handles the events of
@@ -40,6 +39,7 @@ type conn struct {
 	// These collect what happens during one hold of the lock. BeforeFlush or TakeWork empties them.
 	at            int64       // caches the time: see clock
 	free          *delivery   // a chain of deliveries for reuse
+	inquiry       *inquiry    // buffers for finding plans
 	pendingRoutes []*receiver // the receivers whose routes are to be added or withdrawn, in order
 	needCredit    []*inboundLink
 	work          *deferredWork
@@ -60,7 +60,6 @@ type clientOrigin struct {
 type connReader struct {
 	batch   batch
 	pending []pendingLookup
-	groups  []routetable.Group // scratch for lookups
 
 	// delivering is set while batch has copies that have not reached their outlets. Messages that
 	// wait for a route must not overtake these, so the node's clock then only sets recheckWanted.
@@ -81,6 +80,7 @@ func (c *conn) release() {
 	if c.c == nil {
 		c.flushCounters()
 		c.releaseFreeList()
+		c.releaseInquiry()
 		c.at = 0
 		c.mu.Unlock()
 		return
@@ -155,6 +155,7 @@ func (c *conn) BeforeFlush() {
 	}
 	clear(c.needCredit)
 	c.needCredit = c.needCredit[:0]
+	c.releaseInquiry()
 }
 
 // Closed unregisters the connection. Its links were reported detached before.

@@ -17,9 +17,10 @@ type counters struct {
 	discarded atomic.Uint64               // messages that a null route discarded
 	unrouted  atomic.Uint64               // messages without a route
 
-	// These divide the unrouted messages that failed.
+	// These divide the unrouted messages that have ended.
 	handlerGone atomic.Uint64 // the address once had routes
 	notWired    atomic.Uint64 // it never had any, as far as the table remembers
+	unselected  atomic.Uint64 // it has routes, but the predicate of none holds
 
 	loops    atomic.Uint64
 	repeats  atomic.Uint64 // duplicates that came from neighbours
@@ -122,7 +123,7 @@ func (n *Node) Counters() map[string]uint64 {
 		"connectionsRefused": c.connectionsRefused.Load(), "handshakesFailed": c.handshakesFailed.Load(), "loginsFailed": c.loginsFailed.Load(),
 		"unauthorized": c.unauthorized.Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
 		"droppedLate": c.droppedLate.Load(), "droppedRefused": c.droppedRefused.Load(),
-		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(),
+		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(), "unselected": c.unselected.Load(),
 		"management": c.management.Load(), "managementAnswers": c.managementAnswers.Load(), "managementUnanswered": c.managementUnanswered.Load(),
 		"behind": c.behind.Load(), "eventsMissed": c.eventsMissed.Load(), "replayed": c.replayed.Load(), "expired": c.expired.Load(), "overdue": c.overdue.Load(),
 		"streamed": c.streamed.Load(), "aborted": c.aborted.Load(), "stalled": c.stalled.Load(), "spoolBytes": uint64(n.spool.Used()),

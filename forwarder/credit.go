@@ -1,10 +1,6 @@
 package forwarder
 
-import (
-	"sync/atomic"
-
-	"github.com/fingerpost/fingerpost/routetable"
-)
+import "sync/atomic"
 
 // linkCredit is the flow control of an inbound link. A message holds one credit from its arrival
 // until the sender has its outcome, so a slow receiver slows the sender and nothing piles up.
@@ -87,11 +83,15 @@ func (l *inboundLink) maxInFlight() int {
 // the link has no credit and gets none, it is blocked on the queues that are full. The caller holds
 // the lock.
 func (l *inboundLink) limitToCapacity(free, have int) int {
-	p, n := l.plans.last, l.c.n
-	if p == nil || !p.isValid(n, n.table.Snapshot()) {
+	n := l.c.n
+	p := l.plans.latest(n)
+	if p == nil {
 		if p = l.targetPlan(); p == nil { // The next message will find the route.
 			return free
 		}
+	}
+	if p.tested && l.recent.areSeveral(l.c.clock()) { // The next message may go to another hop.
+		return free
 	}
 	capacity := p.capacity(p.roots, l.credit.meanSize, l.credit.preSettled && p.hasFastHop())
 	enough := n.options.creditThreshold(l.credit.meanSize)
@@ -118,11 +118,12 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 // targetPlan returns the current plan of the link's target, or nil if no route counts. The caller
 // holds the lock.
 func (l *inboundLink) targetPlan() *plan {
-	p := l.c.n.findPlan(l, &Message{}, new([]routetable.Group))
+	var empty Message
+	p := l.c.n.findPlan(l, &empty)
 	if !l.isRouted(p) {
 		return nil // plans.last still says who served the link.
 	}
-	l.plans.last = p
+	l.plans.noteRouted(p, &empty)
 	return p
 }
 

@@ -5,7 +5,7 @@
 // Read conn.forward in forward.go first. These files, in order, are the whole path of a message:
 //
 //	inboundlink.go  a message arrives on a link and becomes a delivery
-//	forward.go      it is screened, looked up (plan.go) and authorised
+//	forward.go      it is screened, looked up (plancache.go) and authorised
 //	dispatch.go     it gets a copy for each hop, which batch.go hands to the outlets
 //	sendqueue.go    a copy waits for its receiver's credit, and transmit.go sends it
 //	settle.go       its outcome returns to the sender's connection

@@ -21,9 +21,11 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		l.waitForRoute(d)
 		return
 	}
-	switch p := c.n.findPlan(l, &d.Message, &c.reader.groups); {
+	switch p := c.n.findPlan(l, &d.Message); {
 	case !c.mayUse(l, d, p):
 		d.rejectUnauthorized()
+	case p.declined != 0 && !l.inlet.quiet:
+		c.decline(l, d, p, &c.reader.batch)
 	case !l.isRouted(p):
 		c.handleUnrouted(l, d, p)
 	default:
@@ -69,7 +71,7 @@ func (l *inboundLink) isRouted(p *plan) bool { return p.found && !(p.tapsOnly &&
 // dispatch carries out a plan that was found, and reports whether it added copies to b.
 func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	switch {
-	case d.extras().returned && d.wasRouted(c.n.id, p.address):
+	case d.extras().returned && d.wasRouted(c.n.id, p.addressOf(&d.Message)):
 		d.reject(failLoop, condLoop, "this node has routed the message by this address before")
 	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)
@@ -93,7 +95,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 			l.restoreCredit()
 		}
 		if l.isRouted(p) {
-			l.plans.last = p
+			l.plans.noteRouted(p, &d.Message)
 		}
 		if b == &c.reader.batch && !c.reader.delivering.Load() {
 			c.reader.delivering.Store(true)

@@ -10,8 +10,8 @@ import (
 )
 
 // mayUse reports whether the client may send by a plan. Its grants must allow the address that the
-// plan was found by or, if none was found, the address asked for. The plan caches the answer. The
-// caller holds the lock.
+// plan was found by or, if none was found, the address asked for. A plan for one address caches
+// the answer. The caller holds the lock.
 func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)) {
 		return false
@@ -24,23 +24,25 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if p.allowed.Load() == c.account {
 		return true
 	}
-	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayUseOnward(p) {
+	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayUseOnward(p, p.nameOf(&d.Message)) {
 		return false
 	}
-	p.allowed.Store(c.account)
+	if !p.anyName {
+		p.allowed.Store(c.account)
+	}
 	return true
 }
 
 // mayUseOnward reports whether the client may send to what the next node will route by. That node
 // knows only this node's grants, and prefers a message's own address to the target that it was routed
 // by here.
-func (c *conn) mayUseOnward(p *plan) bool {
+func (c *conn) mayUseOnward(p *plan, own string) bool {
 	for _, target := range p.chosen {
 		if toManagement := target == managementAddress; toManagement && c.account.Role < admin.RoleAdmin || !toManagement && !c.account.Send.Allow(target) {
 			return false
 		}
 	}
-	return p.name == "" || allowsNameIn(c.account.Send, p.name)
+	return own == "" || allowsNameIn(c.account.Send, own)
 }
 
 // noteTarget records a target at a dialled hop that is the management endpoint or has a reserved
@@ -64,15 +66,13 @@ func allowsNameIn(g *admin.Grants, address string) bool {
 	return g.Allow(name) || !reserved && g.Allow(address)
 }
 
+// askedFor returns the address that needs the sender's permission. It may be a view of the payload.
 func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 	if p.found {
-		return p.address
+		return p.addressOf(&d.Message)
 	}
-	if as := d.extras().lookupAs; as != "" {
-		return as
-	}
-	if to, ok := d.routedTo(); ok {
-		return string(to)
+	if name, ok := d.lookupName(); ok {
+		return view(name)
 	}
 	return l.target
 }

@@ -57,8 +57,8 @@ func (d *delivery) moveToRival(c *Copy) {
 	d.move(c, to, c.extras().tried)
 }
 
-// unanswered returns the sent copies that arrived more than stuckAfter ago on anonymous links that
-// serve several hops. It also sets stall.slowToSettle. The caller holds the lock.
+// unanswered returns the sent copies that arrived more than stuckAfter ago on links that send
+// by message to several hops. It also sets stall.slowToSettle. The caller holds the lock.
 func (q *sendQueue) unanswered(at int64) (refs []copyRef) {
 	owing := false
 	defer func() { q.stall.slowToSettle.Store(owing) }()
@@ -71,7 +71,7 @@ func (q *sendQueue) unanswered(at int64) (refs []copyRef) {
 		if !ok || at-cp.in.receivedAt < int64(stuckAfter) {
 			return
 		}
-		if l := cp.in.link; l != nil && !l.hasTarget && l.kind != inletLink && l.recent.areSeveral(at) {
+		if l := cp.in.link; l != nil && l.sendsByMessage() && l.kind != inletLink && l.recent.areSeveral(at) {
 			refs = append(refs, refTo(cp))
 		}
 	})

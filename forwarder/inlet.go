@@ -140,7 +140,7 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 	d := newDelivery(n.self, nil, nil)
 	d.Payload, d.owned, d.scan = payload, true, scan
 	d.ensureExtras().onOutcome = onOutcome
-	p := n.findPlan(l, &d.Message, &n.self.reader.groups)
+	p := n.findPlan(l, &d.Message)
 	sent := p.found && p.problem.text == "" && !p.discarded && n.makeCopies(d, p, &b) > 0
 	if !sent {
 		d.recycle()

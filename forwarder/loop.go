@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A message may return to a router under another address, for example after waiting in a broker's
@@ -111,8 +110,8 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 	if l.targetHasRoute() {
 		return true
 	}
-	p := c.n.findPlan(l, &d.Message, new([]routetable.Group))
-	return !p.found || c.peerID == "" && d.wasRouted(c.n.id, p.address)
+	p := c.n.findPlan(l, &d.Message)
+	return !p.found || c.peerID == "" && d.wasRouted(c.n.id, p.addressOf(&d.Message))
 }
 
 // routedTo returns the message's own address, unless its link's target outranks that.

@@ -44,7 +44,9 @@ type Node struct {
 	nextID      atomic.Uint64
 	count       counters
 	routeCounts routeCounts
-	shared      sharedPlans
+	shared      sharedPlans               // by address, for anonymous links, except those of direct listeners
+	byAnswers   sharedPlans               // the decision tree: see questions.go
+	branches    atomic.Uint64             // the id of its latest branch
 	cachedPlans atomic.Int64              // counts the plans in the caches of links
 	stamps      atomic.Uint64             // numbers the messages that enter the mesh here
 	repeats     *dedup.Window[arrivalKey] // messages that neighbours have delivered

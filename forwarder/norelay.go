@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -57,16 +58,22 @@ func (q *sendQueue) takeByAddress(copies, over []*Copy) []*Copy {
 		copies = append(q.takeAll(), copies...)
 	}
 	for _, cp := range copies {
-		key := queueKey{target: cp.in.plan.ownTarget(), terminus: q.terminus}
+		key := queueKey{target: cp.in.ownTarget(), terminus: q.terminus}
 		over = q.peer.queueFor(cp.Hop(), key).adopt([]*Copy{cp}, over) // The shard keeps the peer from being removed.
 	}
 	return over
 }
 
-// ownTarget is the link target that stands for the message's own address.
-func (p *plan) ownTarget() string {
-	if name, ok := routetable.URLName(p.name); ok {
+// ownTarget returns the link target that stands for the message's own address.
+func (d *delivery) ownTarget() string {
+	return strings.Clone(targetFor(d.plan.nameOf(&d.Message), d.plan.addressOf(&d.Message)))
+}
+
+// targetFor returns the link target for a message's own address, which may be empty, and the address
+// that it is routed by.
+func targetFor(own, routed string) string {
+	if name, ok := routetable.URLName(own); ok {
 		return name
 	}
-	return cmp.Or(p.name, p.address)
+	return cmp.Or(own, routed)
 }

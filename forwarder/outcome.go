@@ -53,6 +53,8 @@ func (d *delivery) combineOutcomes() Outcome {
 		return Outcome{Kind: wire.Accepted}
 	case d.in == nil && d.extras().onOutcome == nil: // Nobody reads the details, which cost allocations.
 		return Outcome{Kind: wire.Modified}
+	case d.plan.declined != 0:
+		return d.declinedOutcome(d.plan)
 	case d.plan.tapsOnly:
 		return rejected(d.plan.problem.condition, d.plan.problem.text)
 	case counted == count[wire.Released]:

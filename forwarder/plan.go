@@ -11,9 +11,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// plan is the cached answer of the table for one address, with each hop resolved to its outlet. It
-// saves a message the lookup, the following of names and the search for outlets. Links share plans,
-// so only the atomics change after makePlan.
+// plan is the cached answer of the table, with each hop resolved to its outlet. It saves a message the
+// following of names and the search for outlets. It is cached by its address, which saves the lookup
+// too, or by the routes that apply (questions.go). Links share plans, so only the atomics change once
+// a plan is cached.
 //
 // The fields up to target are those that every message reads. They fill few cache lines, since with
 // many addresses no plan is in the cache.
@@ -22,21 +23,28 @@ type plan struct {
 	allowed     atomic.Pointer[admin.Account] // the latest account that was found to be allowed to use it
 	unreachable int32                         // counts routes whose address cannot be reached
 
-	found      bool // the message is sent somewhere, discarded, or refused for a reason
-	refuses    bool // the message is rejected with problem
-	discarded  bool // only null routes or topics without subscribers match
-	quiet      bool // discarded, but by no null route, so the message counts as unrouted
-	tapsOnly   bool // all targets are optional: they get copies, but the message counts as unrouted
-	single     bool // one route always makes one copy, which goes to target
-	perMessage bool // the plan is not cached: it tested a predicate, or met the limit of peers
-	isShared   bool // the plan is, or was, in sharedPlans
-	hops       hopKinds
+	found     bool // the message is sent somewhere, discarded, or refused for a reason
+	refuses   bool // the message is rejected with problem
+	discarded bool // only null routes or topics without subscribers match
+	quiet     bool // discarded, but by no null route, so the message counts as unrouted
+	tapsOnly  bool // all targets are optional: they get copies, but the message counts as unrouted
+	single    bool // one route always makes one copy, which goes to target
+	isShared  bool // the plan is, or was, in Node.shared
+	tested    bool // it depends on the message's properties
+	anyName   bool // it serves every address that has the same routes, so name is empty
+	byOwnName bool // anyName is set and that address was found, so address is empty too
+	hops      hopKinds
 
-	name   string // the message's own address
-	scheme string // of a shared plan: InletOptions.Own of the links that it serves
+	declined routetable.Selective // if no route counts, the kinds of route whose predicates failed
+
+	key    string  // what a sharedPlans finds it by
+	scheme string  // in Node.shared: InletOptions.Own of the links that it serves
+	branch *branch // set if this is no plan, but an inner node of Node.byAnswers
 	target planTarget
 
-	address string // the name that was looked up and found
+	name      string // the message's own address: see nameOf
+	address   string // the name that was looked up and found: see addressOf
+	temporary bool   // it met the limit of peers, so it is not cached
 
 	// chosen lists the targets at dialled hops that are $management or have a scheme, where the
 	// sender chose them and not the route. They need the sender's own permission.
@@ -52,6 +60,27 @@ type plan struct {
 	problem planProblem
 	deps    planDeps
 }
+
+// nameOf returns the own address of a message of the plan. The result may be a view of the payload.
+func (p *plan) nameOf(m *Message) string {
+	if p.anyName {
+		name, _ := m.lookupName()
+		return view(name)
+	}
+	return p.name
+}
+
+// addressOf returns the name that a message of the plan is routed by. The result may be a view of the
+// payload.
+func (p *plan) addressOf(m *Message) string {
+	if p.byOwnName {
+		return p.nameOf(m)
+	}
+	return p.address
+}
+
+// isByAnswers reports whether the plan belongs in the decision tree, and not under its address.
+func (p *plan) isByAnswers() bool { return p.tested || p.anyName }
 
 // hopKinds says which kinds of hop a plan leads to.
 type hopKinds struct {

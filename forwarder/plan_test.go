@@ -192,7 +192,7 @@ func TestEditsOfOtherRowsCostMessagesNothing(t *testing.T) {
 
 // Clients choose their addresses: how many, and how long.
 func TestThePlansOfLinksAreBounded(t *testing.T) {
-	r := start(t, forwarder.Options{}, "* --> null")
+	r := start(t, forwarder.Options{}, "* --> topic:$0") // Each address leads to a name of its own.
 	s := r.send("A")
 	s.outcome(s.put(body(strings.Repeat("x", 2000), 1), false))
 	if kept := r.node.Kept()["plans"]; kept != 0 {

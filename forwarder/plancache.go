@@ -3,7 +3,7 @@ package forwarder
 import (
 	"maps"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -14,6 +14,12 @@ type planCache struct {
 	byTo map[string]*plan
 	last *plan // the plan of the latest message that was routed
 	noTo *plan // the plan of messages without an address of their own
+
+	// A plan from the decision tree does not know whether an address still leads to it.
+	lastName []byte // the address of the message that last was found for
+	current  bool   // the table has not changed since
+
+	selective atomic.Bool // predicates have chosen among the hops of the link's messages
 
 	generation uint64 // the table's generation at the latest lookup
 	sweptAt    int64  // Unix nanoseconds
@@ -32,51 +38,107 @@ const (
 )
 
 // findPlan returns the plan for a message's own address or, failing that, for its link's target. It
-// tries the link's latest plan, the shared cache and the link's cache before it makes a new one. The
-// caller holds the lock.
-func (n *Node) findPlan(l *inboundLink, m *Message, scratch *[]routetable.Group) *plan {
+// makes one only if no cache has it. The caller holds the lock.
+func (n *Node) findPlan(l *inboundLink, m *Message) *plan {
 	s := n.table.Snapshot()
-	if g := s.Generation(); g != l.plans.generation {
-		l.plans.generation = g
-		if at := l.c.clock(); at-l.plans.sweptAt > int64(planSweepInterval) {
-			l.plans.sweptAt = at
-			l.sweepPlans(s)
+	if s.Generation() != l.plans.generation {
+		l.handleTableChange(s)
+	}
+	to, hasTo := m.lookupName()
+	shares := hasTo && !l.hasTarget && !l.c.client.direct && l.inlet.inside == ""
+	last := l.plans.last
+	// The next message of a link is usually found in the same way as the one before.
+	answersFirst := last != nil && last.isByAnswers()
+	if !answersFirst {
+		if p := n.findByAddress(s, l, to, hasTo, shares); p != nil {
+			return p
+		}
+	} else if !last.tested && l.plans.current && hasTo && string(to) == string(l.plans.lastName) && last.isValid(n, s) {
+		return last
+	}
+	x := l.c.inquire(s, m)
+	if p := n.findByAnswers(x, l, view(to), hasTo); p != nil {
+		return p
+	}
+	if answersFirst {
+		if p := n.findByAddress(s, l, to, hasTo, shares); p != nil {
+			return p
 		}
 	}
-	to, hasTo := m.routedTo()
-	if as := m.extras().lookupAs; as != "" {
-		to, hasTo = []byte(as), true
+	p, questions := n.makePlan(x, l, string(to), hasTo)
+	switch {
+	case p.temporary, !p.anyName && len(to) > maxPlanName:
+	case p.isByAnswers():
+		n.keepByAnswers(x, l, view(to), hasTo, questions, p)
+	case !hasTo:
+		l.plans.noTo = p
+	case shares && p.found:
+		p.isShared = true
+		n.shared.put(l.inlet.own, p.name, p)
+	default:
+		l.cachePlan(p)
 	}
-	p := l.plans.noTo
-	shares := hasTo && !l.hasTarget && !l.c.client.direct && l.inlet.inside == ""
+	return p
+}
+
+// lookupName returns the address by which a message is looked up before its link's target.
+func (m *Message) lookupName() (name []byte, ok bool) {
+	if as := m.extras().lookupAs; as != "" {
+		return bytesOf(as), true
+	}
+	return m.routedTo()
+}
+
+// findByAddress returns a valid plan that is cached by the address, or nil. It tries the link's latest
+// plan, the shared cache and the link's cache.
+func (n *Node) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, hasTo, shares bool) *plan {
 	if shares {
-		if p := l.plans.last; p != nil && p.isShared && p.name == string(to) && p.isValid(n, s) {
+		if p := l.plans.last; p != nil && p.isShared && p.key == string(to) && p.isValid(n, s) {
 			return p
 		}
 		if p := n.shared.get(n, s, l.inlet.own, to); p != nil {
 			return p
 		}
 	}
+	p := l.plans.noTo
 	if hasTo {
 		p = l.plans.byTo[string(to)]
 	}
-	if p != nil && p.isValid(n, s) {
-		return p
+	if p == nil || !p.isValid(n, s) {
+		return nil
 	}
-	if !hasTo {
-		p = n.makePlan(s, "", false, l, m.property, scratch)
-		if !p.perMessage {
-			l.plans.noTo = p
-		}
-		return p
+	return p
+}
+
+// handleTableChange notes a new generation of the table, and now and then sweeps the link's cache.
+func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
+	l.plans.generation, l.plans.current = s.Generation(), false
+	if at := l.c.clock(); at-l.plans.sweptAt > int64(planSweepInterval) {
+		l.plans.sweptAt = at
+		l.sweepPlans(s)
 	}
-	p = n.makePlan(s, string(to), true, l, m.property, scratch)
-	switch {
-	case p.perMessage, len(to) > maxPlanName:
-	case shares && p.found:
-		n.shared.put(l.inlet.own, p)
-	default:
-		l.cachePlan(p)
+}
+
+// noteRouted records the plan of a message that was just looked up and is routed.
+func (c *planCache) noteRouted(p *plan, m *Message) {
+	if c.last = p; !p.isByAnswers() {
+		return
+	}
+	name, _ := m.lookupName()
+	if c.current = len(name) <= maxPlanName; !c.current {
+		name = nil
+	}
+	c.lastName = append(c.lastName[:0], name...)
+	if p.tested && !c.selective.Load() {
+		c.selective.Store(true)
+	}
+}
+
+// latest returns the plan of the latest routed message if that would get it again, or else nil.
+func (c *planCache) latest(n *Node) *plan {
+	p, s := c.last, n.table.Snapshot()
+	if p == nil || p.isByAnswers() && !(c.current && c.generation == s.Generation()) || !p.isValid(n, s) {
+		return nil
 	}
 	return p
 }
@@ -114,7 +176,7 @@ func (l *inboundLink) countPlans(before int) {
 	}
 }
 
-// isValid reports whether makePlan would make the same plan now.
+// isValid reports whether makePlan would make the same plan now, given the same answers.
 func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
 	if p.hops.dialled && p.deps.pruned != n.pruned.Load() {
 		return false
@@ -158,30 +220,5 @@ func (d *planDeps) add(name string) {
 		d.volatile, d.names = true, nil
 	default:
 		d.names = append(d.names, name)
-	}
-}
-
-// dependOnFirstLookup records the names that routetable.Snapshot.Route tried, up to the one that it
-// found. If it found none, or only fallback routes, the plan depends on all of them.
-func (p *plan) dependOnFirstLookup(to string, hasTo bool, l *inboundLink, groups []routetable.Group, found bool) {
-	for i := range groups {
-		found = found && !groups[i].Fallback
-	}
-	if hasTo {
-		p.deps.add(to)
-		if found && p.address == to {
-			return
-		}
-		if _, rest, ok := strings.Cut(to, "://"); ok {
-			if _, name, ok := strings.Cut(rest, "/"); ok { // This is the name in an amqp URL. An extra name does no harm.
-				p.deps.add(name)
-				if found && p.address == name {
-					return
-				}
-			}
-		}
-	}
-	if l.hasTarget {
-		p.deps.add(l.target)
 	}
 }

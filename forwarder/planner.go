@@ -10,38 +10,31 @@ import (
 )
 
 // makePlan looks an address up, follows the names that it leads to, and resolves the hops to outlets.
-func (n *Node) makePlan(s *routetable.Snapshot, to string, hasTo bool, l *inboundLink, property func(string) (string, bool), scratch *[]routetable.Group) *plan {
+// It also returns the questions, after the first, on whose answers the plan depends.
+func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, []question) {
 	n.count.plans.Add(1)
 	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
-	p.generation.Store(s.Generation())
+	p.generation.Store(x.s.Generation())
 	if n.ownedPlan(p, l, to, hasTo) {
-		return p
+		return p, nil
 	}
-	if s.HasWhen() {
-		asked := property
-		property = func(name string) (string, bool) {
-			p.perMessage = true
-			return asked(name)
-		}
-	} else {
-		property = nil
-	}
-	groups, address, found := s.Route((*scratch)[:0], to, hasTo, l.target, l.hasTarget, property)
+	groups, address, found := x.s.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)
 	p.address = address
-	p.dependOnFirstLookup(to, hasTo, l, groups, found)
-	if !found && len(groups) == 0 { // Taps alone give groups although nothing is found.
+	b := planner{n: n, p: p, from: l, hasTo: hasTo, all: map[Outlet]*planTarget{}, depends: dependence{x: x, p: p}}
+	b.under = b.depends.first(l, to, hasTo, groups, found)
+	if len(groups) > 0 { // Taps alone give groups although nothing is found.
+		p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
+		b.conclude()
+		p.collectCopies(p.roots)
+		p.findSingle()
+		p.straight = p.isStraight(l.inlet.own)
+	} else if p.declined == 0 {
 		n.direct(p, l, to, hasTo)
-		return p
 	}
-	b := planner{n: n, s: s, p: p, from: l, hasTo: hasTo, property: property, all: map[Outlet]*planTarget{}}
-	p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
-	b.conclude()
-	p.refuses = p.problem.text != "" && !p.tapsOnly
-	p.collectCopies(p.roots)
-	p.findSingle()
-	p.straight = p.isStraight(l.inlet.own)
-	*scratch = groups[:0]
-	return p
+	b.depends.conclude()
+	clear(groups)
+	x.groups = groups[:0]
+	return p, b.depends.questions
 }
 
 // direct plans an unmatched address that is an amqp URL, if the client's listener dials those. The
@@ -63,7 +56,7 @@ func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
 		return
 	}
 	if !n.mayChoose(hop) {
-		p.perMessage = true
+		p.temporary = true
 		return
 	}
 	p.address, p.found, p.hops.dialled = address, true, true
@@ -75,12 +68,13 @@ func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
 
 // planner is the state of one call of makePlan.
 type planner struct {
-	n        *Node
-	s        *routetable.Snapshot
-	p        *plan
-	from     *inboundLink
-	hasTo    bool
-	property func(string) (string, bool)
+	n     *Node
+	p     *plan
+	from  *inboundLink
+	hasTo bool
+
+	depends dependence
+	under   askedName // the name whose routes are being added
 
 	all      map[Outlet]*planTarget // the targets that always get a copy, one for each hop
 	termini  map[hopTarget]terminus // the terminus of each dialled target so far
@@ -110,9 +104,10 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		routes := b.n.routeCounts.find(g.Matches)
 		certain := pick.All(g) && !outer.maybe
 		for j := range g.Matches {
-			if g.Fallback && slices.Contains(b.through, g.Matches[j].Route.ID) { // A fallback does not catch the names that it leads to.
+			if b.isSpent(g.Matches[j].Route) {
 				continue
 			}
+			b.depends.expand(g.Matches[j].Route, b.under)
 			if g.Matches[j].Hop == nil {
 				b.p.unreachable++
 				b.problem = g.Matches[j].Problem
@@ -145,6 +140,17 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		at = append(at, place)
 	}
 	return at
+}
+
+// isSpent reports whether a route is a fallback that has led here. It does not catch the names that
+// it leads to.
+func (b *planner) isSpent(r *routetable.Route) bool {
+	return r.Fallback && slices.Contains(b.through, r.ID)
+}
+
+// counts reports whether a group has a route that is neither optional nor spent.
+func (b *planner) counts(g routetable.Group) bool {
+	return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !m.Route.Optional && !b.isSpent(m.Route) })
 }
 
 // nest links a group to the target that leads to it, if that name leads to nothing else.
@@ -208,7 +214,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	case scheme == "amqp" || scheme == "amqps":
 		if capturesPeer(m.Route.Address) && !b.n.mayChoose(m.Hop) {
 			b.p.unreachable++
-			b.p.perMessage = true
+			b.p.temporary = true
 			break
 		}
 		q := b.dialled(m)
@@ -222,7 +228,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	case m.Hop.IsName():
 		if t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inlet.inside); t.outlet == nil {
 			b.through = append(b.through[:depth-1], m.Route.ID)
-			t, ok := b.name(t, used, depth)
+			t, ok := b.name(m.Route, t, used, depth)
 			b.through = b.through[:depth-1]
 			return t, ok
 		}
@@ -267,6 +273,9 @@ type hopTarget struct {
 func (b *planner) dialled(m *routetable.Match) *sendQueue {
 	key := b.from.queueKeyFor(m.Hop, b.p, b.hasTo)
 	target := hopTarget{b.n.peerFor(m.Hop), key}
+	if !m.Hop.HasName && !key.anonymous { // The address is the target.
+		b.depends.bind()
+	}
 	var seen bool
 	if key.terminus, seen = b.termini[target]; !seen {
 		key.terminus = terminus{m.Route.Capabilities, m.Route.Durability}
@@ -309,19 +318,25 @@ func (b *planner) tally(t *planTarget) {
 const maxLookups = 256
 
 // name follows a route whose address is another name.
-func (b *planner) name(t planTarget, outer *lookup, depth int) (planTarget, bool) {
+func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth int) (planTarget, bool) {
 	if b.lookups++; depth > routetable.MaxDepth || b.lookups > maxLookups {
 		b.deep = true
 		return t, false
 	}
-	b.p.deps.add(t.hop.LookupName())
+	under, x := b.under, b.depends.x
+	b.under = b.depends.inner(r, t.hop.LookupName(), under)
+	groups := x.s.Inner(nil, t.hop, x.property)
+	if !t.optional && !slices.ContainsFunc(groups, b.counts) {
+		b.p.declined |= b.under.selective
+	}
 	used := outer
 	if t.maybe {
 		used = &lookup{}
 		t.lookup = used
 	}
 	counted := b.counted + b.nulls
-	t.inner = b.groups(b.s.Inner(nil, t.hop, b.property), used, t, depth+1)
+	t.inner = b.groups(groups, used, t, depth+1)
+	b.under = under
 	t.onlyTaps = !t.optional && b.counted+b.nulls == counted
 	if len(t.inner) == 0 {
 		if t.maybe { // It can never be picked, so its routes count now.
@@ -345,12 +360,10 @@ func (b *planner) conclude() {
 	if b.lookups > 0 {
 		p.lookup.dedupe()
 	}
-	if b.lookups > maxLookups {
+	switch {
+	case b.lookups > maxLookups:
 		p.roots = nil
 		p.found, p.problem.text, p.problem.condition = true, "the address leads through too many names", condLoop
-		return
-	}
-	switch {
 	case b.counted > 0 || b.optional == 0 && len(p.roots) > 0:
 		p.found = true
 	case b.optional > 0 && b.nulls+b.quiet > 0:
@@ -361,5 +374,11 @@ func (b *planner) conclude() {
 		p.found, p.discarded, p.quiet = true, true, b.nulls == 0
 	case b.deep:
 		p.found, p.problem.text, p.problem.condition = true, "the address leads through more than 8 names", condLoop
+	}
+	p.refuses = p.problem.text != "" && !p.tapsOnly
+	if p.found && !p.tapsOnly {
+		p.declined = 0
+	} else if p.declined != 0 {
+		p.problem = planProblem{}
 	}
 }

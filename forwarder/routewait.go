@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A link whose target matches no route has one credit. Its message waits for a route for
@@ -77,6 +76,9 @@ func (l *inboundLink) isOrphaned(d *delivery) bool {
 		return false
 	}
 	to, _ := d.routedTo()
+	if p.anyName {
+		return p.address == l.target || string(l.plans.lastName) == string(to) || p.byOwnName && string(l.plans.lastName) == l.target
+	}
 	return p.address == l.target || p.name == string(to)
 }
 
@@ -136,16 +138,15 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 		return false
 	}
 	c.at = at
-	var groups []routetable.Group
 	for len(l.wait.messages) > 0 {
 		d := l.wait.messages[0]
-		p := c.n.findPlan(l, &d.Message, &groups)
+		p := c.n.findPlan(l, &d.Message)
 		if !c.mayUse(l, d, p) {
 			l.wait.pop()
 			d.rejectUnauthorized()
 			continue
 		}
-		if !l.isRouted(p) && d.extras().waitUntil > at && l.mayWait(d) {
+		if !l.isRouted(p) && p.declined == 0 && d.extras().waitUntil > at && l.mayWait(d) {
 			break
 		}
 		l.wait.pop()
@@ -155,6 +156,8 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 				c.n.countNotFound(l, d, p) // That is why it expired.
 			}
 			d.fail(failExpired, expiredOutcome())
+		case p.declined != 0:
+			sent = c.decline(l, d, p, b) || sent
 		case !p.found, !l.isRouted(p) && !d.Settled && l.isOrphaned(d):
 			c.endUnrouted(l, d, p)
 		case c.dispatch(l, d, p, b):
@@ -186,7 +189,8 @@ func (l *inboundLink) expireWaiting(at int64) {
 	}
 }
 
-// targetHasRoute reports whether any route matches the link's target. The caller holds the lock.
+// targetHasRoute reports whether a route matches the link's target, for some message. The caller
+// holds the lock.
 func (l *inboundLink) targetHasRoute() bool {
 	if o, _ := l.c.n.owned(l.target, l.inlet.inside); o != nil {
 		return true
@@ -195,7 +199,10 @@ func (l *inboundLink) targetHasRoute() bool {
 	if !l.c.n.changedSince(s, l.wait.unmatched, l.target) {
 		return false
 	}
-	_, _, ok := s.Route(nil, "", false, l.target, true, func(string) (string, bool) { return "", false })
+	_, _, ok := s.Route(nil, "", false, l.target, true, nil)
+	if !ok && s.HasWhen() {
+		ok = l.c.inquire(s, &Message{}).askFirst(l, "", false).Selective != 0
+	}
 	if !ok {
 		l.wait.unmatched = s.Generation()
 	}

@@ -26,7 +26,7 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 	case !hasTo:
 		return queueKey{target: p.address}
 	case l.c.n.peerFor(hop).noRelay.Load():
-		return queueKey{target: p.ownTarget()}
+		return queueKey{target: targetFor(p.name, p.address)}
 	}
 	return l.shardKey()
 }

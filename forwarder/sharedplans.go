@@ -8,10 +8,9 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// sharedPlans caches the plans of anonymous links by address. All such links would make the same
-// plans, and one table stays in the processor's cache where one for each link would not. Links of
-// direct listeners do not use it. Readers take no lock. If two writers collide, one plan is lost and
-// made again.
+// sharedPlans is a cache of plans, of a fixed size, for all links. Links would make the same plans, and
+// one table stays in the processor's cache where one for each link would not. Readers take no lock. If
+// two writers collide, one plan is lost and made again.
 type sharedPlans struct {
 	buckets atomic.Pointer[[sharedBuckets]planBucket] // nil until the first put
 
@@ -20,7 +19,7 @@ type sharedPlans struct {
 	sweptAt    int64
 }
 
-// planBucket fills one cache line. Its tags are hints at which plan to compare; the plan's name
+// planBucket fills one cache line. Its tags are hints at which plan to compare; the plan's key
 // decides.
 type planBucket struct {
 	tags  atomic.Uint64 // one byte for each plan, lowest first
@@ -34,13 +33,15 @@ const (
 
 var planSeed = maphash.MakeSeed()
 
-// bucket returns the bucket of an address, or nil before the first put, and its tag, which is not 0.
-func (x *sharedPlans) bucket(to []byte) (b *planBucket, tag uint8) {
+func (x *sharedPlans) isEmpty() bool { return x.buckets.Load() == nil }
+
+// bucket returns the bucket of a key, or nil before the first put, and its tag, which is not 0.
+func (x *sharedPlans) bucket(key []byte) (b *planBucket, tag uint8) {
 	all := x.buckets.Load()
 	if all == nil {
 		return nil, 0
 	}
-	h := maphash.Bytes(planSeed, to)
+	h := maphash.Bytes(planSeed, key)
 	return &all[h%sharedBuckets], max(uint8(h>>56), 1)
 }
 
@@ -59,39 +60,39 @@ func (b *planBucket) first(places uint64) *plan {
 	return b.plans[bits.TrailingZeros64(places)/8].Load()
 }
 
-// get returns the valid plan of an address for links with that InletOptions.Own, or nil.
-func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, to []byte) *plan {
-	b, tag := x.bucket(to)
+// get returns the valid plan of a key for links with that InletOptions.Own, or nil.
+func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, key []byte) *plan {
+	b, tag := x.bucket(key)
 	if b == nil {
 		return nil
 	}
 	for places := b.tagged(tag); places != 0; places &= places - 1 {
-		if p := b.first(places); p != nil && p.name == string(to) && p.scheme == own && p.isValid(n, s) {
+		if p := b.first(places); p != nil && p.key == string(key) && p.scheme == own && p.isValid(n, s) {
 			return p
 		}
 	}
 	return nil
 }
 
-func (x *sharedPlans) put(own string, p *plan) {
+func (x *sharedPlans) put(own, key string, p *plan) {
 	if x.buckets.Load() == nil {
 		x.buckets.CompareAndSwap(nil, new([sharedBuckets]planBucket))
 	}
-	p.scheme, p.isShared = own, true
-	b, tag := x.bucket([]byte(p.name))
+	p.scheme, p.key = own, key
+	b, tag := x.bucket([]byte(key))
 	at := b.placeFor(p, tag)
 	b.plans[at].Store(p)
 	b.tags.And(^(uint64(0xff) << (8 * at)))
 	b.tags.Or(uint64(tag) << (8 * at))
 }
 
-// placeFor returns the slot of a plan for the same address, else a free one, else any.
+// placeFor returns the slot of a plan with the same key, else a free one, else any.
 func (b *planBucket) placeFor(p *plan, tag uint8) int {
 	at := int(tag) % bucketPlans
 	for i := bucketPlans - 1; i >= 0; i-- {
 		if old := b.plans[i].Load(); old == nil {
 			at = i
-		} else if old.name == p.name && old.scheme == p.scheme {
+		} else if old.key == p.key && old.scheme == p.scheme {
 			return i
 		}
 	}

@@ -15,7 +15,7 @@ func TestSharedPlansAreFoundByTheirNames(t *testing.T) {
 	for i := range 3 * bucketPlans * sharedBuckets {
 		p := &plan{name: strconv.Itoa(i / 4)}
 		p.generation.Store(s.Generation())
-		x.put([]string{"", "peer"}[i%2], p)
+		x.put([]string{"", "peer"}[i%2], p.name, p)
 		if got := x.get(nil, s, p.scheme, []byte(p.name)); got != p {
 			t.Fatalf("%q of %q: got %+v, want the plan that was just put", p.name, p.scheme, got)
 		}

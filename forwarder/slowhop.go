@@ -10,8 +10,8 @@ import (
 // messages a second is below half of the limit by then. A pre-settled copy for a slow hop is demoted:
 // it stops counting, so that it does not hold back a sender that has faster hops.
 //
-// A hop is stuck when it has taken nothing for stuckAfter. It may then hold only a share of an
-// anonymous link's credit.
+// A hop is stuck when it has taken nothing for stuckAfter. It may then hold only a share of the
+// credit of a link that sends other messages to other hops.
 const (
 	slowAfter  = 100 * time.Millisecond
 	stuckAfter = time.Second
@@ -42,6 +42,10 @@ func (r *recentHops) note(first, last *sendQueue, at int64) {
 	}
 	r.first, r.last = first, last
 }
+
+// sendsByMessage reports whether each message of the link finds its own hops, by its address or by
+// its properties. Any goroutine may call it.
+func (l *inboundLink) sendsByMessage() bool { return !l.hasTarget || l.plans.selective.Load() }
 
 // hasFaster reports whether the link has just sent to another queue that is still there and not slow.
 func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {
@@ -174,11 +178,11 @@ func (q *sendQueue) checkStuck(at int64, over []*Copy) []*Copy {
 	})
 }
 
-// hasShare reports whether one more copy may wait for a hop that is stuck. An anonymous link that
-// also sends to other hops may spend a quarter of its credit on it. Events hold no such credit.
+// hasShare reports whether one more copy may wait for a hop that is stuck. A link that sends
+// other messages to other hops may spend a quarter of its credit on it. Events hold no such credit.
 func (s *stallState) hasShare(cp *Copy) bool {
 	l := cp.in.link
-	if s.shares == nil || l == nil || l.hasTarget || l.inlet.inside != "" || cp.inDoubt || !l.recent.areSeveral(s.stuckAt) {
+	if s.shares == nil || l == nil || !l.sendsByMessage() || l.inlet.inside != "" || cp.inDoubt || !l.recent.areSeveral(s.stuckAt) {
 		return true
 	}
 	return s.shares[l] < max(int(l.credit.window.Load())/4, 1)

@@ -78,9 +78,9 @@ func (t *lostTally) newest() []Lost {
 	return all
 }
 
-// addressOf returns the address of a message for display.
+// addressOf returns the address of a message for display. It may be a view of the payload.
 func (l *inboundLink) addressOf(d *delivery) string {
-	addr := masked(string(l.wholeAddress(d)))
+	addr := masked(view(l.wholeAddress(d)))
 	return addr[:min(len(addr), maxLostAddress)]
 }
 
@@ -96,7 +96,7 @@ func (l *inboundLink) wholeAddress(d *delivery) []byte {
 	if to, ok := d.routedTo(); ok {
 		return to
 	}
-	return []byte(l.target)
+	return bytesOf(l.target)
 }
 
 // noRouteText says why a message finds no route, or none that leads to a hop.
@@ -148,6 +148,10 @@ func (n *Node) Unrouted() []Lost { return n.lost.newest() }
 
 // countTapsOnly counts a message that only taps get as unrouted.
 func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
+	if p.declined != 0 {
+		c.countDeclined(l, d)
+		return
+	}
 	c.n.count.unrouted.Add(1)
 	reason := "only optional routes match"
 	if p.problem.absentHop != "" {

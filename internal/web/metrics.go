@@ -226,6 +226,7 @@ var (
 		"copies":               {"copies_total", "Copies handed to a hop.", prometheus.CounterValue, nil},
 		"discarded":            {"messages_discarded_total", "Messages discarded because their route is null.", prometheus.CounterValue, nil},
 		"unrouted":             {"messages_unrouted_total", "Messages without a route.", prometheus.CounterValue, nil},
+		"unselected":           {"messages_unselected_total", "Unrouted messages whose address has routes, but none whose selector or when holds.", prometheus.CounterValue, nil},
 		"loops":                {"messages_looped_total", "Messages refused because they were in a routing loop.", prometheus.CounterValue, nil},
 		"repeats":              {"messages_repeated_total", "Duplicates that arrived from another router by a second path, and were not forwarded.", prometheus.CounterValue, nil},
 		"handlerGone":          {"messages_handler_gone_total", "Messages refused for lack of a route, whose address once had one.", prometheus.CounterValue, nil},

@@ -1,0 +1,53 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message is declined if its address has routes, but the predicate of none holds for it. It does
+// not wait for a route, since that would hold up the messages behind it which have one.
+
+// reasonDeclined is the reason of a declined message among the unrouted addresses.
+const reasonDeclined = "no selector matches"
+
+// decline ends a declined message, and reports whether it added copies for taps to b.
+func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	l.restoreCredit()
+	if p.tapsOnly {
+		return c.dispatch(l, d, p, b)
+	}
+	c.countLookup(p)
+	c.countDeclined(l, d)
+	if o := d.declinedOutcome(p); o.Kind == wire.Accepted {
+		d.settle(o)
+	} else {
+		d.fail(failNoRoute, o)
+	}
+	return false
+}
+
+func (c *conn) countDeclined(l *inboundLink, d *delivery) {
+	c.n.count.unrouted.Add(1)
+	c.n.count.unselected.Add(1)
+	c.n.noteUnrouted(l, d, reasonDeclined)
+}
+
+// declinedOutcome returns what the sender is told, by who declined the message:
+//
+//	competing consumers     released: it is work that somebody has to do
+//	receivers of copies     accepted: they asked not to get it
+//	only other routes       rejected
+//
+// A message that was queued for a receiver that has left is released, since that one did want it.
+func (d *delivery) declinedOutcome(p *plan) Outcome {
+	switch {
+	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphaned:
+		return Outcome{Kind: wire.Released}
+	case p.declined&routetable.SelectiveCopy != 0, d.link != nil && d.link.allowsNoSubscriber(d):
+		return Outcome{Kind: wire.Accepted}
+	case d.link == nil:
+		return rejected(wire.CondNotFound, reasonDeclined)
+	}
+	return rejected(wire.CondNotFound, d.link.noRouteText(d, &plan{})+": its routes have a selector or a when that does not hold")
+}

@@ -1,0 +1,143 @@
+package forwarder
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// dependence records, while a plan is made, what it depends on. A name that is the same for every
+// message goes to plan.deps. A lookup whose answer may differ becomes a question (questions.go).
+type dependence struct {
+	x *inquiry
+	p *plan
+
+	questions []question
+	varying   []string // the names that came from this message's address
+}
+
+// askedName is a name that the planner has looked up.
+type askedName struct {
+	text      string
+	varies    bool // another address with the same answers so far gives another text
+	question  int  // if it varies, the index of its question; the first is 0
+	selective routetable.Selective
+}
+
+// first records the names that routetable.Snapshot.Route tried, up to the one that it found, and
+// returns that one. If it found none, or only fallback routes, the plan depends on all of them.
+func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []routetable.Group, found bool) askedName {
+	p := d.p
+	if !hasTo && !l.hasTarget {
+		return askedName{}
+	}
+	stops := found && !slices.ContainsFunc(groups, func(g routetable.Group) bool { return g.Fallback })
+	m := d.x.askFirst(l, to, hasTo)
+	own := askedName{text: d.x.names[0], varies: hasTo && !m.Plain && !l.c.n.isSpecial(to), selective: m.Selective}
+	p.tested, p.anyName = m.Tested, own.varies
+	isOwn := len(groups) > 0 && p.address == own.text
+	p.byOwnName = own.varies && isOwn
+	d.note(own)
+	if !isOwn && len(m.Keys) > 0 { // Captured text may be why these routes did not count.
+		d.bind()
+	}
+
+	var others []string
+	if name, ok := routetable.URLName(to); ok {
+		others = append(others, name)
+	}
+	if hasTo && l.hasTarget {
+		others = append(others, l.target)
+	}
+	last := own
+	for _, name := range others {
+		if stops && p.address == last.text {
+			break
+		}
+		last = d.fixed(name)
+		own.selective |= last.selective
+	}
+	if !found {
+		p.declined = own.selective
+	}
+	if isOwn {
+		return own
+	}
+	return askedName{text: p.address}
+}
+
+// inner records the lookup of the name that a route leads to. The route has matched under.
+func (d *dependence) inner(r *routetable.Route, name string, under askedName) askedName {
+	if !under.varies || !r.HasCaptures() || !d.p.anyName {
+		return d.fixed(name)
+	}
+	m := d.x.matcher.Match(d.x.s, name, d.x.property)
+	d.p.tested = d.p.tested || m.Tested
+	d.questions = append(d.questions, question{kind: askCaptured, route: r, of: under.question})
+	return d.note(askedName{name, !m.Plain, len(d.questions), m.Selective})
+}
+
+// fixed records the lookup of a name that every message of the plan has.
+func (d *dependence) fixed(name string) askedName {
+	a := askedName{text: name}
+	if d.x.s.HasWhen() {
+		if m := d.x.matcher.Match(d.x.s, name, d.x.property); m.Tested {
+			d.p.tested, a.selective = true, m.Selective
+			d.questions = append(d.questions, question{kind: askName, name: name})
+		}
+	}
+	return d.note(a)
+}
+
+func (d *dependence) note(a askedName) askedName {
+	if a.varies {
+		d.varying = append(d.varying, a.text)
+	} else {
+		d.p.deps.add(a.text)
+	}
+	return a
+}
+
+// expand records the use of a route that has matched under. Only captures in a route: name can be
+// repeated as a question; any other makes a hop of its own.
+func (d *dependence) expand(r *routetable.Route, under askedName) {
+	if under.varies && r.HasCaptures() {
+		if _, ok := r.AppendName(nil, under.text); !ok {
+			d.bind()
+		}
+	}
+}
+
+// bind makes the plan serve only its own address, because it has text of that address in it or was
+// shaped by that text.
+func (d *dependence) bind() {
+	if !d.p.anyName {
+		return
+	}
+	d.p.anyName, d.p.byOwnName = false, false
+	d.questions = append(d.questions, question{kind: askAddress})
+	for _, name := range d.varying {
+		d.p.deps.add(name)
+	}
+}
+
+// conclude removes the address from a plan that serves any address with the same answers.
+func (d *dependence) conclude() {
+	p := d.p
+	if h := p.hops; h.foreign || h.neighbour || h.replyLink || p.problem.text != "" || slices.Contains(d.varying, p.problem.unmatchedName) {
+		d.bind()
+	}
+	if !p.anyName {
+		return
+	}
+	if p.name = ""; p.byOwnName {
+		p.address = ""
+	}
+	// No name tells when these receivers leave, and the plan would keep their connections in memory.
+	p.hasQueue(func(t *planTarget) bool {
+		if t.queue.peer == nil {
+			p.deps.queues = append(p.deps.queues, t.queue)
+		}
+		return false
+	})
+}

@@ -1,0 +1,208 @@
+package forwarder
+
+import (
+	"encoding/binary"
+	"strings"
+	"sync"
+	"unsafe"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A plan that depends on a message's properties, or that serves every address of a wildcard route,
+// is not cached by address. It is cached by the routes that apply, in a decision tree.
+//
+// The planner records each lookup whose answer can differ from message to message as a question. A
+// later message repeats the questions, without allocating, and each answer leads to the next question
+// or to the plan. Equal answers give an equal plan, so a million addresses of one wildcard route share
+// one plan, and so do all messages for which the same predicates hold.
+//
+// The tree's nodes are entries of Node.byAnswers. An entry's key is the id of a question, followed by
+// its answer. The first question is always the message's own address or, without one, the link's
+// target; in place of an id it has all that the planner reads of the link.
+
+// question is one lookup that a message repeats to find its plan.
+type question struct {
+	kind questionKind
+	name string // askName: the name to look up
+
+	route *routetable.Route // askCaptured: the route whose address gives the name
+	of    int               // askCaptured: the index of the question whose name the route matched
+}
+
+type questionKind uint8
+
+const (
+	askName     questionKind = iota // the routes of a fixed name, some of which have predicates
+	askCaptured                     // the routes of a name that has text captured from the address
+	askAddress                      // the address itself: the plan has one address in it
+)
+
+// equals reports whether two questions look the same name up for every message.
+func (q question) equals(o question) bool {
+	return q.kind == o.kind && q.name == o.name && q.of == o.of && (q.route == nil || q.route.Pattern == o.route.Pattern && q.route.Address == o.route.Address)
+}
+
+// branch is an inner node of the decision tree.
+type branch struct {
+	id uint64 // unique in the node, and never 0
+	question
+}
+
+// inquiry is the state of one message on its way through the decision tree. Its buffers are reused.
+type inquiry struct {
+	s       *routetable.Snapshot
+	message *Message
+
+	matcher    routetable.Matcher
+	properties wire.PropertyReader
+	property   func(string) (string, bool) // readProperty, bound once
+	groups     []routetable.Group          // scratch for the planner
+
+	key      []byte   // the latest question and its answer
+	names    []string // the name of each question so far; views of the message or of captured
+	captured []byte
+}
+
+var inquiries = sync.Pool{New: func() any {
+	x := &inquiry{}
+	x.property = x.readProperty
+	return x
+}}
+
+// inquire returns the connection's inquiry, set to a message. The caller holds the lock.
+func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
+	if c.inquiry == nil {
+		c.inquiry = inquiries.Get().(*inquiry)
+	}
+	x := c.inquiry
+	x.s, x.message = s, m
+	if m.Format == 0 {
+		x.properties.Reset(m.Payload, &m.scan)
+	} else {
+		x.properties.Reset(nil, nil)
+	}
+	return x
+}
+
+// releaseInquiry moves the inquiry to the pool, so that an idle connection holds none. The caller
+// holds the lock.
+func (c *conn) releaseInquiry() {
+	if x := c.inquiry; x != nil {
+		c.inquiry, x.s, x.message = nil, nil, nil
+		inquiries.Put(x)
+	}
+}
+
+// readProperty returns a property of the message, in place. An adapter may know more than the
+// message has in it.
+func (x *inquiry) readProperty(name string) (string, bool) {
+	value, ok := x.properties.Get(name)
+	if source, has := x.message.extras().source.(PropertySource); has && (!ok || value == wire.EncodedNull) {
+		return source.MessageProperty(x.message, name)
+	}
+	return value, ok
+}
+
+// askFirst asks the first question.
+func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Matched {
+	name, written := to, ""
+	switch {
+	case !hasTo:
+		name = l.target
+	case l.c.n.isSpecial(to):
+		written = to
+	}
+	x.key = append(x.key[:0], 0, bit(hasTo)|bit(l.hasTarget)<<1|bit(l.c.client.direct)<<2)
+	for _, text := range [...]string{l.target, l.inlet.own, l.inlet.inside, written} {
+		x.key = append(binary.AppendUvarint(x.key, uint64(len(text))), text...)
+	}
+	x.names, x.captured = x.names[:0], x.captured[:0]
+	return x.match(name)
+}
+
+// isSpecial reports whether the planner reads more of an address than its routes: it is a URL, or an
+// adapter may own it.
+func (n *Node) isSpecial(address string) bool {
+	if strings.IndexByte(address, ':') < 0 {
+		return false
+	}
+	scheme, reserved := routetable.ReservedScheme(address)
+	return !reserved && strings.Contains(address, "://") || reserved && n.schemes[scheme] != nil
+}
+
+// ask asks the question of a branch.
+func (x *inquiry) ask(b *branch) {
+	x.key = binary.LittleEndian.AppendUint64(append(x.key[:0], 1), b.id)
+	switch b.kind {
+	case askName:
+		x.match(b.name)
+	case askAddress:
+		x.key = append(x.key, x.names[0]...) // No later question has captures, so it needs no name.
+	case askCaptured:
+		start := len(x.captured)
+		captured, ok := b.route.AppendName(x.captured, x.names[b.of])
+		if !ok { // No plan has an empty answer.
+			x.names = append(x.names, "")
+			return
+		}
+		x.captured = captured
+		x.match(view(captured[start:]))
+	}
+}
+
+// match looks a name up, and appends the answer to the key.
+func (x *inquiry) match(name string) *routetable.Matched {
+	m := x.matcher.Match(x.s, name, x.property)
+	x.names = append(x.names, name)
+	x.key = append(x.key, m.Mode, byte(m.Selective)<<1|bit(m.Tested))
+	for _, key := range m.Keys {
+		x.key = binary.LittleEndian.AppendUint64(x.key, key)
+	}
+	return m
+}
+
+// findByAnswers follows the decision tree to a valid plan, or returns nil.
+func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) *plan {
+	if n.byAnswers.isEmpty() {
+		return nil
+	}
+	x.askFirst(l, to, hasTo)
+	for {
+		p := n.byAnswers.get(n, x.s, "", x.key)
+		if p == nil || p.branch == nil {
+			return p
+		}
+		x.ask(p.branch)
+	}
+}
+
+// keepByAnswers adds a plan to the decision tree, behind the questions that made it. A branch that
+// asks something else is replaced; what was behind it is then out of reach.
+func (n *Node) keepByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool, questions []question, p *plan) {
+	x.askFirst(l, to, hasTo)
+	for _, q := range questions {
+		node := n.byAnswers.get(n, x.s, "", x.key)
+		if node == nil || node.branch == nil || !node.branch.equals(q) {
+			node = &plan{branch: &branch{n.branches.Add(1), q}}
+			node.generation.Store(x.s.Generation())
+			n.byAnswers.put("", string(x.key), node)
+		}
+		x.ask(node.branch)
+	}
+	n.byAnswers.put("", string(x.key), p)
+}
+
+func bit(b bool) byte {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// view returns bytes as a string without copying them. It is valid while they do not change.
+func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// bytesOf returns the bytes of a string, which must not be changed.
+func bytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

@@ -1,0 +1,172 @@
+package forwarder
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// planningNode returns a node with three receivers, link:1 to link:3, that is only asked for plans.
+func planningNode(t testing.TB) (*Node, *routetable.Table) {
+	table := routetable.New()
+	n, err := NewNode(table, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.mu.Lock()
+	for id := range uint64(3) {
+		n.receivers[id+1] = &receiver{id: id + 1, sendQueue: sendQueue{n: n}}
+	}
+	n.mu.Unlock()
+	t.Cleanup(func() {
+		n.mu.Lock()
+		clear(n.receivers)
+		n.mu.Unlock()
+		n.Stop(context.Background())
+	})
+	return n, table
+}
+
+func scanned(t testing.TB, to string, properties map[string]any) *Message {
+	source := &amqp.Message{ApplicationProperties: properties, Value: "x"}
+	if to != "" {
+		source.Properties = &amqp.MessageProperties{To: &to}
+	}
+	payload, err := source.MarshalBinary()
+	m := &Message{Payload: payload}
+	if err != nil || wire.ScanHead(payload, &m.scan) != nil {
+		t.Fatal("the message cannot be encoded", err)
+	}
+	return m
+}
+
+// describe lists what a message does by a plan.
+func describe(p *plan, m *Message) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%q by %q found=%v refuses=%v discarded=%v taps=%v declined=%d unreachable=%d %v %q roots=%v matched=%d",
+		p.nameOf(m), p.addressOf(m), p.found, p.refuses, p.discarded, p.tapsOnly, p.declined, p.unreachable, p.problem, p.chosen, p.roots, len(p.lookup.routes))
+	for _, g := range p.groups {
+		fmt.Fprintf(&b, "\n  all=%v", g.rule.All())
+		for _, t := range g.targets {
+			fmt.Fprintf(&b, " [route=%p queue=%p null=%v optional=%v %v]", t.route, t.queue, t.isNull, t.optional, t.inner)
+		}
+	}
+	return b.String()
+}
+
+func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
+	hop, err := net.Listen("tcp", "127.0.0.1:0") // Nothing is sent, so nothing dials it.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hop.Close()
+	broker := "amqp://" + hop.Addr().String()
+	patterns := []string{"a", "a/1", "a/%", "a/%", "a/*", "%/1", "*", "out", "out/%", "out/1", "out/*", "topic:%", "glob:{a,b}/2", "t"}
+	addresses := []string{
+		"link:1", "link:2", "link:3", "link:9", "null", "route:out", "route:out/$1", "route:out/$1", "route:$1", "route:b/$0", "route:t",
+		"topic:$1", "link:$1", broker, broker + "/q", broker + "/$1",
+	}
+	names := []string{"", "a", "a/1", "a/2", "a/3", "a/", "a/1/2", "b/1", "b/2", "out", "out/1", "out/2", "t", "z", "y", "topic:1", "topic:2", broker + "/a/1", broker + "/z"}
+	for seed := range uint64(40) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		oneOf := func(list []string) string { return list[rng.IntN(len(list))] }
+		n, table := planningNode(t)
+		edit := func() {
+			pattern := oneOf(patterns)
+			if rng.IntN(4) == 0 {
+				table.DeletePattern(pattern)
+				return
+			}
+			columns := []routetable.Column{routetable.WithPick(routetable.Pick(rng.IntN(3))), routetable.WithOptional(rng.IntN(8) == 0), routetable.WithFallback(rng.IntN(6) == 0)}
+			if rng.IntN(3) == 0 {
+				columns = append(columns, routetable.WithWhen(fmt.Sprintf("Property(`%s`, `%d`)", oneOf([]string{"k", "l"}), rng.IntN(2))))
+			}
+			table.Set(pattern, oneOf(addresses), columns...) // It may be refused, for example as a cycle.
+		}
+		for range 6 {
+			edit()
+		}
+		links := []*inboundLink{{c: n.self}, {c: n.self}, {c: n.self, hasTarget: true, target: "t"}, {c: n.self, hasTarget: true, target: "a/2"}}
+		for i := range 400 {
+			if i%50 == 49 {
+				edit()
+			}
+			l := links[rng.IntN(len(links))]
+			m := scanned(t, oneOf(names), map[string]any{"k": strconv.Itoa(rng.IntN(2)), "l": strconv.Itoa(rng.IntN(2))})
+			to, hasTo := m.To()
+			for range 2 {
+				n.self.lock()
+				fresh, _ := n.makePlan(n.self.inquire(table.Snapshot(), m), l, string(to), hasTo)
+				cached := n.findPlan(l, m)
+				if l.isRouted(cached) {
+					l.plans.noteRouted(cached, m)
+				}
+				n.self.release()
+				if got, want := describe(cached, m), describe(fresh, m); got != want {
+					for r := range table.Snapshot().Routes() {
+						t.Logf("%s --> %s when=%s pick=%v fallback=%v optional=%v", r.Pattern, r.Address, r.When, r.Pick, r.Fallback, r.Optional)
+					}
+					t.Fatalf("seed %d, to %q, target %q:\n got %s\nwant %s", seed, to, l.target, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestPredicatesAndWildcardsNeedNoPlanAndNoMemoryPerMessage(t *testing.T) {
+	equal := func(table *routetable.Table, pattern string, routes int) {
+		for i := range routes {
+			table.Add(pattern, "route:out/"+strconv.Itoa(i), routetable.WithWhen(fmt.Sprintf("Property(`k`, `%d`)", i)))
+		}
+	}
+	for _, c := range []struct {
+		name, target, to string
+		fill             func(*routetable.Table)
+		plans            uint64
+	}{
+		{"one predicate on a target", "A", "", func(x *routetable.Table) { equal(x, "A", 1) }, 2},
+		{"many predicates on a wildcard", "", "dev/%d/t", func(x *routetable.Table) { equal(x, "dev/%/t", 8) }, 4},
+		{"a wildcard to one name", "", "dev/%d/t", func(x *routetable.Table) { x.Add("dev/%/t", "route:out/x") }, 1},
+		{"a wildcard to captured names", "", "dev/%d/t", func(x *routetable.Table) { x.Add("dev/%/t", "route:out/$1") }, 1},
+		{"addresses without a route, on a link with a target", "out/x", "dev/%d/t", func(*routetable.Table) {}, 1},
+		{"addresses without a route", "", "dev/%d/t", func(*routetable.Table) {}, 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			n, table := planningNode(t)
+			table.Add("out/%", "link:1")
+			c.fill(table)
+			l := &inboundLink{c: n.self, target: c.target, hasTarget: c.target != ""}
+			var messages []*Message
+			for i := range 500 {
+				messages = append(messages, scanned(t, strings.Replace(c.to, "%d", strconv.Itoa(i), 1), map[string]any{"k": strconv.Itoa(i % 4)}))
+			}
+			n.self.lock()
+			defer n.self.release()
+			find := func() {
+				m := messages[0]
+				if p := n.findPlan(l, m); l.isRouted(p) {
+					l.plans.noteRouted(p, m)
+				}
+				messages = messages[1:]
+			}
+			for range 99 {
+				find()
+			}
+			if allocations := testing.AllocsPerRun(400, find); allocations > 0 {
+				t.Errorf("%v allocations for each message", allocations)
+			}
+			if got := n.count.plans.Load(); got != c.plans {
+				t.Errorf("%d plans were made, want %d", got, c.plans)
+			}
+		})
+	}
+}
