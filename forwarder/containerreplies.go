@@ -3,11 +3,13 @@ package forwarder
 import (
 	"container/list"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -68,10 +70,9 @@ func isPlainContainer(id string) bool {
 // attachContainerLink attaches a sender at the client and adds its route.
 func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	x := c.replies.container
-	for _, g := range c.n.table.Snapshot().LookupInto(nil, address, nil) {
-		if !g.Fallback {
-			return fmt.Errorf("the table has a route for it")
-		}
+	s := c.n.table.Snapshot()
+	if pick.Conditional(s, address) || slices.ContainsFunc(s.LookupInto(nil, address, nil), func(g routetable.Group) bool { return !g.Fallback }) {
+		return fmt.Errorf("the table has a route for it")
 	}
 	if x.recent.Len() >= maxContainerRoutesOfConn {
 		oldest := x.recent.Back().Value.(*receiver)

@@ -23,6 +23,7 @@ type receiver struct {
 	isPattern        bool
 	isTap            bool // it only watches, so its route is optional
 	pick             routetable.Pick
+	selector         string
 	isAnswered       bool // the client accepted a link that the node attached
 	isContainerReply bool // the node attached it: see containerreplies.go
 	routeState       routeState
@@ -88,6 +89,12 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 		return
 	}
+	filters, refusal := readFilters(src.Filter)
+	if refusal != nil {
+		l.Refuse(refusal)
+		return
+	}
+	r.selector = filters.selector
 	if c.client.wholeOnly {
 		l.NeverAbort()
 	}
@@ -96,9 +103,9 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}
 	var begins *pendingReplay
 	if scheme, name := c.n.replayer(address); scheme != nil {
-		refusal := checkOrdered(address, scheme, name)
+		refusal = checkOrdered(address, scheme, name)
 		if refusal == nil {
-			begins, refusal = c.replayAsked(l, scheme, name, address)
+			begins, refusal = c.replayAsked(l, scheme, name, address, &filters)
 		}
 		if refusal != nil {
 			l.Refuse(refusal)
@@ -106,6 +113,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 		}
 		r.startCursor(scheme, l)
 	}
+	filters.logIgnored(r)
 	l.Context = r
 	c.n.count.by.links[linkReceiver].Add(1)
 	if begins != nil {
@@ -114,7 +122,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 		return
 	}
 	c.pendingRoutes = append(c.pendingRoutes, r)
-	answer := answerTo(src, address)
+	answer := answerTo(src, address, filters.applied)
 	if r.isPattern {
 		answer.Capabilities = append(answer.Capabilities, capPattern)
 	}
@@ -129,11 +137,11 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 }
 
 // answerTo returns the source that the node provides, whatever was asked for (AMQP 1.0 part 3,
-// 3.5.3). It is not durable, expires with the link, and has no filter except that of a replay.
-func answerTo(src *wire.Source, address string) *wire.Source {
+// 3.5.3). It is not durable, expires with the link, and has only the filters that the node applies.
+func answerTo(src *wire.Source, address string, applied wire.Map) *wire.Source {
 	answer := &wire.Source{
 		Address: src.Address, HasAddress: true, ExpiryPolicy: wire.ExpireLinkDetach,
-		DistributionMode: src.DistributionMode, Outcomes: src.Outcomes,
+		DistributionMode: src.DistributionMode, Outcomes: src.Outcomes, Filter: applied,
 	}
 	if defaultOutcome(src) != nil {
 		answer.DefaultOutcome = src.DefaultOutcome
@@ -253,7 +261,7 @@ func (n *Node) commandsOf(list []*receiver) []admin.Command {
 		r.routeState = routeAdded
 		n.receivers[r.id] = r
 		origin := r.origin()
-		commands[i] = admin.Subscribe{Origin: origin, Pattern: r.pattern(), Address: origin, Pick: r.pick, Optional: r.isTap}
+		commands[i] = admin.Subscribe{Origin: origin, Pattern: r.pattern(), Address: origin, Pick: r.pick, Optional: r.isTap, Selector: r.selector}
 	}
 	return commands
 }

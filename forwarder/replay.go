@@ -86,14 +86,13 @@ type pendingReplay struct {
 }
 
 // replayAsked returns the replay that a receiver asks for, or nil.
-func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string) (*pendingReplay, *engine.LinkError) {
+func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string, f *filters) (*pendingReplay, *engine.LinkError) {
 	src := l.Remote().Source
-	v, asked := src.Filter.Get(fromTime)
-	var filter wire.Map
-	if asked {
-		filter = wire.Map{{Key: wire.Symbol(fromTime), Value: v}}
-	} else if v, asked = l.Remote().Properties.Get(fromTime); !asked {
-		return nil, nil
+	v, asked := f.apply(fromTime)
+	if !asked {
+		if v, asked = l.Remote().Properties.Get(fromTime); !asked {
+			return nil, nil
+		}
 	}
 	from, err := timeText(v)
 	if err == nil {
@@ -105,9 +104,11 @@ func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string
 	if pickOf(src) != routetable.PickAll {
 		return nil, &engine.LinkError{Condition: wire.CondNotAllowed, Text: "from_time: receivers that share an address have no replay"}
 	}
-	answer := answerTo(src, address)
-	answer.Filter = filter
-	return &pendingReplay{name: name, from: from, answer: answer, target: l.Remote().Target}, nil
+	if f.selector != "" { // It would decline events that it took when they were new.
+		return nil, &engine.LinkError{Condition: wire.CondNotAllowed,
+			Text: "from_time: past events have lost their application properties, so a selector cannot test them: attach without from_time, or without the selector"}
+	}
+	return &pendingReplay{name: name, from: from, answer: answerTo(src, address, f.applied), target: l.Remote().Target}, nil
 }
 
 // These are the first and the last time that RFC 3339 can express.

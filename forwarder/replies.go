@@ -370,6 +370,10 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "one link for replies on a connection, with a key"})
 		return
 	}
+	if len(l.Remote().Source.Filter) > 0 {
+		l.Refuse(badFilter("the link for a router's replies takes no filter"))
+		return
+	}
 	r := c.newReceiver(l, replyPattern(c.peerID))
 	r.node, r.toRouter, r.paths = c.peerID, true, list.New()
 	if err := c.n.replies.claim(r, text); err != nil {

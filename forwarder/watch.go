@@ -6,6 +6,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // These bound what is in flight to one watcher.
@@ -130,5 +131,5 @@ func (n *Node) leadsToLink(address string) bool {
 			}
 		}
 	}
-	return false
+	return pick.Conditional(n.table.Snapshot(), address) // The receiver may have a selector.
 }

@@ -37,6 +37,9 @@ var (
 	// ErrAuthentication: the peer does not take the hop's user and password.
 	ErrAuthentication = engine.ErrAuthentication
 
+	// ErrNoSelector: the peer took a subscription without its selector, and would send every message.
+	ErrNoSelector = errors.New("the peer does not apply the selector")
+
 	// ErrSettled: the delivery has its outcome already.
 	ErrSettled = errors.New("the delivery has its outcome already")
 

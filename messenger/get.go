@@ -204,6 +204,9 @@ func (l *inlink) attached(el *engine.Link) {
 		address = s.Address
 	}
 	switch {
+	case l.sub != nil && l.sub.lacksSelector(el.Remote().Source):
+		l.sub.fail(ErrNoSelector)
+		el.Detach(nil)
 	case l.sub != nil:
 		l.sub.attached(address)
 	case l.isReply:

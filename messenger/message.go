@@ -170,13 +170,11 @@ func (e *encoded) parts(now time.Time, replyTo string) (head, body []byte) {
 	return p.Append(head), e.payload[s.Properties.End:]
 }
 
-// property gives a property of the message to the table's predicates: an application property, else one of the standard ones.
+// property gives a property of the message to the table's predicates, as the router would read it.
 func (e *encoded) property(name string) (string, bool) {
-	if v, ok, err := wire.ApplicationProperty(e.sections.ApplicationProperties.Of(e.payload), name); ok && err == nil {
-		return v, true
-	}
-	v, ok, err := wire.StandardProperty(e.sections.Properties.Of(e.payload), name)
-	return v, ok && err == nil
+	var r wire.PropertyReader
+	r.Reset(e.payload, &e.sections)
+	return r.Get(name)
 }
 
 // mapOf makes an AMQP map in the order of its keys.

@@ -110,11 +110,15 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	case source == nil || !source.Dynamic:
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "receivers are served at dynamic sources only"})
 		return
+	case hasSelector(source):
+		l.Refuse(&engine.LinkError{Condition: wire.CondNotImplemented, Text: "a messenger's dynamic source takes no selector"})
+		return
 	case len(c.lines) >= maxDynamic:
 		l.Refuse(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "too many dynamic sources on one connection"})
 		return
 	}
 	answer := *source
+	answer.Filter = nil // None is applied.
 	answer.Address, answer.HasAddress = "$reply/"+c.m.id+"/"+random(), true
 	ln := &line{m: c.m, lineKey: lineKey{target: answer.Address}, mu: c.c.Mutex(), c: c, l: l}
 	l.Context = ln

@@ -3,6 +3,7 @@ package messenger
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,6 +25,10 @@ type SubscribeOptions struct {
 
 	// Capabilities the source is to have ("queue", "topic").
 	Capabilities []string
+
+	// Selector is a JMS selector, such as "amount > 1000". The peer then sends only the messages that
+	// match. The subscription fails with [ErrNoSelector] if the peer does not confirm it.
+	Selector string
 }
 
 // Subscription is a source that messages come from: one link for each hop that its address was routed to. It outlives connections: a
@@ -167,6 +172,9 @@ func (l *subLink) attach(c *conn) {
 	for _, name := range o.Capabilities {
 		source.Capabilities = append(source.Capabilities, wire.Symbol(name))
 	}
+	if o.Selector != "" {
+		source.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: o.Selector}}}
+	}
 	in := &inlink{c: c, prefetch: o.Prefetch, sub: l}
 	el, err := c.attach(engine.AttachOptions{
 		Role: engine.RoleReceiver, Source: source, Target: target,
@@ -178,6 +186,18 @@ func (l *subLink) attach(c *conn) {
 		return
 	}
 	in.l, l.l = el, el
+}
+
+// lacksSelector reports whether the peer's source does not confirm the subscription's selector.
+func (l *subLink) lacksSelector(granted *wire.Source) bool {
+	return l.sub.options.Selector != "" && granted != nil && !hasSelector(granted)
+}
+
+func hasSelector(source *wire.Source) bool {
+	return slices.ContainsFunc(source.Filter, func(entry wire.KV) bool {
+		_, ok := wire.SelectorValue(entry)
+		return ok
+	})
 }
 
 // attached: the peer took the link. Called under the endpoint's lock.

@@ -51,7 +51,7 @@ func (b *bunch) addRow(r *Route) {
 // file notes where a row is filed, whose record is the last.
 func (b *bunch) file(r *Route, p *pattern.Pattern) {
 	b.order = append(b.order, r.orderKey())
-	if r.When != "" {
+	if r.hasPredicate() {
 		b.whens++
 	}
 	if !p.IsPlain() {

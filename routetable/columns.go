@@ -29,6 +29,7 @@ const (
 	ColName
 	ColCapabilities
 	ColDurability
+	ColSelector
 )
 
 // AllColumns is the set of every column.
@@ -111,6 +112,7 @@ var columns = []column{
 	boolean("fallback", ColFallback, func(r *Route) *bool { return &r.Fallback }),
 	boolean("optional", ColOptional, func(r *Route) *bool { return &r.Optional }),
 	freeText("when", ColWhen, func(r *Route) *string { return &r.When }),
+	freeText("selector", ColSelector, func(r *Route) *string { return &r.Selector }),
 	newColumn("timeout", ColTimeout, wordColumn, parseTimeout, time.Duration.String,
 		func(r *Route) *time.Duration { return &r.Timeout }),
 	retryColumn(),
@@ -226,6 +228,19 @@ func SetColumn(op *Op, name, value string) error {
 	}
 	op.Columns |= c.set
 	return nil
+}
+
+// CheckPredicate returns the error of a text that the column when or selector would not compile.
+// SetColumn does not compile them. For other columns it returns nil.
+func CheckPredicate(column, text string) (err error) {
+	switch {
+	case text == "":
+	case column == "when":
+		_, err = CompileWhen(text)
+	case column == "selector":
+		_, err = CompileSelector(text)
+	}
+	return err
 }
 
 // KV is a column's name and text.

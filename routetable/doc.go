@@ -17,11 +17,11 @@
 //	disk       state.go writes, replay.go reads
 //	history    history.go, command.go, undo.go, diff.go, rollback.go
 //	diagnosis  explain.go, lint.go
-//	files      file.go, decode.go, form.go, field.go, expect.go; arrow*.go and yaml*.go (the two formats);
+//	files      file.go, decode.go, form.go, field.go, expect.go, property.go; arrow*.go and yaml*.go (the two formats);
 //	           keep*.go (edits that preserve the rest of a file); released.go (files of release 0.1.0)
 //
 // address.go, pattern.go and when.go export parts of the sub-packages internal/address (addresses and
-// the list of schemes), internal/pattern (the matchers) and internal/predicate (the when column).
+// the list of schemes), internal/pattern (the matchers) and internal/predicate (the when and selector columns).
 // internal/persistent has the copy-on-write structures of a snapshot.
 //
 // # A lookup
@@ -73,7 +73,7 @@
 //     the history and the verbs then know the column. If the field can hold an invalid value, refuse
 //     that in checkColumns. A With function in op.go is optional.
 //  3. In record.go add a tag at the end, write it in appendRecord and read it in record.row. Older
-//     routers refuse the tag, so it needs a new format version and fixtures; see versionTargets.
+//     routers refuse the tag, so it needs a new format version and fixtures; see Route.formatVersion.
 //  4. Add a value to sampleValues in columns_test.go, which then checks steps 2 and 3.
 //  5. Add the flag to columnFlags (internal/ctl/edit.go), the management attribute to
 //     routeKind.reader (internal/admin/route.go), and a line to the manual.

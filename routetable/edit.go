@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
+	"github.com/fingerpost/fingerpost/routetable/internal/predicate"
 )
 
 // edit is a batch of ops on its way from one snapshot to the next. Nothing of it shows before it is published.
@@ -166,8 +167,8 @@ func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 	if len(r.Address) > MaxTextBytes {
 		return &RefusedError{What: "the address is longer than 64 KiB", Where: "address"}
 	}
-	if r.When != "" {
-		w, err := CompileWhen(r.When)
+	if r.hasPredicate() {
+		w, err := predicate.CompileBoth(r.When, r.Selector)
 		if err != nil {
 			return err
 		}
@@ -195,9 +196,9 @@ func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 	return nil
 }
 
-// holds reports whether c is what compile makes of r.
+// holds reports whether c is known to be what compile makes of r. It is not known of a selector.
 func (c *compiled) holds(r *Route) bool {
-	if c.pattern.Text != r.Pattern || (c.when == nil) != (r.When == "") || c.when != nil && c.when.String() != r.When {
+	if c.pattern.Text != r.Pattern || r.Selector != "" || (c.when == nil) != (r.When == "") || c.when != nil && c.when.String() != r.When {
 		return false
 	}
 	if c.template == &literalTemplate {

@@ -10,7 +10,7 @@ type Expect struct {
 	Address    string
 	Hops       []string          // in any order; none is unrouted or discarded
 	Target     string            // the link's target, empty for none
-	Properties map[string]string // of the message
+	Properties map[string]string // of the message; see ParseProperty for their types
 	Line       int               // in the file
 }
 
@@ -26,8 +26,8 @@ type ExpectFailure struct {
 func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 	var failures []ExpectFailure
 	for _, e := range expects {
-		property := func(k string) (string, bool) { v, ok := e.Properties[k]; return v, ok }
-		got := s.Explain(e.Address, e.Target, property).Hops
+		properties, bad := e.typedProperties()
+		got := s.Explain(e.Address, e.Target, PropertiesOf(properties)).Hops
 		want := make([]string, 0, len(e.Hops))
 		msg := ""
 		for _, text := range e.Hops {
@@ -39,13 +39,28 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 			want = append(want, h.Text)
 		}
 		if msg == "" && !sameHops(got, want) {
-			msg = "got " + hopList(got) + ", want " + hopList(want)
+			msg = "got " + hopList(got) + ", want " + hopList(want) + bad
 		}
 		if msg != "" {
 			failures = append(failures, ExpectFailure{Expect: e, Got: got, Msg: arrowField(e.Address) + ": " + msg})
 		}
 	}
 	return failures
+}
+
+// typedProperties returns the properties of the expected message, and a remark on those whose value
+// is not of their type. Each is also there as a string under its whole key, as in release 0.1.0.
+func (e *Expect) typedProperties() (properties map[string]any, bad string) {
+	properties = map[string]any{}
+	for _, key := range sortedKeys(e.Properties) {
+		properties[key] = e.Properties[key]
+		if name, value, err := ParseProperty(key, e.Properties[key]); err != nil {
+			bad += "; property " + arrowField(key) + ": " + err.Error()
+		} else {
+			properties[name] = value
+		}
+	}
+	return properties, bad
 }
 
 func sameHops(got, want []string) bool {

@@ -47,6 +47,7 @@ type Explained struct {
 	Group        int        `json:"group"` // from 1
 	Fallback     bool       `json:"fallback"`
 	Optional     bool       `json:"optional"`
+	Selector     string     `json:"selector,omitempty"`
 	Capabilities string     `json:"capabilities,omitempty"`
 	Durability   Durability `json:"durability,omitempty"`
 	Used         bool       `json:"used"`
@@ -119,7 +120,7 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 			e := Explained{
 				Pattern: r.Pattern, Address: r.Address, Captures: captures, Result: m.Result, Problem: m.Problem, Pick: r.Pick,
 				Group: number, Fallback: r.Fallback, Optional: r.Optional, Used: isUsed, Route: r,
-				Capabilities: r.Capabilities, Durability: r.Durability,
+				Selector: r.Selector, Capabilities: r.Capabilities, Durability: r.Durability,
 			}
 			if m.Hop != nil {
 				e.Hop = m.Hop.Text
@@ -205,7 +206,7 @@ func nowhere(candidates []Candidate, optional bool) string {
 // whyNot says why a row whose pattern fits is not used. first describes winner, the first row that counts; there may be none.
 func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, property func(string) (string, bool)) string {
 	if w := r.c.when; w != nil && (property == nil || !w.Match(property)) {
-		return "its when does not hold: " + short(r.When)
+		return whyDeclined(r, property)
 	}
 	switch {
 	case winner == nil:
@@ -224,6 +225,16 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 		return "one group only: another one comes first: " + first
 	}
 	return "order: " + first + " comes first"
+}
+
+// whyDeclined names the part of a route's predicate that does not hold.
+func whyDeclined(r *Route, property func(string) (string, bool)) string {
+	if r.When != "" {
+		if when, err := CompileWhen(r.When); err != nil || property == nil || !when.Match(property) {
+			return "its when does not hold: " + short(r.When)
+		}
+	}
+	return "its selector does not hold: " + short(r.Selector)
 }
 
 // rowText is a row as people write it, with credentials masked.

@@ -215,10 +215,8 @@ func (r *fileRow) column(name, value string, at place) error {
 	if err := SetColumn(&r.op, name, value); err != nil {
 		return at.errorf("%s", err)
 	}
-	if name == "when" && value != "" {
-		if _, err := CompileWhen(value); err != nil {
-			return at.errorf("%s", err)
-		}
+	if err := CheckPredicate(name, value); err != nil {
+		return at.errorf("%s", err)
 	}
 	return nil
 }

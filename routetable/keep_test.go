@@ -75,7 +75,7 @@ func FuzzEditKeeps(f *testing.F) {
 			case 2:
 				r.Weight, r.Retry, r.Capabilities, r.Durability = 7, 3, "topic,shared", DurabilityConfiguration
 			case 3:
-				r.Order = 0
+				r.Order, r.Selector = 0, `a = 'x ; y # "z": {'`
 			case 4:
 				r.Address, r.Optional = "amqp://replaced", true
 			}
@@ -115,7 +115,7 @@ func FuzzEditKeeps(f *testing.F) {
 func inScalars(f *File, comment string) bool {
 	for i := range f.Routes {
 		r := &f.Routes[i]
-		for _, text := range []string{r.Pattern, r.Address, r.Note, r.Name, r.When, r.HashKey, r.Capabilities} {
+		for _, text := range []string{r.Pattern, r.Address, r.Note, r.Name, r.When, r.Selector, r.HashKey, r.Capabilities} {
 			if strings.Contains(text, "#") {
 				return true
 			}

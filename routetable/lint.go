@@ -233,7 +233,7 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []W
 		}
 		seen := map[string]*Route{}
 		for _, m := range s.expandAll(g, addr, nil) {
-			if m.Hop == nil || m.Problem != "" || m.Route.When != "" {
+			if m.Hop == nil || m.Problem != "" || m.Route.hasPredicate() {
 				continue
 			}
 			if first := seen[m.Hop.Key]; first == nil {

@@ -229,6 +229,11 @@ func WithOptional(b bool) Column {
 // WithWhen sets the predicate.
 func WithWhen(text string) Column { return func(o *Op) { o.Route.When = text; o.Columns |= ColWhen } }
 
+// WithSelector sets the JMS selector, such as "amount > 1000".
+func WithSelector(text string) Column {
+	return func(o *Op) { o.Route.Selector = text; o.Columns |= ColSelector }
+}
+
 // WithTimeout sets the delivery timeout.
 func WithTimeout(d time.Duration) Column {
 	return func(o *Op) { o.Route.Timeout = d; o.Columns |= ColTimeout }

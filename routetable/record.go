@@ -48,6 +48,7 @@ const (
 	tagColumn
 	tagCapabilities // since version 2 of the state
 	tagDurability   // since version 2 of the state
+	tagSelector     // since version 3 of the state
 )
 
 func (b record) u32(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
@@ -108,7 +109,7 @@ func appendRecord(dst []byte, r *Route) []byte {
 	for _, f := range [...]struct {
 		is   bool
 		flag byte
-	}{{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost}, {r.When != "", recWhen}, {!r.c.pattern.IsPlain(), recWild}} {
+	}{{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost}, {r.hasPredicate(), recWhen}, {!r.c.pattern.IsPlain(), recWild}} {
 		if f.is {
 			head[30] |= f.flag
 		}
@@ -146,6 +147,7 @@ func appendRecord(dst []byte, r *Route) []byte {
 	number(tagColumn, int64(r.column))
 	text(tagCapabilities, r.Capabilities)
 	number(tagDurability, int64(r.Durability))
+	text(tagSelector, r.Selector)
 	for (len(dst)-start)%8 != 0 {
 		dst = append(dst, tagEnd)
 	}
@@ -209,6 +211,8 @@ func (b record) row(r *Route) bool {
 				return false
 			}
 			r.Durability = Durability(n)
+		case tagSelector:
+			r.Selector = tail.text()
 		default:
 			return false
 		}

@@ -286,7 +286,7 @@ func (r *replay) put(b []byte) error {
 	*at = e.t.arena.put(rec)
 	e.s.chunks = e.t.arena.chunks
 	e.s.order.Add(row.orderKey(), e.owner)
-	if row.When != "" {
+	if row.hasPredicate() {
 		e.s.whens++
 	}
 	if rec.flags()&recWild == 0 {
@@ -312,7 +312,7 @@ func (r *replay) remove(old *Route) {
 	*at = 0
 	e.s.order.Remove(old.orderKey(), e.owner)
 	e.s.index.remove(old, e.owner)
-	if old.When != "" {
+	if old.hasPredicate() {
 		e.s.whens--
 	}
 }

@@ -115,7 +115,7 @@ func presence(r *Route) int {
 // comeBack puts a row that is there now, and whose place is free, as it is to be.
 func (e *edit) comeBack(g goal, moved map[rowKey]bool) error {
 	r := *g.then
-	if r.Address == g.now.Address && r.When == g.now.When {
+	if r.Address == g.now.Address && r.When == g.now.When && r.Selector == g.now.Selector {
 		r.c = g.now.c.of(&r)
 	} else if err := e.compile(&r, g.now.c.pattern); err != nil {
 		return err

@@ -54,6 +54,7 @@ type Route struct {
 	HashKey      string        // hash: property name; empty is group-id
 	Order        int           // table order is (Order, position)
 	When         string        // predicate text; empty is always
+	Selector     string        // JMS selector text; empty is always. With When, both must hold
 	Timeout      time.Duration // delivery timeout; 0 is the node's
 	Retry        int           // retries after the first attempt; -1 is none set (the node's), meaning no limit but the timeout
 	Capabilities string        // of the dialled link's target: names joined by commas, each once, without spaces
@@ -157,7 +158,11 @@ func (r *Route) orderKey() persistent.OrderKey {
 	return persistent.OrderKey{Pos: r.pos, Order: int32(r.Order), Slot: uint32(r.ID)}
 }
 
-// Predicate is the row's When, compiled; nil where the row has none.
+// hasPredicate reports whether the route tests the properties of a message.
+func (r *Route) hasPredicate() bool { return r.When != "" || r.Selector != "" }
+
+// Predicate returns the route's When and Selector, compiled into one. It is nil if the route has
+// neither, or is not from a table.
 func (r *Route) Predicate() *When {
 	if r.c == nil {
 		return nil

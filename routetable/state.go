@@ -93,15 +93,32 @@ func (t *Table) WriteValue(name string, value []byte) error {
 // durable reports whether rows of an origin outlive the process.
 func durable(origin string) bool { return origin != OriginSystem && !Live(origin) }
 
-// versionTargets is the format version whose records may have capabilities and durability. A
-// directory stays at version 1, which older routers read, until it stores the first such route. It
-// does not go back, because the history keeps the route.
-const versionTargets = 2
+// formatVersion returns the first format version whose records can hold the route. A directory stays
+// at version 1, which older routers read, until it stores a route that needs a later one. It does
+// not go back, because the history keeps the route.
+func (r *Route) formatVersion() uint32 {
+	switch {
+	case r.Selector != "":
+		return 3
+	case r.setsTarget():
+		return 2
+	}
+	return 1
+}
 
-// storesTarget reports whether a change writes a record that needs versionTargets.
-func storesTarget(c Change) bool {
-	needs := func(r *Route) bool { return r.setsTarget() && durable(r.Origin) }
-	return slices.ContainsFunc(c.Added, needs) || slices.ContainsFunc(c.Updated, needs)
+// versionFor returns the format version that the journal needs to store the changes.
+func versionFor(changes []Change) uint32 {
+	version := uint32(1)
+	for i := range changes {
+		for _, routes := range [...][]*Route{changes[i].Added, changes[i].Updated} {
+			for _, r := range routes {
+				if v := r.formatVersion(); v > version && durable(r.Origin) {
+					version = v
+				}
+			}
+		}
+	}
+	return version
 }
 
 // The flags of a change and of a snapshot.

@@ -345,11 +345,11 @@ func (t *Table) write() error {
 			return err
 		}
 	}
-	if j.Version() < versionTargets && slices.ContainsFunc(b.changes, storesTarget) {
-		if err := j.Upgrade(versionTargets); err != nil {
+	if version := versionFor(b.changes); version > j.Version() {
+		if err := j.Upgrade(version); err != nil {
 			return err
 		}
-		t.state.log.Info("the state directory has a new format version, which older routers refuse", "version", versionTargets)
+		t.state.log.Info("the state directory has a new format version, which older routers refuse", "version", version)
 	}
 	begin := 0
 	for _, f := range b.frames {

@@ -107,6 +107,7 @@ type Subscribe struct {
 	Pick     routetable.Pick
 	Order    int
 	Optional bool // a tap: it gets copies and does not count
+	Selector string
 }
 
 // Unsubscribe takes a row of Subscribe away.
@@ -253,6 +254,7 @@ func (c Subscribe) op() (routetable.Op, error) {
 	}
 	r := routetable.NewRoute(c.Pattern, c.Address)
 	r.Origin, r.Pick, r.Order, r.Optional = c.Origin, c.Pick, c.Order, c.Optional
+	r.Selector = c.Selector
 	return routetable.Op{Verb: routetable.VerbAdd, Route: r, Columns: routetable.ColPick}, nil
 }
 

@@ -19,24 +19,15 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	properties, err := a.properties("properties")
-	if err != nil {
+	if _, err := a.properties("properties"); err != nil {
 		return answer{}, err
 	}
-	x := c.table.Snapshot().Explain(address, target, PropertyReader(properties))
+	properties, _ := a["properties"].(map[string]any)
+	x := c.table.Snapshot().Explain(address, target, routetable.PropertiesOf(properties))
 	if c.o.Choose != nil {
 		c.o.Choose(x)
 	}
 	return answer{status: StatusOK, body: explanationMap(x, caller.Role < RoleOperator)}, nil
-}
-
-// PropertyReader makes what the table asks for the properties of a message. It is never nil: a message without
-// properties satisfies predicates such as !Property(…).
-func PropertyReader(properties map[string]string) func(string) (string, bool) {
-	return func(name string) (string, bool) {
-		v, ok := properties[name]
-		return v, ok
-	}
 }
 
 // properties reads a map of names to scalars by their canonical text.
@@ -78,6 +69,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		}
 		if m.Route.When != "" {
 			one["when"], one["origin"] = m.Route.When, m.Route.Origin
+		}
+		if m.Selector != "" {
+			one["selector"] = m.Selector
 		}
 		if m.Capabilities != "" {
 			one["capabilities"] = m.Capabilities

@@ -94,6 +94,8 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 			return r.Optional
 		case "when":
 			return r.When
+		case "selector":
+			return r.Selector
 		case "timeout":
 			if r.Timeout == 0 {
 				return nil

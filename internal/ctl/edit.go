@@ -28,6 +28,7 @@ var columnFlags = []columnFlag{
 	{name: "fallback", usage: "use the route only if no other route matches", bare: true},
 	{name: "optional", usage: "give the route a copy that does not affect the sender's outcome", bare: true},
 	{name: "when", usage: "use the route only for messages that satisfy `PREDICATE`, such as 'Property(\"colour\", \"blue\")'"},
+	{name: "selector", usage: "use the route only for messages that match the JMS `SELECTOR`, such as \"amount > 1000\""},
 	{name: "timeout", usage: "delivery timeout of the route, a `DURATION` (default: limits.deliveryTimeout)"},
 	{name: "retry", usage: "retry a delivery at most `N` times (default: until the timeout)"},
 	{name: "dynamic-host", usage: "allow the address to take its host from the message", bare: true},
@@ -210,8 +211,9 @@ func (e edit) check() error {
 	if _, err := admin.ParseCommand(e.operation, e.arguments); err != nil {
 		return e.wrong(err)
 	}
-	if when, ok := e.arguments["when"].(string); ok && when != "" {
-		if _, err := routetable.CompileWhen(when); err != nil {
+	for _, column := range []string{"when", "selector"} {
+		text, _ := e.arguments[column].(string)
+		if err := routetable.CheckPredicate(column, text); err != nil {
 			return e.wrong(err)
 		}
 	}

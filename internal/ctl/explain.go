@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -46,8 +47,9 @@ type explainMatch struct {
 	Fallback bool     `json:"fallback"`
 	Optional bool     `json:"optional"`
 	Used     bool     `json:"used"`
-	Why      string   `json:"why,omitempty"`     // where it is not used
-	When     string   `json:"when,omitempty"`    // its predicate, the rule of a component's route
+	Why      string   `json:"why,omitempty"`  // where it is not used
+	When     string   `json:"when,omitempty"` // its predicate, the rule of a component's route
+	Selector string   `json:"selector,omitempty"`
 	Origin   string   `json:"origin,omitempty"`  // where it has one: who asserts it, down to the route
 	Depth    int      `json:"depth,omitempty"`   // where it is used and names another name: how many names deep that goes
 	Nowhere  string   `json:"nowhere,omitempty"` // where it is used and leads to no hop that counts
@@ -61,7 +63,7 @@ type explainMatch struct {
 // question is an address with what the rows' predicates and the link add to it.
 type question struct {
 	address    string
-	properties map[string]string
+	properties map[string]any
 	target     string
 }
 
@@ -95,13 +97,9 @@ func explainCommand(r *run) *cobra.Command {
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			q.address = argv[0]
-			q.properties = map[string]string{}
-			for _, p := range properties {
-				k, v, ok := strings.Cut(p, "=")
-				if !ok || k == "" {
-					return usage("--property %q: give K=V", p)
-				}
-				q.properties[k] = v
+			var err error
+			if q.properties, err = parseProperties(properties, strings.HasPrefix(q.address, "web:")); err != nil {
+				return err
 			}
 			if err := onWire("explain", properties...); err != nil {
 				return err
@@ -125,7 +123,7 @@ func explainCommand(r *run) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringArrayVar(&properties, "property", nil, "message property `K=V` for the routes' --when and --hash-key; may be repeated")
+	c.Flags().StringArrayVar(&properties, "property", nil, "message property `K=V` for the routes' --selector, --when and --hash-key; K:int, K:float or K:bool gives it a type; may be repeated")
 	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which is used if the address matches no route")
 	return c
 }
@@ -196,6 +194,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		if target := (&routetable.Route{Capabilities: m.Capabilities, Durability: m.Durability}).TargetColumns(); target != "" {
 			p.line("target: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(target))
 		}
+		if m.Selector != "" && m.Used {
+			p.line("selector: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.Selector))
+		}
 		if m.Depth > 0 {
 			p.line(fmt.Sprintf("names: %s --> %s: %d deep of at most %d", cell(m.Pattern), cell(m.Address), m.Depth, routetable.MaxDepth))
 		}
@@ -219,8 +220,8 @@ func drawTaken(p *printer, x explanation) {
 		return
 	}
 	for _, m := range x.Matches {
-		if m.Used && !m.Optional && m.When != "" {
-			p.line(strings.TrimSuffix("taken by: "+cell(m.When)+", "+cell(m.Origin), ", "))
+		if rule := cmp.Or(m.When, m.Selector); m.Used && !m.Optional && rule != "" {
+			p.line(strings.TrimSuffix("taken by: "+cell(rule)+", "+cell(m.Origin), ", "))
 			return
 		}
 	}
@@ -273,7 +274,7 @@ func explanationOf(t *routetable.Explanation) explanation {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
 			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
-			Capabilities: m.Capabilities, Durability: m.Durability,
+			Selector: m.Selector, Capabilities: m.Capabilities, Durability: m.Durability,
 		}
 		if m.Route.When != "" {
 			one.When, one.Origin = m.Route.When, m.Route.Origin
@@ -304,18 +305,27 @@ func (x *explanation) fill() {
 	}
 }
 
-// parseProperties reads the --property flags of send.
-func parseProperties(flags []string) (map[string]any, error) {
-	if len(flags) == 0 {
+// parseProperties reads the --property flags of send and explain. The keys
+// of a request to components, such as query:string, are names as they stand.
+func parseProperties(flags []string, request bool) (map[string]any, error) {
+	if len(flags) == 0 && !request {
 		return nil, nil
 	}
 	m := map[string]any{}
 	for _, f := range flags {
-		k, v, ok := strings.Cut(f, "=")
-		if !ok || k == "" {
+		key, text, ok := strings.Cut(f, "=")
+		if !ok || key == "" {
 			return nil, usage("--property %q: give K=V", f)
 		}
-		m[k] = v
+		if request && (strings.HasPrefix(key, "header:") || strings.HasPrefix(key, "query:")) {
+			m[key] = text
+			continue
+		}
+		name, value, err := routetable.ParseProperty(key, text)
+		if err != nil {
+			return nil, usage("--property %q: %v", f, err)
+		}
+		m[name] = value
 	}
 	return m, nil
 }

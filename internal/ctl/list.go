@@ -126,16 +126,20 @@ func drawRows(p *printer, rows []row) {
 		drawWideRows(p, rows)
 		return
 	}
-	// The column TARGET is there only where a route has something for it.
+	// The columns SELECTOR and TARGET are there only where a route has something for them.
+	selectors := slices.ContainsFunc(rows, func(x row) bool { return x.Selector != "" })
 	targets := slices.ContainsFunc(rows, func(x row) bool { return x.TargetColumns() != "" })
-	line := func(pattern, address, pick, origin, target, note string) {
-		if targets {
-			p.columns(pattern, address, pick, origin, target, note)
-		} else {
-			p.columns(pattern, address, pick, origin, note)
+	line := func(pattern, address, pick, origin, selector, target, note string) {
+		cells := []string{pattern, address, pick, origin}
+		if selectors {
+			cells = append(cells, selector)
 		}
+		if targets {
+			cells = append(cells, target)
+		}
+		p.columns(append(cells, note)...)
 	}
-	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "TARGET", "NOTE")
+	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "SELECTOR", "TARGET", "NOTE")
 	for _, x := range rows {
 		pick := x.Pick.String()
 		if x.Fallback {
@@ -144,7 +148,7 @@ func drawRows(p *printer, rows []row) {
 		if x.Optional {
 			pick += ",optional"
 		}
-		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.TargetColumns(), x.Note)
+		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.Note)
 	}
 }
 

@@ -178,7 +178,7 @@ func (r *run) readTable(name string) (*routetable.File, error) {
 }
 
 func (t *local) explain(_ context.Context, q question) (explanation, error) {
-	x := t.table.Snapshot().Explain(q.address, q.target, admin.PropertyReader(q.properties))
+	x := t.table.Snapshot().Explain(q.address, q.target, routetable.PropertiesOf(q.properties))
 	return explanationOf(x), nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/Azure/go-amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 	"github.com/spf13/cobra"
 )
 
@@ -21,11 +23,12 @@ const recvCredit = 100
 const tapCapability = "fingerpost:tap"
 
 type recvOptions struct {
-	address string
-	pattern bool // the address is one
-	tap     bool
-	count   int // 0 is until stopped
-	timeout time.Duration
+	address  string
+	pattern  bool // the address is one
+	tap      bool
+	selector string
+	count    int // 0 is until stopped
+	timeout  time.Duration
 }
 
 func recvCommand(r *run) *cobra.Command {
@@ -48,14 +51,21 @@ func recvCommand(r *run) *cobra.Command {
 			if o.tap && listens(o.address) {
 				return usage("--tap is for names at a router: %s listens here; give its route the column optional instead", o.address)
 			}
-			if err := onWire("recv", o.address); err != nil {
+			if o.selector != "" && listens(o.address) {
+				return usage("--selector is for names at a router: %s listens here; give its route the column selector instead", o.address)
+			}
+			if err := onWire("recv", o.address, o.selector); err != nil {
 				return err
+			}
+			if err := routetable.CheckPredicate("selector", o.selector); err != nil {
+				return usage("recv: %v", err)
 			}
 			return r.recv(c.Context(), o)
 		},
 	}
 	c.Flags().BoolVar(&o.pattern, "pattern", false, "treat ADDRESS as a pattern")
 	c.Flags().BoolVar(&o.tap, "tap", false, "only watch: do not count as a receiver")
+	c.Flags().StringVar(&o.selector, "selector", "", "receive only the messages that match the JMS `SELECTOR`, such as \"amount > 1000\"")
 	c.Flags().IntVar(&o.count, "count", 1, "stop after this many `messages`; 0 is until --timeout or Ctrl-C")
 	c.Flags().DurationVar(&o.timeout, "timeout", 0, "give up after this total `time`; 0 is never")
 	return c
@@ -82,6 +92,9 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 	if o.tap {
 		options.SourceCapabilities = append(options.SourceCapabilities, tapCapability)
 	}
+	if o.selector != "" {
+		options.Filters = []amqp.LinkFilter{amqp.NewSelectorFilter(o.selector)}
+	}
 	receiver, err := session.NewReceiver(openCtx, o.address, options)
 	cancel()
 	if err != nil {
@@ -89,6 +102,9 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 	}
 	if o.tap && receiver.Properties()[tapCapability] != true {
 		return no("receive from %s: %s offers no taps, and would count this receiver: upgrade it, or leave out --tap", o.address, at.addr)
+	}
+	if o.selector != "" && receiver.LinkSourceFilterValue(string(wire.SelectorFilter)) == nil {
+		return no("receive from %s: %s does not apply selectors, and would send every message: upgrade it, or leave out --selector", o.address, at.addr)
 	}
 	fmt.Fprintf(r.env.Stderr, "attached to %s\n", o.address)
 	p := r.stream()

@@ -270,11 +270,7 @@ func (t *remote) store(ctx context.Context, all bool) (*routetable.File, error) 
 }
 
 func (t *remote) explain(ctx context.Context, q question) (explanation, error) {
-	properties := map[string]any{}
-	for k, v := range q.properties {
-		properties[k] = v
-	}
-	arguments := map[string]any{"address": text(q.address), "properties": properties}
+	arguments := map[string]any{"address": text(q.address), "properties": q.properties}
 	if q.target != "" {
 		arguments["target"] = text(q.target)
 	}

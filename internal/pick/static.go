@@ -32,7 +32,7 @@ func (s *Static) Unconditional(g routetable.Group) routetable.Group {
 	case g.Fallback: // Another message may satisfy a predicate, and then not fall back.
 		g.Matches = nil
 	default:
-		g.Matches = slices.DeleteFunc(slices.Clone(g.Matches), func(m routetable.Match) bool { return m.Route.When != "" })
+		g.Matches = slices.DeleteFunc(slices.Clone(g.Matches), func(m routetable.Match) bool { return m.Route.Predicate() != nil })
 	}
 	return g
 }

@@ -127,6 +127,8 @@ type routeView struct {
 	Origin  string `json:"origin"`
 	Hop     string `json:"hop,omitempty"` // that is dialled for it, as hops name it
 
+	Selector string `json:"selector,omitempty"`
+
 	// These two describe the target of the dialled link.
 	Capabilities string                `json:"capabilities,omitempty"`
 	Durability   routetable.Durability `json:"durability,omitempty"`
@@ -250,7 +252,7 @@ func (v *view) readRoutes(s *routetable.Snapshot) {
 		if strings.HasPrefix(r.Origin, "event:") || strings.HasPrefix(r.Origin, "link:") || strings.HasPrefix(r.Pattern, "$") {
 			continue
 		}
-		v.Routes = append(v.Routes, routeView{r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address), r.Capabilities, r.Durability})
+		v.Routes = append(v.Routes, routeView{r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address), r.Selector, r.Capabilities, r.Durability})
 	}
 }
 

@@ -2,11 +2,13 @@ package events
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -114,16 +116,20 @@ func (r *Router) properties(k *kind, e event) func(string) (string, bool) {
 				m.Payload = r.message(k, &e, r.last)
 			}
 		}
-		if text, ok := m.Property(name); ok {
-			return text, true
+		value, ok := m.Property(name)
+		if !ok || value == wire.EncodedNull && strings.HasPrefix(name, wire.TypedPrefix) {
+			if member, ok := r.MessageProperty(m, name); ok {
+				return member, true
+			}
 		}
-		return r.MessageProperty(m, name)
+		return value, ok
 	}
 }
 
-// MessageProperty makes the members of an event's data and context available to `when` and
-// `hash-key`, as data.NAME and context.NAME. Only strings, numbers and booleans have a value.
+// MessageProperty makes the members of an event's data and context available to `when`, `selector`
+// and `hash-key`, as data.NAME and context.NAME. Only strings, numbers and booleans have a value.
 func (r *Router) MessageProperty(m *forwarder.Message, name string) (string, bool) {
+	name, typed := strings.CutPrefix(name, wire.TypedPrefix)
 	part, member, ok := strings.Cut(name, ".")
 	if !ok || part != "data" && part != "context" {
 		return "", false
@@ -133,10 +139,30 @@ func (r *Router) MessageProperty(m *forwarder.Message, name string) (string, boo
 	if isNull(value) || value[0] == '{' || value[0] == '[' {
 		return "", false
 	}
-	if value[0] == '"' {
+	isText := value[0] == '"'
+	if isText {
 		value, ok = jsonscan.Text(value)
 	}
+	if typed && ok {
+		return encodeScalar(string(value), isText)
+	}
 	return string(value), ok
+}
+
+// encodeScalar returns the AMQP encoding of a JSON string's text, or of a JSON number or boolean.
+func encodeScalar(text string, isText bool) (string, bool) {
+	var value any
+	if isText {
+		value = text
+	} else if text == "true" || text == "false" {
+		value = text == "true"
+	} else if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		value = n
+	} else {
+		value, _ = strconv.ParseFloat(text, 64) // A number beyond the range is infinite.
+	}
+	encoded, err := wire.AppendValue(nil, value)
+	return string(encoded), err == nil
 }
 
 // memberOf returns a member of a JSON object as it is written, or nil.

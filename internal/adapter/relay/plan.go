@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -80,7 +81,7 @@ func (p *plan) grants(c *Conn) {
 }
 
 // look sets p.to to the server of a request op. The op's id is the only property of a request,
-// under the name message-id.
+// under the name message-id, or JMSMessageID in a selector.
 func (p *plan) look(c *Conn, w *work, o *op) {
 	s := c.b.table.Snapshot()
 	if p.reusable && p.generation == s.Generation() && (p.to == nil || !p.to.gone.Load()) {
@@ -91,12 +92,16 @@ func (p *plan) look(c *Conn, w *work, o *op) {
 	r := c.b.resolver(s, c.domain)
 	r.DryRun = o.kind != kindHead
 	r.Property = func(name string) (string, bool) {
-		if name != "message-id" {
-			return "", false
+		if name != "message-id" && name != wire.TypedPrefix+"JMSMessageID" {
+			return noProperties(name)
 		}
 		p.reusable = false
 		id, _ := jsonscan.Unescape(nil, raw)
-		return string(id), true
+		if name == "message-id" {
+			return string(id), true
+		}
+		encoded, err := wire.AppendValue(nil, string(id))
+		return string(encoded), err == nil
 	}
 	servers := c.b.servers(r, p.address, &w.groups)
 	if r.Balanced {
@@ -114,6 +119,9 @@ func (p *plan) look(c *Conn, w *work, o *op) {
 		p.to, p.discards = servers[0], servers[0] == nil
 	}
 }
+
+// noProperties reads a message that has no properties, and the default JMS headers.
+var noProperties = routetable.PropertiesOf(nil)
 
 // pinned remembers the servers of balanced requests, so that body and cancel ops follow their head.
 // It maps a hash of topic and id to the server's serial number, or to 0 for a null route. A cancel
@@ -158,7 +166,6 @@ func (b *Broker) resolver(s *routetable.Snapshot, domain string) *pick.Resolver 
 		}
 		return pick.Hop{Status: pick.Missing}
 	}
-	noProperties := func(string) (string, bool) { return "", false }
 	return &pick.Resolver{Table: s, Property: noProperties, Hop: describe, Cursor: b.cursor, Single: true}
 }
 

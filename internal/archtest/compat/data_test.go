@@ -53,11 +53,26 @@ func TestReleasedCompactedStateOpens(t *testing.T) {
 }
 
 func TestStateOfVersion2Opens(t *testing.T) {
+	checkStates(t, "state-v2", (*routetable.Route).TargetColumns,
+		[]string{"plain durability=configuration", "news capabilities=topic,shared"},
+		[]string{"plain ", "orders capabilities=queue durability=unsettled-state"})
+}
+
+func TestStateOfVersion3Opens(t *testing.T) {
+	describe := func(r *routetable.Route) string { return fmt.Sprint(routetable.FormatColumns(r), r.Predicate() != nil) }
+	checkStates(t, "state-v3", describe,
+		[]string{"plain [{selector region IN ('eu', 'it''s')}] true", "news [{when All()} {selector urgent} {capabilities topic}] true"},
+		[]string{"plain [] false", "orders [{selector amount > 1000}] true"})
+}
+
+// checkStates opens the state directories of a fixture. It compares their routes with now, and with
+// then after a rollback to revision 2.
+func checkStates(t *testing.T, fixture string, describe func(*routetable.Route) string, now, then []string) {
 	t.Parallel()
 	for _, name := range []string{"upgraded", "compacted"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			must(t, os.CopyFS(dir, os.DirFS("../../../testdata/state-v2/"+name)))
+			must(t, os.CopyFS(dir, os.DirFS(filepath.Join("../../../testdata", fixture, name))))
 			table, err := routetable.Open(dir, nil)
 			must(t, err)
 			defer table.Close()
@@ -65,16 +80,16 @@ func TestStateOfVersion2Opens(t *testing.T) {
 				t.Helper()
 				var got []string
 				for r := range table.Snapshot().Routes() {
-					got = append(got, r.Pattern+" "+r.TargetColumns())
+					got = append(got, r.Pattern+" "+describe(r))
 				}
 				if !slices.Equal(got, want) {
 					t.Errorf("got %q, want %q", got, want)
 				}
 			}
-			check("plain durability=configuration", "news capabilities=topic,shared")
+			check(now...)
 			_, err = table.Apply(routetable.Op{Verb: routetable.VerbRollback, To: 2})
 			must(t, err)
-			check("plain ", "orders capabilities=queue durability=unsettled-state")
+			check(then...)
 		})
 	}
 }

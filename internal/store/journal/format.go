@@ -13,7 +13,7 @@ import (
 const (
 	// All versions have the same framing. They differ in what the owner may put into payloads.
 	firstVersion = 1
-	lastVersion  = 2
+	lastVersion  = 3
 
 	kindSnapshot = "snapshot"
 	kindJournal  = "journal"

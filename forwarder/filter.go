@@ -1,0 +1,112 @@
+package forwarder
+
+import (
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// filters is the filter set of a receiver's source (AMQP 1.0 part 3, 3.5.8), sorted into what the
+// node applies and what it does not.
+type filters struct {
+	selector string   // the selectors of applied, joined by AND
+	applied  wire.Map // as the receiver wrote them; the answer to its attach repeats them
+	ignored  wire.Map
+}
+
+// readFilters finds the selectors in a filter set. It returns an error if one does not compile.
+func readFilters(set wire.Map) (f filters, _ *engine.LinkError) {
+	var selectors []string
+	for _, entry := range set {
+		value, ok := wire.SelectorValue(entry)
+		if !ok {
+			f.ignored = append(f.ignored, entry)
+			continue
+		}
+		text, err := selectorText(value)
+		if err != nil {
+			return f, badFilter(fmt.Sprintf("filter %.64q: %v", fmt.Sprint(entry.Key), err))
+		}
+		f.applied = append(f.applied, entry)
+		if text != "" {
+			selectors = append(selectors, text)
+		}
+	}
+	if len(selectors) == 1 {
+		f.selector = selectors[0]
+	} else if len(selectors) > 1 {
+		f.selector = "(" + strings.Join(selectors, ") AND (") + ")"
+		if _, err := routetable.CompileSelector(f.selector); err != nil {
+			return f, badFilter(fmt.Sprintf("the %d selectors joined by AND: %v", len(selectors), err))
+		}
+	}
+	return f, nil
+}
+
+// selectorText returns the text of a valid selector. As in JMS, a null or blank one selects every
+// message; its text is empty.
+func selectorText(value any) (text string, err error) {
+	switch v := value.(type) {
+	case nil:
+	case string:
+		text = v
+	case wire.Symbol:
+		text = string(v)
+	case []byte: // Python 2 and C++ clients send their strings so.
+		text = string(v)
+	default:
+		return "", fmt.Errorf("a selector is a string, not %T", v)
+	}
+	if !utf8.ValidString(text) {
+		return "", fmt.Errorf("the selector %.64q is not UTF-8", text)
+	}
+	if strings.TrimSpace(text) == "" {
+		return "", nil
+	}
+	_, err = routetable.CompileSelector(text)
+	return text, err
+}
+
+func badFilter(text string) *engine.LinkError {
+	return &engine.LinkError{Condition: wire.CondInvalidField, Text: text}
+}
+
+// apply moves the filter with the given key from ignored to applied, and returns its value.
+func (f *filters) apply(key string) (value any, ok bool) {
+	for i, entry := range f.ignored {
+		if entry.Key == any(wire.Symbol(key)) || entry.Key == any(key) {
+			f.applied = append(f.applied, wire.KV{Key: wire.Symbol(key), Value: entry.Value})
+			f.ignored = append(f.ignored[:i], f.ignored[i+1:]...)
+			return entry.Value, true
+		}
+	}
+	return nil, false
+}
+
+// maxLoggedFilters bounds how many filters one log line names.
+const maxLoggedFilters = 4
+
+// logIgnored writes one log line if the receiver has asked for filters that the node does not apply.
+func (f *filters) logIgnored(r *receiver) {
+	if len(f.ignored) == 0 {
+		return
+	}
+	var names []string
+	for _, entry := range f.ignored[:min(len(f.ignored), maxLoggedFilters)] {
+		name := fmt.Sprintf("%.64s", fmt.Sprint(entry.Key))
+		if d, ok := entry.Value.(wire.Described); ok {
+			if code, ok := d.Descriptor.(uint64); ok {
+				name += fmt.Sprintf(" (0x%016x)", code)
+			} else {
+				name += fmt.Sprintf(" (%.64s)", fmt.Sprint(d.Descriptor))
+			}
+		}
+		names = append(names, name)
+	}
+	r.n.log.Warn("a receiver asks for an unknown filter, which is not applied", "address", fmt.Sprintf("%.200s", r.address),
+		"origin", r.origin(), "count", len(f.ignored), "filters", strings.Join(names, ", "))
+}
