@@ -115,12 +115,10 @@ func (e *edit) putBunch(b *bunch) error {
 	x := &e.s.index
 	for i := range b.rows {
 		r := &b.rows[i]
-		at := e.slotPlace(r.slot)
-		if *at != 0 {
+		if e.s.record(r.slot) != nil {
 			return errChange
 		}
-		*at = e.t.arena.put(b.records[record:r.record])
-		e.written = append(e.written, *at)
+		e.writeRecord(b.records[record:r.record])
 		record = r.record
 		first := hash // A pattern that has forms is filed under its text first.
 		for ; hash < r.hashes; hash++ {
@@ -132,7 +130,6 @@ func (e *edit) putBunch(b *bunch) error {
 		}
 	}
 	e.s.whens += b.whens
-	e.s.chunks = e.t.arena.chunks
 	return nil
 }
 
@@ -191,9 +188,7 @@ func (e *edit) dropRows(rows []*Route) {
 	e.touched = slices.Grow(e.touched, len(rows))
 	for _, r := range rows {
 		e.touch(r.ID, r).now = nil
-		at := e.slot(r)
-		e.dropRecord(*at)
-		*at = 0
+		e.setSlot(uint32(r.ID), 0)
 	}
 	keys := make([]persistent.OrderKey, 0, left)
 	e.s.order.Each(0, func(k persistent.OrderKey) bool {

@@ -154,7 +154,7 @@ func sameRow(a, b *Route) bool {
 // between compares two pasts of the snapshot.
 func (s *Snapshot) between(a, b *past) *Diff {
 	c := comparison{match: [2]MatchMode{a.match, b.match}, oneNumbering: len(a.shifts) == len(b.shifts)}
-	known := map[rowKey]bool{}
+	known, f := map[rowKey]bool{}, newFinder(s)
 	moved := !c.oneNumbering
 	for _, rows := range [...]map[rowKey]pastRow{a.rows, b.rows} {
 		for k := range rows {
@@ -162,7 +162,7 @@ func (s *Snapshot) between(a, b *past) *Diff {
 				continue
 			}
 			known[k] = true
-			present := s.find(k.pattern, k.key, OriginOperator)
+			present := f.find(k.pattern, k.key, OriginOperator)
 			was, is := a.row(k, present), b.row(k, present)
 			if was != nil || is != nil {
 				c.add(was, is)

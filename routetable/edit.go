@@ -15,10 +15,10 @@ import (
 
 // edit is a batch of ops on its way from one snapshot to the next. Nothing of it shows before it is published.
 type edit struct {
-	t     *Table
-	base  *Snapshot
-	s     *Snapshot // the next one, under way: it can be read
-	owner persistent.Owner
+	t      *Table
+	base   *Snapshot
+	finder // of s, the next snapshot, which is under way and can be read
+	owner  persistent.Owner
 
 	// The pages of base are those of a batch that nobody reads yet, and this edit may change them too.
 	shared bool
@@ -78,9 +78,12 @@ func newEdit(t *Table, base *Snapshot) *edit {
 	if s == nil {
 		s = &Snapshot{}
 	}
+	if t.indexes == nil {
+		t.indexes = map[string]*patternIndex{}
+	}
 	*s = *base
 	*e = edit{
-		t: t, base: base, s: s, nextPos: t.nextPos, ids: t.ids, buffer: e.buffer[:0],
+		t: t, base: base, finder: finder{s, t.indexes}, nextPos: t.nextPos, ids: t.ids, buffer: e.buffer[:0],
 		touched: e.touched[:0], fresh: e.fresh[:0], written: e.written[:0], dropped: e.dropped[:0],
 	}
 	if t.batch.snapshot == base {
@@ -107,19 +110,6 @@ func (e *edit) forget() {
 	clear(e.touched)
 	e.base, e.s = nil, nil
 	t.idle = e
-}
-
-// pattern returns the compiled pattern of a text, that of a row that has it where there is one.
-func (e *edit) pattern(text string) (*pattern.Pattern, error) {
-	if !strings.HasPrefix(text, pattern.GlobPrefix) {
-		return pattern.Compile(text)
-	}
-	var p *pattern.Pattern
-	e.s.recordsOf(text, func(rec record) bool { p = e.s.routeOf(rec.slot()).c.pattern; return false })
-	if p != nil {
-		return p, nil
-	}
-	return pattern.Compile(text)
 }
 
 // touch returns the note of a row's change, made at the first. was is the row before.
@@ -260,26 +250,35 @@ func (e *edit) insertRow(r *Route) {
 // write writes the row's record in the place of the one that its slot has.
 func (e *edit) write(r *Route) {
 	e.buffer = appendRecord(e.buffer[:0], r)
-	ref := e.t.arena.put(e.buffer)
+	e.writeRecord(e.buffer)
+}
+
+// writeRecord copies a record into the arena, and gives it to its slot.
+func (e *edit) writeRecord(rec record) {
+	ref := e.t.arena.put(rec)
 	e.written = append(e.written, ref)
 	e.s.chunks = e.t.arena.chunks
-	at := e.slot(r)
-	e.dropRecord(*at)
-	*at = ref
+	e.setSlot(rec.slot(), ref)
 }
 
-// slot is the place of the row's ref, for writing.
-func (e *edit) slot(r *Route) *uint64 { return e.slotPlace(uint32(r.ID)) }
-
-func (e *edit) slotPlace(at uint32) *uint64 {
-	slot := int(at)
-	return e.s.slots.Edit(slot, e.owner)
-}
-
-func (e *edit) dropRecord(ref uint64) {
-	if ref != 0 {
-		e.dropped = append(e.dropped, ref)
+// setSlot gives a slot another record, or none if ref is 0.
+func (e *edit) setSlot(slot uint32, ref uint64) {
+	at := e.s.slots.Edit(int(slot), e.owner)
+	old := *at
+	if *at = ref; old != 0 {
+		e.dropped = append(e.dropped, old)
 	}
+	if len(e.indexes) > 0 {
+		e.finder.replace(e.recordOf(old), e.recordOf(ref))
+	}
+}
+
+// recordOf returns the record of a ref, or nil for 0.
+func (e *edit) recordOf(ref uint64) record {
+	if ref == 0 {
+		return nil
+	}
+	return recordAt(e.s.chunks, ref)
 }
 
 // change puts r in the place of old, whose id it takes. They have the same pattern.
@@ -316,9 +315,7 @@ func (e *edit) restore(r *Route) {
 
 func (e *edit) drop(r *Route) {
 	e.touch(r.ID, r).now = nil
-	at := e.slot(r)
-	e.dropRecord(*at)
-	*at = 0
+	e.setSlot(uint32(r.ID), 0)
 	e.s.order.Remove(r.orderKey(), e.owner)
 	e.s.index.remove(r, e.owner)
 	if r.c.when != nil {
@@ -450,6 +447,7 @@ func (e *edit) mark(marks map[string]string) {
 
 // finish makes the next snapshot and says what changed. Where nothing did, the snapshot is base.
 func (e *edit) finish() (*Snapshot, Change, error) {
+	e.s.index.keys.Settle(e.owner)
 	c := Change{Note: strings.Join(e.notes, "; "), Warnings: e.warn, MatchSet: e.s.match != e.base.match, Objects: e.objectChanges()}
 	configured := c.MatchSet || len(c.Objects) > 0
 	c.Added = make([]*Route, 0, len(e.fresh))
@@ -558,6 +556,9 @@ func (e *edit) abandon() *Snapshot {
 		for _, ref := range e.written {
 			e.t.arena.drop(ref)
 		}
+		if len(e.touched) > 0 {
+			clear(e.indexes)
+		}
 		return e.base
 	}
 	// What was changed in place is changed back.
@@ -576,6 +577,7 @@ func (e *edit) abandon() *Snapshot {
 		e.t.arena.drop(ref)
 	}
 	s := e.s
+	s.index.keys.Settle(e.owner)
 	s.match, s.generation, s.revision, s.recent = e.base.match, e.base.generation, e.base.revision, e.base.recent
 	s.marks, s.objects = e.base.marks, e.base.objects
 	return s

@@ -249,7 +249,7 @@ func (x *index) rarestKey(keys []wildKey) wildKey {
 		if k.kind == kindRest && least >= 0 || k.kind == kindPath && !x.hasOutline(k.outline) && len(x.outlines) >= maxOutlines {
 			continue
 		}
-		n := len(x.keys.Get(uint32(k.hash >> 32)))
+		n := x.keys.Count(uint32(k.hash >> 32))
 		if cost := 3*n + k.cost; least < 0 || cost < least {
 			best, least = k, cost
 		}
@@ -357,6 +357,7 @@ func (x *index) remove(r *Route, o persistent.Owner) {
 // refresh is done after an edit: it puts right what has grown out of its place. s holds x.
 func (x *index) refresh(s *Snapshot, o persistent.Owner) {
 	x.spread(s, o)
+	x.keys.Settle(o)
 	if x.paths != nil && (x.paths.worn() || x.grams.worn()) {
 		x.renew(s, 0)
 	}

@@ -21,7 +21,7 @@ func (s *Snapshot) Lint() []Warning {
 		warnings = warnGroup(warnings, r, same)
 		warnings = l.warnShadowed(warnings, r)
 		warnings = s.warnDuplicates(warnings, r, same)
-		warnings = s.warnNames(warnings, r)
+		warnings = l.warnNames(warnings, r)
 	}
 	return warnings
 }
@@ -33,6 +33,7 @@ type linter struct {
 	sizes []int               // of the prefixes, ascending
 	last  *patternRoutes
 	many  map[string]*patternRoutes // of patterns with many rows
+	names map[string]string         // what is wrong with a name, by its canonical text; empty if nothing is
 }
 
 // patternRoutes holds the routes of one pattern in table order, and their groups if there are several.
@@ -40,10 +41,11 @@ type patternRoutes struct {
 	pattern string
 	rows    []*Route
 	groups  []cand
+	rivals  []*Route // see linter.rivals; nil until it is asked
 }
 
 func newLinter(s *Snapshot) *linter {
-	l := &linter{s: s, stars: map[string][]*Route{}, last: &patternRoutes{}, many: map[string]*patternRoutes{}}
+	l := &linter{s: s, stars: map[string][]*Route{}, last: &patternRoutes{}, many: map[string]*patternRoutes{}, names: map[string]string{}}
 	s.records(func(rec record) bool {
 		if rec.flags()&recWild == 0 {
 			return true
@@ -71,7 +73,7 @@ func newLinter(s *Snapshot) *linter {
 }
 
 func (l *linter) routesOf(pattern string) *patternRoutes {
-	if l.last.pattern == pattern {
+	if l.last.pattern == pattern && l.last.rows != nil {
 		return l.last
 	}
 	k := l.many[pattern]
@@ -209,8 +211,8 @@ func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	if r.Pick != PickAny {
 		return dst
 	}
-	for _, o := range k.rows {
-		if o.Pick == r.Pick && o.Fallback == r.Fallback {
+	for i := range k.groups {
+		if o := k.groups[i].first(); o.Pick == r.Pick && o.Fallback == r.Fallback {
 			if o.Balance != r.Balance || hashKey(o) != hashKey(r) {
 				dst = append(dst, warning(r, "the group's first row decides: its balance is "+balanceText(o)))
 			}
@@ -275,11 +277,9 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 		}
 	}
 	p := r.c.pattern
-	if p.IsLiteral() {
-		look(l.s.rowsFor(p.Literals[0]))
+	if look(l.rivals(p)); p.IsLiteral() {
 		return first
 	}
-	look(l.last.rows) // of r's pattern
 	common := p.Prefix()
 	for _, n := range l.sizes {
 		if n > len(common) {
@@ -292,22 +292,59 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 	return first
 }
 
+// rivals returns the routes that can shadow those of the pattern that is being checked: its own, and
+// for a literal all that match it. Of those that always count, only the first of each kind matters.
+func (l *linter) rivals(p *pattern.Pattern) []*Route {
+	k := l.last
+	if k.rivals != nil {
+		return k.rivals
+	}
+	rows := k.rows
+	if p.IsLiteral() {
+		rows = l.s.rowsFor(p.Literals[0])
+	}
+	k.rivals = []*Route{}
+	for _, r := range rows {
+		sameKind := func(o *Route) bool {
+			return o.Fallback == r.Fallback && (o.Pattern == p.Text) == (r.Pattern == p.Text)
+		}
+		if r.alwaysCounts() && !slices.ContainsFunc(k.rivals, sameKind) {
+			k.rivals = append(k.rivals, r)
+		}
+	}
+	return k.rivals
+}
+
 // warnNames says where a literal name leads nowhere, or back to the row.
-func (s *Snapshot) warnNames(dst []Warning, r *Route) []Warning {
-	name, ok := nextName(r)
-	if !ok {
+func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
+	if _, ok := nextName(r); !ok {
 		return dst
 	}
-	if r.c.match[0].Hop.Scheme == "route" && !s.hasRowFor(name) {
-		return append(dst, warning(r, "no row matches the name "+arrowField(name)))
+	hop := r.c.match[0].Hop
+	what, known := l.names[hop.Text]
+	if !known {
+		what = l.s.checkName(hop)
+		l.names[strings.Clone(hop.Text)] = what
+	}
+	if what == "" {
+		return dst
+	}
+	return append(dst, warning(r, what))
+}
+
+// checkName says what is wrong with a hop that is a name, or returns "".
+func (s *Snapshot) checkName(hop *Hop) string {
+	name := hop.LookupName()
+	if hop.Scheme == "route" && !s.hasRowFor(name) {
+		return "no row matches the name " + arrowField(name)
 	}
 	any := func(string) (string, bool) { return "", false }
 	for _, c := range s.Resolve(nil, s.LookupInto(nil, name, any), nil, any) {
 		if c.End == EndTooDeep {
-			return append(dst, warning(r, "the name leads back or too deep: "+arrowField(c.Name)))
+			return "the name leads back or too deep: " + arrowField(c.Name)
 		}
 	}
-	return dst
+	return ""
 }
 
 // sortWarnings puts warnings in the order of their lines.

@@ -92,8 +92,8 @@ func key(text string) string {
 		}
 		value = t.value
 	}
-	h, err := address.Parse(value)
-	if err != nil {
+	var h address.Parsed
+	if h.Parse(value) != nil {
 		return "!" + text
 	}
 	return h.Key
@@ -110,14 +110,14 @@ func (e *edit) add(op *Op, place func(*Route)) error {
 	if err := checkOrigin(r.Origin); err != nil {
 		return err
 	}
-	p, err := e.pattern(r.Pattern)
+	p, err := pattern.Compile(r.Pattern)
 	if err != nil {
 		return err
 	}
 	if err := e.compileInto(&w.c, r, p); err != nil {
 		return err
 	}
-	if old := e.s.findCompiled(r, r.Origin); old != nil {
+	if old := e.find(r.Pattern, r.c.key, r.Origin); old != nil {
 		if c := differingColumn(old, r, named); c != "" {
 			return &ConflictError{
 				What:     fmt.Sprintf("%s --> %s is there with another %s", arrowField(old.Pattern), arrowField(MaskUserinfo(old.Address)), c),
@@ -173,32 +173,15 @@ func balanceText(r *Route) string {
 	return r.Balance.String()
 }
 
-// groupFirst is the first row of the group that r is or would be in, other than r itself; nil for a group of its own.
-func (e *edit) groupFirst(r *Route) *Route {
-	return e.s.firstOf(r.Pattern, func(o record) bool {
-		return o.pick() == r.Pick && (o.flags()&recFallback != 0) == r.Fallback && o.id() != r.ID
-	})
-}
-
 func (e *edit) insert(op *Op) error {
-	// The anchor is a configured row where there is one.
-	var anchor *Route
 	want := ""
 	if op.AnchorAddress != "" {
 		want = key(op.AnchorAddress)
 	}
-	for _, configured := range [...]bool{true, false} {
-		for _, r := range e.s.rowsOf(op.Anchor) {
-			if Configured(r.Origin) != configured || want != "" && r.c.key != want {
-				continue
-			}
-			if anchor == nil || !op.Before {
-				anchor = r
-			}
-		}
-		if anchor != nil {
-			break
-		}
+	// The anchor is a configured row where there is one.
+	anchor := e.edge(op.Anchor, want, true, !op.Before)
+	if anchor == nil {
+		anchor = e.edge(op.Anchor, want, false, !op.Before)
 	}
 	if anchor == nil {
 		return fmt.Errorf("insert beside %s: %w", arrowField(op.Anchor), ErrNotFound)
@@ -212,7 +195,7 @@ func (e *edit) insert(op *Op) error {
 
 func (e *edit) set(op *Op) error {
 	origin := op.Origin
-	old := e.s.find(op.Route.Pattern, key(op.Route.Address), origin)
+	old := e.find(op.Route.Pattern, key(op.Route.Address), origin)
 	if old == nil {
 		where := ""
 		if origin != "" {
@@ -243,8 +226,10 @@ func (e *edit) set(op *Op) error {
 		if err := e.joinGroup(&r, named); err != nil {
 			return err
 		}
-	} else if first := e.groupFirst(&r); r.Pick == PickAny && first != nil && first.before(old) {
-		if r.Balance != first.Balance && named&ColBalance != 0 || hashKey(&r) != hashKey(first) && named&ColHashKey != 0 {
+	} else if r.Pick == PickAny {
+		first := e.groupFirst(&r)
+		if first != nil && first.before(old) &&
+			(r.Balance != first.Balance && named&ColBalance != 0 || hashKey(&r) != hashKey(first) && named&ColHashKey != 0) {
 			return e.joinGroup(&r, named)
 		}
 	}
@@ -253,7 +238,7 @@ func (e *edit) set(op *Op) error {
 }
 
 func (e *edit) replace(op *Op) error {
-	first := e.s.firstOf(op.Route.Pattern, func(rec record) bool { return Configured(rec.origin()) })
+	first := e.edge(op.Route.Pattern, "", true, false)
 	if first == nil {
 		return e.add(op, nil)
 	}
@@ -268,7 +253,7 @@ func (e *edit) replace(op *Op) error {
 	if err := e.compile(r, first.c.pattern); err != nil {
 		return err
 	}
-	if equal := e.s.findCompiled(r, first.Origin); equal != nil && equal.ID != first.ID {
+	if equal := e.find(r.Pattern, r.c.key, first.Origin); equal != nil && equal.ID != first.ID {
 		e.drop(equal)
 		e.note("the equal row further on is removed")
 	}
@@ -296,13 +281,7 @@ func (c *compiled) withAddress(o *compiled, r *Route) *compiled {
 }
 
 func (e *edit) replaceAll(op *Op) error {
-	pattern := op.Route.Pattern
-	var old []*Route
-	for _, r := range e.s.rowsOf(pattern) {
-		if Configured(r.Origin) {
-			old = append(old, r)
-		}
-	}
+	old := e.routesOf(op.Route.Pattern, true)
 	if len(op.Addresses) == 0 {
 		return &RefusedError{What: "no address is given", Hint: "delete-pattern removes the rows of a pattern"}
 	}
@@ -382,7 +361,7 @@ func (e *edit) replaceAll(op *Op) error {
 
 func (e *edit) delete(op *Op) error {
 	k := key(op.Route.Address)
-	r := e.s.find(op.Route.Pattern, k, op.Origin)
+	r := e.find(op.Route.Pattern, k, op.Origin)
 	if r == nil {
 		e.note("nothing to delete%s", e.learnedHint(op.Route.Pattern, k, op.Origin))
 		return nil
@@ -396,10 +375,8 @@ func (e *edit) learnedHint(pattern, key, origin string) string {
 	if origin != "" {
 		return ""
 	}
-	for _, r := range e.s.rowsOf(pattern) {
-		if r.c.key == key && !Configured(r.Origin) {
-			return ": the row is learned, from " + r.Origin + ", and is reached with its origin"
-		}
+	if r := e.edge(pattern, key, false, false); r != nil {
+		return ": the row is learned, from " + r.Origin + ", and is reached with its origin"
 	}
 	return ""
 }
@@ -414,7 +391,7 @@ func meant(r *Route, origin string) bool {
 
 func (e *edit) deletePattern(op *Op) error {
 	var gone []*Route
-	for _, r := range e.s.rowsOf(op.Route.Pattern) {
+	for _, r := range e.routesOf(op.Route.Pattern, Configured(op.Origin)) {
 		if meant(r, op.Origin) {
 			gone = append(gone, r)
 		}
@@ -516,6 +493,7 @@ func (e *edit) load(op *Op) error {
 			wild++
 		}
 	}
+	e.s.index.keys.Settle(e.owner)
 	e.s.index.reserve(e.s, wild)
 	e.touched = slices.Grow(e.touched, len(rows))
 	e.fresh = slices.Grow(e.fresh, len(rows))
@@ -524,7 +502,7 @@ func (e *edit) load(op *Op) error {
 	}
 	var fresh []*Route
 	for _, r := range rows {
-		old := e.s.findCompiled(r, origin)
+		old := e.find(r.Pattern, r.c.key, origin)
 		switch {
 		case old == nil:
 			r.pos = e.lastPos()
@@ -674,7 +652,7 @@ func (e *edit) loadReplace(rows []*Route, origin string) error {
 		if e.s.Len() == 0 {
 			break
 		}
-		o := e.s.findCompiled(r, origin)
+		o := e.find(r.Pattern, r.c.key, origin)
 		if o == nil {
 			continue
 		}
@@ -840,7 +818,7 @@ func (e *edit) loadRow(r, from *Route, origin string, c *compiled) error {
 	}
 	var p *pattern.Pattern
 	if err == nil {
-		p, err = e.pattern(r.Pattern)
+		p, err = pattern.Compile(r.Pattern)
 	}
 	if err == nil {
 		err = e.compile(r, p)

@@ -1,10 +1,13 @@
 package routetable
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"time"
 	"unsafe"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
 // record is a row as bytes: what the table holds of it, what the journal and a snapshot of the table on disk hold, and what the history
@@ -61,6 +64,17 @@ func (b record) pos() int64      { return int64(binary.LittleEndian.Uint64(b[16:
 func (b record) keyHash() uint32 { return b.u32(24) }
 func (b record) pick() Pick      { return Pick(b[28]) }
 func (b record) flags() uint8    { return b[30] }
+
+func (b record) fallback() bool { return b.flags()&recFallback != 0 }
+
+func (b record) orderKey() persistent.OrderKey {
+	return persistent.OrderKey{Pos: b.pos(), Order: int32(b.order()), Slot: b.slot()}
+}
+
+// before reports whether the route stands before o in the table.
+func (b record) before(o record) bool {
+	return cmp.Or(cmp.Compare(b.order(), o.order()), cmp.Compare(b.pos(), o.pos()), cmp.Compare(b.slot(), o.slot())) < 0
+}
 
 // text is the string that the bytes are; they never change.
 func (b record) text(from, n int) string {

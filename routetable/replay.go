@@ -282,7 +282,7 @@ func (r *replay) put(b []byte) error {
 	if old := e.s.record(rec.slot()); old != nil {
 		r.remove(e.s.routeOf(rec.slot()))
 	}
-	at := e.slot(&row)
+	at := e.s.slots.Edit(int(rec.slot()), e.owner)
 	*at = e.t.arena.put(rec)
 	e.s.chunks = e.t.arena.chunks
 	e.s.order.Add(row.orderKey(), e.owner)
@@ -307,7 +307,7 @@ func (r *replay) put(b []byte) error {
 
 func (r *replay) remove(old *Route) {
 	e := r.e
-	at := e.slot(old)
+	at := e.s.slots.Edit(int(uint32(old.ID)), e.owner)
 	e.t.arena.drop(*at)
 	*at = 0
 	e.s.order.Remove(old.orderKey(), e.owner)

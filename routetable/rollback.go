@@ -2,9 +2,10 @@ package routetable
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // Rollback makes the configured rows, the objects and the match mode those of an earlier revision, as a new change: address texts, origins, columns and
@@ -90,7 +91,7 @@ func (e *edit) compileAll(rows []*Route) error {
 	var failed error
 	inParts(len(rows), func(from, to int) {
 		for _, r := range rows[from:to] {
-			p, err := e.pattern(r.Pattern)
+			p, err := pattern.Compile(r.Pattern)
 			if err == nil {
 				err = e.compile(r, p)
 			}
@@ -166,23 +167,16 @@ func (e *edit) goalsInPlace(p *past) (goals []goal, moved map[rowKey]bool) {
 
 // differing lists the rows that were others, or elsewhere. It is not nil.
 func (s *Snapshot) differing(p *past) []goal {
-	keys := slices.Collect(maps.Keys(p.rows))
-	goals := make([]goal, 0, len(keys))
-	var mu sync.Mutex
-	inParts(len(keys), func(from, to int) {
-		var part []goal
-		for _, k := range keys[from:to] {
-			now := s.find(k.pattern, k.key, OriginOperator)
-			then := p.row(k, now)
-			if now == nil && then == nil || now != nil && then != nil && sameRow(now, then) && now.pos == then.pos {
-				continue
-			}
-			part = append(part, goal{now, then})
+	goals := make([]goal, 0, len(p.rows))
+	f := newFinder(s)
+	for k := range p.rows {
+		now := f.find(k.pattern, k.key, OriginOperator)
+		then := p.row(k, now)
+		if now == nil && then == nil || now != nil && then != nil && sameRow(now, then) && now.pos == then.pos {
+			continue
 		}
-		mu.Lock()
-		goals = append(goals, part...)
-		mu.Unlock()
-	})
+		goals = append(goals, goal{now, then})
+	}
 	return goals
 }
 

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
@@ -29,6 +30,8 @@ type Snapshot struct {
 	caches  *caches // of the table; nil in a snapshot under way
 
 	emptied *emptied // of the table
+
+	scanned *atomic.Int64 // counts the records that searches by pattern read; only tests set it
 }
 
 // Generation counts all changes.
@@ -159,6 +162,9 @@ func (s *Snapshot) recordsOf(text string, yield func(record) bool) {
 // recordsOfKind is recordsOf where the text is a plain pattern (kindExact), or is not (kindText). It reports whether yield asks for more.
 func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool) bool {
 	for _, w := range s.index.keys.Get(uint32(hashText(kind, text) >> 32)) {
+		if s.scanned != nil {
+			s.scanned.Add(1)
+		}
 		rec := s.record(uint32(w))
 		// A row whose literal happens to be this text is filed under kindExact too: its own text decides. A row filed under both
 		// kinds has two texts.
@@ -231,14 +237,6 @@ func (s *Snapshot) find(text, key, origin string) *Route {
 		return found
 	}
 	return s.findKind(kindText, text, key, origin)
-}
-
-// findCompiled is find of the row that r, which is compiled, would be.
-func (s *Snapshot) findCompiled(r *Route, origin string) *Route {
-	if r.c.pattern.IsPlain() {
-		return s.findKind(kindExact, r.Pattern, r.c.key, origin)
-	}
-	return s.findKind(kindText, r.Pattern, r.c.key, origin)
 }
 
 func (s *Snapshot) findKind(kind int, text, key, origin string) *Route {

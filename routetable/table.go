@@ -30,9 +30,10 @@ type Table struct {
 	spare   []*Request // room for the next line
 	arena   arena
 	ids     idSource
-	owner   persistent.Owner // the last edit's
-	nextPos int64            // the last position given
-	queue   []Change         // to be seen and not yet told to the watchers
+	indexes map[string]*patternIndex // of head; see finder
+	owner   persistent.Owner         // the last edit's
+	nextPos int64                    // the last position given
+	queue   []Change                 // to be seen and not yet told to the watchers
 	closed  bool
 
 	state   *state // set before the table is used; nil is none
@@ -118,6 +119,7 @@ func (t *Table) Plan(a Author, plan func(*Snapshot) ([]Op, error)) (Change, erro
 // resume makes the table that of a snapshot: one read from disk, or an older one where newer ones were given up.
 func (t *Table) resume(s *Snapshot) {
 	t.arena.reset(s)
+	clear(t.indexes)
 	t.ids.free, t.ids.slots = nil, uint32(s.slots.Len())
 	for i := s.slots.Len() - 1; i >= 0; i-- {
 		ref := *s.slots.At(i)

@@ -11,10 +11,11 @@ import (
 //
 // It is a linear hash table: it grows by one bucket at a time, so no edit rehashes everything. A
 // bucket is a sorted list of words, hash<<32 | slot. The slots of one hash are adjacent, so a hash
-// with many slots does not slow its neighbours.
+// with many slots does not slow its neighbours. Changes to such a hash are deferred until Settle.
 type Multimap struct {
-	buckets Array[bucket]
-	n       int // words
+	buckets  Array[bucket]
+	n        int                  // words
+	deferred map[uint32]*deferred // by hash; nil in a settled map
 }
 
 type bucket struct {
@@ -40,10 +41,26 @@ func (m *Multimap) Get(hash uint32) []uint64 {
 	if m.n == 0 {
 		return nil
 	}
-	return wordsOf(m.Bucket(hash), hash)
+	words := wordsOf(m.Bucket(hash), hash)
+	if d := m.deferred[hash]; d != nil {
+		return d.apply(slices.Clone(words))
+	}
+	return words
 }
 
-// Bucket returns all words in the bucket of a hash. The map must not be empty.
+// Count returns the number of slots of a hash. Unlike Get, it copies nothing in an unsettled map.
+func (m *Multimap) Count(hash uint32) int {
+	if m.n == 0 {
+		return 0
+	}
+	n := len(wordsOf(m.Bucket(hash), hash))
+	if d := m.deferred[hash]; d != nil {
+		n += d.grown
+	}
+	return n
+}
+
+// Bucket returns all words in the bucket of a hash. The map must be settled and not empty.
 func (m *Multimap) Bucket(hash uint32) []uint64 {
 	return m.buckets.At(bucketOf(hash, m.buckets.n)).words
 }
@@ -101,6 +118,9 @@ func (m *Multimap) Add(hash uint32, slot uint32, o Owner) bool {
 		m.grow(o)
 	}
 	w := uint64(hash)<<32 | uint64(slot)
+	if m.isDeferred(hash) {
+		return m.deferChange(w, true)
+	}
 	b := m.own(bucketOf(hash, m.buckets.n), o)
 	i := Search(b.words, w)
 	if i < len(b.words) && b.words[i] == w {
@@ -117,6 +137,9 @@ func (m *Multimap) Remove(hash uint32, slot uint32, o Owner) bool {
 		return false
 	}
 	w := uint64(hash)<<32 | uint64(slot)
+	if m.isDeferred(hash) {
+		return m.deferChange(w, false)
+	}
 	at := bucketOf(hash, m.buckets.n)
 	words := m.buckets.At(at).words
 	i := Search(words, w)
@@ -157,7 +180,7 @@ func (m *Multimap) own(at int, o Owner) *bucket {
 func (m *Multimap) grow(o Owner) {
 	n := m.buckets.n
 	m.buckets.Edit(n, o)
-	if m.n == 0 {
+	if n == 0 || m.n == 0 && m.deferred == nil {
 		return
 	}
 	mask := 1

@@ -92,3 +92,45 @@ func TestOrderTreeKeepsEveryVersion(t *testing.T) {
 		return all
 	})
 }
+
+func TestMultimapDefersChangesToALongBucket(t *testing.T) {
+	const hash, slots = 7, 4 * longBucket
+	random := rand.New(rand.NewPCG(1, 2))
+	var m Multimap
+	has := map[uint32]bool{}
+	check := func(m *Multimap, want []uint32) {
+		t.Helper()
+		var got []uint32
+		for _, w := range m.Get(hash) {
+			got = append(got, uint32(w))
+		}
+		if !slices.Equal(got, want) || m.Count(hash) != len(want) || m.Len() != len(want) {
+			t.Fatalf("Get gives %d slots, Count %d and Len %d, want %d", len(got), m.Count(hash), m.Len(), len(want))
+		}
+	}
+	for o := Owner(1); o < 20; o++ {
+		old, had := m, slices.Sorted(maps.Keys(has))
+		for range 1 + random.IntN(slots) {
+			slot := random.Uint32N(slots)
+			if random.IntN(3) > 0 {
+				if m.Add(hash, slot, o) == has[slot] {
+					t.Fatalf("Add of %d reports the wrong result", slot)
+				}
+				has[slot] = true
+			} else {
+				if m.Remove(hash, slot, o) != has[slot] {
+					t.Fatalf("Remove of %d reports the wrong result", slot)
+				}
+				delete(has, slot)
+			}
+		}
+		if len(had) >= longBucket && !slices.Equal(m.Bucket(hash), old.Bucket(hash)) {
+			t.Fatal("a long bucket changed before Settle")
+		}
+		want := slices.Sorted(maps.Keys(has))
+		check(&m, want)
+		m.Settle(o)
+		check(&m, want)
+		check(&old, had)
+	}
+}

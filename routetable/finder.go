@@ -1,0 +1,198 @@
+package routetable
+
+import (
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
+)
+
+// finder finds single routes among those of a pattern. The index of a snapshot gives only all routes
+// of the pattern, so work that asks once for each of them would take quadratic time. A finder
+// therefore indexes a pattern with many routes when it is first asked about it.
+//
+// The table keeps its indexes from edit to edit, and edit.setSlot updates them.
+type finder struct {
+	s       *Snapshot
+	indexes map[string]*patternIndex // by pattern
+}
+
+func newFinder(s *Snapshot) *finder { return &finder{s, map[string]*patternIndex{}} }
+
+// patternIndex holds the routes of one pattern. It has one user, who changes it in place.
+type patternIndex struct {
+	byKey      persistent.Multimap     // by the hash of the normalised address
+	configured persistent.OrderTree    // the configured routes
+	others     persistent.OrderTree    // the learned and the system routes
+	groups     [2]persistent.OrderTree // the routes with pick any: regular ones, then fallbacks
+}
+
+// indexOwner owns all pages of a patternIndex.
+const indexOwner persistent.Owner = 1
+
+func (c *patternIndex) ofKind(configured bool) *persistent.OrderTree {
+	if configured {
+		return &c.configured
+	}
+	return &c.others
+}
+
+func (c *patternIndex) group(fallback bool) *persistent.OrderTree {
+	if fallback {
+		return &c.groups[1]
+	}
+	return &c.groups[0]
+}
+
+// spreadKey spreads the hash that a record holds, which is the same in every process.
+func spreadKey(keyHash uint32) uint32 { return uint32(mix(uint64(keyHash), gramSeed)) }
+
+func (c *patternIndex) add(rec record) {
+	c.byKey.Add(spreadKey(rec.keyHash()), rec.slot(), indexOwner)
+	c.ofKind(Configured(rec.origin())).Add(rec.orderKey(), indexOwner)
+	if rec.pick() == PickAny {
+		c.group(rec.fallback()).Add(rec.orderKey(), indexOwner)
+	}
+}
+
+func (c *patternIndex) remove(rec record) {
+	c.byKey.Remove(spreadKey(rec.keyHash()), rec.slot(), indexOwner)
+	c.ofKind(Configured(rec.origin())).Remove(rec.orderKey(), indexOwner)
+	if rec.pick() == PickAny {
+		c.group(rec.fallback()).Remove(rec.orderKey(), indexOwner)
+	}
+}
+
+// replace follows a slot whose record changes. Either record may be nil.
+func (f *finder) replace(old, rec record) {
+	if old != nil {
+		if c := f.indexes[old.pattern()]; c != nil {
+			if c.remove(old); c.byKey.Len() < manyRows/2 {
+				delete(f.indexes, old.pattern())
+			}
+		}
+	}
+	if rec != nil {
+		if c := f.indexes[rec.pattern()]; c != nil {
+			c.add(rec)
+		}
+	}
+}
+
+// textKind returns the kind of index key under which the routes of a pattern are found.
+func textKind(text string) int {
+	if pattern.IsPlain(text) {
+		return kindExact
+	}
+	return kindText
+}
+
+// indexOf returns the index of a pattern, or nil if the pattern has few routes.
+func (f *finder) indexOf(text string, kind int) *patternIndex {
+	if c := f.indexes[text]; c != nil || f.s.index.keys.Count(uint32(hashText(kind, text)>>32)) <= manyRows {
+		return c
+	}
+	c := &patternIndex{}
+	f.s.recordsOfKind(kind, text, func(rec record) bool { c.add(rec); return true })
+	if c.byKey.Len() > 0 {
+		f.indexes[strings.Clone(text)] = c
+	}
+	return c
+}
+
+// withHash yields the records of a pattern whose normalised address has the hash, in no order.
+func (f *finder) withHash(text string, kind int, hash uint32, yield func(record) bool) {
+	c := f.indexOf(text, kind)
+	if c == nil {
+		f.s.recordsOfKind(kind, text, func(rec record) bool { return rec.keyHash() != hash || yield(rec) })
+		return
+	}
+	for _, w := range c.byKey.Get(spreadKey(hash)) {
+		if rec := f.s.record(uint32(w)); rec.keyHash() == hash && !yield(rec) {
+			return
+		}
+	}
+}
+
+// reaches reports whether an op of an origin means a route of another: all configured origins are one.
+func reaches(origin, other string) bool {
+	return origin == other || Configured(origin) && Configured(other)
+}
+
+// find is Snapshot.find.
+func (f *finder) find(text, normal, origin string) (found *Route) {
+	if Learned(origin) && f.s.index.keys.Count(uint32(hashText(kindOrigin, origin)>>32)) <= manyRows {
+		return f.s.find(text, normal, origin)
+	}
+	f.withHash(text, textKind(text), keyHash32(normal), func(rec record) bool {
+		if reaches(origin, rec.origin()) && key(rec.address()) == normal {
+			found = f.s.routeOf(rec.slot())
+		}
+		return found == nil
+	})
+	return found
+}
+
+// edge returns the first or the last of the configured routes of a pattern, or of its other routes.
+// If normal is not empty, only routes with that normalised address count.
+func (f *finder) edge(text, normal string, configured, last bool) *Route {
+	var best record
+	take := func(rec record) bool {
+		if Configured(rec.origin()) == configured && (normal == "" || key(rec.address()) == normal) &&
+			(best == nil || rec.before(best) != last) {
+			best = rec
+		}
+		return true
+	}
+	kind := textKind(text)
+	if normal != "" {
+		f.withHash(text, kind, keyHash32(normal), take)
+	} else if c := f.indexOf(text, kind); c == nil {
+		f.s.recordsOfKind(kind, text, take)
+	} else {
+		routes, at := c.ofKind(configured), 0
+		if last {
+			at = max(0, routes.Len()-1)
+		}
+		routes.Each(at, func(k persistent.OrderKey) bool { best = f.s.record(k.Slot); return false })
+	}
+	if best == nil {
+		return nil
+	}
+	return f.s.routeOf(best.slot())
+}
+
+// groupFirst returns the first route of the any group that r is or would be in, other than r itself.
+// It is nil if there is none.
+func (f *finder) groupFirst(r *Route) (first *Route) {
+	c := f.indexOf(r.Pattern, textKind(r.Pattern))
+	if c == nil {
+		return f.s.firstOf(r.Pattern, func(o record) bool {
+			return o.pick() == PickAny && o.fallback() == r.Fallback && o.id() != r.ID
+		})
+	}
+	c.group(r.Fallback).Each(0, func(k persistent.OrderKey) bool {
+		if f.s.record(k.Slot).id() != r.ID {
+			first = f.s.routeOf(k.Slot)
+		}
+		return first == nil
+	})
+	return first
+}
+
+// routesOf returns the configured routes of a pattern, or its other routes, in table order.
+func (f *finder) routesOf(text string, configured bool) (routes []*Route) {
+	if c := f.indexOf(text, textKind(text)); c != nil {
+		c.ofKind(configured).Each(0, func(k persistent.OrderKey) bool {
+			routes = append(routes, f.s.lastOf(k.Slot))
+			return true
+		})
+		return routes
+	}
+	for _, r := range f.s.rowsOf(text) {
+		if Configured(r.Origin) == configured {
+			routes = append(routes, r)
+		}
+	}
+	return routes
+}

@@ -1,0 +1,92 @@
+package persistent
+
+import (
+	"maps"
+	"slices"
+)
+
+// longBucket is the size from which changes to a bucket are deferred. Each change in place moves
+// half of the bucket, so many changes to the slots of one hash would take quadratic time.
+const longBucket = 512
+
+// deferred holds the changes to the slots of one hash that are not in its bucket yet.
+type deferred struct {
+	words map[uint64]bool // true adds the word, which the bucket lacks; false removes it
+	grown int             // additions less removals
+}
+
+// isDeferred reports whether changes to a hash wait for Settle.
+func (m *Multimap) isDeferred(hash uint32) bool {
+	return m.deferred[hash] != nil || len(m.Bucket(hash)) >= longBucket
+}
+
+// deferChange notes that a word is to be present or absent, and reports whether that is a change.
+func (m *Multimap) deferChange(w uint64, present bool) bool {
+	hash := uint32(w >> 32)
+	d := m.deferred[hash]
+	is, noted := false, false
+	if d != nil {
+		is, noted = d.words[w]
+	}
+	if !noted {
+		_, is = slices.BinarySearch(m.Bucket(hash), w)
+	}
+	if is == present {
+		return false
+	}
+	if d == nil {
+		if m.deferred == nil {
+			m.deferred = map[uint32]*deferred{}
+		}
+		d = &deferred{words: map[uint64]bool{}}
+		m.deferred[hash] = d
+	}
+	if noted {
+		delete(d.words, w)
+	} else {
+		d.words[w] = present
+	}
+	step := -1
+	if present {
+		step = 1
+	}
+	d.grown += step
+	m.n += step
+	return true
+}
+
+// Settle moves the deferred changes into the buckets. A writer calls it before it copies the map or
+// lets anyone call Bucket.
+func (m *Multimap) Settle(o Owner) {
+	for hash, d := range m.deferred {
+		b := m.own(bucketOf(hash, m.buckets.n), o)
+		b.words = d.apply(b.words)
+	}
+	m.deferred = nil
+}
+
+// apply makes the changes in a sorted list. It moves each word at most twice.
+func (d *deferred) apply(words []uint64) []uint64 {
+	var added []uint64
+	to, from := 0, 0
+	for _, w := range slices.Sorted(maps.Keys(d.words)) {
+		if d.words[w] {
+			added = append(added, w)
+			continue
+		}
+		n, _ := slices.BinarySearch(words[from:], w)
+		if to != from {
+			copy(words[to:], words[from:from+n])
+		}
+		to, from = to+n, from+n+1
+	}
+	words = slices.Delete(words, to, from)
+	end := len(words)
+	words = append(words, added...)
+	for i, w := range slices.Backward(added) {
+		at, _ := slices.BinarySearch(words[:end], w)
+		copy(words[at+i+1:], words[at:end])
+		words[at+i], end = w, at
+	}
+	return words
+}
