@@ -112,6 +112,8 @@ func historyText(cmd Command) string {
 		}
 	case Renew:
 		return cmd.Words
+	case SetObject:
+		return cmd.Words
 	case LoadFiles:
 		return cmd.Text
 	case Rollback:

@@ -141,7 +141,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	b.objectsChanged = make(chan struct{}, 1)
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	node.Handle("grpc", &b.streams)
-	if err := b.use(b.situation(o.Objects, core.Table().Snapshot().Objects())); err != nil {
+	if err := b.use(b.situation(o.Objects, objects.Among(core.Table().Snapshot().Objects()))); err != nil {
 		return nil, err
 	}
 	b.unwatch = core.Table().OnChange(b.noteChange)
@@ -238,7 +238,7 @@ func (b *Broker) follow() {
 			return
 		case <-b.objectsChanged:
 			b.mu.Lock()
-			if held := b.core.Table().Snapshot().Objects(); !maps.Equal(held, b.now.Load().held) {
+			if held := objects.Among(b.core.Table().Snapshot().Objects()); !maps.Equal(held, b.now.Load().held) {
 				if err := b.use(b.situation(b.now.Load().file, held)); err != nil {
 					b.log.Error("objects of the table could not be put in force", "error", err)
 				}

@@ -51,7 +51,7 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 	if want := x.IfRevision; want != nil && *want != table.Revision() {
 		return Edited{}, admin.Refuse(admin.StatusConflict, "the table is at revision %d, not %d (read it again)", table.Revision(), *want)
 	}
-	held := table.Objects()
+	held := objects.Among(table.Objects())
 	next, changes, note, err := x.apply(now, held, puts)
 	if err != nil {
 		return Edited{}, err

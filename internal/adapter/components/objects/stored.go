@@ -35,6 +35,20 @@ var kinds = []struct{ name, section, resource string }{
 	{"component", "components", ""},
 }
 
+// Among returns those of a table's objects that are of one of the Kinds. The others, such as drains,
+// belong to other parts of the router.
+func Among(all map[string]string) map[string]string {
+	own := map[string]string{}
+	for name, text := range all {
+		for _, k := range kinds {
+			if strings.HasPrefix(name, k.name+"/") {
+				own[name] = text
+			}
+		}
+	}
+	return own
+}
+
 // ObjectName returns the name under which the table stores an object. kind may also be the name of
 // its section or of its Kubernetes resource.
 func ObjectName(kind, name string) (string, error) {

@@ -1,0 +1,25 @@
+package admin
+
+import "github.com/fingerpost/fingerpost/routetable"
+
+// SetObject sets one object of the table. An empty Text removes the object. Whoever acts on an
+// object follows the table with Table.OnChange, because a rollback changes objects too.
+type SetObject struct {
+	Name, Text string
+	Words      string // the history entry: the command as an operator would type it
+
+	// Check, if not nil, runs under the table's writer lock. An error from it refuses the command.
+	Check func(*routetable.Snapshot) error
+}
+
+func (SetObject) operation() string { return "SET-OBJECT" }
+func (SetObject) role() Role        { return RoleOperator }
+
+func (c SetObject) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
+	if c.Check != nil {
+		if err := c.Check(s); err != nil {
+			return nil, err
+		}
+	}
+	return []routetable.Op{{Verb: routetable.VerbObject, Object: c.Name, Text: c.Text}}, nil
+}
