@@ -38,13 +38,17 @@ func (d *delivery) makeHead(node string) {
 	}
 	x := d.ensureExtras()
 	x.routed = address
-	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node)
+	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
+	if x.givenName != "" {
+		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(nil, false)):]
+		x.named = append(d.appendToward(append(x.named[:0], d.scan.Header.Of(d.Payload)...), true), annotations...)
+	}
 }
 
 // appendAnnotations appends the annotations as received, with node added to x-opt-via.
-func (m *Message) appendAnnotations(dst []byte, node string) []byte {
+func (m *Message) appendAnnotations(dst []byte, node string, toRouter bool) []byte {
 	s := &m.scan
-	dst = m.appendToward(dst)
+	dst = m.appendToward(dst, toRouter)
 	var ids wire.List
 	section := s.MessageAnnotations.Of(m.Payload)
 	if raw := m.annotation(viaKey); raw != nil {
@@ -64,8 +68,8 @@ func (m *Message) appendAnnotations(dst []byte, node string) []byte {
 }
 
 // appendToward appends the delivery annotations as received, and the address of a reply.
-func (m *Message) appendToward(dst []byte) []byte {
-	section := m.scan.DeliveryAnnotations.Of(m.Payload)
+func (m *Message) appendToward(dst []byte, toRouter bool) []byte {
+	section := m.deliveryAnnotations(toRouter)
 	if m.extras().replyAddress == "" {
 		return append(dst, section...)
 	}
@@ -81,8 +85,9 @@ func (m *Message) findRouterAnnotations() {
 	if !m.scan.MessageAnnotations.Present() && !m.scan.DeliveryAnnotations.Present() {
 		return
 	}
-	annotations := m.scan.MessageAnnotations.Of(m.Payload)
-	m.annotated = hasAnnotation(annotations, viaKey) || hasAnnotation(annotations, stampKey) || hasAnnotation(m.scan.DeliveryAnnotations.Of(m.Payload), towardKey)
+	annotations, ofDelivery := m.scan.MessageAnnotations.Of(m.Payload), m.scan.DeliveryAnnotations.Of(m.Payload)
+	m.annotated = hasAnnotation(annotations, viaKey) || hasAnnotation(annotations, stampKey) ||
+		hasAnnotation(ofDelivery, towardKey) || hasAnnotation(ofDelivery, routeByKey)
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -99,7 +104,7 @@ func (m *Message) appendPlain(dst []byte) []byte {
 	if !m.annotated {
 		return append(dst, m.Payload[s.Header.End:s.Bare]...)
 	}
-	dst = appendWith(dst, s.DeliveryAnnotations.Of(m.Payload), wire.CodeDeliveryAnnotations, towardKey, nil)
+	dst = appendWith(dst, m.deliveryAnnotations(false), wire.CodeDeliveryAnnotations, towardKey, nil)
 	annotations := s.MessageAnnotations.Of(m.Payload)
 	for _, key := range []string{stampKey, passesKey} {
 		if hasAnnotation(annotations, key) {

@@ -161,7 +161,7 @@ func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	d.copies = d.copies[:n+1] // makeCopies reserved the element, and recycle zeroed it.
 	c := &d.copies[n]
 	c.in, c.group, c.target, c.tap = d, group, target, t.optional
-	c.queue, c.route, c.expires = d.link.queueFor(t), t.route, d.expiry(at, t)
+	c.queue, c.route, c.expires = d.queueFor(t), t.route, d.expiry(at, t)
 }
 
 // countCopy counts a copy for the route of a target, unless the route discards.

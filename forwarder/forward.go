@@ -43,7 +43,9 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if d.stream != nil && d.stream.arrived { // It was screened by its first part, and then deferred.
 		return true
 	}
-	d.findRouterAnnotations()
+	if d.findRouterAnnotations(); d.annotated {
+		l.readGivenName(d)
+	}
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false
 	}

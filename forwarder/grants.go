@@ -17,7 +17,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 		return false
 	}
 	if d.annotated && d.extras().byTarget && c.client.accepted && p.hops.onward {
-		if to, ok := d.To(); ok && !allowsNameIn(c.account.Send, string(to)) { // The next node may route by it.
+		if to, ok := d.ownAddress(); ok && !allowsNameIn(c.account.Send, string(to)) { // The next node may route by it.
 			return false
 		}
 	}

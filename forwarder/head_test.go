@@ -47,7 +47,7 @@ func FuzzHeads(f *testing.F) {
 		}
 		plain := m.appendPlain(append([]byte(nil), m.scan.Header.Of(payload)...))
 		m.ensureExtras().replyAddress = "$reply/00000000000000cc/y"
-		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), "00000000000000dd")
+		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), "00000000000000dd", false)
 		for _, head := range [][]byte{plain, toward} {
 			whole := append(head[:len(head):len(head)], payload[m.scan.Bare:]...)
 			var got wire.Sections

@@ -99,7 +99,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	m := &c.in.Message
 	dst = m.appendHeader(dst, c, at)
 	if _, ok := q.remoteNode(); ok {
-		return m.appendAnnotations(dst, q.n.id)
+		return m.appendAnnotations(dst, q.n.id, q.takesGivenNames())
 	}
 	return m.appendPlain(dst)
 }

@@ -95,7 +95,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 		return false
 	}
 	x := d.ensureExtras()
-	x.returned, x.byTarget = true, c.targetWins(l, d)
+	x.returned, x.byTarget = true, x.byTarget || c.targetWins(l, d)
 	return true
 }
 
@@ -119,5 +119,5 @@ func (m *Message) routedTo() (to []byte, ok bool) {
 	if m.extras().byTarget {
 		return nil, false
 	}
-	return m.To()
+	return m.ownAddress()
 }

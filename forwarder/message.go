@@ -37,6 +37,9 @@ type Message struct {
 type messageExtras struct {
 	head  []byte // precedes the bare message toward dialled hops
 	plain []byte // precedes it toward receivers, if the message is annotated
+	named []byte // precedes it toward dialled routers, if the message has a givenName
+
+	givenName string // stands in for its own address: see routeBy
 
 	replyAddress string     // the address that a reply returns to a router by, if not its own
 	lookupAs     string     // the address to look up, if not its own
@@ -47,7 +50,7 @@ type messageExtras struct {
 
 	routed   string // the address that this node routed it by
 	returned bool   // it has been at this node before
-	byTarget bool   // it has returned, and the link's target outranks its own address
+	byTarget bool   // the link's target outranks its own address
 
 	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
 	orphaned  bool          // it was queued for a receiver that left
@@ -104,6 +107,6 @@ func (m *Message) reset() {
 		m.settledLate.Store(false)
 	}
 	if x := m.extra; x != nil {
-		*x = messageExtras{head: x.head[:0], plain: x.plain[:0]}
+		*x = messageExtras{head: x.head[:0], plain: x.plain[:0], named: x.named[:0]}
 	}
 }

@@ -216,7 +216,7 @@ func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
 	w := arrivalKey{stamp: d.extras().stamp}
 	if l.hasTarget {
 		w.name = maphash.String(planSeed, l.target)
-	} else if to, ok := d.To(); ok {
+	} else if to, ok := d.ownAddress(); ok {
 		w.name = maphash.Bytes(planSeed, to)
 	}
 	if !d.resent && !c.n.repeats.Add(w) {

@@ -21,7 +21,7 @@ func (d *delivery) handleSenderSettled() {
 			if w.settled == nil {
 				w.settled = map[*sendQueue]int{}
 			}
-			w.settled[d.link.queueFor(cp.plannedTarget())]++
+			w.settled[d.queueFor(cp.plannedTarget())]++
 		}
 	}
 }

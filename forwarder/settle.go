@@ -103,7 +103,7 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind == wire.Released {
 		switch d.nextStep(c, again) {
 		case retryResend:
-			c.queue = d.link.queueFor(c.plannedTarget())
+			c.queue = d.queueFor(c.plannedTarget())
 			*again = append(*again, c)
 			return
 		case retryAwaitRoute:

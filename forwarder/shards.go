@@ -43,21 +43,14 @@ func (l *inboundLink) shardKey() queueKey {
 	return queueKey{anonymous: true, shard: l.shard}
 }
 
-// queueFor returns the link's send queue for a target, or nil if that has none. Anonymous links share
-// plans but not shards. The caller holds the lock; l may be nil.
-func (l *inboundLink) queueFor(t *planTarget) *sendQueue {
-	if !t.isShard {
-		return t.queue
-	}
-	return l.shardQueueFor(t)
-}
-
 // shardCache holds one link's shards. It is valid while Node.pruned equals pruned.
 type shardCache struct {
 	to     map[*sendQueue]*sendQueue // by the shard in the plan
 	pruned uint64
 }
 
+// shardQueueFor returns the link's shard for a target. Anonymous links share plans but not shards. The
+// caller holds the lock; l may be nil.
 func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 	if l == nil || l.hasTarget {
 		return t.queue

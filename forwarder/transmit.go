@@ -54,6 +54,9 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 			return true
 		}
 		head, body = m.extras().head, m.Payload[m.scan.Bare:]
+		if m.extras().givenName != "" && q.takesGivenNames() {
+			head = m.extra.named
+		}
 		if id == "" && m.Format != 0 { // Only a router can tell where the head ends.
 			head = nil
 		}
@@ -152,7 +155,7 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 // rewriteHead returns the copy's changed head, in reused memory if the message fits one frame.
 func (q *sendQueue) rewriteHead(cp *Copy, at int64) []byte {
 	m := &cp.in.Message
-	if m.stream == nil && q.l.Fits(len(m.Payload)+len(m.extras().head)+64) {
+	if m.stream == nil && q.l.Fits(len(m.Payload)+len(m.extras().head)+len(m.extras().named)+64) {
 		q.scratch = q.appendHead(q.scratch[:0], cp, at)
 		return q.scratch
 	}

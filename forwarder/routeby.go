@@ -1,0 +1,80 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A message may be routed by a name that the router gives it, such as a dead-letter name. The bare
+// message cannot change, so the name travels to the next router in a delivery annotation. There it
+// stands in for the message's own address in every respect, and travels on. Receivers and brokers
+// never get the annotation, and it is believed only from routers.
+
+// routeByKey is the delivery annotation that holds the name.
+const routeByKey = "x-opt-fingerpost-route-by"
+
+// routeBy has a message of the link routed by a name in place of its own address, here and at the
+// routers that follow. It is called before conn.forward, and the name must not be a view of a payload.
+// If the name is the link's target, the message is treated as one without an address.
+func (l *inboundLink) routeBy(d *delivery, name string) {
+	x := d.ensureExtras()
+	x.givenName, x.byTarget = name, l.hasTarget && l.target == name
+}
+
+// readGivenName applies the name that the router at the other end has given a message, if any.
+func (l *inboundLink) readGivenName(d *delivery) {
+	section := d.scan.DeliveryAnnotations.Of(d.Payload)
+	if len(section) == 0 || l.c.peerID == "" || l.kind == replyLink || d.extras().givenName != "" {
+		return
+	}
+	raw, ok, err := wire.LookupAnnotation(section, routeByKey)
+	if !ok || err != nil {
+		return
+	}
+	switch name, _ := textOf(raw); string(name) {
+	case "":
+	case l.target: // This is the usual case, and needs no copy of the name.
+		l.routeBy(d, l.target)
+	default:
+		l.routeBy(d, string(name))
+	}
+}
+
+// ownAddress returns the name that the message was given, or else its to. It may be a view of the
+// payload.
+func (m *Message) ownAddress() (address []byte, ok bool) {
+	if name := m.extras().givenName; name != "" {
+		return bytesOf(name), true
+	}
+	return m.To()
+}
+
+// deliveryAnnotations returns the delivery annotations as received, with the given name only if they
+// go to a dialled router.
+func (m *Message) deliveryAnnotations(toRouter bool) []byte {
+	section := m.scan.DeliveryAnnotations.Of(m.Payload)
+	if name := m.extras().givenName; toRouter && name != "" {
+		if raw, err := wire.AppendValue(nil, name); err == nil {
+			return appendWith(nil, section, wire.CodeDeliveryAnnotations, routeByKey, raw)
+		}
+	}
+	if hasAnnotation(section, routeByKey) {
+		return appendWith(nil, section, wire.CodeDeliveryAnnotations, routeByKey, nil)
+	}
+	return section
+}
+
+// takesGivenNames reports whether the queue leads to a dialled router. The caller holds the lock.
+func (q *sendQueue) takesGivenNames() bool { return q.peer != nil && q.peer.nodeID != "" }
+
+// queueFor returns the send queue of a message's copy for a target, or nil if that has none. A message
+// with a given name takes no anonymous link, since a broker would route it there by its to. The caller
+// holds the lock of d.conn.
+func (d *delivery) queueFor(t *planTarget) *sendQueue {
+	if !t.isShard {
+		return t.queue
+	}
+	if d.extras().givenName != "" {
+		return d.conn.n.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
+	}
+	return d.link.shardQueueFor(t)
+}
