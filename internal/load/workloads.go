@@ -40,6 +40,7 @@ func workloads(rows int) []workload {
 	return slices.Concat(
 		inGroup("literal", literalWorkloads(rows)),
 		inGroup("predicates", predicateWorkloads("when", `Property("customer", "c%08d")`)),
+		inGroup("predicates", predicateWorkloads("selector", "customer = 'c%08d'")),
 		inGroup("wildcards", wildcardWorkloads(rows/10)),
 		inGroup("transports", transportWorkloads()),
 	)

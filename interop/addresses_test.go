@@ -1,0 +1,66 @@
+//go:build heavy
+
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/load"
+)
+
+// One link sends to ten million different addresses, after a smaller run has filled every cache.
+func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
+	const (
+		warmUp, addresses = 500_000, 10_000_000
+		maxGrowthMiB      = 32 // about three bytes for each address
+	)
+	program := buildWithoutRace(t)
+	for _, c := range []struct {
+		name, table, source string
+		routed              bool
+	}{
+		{"to one name", "dev/%/t --> route:out", "out", true},
+		{"to a name for each address", "dev/%/t --> route:out/$1", "out/*", true},
+		{"without a route", "dev/%/other --> route:out", "out", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			table := filepath.Join(t.TempDir(), "devices.routes")
+			if err := os.WriteFile(table, []byte(c.table), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			r := &boundedRouter{t: t}
+			r.process = start(t, "router", program, "--listen", "amqp://127.0.0.1:0", "--table", table)
+			o := load.Options{
+				Dial: amqp.DialOptions{Address: strings.TrimPrefix(r.line(), "ready amqp://")}, Anonymous: true,
+				Routed:   &load.Routed{To: "dev/" + load.Number + "/t", Next: load.Scatter(10 * addresses), Source: c.source},
+				Duration: 10 * time.Minute, Patience: time.Minute,
+			}
+			peakAfter := func(n uint64) int {
+				o.Messages = n
+				x, err := load.Run(t.Context(), o)
+				if err != nil {
+					t.Fatal(err)
+				}
+				f, right := x.Peer, x.Peer.Rejected // the messages with the right outcome
+				if c.routed {
+					right = f.Accepted
+				}
+				if right != n || f.Lost+f.Duplicates+f.Strays > 0 {
+					t.Fatalf("of %d messages: %+v", n, f)
+				}
+				return r.peakMiB()
+			}
+			before := peakAfter(warmUp)
+			after := peakAfter(addresses)
+			t.Logf("peak of resident memory: %d MiB, and then %d MiB", before, after)
+			if after > before+maxGrowthMiB {
+				t.Errorf("it grew by more than %d MiB", maxGrowthMiB)
+			}
+		})
+	}
+}
