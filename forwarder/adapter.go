@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"hash/maphash"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -39,7 +40,19 @@ func Rejected(condition wire.Symbol, text string) Outcome { return rejected(cond
 
 // Property returns an application property as text, or else the standard property of that name
 // ("reply-to", "correlation-id"). ok is false if there is none, or if it has no text form.
-func (m *Message) Property(name string) (text string, ok bool) { return m.property(name) }
+//
+// Property can be given to a lookup of the table, since it also answers a selector's typed names.
+func (m *Message) Property(name string) (text string, ok bool) {
+	if !strings.HasPrefix(name, wire.TypedPrefix) {
+		return m.property(name)
+	}
+	var r wire.PropertyReader
+	if m.Format == 0 {
+		r.Reset(m.Payload, nil)
+	}
+	text, ok = r.Get(name)
+	return strings.Clone(text), ok
+}
 
 // Data returns the body and the content-type of a message whose body is one data section. The result
 // aliases the payload.

@@ -40,7 +40,7 @@ func TestASessionThatCatchesUpGetsWhatItsRoutesSay(t *testing.T) {
 	alice, bob, carol := r.component("alice", "plain"), r.component("bob"), r.component("carol")
 	alice.barrier()
 	carol.barrier()
-	r.addRoute("topic:yes", "peer:alice", routetable.WithWhen("Property(`to`, `topic:yes`)"))
+	r.addRoute("topic:yes", "peer:alice", routetable.WithWhen("Property(`to`, `topic:yes`)"), routetable.WithSelector("JMSPriority = 4"))
 	r.addRoute("topic:no", "peer:alice", routetable.WithWhen("Property(`to`, `topic:yes`)"))
 	r.addRoute("topic:first", "peer:carol", routetable.WithPick(routetable.PickFirst))
 	r.addRoute("topic:first", "peer:alice", routetable.WithPick(routetable.PickFirst))
