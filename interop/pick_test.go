@@ -354,4 +354,7 @@ func TestRelayRoutesObeyBalanceAndWhen(t *testing.T) {
 	expect(map[string]int{"b3": 8})
 	add(0, "--weight", "1")
 	expect(map[string]int{"a3": 2, "b3": 6})
+	r.ctl(t, "set", "relay:acme/echo", "relay-conn:"+serves[0], "--selector", "JMSMessageID LIKE '_%' AND JMSPriority = 4")
+	r.ctl(t, "set", "relay:acme/echo", "relay-conn:"+serves[1], "--selector", "JMSMessageID IS NULL")
+	expect(map[string]int{"a3": 8})
 }

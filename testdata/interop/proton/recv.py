@@ -4,7 +4,7 @@
 import sys
 
 from proton import Condition, Delivery, Endpoint, Message, symbol
-from proton.reactor import AtMostOnce, Container, LinkOption, ReceiverOption
+from proton.reactor import AtMostOnce, Container, LinkOption, ReceiverOption, Selector
 
 from common import Client, describe, emit, flags, login
 
@@ -38,6 +38,8 @@ class Recv(Client):
         options = [AtMostOnce()] if f.settled else []
         if f.capability:
             options.append(Capability(f.capability))
+        if f.selector:
+            options.append(Selector(f.selector))
         for i in range(f.links):
             r = event.container.create_receiver(sessions[i % f.sessions], None if f.dynamic else f.address, name=f"proton-{id(self)}-{i}",
                                                 dynamic=f.dynamic, options=options)
@@ -52,7 +54,8 @@ class Recv(Client):
 
     def on_link_opened(self, event):
         if event.link.is_receiver and event.link.remote_source.address:
-            emit("attached", link=event.link.name, address=event.link.remote_source.address)
+            source = event.link.remote_source
+            emit("attached", link=event.link.name, address=source.address, **echoed_selector(source))
             self.attached += 1
             if self.attached == self.f.links:
                 emit("ready")
@@ -82,6 +85,12 @@ class Recv(Client):
         self.connection.close()
 
 
+def echoed_selector(source):
+    source.filter.rewind()
+    filters = source.filter.get_object() if source.filter.next() else {}
+    return {"selector": filters["selector"].value} if "selector" in filters else {}
+
+
 def settle(outcome, delivery):
     states = {"accept": Delivery.ACCEPTED, "release": Delivery.RELEASED, "reject": Delivery.REJECTED, "modify": Delivery.MODIFIED}
     if outcome not in states:
@@ -96,7 +105,7 @@ def settle(outcome, delivery):
 
 if __name__ == "__main__":
     f = flags("receive messages", address="", dynamic=False, count=0, credit=0, drain=False, window=100, links=1, sessions=1, capability="",
-              outcome="accept", settled=False, reply=False, quiet=False)
+              selector="", outcome="accept", settled=False, reply=False, quiet=False)
     h = Recv(f)
     Container(h).run()
     sys.exit(h.status)
