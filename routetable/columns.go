@@ -30,6 +30,7 @@ const (
 	ColCapabilities
 	ColDurability
 	ColSelector
+	ColDeadLetter
 )
 
 // AllColumns is the set of every column.
@@ -116,6 +117,8 @@ var columns = []column{
 	newColumn("timeout", ColTimeout, wordColumn, parseTimeout, time.Duration.String,
 		func(r *Route) *time.Duration { return &r.Timeout }),
 	retryColumn(),
+	newColumn("dead-letter", ColDeadLetter, textColumn, parseDeadLetter, identity,
+		func(r *Route) *string { return &r.DeadLetter }),
 	boolean("dynamic-host", ColDynamicHost, func(r *Route) *bool { return &r.DynamicHost }),
 	newColumn("capabilities", ColCapabilities, textColumn, parseCapabilities, identity,
 		func(r *Route) *string { return &r.Capabilities }),
@@ -340,6 +343,9 @@ func checkColumns(r *Route) error {
 		if len(t.text) > MaxTextBytes {
 			return &RefusedError{What: "the text is longer than 64 KiB", Where: t.name}
 		}
+	}
+	if _, err := parseDeadLetter(r.DeadLetter); err != nil {
+		return err
 	}
 	return checkTarget(r)
 }

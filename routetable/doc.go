@@ -7,7 +7,7 @@
 //
 // # Files
 //
-//	routes     route.go, columns.go, target.go; expand.go substitutes "$1" in addresses
+//	routes     route.go, columns.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses
 //	lookups    matcher.go finds routes, lookup.go groups them; group.go, snapshot.go, cache.go;
 //	           resolve.go follows names that lead to names
 //	indexes    index.go, outline.go; compact.go for small tables; crowd.go for many routes of a pattern
@@ -99,8 +99,8 @@
 //   - A glob: pattern has no groups but $0; $1 in its route is empty and causes a warning.
 //   - In match mode first, optional routes are used if they precede the first counting route of the
 //     winning pattern.
-//   - A route reached through a name is optional if it or an outer route is. An outer timeout or
-//     retry overrides the inner one.
+//   - A route reached through a name is optional if it or an outer route is. An outer timeout,
+//     retry or dead-letter overrides the inner one.
 //   - Captured text never supplies a reserved scheme or "null", even with dynamic-host.
 //   - Caches never change a result. An address of up to 1 KiB is cached at its second miss, unless
 //     it meets a predicate. Only published snapshots fill the caches that go by generation.

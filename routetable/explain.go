@@ -48,6 +48,7 @@ type Explained struct {
 	Fallback     bool       `json:"fallback"`
 	Optional     bool       `json:"optional"`
 	Selector     string     `json:"selector,omitempty"`
+	DeadLetter   string     `json:"deadLetter,omitempty"`
 	Capabilities string     `json:"capabilities,omitempty"`
 	Durability   Durability `json:"durability,omitempty"`
 	Used         bool       `json:"used"`
@@ -120,7 +121,7 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 			e := Explained{
 				Pattern: r.Pattern, Address: r.Address, Captures: captures, Result: m.Result, Problem: m.Problem, Pick: r.Pick,
 				Group: number, Fallback: r.Fallback, Optional: r.Optional, Used: isUsed, Route: r,
-				Selector: r.Selector, Capabilities: r.Capabilities, Durability: r.Durability,
+				Selector: r.Selector, DeadLetter: r.DeadLetter, Capabilities: r.Capabilities, Durability: r.Durability,
 			}
 			if m.Hop != nil {
 				e.Hop = m.Hop.Text

@@ -115,7 +115,7 @@ func FuzzEditKeeps(f *testing.F) {
 func inScalars(f *File, comment string) bool {
 	for i := range f.Routes {
 		r := &f.Routes[i]
-		for _, text := range []string{r.Pattern, r.Address, r.Note, r.Name, r.When, r.Selector, r.HashKey, r.Capabilities} {
+		for _, text := range []string{r.Pattern, r.Address, r.Note, r.Name, r.When, r.Selector, r.DeadLetter, r.HashKey, r.Capabilities} {
 			if strings.Contains(text, "#") {
 				return true
 			}

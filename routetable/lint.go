@@ -143,6 +143,9 @@ func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
 	if r.Balance != LeastBusy && r.Pick != PickAny {
 		say("balance has no effect without pick any")
 	}
+	if hasCaptureSyntax(r.DeadLetter) {
+		say("dead-letter is used as written: it gets no captured text")
+	}
 	return warnTarget(dst, r)
 }
 

@@ -234,6 +234,11 @@ func WithSelector(text string) Column {
 	return func(o *Op) { o.Route.Selector = text; o.Columns |= ColSelector }
 }
 
+// WithDeadLetter sets the name that the route's failed messages are sent to.
+func WithDeadLetter(name string) Column {
+	return func(o *Op) { o.Route.DeadLetter = name; o.Columns |= ColDeadLetter }
+}
+
 // WithTimeout sets the delivery timeout.
 func WithTimeout(d time.Duration) Column {
 	return func(o *Op) { o.Route.Timeout = d; o.Columns |= ColTimeout }

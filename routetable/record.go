@@ -52,6 +52,7 @@ const (
 	tagCapabilities // since version 2 of the state
 	tagDurability   // since version 2 of the state
 	tagSelector     // since version 3 of the state
+	tagDeadLetter   // since version 3 of the state
 )
 
 func (b record) u32(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
@@ -162,6 +163,7 @@ func appendRecord(dst []byte, r *Route) []byte {
 	text(tagCapabilities, r.Capabilities)
 	number(tagDurability, int64(r.Durability))
 	text(tagSelector, r.Selector)
+	text(tagDeadLetter, r.DeadLetter)
 	for (len(dst)-start)%8 != 0 {
 		dst = append(dst, tagEnd)
 	}
@@ -227,6 +229,8 @@ func (b record) row(r *Route) bool {
 			r.Durability = Durability(n)
 		case tagSelector:
 			r.Selector = tail.text()
+		case tagDeadLetter:
+			r.DeadLetter = tail.text()
 		default:
 			return false
 		}

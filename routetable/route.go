@@ -58,6 +58,7 @@ type Route struct {
 	Timeout      time.Duration // delivery timeout; 0 is the node's
 	Retry        int           // retries after the first attempt; -1 is none set (the node's), meaning no limit but the timeout
 	Capabilities string        // of the dialled link's target: names joined by commas, each once, without spaces
+	DeadLetter   string        // the name that failed messages are sent to; empty is the node's
 	Origin       string        // empty reads as operator
 	Note         string
 	Name         string // the operator's own name for management, mostly empty

@@ -98,7 +98,7 @@ func durable(origin string) bool { return origin != OriginSystem && !Live(origin
 // not go back, because the history keeps the route.
 func (r *Route) formatVersion() uint32 {
 	switch {
-	case r.Selector != "":
+	case r.Selector != "", r.DeadLetter != "":
 		return 3
 	case r.setsTarget():
 		return 2

@@ -73,6 +73,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		if m.Selector != "" {
 			one["selector"] = m.Selector
 		}
+		if m.DeadLetter != "" {
+			one["deadLetter"] = m.DeadLetter
+		}
 		if m.Capabilities != "" {
 			one["capabilities"] = m.Capabilities
 		}

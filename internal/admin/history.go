@@ -256,7 +256,7 @@ func (c *Core) rowMap(caller Caller, r *routetable.Route) map[string]any {
 
 // rowSize is about how many bytes a rowMap is on the wire.
 func rowSize(r *routetable.Route) int {
-	return 160 + len(r.Pattern) + len(r.Address) + len(r.Origin) + len(r.When) + len(r.Selector) + len(r.Note) + len(r.Name) + len(r.HashKey) + len(r.Capabilities)
+	return 160 + len(r.Pattern) + len(r.Address) + len(r.Origin) + len(r.When) + len(r.Selector) + len(r.DeadLetter) + len(r.Note) + len(r.Name) + len(r.HashKey) + len(r.Capabilities)
 }
 
 func (c *Core) findDiff(caller Caller, token string) (*heldDiff, error) {

@@ -106,6 +106,8 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 				return nil
 			}
 			return int64(r.Retry)
+		case "deadLetter", "dead-letter":
+			return r.DeadLetter
 		case "dynamicHost", "dynamic-host":
 			return r.DynamicHost
 		case "capabilities":

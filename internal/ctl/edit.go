@@ -31,6 +31,7 @@ var columnFlags = []columnFlag{
 	{name: "selector", usage: "use the route only for messages that match the JMS `SELECTOR`, such as \"amount > 1000\""},
 	{name: "timeout", usage: "delivery timeout of the route, a `DURATION` (default: limits.deliveryTimeout)"},
 	{name: "retry", usage: "retry a delivery at most `N` times (default: until the timeout)"},
+	{name: "dead-letter", usage: "send the route's failed messages to the `NAME` (default: deadLetter of the configuration)"},
 	{name: "dynamic-host", usage: "allow the address to take its host from the message", bare: true},
 	{name: "capabilities", usage: "target capabilities to ask a broker for, `NAME,...`, such as queue; empty for none"},
 	{name: "durability", usage: "target durability `MODE` to ask a broker for: none, configuration or unsettled-state"},

@@ -55,6 +55,8 @@ type explainMatch struct {
 	Nowhere  string   `json:"nowhere,omitempty"` // where it is used and leads to no hop that counts
 	Chosen   *bool    `json:"chosen,omitempty"`  // against a running router: the node would send here now
 
+	DeadLetter string `json:"deadLetter,omitempty"`
+
 	// These two describe the target of the dialled link.
 	Capabilities string                `json:"capabilities,omitempty"`
 	Durability   routetable.Durability `json:"durability,omitempty"`
@@ -197,6 +199,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		if m.Selector != "" && m.Used {
 			p.line("selector: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.Selector))
 		}
+		if m.DeadLetter != "" && m.Used {
+			p.line("dead letters: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.DeadLetter))
+		}
 		if m.Depth > 0 {
 			p.line(fmt.Sprintf("names: %s --> %s: %d deep of at most %d", cell(m.Pattern), cell(m.Address), m.Depth, routetable.MaxDepth))
 		}
@@ -274,7 +279,7 @@ func explanationOf(t *routetable.Explanation) explanation {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
 			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
-			Selector: m.Selector, Capabilities: m.Capabilities, Durability: m.Durability,
+			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability,
 		}
 		if m.Route.When != "" {
 			one.When, one.Origin = m.Route.When, m.Route.Origin

@@ -126,10 +126,11 @@ func drawRows(p *printer, rows []row) {
 		drawWideRows(p, rows)
 		return
 	}
-	// The columns SELECTOR and TARGET are there only where a route has something for them.
+	// The columns SELECTOR, TARGET and DEAD-LETTER are there only where a route has something for them.
 	selectors := slices.ContainsFunc(rows, func(x row) bool { return x.Selector != "" })
 	targets := slices.ContainsFunc(rows, func(x row) bool { return x.TargetColumns() != "" })
-	line := func(pattern, address, pick, origin, selector, target, note string) {
+	deadLetters := slices.ContainsFunc(rows, func(x row) bool { return x.DeadLetter != "" })
+	line := func(pattern, address, pick, origin, selector, target, deadLetter, note string) {
 		cells := []string{pattern, address, pick, origin}
 		if selectors {
 			cells = append(cells, selector)
@@ -137,9 +138,12 @@ func drawRows(p *printer, rows []row) {
 		if targets {
 			cells = append(cells, target)
 		}
+		if deadLetters {
+			cells = append(cells, deadLetter)
+		}
 		p.columns(append(cells, note)...)
 	}
-	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "SELECTOR", "TARGET", "NOTE")
+	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "SELECTOR", "TARGET", "DEAD-LETTER", "NOTE")
 	for _, x := range rows {
 		pick := x.Pick.String()
 		if x.Fallback {
@@ -148,7 +152,7 @@ func drawRows(p *printer, rows []row) {
 		if x.Optional {
 			pick += ",optional"
 		}
-		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.Note)
+		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.DeadLetter, x.Note)
 	}
 }
 

@@ -53,26 +53,31 @@ func TestReleasedCompactedStateOpens(t *testing.T) {
 }
 
 func TestStateOfVersion2Opens(t *testing.T) {
-	checkStates(t, "state-v2", (*routetable.Route).TargetColumns,
+	checkStates(t, []string{"state-v2/upgraded", "state-v2/compacted"}, (*routetable.Route).TargetColumns,
 		[]string{"plain durability=configuration", "news capabilities=topic,shared"},
 		[]string{"plain ", "orders capabilities=queue durability=unsettled-state"})
 }
 
 func TestStateOfVersion3Opens(t *testing.T) {
 	describe := func(r *routetable.Route) string { return fmt.Sprint(routetable.FormatColumns(r), r.Predicate() != nil) }
-	checkStates(t, "state-v3", describe,
+	checkStates(t, []string{"state-v3/upgraded", "state-v3/compacted"}, describe,
 		[]string{"plain [{selector region IN ('eu', 'it''s')}] true", "news [{when All()} {selector urgent} {capabilities topic}] true"},
 		[]string{"plain [] false", "orders [{selector amount > 1000}] true"})
 }
 
-// checkStates opens the state directories of a fixture. It compares their routes with now, and with
+func TestStateWithDeadLettersOpens(t *testing.T) {
+	checkStates(t, []string{"state-v3/dead-letter"}, func(r *routetable.Route) string { return r.DeadLetter },
+		[]string{"plain topic:dead letters"}, []string{"plain ", "orders DLQ"})
+}
+
+// checkStates opens the state directories of fixtures. It compares their routes with now, and with
 // then after a rollback to revision 2.
-func checkStates(t *testing.T, fixture string, describe func(*routetable.Route) string, now, then []string) {
+func checkStates(t *testing.T, fixtures []string, describe func(*routetable.Route) string, now, then []string) {
 	t.Parallel()
-	for _, name := range []string{"upgraded", "compacted"} {
+	for _, name := range fixtures {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			must(t, os.CopyFS(dir, os.DirFS(filepath.Join("../../../testdata", fixture, name))))
+			must(t, os.CopyFS(dir, os.DirFS(filepath.Join("../../../testdata", name))))
 			table, err := routetable.Open(dir, nil)
 			must(t, err)
 			defer table.Close()
