@@ -177,11 +177,20 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string, property fu
 	}
 }
 
-// prefetchRecord reads a byte of each cache line that a usual record has, and returns their sum.
-func prefetchRecord(chunks []chunk, ref uint64) uint32 {
+// prefetchRecord reads a byte of each cache line that a usual record has, and returns their sum. It
+// stays within the record, because an edit may be writing the next one. The processor predicts the
+// branches, so the later loads need not wait for the size.
+func prefetchRecord(chunks []chunk, ref uint64) (sum uint32) {
 	ref--
-	b, at := chunks[ref>>offsetBits].b, int(uint32(ref))
-	return uint32(b[at]) + uint32(b[min(at+64, len(b)-1)]) + uint32(b[min(at+128, len(b)-1)])
+	b := chunks[ref>>offsetBits].b[uint32(ref):]
+	size := record(b).size()
+	if size > 64 {
+		sum += uint32(b[64])
+	}
+	if size > 128 {
+		sum += uint32(b[128])
+	}
+	return sum
 }
 
 // tryRecord takes a route that applies without decoding it. It reports false if only the decoded
