@@ -66,6 +66,8 @@ type Node struct {
 	sockets atomic.Int64 // counts the clients' sockets, even before their open frame
 	hosts   hosts
 
+	membership atomic.Pointer[membership] // nil outside a cluster
+
 	loneAfter time.Duration // the constant of that name; tests shorten it
 
 	// changedSince is routetable.Snapshot.ChangedSince; tests replace it.
