@@ -55,6 +55,13 @@ hops:
     insecureSkipVerify: false
     allowInsecurePlain: false
 
+sources:                          # queues that the router pulls from; the login comes from hops
+  - name: in
+    url: "amqps://broker.example//queues/in"
+    to: COLOSSUS                  # default: each message's own to
+    selector: ""                  # a JMS selector for the broker to apply
+    capabilities: []              # of the link's source; for Artemis: [queue]
+
 limits:
   memory: 0                       # for all messages, such as 256MiB; 0 is 60 % of the memory
   maxFrame: 64KiB

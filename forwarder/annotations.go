@@ -37,7 +37,7 @@ func (d *delivery) makeHead(node string) {
 		d.ensureExtras().stamp = d.conn.n.newStamp()
 	}
 	x := d.ensureExtras()
-	x.routed = address
+	x.routed = d.link.passName(address)
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
 	if x.givenName != "" {
 		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(nil, false)):]
@@ -130,7 +130,7 @@ func (q *sendQueue) remoteNode() (id string, ok bool) {
 	if q.peer != nil {
 		return q.peer.nodeID, true
 	}
-	if !q.toRouter {
+	if !q.toRouter && !q.toSource {
 		return "", false
 	}
 	return q.node, true

@@ -35,7 +35,7 @@ func (n *Node) loop() {
 			n.tick(now())
 		}
 		began := time.Now()
-		if n.recheckLimited(began.UnixNano()) == 0 {
+		if n.recheckLimited(began.UnixNano())+n.sources.recheck(began.UnixNano()) == 0 {
 			continue
 		}
 		// The pause keeps rechecking to a fifth of the time, however fast the table changes.

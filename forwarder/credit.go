@@ -51,6 +51,11 @@ func (l *inboundLink) grantCredit() {
 	if want <= 0 && l.c.memory.throttled {
 		l.c.n.blockLink(l) // Its share of memory may grow although none of its messages ends.
 	}
+	if l.source != nil {
+		if want = l.source.limitCredit(have, want); want < have {
+			l.l.Grant(uint32(want))
+		}
+	}
 	if credit.isWorthFlow(have, want) && l.hasTarget && !credit.limited && l.kind != managementLink {
 		want = l.limitToCapacity(want, have)
 	}

@@ -11,6 +11,9 @@ import (
 // reasonDeclined is the reason of a declined message among the unrouted addresses.
 const reasonDeclined = "no selector matches"
 
+// declinedSuffix ends the text with which a declined message is rejected.
+const declinedSuffix = ": its routes have a selector or a when that does not hold"
+
 // decline ends a declined message, and reports whether it added copies for taps to b.
 func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	l.restoreCredit()
@@ -49,5 +52,5 @@ func (d *delivery) declinedOutcome(p *plan) Outcome {
 	case d.link == nil:
 		return rejected(wire.CondNotFound, reasonDeclined)
 	}
-	return rejected(wire.CondNotFound, d.link.noRouteText(d, &plan{})+": its routes have a selector or a when that does not hold")
+	return rejected(wire.CondNotFound, d.link.noRouteText(d, &plan{})+declinedSuffix)
 }

@@ -33,6 +33,9 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 			d.copyToGroup(gi, b, at)
 		}
 	}
+	if d.extra != nil && d.extra.pulled != nil {
+		d.dropServedCopies()
+	}
 	if d.pending = int32(len(d.copies)); d.pending > 1 {
 		d.charge(int64(d.pending) * copyBytes)
 	}

@@ -43,7 +43,7 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 		<-n.ctx.Done()
 		core.Close()
 	})
-	return n, nil
+	return n, n.SetSources(nil) // This starts the sources that the table stores.
 }
 
 // validate names every option that is out of range. The ranges are those of the router's

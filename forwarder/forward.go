@@ -17,6 +17,10 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		c.handleRequest(d)
 		return
 	}
+	if l.kind == sourceLink { // It holds what has no route, instead of failing it.
+		l.source.forward(d)
+		return
+	}
 	if l.wait.isActive() { // It must not overtake messages that wait for a route.
 		l.waitForRoute(d)
 		return
@@ -73,7 +77,7 @@ func (l *inboundLink) isRouted(p *plan) bool { return p.found && !(p.tapsOnly &&
 // dispatch carries out a plan that was found, and reports whether it added copies to b.
 func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	switch {
-	case d.extras().returned && d.wasRouted(c.n.id, p.addressOf(&d.Message)):
+	case d.extras().returned && d.wasRouted(c.n.id, l.passName(p.addressOf(&d.Message))):
 		d.reject(failLoop, condLoop, "this node has routed the message by this address before")
 	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)
@@ -104,6 +108,10 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		}
 		if c.n.makeCopies(d, p, b) > 0 {
 			return true
+		}
+		if h := d.extras().pulled; h != nil && h.complete {
+			d.settle(Outcome{Kind: wire.Accepted})
+			return false
 		}
 		d.fail(failCopies, Outcome{Kind: wire.Released})
 	}

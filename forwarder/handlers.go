@@ -38,6 +38,10 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.isAnswered = true
 		x.sendWaiting()
 	case *inboundLink:
+		if x.kind == sourceLink {
+			x.source.handleAttached(l)
+			return
+		}
 		c.dialled.replies.warned = false
 		c.dialled.attachHeld()
 		x.scheduleCredit()
@@ -53,6 +57,9 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		if x.kind == replyLink { // This link is our own and is not counted.
 			c.dialled.repliesEnded(x, err)
 			return
+		}
+		if x.kind == sourceLink {
+			x.source.handleDetached(err)
 		}
 		c.links--
 		c.n.count.by.links[x.class()].Add(-1)

@@ -122,12 +122,12 @@ func dialTimeout(o *amqp.DialOptions) time.Duration {
 
 // connectBy dials addresses[i] and returns when the connection has ended. It reports whether the peer
 // accepted the connection.
-func (p *peer) connectBy(addresses []amqp.DialOptions, i int) (opened bool, err error) {
+func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i int) (opened bool, err error) {
 	o := addresses[i]
-	ctx, cancel := context.WithTimeout(p.n.ctx, dialTimeout(&o))
+	dialling, cancel := context.WithTimeout(ctx, dialTimeout(&o))
 	defer cancel()
 	o.Lock = &p.mu
-	c, err := amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
+	c, err := amqp.Dial(dialling, o, func(ac *amqp.Conn) amqp.Owner {
 		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &addresses[i]}
 	})
 	if err != nil {
@@ -136,7 +136,9 @@ func (p *peer) connectBy(addresses []amqp.DialOptions, i int) (opened bool, err 
 		}
 		return false, err
 	}
-	p.n.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.RemoteAddr().String()))
+	if p.source == nil { // A source logs when it has attached.
+		p.n.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.RemoteAddr().String()))
+	}
 	var checkPrimary <-chan time.Time
 	if i > 0 {
 		t := time.NewTicker(p.n.options.ReturnEvery)
@@ -148,12 +150,12 @@ func (p *peer) connectBy(addresses []amqp.DialOptions, i int) (opened bool, err 
 		case <-c.Done():
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:
-			if p.quiet() && reachable(p.n.ctx, addresses[0], c.Done()) && p.quiet() {
+			if p.quiet() && reachable(ctx, addresses[0], c.Done()) && p.quiet() {
 				c.Close(nil)
 				<-c.Done()
 				return true, errPrimaryBack
 			}
-		case <-p.n.ctx.Done():
+		case <-ctx.Done():
 			c.Close(nil)
 			<-c.Done()
 			return true, c.Err()
@@ -171,6 +173,9 @@ func (p *peer) wasServed() (served bool) {
 
 // quiet reports whether no copy is queued or unsettled. Only then may the connection be replaced.
 func (p *peer) quiet() bool {
+	if p.source != nil {
+		return p.source.isQuiet()
+	}
 	for _, q := range p.allQueues() {
 		if q.busy.Load() > 0 {
 			return false

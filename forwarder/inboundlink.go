@@ -17,6 +17,7 @@ type inboundLink struct {
 	target    string
 	gone      atomic.Bool // set by the detach
 
+	source   *source         // nil unless kind is sourceLink
 	session  *inboundSession // nil for an inlet
 	seq      uint64          // the number of the latest message
 	messages uint64          // counts the messages, for operators
@@ -40,6 +41,7 @@ const (
 	managementLink                 // a client that sends requests to $management
 	replyLink                      // a router that this one dialled, which returns replies
 	neighbourLink                  // a router of the mesh
+	sourceLink                     // a broker that this node pulls from
 	inletLink                      // an adapter of another protocol; it has no AMQP link and no credit
 )
 
@@ -116,19 +118,24 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		d.fail(failNoMemory, Outcome{Kind: wire.Released})
 		return
 	}
-	if d.Format != 0 {
-		d.scanOpaque(c.peerID != "")
-	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
-		d.reject(failRefused, wire.CondDecodeError, err.Error())
-		return
-	}
-	if !l.hasTarget && c.deferLookup(l, d) {
+	if !c.scanHead(d) || !l.hasTarget && c.deferLookup(l, d) {
 		return
 	}
 	if len(c.reader.pending) > 0 {
 		c.forwardPending()
 	}
 	c.forward(l, d)
+}
+
+// scanHead finds the sections of a message, and reports whether it could. If not, the message has failed.
+func (c *conn) scanHead(d *delivery) bool {
+	if d.Format != 0 {
+		d.scanOpaque(c.peerID != "")
+	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
+		d.reject(failRefused, wire.CondDecodeError, err.Error())
+		return false
+	}
+	return true
 }
 
 // take counts a new message against the link's credit and the memory budget. delivery.settle

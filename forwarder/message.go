@@ -52,6 +52,8 @@ type messageExtras struct {
 	returned bool   // it has been at this node before
 	byTarget bool   // the link's target outranks its own address
 
+	pulled *pullHistory // nil unless a source has held it after a failure
+
 	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
 	orphaned  bool          // it was queued for a receiver that left
 	waitUntil int64         // the end of its wait for a route, in Unix nanoseconds

@@ -56,6 +56,7 @@ type Node struct {
 	alarms  alarms
 	spool   spool.Store
 	replies replyRoutes
+	sources sourceSet
 
 	managementPlan *plan
 	releaseTable   func() // ends the claim of NewNode; nil after New
@@ -119,6 +120,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.spool.Limit = o.Spool
 	n.guard = amqp.NewGuard()
 	n.replies.init()
+	n.sources.n = n
 	n.access.Store(newAccess(o.Access))
 	n.hops.Store(newHops(o.Hops))
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -130,6 +132,7 @@ func New(core *admin.Core, o Options) *Node {
 	unwatch := n.table.OnChange(func(c routetable.Change) {
 		n.routeCounts.forget(c.Removed)
 		n.routeCounts.rename(c.Updated)
+		n.sources.noteChange(&c)
 		n.scheduleRecheck()
 	})
 	n.running.Add(2)

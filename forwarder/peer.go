@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -32,6 +33,7 @@ type peer struct {
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and shares none
 
 	neighbour *NeighbourOptions // nil unless the peer is a mesh neighbour
+	source    *source           // nil unless the peer is the private one of a source
 	account   *admin.Account    // what its connections may do; if nil, grants decides
 
 	queuesMu sync.Mutex // guards what follows; Node.mu may be taken under it
@@ -241,7 +243,7 @@ func (p *peer) run() {
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {
 		started := time.Now()
-		opened, err := p.connect()
+		opened, err := p.connect(p.n.ctx)
 		if p.takeRedial() || time.Since(started) > stableAfter {
 			retry.Reset()
 		}
@@ -305,14 +307,14 @@ func reasonOf(err error) string {
 }
 
 // connect dials the hop's own address, then its failover addresses, and returns when the connection
-// has ended. It reports whether one was opened.
-func (p *peer) connect() (opened bool, err error) {
+// or ctx has ended. It reports whether one was opened.
+func (p *peer) connect(ctx context.Context) (opened bool, err error) {
 	if p.neighbour != nil {
-		return p.connectBy([]amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
+		return p.connectBy(ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
 	}
 	addresses, err := p.n.dialOptions(&p.endpoint)
-	for i := 0; i < len(addresses) && !opened && p.n.ctx.Err() == nil; i++ {
-		opened, err = p.connectBy(addresses, i)
+	for i := 0; i < len(addresses) && !opened && ctx.Err() == nil; i++ {
+		opened, err = p.connectBy(ctx, addresses, i)
 	}
 	return opened, err
 }
@@ -331,6 +333,10 @@ func (p *peer) opened(c *conn) {
 	p.up.Store(true)
 	c.account = p.grants()
 	p.down.Store(false)
+	if p.source != nil {
+		p.source.attach(c)
+		return
+	}
 	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // It must precede the first request.
 	for _, q := range p.allQueues() {

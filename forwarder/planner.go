@@ -204,6 +204,8 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			t.outlet = &r.sendQueue
 			if r.toRouter {
 				b.p.hops.dialled, b.p.hops.replyLink = true, true
+			} else if r.toSource {
+				b.p.hops.dialled = true
 			} else {
 				b.p.hops.receiver = true
 			}

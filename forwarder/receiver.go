@@ -100,7 +100,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	}
 	r.defaultState = defaultOutcome(src)
 	r.id = c.n.nextID.Add(1)
-	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}
+	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l, toSource: c.peerID != "", node: c.peerID}
 	var begins *pendingReplay
 	if scheme, name := c.n.replayer(address); scheme != nil {
 		refusal = checkOrdered(address, scheme, name)

@@ -250,7 +250,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	if q == nil || q.peer != nil { // Any other hop that is gone might be found gone again, without end.
 		return false
 	}
-	if l == nil || d.in == nil || !l.hasTarget || l.kind == managementLink || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {
+	if l == nil || d.in == nil || !l.hasTarget || l.kind == managementLink || l.kind == sourceLink || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {
 		return false
 	}
 	d.conn.countEnded(c)

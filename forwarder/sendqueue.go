@@ -27,6 +27,7 @@ type sendQueue struct {
 	gone     atomic.Bool
 	slow     atomic.Bool // the queue was over its soft limit for slowAfter, and has not been empty since
 	toRouter bool        // the receiver is another router
+	toSource bool        // the receiver is another router's source, which needs the annotations against loops
 	behind   bool        // the queue refused an event, so its link is to be detached
 	active   atomic.Bool // the queue is a receiver's and is in Node.active
 
@@ -40,7 +41,7 @@ type sendQueue struct {
 	waiting   ring
 
 	n     *Node
-	node  string // the other router's node id, if toRouter is set
+	node  string // the other router's node id, if toRouter or toSource is set
 	level queueLevel
 }
 

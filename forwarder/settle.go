@@ -136,6 +136,9 @@ func (d *delivery) settle(o Outcome) {
 	if d.stream != nil && d.stream.delayOutcome(o) {
 		return
 	}
+	if d.in != nil && d.link.source != nil {
+		d.link.source.handleOutcome(d, o)
+	}
 	d.answered = true
 	d.relieveSender()
 	held := false

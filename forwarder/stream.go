@@ -74,7 +74,7 @@ var chunks = sync.Pool{New: func() any { return new(chunk) }}
 // startStream turns the link's partial message into a stream, if it is large enough and its
 // properties are complete. The caller holds the lock.
 func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
-	if l.kind == managementLink || len(l.reassembly.parts) <= streamThreshold {
+	if l.kind == managementLink || len(l.reassembly.parts) <= l.streamFrom() {
 		return false
 	}
 	var scan wire.Sections

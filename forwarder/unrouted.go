@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -113,6 +114,14 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 		return "the address " + strconv.Quote(l.addressOf(d)) + " leads to " + strconv.Quote(name) + ", where nobody is"
 	}
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
+}
+
+// saysNoRoute reports whether an error is a router's answer to an address without a route or a
+// receiver. A receiver may reject with the same condition, so the text decides.
+func saysNoRoute(e *wire.Error) bool {
+	text := e.Description
+	return e.Condition == wire.CondNotFound && !strings.HasSuffix(text, declinedSuffix) &&
+		(strings.HasPrefix(text, "no route matches the address ") || strings.HasPrefix(text, "no route that counts ") || strings.HasPrefix(text, `the address "`))
 }
 
 // countNotFound tallies an address that nothing matches. The caller holds the lock.

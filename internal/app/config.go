@@ -66,6 +66,8 @@ type Config struct {
 	// Hops are the settings for dialling brokers and routers that routes name. A hop that is not listed
 	// is dialled without a login. Password and certificate files are read again when they change.
 	Hops []Hop `yaml:"hops"`
+	// Sources are the queues of brokers that the router pulls messages from. A reload applies changes.
+	Sources []Source `yaml:"sources"`
 	// Events configures the EDRI event router. Its components connect by WebSocket at
 	// `/router/manager` of the HTTP listener.
 	Events Events `yaml:"events"`
@@ -534,6 +536,7 @@ func (c *Config) validate() (admin.Role, error) {
 			all.add(c.at(fmt.Sprintf("http.origins[%d]", i), fmt.Errorf("%q: write https://HOST[:PORT], as browsers do, or *", o)))
 		}
 	}
+	all.add(c.checkSources())
 	all.add(c.validateLimits())
 	return role, all.err()
 }

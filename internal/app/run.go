@@ -189,6 +189,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	if err == nil {
 		err = a.joinMesh(name)
 	}
+	if err == nil {
+		err = a.node.SetSources(c.sources())
+	}
 	if err != nil {
 		a.Stop()
 		return nil, err
@@ -325,7 +328,7 @@ func (a *App) Reload() error {
 	a.events.CloseUntrusted()
 	a.mesh.SetAdmins(c.Mesh.Admins, c.Mesh.Tenants)
 	a.config.Tables, a.config.ShutdownGrace, a.config.Listeners, a.config.HTTP = c.Tables, c.ShutdownGrace, c.Listeners, c.HTTP
-	return nil
+	return a.node.SetSources(c.sources())
 }
 
 // status is the counters that the router entity shows: those of the node and of events.

@@ -127,7 +127,7 @@ func (r *run) root() *cobra.Command {
 		listCommand(r), r.warnOfPasted(explainCommand(r)),
 		loadCommand(r), storeCommand(r), applyCommand(r),
 		diffCommand(r), historyCommand(r), rollbackCommand(r), watchCommand(r),
-		testCommand(r), lintCommand(r), ruleCommand(r), componentCommand(r),
+		testCommand(r), lintCommand(r), ruleCommand(r), componentCommand(r), sourceCommand(r),
 		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
 		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
 		versionCommand(r),

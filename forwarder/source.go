@@ -1,0 +1,240 @@
+package forwarder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// source pulls from one queue, on an inbound link of the kind sourceLink. This file keeps that link
+// attached. sourcehold.go keeps the messages that cannot be delivered yet, and sourcepause.go stops
+// the source for one that is refused.
+//
+// A source has a connection of its own. A broker counts a redelivery for every unsettled message when
+// a connection ends, and it may end or block one because of what the node sends to it.
+type source struct {
+	// These never change.
+	n        *Node
+	config   Source
+	peer     *peer            // is not in Node.peers, and has no send queues
+	selector *routetable.When // nil if there is none
+	ctx      context.Context  // ends when a retired source has finished, or the node stops
+	cancel   context.CancelFunc
+
+	origin string // sourceSet.mu guards it
+
+	// The peer's lock guards the rest. Times are Unix nanoseconds.
+	link     *inboundLink       // nil from a detach until the next attach is sent
+	attached bool               // the broker has accepted link
+	askedAt  int64              // when the attach was sent
+	hangUp   context.CancelFunc // ends the current connection
+	linkErr  error              // why the link ended, if the connection outlived it
+	warned   bool               // the log has told of the current outage
+	selects  bool               // the broker does not apply the selector, so the node tests each message
+
+	retiredAt int64       // when the source was deleted or replaced, or 0
+	report    SourceState // its State is for when no link is attached; Received lacks the messages of link
+	blank     Message     // finds the plan of the link's target
+
+	heldMessages
+	pause  *sourcePause // nil unless the source is paused
+	losses int          // how often the link ended with unsettled messages since one was last accepted
+}
+
+// newSource makes a source of a valid configuration.
+func newSource(n *Node, config Source) *source {
+	s := &source{n: n, config: config, report: SourceState{State: sourceConnecting}}
+	s.ctx, s.cancel = context.WithCancel(n.ctx)
+	if strings.TrimSpace(config.Selector) != "" {
+		s.selector, _ = routetable.CompileSelector(config.Selector)
+	}
+	account := &admin.Account{Send: admin.GrantsOfPubSub()}
+	if scheme, reserved := routetable.ReservedScheme(config.To); reserved && !routetable.IsPubSub(scheme) {
+		account.Send = admin.GrantsOfSchemes(scheme) // An operator has chosen the name.
+	}
+	hop, _ := config.hop()
+	s.peer = &peer{n: n, endpoint: *hop, source: s, account: account, count: &n.otherHops}
+	return s
+}
+
+// lock takes the source's lock, and returns what releases it and flushes the connection.
+func (s *source) lock() (release func()) {
+	s.peer.mu.Lock()
+	if l := s.link; l != nil {
+		return l.c.release
+	}
+	return s.peer.mu.Unlock
+}
+
+// run keeps the source connected until its context ends. A link that ends takes its connection with
+// it, so the next attempt has the current login and tries the failover addresses.
+func (s *source) run() {
+	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
+	for {
+		hopsChanged, started := s.n.hops.Load().changed, time.Now()
+		ctx, hangUp := context.WithCancel(s.ctx)
+		s.peer.mu.Lock()
+		s.hangUp, s.linkErr = hangUp, nil
+		s.peer.mu.Unlock()
+		_, err := s.peer.connect(ctx)
+		if hangUp(); s.ctx.Err() != nil {
+			return
+		}
+		s.noteDisconnect(err)
+		if time.Since(started) > stableAfter {
+			retry.Reset()
+		}
+		select {
+		case <-time.After(retry.Next()):
+		case <-hopsChanged:
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+// errReattach ends a link that the node replaces on purpose.
+var errReattach = errors.New("attached again, so that the broker sends a large message anew")
+
+// noteDisconnect records why an attempt ended. An outage gets one warning.
+func (s *source) noteDisconnect(err error) {
+	defer s.lock()()
+	err = cmp.Or(s.linkErr, err)
+	s.report.State = sourceReconnecting
+	if refusalOf(err).mayRefuseLink() {
+		s.report.State = sourceRefused
+	}
+	if err == errReattach || err == errPrimaryBack {
+		return
+	}
+	s.noteError(reasonOf(err))
+	if !s.warned {
+		s.warned = true
+		s.n.log.Warn("a source takes no messages, and keeps trying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
+	}
+}
+
+func (s *source) noteError(text string) {
+	s.report.LastError, s.report.LastErrorAt = text, time.Now()
+}
+
+// attach asks the broker for the link. It gets credit only after the broker's answer. The caller
+// holds the lock.
+func (s *source) attach(c *conn) {
+	in := &inboundLink{c: c, kind: sourceLink, source: s, target: s.config.To, hasTarget: s.config.To != ""}
+	from := &wire.Source{Address: s.peer.endpoint.Name, HasAddress: true}
+	for _, name := range s.config.Capabilities {
+		from.Capabilities = append(from.Capabilities, wire.Symbol(name))
+	}
+	if s.selector != nil {
+		from.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: s.config.Selector}}}
+	}
+	l, err := s.peer.s.Attach(engine.AttachOptions{
+		Name: fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1)), Role: engine.RoleReceiver,
+		Source: from, Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
+	})
+	if err != nil {
+		s.disconnect(err)
+		return
+	}
+	in.l, s.link, s.askedAt = l, in, now()
+	in.joinSession()
+	c.links++
+	s.n.count.by.links[in.class()].Add(1)
+}
+
+// disconnect has the connection closed. The caller holds the lock.
+func (s *source) disconnect(why error) {
+	s.linkErr = cmp.Or(s.linkErr, why)
+	s.hangUp()
+}
+
+// handleAttached takes the broker's answer, which has the filters that it applies (AMQP 1.0 part 3,
+// 3.5.3).
+func (s *source) handleAttached(l *engine.Link) {
+	s.attached, s.warned, s.report.State = true, false, sourceReconnecting
+	s.selects = s.selector != nil && !slices.ContainsFunc(l.Remote().Source.Filter, func(filter wire.KV) bool {
+		_, ok := wire.SelectorValue(filter)
+		return ok
+	})
+	s.n.log.Info("source attached", "source", s.config.Name, "url", s.config.URL)
+	s.link.scheduleCredit()
+}
+
+// handleDetached forgets the link and what it held, which the broker now has back.
+func (s *source) handleDetached(err error) {
+	l := s.link
+	if s.ctx.Err() == nil {
+		s.noteLoss(refusalOf(err), l.credit.inFlight+s.abandoned)
+	}
+	s.report.Received += l.messages
+	s.link, s.attached = nil, false
+	s.dropHeld()
+	if l.c.c.Engine.IsOpen() {
+		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))
+	}
+}
+
+// retire has a source stop. Its connection ends when the copies in flight have settled.
+func (s *source) retire() {
+	defer s.lock()()
+	s.retiredAt = now()
+	s.checkLink(s.retiredAt)
+	s.n.log.Info("source removed", "source", s.config.Name)
+}
+
+// retireGrace is how long a retired source waits for outcomes. The broker delivers a message again
+// if its outcome comes later.
+const retireGrace = 5 * time.Second
+
+// checkLink ends a connection that has no further use, and else has the link's credit revised. The
+// caller holds the lock.
+func (s *source) checkLink(at int64) {
+	switch {
+	case s.retiredAt != 0 && (s.link == nil || s.link.credit.inFlight == len(s.held) || at-s.retiredAt > int64(retireGrace)):
+		s.cancel()
+	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
+		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
+	}
+	if s.link != nil {
+		s.link.scheduleCredit()
+	}
+}
+
+// attachTimeout leaves a broker time to elect a leader for the queue.
+const attachTimeout = 30 * time.Second
+
+// isQuiet reports whether the connection can end without a redelivery. The caller holds no lock.
+func (s *source) isQuiet() bool {
+	defer s.lock()()
+	return s.link == nil || s.link.credit.inFlight+s.abandoned == 0
+}
+
+// passName returns the name under which the loop guard records that a message of the link was routed
+// by an address. For a pulled message that includes its queue: the message may have entered the
+// queue by the same address, and loops only if it comes out of there again. l may be nil.
+func (l *inboundLink) passName(address string) string {
+	if l == nil || l.source == nil {
+		return address
+	}
+	return l.source.peer.endpoint.Text + " " + address
+}
+
+// streamFrom returns the size in bytes beyond which a message of the link is streamed. A source keeps
+// larger messages whole than other links, because it can retry only those.
+func (l *inboundLink) streamFrom() int {
+	if l.source == nil {
+		return streamThreshold
+	}
+	return int(max(min(maxWhole, l.c.n.budget.Limit()/16), streamThreshold))
+}

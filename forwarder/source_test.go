@@ -1,0 +1,464 @@
+package forwarder_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// hasty times copies out at once, so that a short outage is a long one.
+var hasty = forwarder.Options{DeliveryTimeout: 20 * time.Millisecond}
+
+// pull gives the router one source, named in.
+func (r *router) pull(s forwarder.Source) {
+	r.t.Helper()
+	s.Name = "in"
+	if err := r.node.SetSources([]forwarder.Source{s}); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *router) source() forwarder.SourceState { return r.node.Sources()[0] }
+
+// awaitSource waits for a state whose reason or last error has a text.
+func (r *router) awaitSource(state, text string) {
+	r.t.Helper()
+	defer func() {
+		if r.t.Failed() {
+			r.t.Logf("the source: %+v", r.source())
+		}
+	}()
+	r.until(state+" "+text, func() bool {
+		s := r.source()
+		return s.State == state && strings.Contains(s.WaitingFor+s.LastError, text)
+	})
+}
+
+// awaitAccepted waits until the broker has n acceptances, and checks that it got no other outcome.
+func (r *router) awaitAccepted(b *queueBroker, n int) {
+	r.t.Helper()
+	r.until(fmt.Sprint(n, " accepted"), func() bool { return b.state().accepted >= n })
+	if s := b.state(); s.accepted != n || len(s.others) > 0 {
+		r.t.Errorf("got %d accepted and the outcomes %v, want %d accepted", s.accepted, s.others, n)
+	}
+}
+
+func (r *router) addRoute(pattern, address string) {
+	r.t.Helper()
+	if _, err := r.table.Add(pattern, address); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func numberedTexts(to string, n int) (all []*wire.Message) {
+	for i := range n {
+		all = append(all, text(to, fmt.Sprint(i)))
+	}
+	return all
+}
+
+func (a *arrival) text() string { return string(a.message.Data[0]) }
+
+func TestASourceAcceptsOnlyWhatItsReceiverHasAccepted(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("OWN", "x")), start(t, patient, "OWN --> null")
+	h := r.recv("NAME")
+	h.credit(1)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME", Capabilities: []string{"queue"}})
+	a := h.message(0)
+	if s := b.state(); a.message.Properties.To != "OWN" || s.unsettled != 1 || !slices.Equal(s.terminus.Capabilities, []wire.Symbol{"queue"}) {
+		t.Errorf("got to %q, and at the broker %+v", a.message.Properties.To, s)
+	}
+	h.accept(a)
+	r.awaitAccepted(b, 1)
+	if s := r.source(); s.State != "running" || s.Received != 1 || s.Accepted != 1 || s.Held+s.InFlight != 0 {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestASourcesToOutranksTheMessagesAtTheNextRouter(t *testing.T) {
+	t.Parallel()
+	b, next := startQueueBroker(t, text("OWN", "x")), start(t, patient, "OWN --> null")
+	h := next.accepting("NAME")
+	r := start(t, patient, "NAME --> "+next.url)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	h.message(0)
+	r.awaitAccepted(b, 1)
+}
+
+func TestWithoutToEachMessageFindsItsOwnRoute(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("LATE", "1"), text("A", "2"), text("LATE", "3")), start(t, hasty)
+	a := r.accepting("A")
+	r.pull(forwarder.Source{URL: b.url})
+	r.awaitAccepted(b, 1)
+	r.awaitSource("waiting", `"LATE"`)
+	late := r.accepting("LATE")
+	r.awaitAccepted(b, 3)
+	if got := a.message(0).text() + late.message(0).text() + late.message(1).text(); got != "213" {
+		t.Errorf("got %s", got)
+	}
+	b.put(numberedTexts("NOWHERE", 2000)...)
+	r.until("no credit", func() bool { return r.source().Held >= 100 && b.credit() == 0 })
+	if s := b.state(); s.unsettled > 1000 || len(s.others) > 0 {
+		t.Errorf("%d messages are held, and the broker got %v", s.unsettled, s.others)
+	}
+}
+
+func TestASourceTakesNothingWithoutAReceiver(t *testing.T) {
+	t.Parallel()
+	for _, to := range []string{"NAME", "topic:name", "ALIAS"} {
+		b, r := startQueueBroker(t, numberedTexts("", 300)...), start(t, patient, "ALIAS --> topic:name")
+		r.pull(forwarder.Source{URL: b.url, To: to})
+		r.awaitSource("waiting", to)
+		if s := b.state(); s.unsettled+s.accepted+b.credit() != 0 {
+			t.Errorf("%s: got %+v", to, s)
+		}
+		h := r.accepting(strings.Replace(to, "ALIAS", "topic:name", 1))
+		r.awaitAccepted(b, 300)
+		h.close()
+		r.until("the credit is withdrawn", func() bool { return b.credit() == 0 })
+	}
+}
+
+func TestASourcesCreditFollowsTheCapacityDownstream(t *testing.T) {
+	t.Parallel()
+	o := patient
+	o.SoftQueue = 200
+	b, r := startQueueBroker(t, numberedTexts("", 1000)...), start(t, o)
+	r.recv("NAME")
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.until("the queue is full", func() bool { return r.source().InFlight > 150 && b.credit() == 0 })
+	if n := b.state().unsettled; n > 3*o.SoftQueue { // Credit may be under way when more is given.
+		t.Errorf("the source took %d messages", n)
+	}
+}
+
+func TestHeldMessagesKeepTheirOrderWhenTheReceiverReturns(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, numberedTexts("", 1500)...), start(t, patient)
+	first := r.recv("NAME")
+	first.credit(5)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	first.message(4)
+	first.cut()
+	r.until("all are held", func() bool { s := r.source(); return s.State == "waiting" && s.InFlight == 0 })
+	second := r.accepting("NAME")
+	r.awaitAccepted(b, 1500)
+	for i := range 1500 {
+		a := second.message(i)
+		if seen := a.message.Header != nil && a.message.Header.DeliveryCount == 1; a.text() != fmt.Sprint(i) || seen != (i < 5) {
+			t.Fatalf("message %d is %s, with the header %+v", i, a.text(), a.message.Header)
+		}
+	}
+	if n := b.state().returned; n != 0 {
+		t.Errorf("%d redeliveries", n)
+	}
+}
+
+func TestFailedAttemptsNeverReachTheBroker(t *testing.T) {
+	t.Parallel()
+	for name, answer := range map[string]*wire.State{"released": isReleased, "modified": isModified, "no credit": nil} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, r := startQueueBroker(t, text("", "x")), start(t, hasty)
+			bad := r.recv("NAME")
+			if answer != nil {
+				bad.close()
+				bad = r.answering("NAME", answer)
+			}
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			r.until("several attempts", func() bool { return r.source().Retries >= 3 })
+			bad.close()
+			r.accepting("NAME")
+			r.awaitAccepted(b, 1)
+			if s := b.state(); s.attaches != 1 {
+				t.Errorf("got %+v", s)
+			}
+		})
+	}
+}
+
+func TestARetryGoesOnlyToTheHopsThatLackTheMessage(t *testing.T) {
+	t.Parallel()
+	for _, then := range []string{"accepts", "leaves"} {
+		b, r := startQueueBroker(t, text("", "x")), start(t, patient)
+		good, bad := r.accepting("NAME"), r.recv("NAME")
+		bad.credit(10)
+		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+		bad.answer(bad.message(0), isModified)
+		if again := bad.message(1); then == "accepts" {
+			bad.accept(again)
+		} else {
+			bad.close()
+		}
+		r.awaitAccepted(b, 1)
+		if n := good.arrived(); n != 1 {
+			t.Errorf("the other %s: the good receiver got %d copies", then, n)
+		}
+	}
+}
+
+func TestASourceWaitsForAReceiverAtTheNextRouter(t *testing.T) {
+	t.Parallel()
+	b, next := startQueueBroker(t, text("", "x")), start(t, hasty)
+	r := start(t, patient, "NAME --> "+next.url+"/NAME")
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.until("an attempt has failed", func() bool { return r.source().Retries > 0 })
+	next.accepting("NAME")
+	r.awaitAccepted(b, 1)
+}
+
+func TestASourceWaitsForAHopThatIsDown(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("", "x")), start(t, forwarder.Options{DeliveryTimeout: time.Second}, "NAME --> amqp://127.0.0.1:1/x")
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.awaitSource("waiting", "the hop amqp://127.0.0.1:1/x")
+	if _, err := r.table.Replace("NAME", "null"); err != nil {
+		t.Fatal(err)
+	}
+	r.awaitAccepted(b, 1)
+}
+
+func TestARejectionPausesTheSource(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("", "bad")), start(t, patient)
+	h := r.answering("NAME", isRejected)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.awaitSource("paused", "x:no: not me")
+	r.until("the credit is withdrawn", func() bool { return b.credit() == 0 })
+	b.put(text("", "next"))
+
+	r.recv("UNRELATED")
+	b.disconnect()
+	r.until("the next link", func() bool { return b.state().attaches == 2 })
+	r.awaitSource("paused", "x:no: not me")
+	if s := b.state(); s.unsettled+len(s.others) != 0 || h.arrived() != 1 {
+		t.Errorf("the receiver got %d messages, and the broker has %+v", h.arrived(), s)
+	}
+
+	h.close()
+	r.accepting("NAME")
+	r.awaitAccepted(b, 2)
+	r.awaitSource("running", "")
+}
+
+func TestAMessageWithoutAnyAddressPausesTheSource(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("", "x")), start(t, patient)
+	r.pull(forwarder.Source{URL: b.url})
+	r.awaitSource("paused", "has no to")
+	r.accepting("NAME")
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.until("accepted", func() bool { b.change(func() {}); return b.state().accepted == 1 })
+}
+
+func TestAnExpiredMessageDoesNotStopASource(t *testing.T) {
+	t.Parallel()
+	old := text("", "old")
+	old.Properties = &wire.Properties{AbsoluteExpiryTime: 1, HasAbsoluteExpiryTime: true}
+	b, r := startQueueBroker(t, old, text("", "new")), start(t, patient)
+	h := r.accepting("NAME")
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.until("both are settled", func() bool { s := b.state(); return s.accepted == 1 && len(s.others) == 1 })
+	if s := r.source(); h.message(0).text() != "new" || s.Expired != 1 || s.State != "running" {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestASourceThatFeedsItsOwnQueueIsStopped(t *testing.T) {
+	t.Parallel()
+	b := startQueueBroker(t, text("", "x"))
+	r := start(t, patient, "NAME --> "+b.url)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.until("paused", func() bool { b.change(func() {}); return r.source().State == "paused" })
+	r.awaitSource("paused", "fingerpost:loop")
+	r.awaitAccepted(b, 1)
+
+	h := r.accepting("OUT")
+	if _, err := r.table.Replace("NAME", "route:OUT"); err != nil {
+		t.Fatal(err)
+	}
+	h.message(0)
+	r.awaitAccepted(b, 2)
+}
+
+func TestALoopThroughAnotherRouterIsStopped(t *testing.T) {
+	t.Parallel()
+	other := start(t, patient)
+	r := start(t, patient, "NAME --> "+other.url+"/q")
+	r.pull(forwarder.Source{URL: other.url + "/q", To: "NAME"})
+	r.awaitSource("running", "")
+	other.send("q").put(text("", "x"), false)
+	r.awaitSource("paused", "fingerpost:loop")
+}
+
+func TestAMessageMayLeaveAQueueByTheNameThatItEnteredBy(t *testing.T) {
+	t.Parallel()
+	old, moved := startQueueBroker(t), startQueueBroker(t)
+	r := start(t, patient, "JOBS --> "+old.url)
+	s := r.send("JOBS")
+	if got := s.outcome(s.put(text("JOBS", "x"), false)); got != "accepted" {
+		t.Fatal(got)
+	}
+	if _, err := r.table.Replace("JOBS", moved.url); err != nil {
+		t.Fatal(err)
+	}
+	r.pull(forwarder.Source{URL: old.url, To: "JOBS"})
+	r.awaitAccepted(old, 1)
+	if n := len(moved.state().ready); n != 1 {
+		t.Errorf("the new queue has %d messages", n)
+	}
+}
+
+func TestASourceHealsByItself(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("", "x")), start(t, patient, "NAME --> null")
+	b.change(func() { b.missing = true })
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.awaitSource("refused", "amqp:not-found: no such queue")
+	b.change(func() { b.missing = false })
+	r.awaitAccepted(b, 1)
+	b.disconnect()
+	b.put(text("", "y"))
+	r.awaitAccepted(b, 2)
+	r.awaitSource("running", "restart")
+}
+
+func TestASourceUsesTheFailoverOfItsHop(t *testing.T) {
+	t.Parallel()
+	b := startQueueBroker(t, text("", "x"))
+	standby, err := routetable.ParseHop(strings.TrimSuffix(b.url, "/q"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := patient
+	o.Hops.By = map[string]*forwarder.Hop{"amqp://127.0.0.1:1": {Failover: []*routetable.Hop{standby}}}
+	r := start(t, o, "NAME --> null")
+	r.pull(forwarder.Source{URL: "amqp://127.0.0.1:1/q", To: "NAME"})
+	r.awaitAccepted(b, 1)
+}
+
+func TestALinkThatKeepsEndingDoesNotUseUpRedeliveries(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("NOWHERE", "x")), start(t, patient)
+	r.pull(forwarder.Source{URL: b.url})
+	for range 5 {
+		r.until("the message is held", func() bool { r.node.SetHops(forwarder.Hops{}); return b.state().unsettled == 1 && r.source().Held == 1 })
+		b.disconnect()
+	}
+	r.until("the pause", func() bool {
+		r.node.SetHops(forwarder.Hops{})
+		return strings.Contains(r.source().LastError, "5 times in a row")
+	})
+}
+
+func TestAMessageOverTheLimitPausesTheSource(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, body("", 2000)), start(t, forwarder.Options{MaxMessage: 1000}, "NAME --> null")
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.awaitSource("paused", "limits.maxMessage")
+	if n := b.state().returned; n != 1 {
+		t.Errorf("%d redeliveries", n)
+	}
+}
+
+func TestLargeMessagesOfASourceAreRetried(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		memory   int64
+		attaches int
+	}{"a whole one by the source": {0, 1}, "a streamed one by the broker": {16 << 20, 2}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m, o := large("", mib+mib/2), patient
+			o.Memory = c.memory
+			b, r := startQueueBroker(t, m), start(t, o)
+			bad := r.answering("NAME", isRejected)
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			r.awaitSource("paused", "x:no")
+			bad.close()
+			good := r.accepting("NAME")
+			r.awaitAccepted(b, 1)
+			if n := b.state().attaches; n != c.attaches || !bytes.Equal(good.message(0).message.Data[0], m.Data[0]) {
+				t.Errorf("%d attaches, or another body", n)
+			}
+		})
+	}
+}
+
+func TestASourcesSelector(t *testing.T) {
+	t.Parallel()
+	coloured := func(colour string) *wire.Message {
+		m := text("", colour)
+		m.ApplicationProperties = wire.Map{{Key: "colour", Value: colour}}
+		return m
+	}
+	for _, applied := range []bool{true, false} {
+		b, r := startQueueBroker(t, coloured("red"), coloured("blue")), start(t, patient, "NAME --> null")
+		b.change(func() { b.echoesFilters = applied })
+		r.pull(forwarder.Source{URL: b.url, To: "NAME", Selector: "colour = 'red'"})
+		if applied {
+			r.awaitAccepted(b, 2) // The broker's word counts.
+		} else {
+			r.awaitSource("paused", "does not apply the selector")
+			r.awaitAccepted(b, 1)
+		}
+		if v, _ := wire.SelectorValue(b.state().terminus.Filter[0]); v != "colour = 'red'" {
+			t.Errorf("the broker got the selector %v", v)
+		}
+	}
+}
+
+func TestARemovedSourceFinishesWhatIsInFlight(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("", "x")), start(t, patient)
+	h := r.recv("NAME")
+	h.credit(10)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	a := h.message(0)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"}) // An unchanged source keeps its link.
+	if err := r.node.SetSources(nil); err != nil {
+		t.Fatal(err)
+	}
+	b.put(text("", "too late"))
+	h.accept(a)
+	r.until("the connection has ended", func() bool { return len(r.node.Connections()) == 1 && b.state().unsettled == 0 })
+	if s := b.state(); s.accepted != 1 || len(s.ready) != 1 || s.attaches != 1 || h.arrived() != 1 {
+		t.Errorf("the receiver got %d messages, and the broker has %+v", h.arrived(), s)
+	}
+}
+
+func TestBadSourcesAreRefused(t *testing.T) {
+	t.Parallel()
+	const url = "amqp://127.0.0.1:1/q"
+	for _, c := range []struct {
+		source forwarder.Source
+		key    string
+	}{
+		{forwarder.Source{URL: url}, "name"},
+		{forwarder.Source{Name: "a/b", URL: url}, "name"},
+		{forwarder.Source{Name: "a"}, "url"},
+		{forwarder.Source{Name: "a", URL: "u:secret@127.0.0.1:1/q"}, "url"},
+		{forwarder.Source{Name: "a", URL: "http://u:secret@127.0.0.1:1/q"}, "url"},
+		{forwarder.Source{Name: "a", URL: "amqp://u:secret@127.0.0.1:1/q"}, "url"},
+		{forwarder.Source{Name: "a", URL: "amqp://u:secret@127.0.0.1:x/q"}, "url"},
+		{forwarder.Source{Name: "a", URL: "amqp://127.0.0.1:1"}, "url"},
+		{forwarder.Source{Name: "a", URL: url, To: "$management"}, "to"},
+		{forwarder.Source{Name: "a", URL: url, To: "a\nb"}, "to"},
+		{forwarder.Source{Name: "a", URL: url, To: "amqp://u:secret@127.0.0.1:1/q"}, "to"},
+		{forwarder.Source{Name: "a", URL: url, Selector: "a = "}, "selector"},
+		{forwarder.Source{Name: "a", URL: url, Capabilities: []string{"a b"}}, "capabilities"},
+	} {
+		if key, err := c.source.Check(); key != c.key || err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%+v: got %s: %v, want a fault of %s", c.source, key, err, c.key)
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package forwarder
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Source names a queue of a broker from which the node takes messages and routes them. The broker's
+// message is accepted only when its copies are. Options.Hops says how the broker is dialled.
+type Source struct {
+	Name string `json:"-"`
+	URL  string `json:"url"` // amqp://HOST:PORT/ADDRESS or amqps://, without a login
+
+	// To is the name by which the messages are routed. If it is empty, each message's own to decides.
+	To string `json:"to,omitempty"`
+
+	Selector     string   `json:"selector,omitempty"`     // a JMS selector for the broker to apply
+	Capabilities []string `json:"capabilities,omitempty"` // of the link's source, such as queue
+}
+
+// These bound the texts of a source, in bytes. All but To travel in one attach frame.
+const (
+	maxSourceAddress      = 1 << 10
+	maxSourceCapabilities = 255
+)
+
+var (
+	sourceNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	capabilityPattern = regexp.MustCompile(`^[!-+\--~]+$`) // printable ASCII, without blank and comma
+	plainWordPattern  = regexp.MustCompile(`^[A-Za-z0-9_./:,=@+-]+$`)
+)
+
+// Check returns the first fault of the source, and the key of the field that has it, such as "url".
+// The error never shows a password.
+func (s *Source) Check() (key string, err error) {
+	if !sourceNamePattern.MatchString(s.Name) {
+		return "name", fmt.Errorf("%.80q: write up to 64 letters, digits, dots, hyphens and underscores, with a letter or digit first", masked(s.Name))
+	}
+	if _, err := s.hop(); err != nil {
+		return "url", err
+	}
+	if err := checkSourceTo(s.To); err != nil {
+		return "to", err
+	}
+	if _, err := routetable.CompileSelector(s.Selector); err != nil {
+		return "selector", err
+	}
+	for _, name := range s.Capabilities {
+		if !capabilityPattern.MatchString(name) {
+			return "capabilities", fmt.Errorf("%.80q: write a name without blanks, such as queue", name)
+		}
+	}
+	if len(strings.Join(s.Capabilities, ",")) > maxSourceCapabilities {
+		return "capabilities", fmt.Errorf("the list is longer than %d bytes", maxSourceCapabilities)
+	}
+	return "", nil
+}
+
+// hop parses the source's URL.
+func (s *Source) hop() (*routetable.Hop, error) {
+	const form = "write amqp://HOST:PORT/QUEUE, or for RabbitMQ amqp://HOST:PORT//queues/QUEUE"
+	if scheme, _, ok := strings.Cut(strings.ToLower(s.URL), "://"); !ok || scheme != "amqp" && scheme != "amqps" {
+		return nil, fmt.Errorf("%.200q is not an amqp or amqps URL: %s", routetable.MaskUserinfo(s.URL), form)
+	}
+	hop, err := routetable.ParseHop(s.URL)
+	switch {
+	case err != nil:
+		return nil, err
+	case hop.HasUser || hop.HasPass:
+		return nil, errors.New("the URL has a user or a password: they belong in hops: of the configuration")
+	case hop.Name == "":
+		return nil, fmt.Errorf("%s names no queue: %s", hop.Text, form)
+	case !isOneLine(hop.Name) || len(hop.Name) > maxSourceAddress:
+		return nil, fmt.Errorf("the queue's name must be one line of UTF-8, of at most %d bytes", maxSourceAddress)
+	}
+	return hop, nil
+}
+
+func checkSourceTo(to string) error {
+	switch {
+	case !isOneLine(to) || len(to) > maxSourceAddress:
+		return fmt.Errorf("a name must be one line of UTF-8, of at most %d bytes", maxSourceAddress)
+	case strings.HasPrefix(to, "$"):
+		return fmt.Errorf("%q: names that begin with $ are the router's own", to)
+	case strings.Contains(to, "://"):
+		return fmt.Errorf("%q is a URL: give a name, and add a route from that name to the URL", masked(to))
+	}
+	return nil
+}
+
+func isOneLine(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}
+
+func (s *Source) equals(o *Source) bool {
+	return s.Name == o.Name && s.URL == o.URL && s.To == o.To && s.Selector == o.Selector && slices.Equal(s.Capabilities, o.Capabilities)
+}
+
+// sourceObjectPrefix begins the names of the table's objects that hold sources, as JSON.
+const sourceObjectPrefix = "source/"
+
+// objectText returns the source as the table stores it.
+func (s *Source) objectText() string {
+	text, _ := json.Marshal(s) // Strings always encode.
+	return string(text)
+}
+
+// parseSourceObject reads a stored source. An unknown member is an error, since it may restrict what
+// the source takes.
+func parseSourceObject(name, text string) (Source, error) {
+	s := Source{Name: name}
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&s); err != nil {
+		return s, fmt.Errorf("the stored source cannot be read: %w", err)
+	}
+	if key, err := s.Check(); err != nil {
+		return s, fmt.Errorf("%s: %w", key, err)
+	}
+	return s, nil
+}
+
+// command returns the routectl command that adds the source, for the history.
+func (s *Source) command() string {
+	words := []string{"source", "add", s.Name, quoteWord(s.URL)}
+	for _, flag := range [][2]string{{"--to", s.To}, {"--selector", s.Selector}, {"--capabilities", strings.Join(s.Capabilities, ",")}} {
+		if flag[1] != "" {
+			words = append(words, flag[0], quoteWord(flag[1]))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+func quoteWord(text string) string {
+	if plainWordPattern.MatchString(text) {
+		return text
+	}
+	return strconv.Quote(text)
+}

@@ -1,0 +1,210 @@
+package forwarder
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// SourceState describes a source for operators. The counts begin when the source starts.
+type SourceState struct {
+	Source
+	Origin string // "config", or "operator" for one that is stored in the table
+	State  string // connecting, running, waiting, paused, refused, reconnecting or unused
+
+	WaitingFor  string    // what is missing, if State is "waiting"
+	LastError   string    // stays after the source has recovered
+	LastErrorAt time.Time // zero if there was none
+
+	Received uint64 // messages that the broker has sent
+	Accepted uint64 // those that the broker was told to forget, dead letters too
+	Expired  uint64 // those whose time to live ended, and which no dead letter took
+	Retries  uint64 // failed attempts after which a message was held
+	InFlight int    // messages whose copies have no outcome yet
+	Held     int    // messages that wait for a route, a retry or an operator
+}
+
+// These are the states of a source.
+const (
+	sourceConnecting   = "connecting"   // the first attempt is under way
+	sourceRunning      = "running"      // the broker has credit as far as there is capacity
+	sourceWaiting      = "waiting"      // there is no route or no receiver
+	sourcePaused       = "paused"       // see sourcePause
+	sourceRefused      = "refused"      // the broker refuses the login or the link
+	sourceReconnecting = "reconnecting" // the broker is unreachable, or the link has ended
+	sourceUnused       = "unused"       // it is stored, but invalid or overridden
+)
+
+// describe returns the source's state. The caller holds sourceSet.mu.
+func (s *source) describe() SourceState {
+	defer s.lock()()
+	x := s.report
+	x.Source, x.Origin, x.Held = s.config, s.origin, len(s.held)
+	l := s.link
+	if l == nil || !s.attached {
+		return x
+	}
+	x.Received += l.messages
+	x.InFlight = l.credit.inFlight - len(s.held)
+	x.State = sourceRunning
+	if p := s.pause; p != nil {
+		x.State, x.LastError = sourcePaused, p.reason
+	} else if x.WaitingFor = s.waitingFor(); x.WaitingFor != "" {
+		x.State = sourceWaiting
+	}
+	return x
+}
+
+// sourceEntity serves the sources at the management endpoint.
+type sourceEntity struct{ x *sourceSet }
+
+const (
+	addSource    = "ADD-SOURCE"
+	deleteSource = "DELETE-SOURCE"
+	resumeSource = "RESUME-SOURCE"
+)
+
+// maxStoredSources bounds the sources in the table, each of which has a connection.
+const maxStoredSources = 1000
+
+func (sourceEntity) Type() string { return "source" }
+
+func (sourceEntity) Operations() []string { return []string{addSource, deleteSource, resumeSource} }
+
+func (sourceEntity) Attributes() []string {
+	return []string{
+		"url", "to", "selector", "capabilities", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
+		"received", "accepted", "expired", "retries", "inFlight", "held",
+	}
+}
+
+func (e sourceEntity) List() (list []Entity) {
+	for _, s := range e.x.n.Sources() {
+		at := ""
+		if !s.LastErrorAt.IsZero() {
+			at = s.LastErrorAt.UTC().Format(time.RFC3339)
+		}
+		list = append(list, Entity{
+			"name": s.Name, "identity": "source/" + s.Origin + "/" + s.Name, "url": s.URL, "to": s.To, "selector": s.Selector,
+			"capabilities": strings.Join(s.Capabilities, ","), "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
+			"lastError": s.LastError, "lastErrorAt": at, "received": s.Received, "accepted": s.Accepted, "expired": s.Expired,
+			"retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
+		})
+	}
+	return list
+}
+
+// Operate runs an operation. When it returns, a deleted source asks for no more messages.
+func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arguments) (map[string]any, error) {
+	if err := caller.May(admin.RoleOperator, operation); err != nil {
+		return nil, err
+	}
+	s, err := readSource(operation, a)
+	if err != nil {
+		return nil, err
+	}
+	var command admin.SetObject
+	switch operation {
+	case addSource:
+		command, err = e.x.addCommand(s)
+	case deleteSource:
+		command = e.x.deleteCommand(s.Name)
+	default:
+		return e.x.resume(s.Name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	change, err := e.x.n.core.Do(caller, command)
+	if err != nil {
+		return nil, err
+	}
+	e.x.sync()
+	return map[string]any{"revision": e.x.n.table.Revision(), "objects": admin.ObjectMaps(change.Objects), "note": change.Note}, nil
+}
+
+// readSource reads the arguments of an operation. Only ADD-SOURCE takes more than the name.
+func readSource(operation string, a admin.Arguments) (s Source, err error) {
+	texts := map[string]*string{"name": &s.Name, "url": &s.URL, "to": &s.To, "selector": &s.Selector}
+	for name := range a {
+		switch text := texts[name]; {
+		case name != "name" && operation != addSource, name != "capabilities" && text == nil:
+			err = admin.Refuse(admin.StatusBadRequest, "%s: there is no argument %q", operation, name)
+		case text == nil:
+			s.Capabilities, err = a.Texts(name)
+		default:
+			*text, err = a.Text(name)
+		}
+		if err != nil {
+			return s, err
+		}
+	}
+	return s, nil
+}
+
+func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
+	if key, err := s.Check(); err != nil {
+		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "%s: %v", key, err)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.isConfigured(s.Name) {
+		return admin.SetObject{}, admin.Refuse(admin.StatusConflict, "the configuration file has a source %s: choose another name", s.Name)
+	}
+	object, text := sourceObjectPrefix+s.Name, s.objectText()
+	return admin.SetObject{Name: object, Text: text, Words: s.command(), Check: func(table *routetable.Snapshot) error {
+		switch stored := table.Objects()[object]; {
+		case stored != "" && stored != text:
+			return admin.Refuse(admin.StatusConflict, "the source %s exists with other settings: delete it first, or choose another name", s.Name)
+		case stored == "" && countStoredSources(table) >= maxStoredSources:
+			return admin.Refuse(admin.StatusConflict, "there are %d sources already: delete one first", maxStoredSources)
+		}
+		return nil
+	}}, nil
+}
+
+func countStoredSources(table *routetable.Snapshot) (n int) {
+	for name := range table.Objects() {
+		if strings.HasPrefix(name, sourceObjectPrefix) {
+			n++
+		}
+	}
+	return n
+}
+
+func (x *sourceSet) deleteCommand(name string) admin.SetObject {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	object, configured := sourceObjectPrefix+name, x.isConfigured(name)
+	return admin.SetObject{Name: object, Words: "source delete " + quoteWord(name), Check: func(table *routetable.Snapshot) error {
+		switch {
+		case table.Objects()[object] != "":
+			return nil
+		case configured:
+			return admin.Refuse(admin.StatusConflict, "the source %s comes from the configuration file: remove it from sources: there, and send the router SIGHUP", name)
+		}
+		return errNoSource(name)
+	}}
+}
+
+func errNoSource(name string) error {
+	return admin.Refuse(admin.StatusNotFound, "there is no source %.80q: routectl source list shows them", name)
+}
+
+// resume ends the pause of a source, if it has one.
+func (x *sourceSet) resume(name string) (map[string]any, error) {
+	x.sync()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	s := x.active[name]
+	switch {
+	case s != nil:
+		return map[string]any{"resumed": s.resumeByOperator()}, nil
+	case slices.ContainsFunc(x.unused, func(u SourceState) bool { return u.Name == name }):
+		return nil, admin.Refuse(admin.StatusConflict, "the source %s is invalid: routectl source list says why", name)
+	}
+	return nil, errNoSource(name)
+}

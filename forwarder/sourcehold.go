@@ -1,0 +1,326 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A broker discards a message that is rejected, and one that is released too often. So a pulled
+// message that cannot be delivered gets no outcome. The source holds it, unsettled, and routes it again
+// until it is accepted.
+
+// heldMessages are the messages that a source holds. The source's lock guards them.
+type heldMessages struct {
+	held      []heldMessage // in the order of their arrival
+	abandoned int           // streamed messages that failed; only the broker can send these again
+
+	// A new message must not overtake held ones that are about to go.
+	resuming   bool   // held messages are on their way to their outlets
+	recheckDue bool   // a held message is due now
+	generation uint64 // of the table at the latest recheck
+}
+
+type heldMessage struct {
+	d   *delivery // has no copies
+	why holdReason
+	due int64 // when it is routed again, in Unix nanoseconds
+}
+
+type holdReason uint8
+
+const (
+	heldForRoute holdReason = iota // it is also due when the table changes
+	heldForRetry
+	heldRefused // it is due when the source's pause ends
+)
+
+// pullHistory is what earlier attempts have made of a pulled message.
+type pullHistory struct {
+	failures int
+	served   []string // the hops that have accepted it, and get no second copy
+	complete bool     // those are all the hops that it has now
+}
+
+// maxHeld is the number of held messages at which a source takes no more. Below it, a message that
+// cannot be delivered does not stop those that can.
+const maxHeld = 100
+
+// lastRetryDelay bounds the delay before a failed message is routed again.
+const lastRetryDelay = 5 * time.Second
+
+// limitCredit returns the credit that the broker should have, given what it has and what the link's
+// window allows. The caller holds the lock.
+func (s *source) limitCredit(have, want int) int {
+	switch {
+	case !s.attached, s.retiredAt != 0, s.pause != nil, s.missingForTarget() != "":
+		return 0
+	case s.resuming:
+		return have
+	case len(s.held) > 0:
+		return min(max(have, want), max(maxHeld-len(s.held), 0))
+	}
+	return max(have, want)
+}
+
+// missingForTarget says why no message of a source with a to could be delivered now, or returns "".
+// The caller holds the lock.
+func (s *source) missingForTarget() string {
+	l := s.link
+	if !l.hasTarget {
+		return ""
+	}
+	switch p := s.n.findPlan(l, &s.blank); {
+	case p.tested, p.declined != 0: // It depends on the message.
+	case !p.hasReceiver():
+		return "a route or a receiver for " + strconv.Quote(l.target)
+	case p.refuses:
+		return "a usable route: " + p.problem.text
+	default:
+		if t := p.missingTarget(p.roots); t != nil {
+			return "the hop " + t.hop.Text
+		}
+	}
+	return ""
+}
+
+// waitingFor says why the source takes no messages although it is not paused, or holds some that
+// have no route. The caller holds the lock.
+func (s *source) waitingFor() string {
+	if missing := s.missingForTarget(); missing != "" {
+		return missing
+	}
+	if i := slices.IndexFunc(s.held, func(h heldMessage) bool { return h.why == heldForRoute }); i >= 0 {
+		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(s.held[i].d))
+	}
+	if len(s.held) >= maxHeld {
+		return "receivers that accept the held messages"
+	}
+	return ""
+}
+
+// hasReceiver reports whether the plan leads to more than taps and topics without a subscriber.
+func (p *plan) hasReceiver() bool { return p.found && !p.tapsOnly && !p.quiet }
+
+// missingTarget returns a target that is down and that the groups cannot do without, or nil.
+func (p *plan) missingTarget(groups []int32) *planTarget {
+	for _, gi := range groups {
+		g := &p.groups[gi]
+		var missing *planTarget
+		for i := range g.targets {
+			switch t := &g.targets[i]; {
+			case t.optional, t.onlyTaps && g.rule.All():
+				missing = nil
+			case t.outlet == nil && !t.onlyTaps:
+				missing = p.missingTarget(t.inner)
+			case t.present():
+				missing = nil
+			default:
+				missing = t
+			}
+			if g.rule.All() == (missing != nil) { // A group needs all of its targets, or any one.
+				break
+			}
+		}
+		if missing != nil {
+			return missing
+		}
+	}
+	return nil
+}
+
+// forward continues conn.forward for a message that has just arrived. The caller holds the lock.
+func (s *source) forward(d *delivery) {
+	if d.stream == nil && (s.resuming || len(s.held) > 0 && (s.recheckDue || s.generation != s.n.table.Snapshot().Generation())) {
+		s.hold(heldMessage{d: d, why: heldForRetry})
+		return
+	}
+	s.route(d, &d.conn.reader.batch)
+}
+
+// route looks a screened message up, and reports whether it added copies to b. The caller holds the
+// lock.
+func (s *source) route(d *delivery, b *batch) bool {
+	l, c := d.link, d.conn
+	if s.retiredAt != 0 {
+		s.hold(heldMessage{d: d, why: heldRefused})
+		return false
+	}
+	if s.selects && !s.selector.Match(c.inquire(s.n.table.Snapshot(), &d.Message).property) {
+		s.pauseFor(nil, "the broker does not apply the selector, and has sent a message that does not match: use a source without a selector")
+		s.hold(heldMessage{d: d, why: heldRefused})
+		return false
+	}
+	if l.hasTarget {
+		l.routeBy(d, l.target)
+	} else if to, _ := d.ownAddress(); len(to) == 0 {
+		s.n.count.unrouted.Add(1)
+		d.reject(failNoRoute, wire.CondNotFound, "the message has no to, and neither has the source")
+		return false
+	}
+	switch p := s.n.findPlan(l, &d.Message); {
+	case !c.mayUse(l, d, p):
+		d.rejectUnauthorized()
+	case p.declined != 0 && d.declinedOutcome(p).Kind != wire.Released:
+		return c.decline(l, d, p, b)
+	case p.hasReceiver():
+		return c.dispatch(l, d, p, b)
+	default:
+		if b == &c.reader.batch { // It counts once, when it arrives.
+			s.n.count.unrouted.Add(1)
+			s.n.countNotFound(l, d, p)
+		}
+		s.hold(heldMessage{d: d, why: heldForRoute, due: c.clock() + int64(lastBackOff)})
+	}
+	return false
+}
+
+// hold adds a message to those that are held. The caller holds the lock.
+func (s *source) hold(h heldMessage) {
+	if h.d.stream != nil {
+		h.d.settle(Outcome{Kind: wire.Released}) // handleOutcome keeps this from the broker.
+		return
+	}
+	h.d.retainPayload()
+	i, _ := slices.BinarySearchFunc(s.held, h.d.seq, func(x heldMessage, seq uint64) int { return cmp.Compare(x.d.seq, seq) })
+	s.held = slices.Insert(s.held, i, h)
+	if h.why == heldForRetry && h.due == 0 {
+		s.recheckDue = true
+		s.n.scheduleRecheck()
+	}
+	h.d.link.scheduleCredit()
+}
+
+// dropHeld ends the held messages of a link that is gone. The caller holds the lock.
+func (s *source) dropHeld() {
+	for _, h := range s.held {
+		h.d.in = nil
+		h.d.fail(failSenderGone, Outcome{Kind: wire.Released})
+	}
+	s.held, s.abandoned = nil, 0
+}
+
+// handleOutcome decides whether the broker gets the outcome of a message. If it does not, d.in is nil
+// afterwards. The caller holds the lock.
+func (s *source) handleOutcome(d *delivery, o Outcome) {
+	if o.Kind == wire.Accepted {
+		s.report.Accepted++
+		s.losses = 0
+		return
+	}
+	if o.Kind == wire.Rejected && (d.isExpired(now()) || errorOf(o).Condition == condExpired) {
+		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
+		return
+	}
+	s.report.Retries++
+	if d.stream != nil {
+		d.in.Context, d.in = nil, nil
+		s.abandoned++
+		s.pauseForStream(d, o)
+		return
+	}
+	h := heldMessage{d: d.handOver(o), why: heldForRetry}
+	if isFinal(o) {
+		h.why = heldRefused
+		s.pauseFor(d, describeRejection(o))
+	} else if failures := h.d.extra.pulled.failures; failures > 1 {
+		h.due = now() + int64(min(firstBackOff<<min(failures-2, 10), lastRetryDelay))
+	}
+	s.hold(h)
+}
+
+// isFinal reports whether a failure will be the same until somebody changes something. It will not if
+// the next router has no route, since a receiver may attach there.
+func isFinal(o Outcome) bool { return o.Kind == wire.Rejected && !saysNoRoute(errorOf(o)) }
+
+// errorOf returns the error of an outcome, which may be empty.
+func errorOf(o Outcome) *wire.Error {
+	if o.State == nil || o.State.Error == nil {
+		return &wire.Error{}
+	}
+	return o.State.Error
+}
+
+// handOver moves a message that has failed to a new delivery, since optional copies may still use
+// this one. The caller holds the lock.
+func (d *delivery) handOver(o Outcome) *delivery {
+	next := newDelivery(d.conn, d.link, d.in)
+	d.in.Context, d.in = next, nil
+	next.buf = next.buf[:0]
+	rest := d.Payload
+	if o.Kind == wire.Modified && d.Format == 0 { // A receiver may have seen it.
+		next.buf = d.appendHeader(next.buf, &Copy{acquired: true, extra: &copyExtras{attempts: 1}}, d.receivedAt)
+		rest = rest[d.scan.Header.End:]
+	}
+	next.buf = append(next.buf, rest...)
+	next.Payload, next.owned, next.Format, next.scan = next.buf, true, d.Format, wire.Sections{}
+	next.seq, next.receivedAt = d.seq, d.receivedAt
+	next.link.credit.inFlight++
+	next.charge(deliveryBytes + next.bufferBytes())
+
+	history := cmp.Or(d.extras().pulled, &pullHistory{})
+	history.failures++
+	for i := range d.copies {
+		if c := &d.copies[i]; c.ended && c.outcome.Kind == wire.Accepted {
+			history.served = append(history.served, c.Hop().Text)
+		}
+	}
+	next.ensureExtras().pulled = history
+	return next
+}
+
+// dropServedCopies removes the new copies for hops that accepted an earlier attempt. In a group that
+// picks one hop, any of them counts. The caller holds the lock.
+func (d *delivery) dropServedCopies() {
+	history, before := d.extra.pulled, len(d.copies)
+	isServed := func(t planTarget) bool { return t.outlet != nil && slices.Contains(history.served, t.hop.Text) }
+	for i := before - 1; i >= 0; i-- {
+		c := &d.copies[i]
+		if g := &d.plan.groups[c.group]; isServed(*c.plannedTarget()) || !g.rule.All() && slices.ContainsFunc(g.targets, isServed) {
+			c.outcome = Outcome{Kind: wire.Accepted}
+			d.conn.countEnded(c)
+			d.copies = slices.Delete(d.copies, i, i+1)
+		}
+	}
+	history.complete = before > 0 && len(d.copies) == 0
+}
+
+// recheck routes the held messages that are due, and revises the link's credit. The clock calls it
+// without a lock.
+func (s *source) recheck(at int64) {
+	var b batch
+	for {
+		release := s.lock()
+		s.checkPause(at)
+		sent := s.routeHeld(&b, at)
+		s.resuming = sent
+		s.checkLink(at)
+		release()
+		if !sent {
+			return
+		}
+		b.deliver(s.n, false)
+	}
+}
+
+// routeHeld adds the copies of the held messages that are due to b, and reports whether there were
+// any. The caller holds the lock.
+func (s *source) routeHeld(b *batch, at int64) (sent bool) {
+	if len(s.held) == 0 || s.retiredAt != 0 || s.n.draining.Load() {
+		return false
+	}
+	generation := s.n.table.Snapshot().Generation()
+	all, tableChanged := s.held, generation != s.generation
+	s.held, s.generation, s.recheckDue = nil, generation, false
+	for _, h := range all {
+		if h.why != heldRefused && (h.due <= at || h.why == heldForRoute && tableChanged) {
+			sent = h.d.conn.scanHead(h.d) && h.d.link.screen(h.d) && s.route(h.d, b) || sent
+		} else {
+			s.hold(h)
+		}
+	}
+	return sent
+}

@@ -1,0 +1,165 @@
+package forwarder
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// sourcePause is why a source asks for no more messages, and what makes it try again. A pause outlives
+// the link: asking a broker for the same message after each reconnect would use up its redeliveries.
+type sourcePause struct {
+	reason string
+
+	manual   bool    // only an operator ends it
+	retryAt  int64   // when it ends by itself, in Unix nanoseconds, or 0
+	revision uint64  // it ends when the table has another revision,
+	plans    []*plan // or when one of the plans that refused a message is no longer valid
+
+	// ending is set while the refused messages are tried again. The pause is over when all of trial
+	// have ended without starting a new one.
+	ending bool
+	trial  []copyRef
+}
+
+// pauseFor pauses the source because of a message, which may be nil. The caller holds the lock.
+func (s *source) pauseFor(d *delivery, reason string) *sourcePause {
+	p := s.pause
+	if p == nil || p.reason != reason && p.ending {
+		s.n.log.Warn("a source is paused", "source", s.config.Name, "reason", reason)
+	}
+	if p == nil || p.ending {
+		p = &sourcePause{reason: reason, revision: s.n.table.Revision()}
+		s.pause = p
+		s.noteError(reason)
+	}
+	if d != nil && d.plan != nil && !slices.Contains(p.plans, d.plan) {
+		p.plans = append(p.plans, d.plan)
+	}
+	return p
+}
+
+// describeRejection says on one line why a message was refused, and what to do.
+func describeRejection(o Outcome) string {
+	e := errorOf(o)
+	text := fmt.Sprintf("%.300s", strings.Join(strings.Fields(string(e.Condition)+": "+e.Description), " "))
+	text = strings.Trim(text, ": ")
+	if e.Condition == condLoop {
+		return "a message is in a loop (" + text + "), and no dead letter takes it: change the routes, or set a dead letter"
+	}
+	if text != "" {
+		text = " (" + text + ")"
+	}
+	return "a message was rejected" + text + ", and no dead letter takes it: set a dead letter, or fix the cause and run routectl source resume"
+}
+
+// pauseForStream pauses the source because a streamed message has failed. The caller holds the lock.
+func (s *source) pauseForStream(d *delivery, o Outcome) {
+	if isFinal(o) {
+		s.pauseFor(d, describeRejection(o))
+		return
+	}
+	s.pauseFor(nil, "a message that is too large to hold could not be delivered: the source will ask the broker for it again").retryAt = now() + int64(redeliveryDelay(s.losses))
+}
+
+// freeLosses is how often in a row a link may end with unsettled messages before the source slows down.
+const freeLosses = 4
+
+// redeliveryDelay returns how long to wait before causing one more redelivery. It doubles, so that the
+// 20 redeliveries of a RabbitMQ quorum queue last for hours.
+func redeliveryDelay(earlier int) time.Duration {
+	return min(5*time.Second<<min(earlier, 10), time.Hour)
+}
+
+// noteLoss pauses the source if a new link would probably end as this one did, with some messages
+// unsettled. The caller holds the lock.
+func (s *source) noteLoss(why refusal, unsettled int) {
+	if strings.Contains(why.reason, string(wire.CondMessageSizeExceeded)) {
+		s.pause = nil
+		s.pauseFor(nil, "a message is too large ("+why.reason+"): raise limits.maxMessage, or remove the message and run routectl source resume").manual = true
+		return
+	}
+	if unsettled == 0 {
+		return
+	}
+	if s.losses++; s.losses > freeLosses && s.pause == nil {
+		delay := redeliveryDelay(s.losses - freeLosses - 1)
+		reason := fmt.Sprintf("the link has ended %d times in a row with no message accepted, and the broker counts each redelivery: the source waits for %v", s.losses, delay)
+		s.pauseFor(nil, reason).retryAt = now() + int64(delay)
+	}
+}
+
+// checkPause ends the pause if its cause may be gone. The caller holds the lock.
+func (s *source) checkPause(at int64) {
+	p, table := s.pause, s.n.table.Snapshot()
+	switch {
+	case p == nil:
+	case p.ending:
+		p.trial = slices.DeleteFunc(p.trial, func(r copyRef) bool { return r.d.serial.Load() != r.serial || r.d.answered || s.isHeld(r.d) })
+		if len(p.trial)+s.abandoned == 0 {
+			s.pause = nil
+			s.n.log.Info("source resumed", "source", s.config.Name)
+		}
+	case p.manual:
+	case table.Revision() != p.revision:
+		s.endPause(true)
+	case p.retryAt != 0 && at >= p.retryAt, slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.isValid(s.n, table) }):
+		s.endPause(false)
+	}
+}
+
+// isHeld reports whether a message is held for a route.
+func (s *source) isHeld(d *delivery) bool {
+	return slices.ContainsFunc(s.held, func(h heldMessage) bool { return h.d == d && h.why == heldForRoute })
+}
+
+// resumeByOperator ends the pause, and reports whether there was one. The caller holds no lock.
+func (s *source) resumeByOperator() bool {
+	defer s.lock()()
+	if s.pause == nil {
+		return false
+	}
+	if !s.pause.ending {
+		s.endPause(true)
+	}
+	return true
+}
+
+// endPause has the refused messages tried again. If mended is set, an operator may have ended a loop,
+// and the messages forget where they have been. The caller holds the lock.
+func (s *source) endPause(mended bool) {
+	p := s.pause
+	p.ending, p.plans = true, nil
+	s.n.scheduleRecheck()
+	if s.abandoned > 0 {
+		s.disconnect(errReattach)
+		return
+	}
+	for i := range s.held {
+		h := &s.held[i]
+		if h.why != heldRefused {
+			continue
+		}
+		h.why, s.recheckDue = heldForRetry, true
+		p.trial = append(p.trial, copyRef{d: h.d, serial: h.d.serial.Load()})
+		if mended {
+			h.d.forgetPasses()
+		}
+	}
+}
+
+// forgetPasses removes the annotations of routers from a held message. The caller holds the lock.
+func (d *delivery) forgetPasses() {
+	if d.Format != 0 || wire.ScanHead(d.Payload, &d.scan) != nil {
+		return
+	}
+	if d.findRouterAnnotations(); d.annotated {
+		head := d.appendPlain(slices.Clone(d.scan.Header.Of(d.Payload)))
+		d.buf = append(head, d.Payload[d.scan.Bare:]...)
+		d.Payload, d.annotated, d.scan = d.buf, false, wire.Sections{}
+		d.ensureExtras().returned = false
+	}
+}

@@ -1,0 +1,164 @@
+package forwarder
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// sourceSet keeps the running sources equal to those of the configuration and of the table's objects.
+// It follows the table and not the commands, because a rollback or a restart changes sources too.
+type sourceSet struct {
+	n *Node
+
+	stale   atomic.Bool               // the table's objects have changed since the last sync
+	running atomic.Pointer[[]*source] // all that have a goroutine, retired ones too; written under mu
+
+	mu         sync.Mutex // guards what follows; a source's lock may be taken under it
+	started    bool       // SetSources was called
+	configured []Source
+	active     map[string]*source // by name
+	unused     []SourceState      // stored sources that do not run
+}
+
+// originConfig is the origin of the sources that SetSources names.
+const originConfig = "config"
+
+// SetSources replaces the sources of the node's configuration. One that is unchanged keeps its
+// connection. A node from New runs no source before the first call, not even those stored in its
+// table. If a source is invalid, nothing changes.
+func (n *Node) SetSources(sources []Source) error {
+	for i := range sources {
+		s := &sources[i]
+		if key, err := s.Check(); err != nil {
+			return fmt.Errorf("source %d: %s: %w", i+1, key, err)
+		}
+		if slices.ContainsFunc(sources[:i], func(o Source) bool { return o.Name == s.Name }) {
+			return fmt.Errorf("source %d: name: another source is named %s", i+1, s.Name)
+		}
+	}
+	x := &n.sources
+	x.mu.Lock()
+	x.started, x.configured = true, slices.Clone(sources)
+	x.mu.Unlock()
+	x.sync()
+	return nil
+}
+
+// noteChange is called for each change of the table, and takes no lock.
+func (x *sourceSet) noteChange(c *routetable.Change) {
+	if len(c.Objects) > 0 {
+		x.stale.Store(true)
+	}
+}
+
+// sync starts the sources that are new or changed, and retires those that are gone or changed.
+func (x *sourceSet) sync() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.stale.Store(false); !x.started {
+		return
+	}
+	previous := x.active
+	x.active = map[string]*source{}
+	for _, w := range x.wanted() {
+		s := previous[w.Name]
+		if s != nil && s.config.equals(&w.Source) {
+			delete(previous, w.Name)
+		} else {
+			s = x.start(w.Source)
+		}
+		s.origin, x.active[w.Name] = w.Origin, s
+	}
+	for _, s := range previous {
+		s.retire()
+	}
+}
+
+// wanted returns the sources that should run, and fills unused. The caller holds x.mu.
+func (x *sourceSet) wanted() (all []SourceState) {
+	for _, s := range x.configured {
+		all = append(all, SourceState{Source: s, Origin: originConfig})
+	}
+	x.unused = nil
+	for object, text := range x.n.table.Snapshot().Objects() {
+		name, ok := strings.CutPrefix(object, sourceObjectPrefix)
+		if !ok {
+			continue
+		}
+		s, err := parseSourceObject(name, text)
+		if err == nil && x.isConfigured(name) {
+			err = fmt.Errorf("the configuration has a source of this name, which runs in its place: routectl source delete %s removes this one", name)
+		}
+		w := SourceState{Source: s, Origin: routetable.OriginOperator}
+		if err != nil {
+			w.URL, w.State, w.LastError = masked(w.URL), sourceUnused, err.Error()
+			x.unused = append(x.unused, w)
+			continue
+		}
+		all = append(all, w)
+	}
+	return all
+}
+
+// isConfigured reports whether the configuration has a source of a name. The caller holds x.mu.
+func (x *sourceSet) isConfigured(name string) bool {
+	return slices.ContainsFunc(x.configured, func(s Source) bool { return s.Name == name })
+}
+
+// start makes a source and starts its goroutine, unless the node is stopping. The caller holds x.mu.
+func (x *sourceSet) start(config Source) *source {
+	s := newSource(x.n, config)
+	if !x.n.start() {
+		return s
+	}
+	x.running.Store(new(append(slices.Clone(x.all()), s)))
+	go func() {
+		defer x.n.running.Done()
+		s.run()
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.running.Store(new(slices.DeleteFunc(slices.Clone(x.all()), func(o *source) bool { return o == s })))
+	}()
+	return s
+}
+
+func (x *sourceSet) all() []*source {
+	if all := x.running.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// recheck rechecks all sources, and returns their number. The clock calls it at each tick and after a
+// change of the table.
+func (x *sourceSet) recheck(at int64) int {
+	if x.stale.Load() {
+		x.sync()
+	}
+	all := x.all()
+	for _, s := range all {
+		s.recheck(at)
+	}
+	return len(all)
+}
+
+// Sources returns the node's sources, sorted by name.
+func (n *Node) Sources() []SourceState {
+	x := &n.sources
+	x.sync()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var all []SourceState
+	for s := range maps.Values(x.active) {
+		all = append(all, s.describe())
+	}
+	all = append(all, x.unused...)
+	slices.SortStableFunc(all, func(a, b SourceState) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}

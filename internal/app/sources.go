@@ -1,0 +1,61 @@
+package app
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+// Source is a queue of a broker that the router pulls from.
+type Source struct {
+	// Name is the source's name in `routectl source list` and in the log. Default: required.
+	Name string `yaml:"name"`
+	// URL is the broker and the queue, such as `amqp://broker//queues/in`. The login comes from
+	// `hops`. Default: required.
+	URL string `yaml:"url"`
+	// To is the name by which the messages are routed. Default: each message's own `to`.
+	To string `yaml:"to"`
+	// Selector is a JMS selector that the broker is asked to apply.
+	Selector string `yaml:"selector"`
+	// Capabilities are the capabilities of the link's source, such as `[queue]` for ActiveMQ
+	// Artemis.
+	Capabilities nameList `yaml:"capabilities"`
+}
+
+// nameList is a list of names. It may also be written as the route column is: one text with commas.
+type nameList []string
+
+// UnmarshalYAML reads either form.
+func (l *nameList) UnmarshalYAML(n *yaml.Node) error {
+	if n.Kind != yaml.ScalarNode {
+		return n.Decode((*[]string)(l))
+	}
+	*l = strings.FieldsFunc(n.Value, func(r rune) bool { return r == ',' || r == ' ' })
+	return nil
+}
+
+func (c *Config) sources() (all []forwarder.Source) {
+	for _, s := range c.Sources {
+		all = append(all, forwarder.Source{Name: s.Name, URL: s.URL, To: s.To, Selector: s.Selector, Capabilities: s.Capabilities})
+	}
+	return all
+}
+
+func (c *Config) checkSources() error {
+	var all faults
+	sources := c.sources()
+	for i, s := range sources {
+		key, err := s.Check()
+		if err == nil && slices.ContainsFunc(sources[:i], func(o forwarder.Source) bool { return o.Name == s.Name }) {
+			key, err = "name", fmt.Errorf("another source is named %s: give each its own name", s.Name)
+		}
+		if err != nil {
+			all.add(c.at(fmt.Sprintf("sources[%d].%s", i, key), err))
+		}
+	}
+	return all.err()
+}

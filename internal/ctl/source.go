@@ -1,0 +1,113 @@
+package ctl
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+func sourceCommand(r *run) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "source",
+		Short: "pull messages from the queues of brokers",
+		Args:  arguments(cobra.NoArgs),
+		RunE: func(*cobra.Command, []string) error {
+			return usage("source: give add, list, delete or resume")
+		},
+	}
+	c.AddCommand(sourceAddCommand(r), sourceListCommand(r), sourceDeleteCommand(r), sourceResumeCommand(r))
+	return c
+}
+
+func sourceAddCommand(r *run) *cobra.Command {
+	var to, selector string
+	var capabilities []string
+	c := &cobra.Command{
+		Use:   "add NAME URL",
+		Short: "start pulling from a queue",
+		Args:  arguments(cobra.ExactArgs(2)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			if to == "" && c.Flags().Changed("to") {
+				return usage("source add: --to is empty: give a name, or leave the flag out to route by each message's to")
+			}
+			names := []any{}
+			for _, name := range capabilities {
+				names = append(names, strings.TrimSpace(name))
+			}
+			return r.editSource(c.Context(), "ADD-SOURCE", map[string]any{
+				"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names,
+			})
+		},
+	}
+	c.Flags().StringVar(&to, "to", "", "route the messages by this `NAME` (default: by each message's to)")
+	c.Flags().StringVar(&selector, "selector", "", "ask the broker only for messages that match this JMS `SELECTOR`")
+	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as queue")
+	return c
+}
+
+func sourceListCommand(r *run) *cobra.Command {
+	return r.viewCommand(&view{
+		verb: "list", kind: "source", short: "list the sources, with state, counts and last error",
+		columns: []viewColumn{
+			{"NAME", "name", false}, {"STATE", "state", false}, {"URL", "url", false}, {"TO", "to", false},
+			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"ORIGIN", "origin", true},
+			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
+			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"EXPIRED", "expired", true},
+			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},
+		},
+	})
+}
+
+func sourceDeleteCommand(r *run) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete NAME",
+		Short: "stop pulling, and forget the source",
+		Args:  arguments(cobra.ExactArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			return r.editSource(c.Context(), "DELETE-SOURCE", map[string]any{"name": argv[0]})
+		},
+	}
+}
+
+func sourceResumeCommand(r *run) *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume NAME",
+		Short: "have a paused source try again",
+		Args:  arguments(cobra.ExactArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			done, err := r.askSources(c.Context(), "RESUME-SOURCE", map[string]any{"name": argv[0]})
+			if err != nil {
+				return err
+			}
+			resumed, result := done["resumed"] == true, " is not paused"
+			if resumed {
+				result = " tries again"
+			}
+			return r.print(map[string]any{"name": argv[0], "resumed": resumed}, func(p *printer) { p.line("source " + cell(argv[0]) + result) })
+		},
+	}
+}
+
+func (r *run) editSource(ctx context.Context, operation string, body map[string]any) error {
+	done, err := r.askSources(ctx, operation, body)
+	if err != nil {
+		return err
+	}
+	out := objectResult{
+		Revision: uint64(wholeOr(done["revision"], 0)), Objects: readObjectDifferences(done["objects"]), Note: stringOf(done, "note"), Warnings: []string{},
+	}
+	return r.print(out, out.draw)
+}
+
+// askSources runs an operation on the router's sources, and returns the body of the answer.
+func (r *run) askSources(ctx context.Context, operation string, body map[string]any) (map[string]any, error) {
+	m, err := r.caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer m.close()
+	a, err := (&remote{caller: m}).do(ctx, call{operation: operation, kind: "source", name: "main", body: body})
+	done, _ := a.body.(map[string]any)
+	return done, err
+}
