@@ -35,6 +35,7 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Cursor: func(first *routetable.Route) *pick.Cursor { return n.CounterOf(first).Cursor() },
 		DryRun: true,
 	}
+	n.explainDrains(x)
 	ends := r.Resolve(nil, groups)
 	if slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.Depth > 0 }) {
 		for _, c := range ends {
@@ -95,7 +96,7 @@ func (p *peer) describe(hop *routetable.Hop) pick.Hop {
 			h.Status = pick.Down
 		}
 	}
-	if p.down.Load() {
+	if p.down.Load() || p.n.isDrained(hop.Text) {
 		h.Status = pick.Down
 	}
 	return h

@@ -40,6 +40,7 @@ type Copy struct {
 type copyExtras struct {
 	reader      *streamReader // the copy's position in a stream
 	due         int64         // when a released copy is sent again, in Unix nanoseconds; 0 is now
+	heldBy      uint64        // the drain during which it was last queued: see outboundLink.drain
 	releases    uint32        // how often it was sent again after a release
 	attempts    uint32        // how often it was in flight on a link that broke
 	tried       pick.Tried    // the targets of its group that were tried before

@@ -99,6 +99,8 @@ func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 // name that it chose for management replies.
 func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	switch {
+	case !r.isPattern && c.n.isDynamicTarget(r.address):
+		return nil
 	case isSource && strings.HasPrefix(r.address, "$"), !r.private && strings.HasPrefix(r.address, replyPrefix):
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own"}
 	case c.isGranted(r):

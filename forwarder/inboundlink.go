@@ -14,6 +14,7 @@ type inboundLink struct {
 	l         *engine.Link // nil for an inlet, and after the detach
 	kind      linkKind
 	hasTarget bool // false for an anonymous link, where each message has its own address
+	isDynamic bool // the node generated the target
 	target    string
 	gone      atomic.Bool // set by the detach
 
@@ -63,11 +64,12 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a sender needs a target; for the anonymous terminus, one without an address"})
 		return
 	}
+	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
 	if t.Dynamic {
-		l.Refuse(&engine.LinkError{Condition: wire.CondNotImplemented, Text: "dynamic targets are not offered; a receiver can have a dynamic source"})
-		return
+		answer.Address, answer.HasAddress = c.n.newReplyAddress(), true
+		answer.Dynamic, answer.DynamicNodeProperties = true, deleteOnClose()
 	}
-	in := &inboundLink{c: c, l: l, kind: c.kindOfSender(t.Address), target: t.Address, hasTarget: t.HasAddress && t.Address != ""}
+	in := &inboundLink{c: c, l: l, kind: c.kindOfSender(answer.Address), target: answer.Address, hasTarget: answer.HasAddress && answer.Address != ""}
 	if err := c.mayName(in); err != nil {
 		l.Refuse(err)
 		return
@@ -76,7 +78,9 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 	l.Context = in
 	in.joinSession()
 	in.credit.limited = in.hasTarget && in.kind != managementLink && !in.targetHasRoute()
-	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
+	if t.Dynamic {
+		c.n.addDynamicTarget(in)
+	}
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
 	c.n.count.by.links[in.class()].Add(1)
 	if in.credit.limited {
@@ -156,6 +160,7 @@ func (l *inboundLink) take(d *delivery) {
 // told that they were taken.
 func (l *inboundLink) close() {
 	l.dropPlans()
+	l.c.n.removeDynamicTarget(l)
 	l.l = nil
 	l.gone.Store(true)
 	l.leaveShard()

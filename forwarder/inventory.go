@@ -48,6 +48,7 @@ type Link struct {
 
 // HopState describes a dialled hop for operators. State is "connected", "refused" (connected, but a
 // link is refused), "away" (reconnecting), "failed" (unreachable, and no longer needed) or "idle".
+// A hop that is drained is "draining" while it has copies in flight, and then "drained".
 type HopState struct {
 	Hop       string
 	State     string
@@ -194,6 +195,7 @@ func (n *Node) Hops() []HopState {
 	for _, p := range peers {
 		all = append(all, p.state())
 	}
+	all = n.withDrains(all)
 	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Hop, b.Hop) })
 	return all
 }

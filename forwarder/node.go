@@ -67,7 +67,9 @@ type Node struct {
 	sockets atomic.Int64 // counts the clients' sockets, even before their open frame
 	hosts   hosts
 
-	membership atomic.Pointer[membership] // nil outside a cluster
+	membership     atomic.Pointer[membership] // nil outside a cluster
+	addressRules   atomic.Pointer[[]AddressRule]
+	dynamicTargets sync.Map // its keys are addresses: see dynamictarget.go
 
 	loneAfter time.Duration // the constant of that name; tests shorten it
 
@@ -90,6 +92,7 @@ type Node struct {
 	peers     map[string]*peer
 	active    []*sendQueue            // the receivers' queues that have copies, or lately had
 	queues    map[*sendQueue]struct{} // the queues of dialled hops
+	drains    drainSet
 	limited   map[*inboundLink]struct{}
 	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
 	listeners []*amqp.Listener
@@ -133,8 +136,10 @@ func New(core *admin.Core, o Options) *Node {
 		n.routeCounts.forget(c.Removed)
 		n.routeCounts.rename(c.Updated)
 		n.sources.noteChange(&c)
+		n.noteDrains(c)
 		n.scheduleRecheck()
 	})
+	n.followDrains()
 	n.running.Add(2)
 	go func() { defer n.running.Done(); n.management.serve() }()
 	go func() { defer n.running.Done(); defer unwatch(); n.loop() }()
@@ -258,6 +263,7 @@ func (n *Node) inFlight() int {
 func (n *Node) addQueue(q *sendQueue) {
 	n.mu.Lock()
 	n.queues[q] = struct{}{}
+	n.markDrained(q)
 	n.mu.Unlock()
 }
 
@@ -278,7 +284,7 @@ func (n *Node) receiver(name string) *receiver {
 	return n.receivers[id]
 }
 
-// newReplyAddress returns a new address for a dynamic source.
+// newReplyAddress returns a new address for a dynamic source or target.
 func (n *Node) newReplyAddress() string { return replyPrefix + n.id + "/" + randomID(12) }
 
 // NewID returns a new node id of 64 random bits.

@@ -76,8 +76,11 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
 	isSource := address == src.Address
 	r.isTap = isSource && slices.Contains(src.Capabilities, capTap)
-	shares := c.client.shared && isSource && !r.isTap && sharesByDefault(src, address)
-	if shares {
+	var mode wire.Symbol
+	if isSource && !r.isTap {
+		mode = c.defaultMode(src)
+	}
+	if mode == modeMove {
 		r.pick = routetable.PickAny
 	}
 	r.isPattern = isSource && slices.Contains(src.Capabilities, capPattern)
@@ -126,8 +129,8 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	if r.isPattern {
 		answer.Capabilities = append(answer.Capabilities, capPattern)
 	}
-	if shares {
-		answer.DistributionMode = "move"
+	if mode != "" {
+		answer.DistributionMode = mode
 	}
 	var options engine.AttachOptions
 	if r.isTap {
@@ -148,7 +151,7 @@ func answerTo(src *wire.Source, address string, applied wire.Map) *wire.Source {
 	}
 	if src.Dynamic {
 		answer.Address, answer.Dynamic = address, true
-		answer.DynamicNodeProperties = wire.Map{{Key: wire.Symbol("lifetime-policy"), Value: wire.Described{Descriptor: uint64(wire.CodeDeleteOnClose), Value: wire.List{}}}}
+		answer.DynamicNodeProperties = deleteOnClose()
 	}
 	for _, s := range src.Capabilities {
 		if s == capQueue || s == capTopic {
@@ -287,7 +290,7 @@ func (n *Node) removeReceiver(r *receiver) {
 
 // pickOf returns how a receiver shares its address: it gets every message unless it asks for a queue.
 func pickOf(src *wire.Source) routetable.Pick {
-	if src.DistributionMode == "move" {
+	if src.DistributionMode == modeMove {
 		return routetable.PickAny
 	}
 	for _, s := range src.Capabilities {
@@ -296,13 +299,6 @@ func pickOf(src *wire.Source) routetable.Pick {
 		}
 	}
 	return routetable.PickAll
-}
-
-// sharesByDefault reports whether the listener's default decides how a receiver shares its address.
-// Names of a scheme have their own rules.
-func sharesByDefault(src *wire.Source, address string) bool {
-	_, reserved := routetable.ReservedScheme(address)
-	return !reserved && src.DistributionMode == "" && !slices.Contains(src.Capabilities, capQueue) && !slices.Contains(src.Capabilities, capTopic)
 }
 
 // close gives back the copies that the receiver did not take, and has its route withdrawn.

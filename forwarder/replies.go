@@ -233,9 +233,9 @@ func textOf(raw []byte) (text []byte, ok bool) {
 }
 
 // isDead reports whether an unrouted address is one of this node's reply addresses. These never come
-// back, so no message waits for one.
+// back, so no message waits for one. Only a dynamic target may yet get a receiver.
 func (n *Node) isDead(address string) bool {
-	return strings.HasPrefix(address, replyPrefix+n.id+"/")
+	return strings.HasPrefix(address, replyPrefix+n.id+"/") && !n.isDynamicTarget(address)
 }
 
 // learnReplyRoute learns where the replies to a message go. The caller holds the lock.

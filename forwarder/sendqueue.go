@@ -72,6 +72,8 @@ func (q *sendQueue) Present() bool {
 		return false
 	case p == nil:
 		return true
+	case q.isDrained():
+		return false
 	case q.isShard():
 		return !p.down.Load() && !p.refusesShards()
 	default:
@@ -121,7 +123,9 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 		if q.anonymous && q.peer.noRelay.Load() {
 			return q.takeByAddress(copies, back), nil
 		}
-		q.used = true
+		if q.used = true; q.isDrained() {
+			return q.hold(copies, back), nil
+		}
 		q.attach()
 		q.peer.ensureConnected()
 	}
@@ -208,7 +212,12 @@ func (q *sendQueue) push(cp *Copy) {
 	if t := cp.extras().reader; t != nil {
 		t.setQueue(q)
 	}
-	q.waiting.pushByPriority(cp, q.n.options.HardQueue)
+	if q.isDrained() { // It must not overtake, and so block, the copies that are still to be sent.
+		cp.ensureExtras().heldBy = q.drain.Load()
+		q.waiting.push(cp)
+	} else {
+		q.waiting.pushByPriority(cp, q.n.options.HardQueue)
+	}
 	q.bytes += len(cp.in.Payload)
 	if q.waiting.n == 1 || cp.expires < q.earliest {
 		q.earliest = cp.expires

@@ -26,6 +26,7 @@ func (q *sendQueue) check(at int64) {
 	over = q.checkStuck(at, over)
 	over = q.checkHardLimit(over)
 	over = q.yield(over)
+	over = q.leaveDrained(over)
 	q.passSettled()
 	q.checkOverdue(at)
 	q.forgetGone()

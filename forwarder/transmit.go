@@ -14,7 +14,7 @@ func (q *sendQueue) sendWaiting() {
 		cp := q.waiting.front()
 		size := len(cp.in.Payload)
 		link := cp.in.link
-		if !q.trySend(cp) {
+		if q.holds(cp) || !q.trySend(cp) {
 			break
 		}
 		q.waiting.pop()

@@ -24,6 +24,9 @@ type Explanation struct {
 	// names. A running router fills it.
 	Next []string `json:"next,omitempty"`
 
+	// Drained lists the hops that an operator has drained. A running router fills it.
+	Drained []string `json:"drained,omitempty"`
+
 	table    *Snapshot
 	groups   []Group
 	property func(string) (string, bool)

@@ -103,6 +103,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 	if len(x.Next) > 0 {
 		body["next"] = listOf(x.Next)
 	}
+	if len(x.Drained) > 0 {
+		body["drained"] = listOf(x.Drained)
+	}
 	if len(x.Near) > 0 {
 		body["near"] = listOf(x.Near)
 	}

@@ -186,6 +186,17 @@ func TestRollbackOfObjects(t *testing.T) {
 	}
 }
 
+func TestObjectsOfOtherKindsAreLeftAlone(t *testing.T) {
+	x := startBroker(t, Options{})
+	const drain = "drain/amqp://b"
+	_, err := x.core.Do(ada, admin.SetObject{Name: drain, Text: "drained"})
+	x.must(err)
+	x.edit("environments: {e: {vars: {who: One}}}", drain)
+	if text := x.core.Table().Snapshot().Objects()[drain]; text != "drained" || strings.Contains(x.list(), drain) {
+		t.Errorf("the drain is %q, and the broker lists %s", text, x.list())
+	}
+}
+
 // What an object shows has no secret of the file in it, and is what can be put again.
 func TestObjectsShowNoSecrets(t *testing.T) {
 	x := startBroker(t, Options{})

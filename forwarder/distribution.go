@@ -1,0 +1,61 @@
+package forwarder
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The distribution modes of a source (AMQP 1.0 part 3, 3.5.7).
+const (
+	modeMove = "move" // receivers compete
+	modeCopy = "copy" // each receiver gets a copy
+)
+
+// AddressRule says how the receivers of some addresses get their messages, unless they say so
+// themselves.
+type AddressRule struct {
+	addresses *admin.Grants // matches one pattern as the table would
+	mode      wire.Symbol
+}
+
+// NewAddressRule returns the rule for the addresses that match a route pattern. With share, their
+// receivers compete. Otherwise each gets a copy.
+func NewAddressRule(pattern string, share bool) (AddressRule, error) {
+	if err := routetable.ValidatePattern(pattern); err != nil {
+		return AddressRule{}, err
+	}
+	addresses, err := admin.NewGrants([]string{pattern})
+	if share {
+		return AddressRule{addresses, modeMove}, err
+	}
+	return AddressRule{addresses, modeCopy}, err
+}
+
+// SetAddressRules replaces the rules for receivers that attach from now on. The first rule that
+// matches an address applies, and overrides ListenOptions.Shared.
+func (n *Node) SetAddressRules(rules []AddressRule) {
+	rules = slices.Clone(rules)
+	n.addressRules.Store(&rules)
+}
+
+// defaultMode returns the distribution mode that the address or the listener gives a receiver. It is
+// empty if neither does, or if the receiver has chosen.
+func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
+	if src.DistributionMode != "" || slices.Contains(src.Capabilities, capQueue) || slices.Contains(src.Capabilities, capTopic) {
+		return ""
+	}
+	if rules := c.n.addressRules.Load(); rules != nil {
+		for _, rule := range *rules {
+			if rule.addresses != nil && rule.addresses.Cover(src.Address) {
+				return rule.mode
+			}
+		}
+	}
+	if _, reserved := routetable.ReservedScheme(src.Address); c.client.shared && !reserved { // Schemes have their own rules.
+		return modeMove
+	}
+	return ""
+}

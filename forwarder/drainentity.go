@@ -1,0 +1,179 @@
+package forwarder
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// drainState describes a drain for operators.
+type drainState struct {
+	hop      drainedHop
+	held     int // copies that wait for the end of the drain
+	inFlight int // copies from before the drain that have no outcome yet
+}
+
+func (s drainState) state() string {
+	if s.inFlight > 0 {
+		return "draining"
+	}
+	return "drained"
+}
+
+// drainStates returns the drains, sorted by hop.
+func (n *Node) drainStates() (all []drainState) {
+	n.mu.Lock()
+	drains, queues := n.drains, slices.Collect(maps.Keys(n.queues))
+	n.mu.Unlock()
+	queues = slices.DeleteFunc(queues, func(q *sendQueue) bool { return !q.isDrained() })
+	for h := range drains {
+		s := drainState{hop: h}
+		for _, q := range queues {
+			if h.covers(q.drainedHop()) {
+				held, inFlight := q.countDrained()
+				s.held, s.inFlight = s.held+held, s.inFlight+inFlight
+			}
+		}
+		all = append(all, s)
+	}
+	slices.SortFunc(all, func(a, b drainState) int { return cmp.Compare(a.hop.String(), b.hop.String()) })
+	return all
+}
+
+// withDrains gives drained hops the state of their drain. A drain that is not of a listed hop gets an
+// entry of its own: it is of one target, or of a hop that has no connection.
+func (n *Node) withDrains(hops []HopState) []HopState {
+	for _, d := range n.drainStates() {
+		listed := false
+		for i := range hops {
+			if h, _ := parseDrainedHop(hops[i].Hop); h == d.hop {
+				hops[i].State, listed = d.state(), true
+			}
+		}
+		if !listed {
+			hops = append(hops, HopState{Hop: d.hop.String(), State: d.state(), Waiting: d.held + d.inFlight})
+		}
+	}
+	return hops
+}
+
+// explainDrains lists the drained hops of an explanation.
+func (n *Node) explainDrains(x *routetable.Explanation) {
+	hops := slices.Clone(x.Hops)
+	for _, m := range x.Matches {
+		hops = append(hops, m.Hop)
+	}
+	for _, hop := range hops {
+		if n.isDrained(hop) && !slices.Contains(x.Drained, hop) {
+			x.Drained = append(x.Drained, hop)
+		}
+	}
+}
+
+// drainEntity is the entity type drain of the management endpoint. Its operations DRAIN and UNDRAIN
+// take the argument hop.
+type drainEntity struct{ n *Node }
+
+func (drainEntity) Type() string         { return "drain" }
+func (drainEntity) Attributes() []string { return []string{"state", "inFlight", "held"} }
+func (drainEntity) Operations() []string { return []string{"DRAIN", "UNDRAIN"} }
+
+func (e drainEntity) List() (list []Entity) {
+	for _, d := range e.n.drainStates() {
+		list = append(list, Entity{
+			"name": d.hop.String(), "identity": drainPrefix + d.hop.String(),
+			"state": d.state(), "inFlight": uint64(max(d.inFlight, 0)), "held": uint64(d.held),
+		})
+	}
+	return list
+}
+
+func (e drainEntity) Operate(caller admin.Caller, operation string, arguments admin.Arguments) (map[string]any, error) {
+	if err := caller.May(admin.RoleOperator, operation); err != nil {
+		return nil, err
+	}
+	address, err := arguments.Text("hop")
+	if err != nil {
+		return nil, err
+	}
+	hop, err := readDrainedHop(address)
+	if err != nil {
+		return nil, err
+	}
+	command := admin.SetObject{Name: drainPrefix + hop.String(), Words: strings.ToLower(operation) + " " + quoteWord(hop.String())}
+	if operation == "DRAIN" {
+		command.Text = "drained"
+	}
+	change, err := e.n.core.Do(caller, command)
+	if err != nil {
+		return nil, err
+	}
+	warnings := []any{}
+	for _, w := range e.n.warnOfDrain(hop, operation == "DRAIN") {
+		warnings = append(warnings, w)
+	}
+	return map[string]any{"hop": hop.String(), "changed": len(change.Objects) > 0, "revision": change.Revision, "warnings": warnings}, nil
+}
+
+// readDrainedHop reads the hop that an operator names.
+func readDrainedHop(address string) (drainedHop, error) {
+	const hint = "give a broker or a router as amqp://HOST:PORT, or one target at it as amqp://HOST:PORT/NAME"
+	shown := routetable.MaskUserinfo(address)
+	h, err := routetable.ParseHop(address)
+	if err != nil {
+		return drainedHop{}, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not an address: %s", shown, hint)
+	}
+	hop, ok := drainedHopOf(h)
+	if !ok {
+		return hop, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not dialled, so it cannot be drained: %s", shown, hint)
+	}
+	if firstCapture(hop.String()) >= 0 {
+		return hop, admin.Refuse(admin.StatusBadRequest, "hop %.200q has a capture: %s", shown, hint)
+	}
+	return hop, nil
+}
+
+// firstCapture returns the index of the first $0 to $9 in an address, or -1.
+func firstCapture(address string) int {
+	for i := 0; i+1 < len(address); i++ {
+		if address[i] == '$' && '0' <= address[i+1] && address[i+1] <= '9' {
+			return i
+		}
+	}
+	return -1
+}
+
+// warnOfDrain says where a drain, or its end, will not do what the operator is likely to expect.
+func (n *Node) warnOfDrain(hop drainedHop, drained bool) (warnings []string) {
+	if drained {
+		if !mayLeadTo(n.table.Snapshot(), hop) {
+			warnings = append(warnings, "no route leads to "+hop.String()+": compare it with the addresses in routectl list")
+		}
+		return warnings
+	}
+	for _, d := range n.drainStates() {
+		if d.hop.covers(hop) || hop.covers(d.hop) {
+			warnings = append(warnings, d.hop.String()+" is still drained")
+		}
+	}
+	return warnings
+}
+
+// mayLeadTo reports whether a route's address is the hop, or may become it by its captures.
+func mayLeadTo(s *routetable.Snapshot, hop drainedHop) bool {
+	for r := range s.Routes() {
+		fixed, captures := r.Address, false
+		if i := firstCapture(fixed); i >= 0 {
+			fixed, captures = fixed[:i], true
+		}
+		to, ok := parseDrainedHop(fixed)
+		if r.DynamicHost || ok && (hop.covers(to) || captures && hop.endpoint == to.endpoint && strings.HasPrefix(hop.target, to.target)) {
+			return true
+		}
+	}
+	return false
+}
