@@ -11,6 +11,12 @@ anonymousRole: none               # management role of anonymous clients that ar
 trustLoopback: true               # loopback clients are admins; set false behind a TCP proxy
 tableCredentials: false           # use logins that are written in the addresses of routes
 shutdownGrace: 10s                # time for messages in flight to settle after SIGTERM
+log: {level: info, format: text}  # debug, info, warn or error; text or json
+
+# Whether the receivers of an address compete or each get a copy. The first match decides.
+addresses:
+  - pattern: "anycast/*"
+    distribution: share           # or copy
 
 # The ports on which AMQP and Rembus clients connect.
 listeners:

@@ -73,6 +73,11 @@ func command(status *int) *cobra.Command {
 				return err
 			}
 			f.environment(cmd)
+			for name, value := range map[string]*string{"log-level": &f.logLevel, "log-format": &f.logFormat} {
+				if !cmd.Flags().Changed(name) {
+					*value = "" // A default does not override the configuration file.
+				}
+			}
 			*status, err = run(&f)
 			return err
 		},
@@ -167,6 +172,7 @@ func (f *flags) load() (app.Config, error) {
 	if f.relayKeys != "" {
 		c.Relay.Keys = f.relayKeys
 	}
+	c.SetLog(app.Log{Level: f.logLevel, Format: f.logFormat})
 	f.defaults(&c)
 	return c, c.Environment(os.LookupEnv)
 }
@@ -191,10 +197,7 @@ func (f *flags) defaults(c *app.Config) {
 }
 
 func run(f *flags) (int, error) {
-	h, err := f.logHandler()
-	if err != nil {
-		return exitUsage, err
-	}
+	h := app.NewLogHandler(os.Stderr)
 	folded := app.Fold(h)
 	defer folded.Flush()
 	log := slog.New(folded)
@@ -206,6 +209,7 @@ func run(f *flags) (int, error) {
 		if err != nil {
 			return exitUsage, err
 		}
+		h.Use(c.Log)
 		app.WarnOfTables(c, log)
 		fmt.Println("good: " + f.read(c))
 		return 0, nil
@@ -264,22 +268,4 @@ func (f *flags) read(c app.Config) string {
 		return "no configuration file and no table"
 	}
 	return strings.Join(files, ", ")
-}
-
-func (f *flags) logHandler() (slog.Handler, error) {
-	var level slog.Level
-	switch f.logLevel {
-	case "debug", "info", "warn", "error":
-		level.UnmarshalText([]byte(f.logLevel))
-	default:
-		return nil, fmt.Errorf("--log-level %q: use debug, info, warn or error", f.logLevel)
-	}
-	o := &slog.HandlerOptions{Level: level}
-	switch f.logFormat {
-	case "text":
-		return slog.NewTextHandler(os.Stderr, o), nil
-	case "json":
-		return slog.NewJSONHandler(os.Stderr, o), nil
-	}
-	return nil, fmt.Errorf("--log-format %q: use text or json", f.logFormat)
 }

@@ -52,6 +52,12 @@ type Config struct {
 	// without a login. Turn it off behind a proxy that adds no `Forwarded` header or the like.
 	// Default: `true`.
 	TrustLoopback *bool `yaml:"trustLoopback"`
+	// Addresses say whether the receivers of an address share its messages or each get a copy, if
+	// they do not say so themselves. The first entry that matches decides, and overrides a
+	// listener's `shared`. A reload affects the receivers that attach after it.
+	Addresses []Address `yaml:"addresses"`
+	// Log configures the router's log.
+	Log Log `yaml:"log"`
 	// Limits are the bounds on the router's memory, queues, connections and waiting times.
 	Limits Limits `yaml:"limits"`
 	// ShutdownGrace is how long the router waits after SIGTERM for messages in flight to settle.
@@ -537,6 +543,9 @@ func (c *Config) validate() (admin.Role, error) {
 		}
 	}
 	all.add(c.checkSources())
+	_, err = c.addressRules()
+	all.add(err)
+	all.add(c.checkLog())
 	all.add(c.validateLimits())
 	return role, all.err()
 }

@@ -127,8 +127,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	if err != nil {
 		return nil, &ConfigError{err}
 	}
-	secured.access.Limits = boundByDescriptors(log, secured.access.Limits)
 	a := &App{config: c, load: load, log: log, secret: newSecrets(log), shutdown: make(chan struct{})}
+	a.useLog(&c)
+	secured.access.Limits = boundByDescriptors(log, secured.access.Limits)
 	id, err := a.openTable()
 	if err != nil {
 		return nil, err
@@ -152,6 +153,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		return nil, &ConfigError{c.ofTable(err)}
 	}
 	core.Register(fileEntity{a.files})
+	if e := logEntityOf(log); e != nil {
+		core.Register(e)
+	}
 	a.node = forwarder.New(core, forwarder.Options{
 		Name: name, ID: id, LinkCredit: c.Limits.LinkCredit, Memory: int64(c.Limits.Memory),
 		SoftQueue: c.Limits.SoftQueue, SoftQueueBytes: int(c.Limits.SoftQueueBytes),
@@ -159,6 +163,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		DeliveryTimeout: time.Duration(c.Limits.DeliveryTimeout), MaxFrame: uint32(c.Limits.MaxFrame), MaxMessage: uint64(c.Limits.MaxMessage),
 		RouteWait: c.Limits.routeWait(), Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
+	a.useAddresses(&c)
 	a.relay = relay.New(core, relay.Options{
 		Busy: time.Duration(c.Relay.Busy), MaxData: int(c.Relay.MaxData), MaxMessage: int(c.Relay.MaxMessage), Connections: c.Limits.Connections,
 		Origins: c.HTTP.Origins, Memory: a.Budget().Account("relay"), Log: log,
@@ -320,6 +325,8 @@ func (a *App) Reload() error {
 	if err := use(); err != nil {
 		return err
 	}
+	a.useLog(&c)
+	a.useAddresses(&c)
 	if keys := needRestart(&a.config, &wanted); len(keys) > 0 {
 		a.log.Warn("what changed here needs a restart", "keys", strings.Join(keys, " "))
 	}

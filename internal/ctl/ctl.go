@@ -130,6 +130,7 @@ func (r *run) root() *cobra.Command {
 		testCommand(r), lintCommand(r), ruleCommand(r), componentCommand(r), sourceCommand(r),
 		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
 		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
+		drainCommand(r), undrainCommand(r), logLevelCommand(r),
 		versionCommand(r),
 	)
 	root.SetHelpCommand(helpCommand(root))

@@ -25,6 +25,7 @@ type explanation struct {
 	Emptied  *emptied       `json:"emptied,omitempty"` // the pattern that matched, and has no row any more
 	Near     []string       `json:"near,omitempty"`    // patterns that nearly fit, and why they do not
 	Next     []string       `json:"next,omitempty"`    // the hops that the next message takes through other names
+	Drained  []string       `json:"drained,omitempty"` // the hops that get no new copies
 }
 
 // emptied is a pattern that had rows.
@@ -208,6 +209,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		if m.Nowhere != "" {
 			p.line("leads nowhere: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.Nowhere))
 		}
+	}
+	for _, hop := range x.Drained {
+		p.line("drained: " + cell(hop))
 	}
 	if len(x.Hops) == 0 {
 		p.line("no hop")

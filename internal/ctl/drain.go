@@ -1,0 +1,140 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+// drainPoll is how often drain asks the router whether copies are still in flight.
+const drainPoll = 100 * time.Millisecond
+
+// drainResult is what drain and undrain print.
+type drainResult struct {
+	Hop      string   `json:"hop"`
+	State    string   `json:"state"` // draining, drained or undrained
+	InFlight int64    `json:"inFlight"`
+	Changed  bool     `json:"changed"`
+	Revision int64    `json:"revision"`
+	Warnings []string `json:"warnings"`
+}
+
+func drainCommand(r *run) *cobra.Command {
+	var noWait bool
+	var timeout time.Duration
+	c := &cobra.Command{
+		Use:   "drain HOP",
+		Short: "send no new copies to a hop, and wait for those in flight",
+		Args:  arguments(cobra.ExactArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			switch {
+			case timeout < 0:
+				return usage("--timeout %v: it cannot be negative", timeout)
+			case timeout > 0 && noWait:
+				return usage("--no-wait and --timeout: give one of them")
+			}
+			x, err := r.setDrain(c.Context(), "DRAIN", argv[0], func(m caller, x *drainResult) error {
+				return r.awaitDrain(c.Context(), m, x, noWait, timeout)
+			})
+			if err == nil && x.InFlight > 0 && !noWait {
+				return no("%s still has copies in flight after %v; it stays drained", cell(x.Hop), timeout)
+			}
+			return err
+		},
+	}
+	c.Flags().BoolVar(&noWait, "no-wait", false, "return at once, although copies may be in flight")
+	c.Flags().DurationVar(&timeout, "timeout", 0, "exit with 1 if copies are still in flight after this `DURATION` (default: no limit)")
+	return c
+}
+
+func undrainCommand(r *run) *cobra.Command {
+	return &cobra.Command{
+		Use:   "undrain HOP",
+		Short: "send copies to a drained hop again",
+		Args:  arguments(cobra.ExactArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			_, err := r.setDrain(c.Context(), "UNDRAIN", argv[0], func(_ caller, x *drainResult) error {
+				x.State = "undrained"
+				return nil
+			})
+			return err
+		},
+	}
+}
+
+// setDrain runs DRAIN or UNDRAIN, has finish fill in the state, and prints the result.
+func (r *run) setDrain(ctx context.Context, operation, hop string, finish func(caller, *drainResult) error) (x drainResult, err error) {
+	if r.file != "" {
+		return x, usage("a table file has no drains: give --url")
+	}
+	m, err := r.caller(ctx)
+	if err != nil {
+		return x, err
+	}
+	defer m.close()
+	a, err := callForEntity(ctx, m, call{operation: operation, kind: "drain", body: map[string]any{"hop": hop}})
+	if err != nil {
+		return x, err
+	}
+	x = drainResult{Hop: a.text("hop"), Changed: a["changed"] == true, Revision: wholeOr(a["revision"], 0), Warnings: []string{}}
+	for _, w := range plainList(a["warnings"]) {
+		x.Warnings = append(x.Warnings, fmt.Sprint(w))
+	}
+	if err := finish(m, &x); err != nil {
+		return x, err
+	}
+	return x, r.print(x, x.draw)
+}
+
+// awaitDrain updates x until no copy is in flight, or the timeout has passed. A timeout of 0 is none.
+func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, noWait bool, timeout time.Duration) error {
+	for began, told := time.Now(), false; ; told = true {
+		drains, err := queryEntities(ctx, m, "drain")
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(drains, func(e entity) bool { return e.text("name") == x.Hop })
+		if i < 0 {
+			return no("%s was undrained meanwhile", cell(x.Hop))
+		}
+		x.State, x.InFlight = drains[i].text("state"), wholeOr(drains[i]["inFlight"], 0)
+		if x.InFlight == 0 || noWait || timeout > 0 && time.Since(began) >= timeout {
+			return nil
+		}
+		if !told && r.env.Terminal {
+			fmt.Fprintf(r.env.Stderr, "waiting for the copies in flight: %d\n", x.InFlight)
+		}
+		select {
+		case <-ctx.Done():
+			return no("interrupted; %s stays drained", cell(x.Hop))
+		case <-time.After(drainPoll):
+		}
+	}
+}
+
+func (x drainResult) draw(p *printer) {
+	for _, w := range x.Warnings {
+		p.line("warning: " + cell(w))
+	}
+	text := cell(x.Hop) + " is " + x.State
+	if x.InFlight > 0 {
+		text += fmt.Sprintf(": %d in flight", x.InFlight)
+	} else if x.State == "undrained" && !x.Changed {
+		text = "nothing changed: there is no drain of " + cell(x.Hop)
+	}
+	p.line(fmt.Sprintf("%s (revision %d)", text, x.Revision))
+}
+
+// callForEntity makes a call whose answer is a map.
+func callForEntity(ctx context.Context, m caller, q call) (entity, error) {
+	a, err := m.call(ctx, q)
+	if status, ok := errors.AsType[*statusError](err); ok {
+		return nil, no("%v", status)
+	}
+	body, _ := plain(a.body).(map[string]any)
+	return body, err
+}
