@@ -3,6 +3,8 @@ package predicate
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // Index finds the predicates of a list that hold for a message. A predicate that needs a property to
@@ -17,6 +19,7 @@ type Index struct {
 type table struct {
 	source
 	buckets valueMap[*bucket]
+	quick   shortcuts // to some of buckets.texts
 }
 
 // bucket holds the predicates that are filed under one value. If many of them need further tests, as
@@ -96,6 +99,9 @@ func (b *indexer) build() *Index {
 	}
 	for filed, from := range crowded {
 		filed.refine(append(slices.Clip(b.above), from))
+	}
+	for i := range x.tables {
+		x.tables[i].quick = newShortcuts(x.tables[i].buckets.texts)
 	}
 	return x
 }
@@ -226,9 +232,13 @@ func (x *Index) collect(dst []int32, property func(string) (string, bool)) []int
 	for i := range x.tables {
 		t := &x.tables[i]
 		if t.kind == testIn {
-			dst = t.buckets.get(canonical(readValue(property, t.key))).collect(dst, property)
+			if v := canonical(readValue(property, t.key)); v.Kind == wire.ScalarText {
+				dst = t.collectText(dst, v.Text, property)
+			} else {
+				dst = t.buckets.get(v).collect(dst, property)
+			}
 		} else if text, ok := property(t.key); ok && t.kind == testProperty {
-			dst = t.buckets.texts[text].collect(dst, property)
+			dst = t.collectText(dst, text, property)
 		} else if ok {
 			dst = t.collectValues(dst, text, property)
 		}
@@ -239,9 +249,19 @@ func (x *Index) collect(dst []int32, property func(string) (string, bool)) []int
 // collectValues collects the bucket of each of the values that JoinValues has joined in text.
 func (t *table) collectValues(dst []int32, text string, property func(string) (string, bool)) []int32 {
 	for v := range strings.SplitSeq(text, "\n") {
-		dst = t.buckets.texts[unescapeValue(v)].collect(dst, property)
+		dst = t.collectText(dst, unescapeValue(v), property)
 	}
 	return dst
+}
+
+// collectText collects the bucket of a text.
+func (t *table) collectText(dst []int32, text string, property func(string) (string, bool)) []int32 {
+	if t.quick.canHold(text) {
+		if s := t.quick.find(text); s.length > 0 {
+			return append(dst, s.position)
+		}
+	}
+	return t.buckets.texts[text].collect(dst, property)
 }
 
 func (b *bucket) collect(dst []int32, property func(string) (string, bool)) []int32 {

@@ -124,3 +124,23 @@ func BenchmarkNewIndexOf10000(b *testing.B) {
 		})
 	}
 }
+
+// A large index has shortcuts for some of its texts. The others must be found all the same.
+func TestALargeIndexFindsTextsOfEveryKind(t *testing.T) {
+	const long = "a text that is too long for a shortcut"
+	list := family(t, "", "customer = 'c-#'", 2*minShortcuts)
+	n := int32(len(list))
+	for _, selector := range []string{"customer = 'c-1'", "customer = ''", "customer = '" + long + "'", "customer = 'x' AND id > 7"} {
+		list = append(list, mustCompile(t, "", selector))
+	}
+	index := NewIndex(list)
+	cases := map[string][]int32{"c-1": {1, n}, "": {n + 1}, long: {n + 2}, "x": nil, "c-": nil}
+	for i := int32(2); i < n; i++ {
+		cases["c-"+strconv.Itoa(int(i))] = []int32{i}
+	}
+	for text, want := range cases {
+		if got := index.Append(nil, PropertiesOf(map[string]any{"customer": text, "id": 7})); !slices.Equal(got, want) {
+			t.Errorf("customer %q: predicates %v hold, want %v", text, got, want)
+		}
+	}
+}

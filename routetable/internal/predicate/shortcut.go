@@ -1,0 +1,51 @@
+package predicate
+
+import (
+	"hash/maphash"
+	"math/bits"
+)
+
+// shortcuts answers the usual lookup in a large table from one cache line: a short text that exactly
+// one predicate asks for, and which needs no further test. The map of buckets takes four loads for it,
+// each after the one before. It is a hash table with linear probing, at most two thirds full.
+type shortcuts struct {
+	seed  maphash.Seed
+	slots []shortcut // nil, or a power of two
+}
+
+// shortcut fills half a cache line.
+type shortcut struct {
+	position int32
+	length   uint8 // of the text; 0 marks a free slot
+	text     [27]byte
+}
+
+// minShortcuts is the number of texts from which their buckets no longer stay in the processor's cache.
+const minShortcuts = 256
+
+func newShortcuts(texts map[string]*bucket) (x shortcuts) {
+	if len(texts) < minShortcuts {
+		return x
+	}
+	x.seed, x.slots = maphash.MakeSeed(), make([]shortcut, 1<<bits.Len(uint(len(texts)*3/2)))
+	for text, b := range texts {
+		if x.canHold(text) && b.finer == nil && len(b.candidates) == 1 && b.candidates[0].check == nil {
+			s := x.find(text)
+			s.position, s.length = b.candidates[0].position, uint8(copy(s.text[:], text))
+		}
+	}
+	return x
+}
+
+func (x *shortcuts) canHold(text string) bool {
+	return x.slots != nil && text != "" && len(text) <= len(shortcut{}.text)
+}
+
+// find returns the slot of a text that the table can hold, or the free slot where it would be.
+func (x *shortcuts) find(text string) *shortcut {
+	for at := maphash.String(x.seed, text); ; at++ {
+		if s := &x.slots[at&uint64(len(x.slots)-1)]; s.length == 0 || string(s.text[:s.length]) == text {
+			return s
+		}
+	}
+}
