@@ -8,7 +8,7 @@
 // # Files
 //
 //	routes     route.go, columns.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses
-//	lookups    matcher.go finds routes, lookup.go groups them; group.go, snapshot.go, cache.go;
+//	lookups    matcher.go and fitting.go find routes, lookup.go groups them; group.go, snapshot.go, cache.go;
 //	           resolve.go follows names that lead to names
 //	indexes    index.go, outline.go; compact.go for small tables; crowd.go for many routes of a pattern
 //	memory     record.go encodes a route as bytes; arena.go holds the records
@@ -32,14 +32,15 @@
 //     literal pattern is indexed by its text, a wildcard pattern by its rarest literal part, and the
 //     routes of one pattern share a key. Bit filters skip the hashes that have no routes. A small
 //     table uses compact.find instead.
-//  2. Matcher.trySlots matches each candidate and tests its predicate. It uses the Route if the route
+//  2. Matcher.trySlots matches each candidate against the address. It uses the Route if the route
 //     cache has it, and otherwise reads the record in place. Records hold no pointers, so the garbage
 //     collector does not scan them.
 //  3. More than eight routes under one key are a crowd, which is compiled at its first lookup. Each
 //     of its patterns is matched once, and a predicate.Index says which predicates hold. A crowd stays
 //     valid until one of its routes changes. Lookups wait while it is compiled, and take no other lock.
 //
-// [Matcher.Match] stops there, and returns keys that identify the routes. The others go on:
+// Matcher.testPredicates then tests the routes that fit. [Matcher.Match] stops there, and returns keys
+// that identify the routes. The others go on:
 //
 //  4. Matcher.routes decodes the routes that apply, and sorts them in table order (order, then
 //     position). [Matcher.Lookup] decodes into its own memory; the lookups of Snapshot share theirs.

@@ -80,16 +80,17 @@ const maxPooledHits = 1 << 10
 func newMatcher() *Matcher {
 	x := &struct {
 		Matcher
-		slots, crowded [16]uint32
-		holding        [16]int32
-		hits           [16]hit
-		always         [8]*family
-		rows           [16]*Route
-		cands          [8]cand
+		slots, crowded   [16]uint32
+		holding          [16]int32
+		hits             [16]hit
+		always, families [8]*family
+		rows, tested     [16]*Route
+		cands            [8]cand
 	}{}
 	m := &x.Matcher
 	m.probes.slots, m.probes.crowded, m.holding = x.slots[:0], x.crowded[:0], x.holding[:0]
 	m.hits, m.always, m.rows, m.cands = x.hits[:0], x.always[:0], x.rows[:0], x.cands[:0]
+	m.fitting.routes, m.fitting.families = x.tested[:0], x.families[:0]
 	return m
 }
 

@@ -16,6 +16,7 @@ type Matcher struct {
 	matched Matched
 	hits    []hit     // the routes that apply, in no order; one may be there twice
 	always  []*family // the routes of these that have no predicate apply too
+	fitting fitting
 
 	// Buffers of the search.
 	probes  probes
@@ -84,11 +85,17 @@ func (r *Route) selective() Selective {
 // Match finds the routes of s that apply to a message for name. If property is nil, no predicate
 // holds. The result is valid until the next call of m. Match retains neither name nor property.
 func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string, bool)) *Matched {
-	m.find(s, name, hashAddress(name), property)
-	out := &m.matched
-	if out.Mode = uint8(s.mode(name)) << 1; s.dynamicHosts {
-		out.Mode |= 1
+	out, f := &m.matched, &m.fitting
+	if f.isFor(s, name) {
+		m.hits, out.Keys, out.Plain = m.hits[:f.hits], out.Keys[:0], f.plain
+	} else {
+		m.findFitting(s, name, hashAddress(name))
+		if out.Mode = uint8(s.mode(name)) << 1; s.dynamicHosts {
+			out.Mode |= 1
+		}
+		f.keepFor(s, name, len(m.hits), out.Plain)
 	}
+	m.testPredicates(property)
 	for _, h := range m.hits {
 		out.Keys = append(out.Keys, h.key)
 	}
@@ -114,16 +121,23 @@ func (m *Matcher) Lookup(s *Snapshot, name string, property func(string) (string
 
 // find sets hits, always and the flags of matched for an address whose hash is given.
 func (m *Matcher) find(s *Snapshot, addr string, hash uint64, property func(string) (string, bool)) {
+	m.findFitting(s, addr, hash)
+	m.testPredicates(property)
+}
+
+// findFitting finds the routes whose pattern fits an address. Those that need no further test go to
+// hits, and the others to m.fitting.
+func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 	m.matched = Matched{Keys: m.matched.Keys[:0]}
-	clear(m.always) // A family can be large, and its routes may be gone.
-	m.hits, m.always = m.hits[:0], m.always[:0]
+	m.hits = m.hits[:0]
+	m.fitting.reset()
 	if len(addr) > MaxTextBytes {
 		return
 	}
 	if c := s.compact(); c != nil {
 		m.rows = c.find(m.rows[:0], addr, hash)
 		for _, r := range m.rows {
-			m.takeRoute(r, property)
+			m.noteRoute(r)
 		}
 		return
 	}
@@ -133,23 +147,48 @@ func (m *Matcher) find(s *Snapshot, addr string, hash uint64, property func(stri
 		p.expand(&s.index)
 	}
 	for slots := range slices.Chunk(p.slots, sideBySide) {
-		m.trySlots(s, slots, addr, property)
+		m.trySlots(s, slots, addr)
 	}
 	for _, key := range p.crowded {
 		for _, f := range s.crowd(key).families {
 			if f.pattern.Match(addr) {
-				m.takeFamily(f, property)
+				m.fitting.families = append(m.fitting.families, f)
 			}
 		}
+	}
+}
+
+// noteRoute notes a route whose pattern fits.
+func (m *Matcher) noteRoute(r *Route) {
+	if r.c.when != nil {
+		m.fitting.routes = append(m.fitting.routes, r)
+	} else {
+		m.takeRoute(r)
+	}
+}
+
+// testPredicates takes the routes of m.fitting that apply.
+func (m *Matcher) testPredicates(property func(string) (string, bool)) {
+	clear(m.always) // A family can be large, and its routes may be gone.
+	m.always = m.always[:0]
+	for _, r := range m.fitting.routes {
+		m.matched.Tested = true
+		m.matched.Selective |= r.selective()
+		if property != nil && r.c.when.Match(property) {
+			m.takeRoute(r)
+		}
+	}
+	for _, f := range m.fitting.families {
+		m.takeFamily(f, property)
 	}
 }
 
 // sideBySide is how many records are fetched at once.
 const sideBySide = 8
 
-// trySlots takes those of at most sideBySide routes that apply. It loads all records before it reads
+// trySlots notes those of at most sideBySide routes that fit. It loads all records before it reads
 // any, so that the processor waits for their memory at once.
-func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string, property func(string) (string, bool)) {
+func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 	var refs [sideBySide]uint64
 	for i, slot := range slots {
 		if int(slot) < s.slots.Len() {
@@ -172,7 +211,7 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string, property fu
 			r = s.route(slot, refs[i])
 		}
 		if r != nil && (r.plain && r.group.Pattern == addr || !r.plain && r.c.pattern.Match(addr)) {
-			m.takeRoute(r, property)
+			m.noteRoute(r)
 		}
 	}
 }
@@ -215,15 +254,8 @@ func (m *Matcher) tryRecord(rec record, key uint64, addr string) (decided bool) 
 	return true
 }
 
-// takeRoute takes a route whose pattern fits, if its predicate holds.
-func (m *Matcher) takeRoute(r *Route, property func(string) (string, bool)) {
-	if when := r.c.when; when != nil {
-		m.matched.Tested = true
-		m.matched.Selective |= r.selective()
-		if property == nil || !when.Match(property) {
-			return
-		}
-	}
+// takeRoute takes a route that applies.
+func (m *Matcher) takeRoute(r *Route) {
 	m.hits = append(m.hits, hit{key: r.key, route: r})
 	m.matched.Plain = m.matched.Plain || r.plain || r.c.pattern.IsLiteral()
 }

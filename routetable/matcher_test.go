@@ -113,6 +113,9 @@ func (o *observer) check(s *Snapshot, rows []*Route, name string, property func(
 		want.Plain = want.Plain || r.c.pattern.IsLiteral()
 		fmt.Fprintln(&applying, r.ID, r.Pattern, r.Address, r.When, r.Pick, r.Order, r.Fallback, r.Optional)
 	}
+	if len(o.meaning)%2 == 0 { // The matcher may remember the name from a message without properties.
+		o.matcher.Match(s, name, nil)
+	}
 	got := o.matcher.Match(s, name, property)
 	if got.Tested != want.Tested || got.Plain != want.Plain || got.Selective != want.Selective || (len(got.Keys) == 0) != (applying.Len() == 0) {
 		o.t.Errorf("generation %d, %q: got %+v, want %+v with\n%s", s.generation, name, *got, want, &applying)
