@@ -24,7 +24,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	at := d.conn.clock()
 	d.conn.countPlanUse(p)
 	if p.single {
-		d.makeCopy(&p.target, 0, 0, at)
+		d.makeCopy(&p.target, p.only.group, p.only.target, at)
 	} else {
 		for _, x := range p.fixed {
 			d.makeCopy(x.to, x.group, x.target, at)

@@ -28,7 +28,7 @@ type plan struct {
 	discarded bool // only null routes or topics without subscribers match
 	quiet     bool // discarded, but by no null route, so the message counts as unrouted
 	tapsOnly  bool // all targets are optional: they get copies, but the message counts as unrouted
-	single    bool // one route always makes one copy, which goes to target
+	single    bool // every message gets one copy, which goes to target, by its route and at most one more
 	isShared  bool // the plan is, or was, in Node.shared
 	tested    bool // it depends on the message's properties
 	anyName   bool // it serves every address that has the same routes, so name is empty
@@ -40,6 +40,11 @@ type plan struct {
 	key    string  // what a sharedPlans finds it by
 	scheme string  // in Node.shared: InletOptions.Own of the links that it serves
 	branch *branch // set if this is no plan, but an inner node of Node.byAnswers
+
+	shortKey [32]byte // the storage of key, if that fits
+
+	only   targetRef   // single: the position of target
+	via    *routeCount // single: the route that led to the target's route, or nil
 	target planTarget
 
 	name      string // the message's own address: see nameOf
@@ -195,20 +200,23 @@ func (p *plan) collectCopies(groups []int32) {
 	}
 }
 
-// findSingle sets single if the plan is one route to one hop.
+// findSingle sets single if the plan leads to one hop, directly or through one name.
 func (p *plan) findSingle() {
-	if len(p.groups) != 1 || len(p.roots) != 1 || len(p.lookup.routes) != 1 || len(p.lookup.nulls) != 0 {
+	routes := p.lookup.routes
+	if len(p.fixed) != 1 || len(p.picking) != 0 || len(p.lookup.nulls) != 0 || len(routes) == 0 || len(routes) > 2 {
 		return
 	}
-	g := &p.groups[0]
-	if len(g.targets) == 1 && g.rule.All() && g.targets[0].outlet != nil && g.targets[0].route == p.lookup.routes[0] {
-		p.single, p.target = true, g.targets[0]
+	if x := p.fixed[0]; x.to.route == routes[len(routes)-1] {
+		p.single, p.only, p.target = true, x.targetRef, *x.to
+		if len(routes) == 2 {
+			p.via = routes[0]
+		}
 	}
 }
 
 // at returns a target by its position.
 func (p *plan) at(group, target int32) *planTarget {
-	if p.single {
+	if p.single && p.only == (targetRef{group, target}) {
 		return &p.target
 	}
 	return &p.groups[group].targets[target]

@@ -114,12 +114,17 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 	case l.c.n.isSpecial(to):
 		written = to
 	}
-	x.key = append(x.key[:0], 0, bit(hasTo)|bit(l.hasTarget)<<1|bit(l.c.client.direct)<<2)
-	for _, text := range [...]string{l.target, l.inlet.own, l.inlet.inside, written} {
-		x.key = append(binary.AppendUvarint(x.key, uint64(len(text))), text...)
+	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != ""
+	x.key = appendText(append(x.key[:0], 0, bit(hasTo)|bit(l.hasTarget)<<1|bit(l.c.client.direct)<<2|bit(hasMore)<<3), l.target)
+	if hasMore {
+		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)
 	}
 	x.names, x.captured = x.names[:0], x.captured[:0]
 	return x.match(name)
+}
+
+func appendText(key []byte, text string) []byte {
+	return append(binary.AppendUvarint(key, uint64(len(text))), text...)
 }
 
 // isSpecial reports whether the planner reads more of an address than its routes: it is a URL, or an
@@ -169,7 +174,10 @@ func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) 
 		return nil
 	}
 	x.askFirst(l, to, hasTo)
-	for {
+	for last := l.plans.last; ; {
+		if last != nil && last.isByAnswers() && last.key == string(x.key) && last.isValid(n, x.s) {
+			return last
+		}
 		p := n.byAnswers.get(n, x.s, "", x.key)
 		if p == nil || p.branch == nil {
 			return p

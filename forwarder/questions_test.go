@@ -134,7 +134,7 @@ func TestPredicatesAndWildcardsNeedNoPlanAndNoMemoryPerMessage(t *testing.T) {
 		plans            uint64
 	}{
 		{"one predicate on a target", "A", "", func(x *routetable.Table) { equal(x, "A", 1) }, 2},
-		{"many predicates on a wildcard", "", "dev/%d/t", func(x *routetable.Table) { equal(x, "dev/%/t", 8) }, 4},
+		{"many predicates on a wildcard", "", "dev/%d/t", func(x *routetable.Table) { equal(x, "dev/%/t", 100) }, 4},
 		{"a wildcard to one name", "", "dev/%d/t", func(x *routetable.Table) { x.Add("dev/%/t", "route:out/x") }, 1},
 		{"a wildcard to captured names", "", "dev/%d/t", func(x *routetable.Table) { x.Add("dev/%/t", "route:out/$1") }, 1},
 		{"addresses without a route, on a link with a target", "out/x", "dev/%d/t", func(*routetable.Table) {}, 1},

@@ -216,6 +216,9 @@ func (c *conn) endRun() {
 		t := c.tally(p.target.route)
 		t.matched += n
 		t.copied += n
+		if p.via != nil {
+			c.tally(p.via).matched += n
+		}
 	} else {
 		c.countMatches(&p.lookup, n)
 		for _, x := range p.fixed {

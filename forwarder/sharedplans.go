@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -67,7 +68,8 @@ func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, key []byt
 		return nil
 	}
 	for places := b.tagged(tag); places != 0; places &= places - 1 {
-		if p := b.first(places); p != nil && p.key == string(key) && p.scheme == own && p.isValid(n, s) {
+		p := b.first(places)
+		if prefetch.ToRead(p, planHead); p != nil && p.key == string(key) && p.scheme == own && p.isValid(n, s) {
 			return p
 		}
 	}
@@ -78,7 +80,9 @@ func (x *sharedPlans) put(own, key string, p *plan) {
 	if x.buckets.Load() == nil {
 		x.buckets.CompareAndSwap(nil, new([sharedBuckets]planBucket))
 	}
-	p.scheme, p.key = own, key
+	if p.scheme, p.key = own, key; len(key) <= len(p.shortKey) {
+		p.key = view(append(p.shortKey[:0], key...))
+	}
 	b, tag := x.bucket([]byte(key))
 	at := b.placeFor(p, tag)
 	b.plans[at].Store(p)

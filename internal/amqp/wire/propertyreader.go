@@ -17,12 +17,12 @@ const TypedPrefix = "\x00"
 // The zero value reads an empty message. A reader that is reused allocates nothing once its buffers
 // have grown to fit the messages. It is not safe for concurrent use.
 type PropertyReader struct {
-	payload            []byte
-	header, properties Span
-	afterHead          int // where the application properties begin, if there are any
+	payload []byte
+	head    *Sections // of the payload; nil until it is scanned
+	scanned Sections  // the storage of head, if Reset got none
 
 	// These flags say which parts of the message have been read since Reset.
-	located, opened, hasStandard, hasJMS bool
+	opened, hasStandard, hasJMS bool
 
 	// entries holds the application properties before the offset next. unread counts those from
 	// next to end.
@@ -57,22 +57,14 @@ const (
 
 // Reset makes r read another message, and invalidates what Get has returned. payload may be the first
 // part of a message, and must not change while r reads it. s is what ScanHead or ScanMessage found in
-// it, or nil, in which case r scans the head when it needs it.
+// it, and must not change either. If s is nil, r scans the head when it needs it.
 func (r *PropertyReader) Reset(payload []byte, s *Sections) {
 	if cap(r.entries) > maxIdleEntries && r.opened && len(r.entries) < cap(r.entries)/8 {
 		r.entries, r.slots, r.scratch = nil, nil, nil
 	}
-	r.payload = payload
-	r.located, r.opened, r.hasStandard, r.hasJMS = false, false, false, false
+	r.payload, r.head = payload, s
+	r.opened, r.hasStandard, r.hasJMS = false, false, false
 	r.scratch = r.scratch[:0]
-	if s != nil {
-		r.locate(s)
-	}
-}
-
-func (r *PropertyReader) locate(s *Sections) {
-	r.header, r.properties, r.afterHead = s.Header, s.Properties, max(s.Bare, int(s.Properties.End))
-	r.located = true
 }
 
 // Get returns a property. The result is a view of the payload or of r, and is valid until Reset.
@@ -83,10 +75,9 @@ func (r *PropertyReader) locate(s *Sections) {
 // For TypedPrefix and a name it returns the encoded value of the JMS header (see JMSHeader), or else of
 // the application property, or else null; ok is always true. A uuid or a char is given as a string.
 func (r *PropertyReader) Get(name string) (value string, ok bool) {
-	if !r.located {
-		var s Sections
-		_ = ScanHead(r.payload, &s) // What lies before a fault is still located.
-		r.locate(&s)
+	if r.head == nil {
+		r.head, r.scanned = &r.scanned, Sections{}
+		_ = ScanHead(r.payload, r.head) // What lies before a fault is still located.
 	}
 	if name != "" && name[0] == TypedPrefix[0] {
 		if name = name[1:]; len(name) > 3 && name[:3] == "JMS" {
@@ -106,10 +97,10 @@ func (r *PropertyReader) jmsHeader(name, field, absent string) string {
 	switch {
 	case field != "":
 		return r.encoded(r.standardField(field), absent)
-	case !r.header.Present():
+	case !r.head.Header.Present():
 		return absent
 	case !r.hasJMS:
-		r.jms.parse(r.header.Of(r.payload))
+		r.jms.parse(r.head.Header.Of(r.payload))
 		r.hasJMS = true
 	}
 	return r.jms.get(name, absent)
@@ -168,7 +159,7 @@ func (r *PropertyReader) format(p *property) []byte {
 // standardField returns the standard property of a name, or nil.
 func (r *PropertyReader) standardField(name string) *property {
 	index := propertyIndex(name)
-	if index < 0 || !r.properties.Present() {
+	if index < 0 || !r.head.Properties.Present() {
 		return nil
 	}
 	if !r.hasStandard {
@@ -182,7 +173,7 @@ func (r *PropertyReader) standardField(name string) *property {
 
 func (r *PropertyReader) scanStandard() {
 	r.standard, r.hasStandard = [propertyFields]property{}, true
-	_, i, _ := descriptor(r.payload, int(r.properties.Start))
+	_, i, _ := descriptor(r.payload, int(r.head.Properties.Start))
 	i, count, end, _ := listHead(r.payload, i)
 	for field := range min(count, propertyFields) {
 		next, bad := skip(r.payload[:end], i)
@@ -216,7 +207,7 @@ func (r *PropertyReader) key(p *property) string { return view(r.payload[p.key.S
 // open reads the head of the application properties.
 func (r *PropertyReader) open() {
 	r.opened, r.entries, r.slots, r.searches, r.unread = true, r.entries[:0], r.slots[:0], 0, 0
-	b, i := r.payload, r.afterHead
+	b, i := r.payload, max(r.head.Bare, int(r.head.Properties.End))
 	if i+6 <= len(b) && string(b[i:i+4]) == shortApplicationProperties {
 		size, count := int(b[i+4]), int(b[i+5])
 		if end := i + 5 + size; end <= len(b) && count < size && count%2 == 0 {
