@@ -46,7 +46,11 @@ func (s *Snapshot) checkCycles(lists ...[]*Route) error {
 	}
 	for _, rows := range lists {
 		for _, r := range slices.Backward(rows) {
-			if _, ok := nextName(r); !ok || !r.c.pattern.IsLiteral() {
+			next, ok := nextName(r)
+			if !ok || !r.c.pattern.IsLiteral() {
+				continue
+			}
+			if s.index.keys.Count(uint32(hashText(kindExact, next)>>32)) == 0 { // No cycle goes through a name without routes.
 				continue
 			}
 			name := r.c.pattern.Literals[0]

@@ -220,13 +220,9 @@ func (x *index) fileForm(keys []wildKey, text, slot uint32, o persistent.Owner) 
 // sharedKey returns the key that another route of the same pattern is filed under, unless that is the
 // key of last resort. The routes of a pattern then form one crowd.
 func (x *index) sharedKey(keys []wildKey, text, slot uint32) (wildKey, bool) {
-	others := x.keys.Get(text)
-	if n := len(others); n > 0 && uint32(others[n-1]) == slot {
-		others = others[:n-1]
-	}
-	if len(others) > 0 {
+	if other, ok := x.keys.Other(text, slot); ok {
 		for _, k := range keys {
-			if k.kind != kindRest && x.isFiled(k, uint32(others[len(others)-1])) {
+			if k.kind != kindRest && x.isFiled(k, other) {
 				return k, true
 			}
 		}
@@ -235,11 +231,7 @@ func (x *index) sharedKey(keys []wildKey, text, slot uint32) (wildKey, bool) {
 }
 
 // isFiled reports whether a slot is filed under k.
-func (x *index) isFiled(k wildKey, slot uint32) bool {
-	words, w := x.keys.Get(uint32(k.hash>>32)), k.hash>>32<<32|uint64(slot)
-	at := persistent.Search(words, w)
-	return at < len(words) && words[at] == w
-}
+func (x *index) isFiled(k wildKey, slot uint32) bool { return x.keys.Has(uint32(k.hash>>32), slot) }
 
 // rarestKey returns the one of a form's keys that has the fewest rows.
 func (x *index) rarestKey(keys []wildKey) wildKey {

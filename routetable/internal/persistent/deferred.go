@@ -13,6 +13,7 @@ const longBucket = 512
 type deferred struct {
 	words map[uint64]bool // true adds the word, which the bucket lacks; false removes it
 	grown int             // additions less removals
+	added []uint64        // in the order of their addition; some may have been removed since
 }
 
 // isDeferred reports whether changes to a hash wait for Settle.
@@ -23,17 +24,10 @@ func (m *Multimap) isDeferred(hash uint32) bool {
 // deferChange notes that a word is to be present or absent, and reports whether that is a change.
 func (m *Multimap) deferChange(w uint64, present bool) bool {
 	hash := uint32(w >> 32)
-	d := m.deferred[hash]
-	is, noted := false, false
-	if d != nil {
-		is, noted = d.words[w]
-	}
-	if !noted {
-		_, is = slices.BinarySearch(m.Bucket(hash), w)
-	}
-	if is == present {
+	if m.Has(hash, uint32(w)) == present {
 		return false
 	}
+	d := m.deferred[hash]
 	if d == nil {
 		if m.deferred == nil {
 			m.deferred = map[uint32]*deferred{}
@@ -41,14 +35,14 @@ func (m *Multimap) deferChange(w uint64, present bool) bool {
 		d = &deferred{words: map[uint64]bool{}}
 		m.deferred[hash] = d
 	}
-	if noted {
+	if _, noted := d.words[w]; noted {
 		delete(d.words, w)
 	} else {
 		d.words[w] = present
 	}
 	step := -1
 	if present {
-		step = 1
+		step, d.added = 1, append(d.added, w)
 	}
 	d.grown += step
 	m.n += step

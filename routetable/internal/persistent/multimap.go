@@ -60,6 +60,42 @@ func (m *Multimap) Count(hash uint32) int {
 	return n
 }
 
+// Has reports whether a hash has a slot. It copies nothing.
+func (m *Multimap) Has(hash, slot uint32) bool {
+	if m.n == 0 {
+		return false
+	}
+	w := uint64(hash)<<32 | uint64(slot)
+	if d := m.deferred[hash]; d != nil {
+		if present, noted := d.words[w]; noted {
+			return present
+		}
+	}
+	_, present := slices.BinarySearch(m.Bucket(hash), w)
+	return present
+}
+
+// Other returns a slot of a hash other than the given one: the latest of the deferred additions, or
+// else the highest. It copies nothing.
+func (m *Multimap) Other(hash, slot uint32) (other uint32, ok bool) {
+	if m.n == 0 {
+		return 0, false
+	}
+	lists := [2][]uint64{1: wordsOf(m.Bucket(hash), hash)}
+	d := m.deferred[hash]
+	if d != nil {
+		lists[0] = d.added
+	}
+	for _, words := range lists {
+		for _, w := range slices.Backward(words) {
+			if uint32(w) != slot && (d == nil || m.Has(hash, uint32(w))) {
+				return uint32(w), true
+			}
+		}
+	}
+	return 0, false
+}
+
 // Bucket returns all words in the bucket of a hash. The map must be settled and not empty.
 func (m *Multimap) Bucket(hash uint32) []uint64 {
 	return m.buckets.At(bucketOf(hash, m.buckets.n)).words

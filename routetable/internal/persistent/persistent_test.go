@@ -123,6 +123,12 @@ func TestMultimapDefersChangesToALongBucket(t *testing.T) {
 				}
 				delete(has, slot)
 			}
+			if m.Has(hash, slot) != has[slot] {
+				t.Fatalf("Has of %d reports the wrong result", slot)
+			}
+			if other, ok := m.Other(hash, slot); ok && (other == slot || !has[other]) || !ok && len(has) > 1 {
+				t.Fatalf("Other than %d is %d, %v", slot, other, ok)
+			}
 		}
 		if len(had) >= longBucket && !slices.Equal(m.Bucket(hash), old.Bucket(hash)) {
 			t.Fatal("a long bucket changed before Settle")
