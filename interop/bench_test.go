@@ -78,6 +78,7 @@ func TestBenchStartsARouterAndCtrlCEndsBoth(t *testing.T) {
 }
 
 func TestBenchMeasuresWhatIsIdle(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "idle", "")
 	out := r.ctl(t, "bench", "-o", "json", "--pid", strconv.Itoa(r.cmd.Process.Pid), "--idle-connections", "20", "--idle-links", "200")
 	var x map[string]float64

@@ -11,6 +11,7 @@ import (
 
 // What a router has learned is stored from it and loaded into another, which then does the same.
 func TestStoreAndLoad(t *testing.T) {
+	t.Parallel()
 	p, addr := serveBy(t, rhea)
 	first := startRouter(t, "first", rows("COLOSSUS", addr, "HAL9000", "null"))
 	first.ctl(t, "add", "GUARDIAN", "amqp://"+addr+"/guardian", "--note", "second arm; of two", "--pick", "any", "--weight", "3")
@@ -93,6 +94,7 @@ func listed(t *testing.T, r *router) []map[string]any {
 // Three routers, each of which translates the name again: by the message's own address, which never changes, and by the
 // name of the link where a hop has one.
 func TestAChainOfThree(t *testing.T) {
+	t.Parallel()
 	end := listenRaw(t, nil)
 	third := startRouter(t, "third", rows("COLOSSUS", end.url("by-address"), "stage3", end.url("by-link")))
 	second := startRouter(t, "second", rows("COLOSSUS", third.addr, "stage2", "amqp://"+third.addr+"/stage3"))
@@ -114,6 +116,7 @@ func TestAChainOfThree(t *testing.T) {
 
 // Outcomes of the last receiver come back through the chain.
 func TestOutcomesComeBackThroughAChain(t *testing.T) {
+	t.Parallel()
 	states := map[string][]byte{
 		"accepted":                          composite(accepted),
 		"rejected amqp:precondition-failed": composite(rejected, composite(errorCode, sym("amqp:precondition-failed"), str("as the test asked"))),
@@ -135,6 +138,7 @@ func TestOutcomesComeBackThroughAChain(t *testing.T) {
 
 // A loop of two ends with the error of a loop, and a way out of the loop is enough.
 func TestALoopOfTwo(t *testing.T) {
+	t.Parallel()
 	out := listenRaw(t, nil)
 	second := startRouter(t, "second", "")
 	first := startRouter(t, "first", rows("ROUND", second.addr, "OUT", second.addr))

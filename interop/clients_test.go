@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -56,11 +57,11 @@ func dialGo(t testing.TB, url string) *amqp.Session {
 
 // bodyOf is the data of message number n, as the clients make it.
 func bodyOf(n, size int) []byte {
-	b := make([]byte, size)
-	for i := range b {
-		b[i] = byte(i%251*7 + n)
+	var block [251]byte
+	for i := range block {
+		block[i] = byte(i*7 + n)
 	}
-	return b
+	return bytes.Repeat(block[:], size/len(block)+1)[:size]
 }
 
 func shaOf(b []byte) string { h := sha256.Sum256(b); return hex.EncodeToString(h[:]) }

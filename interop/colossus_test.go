@@ -14,6 +14,7 @@ func sendersTable(router string) string {
 
 // The seed's story, with foreign receivers: a Sender that knows the Router alone, and a Router that knows where names are.
 func TestColossus(t *testing.T) {
+	t.Parallel()
 	firstArm, firstAddr := serveBy(t, rhea)
 	secondArm, secondAddr := serveBy(t, proton)
 	guardian, guardianAddr := serveBy(t, proton)
@@ -69,6 +70,7 @@ func TestColossus(t *testing.T) {
 // A name that the Sender knows and the Router does not is refused by the Router, end to end. The Sender's link to the Router
 // has a target or none, as its row says: on one with a target the Router may wait for a row, so the time-out is short.
 func TestTheSecondNodeRefuses(t *testing.T) {
+	t.Parallel()
 	router := startRouter(t, "router", rows("HAL9000", "null"))
 	sender := startRouter(t, "sender", rows("MULTIVAC", router.addr, "HAL9000", router.addr))
 	session := dialGo(t, sender.url())
@@ -87,6 +89,7 @@ func TestTheSecondNodeRefuses(t *testing.T) {
 
 // The same story with bare frames: every byte of the message at both places is the byte that was sent.
 func TestColossusByteForByte(t *testing.T) {
+	t.Parallel()
 	first, second := listenRaw(t, nil), listenRaw(t, nil)
 	router := startRouter(t, "router", rows("COLOSSUS", first.url(""), "COLOSSUS", second.url("named")))
 	sender := startRouter(t, "sender", sendersTable(router.addr))

@@ -143,6 +143,7 @@ func (b *broker) serial(address string) string {
 
 // Components in Node answer requests; what they throw, and what there is not, comes back as a failure.
 func TestComponentsInNode(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	b.hello()
 	b.check("at first", map[string]string{
@@ -174,6 +175,7 @@ deployments:
 
 // What operators put survives that the router is killed, at the same revision, with who did it; the file is read again beside it.
 func TestObjectsSurviveAKilledRouter(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	b.write("next.yaml", []byte(nextDeployment))
 	b.write("secret.txt", []byte("very-secret-indeed"))

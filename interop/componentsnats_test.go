@@ -166,6 +166,7 @@ func loseTheOnlyRouter(t *testing.T, web, only *brokerRouter) {
 }
 
 func TestTheOnlyRouterOfAGroupIsKilled(t *testing.T) {
+	t.Parallel()
 	eachSubjects(t, func(t *testing.T, keys string) {
 		server := startBroker(t, "server", "D4 D4", keys+"nats: {listen: \"127.0.0.1:0\"}")
 		web := startBroker(t, "web", "D4 D4", keys+"nats: nats://"+server.nats)

@@ -29,6 +29,7 @@ func startDirect(t testing.TB) *router {
 
 // An address that matches nothing and is an amqp URL is dialled for clients of a direct listener, and for nobody else.
 func TestDirectListeners(t *testing.T) {
+	t.Parallel()
 	direct, plain := startDirect(t), startRouter(t, "plain", rows("NAME", "null"))
 	for _, kind := range allClients {
 		end := listenRaw(t, nil)
@@ -59,6 +60,7 @@ func TestDirectListeners(t *testing.T) {
 
 // Clients from loopback name plain names, topics and events, by a link's target and by the message's own address; nothing else.
 func TestSchemesThatClientsMayName(t *testing.T) {
+	t.Parallel()
 	const refused = "amqp:unauthorized-access"
 	r := startRouter(t, "schemes", "")
 	for _, address := range []string{"link:1", "peer:a", "route:NAME", "relay:d/T", "rpc:T", "web:a/b/c", "comp:a", "node:1", "admin:", "replay:ring", "LINK:1"} {
@@ -89,6 +91,7 @@ func TestSchemesThatClientsMayName(t *testing.T) {
 
 // A link on the target $management is the door, whatever its messages say.
 func TestTheDoorIsTheDoor(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "door", "")
 	session := dialGo(t, r.url())
 	other, err := session.NewReceiver(within(t), "NAME", nil)

@@ -83,6 +83,7 @@ func newManager(t *testing.T, page, name string) *events.Manager {
 
 // A component in Python and one in Go speak with each other, and the table shows what they subscribed to.
 func TestAComponentInPython(t *testing.T) {
+	t.Parallel()
 	r, page := startEvents(t, "events", "")
 	python := startComponent(t, page, "Mail Service", "--answer", "SendMail")
 	if got := python.heard(); got.Op != "subscribed" {
@@ -159,6 +160,7 @@ func TestAForeignReceiverWithFromTime(t *testing.T) {
 
 // A component that is killed is started again by the router's action, and gets what came while it was away.
 func TestE26AKilledComponentIsStartedAgain(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	log := filepath.Join(dir, "again.log")
 	script := filepath.Join(dir, "again.sh")

@@ -56,6 +56,7 @@ func layEventRouters(t *testing.T, dials ...[]int) (all []*eventRouter, componen
 
 // Events cross any graph of routers once. One that dies between others is missed only by those that have no other way, until it is there again.
 func TestEventsOverGraphsOfRouters(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		dials  [][]int

@@ -47,6 +47,7 @@ func (s *rawServer) received() map[int]int {
 
 // The connection to a hop is cut again and again. What was accepted is there; what came twice says so.
 func TestCutConnections(t *testing.T) {
+	t.Parallel()
 	cutUnderLoad(t, startRouter(t, "cut", ""), "COLOSSUS", 5)
 }
 
@@ -114,6 +115,7 @@ func TestTheRouterIsKilled(t *testing.T) {
 // A foreign receiver is killed in the middle: the sender is told, the other receivers get all that was accepted, and the
 // dead one's row is gone.
 func TestAReceiverIsKilled(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{rhea, proton} {
 		t.Run(kind, func(t *testing.T) {
 			steady := listenRaw(t, nil)

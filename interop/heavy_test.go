@@ -21,6 +21,7 @@ import (
 
 // How much is done by "make interop".
 const (
+	changesUnderLoad  = 200
 	messagesUnderLoad = 50_000
 	requesters        = 10_000
 	largeBody         = 2 << 30

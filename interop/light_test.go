@@ -9,6 +9,7 @@ import (
 
 // How much is done where the tests are part of the whole suite.
 const (
+	changesUnderLoad  = 50
 	messagesUnderLoad = 5_000
 	requesters        = 1_000
 	largeBody         = 200 << 20

@@ -12,8 +12,6 @@ import (
 	"time"
 )
 
-const changesUnderLoad = 200
-
 // version is a state of the table that was asked for: in force at the earliest when it was begun, and surely when it was done.
 type version struct {
 	what        string
@@ -30,6 +28,7 @@ type flight struct {
 // While messages flow, the table changes under them. Every message is accepted, and has reached exactly the places of one
 // table that was in force while it passed: none lost, none twice, none to half a table, none out of order.
 func TestTheTableChangesUnderLoad(t *testing.T) {
+	t.Parallel()
 	changeUnderLoad(t, startRouter(t, "busy", ""), "COLOSSUS", changesUnderLoad, messagesUnderLoad)
 }
 

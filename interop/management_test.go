@@ -7,6 +7,7 @@ import (
 
 // A foreign client manages the table by the door: it creates, asks, changes, deletes and is told what is wrong.
 func TestManagementByAForeignClient(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "managed", rows("HAL9000", "null"))
 	manage := client(t, rhea, "manage", "--url", r.url())
 	manage.expect("ready")

@@ -256,6 +256,7 @@ func TestReceiverSettlesSecond(t *testing.T) {
 
 // Receivers with the capability "queue" share what is sent; one without it gets a copy of all.
 func TestCompetingConsumers(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "queue", "")
 	const count = 200
 	var sharing []*process

@@ -11,6 +11,7 @@ import (
 // Four routers, each a process, in a ring with a chord, and a cut between the first and the others: every publish comes to every subscriber once, every command to
 // every router of another kind once, and after the cut all know the same.
 func TestAMeshOfProcesses(t *testing.T) {
+	t.Parallel()
 	urls := startMesh(t, "")
 	p := start(t, "rembus mesh", pythonProgram, append([]string{"rembus/mesh.py"}, urls.all...)...)
 	for _, want := range []string{"publishes", "floods", "one of two", "cut", "join", "after a partition", "grants", "done"} {

@@ -664,6 +664,7 @@ func noOutcome(t *testing.T, o *oddity) {
 
 // A peer that has room for few links in a session is given as many sessions as it takes, also where all its links are attached at once.
 func TestAHopWithFewHandles(t *testing.T) {
+	t.Parallel()
 	for _, links := range []int{1, 3} {
 		hop := listenRaw(t, nil)
 		addr := hop.addr
@@ -695,6 +696,7 @@ func TestAHopWithFewHandles(t *testing.T) {
 
 // A peer that ends the session of all links where it does not like one, again and again, does not hold the others up.
 func TestAHopThatEndsItsSession(t *testing.T) {
+	t.Parallel()
 	hop := listenRawWith(t, "127.0.0.1:0", &rawServer{fatal: "bad"})
 	r := startRouter(t, "apart", rows("BAD", hop.url("bad"), "GOOD", hop.url("good"), "FINE", hop.url("fine")))
 	attaches := func(target string) int {

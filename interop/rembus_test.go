@@ -73,6 +73,7 @@ func checks(t *testing.T, args ...string) {
 
 // Two routers in a mesh, with components of other libraries at each.
 func TestRembusAcrossRouters(t *testing.T) {
+	t.Parallel()
 	_, hub := startRembus(t, "hub", "", listener("rembus+ws", ""))
 	_, leaf := startRembus(t, "leaf", fmt.Sprintf("mesh: {peers: [{url: '%s', as: leaf}]}", hub[0]), listener("rembus+ws", ""))
 	for _, urls := range [][]string{{hub[0], leaf[0]}, {leaf[0], hub[0]}} {
@@ -97,6 +98,7 @@ func TestManualMesh(t *testing.T) {
 
 // Components of Rembus and those who ask by HTTP.
 func TestRembusByHTTP(t *testing.T) {
+	t.Parallel()
 	keys := t.TempDir()
 	if err := os.WriteFile(filepath.Join(keys, "keeper"), []byte("s3cret\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -114,6 +116,7 @@ func TestRembusByHTTP(t *testing.T) {
 
 // A router that is killed knows afterwards what components have sent, and what is on its way to them.
 func TestRembusAfterAKill(t *testing.T) {
+	t.Parallel()
 	state := "state: " + t.TempDir()
 	r, urls := startRembus(t, "hub", state, listener("rembus+ws", ""))
 	p := start(t, "rembus components", pythonProgram, "rembus/killed.py", urls[0])
@@ -130,6 +133,7 @@ func TestRembusAfterAKill(t *testing.T) {
 
 // What was published is there for who comes later, whatever became of the router, and comes once.
 func TestRembusAtRest(t *testing.T) {
+	t.Parallel()
 	state := "state: " + t.TempDir()
 	r, urls := startRembus(t, "hub", state, listener("rembus+ws", ""))
 	p := start(t, "rembus components", pythonProgram, "rembus/rest.py", urls[0])
@@ -148,6 +152,7 @@ func TestRembusAtRest(t *testing.T) {
 
 // Clients of Python and of JavaScript, which speak Rembus each in its own way, meet at one router.
 func TestRembusDialects(t *testing.T) {
+	t.Parallel()
 	_, hub := startRembus(t, "hub", "mesh: {tenants: {'.': '1122aabb'}, overwrite: true}", listener("rembus+ws", ""))
 	_, leaf := startRembus(t, "leaf", fmt.Sprintf("mesh: {peers: [{url: '%s'}]}", hub[0]), listener("rembus+ws", ""))
 	p := start(t, "rembus dialects", pythonProgram, "rembus/dialects.py", hub[0], leaf[0])

@@ -157,6 +157,7 @@ func askByLibrary(t *testing.T, r *router, name string, count int) {
 
 // Requests and their replies go through two and three routers that dial nobody back, whoever asks and answers.
 func TestRepliesThroughRouters(t *testing.T) {
+	t.Parallel()
 	kinds := append(slices.Clone(allClients), library)
 	var names []string
 	for _, kind := range kinds {
@@ -186,6 +187,7 @@ func TestRepliesThroughRouters(t *testing.T) {
 
 // Whatever a request and its answer hold arrives byte for byte, and no trace of the routers with it.
 func TestRepliesByteForByte(t *testing.T) {
+	t.Parallel()
 	chain := startChain(t, 3, "NAME")
 	service := newRawReceiver(t, chain[2].addr, "NAME", 10)
 	requester := newRawReceiver(t, chain[0].addr, "", 10)
@@ -236,6 +238,7 @@ func TestRepliesByteForByte(t *testing.T) {
 
 // Qpid Messenger writes its own container id into reply-to; what is sent there comes over its own connection, and nowhere else.
 func TestRepliesToAMessenger(t *testing.T) {
+	t.Parallel()
 	chain := startChain(t, 1)
 	r := chain[0]
 	for _, kind := range []string{goAMQP, rhea, library} {
@@ -268,6 +271,7 @@ func TestRepliesToAMessenger(t *testing.T) {
 
 // Of two clients with one container id the one that came first has the replies; the other's requests go on their way.
 func TestTwoClientsWithOneContainerID(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "one", rows("NAME", "null"))
 	ask := func(c *rawConn, s *rawSender, replyTo string) {
 		m := join(composite(propertiesSection, str("1"), null, str("NAME"), null, str(replyTo)), described(dataSection, binaryv(nil)))
@@ -325,6 +329,7 @@ func TestTwoClientsWithOneContainerID(t *testing.T) {
 
 // The router in the middle is killed and comes back: requests are answered again, with no row made by hand.
 func TestRepliesAfterTheMiddleIsKilled(t *testing.T) {
+	t.Parallel()
 	end := startRouter(t, "C", "")
 	answerBy(t, rhea, end.url(), "NAME")
 	middle := startRouterOn(t, "B", ports.Reserve(t), rows("NAME", end.url()))
@@ -341,6 +346,7 @@ func TestRepliesAfterTheMiddleIsKilled(t *testing.T) {
 
 // However many requesters there are behind one router, they are one row at the next.
 func TestRepliesToManyRequesters(t *testing.T) {
+	t.Parallel()
 	const sessions = 10
 	chain := startChain(t, 2, "NAME")
 	answerByGo(t, chain[1].url(), "NAME")

@@ -19,7 +19,7 @@ import (
 func plainRouter(t *testing.T, name, table string) *router {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "router")
-	build := exec.Command("go", "build", "-o", program, "./cmd/router")
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", program, "./cmd/router")
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the router: %v\n%s", err, out)
@@ -53,9 +53,10 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest [32]byte, err 
 	s.next++
 	s.credit--
 	s.count++
-	hash, random := sha256.New(), rand.NewChaCha8([32]byte{1})
+	hash := sha256.New()
 	part := join(composite(propertiesSection, null, null, str(to)), []byte{0, 0x53, dataSection, 0xb0}, binary.BigEndian.AppendUint32(nil, uint32(n)))
 	buf := make([]byte, int(s.c.maxFrame)-64)
+	rand.NewChaCha8([32]byte{1}).Read(buf)
 	fields := [][]byte{uint32v(s.handle), uint32v(id), binaryv(binary.BigEndian.AppendUint32(nil, id)), uint32v(0), boolean(false), boolean(true)}
 	for {
 		if err := s.pumpUntil("window", func() bool { return s.window > 0 }); err != nil {
@@ -71,8 +72,8 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest [32]byte, err 
 			hash.Sum(digest[:0])
 			return id, digest, nil
 		}
+		binary.BigEndian.PutUint64(buf, uint64(n)) // no two parts are equal
 		part = buf[:min(n, len(buf))]
-		random.Read(part)
 		n -= len(part)
 		fields = [][]byte{uint32v(s.handle), null, null, null, null, boolean(n > 0)}
 	}
@@ -153,6 +154,7 @@ func TestALargeMessageNeedsLittleMemory(t *testing.T) {
 
 // The large message is more than the router holds in memory, and its receiver gives credit only when the other sender is done.
 func TestASenderGoesOnBesideAHeldLargeMessage(t *testing.T) {
+	t.Parallel()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

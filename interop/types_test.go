@@ -118,6 +118,7 @@ func manyKeys(n int) []byte {
 
 // Every type in every encoding passes a router untouched, on a link to the name, to a dialled hop and to an attached receiver.
 func TestEveryTypePasses(t *testing.T) {
+	t.Parallel()
 	hop := listenRaw(t, nil)
 	r := startRouter(t, "types", rows("TYPES", hop.url("types")))
 	attached := newRawReceiver(t, r.addr, "TYPES", 1000)
@@ -141,6 +142,7 @@ func TestEveryTypePasses(t *testing.T) {
 
 // Bodies of any size pass untouched, settled and unsettled.
 func TestBodiesOfAnySizePass(t *testing.T) {
+	t.Parallel()
 	hop := listenRaw(t, nil)
 	r := startRouter(t, "sizes", rows("SIZES", hop.url("sizes")))
 	attached := newRawReceiver(t, r.addr, "SIZES", 1000)

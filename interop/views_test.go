@@ -8,6 +8,7 @@ import (
 
 // What a router tells of itself while foreign clients use it.
 func TestViewsOfARouter(t *testing.T) {
+	t.Parallel()
 	hop := listenRaw(t, nil)
 	r := startRouter(t, "seen", rows("FAR", hop.url("")))
 	recv := client(t, rhea, "recv", "--url", r.url(), "--address", "NEAR", "--count", "100")

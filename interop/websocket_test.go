@@ -8,6 +8,7 @@ import (
 
 // A foreign client over WebSocket, by both doors for it, and one over TCP understand each other.
 func TestForeignClientsOverWebSocket(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "web", "", "--listen", "ws://127.0.0.1:0", "--http", "127.0.0.1:0")
 	listener, ok := strings.CutPrefix(r.line(), "ready ")
 	page, isHTTP := strings.CutPrefix(r.line(), "ready http://")
