@@ -627,6 +627,7 @@ func TestAnotherPlaceStandsInForOneThatTurnsUsAway(t *testing.T) {
 }
 
 func TestAHopThatRefusesTheLinkIsAway(t *testing.T) {
+	t.Parallel()
 	first := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "alice", Send: []string{}})}}, "q --> null")
 	second := start(t, forwarder.Options{}, "q --> null")
 	r := start(t, forwarder.Options{Hops: forwarder.Hops{TableCredentials: true}})
@@ -694,6 +695,7 @@ func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
 
 // The plan of a sender that paused has a line whose place that of a later sender has taken.
 func TestASenderThatPausedGoesBackToAHopThatRefused(t *testing.T) {
+	t.Parallel()
 	open := accessOf(t, users.User{Name: "alice"})
 	first := start(t, forwarder.Options{Access: open}, "q --> null")
 	second := start(t, forwarder.Options{}, "q --> null")

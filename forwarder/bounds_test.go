@@ -26,6 +26,7 @@ func TestATargetTooLongForAFrameBreaksNoConnection(t *testing.T) {
 }
 
 func TestIdleLinksMakeRoomAtAHopThatHasFew(t *testing.T) {
+	t.Parallel()
 	last := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 3}}}, "* --> null")
 	s := start(t, patient, "* --> "+last.url+"/$1").send("")
 	for i := range 3 {
@@ -36,6 +37,7 @@ func TestIdleLinksMakeRoomAtAHopThatHasFew(t *testing.T) {
 }
 
 func TestTheIdleLinksOfAHopAreBounded(t *testing.T) {
+	t.Parallel()
 	r := start(t, forwarder.Options{IdleLink: time.Hour}, "* --> "+start(t, patient, "* --> null").url+"/$1")
 	s := r.send("")
 	for i := range 400 {

@@ -79,6 +79,7 @@ func TestAWatchEndsWithItsRoleOrItsConnection(t *testing.T) {
 
 // Else a client has the node dial a server of its own, and reads there what it may not read here.
 func TestAHopThatAClientChoseHasNoGrants(t *testing.T) {
+	t.Parallel()
 	for how, want := range map[string]bool{"named/": true, "chosen/": false, "amqp://": false} {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

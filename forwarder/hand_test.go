@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"testing"
 	"time"
@@ -73,6 +74,17 @@ func (h *hand) Detached(_ *engine.Link, err error) {
 	h.detached = fmt.Errorf("detached: %v", err)
 	h.note()
 }
+
+// expectedSize guesses the size of a message from the length of the data section in its first
+// part. Growing a large buffer step by step is slow under the race detector.
+func expectedSize(first []byte) int {
+	_, data, _ := bytes.Cut(first, []byte{0, 0x53, 0x75, 0xb0})
+	if len(data) < 4 {
+		return 0
+	}
+	return len(first) - len(data) + 4 + int(min(binary.BigEndian.Uint32(data), 64*mib))
+}
+
 func (h *hand) Transfer(d *engine.InDelivery, p []byte, last bool) {
 	if d.Link() != h.link {
 		h.beside++
@@ -86,7 +98,7 @@ func (h *hand) Transfer(d *engine.InDelivery, p []byte, last bool) {
 		return
 	}
 	if d.First {
-		h.parts = nil
+		h.parts = make([]byte, 0, expectedSize(p))
 	}
 	h.parts = append(h.parts, p...)
 	if !last {

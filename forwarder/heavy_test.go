@@ -2,7 +2,12 @@
 
 package forwarder_test
 
+// These are the counts of "make interop".
 const (
-	matrixStep  = 1
-	matrixBytes = 8 << 20
+	matrixStep      = 1
+	matrixBytes     = 8 << 20
+	messagesToMany  = 100_000
+	returnRoutes    = 10_000
+	streamScripts   = 8
+	whimConnections = 4
 )

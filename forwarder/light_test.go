@@ -2,8 +2,12 @@
 
 package forwarder_test
 
-// How much of the matrix is done where the tests are part of the whole suite: steps without a divisor in common with its sides.
+// These are the counts of "make test". heavy_test.go has those of "make interop".
 const (
-	matrixStep  = 23
-	matrixBytes = 4 << 20
+	matrixStep      = 23 // It has no divisor in common with the sides of the matrix.
+	matrixBytes     = 4 << 20
+	messagesToMany  = 30_000
+	returnRoutes    = 3000
+	streamScripts   = 4
+	whimConnections = 2
 )

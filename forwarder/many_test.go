@@ -153,7 +153,7 @@ func benchmarkMany(b *testing.B, many int) {
 }
 
 func TestNoAllocationPerMessageToManyAddresses(t *testing.T) {
-	const n = 100_000
+	const n = messagesToMany
 	send := prepareMany(t, 2, 100)
 	send(n / 10)
 	var before, after runtime.MemStats

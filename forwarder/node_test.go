@@ -469,6 +469,7 @@ func TestAHopThatIsAwayIsSkipped(t *testing.T) {
 
 // Links to targets that nobody uses any more are closed, and made again when somebody does.
 func TestIdleLinksToHopsGo(t *testing.T) {
+	t.Parallel()
 	last := start(t, forwarder.Options{})
 	r := start(t, forwarder.Options{IdleLink: 20 * time.Millisecond}, "z/* --> amqp://"+last.hop+"/$1")
 	last.table.Add("*", "null")
@@ -485,6 +486,7 @@ func TestIdleLinksToHopsGo(t *testing.T) {
 
 // So are lines to a hop that is away; then the hop itself is forgotten, and a message that a plan still leads there by finds it again.
 func TestIdleHopsGo(t *testing.T) {
+	t.Parallel()
 	r := start(t, forwarder.Options{IdleLink: 20 * time.Millisecond, DeliveryTimeout: 50 * time.Millisecond}, "A --> amqp://127.0.0.1:1")
 	s := r.sender("")
 	for range 3 {

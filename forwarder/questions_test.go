@@ -64,6 +64,7 @@ func describe(p *plan, m *Message) string {
 }
 
 func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
+	t.Parallel()
 	hop, err := net.Listen("tcp", "127.0.0.1:0") // Nothing is sent, so nothing dials it.
 	if err != nil {
 		t.Fatal(err)

@@ -240,9 +240,10 @@ func TestTheFirstWayBackStays(t *testing.T) {
 	}
 }
 
-// A node that says it brings requests of ten thousand others gets a bounded number of rows, those of the latest, and all go with it.
+// A node that says it brings requests of thousands of others gets a bounded number of rows, those of the latest, and all go with it.
 func TestWaysBackAreBounded(t *testing.T) {
-	const many, most = 10_000, 1000
+	t.Parallel()
+	const many, most = returnRoutes, 1000
 	r := start(t, forwarder.Options{}, "NAME --> null")
 	s := r.dialAs(aNode, "")
 	if _, err := attachAs(t, s, "$reply/"+aNode+"/*", "key"); err != nil {

@@ -9,6 +9,7 @@ import (
 
 // Whatever shares a bucket or a tag with it, a plan is found by its own name and scheme alone, and the newest is.
 func TestSharedPlansAreFoundByTheirNames(t *testing.T) {
+	t.Parallel()
 	var x sharedPlans
 	s := routetable.New().Snapshot()
 	var all []*plan

@@ -33,11 +33,13 @@ func (x *tale) Append(dst []byte, k int) []byte {
 	return dst
 }
 
-// large is a message with a body of random bytes.
+// large is a message whose body repeats a block of random bytes. The length of the block is prime,
+// so a frame or a chunk in the wrong place changes the body.
 func large(to string, size int) *wire.Message {
-	m := body(to, size)
-	r := rand.NewChaCha8([32]byte{byte(size)})
-	r.Read(m.Data[0])
+	block := make([]byte, 100_003)
+	rand.NewChaCha8([32]byte{byte(size)}).Read(block)
+	m := body(to, 0)
+	m.Data[0] = bytes.Repeat(block, size/len(block)+1)[:size]
 	return m
 }
 
@@ -94,6 +96,7 @@ func sum(m *wire.Message) [32]byte { return sha256.Sum256(m.Data[0]) }
 const mib = 1 << 20
 
 func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
+	t.Parallel()
 	for _, settled := range []bool{false, true} {
 		t.Run(fmt.Sprint("settled ", settled), func(t *testing.T) {
 			r := start(t, forwarder.Options{})
@@ -136,6 +139,7 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 
 // However the sender cuts its frames and the receivers take them, all get the same bytes, and messages before and behind keep their order.
 func TestALargeMessageIsTheSameForAll(t *testing.T) {
+	t.Parallel()
 	r := start(t, forwarder.Options{})
 	var hands []*hand
 	for i, cfg := range []engine.Config{{MaxFrameSize: 512, Window: 50}, {MaxFrameSize: 1 << 20}, {Window: 3}} {
@@ -199,6 +203,7 @@ func TestAnAbortReachesEveryCopy(t *testing.T) {
 }
 
 func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"the connection", "the link", "its data"} {
 		t.Run(how, func(t *testing.T) {
 			var o forwarder.Options
@@ -558,7 +563,7 @@ func (w *witness) watch(settle func(n int) *wire.State) {
 // Whatever senders and receivers do with large messages, and wherever in one they do it, what a receiver calls whole is whole and right, and
 // at the end nothing is left over (ConsistencyCheck).
 func FuzzStreams(f *testing.F) {
-	for i := range 8 {
+	for i := range streamScripts {
 		script := make([]byte, 60)
 		rand.NewChaCha8([32]byte{byte(i)}).Read(script)
 		f.Add(script)

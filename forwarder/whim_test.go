@@ -52,7 +52,7 @@ func meetWhims(t *testing.T, seed uint64) {
 	for i := range uint64(3) {
 		clients.Go(func() {
 			dice := rand.New(rand.NewPCG(seed, i+1))
-			for range 4 {
+			for range whimConnections {
 				c, err := net.Dial("tcp", r.hop)
 				if err != nil {
 					t.Error(err)

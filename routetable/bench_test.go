@@ -154,7 +154,7 @@ func TestHotLookupAllocatesNothing(t *testing.T) {
 func TestAHotSetAllocatesNothing(t *testing.T) {
 	const n, hot = 10_000, 512
 	dst := make([]routetable.Group, 0, 64)
-	for seed := range uint64(30) { // each with a cache of its own, in which other addresses share a set
+	for seed := range uint64(routetable.HotSets) { // each with a cache of its own, in which other addresses share a set
 		addrs := mix.Mix{Rows: n}.Addresses(hot, seed, mix.All)
 		table := routetable.New()
 		for range 512 { // two that share a place among those that were seen get in by chance

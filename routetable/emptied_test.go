@@ -45,6 +45,7 @@ func TestEmptiedPatternsAreRemembered(t *testing.T) {
 }
 
 func TestEmptiedPatternsAreBounded(t *testing.T) {
+	t.Parallel()
 	do, table := must(t), New()
 	for round := range 3 { // what is emptied over and over is remembered once
 		var add, gone []Op

@@ -16,6 +16,7 @@ import (
 )
 
 func TestFileErrors(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, text, want string }{
 		{"yaml syntax", "match: all\nroutes:\n  - {pattern: a, address: h\n  - x", "t: line"},
 		{"yaml root", "- a\n- b", "line 1, column 3: a row is not a mapping"},

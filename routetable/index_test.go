@@ -378,7 +378,7 @@ func TestLongPaths(t *testing.T) {
 		return parts
 	}
 	found := 0
-	for range 300 {
+	for range longPathTables {
 		table, have := New(), map[string]*pattern.Pattern{}
 		do := must(t)
 		addr := path(40)
@@ -419,7 +419,7 @@ func TestLongPaths(t *testing.T) {
 			found += want
 		}
 	}
-	if found < 300 {
+	if found < longPathTables {
 		t.Errorf("%d rows were found: too few to tell", found)
 	}
 }

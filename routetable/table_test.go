@@ -686,7 +686,7 @@ func TestRowsComeAndGoInFullChunks(t *testing.T) {
 	table := New()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want := map[string]string{}
-	for n := range 3000 {
+	for n := range fullChunkEdits {
 		var ops []Op
 		for range 1 + rnd.IntN(4) {
 			pattern := fmt.Sprintf("row/%d", rnd.IntN(40))
