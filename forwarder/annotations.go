@@ -49,22 +49,16 @@ func (d *delivery) makeHead(node string) {
 func (m *Message) appendAnnotations(dst []byte, node string, toRouter bool) []byte {
 	s := &m.scan
 	dst = m.appendToward(dst, toRouter)
-	var ids wire.List
 	section := s.MessageAnnotations.Of(m.Payload)
-	if raw := m.annotation(viaKey); raw != nil {
-		if v, _, err := wire.ParseValue(raw, nil); err == nil {
-			ids, _ = v.(wire.List)
-		}
-	}
-	raw, err := wire.AppendValue(nil, append(ids, node))
-	if err != nil {
-		return append(dst, section...)
-	}
+	var viaBuffer, passesBuffer [128]byte // enough for three passes
+	var sectionBuffer [512]byte
+	via := wire.AppendListWithString(viaBuffer[:0], m.annotation(viaKey), node)
 	if x := m.extras(); x.stamp != (stamp{}) {
 		section = appendWith(nil, section, wire.CodeMessageAnnotations, stampKey, x.stamp.encoded())
 	}
-	section = appendWith(nil, section, wire.CodeMessageAnnotations, passesKey, m.passesWith(node, m.extras().routed))
-	return appendWith(dst, section, wire.CodeMessageAnnotations, viaKey, raw)
+	passes := m.appendPasses(passesBuffer[:0], node, m.extras().routed)
+	section = appendWith(sectionBuffer[:0], section, wire.CodeMessageAnnotations, passesKey, passes)
+	return appendWith(dst, section, wire.CodeMessageAnnotations, viaKey, via)
 }
 
 // appendToward appends the delivery annotations as received, and the address of a reply.
@@ -106,9 +100,10 @@ func (m *Message) appendPlain(dst []byte) []byte {
 	}
 	dst = appendWith(dst, m.deliveryAnnotations(false), wire.CodeDeliveryAnnotations, towardKey, nil)
 	annotations := s.MessageAnnotations.Of(m.Payload)
-	for _, key := range []string{stampKey, passesKey} {
+	var buffers [2][256]byte
+	for i, key := range []string{stampKey, passesKey} {
 		if hasAnnotation(annotations, key) {
-			annotations = appendWith(nil, annotations, wire.CodeMessageAnnotations, key, nil)
+			annotations = appendWith(buffers[i][:0], annotations, wire.CodeMessageAnnotations, key, nil)
 		}
 	}
 	return appendWith(dst, annotations, wire.CodeMessageAnnotations, viaKey, nil)

@@ -2,8 +2,10 @@ package forwarder
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"hash/fnv"
+	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -36,27 +38,28 @@ func (m *Message) annotation(key string) []byte {
 	return raw
 }
 
-// passMark returns the entry of passesKey for a node that routes a message by an address.
-func passMark(node, address string) []byte {
+// appendPassMark appends the entry of passesKey for a node that routes a message by an address.
+func appendPassMark(dst []byte, node, address string) []byte {
 	h := fnv.New64a()
-	h.Write([]byte(node))
-	h.Write([]byte(address))
-	return hex.AppendEncode(nil, h.Sum(nil))
+	h.Write(bytesOf(node))
+	h.Write(bytesOf(address))
+	var sum [8]byte
+	binary.BigEndian.PutUint64(sum[:], h.Sum64())
+	return hex.AppendEncode(dst, sum[:])
 }
 
 // wasRouted reports whether a node has routed the message by an address before.
 func (m *Message) wasRouted(node, address string) bool {
-	return bytes.Contains(m.annotation(passesKey), passMark(node, address))
+	return bytes.Contains(m.annotation(passesKey), appendPassMark(make([]byte, 0, 16), node, address))
 }
 
-// passesWith returns the encoded value of passesKey with one more pass.
-func (m *Message) passesWith(node, address string) []byte {
+// appendPasses appends the encoded value of passesKey with one more pass.
+func (m *Message) appendPasses(dst []byte, node, address string) []byte {
 	before, _ := textOf(m.annotation(passesKey))
-	raw, err := wire.AppendValue(nil, string(before)+string(passMark(node, address)))
-	if err != nil {
+	if !utf8.Valid(before) {
 		return nil // The sender wrote an invalid text. The passes are still counted.
 	}
-	return raw
+	return wire.AppendString(dst, appendPassMark(append(make([]byte, 0, 64), before...), node, address))
 }
 
 // passedInMesh reports whether a message has been at a node since it entered the mesh. Mesh

@@ -296,3 +296,22 @@ func StandardProperty(section []byte, name string) (text string, ok bool, err er
 	b, ok := AppendText(buf[:0], raw)
 	return string(b), ok, nil
 }
+
+// AppendString appends text, which must be valid UTF-8, as an encoded string.
+func AppendString(dst, text []byte) []byte { return appendVariable(dst, fmtStr8, text) }
+
+// AppendListWithString appends an encoded list with one more string at its end. Anything but a
+// well-formed list counts as an empty one.
+func AppendListWithString(dst, list []byte, last string) []byte {
+	first, count, end, bad := listHead(list, 0)
+	at := first
+	for i := 0; i < count && bad == ""; i++ {
+		at, bad = skip(list[:end], at)
+	}
+	if bad != "" {
+		first, at, count = 0, 0, 0
+	}
+	start := len(dst)
+	dst = append(append(dst, listHead32...), list[first:at]...)
+	return closeCompound(appendVariable(dst, fmtStr8, last), start, count+1, fmtList8)
+}

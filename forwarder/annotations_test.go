@@ -1,0 +1,41 @@
+package forwarder
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+func TestPassesAreRecordedAndRemovedWithoutAllocation(t *testing.T) {
+	m := scanned(t, "A", nil)
+	bare := m.Payload[m.scan.Bare:]
+	head := make([]byte, 0, 1024)
+	var via wire.List
+	for _, node := range []string{"0123456789abcdef", "1123456789abcdef", "2123456789abcdef"} {
+		m.ensureExtras().routed = "A"
+		if n := testing.AllocsPerRun(10, func() { head = m.appendAnnotations(head[:0], node, false) }); n > 0 {
+			t.Errorf("pass %d: %v allocations", len(via)+1, n)
+		}
+		m = &Message{Payload: append(head[:len(head):len(head)], bare...)}
+		if err := wire.ScanHead(m.Payload, &m.scan); err != nil {
+			t.Fatal(err)
+		}
+		via = append(via, node)
+		if got, _, err := wire.ParseValue(m.annotation(viaKey), nil); !reflect.DeepEqual(got, via) || !m.wasRouted(node, "A") || m.wasRouted(node, "B") {
+			t.Fatalf("via is %v (%v), want %v; passes %q", got, err, via, m.annotation(passesKey))
+		}
+	}
+	m.findRouterAnnotations()
+	if n := testing.AllocsPerRun(10, func() { head = m.appendPlain(head[:0]) }); n > 0 || len(head) > 0 {
+		t.Errorf("toward a receiver: %v allocations, annotations %q", n, head)
+	}
+}
+
+func TestAMalformedViaListIsBegunAgain(t *testing.T) {
+	for _, list := range []string{"", "\x45", "\xa1\x01x", "\xc0\x02\x01\xa1", "\xc0\x09\x01"} {
+		if got := wire.AppendListWithString(nil, []byte(list), "n"); string(got) != "\xc0\x04\x01\xa1\x01n" {
+			t.Errorf("%q becomes %q", list, got)
+		}
+	}
+}
