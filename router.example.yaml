@@ -10,6 +10,7 @@ users: ""                         # the users file that "routectl user add" writ
 anonymousRole: none               # management role of anonymous clients that are not local
 trustLoopback: true               # loopback clients are admins; set false behind a TCP proxy
 tableCredentials: false           # use logins that are written in the addresses of routes
+deadLetter: ""                    # the name that failed messages are sent to, such as DLQ
 shutdownGrace: 10s                # time for messages in flight to settle after SIGTERM
 log: {level: info, format: text}  # debug, info, warn or error; text or json
 

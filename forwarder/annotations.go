@@ -98,8 +98,17 @@ func (m *Message) appendPlain(dst []byte) []byte {
 	if !m.annotated {
 		return append(dst, m.Payload[s.Header.End:s.Bare]...)
 	}
-	dst = appendWith(dst, m.deliveryAnnotations(false), wire.CodeDeliveryAnnotations, towardKey, nil)
-	annotations := s.MessageAnnotations.Of(m.Payload)
+	return m.appendPlainMessage(m.appendPlainDelivery(dst))
+}
+
+// appendPlainDelivery appends the delivery annotations without those of routers.
+func (m *Message) appendPlainDelivery(dst []byte) []byte {
+	return appendWith(dst, m.deliveryAnnotations(false), wire.CodeDeliveryAnnotations, towardKey, nil)
+}
+
+// appendPlainMessage appends the message annotations without those of routers.
+func (m *Message) appendPlainMessage(dst []byte) []byte {
+	annotations := m.scan.MessageAnnotations.Of(m.Payload)
 	var buffers [2][256]byte
 	for i, key := range []string{stampKey, passesKey} {
 		if hasAnnotation(annotations, key) {

@@ -168,21 +168,37 @@ func prepareNode(b testing.TB, settled bool, size, fan, n int) (run func(), r *r
 	}, r
 }
 
-// The data path allocates nothing per message, settled or not, to one receiver or to several.
+// The data path allocates nothing per message, settled or not, to one receiver or to several. Dead-letter
+// settings do not change that.
 func TestNoAllocationPerMessage(t *testing.T) {
 	const n = 10_000
 	for _, c := range []struct {
 		settled bool
 		fan     int
-	}{{true, 1}, {false, 1}, {true, 4}, {false, 4}} {
-		run := prepareLoad(t, c.settled, 100, c.fan, n)
+		letters bool
+	}{{true, 1, false}, {false, 1, false}, {true, 4, false}, {false, 4, false}, {true, 4, true}, {false, 1, true}} {
+		run, r := prepareNode(t, c.settled, 100, c.fan, n)
+		if c.letters {
+			useDeadLetters(t, r)
+		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		run()
 		runtime.ReadMemStats(&after)
 		if per := float64(after.Mallocs-before.Mallocs) / n; per > allocationsAllowed {
-			t.Errorf("settled %v, fan-out %d: %.2f allocations a message", c.settled, c.fan, per)
+			t.Errorf("%+v: %.2f allocations a message", c, per)
 		}
+	}
+}
+
+// useDeadLetters gives the node a dead letter, and the address Q a route with another.
+func useDeadLetters(t testing.TB, r *router) {
+	if err := r.node.SetDeadLetter("DLQ"); err != nil {
+		t.Fatal(err)
+	}
+	receiver := r.table.Lookup("Q")[0].Matches[0].Route.Address
+	if _, err := r.table.Add("Q", receiver, routetable.WithDeadLetter("OWN")); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -209,6 +225,15 @@ func BenchmarkNode(b *testing.B) {
 	b.Run("unsettled/100B/fan-out-8", func(b *testing.B) { benchmarkNode(b, false, 100, 8) })
 	b.Run("settled/100B/fan-out-8/one-stuck", func(b *testing.B) { benchmarkSlow(b, true, 8) })
 	b.Run("unsettled/100B/fan-out-8/one-stuck", func(b *testing.B) { benchmarkSlow(b, false, 8) })
+	b.Run("unsettled/100B/dead-letter", func(b *testing.B) {
+		run, r := prepareNode(b, false, 100, 1, b.N)
+		if err := r.node.SetDeadLetter("DLQ"); err != nil {
+			b.Fatal(err)
+		}
+		b.ReportAllocs()
+		b.ResetTimer()
+		run()
+	})
 	b.Run("settled/4KiB", func(b *testing.B) { benchmarkNode(b, true, 4096, 1) })
 	b.Run("settled/64KiB", func(b *testing.B) { benchmarkNode(b, true, 65536, 1) })
 }

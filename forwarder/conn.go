@@ -31,10 +31,11 @@ type conn struct {
 	since     int64 // when the connection opened, in Unix nanoseconds
 	links     int   // how many links the other end has attached
 
-	reassembly connReassembly
-	memory     connMemory
-	replies    connReplies
-	counters   connCounters
+	reassembly  connReassembly
+	memory      connMemory
+	replies     connReplies
+	counters    connCounters
+	deadLetters connDeadLetters
 
 	// These collect what happens during one hold of the lock. BeforeFlush or TakeWork empties them.
 	at            int64       // caches the time: see clock

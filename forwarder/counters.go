@@ -53,6 +53,10 @@ type counters struct {
 	expired           atomic.Uint64 // messages or copies whose time to live ended
 	overdue           atomic.Uint64 // copies of a fan-out that were not settled in time
 
+	deadLetters           [deadReasons]atomic.Uint64 // dead letters that were accepted
+	deadLettersFailed     atomic.Uint64              // those that were not, or had no route
+	deadLettersImpossible atomic.Uint64              // messages that were streamed or opaque, and so had none
+
 	// Management traffic is counted here, and in none of the above.
 	management           atomic.Uint64 // requests
 	managementAnswers    atomic.Uint64 // answers and watch notifications
@@ -61,7 +65,8 @@ type counters struct {
 
 // ended counts a copy that was not accepted, if it has a reason of its own or no sender hears of it.
 func (c *counters) ended(cp *Copy) {
-	quiet := cp.in.Settled || cp.tap
+	dropped := !cp.isDeadLettered() && (cp.tap || !cp.in.extras().isLetter) // A failed letter is counted as its message.
+	quiet := dropped && (cp.in.Settled || cp.tap)
 	switch {
 	case quiet && cp.reason == endedExpired:
 		c.droppedExpired.addCopy(cp)
@@ -82,7 +87,7 @@ func (c *counters) ended(cp *Copy) {
 		c.droppedGone.addCopy(cp)
 	case cp.reason == endedLate && quiet:
 		c.droppedLate.addCopy(cp)
-	case cp.in.Settled:
+	case cp.in.Settled && dropped:
 		c.droppedRefused.addCopy(cp)
 	}
 }
@@ -126,6 +131,9 @@ func (n *Node) Counters() map[string]uint64 {
 		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(), "unselected": c.unselected.Load(),
 		"management": c.management.Load(), "managementAnswers": c.managementAnswers.Load(), "managementUnanswered": c.managementUnanswered.Load(),
 		"behind": c.behind.Load(), "eventsMissed": c.eventsMissed.Load(), "replayed": c.replayed.Load(), "expired": c.expired.Load(), "overdue": c.overdue.Load(),
+		"deadLettersNoRoute": c.deadLetters[deadNoRoute].Load(), "deadLettersExpired": c.deadLetters[deadExpired].Load(),
+		"deadLettersRejected": c.deadLetters[deadRejected].Load(), "deadLettersTimeout": c.deadLetters[deadTimeout].Load(),
+		"deadLettersFailed": c.deadLettersFailed.Load(), "deadLettersImpossible": c.deadLettersImpossible.Load(),
 		"streamed": c.streamed.Load(), "aborted": c.aborted.Load(), "stalled": c.stalled.Load(), "spoolBytes": uint64(n.spool.Used()),
 	}
 }

@@ -78,6 +78,9 @@ func (o Options) validate() error {
 	check(o.MaxFrame == 0 || o.MaxFrame >= 512 && o.MaxFrame <= 16<<20, "MaxFrame", o.MaxFrame, "512 bytes to 16 MiB")
 	check(o.Memory == 0 || o.Memory >= memory.MinLimit, "Memory", o.Memory, "at least 16 MiB")
 	check(o.Access.AnonymousRole <= RoleAdmin, "Access.AnonymousRole", o.Access.AnonymousRole, "RoleNone to RoleAdmin")
+	if err := routetable.CheckDeadLetter(o.DeadLetter); err != nil {
+		faults = append(faults, fmt.Errorf("option DeadLetter: %w", err))
+	}
 	if o.ID != "" {
 		id, _ := hex.DecodeString(o.ID)
 		ok := len(o.ID) == 16 && len(id) == 8 && o.ID == strings.ToLower(o.ID)

@@ -27,29 +27,38 @@ const (
 )
 
 // fail ends a message that was not delivered. Every failure of a message comes here. The sender gets
-// the outcome; a pre-settled message is counted as dropped instead. The caller holds the lock of d.conn.
+// the outcome, unless a dead letter is accepted in its place. The caller holds the lock of d.conn.
 func (d *delivery) fail(why failure, o Outcome) {
-	count := &d.conn.n.count
-	var dropped *dropCounter
-	switch why {
-	case failNoRoute, failRefused:
-		dropped = &count.droppedRefused
+	switch count := &d.conn.n.count; why {
 	case failUnauthorized:
 		count.unauthorized.Add(1)
-		dropped = &count.droppedRefused
 	case failLoop:
 		count.loops.Add(1)
-		dropped = &count.droppedRefused
 	case failExpired:
 		count.expired.Add(1)
-		dropped = &count.droppedExpired
-	case failNoMemory:
-		dropped = &count.droppedBusy
-	case failSenderGone:
-		dropped = &count.droppedGone
 	}
-	if d.Settled && dropped != nil {
-		dropped.Add(1)
+	if !d.deadLetterMessage(why, o) {
+		d.giveUp(why, o)
+	}
+}
+
+// giveUp tells the sender of a failure. A pre-settled message is counted as dropped instead.
+func (d *delivery) giveUp(why failure, o Outcome) {
+	if count := &d.conn.n.count; d.Settled && !d.extras().isLetter { // The failed message is counted for its letter.
+		switch why {
+		case failNoRoute, failRefused, failUnauthorized, failLoop:
+			count.droppedRefused.Add(1)
+		case failExpired:
+			count.droppedExpired.Add(1)
+		case failNoMemory:
+			count.droppedBusy.Add(1)
+		case failSenderGone:
+			count.droppedGone.Add(1)
+		case failCopies:
+			if d.plan != nil && d.plan.tapsOnly && d.plan.declined == 0 {
+				count.droppedRefused.Add(1)
+			}
+		}
 	}
 	d.settle(o)
 }

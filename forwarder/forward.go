@@ -56,12 +56,12 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if d.annotated && l.kind != inletLink && !c.checkReturn(l, d) {
 		return false
 	}
+	if l.kind == neighbourLink {
+		d.ensureExtras().lookupAs = l.target
+	}
 	if d.readHeader(); d.isExpired(d.receivedAt) {
 		d.fail(failExpired, expiredOutcome())
 		return false
-	}
-	if l.kind == neighbourLink {
-		d.ensureExtras().lookupAs = l.target
 	}
 	if c.isDuplicate(l, d) {
 		d.settle(Outcome{Kind: wire.Accepted})

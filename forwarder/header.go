@@ -5,7 +5,8 @@ import (
 )
 
 // A message expires after the ttl of its header, counted from its arrival, or at its
-// absolute-expiry-time, whichever comes first.
+// absolute-expiry-time, whichever comes first. A dead letter has lost its ttl, and its
+// absolute-expiry-time, which is part of the bare message, is ignored.
 
 // headerWithTTL is the size of the shortest header section that has a priority or a later field.
 const headerWithTTL = 9
@@ -26,7 +27,7 @@ func (m *Message) readHeader() {
 		}
 	}
 	if p := m.scan.Properties.Of(m.Payload); mayHaveField(p, expiryField) {
-		if until := expiryOf(p); until != 0 && (m.expiresAt == 0 || until < m.expiresAt) {
+		if until := expiryOf(p); until != 0 && (m.expiresAt == 0 || until < m.expiresAt) && !m.isDeadLetter() {
 			m.expiresAt = until
 		}
 	}

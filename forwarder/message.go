@@ -52,7 +52,9 @@ type messageExtras struct {
 	returned bool   // it has been at this node before
 	byTarget bool   // the link's target outranks its own address
 
-	pulled *pullHistory // nil unless a source has held it after a failure
+	pulled     *pullHistory // nil unless a source has held it after a failure
+	deadLetter *deadLetter  // nil unless it has failed as a whole and has one
+	isLetter   bool         // it is a dead letter that this node has made
 
 	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
 	orphaned  bool          // it was queued for a receiver that left

@@ -53,6 +53,9 @@ type Node struct {
 	shards      shardTable
 	pruned      atomic.Uint64 // increases when a peer's queue is replaced, which invalidates plans
 
+	deadLetter    atomic.Pointer[string] // Options.DeadLetter as it is now
+	unsentLetters atomic.Int64           // counts the batches of dead letters that the clock has yet to deliver
+
 	alarms  alarms
 	spool   spool.Store
 	replies replyRoutes
@@ -126,6 +129,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.sources.n = n
 	n.access.Store(newAccess(o.Access))
 	n.hops.Store(newHops(o.Hops))
+	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.alarms.sooner = make(chan struct{}, 1)
 	n.self = &conn{n: n}
@@ -250,7 +254,7 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 func (n *Node) inFlight() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	total := n.management.Busy()
+	total := n.management.Busy() + int(n.unsentLetters.Load())
 	for q := range n.queues {
 		total += q.Busy()
 	}

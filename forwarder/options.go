@@ -36,6 +36,7 @@ type Options struct {
 	Spool           int64         // bytes of temporary files for large messages, none below 16 MiB; 4 GiB
 	Memory          int64         // bytes for the messages of all protocols; 60 % of the cgroup or machine
 	Version         string        // the version that peers are told
+	DeadLetter      string        // the name that failed messages are sent to; SetDeadLetter changes it; none
 	Access          Access        // who may connect; SetAccess changes it
 	Hops            Hops          // how hops are dialled; SetHops changes it
 

@@ -139,6 +139,7 @@ func (q *sendQueue) resendLater(cp *Copy) {
 		q.finish(cp, Outcome{Kind: wire.Released})
 		return
 	case !cp.hasAttemptLeft(), cp.inDoubt && cp.expires <= now():
+		cp.inDoubt = true
 		q.finish(cp, modifiedFailed())
 		return
 	}

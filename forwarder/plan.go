@@ -62,6 +62,8 @@ type plan struct {
 	lookup   lookup      // the routes that every message counts as matched
 	straight bool        // see Inlet.SendStraight
 
+	deadLetter string // of the first route that has one, for a message that fails before it has copies
+
 	problem planProblem
 	deps    planDeps
 }
@@ -137,6 +139,8 @@ type planTarget struct {
 	inner  []int32
 	retry  int     // how often a copy may be sent again; -1 means no limit
 	lookup *lookup // for a name with maybe set: the routes that count if it is followed
+
+	deadLetter string // the column; empty is the node's
 
 	// onlyTaps marks a name that leads to optional routes alone, as an event name without a
 	// subscriber does. A group treats it as a hop that is down.

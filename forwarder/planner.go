@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -89,7 +90,7 @@ type planner struct {
 }
 
 // groups adds the groups of one lookup to the plan, adds their routes to used, and returns their
-// positions. outer is the target that led here; its timeout, retry and optional columns apply.
+// positions. outer is the target that led here; its timeout, retry, dead-letter and optional columns apply.
 func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarget, depth int) []int32 {
 	var at []int32
 	for i := range groups {
@@ -108,6 +109,9 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 				continue
 			}
 			b.depends.expand(g.Matches[j].Route, b.under)
+			if r := g.Matches[j].Route; b.p.deadLetter == "" && !r.Optional && !outer.optional {
+				b.p.deadLetter = r.DeadLetter
+			}
 			if g.Matches[j].Hop == nil {
 				b.p.unreachable++
 				b.problem = g.Matches[j].Problem
@@ -163,7 +167,8 @@ func (b *planner) nest(t *planTarget, at targetRef) {
 }
 
 // merge folds a target into an earlier one for the same hop, and reports whether it did. The result
-// is optional only if both are, and has the larger retry; the other columns are the first route's.
+// is optional only if both are, and has the larger retry and the first dead-letter; the other columns
+// are the first route's.
 func (b *planner) merge(t *planTarget) bool {
 	old := b.all[t.outlet]
 	if t.outlet == nil || old == nil {
@@ -172,6 +177,7 @@ func (b *planner) merge(t *planTarget) bool {
 	if old.retry >= 0 && (t.retry < 0 || t.retry > old.retry) {
 		old.retry = t.retry
 	}
+	old.deadLetter = cmp.Or(old.deadLetter, t.deadLetter)
 	if old.optional && !t.optional {
 		old.optional = false
 		b.optional--
@@ -183,7 +189,7 @@ func (b *planner) merge(t *planTarget) bool {
 // target resolves a route to its target. It returns false if the route leads nowhere.
 func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, depth int, picksOne bool) (planTarget, bool) {
 	t := planTarget{hop: m.Hop, optional: m.Route.Optional || outer.optional, timeout: m.Route.Timeout, retry: m.Route.Retry}
-	t.maybe = outer.maybe || picksOne
+	t.maybe, t.deadLetter = outer.maybe || picksOne, cmp.Or(outer.deadLetter, m.Route.DeadLetter)
 	if outer.timeout != 0 {
 		t.timeout = outer.timeout
 	}

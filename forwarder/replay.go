@@ -208,7 +208,9 @@ func (q *sendQueue) sendReplayed(b []byte) bool {
 }
 
 // isOrdered reports whether the copy has a position in a Replayer's order.
-func (c *Copy) isOrdered() bool { return c.in.link != nil && c.in.link.inlet.inside != "" }
+func (c *Copy) isOrdered() bool {
+	return c.in.link != nil && c.in.link.inlet.inside != "" && !c.in.extras().isLetter
+}
 
 // mayNotMiss reports whether the hop must learn of it if it misses the copy.
 func (c *Copy) mayNotMiss() bool { return c.isOrdered() && !c.plannedTarget().optional }

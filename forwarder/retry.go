@@ -46,11 +46,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 			continue
 		}
 		picked = true
-		switch s := d.tryNextRoute(c, gi, tried, more); s {
-		case retryEnded:
-		case retryMerged:
-			return retryEnded
-		default:
+		if s := d.tryNextRoute(c, gi, tried, more); s != retryEnded {
 			return s
 		}
 	}

@@ -97,23 +97,38 @@ func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]
 	}
 }
 
-// handleCopyOutcome takes the outcome of one copy, and finishes the delivery after the last one that
-// counts. Copies that are retried are added to again. The caller holds the lock of d.conn.
+// handleCopyOutcome takes the outcome of one copy. Copies that are retried are added to again. The
+// caller holds the lock of d.conn.
 func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
+	if c.outcome.Kind != wire.Accepted && d.recoverCopy(c, again) {
+		return
+	}
+	d.conn.countEnded(c)
+	d.endCopy(c)
+}
+
+// recoverCopy retries a copy that was not accepted, or sends its dead letter. It reports whether it
+// did either.
+func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
+	step := retryEnded
 	if c.outcome.Kind == wire.Released {
-		switch d.nextStep(c, again) {
+		switch step = d.nextStep(c, again); step {
 		case retryResend:
 			c.queue = d.queueFor(c.plannedTarget())
 			*again = append(*again, c)
-			return
+			return true
 		case retryAwaitRoute:
-			return
+			return true
 		}
 		if c.inDoubt { // Released would promise that nobody has it.
 			c.outcome = modifiedFailed()
 		}
 	}
-	d.conn.countEnded(c)
+	return step != retryMerged && d.deadLetterCopy(c)
+}
+
+// endCopy ends a copy, and finishes the delivery after the last one that counts.
+func (d *delivery) endCopy(c *Copy) {
 	c.ended = true
 	if t := c.extras().reader; t != nil && t.remove() {
 		d.conn.updateWindow(t.s.session)

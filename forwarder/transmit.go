@@ -165,6 +165,9 @@ func (q *sendQueue) rewriteHead(cp *Copy, at int64) []byte {
 // finish gives a copy its outcome and takes it off the queue's counts. The caller holds the lock.
 func (q *sendQueue) finish(cp *Copy, o Outcome) {
 	q.decBusy()
+	if cp.state == copyQueued {
+		cp.in.retainPayload() // It may become a dead letter after the reader's buffer is reused.
+	}
 	if t := cp.extras().reader; t != nil {
 		if q.sending == t {
 			q.sending, q.streamEndedAt = nil, q.c.clock()

@@ -172,9 +172,6 @@ func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 		}
 	}
 	c.n.noteUnrouted(l, d, reason)
-	if d.Settled {
-		c.n.count.droppedRefused.Add(1)
-	}
 }
 
 // countDiscarded counts a message that only null routes or topics without subscribers match.

@@ -24,6 +24,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/store/spool"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Config is the router's configuration; the yaml tags are the keys of its file. The comments on the
@@ -58,6 +59,10 @@ type Config struct {
 	Addresses []Address `yaml:"addresses"`
 	// Log configures the router's log.
 	Log Log `yaml:"log"`
+	// DeadLetter is the name that failed messages are sent to: those that have no route, expire, are
+	// rejected by a receiver, or run out of time or retries. The route column `dead-letter` overrides
+	// it. See [Dead letters](dead-letters.md).
+	DeadLetter string `yaml:"deadLetter"`
 	// Limits are the bounds on the router's memory, queues, connections and waiting times.
 	Limits Limits `yaml:"limits"`
 	// ShutdownGrace is how long the router waits after SIGTERM for messages in flight to settle.
@@ -499,6 +504,9 @@ func (c *Config) validate() (admin.Role, error) {
 	role, err := admin.ParseRole(c.AnonymousRole)
 	if err != nil {
 		all.add(c.at("anonymousRole", err))
+	}
+	if err := routetable.CheckDeadLetter(c.DeadLetter); err != nil {
+		all.add(c.at("deadLetter", err))
 	}
 	for i := range c.Listeners {
 		if key, err := c.checkListener(&c.Listeners[i]); err != nil {

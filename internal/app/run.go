@@ -161,7 +161,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		SoftQueue: c.Limits.SoftQueue, SoftQueueBytes: int(c.Limits.SoftQueueBytes),
 		HardQueue: c.Limits.HardQueue, HardQueueBytes: int(c.Limits.HardQueueBytes), Spool: c.Limits.spool(),
 		DeliveryTimeout: time.Duration(c.Limits.DeliveryTimeout), MaxFrame: uint32(c.Limits.MaxFrame), MaxMessage: uint64(c.Limits.MaxMessage),
-		RouteWait: c.Limits.routeWait(), Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
+		RouteWait: c.Limits.routeWait(), DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
 	a.useAddresses(&c)
 	a.relay = relay.New(core, relay.Options{
@@ -333,6 +333,7 @@ func (a *App) Reload() error {
 	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits)
 	a.secret.use(c, secured)
 	a.events.CloseUntrusted()
+	_ = a.node.SetDeadLetter(c.DeadLetter) // The configuration was validated.
 	a.mesh.SetAdmins(c.Mesh.Admins, c.Mesh.Tenants)
 	a.config.Tables, a.config.ShutdownGrace, a.config.Listeners, a.config.HTTP = c.Tables, c.ShutdownGrace, c.Listeners, c.HTTP
 	return a.node.SetSources(c.sources())

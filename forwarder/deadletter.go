@@ -1,0 +1,198 @@
+package forwarder
+
+import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message or a copy that fails may have a dead letter: a new delivery with the same bare message,
+// routed by the dead-letter name. What failed stays pending until the letter has its outcome, and
+// counts as accepted if the letter was. deadlettercause.go says which failures have one.
+//
+// The letter belongs to the link that the message came by. It shares that connection's lock, its
+// memory counts against that sender, and a slow destination holds that sender back as any hop does.
+
+// deadLetter is the attempt to send one dead letter.
+type deadLetter struct {
+	name     string
+	reason   deadReason
+	address  string  // what the message was routed by; may be a view of the payload until it is sent
+	hop      string  // where the copy failed, or empty
+	problem  string  // the error, for people
+	original Outcome // the outcome that stands unless the letter is accepted
+
+	accepted bool
+}
+
+// connDeadLetters is what a connection needs to send dead letters. The connection's lock guards it.
+type connDeadLetters struct {
+	lookups map[string]*inboundLink // a link for each name, which only caches its plan
+	unsent  *batch                  // the copies that the clock is about to deliver, or nil
+}
+
+// maxDeadLetterNames bounds connDeadLetters.lookups.
+const maxDeadLetterNames = 64
+
+// SetDeadLetter changes Options.DeadLetter for the messages that fail from now on.
+func (n *Node) SetDeadLetter(name string) error {
+	if err := routetable.CheckDeadLetter(name); err != nil {
+		return err
+	}
+	n.deadLetter.Store(&name)
+	return nil
+}
+
+// deadLetterMessage sends a dead letter for a message that has failed as a whole, if it has one. It
+// then reports true, and the message is or will be settled. The caller holds the lock of d.conn.
+func (d *delivery) deadLetterMessage(why failure, o Outcome) bool {
+	x := d.letterForMessage(why, o)
+	if x == nil {
+		return false
+	}
+	d.ensureExtras().deadLetter = x
+	d.pending++
+	d.counting++
+	d.sendDeadLetter(x, func() {
+		d.pending--
+		d.counting--
+		if x.accepted {
+			d.settle(Outcome{Kind: wire.Accepted})
+		} else {
+			d.giveUp(why, o)
+		}
+	})
+	return true
+}
+
+// deadLetterCopy sends a dead letter for a copy that has failed, if it has one. It then reports true,
+// and the copy is or will be ended. The caller holds the lock of d.conn.
+func (d *delivery) deadLetterCopy(c *Copy) bool {
+	x := d.letterForCopy(c)
+	if x == nil {
+		return false
+	}
+	c.ensureExtras().deadLetter = x
+	d.sendDeadLetter(x, func() {
+		d.conn.countEnded(c)
+		if x.accepted {
+			c.outcome = Outcome{Kind: wire.Accepted}
+		}
+		d.endCopy(c)
+	})
+	return true
+}
+
+// isDeadLettered reports whether a dead letter has been accepted in place of the copy.
+func (c *Copy) isDeadLettered() bool {
+	x := c.extras().deadLetter
+	return x != nil && x.accepted
+}
+
+// sendDeadLetter sends a dead letter of the message, and calls done once x.accepted is known, perhaps
+// before it returns. The caller and done hold the lock of d.conn.
+func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
+	c, count := d.conn, &d.conn.n.count
+	if d.stream != nil || d.Format != 0 { // Its bytes are gone, or it cannot be annotated.
+		count.deadLettersImpossible.Add(1)
+		done()
+		return
+	}
+	if b := c.n.budget; b.Used()+c.memory.uncounted+int64(len(d.Payload)) > exhaustedFrom(b) { // A fan-out may have many letters.
+		count.deadLettersFailed.Add(1)
+		done()
+		return
+	}
+	letter := d.newLetter(x)
+	letter.extra.onOutcome = func(o Outcome) {
+		if x.accepted = o.Kind == wire.Accepted; x.accepted {
+			count.deadLetters[x.reason].Add(1)
+		} else {
+			count.deadLettersFailed.Add(1)
+		}
+		done()
+	}
+	if wire.ScanHead(letter.Payload, &letter.scan) != nil {
+		letter.settle(Outcome{Kind: wire.Released})
+		return
+	}
+	letter.readHeader()
+	c.routeLetter(letter, x.name)
+}
+
+// newLetter returns the delivery of a dead letter. It holds no credit, since the message still does.
+func (d *delivery) newLetter(x *deadLetter) *delivery {
+	c, l := d.conn, d.link
+	letter := newDelivery(c, l, nil)
+	if size := len(d.Payload) + len(x.problem) + 256; size > maxKeptBuffer { // 256 is for the usual annotations.
+		letter.buf = getBig(size)
+	}
+	letter.buf = d.appendDeadLetter(letter.buf[:0], x)
+	letter.Payload, letter.owned, letter.Settled = letter.buf, true, d.Settled
+	letter.seq, letter.receivedAt, letter.uncredited = d.seq, c.clock(), true
+	letter.ensureExtras().isLetter = true
+	l.credit.inFlight++
+	l.credit.uncredited++
+	letter.charge(deliveryBytes + letter.bufferBytes())
+	return letter
+}
+
+// routeLetter looks a dead letter up by its name, and makes its copies. It does not wait for a route.
+// The caller holds the lock.
+func (c *conn) routeLetter(letter *delivery, name string) {
+	l := c.deadLetterLookup(name)
+	l.routeBy(letter, name)
+	p := c.n.findPlan(l, &letter.Message)
+	switch {
+	case !p.found || p.refuses || p.tapsOnly || p.quiet: // Nobody would have it.
+		c.countLookup(p)
+		c.n.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
+		letter.settle(Outcome{Kind: wire.Released})
+	case p.discarded:
+		c.countLookup(p)
+		letter.settle(Outcome{Kind: wire.Accepted})
+	case c.n.makeCopies(letter, p, c.deadLetterBatch()) == 0:
+		letter.settle(Outcome{Kind: wire.Released})
+	}
+}
+
+// reasonNoDeadLetterRoute is the reason of a dead-letter name among the unrouted addresses.
+const reasonNoDeadLetterRoute = "dead letters have no route"
+
+// deadLetterLookup returns the link by which the connection looks a dead-letter name up.
+func (c *conn) deadLetterLookup(name string) *inboundLink {
+	x := &c.deadLetters
+	l := x.lookups[name]
+	if l == nil {
+		if x.lookups == nil || len(x.lookups) >= maxDeadLetterNames {
+			x.lookups = map[string]*inboundLink{}
+		}
+		l = &inboundLink{c: c, target: name, hasTarget: true}
+		x.lookups[name] = l
+	}
+	return l
+}
+
+// deadLetterBatch returns the batch for the copies of dead letters. The clock delivers it, since a
+// message may fail under the lock of an adapter that the letter goes to. The caller holds the lock.
+func (c *conn) deadLetterBatch() *batch {
+	if c.deadLetters.unsent == nil {
+		c.deadLetters.unsent = &batch{}
+		c.n.unsentLetters.Add(1)
+		c.n.runOnClock(c.deliverDeadLetters)
+	}
+	return c.deadLetters.unsent
+}
+
+func (c *conn) deliverDeadLetters() {
+	c.lock()
+	b := c.deadLetters.unsent
+	c.deadLetters.unsent = nil
+	c.release()
+	b.deliver(c.n, false)
+	c.n.unsentLetters.Add(-1)
+}
+
+// deadLetterName returns a route's dead-letter name or, if that is empty, the node's.
+func (n *Node) deadLetterName(ofRoute string) string { return cmp.Or(ofRoute, *n.deadLetter.Load()) }
