@@ -101,13 +101,13 @@ func (b *Broker) call(a *adapterCall, e *proto.Event, from sender) {
 		defer b.memory.Add(-held)
 		ctx, cancel := context.WithTimeout(b.ctx, time.Duration(e.TTL))
 		defer cancel()
-		start := b.o.Now()
+		start := time.Now()
 		answer, err := a.do(ctx, e, b.o.MaxEvent, b.memory)
 		if e.Category != proto.Request {
 			from.answer(e, nil)
 			return
 		}
-		left := e.TTL - int64(b.o.Now().Sub(start))
+		left := e.TTL - int64(time.Since(start))
 		if left <= 0 || ctx.Err() != nil {
 			from.answer(e, fail(codeTimeout, ""))
 			return
@@ -127,7 +127,7 @@ func (b *Broker) call(a *adapterCall, e *proto.Event, from sender) {
 // answerCall sends the response to a call to its source.
 func (b *Broker) answerCall(e, answer *proto.Event, left int64, from sender) {
 	answer.ID, answer.ParentID, answer.TTL, answer.Category = proto.NewID(), e.ID, left, proto.Response
-	answer.CreateTime, answer.Span, answer.Type = b.o.Now().UnixNano(), e.Span, rules.TypeHTTP
+	answer.CreateTime, answer.Span, answer.Type = time.Now().UnixNano(), e.Span, rules.TypeHTTP
 	answer.HasContext, answer.Context, answer.HasSource, answer.Source = true, e.Context, true, b.web
 	answer.HasTarget, answer.Target = true, e.Source
 	in, f := b.inlets.Get().(*inlet), b.finders.Get().(*rules.Finder)

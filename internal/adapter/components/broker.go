@@ -36,7 +36,6 @@ type Options struct {
 	Between       proto.Dialect   // of values on their way to other brokers; those that come may have either
 	Hash          string          // of this build, for the broker's own name; empty is "fingerpost"
 	Log           *slog.Logger    // nil: no log
-	Now           func() time.Time
 }
 
 func (o Options) withDefaults() Options {
@@ -57,9 +56,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.Now == nil {
-		o.Now = time.Now
 	}
 	return o
 }
@@ -413,7 +409,7 @@ func (b *Broker) every(period time.Duration, f func()) {
 
 // forget periodically removes the routes of contexts that nobody has named for contextLife.
 func (b *Broker) forget() {
-	b.every(time.Minute, func() { b.forgetBefore(b.o.Now().Add(-contextLife)) })
+	b.every(time.Minute, func() { b.forgetBefore(time.Now().Add(-contextLife)) })
 }
 
 func (b *Broker) forgetBefore(t time.Time) {

@@ -84,7 +84,7 @@ func (s *stream) chooseDialect(setting string, seen proto.Dialects) (env []proto
 	if s.learned || !s.isKit || s.id.Type != objects.TypeKubeFox {
 		return nil
 	}
-	s.probed, s.tried = true, s.b.o.Now()
+	s.probed, s.tried = true, time.Now()
 	return []proto.Entry{{Key: "dialect", Value: []byte("1")}}
 }
 
@@ -124,7 +124,7 @@ const balking = 5 * time.Second
 func (s *stream) guess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.learned || s.spoke || s.b.o.Now().Sub(s.tried) > balking || errors.Is(s.reason, errReplaced) || errors.Is(s.reason, errShutdown) {
+	if s.learned || s.spoke || time.Since(s.tried) > balking || errors.Is(s.reason, errReplaced) || errors.Is(s.reason, errShutdown) {
 		return
 	}
 	other, name := proto.D3, "D3"

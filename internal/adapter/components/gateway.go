@@ -85,7 +85,7 @@ func (g *Gateway) Close(ctx context.Context) error {
 // ServeHTTP sends the request as an event, and answers it with the response.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b := g.b
-	deadline := b.o.Now().Add(b.o.TTL)
+	deadline := time.Now().Add(b.o.TTL)
 	b.count.requests.Add(1)
 	if len(r.TransferEncoding) > 0 || !r.ProtoAtLeast(1, 1) {
 		// A proxy may have seen such a request end elsewhere (RFC 9112, 6.1). net/http hides both a
@@ -109,7 +109,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer b.waiting.take(id)
 
 	in, finder := b.inlets.Get().(*inlet), b.finders.Get().(*rules.Finder)
-	e.TTL = int64(deadline.Sub(b.o.Now()))
+	e.TTL = int64(time.Until(deadline))
 	b.send(in, finder, e, viaRequest, &b.waiting)
 	in.flush()
 	b.inlets.Put(in)
@@ -124,7 +124,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // connection and still reads (RFC 9112, 9.6). Such a request goes on waiting, unless the port is
 // over its connection limit or is closing.
 func (g *Gateway) awaitReply(r *http.Request, replies <-chan reply, deadline time.Time) reply {
-	timeout := time.NewTimer(deadline.Sub(g.b.o.Now()))
+	timeout := time.NewTimer(time.Until(deadline))
 	defer timeout.Stop()
 	inputEnded := r.Context().Done()
 	var check <-chan time.Time

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
@@ -15,7 +16,7 @@ import (
 // requestEvent returns the event for an HTTP request.
 func (b *Broker) requestEvent(q *rules.Request, r *http.Request, body []byte) *proto.Event {
 	e := &proto.Event{
-		ID: proto.NewID(), Type: utf8Text(q.Type), Category: proto.Request, CreateTime: b.o.Now().UnixNano(),
+		ID: proto.NewID(), Type: utf8Text(q.Type), Category: proto.Request, CreateTime: time.Now().UnixNano(),
 		HasContext: true, Context: q.Context, HasSource: true, Source: b.web,
 		ContentType: utf8Text(r.Header.Get("Content-Type")), Content: body,
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
@@ -31,7 +32,7 @@ func (o *others) handle(in *inlet, f *rules.Finder, m *nats.Message) {
 		o.awaited.drop(e.ID)
 	}
 	if !m.At.IsZero() {
-		e.TTL -= int64(max(o.b.o.Now().Sub(m.At)+o.nc.Skew(), 0))
+		e.TTL -= int64(max(time.Since(m.At)+o.nc.Skew(), 0))
 		if e.TTL <= 0 {
 			o.b.warn(m.Subject, "nats: an event expired before it arrived", "subject", m.Subject)
 		}
@@ -151,7 +152,7 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 			event = e.Append(nil, s.o.b.o.Between)
 		}
 		if s.known {
-			s.o.awaited.add(data, s.name, s.o.b.o.Now())
+			s.o.awaited.add(data, s.name, time.Now())
 		}
 		if err := s.publish(c, e.ID, event); err != nil {
 			s.o.awaited.drop(e.ID)

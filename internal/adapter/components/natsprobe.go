@@ -129,7 +129,7 @@ func (o *others) await() {
 			return
 		case <-time.After(probeInterval):
 		}
-		now, next := o.b.o.Now(), map[string]misses{}
+		now, next := time.Now(), map[string]misses{}
 		for subject, p := range o.awaited.oldest(now) {
 			m := missed[subject]
 			if m.n > 0 || now.Sub(p.at) >= probeInterval {

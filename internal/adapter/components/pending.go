@@ -97,7 +97,7 @@ func (s *stream) hasExternalPending() bool {
 // Requests of the gateway do not count, because Gateway.Close waits for them.
 func (b *Broker) isExternal(d pendingRequest) bool {
 	var e proto.Event
-	if _, err := e.Parse(d.head); err != nil || !d.until.After(b.o.Now()) {
+	if _, err := e.Parse(d.head); err != nil || !d.until.After(time.Now()) {
 		return false
 	}
 	return e.Source.BrokerID != b.id.ID || e.Source.Type == objects.TypeHTTPAdapter && e.Source != b.web
@@ -146,7 +146,7 @@ func (b *Broker) failRequests(all map[string]pendingRequest, failure *Failure) {
 	defer b.inlets.Put(in)
 	for _, d := range all {
 		var e proto.Event
-		left := d.until.Sub(b.o.Now())
+		left := time.Until(d.until)
 		if _, err := e.Parse(d.head); err != nil || left <= 0 {
 			continue
 		}

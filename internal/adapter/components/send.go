@@ -35,7 +35,7 @@ type sender interface {
 
 // send routes an event and brings it on its way. e and all that it aliases stay as they are until from has its answer.
 func (b *Broker) send(in *inlet, f *rules.Finder, e *proto.Event, how via, from sender) {
-	start := b.o.Now()
+	start := time.Now()
 	b.count.events.Add(1)
 	r, failure := b.route(e, how, f, start)
 	if failure != nil && failure.Code == codeContentTooLarge && e.Category == proto.Response {
@@ -49,7 +49,7 @@ func (b *Broker) send(in *inlet, f *rules.Finder, e *proto.Event, how via, from 
 			failure = nil
 		}
 	}
-	took := int64(b.o.Now().Sub(start))
+	took := int64(time.Since(start))
 	if failure == nil && e.TTL <= took {
 		failure = fail(codeTimeout, "")
 	}
@@ -102,7 +102,7 @@ func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (s
 // sendTo brings an event to a replica here, where that has room.
 func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
 	x.encode(e, r)
-	switch err := s.put(outgoing{msg: x.msg, at: x.b.o.Now()}); {
+	switch err := s.put(outgoing{msg: x.msg, at: time.Now()}); {
 	case err == errTooLarge && e.Category == proto.Response && e.Type != proto.TypeError:
 		become(e, fail(codeContentTooLarge, "%v", err))
 		return x.sendTo(s, e, r, from)
@@ -287,7 +287,7 @@ func (t *tickets) data(m *forwarder.Message) (msg []byte, ok bool) {
 func (b *Broker) errorEvent(e *proto.Event, f *Failure) *proto.Event {
 	b.count.fail(f)
 	answer := &proto.Event{
-		ID: proto.NewID(), ParentID: e.ID, Span: e.Span, Category: proto.Response, CreateTime: b.o.Now().UnixNano(), TTL: e.TTL,
+		ID: proto.NewID(), ParentID: e.ID, Span: e.Span, Category: proto.Response, CreateTime: time.Now().UnixNano(), TTL: e.TTL,
 		HasContext: e.HasContext, Context: e.Context, HasSource: true, Source: b.id, HasTarget: true, Target: e.Source,
 	}
 	become(answer, f)

@@ -56,7 +56,7 @@ type stream struct {
 
 func newStream(b *Broker) *stream {
 	return &stream{
-		b: b, since: b.o.Now(), meter: memory.Meter{Account: b.memory},
+		b: b, since: time.Now(), meter: memory.Meter{Account: b.memory},
 		queued: make(chan struct{}, 1), resume: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 }

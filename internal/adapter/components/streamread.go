@@ -2,6 +2,7 @@ package components
 
 import (
 	"sync"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
@@ -76,7 +77,7 @@ func (r *incoming) answer(e *proto.Event, f *Failure) {
 			incomings.Put(r)
 		}
 	case e.Category == proto.Request && f.Code != codeTimeout:
-		s.put(outgoing{msg: proto.AppendMatched(nil, s.b.errorEvent(e, f), 0, nil, proto.D4), at: s.b.o.Now()})
+		s.put(outgoing{msg: proto.AppendMatched(nil, s.b.errorEvent(e, f), 0, nil, proto.D4), at: time.Now()})
 	}
 }
 

@@ -111,7 +111,7 @@ func (b *Broker) Streams(most int) []Stream {
 func (b *Broker) expire() {
 	b.every(time.Second, func() {
 		for _, s := range b.streams.list() {
-			s.expire(b.o.Now())
+			s.expire(time.Now())
 		}
 	})
 }

@@ -28,7 +28,7 @@ const maxQueueBytes = 64 << 20
 
 // Deliver queues copies. It implements forwarder.Outlet.
 func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
-	now := s.b.o.Now()
+	now := time.Now()
 	for _, c := range batch {
 		data, ok := s.b.tickets.data(c.Message())
 		if !ok {
@@ -136,13 +136,13 @@ func (s *stream) dequeue() (x outgoing, encoded []byte, ok bool) {
 	if s.next++; 2*s.next >= len(s.queue) {
 		s.queue, s.next = slices.Delete(s.queue, 0, s.next), 0
 	}
-	now := s.b.o.Now()
-	if !proto.Age(x.msg, int64(now.Sub(x.at))) {
+	waited := time.Since(x.at)
+	if !proto.Age(x.msg, int64(waited)) {
 		return x, nil, true
 	}
-	x.at, s.sending = now, x.msg
+	x.at, s.sending = x.at.Add(waited), x.msg
 	if x.copy != nil && s.tried.IsZero() {
-		s.tried = now
+		s.tried = x.at
 	}
 	return x, s.inDialect(x.msg), true
 }

@@ -145,7 +145,7 @@ func (b *Broker) admit(g *grpcStream, s *stream, loops *sync.WaitGroup) error {
 	if e.TTL <= 0 { // the component waits for this answer, so it must not expire
 		e.TTL = int64(admissionTimeout)
 	}
-	return s.put(outgoing{msg: proto.AppendMatched(nil, &e, 0, env, proto.D4), at: b.o.Now()})
+	return s.put(outgoing{msg: proto.AppendMatched(nil, &e, 0, env, proto.D4), at: time.Now()})
 }
 
 // registration reads the first event of a stream.

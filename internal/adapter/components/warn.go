@@ -24,7 +24,7 @@ const (
 
 // warn logs a message, unless it did lately for the same cause.
 func (b *Broker) warn(cause, message string, args ...any) {
-	if b.warned.isNew(message+cause, b.o.Now()) {
+	if b.warned.isNew(message+cause, time.Now()) {
 		b.log.Warn(message, args...)
 	}
 }
