@@ -151,7 +151,7 @@ func (b *Broker) failRequests(all map[string]pendingRequest, failure *Failure) {
 			continue
 		}
 		e.TTL = int64(left)
-		b.sendDirect(in, b.errorEvent(&e, failure), routed{}, nobody{})
+		b.sendDirect(in, b.errorEvent(&e, failure), routed{at: time.Now()}, nobody{})
 	}
 	in.flush()
 }

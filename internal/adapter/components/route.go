@@ -19,6 +19,7 @@ type routed struct {
 	env     []proto.Entry
 	adapter *adapterCall // a place outside, to be called from here
 	only    *stream      // the event has secrets: it goes to this replica, and not by the table, whose rows may lead to NATS or to anybody
+	at      time.Time    // the time from which the event's ttl counts
 }
 
 // route checks an event and finds its target, which it puts into the event, as it does with the context of a request that named none.

@@ -1,6 +1,7 @@
 package components
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -49,8 +50,8 @@ func (b *Broker) send(in *inlet, f *rules.Finder, e *proto.Event, how via, from 
 			failure = nil
 		}
 	}
-	took := int64(time.Since(start))
-	if failure == nil && e.TTL <= took {
+	took := time.Since(start)
+	if failure == nil && e.TTL <= int64(took) {
 		failure = fail(codeTimeout, "")
 	}
 	if failure != nil {
@@ -62,7 +63,7 @@ func (b *Broker) send(in *inlet, f *rules.Finder, e *proto.Event, how via, from 
 		from.answer(e, failure)
 		return
 	}
-	e.TTL -= took
+	e.TTL, r.at = e.TTL-int64(took), start.Add(took)
 	if r.adapter != nil {
 		b.call(r.adapter, e, from)
 		return
@@ -95,14 +96,14 @@ func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (s
 		from.answer(e, nil)
 		return true
 	}
-	s := b.streams.get(e.Target.Key())
+	s := b.streams.of(&e.Target)
 	return s != nil && in.sendTo(s, e, r, from)
 }
 
 // sendTo brings an event to a replica here, where that has room.
 func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
-	x.encode(e, r)
-	switch err := s.put(outgoing{msg: x.msg, at: time.Now()}); {
+	x.buf = appendMatched(x.buf[:0], e, r)
+	switch err := s.put(outgoing{msg: x.buf, at: r.at}); {
 	case err == errTooLarge && e.Category == proto.Response && e.Type != proto.TypeError:
 		become(e, fail(codeContentTooLarge, "%v", err))
 		return x.sendTo(s, e, r, from)
@@ -120,8 +121,7 @@ func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent b
 type inlet struct {
 	b   *Broker
 	in  *forwarder.Inlet
-	msg []byte // a MatchedEvent
-	buf []byte // a message
+	buf []byte // the latest event, alone or in an AMQP message
 
 	lastTarget proto.Component
 	properties []byte // the encoded properties for lastTarget
@@ -129,16 +129,16 @@ type inlet struct {
 	sent bool // an event has gone into the node since the last flush
 }
 
-// encode writes the MatchedEvent to msg. Space is made first, so that a large content is copied once.
-func (x *inlet) encode(e *proto.Event, r routed) {
+// appendMatched appends the MatchedEvent. Space is made first, so that a large content is copied once.
+func appendMatched(dst []byte, e *proto.Event, r routed) []byte {
 	const besideContent = 2 << 10 // enough for the other fields of most events
-	x.msg = proto.AppendMatched(slices.Grow(x.msg[:0], len(e.Content)+besideContent), e, r.id, r.env, proto.D4)
+	return proto.AppendMatched(slices.Grow(dst, len(e.Content)+besideContent), e, r.id, r.env, proto.D4)
 }
 
 // flush brings what was sent on its way.
 func (x *inlet) flush() {
-	if max(cap(x.msg), cap(x.buf)) > 2*memory.Light { // scratch buffers are not counted
-		x.msg, x.buf = nil, nil
+	if cap(x.buf) > 2*memory.Light { // scratch buffers are not counted
+		x.buf = nil
 	}
 	if x.sent {
 		x.sent = false
@@ -146,7 +146,10 @@ func (x *inlet) flush() {
 	}
 }
 
-func (b *Broker) newInlet(window int) *inlet { return b.makeInlet(window, nil) }
+// localSource marks the messages of events that arrived at this broker by gRPC or HTTP.
+type localSource struct{}
+
+func (b *Broker) newInlet(window int) *inlet { return b.makeInlet(window, localSource{}) }
 
 // newInletOf is the way in for what came from elsewhere.
 func (b *Broker) newInletOf(source any) *inlet { return b.makeInlet(b.o.Queue, source) }
@@ -164,15 +167,18 @@ const inlineEvent = 512 << 10
 
 // send has the table find the target's replicas.
 func (x *inlet) send(e *proto.Event, r routed, from sender) {
-	x.encode(e, r)
-	data, ticket := x.msg, ""
+	x.buf = x.appendHead(x.buf[:0], e, "")
+	start := len(x.buf)
+	x.buf = appendMatched(x.buf, e, r)
+	data, ticket := x.buf[start:], ""
 	held := heldBy(e, len(data))
 	if len(data) > inlineEvent {
 		ticket = x.b.tickets.put(data)
-		data, x.msg = nil, nil
+		x.buf = x.appendHead(nil, e, ticket)
+		start = len(x.buf)
 	}
-	h := wire.Header{TTL: uint32(min(e.TTL/int64(time.Millisecond)+1, 1<<32-1)), HasTTL: true}
-	x.buf = appendData(x.appendProperties(h.Append(x.buf[:0]), &e.Target, ticket), data)
+	binary.BigEndian.PutUint32(x.buf[start-4:], uint32(len(x.buf)-start))
+	x.in.Tag = int64(start) // It saves tickets.data the search for the event.
 	x.b.memory.Add(held)
 	err := x.in.Send(x.buf, func(o forwarder.Outcome) {
 		x.b.memory.Add(-held)
@@ -186,6 +192,13 @@ func (x *inlet) send(e *proto.Event, r routed, from sender) {
 		return
 	}
 	x.sent = true
+}
+
+// appendHead appends what precedes the event in its message: the header, the properties, and the
+// start of a data section (AMQP 1.0 part 3, 3.2.6), whose last four bytes are left for the length.
+func (x *inlet) appendHead(dst []byte, e *proto.Event, ticket string) []byte {
+	h := wire.Header{TTL: uint32(min(e.TTL/int64(time.Millisecond)+1, 1<<32-1)), HasTTL: true}
+	return append(x.appendProperties(h.Append(dst), &e.Target, ticket), 0x00, 0x53, 0x75, 0xb0, 0, 0, 0, 0)
 }
 
 // appendProperties appends the properties section of a message to a component. A stream mostly
@@ -211,18 +224,6 @@ func heldBy(e *proto.Event, encoded int) int64 {
 		encoded = 0
 	}
 	return memory.Round(len(e.Content) + encoded)
-}
-
-// appendData appends a data section (AMQP 1.0 part 3, 3.2.6).
-func appendData(b, data []byte) []byte {
-	b = append(b, 0x00, 0x53, 0x75)
-	if len(data) < 256 {
-		b = append(b, 0xa0, byte(len(data)))
-	} else {
-		n := len(data)
-		b = append(b, 0xb0, byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
-	}
-	return append(b, data...)
 }
 
 // failureOfOutcome is what an outcome means for the sender of an event.
@@ -269,6 +270,9 @@ func (t *tickets) drop(ticket string) {
 
 // data is the MatchedEvent of a message.
 func (t *tickets) data(m *forwarder.Message) (msg []byte, ok bool) {
+	if _, local := m.Source().(localSource); local && int(m.Tag()) < len(m.Payload) {
+		return m.Payload[m.Tag():], true
+	}
 	data, kind, ok := m.Data()
 	if !ok || kind != contentType {
 		return nil, false

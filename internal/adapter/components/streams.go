@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -31,6 +32,14 @@ func (x *streams) get(key string) *stream {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.all[key]
+}
+
+// of returns the stream of a replica, or nil. It does not allocate for a key of the usual length.
+func (x *streams) of(replica *proto.Component) *stream {
+	key := replica.AppendKey(make([]byte, 0, 128))
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.all[string(key)]
 }
 
 // put adds a stream, and returns the one with the same key that it replaces.

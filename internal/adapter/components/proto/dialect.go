@@ -29,7 +29,7 @@ type Dialects struct{ D3, D4 bool }
 func toJSON(v []byte, seen *Dialects) ([]byte, error) {
 	if len(v) > 0 {
 		switch c := v[0]; {
-		case c == 0x32 && !json.Valid(v):
+		case c == 0x32 && !isDigits(v) && !json.Valid(v):
 		case c == '"' || c == '[' || c == '{' || c == 't' || c == 'f' || c == 'n' || c == '-' || c >= '0' && c <= '9':
 			if !utf8.Valid(v) {
 				return nil, errWire
@@ -48,6 +48,11 @@ func toJSON(v []byte, seen *Dialects) ([]byte, error) {
 		return nil, errWire
 	}
 	return text, nil
+}
+
+// isDigits recognises a status such as 200 faster than json.Valid does.
+func isDigits(v []byte) bool {
+	return !slices.ContainsFunc(v, func(c byte) bool { return c < '0' || c > '9' })
 }
 
 // maxValueDepth is how deep values are: an object of lists of texts.

@@ -24,18 +24,24 @@ func IsPlain(s string) bool {
 func IsHash(s string) bool { return IsPlain(s) && !strings.Contains("."+shortHash(s)+".", "..") }
 
 // Group is the key of a component's replicas: app, name and short hash, empty parts left out.
-func (c *Component) Group() string {
-	parts := make([]string, 0, 3)
-	for _, p := range []string{c.App, c.Name, shortHash(c.Hash)} {
-		if p != "" {
-			parts = append(parts, p)
+func (c *Component) Group() string { return string(c.appendGroup(nil)) }
+
+func (c *Component) appendGroup(b []byte) []byte {
+	start := len(b)
+	for _, p := range [...]string{c.App, c.Name, shortHash(c.Hash)} {
+		if p != "" && len(b) > start {
+			b = append(b, '-')
 		}
+		b = append(b, p...)
 	}
-	return strings.Join(parts, "-")
+	return b
 }
 
 // Key is the key of a replica.
-func (c *Component) Key() string { return c.Group() + "-" + c.ID }
+func (c *Component) Key() string { return string(c.AppendKey(nil)) }
+
+// AppendKey appends the replica's key.
+func (c *Component) AppendKey(b []byte) []byte { return append(append(c.appendGroup(b), '-'), c.ID...) }
 
 // Address is the component's name in addresses: app/name@hash.
 func (c *Component) Address() string {
