@@ -15,11 +15,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // cpu is the processor time of this process.
@@ -31,49 +29,57 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// What the broker itself does for an event from one component to another: read, routed by the table, through the node, written for the other. The streams are
-// none: gRPC is not in it.
-func BenchmarkComponentToComponent(b *testing.B) {
+// BenchmarkCall measures what the broker itself does for a call between components: it parses,
+// routes and queues a request and its response. gRPC is not part of it.
+func BenchmarkCall(b *testing.B) {
 	x := startBroker(b, Options{})
-	make := func(w who) *stream {
+	join := func(w who) *stream {
 		s := newStream(x.b)
 		s.id = proto.Component{Type: objects.TypeKubeFox, App: w.app, Name: w.name, Hash: w.hash, ID: randomID()}
-		s.key = s.id.Key()
+		s.key, s.out = s.id.Key(), &grpcStream{ss: discardStream{}}
 		x.b.streams.put(s)
 		x.must(x.b.join(s))
+		b.Cleanup(func() { x.b.leave(s); s.end(errShutdown) })
 		return s
 	}
-	from, to := make(frontend), make(backend)
-	defer func() { from.end(errShutdown); to.end(errShutdown) }()
-	defer x.b.leave(from)
-	defer x.b.leave(to)
+	caller, callee := join(frontend), join(backend)
 	e := &proto.Event{
-		ID: proto.NewID(), ParentID: proto.NewID(), Type: rules.TypeHTTP, Category: proto.Request, CreateTime: 1 << 60, TTL: int64(time.Minute), ContentType: "text/plain", Content: []byte("hello"),
-		HasContext: true, Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}, HasSource: true, Source: from.id,
-		HasTarget: true, Target: proto.Component{Type: objects.TypeKubeFox, Name: "backend"},
-		Values: []proto.Entry{{Key: "list", Value: []byte(`["a","b"]`)}, {Key: "map", Value: []byte(`{"k":["v","w"],"l":[]}`)}, {Key: "n", Value: []byte("1.5")}, {Key: "none", Value: []byte("null")}, {Key: "two", Value: []byte("2")}, {Key: "yes", Value: []byte("true")}},
+		ID: proto.NewID(), ParentID: proto.NewID(), Type: proto.TypeComponent, Category: proto.Request, CreateTime: 1 << 60, TTL: int64(time.Minute),
+		HasContext: true, Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}, HasSource: true, Source: caller.id,
+		HasTarget: true, Target: proto.Component{Type: objects.TypeKubeFox, Name: "backend"}, ContentType: "text/plain", Content: []byte("hello"),
 	}
-	m := e.Append(nil, proto.D4)
+	request := e.Append(nil, proto.D4)
+	e.ID, e.ParentID, e.Category, e.Source, e.Target = proto.NewID(), e.ID, proto.Response, callee.id, caller.id
+	e.Target.BrokerID, e.Values = x.b.id.ID, []proto.Entry{{Key: "statusCode", Value: []byte("200")}}
+	response := e.Append(nil, proto.D4)
+
 	in, f := x.b.newInlet(1000), rules.NewFinder()
-	b.ReportAllocs()
-	start := cpu()
-	n := 0
-	for b.Loop() {
+	pass := func(event []byte, from, to *stream) {
 		r := incomings.Get().(*incoming)
-		r.bytes = append(r.bytes[:0], m...)
+		r.bytes = append(r.bytes[:0], event...)
 		if err := from.handleEvent(in, f, r); err != nil {
 			b.Fatal(err)
 		}
-		in.flush()
-		sent, _, ok := to.dequeue()
-		if !ok {
+		if in.flush(); to.sent != from.received {
 			b.Fatal("the event did not arrive")
 		}
-		to.addBytes(-len(sent.msg))
-		sent.settle(forwarder.Outcome{Kind: wire.Accepted})
-		n++
 	}
-	b.ReportMetric(float64(cpu()-start)/float64(n), "cpu-ns/op")
+	b.ReportAllocs()
+	start := cpu()
+	for b.Loop() {
+		pass(request, caller, callee)
+		pass(response, callee, caller)
+	}
+	b.ReportMetric(float64(cpu()-start)/float64(b.N), "cpu-ns/op")
+}
+
+// discardStream is a gRPC stream that writes nothing.
+type discardStream struct{ grpc.ServerStream }
+
+func (discardStream) SendMsg(m any) error {
+	data, err := codec{}.Marshal(m)
+	data.Free()
+	return err
 }
 
 // An HTTP request, a component, and the response, client and component in this process too; and the simplest that does the same: a handler that makes a unary

@@ -8,8 +8,9 @@
 //  2. The stream's reader parses the event in place (package proto) and checks its source.
 //  3. Broker.send (send.go) has route.go find the target, and passes the event through the node, or
 //     straight to the replica that it names.
-//  4. The target's writer takes it from the send queue and sends it in that stream's dialect
-//     (streamwrite.go, dialect.go). A request is then pending until it is answered (pending.go).
+//  4. The event goes to gRPC at once if it need not wait. Otherwise the target's writer takes it
+//     from the send queue and sends it in that stream's dialect (streamwrite.go, dialect.go). A
+//     request is then pending until it is answered (pending.go).
 //
 // Package objects holds the configuration, package rules the rule language, and package auth the
 // token verifiers. bound.go makes routes of a deployment in an environment, and edit.go changes

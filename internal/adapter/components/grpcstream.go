@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -74,9 +75,13 @@ type grpcStream struct {
 	maxMessage int
 	memory     *memory.Account
 
-	// Owned by the goroutine that sends.
-	unwritten int        // the size of the large message that was being sent when the stream ended
-	written   freeSignal // of that message
+	// These fields count bytes, with written <= marked <= sent. The goroutine that sends owns all
+	// fields from here on, except written.
+	sent    int64        // handed to grpc-go
+	marked  int64        // up to the end of the latest mark
+	written atomic.Int64 // up to the end of the latest mark that grpc-go has written
+
+	unwritten *mark // the large message that was being sent when the stream ended
 }
 
 func newGRPCStream(ss grpc.ServerStream, conns *connSet, maxMessage int, account *memory.Account) (*grpcStream, error) {
@@ -126,23 +131,39 @@ func (g *grpcStream) Read(p []byte) (int, error) {
 	return data.CopyTo(p), err
 }
 
-// send hands a message to grpc-go, and waits while that holds 64 KiB for the stream. grpc-go takes
-// a message of any size below that mark, so send waits until a large one is written or the stream
+// grpc-go holds up to 64 KiB for a stream, and then makes SendMsg wait. It does not say how much it
+// holds, but it writes in order and frees each buffer that it has written. So every markInterval
+// bytes a message is sent as a mark, whose buffer reports that.
+const (
+	markInterval = 8 << 10
+	maxUnwritten = 48 << 10 // safely below grpc-go's limit
+	minMark      = 2 << 10  // grpc-go frees only buffers with a capacity of more than 1 KiB
+)
+
+// canSend reports whether send would return without waiting for the peer.
+func (g *grpcStream) canSend(msg []byte) bool {
+	return g.sent-g.written.Load()+int64(len(msg)) <= maxUnwritten
+}
+
+// send hands a message to grpc-go, and waits while that holds its limit for the stream. grpc-go takes
+// a message of any size below that limit, so send waits until a large one is written or the stream
 // has ended. The message thus stays in the memory budget. After the last send, call linger.
 func (g *grpcStream) send(msg []byte) error {
-	if len(msg) <= memory.Light {
+	g.sent += int64(len(g.header) + len(msg))
+	if g.sent-g.marked < markInterval {
 		m := &smallMessage{bytes: msg}
 		m.list[0] = &m.bytes
 		return g.ss.SendMsg(m)
 	}
-	written, large := make(freeSignal), msg
-	if err := g.ss.SendMsg(mem.NewBuffer(&large, written)); err != nil {
+	g.marked = g.sent
+	m := &mark{g: g, end: g.sent, bytes: slices.Grow(msg, max(minMark-len(msg), 0)), freed: make(chan struct{})}
+	if err := g.ss.SendMsg(mem.NewBuffer(&m.bytes, m)); err != nil || len(msg) <= memory.Light {
 		return err
 	}
 	select {
-	case <-written:
+	case <-m.freed:
 	case <-g.ctx.Done():
-		g.written, g.unwritten = written, len(msg)
+		g.unwritten = m
 	}
 	return nil
 }
@@ -152,14 +173,15 @@ func (g *grpcStream) send(msg []byte) error {
 // message for ever. After the timeout linger therefore closes the connection, as soon as no other
 // component uses it.
 func (g *grpcStream) linger(timeout time.Duration) {
-	if g.unwritten == 0 {
+	if g.unwritten == nil {
 		return
 	}
-	g.memory.Add(int64(g.unwritten))
-	defer g.memory.Add(-int64(g.unwritten))
+	size := int64(len(g.unwritten.bytes))
+	g.memory.Add(size)
+	defer g.memory.Add(-size)
 	for {
 		select {
-		case <-g.written:
+		case <-g.unwritten.freed:
 			return
 		case <-g.conn.closed:
 			return
@@ -171,8 +193,18 @@ func (g *grpcStream) linger(timeout time.Duration) {
 	}
 }
 
-// freeSignal is the mem.BufferPool of a single buffer. It is closed when grpc-go frees that buffer.
-type freeSignal chan struct{}
+// mark is a message that reports when grpc-go has written it. It is the mem.BufferPool of its own
+// buffer.
+type mark struct {
+	g     *grpcStream
+	end   int64 // grpcStream.sent after this message
+	bytes []byte
+	freed chan struct{}
+}
 
-func (freeSignal) Get(n int) *[]byte { return new(make([]byte, n)) }
-func (f freeSignal) Put(*[]byte)     { close(f) }
+func (*mark) Get(n int) *[]byte { return new(make([]byte, n)) }
+
+func (m *mark) Put(*[]byte) {
+	m.g.written.Store(m.end)
+	close(m.freed)
+}

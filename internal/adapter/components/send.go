@@ -103,7 +103,7 @@ func (b *Broker) sendDirect(in *inlet, e *proto.Event, r routed, from sender) (s
 // sendTo brings an event to a replica here, where that has room.
 func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent bool) {
 	x.buf = appendMatched(x.buf[:0], e, r)
-	switch err := s.put(outgoing{msg: x.buf, at: r.at}); {
+	switch err := s.deliver(outgoing{msg: x.buf, at: r.at}); {
 	case err == errTooLarge && e.Category == proto.Response && e.Type != proto.TypeError:
 		become(e, fail(codeContentTooLarge, "%v", err))
 		return x.sendTo(s, e, r, from)

@@ -35,10 +35,11 @@ type stream struct {
 	pending        pendingRequests
 
 	// The send queue is queue[next:].
+	out           *grpcStream // nil until the writer starts
 	queue         []outgoing
 	next          int
-	sending       []byte       // the event that the writer is handing to gRPC
-	answeredEarly bool         // the response to sending overtook the writer
+	sending       []byte       // the event that is being handed to gRPC; only its sender may use out
+	answeredEarly bool         // the response to sending overtook its sender
 	bytes         int          // of the queue and of sending
 	meter         memory.Meter // counts bytes
 

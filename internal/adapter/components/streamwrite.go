@@ -26,7 +26,7 @@ func (x outgoing) settle(o forwarder.Outcome) {
 // maxQueueBytes bounds a stream's send queue, beside Options.Queue and the memory budget.
 const maxQueueBytes = 64 << 20
 
-// Deliver queues copies. It implements forwarder.Outlet.
+// Deliver sends or queues copies. It implements forwarder.Outlet.
 func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	now := time.Now()
 	for _, c := range batch {
@@ -37,7 +37,7 @@ func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 			continue
 		}
 		c.Keep()
-		if err := s.put(outgoing{copy: c, msg: data, at: now}); err == errTooLarge {
+		if err := s.deliver(outgoing{copy: c, msg: data, at: now}); err == errTooLarge {
 			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
 		} else if err != nil {
 			if err == forwarder.ErrBusy {
@@ -50,10 +50,38 @@ func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	return taken, nil
 }
 
+// deliver sends a copy of x.msg at once if it need not wait, which saves waking the writer, and
+// otherwise queues it. It never blocks. It may settle x, so the caller must hold no lock of the node.
+func (s *stream) deliver(x outgoing) error {
+	s.mu.Lock()
+	if !s.canSendNow(x.msg) {
+		defer s.mu.Unlock()
+		return s.enqueue(x)
+	}
+	x.msg = slices.Clone(x.msg)
+	s.addBytes(len(x.msg))
+	s.startSending(x)
+	s.mu.Unlock()
+	s.write(x, x.msg)
+	return nil
+}
+
+// canSendNow reports whether an event can go to gRPC as it is, without waiting and without
+// overtaking another. The caller holds mu.
+func (s *stream) canSendNow(msg []byte) bool {
+	idle := s.out != nil && s.reason == nil && s.sending == nil && s.next == len(s.queue)
+	return idle && s.dialect == proto.D4 && s.out.canSend(msg) && !s.isTooLarge(msg) && proto.TTLOf(msg) > 0
+}
+
 // put queues a copy of x.msg and wakes the writer. It never blocks.
 func (s *stream) put(x outgoing) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.enqueue(x)
+}
+
+// enqueue is put for a caller that holds mu.
+func (s *stream) enqueue(x outgoing) error {
 	bytes := s.bytes + len(x.msg)
 	switch {
 	case s.reason != nil:
@@ -91,37 +119,38 @@ func (s *stream) Busy() int {
 
 // writeLoop sends queued events until the stream ends. It closes first after the first event.
 func (s *stream) writeLoop(g *grpcStream, first chan<- struct{}) {
-	s.sendNext(g)
+	s.mu.Lock()
+	s.out = g
+	s.mu.Unlock()
+	s.sendNext()
 	close(first)
-	for s.Present() {
+	for s.mayWrite() {
 		<-s.queued
-		for s.sendNext(g) {
+		for s.sendNext() {
 		}
 	}
 	s.b.failPending(s) // the event that was being sent when the stream ended
 	g.linger(min(s.b.o.TTL, lingerTimeout))
 }
 
-// sendNext sends the first event of the queue, or drops it if it has expired. It returns false if
-// there is none.
-func (s *stream) sendNext(g *grpcStream) bool {
-	x, encoded, ok := s.dequeue()
-	if !ok {
-		return false
-	}
-	outcome := forwarder.Outcome{Kind: wire.Accepted}
-	if encoded == nil {
-		outcome = forwarder.Expired()
-	} else if err := g.send(encoded); err != nil {
-		s.end(err) // first, so that the node does not pick this stream again
-		outcome.Kind = wire.Released
-	}
+// mayWrite reports whether the stream is open, or has ended while an event is still being sent.
+func (s *stream) mayWrite() bool {
 	s.mu.Lock()
-	s.finish(x, outcome.Kind)
-	s.sending, s.answeredEarly = nil, false
-	s.mu.Unlock()
-	x.settle(outcome)
-	return true
+	defer s.mu.Unlock()
+	return s.reason == nil || s.sending != nil
+}
+
+// sendNext sends the first event of the queue, or drops it if it has expired. It returns false if
+// there is none, or if deliver is sending.
+func (s *stream) sendNext() bool {
+	x, encoded, ok := s.dequeue()
+	switch {
+	case encoded != nil:
+		s.write(x, encoded)
+	case ok:
+		x.settle(forwarder.Expired())
+	}
+	return ok
 }
 
 // dequeue takes the first event from the queue, and encodes it in the stream's dialect with what
@@ -129,7 +158,7 @@ func (s *stream) sendNext(g *grpcStream) bool {
 func (s *stream) dequeue() (x outgoing, encoded []byte, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.next == len(s.queue) || s.reason != nil {
+	if s.next == len(s.queue) || s.reason != nil || s.sending != nil {
 		return x, nil, false
 	}
 	x, s.queue[s.next] = s.queue[s.next], outgoing{}
@@ -138,13 +167,37 @@ func (s *stream) dequeue() (x outgoing, encoded []byte, ok bool) {
 	}
 	waited := time.Since(x.at)
 	if !proto.Age(x.msg, int64(waited)) {
+		s.finish(x, wire.Rejected)
 		return x, nil, true
 	}
-	x.at, s.sending = x.at.Add(waited), x.msg
+	x.at = x.at.Add(waited)
+	s.startSending(x)
+	return x, s.inDialect(x.msg), true
+}
+
+// startSending gives the caller the use of out until it calls write. The caller holds mu.
+func (s *stream) startSending(x outgoing) {
+	s.sending = x.msg
 	if x.copy != nil && s.tried.IsZero() {
 		s.tried = x.at
 	}
-	return x, s.inDialect(x.msg), true
+}
+
+// write hands the event that is being sent to gRPC, and settles it.
+func (s *stream) write(x outgoing, encoded []byte) {
+	outcome := wire.Accepted
+	if err := s.out.send(encoded); err != nil {
+		s.end(err) // first, so that the node does not pick this stream again
+		outcome = wire.Released
+	}
+	s.mu.Lock()
+	s.finish(x, outcome)
+	s.sending, s.answeredEarly = nil, false
+	if s.next < len(s.queue) || s.reason != nil { // The writer may have found out in use.
+		signal(s.queued)
+	}
+	s.mu.Unlock()
+	x.settle(forwarder.Outcome{Kind: outcome})
 }
 
 // finish accounts for an event that has left the queue. A request that was sent becomes pending. So
