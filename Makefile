@@ -41,7 +41,7 @@ test: parts ## the whole suite
 interop: parts broker ## foreign clients and bad peers, with more messages and the slow cases; the forwarder and the table with full counts
 	@$(SUMMED) -timeout 40m -p 1 -tags heavy ./interop ./forwarder ./routetable
 
-soak: parts ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
+soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
 
 bench: ## benchmarks, all or BENCH=regexp

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -199,6 +200,12 @@ func (b *rabbit) dial(t *testing.T, vhost string) (*amqp.Conn, error) {
 // session connects straight to the broker until the test ends.
 func (b *rabbit) session(t *testing.T, vhost string) *amqp.Session {
 	t.Helper()
+	_, s := b.connect(t, vhost)
+	return s
+}
+
+func (b *rabbit) connect(t *testing.T, vhost string) (*amqp.Conn, *amqp.Session) {
+	t.Helper()
 	conn, err := b.dial(t, vhost)
 	if err != nil {
 		t.Fatal(err)
@@ -208,7 +215,7 @@ func (b *rabbit) session(t *testing.T, vhost string) *amqp.Session {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s
+	return conn, s
 }
 
 // rabbitQueue is a queue of the broker.
@@ -246,7 +253,9 @@ func (q *rabbitQueue) declare(t *testing.T, arguments map[string]any) {
 // manage sends a request about the queue to RabbitMQ's management node and returns the reply's body.
 func (q *rabbitQueue) manage(t *testing.T, method string, body any) map[string]any {
 	t.Helper()
-	session, paired := q.b.session(t, q.vhost), map[string]any{"paired": true}
+	conn, session := q.b.connect(t, q.vhost)
+	paired := map[string]any{"paired": true}
+	defer conn.Close() // Tests poll with it.
 	requests, err := session.NewSender(within(t), "/management", &amqp.SenderOptions{
 		Name: "management", Properties: paired, SourceAddress: "/management", SettlementMode: amqp.SenderSettleModeSettled.Ptr(),
 		RequestedReceiverSettleMode: amqp.ReceiverSettleModeFirst.Ptr(),
@@ -264,17 +273,20 @@ func (q *rabbitQueue) manage(t *testing.T, method string, body any) map[string]a
 	if err := replies.IssueCredit(1); err != nil {
 		t.Fatal(err)
 	}
-	// The credit has to arrive before the request, and another attach is the round trip that shows it.
+	// The credit has to arrive before the request, and the round trip of another attach gives it time.
 	if _, err := session.NewSender(within(t), "/exchanges/amq.direct", nil); err != nil {
 		t.Fatal(err)
 	}
 	request := &amqp.Message{Value: body, Properties: &amqp.MessageProperties{
 		MessageID: "request", To: new(q.address()), Subject: &method, ReplyTo: new("$me"),
 	}}
-	if err := requests.Send(within(t), request, nil); err != nil {
-		t.Fatal(err)
+	var reply *amqp.Message
+	if err = requests.Send(within(t), request, nil); err == nil {
+		reply, err = replies.Receive(within(t), nil)
 	}
-	reply, err := replies.Receive(within(t), nil)
+	if err != nil && strings.Contains(err.Error(), "insufficient credit") { // go-amqp had not sent it yet.
+		return q.manage(t, method, body)
+	}
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, q.address(), err)
 	}

@@ -49,6 +49,15 @@ func TestRabbitMQ4(t *testing.T) {
 	run("return/a loop by the shovel", rabbitShovelLoops)
 	run("return/loops by a worker", rabbitWorkerLoops)
 
+	runOnQueues("source/delivers in order", rabbitSourceDelivers)
+	runOnQueues("source/the router is killed", rabbitSourceSurvivesAKill)
+	runOnQueues("source/a rejection pauses it", rabbitSourcePauses)
+	runOnQueues("source/a loop pauses it", rabbitSourceLoops)
+	runOnQueues("source/a selector", rabbitSourceSelector)
+	runOnQueues("source/a message is too large", rabbitSourceTooLarge)
+	run("source/an outage of the receivers", rabbitSourceShortOutage)
+	run("source/heals by itself", rabbitSourceHeals)
+
 	run("settings/virtualHost", rabbitVirtualHost)
 	run("settings/idleTimeout finds a silent hop", rabbitSilentHop)
 	run("settings/idleTimeout keeps a quiet hop", rabbitQuietHop)

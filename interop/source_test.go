@@ -1,0 +1,108 @@
+package interop
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// listedSource is an entry of routectl source list.
+type listedSource struct {
+	Name, Origin, State, To, WaitingFor, LastError string
+	Received, Accepted, Retries, InFlight, Held    int
+}
+
+func (r *router) sources(t *testing.T) (all []listedSource) {
+	t.Helper()
+	out := r.ctl(t, "source", "list", "-o", "json")
+	if err := json.Unmarshal([]byte(out), &all); err != nil {
+		t.Fatalf("source list: %v\n%s", err, out)
+	}
+	return all
+}
+
+// source returns the first source, or an empty one.
+func (r *router) source(t *testing.T) listedSource {
+	t.Helper()
+	return append(r.sources(t), listedSource{})[0]
+}
+
+// awaitSource waits until the first source has a state, and a reason or last error with a text.
+func (r *router) awaitSource(t *testing.T, state, text string) (s listedSource) {
+	t.Helper()
+	defer func() {
+		if t.Failed() {
+			t.Logf("the source: %+v", s)
+		}
+	}()
+	eventually(t, "the source is "+state+" "+text, func() bool {
+		s = r.source(t)
+		return s.State == state && strings.Contains(s.WaitingFor+s.LastError, text)
+	})
+	return s
+}
+
+// configure writes a configuration that listens on a free port to r.yaml in dir, and returns its path.
+func configure(t *testing.T, dir, config string) string {
+	t.Helper()
+	file := filepath.Join(dir, "r.yaml")
+	if err := os.WriteFile(file, []byte("listeners: [{url: \"amqp://127.0.0.1:0\"}]\nshutdownGrace: 1s\n"+config+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func startConfigured(t *testing.T, dir, config string) *router {
+	t.Helper()
+	p := start(t, "router", routerProgram, "--config", configure(t, dir, config))
+	return &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
+}
+
+// Another router stands in for the broker.
+func TestSourcesAreStoredAndReloaded(t *testing.T) {
+	t.Parallel()
+	broker, dir := startRouter(t, "broker", ""), t.TempDir()
+	queue := broker.url() + "/q"
+	r := startConfigured(t, dir, "state: state")
+	refused := func(want string, args ...string) {
+		t.Helper()
+		if _, stderr, status := r.tryCtl(t, append([]string{"source"}, args...)...); status == 0 || !strings.Contains(stderr, want) || strings.Contains(stderr, "s3cret") {
+			t.Errorf("source %q: got status %d and %q, want %q", args, status, stderr, want)
+		}
+	}
+	r.ctl(t, "add", "OUT", "null")
+	r.ctl(t, "source", "add", "in", queue, "--to", "OUT", "--capabilities", "queue")
+	refused("delete it first", "add", "in", queue)
+	refused("hops:", "add", "other", strings.Replace(queue, "//", "//u:s3cret@", 1))
+	refused("no source", "delete", "other")
+	if history, want := r.ctl(t, "history"), "source add in "+queue+" --to OUT --capabilities queue"; !strings.Contains(history, want) {
+		t.Errorf("the history lacks %q:\n%s", want, history)
+	}
+
+	r.kill()
+	r = startConfigured(t, dir, "state: state")
+	r.awaitSource(t, "running", "")
+	broker.ctl(t, "send", "q", "x")
+	r.ctl(t, "source", "delete", "in")
+	r.ctl(t, "rollback", "2")
+	r.awaitSource(t, "running", "")
+	r.ctl(t, "rollback", "1")
+	if all := r.sources(t); len(all) > 0 {
+		t.Errorf("after the rollback: got %+v", all)
+	}
+
+	configure(t, dir, fmt.Sprintf("state: state\nsources: [{name: filed, url: %q, to: LATER, capabilities: queue}]", queue))
+	r.cmd.Process.Signal(syscall.SIGHUP)
+	if s := r.awaitSource(t, "waiting", "LATER"); s.Origin != "config" {
+		t.Errorf("got %+v", s)
+	}
+	refused("SIGHUP", "delete", "filed")
+	refused("configuration file", "add", "filed", queue)
+	configure(t, dir, "state: state")
+	r.cmd.Process.Signal(syscall.SIGHUP)
+	eventually(t, "the source is gone", func() bool { return len(r.sources(t)) == 0 })
+}
