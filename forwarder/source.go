@@ -85,13 +85,13 @@ func (s *source) run() {
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
 		s.hangUp, s.linkErr = hangUp, nil
+		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
 		_, err := s.peer.connect(ctx)
 		if hangUp(); s.ctx.Err() != nil {
 			return
 		}
-		s.noteDisconnect(err)
-		if time.Since(started) > stableAfter {
+		if served := s.noteDisconnect(err, accepted); served || time.Since(started) > stableAfter {
 			retry.Reset()
 		}
 		select {
@@ -106,22 +106,25 @@ func (s *source) run() {
 // errReattach ends a link that the node replaces on purpose.
 var errReattach = errors.New("attached again, so that the broker sends a large message anew")
 
-// noteDisconnect records why an attempt ended. An outage gets one warning.
-func (s *source) noteDisconnect(err error) {
+// noteDisconnect records why an attempt ended. An outage gets one warning. It reports whether more
+// messages have been accepted than before the attempt.
+func (s *source) noteDisconnect(err error, acceptedBefore uint64) (served bool) {
 	defer s.lock()()
+	served = s.report.Accepted > acceptedBefore
 	err = cmp.Or(s.linkErr, err)
 	s.report.State = sourceReconnecting
 	if refusalOf(err).mayRefuseLink() {
 		s.report.State = sourceRefused
 	}
 	if err == errReattach || err == errPrimaryBack {
-		return
+		return served
 	}
 	s.noteError(reasonOf(err))
 	if !s.warned {
 		s.warned = true
 		s.n.log.Warn("a source takes no messages, and keeps trying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
 	}
+	return served
 }
 
 func (s *source) noteError(text string) {

@@ -36,6 +36,7 @@ type Options struct {
 	RelayCommand []string // starts a relay (Relay); empty: none is measured
 
 	relayed   bool // behind a relay: senders attach to receivers as they are
+	pulled    bool // the peer attaches to the one sender, as to a broker
 	awaitCopy bool // the measurement lasts until a copy has arrived, within Patience
 	nextPID   int  // a second process, whose CPU time is added; 0 is none
 }

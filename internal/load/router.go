@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +23,8 @@ type Router struct {
 	dir  string
 	tls  *tls.Config // what its clients use; nil is plain TCP
 	next *Router     // the router to which it forwards, and where the receivers attach; nil is none
+
+	broker net.Listener // what its source dials; nil is none
 
 	// Address is host:port where it takes AMQP connections, PID its process.
 	Address string
@@ -62,7 +65,12 @@ func (r *Router) startUpstream(program, address string) (*Router, error) {
 }
 
 // startRouter starts a router with the routes that table writes, if it is not nil.
-func startRouter(program string, table func(io.Writer), withTLS bool) (_ *Router, err error) {
+func startRouter(program string, table func(io.Writer), withTLS bool) (*Router, error) {
+	return startRouterWith(program, table, withTLS, "")
+}
+
+// startRouterWith is startRouter with further lines of configuration.
+func startRouterWith(program string, table func(io.Writer), withTLS bool, config string) (_ *Router, err error) {
 	r := &Router{}
 	if r.dir, err = os.MkdirTemp("", "fingerpost-bench-"); err != nil {
 		return nil, err
@@ -80,20 +88,20 @@ func startRouter(program string, table func(io.Writer), withTLS bool) (_ *Router
 		}
 		command = append(command, "--table", path)
 	}
-	scheme, listen := "amqp", []string{"--listen", "amqp://127.0.0.1:0"}
+	scheme, listener := "amqp", `url: "amqp://127.0.0.1:0"`
 	if withTLS {
-		pem, config := filepath.Join(r.dir, "tls.pem"), filepath.Join(r.dir, "router.yaml")
+		pem := filepath.Join(r.dir, "tls.pem")
 		if r.tls, err = writeCertificate(pem); err != nil {
 			return nil, err
 		}
-		text := fmt.Appendf(nil, `listeners: [{url: "amqps://127.0.0.1:0", tls: {cert: %q, key: %[1]q}}]`, pem)
-		if err := os.WriteFile(config, text, 0o600); err != nil {
-			return nil, err
-		}
-		scheme, listen = "amqps", []string{"--config", config}
+		scheme, listener = "amqps", fmt.Sprintf(`url: "amqps://127.0.0.1:0", tls: {cert: %q, key: %[1]q}`, pem)
+	}
+	file := filepath.Join(r.dir, "router.yaml")
+	if err := os.WriteFile(file, []byte("listeners: [{"+listener+"}]\n"+config), 0o600); err != nil {
+		return nil, err
 	}
 	var line string
-	if r.c, line, err = startChild(append(command, listen...)); err != nil {
+	if r.c, line, err = startChild(append(command, "--config", file)); err != nil {
 		return nil, err
 	}
 	address, ok := strings.CutPrefix(line, "ready "+scheme+"://")
@@ -108,6 +116,9 @@ func startRouter(program string, table func(io.Writer), withTLS bool) (_ *Router
 func (r *Router) Stop() {
 	if r.c != nil {
 		r.c.stop()
+	}
+	if r.broker != nil {
+		r.broker.Close()
 	}
 	os.RemoveAll(r.dir)
 }
@@ -128,6 +139,9 @@ func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*
 	dial := direct(o.Dial)
 	if r.next != nil {
 		dial, o.nextPID = between(dial, direct(amqp.DialOptions{Address: r.next.Address})), r.next.PID
+	}
+	if o.pulled = r.broker != nil; o.pulled {
+		dial = between(dialledAt(r.broker), dial)
 	}
 	return turn(ctx, o, d, func(ctx context.Context, o Options) (*Figures, error) { return measure(ctx, o, dial) })
 }

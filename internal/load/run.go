@@ -199,7 +199,9 @@ func (r *runner) open(ctx context.Context, dial connect) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := r.attach(c, s.plan); err != nil {
+		if r.o.pulled {
+			r.wanted++
+		} else if err := r.attach(c, s.plan); err != nil {
 			return err
 		}
 	}

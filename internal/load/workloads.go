@@ -165,6 +165,10 @@ func transportWorkloads() []workload {
 			name: "chain", title: "1 → 1 through two routers, both counted", o: o, base: &o, baseName: "one router", metrics: perMessage(unlimited),
 			front: func(program string, first *Router) (*Router, error) { return first.startUpstream(program, o.Address) },
 		},
+		{
+			name: "pulled", title: "1 → 1, pulled by a source", o: o, base: &o, baseName: "pushed", metrics: perMessage(goal{ratio: 1.5}),
+			front: func(program string, _ *Router) (*Router, error) { return startPuller(program, o.Address) },
+		},
 	}
 }
 

@@ -1,0 +1,49 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// startPuller starts a router with a source that routes its messages to an address. The sender of each
+// turn plays the broker.
+func startPuller(program, address string) (*Router, error) {
+	broker, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	r, err := startRouterWith(program, nil, false, fmt.Sprintf("sources: [{name: in, url: \"amqp://%s/in\", to: %q}]\n", broker.Addr(), address))
+	if err != nil {
+		broker.Close()
+		return nil, err
+	}
+	r.broker = broker
+	return r, nil
+}
+
+// dialledAt takes the connection that a router's source opens.
+func dialledAt(broker net.Listener) connect {
+	return func(ctx context.Context, _ bool, _ int, newOwner func(*amqp.Conn) amqp.Owner) (*amqp.Conn, error) {
+		defer context.AfterFunc(ctx, func() { broker.Close() })()
+		nc, err := broker.Accept()
+		if err != nil {
+			return nil, err
+		}
+		c := amqp.NewConn(nc, engine.Config{ContainerID: "fingerpost-bench"}, nil, newOwner)
+		go c.Serve()
+		return c, nil
+	}
+}
+
+// Attached counts a link of the sender's own, or accepts that of a source.
+func (s *sender) Attached(l *engine.Link) {
+	if !l.Local() {
+		l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
+		s.to = append(s.to, target{link: l, head: appendHead(nil, "", s.r.o.Size)})
+	}
+	s.r.linkUp()
+}
