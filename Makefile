@@ -56,7 +56,7 @@ bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, 
 bench-table: ## the routing table, beside a map and other matchers
 	@$(HARNESS) -only 'load|memory|hot|uniform|peers|edit|durable' $(BENCHFLAGS)
 
-bench-router: ## AMQP: CPU, latency and memory; predicates, wildcards, TLS, a chain and client libraries
+bench-router: ## AMQP: CPU, latency and memory; predicates, wildcards, TLS, a chain, a source and client libraries
 	@$(HARNESS) -only 'amqp|predicates|wildcards|transports|clients' $(BENCHFLAGS)
 
 bench-relay bench-events bench-components: ## one adapter

@@ -12,7 +12,7 @@
 //	outcome.go      the outcomes are combined; failure.go ends a message that failed
 //	credit.go       the sender gets new credit
 //
-// Other protocols enter through an [Inlet] and are reached as an [Outlet].
+// Other protocols enter through an [Inlet] and are reached as an [Outlet]. A [Source] pulls from a broker.
 //
 // # Locks
 //
@@ -22,6 +22,7 @@
 // deferredWork, which runs after the release.
 //
 // The table and the leaf locks (Node.mu, alarms.mu, queueLevel.mu, stream.mu) may be taken under a
-// connection's lock, never the reverse. Deliveries are reused, so a pointer to a copy that outlives
-// the lock of its send queue must be a copyRef.
+// connection's lock, never the reverse. sourceSet.mu comes before a connection's lock.
+// Deliveries are reused, so a pointer to a copy that outlives the lock of its send queue must be a
+// copyRef.
 package forwarder

@@ -19,12 +19,13 @@ type SourceState struct {
 	LastError   string    // stays after the source has recovered
 	LastErrorAt time.Time // zero if there was none
 
-	Received uint64 // messages that the broker has sent
-	Accepted uint64 // those that the broker was told to forget, dead letters too
-	Expired  uint64 // those whose time to live ended, and which no dead letter took
-	Retries  uint64 // failed attempts after which a message was held
-	InFlight int    // messages whose copies have no outcome yet
-	Held     int    // messages that wait for a route, a retry or an operator
+	Received     uint64 // messages that the broker has sent
+	Accepted     uint64 // those that the broker was told to forget, dead letters too
+	DeadLettered uint64 // dead letters that were accepted
+	Expired      uint64 // those whose time to live ended, and which no dead letter took
+	Retries      uint64 // failed attempts after which a message was held
+	InFlight     int    // messages whose copies have no outcome yet
+	Held         int    // messages that wait for a route, a retry or an operator
 }
 
 // These are the states of a source.
@@ -77,7 +78,7 @@ func (sourceEntity) Operations() []string { return []string{addSource, deleteSou
 func (sourceEntity) Attributes() []string {
 	return []string{
 		"url", "to", "selector", "capabilities", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
-		"received", "accepted", "expired", "retries", "inFlight", "held",
+		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held",
 	}
 }
 
@@ -91,7 +92,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"name": s.Name, "identity": "source/" + s.Origin + "/" + s.Name, "url": s.URL, "to": s.To, "selector": s.Selector,
 			"capabilities": strings.Join(s.Capabilities, ","), "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
 			"lastError": s.LastError, "lastErrorAt": at, "received": s.Received, "accepted": s.Accepted, "expired": s.Expired,
-			"retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
+			"deadLettered": s.DeadLettered, "retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
 		})
 	}
 	return list

@@ -281,7 +281,7 @@ func (a *App) listen() (lines []string, err error) {
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),
 			Metrics: web.Metrics{
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
-				Memory: a.Budget(),
+				Memory: a.Budget(), Sources: a.node.Sources,
 			},
 		})
 		if err != nil {

@@ -53,7 +53,7 @@ func sourceListCommand(r *run) *cobra.Command {
 			{"NAME", "name", false}, {"STATE", "state", false}, {"URL", "url", false}, {"TO", "to", false},
 			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"ORIGIN", "origin", true},
 			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
-			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"EXPIRED", "expired", true},
+			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"DEAD-LETTERED", "deadLettered", true}, {"EXPIRED", "expired", true},
 			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},
 		},
 	})

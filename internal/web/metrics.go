@@ -27,6 +27,7 @@ type Metrics struct {
 	Counters func() map[string]uint64 // of the node, by camel-case name
 	Files    func() []File
 	Node     func() forwarder.Stats
+	Sources  func() []forwarder.SourceState
 	Relay    func() relay.Stats
 	Events   func() events.Stats
 	Memory   *forwarder.Budget
@@ -82,6 +83,9 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	if m.Node != nil {
 		collectNode(m.Node(), put)
 	}
+	if m.Sources != nil {
+		collectSources(m.Sources(), put)
+	}
 	if m.Relay != nil {
 		collectRelay(m.Relay(), put)
 	}
@@ -130,6 +134,21 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 		put(hopConnections, float64(h.Connected), h.Hop)
 		put(hopWaiting, float64(h.Waiting), h.Hop)
 		put(hopCopies, float64(h.Copies), h.Hop)
+	}
+}
+
+// collectSources gives the series of the sources that run.
+func collectSources(sources []forwarder.SourceState, put func(d metric, v float64, labels ...string)) {
+	for _, s := range sources {
+		if s.State == "unused" { // Its name may be that of another.
+			continue
+		}
+		put(sourceState, 1, s.Name, s.State)
+		put(sourceHeld, float64(s.Held), s.Name)
+		put(sourceRetries, float64(s.Retries), s.Name)
+		for fate, n := range map[string]uint64{"received": s.Received, "accepted": s.Accepted, "dead-lettered": s.DeadLettered, "expired": s.Expired} {
+			put(sourceMessages, float64(n), s.Name, fate)
+		}
 	}
 }
 
@@ -194,6 +213,11 @@ var (
 	hopConnections = metric{"hop_connections", "Open connections to the hop. The first 100 hops get their own series; the rest share the series other.", prometheus.GaugeValue, []string{"hop"}}
 	hopWaiting     = metric{"hop_waiting", "Copies for the hop that are queued, or sent and not yet settled.", prometheus.GaugeValue, []string{"hop"}}
 	hopCopies      = metric{"hop_copies_total", "Copies handed to the hop.", prometheus.CounterValue, []string{"hop"}}
+
+	sourceState    = metric{"source_state", "1 for the state that the source is in: connecting, running, waiting, paused, refused, reconnecting.", prometheus.GaugeValue, []string{"source", "state"}}
+	sourceHeld     = metric{"source_held_messages", "Messages that the source holds unsettled, because it cannot deliver them yet.", prometheus.GaugeValue, []string{"source"}}
+	sourceRetries  = metric{"source_retries_total", "Failed attempts after which the source held a message.", prometheus.CounterValue, []string{"source"}}
+	sourceMessages = metric{"source_messages_total", "Messages of the source, by fate: received (all), accepted (dead letters too), dead-lettered, expired.", prometheus.CounterValue, []string{"source", "fate"}}
 
 	relayConnections = metric{"relay_connections", "Open relay connections.", prometheus.GaugeValue, nil}
 	relayTopics      = metric{"relay_served_topics", "Relay topics being served, active or standby. A topic counts once for each connection that serves it.", prometheus.GaugeValue, nil}

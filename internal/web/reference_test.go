@@ -35,6 +35,7 @@ To see the counters of every route, use [~routectl list -o wide~](commands.md#ro
 var metricSections = []struct{ title, pattern string }{
 	{"Messages", ``},
 	{"Routes and hops", `^(table|route|hop|row)_`},
+	{"Sources", `^source_`},
 	{"Connections and access", `^(connections|open_|links?_|logins|handshakes|unauthorized|too_large|users|certificates|hops_)`},
 	{"Process", `^(build|memory|spool)_`},
 	{"Events", `^(events?_|receivers_behind|messages_replayed)`},
