@@ -40,7 +40,7 @@ func (d *delivery) makeHead(node string) {
 	x.routed = d.link.passName(address)
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
 	if x.givenName != "" {
-		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(nil, false)):]
+		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(x.named[:0], false)):]
 		x.named = append(d.appendToward(append(x.named[:0], d.scan.Header.Of(d.Payload)...), true), annotations...)
 	}
 }
@@ -63,7 +63,8 @@ func (m *Message) appendAnnotations(dst []byte, node string, toRouter bool) []by
 
 // appendToward appends the delivery annotations as received, and the address of a reply.
 func (m *Message) appendToward(dst []byte, toRouter bool) []byte {
-	section := m.deliveryAnnotations(toRouter)
+	var buffer [256]byte
+	section := m.deliveryAnnotations(buffer[:0], toRouter)
 	if m.extras().replyAddress == "" {
 		return append(dst, section...)
 	}
@@ -103,7 +104,7 @@ func (m *Message) appendPlain(dst []byte) []byte {
 
 // appendPlainDelivery appends the delivery annotations without those of routers.
 func (m *Message) appendPlainDelivery(dst []byte) []byte {
-	return appendWith(dst, m.deliveryAnnotations(false), wire.CodeDeliveryAnnotations, towardKey, nil)
+	return appendWith(dst, m.deliveryAnnotations(nil, false), wire.CodeDeliveryAnnotations, towardKey, nil)
 }
 
 // appendPlainMessage appends the message annotations without those of routers.

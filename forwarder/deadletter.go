@@ -108,6 +108,9 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 	letter.extra.onOutcome = func(o Outcome) {
 		if x.accepted = o.Kind == wire.Accepted; x.accepted {
 			count.deadLetters[x.reason].Add(1)
+			if s := d.link.source; s != nil {
+				s.report.DeadLettered++
+			}
 		} else {
 			count.deadLettersFailed.Add(1)
 		}

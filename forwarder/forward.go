@@ -9,16 +9,16 @@ import (
 // the connection's lock, and hands the batch to the outlets after releasing it. Each outlet later
 // reports its copy's outcome, and delivery.finish then answers the sender.
 func (c *conn) forward(l *inboundLink, d *delivery) {
+	if l.kind == sourceLink { // It holds what has no route, instead of failing it.
+		l.source.forward(d)
+		return
+	}
 	if !l.screen(d) { // It has expired, is in a loop, or is a duplicate.
 		return
 	}
 	d.retainIfUnsettled() // It may have to be sent again.
 	if l.kind == managementLink {
 		c.handleRequest(d)
-		return
-	}
-	if l.kind == sourceLink { // It holds what has no route, instead of failing it.
-		l.source.forward(d)
 		return
 	}
 	if l.wait.isActive() { // It must not overtake messages that wait for a route.

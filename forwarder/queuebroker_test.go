@@ -50,7 +50,7 @@ func startQueueBroker(t *testing.T, messages ...*wire.Message) *queueBroker {
 	serving.Go(func() {
 		ln.Serve(func(nc net.Conn) *amqp.Conn {
 			return amqp.NewConn(nc, engine.Config{}, &b.mu, func(c *amqp.Conn) amqp.Owner { return &queueConn{b: b, c: c} })
-		}, func(*amqp.Conn, error) {})
+		}, func(*amqp.Conn, error) { b.change(func() {}) }) // Its messages may go to another consumer.
 	})
 	t.Cleanup(func() { ln.Close(context.Background()); serving.Wait() })
 	b.put(messages...)

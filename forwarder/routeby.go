@@ -49,16 +49,15 @@ func (m *Message) ownAddress() (address []byte, ok bool) {
 }
 
 // deliveryAnnotations returns the delivery annotations as received, with the given name only if they
-// go to a dialled router.
-func (m *Message) deliveryAnnotations(toRouter bool) []byte {
+// go to a dialled router. A changed section is built in buffer, which may be nil.
+func (m *Message) deliveryAnnotations(buffer []byte, toRouter bool) []byte {
 	section := m.scan.DeliveryAnnotations.Of(m.Payload)
 	if name := m.extras().givenName; toRouter && name != "" {
-		if raw, err := wire.AppendValue(nil, name); err == nil {
-			return appendWith(nil, section, wire.CodeDeliveryAnnotations, routeByKey, raw)
-		}
+		var value [128]byte
+		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, routeByKey, wire.AppendString(value[:0], bytesOf(name)))
 	}
 	if hasAnnotation(section, routeByKey) {
-		return appendWith(nil, section, wire.CodeDeliveryAnnotations, routeByKey, nil)
+		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, routeByKey, nil)
 	}
 	return section
 }

@@ -45,6 +45,7 @@ type source struct {
 	retiredAt int64       // when the source was deleted or replaced, or 0
 	report    SourceState // its State is for when no link is attached; Received lacks the messages of link
 	blank     Message     // finds the plan of the link's target
+	lastPass  string      // the latest result of passName, which saves an allocation
 
 	heldMessages
 	pause  *sourcePause // nil unless the source is paused
@@ -230,7 +231,11 @@ func (l *inboundLink) passName(address string) string {
 	if l == nil || l.source == nil {
 		return address
 	}
-	return l.source.peer.endpoint.Text + " " + address
+	s := l.source
+	if queue := s.peer.endpoint.Text; s.lastPass == "" || s.lastPass[len(queue)+1:] != address {
+		s.lastPass = queue + " " + address
+	}
+	return s.lastPass
 }
 
 // streamFrom returns the size in bytes beyond which a message of the link is streamed. A source keeps

@@ -3,6 +3,7 @@ package forwarder_test
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -257,7 +258,7 @@ func TestAMessageWithoutAnyAddressPausesTheSource(t *testing.T) {
 	r.awaitSource("paused", "has no to")
 	r.accepting("NAME")
 	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
-	r.until("accepted", func() bool { b.change(func() {}); return b.state().accepted == 1 })
+	r.awaitAccepted(b, 1)
 }
 
 func TestAnExpiredMessageDoesNotStopASource(t *testing.T) {
@@ -460,5 +461,82 @@ func TestBadSourcesAreRefused(t *testing.T) {
 		if key, err := c.source.Check(); key != c.key || err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%+v: got %s: %v, want a fault of %s", c.source, key, err, c.key)
 		}
+	}
+}
+
+func (r *router) setDeadLetter(name string) {
+	r.t.Helper()
+	if err := r.node.SetDeadLetter(name); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func TestAPausedSourceResumesWhenADeadLetterTakesItsMessage(t *testing.T) {
+	t.Parallel()
+	for _, last := range []string{"the setting", "its receiver"} {
+		b, r := startQueueBroker(t, text("", "bad")), start(t, patient)
+		r.answering("NAME", isRejected)
+		var dead *hand
+		steps := []func(){func() { dead = r.accepting("DEAD") }, func() { r.setDeadLetter("DEAD") }}
+		if last == "its receiver" {
+			slices.Reverse(steps)
+		}
+		steps[0]()
+		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+		r.awaitSource("paused", "x:no")
+		steps[1]()
+		r.awaitAccepted(b, 1)
+		r.awaitSource("running", "")
+		annotations := dead.message(0).message.MessageAnnotations
+		reason, _ := annotations.Get("x-opt-dead-letter-reason")
+		address, _ := annotations.Get("x-opt-dead-letter-address")
+		if s := r.source(); reason != "rejected" || address != "NAME" || s.DeadLettered != 1 {
+			t.Errorf("%s comes last: got %v and %+v", last, annotations, s)
+		}
+	}
+}
+
+func TestAPulledMessageInALoopGoesToTheDeadLetter(t *testing.T) {
+	t.Parallel()
+	b := startQueueBroker(t, text("", "x"))
+	r := start(t, patient, "NAME --> "+b.url)
+	r.setDeadLetter("DEAD")
+	dead := r.accepting("DEAD")
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.until("the dead letter", func() bool { b.change(func() {}); return dead.arrived() == 1 })
+	r.awaitAccepted(b, 2)
+}
+
+func TestAnOutageSendsNoPulledMessageToTheDeadLetter(t *testing.T) {
+	t.Parallel()
+	next := start(t, hasty)
+	for name, address := range map[string]string{
+		"no credit": "route:STUCK", "a hop that is down": "amqp://127.0.0.1:1/x", "no route at the next router": next.url + "/x",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, r := startQueueBroker(t, text("NAME", "x")), start(t, forwarder.Options{DeliveryTimeout: 200 * time.Millisecond}, "NAME --> "+address, "DEAD --> null")
+			r.recv("STUCK")
+			r.setDeadLetter("DEAD")
+			r.pull(forwarder.Source{URL: b.url})
+			r.until("two attempts", func() bool { s := r.source(); return s.Retries >= 2 || s.Accepted > 0 })
+			if s := r.source(); s.Accepted != 0 || s.State == "paused" {
+				t.Errorf("got %+v", s)
+			}
+		})
+	}
+}
+
+func TestAPulledMessageCostsNoAllocation(t *testing.T) {
+	const n = 20_000
+	next := start(t, patient, "NAME --> null")
+	b, r := startQueueBroker(t, numberedTexts("", n)...), start(t, patient, "NAME --> "+next.url+"/NAME")
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.awaitAccepted(b, n)
+	runtime.ReadMemStats(&after)
+	if per := float64(after.Mallocs-before.Mallocs) / n; per > 2*allocationsAllowed { // Two routers make their first deliveries.
+		t.Errorf("%.2f allocations a message", per)
 	}
 }

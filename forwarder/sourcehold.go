@@ -132,7 +132,7 @@ func (p *plan) missingTarget(groups []int32) *planTarget {
 	return nil
 }
 
-// forward continues conn.forward for a message that has just arrived. The caller holds the lock.
+// forward is conn.forward for a message that has just been pulled. The caller holds the lock.
 func (s *source) forward(d *delivery) {
 	if d.stream == nil && (s.resuming || len(s.held) > 0 && (s.recheckDue || s.generation != s.n.table.Snapshot().Generation())) {
 		s.hold(heldMessage{d: d, why: heldForRetry})
@@ -141,7 +141,7 @@ func (s *source) forward(d *delivery) {
 	s.route(d, &d.conn.reader.batch)
 }
 
-// route looks a screened message up, and reports whether it added copies to b. The caller holds the
+// route screens a message and looks it up, and reports whether it added copies to b. The caller holds the
 // lock.
 func (s *source) route(d *delivery, b *batch) bool {
 	l, c := d.link, d.conn
@@ -156,7 +156,12 @@ func (s *source) route(d *delivery, b *batch) bool {
 	}
 	if l.hasTarget {
 		l.routeBy(d, l.target)
-	} else if to, _ := d.ownAddress(); len(to) == 0 {
+	}
+	if !l.screen(d) {
+		return false
+	}
+	d.retainIfUnsettled()
+	if to, _ := d.ownAddress(); len(to) == 0 {
 		s.n.count.unrouted.Add(1)
 		d.reject(failNoRoute, wire.CondNotFound, "the message has no to, and neither has the source")
 		return false
@@ -211,7 +216,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		s.losses = 0
 		return
 	}
-	if o.Kind == wire.Rejected && (d.isExpired(now()) || errorOf(o).Condition == condExpired) {
+	if o.Kind == wire.Rejected && (d.isExpired(now()) || conditionOf(o) == condExpired) {
 		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
 		return
 	}
@@ -234,14 +239,16 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 
 // isFinal reports whether a failure will be the same until somebody changes something. It will not if
 // the next router has no route, since a receiver may attach there.
-func isFinal(o Outcome) bool { return o.Kind == wire.Rejected && !saysNoRoute(errorOf(o)) }
+func isFinal(o Outcome) bool { return o.Kind == wire.Rejected && !saysNoRoute(o) }
 
-// errorOf returns the error of an outcome, which may be empty.
-func errorOf(o Outcome) *wire.Error {
-	if o.State == nil || o.State.Error == nil {
-		return &wire.Error{}
+// isOutage reports whether a copy has failed for want of a receiver, and not because one refused it. A
+// pulled message then gets no dead letter: its queue is the better place to wait. Brokers and routers
+// release what they cannot route, so a release is a refusal only from a client, or under a retry limit.
+func (c *Copy) isOutage() bool {
+	if c.outcome.Kind == wire.Released && c.reason == endedByReceiver && c.state == copySent {
+		return c.plannedTarget().retry < 0 && (c.queue == nil || c.queue.peer != nil)
 	}
-	return o.State.Error
+	return !isFinal(c.outcome)
 }
 
 // handOver moves a message that has failed to a new delivery, since optional copies may still use
@@ -317,7 +324,7 @@ func (s *source) routeHeld(b *batch, at int64) (sent bool) {
 	s.held, s.generation, s.recheckDue = nil, generation, false
 	for _, h := range all {
 		if h.why != heldRefused && (h.due <= at || h.why == heldForRoute && tableChanged) {
-			sent = h.d.conn.scanHead(h.d) && h.d.link.screen(h.d) && s.route(h.d, b) || sent
+			sent = h.d.conn.scanHead(h.d) && s.route(h.d, b) || sent
 		} else {
 			s.hold(h)
 		}

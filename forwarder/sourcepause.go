@@ -14,10 +14,14 @@ import (
 type sourcePause struct {
 	reason string
 
-	manual   bool    // only an operator ends it
-	retryAt  int64   // when it ends by itself, in Unix nanoseconds, or 0
-	revision uint64  // it ends when the table has another revision,
-	plans    []*plan // or when one of the plans that refused a message is no longer valid
+	manual    bool  // only an operator ends it
+	notBefore int64 // it does not end by itself before this time, in Unix nanoseconds
+
+	// It ends by itself at retryAt, unless that is 0, or when one of the others has changed.
+	retryAt    int64
+	revision   uint64  // of the table
+	deadLetter string  // the node's
+	plans      []*plan // of the refused messages and their dead letters
 
 	// ending is set while the refused messages are tried again. The pause is over when all of trial
 	// have ended without starting a new one.
@@ -28,26 +32,51 @@ type sourcePause struct {
 // pauseFor pauses the source because of a message, which may be nil. The caller holds the lock.
 func (s *source) pauseFor(d *delivery, reason string) *sourcePause {
 	p := s.pause
-	if p == nil || p.reason != reason && p.ending {
+	if p == nil || p.ending && p.reason != reason {
 		s.n.log.Warn("a source is paused", "source", s.config.Name, "reason", reason)
 	}
 	if p == nil || p.ending {
-		p = &sourcePause{reason: reason, revision: s.n.table.Revision()}
+		p = &sourcePause{reason: reason, revision: s.n.table.Revision(), deadLetter: s.n.deadLetterName("")}
 		s.pause = p
 		s.noteError(reason)
 	}
-	if d != nil && d.plan != nil && !slices.Contains(p.plans, d.plan) {
-		p.plans = append(p.plans, d.plan)
+	if d != nil {
+		p.watchPlans(d)
 	}
 	return p
 }
 
+// retryDeadLetterAfter is how soon a dead letter that was not accepted is sent again. Nothing signals
+// that its destination has recovered.
+const retryDeadLetterAfter = 10 * time.Second
+
+// watchPlans has the pause end when a refused message, or its dead letter, would go elsewhere.
+func (p *sourcePause) watchPlans(d *delivery) {
+	c, s := d.conn, d.link.source
+	watch := func(x *plan) {
+		if x != nil && !slices.Contains(p.plans, x) {
+			p.plans = append(p.plans, x)
+		}
+	}
+	watch(d.plan)
+	letters := []*deadLetter{d.extras().deadLetter}
+	for i := range d.copies {
+		if cp := &d.copies[i]; cp.ended {
+			letters = append(letters, cp.extras().deadLetter)
+		}
+	}
+	for _, x := range letters {
+		if x != nil && !x.accepted && d.stream == nil {
+			watch(c.n.findPlan(c.deadLetterLookup(x.name), &s.blank))
+			p.retryAt = now() + int64(retryDeadLetterAfter)
+		}
+	}
+}
+
 // describeRejection says on one line why a message was refused, and what to do.
 func describeRejection(o Outcome) string {
-	e := errorOf(o)
-	text := fmt.Sprintf("%.300s", strings.Join(strings.Fields(string(e.Condition)+": "+e.Description), " "))
-	text = strings.Trim(text, ": ")
-	if e.Condition == condLoop {
+	text := fmt.Sprintf("%.300s", strings.Join(strings.Fields(errorText(o)), " "))
+	if conditionOf(o) == condLoop {
 		return "a message is in a loop (" + text + "), and no dead letter takes it: change the routes, or set a dead letter"
 	}
 	if text != "" {
@@ -56,13 +85,14 @@ func describeRejection(o Outcome) string {
 	return "a message was rejected" + text + ", and no dead letter takes it: set a dead letter, or fix the cause and run routectl source resume"
 }
 
-// pauseForStream pauses the source because a streamed message has failed. The caller holds the lock.
+// pauseForStream pauses the source because a streamed message has failed. Each further attempt costs a
+// redelivery. The caller holds the lock.
 func (s *source) pauseForStream(d *delivery, o Outcome) {
-	if isFinal(o) {
-		s.pauseFor(d, describeRejection(o))
-		return
+	if !isFinal(o) {
+		s.pauseFor(nil, "a message that is too large to hold could not be delivered: the source will ask the broker for it again").retryAt = now() + int64(redeliveryDelay(s.losses))
+	} else if p := s.pauseFor(d, describeRejection(o)); s.losses > 0 {
+		p.notBefore = now() + int64(redeliveryDelay(s.losses))
 	}
-	s.pauseFor(nil, "a message that is too large to hold could not be delivered: the source will ask the broker for it again").retryAt = now() + int64(redeliveryDelay(s.losses))
 }
 
 // freeLosses is how often in a row a link may end with unsettled messages before the source slows down.
@@ -98,21 +128,22 @@ func (s *source) checkPause(at int64) {
 	switch {
 	case p == nil:
 	case p.ending:
-		p.trial = slices.DeleteFunc(p.trial, func(r copyRef) bool { return r.d.serial.Load() != r.serial || r.d.answered || s.isHeld(r.d) })
+		p.trial = slices.DeleteFunc(p.trial, func(r copyRef) bool { return r.d.serial.Load() != r.serial || r.d.answered || s.awaitsRoute(r.d) })
 		if len(p.trial)+s.abandoned == 0 {
 			s.pause = nil
 			s.n.log.Info("source resumed", "source", s.config.Name)
 		}
-	case p.manual:
+	case p.manual, at < p.notBefore:
 	case table.Revision() != p.revision:
 		s.endPause(true)
-	case p.retryAt != 0 && at >= p.retryAt, slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.isValid(s.n, table) }):
+	case p.retryAt != 0 && at >= p.retryAt, p.deadLetter != s.n.deadLetterName(""),
+		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.isValid(s.n, table) }):
 		s.endPause(false)
 	}
 }
 
-// isHeld reports whether a message is held for a route.
-func (s *source) isHeld(d *delivery) bool {
+// awaitsRoute reports whether a message is held for a route.
+func (s *source) awaitsRoute(d *delivery) bool {
 	return slices.ContainsFunc(s.held, func(h heldMessage) bool { return h.d == d && h.why == heldForRoute })
 }
 

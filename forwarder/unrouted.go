@@ -116,11 +116,14 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
 }
 
-// saysNoRoute reports whether an error is a router's answer to an address without a route or a
+// saysNoRoute reports whether an outcome is a router's answer to an address without a route or a
 // receiver. A receiver may reject with the same condition, so the text decides.
-func saysNoRoute(e *wire.Error) bool {
-	text := e.Description
-	return e.Condition == wire.CondNotFound && !strings.HasSuffix(text, declinedSuffix) &&
+func saysNoRoute(o Outcome) bool {
+	if conditionOf(o) != wire.CondNotFound {
+		return false
+	}
+	text := o.State.Error.Description
+	return !strings.HasSuffix(text, declinedSuffix) &&
 		(strings.HasPrefix(text, "no route matches the address ") || strings.HasPrefix(text, "no route that counts ") || strings.HasPrefix(text, `the address "`))
 }
 
