@@ -149,16 +149,28 @@ func frameSize(payload int) int { return (frameHead + payload + align - 1) &^ (a
 func appendFrame(b []byte, number uint64, offset, group int64, generation uint64, payload []byte) []byte {
 	start := len(b)
 	b = slices.Grow(b, frameSize(len(payload)))
-	b = le.AppendUint32(b, 0)
-	b = le.AppendUint32(b, uint32(len(payload)))
-	b = le.AppendUint64(b, generation)
-	b = le.AppendUint64(b, uint64(group))
-	b = append(b, payload...)
+	b = append(appendFrameHead(b, group, generation, len(payload)), payload...)
 	for (len(b)-start)%align != 0 {
 		b = append(b, 0)
 	}
 	le.PutUint32(b[start:], frameSum(number, offset, b[start:]))
 	return b
+}
+
+// appendFrameHead appends the head of a frame, without its checksum.
+func appendFrameHead(b []byte, group int64, generation uint64, payload int) []byte {
+	b = le.AppendUint32(b, 0)
+	b = le.AppendUint32(b, uint32(payload))
+	b = le.AppendUint64(b, generation)
+	return le.AppendUint64(b, uint64(group))
+}
+
+// frameAround returns the bytes that appendFrame would put before and behind the payload.
+func frameAround(number uint64, offset, group int64, generation uint64, payload []byte) (head, padding []byte) {
+	head, padding = appendFrameHead(nil, group, generation, len(payload)), make([]byte, frameSize(len(payload))-frameHead-len(payload))
+	sum := crc32.Update(frameSum(number, offset, head), castagnoli, payload)
+	le.PutUint32(head, crc32.Update(sum, castagnoli, padding))
+	return head, padding
 }
 
 // frameSum begins the checksum with the place of the frame: the same bytes have another one at every other offset of a journal up to 32 GiB.

@@ -23,16 +23,17 @@ type Journal struct {
 	lock held
 
 	// Owned by the goroutine that appends.
-	f         file   // nil before Recover and after Close
-	name      string // of f, with the directory
-	number    uint64 // of f
-	version   uint32 // of f, and of the files that follow it
-	end       int64  // behind the last committed entry of f
-	last      uint64 // generation of the last committed entry, in f or before it
-	buf       []byte // frames for the next Commit; Invariant: they belong at end
-	appended  uint64 // generation of the last entry in buf; last where that is empty
-	refused   error  // why the next Commit cannot be
-	recovered bool   // Recover was called
+	f         file     // nil before Recover and after Close
+	name      string   // of f, with the directory
+	number    uint64   // of f
+	version   uint32   // of f, and of the files that follow it
+	end       int64    // behind the last committed entry of f
+	last      uint64   // generation of the last committed entry, in f or before it
+	parts     [][]byte // large entries and what precedes them; they are written before buf
+	buf       []byte   // frames for the next Commit; Invariant: they belong at end
+	appended  uint64   // generation of the last entry in buf; last where that is empty
+	refused   error    // why the next Commit cannot be
+	recovered bool     // Recover was called
 
 	writers sync.WaitGroup // snapshots being written; grows only while closed is false
 
@@ -152,7 +153,7 @@ func (j *Journal) Close() error {
 	var err error
 	if j.f != nil {
 		err = j.f.Close()
-		j.f, j.buf = nil, nil
+		j.f, j.parts, j.buf = nil, nil, nil
 	}
 	if released := j.lock.Close(); err == nil {
 		err = released

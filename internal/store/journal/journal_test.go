@@ -124,6 +124,20 @@ func TestWhatIsCommittedIsThereAgain(t *testing.T) {
 	}
 }
 
+func TestALargeEntryIsCommittedBetweenSmallOnes(t *testing.T) {
+	t.Parallel()
+	dir, large := t.TempDir(), strings.Repeat("x", 8<<20+3)
+	j, _ := opened(t, dir, journal.Options{})
+	j.Append(1, []byte("a"))
+	j.Append(2, []byte(large))
+	commit(t, j, 3, "b")
+	commit(t, j, 4, "c")
+	j.Close()
+	if _, got := opened(t, dir, journal.Options{}); got != " 1a 2"+large+" 3b 4c" {
+		t.Errorf("got %d bytes that end with %q", len(got), got[max(0, len(got)-20):])
+	}
+}
+
 func TestASnapshotOfManyBytesIsStreamed(t *testing.T) {
 	dir := t.TempDir()
 	j, _ := opened(t, dir, journal.Options{})

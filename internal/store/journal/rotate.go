@@ -42,7 +42,7 @@ func (j *Journal) rotate(version uint32) (*SnapshotWriter, error) {
 	if j.f == nil {
 		return nil, fmt.Errorf("rotate %s: %w", j.dir, errNotRecovered)
 	}
-	if len(j.buf) > 0 || j.refused != nil {
+	if j.buffered() > 0 || j.refused != nil {
 		return nil, fmt.Errorf("rotate %s: entries are not committed", j.dir)
 	}
 	if err := j.gone(); err != nil {
