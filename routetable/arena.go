@@ -73,6 +73,23 @@ func (a *arena) open(size int) {
 	a.use[a.head] = chunkUse{}
 }
 
+// adopt takes over memory that is full of records, and returns the ref of the first. They count as
+// dead until revive is called for them.
+func (a *arena) adopt(b []byte) (ref uint64) {
+	a.lastID++
+	a.chunks, a.use = append(a.chunks, chunk{a.lastID, b}), append(a.use, chunkUse{end: len(b), dead: len(b)})
+	a.dead += len(b)
+	return uint64(len(a.chunks)-1)<<offsetBits + 1
+}
+
+// revive says that a row uses an adopted record.
+func (a *arena) revive(ref uint64) {
+	n := recordAt(a.chunks, ref).size()
+	a.use[(ref-1)>>offsetBits].dead -= n
+	a.live += n
+	a.dead -= n
+}
+
 // drop says that no row uses a record any more.
 func (a *arena) drop(ref uint64) {
 	n := recordAt(a.chunks, ref).size()

@@ -22,7 +22,9 @@ import (
 const arrow = "-->"
 
 func (f *File) parseArrow(text string) error {
-	f.Routes = make([]Route, 0, min(strings.Count(text, "\n")+1, 1<<20))
+	if f.packer == nil {
+		f.Routes = make([]Route, 0, min(strings.Count(text, "\n")+1, 1<<20))
+	}
 	if f.later == nil {
 		f.compiled = make([]*compiled, 0, cap(f.Routes))
 	}
@@ -138,7 +140,7 @@ func lastBlank(lines []string) int {
 
 // keepComments gives the last row its comments.
 func (f *File) keepComments(before []string, after string) {
-	if len(before) == 0 && after == "" {
+	if len(before) == 0 && (after == "" || strings.HasPrefix(after, fromPrefix)) {
 		return
 	}
 	k := keyOf(&f.Routes[len(f.Routes)-1])
@@ -175,7 +177,8 @@ func (f *File) arrowRow(l *arrowLine) (comment string, err error) {
 		f.compileMore(laterRows)
 		return comment, nil
 	}
-	r := &fileRow{op: Op{Route: NewRoute(pattern, address)}, pattern: begin, hasPattern: true, hasAddress: true}
+	r := &f.row
+	*r = fileRow{op: Op{Route: NewRoute(pattern, address)}, pattern: begin, hasPattern: true, hasAddress: true}
 	r.address = l.placeOf(at)
 	if !l.end() {
 		comment, err = f.arrowColumns(l, r.column)

@@ -71,8 +71,11 @@ func (f *File) WriteRows(w io.Writer) error {
 	if f.HasMatch {
 		b.WriteString("match: " + f.Match.String() + "\n")
 	}
-	for i := range f.Routes {
-		b.WriteString(arrowText(&f.Routes[i], 0) + "\n")
+	for r := range f.All() {
+		if _, err := b.WriteString(arrowText(r, 0)); err != nil {
+			return err
+		}
+		b.WriteByte('\n')
 	}
 	return b.Flush()
 }
@@ -83,17 +86,18 @@ func (f *File) RowAt(line int) (at, column int, ok bool) {
 	if f.HasMatch {
 		i--
 	}
-	if i < 0 || i >= len(f.Routes) || f.Routes[i].line == 0 {
+	if i < 0 || i >= f.Len() {
 		return 0, 0, false
 	}
-	return f.Routes[i].line, f.Routes[i].column, true
+	var r Route
+	f.at(i, &r)
+	return r.line, r.column, r.line != 0
 }
 
 // WriteArrow writes the arrow form.
 func (f *File) WriteArrow(w io.Writer) error {
-	if text, ok := f.edited(false); ok {
-		_, err := io.WriteString(w, text)
-		return err
+	if parts, ok := f.editedParts(false); ok {
+		return writeParts(w, parts)
 	}
 	b := bufio.NewWriter(w)
 	lines := func(lines []string) {
@@ -107,14 +111,13 @@ func (f *File) WriteArrow(w io.Writer) error {
 	}
 	lines(f.comments.routes)
 	width := 0
-	for i := range f.Routes {
-		if n := utf8.RuneCountInString(arrowPattern(f.Routes[i].Pattern)); n <= maxAligned {
+	for r := range f.All() {
+		if n := utf8.RuneCountInString(arrowPattern(r.Pattern)); n <= maxAligned {
 			width = max(width, n)
 		}
 	}
-	for i := range f.Routes {
-		r := &f.Routes[i]
-		lines(f.comments.before[keyOf(r)])
+	for r := range f.All() {
+		lines(f.leading(r))
 		b.WriteString(arrowText(r, width))
 		if c := f.trailing(r); c != "" {
 			b.WriteString("  " + c)

@@ -64,7 +64,12 @@ func (b *bunch) file(r *Route, p *pattern.Pattern) {
 		b.hashes = append(b.hashes, uint32(h>>32))
 	}
 	for i := range p.Forms {
-		b.keys = keysOf(b.keys, &p.Forms[i])
+		// Most forms are filed by their segments. Grams cost more than all else, so they wait until they are needed.
+		if k, ok := pathKey(&p.Forms[i]); ok && k.cost == 0 {
+			b.keys = append(b.keys, k)
+		} else {
+			b.keys = keysOf(b.keys, &p.Forms[i])
+		}
 		b.forms = append(b.forms, len(b.keys))
 	}
 	b.rows = append(b.rows, bunchRow{uint32(r.ID), len(b.records), len(b.hashes), len(b.forms)})
@@ -112,20 +117,34 @@ func inBunches(next func(*bunch) bool, work func(*bunch), put func(*bunch) error
 // putBunch puts the rows of a bunch, which are new, but for their places in the order of the table.
 func (e *edit) putBunch(b *bunch) error {
 	var record, hash, form, key int
+	var room [maxGrams + 4]wildKey
 	x := &e.s.index
+	if x.keys.Len() > 0 {
+		x.keys.Prefetch(b.hashes)
+	}
 	for i := range b.rows {
 		r := &b.rows[i]
-		if e.s.record(r.slot) != nil {
-			return errChange
+		if record < r.record { // Otherwise the table has the record already.
+			if e.s.record(r.slot) != nil {
+				return errChange
+			}
+			e.writeRecord(b.records[record:r.record])
+			record = r.record
 		}
-		e.writeRecord(b.records[record:r.record])
-		record = r.record
 		first := hash // A pattern that has forms is filed under its text first.
 		for ; hash < r.hashes; hash++ {
 			x.keys.Add(b.hashes[hash], r.slot, e.owner)
 		}
-		for ; form < r.forms; form++ {
-			x.mark(x.fileForm(b.keys[key:b.forms[form]], b.hashes[first], r.slot, e.owner))
+		var decoded *Route
+		for firstForm := form; form < r.forms; form++ {
+			keys := b.keys[key:b.forms[form]]
+			if len(keys) == 1 && keys[0].kind == kindPath && !x.settlesOn(keys[0], b.hashes[first]) {
+				if decoded == nil {
+					decoded = decodeRecord(e.s.record(r.slot), 0)
+				}
+				keys = keysOf(room[:0], &decoded.c.pattern.Forms[form-firstForm])
+			}
+			x.mark(x.fileForm(keys, b.hashes[first], r.slot, e.owner))
 			key = b.forms[form]
 		}
 	}
@@ -137,7 +156,7 @@ func (e *edit) putBunch(b *bunch) error {
 func (e *edit) putAll(rows []*Route) error {
 	var all []persistent.OrderKey
 	ids := e.ids
-	many := len(rows) >= bulk && len(rows) >= e.s.Len()/16
+	many := e.isMany(len(rows))
 	if many {
 		keys := make([]persistent.OrderKey, len(rows), len(rows)+e.s.Len())
 		for i, r := range rows {
@@ -159,36 +178,53 @@ func (e *edit) putAll(rows []*Route) error {
 		e.touched = append(e.touched, touch{id: r.ID, now: r})
 		words += len(r.c.pattern.Forms)
 	}
-	e.s.index.keys.Reserve(words, e.owner)
-	e.s.order.Fill(all, e.owner)
-	at := 0
-	return inBunches(func(b *bunch) bool {
-		b.from, b.to = at, min(at+bunchRows, len(rows))
-		at = b.to
-		return b.from < b.to
-	}, func(b *bunch) {
+	return e.fileAll(len(rows), words, all, func(b *bunch) {
 		for _, r := range rows[b.from:b.to] {
 			b.addRow(r)
 		}
-	}, e.putBunch)
+	})
 }
 
-// dropRows drops rows of the table. Where they are most of it, the others are filed anew.
-func (e *edit) dropRows(rows []*Route) {
-	left := e.s.Len() - len(rows)
-	if len(rows) < bulk || left > len(rows)/4 {
-		for _, r := range rows {
-			e.drop(r)
+// isMany reports whether n new rows are worth building the order of the table anew.
+func (e *edit) isMany(n int) bool { return n >= bulk && n >= e.s.Len()/16 }
+
+// fileAll puts n new rows, which fill adds to bunches. They need about words entries in the index,
+// and order is the order of the table with them.
+func (e *edit) fileAll(n, words int, order []persistent.OrderKey, fill func(*bunch)) error {
+	e.s.index.keys.Reserve(words, e.owner)
+	e.s.order.Fill(order, e.owner)
+	at := 0
+	return inBunches(func(b *bunch) bool {
+		b.from, b.to = at, min(at+bunchRows, n)
+		at = b.to
+		return b.from < b.to
+	}, fill, e.putBunch)
+}
+
+// dropRows drops the rows with these ids. Where they are most of the table, the others are filed anew.
+func (e *edit) dropRows(ids []uint64) {
+	left := e.s.Len() - len(ids)
+	if len(ids) < bulk || left > len(ids)/4 {
+		for _, id := range ids {
+			e.drop(e.s.lastOf(uint32(id)))
 		}
 		return
 	}
 	if e.places == nil {
-		e.places = make(map[uint64]int, len(rows))
+		e.places = make(map[uint64]int, len(ids))
 	}
-	e.touched = slices.Grow(e.touched, len(rows))
-	for _, r := range rows {
-		e.touch(r.ID, r).now = nil
-		e.setSlot(uint32(r.ID), 0)
+	e.touched, e.dropped = slices.Grow(e.touched, len(ids)), slices.Grow(e.dropped, len(ids))
+	rows := make([]*Route, len(ids))
+	if !e.packed {
+		inParts(len(ids), func(from, to int) {
+			for i := from; i < to; i++ {
+				rows[i] = e.s.lastOf(uint32(ids[i]))
+			}
+		})
+	}
+	for i, id := range ids {
+		e.touch(id, rows[i], nil)
+		e.setSlot(uint32(id), 0)
 	}
 	keys := make([]persistent.OrderKey, 0, left)
 	e.s.order.Each(0, func(k persistent.OrderKey) bool {

@@ -105,7 +105,7 @@ func (s *Snapshot) route(slot uint32, ref uint64) *Route {
 	if r := s.kept(slot, ref); r != nil {
 		return r
 	}
-	r := s.decode(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
+	r := decodeRecord(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
 	s.caches.rows.Load().put(slot, r)
 	return r
 }
@@ -116,7 +116,7 @@ func (s *Snapshot) lastOf(slot uint32) *Route {
 	if r := s.kept(slot, ref); r != nil {
 		return r
 	}
-	return s.decode(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
+	return decodeRecord(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
 }
 
 // kept returns the row of a slot's ref if it is in the cache.
@@ -146,8 +146,8 @@ type globRow struct {
 	room pattern.GlobStorage
 }
 
-// decode makes the row of a record. The row has its own copy of the texts, so that it does not keep a chunk alive.
-func (s *Snapshot) decode(rec record, key uint64) *Route {
+// decodeRecord makes the row of a record. The row has its own copy of the texts, so that it does not keep a chunk alive.
+func decodeRecord(rec record, key uint64) *Route {
 	switch {
 	case rec.flags()&recWild == 0:
 		w := &wholeRow{}

@@ -82,7 +82,7 @@ func (w *commandWriter) op(op *Op) {
 	case VerbWithdraw:
 		w.word(op.Origin)
 	case VerbLoad:
-		fmt.Fprintf(w, " of %d rows", len(op.Routes))
+		fmt.Fprintf(w, " of %d rows", len(op.Routes)+len(op.records))
 		if op.Mode == LoadMerge {
 			w.WriteString(" --merge")
 		}

@@ -132,9 +132,9 @@ func (c *compact) fill(s *Snapshot) {
 func (c *compact) fillForm(segs []segmentRows, form *pattern.Form, bit rowSet) []segmentRows {
 	var path segments
 	path.read(form)
-	least, most := len(path.before), len(path.before)
+	least, most := len(path.before()), len(path.before())
 	if path.deep {
-		least, most = least+len(path.after)+1, len(c.sized)
+		least, most = least+len(path.after())+1, len(c.sized)
 	}
 	if path.long {
 		least, most = 0, len(c.sized)
@@ -145,17 +145,17 @@ func (c *compact) fillForm(segs []segmentRows, form *pattern.Form, bit rowSet) [
 		}
 	}
 	for i := range c.open {
-		if path.long || i >= len(path.before) || path.before[i].wild {
+		if path.long || i >= len(path.before()) || path.before()[i].wild {
 			c.open[i] |= bit
 		} else {
-			segs = append(segs, segmentRows{hashOf(path.before[i].text, i), bit})
+			segs = append(segs, segmentRows{hashOf(path.before()[i].text, i), bit})
 		}
 	}
 	for i := range c.openEnd {
-		if last := len(path.after) - 1 - i; path.long || last < 0 || path.after[last].wild {
+		if last := len(path.after()) - 1 - i; path.long || last < 0 || path.after()[last].wild {
 			c.openEnd[i] |= bit
 		} else {
-			segs = append(segs, segmentRows{hashOf(path.after[last].text, ^i), bit})
+			segs = append(segs, segmentRows{hashOf(path.after()[last].text, ^i), bit})
 			c.ends |= bit
 		}
 	}

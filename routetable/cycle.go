@@ -3,6 +3,8 @@ package routetable
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // cycleError is a refusal of names that lead back, with the row of the edit that they lead through.
@@ -34,7 +36,7 @@ func (e *cycleError) byOp(ops []Op) error {
 }
 
 // checkCycles refuses names that lead back to themselves by literal rows alone. Only rows reachable from the given ones are looked at.
-func (s *Snapshot) checkCycles(lists ...[]*Route) error {
+func (s *Snapshot) checkCycles(changed ChangeLists) error {
 	const (
 		open = 1
 		done = 2
@@ -44,15 +46,23 @@ func (s *Snapshot) checkCycles(lists ...[]*Route) error {
 		name string
 		next []string
 	}
-	for _, rows := range lists {
-		for _, r := range slices.Backward(rows) {
-			next, ok := nextName(r)
-			if !ok || !r.c.pattern.IsLiteral() {
+	// leadsOn reports whether a name may lead to further names. Most do not, and no cycle goes through them.
+	leadsOn := func(name string) bool {
+		if state[name] == 0 && s.index.keys.Count(uint32(hashText(kindExact, name)>>32)) > 0 {
+			if len(s.namesBehind(name)) > 0 {
+				return true
+			}
+			state[name] = done
+		}
+		return false
+	}
+	for _, rows := range [...]RouteList{changed.Added, changed.Updated} {
+		for i := rows.Len() - 1; i >= 0; i-- {
+			next, ok := rows.nextName(i)
+			if !ok || rows.isWild(i) && !rows.compiled(i).c.pattern.IsLiteral() || !leadsOn(next) {
 				continue
 			}
-			if s.index.keys.Count(uint32(hashText(kindExact, next)>>32)) == 0 { // No cycle goes through a name without routes.
-				continue
-			}
+			r := rows.compiled(i)
 			name := r.c.pattern.Literals[0]
 			if state[name] != 0 {
 				continue
@@ -111,4 +121,22 @@ func nextName(r *Route) (string, bool) {
 		return "", false
 	}
 	return h.LookupName(), true
+}
+
+// nextName is the function nextName for route i. It compiles a record only for an unusual address.
+func (l RouteList) nextName(i int) (string, bool) {
+	if l.records != nil {
+		text := l.records[i].address()
+		if strings.HasPrefix(text, "amqp") {
+			return "", false
+		}
+		if strings.IndexByte(text, '$') < 0 {
+			var h address.Parsed
+			if h.Parse(text) != nil || h.Problem != "" || !h.IsName() {
+				return "", false
+			}
+			return h.LookupName(), true
+		}
+	}
+	return nextName(l.compiled(i))
 }

@@ -24,7 +24,7 @@ type byteOrder interface {
 // in UTF-8, or in UTF-16 with a byte order mark. The result is UTF-8 without marks at the start of
 // lines, and every line break in it is LF or CR LF. The error is a *FileError with name in it.
 func DecodeText(name string, data []byte) (string, error) {
-	text, _, err := decode(data)
+	text, _, err := decode(string(data))
 	text = strings.TrimPrefix(text, bom)
 	if err == nil {
 		err = checkUTF8(text, 1)
@@ -37,8 +37,8 @@ func DecodeText(name string, data []byte) (string, error) {
 
 // decode is DecodeText, except that it keeps a mark at the very start, for an edit to write back,
 // and leaves checkUTF8 to the caller: the comments of an arrow file may hold any bytes.
-func decode(data []byte) (text string, order byteOrder, err error) {
-	switch head := string(data[:min(len(data), 4)]); {
+func decode(data string) (text string, order byteOrder, err error) {
+	switch head := data[:min(len(data), 4)]; {
 	case head == "\xff\xfe\x00\x00", head == "\x00\x00\xfe\xff":
 		return "", nil, place{1, 1}.errorf("the file is in UTF-32: " + saveAsUTF8)
 	case strings.HasPrefix(head, "\xff\xfe"):
@@ -49,8 +49,8 @@ func decode(data []byte) (text string, order byteOrder, err error) {
 		return "", nil, place{1, 1}.errorf("not UTF-8: found zero bytes, as in UTF-16 without a byte order mark: " + saveAsUTF8)
 	}
 	if order == nil {
-		text = string(data)
-	} else if text, err = decodeUTF16(data, order); err != nil {
+		text = data
+	} else if text, err = decodeUTF16([]byte(data), order); err != nil {
 		return "", nil, err
 	}
 	if n := strings.Count(text, "\r"); n > 0 && n != strings.Count(text, "\r\n") {

@@ -97,53 +97,67 @@ func (t *Table) Diff(a, b uint64) (*Diff, error) {
 func (s *Snapshot) DiffFile(f *File) (*Diff, error) {
 	e := newEdit(new(Table), s)
 	c := comparison{match: [2]MatchMode{s.match, f.Match}}
-	at := map[rowKey]int{} // index of the pair of a row of the file
-	for i := range f.Routes {
-		r := new(Route)
-		if err := e.loadRow(r, &f.Routes[i], OriginOperator, nil); err != nil {
+	rows := RouteList{records: f.distinct}
+	if f.distinct == nil {
+		var err error
+		if rows, err = e.distinctRows(f.Routes); err != nil {
 			return nil, err
 		}
-		k := rowKey{r.Pattern, r.c.key}
-		if _, twice := at[k]; !twice {
-			at[k] = len(c.pairs)
-			r.pos = int64(i)
-			c.add(nil, r)
+	}
+	// inFile is the index of each slot's row in the file, plus 1.
+	inFile := make([]int32, s.slots.Len())
+	c.pairs = make([]pair, 0, rows.Len())
+	var a, b Route
+	after := func(i int, origin string) *Route {
+		r := *rows.at(i, &b)
+		r.pos, r.Origin = int64(i), origin
+		return &r
+	}
+	for i := range rows.Len() {
+		if rec := rows.findIn(&e.finder, i, OriginOperator); rec != nil {
+			inFile[rec.slot()] = int32(i + 1)
+		} else {
+			c.add(nil, after(i, OriginOperator))
 		}
 	}
-	fromCluster := map[int]bool{}
-	for r := range s.Routes() {
-		if !Configured(r.Origin) {
+	index := -1
+	for rec := range s.records {
+		index++
+		if origin := rec.origin(); !Configured(origin) || origin == OriginCluster {
 			continue
 		}
-		i, found := at[rowKey{r.Pattern, r.c.key}]
-		if found {
-			c.pairs[i].after.Origin = r.Origin // which a load leaves alone
-		}
-		switch {
-		case r.Origin == OriginCluster:
-			if found {
-				fromCluster[i] = true
-			}
-		case !found:
-			c.add(r, nil)
-		case sameRow(r, c.pairs[i].after):
-			// The row of the file stands for both, so that the table's need not be held.
-			c.pairs[i].before = c.pairs[i].after
-			c.pairs[i].a = spotOf(r)
-		default:
-			c.pairs[i].before, c.pairs[i].a = r, spotOf(r)
-		}
-	}
-	if len(fromCluster) > 0 {
-		kept := c.pairs[:0]
-		for i := range c.pairs {
-			if !fromCluster[i] {
-				kept = append(kept, c.pairs[i])
+		rec.row(&a)
+		i := int(inFile[rec.slot()]) - 1
+		if i >= 0 {
+			if r := rows.at(i, &b); r.Address == a.Address && sameColumns(&a, r) {
+				c.pairs = append(c.pairs, pair{a: spotOf(&a), b: spot{a.Order, int64(i)}, index: index})
+				continue
 			}
 		}
-		c.pairs = kept
+		before := a
+		if i < 0 {
+			c.add(&before, nil)
+		} else {
+			c.add(&before, after(i, a.Origin)) // A load leaves the origin alone.
+		}
 	}
-	return c.diff(nil), nil
+	return c.diff(s), nil
+}
+
+// distinctRows compiles routes. Of those with the same pattern and address it keeps the first.
+func (e *edit) distinctRows(routes []Route) (RouteList, error) {
+	var rows []*Route
+	seen := map[rowKey]bool{}
+	for i := range routes {
+		r := new(Route)
+		if err := e.loadRow(r, &routes[i], OriginOperator, nil); err != nil {
+			return RouteList{}, err
+		}
+		if k := (rowKey{r.Pattern, r.c.key}); !seen[k] {
+			seen[k], rows = true, append(rows, r)
+		}
+	}
+	return RouteList{routes: rows}, nil
 }
 
 // sameRow reports whether two rows of one identity are the same but for their places.
@@ -237,7 +251,7 @@ func (c *comparison) add(before, after *Route) {
 func (c *comparison) diff(s *Snapshot) *Diff {
 	d := &Diff{Match: c.match, MatchDiffer: c.match[0] != c.match[1]}
 	// The rows that are the same, in order of the first table. Those of a longest run that the second has in the same order stay.
-	var same []*pair
+	same := make([]*pair, 0, len(c.pairs))
 	for i := range c.pairs {
 		p := &c.pairs[i]
 		if p.inBoth() && (p.before == nil || sameRow(p.before, p.after)) {
@@ -270,8 +284,9 @@ func (c *comparison) diff(s *Snapshot) *Diff {
 	}
 	if len(missing) > 0 {
 		i := 0
-		for r := range s.Routes() {
+		for rec := range s.records {
 			if p := missing[i]; p != nil {
+				r := decodeRecord(rec, 0)
 				p.before, p.after = r, r
 			}
 			i++
@@ -316,7 +331,7 @@ func (c *comparison) order(x, y *pair) int {
 
 // longestRun returns as many as possible of the pairs, in their order, such that their second spots ascend.
 func longestRun(pairs []*pair) []*pair {
-	var ends []int // ends[n] is the pair with the lowest second spot that a run of n+1 ends with
+	ends := make([]int, 0, len(pairs)) // ends[n] is the pair with the lowest second spot that a run of n+1 ends with
 	back := make([]int, len(pairs))
 	for i, p := range pairs {
 		n := sort.Search(len(ends), func(n int) bool { return pairs[ends[n]].b.compare(p.b) >= 0 })

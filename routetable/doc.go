@@ -13,9 +13,10 @@
 //	indexes    index.go, outline.go; compact.go for small tables; crowd.go for many routes of a pattern
 //	memory     record.go encodes a route as bytes; arena.go holds the records
 //	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (each verb),
-//	           edit.go, bulk.go, cycle.go; object.go (named texts); emptied.go (patterns that lost their routes)
+//	           edit.go, bulk.go, cycle.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
 //	disk       state.go writes, replay.go reads
 //	history    history.go, command.go, undo.go, diff.go, rollback.go
+//	packing    packedfile.go, yamlpieces.go (reading), packededit.go (loading), routelist.go, excerpt.go (writing)
 //	diagnosis  explain.go, lint.go
 //	files      file.go, decode.go, form.go, field.go, expect.go, property.go; arrow*.go and yaml*.go (the two formats);
 //	           keep*.go (edits that preserve the rest of a file); released.go (files of release 0.1.0)
@@ -59,6 +60,13 @@
 //  3. With a state directory, Table.commit writes the batch to the journal and syncs once. If that
 //     fails, the table returns to the snapshot that readers have.
 //  4. Table.publish makes the new snapshot visible, and the watchers are told.
+//
+// # Large tables
+//
+// A compiled Route takes about a kilobyte, and its record 150 bytes. [ScanFile] therefore packs a
+// large file: it compiles one route at a time and keeps only the record. The load of such a file
+// works on records too, and so does its [Change], which [Change.Lists] reads. A watcher that is
+// registered with [Table.OnChange] makes the table unpack it; the router uses [Table.OnPackedChange].
 //
 // # The state directory
 //

@@ -23,6 +23,8 @@ type edit struct {
 	// The pages of base are those of a batch that nobody reads yet, and this edit may change them too.
 	shared bool
 
+	packed bool // touched holds no Routes: see packededit.go
+
 	nextPos    int64
 	appended   int64 // the last position given behind all others
 	ids        idSource
@@ -44,7 +46,8 @@ type edit struct {
 // touch is a row that the edit changes: as it was, nil for a new one, and as it is, nil for one that is gone.
 type touch struct {
 	id       uint64
-	was, now *Route
+	ref      uint64 // of the record as it was; 0 for a new row
+	was, now *Route // not reliable in a packed edit
 }
 
 // idSource gives ids: a slot, and a serial number that tells apart the rows that have a slot one after the other.
@@ -112,21 +115,28 @@ func (e *edit) forget() {
 	t.idle = e
 }
 
-// touch returns the note of a row's change, made at the first. was is the row before.
-func (e *edit) touch(id uint64, was *Route) *touch {
+// touch notes that a row changes from was to now, before its slot does. Either may be nil.
+func (e *edit) touch(id uint64, was, now *Route) {
+	if e.packed {
+		was, now = nil, nil
+	}
 	if serial := uint32(id >> 32); serial-e.t.ids.serial-1 < uint32(len(e.fresh)) {
-		return &e.touched[e.fresh[serial-e.t.ids.serial-1]]
+		e.touched[e.fresh[serial-e.t.ids.serial-1]].now = now
+		return
 	}
-	at, ok := e.places[id]
-	if !ok {
-		at = len(e.touched)
-		if e.places == nil {
-			e.places = map[uint64]int{}
-		}
-		e.places[id] = at
-		e.touched = append(e.touched, touch{id: id, was: was})
+	if at, ok := e.places[id]; ok {
+		e.touched[at].now = now
+		return
 	}
-	return &e.touched[at]
+	if e.places == nil {
+		e.places = map[uint64]int{}
+	}
+	e.places[id] = len(e.touched)
+	x := touch{id: id, was: was, now: now}
+	if slot := int(uint32(id)); slot < e.s.slots.Len() {
+		x.ref = *e.s.slots.At(slot)
+	}
+	e.touched = append(e.touched, x)
 }
 
 // compile checks the texts and columns of r and fills r.c.
@@ -146,12 +156,7 @@ func (e *edit) compileInto(c *compiled, r *Route, p *pattern.Pattern) error {
 	return nil
 }
 
-// compileRow makes what the table keeps of a row's texts. It refuses a bad predicate and a bad literal address.
-func compileRow(r *Route, p *pattern.Pattern) (*compiled, error) {
-	c := &compiled{}
-	return c, c.compile(r, p)
-}
-
+// compile makes what the table keeps of a row's texts. It refuses a bad predicate and a bad literal address.
 func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 	c.pattern = p
 	if len(r.Address) > MaxTextBytes {
@@ -233,7 +238,8 @@ func (e *edit) put(r *Route) {
 	}
 	r.ID = e.ids.next()
 	e.fresh = append(e.fresh, len(e.touched))
-	e.touched = append(e.touched, touch{id: r.ID, now: r})
+	e.touched = append(e.touched, touch{id: r.ID})
+	e.touch(r.ID, nil, r)
 	e.insertRow(r)
 }
 
@@ -288,7 +294,7 @@ func (e *edit) change(old, r *Route) {
 		e.makePlace(r)
 	}
 	r.c = r.c.of(r)
-	e.touch(r.ID, old).now = r
+	e.touch(r.ID, old, r)
 	e.write(r)
 	if r.orderKey() != old.orderKey() {
 		e.s.order.Remove(old.orderKey(), e.owner)
@@ -309,12 +315,12 @@ func (e *edit) change(old, r *Route) {
 // restore puts back a row that was dropped, as r, whose id is set.
 func (e *edit) restore(r *Route) {
 	e.makePlace(r)
-	e.touch(r.ID, nil).now = r
+	e.touch(r.ID, nil, r)
 	e.insertRow(r)
 }
 
 func (e *edit) drop(r *Route) {
-	e.touch(r.ID, r).now = nil
+	e.touch(r.ID, r, nil)
 	e.setSlot(uint32(r.ID), 0)
 	e.s.order.Remove(r.orderKey(), e.owner)
 	e.s.index.remove(r, e.owner)
@@ -449,40 +455,13 @@ func (e *edit) mark(marks map[string]string) {
 func (e *edit) finish() (*Snapshot, Change, error) {
 	e.s.index.keys.Settle(e.owner)
 	c := Change{Note: strings.Join(e.notes, "; "), Warnings: e.warn, MatchSet: e.s.match != e.base.match, Objects: e.objectChanges()}
-	configured := c.MatchSet || len(c.Objects) > 0
-	c.Added = make([]*Route, 0, len(e.fresh))
-	for i := range e.touched {
-		was, now := e.touched[i].was, e.touched[i].now
-		switch {
-		case was == nil && now == nil:
-			continue
-		case was == nil:
-			c.Added = append(c.Added, now)
-		case now == nil:
-			c.Removed = append(c.Removed, was)
-		case was.c.key == now.c.key && was.Address == now.Address && was.Origin == now.Origin && !e.moved[was.ID] && sameColumns(was, now):
-			if was.pos != now.pos {
-				c.moved = append(c.moved, now)
-			}
-			if Configured(now.Origin) {
-				e.stayed = append(e.stayed, stayed{was, now})
-			}
-			continue
-		default:
-			c.Updated, c.Before = append(c.Updated, now), append(c.Before, was)
-		}
-		if was != nil {
-			configured = configured || Configured(was.Origin)
-		} else {
-			configured = configured || Configured(now.Origin)
-		}
-	}
+	configured := e.listTouched(&c) || c.MatchSet || len(c.Objects) > 0
 	if !c.Changed() && len(c.moved) == 0 && !e.marked {
 		c.Revision, c.Generation = e.base.revision, e.base.generation
 		return e.base, c, nil
 	}
 	s := e.s
-	if err := s.checkCycles(c.Added, c.Updated); err != nil {
+	if err := s.checkCycles(c.Lists()); err != nil {
 		return nil, Change{}, err
 	}
 	if err := s.checkObjects(); len(c.Objects) > 0 && err != nil {
@@ -497,9 +476,49 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 	return s, c, nil
 }
 
+// listTouched fills the lists of c, and reports whether a configured row is in them.
+func (e *edit) listTouched(c *Change) (configured bool) {
+	if e.packed {
+		return e.listPacked(c)
+	}
+	c.Added = make([]*Route, 0, len(e.fresh))
+	for i := range e.touched {
+		was, now := e.touched[i].was, e.touched[i].now
+		switch {
+		case was == nil && now == nil:
+			continue
+		case was == nil:
+			c.Added = append(c.Added, now)
+		case now == nil:
+			c.Removed = append(c.Removed, was)
+		case was.c.key == now.c.key && was.Address == now.Address && was.Origin == now.Origin && !e.moved[was.ID] && sameColumns(was, now):
+			e.noteStayed(c, was, now)
+			continue
+		default:
+			c.Updated, c.Before = append(c.Updated, now), append(c.Before, was)
+		}
+		if was != nil {
+			configured = configured || Configured(was.Origin)
+		} else {
+			configured = configured || Configured(now.Origin)
+		}
+	}
+	return configured
+}
+
+// noteStayed notes a row that the edit touched, and of which at most the position changed.
+func (e *edit) noteStayed(c *Change, was, now *Route) {
+	if was.pos != now.pos {
+		c.moved = append(c.moved, now)
+	}
+	if Configured(now.Origin) {
+		e.stayed = append(e.stayed, stayed{was, now})
+	}
+}
+
 // patterns lists the patterns that a change touches; nil is too many, or all.
 func (e *edit) patterns(c *Change) []*pattern.Pattern {
-	if c.MatchSet || len(c.Added)+len(c.Removed)+len(c.Updated) > maxRecentPatterns {
+	if c.MatchSet || c.packed != nil || len(c.Added)+len(c.Removed)+len(c.Updated) > maxRecentPatterns {
 		return nil
 	}
 	list := make([]*pattern.Pattern, 0, 4)
@@ -519,8 +538,8 @@ func (e *edit) commit() {
 	t.nextPos = e.nextPos
 	t.ids = e.ids
 	for i := range e.touched {
-		if e.touched[i].now == nil {
-			t.ids.free = append(t.ids.free, uint32(e.touched[i].id))
+		if slot := uint32(e.touched[i].id); e.s.record(slot) == nil {
+			t.ids.free = append(t.ids.free, slot)
 		}
 	}
 	for _, ref := range e.dropped {
@@ -528,13 +547,21 @@ func (e *edit) commit() {
 	}
 }
 
-// tidy empties the chunk with the most dead bytes, where there are many.
+// tidy empties the chunks with the most dead bytes, while there are many. It stops when it has moved
+// more records than the edit dropped, so that its cost follows the size of the edit.
 func (e *edit) tidy() {
-	a := &e.t.arena
-	worst := a.worst()
-	if worst < 0 {
-		return
+	for moved := 0; moved <= len(e.dropped); {
+		worst := e.t.arena.worst()
+		if worst < 0 {
+			return
+		}
+		moved += e.emptyChunk(worst)
 	}
+}
+
+// emptyChunk writes the live records of a chunk again, releases it, and returns their number.
+func (e *edit) emptyChunk(worst int) (moved int) {
+	a := &e.t.arena
 	b := record(a.chunks[worst].b[:a.use[worst].end])
 	for at := 0; at < len(b); {
 		rec := b[at:]
@@ -542,11 +569,13 @@ func (e *edit) tidy() {
 		ref := (uint64(worst)<<offsetBits | uint64(at)) + 1
 		if slot := int(rec.slot()); slot < e.s.slots.Len() && *e.s.slots.At(slot) == ref {
 			*e.s.slots.Edit(slot, e.owner) = a.put(rec)
+			moved++
 		}
 		at += len(rec)
 	}
 	a.release(worst)
 	e.s.chunks = a.chunks
+	return moved
 }
 
 // abandon gives back what the edit used, and returns the snapshot that is as if it had not been. Records that were written stay where
@@ -564,13 +593,13 @@ func (e *edit) abandon() *Snapshot {
 	// What was changed in place is changed back.
 	touched := e.touched
 	for _, x := range touched {
-		if x.now != nil {
-			e.drop(e.s.Row(x.id))
+		if r := e.s.Row(x.id); r != nil {
+			e.drop(r)
 		}
 	}
 	for _, x := range touched {
-		if x.was != nil {
-			e.insertRow(x.was)
+		if x.ref != 0 {
+			e.insertRow(decodeRecord(e.recordOf(x.ref), 0))
 		}
 	}
 	for _, ref := range e.dropped {

@@ -56,19 +56,20 @@ func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 
 // note takes over what a change, which s holds, left without rows, and what has rows again.
 func (m *emptied) note(s *Snapshot, c *Change) {
-	if len(c.Removed)+len(c.Added) == 0 {
+	l := c.Lists()
+	if l.Removed.Len()+l.Added.Len() == 0 {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.names)+len(m.wild) > 0 {
-		for _, r := range c.Added {
+		for r := range l.Added.All() {
 			m.forget(r)
 		}
 	}
 	now := time.Now()
-	for _, r := range c.Removed[max(0, len(c.Removed)-maxEmptied):] {
-		if wasHandler(r) && !s.hasPattern(r.Pattern) {
+	for i := max(0, l.Removed.Len()-maxEmptied); i < l.Removed.Len(); i++ {
+		if r := l.Removed.compiled(i); wasHandler(r) && !s.hasPattern(r.Pattern) {
 			m.forget(r)
 			m.add(r, Emptied{r.Pattern, c.Revision, now.Round(0)})
 		}
@@ -94,7 +95,7 @@ func isCatchAll(text string) bool {
 }
 
 func (m *emptied) forget(r *Route) {
-	if r.c.pattern.IsPlain() {
+	if pattern.IsPlain(r.Pattern) {
 		delete(m.names, r.Pattern)
 		return
 	}

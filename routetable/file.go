@@ -37,6 +37,15 @@ type File struct {
 	later    *later      // while many rows are read; nil: each is compiled when it is read
 	once     bool        // none of Routes is there twice, as they were read
 
+	// Of a packed file, whose Routes are empty: see packedfile.go.
+	records  []record
+	distinct []record    // records without those that are there twice
+	chunks   *fileChunks // the memory of records, if the file was read
+	snapshot *Snapshot   // of PackedFile: the table that holds records
+	packer   *packer     // while the file is read; Routes then holds the last two rows
+	row      fileRow     // the row of the arrow form that is being read
+	masked   bool        // see Mask
+
 	live     []Route // rows of live connections, written as comments
 	comments comments
 
@@ -89,19 +98,24 @@ func (e *FileError) Error() string {
 // ReadFile reads the table file of that name, as ParseFile does. One that is over a limit is refused before it is read whole. What is wrong
 // in the file is a *FileError, any other error is the system's, or says that it is no regular file: to open a pipe may take for ever.
 func ReadFile(name string) (*File, error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: errors.New("not a regular file")}
-	}
-	r, err := os.Open(name)
+	r, size, err := openRegular(name)
 	if err != nil {
 		return nil, err
 	}
 	defer r.Close()
-	info, err := r.Stat()
-	if err != nil {
-		return nil, err
+	return readFile(name, r, size, MaxFileBytes)
+}
+
+// openRegular opens a regular file.
+func openRegular(name string) (r *os.File, size int64, err error) {
+	info, err := os.Stat(name)
+	if err == nil {
+		if size = info.Size(); !info.Mode().IsRegular() {
+			return nil, 0, &fs.PathError{Op: "open", Path: name, Err: errors.New("not a regular file")}
+		}
 	}
-	return readFile(name, r, info.Size(), MaxFileBytes)
+	r, err = os.Open(name)
+	return r, size, err
 }
 
 // ReadTable is ReadFile for what is no file: it reads r to its end, or to a limit.
@@ -109,6 +123,15 @@ func ReadTable(name string, r io.Reader) (*File, error) { return readFile(name, 
 
 // readFile reads a table of about size bytes, at most limit.
 func readFile(name string, r io.Reader, size, limit int64) (*File, error) {
+	data, err := readLimited(name, r, size, limit)
+	if err != nil {
+		return nil, err
+	}
+	return ParseFile(name, data)
+}
+
+// readLimited reads the bytes for readFile.
+func readLimited(name string, r io.Reader, size, limit int64) ([]byte, error) {
 	tooLong := &FileError{Name: name, Line: 1, Column: 1, Msg: fmt.Sprintf("a table file is at most %d MiB", limit>>20)}
 	if size > limit {
 		return nil, tooLong
@@ -130,7 +153,7 @@ func readFile(name string, r io.Reader, size, limit int64) (*File, error) {
 	if int64(b.Len()) > limit {
 		return nil, tooLong
 	}
-	return ParseFile(name, b.Bytes())
+	return b.Bytes(), nil
 }
 
 // ParseFile reads a table file in either form, by its content, and checks all that a load would
@@ -140,13 +163,18 @@ func ParseFile(name string, data []byte) (*File, error) {
 	if len(data) > MaxFileBytes {
 		return nil, &FileError{Name: name, Line: 1, Column: 1, Msg: "a table file is at most 512 MiB"}
 	}
+	return parseFile(name, string(data), false)
+}
+
+// parseFile is ParseFile, or with pack the same for ScanFile.
+func parseFile(name, data string, pack bool) (*File, error) {
 	text, order, err := decode(data)
 	if err != nil {
 		return nil, inFile(name, err)
 	}
-	f, err := parseText(text, false)
+	f, err := parseText(text, false, pack)
 	if f.doubted && mayBeReleased(text) {
-		if stored, storedErr := parseText(text, true); storedErr == nil && stored.isReleased(data) {
+		if stored, storedErr := parseText(text, true, false); storedErr == nil && stored.isReleased(data) {
 			f, err = stored, nil
 		}
 	}
@@ -161,13 +189,22 @@ func ParseFile(name string, data []byte) (*File, error) {
 }
 
 // parseText reads the rows of a decoded file. It returns a File even with an error.
-func parseText(whole string, verbatim bool) (*File, error) {
+func parseText(whole string, verbatim, pack bool) (*File, error) {
 	f := newFile(whole, verbatim)
 	text := strings.TrimPrefix(whole, bom)
-	if f.yaml = looksYAML(text); f.yaml {
-		return f, f.parseYAML(text)
+	if pack {
+		f.packer = newPacker(text)
 	}
-	if len(text) > manyFileBytes {
+	if f.yaml = looksYAML(text); f.yaml {
+		err := f.parseYAML(text, pack)
+		if errors.Is(err, errPieces) {
+			f = newFile(whole, verbatim)
+			f.yaml, f.packer = true, newPacker(text)
+			err = f.parseYAML(text, false)
+		}
+		return f, err
+	}
+	if len(text) > manyFileBytes && !pack {
 		f.later = new(later)
 	}
 	err := f.parseArrow(text)
@@ -229,30 +266,47 @@ func (f *File) addRow(r *fileRow, at place) error {
 	if !r.hasAddress {
 		return at.errorf("the row has no address (a row that discards has the address null)")
 	}
-	route := r.op.Route
+	route := &r.op.Route
 	route.line, route.column = at.line, at.column
 	if r.op.Columns&ColWeight != 0 && route.Weight == 0 {
 		f.pending = append(f.pending, ZeroWeight)
 	}
 	if f.later != nil {
-		f.Routes = append(f.Routes, route)
+		f.Routes = append(f.Routes, *route)
 		f.noteRow()
 		f.compileMore(laterRows)
 		return nil
 	}
-	p, err := pattern.Compile(route.Pattern)
+	if k := f.packer; k != nil {
+		k.c = compiled{}
+		if err := r.compile(&k.c, k.compilePattern, at); err != nil {
+			return err
+		}
+		k.add(route)
+		f.Routes = append(append(f.Routes[:0], f.Routes[max(0, len(f.Routes)-1):]...), *route)
+	} else {
+		c := new(compiled)
+		if err := r.compile(c, pattern.Compile, at); err != nil {
+			return err
+		}
+		f.Routes, f.compiled = append(f.Routes, *route), append(f.compiled, c)
+	}
+	f.noteRow()
+	return nil
+}
+
+// compile checks the row, which begins at place at, and compiles it into c.
+func (r *fileRow) compile(c *compiled, compilePattern func(string) (*pattern.Pattern, error), at place) error {
+	p, err := compilePattern(r.op.Route.Pattern)
 	if err != nil {
 		return r.pattern.errorf("%s", err)
 	}
-	c, err := compileRow(&route, p)
-	if err != nil {
+	if err := c.compile(&r.op.Route, p); err != nil {
 		return r.address.errorf("%s", err)
 	}
-	if err := checkColumns(&route); err != nil {
+	if err := checkColumns(&r.op.Route); err != nil {
 		return at.errorf("%s", err)
 	}
-	f.Routes, f.compiled = append(f.Routes, route), append(f.compiled, c)
-	f.noteRow()
 	return nil
 }
 
@@ -350,16 +404,19 @@ func (f *File) check() error {
 	e := newEdit(t, t.Snapshot())
 	op := f.Op(LoadReplace)
 	var err error
-	if len(f.Routes) > manyFileRows {
+	if f.packer != nil {
+		op.Routes = nil
+		op.records, err = f.checkPacked(e)
+	} else if len(f.Routes) > manyFileRows {
 		op.Routes, op.compiled, err = e.namesOf(f)
 	}
-	var rows []*Route
+	var rows RouteList
 	if err == nil {
 		rows, err = e.loadList(&op)
 	}
 	var s *Snapshot
 	if err == nil {
-		err = e.loadReplace(rows, OriginOperator)
+		err = e.newLoading(rows, OriginOperator).replace()
 	}
 	if err == nil {
 		s, _, err = e.finish()
@@ -424,7 +481,7 @@ func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error)
 			hash = f.later.parts[0][part].hash
 			part++
 		}
-		if o := seen.put(f.Routes, f.compiled, i, hash); o >= 0 {
+		if o := seen.putRoute(f.Routes, f.compiled, i, hash); o >= 0 {
 			if err := e.twice(&f.Routes[o], r); err != nil {
 				return nil, nil, err
 			}
@@ -492,7 +549,18 @@ func (f *File) trailing(r *Route) string {
 	if r.Origin != "" && r.Origin != OriginOperator {
 		return clean(fromPrefix + r.Origin)
 	}
+	if len(f.comments.after) == 0 {
+		return ""
+	}
 	return f.comments.after[keyOf(r)]
+}
+
+// leading is the comment lines before a row.
+func (f *File) leading(r *Route) []string {
+	if len(f.comments.before) == 0 {
+		return nil
+	}
+	return f.comments.before[keyOf(r)]
 }
 
 // clean makes a comment one that either form can hold on one line.

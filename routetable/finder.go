@@ -133,6 +133,17 @@ func (f *finder) find(text, normal, origin string) (found *Route) {
 	return found
 }
 
+// findRecord is find for an address as it was written, whose normal form has the given hash.
+func (f *finder) findRecord(text, address string, hash uint32, origin string) (found record) {
+	f.withHash(text, textKind(text), hash, func(rec record) bool {
+		if reaches(origin, rec.origin()) && sameAddress(rec.address(), address) {
+			found = rec
+		}
+		return found == nil
+	})
+	return found
+}
+
 // edge returns the first or the last of the configured routes of a pattern, or of its other routes.
 // If normal is not empty, only routes with that normalised address count.
 func (f *finder) edge(text, normal string, configured, last bool) *Route {

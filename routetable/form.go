@@ -124,7 +124,7 @@ func CheckFileSize(name string, head []byte, size int64) error {
 	if size <= MaxYAMLBytes {
 		return nil
 	}
-	text, order, err := decode(head[:len(head)&^1])
+	text, order, err := decode(string(head[:len(head)&^1]))
 	if order != nil {
 		size /= 2
 	}
@@ -136,7 +136,7 @@ func CheckFileSize(name string, head []byte, size int64) error {
 
 // Empty reports whether the file holds no table at all. A table without rows says so, by
 // "routes: []" or a match line; a file that has neither was more likely cut short.
-func (f *File) Empty() bool { return len(f.Routes) == 0 && !f.HasMatch && !f.hasRoutes }
+func (f *File) Empty() bool { return f.Len() == 0 && !f.HasMatch && !f.hasRoutes }
 
 // Listing reports whether the file is a bare list of rows, as routectl list prints it in JSON or
 // YAML. Such a file cannot say a match mode.

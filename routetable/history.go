@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -99,25 +100,16 @@ func newEntry(a Author, ops []Op, e *edit, c *Change) *historyEntry {
 	if command == "" {
 		command = cutCommand(commandOf(ops))
 	}
+	l := c.Lists()
 	return &historyEntry{
 		Revision: Revision{
 			Revision: c.Revision, At: a.At.Round(0), User: cut(a.User, historyTextBytes), From: cut(a.From, historyTextBytes),
-			Command: command, Added: countConfigured(c.Added), Removed: countConfigured(c.Removed), Updated: countConfigured(c.Updated),
+			Command: command, Added: l.Added.count(Configured), Removed: l.Removed.count(Configured), Updated: l.Updated.count(Configured),
 			Objects: len(c.Objects),
 		},
 		unlisted: !listed,
 		undo:     undoOf(e, c),
 	}
-}
-
-func countConfigured(rows []*Route) int {
-	n := 0
-	for _, r := range rows {
-		if Configured(r.Origin) {
-			n++
-		}
-	}
-	return n
 }
 
 // add appends the entry and lets go of what is past the bounds.
@@ -248,6 +240,15 @@ func (x *historyEntry) appendTo(dst []byte) []byte {
 		dst = appendText(dst, s)
 	}
 	return append(dst, x.undo...)
+}
+
+// maxSize bounds the number of bytes that appendTo appends. x may be nil.
+func (x *historyEntry) maxSize() int {
+	if x == nil {
+		return 0
+	}
+	const numbers = 10 * binary.MaxVarintLen64
+	return numbers + len(x.User) + len(x.From) + len(x.Command) + len(x.undo)
 }
 
 // readEntry reads what appendTo wrote. The bytes may be anything, and are not kept.

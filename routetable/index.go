@@ -65,6 +65,9 @@ const (
 // maxOutlines bounds what a lookup of segments costs; a form of one outline more is filed by its prefix or a gram.
 const maxOutlines = 256
 
+// fewPaths is how many forms may share a key of segments before other keys are considered.
+const fewPaths = 4
+
 // fewGrams is how many forms are looked at for every address, before grams of addresses are.
 const fewGrams = 6
 
@@ -109,16 +112,23 @@ type wildKey struct {
 	outline outline // of kindPath
 }
 
+// pathKey returns the key of the literal segments of a form, if it has any.
+func pathKey(f *pattern.Form) (k wildKey, ok bool) {
+	var path segments
+	if path.read(f); path.literals == 0 {
+		return k, false
+	}
+	if k.kind = kindPath; path.more {
+		k.cost = gramSizes[0]
+	}
+	k.outline, k.hash = path.outline()
+	return k, true
+}
+
 // keysOf appends the keys that a form can be filed under, the first to be tried first.
 func keysOf(dst []wildKey, f *pattern.Form) []wildKey {
-	var path segments
-	if path.read(f); path.literals > 0 {
-		cost := 0
-		if path.more {
-			cost = gramSizes[0]
-		}
-		o, key := path.outline()
-		dst = append(dst, wildKey{kindPath, key, cost, o})
+	if k, ok := pathKey(f); ok {
+		dst = append(dst, k)
 	}
 	for i := len(prefixCuts) - 1; i >= 0; i-- {
 		if cut := prefixCuts[i]; cut <= len(f.Prefix) {
@@ -140,14 +150,16 @@ func keysOf(dst []wildKey, f *pattern.Form) []wildKey {
 func loose(p *pattern.Pattern) bool {
 	for i := range p.Forms {
 		f := &p.Forms[i]
-		var room [maxGrams + 4]wildKey
-		if keysOf(room[:0], f)[0].kind != kindRest {
+		asks, longest := false, 0
+		for lit := range f.Literals {
+			asks, longest = asks || strings.Trim(lit, "/") != "", max(longest, len(lit))
+		}
+		if !asks || f.Prefix != "" || longest >= gramSizes[len(gramSizes)-1] {
 			continue
 		}
-		for lit := range f.Literals {
-			if strings.Trim(lit, "/") != "" {
-				return true
-			}
+		var room [maxGrams + 4]wildKey
+		if keysOf(room[:0], f)[0].kind == kindRest {
+			return true
 		}
 	}
 	return false
@@ -156,6 +168,7 @@ func loose(p *pattern.Pattern) bool {
 // appendGrams appends the grams of a size that tell most, at most maxGrams of them.
 func appendGrams(dst []wildKey, f *pattern.Form, kind, size int) []wildKey {
 	base, looked := len(dst), 0
+	most := -1 // the first of the grams with the highest cost; -1 if it is not known
 	for lit := range f.Literals {
 		for at := 0; at+size <= len(lit) && looked < maxPlaces; at++ {
 			looked++
@@ -165,23 +178,32 @@ func appendGrams(dst []wildKey, f *pattern.Form, kind, size int) []wildKey {
 					cost--
 				}
 			}
-			k := wildKey{kind: kindGram + kind, hash: gramAt(lit, at, size, kindGram+kind), cost: cost}
-			if len(dst)-base < maxGrams {
-				dst = append(dst, k)
-				continue
-			}
-			most := base
-			for i := base + 1; i < len(dst); i++ {
-				if dst[i].cost > dst[most].cost {
-					most = i
+			to := len(dst)
+			if to-base < maxGrams {
+				dst = append(dst, wildKey{})
+			} else {
+				if most < 0 {
+					most = base + costliest(dst[base:])
 				}
+				if cost >= dst[most].cost {
+					continue
+				}
+				to, most = most, -1
 			}
-			if k.cost < dst[most].cost {
-				dst[most] = k
-			}
+			dst[to] = wildKey{kind: kindGram + kind, hash: gramAt(lit, at, size, kindGram+kind), cost: cost}
 		}
 	}
 	return dst
+}
+
+// costliest returns the index of the first key with the highest cost.
+func costliest(keys []wildKey) (most int) {
+	for i := range keys {
+		if keys[i].cost > keys[most].cost {
+			most = i
+		}
+	}
+	return most
 }
 
 // add files a row, which has its slot.
@@ -217,6 +239,11 @@ func (x *index) fileForm(keys []wildKey, text, slot uint32, o persistent.Owner) 
 	return key
 }
 
+// settlesOn reports whether fileForm would choose k, the first key of a form, whatever the others are.
+func (x *index) settlesOn(k wildKey, text uint32) bool {
+	return x.keys.Count(text) == 1 && x.keys.Count(uint32(k.hash>>32)) < fewPaths && (len(x.outlines) < maxOutlines || x.hasOutline(k.outline))
+}
+
 // sharedKey returns the key that another route of the same pattern is filed under, unless that is the
 // key of last resort. The routes of a pattern then form one crowd.
 func (x *index) sharedKey(keys []wildKey, text, slot uint32) (wildKey, bool) {
@@ -248,7 +275,7 @@ func (x *index) rarestKey(keys []wildKey) wildKey {
 		if k.kind < kindGram && !few && n < fewGrams {
 			open, few = k, true
 		}
-		if k.kind == kindPath && k.cost == 0 && n < 4 {
+		if k.kind == kindPath && k.cost == 0 && n < fewPaths {
 			break
 		}
 	}

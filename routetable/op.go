@@ -96,6 +96,8 @@ type Op struct {
 	Routes   []Route     // load
 	compiled []*compiled // load: of Routes, where they come from a file; used where they are still true
 	once     bool        // load: no row is there twice, as long as compiled is true of all
+	records  []record    // load: instead of Routes, of a packed file; each is checked and there once
+	chunks   *fileChunks // load: the memory of records, or nil
 	Mode     LoadMode    // load
 	Match    MatchMode   // match; load where SetMatch
 	SetMatch bool        // load: also set the match mode
@@ -107,7 +109,8 @@ type Op struct {
 	IfRevision *uint64 // the revision that the caller saw; another one is a ConflictError
 }
 
-// Change is what an Apply did. Its routes are immutable and shared.
+// Change is what an Apply did. Its routes are immutable and shared. The load of a packed file (see
+// [ScanFile]) may leave the four lists of routes empty; [Change.Lists] has them in any case.
 type Change struct {
 	Revision   uint64 // after the change
 	Generation uint64 // after the change
@@ -120,12 +123,13 @@ type Change struct {
 	Note       string         // why nothing was done, or what else was ("already there", "nothing to delete")
 	Warnings   []Warning
 
-	moved []*Route // rows of which only the position is another
+	moved  []*Route     // rows of which only the position is another
+	packed *ChangeLists // instead of Added, Removed, Updated and Before
 }
 
 // Changed reports whether the table is another than before.
 func (c Change) Changed() bool {
-	return len(c.Added)+len(c.Removed)+len(c.Updated)+len(c.Objects) > 0 || c.MatchSet
+	return len(c.Added)+len(c.Removed)+len(c.Updated)+len(c.Objects) > 0 || c.MatchSet || c.packed != nil
 }
 
 // ErrNotFound says that the row that was to be set, or the anchor of an insert, is not there: list the table.

@@ -407,20 +407,13 @@ func (e *edit) deletePattern(op *Op) error {
 
 // dropAll drops every row for which is holds, and says how many there were. It looks at the records of all rows.
 func (e *edit) dropAll(is func(record) bool) int {
-	var gone []uint32
-	e.s.records(func(rec record) bool {
+	var gone []uint64
+	for rec := range e.s.records {
 		if is(rec) {
-			gone = append(gone, rec.slot())
+			gone = append(gone, rec.id())
 		}
-		return true
-	})
-	rows := make([]*Route, len(gone))
-	inParts(len(gone), func(from, to int) {
-		for i := from; i < to; i++ {
-			rows[i] = e.s.lastOf(gone[i])
-		}
-	})
-	e.dropRows(rows)
+	}
+	e.dropRows(gone)
 	return len(gone)
 }
 
@@ -487,36 +480,26 @@ func (e *edit) load(op *Op) error {
 	if err != nil {
 		return err
 	}
-	wild := 0
-	for _, r := range rows {
-		if !r.c.pattern.IsPlain() {
-			wild++
-		}
-	}
-	e.s.index.keys.Settle(e.owner)
-	e.s.index.reserve(e.s, wild)
-	e.touched = slices.Grow(e.touched, len(rows))
-	e.fresh = slices.Grow(e.fresh, len(rows))
+	l := e.newLoading(rows, origin)
+	l.chunks = op.chunks
 	if op.Mode == LoadReplace {
-		return e.loadReplace(rows, origin)
+		return l.replace()
 	}
-	var fresh []*Route
-	for _, r := range rows {
-		old := e.find(r.Pattern, r.c.key, origin)
-		switch {
-		case old == nil:
-			r.pos = e.lastPos()
-			fresh = append(fresh, r)
-		case !sameColumns(old, r):
-			r.Address, r.Origin, r.pos = old.Address, old.Origin, old.pos
-			e.change(old, r)
-		}
-	}
-	return e.putAll(fresh)
+	return l.merge()
 }
 
 // loadList makes the rows of a load, each once.
-func (e *edit) loadList(op *Op) ([]*Route, error) {
+func (e *edit) loadList(op *Op) (RouteList, error) {
+	if op.records != nil {
+		e.packed = true
+		return RouteList{records: op.records}, nil
+	}
+	rows, err := e.compileList(op)
+	return RouteList{routes: rows}, err
+}
+
+// compileList compiles the Routes of a load, and leaves out those that it has twice.
+func (e *edit) compileList(op *Op) ([]*Route, error) {
 	rows := make([]*Route, len(op.Routes))
 	list := make([]*compiled, len(op.Routes))
 	var mu sync.Mutex
@@ -541,7 +524,7 @@ func (e *edit) loadList(op *Op) ([]*Route, error) {
 	}
 	seen, n := newSeen(len(rows)), 0
 	for i, r := range rows {
-		if o := seen.put(op.Routes, list, i, rowHash(r.Pattern, r.c.key)); o >= 0 {
+		if o := seen.putRoute(op.Routes, list, i, rowHash(r.Pattern, r.c.key)); o >= 0 {
 			if err := e.twice(&op.Routes[o], r); err != nil {
 				return nil, err
 			}
@@ -593,16 +576,20 @@ func rowHash(pattern, key string) uint64 {
 	return mix(hashAddress(pattern)^mix(hashAddress(key), 1), 2)
 }
 
+// putRoute is put for compiled routes.
+func (s seen) putRoute(rows []Route, compiled []*compiled, i int, hash uint64) int {
+	return s.put(i, hash, func(o int) bool { return rows[o].Pattern == rows[i].Pattern && compiled[o].key == compiled[i].key })
+}
+
 // put notes row i, and returns the place of the row that is the same one, or -1.
-func (s seen) put(rows []Route, compiled []*compiled, i int, hash uint64) int {
-	r, key := &rows[i], compiled[i].key
+func (s seen) put(i int, hash uint64, same func(o int) bool) int {
 	for ; ; hash++ {
 		at := &s[hash&uint64(len(s)-1)]
 		if *at == 0 {
 			*at = int32(i + 1)
 			return -1
 		}
-		if o := int(*at - 1); rows[o].Pattern == r.Pattern && compiled[o].key == key {
+		if o := int(*at - 1); same(o) {
 			return o
 		}
 	}
@@ -620,16 +607,78 @@ func (e *edit) twice(o, r *Route) error {
 // bulk is the number of rows from which an edit does not say what is probably not meant in each: ParseFile has, and Lint does.
 const bulk = 1000
 
-// loading is a load in replace mode under way.
+// loading is a load under way. Its slices have an element for each row of the file.
 type loading struct {
 	e       *edit
 	origin  string
-	rows    []*Route                    // of the file
-	old     []uint64                    // ids of the rows that are there already, 0 for new ones
+	rows    RouteList
+	chunks  *fileChunks // the memory of packed rows, or nil
+	scratch [2]Route
+	old     []uint64                    // refs of the records that the table had for the rows; 0 for new ones
+	pos     []int64                     // the positions that the rows get
 	keeps   []bool                      // the row stands where it stood; set where inOrder
 	tail    []int                       // rows that go behind all others
-	origins map[uint64]string           // of rows that are taken out to stand elsewhere: an edit keeps a row's origin
 	first   map[int]persistent.OrderKey // where the first row of the origin stood, by order; of an origin other than operator
+}
+
+// newLoading finds the rows that the table has already.
+func (e *edit) newLoading(rows RouteList, origin string) *loading {
+	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, rows.Len()), pos: make([]int64, rows.Len())}
+	for i := range l.old {
+		if rec := rows.findIn(&e.finder, i, origin); rec != nil {
+			l.old[i] = *e.s.slots.At(int(rec.slot()))
+		}
+	}
+	return l
+}
+
+// route returns row i, compiled and with its origin and position.
+func (l *loading) route(i int) *Route {
+	r := l.rows.compiled(i)
+	r.Origin, r.pos = l.origin, l.pos[i]
+	return r
+}
+
+// differs reports whether row i has other columns than a record.
+func (l *loading) differs(i int, rec record) bool {
+	rec.row(&l.scratch[0])
+	return !sameColumns(&l.scratch[0], l.rows.at(i, &l.scratch[1]))
+}
+
+// merge adds the new rows behind all others, and gives the others the columns of the file.
+func (l *loading) merge() error {
+	for i, ref := range l.old {
+		if rec := l.e.recordOf(ref); rec == nil {
+			l.pos[i] = l.e.lastPos()
+		} else if l.differs(i, rec) {
+			old, r := l.e.s.lastOf(rec.slot()), l.route(i)
+			r.Address, r.Origin, r.pos = old.Address, old.Origin, old.pos
+			l.e.change(old, r)
+		}
+	}
+	return l.putNew()
+}
+
+// putNew puts the rows that the table does not have. They have their positions.
+func (l *loading) putNew() error {
+	fresh, wild := make([]int, 0, len(l.old)), 0
+	for i, ref := range l.old {
+		if ref == 0 {
+			if fresh = append(fresh, i); l.rows.isWild(i) {
+				wild++
+			}
+		}
+	}
+	l.e.s.index.keys.Settle(l.e.owner)
+	l.e.s.index.reserve(l.e.s, wild)
+	if l.rows.records != nil && l.e.isMany(len(fresh)) {
+		return l.putPacked(fresh, wild)
+	}
+	routes := make([]*Route, len(fresh))
+	for n, i := range fresh {
+		routes[n] = l.route(i)
+	}
+	return l.e.putAll(routes)
 }
 
 // ours reports whether the load answers for rows of an origin.
@@ -640,27 +689,25 @@ func (l *loading) ours(origin string) bool {
 	return origin == l.origin
 }
 
-// loadReplace makes rows the only ones that the load answers for. Rows that are there already keep their ids, and their positions
+// replace makes the rows the only ones that the load answers for. Rows that are there already keep their ids, and their positions
 // where they stand in the order of the file. A new row stands between those that it stands between in the file; rows of a file stand where
 // rows of that file stood before, also where none of them is left.
-func (e *edit) loadReplace(rows []*Route, origin string) error {
-	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, len(rows)), keeps: make([]bool, len(rows)), first: map[int]persistent.OrderKey{}, origins: map[uint64]string{}}
+func (l *loading) replace() error {
+	e, origin := l.e, l.origin
+	l.keeps, l.first = make([]bool, len(l.old)), map[int]persistent.OrderKey{}
 	inOrder := true
 	last := map[int]int64{} // by order: rows of two orders stand apart whatever their positions
-	keep := map[uint32]bool{}
-	for i, r := range rows {
-		if e.s.Len() == 0 {
-			break
-		}
-		o := e.find(r.Pattern, r.c.key, origin)
+	keep := make([]bool, e.s.slots.Len())
+	for i, ref := range l.old {
+		o := e.recordOf(ref)
 		if o == nil {
 			continue
 		}
-		l.old[i], keep[uint32(o.ID)] = o.ID, true
-		if l.keeps[i] = l.ours(o.Origin) && r.Order == o.Order; l.keeps[i] {
-			before, any := last[r.Order]
-			inOrder = inOrder && (!any || o.pos > before)
-			last[r.Order] = o.pos
+		keep[o.slot()] = true
+		if l.keeps[i] = l.ours(o.origin()) && l.rows.order(i) == o.order(); l.keeps[i] {
+			before, any := last[o.order()]
+			inOrder = inOrder && (!any || o.pos() > before)
+			last[o.order()] = o.pos()
 		}
 	}
 	if origin != OriginOperator {
@@ -674,13 +721,13 @@ func (e *edit) loadReplace(rows []*Route, origin string) error {
 	e.dropAll(func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
 	if !inOrder { // every row of ours is taken out, to stand elsewhere
 		clear(l.keeps)
-		for i, id := range l.old {
-			if o := e.s.Row(id); id != 0 && l.ours(o.Origin) {
-				rows[i].ID = id
-				l.origins[id] = o.Origin
-				e.drop(o)
+		var ids []uint64
+		for _, ref := range l.old {
+			if o := e.recordOf(ref); o != nil && l.ours(o.origin()) {
+				ids = append(ids, o.id())
 			}
 		}
+		e.dropRows(ids)
 	}
 	l.place()
 	return l.put()
@@ -695,14 +742,16 @@ func (l *loading) place() {
 
 func (l *loading) tryPlace(last bool) (done bool) {
 	l.tail = l.tail[:0]
-	byOrder := map[int][]int{}
-	for i, r := range l.rows {
-		if o := l.e.s.Row(l.old[i]); l.keeps[i] {
-			r.pos = o.pos
-		} else if o != nil && !l.ours(o.Origin) {
+	l.tail = slices.Grow(l.tail, len(l.old))
+	byOrder := map[int][]int{0: make([]int, 0, len(l.old))} // Most rows have the default order.
+	for i, ref := range l.old {
+		if o := l.e.recordOf(ref); l.keeps[i] {
+			l.pos[i] = l.e.s.record(o.slot()).pos() // It may have moved to make room.
+		} else if o != nil && !l.ours(o.origin()) {
 			continue // stays another origin's
 		}
-		byOrder[r.Order] = append(byOrder[r.Order], i)
+		order := l.rows.order(i)
+		byOrder[order] = append(byOrder[order], i)
 	}
 	for _, order := range slices.Sorted(maps.Keys(byOrder)) {
 		list := byOrder[order]
@@ -723,7 +772,7 @@ func (l *loading) tryPlace(last bool) (done bool) {
 	}
 	slices.Sort(l.tail) // in the order of the file, whatever the rows' orders
 	for _, i := range l.tail {
-		l.rows[i].pos = l.e.lastPos()
+		l.pos[i] = l.e.lastPos()
 	}
 	return true
 }
@@ -738,7 +787,7 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 	first, stood := l.first[order]
 	switch {
 	case to < len(list): // before the row that follows
-		k = persistent.OrderKey{Pos: l.rows[list[to]].pos, Order: int32(order)}
+		k = persistent.OrderKey{Pos: l.pos[list[to]], Order: int32(order)}
 		prev, _, has, _ := e.s.order.Around(k)
 		if lo, hi = k.Pos-room, k.Pos; has && prev.Order == k.Order {
 			lo = prev.Pos
@@ -746,7 +795,7 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 	case l.origin != OriginOperator && (from > 0 || stood): // behind the one that they follow, or where the first stood
 		k = first
 		if from > 0 {
-			k = persistent.OrderKey{Pos: l.rows[list[from-1]].pos, Order: int32(order), Slot: math.MaxUint32}
+			k = persistent.OrderKey{Pos: l.pos[list[from-1]], Order: int32(order), Slot: math.MaxUint32}
 		}
 		prev, next, hasPrev, hasNext := e.s.order.Around(k)
 		lo, hi = k.Pos-gap, k.Pos+room
@@ -769,8 +818,8 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 		return true
 	}
 	for i, at := range list[from:to] {
-		l.rows[at].pos = lo + step*int64(i+1)
-		e.nextPos = max(e.nextPos, l.rows[at].pos)
+		l.pos[at] = lo + step*int64(i+1)
+		e.nextPos = max(e.nextPos, l.pos[at])
 	}
 	return true
 }
@@ -778,30 +827,27 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 // put puts the rows, which have their positions.
 func (l *loading) put() error {
 	e := l.e
-	fresh := l.rows[:0:0]
-	for i, r := range l.rows {
-		if l.old[i] == 0 {
-			fresh = append(fresh, r)
+	for i, ref := range l.old {
+		was := e.recordOf(ref)
+		if was == nil {
 			continue
 		}
-		if r.ID != 0 { // it was taken out to stand elsewhere
-			r.Origin = l.origins[r.ID]
+		switch now, r := e.s.record(was.slot()), l.rows.at(i, &l.scratch[1]); {
+		case now == nil: // It was taken out to stand elsewhere. An edit keeps a row's origin.
+			r = l.route(i)
+			r.ID, r.Origin = was.id(), strings.Clone(was.origin())
 			e.move(r.ID)
 			e.restore(r)
-			continue
-		}
-		o := e.s.Row(l.old[i])
-		switch {
-		case !l.ours(o.Origin):
+		case !l.ours(now.origin()):
 			// Another configured origin asserts the row: it stays that one's.
-			e.warn = append(e.warn, Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: "the row is there already, of " + o.Origin})
-		case r.Address == o.Address && r.pos == o.pos && sameColumns(o, r):
-		default:
+			e.warn = append(e.warn, warning(r, "the row is there already, of "+now.origin()))
+		case r.Address != now.address() || l.pos[i] != now.pos() || l.differs(i, now):
+			o, r := e.s.lastOf(now.slot()), l.route(i)
 			r.Origin = o.Origin
 			e.change(o, r)
 		}
 	}
-	return e.putAll(fresh)
+	return l.putNew()
 }
 
 // loadRow makes r the row of a load. c is what a file made of the row when it was read, nil where it was not read.

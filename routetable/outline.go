@@ -41,18 +41,21 @@ func newOutline(before, after int, deep bool, wild uint16, wildEnd uint8) outlin
 
 // segments are those of a form that its outline and its key are made of. What a segment with a wildcard asks for besides is left to the matcher.
 type segments struct {
-	before, after []pathPart
-	beforeRoom    [maxLevels]pathPart
-	afterRoom     [maxTail]pathPart
-	long          bool // there are more from the start than an outline can have
-	deep          bool
-	more          bool // other literals stand behind the first wildcard that takes slashes
-	literals      int  // segments without a wildcard that are not empty
+	// The struct holds no pointer to itself, so that it can stay on the stack.
+	fromStart    [maxLevels]pathPart
+	toEnd        [maxTail]pathPart
+	starts, ends int  // how many of those are in use
+	long         bool // there are more from the start than an outline can have
+	deep         bool
+	more         bool // other literals stand behind the first wildcard that takes slashes
+	literals     int  // segments without a wildcard that are not empty
 
 	inDeep bool     // the segment under way has a wildcard that takes slashes
-	under  pathPart // the segment under way, and its text
-	text   strings.Builder
+	under  pathPart // the segment under way
 }
+
+func (p *segments) before() []pathPart { return p.fromStart[:p.starts] }
+func (p *segments) after() []pathPart  { return p.toEnd[:p.ends] }
 
 // pathPart is one segment: its text, or that it has a wildcard.
 type pathPart struct {
@@ -62,10 +65,9 @@ type pathPart struct {
 
 // read reads the segments of a form. One with too many has no literals.
 func (p *segments) read(f *pattern.Form) {
-	p.before, p.after = p.beforeRoom[:0], p.afterRoom[:0]
 	f.Walk(p.literal, p.wildcard)
 	p.step()
-	for _, list := range [][]pathPart{p.before, p.after} {
+	for _, list := range [...][]pathPart{p.before(), p.after()} {
 		for i := range list {
 			if !list[i].wild && list[i].text != "" {
 				p.literals++
@@ -83,11 +85,11 @@ func (p *segments) literal(lit string) {
 		if i < 0 {
 			break
 		}
-		p.text.WriteString(lit[:i])
+		p.under.text += lit[:i]
 		p.step()
 		lit = lit[i+1:]
 	}
-	p.text.WriteString(lit)
+	p.under.text += lit
 }
 
 func (p *segments) wildcard(deep bool) {
@@ -96,32 +98,32 @@ func (p *segments) wildcard(deep bool) {
 		return
 	}
 	if p.deep { // the free place reaches from the first of these to the last
-		p.more = p.more || len(p.after) > 0 || p.text.Len() > 1
-		p.after = p.after[:0]
+		p.more = p.more || p.ends > 0 || len(p.under.text) > 1
+		p.ends = 0
 	}
 	p.deep, p.inDeep = true, true
-	p.text.Reset()
+	p.under.text = ""
 }
 
 // step ends a segment.
 func (p *segments) step() {
-	text := p.text.String()
-	p.under.text = text
 	switch {
 	case p.inDeep: // a part of the free place
-		p.more = p.more || len(text) > 1
-	case !p.deep && len(p.before) == maxLevels:
+		p.more = p.more || len(p.under.text) > 1
+	case !p.deep && p.starts == maxLevels:
 		p.long = true
 	case !p.deep:
-		p.before = append(p.before, p.under)
-	case len(p.after) == maxTail:
+		p.fromStart[p.starts] = p.under
+		p.starts++
+	case p.ends == maxTail:
 		p.more = true
-		p.after = append(p.after[:0], append(p.after[1:], p.under)...)
+		copy(p.toEnd[:], p.toEnd[1:])
+		p.toEnd[maxTail-1] = p.under
 	default:
-		p.after = append(p.after, p.under)
+		p.toEnd[p.ends] = p.under
+		p.ends++
 	}
 	p.inDeep, p.under = false, pathPart{}
-	p.text.Reset()
 }
 
 // outline returns the outline and the key.
@@ -129,21 +131,21 @@ func (p *segments) outline() (o outline, key uint64) {
 	var sum uint64
 	var wild uint16
 	var wildEnd uint8
-	for i, one := range p.before {
+	for i, one := range p.before() {
 		if one.wild {
 			wild |= 1 << i
 		} else {
 			sum += fromStart(hashSegment(one.text), i)
 		}
 	}
-	for i := range p.after {
-		if one := p.after[len(p.after)-1-i]; one.wild {
+	for i := range p.ends {
+		if one := p.toEnd[p.ends-1-i]; one.wild {
 			wildEnd |= 1 << i
 		} else {
 			sum += fromEnd(hashSegment(one.text), i)
 		}
 	}
-	o = newOutline(len(p.before), len(p.after), p.deep, wild, wildEnd)
+	o = newOutline(p.starts, p.ends, p.deep, wild, wildEnd)
 	return o, fold(sum ^ o.salt)
 }
 

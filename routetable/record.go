@@ -66,6 +66,12 @@ func (b record) keyHash() uint32 { return b.u32(24) }
 func (b record) pick() Pick      { return Pick(b[28]) }
 func (b record) flags() uint8    { return b[30] }
 
+// place sets the id and the position of a record that no table has yet.
+func (b record) place(id uint64, pos int64) {
+	binary.LittleEndian.PutUint64(b[4:], id)
+	binary.LittleEndian.PutUint64(b[16:], uint64(pos))
+}
+
 func (b record) fallback() bool { return b.flags()&recFallback != 0 }
 
 func (b record) orderKey() persistent.OrderKey {
@@ -113,18 +119,23 @@ func keyHash32(key string) uint32 {
 
 // appendRecord appends the record of a compiled row.
 func appendRecord(dst []byte, r *Route) []byte {
+	return appendHashedRecord(dst, r, keyHash32(r.c.key), !r.c.pattern.IsPlain())
+}
+
+// appendHashedRecord is appendRecord for a route that need not be compiled.
+func appendHashedRecord(dst []byte, r *Route, keyHash uint32, wild bool) []byte {
 	start := len(dst)
 	var head [recordHeader]byte
 	le := binary.LittleEndian
 	le.PutUint64(head[4:], r.ID)
 	le.PutUint32(head[12:], uint32(int32(r.Order)))
 	le.PutUint64(head[16:], uint64(r.pos))
-	le.PutUint32(head[24:], keyHash32(r.c.key))
+	le.PutUint32(head[24:], keyHash)
 	head[28], head[29] = byte(r.Pick), byte(r.Balance)
 	for _, f := range [...]struct {
 		is   bool
 		flag byte
-	}{{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost}, {r.hasPredicate(), recWhen}, {!r.c.pattern.IsPlain(), recWild}} {
+	}{{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost}, {r.hasPredicate(), recWhen}, {wild, recWild}} {
 		if f.is {
 			head[30] |= f.flag
 		}

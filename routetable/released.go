@@ -22,8 +22,8 @@ func mayBeReleased(text string) bool {
 
 // isReleased reports whether data, which f was read from verbatim, is what release 0.1.0 writes for
 // f's rows. Comments and expectations may be anything, since a store carries them over.
-func (f *File) isReleased(data []byte) bool {
-	if f.text != string(data) || !strings.HasSuffix(f.text, "\n") || strings.Contains(f.text, "\r") {
+func (f *File) isReleased(data string) bool {
+	if f.text != data || !strings.HasSuffix(f.text, "\n") || strings.Contains(f.text, "\r") {
 		return false
 	}
 	width := 0

@@ -71,7 +71,11 @@ func (e *edit) reach(goals []goal, moved map[rowKey]bool) error {
 		}
 	}
 	slices.SortFunc(gone, compareRoutes)
-	e.dropRows(gone)
+	ids := make([]uint64, len(gone))
+	for i, r := range gone {
+		ids[i] = r.ID
+	}
+	e.dropRows(ids)
 	slices.SortFunc(kept, func(x, y goal) int { return compareRoutes(x.then, y.then) })
 	for _, g := range kept {
 		if err := e.comeBack(g, moved); err != nil {

@@ -75,7 +75,7 @@ func (s *Snapshot) Routes() iter.Seq[*Route] { return s.RoutesFrom(0) }
 // RoutesFrom gives the rows in table order, from the one at position n (the first is 0) on.
 func (s *Snapshot) RoutesFrom(n int) iter.Seq[*Route] {
 	return func(yield func(*Route) bool) {
-		s.order.Each(n, func(k persistent.OrderKey) bool { return yield(s.decode(s.record(k.Slot), 0)) })
+		s.order.Each(n, func(k persistent.OrderKey) bool { return yield(decodeRecord(s.record(k.Slot), 0)) })
 	}
 }
 
@@ -98,7 +98,7 @@ func (s *Snapshot) Where(takes func(pattern, origin string) bool) (n int, from f
 				if left--; left >= 0 {
 					return true
 				}
-				return yield(s.decode(rec, 0))
+				return yield(decodeRecord(rec, 0))
 			})
 		}
 	}

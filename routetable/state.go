@@ -110,8 +110,9 @@ func (r *Route) formatVersion() uint32 {
 func versionFor(changes []Change) uint32 {
 	version := uint32(1)
 	for i := range changes {
-		for _, routes := range [...][]*Route{changes[i].Added, changes[i].Updated} {
-			for _, r := range routes {
+		l := changes[i].Lists()
+		for _, routes := range [...]RouteList{l.Added, l.Updated} {
+			for r := range routes.All() {
 				if v := r.formatVersion(); v > version && durable(r.Origin) {
 					version = v
 				}
@@ -164,18 +165,13 @@ func appendTexts(dst []byte, texts map[string]string) []byte {
 // flags is one byte, position a varint, ids are u64, the other numbers uvarints; the rows are as they are after it, those that are gone by
 // their ids; what is left is the entry of the history.
 func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int64, marked bool, x *historyEntry) (_ []byte, kept bool) {
-	gone, rows := 0, 0
-	for _, r := range c.Removed {
-		if durable(r.Origin) {
-			gone++
-		}
-	}
-	lists := [...][]*Route{c.Added, c.Updated, c.moved}
+	l := c.Lists()
+	lists := [...]RouteList{l.Added, l.Updated, {routes: c.moved}}
+	gone, rows, size := l.Removed.count(durable), 0, 0
 	for _, list := range lists {
-		for _, r := range list {
-			if durable(r.Origin) {
-				rows++
-			}
+		rows += list.count(durable)
+		for _, rec := range list.records {
+			size += len(rec)
 		}
 	}
 	if gone+rows == 0 && x == nil && !c.MatchSet && !marked {
@@ -189,16 +185,19 @@ func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int
 	dst = appendNumbers(dst, s.revision, uint64(ids.serial))
 	dst = appendSigned(dst, nextPos)
 	dst = appendNumbers(dst, uint64(gone))
-	for _, r := range c.Removed {
+	if c.packed != nil { // Growing step by step would copy hundreds of megabytes several times.
+		dst = slices.Grow(dst, 8*gone+size+x.maxSize()+binary.MaxVarintLen64)
+	}
+	for r := range l.Removed.All() {
 		if durable(r.Origin) {
 			dst = binary.LittleEndian.AppendUint64(dst, r.ID)
 		}
 	}
 	dst = appendNumbers(dst, uint64(rows))
 	for _, list := range lists {
-		for _, r := range list {
-			if durable(r.Origin) {
-				dst = appendRecord(dst, r)
+		for i := range list.Len() {
+			if durable(list.origin(i)) {
+				dst = list.appendRecord(dst, i)
 			}
 		}
 	}

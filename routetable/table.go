@@ -44,7 +44,10 @@ type Table struct {
 	watchers []*watcher // copied before it is changed
 }
 
-type watcher struct{ f func(Change) }
+type watcher struct {
+	f      func(Change)
+	packed bool // f reads a change by its Lists
+}
 
 // Option sets up a table.
 type Option func(*Table)
@@ -171,8 +174,15 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 
 // OnChange calls f with every change from now on, in order, on the goroutine of a writer and before the Apply that made it returns. f may
 // only enqueue: it must not edit the table.
-func (t *Table) OnChange(f func(Change)) (cancel func()) {
-	w := &watcher{f}
+func (t *Table) OnChange(f func(Change)) (cancel func()) { return t.watch(&watcher{f: f}) }
+
+// OnPackedChange is OnChange for a function that reads the routes by [Change.Lists]. A table with no
+// other watchers never has to unpack the change of a large load.
+func (t *Table) OnPackedChange(f func(Change)) (cancel func()) {
+	return t.watch(&watcher{f: f, packed: true})
+}
+
+func (t *Table) watch(w *watcher) (cancel func()) {
 	t.mu.Lock()
 	t.watchers = append(slices.Clone(t.watchers), w)
 	t.mu.Unlock()
@@ -202,6 +212,9 @@ func (t *Table) tellWatchers() {
 	t.mu.Unlock()
 	for _, c := range t.queue {
 		for _, w := range watchers {
+			if !w.packed {
+				c = c.Unpack()
+			}
 			w.f(c)
 		}
 	}

@@ -43,16 +43,17 @@ type stayed struct{ was, now *Route }
 
 // undoOf makes the undo of an edit that is done, nil where it would not fit into the history.
 func undoOf(e *edit, c *Change) undo {
-	size := 16
-	for _, rows := range [...][]*Route{c.Removed, c.Before} {
-		for _, r := range rows {
-			size += recordHeader + len(r.Pattern) + len(r.Address) + 32
+	l := c.Lists()
+	least := 16
+	for _, rows := range [...]RouteList{l.Removed, l.Before} {
+		for i := range rows.Len() {
+			text, address := rows.texts(i)
+			least += recordHeader + len(text) + len(address) + 32
 		}
 	}
-	least := size
-	for _, r := range c.Added {
-		if Configured(r.Origin) {
-			least += len(r.Pattern) + len(r.c.key)
+	for i := range l.Added.Len() {
+		if text, address := l.Added.texts(i); Configured(l.Added.origin(i)) {
+			least += len(text) + len(address)
 		}
 	}
 	if least > historyUndoBytes+historyUndoBytes/4 {
@@ -61,20 +62,21 @@ func undoOf(e *edit, c *Change) undo {
 	u := append(make(undo, 0, min(least+least/8, historyUndoBytes)), byte(e.base.match))
 	u = appendShifts(u, e.stayed, e.renumbered)
 	// Rows that were not there come first: where a row took the address of one that went in the same edit, that one counts.
-	for i, r := range c.Updated {
-		if r.c.key != c.Before[i].c.key {
+	now, was := l.Updated.newScratch(), l.Before.newScratch()
+	for i := range l.Updated.Len() {
+		if r := l.Updated.at(i, now); r.normalAddress() != l.Before.at(i, was).normalAddress() {
 			u = u.absent(r)
 		}
 	}
-	for _, r := range c.Added {
+	for r := range l.Added.All() {
 		u = u.absent(r)
 	}
-	for _, rows := range [...][]*Route{c.Removed, c.Before} {
-		for _, r := range rows {
-			if !Configured(r.Origin) {
+	for _, rows := range [...]RouteList{l.Removed, l.Before} {
+		for i := range rows.Len() {
+			if !Configured(rows.origin(i)) {
 				continue
 			}
-			if u = appendRecord(append(u, itemRow), r); len(u) > historyUndoBytes {
+			if u = rows.appendRecord(append(u, itemRow), i); len(u) > historyUndoBytes {
 				return nil
 			}
 		}
@@ -93,7 +95,7 @@ func (u undo) absent(r *Route) undo {
 	if !Configured(r.Origin) || len(u) > historyUndoBytes {
 		return u
 	}
-	return appendText(appendText(append(u, itemAbsent), r.Pattern), r.c.key)
+	return appendText(appendText(append(u, itemAbsent), r.Pattern), r.normalAddress())
 }
 
 // appendShifts appends the shifts of rows that stayed. Where all rows were renumbered, rows in a run moved by the same are taken together.

@@ -19,7 +19,8 @@ import (
 const yamlTooLong = "a YAML table is at most 16 MiB (use the arrow form)"
 
 // parseYAML reads the YAML form. Scalars are read as text; aliases and unknown keys are errors.
-func (f *File) parseYAML(text string) (err error) {
+// With inPieces the error may be errPieces.
+func (f *File) parseYAML(text string, inPieces bool) (err error) {
 	if len(text) > MaxYAMLBytes {
 		return place{1, 1}.errorf(yamlTooLong)
 	}
@@ -37,12 +38,19 @@ func (f *File) parseYAML(text string) (err error) {
 			err = place{1, 1}.errorf("not YAML: %v", p)
 		}
 	}()
+	var pieces yamlPieces
+	if inPieces {
+		text, pieces = cutPieces(text)
+	}
 	dec := yaml.NewDecoder(strings.NewReader(text))
 	var doc yaml.Node
 	if err := dec.Decode(&doc); err != nil {
 		if errors.Is(err, io.EOF) {
 			f.comments.head = commentLines(text)
 			return nil
+		}
+		if pieces.texts != nil {
+			return errPieces
 		}
 		return yamlError(err, text)
 	}
@@ -59,6 +67,9 @@ func (f *File) parseYAML(text string) (err error) {
 	f.doc = &doc
 	f.comments.head = append(commentLines(doc.HeadComment), commentLines(root.HeadComment)...)
 	f.comments.tail = append(commentLines(root.FootComment), commentLines(doc.FootComment)...)
+	if pieces.texts != nil && !slices.ContainsFunc(root.Content, pieces.isKey) {
+		return errPieces
+	}
 	if root.Kind == yaml.ScalarNode && root.Tag == "!!null" {
 		return nil
 	}
@@ -66,10 +77,10 @@ func (f *File) parseYAML(text string) (err error) {
 		f.list, f.hasRoutes, f.listing = true, true, true
 		return eachItem(root, "the table", MaxYAMLRows, tooManyRows, f.yamlRow)
 	}
-	return f.yamlRoot(root)
+	return f.yamlRoot(root, pieces)
 }
 
-func (f *File) yamlRoot(root *yaml.Node) error {
+func (f *File) yamlRoot(root *yaml.Node, pieces yamlPieces) error {
 	return eachKey(root, "the table", func(key string, k, v *yaml.Node) error {
 		head := commentLines(k.HeadComment)
 		if strings.EqualFold(key, "match") {
@@ -92,6 +103,9 @@ func (f *File) yamlRoot(root *yaml.Node) error {
 		case "routes":
 			f.list, f.hasRoutes = true, v.Kind == yaml.SequenceNode // a bare key is a file cut short
 			f.comments.routes = head
+			if err := pieces.eachRow(f.yamlRow); err != nil {
+				return err
+			}
 			return eachItem(v, "routes", MaxYAMLRows, tooManyRows, f.yamlRow)
 		case "expect":
 			f.list = true

@@ -9,11 +9,28 @@ import (
 
 const tooManyRows = "at most 100000 rows in YAML (use the arrow form)"
 
+// Bounds of all collections together, which nesting cannot evade. A table of the largest size has
+// fewer: an item is a route, an expectation or a hop, and a key with its value takes 8 bytes or more.
+const (
+	maxYAMLItems = 5 * MaxYAMLRows
+	maxYAMLKeys  = MaxYAMLBytes / 8
+)
+
+const tooManyValues = "too many nested lists and mappings for a table: " + tableForms
+
 // yamlScan is one pass over a YAML text before the parser gets it. The parser builds the whole
 // tree first, at some 400 bytes a node, so a list that is too long has to be found here.
 type yamlScan struct {
 	blocks []yamlBlock // the open block collections, outermost first
-	flows  []int       // the commas so far in each open flow collection
+	flows  []yamlFlow  // the open flow collections
+	items  int         // of all lists; a collection inside a mapping counts as one too
+	keys   int         // of all mappings
+}
+
+// yamlFlow counts the commas of a flow collection.
+type yamlFlow struct {
+	list   bool
+	commas int
 }
 
 // yamlBlock counts the entries of a block collection. Its level is twice its indentation, plus one for
@@ -48,7 +65,11 @@ func prepareYAML(text string) (string, error) {
 			underline = title
 		}
 		if !s.line(&out, line) {
-			return "", place{number, len(line) - len(strings.TrimLeft(line, " ")) + 1}.errorf(tooManyRows)
+			at := place{number, len(line) - len(strings.TrimLeft(line, " ")) + 1}
+			if s.overflows() {
+				return "", at.errorf(tooManyValues)
+			}
+			return "", at.errorf(tooManyRows)
 		}
 	}
 	return out.String(), nil
@@ -91,26 +112,45 @@ func (s *yamlScan) line(out *strings.Builder, line string) bool {
 				line, n = line[n:], 0
 			}
 		case (!plain || flow) && (c == '[' || c == '{'):
-			s.flows, plain = append(s.flows, 0), false
+			if c == '[' || !flow || !s.flows[len(s.flows)-1].list { // Otherwise the list has counted it.
+				s.items++
+			}
+			s.flows, plain = append(s.flows, yamlFlow{list: c == '['}), false
 		case flow && (c == ']' || c == '}'):
 			s.flows, plain = s.flows[:len(s.flows)-1], false
 		case flow && c == ',':
 			plain = false
-			if s.flows[len(s.flows)-1]++; s.flows[len(s.flows)-1] > MaxYAMLRows {
+			open := &s.flows[len(s.flows)-1]
+			if open.commas++; open.commas > MaxYAMLRows {
 				return false
 			}
-		case c == ':' && !plain && flow, (c == ':' || c == '-' && !plain) && blankLen(line[1:]) > 0:
+			if open.list {
+				s.items++
+			} else {
+				s.keys++
+			}
+		case c == ':' && !plain && flow, (c == ':' || (c == '-' || c == '?') && !plain) && blankLen(line[1:]) > 0:
 			plain = false
+			if c != ':' && !strings.HasPrefix(line[1:], " {") { // The brace will count.
+				s.items++
+			} else if c == ':' && !flow {
+				s.keys++
+			}
 		case !plain && (c == '!' || c == '&'): // A tag or an anchor comes before the scalar.
 			n = max(1, strings.IndexAny(line[:min(len(line), 64)], " ,]}"))
 		default:
 			plain = true
+		}
+		if s.overflows() {
+			return false
 		}
 		out.WriteString(line[:n])
 		line = line[n:]
 	}
 	return true
 }
+
+func (s *yamlScan) overflows() bool { return s.items > maxYAMLItems || s.keys > maxYAMLKeys }
 
 // countEntry counts an entry of the block collection at a level, and closes those inside it.
 func (s *yamlScan) countEntry(level int) bool {

@@ -13,9 +13,8 @@ import (
 
 // WriteYAML writes the YAML form, a row a line. It may write more than ParseFile reads: MaxYAMLRows.
 func (f *File) WriteYAML(w io.Writer) error {
-	if text, ok := f.edited(true); ok {
-		_, err := io.WriteString(w, text)
-		return err
+	if parts, ok := f.editedParts(true); ok {
+		return writeParts(w, parts)
 	}
 	b := bufio.NewWriter(w)
 	lines := func(indent string, lines []string) {
@@ -31,14 +30,13 @@ func (f *File) WriteYAML(w io.Writer) error {
 		b.WriteString("match: " + f.Match.String() + "\n")
 	}
 	lines("", f.comments.routes)
-	if len(f.Routes) == 0 {
+	if f.Len() == 0 {
 		b.WriteString("routes: []\n")
 	} else {
 		b.WriteString("routes:\n")
 	}
-	for i := range f.Routes {
-		r := &f.Routes[i]
-		lines("  ", f.comments.before[keyOf(r)])
+	for r := range f.All() {
+		lines("  ", f.leading(r))
 		b.WriteString("  - " + yamlText(r))
 		if c := f.trailing(r); c != "" {
 			b.WriteString("  " + c)

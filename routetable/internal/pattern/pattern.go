@@ -157,6 +157,15 @@ func (s *Scratch) Compile(p *Pattern, text string) bool {
 	return false
 }
 
+// CompileNew is the function Compile for a pattern that is not plain, and is needed only until the
+// next call. It may use p and the scratch memory for the result.
+func (s *Scratch) CompileNew(p *Pattern, text string) (*Pattern, error) {
+	if len(text) > address.MaxBytes || strings.HasPrefix(text, GlobPrefix) || !s.Compile(p, text) {
+		return Compile(text)
+	}
+	return p, s.storage.wild.check()
+}
+
 type wildPattern struct {
 	Pattern
 	storage WildStorage
@@ -170,7 +179,8 @@ func IsPlain(text string) bool {
 	if strings.HasPrefix(text, TopicPrefix) {
 		return strings.IndexByte(text, '*') < 0
 	}
-	return !strings.ContainsAny(text, `*%\`)
+	// Three vectorised searches are faster than one ContainsAny.
+	return strings.IndexByte(text, '*') < 0 && strings.IndexByte(text, '%') < 0 && strings.IndexByte(text, '\\') < 0
 }
 
 // CompileWild compiles a pattern of the Messenger or the topic dialect that is not plain.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math/bits"
 	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
 // Multimap is a copy-on-write map from 32-bit hashes to slots. It does not store keys, so the
@@ -99,6 +101,16 @@ func (m *Multimap) Other(hash, slot uint32) (other uint32, ok bool) {
 // Bucket returns all words in the bucket of a hash. The map must be settled and not empty.
 func (m *Multimap) Bucket(hash uint32) []uint64 {
 	return m.buckets.At(bucketOf(hash, m.buckets.n)).words
+}
+
+// Prefetch asks the processor for the buckets of hashes that are about to be added, so that their
+// cache misses overlap. The map must have buckets.
+func (m *Multimap) Prefetch(hashes []uint32) {
+	for _, hash := range hashes {
+		if words := m.Bucket(hash); len(words) > 0 {
+			prefetch.Start(&words[uint64(hash)*uint64(len(words))>>32])
+		}
+	}
 }
 
 // wordsOf returns the words of a hash among those of its bucket.

@@ -1,0 +1,237 @@
+package routetable
+
+import (
+	"crypto/rand"
+	"io"
+	"slices"
+	"strings"
+)
+
+// An edit that keeps the text of a file (keep.go) needs some kilobytes for each route. For a packed
+// file it therefore works on an excerpt: the text in which each long run of untouched routes is
+// replaced by a comment. The runs are put back when the result is written.
+
+// contextRows is how many routes on either side of a change stay in the excerpt. They give a new
+// route its place and its style.
+const contextRows = 4
+
+// excerpt compares a packed file with the table that it is to hold.
+type excerpt struct {
+	old     *File
+	table   *finder
+	slots   []uint32 // the slot of each route of old, if the table has it unchanged
+	indexes []int32  // for each such slot, the route's index in old plus 1
+	shown   []bool   // whether each route of old is in the excerpt
+	runs    []hiddenRun
+	marker  string // the comment that stands for a run
+}
+
+// hiddenRun is the routes from:to of the old file, and the lines that hold them.
+type hiddenRun struct {
+	from, to int
+	text     string
+}
+
+// editedParts is edited for files that may be packed. The parts together are the text.
+func (f *File) editedParts(yaml bool) (parts []string, ok bool) {
+	old := f.old
+	if old == nil || old.text == "" || old.listing || old.yaml != yaml && old.Len() > 0 || len(f.live) > 0 {
+		return nil, false
+	}
+	if old.records != nil {
+		if parts, ok = f.editedExcerpt(yaml); ok {
+			return parts, true
+		}
+		var err error
+		if old, err = parseFile("", old.text, false); err != nil {
+			return nil, false
+		}
+	}
+	whole := *f
+	whole.old, whole.Routes = old, make([]Route, f.Len())
+	for i := range whole.Routes {
+		f.at(i, &whole.Routes[i])
+	}
+	text, ok := whole.edited(yaml)
+	return []string{text}, ok
+}
+
+// editedExcerpt is editedParts by way of an excerpt. It fails for unusual layouts, such as several
+// routes on one line.
+func (f *File) editedExcerpt(yaml bool) (parts []string, ok bool) {
+	if f.snapshot == nil {
+		return nil, false
+	}
+	// The arrow keeps the comment from counting as one about the next route.
+	x := &excerpt{old: f.old, table: newFinder(f.snapshot), marker: "# " + arrow + " " + rand.Text()}
+	x.findUnchanged()
+	x.showChanges(f.records)
+	small := *f
+	var err error
+	if small.old, err = parseFile("", x.cutText(), false); err != nil || !x.shows(small.old.Routes) {
+		return nil, false
+	}
+	for i, rec := range f.records {
+		if at := x.indexes[rec.slot()]; at == 0 || x.shown[at-1] {
+			small.Routes = append(small.Routes, Route{})
+			f.at(i, &small.Routes[len(small.Routes)-1])
+		}
+	}
+	text, ok := small.edited(yaml)
+	if !ok {
+		return nil, false
+	}
+	return x.restore(text)
+}
+
+// shows reports whether routes are exactly those that the excerpt is meant to have.
+func (x *excerpt) shows(routes []Route) bool {
+	var r Route
+	for i, shown := range x.shown {
+		if !shown {
+			continue
+		}
+		if x.old.at(i, &r); len(routes) == 0 || !sameText(&routes[0], &r) {
+			return false
+		}
+		routes = routes[1:]
+	}
+	return len(routes) == 0
+}
+
+// findUnchanged finds the routes of the old file that the table has as they are written, and shows
+// the others.
+func (x *excerpt) findUnchanged() {
+	records := x.old.records
+	x.slots, x.shown, x.indexes = make([]uint32, len(records)), make([]bool, len(records)), make([]int32, x.table.s.slots.Len())
+	var a, b Route
+	for i, rec := range records {
+		now := x.table.findRecord(rec.pattern(), rec.address(), rec.keyHash(), OriginOperator)
+		switch {
+		case now != nil && x.indexes[now.slot()] != 0: // The file has the route twice.
+			x.show(int(x.indexes[now.slot()]) - 1)
+			x.show(i)
+		case now == nil || !rec.row(&a) || !now.row(&b) || !sameRow(&a, &b):
+			x.show(i)
+		default:
+			x.slots[i], x.indexes[now.slot()] = now.slot(), int32(i+1)
+		}
+	}
+}
+
+// showChanges shows both routes wherever neighbours in the table are not neighbours among the routes
+// of their order in the file. It also shows the first and the last route of each order.
+func (x *excerpt) showChanges(table []record) {
+	previous, last := make([]int32, len(x.old.records)), map[int]int32{}
+	for i, rec := range x.old.records {
+		previous[i], last[rec.order()] = last[rec.order()], int32(i+1)
+	}
+	before := int32(0)
+	for _, rec := range table {
+		at := x.indexes[rec.slot()]
+		if at == 0 || before == 0 || previous[at-1] != before {
+			x.show(int(before) - 1)
+			x.show(int(at) - 1)
+		}
+		before = at
+	}
+	x.show(int(before) - 1)
+	x.show(0)
+	x.show(len(x.shown) - 1)
+}
+
+// show puts route i of the old file and its context into the excerpt. It ignores -1.
+func (x *excerpt) show(i int) {
+	for j := max(0, i-contextRows); i >= 0 && j < min(len(x.shown), i+contextRows+1); j++ {
+		x.shown[j] = true
+	}
+}
+
+// cutText returns the text of the excerpt and notes the runs that it leaves out. A run takes whole
+// lines, from its first route up to the next route that is shown.
+func (x *excerpt) cutText() string {
+	var b strings.Builder
+	rest, line := x.old.text, 1
+	var r Route
+	// takeUpTo cuts off the text before the line of route i.
+	takeUpTo := func(i int) (text string) {
+		n := 0
+		for x.old.at(i, &r); line < r.line; line++ {
+			n += strings.IndexByte(rest[n:], '\n') + 1
+		}
+		text, rest = rest[:n], rest[n:]
+		return text
+	}
+	for to := 0; ; {
+		from := slices.Index(x.shown[to:], false)
+		if from < 0 {
+			return b.String() + rest
+		}
+		from += to
+		to = from + slices.Index(x.shown[from:], true)
+		b.WriteString(takeUpTo(from))
+		run := hiddenRun{from, to, takeUpTo(to)}
+		// A blank line at the end of the run stays in the excerpt, because new routes copy the spacing.
+		blank := ""
+		if endsBlank(run.text) {
+			blank = run.text[lineStart(run.text, len(run.text)):]
+			run.text = strings.TrimSuffix(run.text, blank)
+		}
+		b.WriteString(x.markerLine(run) + blank)
+		x.runs = append(x.runs, run)
+	}
+}
+
+// markerLine returns the line that stands for a run.
+func (x *excerpt) markerLine(run hiddenRun) string { return x.marker + eolOf(run.text) }
+
+// restore puts the runs back into the edited excerpt. It reports false if the result would not list
+// the routes of each order as the table does.
+func (x *excerpt) restore(text string) (parts []string, ok bool) {
+	edited, err := parseFile("", text, false)
+	if err != nil {
+		return nil, false
+	}
+	last, seen := map[int]int64{}, map[uint32]bool{}
+	ok = true
+	follow := func(rec record) {
+		pos, begun := last[rec.order()]
+		ok, last[rec.order()] = ok && (!begun || pos < rec.pos()), rec.pos()
+	}
+	rows, line := edited.Routes, 1
+	// followUpTo follows the routes of the excerpt before a line.
+	followUpTo := func(line int) {
+		for ; len(rows) > 0 && rows[0].line < line; rows = rows[1:] {
+			r := &rows[0]
+			if rec := x.table.findRecord(r.Pattern, r.Address, keyHash32(key(r.Address)), OriginOperator); rec == nil {
+				ok = false
+			} else if !seen[rec.slot()] {
+				seen[rec.slot()] = true
+				follow(rec)
+			}
+		}
+	}
+	for _, run := range x.runs {
+		before, after, found := strings.Cut(text, x.markerLine(run))
+		if !found {
+			return nil, false
+		}
+		line += strings.Count(before, "\n") + 1
+		followUpTo(line - 1)
+		for _, slot := range x.slots[run.from:run.to] {
+			follow(x.table.s.record(slot))
+		}
+		parts, text = append(parts, before, run.text), after
+	}
+	followUpTo(line + strings.Count(text, "\n") + 1)
+	return append(parts, text), ok
+}
+
+func writeParts(w io.Writer, parts []string) error {
+	for _, part := range parts {
+		if _, err := io.WriteString(w, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}

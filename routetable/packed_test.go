@@ -1,0 +1,305 @@
+package routetable
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The tests of packed files compare with the same work on files that are not packed.
+
+// generatedRoutes returns n routes of several kinds, numbered from first.
+func generatedRoutes(rng *rand.Rand, first, n int) (routes []Route) {
+	for i := first; i < first+n; i++ {
+		r := NewRoute(fmt.Sprintf([]string{"a/%d", "b/%d/*", "glob:c/%d/{x,y}"}[i%4%3], i), fmt.Sprintf("amqp://h/%d", i))
+		if i%4 == 3 {
+			r.Pattern = "shared"
+		}
+		switch rng.IntN(40) {
+		case 0:
+			r.Order = 1
+		case 1:
+			r.When = fmt.Sprintf("Property(`k`, `%d`)", i)
+		case 2:
+			r.Address = fmt.Sprintf("route:a/%d", 4*(i/4+1))
+		case 3:
+			r.Weight = 2 // It causes a warning.
+		}
+		routes = append(routes, r)
+	}
+	return routes
+}
+
+func textOfRoutes(routes []Route, yaml bool) string {
+	var b strings.Builder
+	b.WriteString("# head\n\n")
+	if yaml {
+		b.WriteString("routes:\n")
+	}
+	for i := range routes {
+		r := &routes[i]
+		switch {
+		case i%7 == 0 && yaml:
+			fmt.Fprintf(&b, "  # about %d\n  - %s  # behind\n", i, yamlText(r))
+		case i%7 == 0:
+			fmt.Fprintf(&b, "# about %d\n%s  # behind\n", i, arrowText(r, 0))
+		case yaml && len(FormatColumns(r)) == 0 && i%3 == 0:
+			fmt.Fprintf(&b, "  - pattern: %q\n    address: %q\n", r.Pattern, r.Address)
+		case yaml:
+			fmt.Fprintf(&b, "  - %s\n", yamlText(r))
+		default:
+			fmt.Fprintln(&b, arrowText(r, 0))
+		}
+	}
+	return b.String()
+}
+
+// parseBoth returns a text as a plain file and as a packed one.
+func parseBoth(t *testing.T, text string) (files [2]*File) {
+	t.Helper()
+	for i := range files {
+		var err error
+		if files[i], err = parseFile("t", text, i == 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if files[1].Routes != nil || files[1].Len() != len(files[0].Routes) {
+		t.Fatalf("the packed file has %d routes, %d of them unpacked; want %d", files[1].Len(), len(files[1].Routes), len(files[0].Routes))
+	}
+	return files
+}
+
+func describeRoutes(routes func(func(*Route) bool)) (lines []string) {
+	for r := range routes {
+		lines = append(lines, fmt.Sprint(arrowText(r, 0), r.ID, r.pos, r.line, r.Origin))
+	}
+	return lines
+}
+
+func writtenText(t *testing.T, f *File, yaml bool) string {
+	t.Helper()
+	var b bytes.Buffer
+	write := f.WriteArrow
+	if yaml {
+		write = f.WriteYAML
+	}
+	if err := write(&b); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
+func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
+	t.Parallel()
+	const n = bulk + 100
+	rng, dir := rand.New(rand.NewPCG(1, 2)), t.TempDir()
+	plain, packed := New(), openTable(t, dir)
+	var told Change
+	packed.OnChange(func(c Change) { told = c })
+	first, second := generatedRoutes(rng, 0, n), generatedRoutes(rng, n, n)
+	noted := slices.Clone(first)
+	for i := range noted {
+		noted[i].Note = "changed"
+	}
+	for _, step := range []struct {
+		name   string
+		routes []Route
+		mode   LoadMode
+		origin string
+	}{
+		{"into an empty table, with a route twice", append(slices.Clone(first), first[5]), LoadReplace, ""},
+		{"the same again", first, LoadReplace, ""},
+		{"new routes between the old ones", slices.Concat(first[:500], second, first[510:]), LoadReplace, ""},
+		{"merge other columns", noted, LoadMerge, ""},
+		{"another order", slices.Concat(first[9:], first[:9]), LoadReplace, ""},
+		{"another origin", slices.Concat(second, first[:3]), LoadReplace, "file:x"},
+		{"all replaced", generatedRoutes(rng, 2*n, n), LoadReplace, ""},
+	} {
+		files := parseBoth(t, textOfRoutes(step.routes, false))
+		if !slices.Equal(files[0].Warnings, files[1].Warnings) {
+			t.Fatalf("%s: got the warnings %v, want %v", step.name, files[1].Warnings, files[0].Warnings)
+		}
+		var diffs [2]bytes.Buffer
+		for i, f := range files {
+			d, err := plain.Snapshot().DiffFile(f)
+			if err != nil {
+				t.Fatal(err)
+			}
+			d.WriteText(&diffs[i], false)
+		}
+		if diffs[0].String() != diffs[1].String() {
+			t.Errorf("%s: the differences differ", step.name)
+		}
+		op := files[1].Op(step.mode)
+		op.Origin = step.origin
+		rehearsal := op
+		if len(step.routes) < 2*bulk { // In one step the rehearsal adopts the memory, and the load has to copy.
+			rehearsal.chunks = nil
+		}
+		rehearsed, err := packed.Snapshot().Rehearse(rehearsal)
+		if err != nil || !slices.Equal(describeRoutes(packed.Snapshot().Routes()), describeRoutes(plain.Snapshot().Routes())) {
+			t.Fatalf("%s: the rehearsal failed or changed the table: %v", step.name, err)
+		}
+		told = Change{}
+		got, err := packed.Apply(op)
+		want, wantErr := plain.LoadFile(files[0], step.mode, WithOrigin(step.origin))
+		if err != nil || wantErr != nil {
+			t.Fatal(step.name, err, wantErr)
+		}
+		if l := got.Lists(); (l.Len() > bulk) != (got.packed != nil) || l.Len() != rehearsed.Lists().Len() || got.Revision != want.Revision {
+			t.Errorf("%s: got %d routes at revision %d, and rehearsed %d", step.name, l.Len(), got.Revision, rehearsed.Lists().Len())
+		}
+		if !slices.Equal(describeRoutes(got.Lists().All()), describeRoutes(want.Lists().All())) {
+			t.Errorf("%s: the changes differ", step.name)
+		}
+		if len(told.Added) != len(want.Added) || len(told.Removed) != len(want.Removed) || len(told.Before) != len(want.Before) {
+			t.Errorf("%s: a watcher did not get the routes", step.name)
+		}
+		for _, address := range []string{"a/8", "b/1101/x", "c/2202/y", "shared"} {
+			if a, b := len(packed.Snapshot().rowsFor(address)), len(plain.Snapshot().rowsFor(address)); a != b {
+				t.Errorf("%s: %s finds %d routes, want %d", step.name, address, a, b)
+			}
+		}
+	}
+	packed.Close()
+	packed = openTable(t, dir)
+	defer packed.Close()
+	for _, to := range []uint64{plain.Revision(), 3, 1} {
+		for _, table := range []*Table{plain, packed} {
+			if _, err := table.Apply(Op{Verb: VerbRollback, To: to}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if writtenText(t, packed.Snapshot().PackedFile(false), false) != writtenText(t, plain.Snapshot().File(false), false) {
+			t.Errorf("after a restart, revision %d differs", to)
+		}
+	}
+}
+
+func TestPackedFilesAreRefusedAsOthersAre(t *testing.T) {
+	t.Parallel()
+	routes := generatedRoutes(rand.New(rand.NewPCG(3, 4)), 0, pieceRows+20)
+	arrows, yaml := textOfRoutes(routes, false), textOfRoutes(routes, true)
+	inFirstPiece := func(row string) string { return strings.Replace(yaml, "  # about 700\n", row, 1) }
+	for name, text := range map[string]string{
+		"a bad address":         arrows + "x --> amqp://h:port\n",
+		"a bad pattern":         arrows + "glob:[ --> null\n",
+		"no arrow":              arrows + "x y\n",
+		"twice, with a note":    arrows + arrowText(&routes[0], 0) + " ; note=x\n",
+		"a cycle":               arrows + "x --> route:y\ny --> route:x\n",
+		"a key in the piece":    inFirstPiece("  - {pattern: x, address: null, colour: red}\n"),
+		"syntax in the piece":   inFirstPiece("  - {pattern: \"x\" y}\n"),
+		"a key behind a piece":  yaml + "  - {pattern: x}\n",
+		"syntax behind a piece": yaml + "  - {\n",
+	} {
+		_, want := parseFile("t", text, false)
+		if _, got := parseFile("t", text, true); want == nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestAPieceOfYAMLDoesNotEndInsideAQuotedText(t *testing.T) {
+	t.Parallel()
+	var b strings.Builder
+	for i := range pieceRows - 1 {
+		fmt.Fprintf(&b, "- {pattern: p%d, address: null}\n", i)
+	}
+	files := parseBoth(t, "routes:\n"+b.String()+"- {pattern: x, address: null, note: \"a\n- b\"}\nmatch: first\n")
+	if got, want := describeRoutes(files[1].All()), describeRoutes(files[0].All()); len(got) != pieceRows || files[1].Match != MatchFirst || !strings.Contains(got[len(got)-1], `"a - b"`) {
+		t.Errorf("got %q, want %q", got[len(got)-1], want[len(want)-1])
+	}
+}
+
+func TestNestedYAMLIsRefusedBeforeItIsParsed(t *testing.T) {
+	t.Parallel()
+	for name, text := range map[string]string{
+		"short lists":      strings.Repeat("- ["+strings.Repeat("a,", 99)+"a]\n", 5100),
+		"lists in lists":   strings.Repeat(strings.Repeat("- ", 100)+"a\n", 5100),
+		"one deep list":    strings.Repeat("[", maxYAMLItems+1),
+		"one deep mapping": strings.Repeat("{", maxYAMLItems+1),
+	} {
+		if _, err := prepareYAML(text); err == nil || !strings.Contains(err.Error(), "too many nested") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestAnEditOfAnExcerptWritesWhatAnEditOfTheWholeDoes(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(24) {
+		rng, yaml := rand.New(rand.NewPCG(seed, 5)), seed%2 == 1
+		routes := generatedRoutes(rng, 0, 150)
+		text := textOfRoutes(append(routes, routes[40]), yaml)
+		if seed%3 == 0 {
+			text = strings.ReplaceAll(text, "\n", "\r\n")
+		}
+		files, table := parseBoth(t, text), New()
+		if _, err := table.LoadFile(files[1], LoadReplace); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 1 + rng.IntN(3) {
+			switch r, name := routes[rng.IntN(len(routes))], fmt.Sprint("new", i); rng.IntN(7) {
+			case 0:
+				table.Add(name, "null", WithOrder(rng.IntN(3)))
+			case 1:
+				table.InsertBefore(r.Pattern, name, "null")
+			case 2:
+				table.Delete(r.Pattern, r.Address)
+			case 3:
+				table.Set(r.Pattern, r.Address, WithNote("x"))
+			case 4:
+				table.Set(r.Pattern, r.Address, WithOrder(1-r.Order))
+			case 5:
+				table.Replace(r.Pattern, "amqp://other")
+			case 6:
+				table.SetMatch(MatchFirst)
+			}
+		}
+		whole, packed := table.Snapshot().File(false), table.Snapshot().PackedFile(false)
+		whole.Keep(files[0])
+		packed.Keep(files[1])
+		parts, ok := packed.editedExcerpt(yaml)
+		if got, want := strings.Join(parts, ""), writtenText(t, whole, yaml); !ok || len(parts) < 3 || got != want {
+			t.Errorf("seed %d: got %d parts, %v:\n%s\nwant:\n%s", seed, len(parts), ok, got, want)
+		}
+	}
+}
+
+func TestAPackedFileWithRoutesSideBySideKeepsItsText(t *testing.T) {
+	t.Parallel()
+	var items []string
+	for i := range 40 {
+		items = append(items, fmt.Sprintf("{pattern: p%d, address: null}", i))
+	}
+	files, table := parseBoth(t, "routes: ["+strings.Join(items, ", ")+"]\n"), New()
+	table.LoadFile(files[1], LoadReplace)
+	table.Delete("p20", "null")
+	f := table.Snapshot().PackedFile(false)
+	f.Keep(files[1])
+	if got, want := writtenText(t, f, true), "routes: ["+strings.Join(slices.Delete(items, 20, 21), ", ")+"]\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestReplacingALargeTableReleasesItsRecords(t *testing.T) {
+	t.Parallel()
+	table := New()
+	for round := range 3 {
+		op := Op{Verb: VerbLoad, Routes: make([]Route, 200)}
+		for i := range op.Routes {
+			op.Routes[i] = NewRoute(fmt.Sprint(round, "/", i), "null")
+			op.Routes[i].Note = strings.Repeat("x", 40_000)
+		}
+		if _, err := table.Apply(op); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if a := &table.arena; a.dead > max(slack, a.live/2) {
+		t.Errorf("the table holds %d dead bytes beside %d live ones", a.dead, a.live)
+	}
+}

@@ -1,0 +1,208 @@
+package routetable
+
+import (
+	"io"
+	"iter"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// ScanFile is [ReadFile] for tables of any size. A file of more than 1 MiB is returned packed: each
+// route is checked as it is read and kept as a record, and the field Routes stays empty. A packed
+// file can be counted, loaded, compared and written like any other, but by one goroutine at a time,
+// because the first table that loads it takes over its memory. The Change of its load may be
+// packed too; read it with [Change.Lists].
+func ScanFile(name string) (*File, error) {
+	r, size, err := openRegular(name)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	return ScanTable(name, r, size)
+}
+
+// ScanTable is [ScanFile] for a stream. size is the number of bytes to expect, or 0 if it is unknown.
+func ScanTable(name string, r io.Reader, size int64) (*File, error) {
+	data, err := readLimited(name, r, size, MaxFileBytes)
+	if err != nil {
+		return nil, err
+	}
+	// Nothing else refers to data, so it can become the text without a copy.
+	return parseFile(name, unsafe.String(unsafe.SliceData(data), len(data)), len(data) > manyFileBytes)
+}
+
+// PackedFile is [Snapshot.File] without a copy of the routes. See [ScanFile] for packed files.
+func (s *Snapshot) PackedFile(all bool) *File {
+	f := &File{Match: s.match, HasMatch: true, records: make([]record, 0, s.Len()), snapshot: s}
+	for rec := range s.records {
+		if origin := rec.origin(); durable(origin) {
+			f.records = append(f.records, rec)
+		} else if all && Live(origin) {
+			f.live = append(f.live, plain(rec))
+		}
+	}
+	return f
+}
+
+// Len returns the number of routes, whether the file is packed or not.
+func (f *File) Len() int { return len(f.Routes) + len(f.records) }
+
+// All yields the routes, whether the file is packed or not, under the rules of [RouteList.All].
+func (f *File) All() iter.Seq[*Route] {
+	return func(yield func(*Route) bool) {
+		var r Route
+		for i := range f.Len() {
+			if f.at(i, &r); !yield(&r) {
+				return
+			}
+		}
+	}
+}
+
+// at copies route i to r.
+func (f *File) at(i int, r *Route) {
+	if f.records == nil {
+		*r = f.Routes[i]
+	} else {
+		f.records[i].row(r)
+		r.ID, r.pos = 0, 0
+	}
+	if f.masked {
+		r.Address = MaskUserinfo(r.Address)
+	}
+}
+
+// Mask hides the credentials in the addresses that All yields, and that the file writes.
+func (f *File) Mask() { f.masked = true }
+
+// DropText releases the text that the file was read from, and its comments. The routes stay.
+func (f *File) DropText() { f.text, f.doc, f.comments = "", nil, comments{} }
+
+// rowScratch is memory in which one route after another is compiled.
+type rowScratch struct {
+	route   Route
+	c       compiled
+	pattern pattern.Pattern
+	literal pattern.PlainStorage
+	wild    pattern.Scratch
+}
+
+// recompilePattern compiles the pattern of a record that was checked before.
+func (w *rowScratch) recompilePattern(rec record) error {
+	if rec.flags()&recWild == 0 {
+		w.pattern.CompilePlain(&w.literal, rec.pattern())
+	} else if !w.wild.Compile(&w.pattern, rec.pattern()) {
+		p, err := pattern.Recompile(rec.pattern())
+		if err != nil {
+			return err
+		}
+		w.pattern = *p
+	}
+	return nil
+}
+
+// packer turns the routes of a file into records while the file is read. It notes what File.check
+// needs of each route, because a route is compiled only once.
+type packer struct {
+	rowScratch
+	chunks  [][]byte // the memory of records; they are appended to the last
+	buffer  []byte
+	records []record
+	hashes  []uint64 // the rowHash of each record
+
+	empty    Snapshot            // a table without routes, for warnRow
+	warnings []Warning           // of single routes
+	loose    []int               // the routes whose patterns the index cannot file
+	names    []int               // the routes with a literal pattern that lead to a name
+	targets  map[uint64]struct{} // the hashes of the names that they lead to
+}
+
+func newPacker(text string) *packer {
+	// The second bound keeps a file of empty lines cheap.
+	n := min(strings.Count(text, "\n")+1, len(text)/32)
+	return &packer{records: make([]record, 0, n), hashes: make([]uint64, 0, n), targets: map[uint64]struct{}{}}
+}
+
+// compilePattern is pattern.Compile. The result is valid until the next call.
+func (k *packer) compilePattern(text string) (*pattern.Pattern, error) {
+	if len(text) > MaxTextBytes || !pattern.IsPlain(text) {
+		return k.wild.CompileNew(&k.pattern, text)
+	}
+	k.pattern.CompilePlain(&k.literal, text)
+	return &k.pattern, nil
+}
+
+// add packs a route that is compiled into k.c.
+func (k *packer) add(route *Route) {
+	r := &k.route
+	*r = *route
+	r.c = &k.c
+	k.buffer = appendRecord(k.buffer[:0], r)
+	last := len(k.chunks) - 1
+	if last < 0 || len(k.buffer) > cap(k.chunks[last])-len(k.chunks[last]) {
+		k.chunks, last = append(k.chunks, make([]byte, 0, max(chunkBytes, len(k.buffer)))), last+1
+	}
+	at := len(k.chunks[last])
+	k.chunks[last] = append(k.chunks[last], k.buffer...)
+	rec := record(slices.Clip(k.chunks[last][at:]))
+	r.Pattern, r.Address = rec.pattern(), rec.address() // A warning must not keep the whole text alive.
+	k.warnings = k.empty.warnRow(k.warnings, r)
+	if p := k.c.pattern; !p.IsPlain() && loose(p) {
+		k.loose = append(k.loose, len(k.records))
+	}
+	if name, ok := nextName(r); ok && len(k.c.pattern.Literals) > 0 {
+		k.names, k.targets[hashAddress(name)] = append(k.names, len(k.records)), struct{}{}
+	}
+	k.records, k.hashes = append(k.records, rec), append(k.hashes, rowHash(r.Pattern, k.c.key))
+}
+
+// checkPacked is the part of check that a packed file does by itself. It finds the routes that are
+// there twice, and returns the few that can be part of a cycle: those whose name another one leads to.
+func (f *File) checkPacked(e *edit) (names []record, err error) {
+	k := f.packer
+	f.records, f.distinct, f.Routes, f.packer = k.records, k.records, nil, nil
+	f.chunks = &fileChunks{list: k.chunks}
+	seen, repeated := newSeen(len(k.records)), map[int]bool{}
+	var a, b Route
+	for i, rec := range k.records {
+		first := seen.put(i, k.hashes[i], func(o int) bool {
+			return k.hashes[o] == k.hashes[i] && k.records[o].pattern() == rec.pattern() && sameAddress(k.records[o].address(), rec.address())
+		})
+		if first >= 0 {
+			f.at(first, &a)
+			f.at(i, &b)
+			if err := e.twice(&a, &b); err != nil {
+				return nil, err
+			}
+			repeated[i] = true
+		}
+	}
+	if len(repeated) > 0 {
+		f.distinct = make([]record, 0, len(k.records)-len(repeated))
+		for i, rec := range k.records {
+			if !repeated[i] {
+				f.distinct = append(f.distinct, rec)
+			}
+		}
+	}
+	e.warn = append(e.warn, k.warnings...)
+	if len(k.loose) > manyLoose {
+		for _, i := range k.loose {
+			e.warn = warnLoose(e.warn, decodeRecord(k.records[i], 0))
+		}
+	}
+	names = []record{}
+	for _, i := range k.names {
+		rec := k.records[i]
+		if _, reached := k.targets[hashAddress(rec.pattern())]; !repeated[i] && (reached || rec.flags()&recWild != 0) {
+			names = append(names, rec)
+		}
+	}
+	return names, nil
+}
+
+// sameAddress reports whether two addresses have the same normal form.
+func sameAddress(a, b string) bool { return a == b || key(a) == key(b) }

@@ -1,0 +1,106 @@
+package routetable
+
+import (
+	"errors"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+// The YAML parser builds the tree of a whole document, at some 4 KiB for each route. A packed file
+// therefore gives it the list under "routes:" a piece at a time, if that list is written with dashes.
+
+// pieceRows is the number of routes in a piece.
+const pieceRows = 1000
+
+// errPieces says that a text could not be parsed in pieces: it has a syntax error, or a piece ended
+// inside a quoted scalar. Parsing the whole text tells which.
+var errPieces = errors.New("the YAML text has to be parsed whole")
+
+// yamlPieces are the routes that were cut out of a document.
+type yamlPieces struct {
+	keyLine int // the line of "routes:"
+	texts   []string
+}
+
+// cutPieces returns the document with blank lines in place of all but the last piece of its routes.
+func cutPieces(text string) (document string, p yamlPieces) {
+	at, number := 0, 0
+	first, begin, comments, rows := 0, 0, -1, 0 // offsets of the list, of the piece, and of the comments before the line
+	dash := -1                                  // the indentation of the list
+	for line := range strings.Lines(text) {
+		here := at
+		at, number = at+len(line), number+1
+		content := strings.TrimLeft(line, " ")
+		indent := len(line) - len(content)
+		if p.keyLine == 0 {
+			if rest, ok := strings.CutPrefix(line, "routes:"); ok && (trimBlanks(rest) == "" || rest[0] == ' ' && isComment(rest)) {
+				p.keyLine, first, begin = number, at, at
+			}
+			continue
+		}
+		if trimBlanks(content) == "" {
+			continue
+		}
+		if content[0] == '#' {
+			if comments < 0 && indent <= dash {
+				comments = here
+			}
+			continue
+		}
+		isItem := content[0] == '-' && trimBlanks(content[1:min(2, len(content))]) == ""
+		if dash < 0 && isItem {
+			dash = indent
+		}
+		if dash < 0 || indent < dash || indent == dash && !isItem {
+			break
+		}
+		if indent == dash {
+			if rows > 0 && rows%pieceRows == 0 {
+				if comments >= 0 {
+					here = comments
+				}
+				p.texts, begin = append(p.texts, text[begin:here]), here
+			}
+			rows++
+		}
+		comments = -1
+	}
+	if p.texts == nil {
+		return text, yamlPieces{}
+	}
+	return text[:first] + strings.Repeat("\n", strings.Count(text[first:begin], "\n")) + text[begin:], p
+}
+
+// isKey reports whether a node is the key under which the pieces stood.
+func (p yamlPieces) isKey(n *yaml.Node) bool { return n.Line == p.keyLine && n.Value == "routes" }
+
+// eachRow parses the pieces and calls do for each route.
+func (p yamlPieces) eachRow(do func(*yaml.Node) error) error {
+	lines := p.keyLine
+	for _, text := range p.texts {
+		var doc yaml.Node
+		if yaml.Unmarshal([]byte(text), &doc) != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.SequenceNode {
+			return errPieces
+		}
+		list := doc.Content[0]
+		moveDown(list, lines)
+		list.Content[0].HeadComment = doc.HeadComment + "\n" + list.Content[0].HeadComment
+		list.Content[len(list.Content)-1].FootComment += "\n" + doc.FootComment
+		for _, n := range list.Content {
+			if err := do(n); err != nil {
+				return err
+			}
+		}
+		lines += strings.Count(text, "\n")
+	}
+	return nil
+}
+
+// moveDown adds to the line numbers of a tree.
+func moveDown(n *yaml.Node, lines int) {
+	n.Line += lines
+	for _, child := range n.Content {
+		moveDown(child, lines)
+	}
+}
