@@ -71,6 +71,7 @@ func (n *Node) tick(at int64) {
 		p.tick(at)
 	}
 	n.routeCounts.sweep(n.table)
+	n.core.Sweep()
 	n.logMissed()
 	n.warnOfDrops(at)
 	n.shared.sweep(n, at)

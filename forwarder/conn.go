@@ -164,6 +164,7 @@ func (c *conn) Closed(err error) {
 	c.commitRoutes()
 	c.flushCounters()
 	c.n.leave(c)
+	c.n.core.Disconnected(c.caller)
 	if c.dialled != nil {
 		c.dialled.closed(c, err)
 	}

@@ -136,9 +136,9 @@ func New(core *admin.Core, o Options) *Node {
 	n.management = newManagementEndpoint(n)
 	n.managementPlan = newManagementPlan(n.management)
 	n.registerEntities()
-	unwatch := n.table.OnChange(func(c routetable.Change) {
-		n.routeCounts.forget(c.Removed)
-		n.routeCounts.rename(c.Updated)
+	unwatch := n.table.OnPackedChange(func(c routetable.Change) {
+		n.routeCounts.forget(c.Lists().Removed)
+		n.routeCounts.rename(c.Lists().Updated)
 		n.sources.noteChange(&c)
 		n.noteDrains(c)
 		n.scheduleRecheck()

@@ -87,13 +87,13 @@ func (c RowCounter) Add(x admin.RowCounters) {
 }
 
 // forget drops the counters of removed routes.
-func (c *routeCounts) forget(removed []*routetable.Route) {
-	if len(removed) == 0 {
+func (c *routeCounts) forget(removed routetable.RouteList) {
+	if removed.Len() == 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, r := range removed {
+	for r := range removed.All() {
 		delete(c.of, r.ID)
 		delete(c.series, r.ID)
 	}
@@ -119,13 +119,13 @@ func (c *routeCounts) sweep(t *routetable.Table) {
 }
 
 // rename updates the series names of changed routes.
-func (c *routeCounts) rename(updated []*routetable.Route) {
-	if len(updated) == 0 {
+func (c *routeCounts) rename(updated routetable.RouteList) {
+	if updated.Len() == 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, r := range updated {
+	for r := range updated.All() {
 		if _, ok := c.series[r.ID]; ok {
 			c.series[r.ID] = nameOf(r)
 		}

@@ -56,7 +56,7 @@ func New(t *routetable.Table, o Options) *Core {
 	c := &Core{table: t, o: o}
 	c.batches.New = func() any { return new(batch) }
 	c.born.base = t.Revision()
-	c.unwatch = t.OnChange(c.noteChange)
+	c.unwatch = t.OnPackedChange(c.noteChange)
 	c.providers = []Provider{&tableEntity{c}, &routerEntity{c: c, started: o.Now()}}
 	return c
 }
@@ -118,18 +118,19 @@ func (c *Core) noteChange(ch routetable.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b := &c.born
-	if len(b.of)+len(ch.Added)+len(ch.Updated) > maxRowRevisions {
+	l := ch.Lists()
+	if len(b.of)+l.Added.Len()+l.Updated.Len() > maxRowRevisions {
 		b.base, b.of = ch.Revision, nil
 		return
 	}
 	if b.of == nil {
 		b.of = map[uint64]uint64{}
 	}
-	for _, r := range ch.Removed {
+	for r := range l.Removed.All() {
 		delete(b.of, r.ID)
 	}
-	for _, list := range [][]*routetable.Route{ch.Added, ch.Updated} {
-		for _, r := range list {
+	for _, list := range [...]routetable.RouteList{l.Added, l.Updated} {
+		for r := range list.All() {
 			b.of[r.ID] = ch.Revision
 		}
 	}

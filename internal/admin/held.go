@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -36,14 +37,7 @@ func (c *Core) hold(a args) (*heldSnapshot, error) {
 	current := c.table.Snapshot()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	kept := c.held[:0]
-	for _, h := range c.held {
-		if now.Sub(h.touched) <= maxHeldIdle {
-			kept = append(kept, h)
-		}
-	}
-	clear(c.held[len(kept):])
-	c.held = kept
+	c.expireHeld(now)
 	if !given {
 		token = current.Generation()
 	}
@@ -70,6 +64,22 @@ func (c *Core) hold(a args) (*heldSnapshot, error) {
 	return h, nil
 }
 
+// expireHeld releases the snapshots and differences that nobody pages over any more. The caller holds mu.
+func (c *Core) expireHeld(now time.Time) {
+	c.held = slices.DeleteFunc(c.held, func(h *heldSnapshot) bool { return now.Sub(h.touched) > maxHeldIdle })
+	c.diffs = slices.DeleteFunc(c.diffs, func(h *heldDiff) bool { return now.Sub(h.touched) > maxHeldIdle })
+}
+
+// Sweep releases what clients have abandoned: unfinished loads, and the tables that they were paging
+// over. The owner of the Core calls it from time to time.
+func (c *Core) Sweep() {
+	now := c.o.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.loads.expire(now)
+	c.expireHeld(now)
+}
+
 // storeText gives the snapshot's arrow text.
 func (c *Core) storeText(h *heldSnapshot, form storeForm) ([]byte, error) {
 	c.mu.Lock()
@@ -78,11 +88,9 @@ func (c *Core) storeText(h *heldSnapshot, form storeForm) ([]byte, error) {
 	if ok {
 		return text, nil
 	}
-	f := h.s.File(form.all)
+	f := h.s.PackedFile(form.all)
 	if form.masked {
-		for i := range f.Routes {
-			f.Routes[i].Address = routetable.MaskUserinfo(f.Routes[i].Address)
-		}
+		f.Mask()
 	}
 	var b bytes.Buffer
 	if err := f.WriteArrow(&b); err != nil {

@@ -188,7 +188,7 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	if err != nil {
 		return err
 	}
-	f, err := routetable.ParseFile(firstOf(x.source, "load"), x.text)
+	f, err := x.parse(firstOf(x.source, "load"))
 	if err != nil {
 		return err
 	}
@@ -263,7 +263,7 @@ func (c *Core) findDiff(caller Caller, token string) (*heldDiff, error) {
 	now := c.o.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.diffs = slices.DeleteFunc(c.diffs, func(h *heldDiff) bool { return now.Sub(h.touched) > maxHeldIdle })
+	c.expireHeld(now)
 	for _, h := range c.diffs {
 		if h.token == token && h.user == caller.User {
 			h.touched = now

@@ -1,9 +1,14 @@
 package admin
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
+	"net"
+	"runtime"
 	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // The bounds of loads under way. A table of a million rows is about 100 MB of arrow text.
@@ -13,17 +18,68 @@ const (
 	maxLoadBytes  = 256 << 20 // of one load
 	maxLoadsBytes = 512 << 20 // of all together
 	maxLoadIdle   = 2 * time.Minute
-	spareLoadIdle = 15 * time.Second // where another wants to begin
+	spareLoadIdle = 15 * time.Second // where another wants to begin, or the connection has closed
 )
 
 // load is a table on its way in: its text is only collected. Nothing changes before the commit.
 type load struct {
-	user    string // who began it; nobody else may touch it
-	mode    string // replace, merge or diff
-	source  string // the name of the file, where it was told
-	text    []byte
+	user    string      // who began it; nobody else may touch it
+	mode    string      // replace, merge or diff
+	source  string      // the name of the file, where it was told
+	text    net.Buffers // in blocks, so that growing copies nothing
+	size    int         // of text
+	chunked bool        // a chunk has come, be it an empty one
 	ifRev   *uint64
 	touched time.Time
+	remote  string // the connection that used it last
+	orphan  bool   // that connection has closed; the user may still go on over another
+}
+
+// append adds to the text. It fills the last block first, so tiny chunks cost no more than large ones.
+func (x *load) append(text []byte) {
+	const leastBlock = 64 << 10
+	x.size, x.chunked = x.size+len(text), true
+	if n := len(x.text); n > 0 {
+		last := x.text[n-1]
+		fits := min(len(text), cap(last)-len(last))
+		x.text[n-1], text = append(last, text[:fits]...), text[fits:]
+	}
+	if len(text) >= leastBlock {
+		x.text = append(x.text, bytes.Clone(text))
+	} else if len(text) > 0 {
+		x.text = append(x.text, append(make([]byte, 0, leastBlock), text...))
+	}
+}
+
+// parse reads the text, and releases it.
+func (x *load) parse(name string) (*routetable.File, error) {
+	x.collect()
+	f, err := routetable.ScanTable(name, &x.text, int64(x.size))
+	if err == nil {
+		f.DropText()
+	}
+	x.collect()
+	return f, err
+}
+
+// collect runs the garbage collector between the steps of a large load, so that each step reuses
+// the memory of the one before. Left alone, the runtime would let the heap double first. Records
+// hold no pointers, so a collection is short.
+func (x *load) collect() {
+	const large = 16 << 20
+	if x.size > large {
+		runtime.GC()
+	}
+}
+
+// Disconnected tells the Core that a caller's connection has closed. Its unfinished loads then
+// expire early, and give way to new ones at once.
+func (c *Core) Disconnected(caller Caller) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, x := range c.loads.m {
+		x.orphan = x.orphan || x.remote == caller.Remote
+	}
 }
 
 // loads are the loads under way, by their id.
@@ -35,7 +91,7 @@ type loads struct {
 // expire drops the loads that nobody has touched for a while.
 func (l *loads) expire(now time.Time) {
 	for id, x := range l.m {
-		if now.Sub(x.touched) > maxLoadIdle {
+		if idle := now.Sub(x.touched); idle > maxLoadIdle || x.orphan && idle > spareLoadIdle {
 			l.drop(id)
 		}
 	}
@@ -45,7 +101,7 @@ func (l *loads) expire(now time.Time) {
 func (l *loads) spare(now time.Time) {
 	idlest := ""
 	for id, x := range l.m {
-		if now.Sub(x.touched) > spareLoadIdle && (idlest == "" || x.touched.Before(l.m[idlest].touched)) {
+		if (x.orphan || now.Sub(x.touched) > spareLoadIdle) && (idlest == "" || x.touched.Before(l.m[idlest].touched)) {
 			idlest = id
 		}
 	}
@@ -54,12 +110,12 @@ func (l *loads) spare(now time.Time) {
 
 func (l *loads) drop(id string) {
 	if x := l.m[id]; x != nil {
-		l.bytes -= len(x.text)
+		l.bytes -= x.size
 		delete(l.m, id)
 	}
 }
 
-func (l *loads) begin(now time.Time, user, mode, source string, ifRev *uint64) (id string, err error) {
+func (l *loads) begin(now time.Time, caller Caller, mode, source string, ifRev *uint64) (id string, err error) {
 	l.expire(now)
 	if len(l.m) >= maxLoads {
 		l.spare(now)
@@ -73,7 +129,7 @@ func (l *loads) begin(now time.Time, user, mode, source string, ifRev *uint64) (
 	if l.m == nil {
 		l.m = map[string]*load{}
 	}
-	l.m[id] = &load{user: user, mode: mode, source: source, ifRev: ifRev, touched: now}
+	l.m[id] = &load{user: caller.User, remote: caller.Remote, mode: mode, source: source, ifRev: ifRev, touched: now}
 	return id, nil
 }
 
@@ -86,22 +142,22 @@ func (l *loads) find(now time.Time, user, id string) (*load, error) {
 	return x, nil
 }
 
-func (l *loads) chunk(now time.Time, user, id string, text []byte) (total int, err error) {
-	x, err := l.find(now, user, id)
+func (l *loads) chunk(now time.Time, caller Caller, id string, text []byte) (total int, err error) {
+	x, err := l.find(now, caller.User, id)
 	if err != nil {
 		return 0, err
 	}
 	switch {
 	case len(text) > maxChunkBytes:
 		return 0, refuse(StatusTooLarge, "LOAD-CHUNK: %d bytes: at most %d in one chunk", len(text), maxChunkBytes)
-	case len(x.text)+len(text) > maxLoadBytes, l.bytes+len(text) > maxLoadsBytes:
+	case x.size+len(text) > maxLoadBytes, l.bytes+len(text) > maxLoadsBytes:
 		l.drop(id)
 		return 0, refuse(StatusTooLarge, "LOAD-CHUNK: the table is over %d MiB: the load is dropped", maxLoadBytes>>20)
 	}
-	x.text = append(x.text, text...)
-	x.touched = now
+	x.append(text)
+	x.touched, x.remote, x.orphan = now, caller.Remote, false
 	l.bytes += len(text)
-	return len(x.text), nil
+	return x.size, nil
 }
 
 // take ends a load and gives what was collected.

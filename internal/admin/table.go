@@ -90,12 +90,12 @@ func changeAnswer(ch routetable.Change) answer {
 		}
 		warnings = append(warnings, w.String())
 	}
-	rows, room := []any{}, maxPageBytes
+	rows, room, l := []any{}, maxPageBytes, ch.Lists()
 	for _, part := range []struct {
 		what string
-		list []*routetable.Route
-	}{{"removed", ch.Removed}, {"updated", ch.Updated}, {"added", ch.Added}} {
-		for _, r := range part.list {
+		list routetable.RouteList
+	}{{"removed", l.Removed}, {"updated", l.Updated}, {"added", l.Added}} {
+		for r := range part.list.All() {
 			if room -= rowSize(r); len(rows) == maxChangeRows || room < 0 {
 				break
 			}
@@ -108,7 +108,7 @@ func changeAnswer(ch routetable.Change) answer {
 	note := ShortNote(ch.Note)
 	body := map[string]any{
 		"revision": ch.Revision, "generation": ch.Generation,
-		"added": uint64(len(ch.Added)), "removed": uint64(len(ch.Removed)), "updated": uint64(len(ch.Updated)),
+		"added": uint64(l.Added.Len()), "removed": uint64(l.Removed.Len()), "updated": uint64(l.Updated.Len()),
 		"note": note, "warnings": warnings, "rows": rows,
 	}
 	if len(ch.Objects) > 0 {
@@ -176,12 +176,12 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusBadRequest, "source: %d bytes: at most %d", len(source), maxSource)
 	}
 	c.mu.Lock()
-	id, err := c.loads.begin(c.o.Now(), caller.User, mode, source, ifRevision)
+	id, err := c.loads.begin(c.o.Now(), caller, mode, source, ifRevision)
 	c.mu.Unlock()
 	if err != nil {
 		return answer{}, err
 	}
-	return answer{status: StatusOK, body: map[string]any{"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes)}}, nil
+	return answer{status: StatusOK, body: map[string]any{"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(maxLoadBytes)}}, nil
 }
 
 func (c *Core) handleLoadChunk(caller Caller, a args) (answer, error) {
@@ -198,7 +198,7 @@ func (c *Core) handleLoadChunk(caller Caller, a args) (answer, error) {
 		text = []byte(s)
 	}
 	c.mu.Lock()
-	total, err := c.loads.chunk(c.o.Now(), caller.User, id, text)
+	total, err := c.loads.chunk(c.o.Now(), caller, id, text)
 	c.mu.Unlock()
 	if err != nil {
 		return answer{}, err
@@ -225,10 +225,18 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if x.mode == modeDiff {
 		return answer{}, refuse(StatusBadRequest, "LOAD-COMMIT: the load was begun for a DIFF")
 	}
-	f, err := routetable.ParseFile("load", x.text)
+	f, err := x.parse("load")
 	if err != nil {
 		return answer{}, err
 	}
+	// The routectl of release 0.1.0 sends a table without routes as a source and no chunk.
+	if f.Empty() && x.mode != "merge" && (x.chunked || x.source == "") {
+		return answer{}, refuse(StatusBadRequest, `LOAD-COMMIT: the text is empty, so the table stays as it is: to delete all routes, load "routes: []" or use CLEAR`)
+	}
+	if f.Listing() { // It cannot say a match mode, so the table keeps its own.
+		f.Match = c.table.Snapshot().Match()
+	}
+	defer x.collect()
 	cmd := Load{File: f, Source: x.source}
 	if x.mode == "merge" {
 		cmd.Mode = routetable.LoadMerge
@@ -257,7 +265,7 @@ func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
 	return answer{status: StatusOK}, err
 }
 
-// Rehearse runs a command on a copy of a table and says what it would change there; the table stays as it is.
+// Rehearse runs a command on a snapshot and says what it would change there; the table stays as it is.
 func Rehearse(cmd Command, s *routetable.Snapshot) (routetable.Change, error) {
 	ops, err := Plan(cmd, s)
 	if err != nil {
@@ -268,26 +276,7 @@ func Rehearse(cmd Command, s *routetable.Snapshot) (routetable.Change, error) {
 	}
 	ops = slices.Clone(ops)
 	ops[0].IfRevision = nil
-	t, err := copyTable(s)
-	if err != nil {
-		return routetable.Change{}, err
-	}
-	ch, err := t.Apply(ops...)
-	ch.Revision, ch.Generation = s.Revision(), s.Generation()
-	return ch, err
-}
-
-// copyTable makes a table with the rows of s, in their order.
-func copyTable(s *routetable.Snapshot) (*routetable.Table, error) {
-	t := routetable.New()
-	ops := []routetable.Op{{Verb: routetable.VerbMatch, Match: s.Match()}}
-	for r := range s.Routes() {
-		row := *r
-		row.ID = 0
-		ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: row, Columns: routetable.AllColumns})
-	}
-	_, err := t.Apply(ops...)
-	return t, err
+	return s.Rehearse(ops...)
 }
 
 // storePageBytes bounds the text of one STORE page.

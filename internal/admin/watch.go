@@ -79,7 +79,7 @@ func (c *Core) handleWatch(caller Caller, q request) (answer, error) {
 	c.watches++
 	c.mu.Unlock()
 	w := &Watch{c: c, caller: caller, replyTo: q.replyTo, id: q.id, ready: make(chan struct{}, 1)}
-	w.stop = c.table.OnChange(w.note)
+	w.stop = c.table.OnPackedChange(w.note)
 	s := c.table.Snapshot() // after OnChange: what is not in it is noted
 	w.start, w.told = s.Generation(), s.Generation()
 	w.begin(s, snapshot)
@@ -132,7 +132,7 @@ func (w *Watch) note(ch routetable.Change) {
 		w.fallBehind(w.told)
 		return
 	}
-	w.waiting = append(w.waiting, waitingChange{ch, w.c.table.Snapshot().Match(), size})
+	w.waiting = append(w.waiting, waitingChange{ch.Unpack(), w.c.table.Snapshot().Match(), size})
 	w.bytes += size
 	w.wake()
 }
@@ -143,11 +143,9 @@ func changeSize(ch routetable.Change) int {
 	for _, o := range ch.Objects {
 		size += 60 + len(o.Name)
 	}
-	for _, list := range [][]*routetable.Route{ch.Added, ch.Removed, ch.Updated, ch.Before} {
-		for _, r := range list {
-			if size += rowSize(r); size > maxWatchBytes {
-				return size
-			}
+	for r := range ch.Lists().All() {
+		if size += rowSize(r); size > maxWatchBytes {
+			break
 		}
 	}
 	return size

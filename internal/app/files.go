@@ -217,7 +217,7 @@ func (t *tableFiles) read(files []tableFile, wanted func(*tableFile) bool) (load
 		case f.rows > 0 && isBlank(c.text):
 			err = fmt.Errorf("%s: the file is empty (for a table without routes, write routes: [])", f.path)
 		default:
-			file, err = routetable.ParseFile(f.path, c.text)
+			file, err = routetable.ScanTable(f.path, bytes.NewReader(c.text), int64(len(c.text)))
 		}
 		if err != nil {
 			t.refused(f, c.hash, err)
@@ -294,16 +294,17 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 		}
 		return fmt.Errorf("%s: %w", who, err)
 	}
-	t.log.Info("table files loaded", "files", names(files, load), "added", len(change.Added), "removed", len(change.Removed),
-		"updated", len(change.Updated), "withdrawn", strings.Join(gone, " "), "revision", change.Revision)
+	changed := change.Lists()
+	t.log.Info("table files loaded", "files", names(files, load), "added", changed.Added.Len(), "removed", changed.Removed.Len(),
+		"updated", changed.Updated.Len(), "withdrawn", strings.Join(gone, " "), "revision", change.Revision)
 
 	now := countRows(t.table.Snapshot())
 	for _, c := range load {
 		f := &files[c.at]
 		f.hash, f.loaded, f.rows, f.match = c.hash, time.Now(), now[f.origin()], matchOf(c.file)
-		if f.shadowed = f.rows < len(c.file.Routes); f.shadowed {
+		if f.shadowed = f.rows < c.file.Len(); f.shadowed {
 			t.log.Warn("a table file has rows that are in the table already, of another origin or by another line of it: those stay as they are",
-				"file", f.path, "rows", len(c.file.Routes), "own", f.rows)
+				"file", f.path, "rows", c.file.Len(), "own", f.rows)
 		}
 		logNotices(t.log, f.path, c.file)
 		t.good(f)
@@ -341,7 +342,7 @@ func logNotices(log *slog.Logger, path string, f *routetable.File) {
 // WarnOfTables logs the warnings that a start would log about the table files, which Check has passed.
 func WarnOfTables(c Config, log *slog.Logger) {
 	for _, path := range c.Tables {
-		if f, err := routetable.ReadFile(path); err == nil {
+		if f, err := routetable.ScanFile(path); err == nil {
 			logNotices(log, path, f)
 		}
 	}
@@ -358,7 +359,7 @@ func (t *tableFiles) withShadowed(files []tableFile, load []candidate) []candida
 		if err != nil || !bytes.Equal(c.hash, f.hash) {
 			continue // it has a look of its own
 		}
-		if file, err := routetable.ParseFile(f.path, c.text); err == nil {
+		if file, err := routetable.ScanTable(f.path, bytes.NewReader(c.text), int64(len(c.text))); err == nil {
 			load = append(load, candidate{at: i, hash: c.hash, file: file})
 		}
 	}

@@ -101,7 +101,7 @@ func (c *Config) readTables(names ...string) error {
 
 // checkExpectations holds a table file to its own expect list.
 func checkExpectations(name string) error {
-	f, err := routetable.ReadFile(name)
+	f, err := routetable.ScanFile(name)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 
 // tableWriters are the functions of the router that may call a writing method of routetable.Table.
 // Only commit writes to the table that routes messages. The others fill a table that they made.
-var tableWriters = []string{"commit", "NewGrants", "NewRuleSet", "Rehearse", "checkExpectations", "copyTable"}
+var tableWriters = []string{"commit", "NewGrants", "NewRuleSet", "checkExpectations"}
 
 // writingMethods returns the methods of routetable.Table that change it, by name.
 func writingMethods(t *testing.T, load types.Importer) map[string]types.Object {

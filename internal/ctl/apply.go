@@ -33,6 +33,7 @@ func applyCommand(r *run) *cobra.Command {
 		Short: "run a file of editing commands as one change",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
+			r.progress.set("reading " + inputName(argv[0]))
 			data, err := r.readInput(argv[0])
 			if err != nil {
 				return err
@@ -63,6 +64,7 @@ func applyCommand(r *run) *cobra.Command {
 			if c.Flags().Changed("if-revision") {
 				o.ifRevision = &ifRevision
 			}
+			r.progress.set("applying " + plural(len(edits), "edit"))
 			x, err := ed.apply(c.Context(), edits, o)
 			if err != nil {
 				return atScriptLine(err, inputName(argv[0]), lines)

@@ -51,6 +51,7 @@ func (r *run) run(ctx context.Context, argv []string) int {
 	root.SetOut(r.env.Stdout)
 	root.SetErr(r.env.Stderr)
 	err := root.ExecuteContext(ctx)
+	r.progress.stop()
 	if text := errorText(err); text != "" {
 		fmt.Fprintln(r.env.Stderr, "routectl: "+text)
 	}
@@ -82,6 +83,8 @@ type run struct {
 
 	showing bool // it may be shown to whoever listens
 
+	progress *progress // nil if none is shown
+
 	open       func(ctx context.Context) (editor, error) // the tests' own editor; nil is by flags
 	management caller                                    // the tests' own management endpoint; nil is by flags
 }
@@ -101,7 +104,10 @@ func (r *run) root() *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			return usage("no command given: routectl --help lists them")
 		},
-		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return r.checkFlags(c) },
+		PersistentPreRunE: func(c *cobra.Command, argv []string) error {
+			r.showProgress(c, argv)
+			return r.checkFlags(c)
+		},
 	}
 	f := root.PersistentFlags()
 	f.StringVar(&r.url, "url", DefaultURL, "the router's `URL`: amqp[s]://[user:password@]host:port, or ws[s]://host:port[/path]")

@@ -122,7 +122,7 @@ func TestWriteFileAtomic(t *testing.T) {
 	in := func(name string) string { return filepath.Join(dir, name) }
 	write := func(name string) {
 		t.Helper()
-		if err := writeFileAtomic(in(name), []byte("new")); err != nil {
+		if err := writeFileAtomic(in(name), writerOf([]byte("new"))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -166,7 +166,7 @@ func TestWriteFileAtomic(t *testing.T) {
 		"no/file": "write " + in("no/file") + ": no such file or directory",
 		"round":   "write " + in("round") + ": ",
 	} {
-		if err := writeFileAtomic(in(name), []byte("new")); err == nil || !strings.HasPrefix(err.Error(), want) {
+		if err := writeFileAtomic(in(name), writerOf([]byte("new"))); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -181,7 +181,7 @@ func TestWriteFileAtomic(t *testing.T) {
 	os.Chmod(in("sub"), 0o555)
 	defer os.Chmod(in("sub"), 0o755)
 	os.WriteFile(in("sub/real"), []byte("old"), 0o644)
-	if err := writeFileAtomic(in("sub/real"), []byte("new")); err == nil || err.Error() != "write "+in("sub/real")+": permission denied" {
+	if err := writeFileAtomic(in("sub/real"), writerOf([]byte("new"))); err == nil || err.Error() != "write "+in("sub/real")+": permission denied" {
 		t.Errorf("got %v", err)
 	}
 	holds("sub/real", "old", 0o644)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -29,22 +28,28 @@ func loadCommand(r *run) *cobra.Command {
 
 func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 	o.source = name
-	if r.env.Terminal {
-		var last int
-		o.progress = func(text string) {
-			fmt.Fprintf(r.env.Stderr, "\rload: %-*s", last, text)
-			last = utf8.RuneCountInString(text)
-		}
-		defer func() { fmt.Fprintf(r.env.Stderr, "\r%*s\r", len("load: ")+last, "") }()
+	o.progress = r.progress.set
+	o.say = func(text string) { fmt.Fprintln(r.env.Stderr, "load: "+text) }
+	var ed editor
+	in, size, err := r.openInput(name)
+	if err != nil {
+		return err
 	}
-	o.say = func(text string) {
-		if r.env.Terminal {
-			fmt.Fprintln(r.env.Stderr) // the progress stays above
+	defer in.Close()
+	if r.file == "" && size > chunkBytes {
+		if ed, err = r.editor(ctx, false); err != nil {
+			return err
 		}
-		fmt.Fprintln(r.env.Stderr, "load: "+text)
+		defer ed.close()
+		if t, ok := ed.(*remote); ok {
+			if x, err := t.loadText(ctx, in, size, o); err == nil {
+				return r.printResult(x)
+			} else if !errors.Is(err, errNeedsRows) {
+				return err
+			}
+		}
 	}
-	o.tell("reading %s", inputName(name))
-	f, err := r.readTable(name)
+	f, err := r.scanInput(name, in, size)
 	if _, ok := errors.AsType[*routetable.FileError](err); ok {
 		return no("load: %v", err)
 	}
@@ -54,20 +59,18 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 	if f.Empty() && !o.merge {
 		return no("load: %s is empty, so the table stays as it is: to delete all rows, use routectl clear", inputName(name))
 	}
-	ed, err := r.editor(ctx, false)
-	if err != nil {
-		return err
+	if ed == nil {
+		if ed, err = r.editor(ctx, false); err != nil {
+			return err
+		}
+		defer ed.close()
 	}
-	defer ed.close()
 	if err := keepMatchMode(ctx, ed, f); err != nil {
 		return err
 	}
 	x, err := ed.load(ctx, f, o)
 	if err != nil {
 		return ofFile("load", err, inputName(name))
-	}
-	if o.progress != nil {
-		o.progress("done")
 	}
 	return r.printResult(x)
 }

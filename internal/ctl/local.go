@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
+	"runtime"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -25,19 +27,32 @@ type local struct {
 
 // openLocal reads a table file. One that is not there is an empty table, unless mustExist.
 func (r *run) openLocal(name string, mustExist bool) (editor, error) {
-	f, err := routetable.ReadFile(name)
+	r.progress.set("reading " + name)
+	f, err := routetable.ScanFile(name)
 	if errors.Is(err, fs.ErrNotExist) && !mustExist {
 		return &local{name: name, file: &routetable.File{}, read: &routetable.File{}, yaml: isYAML(name), table: routetable.New()}, nil
 	}
 	if err != nil {
 		return nil, usage("--file: %v", err)
 	}
+	r.progress.set("indexing " + plural(f.Len(), "row"))
+	collectAfter(f)
 	t := routetable.New()
 	if _, err := t.LoadFile(f, routetable.LoadReplace); err != nil {
 		return nil, usage("--file: %s: %v", name, err)
 	}
+	collectAfter(f)
 	r.printNotices(name, f)
+	r.progress.set("working on " + plural(f.Len(), "row"))
 	return &local{name: name, file: f, read: f, yaml: f.InYAML(isYAML(name)), json: f.Listing() && isJSON(name), table: t}, nil
+}
+
+// collectAfter runs the garbage collector after a step of the work on a large file, so that the next
+// step reuses its memory. Left alone, the runtime would let the heap double first.
+func collectAfter(f *routetable.File) {
+	if f.Len() > routetable.MaxYAMLRows {
+		runtime.GC()
+	}
 }
 
 // printNotices prints on standard error what is to be said of how a file was read.
@@ -93,9 +108,8 @@ func (t *local) do(cmd admin.Command, dryRun bool) (result, error) {
 }
 
 func resultOf(ch routetable.Change) result {
-	x := result{
-		Note: admin.ShortNote(ch.Note), Added: len(ch.Added), Removed: len(ch.Removed), Updated: len(ch.Updated),
-	}
+	l := ch.Lists()
+	x := result{Note: admin.ShortNote(ch.Note), Added: l.Added.Len(), Removed: l.Removed.Len(), Updated: l.Updated.Len()}
 	for _, w := range ch.Warnings {
 		x.Warnings = append(x.Warnings, w.String())
 	}
@@ -104,19 +118,24 @@ func resultOf(ch routetable.Change) result {
 
 // save writes the table back in the form that the file has. Lines of rows that did not change stay as they are.
 func (t *local) save() error {
-	f := t.table.Snapshot().File(false)
+	f := t.table.Snapshot().PackedFile(false)
 	f.Keep(t.file)
-	var text bytes.Buffer
-	var err error
-	if t.json {
-		err = writeListing(&text, f)
-	} else {
-		err = writeForm(&text, f, t.yaml)
+	write := f.WriteArrow
+	// The arrow form in UTF-8 needs no second look, so it can go straight to the disk.
+	if t.json || t.yaml || len(t.read.Encode(nil)) > 0 {
+		var text bytes.Buffer
+		var err error
+		if t.json {
+			err = writeListing(&text, f)
+		} else {
+			err = writeForm(&text, f, t.yaml)
+		}
+		if err != nil {
+			return no("%s: %v", t.name, err)
+		}
+		write = writerOf(t.read.Encode(text.Bytes()))
 	}
-	if err != nil {
-		return no("%s: %v", t.name, err)
-	}
-	if err := writeFileAtomic(t.name, t.read.Encode(text.Bytes())); err != nil {
+	if err := writeFileAtomic(t.name, write); err != nil {
 		return no("%v", err)
 	}
 	t.file = f
@@ -148,7 +167,7 @@ func (t *local) load(_ context.Context, f *routetable.File, o loadOptions) (resu
 // loaded is what is kept of the files when f replaces the rows: the expectations of the one that has some, f before
 // the one that was there, and the comments of the one that was there.
 func (t *local) loaded(f *routetable.File) *routetable.File {
-	if len(t.file.Routes)+len(t.file.Expect) == 0 {
+	if t.file.Len()+len(t.file.Expect) == 0 {
 		return f
 	}
 	kept := *f
@@ -161,13 +180,46 @@ func (t *local) loaded(f *routetable.File) *routetable.File {
 
 // readTable reads a table file, or standard input for "-". What is wrong in it is a *routetable.FileError.
 func (r *run) readTable(name string) (*routetable.File, error) {
-	var f *routetable.File
-	var err error
-	if name == "-" {
-		f, err = routetable.ReadTable(inputName(name), r.env.Stdin)
-	} else if err = checkRegular(name); err == nil {
-		f, err = routetable.ReadFile(name)
+	in, size, err := r.openInput(name)
+	if err != nil {
+		return nil, err
 	}
+	defer in.Close()
+	return r.scanInput(name, in, size)
+}
+
+// openInput opens a file, or standard input for "-". The size of standard input is not known: the
+// result is a lower bound, and above chunkBytes if the size is.
+func (r *run) openInput(name string) (in io.ReadCloser, size int64, err error) {
+	r.progress.set("reading " + inputName(name))
+	if name == "-" {
+		head, err := io.ReadAll(io.LimitReader(r.env.Stdin, chunkBytes+1))
+		if err != nil {
+			return nil, 0, no("read standard input: %v", err)
+		}
+		var all io.Reader = bytes.NewReader(head)
+		if len(head) > chunkBytes { // Otherwise it has ended, and a terminal would wait for a second end.
+			all = io.MultiReader(all, r.env.Stdin)
+		}
+		return io.NopCloser(all), int64(len(head)), nil
+	}
+	if err := checkRegular(name); err != nil {
+		return nil, 0, usage("%v", err)
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, 0, usage("%v", err)
+	}
+	if info, err := f.Stat(); err == nil {
+		size = info.Size()
+	}
+	return f, size, nil
+}
+
+// scanInput is readTable for what openInput has opened.
+func (r *run) scanInput(name string, in io.Reader, size int64) (*routetable.File, error) {
+	defer r.progress.set("working")
+	f, err := routetable.ScanTable(inputName(name), in, size)
 	if _, ok := errors.AsType[*routetable.FileError](err); ok || err == nil {
 		return f, err
 	}
@@ -193,7 +245,7 @@ func (t *local) rows(_ context.Context, f filter) ([]row, error) {
 }
 
 func (t *local) store(_ context.Context, all bool) (*routetable.File, error) {
-	f := t.table.Snapshot().File(all)
+	f := t.table.Snapshot().PackedFile(all)
 	f.Keep(t.file)
 	return f, nil
 }

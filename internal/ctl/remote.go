@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -111,15 +112,26 @@ func wholeOr(v any, otherwise int64) int64 {
 }
 
 func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (result, error) {
-	o.mode = "replace"
-	if o.merge {
-		o.mode = "merge"
-	}
 	session, err := t.upload(ctx, f, o)
 	if err != nil {
 		return result{}, err
 	}
-	o.tell("the router checks and loads %s", plural(len(f.Routes), "row"))
+	o.tell("the router checks and loads %s", plural(f.Len(), "row"))
+	x, err := t.commit(ctx, session, o)
+	if err != nil {
+		return result{}, inFile(err, f)
+	}
+	for i, text := range x.Warnings {
+		x.Warnings[i] = lineOfFile(text, f)
+	}
+	for _, w := range f.Notices() { // The router got the rows written anew, so it has seen none of this.
+		x.Warnings = append(x.Warnings, w.String())
+	}
+	return x, nil
+}
+
+// commit has the router load what was sent.
+func (t *remote) commit(ctx context.Context, session string, o loadOptions) (result, error) {
 	// An interrupt comes too late now: the router does it all or nothing, and says which.
 	told := make(chan struct{})
 	unheard := context.AfterFunc(ctx, func() {
@@ -137,16 +149,10 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 		if f, ok := errors.AsType[*fault](err); ok && f.status == exitUnreachable {
 			f.text += ": whether the load was done is not known: routectl history tells"
 		}
-		return result{}, inFile(err, f)
+		return result{}, err
 	}
 	x, err := readResult(a)
 	x.DryRun = o.dryRun
-	for i, text := range x.Warnings {
-		x.Warnings[i] = lineOfFile(text, f)
-	}
-	for _, w := range f.Notices() { // The router got the rows written anew, so it has seen none of this.
-		x.Warnings = append(x.Warnings, w.String())
-	}
 	return x, err
 }
 
@@ -191,33 +197,17 @@ func (o loadOptions) tell(format string, args ...any) {
 	}
 }
 
-// upload brings the rows of f to the router as a load that is not committed, and gives its session. After an error, an interrupt too, there
-// is none.
+// upload brings the rows of f to the router as a load that is not committed, and gives its session. After an error, an interrupt too, the
+// session is over.
 func (t *remote) upload(ctx context.Context, f *routetable.File, o loadOptions) (session string, err error) {
-	o.tell("writing %s", plural(len(f.Routes), "row"))
-	var text bytes.Buffer
-	if err := f.WriteRows(&text); err != nil {
-		return "", no("load: %v", err)
-	}
-	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-BEGIN", map[string]any{"mode": o.mode, "source": sourceName(o.source)})
-	if err != nil {
+	if session, _, err = t.begin(ctx, o); err != nil {
 		return "", err
 	}
-	session = stringOf(a.body, "session")
-	total := text.Len()
-	for text.Len() > 0 {
-		if _, err := t.ask(ctx, "LOAD-CHUNK", map[string]any{"session": session, "text": text.Next(chunkBytes)}); err != nil {
-			t.abort(ctx, session)
-			return "", err
-		}
-		sent := total - text.Len()
-		o.tell("sent %d%% of %s (%d of %d kB)", int64(sent)*100/int64(total), plural(len(f.Routes), "row"), sent>>10, total>>10)
-	}
-	if ctx.Err() != nil { // the last chunk went out and came back; the table is as it was
-		t.abort(ctx, session)
-		return "", ctx.Err()
-	}
-	return session, nil
+	lines := 0
+	return session, t.send(ctx, session, f.WriteRows, func(chunk []byte) {
+		lines += bytes.Count(chunk, []byte{'\n'})
+		o.tell("sent %d%% of %s", min(100, int64(lines)*100/int64(max(1, f.Len()))), plural(f.Len(), "row"))
+	})
 }
 
 // sourceName is the name of a file as the history keeps it.
@@ -242,7 +232,8 @@ func stringOf(body any, name string) string {
 
 // store reads the pages of STORE, all of one snapshot.
 func (t *remote) store(ctx context.Context, all bool) (*routetable.File, error) {
-	var text bytes.Buffer
+	var text net.Buffers
+	size := 0
 	arguments := map[string]any{"all": all}
 	for {
 		a, err := t.ask(ctx, "STORE", arguments)
@@ -250,19 +241,19 @@ func (t *remote) store(ctx context.Context, all bool) (*routetable.File, error) 
 			return nil, err
 		}
 		m, _ := a.body.(map[string]any)
-		switch page := m["text"].(type) {
-		case string:
-			text.WriteString(page)
-		case []byte:
-			text.Write(page)
+		page, ok := m["text"].([]byte)
+		if !ok {
+			page = []byte(stringOf(m, "text"))
 		}
+		page = t.withoutOwn(page) // Pages end at line ends.
+		text, size = append(text, page), size+len(page)
 		next, more := m["next"]
 		if !more || next == nil {
 			break
 		}
 		arguments = map[string]any{"all": all, "snapshot": m["snapshot"], "offset": next}
 	}
-	f, err := routetable.ParseFile("the router's table", t.withoutOwn(text.Bytes()))
+	f, err := routetable.ScanTable("the router's table", &text, int64(size))
 	if err != nil {
 		return nil, no("store: the router's table is not understood: %v", err)
 	}

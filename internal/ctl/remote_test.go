@@ -146,7 +146,7 @@ func TestLoadGoesInChunks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := len(told); n < 4 || told[0] != "writing 12000 rows" || !strings.HasPrefix(told[n-2], "sent 100% of 12000 rows (") || told[n-1] != "the router checks and loads 12000 rows" {
+	if n := len(told); n < 3 || told[n-2] != "sent 100% of 12000 rows" || told[n-1] != "the router checks and loads 12000 rows" {
 		t.Errorf("got progress %q", told)
 	}
 	if n := d.core.Table().Snapshot().Len(); n != x.Added || n < 8_000 {
@@ -156,8 +156,8 @@ func TestLoadGoesInChunks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(got.Routes) != x.Added {
-		t.Errorf("stored %d rows, want %d", len(got.Routes), x.Added)
+	if got.Len() != x.Added {
+		t.Errorf("stored %d rows, want %d", got.Len(), x.Added)
 	}
 }
 

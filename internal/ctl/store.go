@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -33,20 +34,25 @@ func storeCommand(r *run) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var text bytes.Buffer
-			if err := writeForm(&text, f, argv[0] == "-" || isYAML(argv[0])); err != nil {
-				return no("store: %v", err)
+			r.progress.set("writing " + plural(f.Len(), "row"))
+			write := f.WriteArrow
+			if argv[0] == "-" || isYAML(argv[0]) {
+				var text bytes.Buffer
+				if err := writeForm(&text, f, true); err != nil {
+					return no("store: %v", err)
+				}
+				write = writerOf(text.Bytes())
 			}
 			if argv[0] == "-" {
-				if _, err := r.env.Stdout.Write(text.Bytes()); err != nil {
+				if err := write(r.env.Stdout); err != nil {
 					return no("store: %v", err)
 				}
 				return nil
 			}
-			if err := writeFileAtomic(argv[0], text.Bytes()); err != nil {
+			if err := writeFileAtomic(argv[0], write); err != nil {
 				return no("store: %v", err)
 			}
-			x := stored{File: argv[0], Rows: len(f.Routes)}
+			x := stored{File: argv[0], Rows: f.Len()}
 			return r.print(x, func(p *printer) { p.line("stored " + plural(x.Rows, "row") + " in " + x.File) })
 		},
 	}
@@ -71,9 +77,9 @@ func isJSON(name string) bool { return strings.EqualFold(filepath.Ext(name), ".j
 
 // writeListing writes a table as list -o json does. It refuses what that form cannot hold.
 func writeListing(w *bytes.Buffer, f *routetable.File) error {
-	rows := make([]row, len(f.Routes))
-	for i := range rows {
-		rows[i].Route = &f.Routes[i]
+	rows := make([]row, 0, f.Len())
+	for r := range f.All() {
+		rows = append(rows, row{Route: new(*r)})
 	}
 	if err := writeJSON(w, rows, "  "); err != nil {
 		return err
@@ -90,7 +96,7 @@ func writeForm(w *bytes.Buffer, f *routetable.File, yaml bool) error {
 	if !yaml {
 		return f.WriteArrow(w)
 	}
-	if len(f.Routes) > routetable.MaxYAMLRows {
+	if f.Len() > routetable.MaxYAMLRows {
 		return fmt.Errorf("a YAML table has at most %d routes: use the arrow form", routetable.MaxYAMLRows)
 	}
 	if err := f.WriteYAML(w); err != nil {
@@ -102,10 +108,18 @@ func writeForm(w *bytes.Buffer, f *routetable.File, yaml bool) error {
 	return nil
 }
 
-// writeFileAtomic replaces a file by one with this content, or leaves it as it was: temporary file beside it, fsync,
+// writerOf returns a function that writes content.
+func writerOf(content []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	}
+}
+
+// writeFileAtomic replaces a file by what write writes, or leaves it as it was: temporary file beside it, fsync,
 // rename, fsync of the directory. A symbolic link stays one, the file that it leads to is replaced; the mode of the
 // file stays. The error names the file.
-func writeFileAtomic(name string, content []byte) error {
+func writeFileAtomic(name string, write func(io.Writer) error) error {
 	fail := func(err error) error {
 		if p, ok := errors.AsType[*fs.PathError](err); ok {
 			err = p.Err
@@ -130,7 +144,7 @@ func writeFileAtomic(name string, content []byte) error {
 	if err != nil {
 		return fail(err)
 	}
-	_, err = tmp.Write(content)
+	err = write(tmp)
 	if err == nil && exists {
 		err = tmp.Chmod(mode)
 	}

@@ -140,7 +140,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	if err := b.use(b.situation(o.Objects, objects.Among(core.Table().Snapshot().Objects()))); err != nil {
 		return nil, err
 	}
-	b.unwatch = core.Table().OnChange(b.noteChange)
+	b.unwatch = core.Table().OnPackedChange(b.noteChange)
 	core.Register(objectEntity{b})
 	b.start(b.follow)
 	if o.NATS != nil {

@@ -154,7 +154,7 @@ func New(core *admin.Core, o Options) *Router {
 		demands:       make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()), // numbers rise over a restart too
 		origins: []string{o.ID}, seen: []*seen{nil},
 	}
-	r.unwatch = r.table.OnChange(r.noteChange)
+	r.unwatch = r.table.OnPackedChange(r.noteChange)
 	r.ring.forget = r.forgetKind
 	r.ring.meter.Account, r.pinned.Account = o.Memory, o.Memory
 	r.untrim = o.Memory.OnTight(r.trim)
@@ -205,12 +205,10 @@ func (r *Router) noteChange(ch routetable.Change) {
 	if r.links.Load() == 0 {
 		return
 	}
-	for _, list := range [][]*routetable.Route{ch.Added, ch.Removed, ch.Updated} {
-		for _, row := range list {
-			if !strings.HasPrefix(row.Origin, "event:"+linkPrefix) {
-				r.wanted()
-				return
-			}
+	for row := range ch.Lists().All() {
+		if !strings.HasPrefix(row.Origin, "event:"+linkPrefix) {
+			r.wanted()
+			return
 		}
 	}
 }

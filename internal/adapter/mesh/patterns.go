@@ -1,6 +1,8 @@
 package mesh
 
 import (
+	"iter"
+	"maps"
 	"net/url"
 	"strings"
 	"sync"
@@ -71,7 +73,7 @@ type patternIndex struct {
 	mu          sync.Mutex            // guards the fields below; it is a leaf
 	routes      map[string]int        // counts routes by pattern: topic:T or rpc:T
 	local       map[string]int        // counts those that are not learned from native peers
-	changed     map[string]bool       // lists patterns whose local count has left or reached 0
+	changed     map[string]bool       // holds patterns whose local count has left 0 (true) or reached it
 	touched     map[string]bool       // lists patterns that have gained or lost any route
 	usage       map[string]routeUsage // is keyed by peer name
 	weight      int                   // is the sum over usage
@@ -87,8 +89,8 @@ func isAnnounced(pattern string) bool {
 	return strings.HasPrefix(pattern, "topic:") || strings.HasPrefix(pattern, "rpc:")
 }
 
-func (n *patternIndex) add(by int, routes ...*routetable.Route) {
-	for _, r := range routes {
+func (n *patternIndex) add(by int, routes iter.Seq[*routetable.Route]) {
+	for r := range routes {
 		n.charge(by, r)
 		if !isAnnounced(r.Pattern) || n.ignorePeers && strings.HasPrefix(r.Address, "peer:") {
 			continue
@@ -96,9 +98,32 @@ func (n *patternIndex) add(by int, routes ...*routetable.Route) {
 		tally(n.routes, r.Pattern, by)
 		n.touched[r.Pattern] = true
 		if !isLearned(r.Origin) && tally(n.local, r.Pattern, by) {
-			n.changed[r.Pattern] = true
+			n.changed[r.Pattern] = by > 0
 		}
 	}
+}
+
+// reserve makes space for the routes of a large load. A map that grows step by step hashes each
+// pattern several times.
+func (n *patternIndex) reserve(added routetable.RouteList) {
+	const many = 1000
+	if added.Len() < max(many, len(n.routes)) {
+		return
+	}
+	more := 0
+	for r := range added.All() {
+		if isAnnounced(r.Pattern) {
+			more++
+		}
+	}
+	n.routes, n.local, n.changed, n.touched = grown(n.routes, more), grown(n.local, more), grown(n.changed, more), grown(n.touched, more)
+}
+
+// grown returns a copy of m with space for more entries.
+func grown[V any](m map[string]V, more int) map[string]V {
+	larger := make(map[string]V, len(m)+more)
+	maps.Copy(larger, m)
+	return larger
 }
 
 // tally changes a count and reports whether it has left or reached 0.
@@ -115,9 +140,6 @@ func (n *patternIndex) changes() (own map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	own, n.changed = n.changed, map[string]bool{}
-	for p := range own {
-		own[p] = n.local[p] > 0
-	}
 	return own
 }
 
@@ -136,23 +158,23 @@ func (n *patternIndex) applyChange(ch routetable.Change) {
 		n.early = append(n.early, ch)
 		return
 	}
-	n.add(-1, ch.Removed...)
-	n.add(-1, ch.Before...)
-	n.add(1, ch.Added...)
-	n.add(1, ch.Updated...)
+	l := ch.Lists()
+	n.reserve(l.Added)
+	n.add(-1, l.Removed.All())
+	n.add(-1, l.Before.All())
+	n.add(1, l.Added.All())
+	n.add(1, l.Updated.All())
 	signal(n.wake)
 }
 
 // watch scans the table and then follows its changes.
 func (n *patternIndex) watch(t *routetable.Table) (stop func()) {
-	stop = t.OnChange(n.applyChange)
+	stop = t.OnPackedChange(n.applyChange)
 	snap := t.Snapshot()
 	n.mu.Lock()
 	n.routes, n.local, n.started = map[string]int{}, map[string]int{}, true
 	n.changed, n.touched, n.usage = map[string]bool{}, map[string]bool{}, map[string]routeUsage{}
-	for r := range snap.Routes() {
-		n.add(1, r)
-	}
+	n.add(1, snap.Routes())
 	early := n.early
 	n.early = nil
 	n.mu.Unlock()

@@ -106,7 +106,7 @@ func New(core *admin.Core, o Options) *Broker {
 	b.delayed.b = b
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
-	unwatch := b.table.OnChange(b.roles.note)
+	unwatch := b.table.OnPackedChange(b.roles.note)
 	b.running.Go(func() { defer unwatch(); b.roles.run(ctx) })
 	b.running.Go(func() { b.clock(ctx) })
 	return b

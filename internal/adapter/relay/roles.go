@@ -70,11 +70,9 @@ func (r *roles) note(ch routetable.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seen = ch.Generation
-	for _, list := range [...][]*routetable.Route{ch.Added, ch.Removed, ch.Updated, ch.Before} {
-		for _, row := range list {
-			if fitsRelay(row.Pattern) {
-				r.items = append(r.items, item{after: s, pattern: row.Pattern, address: row.Address})
-			}
+	for row := range ch.Lists().All() {
+		if fitsRelay(row.Pattern) {
+			r.items = append(r.items, item{after: s, pattern: row.Pattern, address: row.Address})
 		}
 	}
 	if len(r.items) > 0 {

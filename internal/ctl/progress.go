@@ -1,0 +1,124 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+)
+
+const (
+	progressDelay = time.Second // quicker work shows no progress
+	progressEvery = 250 * time.Millisecond
+
+	// progressWidth keeps the line from wrapping, after which a carriage return could not erase it.
+	progressWidth = 79
+)
+
+// tableVerbs are the commands whose work grows with the table.
+var tableVerbs = []string{
+	"add", "insert", "set", "replace", "replace-all", "delete", "delete-pattern", "clear",
+	"apply", "load", "store", "diff", "rollback", "list", "explain", "lint", "test",
+}
+
+// progress is a line on a terminal that says what a command is doing, and for how long. Other output
+// erases the line first. A nil progress shows nothing.
+type progress struct {
+	terminal io.Writer
+	verb     string
+	began    time.Time
+	quit     chan struct{}
+	running  sync.WaitGroup
+
+	mu     sync.Mutex // guards the fields below, and writes to terminal
+	stage  string
+	width  int  // of the line on the screen; 0 if there is none
+	paused bool // the last output did not end its line, as a prompt does not
+	over   bool // the command has begun to print its result
+}
+
+// showProgress starts the progress of a command, if it can take long and standard error is a terminal.
+func (r *run) showProgress(c *cobra.Command, argv []string) {
+	in, isFile := r.env.Stdin.(*os.File)
+	typed := slices.Contains(argv, "-") && c.Name() != "store" && isFile && isTerminal(in)
+	if !r.env.Terminal || typed || c.Parent() != c.Root() || !slices.Contains(tableVerbs, c.Name()) {
+		return
+	}
+	p := &progress{terminal: r.env.Stderr, verb: c.Name(), began: time.Now(), quit: make(chan struct{}), stage: "working"}
+	r.progress, r.env.Stdout, r.env.Stderr = p, besideProgress{p, r.env.Stdout, true}, besideProgress{p, r.env.Stderr, false}
+	p.running.Go(func() {
+		for wait := progressDelay; ; wait = progressEvery {
+			select {
+			case <-p.quit:
+				return
+			case <-time.After(wait):
+				p.draw()
+			}
+		}
+	})
+}
+
+// set says what the command does from now on.
+func (p *progress) set(stage string) {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stage = stage
+}
+
+// stop erases the line for good.
+func (p *progress) stop() {
+	if p == nil {
+		return
+	}
+	close(p.quit)
+	p.running.Wait()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.erase()
+}
+
+func (p *progress) draw() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.paused || p.over {
+		return
+	}
+	elapsed := fmt.Sprintf(" (%d s)", int(time.Since(p.began).Seconds()))
+	line := fmt.Sprintf("%.*s%s", progressWidth-len(elapsed), oneLine(p.verb+": "+p.stage), elapsed)
+	fmt.Fprintf(p.terminal, "\r%-*s", p.width, line)
+	p.width = utf8.RuneCountInString(line)
+}
+
+// erase removes the line. The caller holds mu.
+func (p *progress) erase() {
+	if p.width > 0 {
+		io.WriteString(p.terminal, "\r"+strings.Repeat(" ", p.width)+"\r")
+		p.width = 0
+	}
+}
+
+// besideProgress is an output that may share the terminal with a progress.
+type besideProgress struct {
+	p      *progress
+	w      io.Writer
+	result bool // it is standard output, which a pager may be showing
+}
+
+func (b besideProgress) Write(text []byte) (int, error) {
+	b.p.mu.Lock()
+	defer b.p.mu.Unlock()
+	if len(text) > 0 {
+		b.p.erase()
+		b.p.over, b.p.paused = b.p.over || b.result, text[len(text)-1] != '\n'
+	}
+	return b.w.Write(text)
+}

@@ -1,0 +1,97 @@
+package ctl
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+)
+
+// errNeedsRows says that a router cannot take a file as it is. It then gets the routes written anew,
+// in the syntax that every release reads.
+var errNeedsRows = errors.New("the router does not take the file as it is")
+
+// loadText loads a large file without parsing it, so that only the router does that work, and
+// routectl holds one chunk at a time. With errNeedsRows nothing has been read from in.
+func (t *remote) loadText(ctx context.Context, in io.Reader, size int64, o loadOptions) (result, error) {
+	session, maxFile, err := t.begin(ctx, o)
+	if err != nil {
+		return result{}, err
+	}
+	if size > maxFile {
+		t.abort(ctx, session)
+		return result{}, errNeedsRows
+	}
+	name, sent := inputName(o.source), int64(0)
+	write := func(w io.Writer) error {
+		_, err := io.Copy(w, in)
+		if _, ours := errors.AsType[*fault](err); err != nil && !ours && ctx.Err() == nil {
+			return no("load: read %s: %v", name, err)
+		}
+		return err
+	}
+	err = t.send(ctx, session, write, func(chunk []byte) {
+		if sent += int64(len(chunk)); sent <= size && o.source != "-" {
+			o.tell("sent %d%% of %s", sent*100/size, name)
+		} else {
+			o.tell("sent %d MiB", sent>>20)
+		}
+	})
+	if err != nil {
+		return result{}, err
+	}
+	o.tell("the router checks and loads %s", name)
+	x, err := t.commit(ctx, session, o)
+	if f, ok := errors.AsType[*fault](err); ok {
+		f.text = strings.TrimPrefix(f.text, "load: ") // The router calls every file "load".
+	}
+	return x, ofFile("load", err, name)
+}
+
+// begin begins a load. maxFile is the size of the largest file that the router takes as it is. It is
+// 0 for a router that may read a file differently than this routectl.
+func (t *remote) begin(ctx context.Context, o loadOptions) (session string, maxFile int64, err error) {
+	mode := cmp.Or(o.mode, "replace")
+	if o.merge {
+		mode = "merge"
+	}
+	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-BEGIN", map[string]any{"mode": mode, "source": sourceName(o.source)})
+	m, _ := a.body.(map[string]any)
+	return stringOf(m, "session"), wholeOr(m["maxFile"], 0), err
+}
+
+// send sends what write writes as the text of a load, and calls sent after each chunk. After an
+// error or an interrupt it aborts the load.
+func (t *remote) send(ctx context.Context, session string, write func(io.Writer) error, sent func(chunk []byte)) error {
+	chunks := bufio.NewWriterSize(chunkWriter(func(chunk []byte) error {
+		_, err := t.ask(ctx, "LOAD-CHUNK", map[string]any{"session": session, "text": chunk})
+		if err == nil {
+			sent(chunk)
+		}
+		return err
+	}), chunkBytes)
+	err := write(chunks)
+	if err == nil {
+		err = cmp.Or(chunks.Flush(), ctx.Err())
+	}
+	if err != nil {
+		t.abort(ctx, session)
+	}
+	return err
+}
+
+// chunkWriter is called with what is written to it, at most chunkBytes at a time.
+type chunkWriter func(chunk []byte) error
+
+func (w chunkWriter) Write(text []byte) (n int, err error) {
+	for chunk := range slices.Chunk(text, chunkBytes) {
+		if err := w(chunk); err != nil {
+			return n, err
+		}
+		n += len(chunk)
+	}
+	return n, nil
+}

@@ -1,0 +1,81 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// largeTable returns a table of 300 routes that is larger than a chunk. Its last line is 601.
+func largeTable() string {
+	var b strings.Builder
+	for i := range 300 {
+		fmt.Fprintf(&b, "# route %d\np%d --> null ; note=%s\n", i, i, strings.Repeat("x", 4000))
+	}
+	return b.String() + "# end\n"
+}
+
+// releasedRouter answers as release 0.1.0 does, which does not offer to take a file as it is.
+type releasedRouter struct{ *coreCaller }
+
+func (d releasedRouter) call(ctx context.Context, q call) (reply, error) {
+	a, err := d.coreCaller.call(ctx, q)
+	if m, ok := a.body.(map[string]any); ok {
+		delete(m, "maxFile")
+	}
+	return a, err
+}
+
+func runOn(router caller, stdin string, argv ...string) string {
+	var out bytes.Buffer
+	r := &run{env: Env{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}}
+	if router != nil {
+		r.open = func(context.Context) (editor, error) { return &remote{caller: router}, nil }
+	}
+	r.run(context.Background(), argv)
+	return out.String()
+}
+
+func TestALargeLoadIsAnsweredAlikeByOldAndNewRouters(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct{ tail, flag, want string }{
+		{"", "--merge", "300 added (revision 1)\n"},
+		{"", "--dry-run", "300 added"},
+		{"x --> amqp://h ; weight=0\n", "--merge=false", "line 602: x --> amqp://h: weight 0 counts as 1"},
+		{"x --> amqp://h:port\n", "--merge=false", "routectl: load: standard input: line 602, column 7: "},
+		{"x --> route:x\n", "--merge=false", "routectl: load: standard input: line 602, column 1: address: the names lead back"},
+	} {
+		current, released := newCoreCaller(t, admin.RoleAdmin), releasedRouter{newCoreCaller(t, admin.RoleAdmin)}
+		got, old := runOn(current, largeTable()+x.tail, "load", "-", x.flag), runOn(released, largeTable()+x.tail, "load", "-", x.flag)
+		if got != old || !strings.Contains(got, x.want) {
+			t.Errorf("%q %s: got %q, and from an old router %q; want %q", x.tail, x.flag, got, old, x.want)
+		}
+		if log := strings.Join(current.log, " "); !strings.HasPrefix(log, "LOAD-BEGIN LOAD-CHUNK LOAD-CHUNK") {
+			t.Errorf("%q: got the requests %s", x.tail, log)
+		}
+		if log := strings.Join(released.log, " "); !strings.HasPrefix(log, "LOAD-BEGIN LOAD-ABORT") {
+			t.Errorf("%q: an old router got the requests %s", x.tail, log)
+		}
+	}
+}
+
+func TestAnEditOfALargeFileKeepsItsText(t *testing.T) {
+	t.Parallel()
+	name := filepath.Join(t.TempDir(), "large.routes")
+	if err := os.WriteFile(name, []byte(largeTable()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out := runOn(nil, "add new null\ndelete p100 null\n", "--file", name, "apply", "-"); out != "1 added, 1 removed\n" {
+		t.Fatalf("got %q", out)
+	}
+	want := strings.NewReplacer("# route 100\np100 --> null ; note="+strings.Repeat("x", 4000)+"\n", "", "# end\n", "new  --> null\n# end\n").Replace(largeTable())
+	if got, _ := os.ReadFile(name); string(got) != want {
+		t.Errorf("got %d bytes that end with %q, want %d", len(got), got[len(got)-40:], len(want))
+	}
+}
