@@ -89,7 +89,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 		return nil
 	case l.kind == inletLink && (!d.Settled || l.inlet.quiet): // The caller of a request needs the failure.
 		return nil
-	case l.kind == sourceLink && d.in != nil && !c.tap && c.isOutage(): // The source holds the message.
+	case l.kind == sourceLink && !d.Settled && !c.tap && c.isOutage(): // The source or its broker keeps the message.
 		return nil
 	case d.Settled && (c.queue == nil || c.state == copySent): // The payload was not kept.
 		return nil

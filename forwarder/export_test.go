@@ -256,3 +256,15 @@ func (n *Node) HasQuarantine() bool {
 		return p.quarantine != nil
 	})
 }
+
+// CheckStoredSource returns an error if a valid stored source changes when it is stored again.
+func CheckStoredSource(name, text string) error {
+	s, err := parseSourceObject(name, text)
+	if err != nil {
+		return nil
+	}
+	if again, err := parseSourceObject(name, s.objectText()); err != nil || !again.equals(&s) {
+		return fmt.Errorf("%+v became %+v: %v", s, again, err)
+	}
+	return nil
+}
