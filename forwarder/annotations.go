@@ -104,7 +104,8 @@ func (m *Message) appendPlain(dst []byte) []byte {
 
 // appendPlainDelivery appends the delivery annotations without those of routers.
 func (m *Message) appendPlainDelivery(dst []byte) []byte {
-	return appendWith(dst, m.deliveryAnnotations(nil, false), wire.CodeDeliveryAnnotations, towardKey, nil)
+	var buffer [256]byte
+	return appendWith(dst, m.deliveryAnnotations(buffer[:0], false), wire.CodeDeliveryAnnotations, towardKey, nil)
 }
 
 // appendPlainMessage appends the message annotations without those of routers.

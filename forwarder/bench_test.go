@@ -169,7 +169,7 @@ func prepareNode(b testing.TB, settled bool, size, fan, n int) (run func(), r *r
 }
 
 // The data path allocates nothing per message, settled or not, to one receiver or to several. Dead-letter
-// settings do not change that.
+// settings do not change that, nor does a trace that has ended or is for other addresses.
 func TestNoAllocationPerMessage(t *testing.T) {
 	const n = 10_000
 	for _, c := range []struct {
@@ -180,6 +180,8 @@ func TestNoAllocationPerMessage(t *testing.T) {
 		run, r := prepareNode(t, c.settled, 100, c.fan, n)
 		if c.letters {
 			useDeadLetters(t, r)
+			r.trace("*").Close()
+			r.trace("OTHER")
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

@@ -36,7 +36,7 @@ type Copy struct {
 	extra *copyExtras // nil until needed
 }
 
-// copyExtras holds the fields that only streamed, retried and failed copies need.
+// copyExtras holds the fields that only streamed, retried, failed and traced copies need.
 type copyExtras struct {
 	reader      *streamReader // the copy's position in a stream
 	due         int64         // when a released copy is sent again, in Unix nanoseconds; 0 is now
@@ -46,6 +46,7 @@ type copyExtras struct {
 	tried       pick.Tried    // the targets of its group that were tried before
 	triedAround []triedGroup  // the same for outer groups
 	deadLetter  *deadLetter   // nil unless it has failed and has one
+	endedAt     int64         // of a traced message, in Unix nanoseconds
 }
 
 var noCopyExtras copyExtras // never written

@@ -134,6 +134,7 @@ func (n *Node) Counters() map[string]uint64 {
 		"deadLettersNoRoute": c.deadLetters[deadNoRoute].Load(), "deadLettersExpired": c.deadLetters[deadExpired].Load(),
 		"deadLettersRejected": c.deadLetters[deadRejected].Load(), "deadLettersTimeout": c.deadLetters[deadTimeout].Load(),
 		"deadLettersFailed": c.deadLettersFailed.Load(), "deadLettersImpossible": c.deadLettersImpossible.Load(),
+		"traces":   uint64(n.traces.Len()),
 		"streamed": c.streamed.Load(), "aborted": c.aborted.Load(), "stalled": c.stalled.Load(), "spoolBytes": uint64(n.spool.Used()),
 	}
 }

@@ -147,6 +147,11 @@ func (c *conn) routeLetter(letter *delivery, name string) {
 	l := c.deadLetterLookup(name)
 	l.routeBy(letter, name)
 	p := c.n.findPlan(l, &letter.Message)
+	if c.n.traces.Any() {
+		if letter.startRecord([]string{name}); letter.traced {
+			letter.traceRoutes(p)
+		}
+	}
 	switch {
 	case !p.found || p.refuses || p.tapsOnly || p.quiet: // Nobody would have it.
 		c.countLookup(p)

@@ -34,8 +34,11 @@ func (d *delivery) letterForMessage(why failure, o Outcome) *deadLetter {
 		return nil
 	}
 	p := d.plan
-	if why != failCopies {
-		p = c.n.findPlan(l, &d.Message) // It may have failed before its lookup, and before it was authorised.
+	if why != failCopies { // It may have failed before its lookup, and before it was authorised.
+		if l.kind == sourceLink && l.hasTarget {
+			l.routeBy(d, l.target)
+		}
+		p = c.n.findPlan(l, &d.Message)
 	}
 	name := c.n.deadLetterName(p.deadLetter)
 	if name == "" || d.isDeadLetter() || why != failCopies && !c.mayUse(l, d, p) {

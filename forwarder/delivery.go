@@ -67,6 +67,10 @@ func allocDelivery() *delivery {
 // holds the lock of d.conn.
 func (d *delivery) recycle() {
 	c := d.conn
+	if d.traced {
+		d.endTrace()
+		d.traced = false
+	}
 	if d.stream != nil {
 		d.stream.discard()
 	}

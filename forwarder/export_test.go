@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -25,6 +26,9 @@ func (n *Node) SendQueues() int {
 	defer n.mu.Unlock()
 	return len(n.queues)
 }
+
+// Traces returns the node's traces.
+func (n *Node) Traces() *admin.Traces { return n.traces }
 
 // Peers is the number of peers that the node keeps.
 func (n *Node) Peers() int {

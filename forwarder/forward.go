@@ -38,8 +38,11 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 }
 
 // screen makes the checks that need no lookup, by the kind of link, and reports whether the message
-// goes on. If it does not, it has its outcome.
+// goes on. If it does not, it has its outcome. Every message passes here first, so its trace begins here.
 func (l *inboundLink) screen(d *delivery) bool {
+	if l.c.n.traces.Any() {
+		l.beginTrace(d)
+	}
 	if l.kind != replyLink && l.kind != neighbourLink && d.isPlain() {
 		return true
 	}
@@ -76,6 +79,9 @@ func (l *inboundLink) isRouted(p *plan) bool { return p.found && !(p.tapsOnly &&
 
 // dispatch carries out a plan that was found, and reports whether it added copies to b.
 func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	if d.traced {
+		d.traceRoutes(p)
+	}
 	switch {
 	case d.extras().returned && d.wasRouted(c.n.id, l.passName(p.addressOf(&d.Message))):
 		d.reject(failLoop, condLoop, "this node has routed the message by this address before")

@@ -146,6 +146,10 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 			from.watchesAs(caller.Role)
 			d.watch(r.Watch, from.c.Done())
 		}
+		if r.Trace != nil {
+			from.watchesAs(admin.RoleOperator)
+			d.watch(r.Trace, from.c.Done())
+		}
 	})
 }
 

@@ -29,6 +29,7 @@ type Message struct {
 
 	priority int8 // relative to the default priority
 	resent   bool // the header's delivery-count is above 0
+	traced   bool // extra.trace is set
 
 	scan wire.Sections
 }
@@ -55,6 +56,8 @@ type messageExtras struct {
 	pulled     *pullHistory // nil unless a source has held it after a failure
 	deadLetter *deadLetter  // nil unless it has failed as a whole and has one
 	isLetter   bool         // it is a dead letter that this node has made
+
+	trace *messageTrace // nil unless a trace has selected it
 
 	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
 	orphaned  bool          // it was queued for a receiver that left

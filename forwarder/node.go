@@ -36,6 +36,7 @@ type Node struct {
 	log         *slog.Logger
 	table       *routetable.Table
 	core        *admin.Core
+	traces      *admin.Traces
 	budget      *Budget
 	account     *memory.Account // the part of budget that AMQP messages use
 	wasShort    atomic.Bool     // a connection may be throttled
@@ -120,6 +121,7 @@ func New(core *admin.Core, o Options) *Node {
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
 		routeCounts: routeCounts{of: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince, loneAfter: loneAfter,
 	}
+	n.traces = core.Traces()
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
 	n.repeats = dedup.NewWindow[arrivalKey](maxRepeats)

@@ -26,7 +26,8 @@ type routeCount struct {
 	lastUsed  atomic.Int64  // Unix nanoseconds; 0 means never
 	cursor    pick.Cursor   // of the group that begins with this route
 
-	isOther bool // it has no metric series, so it also counts in routeCounts.other
+	id      uint64 // Route.ID
+	isOther bool   // it has no metric series, so it also counts in routeCounts.other
 }
 
 // routeCounts maps routes to their counters.
@@ -54,6 +55,7 @@ func (c *routeCounts) one(route *routetable.Route) *routeCount {
 	r := c.of[route.ID]
 	if r == nil {
 		r = c.newCount(route)
+		r.id = route.ID
 		c.of[route.ID] = r
 	}
 	return r

@@ -94,6 +94,9 @@ func (l *inboundLink) mayWait(d *delivery) bool {
 
 // endUnrouted gives a message that found no route its outcome. The caller holds the lock.
 func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
+	if d.traced {
+		d.traceRoutes(p)
+	}
 	c.countLookup(p)
 	c.n.countNotFound(l, d, p)
 	if d.Settled || !l.isOrphaned(d) {

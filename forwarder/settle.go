@@ -130,6 +130,9 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 // endCopy ends a copy, and finishes the delivery after the last one that counts.
 func (d *delivery) endCopy(c *Copy) {
 	c.ended = true
+	if d.traced {
+		c.ensureExtras().endedAt = now()
+	}
 	if t := c.extras().reader; t != nil && t.remove() {
 		d.conn.updateWindow(t.s.session)
 	}
@@ -153,6 +156,9 @@ func (d *delivery) settle(o Outcome) {
 	}
 	if d.in != nil && d.link.source != nil {
 		d.link.source.handleOutcome(d, o)
+	}
+	if d.traced {
+		d.traceOutcome(o)
 	}
 	d.answered = true
 	d.relieveSender()

@@ -2,8 +2,8 @@ package forwarder
 
 // SendStraight does what Send and Flush would for n pre-settled messages to one address, without
 // making AMQP messages of them. It applies only if the table copies every message, whatever its
-// content, to hops of the adapter's own scheme and to no others. Otherwise it does nothing and
-// returns false.
+// content, to hops of the adapter's own scheme and to no others, and if no trace is running.
+// Otherwise it does nothing and returns false.
 //
 // It calls give for each hop, without a lock. That answers as Outlet.Deliver does, and what it takes
 // counts as delivered. Counters advance as with Send. The cost is one lookup for all n, and no
@@ -11,7 +11,7 @@ package forwarder
 func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken int, err error)) bool {
 	c, l := in.c, in.l
 	p := c.n.shared.get(c.n, c.n.table.Snapshot(), l.inlet.own, address) // The first message, by Send, makes the plan.
-	if p == nil || !p.straight || p.allowed.Load() != c.account && !c.account.Send.Allow(p.address) {
+	if p == nil || !p.straight || c.n.traces.Any() || p.allowed.Load() != c.account && !c.account.Send.Allow(p.address) {
 		return false
 	}
 	in.given = in.given[:0]

@@ -18,8 +18,8 @@ const (
 // watchPause is the pause after a watcher has failed to take a message.
 const watchPause = time.Second
 
-// watch starts a goroutine that sends a watch's messages, at most until over is closed.
-func (d *managementEndpoint) watch(w *admin.Watch, over <-chan struct{}) {
+// watch starts a goroutine that sends the messages of a watch or a trace, at most until over is closed.
+func (d *managementEndpoint) watch(w admin.Feed, over <-chan struct{}) {
 	if !d.n.start() {
 		w.Close()
 		return
@@ -43,14 +43,14 @@ func (c *conn) watchesAs(role admin.Role) {
 // client learns that the watch has ended. The caller holds the lock.
 func (c *conn) checkWatchRole() {
 	if c.caller.Role < c.watchRole {
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the role that it began a watch with"})
+		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the role that it began a watch or a trace with"})
 	}
 }
 
 // watcher sends to one watching client, no faster than that takes. The rest waits, bounded, in w.
 type watcher struct {
 	n        *Node
-	w        *admin.Watch
+	w        admin.Feed
 	outcomes chan watchOutcome // has a slot for each message in flight
 
 	inFlight int

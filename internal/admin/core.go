@@ -15,6 +15,7 @@ type Core struct {
 	unwatch func()
 
 	batches sync.Pool // of *batch
+	traces  Traces
 
 	mu        sync.Mutex // guards what follows; a leaf
 	providers []Provider

@@ -20,6 +20,9 @@
 // that are not plain edits go from step 2 to Core.handle (handle.go). Other packages add entity
 // types with Core.Register (provider.go).
 //
+// Traces (trace.go) passes records of messages from the forwarder to readers. tracefeed.go is the
+// reader for $management.
+//
 // The package opens no socket, starts no goroutine, and takes its clock from Options. Core.mu is a
 // leaf lock.
 package admin

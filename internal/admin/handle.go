@@ -33,6 +33,7 @@ type answer struct {
 	properties map[string]any
 	body       any
 	watch      *Watch // what follows it
+	trace      Feed   // likewise
 }
 
 func (a answer) with(name string, value any) answer {
@@ -48,6 +49,7 @@ type Reply struct {
 	Message []byte // the answer, encoded; nil where nobody is to be answered
 	To      string // the request's reply-to
 	Watch   *Watch // what goes there after the answer; nil is nothing. Who gets it closes it.
+	Trace   Feed   // the same for a trace
 }
 
 // Answer answers one AMQP Management request, given as an encoded AMQP message. A request without
@@ -77,7 +79,7 @@ func replyWith(q request, a answer, err error) Reply {
 	if q.replyTo == "" {
 		return Reply{}
 	}
-	return Reply{Message: encodeAnswer(q, a), To: q.replyTo, Watch: a.watch}
+	return Reply{Message: encodeAnswer(q, a), To: q.replyTo, Watch: a.watch, Trace: a.trace}
 }
 
 // answerError turns an error into the answer with its status; properties of a survive (a refused change still tells
@@ -168,8 +170,11 @@ func (c *Core) handleTable(caller Caller, q request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	if q.operation == "WATCH" {
+	switch q.operation {
+	case "WATCH":
 		return c.handleWatch(caller, q)
+	case "TRACE":
+		return c.handleTrace(caller, q)
 	}
 	arguments, err := q.arguments()
 	if err != nil {

@@ -47,7 +47,8 @@ var tableOperations = map[string]tableOperation{
 	"DIFF":           {RoleViewer, false, false, (*Core).handleDiff},
 	"HISTORY":        {RoleViewer, false, false, (*Core).handleHistory},
 	"ROLLBACK":       {RoleOperator, true, false, (*Core).handleRollback},
-	"WATCH":          {RoleViewer, false, false, nil}, // handleTable passes the whole request to handleWatch
+	"WATCH":          {RoleViewer, false, false, nil},   // handleTable passes the whole request to handleWatch
+	"TRACE":          {RoleOperator, false, false, nil}, // and to handleTrace
 }
 
 // command runs a command of the table, or with dryRun says what it would do.

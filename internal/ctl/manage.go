@@ -150,7 +150,7 @@ func (m *manager) call(ctx context.Context, q call) (reply, error) {
 // timeout is how long a call may take. What changes the table may be behind a load of a million rows, or be one.
 func (q call) timeout() time.Duration {
 	switch q.operation {
-	case "QUERY", "READ", "EXPLAIN", "HISTORY", "LOAD-BEGIN", "LOAD-CHUNK", "LOAD-ABORT", "WATCH":
+	case "QUERY", "READ", "EXPLAIN", "HISTORY", "LOAD-BEGIN", "LOAD-CHUNK", "LOAD-ABORT", "WATCH", "TRACE":
 		return callTimeout
 	}
 	return longCallTimeout

@@ -254,6 +254,7 @@ var (
 		"unselected":            {"messages_unselected_total", "Unrouted messages whose address has routes, but none whose selector or when holds.", prometheus.CounterValue, nil},
 		"deadLettersFailed":     {"dead_letters_failed_total", "Dead letters that had no route, were not accepted, or did not fit into limits.memory. The sender got the original outcome.", prometheus.CounterValue, nil},
 		"deadLettersImpossible": {"dead_letters_impossible_total", "Failures that had no dead letter because the message was streamed, or not of AMQP's format.", prometheus.CounterValue, nil},
+		"traces":                {"traces", "Running traces of routectl trace.", prometheus.GaugeValue, nil},
 		"loops":                 {"messages_looped_total", "Messages refused because they were in a routing loop.", prometheus.CounterValue, nil},
 		"repeats":               {"messages_repeated_total", "Duplicates that arrived from another router by a second path, and were not forwarded.", prometheus.CounterValue, nil},
 		"handlerGone":           {"messages_handler_gone_total", "Messages refused for lack of a route, whose address once had one.", prometheus.CounterValue, nil},

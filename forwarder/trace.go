@@ -1,0 +1,174 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message that a trace selects gets a record on arrival. The record is filled in as the message is
+// routed and answered, and goes to the traces when the last copy has ended. Other messages pay for
+// one atomic load, and for tests of Message.traced. The caller of each function here holds the lock of
+// the message's connection.
+
+// messageTrace is the record of a traced message, and who gets it.
+type messageTrace struct {
+	admin.TracedMessage
+	traces []*admin.Trace
+}
+
+// maxTraced bounds the routes, and the copies, that one record lists.
+const maxTraced = 1000
+
+// beginTrace gives a message a record if a trace selects it, by its own address or its link's target.
+func (l *inboundLink) beginTrace(d *delivery) {
+	if d.traced || l.kind == managementLink {
+		return
+	}
+	if d.findRouterAnnotations(); d.annotated {
+		l.readGivenName(d)
+	}
+	addresses := make([]string, 0, 3)
+	if own, ok := d.lookupName(); ok {
+		addresses = append(addresses, view(own))
+		if name, ok := routetable.URLName(view(own)); ok {
+			addresses = append(addresses, name)
+		}
+	}
+	if l.hasTarget || len(addresses) == 0 {
+		addresses = append(addresses, l.target)
+	}
+	d.startRecord(addresses)
+}
+
+// startRecord gives a message a record if a trace selects one of its addresses.
+func (d *delivery) startRecord(addresses []string) {
+	traces := d.conn.n.traces.Select(addresses...)
+	if traces == nil {
+		return
+	}
+	x := &messageTrace{traces: traces}
+	x.Time, x.PreSettled = time.Unix(0, d.receivedAt).UTC(), d.Settled
+	x.Address, x.Routes = peerText(masked(addresses[0])), []admin.TracedRoute{}
+	if to, ok := d.To(); ok {
+		x.To = peerText(masked(view(to)))
+	}
+	x.Sender, x.User, x.Remote = peerText(d.senderName()), peerText(d.conn.caller.User), d.conn.caller.Remote
+	d.traced, d.ensureExtras().trace = true, x
+}
+
+func (d *delivery) senderName() string {
+	switch c, l := d.conn, d.link; {
+	case d.extras().isLetter:
+		return "dead letter"
+	case l.source != nil:
+		return "source " + l.source.config.Name
+	case l.kind == inletLink:
+		return cmp.Or(c.account.Name, "adapter")
+	default:
+		return c.c.Engine.Remote().ContainerID
+	}
+}
+
+// traceRoutes records the routes of the plan that a traced message goes by. They are read now, since
+// a receiver's route may be gone by the time of the outcome.
+func (d *delivery) traceRoutes(p *plan) {
+	x, table := d.extra.trace, d.conn.n.table.Snapshot()
+	if p.found {
+		x.Address = peerText(masked(p.addressOf(&d.Message)))
+	}
+	x.Routes, x.Omitted = x.Routes[:0], 0
+	add := func(routes []*routeCount) {
+		for _, counted := range routes {
+			if len(x.Routes) == maxTraced {
+				x.Omitted++
+			} else if r := table.Row(counted.id); r != nil {
+				x.Routes = append(x.Routes, admin.TracedRoute{Pattern: peerText(r.Pattern), Address: peerText(routetable.MaskUserinfo(r.Address))})
+			}
+		}
+	}
+	add(p.lookup.routes)
+	for i := range p.groups {
+		for j := range p.groups[i].targets {
+			if inner := p.groups[i].targets[j].lookup; inner != nil {
+				add(inner.routes)
+			}
+		}
+	}
+}
+
+// traceOutcome records what the sender of a traced message is told.
+func (d *delivery) traceOutcome(o Outcome) {
+	x := d.extra.trace
+	x.Outcome, x.Error, x.Millis = kindName(o.Kind), peerText(errorText(o)), d.millisUntil(now())
+	switch {
+	case o.Kind == wire.Accepted:
+	case d.Settled:
+		x.Outcome = "dropped"
+	case d.link.source != nil && d.in == nil && !d.extra.isLetter:
+		x.Outcome = "held"
+	}
+}
+
+func (d *delivery) millisUntil(at int64) float64 { return float64((at-d.receivedAt)/1e3) / 1e3 }
+
+// endTrace completes the record of a traced message whose copies have all ended, and hands it over.
+func (d *delivery) endTrace() {
+	x := d.extra.trace
+	x.DeadLetter = d.extra.deadLetter.traced()
+	if x.To == x.Address {
+		x.To = ""
+	}
+	listed := min(len(d.copies), maxTraced)
+	x.Omitted += len(d.copies) - listed
+	x.Copies = slices.Grow([]admin.TracedCopy{}, listed)
+	for i := range listed {
+		x.Copies = append(x.Copies, d.copies[i].traced())
+	}
+	for _, t := range x.traces {
+		t.Add(&x.TracedMessage)
+	}
+	x.traces = nil // A record that waits must not keep other traces in memory.
+}
+
+func (c *Copy) traced() admin.TracedCopy {
+	x, o := c.extras(), c.outcome
+	if x.deadLetter != nil {
+		o = x.deadLetter.original
+	}
+	return admin.TracedCopy{
+		Hop: peerText(masked(c.Hop().Text)), Outcome: kindName(o.Kind), Error: peerText(cmp.Or(errorText(o), c.reason.text())),
+		Millis: c.in.millisUntil(x.endedAt), Optional: c.tap, Retries: int(x.releases + x.attempts), DeadLetter: x.deadLetter.traced(),
+	}
+}
+
+// traced returns the letter as a trace shows it. x may be nil.
+func (x *deadLetter) traced() *admin.TracedDeadLetter {
+	if x == nil {
+		return nil
+	}
+	return &admin.TracedDeadLetter{Name: x.name, Reason: x.reason.String(), Accepted: x.accepted}
+}
+
+// text says why the router ended a copy. It is empty if the hop did.
+func (r endReason) text() string {
+	switch r {
+	case endedBusy:
+		return "the hop is too busy to queue the copy"
+	case endedGone:
+		return "the hop is gone"
+	case endedLate:
+		return "the delivery timeout ran out"
+	case endedOverdue:
+		return "the receiver did not settle the copy in time"
+	case endedStalled:
+		return "the receiver stopped reading"
+	case endedAborted:
+		return "the message was aborted"
+	}
+	return ""
+}

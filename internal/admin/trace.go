@@ -1,0 +1,218 @@
+package admin
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// These bound the number of traces, and what waits for the reader of one.
+const (
+	maxTraces        = 16
+	maxTraceMessages = 8192
+	maxTraceBytes    = 4 << 20
+)
+
+// TracedMessage is what became of one message. It has nothing of the body or the properties, except
+// for the address. Its texts are bounded, valid UTF-8, and without passwords.
+type TracedMessage struct {
+	Time       time.Time         `json:"time"`   // of its arrival
+	Sender     string            `json:"sender"` // a container id, a source or an adapter
+	User       string            `json:"user,omitempty"`
+	Remote     string            `json:"remote,omitempty"`
+	Address    string            `json:"address"`      // what it was routed by
+	To         string            `json:"to,omitempty"` // its own address, if that is another
+	PreSettled bool              `json:"preSettled,omitempty"`
+	Routes     []TracedRoute     `json:"routes"`
+	Copies     []TracedCopy      `json:"copies"`
+	Omitted    int               `json:"omitted,omitempty"` // routes and copies that the lists leave out
+	DeadLetter *TracedDeadLetter `json:"deadLetter,omitempty"`
+	Outcome    string            `json:"outcome"` // the sender's; also dropped (pre-settled) or held (by a source)
+	Error      string            `json:"error,omitempty"`
+	Millis     float64           `json:"ms"` // from its arrival to that outcome
+}
+
+// TracedRoute is a route that matched.
+type TracedRoute struct {
+	Pattern string `json:"pattern"`
+	Address string `json:"address"`
+}
+
+// TracedCopy is what became of one copy.
+type TracedCopy struct {
+	Hop        string            `json:"hop"` // the last one that it was tried at
+	Outcome    string            `json:"outcome"`
+	Error      string            `json:"error,omitempty"`
+	Millis     float64           `json:"ms"`                 // from the message's arrival to the copy's end
+	Optional   bool              `json:"optional,omitempty"` // the sender's outcome did not wait for it
+	Retries    int               `json:"retries,omitempty"`
+	DeadLetter *TracedDeadLetter `json:"deadLetter,omitempty"`
+}
+
+// TracedDeadLetter is the dead letter of a message or a copy.
+type TracedDeadLetter struct {
+	Name     string `json:"name"`
+	Reason   string `json:"reason"`
+	Accepted bool   `json:"accepted"`
+}
+
+// size estimates the memory of the record, in bytes.
+func (m *TracedMessage) size() int {
+	size := 256 + len(m.Sender) + len(m.User) + len(m.Remote) + len(m.Address) + len(m.To) + len(m.Error)
+	for _, r := range m.Routes {
+		size += 32 + len(r.Pattern) + len(r.Address)
+	}
+	for _, c := range m.Copies {
+		size += 96 + len(c.Hop) + len(c.Error)
+	}
+	return size
+}
+
+// Traces is the set of running traces. The node asks it about every message. The zero value is empty.
+type Traces struct {
+	mu      sync.Mutex               // serialises writers of running; a leaf
+	running atomic.Pointer[[]*Trace] // nil while there is none
+}
+
+// Traces returns the traces of the node.
+func (c *Core) Traces() *Traces { return &c.traces }
+
+// Any reports whether a trace is running. It costs one atomic load.
+func (s *Traces) Any() bool { return s.running.Load() != nil }
+
+// Len returns the number of running traces.
+func (s *Traces) Len() int { return len(s.all()) }
+
+func (s *Traces) all() []*Trace {
+	if all := s.running.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// Select returns the traces that want a message which is known by the addresses. A trace whose reader
+// has fallen behind counts the message as skipped instead. The caller later gives each its record,
+// by Add.
+func (s *Traces) Select(addresses ...string) (selected []*Trace) {
+	for _, t := range s.all() {
+		if slices.ContainsFunc(addresses, t.matches) && t.admit() {
+			selected = append(selected, t)
+		}
+	}
+	return selected
+}
+
+// Start begins a trace of the messages whose address matches a route pattern. It needs the role
+// operator. The caller waits for Ready, calls Take, and ends with Close.
+func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
+	if err := caller.may(RoleOperator, "TRACE"); err != nil {
+		return nil, err
+	}
+	matches, err := routetable.CompilePattern(pattern)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Len() >= maxTraces {
+		return nil, refuse(StatusTooLarge, "TRACE: %d traces are running already: end one of them", maxTraces)
+	}
+	t := &Trace{set: s, matches: matches, ready: make(chan struct{}, 1)}
+	s.running.Store(new(append(slices.Clone(s.all()), t)))
+	return t, nil
+}
+
+// Trace holds the records that one reader has not taken yet. It never blocks the node: what does not
+// fit is skipped and counted. Its methods are safe for concurrent use.
+type Trace struct {
+	set     *Traces
+	matches func(address string) bool
+	ready   chan struct{}
+
+	mu      sync.Mutex // guards what follows; a leaf
+	waiting []*TracedMessage
+	bytes   int
+	skipped uint64
+	closed  bool
+}
+
+// admit reports whether the trace has space for a record now. If not, it counts one as skipped.
+func (t *Trace) admit() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.admitLocked()
+}
+
+func (t *Trace) admitLocked() bool {
+	if len(t.waiting) < maxTraceMessages && t.bytes < maxTraceBytes {
+		return !t.closed
+	}
+	t.skipped++ // Ready has been signalled for what waits.
+	return false
+}
+
+// Add gives the trace a record, which must not change afterwards.
+func (t *Trace) Add(m *TracedMessage) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.admitLocked() {
+		return
+	}
+	t.waiting = append(t.waiting, m)
+	t.bytes += m.size()
+	t.wake()
+}
+
+func (t *Trace) wake() {
+	select {
+	case t.ready <- struct{}{}:
+	default:
+	}
+}
+
+// Ready signals that Take may return something. It is never closed.
+func (t *Trace) Ready() <-chan struct{} { return t.ready }
+
+// TraceBatch is a part of a trace.
+type TraceBatch struct {
+	Messages []*TracedMessage `json:"messages"`
+	Skipped  uint64           `json:"skipped,omitempty"` // matching messages that were left out since the last batch
+}
+
+// traceBatchBytes is the size at which a batch is cut.
+const traceBatchBytes = 128 << 10
+
+// Take removes and returns the oldest records, which may be none. Ready is signalled again if more
+// are waiting.
+func (t *Trace) Take() TraceBatch {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n, bytes := 0, 0
+	for ; n < len(t.waiting) && bytes < traceBatchBytes; n++ {
+		bytes += t.waiting[n].size()
+	}
+	b := TraceBatch{Messages: append([]*TracedMessage{}, t.waiting[:n]...), Skipped: t.skipped}
+	clear(t.waiting[:n])
+	if t.waiting, t.bytes, t.skipped = t.waiting[n:], t.bytes-bytes, 0; len(t.waiting) > 0 {
+		t.wake()
+	}
+	return b
+}
+
+// Close ends the trace.
+func (t *Trace) Close() {
+	t.mu.Lock()
+	t.closed, t.waiting, t.bytes = true, nil, 0
+	t.mu.Unlock()
+	s := t.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if rest := slices.DeleteFunc(slices.Clone(s.all()), func(x *Trace) bool { return x == t }); len(rest) > 0 {
+		s.running.Store(&rest)
+	} else {
+		s.running.Store(nil)
+	}
+}
