@@ -30,6 +30,7 @@ func TestRabbitMQ4(t *testing.T) {
 	}
 	runOnQueues("plain/messages of every client arrive", rabbitTakesFromAll)
 	run("plain/outcomes come back", rabbitOutcomes)
+	runOnQueues("plain/dead letters", rabbitKeepsDeadLetters)
 
 	runOnQueues("poison/one among 21", rabbitPoisonAmongGood)
 	runOnQueues("poison/one among 21 large ones", rabbitLargePoisonAmongGood)

@@ -1,0 +1,74 @@
+package interop
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func writeConfig(t *testing.T, file, text string) string {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// startTrace runs routectl trace with JSON output, and waits until it has begun.
+func (r *router) startTrace(t *testing.T, args ...string) *process {
+	t.Helper()
+	p := start(t, "routectl trace", routectlProgram, append([]string{"--url", r.url(), "-o", "json", "trace"}, args...)...)
+	eventually(t, "the trace has begun", func() bool { return strings.HasPrefix(p.log.String(), "tracing ") })
+	return p
+}
+
+// One foreign client sends and rejects, and the other gets the dead letters behind a second router.
+func TestForeignClientsGetDeadLettersAcrossRouters(t *testing.T) {
+	t.Parallel()
+	config := writeConfig(t, filepath.Join(t.TempDir(), "router.yaml"), "deadLetter: DLQ\n")
+	far := startRouter(t, "far", rows("WORK", "null", "NOWHERE", "null"))
+	near := startRouter(t, "near", rows("DLQ", far.url()), "--config", config)
+	letters := client(t, proton, "recv", "--url", far.url(), "--address", "DLQ", "--count", "2")
+	rejecter := client(t, rhea, "recv", "--url", near.url(), "--address", "WORK", "--outcome", "reject")
+	trace := near.startTrace(t, "WORK", "--count", "1")
+	waitReady(letters)
+	waitReady(rejecter)
+
+	for _, c := range []struct{ sender, to, reason, err string }{
+		{rhea, "WORK", "rejected", "amqp:precondition-failed: as the test asked"},
+		{goAMQP, "NOWHERE", "no-route", `amqp:not-found: no route matches the address "NOWHERE"`},
+	} {
+		b := batchOf{to: c.to, id: c.to, count: 1, sizes: []int{100_000}}
+		sameOutcomes(t, c.sender, sendBy(t, c.sender, near.url(), b), "accepted")
+		e := letters.expect("message")
+		sameMessages(t, proton, []got{{e.text("id"), e.text("to"), e.number("size"), e.text("sha")}}, b.want())
+		why, _ := e["message_annotations"].(map[string]any)
+		const key = "x-opt-dead-letter-"
+		if why[key+"reason"] != c.reason || why[key+"address"] != c.to || why[key+"error"] != c.err || why["x-opt-via"] != nil || e["delivery_annotations"] != nil {
+			t.Errorf("got %v", e)
+		}
+	}
+
+	e := trace.next()
+	copies, _ := e["copies"].([]any)
+	if e.text("address") != "WORK" || e.text("outcome") != "accepted" || len(copies) != 1 || trace.wait() != 0 {
+		t.Fatalf("the trace: got %v", e)
+	}
+	if c := event(copies[0].(map[string]any)); !strings.HasPrefix(c.text("hop"), "link:") || c.text("outcome") != "rejected" ||
+		fmt.Sprint(c["deadLetter"]) != "map[accepted:true name:DLQ reason:rejected]" {
+		t.Errorf("the traced copy: got %v", c)
+	}
+
+	writeConfig(t, config, "deadLetter: ''\n")
+	if err := near.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
+	near.ctl(t, "replace-all", "DLQ", "null")
+	eventually(t, "the reload ends the dead letters", func() bool {
+		_, _, status := near.tryCtl(t, "send", "NOWHERE", "x")
+		return status == 1
+	})
+}
