@@ -24,6 +24,8 @@ type DialOptions struct {
 	Password  string
 	PLAIN     bool // log in with User and Password: by SCRAM where the peer has it, else by PLAIN
 
+	SASL engine.ClientSASL // if set, the only way to log in; it serves one dial
+
 	Mechanisms         []string // the SASL mechanisms to use, by name; nil: any that fits
 	AllowInsecurePlain bool     // PLAIN without TLS beyond loopback
 	Engine             engine.Config
@@ -40,7 +42,7 @@ var errNotOpened = errors.New("the peer closed the connection before it opened")
 // Dial connects to a peer and waits until it has opened. Where there is neither user nor certificate, AMQP is spoken without a SASL layer
 // first, and with ANONYMOUS where the peer asks for SASL. newOwner is called for each try. The connection is served by a goroutine that ends with it.
 func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn, error) {
-	withSASL := o.PLAIN || o.hasCertificate()
+	withSASL := o.SASL != nil || o.PLAIN || o.hasCertificate()
 	for {
 		c, err := dialOnce(ctx, o, withSASL, newOwner)
 		if err == nil || withSASL || !wantsSASL(err) {
@@ -68,7 +70,7 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 	cfg := o.Engine
 	cfg.Client = true
 	var login *clientSASL
-	if withSASL {
+	if cfg.SASL = o.SASL; withSASL && o.SASL == nil {
 		login = newClientSASL(&o)
 		cfg.SASL = login
 	}

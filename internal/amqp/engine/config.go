@@ -37,6 +37,8 @@ type Config struct {
 type Mechanism struct {
 	Name  wire.Symbol
 	Start func() Exchange
+
+	IdleTimeout time.Duration // if not 0, it replaces Config.IdleTimeout for a client that chooses the mechanism
 }
 
 // Exchange is the server side of one authentication. Step takes the client's response (the first may be nil) and gives

@@ -423,6 +423,9 @@ func (l *Link) setCredit(credit uint32) {
 	}
 }
 
+// Draining reports whether the receiver has asked for the credit of a sending link to be used up.
+func (l *Link) Draining() bool { return l.drain }
+
 // Drain asks the sender to use the credit up or give it back; Flow reports when it has.
 func (l *Link) Drain() {
 	if l.gone {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -66,6 +67,7 @@ func (c *Conn) handleSASL(body []byte) error {
 		for _, m := range c.cfg.Mechanisms {
 			if m.Name == init.Mechanism {
 				c.mech, c.exchange = m.Name, m.Start()
+				c.cfg.IdleTimeout = cmp.Or(m.IdleTimeout, c.cfg.IdleTimeout)
 				return c.saslStep(init.InitialResponse)
 			}
 		}
