@@ -68,6 +68,8 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 	case hop.Scheme == "link":
 		if r := n.receiver(hop.Name); r != nil {
 			outlet = &r.sendQueue
+		} else if in := n.cluster.remoteInterest(hop.Name); in != nil && in.Present() {
+			return pick.Hop{Status: pick.Up, Busy: in.load}
 		}
 	case hop.Scheme == "amqp" || hop.Scheme == "amqps":
 		return n.peerFor(hop).describe(hop)

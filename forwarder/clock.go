@@ -67,6 +67,7 @@ func (n *Node) tick(at int64) {
 	n.throttleAll(at)
 	n.recheckBlocked()
 	n.replies.sweep(at)
+	n.cluster.local.announceCredit()
 	for _, p := range peers {
 		p.tick(at)
 	}

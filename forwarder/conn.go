@@ -22,8 +22,9 @@ type conn struct {
 	mu sync.Mutex // the connection's lock where c is nil
 
 	// The connection's lock guards these.
-	dialled   *peer  // the hop at the other end, or nil for a client
-	peerID    string // the node id of the other end, if that is a Fingerpost router
+	dialled   *peer       // the hop at the other end, or nil for a client
+	member    *fromMember // nil unless the client has logged in as a member of the cluster
+	peerID    string      // the node id of the other end, if that is a Fingerpost router
 	caller    admin.Caller
 	account   *admin.Account
 	watchRole admin.Role // the highest role that a watch was begun with

@@ -42,6 +42,10 @@ func (l *inboundLink) grantCredit() {
 	if l.l == nil || l.l.Gone() || l.c.n.draining.Load() {
 		return
 	}
+	if (l.kind == senderLink || l.kind == sourceLink) && l.c.n.cluster.joining.Load() > 0 {
+		l.c.n.blockLink(l)
+		return
+	}
 	credit := &l.credit
 	window := l.maxInFlight()
 	if int32(window) != credit.window.Load() {

@@ -26,7 +26,7 @@ func (r deadReason) String() string {
 // none. The caller holds the lock of d.conn.
 func (d *delivery) letterForMessage(why failure, o Outcome) *deadLetter {
 	c, l := d.conn, d.link
-	if l == nil || l.kind == managementLink || l.kind == inletLink { // An adapter has its own answer for these.
+	if l == nil || l.kind == managementLink || l.kind == inletLink || l.kind == memberLink { // An adapter or a member has its own answer.
 		return nil
 	}
 	reason, ok := d.reasonOfMessage(why, o)
@@ -88,7 +88,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 		name = d.conn.n.deadLetterName(name)
 	}
 	switch {
-	case name == "", l == nil, l.kind == managementLink:
+	case name == "", l == nil, l.kind == managementLink, l.kind == memberLink && !d.Settled: // The member is told, and has the routes.
 		return nil
 	case l.kind == inletLink && (!d.Settled || l.inlet.quiet): // The caller of a request needs the failure.
 		return nil

@@ -40,6 +40,9 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 		d.charge(int64(d.pending) * copyBytes)
 	}
 	d.classifyCopies(at)
+	if p.hops.member {
+		d.noteMemberCopies(at)
+	}
 	if d.stream != nil {
 		d.stream.makeReaders(d)
 	}
@@ -180,10 +183,14 @@ func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 	i := g.rule.Choose(&pick.Input{
 		Up: func(i int) bool { return g.targets[i].present() },
 		Busy: func(i int) (int, bool) {
-			if t := &g.targets[i]; t.present() {
+			switch t := &g.targets[i]; {
+			case !t.present():
+				return 0, false
+			case g.byCredit:
+				return t.loadInCluster(b), true
+			default:
 				return t.busy() + b.count(t), true
 			}
-			return 0, false
 		},
 		Property: d.property,
 		Tried:    tried,

@@ -291,6 +291,9 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	}}
 	cfg := n.engineConfig()
 	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(nc, o)
+	if m := n.cluster.membership.Load(); m != nil {
+		cfg.Mechanisms = append(cfg.Mechanisms, m.mechanism())
+	}
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)
 	if held := n.count.connections.Add(1); held > int64(a.Limits.Connections) {
 		n.tooMany(nc)
@@ -356,6 +359,10 @@ func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 // admit sets who a client is and what it may do. The caller holds the lock.
 func (n *Node) admit(c *conn) {
 	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.c.Engine.User()
+	if c.c.Engine.Mechanism() == memberMechanism {
+		c.admitMember()
+		return
+	}
 	c.updateAccount(n.access.Load()) // A concurrent SetAccess either finds c listed or has already stored.
 }
 
@@ -398,7 +405,7 @@ func (n *Node) SetAccess(a Access) {
 	n.mu.Unlock()
 	for _, c := range conns {
 		c.c.Do(func() {
-			if c.client.accepted && c.c.Engine.IsOpen() {
+			if c.client.accepted && c.member == nil && c.c.Engine.IsOpen() {
 				c.updateAccount(now)
 				c.commitRoutes()
 			}

@@ -13,6 +13,10 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		l.source.forward(d)
 		return
 	}
+	if l.kind == memberLink {
+		c.forwardFromMember(l, d)
+		return
+	}
 	if !l.screen(d) { // It has expired, is in a loop, or is a duplicate.
 		return
 	}

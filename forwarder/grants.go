@@ -138,7 +138,7 @@ func (c *conn) mayTakeReplies() bool {
 // admitLink reports whether the client may have one more link, and refuses the link if not. The
 // caller holds the lock.
 func (c *conn) admitLink(l *engine.Link) bool {
-	if !c.client.accepted && (c.dialled == nil || c.dialled.neighbour == nil) || c.links < c.n.access.Load().Limits.Links {
+	if c.member != nil || !c.client.accepted && (c.dialled == nil || c.dialled.neighbour == nil) || c.links < c.n.access.Load().Limits.Links {
 		return true
 	}
 	c.n.count.linksRefused.Add(1)

@@ -69,6 +69,13 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		x.close()
 	case *sendQueue:
 		x.handleDetached(err)
+	case *announcer:
+		c.links--
+		signal(x.wake)
+	case *memberConn:
+		if c.c.Engine.IsOpen() {
+			c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the link for announcements has ended"})
+		}
 	}
 }
 
@@ -82,6 +89,9 @@ func (c *conn) Flow(l *engine.Link) {
 			x.idle.Store(false)
 		}
 		x.sendWaiting()
+		x.publishCredit()
+	case *announcer:
+		signal(x.wake)
 	case *sendQueue:
 		if x.refused.Load() && l.Credit() > 0 {
 			x.refused.Store(false)
@@ -92,7 +102,11 @@ func (c *conn) Flow(l *engine.Link) {
 
 // Transfer takes a message or a part of one.
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
-	l := d.Link().Context.(*inboundLink)
+	l, ok := d.Link().Context.(*inboundLink)
+	if !ok {
+		d.Link().Context.(*memberConn).handleTransfer(payload, last)
+		return
+	}
 	if c.memory.throttled {
 		c.noteTransfer(l, last)
 	}
@@ -108,7 +122,11 @@ func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 
 // Aborted discards the parts of a message that its sender aborted.
 func (c *conn) Aborted(d *engine.InDelivery) {
-	l := d.Link().Context.(*inboundLink)
+	l, ok := d.Link().Context.(*inboundLink)
+	if !ok { // Announcements have no gaps.
+		d.Link().Detach(nil)
+		return
+	}
 	l.dropParts()
 	if l.reassembly.stream != nil {
 		l.reassembly.stream.abort()

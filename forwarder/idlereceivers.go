@@ -15,9 +15,9 @@ func (q *sendQueue) yield(out []*Copy) []*Copy {
 		return out
 	}
 	q.idle.Store(true)
-	left := (q.waiting.n + 1) / 2
+	left, elsewhere := (q.waiting.n+1)/2, q.hasRivalElsewhere()
 	return q.removeIf(out, func(cp *Copy) bool {
-		if left == 0 || cp.in.stream != nil || cp.isOrdered() || cp.idleRival() == cp.target {
+		if left == 0 || cp.in.stream != nil || cp.isOrdered() || cp.idleRival() == cp.target && !(elsewhere && cp.mayHandBack()) {
 			return false
 		}
 		left--
@@ -36,7 +36,7 @@ func (c *Copy) idleRival() int32 {
 	own, n := c.plannedTarget(), int32(len(g.targets))
 	for i := (c.target + 1) % n; i != c.target; i = (i + 1) % n {
 		t := &g.targets[i]
-		if t.queue != nil && g.rule.SameTier(int(i), int(c.target)) && t.optional == own.optional && !c.extras().tried.Has(int(i)) && t.queue.isIdle() {
+		if g.rule.SameTier(int(i), int(c.target)) && t.optional == own.optional && !c.extras().tried.Has(int(i)) && t.isIdle() {
 			return i
 		}
 	}

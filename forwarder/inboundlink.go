@@ -42,6 +42,7 @@ const (
 	managementLink                 // a client that sends requests to $management
 	replyLink                      // a router that this one dialled, which returns replies
 	neighbourLink                  // a router of the mesh
+	memberLink                     // a member of the cluster, which has routed the message
 	sourceLink                     // a broker that this node pulls from
 	inletLink                      // an adapter of another protocol; it has no AMQP link and no credit
 )
@@ -49,6 +50,8 @@ const (
 // kindOfSender returns the kind of a link that the other end attaches to a target.
 func (c *conn) kindOfSender(target string) linkKind {
 	switch {
+	case c.member != nil:
+		return memberLink
 	case target == managementAddress:
 		return managementLink
 	case c.dialled != nil && c.dialled.neighbour != nil:
@@ -122,7 +125,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		d.fail(failNoMemory, Outcome{Kind: wire.Released})
 		return
 	}
-	if !c.scanHead(d) || !l.hasTarget && c.deferLookup(l, d) {
+	if !c.scanHead(d) || !l.hasTarget && l.kind != memberLink && c.deferLookup(l, d) {
 		return
 	}
 	if len(c.reader.pending) > 0 {

@@ -4,9 +4,25 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// The members of a cluster share one address space. Each dials every other, learns which receivers are
+// attached there, and adds routes to them. The router where a message enters then does all the routing:
+// it names the receivers in a delivery annotation, and the other member looks nothing up.
+//
+//	memberlogin.go     both ends prove that they know the secret
+//	memberconn.go      the connection to one member, and the routes that are learned over it
+//	memberinterest.go  the receivers of this router, which memberannounce.go tells the others of
+//	membertarget.go    a copy is planned for a member, and sent
+//	memberlink.go      a copy arrives from a member
+//	memberbalance.go   competing consumers share messages across members
+//
+// Replies return by the reply link that every dialled router has (replies.go).
 
 // Member is a router of a cluster.
 type Member struct {
@@ -17,6 +33,9 @@ type Member struct {
 // minSecretBytes is the length of the shortest secret. A recorded proof lets a shorter one be guessed.
 const minSecretBytes = 16
 
+// maxJoinWait bounds how long senders wait at the start for the receivers of the other members.
+const maxJoinWait = 2 * time.Second
+
 // membership is what SetMembers was last given. It is immutable.
 type membership struct {
 	self   string
@@ -24,9 +43,29 @@ type membership struct {
 	others map[string]*routetable.Hop // by name
 }
 
+// cluster is the node's part in a cluster.
+type cluster struct {
+	membership atomic.Pointer[membership] // nil outside a cluster
+	local      localInterests
+
+	// joining counts the first members whose receivers are not known yet. Senders get no credit
+	// meanwhile, or their messages would be accepted without reaching those receivers.
+	joining atomic.Int32
+
+	// inMesh is set once the node has had a neighbour. The mesh then carries its topics, and would
+	// repeat what the cluster delivered.
+	inMesh atomic.Bool
+
+	mu      sync.Mutex                 // guards what follows; Node.mu may be taken under it
+	members map[string]*member         // by name; each has a goroutine
+	remote  map[string]*remoteInterest // by the name of their hop
+}
+
 // SetMembers makes the node a member of a cluster with one address space. self is the node's name in
 // the cluster, and secret is what all members share: at least 16 random bytes. The list may include
-// the node itself. SetMembers may be called again whenever one of them changes, and does not block.
+// the node itself. SetMembers may be called again whenever one of them changes, and does not wait for
+// any connection. After the first call, senders get no credit until the listed members have answered
+// or failed to, for at most 2 s.
 //
 // A member with an invalid URL is left out and reported in the error; the others take effect.
 func (n *Node) SetMembers(self string, secret []byte, members []Member) error {
@@ -46,6 +85,82 @@ func (n *Node) SetMembers(self string, secret []byte, members []Member) error {
 		}
 		m.others[x.Name] = hop
 	}
-	n.membership.Store(m)
+	n.cluster.local.start(n)
+	if n.applyMembership(m) {
+		n.closeFormerMembers()
+	}
 	return errors.Join(problems...)
+}
+
+// applyMembership starts a goroutine for each new member, and has the others look at the list again.
+// It reports whether a member has left the list.
+func (n *Node) applyMembership(m *membership) (shrunk bool) {
+	x := &n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	isFirst := x.membership.Swap(m) == nil
+	if isFirst {
+		x.members, x.remote = map[string]*member{}, map[string]*remoteInterest{}
+	}
+	for name, known := range x.members {
+		shrunk = shrunk || m.others[name] == nil
+		signal(known.changed)
+	}
+	for name := range m.others {
+		if x.members[name] == nil && n.start() {
+			x.members[name] = n.newMember(name, isFirst)
+			go x.members[name].run()
+		}
+	}
+	return shrunk
+}
+
+// closeFormerMembers closes the connections that were opened by routers which are no longer members.
+func (n *Node) closeFormerMembers() {
+	for _, c := range n.connections() {
+		c.c.Do(func() {
+			if c.member != nil && c.c.Engine.IsOpen() {
+				c.checkMembership()
+			}
+		})
+	}
+}
+
+// wakeMember has a member dialled now if it is waiting for its next attempt.
+func (x *cluster) wakeMember(name string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if m := x.members[name]; m != nil {
+		signal(m.changed)
+	}
+}
+
+// isShared reports whether the receivers of a pattern belong to the cluster's address space. The names
+// of the other protocols span routers by their own links, and replies by reply links.
+func (x *cluster) isShared(pattern string) bool {
+	if scheme, reserved := routetable.ReservedScheme(pattern); reserved {
+		_, carried := routetable.NeighbourSchemes()
+		return slices.Contains(carried, scheme) && !x.inMesh.Load()
+	}
+	return !isReplyPattern(pattern)
+}
+
+// leaveTopicsToMesh takes the names that the mesh carries out of the cluster's address space.
+func (x *cluster) leaveTopicsToMesh() {
+	if x.inMesh.Swap(true) {
+		return
+	}
+	x.local.retract(func(pattern string) bool { return !x.isShared(pattern) })
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, m := range x.members {
+		signal(m.changed)
+	}
+}
+
+// remoteInterest returns the receivers at another member that a link: hop names, or nil.
+func (x *cluster) remoteInterest(name string) *remoteInterest {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.remote[name]
 }

@@ -27,9 +27,10 @@ type Message struct {
 
 	settledLate atomic.Bool // the sender settled the message after sending it
 
-	priority int8 // relative to the default priority
-	resent   bool // the header's delivery-count is above 0
-	traced   bool // extra.trace is set
+	priority  int8 // relative to the default priority
+	resent    bool // the header's delivery-count is above 0
+	traced    bool // extra.trace is set
+	toMembers bool // its plan leads to members of the cluster
 
 	scan wire.Sections
 }
@@ -48,6 +49,8 @@ type messageExtras struct {
 	tag          int64      // Inlet.Tag
 	stamp        stamp      // identifies the message in the mesh; zero until it needs one
 	arrival      arrivalKey // its entry in Node.repeats, or zero
+
+	receivers wire.Span // of a message from a member: the value of receiversKey
 
 	routed   string // the address that this node routed it by
 	returned bool   // it has been at this node before
@@ -107,7 +110,7 @@ func (m *Message) retainIfUnsettled() {
 
 // reset clears the message, except for scan, which the next message overwrites.
 func (m *Message) reset() {
-	m.Payload, m.stream = nil, nil
+	m.Payload, m.stream, m.toMembers = nil, nil, false
 	m.Settled, m.owned, m.annotated, m.firstAcquirer = false, false, false, false
 	m.Format, m.receivedAt, m.expiresAt, m.ttl, m.resent, m.priority = 0, 0, 0, 0, false, 0
 	if m.settledLate.Load() {

@@ -36,6 +36,7 @@ type Neighbourly interface {
 
 // NewNeighbour makes a neighbour; Leave ends it.
 func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
+	n.cluster.leaveTopicsToMesh()
 	scheme, carried := routetable.NeighbourSchemes()
 	hop := routetable.Hop{Scheme: scheme, Name: o.Name, Text: scheme + ":" + o.Name}
 	p := &peer{
@@ -93,8 +94,9 @@ func (p *peer) serve(nc net.Conn) {
 
 // Leave ends a neighbour. Unsent copies are released. Sent ones have the delivery timeout to get
 // their outcomes.
-func (b *Neighbour) Leave() {
-	p := b.p
+func (b *Neighbour) Leave() { b.p.beginLeaving() }
+
+func (p *peer) beginLeaving() {
 	p.mu.Lock()
 	if p.leaving == 0 {
 		p.leaving = now() + int64(p.n.options.DeliveryTimeout)

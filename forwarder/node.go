@@ -61,6 +61,7 @@ type Node struct {
 	spool   spool.Store
 	replies replyRoutes
 	sources sourceSet
+	cluster cluster
 
 	managementPlan *plan
 	releaseTable   func() // ends the claim of NewNode; nil after New
@@ -71,7 +72,6 @@ type Node struct {
 	sockets atomic.Int64 // counts the clients' sockets, even before their open frame
 	hosts   hosts
 
-	membership     atomic.Pointer[membership] // nil outside a cluster
 	addressRules   atomic.Pointer[[]AddressRule]
 	dynamicTargets sync.Map // its keys are addresses: see dynamictarget.go
 
@@ -207,6 +207,7 @@ func (n *Node) Stop(ctx context.Context) {
 	for _, l := range listeners {
 		l.Stop()
 	}
+	n.cluster.local.leave()
 	n.draining.Store(true)
 	n.drain(ctx)
 	n.awaitOutcomes(ctx)

@@ -33,6 +33,7 @@ type peer struct {
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and shares none
 
 	neighbour *NeighbourOptions // nil unless the peer is a mesh neighbour
+	member    *memberConn       // nil unless the peer is a member of the cluster
 	source    *source           // nil unless the peer is the private one of a source
 	account   *admin.Account    // what its connections may do; if nil, grants decides
 
@@ -339,6 +340,9 @@ func (p *peer) opened(c *conn) {
 	}
 	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // It must precede the first request.
+	if p.member != nil {
+		p.member.opened(c)
+	}
 	for _, q := range p.allQueues() {
 		q.attach()
 	}
@@ -363,7 +367,7 @@ func (p *peer) closed(c *conn, err error) {
 func (p *peer) tick(at int64) {
 	p.mu.Lock()
 	p.tickQueues(at)
-	if p.neighbour != nil {
+	if p.neighbour != nil || p.member != nil {
 		p.tickNeighbour(at)
 		return
 	}

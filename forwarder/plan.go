@@ -33,6 +33,7 @@ type plan struct {
 	tested    bool // it depends on the message's properties
 	anyName   bool // it serves every address that has the same routes, so name is empty
 	byOwnName bool // anyName is set and that address was found, so address is empty too
+	hasRivals bool // it is for a member that has other competing consumers
 	hops      hopKinds
 
 	declined routetable.Selective // if no route counts, the kinds of route whose predicates failed
@@ -96,6 +97,7 @@ type hopKinds struct {
 	neighbour bool // a router of the mesh, which gets a stamp
 	replyLink bool // a router's link for replies
 	foreign   bool // an adapter's outlet, which takes only whole AMQP messages
+	member    bool // a member of the cluster, which is told the receivers
 	onward    bool // a hop that may look the message's address up again
 }
 
@@ -116,10 +118,11 @@ type fixedCopy struct {
 
 // planGroup is a group of routes. Target i is member i of the rule.
 type planGroup struct {
-	targets []planTarget
-	rule    pick.Group
-	outer   targetRef // the target, a name, that led to this group
-	isOnly  bool      // that name leads to nothing but one hop of this group
+	targets  []planTarget
+	rule     pick.Group
+	outer    targetRef // the target, a name, that led to this group
+	byCredit bool      // least-busy prefers local consumers that have credit: see memberbalance.go
+	isOnly   bool      // that name leads to nothing but one hop of this group
 }
 
 // planTarget is one route in a plan. It has either a hop's outlet or, for a name, the groups that the
@@ -134,6 +137,9 @@ type planTarget struct {
 	maybe    bool   // a group above it picks one target, so it may get no copy
 	isShard  bool   // queue is the shard of the link that made the plan: see queueFor
 	hash     uint32 // the hash of outlet
+
+	member   *memberTarget // nil unless the hop is at a member of the cluster
+	consumer *receiver     // nil unless the hop is a competing consumer
 
 	hop    *routetable.Hop
 	inner  []int32

@@ -178,7 +178,7 @@ func (l *inboundLink) countPlans(before int) {
 
 // isValid reports whether makePlan would make the same plan now, given the same answers.
 func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
-	if p.hops.dialled && p.deps.pruned != n.pruned.Load() {
+	if (p.hops.dialled || p.hops.member) && p.deps.pruned != n.pruned.Load() {
 		return false
 	}
 	known := p.generation.Load()

@@ -26,6 +26,9 @@ func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*pla
 	if len(groups) > 0 { // Taps alone give groups although nothing is found.
 		p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 		b.conclude()
+		if p.hops.member {
+			b.concludeMembers()
+		}
 		p.collectCopies(p.roots)
 		p.findSingle()
 		p.straight = p.isStraight(l.inlet.own)
@@ -105,7 +108,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		routes := b.n.routeCounts.find(g.Matches)
 		certain := pick.All(g) && !outer.maybe
 		for j := range g.Matches {
-			if b.isSpent(g.Matches[j].Route) {
+			if b.isSpent(g.Matches[j].Route) || b.from.excludes(g.Matches[j].Route) {
 				continue
 			}
 			b.depends.expand(g.Matches[j].Route, b.under)
@@ -174,6 +177,9 @@ func (b *planner) merge(t *planTarget) bool {
 	if t.outlet == nil || old == nil {
 		return false
 	}
+	if t.member != nil {
+		old.join(t)
+	}
 	if old.retry >= 0 && (t.retry < 0 || t.retry > old.retry) {
 		old.retry = t.retry
 	}
@@ -207,7 +213,9 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		return t, picksOne
 	case scheme == "link":
 		if r := b.n.receiver(m.Hop.Name); r != nil {
-			t.outlet = &r.sendQueue
+			if t.outlet = &r.sendQueue; r.competes {
+				t.consumer = r
+			}
 			if r.toRouter {
 				b.p.hops.dialled, b.p.hops.replyLink = true, true
 			} else if r.toSource {
@@ -218,6 +226,8 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			if m.Route.Origin != "link:"+m.Hop.Name { // Otherwise the route is removed with the receiver.
 				b.p.deps.queues = append(b.p.deps.queues, &r.sendQueue)
 			}
+		} else if in := b.n.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(&t, in, m.Route) {
+			return t, true
 		}
 	case scheme == "amqp" || scheme == "amqps":
 		if capturesPeer(m.Route.Address) && !b.n.mayChoose(m.Hop) {

@@ -148,6 +148,9 @@ func (p *peer) attachReplyLink(at int64) {
 	}
 	address := replyPattern(p.n.id)
 	in := &inboundLink{c: c, kind: replyLink}
+	if p.member != nil {
+		in.inlet.own = fromMemberScheme
+	}
 	l, err := p.s.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/replies/%d", p.n.name, p.n.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source:     &wire.Source{Address: address, HasAddress: true, Capabilities: []wire.Symbol{capPattern}},
@@ -400,7 +403,10 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	defer x.mu.Unlock()
 	h := x.nodes[r.node]
 	if h != nil && len(h.own) > 0 && h.key != key {
-		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this node go to another connection, which shows another key"}
+		if r.c.member == nil {
+			return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this node go to another connection, which shows another key"}
+		}
+		h.evict(key) // A member has proven its id.
 	}
 	if h != nil {
 		x.drop(h.path)
@@ -422,6 +428,18 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	h.order--
 	x.nodes[r.node] = h
 	return nil
+}
+
+// evict takes a node's replies from the links that have them, for one with another key. The caller
+// holds replyRoutes.mu.
+func (h *replyHolder) evict(key string) {
+	for old := range h.own {
+		if _, err := old.n.core.Do(admin.Caller{}, admin.Withdraw{Origin: old.origin()}); err != nil {
+			old.n.log.Error("withdraw failed", "origin", old.origin(), "error", err)
+		}
+	}
+	clear(h.own)
+	h.key = key
 }
 
 // release removes the routes to a detached reply link. The caller holds the connection's lock.

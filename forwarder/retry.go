@@ -31,6 +31,9 @@ const (
 // caller holds the lock of d.conn.
 func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if c.reason == endedYielded {
+		if c.mayHandBack() && c.idleRival() == c.target {
+			return retryEnded
+		}
 		d.moveToRival(c)
 		return retryResend
 	}
@@ -243,7 +246,7 @@ func (d *delivery) expiry(from int64, t *planTarget) int64 {
 // receiver left without seeing it.
 func (d *delivery) waitAgain(c *Copy) bool {
 	l, q := d.link, c.plannedTarget().queue
-	if q == nil || q.peer != nil { // Any other hop that is gone might be found gone again, without end.
+	if q == nil || q.peer != nil && q.peer.member == nil { // Any other hop that is gone might be found gone again, without end.
 		return false
 	}
 	if l == nil || d.in == nil || !l.hasTarget || l.kind == managementLink || l.kind == sourceLink || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {

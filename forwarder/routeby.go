@@ -52,6 +52,9 @@ func (m *Message) ownAddress() (address []byte, ok bool) {
 // go to a dialled router. A changed section is built in buffer, which may be nil.
 func (m *Message) deliveryAnnotations(buffer []byte, toRouter bool) []byte {
 	section := m.scan.DeliveryAnnotations.Of(m.Payload)
+	if len(section) > 0 && m.extras().receivers.Present() {
+		section = appendWith(nil, section, wire.CodeDeliveryAnnotations, receiversKey, nil)
+	}
 	if name := m.extras().givenName; toRouter && name != "" {
 		var value [128]byte
 		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, routeByKey, wire.AppendString(value[:0], bytesOf(name)))
@@ -72,7 +75,7 @@ func (d *delivery) queueFor(t *planTarget) *sendQueue {
 	if !t.isShard {
 		return t.queue
 	}
-	if d.extras().givenName != "" {
+	if d.extras().givenName != "" && t.member == nil {
 		return d.conn.n.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
 	}
 	return d.link.shardQueueFor(t)

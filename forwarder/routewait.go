@@ -84,7 +84,9 @@ func (l *inboundLink) isOrphaned(d *delivery) bool {
 
 // hasLostReceiver reports whether a receiver that counts in the plan has detached.
 func (p *plan) hasLostReceiver() bool {
-	return p.hasQueue(func(t *planTarget) bool { return !t.optional && t.queue.peer == nil && t.queue.gone.Load() })
+	return p.hasQueue(func(t *planTarget) bool {
+		return !t.optional && t.queue.peer == nil && t.queue.gone.Load() || t.member.hasLostReceiver()
+	})
 }
 
 // mayWait reports whether an unrouted message waits for a route.

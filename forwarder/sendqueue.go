@@ -28,6 +28,7 @@ type sendQueue struct {
 	slow     atomic.Bool // the queue was over its soft limit for slowAfter, and has not been empty since
 	toRouter bool        // the receiver is another router
 	toSource bool        // the receiver is another router's source, which needs the annotations against loops
+	competes bool        // the receiver is a competing consumer
 	behind   bool        // the queue refused an event, so its link is to be detached
 	active   atomic.Bool // the queue is a receiver's and is in Node.active
 
@@ -92,7 +93,7 @@ func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 	q.commitAdded()
 	q.unlock()
 	switch {
-	case err == errMoved && q.peer.neighbour != nil:
+	case err == errMoved && (q.peer.neighbour != nil || q.peer.member != nil):
 		return 0, ErrGone
 	case err == errMoved:
 		return q.n.queueFor(q.hop, q.queueKey).Deliver(copies)
@@ -145,6 +146,9 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 // commitAdded adds the copies that add left in flight to busy. An atomic write waits for all earlier
 // writes, so a caller with many queues does this last.
 func (q *sendQueue) commitAdded() {
+	if q.competes {
+		q.publishCredit()
+	}
 	if q.arriving == 0 {
 		return
 	}

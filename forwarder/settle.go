@@ -43,6 +43,7 @@ func (n *Node) settle(copies []*Copy) {
 
 // deliverAgain hands a copy that is retried to its current outlet.
 func (n *Node) deliverAgain(cp *Copy) {
+	cp.addRemoteBusy(1)
 	to := cp.outlet()
 	if cp.queue != nil {
 		to = cp.queue
@@ -100,6 +101,9 @@ func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]
 // handleCopyOutcome takes the outcome of one copy. Copies that are retried are added to again. The
 // caller holds the lock of d.conn.
 func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
+	if d.toMembers {
+		d.handleMemberOutcome(c)
+	}
 	if c.outcome.Kind != wire.Accepted && d.recoverCopy(c, again) {
 		return
 	}
@@ -192,6 +196,9 @@ func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	d.in.Context = nil
 	if d.in.Link().ReceiverMode() == engine.ReceiverSecond {
 		d.in.Context, held = d.link, true
+	}
+	if o.Kind == wire.Released && d.link.kind == memberLink {
+		o = d.handBack()
 	}
 	if o.State != nil {
 		d.in.Settle(o.State)

@@ -63,7 +63,11 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 	if q == nil {
 		key := l.shardKey()
 		key.terminus = t.queue.terminus
-		q = n.queueFor(t.hop, key)
+		if p := t.queue.peer; p.member != nil {
+			q = cmp.Or(p.queueFor(&p.endpoint, key), t.queue) // Once the connection has ended, any queue refuses.
+		} else {
+			q = n.queueFor(t.hop, key)
+		}
 		l.shardQueues.to[t.queue] = q
 	}
 	return q

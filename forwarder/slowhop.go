@@ -23,9 +23,10 @@ const multiHopFor = 10 * time.Second
 
 // recentHops remembers where the latest messages of a link went. Times are Unix nanoseconds.
 type recentHops struct {
-	first, last *sendQueue   // the queues of the latest message's first and last copy
-	changedAt   atomic.Int64 // when these last changed, to within a second
-	fast        *sendQueue   // the latest queue that took a pre-settled copy and was not slow
+	first, last *sendQueue      // the queues of the latest message's first and last copy
+	remote      *remoteInterest // the receivers of the latest first copy that went to a member
+	changedAt   atomic.Int64    // when these last changed, to within a second
+	fast        *sendQueue      // the latest queue that took a pre-settled copy and was not slow
 	fastAt      int64
 }
 
@@ -43,9 +44,19 @@ func (r *recentHops) note(first, last *sendQueue, at int64) {
 	r.first, r.last = first, last
 }
 
+// noteRemote records the receivers of a message's first copy, which goes to a member.
+func (r *recentHops) noteRemote(in *remoteInterest, at int64) {
+	if r.remote != nil && r.remote != in && at-r.changedAt.Load() > int64(time.Second) {
+		r.changedAt.Store(at)
+	}
+	r.remote = in
+}
+
 // sendsByMessage reports whether each message of the link finds its own hops, by its address or by
 // its properties. Any goroutine may call it.
-func (l *inboundLink) sendsByMessage() bool { return !l.hasTarget || l.plans.selective.Load() }
+func (l *inboundLink) sendsByMessage() bool {
+	return !l.hasTarget && l.kind != memberLink || l.plans.selective.Load()
+}
 
 // hasFaster reports whether the link has just sent to another queue that is still there and not slow.
 func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {

@@ -48,7 +48,9 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 	m := &cp.in.Message
 	head, body := []byte(nil), m.Payload
-	if id, ok := q.remoteNode(); ok {
+	if q.leadsToMember() {
+		head, body = q.memberHead(cp, q.c.clock()), m.Payload[m.scan.Bare:]
+	} else if id, ok := q.remoteNode(); ok {
 		if m.annotated && q.wouldLoop(m) {
 			q.finish(cp, rejected(condLoop, "the message has been at the next node before"))
 			return true
@@ -70,7 +72,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 			q.finish(cp, expiredOutcome())
 			return true
 		}
-		if cp.needsNewHeader(at) {
+		if cp.needsNewHeader(at) && !q.leadsToMember() {
 			head, body = q.rewriteHead(cp, at), m.Payload[m.scan.Bare:]
 		}
 	}
@@ -180,7 +182,7 @@ func (q *sendQueue) finish(cp *Copy, o Outcome) {
 // handleLostCopy takes back a copy that was in flight when its link ended. A dialled hop gets it
 // again if possible. A receiver that attached is gone, and nobody can tell whether it had the copy.
 func (q *sendQueue) handleLostCopy(cp *Copy) {
-	if t := cp.extras().reader; q.peer != nil && (t == nil || q.rewind(t)) {
+	if t := cp.extras().reader; q.peer != nil && q.peer.member == nil && (t == nil || q.rewind(t)) {
 		q.resendLater(cp)
 		return
 	}

@@ -64,7 +64,7 @@ type Selective uint8
 
 // The kinds of routes with a predicate.
 const (
-	SelectiveCopy      Selective = 1 << iota // a receiver's route (origin link:…) with pick all
+	SelectiveCopy      Selective = 1 << iota // a receiver's route (origin link:… or member:…) with pick all
 	SelectiveCompeting                       // a receiver's route with another pick
 	SelectiveOther                           // a route of any other origin
 )
@@ -74,7 +74,7 @@ func (r *Route) selective() Selective {
 	switch {
 	case r.Optional:
 		return 0
-	case !strings.HasPrefix(r.Origin, "link:"):
+	case !strings.HasPrefix(r.Origin, "link:") && !strings.HasPrefix(r.Origin, OriginMember):
 		return SelectiveOther
 	case r.Pick == PickAll:
 		return SelectiveCopy

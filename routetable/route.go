@@ -37,6 +37,9 @@ const (
 	OriginSystem   = "system"
 )
 
+// OriginMember begins the origins of the routes to receivers at other members of a cluster: "member:b/7".
+const OriginMember = "member:"
+
 // Route is one row of the table: pattern → address, asserted by an origin. A Route that a table returned is immutable and shared.
 type Route struct {
 	Pattern string

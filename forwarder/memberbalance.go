@@ -1,0 +1,106 @@
+package forwarder
+
+import (
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Where competing consumers are at several members, least-busy adds these to their loads. So a local
+// consumer with credit always wins. Among the others, one without credit loses until its rivals have
+// noCreditLoad more copies: the other members announce their credit only at each tick, and a consumer
+// that asks for one message at a time is without credit most of the time.
+const (
+	elsewhereLoad = 1 << 24
+	noCreditLoad  = 32
+)
+
+// loadInCluster returns the load by which a target of a group with byCredit is chosen. The batch may be
+// nil.
+func (t *planTarget) loadInCluster(b *batch) int {
+	if t.member != nil {
+		return t.member.first.load()
+	}
+	chosen := b.count(t)
+	if t.consumer != nil {
+		return t.consumer.load(chosen)
+	}
+	return elsewhereLoad + t.busy() + chosen
+}
+
+func (in *remoteInterest) load() int {
+	if in.hasCredit.Load() {
+		return elsewhereLoad + in.Busy()
+	}
+	return elsewhereLoad + noCreditLoad + in.Busy()
+}
+
+// load returns the load of a competing consumer for which some copies are on their way.
+func (r *receiver) load(coming int) int {
+	if int(r.spareCredit.Load()) > coming {
+		return r.Busy() + coming
+	}
+	return elsewhereLoad + noCreditLoad + r.Busy() + coming
+}
+
+// publishCredit updates receiver.spareCredit of a competing consumer. The caller holds the lock.
+func (q *sendQueue) publishCredit() {
+	if !q.competes || q.l == nil {
+		return
+	}
+	spare := int32(min(q.l.Credit(), unlimited))
+	if q.waiting.n > 0 || q.l.Draining() {
+		spare = 0
+	}
+	q.l.Context.(*receiver).spareCredit.Store(spare)
+}
+
+// isIdle reports whether a target would send a copy at once. Any goroutine may call it.
+func (t *planTarget) isIdle() bool {
+	if t.member != nil {
+		return t.member.first.Present() && t.member.first.hasCredit.Load()
+	}
+	return t.queue != nil && t.queue.isIdle()
+}
+
+// announceCredit tells the other members which competing consumers have gained or lost their credit.
+// The node's clock calls it.
+func (x *localInterests) announceCredit() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for in := range x.competing {
+		has := false
+		for _, r := range in.receivers {
+			if has = r.receiver.spareCredit.Load() > 0; has {
+				break
+			}
+		}
+		if has != in.hasCredit && !in.retracted {
+			in.hasCredit = has
+			x.announce(in, false)
+		}
+	}
+}
+
+// maxRivalRoutes bounds the routes of one pattern that hasRivalElsewhere reads.
+const maxRivalRoutes = 1024
+
+// hasRivalElsewhere reports whether another member may have a consumer with credit that competes with
+// the queue's. The caller holds the lock.
+func (q *sendQueue) hasRivalElsewhere() bool {
+	if !q.competes || q.l == nil || q.n.cluster.membership.Load() == nil {
+		return false
+	}
+	routes, ok := q.n.table.Snapshot().RowsOf(q.l.Context.(*receiver).pattern(), maxRivalRoutes)
+	for _, r := range routes {
+		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
+			if in := q.n.cluster.remoteInterest(name); in != nil && in.hasCredit.Load() {
+				return true
+			}
+		}
+	}
+	return !ok
+}
+
+// mayHandBack reports whether the copy came from a member that has other consumers for it, and can be told.
+func (c *Copy) mayHandBack() bool { return c.in.plan.hasRivals && !c.in.wantsNoOutcome() }

@@ -1,0 +1,251 @@
+package forwarder
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message from a member goes to the receivers that its annotation names, and nowhere else. The table
+// is not asked, so nothing is routed twice and no loop can form. If no receiver takes the message, the
+// member is told why, and decides what follows: another consumer, a wait for a route, or a dead letter.
+
+// fromMember is the state of a connection that a member has opened. The connection's lock guards it.
+type fromMember struct {
+	name    string
+	plans   map[string]*memberPlan // by the entries of the annotation
+	sweptAt int64                  // Unix nanoseconds
+}
+
+// memberPlan is a plan for the receivers of some interests. It is valid while these keep their versions.
+type memberPlan struct {
+	*plan
+	interests []*localInterest
+	versions  []uint64
+}
+
+func (p *memberPlan) isCurrent() bool {
+	for i, in := range p.interests {
+		if in.version.Load() != p.versions[i] {
+			return false
+		}
+	}
+	return true
+}
+
+// forwardFromMember is conn.forward for a message on a member's link.
+func (c *conn) forwardFromMember(l *inboundLink, d *delivery) {
+	if !d.extras().receivers.Present() && !l.screenFromMember(d) { // A deferred stream comes here twice.
+		return
+	}
+	d.retainIfUnsettled()
+	p := c.planFromMember(l, d.extra.receivers.Of(d.Payload)[1:])
+	if p != nil && c.n.traces.Any() && !d.traced {
+		d.traceFromMember(p)
+	}
+	switch {
+	case p == nil:
+		d.reject(failRefused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
+	case !p.found:
+		if d.Settled {
+			c.n.count.droppedGone.Add(1)
+		}
+		d.fail(failUnwanted, rejected(condNoReceiver, "the receivers have left"))
+	default:
+		c.dispatch(l, d, p, &c.reader.batch)
+	}
+}
+
+// traceFromMember gives a message a record if a trace selects its own address, or that of its receivers.
+func (d *delivery) traceFromMember(p *plan) {
+	if to, ok := d.To(); ok {
+		d.startRecord([]string{view(to), p.address})
+	} else {
+		d.startRecord([]string{p.address})
+	}
+}
+
+// screenFromMember reads the head of a message, and reports whether the message goes on.
+func (l *inboundLink) screenFromMember(d *delivery) bool {
+	if !d.readReceivers() {
+		d.reject(failRefused, wire.CondDecodeError, "a message from a member lacks the annotation "+receiversKey)
+		return false
+	}
+	if d.readHeader(); d.isExpired(d.receivedAt) {
+		d.fail(failExpired, expiredOutcome())
+		return false
+	}
+	l.c.learnReplyRoute(d)
+
+	several := d.extra.receivers.Of(d.Payload)[0]&flagSeveralHops != 0
+	if l.plans.selective.Load() != several {
+		l.plans.selective.Store(several)
+	}
+	if several && d.receivedAt-l.recent.changedAt.Load() > int64(time.Second) {
+		l.recent.changedAt.Store(d.receivedAt)
+	}
+	// The sender's credit at the member covers an unsettled message. If it held this link's too, a slow
+	// receiver would stop the other senders that share the link.
+	if !d.Settled && !l.c.memory.throttled {
+		d.uncredited = true
+		l.credit.uncredited++
+		l.scheduleCredit()
+	}
+	return true
+}
+
+// readReceivers finds the value of receiversKey, and reports whether it has one.
+func (m *Message) readReceivers() bool {
+	if m.Format != 0 && m.scan.Bare == 0 { // Only the member's annotation precedes the opaque part.
+		rest, err := wire.SkipValue(m.Payload)
+		if err != nil {
+			return false
+		}
+		end := len(m.Payload) - len(rest)
+		m.scan = wire.Sections{DeliveryAnnotations: wire.Span{End: uint32(end)}, Bare: end}
+	}
+	span := m.scan.DeliveryAnnotations
+	section := span.Of(m.Payload)
+	raw, ok, err := wire.LookupAnnotation(section, receiversKey)
+	if !ok || err != nil {
+		return false
+	}
+	value, ok := binaryOf(raw)
+	if !ok || len(value) == 0 {
+		return false
+	}
+	start := span.Start + uint32(bytes.Index(section, value)) // An earlier occurrence of the same bytes serves as well.
+	x := m.ensureExtras()
+	x.receivers, m.annotated = wire.Span{Start: start, End: start + uint32(len(value))}, true
+	if x.plain = appendWith(x.plain[:0], section, wire.CodeDeliveryAnnotations, receiversKey, nil); len(x.plain) == 0 {
+		m.scan.DeliveryAnnotations = wire.Span{} // The section has no other entry, which saves rewriting it.
+	}
+	return true
+}
+
+// binaryOf returns the content of an encoded binary that was already scanned. It aliases raw.
+func binaryOf(raw []byte) (content []byte, ok bool) {
+	const vbin8, vbin32 = 0xa0, 0xb0
+	switch {
+	case len(raw) >= 2 && raw[0] == vbin8:
+		return raw[2:], true
+	case len(raw) >= 5 && raw[0] == vbin32:
+		return raw[5:], true
+	}
+	return nil, false
+}
+
+// planFromMember returns the plan for the entries of an annotation, or nil if they are malformed.
+func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
+	x := c.member
+	if p := x.plans[string(encoded)]; p != nil && p.isCurrent() {
+		return p.plan
+	}
+	entries, ok := parseReceivers(encoded)
+	if !ok {
+		return nil
+	}
+	if at := c.clock(); at-x.sweptAt > int64(planSweepInterval) {
+		x.sweptAt = at
+		maps.DeleteFunc(x.plans, func(_ string, p *memberPlan) bool { return !p.isCurrent() || len(p.interests) == 0 })
+	}
+	if x.plans == nil || len(x.plans) >= maxPlans {
+		x.plans = map[string]*memberPlan{}
+	}
+	p := c.n.makeMemberPlan(l, entries)
+	x.plans[string(encoded)] = p
+	return p.plan
+}
+
+// makeMemberPlan makes one group of the receivers of each interest. The plan is not found if none is
+// left of the receivers that the member waits for.
+func (n *Node) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberPlan {
+	n.count.plans.Add(1)
+	p := &memberPlan{plan: &plan{}}
+	b := planner{n: n, p: p.plan, from: l, all: map[Outlet]*planTarget{}}
+	for _, e := range entries {
+		in, version, receivers := n.cluster.local.find(e.id)
+		if in == nil {
+			continue
+		}
+		p.interests, p.versions = append(p.interests, in), append(p.versions, version)
+		first := receivers[0].route
+		p.address = cmp.Or(p.address, in.Pattern) // Logs and dead letters show it.
+		g := routetable.Group{Pattern: in.Pattern, Pick: in.Pick, Balance: first.Balance, HashKey: cmp.Or(first.HashKey, "group-id")}
+		for _, x := range receivers {
+			if hop, err := routetable.ParseHop(x.route.Address); err == nil {
+				g.Matches = append(g.Matches, routetable.Match{Route: x.route, Hop: hop})
+			}
+		}
+		p.roots = append(p.roots, b.groups([]routetable.Group{g}, &p.lookup, planTarget{optional: e.optional, timeout: e.timeout, retry: e.retry}, 1)...)
+		p.hasRivals = p.hasRivals || e.hasRivals
+	}
+	for i := range p.groups {
+		p.groups[i].byCredit = true
+	}
+	p.found = b.counted > 0 || b.optional > 0 && !slices.ContainsFunc(entries, func(e receiversEntry) bool { return !e.optional })
+	p.collectCopies(p.roots)
+	p.findSingle()
+	return p
+}
+
+// A member hands a copy back by rejecting it with one of these conditions. They all mean that no
+// receiver has seen it. The outcome released, which cannot carry a reason, is left for a receiver's own.
+const (
+	condNoReceiver   = wire.Symbol("fingerpost:member:no-receiver") // they had left before it came
+	condReceiverGone = wire.Symbol("fingerpost:member:gone")
+	condReceiverBusy = wire.Symbol("fingerpost:member:busy")
+	condReceiverLate = wire.Symbol("fingerpost:member:late")
+	condYielded      = wire.Symbol("fingerpost:member:yielded")
+)
+
+func reasonOfHandBack(condition wire.Symbol) (_ endReason, ok bool) {
+	switch condition {
+	case condNoReceiver, condReceiverGone:
+		return endedGone, true
+	case condReceiverBusy:
+		return endedBusy, true
+	case condReceiverLate:
+		return endedLate, true
+	case condYielded:
+		return endedYielded, true
+	}
+	return 0, false
+}
+
+// handBack returns what a member is told of a message that is released.
+func (d *delivery) handBack() Outcome {
+	condition := condReceiverBusy // There was no memory for it, unless it has copies.
+	for i := range d.copies {
+		switch c := &d.copies[i]; {
+		case c.tap:
+		case c.reason == endedLate:
+			condition = condReceiverLate
+		case c.acquired || c.state == copySent:
+			return Outcome{Kind: wire.Released}
+		case c.reason == endedYielded:
+			condition = condYielded
+		case c.reason == endedGone && condition != condReceiverLate:
+			condition = condReceiverGone
+		}
+	}
+	return rejected(condition, "")
+}
+
+// fromMemberScheme is inletTraits.own of the link on which a member returns replies. It keeps the plans
+// of that link apart from those of all others.
+const fromMemberScheme = "member"
+
+func isReplyPattern(pattern string) bool { return strings.HasPrefix(pattern, replyPrefix) }
+
+// excludes reports whether a route does not apply to the link. A member has already applied the shared
+// table to a reply, which has only its requester left to reach.
+func (l *inboundLink) excludes(r *routetable.Route) bool {
+	return l.inlet.own == fromMemberScheme && !(isReplyPattern(r.Pattern) && strings.HasPrefix(r.Origin, "link:"))
+}

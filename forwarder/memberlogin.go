@@ -1,0 +1,129 @@
+package forwarder
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// memberMechanism is the SASL mechanism by which members log in to each other:
+//
+//	dialler → its nonce, and its name
+//	        ← the listener's nonce
+//	dialler → its proof
+//	        ← the listener's proof, with the outcome
+//
+// A proof is an HMAC under the secret, of the prover's role, both names and both nonces. It is
+// therefore of no use on another connection, in the other direction, or at a third member.
+const memberMechanism = wire.Symbol("X-FINGERPOST-MEMBER")
+
+const nonceBytes = 32
+
+// memberLogin is one exchange of memberMechanism, at either end.
+type memberLogin struct {
+	secret                      []byte
+	dialler, listener           string
+	diallerNonce, listenerNonce []byte
+}
+
+func (x *memberLogin) proof(role string) []byte {
+	h := hmac.New(sha256.New, x.secret)
+	for _, part := range []string{string(memberMechanism), role, x.dialler, x.listener, string(x.diallerNonce), string(x.listenerNonce)} {
+		h.Write(binary.AppendUvarint(nil, uint64(len(part))))
+		h.Write([]byte(part))
+	}
+	return h.Sum(nil)
+}
+
+func newNonce() []byte {
+	b := make([]byte, nonceBytes)
+	rand.Read(b)
+	return b
+}
+
+// diallerLogin is the end of the member that dials.
+type diallerLogin struct{ memberLogin }
+
+func (m *membership) loginAt(name string) *diallerLogin {
+	return &diallerLogin{memberLogin{secret: m.secret, dialler: m.self, listener: name}}
+}
+
+// Choose begins the exchange, if the other end is in a cluster.
+func (x *diallerLogin) Choose(offered []wire.Symbol) (wire.Symbol, []byte, bool) {
+	x.diallerNonce = newNonce()
+	return memberMechanism, slices.Concat(x.diallerNonce, []byte(x.dialler)), slices.Contains(offered, memberMechanism)
+}
+
+// Respond answers the listener's nonce.
+func (x *diallerLogin) Respond(challenge []byte) ([]byte, error) {
+	if len(challenge) != nonceBytes || x.listenerNonce != nil {
+		return nil, errors.New("the challenge is malformed")
+	}
+	x.listenerNonce = slices.Clone(challenge)
+	return x.proof("dialler"), nil
+}
+
+// Finish checks the listener's proof.
+func (x *diallerLogin) Finish(additional []byte) error {
+	if x.listenerNonce == nil || !hmac.Equal(additional, x.proof("listener")) {
+		return fmt.Errorf("the other end has not proven to be the member %q", x.listener)
+	}
+	return nil
+}
+
+// listenerLogin is the end of the member that is dialled.
+type listenerLogin struct {
+	memberLogin
+	members *membership
+}
+
+// mechanism returns what a listener offers to other members, whatever it offers to clients.
+func (m *membership) mechanism() engine.Mechanism {
+	return engine.Mechanism{Name: memberMechanism, IdleTimeout: memberIdleTimeout, Start: func() engine.Exchange {
+		return &listenerLogin{memberLogin{secret: m.secret, listener: m.self}, m}
+	}}
+}
+
+// Step takes the dialler's nonce, and then its proof.
+func (x *listenerLogin) Step(response []byte) (challenge []byte, user string, done bool, err error) {
+	switch {
+	case x.listenerNonce == nil && len(response) <= nonceBytes:
+		return nil, "", false, errors.New("a member's login lacks its nonce or its name")
+	case x.listenerNonce == nil:
+		x.diallerNonce, x.dialler, x.listenerNonce = slices.Clone(response[:nonceBytes]), string(response[nonceBytes:]), newNonce()
+		return x.listenerNonce, "", false, nil
+	case !hmac.Equal(response, x.proof("dialler")):
+		return nil, "", false, fmt.Errorf("%.100q lacks the secret of this cluster, or has dialled it as another member than %q", x.dialler, x.listener)
+	}
+	return x.proof("listener"), x.dialler, true, nil
+}
+
+// admitMember sets up a connection whose client has logged in as a member. Senders were authorised
+// where their messages entered, so its account only has to cover the reply link. The caller holds the
+// lock.
+func (c *conn) admitMember() {
+	c.member = &fromMember{name: c.caller.User}
+	c.caller.User = memberOrigin(c.member.name)
+	c.account = &admin.Account{Name: c.caller.User, Send: nobody()}
+	if c.checkMembership() {
+		c.n.cluster.wakeMember(c.member.name) // It may have just started.
+	}
+}
+
+// checkMembership closes the connection of a member that is not on the list, and reports whether it
+// is. The caller holds the lock.
+func (c *conn) checkMembership() bool {
+	if c.n.cluster.membership.Load().others[c.member.name] != nil {
+		return true
+	}
+	c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: fmt.Sprintf("%.100q is not on this router's list of members", c.member.name)})
+	return false
+}

@@ -1,0 +1,259 @@
+package forwarder
+
+import (
+	"cmp"
+	"encoding/binary"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A copy for a member names the interests that it is for. All interests of one member that get every
+// message of a plan share one copy. One that a group may or may not pick gets a copy of its own, because
+// it may come back and go elsewhere without the others.
+//
+// Copies travel on the peer's shards (shards.go). That keeps the order of a sender's messages, whichever
+// interests they are for, and a large message holds up no other sender.
+
+// receiversKey is the delivery annotation of a copy for a member. Its value is binary: one byte of
+// sender flags, and then the entries.
+const receiversKey = "x-opt-fingerpost-receivers"
+
+// flagSeveralHops is the sender flag of a link that sends other messages to other hops. A receiver that
+// is stuck may hold only a share of its credit: see stallState.hasShare.
+const flagSeveralHops = 1
+
+// receiversEntry is one interest in the annotation, with the columns of the routes that led to it. It is
+// encoded as four unsigned varints: id, flags, timeout in milliseconds, and retry + 1.
+type receiversEntry struct {
+	id        uint64
+	optional  bool
+	hasRivals bool // the sending router has other competing consumers for the copy
+	timeout   time.Duration
+	retry     int
+}
+
+func (e receiversEntry) append(dst []byte) []byte {
+	for _, v := range [...]uint64{e.id, uint64(bit(e.optional) | bit(e.hasRivals)<<1), uint64((e.timeout + time.Millisecond - 1).Milliseconds()), uint64(e.retry + 1)} {
+		dst = binary.AppendUvarint(dst, v)
+	}
+	return dst
+}
+
+// maxEntryValue bounds the timeout and the retry of an entry, so that no sum with them overflows.
+const maxEntryValue = 1<<31 - 1
+
+// parseReceivers decodes entries. ok is false if they are malformed.
+func parseReceivers(b []byte) (entries []receiversEntry, ok bool) {
+	for len(b) > 0 {
+		var v [4]uint64
+		for i := range v {
+			var n int
+			if v[i], n = binary.Uvarint(b); n <= 0 {
+				return nil, false
+			}
+			b = b[n:]
+		}
+		entries = append(entries, receiversEntry{
+			id: v[0], optional: v[1]&1 != 0, hasRivals: v[1]&2 != 0,
+			timeout: time.Duration(min(v[2], maxEntryValue)) * time.Millisecond, retry: int(min(v[3], maxEntryValue)) - 1,
+		})
+	}
+	return entries, true
+}
+
+// memberTarget is the part of a planTarget that leads to a member.
+type memberTarget struct {
+	first   *remoteInterest // the only one, if a group picks the target
+	entries map[*remoteInterest]receiversEntry
+	encoded []byte // the entries
+}
+
+// memberTarget makes t lead to a remote interest, and reports whether its member is still connected.
+func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.Route) bool {
+	q := in.conn.peer.queueFor(&in.conn.peer.endpoint, b.from.shardKey())
+	if q == nil {
+		return false
+	}
+	if t.timeout == 0 {
+		t.timeout = b.n.options.DeliveryTimeout
+	}
+	e := receiversEntry{id: in.id, optional: t.optional, timeout: t.timeout, retry: t.retry}
+	if t.maybe { // A released copy comes back at once, for the group's next route.
+		t.setOutlet(in)
+		e.retry = 0
+	} else { // The member retries, since other receivers may have accepted the same copy.
+		t.setOutlet(in.conn)
+		t.retry = 0
+	}
+	t.queue, t.isShard = q, true
+	t.member = &memberTarget{first: in, entries: map[*remoteInterest]receiversEntry{in: e}}
+	b.p.hops.member = true
+	b.p.deps.volatile = b.p.deps.volatile || !strings.HasPrefix(r.Origin, routetable.OriginMember) // Its route outlives it.
+	b.tally(t)
+	return true
+}
+
+// join adds the interest of another target for the same member, as planner.merge does for a hop.
+func (t *planTarget) join(other *planTarget) {
+	in := other.member.first
+	e := other.member.entries[in]
+	if old, ok := t.member.entries[in]; ok {
+		e.optional, e.timeout = e.optional && old.optional, old.timeout
+		if old.retry < 0 || e.retry >= 0 && old.retry > e.retry {
+			e.retry = old.retry
+		}
+	}
+	t.member.entries[in], t.timeout = e, max(t.timeout, other.timeout)
+}
+
+// concludeMembers encodes the entries of the plan's targets at members.
+func (b *planner) concludeMembers() {
+	b.p.eachMemberTarget(func(g *planGroup, t *planTarget) {
+		in := t.member.first
+		if all := b.all[in.conn]; t.maybe && all != nil {
+			if e, ok := all.member.entries[in]; ok { // It gets the message anyway, and must not get it twice.
+				e.optional = e.optional && t.optional
+				all.member.entries[in] = e
+				t.outlet = all.outlet
+			}
+		}
+		if g.rule.ByLoad() {
+			e := t.member.entries[in]
+			e.hasRivals, g.byCredit = len(g.targets) > 1, true
+			t.member.entries[in] = e
+		}
+	})
+	b.p.eachMemberTarget(func(_ *planGroup, t *planTarget) {
+		entries := slices.SortedFunc(maps.Values(t.member.entries), func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) })
+		for _, e := range entries {
+			t.member.encoded = e.append(t.member.encoded)
+		}
+	})
+}
+
+func (p *plan) eachMemberTarget(f func(*planGroup, *planTarget)) {
+	for i := range p.groups {
+		for j := range p.groups[i].targets {
+			if t := &p.groups[i].targets[j]; t.member != nil {
+				f(&p.groups[i], t)
+			}
+		}
+	}
+}
+
+// hasLostReceiver reports whether the last receiver of an interest has left. The target may be nil.
+func (t *memberTarget) hasLostReceiver() bool {
+	if t != nil {
+		for in, e := range t.entries {
+			if !e.optional && in.gone.Load() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// A memberConn is the outlet of the copy that several interests share, and a remoteInterest that of a
+// copy of its own. They tell a message's copies apart; the copies wait in the shard of their sender.
+
+func (x *memberConn) Deliver(copies []*Copy) (int, error) { return copies[0].queue.Deliver(copies) }
+func (x *memberConn) Present() bool                       { return !x.peer.down.Load() }
+func (x *memberConn) Busy() int                           { return int(x.peer.busyShards.Load()) }
+
+func (in *remoteInterest) Deliver(copies []*Copy) (int, error) { return in.conn.Deliver(copies) }
+func (in *remoteInterest) Present() bool                       { return !in.gone.Load() && in.conn.Present() }
+func (in *remoteInterest) Busy() int                           { return int(in.busy.Load()) }
+
+// noteMemberCopies counts the new copies of a plan that leads to members. The caller holds the lock of
+// d.conn.
+func (d *delivery) noteMemberCopies(at int64) {
+	d.toMembers = true
+	for i := range d.copies {
+		d.copies[i].addRemoteBusy(1)
+	}
+	if l := d.link; l != nil && len(d.copies) > 0 { // One shard leads to many receivers.
+		if t := d.copies[0].plannedTarget().member; t != nil {
+			l.recent.noteRemote(t.first, at)
+		}
+	}
+}
+
+func (c *Copy) addRemoteBusy(copies int32) {
+	if t := c.plannedTarget(); t.member != nil && t.maybe {
+		t.member.first.busy.Add(copies)
+	}
+}
+
+func (q *sendQueue) leadsToMember() bool { return q.peer != nil && q.peer.member != nil }
+
+// memberHead returns what precedes the bare message of a copy for a member, in reused memory if the
+// message fits one frame. The caller holds the lock.
+func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
+	const vbin8, vbin32, slack = 0xa0, 0xb0, 128 // slack covers the key and a rewritten header
+	m, entries := &cp.in.Message, cp.plannedTarget().member.encoded
+	var flags byte
+	if l := cp.in.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
+		flags = flagSeveralHops
+	}
+	x := q.peer.member
+	if size := 1 + len(entries); size < 256 {
+		x.value = append(x.value[:0], vbin8, byte(size), flags)
+	} else {
+		x.value = append(binary.BigEndian.AppendUint32(append(x.value[:0], vbin32), uint32(size)), flags)
+	}
+	x.value = append(x.value, entries...)
+
+	var head []byte
+	reused := m.stream == nil && q.l.Fits(len(m.Payload)+len(x.value)+slack)
+	if reused {
+		head = q.scratch[:0]
+	}
+	if cp.needsNewHeader(at) {
+		head = m.appendHeader(head, cp, at)
+	} else {
+		head = append(head, m.scan.Header.Of(m.Payload)...)
+	}
+	head = appendWith(head, m.scan.DeliveryAnnotations.Of(m.Payload), wire.CodeDeliveryAnnotations, receiversKey, x.value)
+	if head = append(head, m.scan.MessageAnnotations.Of(m.Payload)...); reused {
+		q.scratch = head
+	}
+	return head
+}
+
+// handleMemberOutcome takes a copy of a plan that leads to members off the counts. If a member has
+// handed it back, it then looks as if a send queue of this router had. The caller holds the lock of
+// d.conn.
+func (d *delivery) handleMemberOutcome(c *Copy) {
+	c.addRemoteBusy(-1)
+	t := c.plannedTarget()
+	if t.member == nil || c.outcome.Kind != wire.Rejected || c.outcome.State.Error == nil {
+		return
+	}
+	condition := c.outcome.State.Error.Condition
+	reason, ok := reasonOfHandBack(condition)
+	if !ok {
+		return
+	}
+	if reason == endedYielded && c.expires <= now() {
+		reason = endedLate
+	}
+	c.outcome, c.reason, c.state = Outcome{Kind: wire.Released}, reason, copyQueued
+	if condition == condNoReceiver && t.member.first.Pick == routetable.PickAll && !t.maybe && !c.tap && d.hasOtherRequiredCopy(c) {
+		c.tap = true // The receivers had left before the message came, so the others decide.
+		d.counting--
+	}
+}
+
+func (d *delivery) hasOtherRequiredCopy(c *Copy) bool {
+	for i := range d.copies {
+		if other := &d.copies[i]; other != c && !other.tap {
+			return true
+		}
+	}
+	return false
+}
