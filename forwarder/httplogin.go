@@ -52,7 +52,7 @@ var (
 func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
 	a := n.access.Load()
 	offered := a.http.mechanisms()
-	takesPasswords := a.Users != nil && slices.ContainsFunc(offered, func(m string) bool { return m != "ANONYMOUS" && m != "EXTERNAL" })
+	takesPasswords := a.takesPasswords()
 	if user, password, ok := r.BasicAuth(); ok && takesPasswords {
 		return n.checkPassword(r, a.Users, user, password)
 	}
@@ -65,6 +65,13 @@ func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
 		return nil, errNoCredentials
 	}
 	return nil, errNoCertificate
+}
+
+// TakesPasswords reports whether an HTTP request can log in with a name and a password.
+func (n *Node) TakesPasswords() bool { return n.access.Load().takesPasswords() }
+
+func (a *access) takesPasswords() bool {
+	return a.Users != nil && slices.ContainsFunc(a.http.mechanisms(), func(m string) bool { return m != "ANONYMOUS" && m != "EXTERNAL" })
 }
 
 func (n *Node) checkPassword(r *http.Request, users Users, user, password string) (*admin.Account, error) {

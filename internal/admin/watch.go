@@ -33,6 +33,8 @@ type Watch struct {
 	stop    func()
 	ready   chan struct{}
 
+	format func(event map[string]any) []byte // nil encodes events as AMQP messages
+
 	// Owned by who calls Next.
 	pages    func() (*routetable.Route, bool) // the rest of the snapshot that is being told; nil is none
 	endPages func()
@@ -312,6 +314,9 @@ func (w *Watch) change(x waitingChange) []byte {
 // encode makes the message of an event. Its kind is the application property event, which answers do not have.
 func (w *Watch) encode(event string, body map[string]any) []byte {
 	body["event"] = event
+	if w.format != nil {
+		return w.format(body)
+	}
 	m := wire.Message{
 		Properties:            &wire.Properties{To: w.replyTo, HasTo: true, CorrelationID: w.id},
 		ApplicationProperties: wire.Map{{Key: "event", Value: event}},

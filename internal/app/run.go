@@ -21,6 +21,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/web"
+	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -276,6 +277,7 @@ func (a *App) listen() (lines []string, err error) {
 		a.http, err = web.Listen(h.Listen, web.Options{
 			Seats: a.node.Seats(), Ready: a.ready.Load, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
 			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin,
+			API:   api.New(a.core, a.node, a.config.HTTP.Origins),
 			Relay: a.relay, Topology: a.topology(), Rembus: a.gateway(),
 			Events: a.events.Handler(), EventLinks: a.events.LinkHandler(),
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),

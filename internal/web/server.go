@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/web/api"
 )
 
 // Server answers HTTP.
@@ -34,6 +35,8 @@ type Options struct {
 	EventLinks http.Handler // at /router/link; nil: there is none
 
 	Rembus http.Handler // at every other path: /{topic} and more; nil: there is none
+
+	API *api.API // under /api/v1/; nil: there is none
 
 	Topology *Topology // of /topology and /health; nil: they are not there
 
@@ -67,6 +70,9 @@ func Listen(address string, o Options) (*Server, error) {
 		srv.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
 			return context.WithValue(ctx, tooMany{}, s.Full())
 		}
+	}
+	if o.API != nil {
+		srv.RegisterOnShutdown(o.API.EndStreams)
 	}
 	listen.CloseUnused(srv)
 	return &Server{ln: ln, srv: srv}, nil
@@ -115,6 +121,9 @@ func handler(o Options) http.Handler {
 	}
 	if o.Rembus != nil {
 		mux.Handle("/", o.Rembus)
+	}
+	if o.API != nil {
+		o.API.Register(mux)
 	}
 	if o.Topology != nil {
 		allowsAnonymous := func(r *http.Request) bool { return o.Node.Anonymous(r) != nil }

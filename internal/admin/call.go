@@ -1,0 +1,106 @@
+package admin
+
+import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Request is a management request that does not arrive as an AMQP message.
+type Request struct {
+	Operation string // in upper case
+	Type      string // the entity type; empty for an operation of the table
+	Name      string // of the entity
+	Arguments map[string]any
+}
+
+// Call runs a request as $management would, and returns the body of the answer. An error is an *Error.
+func (c *Core) Call(caller Caller, r Request) (any, error) {
+	a, err := c.handle(caller, request{operation: r.Operation, kind: r.Type, name: r.Name, properties: args{}, body: r.Arguments})
+	if err != nil {
+		return nil, AsError(err)
+	}
+	return a.body, nil
+}
+
+// AsError returns the status and the text that a caller is told for an error of the table or of this
+// package.
+func AsError(err error) *Error {
+	status, text := statusOf(err)
+	return &Error{Status: status, Text: text, Err: err}
+}
+
+// WatchAs begins a watch whose events are encoded by format, and returns the body of the answer to
+// WATCH. With snapshot, the first events are the table itself.
+func (c *Core) WatchAs(caller Caller, snapshot bool, format func(event map[string]any) []byte) (*Watch, any, error) {
+	a, err := c.handle(caller, request{operation: "WATCH", replyTo: "caller", body: map[string]any{"snapshot": snapshot}})
+	if err != nil {
+		return nil, nil, AsError(err)
+	}
+	a.watch.format = format
+	return a.watch, a.body, nil
+}
+
+// Entities returns the entities of a type as the caller may see them. A type that the node does not
+// have has none. Routes are listed by Routes.
+func (c *Core) Entities(caller Caller, kind string) ([]Entity, error) {
+	if err := caller.may(RoleViewer, "QUERY"); err != nil {
+		return nil, err
+	}
+	if p := c.Provider(kind); p != nil {
+		return listed{p}.list(caller), nil
+	}
+	return nil, nil
+}
+
+// RouteQuery selects one page of routes.
+type RouteQuery struct {
+	RouteFilter
+	Text          string // see routetable.Search
+	Offset, Limit int
+}
+
+// CountedRoute is a route as a caller may see it, with its counters.
+type CountedRoute struct {
+	routetable.Route
+	Counters RowCounters
+}
+
+// Routes returns a page of routes in table order, and how many routes the query selects in all.
+func (c *Core) Routes(caller Caller, q RouteQuery) (page []CountedRoute, total int, err error) {
+	if err := caller.may(RoleViewer, "QUERY"); err != nil {
+		return nil, 0, err
+	}
+	search := routetable.Search{Text: q.Text, Masked: caller.Role < RoleOperator}
+	if q.RouteFilter != (RouteFilter{}) {
+		search.Takes = func(pattern, origin string) bool {
+			return q.Takes(pattern, cmp.Or(origin, routetable.OriginOperator))
+		}
+	}
+	routes, total := c.table.Snapshot().Search(search, q.Offset, q.Limit)
+	page = make([]CountedRoute, len(routes))
+	for i, r := range routes {
+		page[i].Route = *r
+		if search.Masked {
+			page[i].Address = routetable.MaskUserinfo(r.Address)
+		}
+		if c.o.RowCounters != nil {
+			page[i].Counters = c.o.RowCounters(r)
+		}
+	}
+	return page, total, nil
+}
+
+// RouteOf returns the route that a map in a diff or a watch describes, or nil for any other map.
+func RouteOf(m map[string]any) *routetable.Route {
+	a := args(m)
+	if !a.has("order") || !a.has("origin") {
+		return nil
+	}
+	op, err := a.row(true)
+	if err != nil {
+		return nil
+	}
+	op.Route.Origin, _ = a.text("origin") // row has checked it.
+	return &op.Route
+}

@@ -1,0 +1,132 @@
+package api
+
+import (
+	"errors"
+	"mime"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+)
+
+// Authenticate is Node.Authenticate for a request that may also prove its login by a session cookie.
+func (a *API) Authenticate(r *http.Request) (*admin.Account, error) {
+	user, password, ok := a.sessions.open(r)
+	if !ok || r.Header.Get("Authorization") != "" {
+		return a.node.Authenticate(r)
+	}
+	account, err := a.node.Authenticate(withLogin(r, user, password))
+	if err != nil && !errors.Is(err, amqp.ErrTooManyLogins) && r.Context().Err() == nil {
+		a.sessions.end(r) // The user is gone, or has another password.
+	}
+	return account, err
+}
+
+// withLogin returns a copy of a request that logs in by HTTP Basic.
+func withLogin(r *http.Request, user, password string) *http.Request {
+	r = r.Clone(r.Context())
+	r.SetBasicAuth(user, password)
+	return r
+}
+
+// Challenge returns the WWW-Authenticate header of a 401. A browser answers a Basic challenge with a
+// dialog that has no logout, so the console gets a scheme that browsers ignore, and shows its form.
+func Challenge(forConsole bool) string {
+	if forConsole {
+		return `Session realm="Fingerpost"`
+	}
+	return `Basic realm="Fingerpost", charset="UTF-8"`
+}
+
+// loginError returns the refusal for an error of Authenticate.
+func loginError(err error) error {
+	if errors.Is(err, amqp.ErrTooManyLogins) {
+		return admin.Refuse(http.StatusTooManyRequests, "too many failed logins from this address: try again later")
+	}
+	return admin.Refuse(http.StatusUnauthorized, "%v", err)
+}
+
+// identify finds the caller: the user who logs in, or else ANONYMOUS. Wrong credentials are refused,
+// even where ANONYMOUS would be allowed.
+func (c *call) identify(e endpoint) error {
+	account, err := c.Authenticate(c.r)
+	if err != nil {
+		if errors.Is(err, amqp.ErrTooManyLogins) || c.r.Header.Get("Authorization") != "" {
+			return loginError(err)
+		}
+		if account = c.node.Anonymous(c.r); account == nil {
+			account = &admin.Account{}
+		}
+		if account.Role == admin.RoleNone && e.role > admin.RoleNone {
+			return loginError(err)
+		}
+	}
+	c.account = account
+	c.caller = admin.Caller{User: account.Name, Remote: c.r.RemoteAddr, Via: "http", Role: account.Role}
+	return nil
+}
+
+func (c *call) authorise(e endpoint) error {
+	return c.caller.May(e.role, e.method+" "+Prefix+e.path)
+}
+
+// checkPage refuses a request that a foreign web page has made.
+//
+// Under a DNS name, a page of the request's own origin may be foreign too, by DNS rebinding. Such a
+// page has no login. It may therefore read what the other pages of the listener show to anybody, but it
+// writes only with a login or if http.origins lists it. A "*" there allows no writes.
+func (c *call) checkPage(e endpoint) error {
+	origins := c.origins
+	if e.method != http.MethodGet {
+		origins = slices.DeleteFunc(slices.Clone(origins), func(o string) bool { return o == "*" })
+	}
+	if isSameOrigin(c.r) && (e.method == http.MethodGet || e.role == admin.RoleNone || c.caller.User != "") {
+		return nil
+	}
+	if err := origins.CheckFetch(c.r); err != nil {
+		return admin.Refuse(http.StatusForbidden, "%v", err)
+	}
+	return nil
+}
+
+// isSameOrigin reports whether a browser says that the request comes from a page of the same host.
+func isSameOrigin(r *http.Request) bool {
+	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
+		return site == "same-origin"
+	}
+	page := r.Header.Get("Origin")
+	if page == "" {
+		page = r.Referer()
+	}
+	u, err := url.Parse(page)
+	return err == nil && u.Host != "" && strings.EqualFold(u.Host, r.Host)
+}
+
+// These are the media types of requests and responses.
+const (
+	jsonType  = "application/json"
+	yamlType  = "application/yaml"
+	arrowType = "text/vnd.fingerpost.routes"
+)
+
+// checkContentType refuses a write with a type that a form could send. A browser sends the other types,
+// and any DELETE, across origins only after a preflight, which the API never grants.
+func (c *call) checkContentType(e endpoint) error {
+	header := c.r.Header.Get("Content-Type")
+	if e.method == http.MethodGet || e.method == http.MethodDelete && header == "" && c.r.ContentLength == 0 {
+		return nil
+	}
+	kind, _, _ := mime.ParseMediaType(header)
+	switch {
+	case kind == jsonType:
+		return nil
+	case e.method != http.MethodPut:
+		return admin.Refuse(http.StatusUnsupportedMediaType, "Content-Type is %.100q: send %s", header, jsonType)
+	case slices.Contains([]string{arrowType, yamlType, "application/x-yaml", "text/yaml", "text/x-yaml"}, kind):
+		return nil
+	}
+	return admin.Refuse(http.StatusUnsupportedMediaType, "Content-Type is %.100q: send %s, %s or %s", header, arrowType, yamlType, jsonType)
+}

@@ -1,0 +1,182 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/trust"
+)
+
+// Prefix begins the path of every endpoint.
+const Prefix = "/api/v1/"
+
+// API is the HTTP API of one router.
+type API struct {
+	core     *admin.Core
+	node     *forwarder.Node
+	origins  trust.Origins
+	sessions sessions
+
+	streams    context.Context // ends when the listener shuts down
+	endStreams context.CancelFunc
+}
+
+// New returns the API of a node. origins lists the web pages that may use it, beside the router's own.
+func New(core *admin.Core, node *forwarder.Node, origins trust.Origins) *API {
+	a := &API{core: core, node: node, origins: origins}
+	a.streams, a.endStreams = context.WithCancel(context.Background())
+	return a
+}
+
+// EndStreams ends the responses that would otherwise never end, so that the listener can shut down.
+func (a *API) EndStreams() { a.endStreams() }
+
+// Register adds the endpoints to mux. It claims no subtree, since /api/v1/relay/connect is the relay's.
+func (a *API) Register(mux *http.ServeMux) {
+	byPath := map[string][]endpoint{"{unknown}": nil, "{$}": nil}
+	for _, e := range endpoints() {
+		byPath[e.path] = append(byPath[e.path], e)
+	}
+	for path, methods := range byPath {
+		mux.Handle(Prefix+path, resource{a, methods})
+	}
+}
+
+// resource is the endpoints of one path.
+type resource struct {
+	api     *API
+	methods []endpoint
+}
+
+// Authenticates reports whether a request proves a login, which exempts it from the host check.
+func (x resource) Authenticates(r *http.Request) bool {
+	_, err := x.api.Authenticate(r)
+	return err == nil
+}
+
+func (x resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+	c := &call{API: x.api, w: w, r: r, began: time.Now()}
+	e, err := x.find(c)
+	if err == nil {
+		err = c.serve(e)
+	}
+	if err != nil {
+		c.fail(err)
+	}
+}
+
+// find returns the endpoint for the method of a request.
+func (x resource) find(c *call) (endpoint, error) {
+	if len(x.methods) == 0 {
+		return endpoint{}, admin.Refuse(http.StatusNotFound, "there is no such path: %sopenapi.json lists them", Prefix)
+	}
+	var allowed []string
+	for _, e := range x.methods {
+		if e.method == c.r.Method || e.method == http.MethodGet && c.r.Method == http.MethodHead {
+			return e, nil
+		}
+		allowed = append(allowed, e.method)
+	}
+	c.w.Header().Set("Allow", strings.Join(allowed, ", "))
+	return endpoint{}, admin.Refuse(http.StatusMethodNotAllowed, "this path takes %s", strings.Join(allowed, ", "))
+}
+
+// call is one request, while it is being served.
+type call struct {
+	*API
+	w     http.ResponseWriter
+	r     *http.Request
+	began time.Time
+
+	account   *admin.Account // without a role if the client has to log in
+	caller    admin.Caller
+	arguments admin.Arguments // from the query, and after readArguments from the body too
+}
+
+// serve checks a request and runs its endpoint. If it returns an error, nothing has been written.
+func (c *call) serve(e endpoint) error {
+	if err := c.identify(e); err != nil {
+		return err
+	}
+	if err := c.checkPage(e); err != nil {
+		return err
+	}
+	if err := c.authorise(e); err != nil {
+		return err
+	}
+	if err := c.checkContentType(e); err != nil {
+		return err
+	}
+	if err := c.readQuery(e.parameters); err != nil {
+		return err
+	}
+	c.began = time.Now() // A login may have been made to wait.
+	return e.run(c)
+}
+
+// manage runs an operation of the table whose answer is a map.
+func (c *call) manage(operation string, arguments map[string]any) (map[string]any, error) {
+	body, err := c.core.Call(c.caller, admin.Request{Operation: operation, Arguments: arguments})
+	m, _ := body.(map[string]any)
+	return m, err
+}
+
+// revision returns the revision that a compare-and-set has to name now.
+func (c *call) revision() uint64 {
+	tables, _ := c.core.Entities(admin.Caller{Role: admin.RoleViewer}, "table")
+	revision, _ := tables[0]["revision"].(uint64)
+	return revision
+}
+
+func (c *call) setETag(revision any) { c.w.Header().Set("ETag", fmt.Sprintf(`"%d"`, revision)) }
+
+// reply writes a JSON response.
+func (c *call) reply(status int, body any) error {
+	text, err := json.Marshal(toJSON(body))
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	c.w.Header().Set("Content-Type", "application/json")
+	SetServerTiming(c.w, c.began)
+	c.w.WriteHeader(status)
+	c.write(append(text, '\n'))
+	return nil
+}
+
+// SetServerTiming reports how long a response took to make. The console polls slow ones less often.
+func SetServerTiming(w http.ResponseWriter, began time.Time) {
+	w.Header().Set("Server-Timing", fmt.Sprintf("router;dur=%.2f", time.Since(began).Seconds()*1000))
+}
+
+// transferTimeout is how long a client may take for one part of a request or a response.
+const transferTimeout = 30 * time.Second
+
+// write sends a part of the response, and reports whether the client took it.
+func (c *call) write(part []byte) bool {
+	control := http.NewResponseController(c.w)
+	control.SetWriteDeadline(time.Now().Add(transferTimeout))
+	defer control.SetWriteDeadline(time.Time{})
+	_, err := c.w.Write(part)
+	return err == nil
+}
+
+// fail writes an error as the response.
+func (c *call) fail(err error) {
+	refusal := admin.AsError(err)
+	if refusal.Status == http.StatusUnauthorized {
+		c.w.Header().Set("WWW-Authenticate", Challenge(c.r.Header.Get("X-Requested-With") != ""))
+	}
+	if refusal.Status == http.StatusTooManyRequests {
+		c.w.Header().Set("Retry-After", "5")
+	}
+	c.reply(refusal.Status, map[string]any{"error": refusal.Text})
+}

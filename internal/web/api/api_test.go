@@ -1,0 +1,160 @@
+package api
+
+import (
+	"bufio"
+	"net"
+	"net/url"
+	"strings"
+	"testing"
+)
+
+const threeRoutes = `[{"pattern": "orders", "address": "null", "note": "Old"}, {"pattern": "orders/*", "address": "route:orders"},
+	{"pattern": "audit", "address": "amqp://ann:hunter2@127.0.0.1:1/q", "hash-key": "k", "balance": "hash", "pick": "any", "timeout": "5s"}]`
+
+func TestRoutesAreAddedChangedAndDeleted(t *testing.T) {
+	r := newRouter(t)
+	const route = `{"pattern": "<b>", "address": "null", "retry": 2}`
+	r.want(200, "POST routes?dryRun", route).has(`"added":1`, `"dryRun":true`).header("ETag", `"0"`)
+	r.want(201, "POST routes", route, as("operator")).header("ETag", `"1"`)
+	r.want(200, "POST routes", route).has("already there")
+	r.want(409, "POST routes", `{"pattern": "<b>", "address": "null", "retry": 3}`, `If-Match: "1"`)
+	r.want(200, "PATCH routes", `{"pattern": "<b>", "address": "null", "retry": null, "note": "n"}`).has(`"updated":1`)
+	listed := r.want(200, "GET routes", "").has(`"origin":"operator","note":"n","matched":0`).header("ETag", `"2"`)
+	listed.lacks("retry")
+	r.want(200, "DELETE routes?pattern=%3Cb%3E&address=null", "").has(`"removed":1`)
+	r.want(201, "POST routes", listed.body)
+	r.want(200, "DELETE routes", strings.Trim(listed.body, "[]\n")).has(`"removed":1`)
+	r.want(200, "POST apply", `{"ops": [{"operation": "replace-all", "pattern": "a", "addresses": ["route:b", "route:c"]}]}`).has(`"added":2`)
+	r.want(200, "DELETE routes?pattern=a", "").has(`"removed":2`)
+	r.want(200, "GET history?before=2", "").has(`"user":"operator"`, `"from":"127.0.0.1:`, `"at":"20`)
+}
+
+func TestRoutesAreSearchedAndPaged(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", threeRoutes).header("ETag", `"1"`)
+	r.want(200, "GET routes?search=ORDERS&limit=1", "").has(`"note":"Old"`).
+		header("X-Total-Count", "2").header("Link", `</api/v1/routes?limit=1&offset=1&search=ORDERS>; rel="next"`)
+	r.want(200, "GET routes?search=ORDERS&offset=1", "").has(`"orders/*"`).header("Link", "").lacks("Old")
+	r.want(200, "GET routes?pattern=orders", "").header("X-Total-Count", "1")
+	r.want(200, "GET routes?origin=file", "").has("[]")
+	r.want(200, "GET routes?search=hunter2", "").has(`"hash-key":"k"`, `"timeout":"5s"`)
+	r.want(200, "GET routes?search=hunter2", "", as("viewer")).header("X-Total-Count", "0")
+	for _, path := range []string{"routes", "table", "table?format=json", "explain?address=audit", "diff?from=0", "history"} {
+		r.want(200, "GET "+path, "", as("viewer")).lacks("hunter2")
+	}
+}
+
+func TestIfMatchIsCompareAndSet(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", threeRoutes, `If-Match: "0"`)
+	for target, body := range map[string]string{
+		"POST routes": `{"pattern": "a", "address": "null"}`, "PATCH routes": `{"pattern": "orders", "address": "null", "note": ""}`,
+		"DELETE routes?pattern=orders": "", "POST apply": `{"ops": [{"operation": "clear"}]}`, "PUT table": `{"routes": []}`, "POST rollback": `{"revision": 0}`,
+	} {
+		for _, tag := range []string{`"0"`, `"2"`, `"junk"`} {
+			r.want(412, target, body, "If-Match: "+tag).header("ETag", `"1"`)
+		}
+	}
+	r.want(200, "DELETE routes?pattern=orders", "", `If-Match: "7", W/"1"`).header("ETag", `"2"`)
+	r.want(200, "POST rollback", `{"revision": 1}`, "If-Match: *").has(`"added":1`).header("ETag", `"3"`)
+	r.want(200, "GET diff?from=2&to=3", "").has(`"after":{"pattern":"orders","address":"null"`, `"total":1`)
+}
+
+func TestAnExportedTableLoadsInEveryForm(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", threeRoutes)
+	before := r.want(200, "GET routes", "").body
+	for _, format := range []string{"arrow", "yaml", "json"} {
+		table := r.want(200, "GET table?format="+format, "")
+		kind := "Content-Type: " + table.Get("Content-Type")
+		r.want(200, "PUT table", `{"routes": []}`).has(`"removed":3`)
+		r.want(200, "PUT table?dry-run=true", table.body, kind).has(`"added":3`)
+		r.want(200, "PUT table?source=t."+format, table.body, kind).has(`"added":3`)
+		r.want(200, "GET routes", "").has(before)
+	}
+	r.want(200, "PUT table?mode=merge", "more --> null", "Content-Type: "+arrowType).has(`"added":1`, `"removed":0`)
+	r.want(200, "GET history", "").has("load t.yaml")
+}
+
+func TestBadRequestsSayWhatIsWrongAndChangeNothing(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", threeRoutes)
+	for _, c := range []struct {
+		status             int
+		target, body, says string
+	}{
+		{400, "POST routes", `{"pattern": "a"}`, "address: missing"},
+		{400, "POST routes", `{"pattern": "a", "address": "null", "wieght": 1}`, "wieght"},
+		{400, "POST routes", `{"pattern": "a", "address": "null"} {}`, "text follows"},
+		{400, "POST routes", `{"pattern": `, "JSON"},
+		{400, "POST routes", `[{"pattern": "a", "address": "null"}, 3]`, "list of routes"},
+		{400, "POST routes", `[{"pattern": "a", "address": "null"}, {"pattern": "b", "address": "null", "selector": "("}]`, "op 2"},
+		{400, "POST routes?dryrun=1", `{"pattern": "a", "address": "null"}`, "dryRun"},
+		{400, "POST routes?dryRun=1", `{"pattern": "a", "address": "null", "dryRun": false}`, "twice"},
+		{400, "POST apply", `[]`, "array"},
+		{400, "POST rollback", `{"revision": 0, "dry": true}`, "dry"},
+		{400, "POST rollback", `{"revision": 9}`, "no revision 9"},
+		{400, "DELETE routes", "", "pattern: missing"},
+		{400, "PUT table", "", "empty"},
+		{400, "PUT table", "a --> null\nb -->\n", "line 2"},
+		{400, "PUT table?dryRun=perhaps", "a --> null", "true or false"},
+		{400, "POST hops/drain", `{"hop": "amqp://127.0.0.1:1", "dryRun": true}`, "no dry run"},
+		{400, "GET routes?limit=0", "", "1 to 10000"},
+		{400, "GET routes?offset=-1", "", "whole number"},
+		{400, "GET explain", "", "address is missing"},
+		{400, "GET explain?address=a&properties=3", "", "JSON object"},
+		{400, "GET diff", "", "from is missing"},
+		{404, "DELETE connections/9", "", "no connection"},
+		{404, "GET nothing", "", "openapi.json"},
+		{405, "PUT routes", "{}", "GET, POST"},
+		{413, "POST session", `{"user": "` + strings.Repeat("x", maxLoginBytes) + `"}`, "more than"},
+	} {
+		r.want(c.status, c.target, c.body).has(c.says)
+	}
+	r.want(200, "GET status", "").header("ETag", `"1"`).has(`"rows":3`)
+}
+
+func TestATestMessageIsRoutedWithTheCallersPermissions(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", `[{"pattern": "orders", "address": "null", "selector": "amount > 5"}, {"pattern": "audit", "address": "null"}]`)
+	r.want(200, "POST messages", `{"address": "orders", "body": "hi", "properties": {"amount": 7}}`, as("operator")).has(`"outcome":"accepted"`)
+	r.want(200, "POST messages", `{"address": "audit"}`, as("operator")).has("amqp:unauthorized-access")
+	r.want(200, "POST messages", `{"address": "nowhere"}`).has(`"outcome":"rejected"`, "amqp:not-found")
+	r.want(200, "POST messages", `{"address": "$management"}`).has(`"outcome":"rejected"`)
+	r.want(200, "GET routes?pattern=orders", "").has(`"matched":1`, `"lastUsed":"20`)
+	r.want(200, "GET explain?address=orders&properties="+url.QueryEscape(`{"amount": 7}`), "").has(`"used":true`)
+	r.want(200, "GET unrouted?search=WHERE", "").has(`"address":"nowhere"`).header("X-Total-Count", "1")
+	r.want(200, "GET problems", "").has(`"name":"nowhere"`, "not wired")
+}
+
+func TestHopsAndSourcesAreOperated(t *testing.T) {
+	r := newRouter(t)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	r.check(err)
+	defer silent.Close()
+	broker := "amqp://" + silent.Addr().String()
+	r.want(200, "POST hops/drain", `{"hop": "`+broker+`"}`).has(`"changed":true`)
+	r.want(200, "GET hops", "").has(`"state":"drained"`)
+	r.want(200, "GET problems", "").has(`"type":"hop"`)
+	r.want(200, "POST hops/undrain?hop="+broker, "").has(`"changed":true`)
+	r.want(200, "POST sources", `{"name": "s", "url": "`+broker+`/q", "to": "orders"}`)
+	r.want(200, "GET sources", "").has(`"name":"s"`)
+	r.want(200, "POST sources/s/resume", "").has(`"resumed":false`)
+	r.want(200, "DELETE sources/s", "")
+	for _, path := range []string{"sources", "links", "peers", "cluster"} {
+		r.want(200, "GET "+path, "").has("[]")
+	}
+}
+
+func TestChangesAreStreamedUntilShutdown(t *testing.T) {
+	r := newRouter(t)
+	stream := bufio.NewScanner(r.send("GET changes?snapshot", "", as("viewer")).Body)
+	r.nextEvent(stream, "start").has(`"revision":0`)
+	r.nextEvent(stream, "snapshot").has(`"last":true`)
+	r.want(201, "POST routes", threeRoutes, as("operator"))
+	r.nextEvent(stream, "change").has(`"hash-key":"k"`, `"user":"operator"`, `"at":"20`).lacks("hunter2")
+	r.api.EndStreams()
+	for stream.Scan() {
+	}
+	r.check(stream.Err())
+}

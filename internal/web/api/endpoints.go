@@ -1,0 +1,67 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// endpoint is one method of one path.
+type endpoint struct {
+	method, path string
+
+	// role is checked before the body is read. admin.Core checks its own operations again.
+	role admin.Role
+
+	parameters string // the names that the query may have, separated by spaces
+	run        func(*call) error
+}
+
+// endpoints returns the whole API. No path may overlap with the relay's, "relay/connect".
+func endpoints() []endpoint {
+	const (
+		get, post, put, patch, remove = http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete
+
+		anybody, viewer, operator = admin.RoleNone, admin.RoleViewer, admin.RoleOperator
+
+		paging = "search offset limit"
+	)
+	return []endpoint{
+		{get, "openapi.json", anybody, "", (*call).describe},
+		{get, "session", anybody, "", (*call).showSession},
+		{post, "session", anybody, "", (*call).logIn},
+		{remove, "session", anybody, "", (*call).logOut},
+
+		{get, "status", viewer, "", (*call).showStatus},
+		{get, "problems", viewer, "", (*call).listProblems},
+
+		{get, "routes", viewer, paging + " pattern origin space", (*call).listRoutes},
+		{post, "routes", operator, "dryRun", editRoutes("ADD")},
+		{patch, "routes", operator, "dryRun", editRoutes("SET")},
+		{remove, "routes", operator, "pattern address origin dryRun", (*call).deleteRoutes},
+		{post, "apply", operator, "dryRun", editTable("APPLY")},
+		{get, "explain", viewer, "address target properties", (*call).explain},
+		{get, "table", viewer, "format", (*call).exportTable},
+		{put, "table", operator, "mode source dryRun", (*call).loadTable},
+		{get, "history", viewer, "before limit", (*call).listHistory},
+		{get, "diff", viewer, "from to limit", (*call).diff},
+		{post, "rollback", operator, "revision", editTable("ROLLBACK")},
+		{get, "changes", viewer, "snapshot", (*call).streamChanges},
+
+		{post, "messages", operator, "", (*call).sendMessage},
+
+		{get, "hops", viewer, paging, list("hop")},
+		{post, "hops/drain", operator, "hop", operate("drain", "DRAIN")},
+		{post, "hops/undrain", operator, "hop", operate("drain", "UNDRAIN")},
+		{get, "sources", viewer, paging, list("source")},
+		{post, "sources", operator, "", operate("source", "ADD-SOURCE")},
+		{remove, "sources/{name}", operator, "", operate("source", "DELETE-SOURCE")},
+		{post, "sources/{name}/resume", operator, "", operate("source", "RESUME-SOURCE")},
+		{get, "connections", viewer, paging, list("connection")},
+		{remove, "connections/{name}", admin.RoleAdmin, "", (*call).closeConnection},
+		{get, "links", viewer, paging, list("link")},
+		{get, "peers", viewer, paging, list("peer")},
+		{get, "unrouted", viewer, paging, list("unrouted")},
+		{get, "cluster", viewer, paging, list("member")},
+	}
+}

@@ -1,0 +1,76 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// list returns the endpoint that lists the entities of a type.
+func list(kind string) func(*call) error {
+	return func(c *call) error {
+		offset, limit, err := c.page()
+		if err != nil {
+			return err
+		}
+		all, err := c.core.Entities(c.caller, kind)
+		if err != nil {
+			return err
+		}
+		if search := strings.ToLower(c.text("search")); search != "" {
+			all = slices.DeleteFunc(all, func(e admin.Entity) bool { return !mentions(e, search) })
+		}
+		first, end := min(offset, len(all)), min(offset+limit, len(all))
+		return c.replyPage(append([]admin.Entity{}, all[first:end]...), end, len(all))
+	}
+}
+
+// mentions reports whether an attribute of an entity contains a text, which is in lower case.
+func mentions(e admin.Entity, text string) bool {
+	for name, value := range e {
+		if s, ok := value.(string); ok && name != "type" && name != "identity" && strings.Contains(strings.ToLower(s), text) {
+			return true
+		}
+	}
+	return false
+}
+
+// operate returns the endpoint that runs an operation of an entity type.
+func operate(kind, operation string) func(*call) error {
+	return func(c *call) error {
+		if err := c.readArguments(); err != nil {
+			return err
+		}
+		if c.arguments["dryRun"] != nil || c.arguments["ifRevision"] != nil || c.r.Header.Get("If-Match") != "" {
+			return admin.Refuse(http.StatusBadRequest, "this operation has no dry run, and takes no If-Match")
+		}
+		result, err := c.core.Call(c.caller, admin.Request{Operation: operation, Type: kind, Arguments: c.arguments})
+		if err != nil {
+			return err
+		}
+		c.setETag(c.revision())
+		return c.reply(http.StatusOK, result)
+	}
+}
+
+func (c *call) closeConnection() error {
+	if _, err := c.core.Call(c.caller, admin.Request{Operation: "DELETE", Type: "connection", Name: c.text("name")}); err != nil {
+		return err
+	}
+	c.w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func (c *call) showStatus() error {
+	routers, err := c.core.Entities(c.caller, "router")
+	if err != nil {
+		return err
+	}
+	status, budget := routers[0], c.node.Budget()
+	status["revision"] = c.revision()
+	status["memory"] = map[string]any{"used": budget.Used(), "limit": budget.Limit(), "byProtocol": budget.ByProtocol()}
+	c.setETag(status["revision"])
+	return c.reply(http.StatusOK, status)
+}

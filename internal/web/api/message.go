@@ -1,0 +1,84 @@
+package api
+
+import (
+	"crypto/rand"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// testMessage is the body of POST messages.
+type testMessage struct {
+	Address    string         `json:"address"`
+	Subject    string         `json:"subject"`
+	Body       string         `json:"body"`
+	Properties map[string]any `json:"properties"`
+}
+
+const (
+	maxMessageBytes = 512 << 10        // of the JSON; encoded, it fits an inlet
+	outcomeTimeout  = 10 * time.Second // it is also the message's time to live
+)
+
+// encode returns the message with a new id.
+func (t *testMessage) encode() (id string, payload []byte, err error) {
+	if t.Address == "" {
+		return "", nil, admin.Refuse(http.StatusBadRequest, `address is missing: send {"address": "NAME", "body": "TEXT"}`)
+	}
+	id = rand.Text()
+	m := wire.Message{
+		Header:     &wire.Header{TTL: uint32(outcomeTimeout.Milliseconds()), HasTTL: true},
+		Properties: &wire.Properties{MessageID: id, To: t.Address, HasTo: true, Subject: t.Subject, HasSubject: t.Subject != ""},
+		Value:      t.Body, HasValue: true,
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.Properties)) {
+		switch value := fromJSON(t.Properties[name]).(type) {
+		case []any, map[string]any:
+			return "", nil, admin.Refuse(http.StatusBadRequest, "the property %.100q must be a string, a number or a boolean", name)
+		default:
+			m.ApplicationProperties = append(m.ApplicationProperties, wire.KV{Key: name, Value: value})
+		}
+	}
+	payload, err = m.Append(nil)
+	return id, payload, err
+}
+
+// sendMessage routes one message with the caller's permissions, and replies with its outcome.
+func (c *call) sendMessage() error {
+	var t testMessage
+	if err := c.decode(&t, maxMessageBytes); err != nil {
+		return err
+	}
+	id, payload, err := t.encode()
+	if err != nil {
+		return err
+	}
+	results := make(chan map[string]any, 1)
+	inlet := c.node.NewInlet(forwarder.InletOptions{Account: c.account})
+	err = inlet.Send(payload, func(o forwarder.Outcome) {
+		result := map[string]any{"outcome": o.Kind.String()}
+		if o.State != nil && o.State.Error != nil {
+			result["condition"], result["description"] = string(o.State.Error.Condition), o.State.Error.Description
+		}
+		results <- result
+	})
+	if err != nil {
+		return admin.Refuse(http.StatusBadRequest, "send the message: %v", err)
+	}
+	inlet.Flush()
+	var result map[string]any
+	select {
+	case result = <-results:
+	case <-time.After(outcomeTimeout):
+		result = map[string]any{"outcome": "unknown", "description": "no receiver has settled the message within " + outcomeTimeout.String()}
+	case <-c.r.Context().Done():
+		return nil
+	}
+	result["messageId"], result["ms"] = id, time.Since(c.began).Seconds()*1000
+	return c.reply(http.StatusOK, result)
+}

@@ -1,0 +1,408 @@
+# This file is served as /api/v1/openapi.json. A test holds it to endpoints.go and to real responses.
+openapi: 3.0.3
+info:
+  title: Fingerpost
+  version: "1"
+  description: >-
+    The management operations of a Fingerpost router. The table's revision is the ETag, and If-Match makes a change
+    conditional on it. A write needs a JSON or table content type. x-role is the role that an operation needs.
+security: [{}, {basic: []}]
+paths:
+  /api/v1/openapi.json:
+    get:
+      summary: This description
+      x-role: none
+      responses: {"200": {description: An OpenAPI document., content: {application/json: {schema: {type: object}}}}}
+  /api/v1/session:
+    get:
+      summary: Show who the caller is
+      x-role: none
+      responses: &session
+        "200": {description: The caller., content: {application/json: {schema: {$ref: "#/components/schemas/Session"}}}}
+        default: &error {$ref: "#/components/responses/Error"}
+    post:
+      summary: Log in, and get a session cookie
+      x-role: none
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [user, password], properties: {user: &text {type: string}, password: *text}}
+      responses: *session
+    delete:
+      summary: Log out
+      x-role: none
+      responses: {"204": {description: The session has ended.}, default: *error}
+  /api/v1/status:
+    get:
+      summary: Show the router's counters and memory
+      x-role: viewer
+      responses:
+        "200": {description: The router., content: {application/json: {schema: {$ref: "#/components/schemas/Status"}}}}
+        default: *error
+  /api/v1/problems:
+    get:
+      summary: List what is wrong now
+      x-role: viewer
+      responses:
+        "200":
+          description: Errors, then warnings; at most 20 of each type.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Problem"}}}}
+        default: *error
+  /api/v1/routes:
+    get:
+      summary: List routes in table order
+      x-role: viewer
+      parameters:
+        - &search {name: search, in: query, schema: *text, description: "Text that an entry must contain, in any letter case."}
+        - &offset {name: offset, in: query, schema: &count {type: integer, minimum: 0}}
+        - &limit {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+        - {name: pattern, in: query, schema: *text, description: Only the routes with exactly this pattern.}
+        - {name: origin, in: query, schema: *text, description: "Only this origin and those below it: file includes file:NAME."}
+        - {name: space, in: query, schema: *text, description: "Only this name space: a scheme such as topic, or plain."}
+      responses:
+        "200":
+          description: One page of routes, with their counters.
+          headers: &paging
+            X-Total-Count: {schema: *count, description: The entries of all pages.}
+            Link: {schema: *text, description: 'The next page, as rel="next", if there is one.'}
+          content: {application/json: {schema: &routes {type: array, items: &route {$ref: "#/components/schemas/Route"}}}}
+        default: *error
+    post:
+      summary: Add a route, or a list of routes as one change
+      x-role: operator
+      parameters:
+        - &dryRun {name: dryRun, in: query, schema: &flag {type: boolean}, description: "Say what would change, and change nothing."}
+        - &ifMatch {name: If-Match, in: header, schema: *text, description: The ETag that the table must have.}
+      requestBody: &routeBody {required: true, content: {application/json: {schema: {oneOf: [*route, *routes]}}}}
+      responses:
+        "200": &change {$ref: "#/components/responses/Change"}
+        "201": *change
+        "412": *error
+        default: *error
+    patch:
+      summary: Set columns of a route, or of a list of routes; null resets a column
+      x-role: operator
+      parameters: [*dryRun, *ifMatch]
+      requestBody: *routeBody
+      responses: &changed {"200": *change, "412": *error, default: *error}
+    delete:
+      summary: Delete a route or, without an address, all routes of a pattern
+      description: The route may also be sent as a JSON body.
+      x-role: operator
+      parameters:
+        - {name: pattern, in: query, schema: *text}
+        - {name: address, in: query, schema: *text}
+        - {name: origin, in: query, schema: *text, description: The origin of a learned route.}
+        - *dryRun
+        - *ifMatch
+      responses: *changed
+  /api/v1/apply:
+    post:
+      summary: Run several commands as one change
+      x-role: operator
+      parameters: [*dryRun, *ifMatch]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [ops], properties: {ops: {type: array, items: {$ref: "#/components/schemas/Command"}}}}
+      responses: *changed
+  /api/v1/explain:
+    get:
+      summary: Explain where a message would go
+      x-role: viewer
+      parameters:
+        - {name: address, in: query, required: true, schema: *text}
+        - {name: target, in: query, schema: *text, description: The target of the message's link.}
+        - {name: properties, in: query, schema: *text, description: The message's properties as a JSON object.}
+      responses:
+        "200": {description: As routectl explain -o json., content: {application/json: {schema: {$ref: "#/components/schemas/Explanation"}}}}
+        default: *error
+  /api/v1/table:
+    get:
+      summary: Export the table
+      x-role: viewer
+      parameters:
+        - {name: format, in: query, schema: {type: string, enum: [arrow, yaml, json]}, description: "The default follows Accept, or else is arrow."}
+      responses:
+        "200":
+          description: A table file.
+          content: &table
+            text/vnd.fingerpost.routes: {schema: *text}
+            application/yaml: {schema: *text}
+            application/json: {schema: {type: object, required: [routes], properties: {match: *text, routes: *routes}}}
+        default: *error
+    put:
+      summary: Load a table file
+      x-role: operator
+      parameters:
+        - {name: mode, in: query, schema: {type: string, enum: [replace, merge], default: replace}}
+        - {name: source, in: query, schema: *text, description: "The file's name, for the history."}
+        - *dryRun
+        - *ifMatch
+      requestBody: {required: true, content: *table}
+      responses: *changed
+  /api/v1/history:
+    get:
+      summary: List changes, newest first
+      x-role: viewer
+      parameters:
+        - {name: before, in: query, schema: *count, description: Only revisions below this one.}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+      responses:
+        "200":
+          description: As routectl history -o json.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Revision"}}}}
+        default: *error
+  /api/v1/diff:
+    get:
+      summary: Compare two revisions
+      x-role: viewer
+      parameters:
+        - {name: from, in: query, required: true, schema: *count}
+        - {name: to, in: query, schema: *count, description: The default is the current revision.}
+        - *limit
+      responses:
+        "200":
+          description: The first differences, and their total.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [from, to, rows, total]
+                properties:
+                  from: *count
+                  to: *count
+                  total: *count
+                  rows: &differences {type: array, items: {$ref: "#/components/schemas/Difference"}}
+                  match: &texts {type: array, items: *text}
+                  objects: &objects {type: array, items: {type: object, properties: {name: *text, change: *text}}}
+        default: *error
+  /api/v1/rollback:
+    post:
+      summary: Restore an earlier revision, as a new change
+      x-role: operator
+      parameters:
+        - {name: revision, in: query, schema: *count, description: Instead of the member of the body.}
+        - *ifMatch
+      requestBody: {content: {application/json: {schema: {type: object, properties: {revision: *count}}}}}
+      responses: *changed
+  /api/v1/changes:
+    get:
+      summary: Follow the changes of the table
+      x-role: viewer
+      parameters:
+        - {name: snapshot, in: query, schema: *flag, description: Send the whole table first.}
+      responses:
+        "200":
+          description: >-
+            Server-sent events, each with a JSON object: start, then change. A client that falls behind gets missed,
+            then the table as snapshot events.
+          content: &events {text/event-stream: {schema: *text}}
+        default: *error
+  /api/v1/messages:
+    post:
+      summary: Send a test message, and wait up to 10 s for its outcome
+      x-role: operator
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [address], properties: {address: *text, subject: *text, body: *text, properties: {type: object}}}
+      responses:
+        "200":
+          description: The outcome.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [outcome, messageId, ms]
+                properties:
+                  outcome: {type: string, enum: [accepted, rejected, released, modified, unknown]}
+                  condition: *text
+                  description: *text
+                  messageId: *text
+                  ms: {type: number}
+        default: *error
+  /api/v1/hops:
+    get: &list
+      summary: List the hops that the router dials
+      x-role: viewer
+      parameters: [*search, *offset, *limit]
+      responses:
+        "200":
+          description: One page of entities, with the attributes that they have at $management.
+          headers: *paging
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Entity"}}}}
+        default: *error
+  /api/v1/hops/drain:
+    post: &drain
+      summary: Send no new copies to a hop
+      x-role: operator
+      parameters:
+        - {name: hop, in: query, schema: *text, description: Instead of the member of the body.}
+      requestBody: {content: {application/json: {schema: {type: object, properties: {hop: *text}}}}}
+      responses: &operated
+        "200": {description: The result of the operation., content: {application/json: {schema: {type: object}}}}
+        default: *error
+  /api/v1/hops/undrain:
+    post: {<<: *drain, summary: End the drain of a hop}
+  /api/v1/sources:
+    get: {<<: *list, summary: List the sources}
+    post:
+      summary: Add a source
+      x-role: operator
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [name, url], properties: {name: *text, url: *text, to: *text, selector: *text, capabilities: *texts}}
+      responses: *operated
+  /api/v1/sources/{name}:
+    delete:
+      summary: Delete a source
+      x-role: operator
+      parameters: &named [{name: name, in: path, required: true, schema: *text}]
+      responses: *operated
+  /api/v1/sources/{name}/resume:
+    post:
+      summary: Resume a paused source
+      x-role: operator
+      parameters: *named
+      requestBody: {content: {application/json: {schema: {type: object}}}}
+      responses: *operated
+  /api/v1/connections:
+    get: {<<: *list, summary: List the connections of all protocols}
+  /api/v1/connections/{name}:
+    delete:
+      summary: Close a connection
+      x-role: admin
+      parameters: *named
+      responses: {"204": {description: The connection is closed.}, default: *error}
+  /api/v1/links:
+    get: {<<: *list, summary: List the AMQP links}
+  /api/v1/peers:
+    get: {<<: *list, summary: List linked routers and the components of the mesh}
+  /api/v1/unrouted:
+    get: {<<: *list, summary: "List the addresses whose messages went nowhere, latest first"}
+  /api/v1/cluster:
+    get: {<<: *list, summary: List the members of the cluster; a single router lists none}
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic}
+  responses:
+    Error:
+      description: The request was refused.
+      content: {application/json: {schema: {type: object, required: [error], properties: {error: *text}}}}
+    Change:
+      description: What the change did, or would do.
+      headers: {ETag: {schema: *text, description: The revision after the change.}}
+      content: {application/json: {schema: {$ref: "#/components/schemas/Change"}}}
+  schemas:
+    Route:
+      description: As routectl list -o json. Counters are ignored in requests.
+      type: object
+      required: [pattern, address]
+      properties:
+        pattern: *text
+        address: *text
+        pick: {type: string, enum: [all, any, first]}
+        balance: *text
+        weight: *count
+        hash-key: *text
+        order: {type: integer}
+        fallback: *flag
+        optional: *flag
+        when: *text
+        selector: *text
+        timeout: {type: string, description: A duration such as 5s.}
+        retry: *count
+        dead-letter: *text
+        dynamic-host: *flag
+        capabilities: *text
+        durability: *text
+        origin: *text
+        note: *text
+        name: *text
+        matched: *count
+        copied: *count
+        delivered: *count
+        released: *count
+        dropped: *count
+        lastUsed: &time {type: string, format: date-time}
+    Command:
+      description: A command of $management, with the columns of a route as further members.
+      type: object
+      required: [operation]
+      additionalProperties: true
+      properties:
+        operation: {type: string, enum: [add, insert, set, replace, replace-all, delete, delete-pattern, clear]}
+        pattern: *text
+        address: *text
+        addresses: *texts
+        before: {type: string, description: "For insert, the pattern of the anchor."}
+        after: {type: string, description: "For insert, the pattern of the anchor."}
+        anchorAddress: *text
+    Change:
+      type: object
+      required: [revision, added, removed, updated, warnings]
+      additionalProperties: true
+      properties:
+        revision: *count
+        added: *count
+        removed: *count
+        updated: *count
+        note: *text
+        warnings: *texts
+        objects: *objects
+        dryRun: *flag
+    Difference:
+      type: object
+      required: [change]
+      properties: {change: {type: string, enum: [added, removed, changed, moved]}, before: *route, after: *route}
+    Revision:
+      type: object
+      required: [revision, at, user, from, command]
+      properties:
+        {revision: *count, at: *time, user: *text, from: *text, command: *text, added: *count, removed: *count, updated: *count, objects: *count, gone: *flag}
+    Explanation:
+      type: object
+      required: [address, revision, matches, hops]
+      additionalProperties: true
+      properties:
+        address: *text
+        revision: *count
+        hops: *texts
+        matches:
+          type: array
+          items:
+            type: object
+            required: [pattern, address, result, used]
+            additionalProperties: true
+            properties: {pattern: *text, address: *text, result: *text, hop: *text, used: *flag, why: *text, problem: *text}
+    Status:
+      description: The other members are counters.
+      type: object
+      required: [name, version, uptime, revision, rows, received, copies, accepted, rejected, released, modified, memory]
+      additionalProperties: true
+      properties:
+        name: *text
+        version: *text
+        uptime: {type: integer, description: In seconds.}
+        revision: *count
+        rows: {type: integer, description: The number of routes.}
+        memory: {type: object, description: In bytes., properties: {used: *count, limit: *count, byProtocol: {type: object}}}
+    Problem:
+      type: object
+      required: [severity, type, name, state, reason]
+      properties: {severity: {type: string, enum: [error, warning]}, type: *text, name: *text, state: *text, reason: *text}
+    Entity:
+      type: object
+      required: [name, identity, type]
+      additionalProperties: true
+      properties: {name: *text, identity: *text, type: *text}
+    Session:
+      type: object
+      required: [user, role, canLogIn, canLogOut]
+      properties: {user: *text, role: {type: string, enum: [none, viewer, operator, admin]}, canLogIn: *flag, canLogOut: *flag}

@@ -1,0 +1,101 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// problem is something that is wrong now.
+type problem struct {
+	Severity string `json:"severity"` // severityError or severityWarning
+	Type     string `json:"type"`     // of the entity
+	Name     string `json:"name"`
+	State    string `json:"state"`
+	Reason   string `json:"reason"`
+}
+
+const (
+	severityError   = "error"   // messages or changes do not get through
+	severityWarning = "warning" // they are held up, or a few are lost
+)
+
+const (
+	maxProblemsOfType = 20
+	unroutedFor       = time.Minute // how long after its last message an address is a problem
+)
+
+func (c *call) listProblems() error {
+	all := []problem{}
+	if budget := c.node.Budget(); budget.Tight() {
+		reason := fmt.Sprintf("messages occupy %d of %d MiB, so senders get less credit", budget.Used()>>20, budget.Limit()>>20)
+		all = append(all, problem{severityWarning, "memory", "limits.memory", "tight", reason})
+	}
+	for _, x := range []struct {
+		kind  string
+		judge func(admin.Entity) problem // returns no severity for an entity that is well
+	}{{"file", judgeFile}, {"hop", judgeHop}, {"source", judgeSource}, {"unrouted", judgeUnrouted}} {
+		entities, err := c.core.Entities(c.caller, x.kind)
+		if err != nil {
+			return err
+		}
+		end := len(all) + maxProblemsOfType
+		for _, e := range entities {
+			if p := x.judge(e); p.Severity != "" && len(all) < end {
+				p.Type, p.Name = x.kind, attribute(e, "name")
+				all = append(all, p)
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
+	return c.reply(http.StatusOK, all)
+}
+
+func attribute(e admin.Entity, name string) string {
+	text, _ := e[name].(string)
+	return text
+}
+
+func judgeHop(e admin.Entity) problem {
+	p := problem{State: attribute(e, "state"), Reason: attribute(e, "reason")}
+	switch p.State {
+	case "away", "refused", "failed":
+		p.Severity, p.Reason = severityError, cmp.Or(p.Reason, "the router is connecting")
+	case "draining", "drained":
+		p.Severity, p.Reason = severityWarning, "an operator has drained it, so it gets no new messages"
+	default:
+		if p.Reason != "" {
+			p.Severity = severityWarning
+		}
+	}
+	return p
+}
+
+func judgeSource(e admin.Entity) problem {
+	switch state := attribute(e, "state"); state {
+	case "running", "connecting":
+		return problem{}
+	case "waiting":
+		return problem{Severity: severityWarning, State: state, Reason: attribute(e, "waitingFor")}
+	default:
+		return problem{Severity: severityError, State: state, Reason: attribute(e, "lastError")}
+	}
+}
+
+func judgeFile(e admin.Entity) problem {
+	if reason := attribute(e, "error"); reason != "" {
+		return problem{Severity: severityError, State: "refused", Reason: reason}
+	}
+	return problem{}
+}
+
+func judgeUnrouted(e admin.Entity) problem {
+	if last, _ := time.Parse(time.RFC3339, attribute(e, "last")); time.Since(last) > unroutedFor {
+		return problem{}
+	}
+	return problem{Severity: severityWarning, State: "unrouted", Reason: fmt.Sprintf("%s (%d so far)", attribute(e, "reason"), e["count"])}
+}

@@ -1,0 +1,147 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// readQuery makes the query's parameters the call's arguments. It refuses unknown ones, so that a
+// misspelt dryRun changes nothing.
+func (c *call) readQuery(parameters string) error {
+	query, err := url.ParseQuery(c.r.URL.RawQuery)
+	if err != nil {
+		return admin.Refuse(http.StatusBadRequest, "the query is malformed: %v", err)
+	}
+	known := strings.Fields(parameters)
+	c.arguments = admin.Arguments{}
+	for written, values := range query {
+		name := admin.AttributeName(written) // dry-run is dryRun
+		switch {
+		case !slices.Contains(known, name):
+			return admin.Refuse(http.StatusBadRequest, "there is no parameter %.100q: this endpoint takes %s", written, cmp.Or(strings.Join(known, ", "), "none"))
+		case len(values) > 1 || c.arguments[name] != nil:
+			return admin.Refuse(http.StatusBadRequest, "%s is given twice", name)
+		case values[0] == "" && (name == "dryRun" || name == "snapshot"):
+			c.arguments[name] = true
+		default:
+			c.arguments[name] = values[0]
+		}
+	}
+	if name := c.r.PathValue("name"); name != "" {
+		c.arguments["name"] = name
+	}
+	return nil
+}
+
+// text returns a parameter of the query, or "".
+func (c *call) text(name string) string {
+	text, _ := c.arguments[name].(string)
+	return text
+}
+
+// These bound the entries of one response.
+const (
+	defaultLimit = 1000
+	maxLimit     = 10_000
+)
+
+// page returns the parameters offset and limit.
+func (c *call) page() (offset, limit int, err error) {
+	first, _, err := c.arguments.Count("offset")
+	if err != nil {
+		return 0, 0, err
+	}
+	count, given, err := c.arguments.Count("limit")
+	switch {
+	case err != nil:
+		return 0, 0, err
+	case !given:
+		count = defaultLimit
+	case count == 0 || count > maxLimit:
+		return 0, 0, admin.Refuse(http.StatusBadRequest, "limit is %d: give 1 to %d, and ask for the rest by offset", count, maxLimit)
+	}
+	return int(min(first, 1<<30)), int(count), nil
+}
+
+// maxJSONBytes bounds a JSON body. A larger change is a table, which is not decoded as a whole.
+const maxJSONBytes = 16 << 20
+
+// Read reads the request's body, and gives up on a client that stops sending it.
+func (c *call) Read(p []byte) (int, error) {
+	control := http.NewResponseController(c.w)
+	control.SetReadDeadline(time.Now().Add(transferTimeout))
+	n, err := c.r.Body.Read(p)
+	if err == nil || err == io.EOF {
+		control.SetReadDeadline(time.Time{})
+	}
+	return n, err
+}
+
+// decode reads a JSON body of at most limit bytes into v. An empty body leaves v as it is.
+func (c *call) decode(v any, limit int64) error {
+	d := json.NewDecoder(http.MaxBytesReader(c.w, io.NopCloser(c), limit))
+	d.UseNumber()
+	d.DisallowUnknownFields()
+	err := d.Decode(v)
+	if err == nil {
+		if _, err = d.Token(); err == nil {
+			err = errors.New("text follows the first value")
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return admin.Refuse(http.StatusRequestEntityTooLarge, "the body has more than %d bytes", limit)
+	}
+	if x, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return admin.Refuse(http.StatusBadRequest, "%s cannot be a JSON %s: see %sopenapi.json", cmp.Or(x.Field, "the body"), x.Value, Prefix)
+	}
+	return admin.Refuse(http.StatusBadRequest, "read the body as JSON: %v", err)
+}
+
+// readArguments adds the members of the JSON body, if there is one, to the call's arguments.
+func (c *call) readArguments() error {
+	var members map[string]any
+	if err := c.decode(&members, maxJSONBytes); err != nil {
+		return err
+	}
+	return c.addArguments(members)
+}
+
+func (c *call) addArguments(members map[string]any) error {
+	for name, value := range members {
+		if c.arguments[name] != nil {
+			return admin.Refuse(http.StatusBadRequest, "%s is given twice, in the URL and in the body", name)
+		}
+		c.arguments[name] = fromJSON(value)
+	}
+	return nil
+}
+
+// readIfMatch makes the header If-Match the argument ifRevision.
+func (c *call) readIfMatch() error {
+	header := strings.TrimSpace(strings.Join(c.r.Header.Values("If-Match"), ","))
+	if len(c.r.Header.Values("If-Match")) == 0 || header == "*" {
+		return nil
+	}
+	// A proxy that compresses a response makes its ETag weak.
+	current := c.revision()
+	for tag := range strings.SplitSeq(header, ",") {
+		if strings.Trim(strings.TrimPrefix(strings.TrimSpace(tag), "W/"), `"`) == strconv.FormatUint(current, 10) {
+			return c.addArguments(map[string]any{"ifRevision": current})
+		}
+	}
+	c.setETag(current)
+	return admin.Refuse(http.StatusPreconditionFailed, "the table is at revision %d, and If-Match is %.100s: read the table again", current, header)
+}

@@ -1,0 +1,164 @@
+package api
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+func (c *call) listRoutes() (err error) {
+	q := admin.RouteQuery{Text: c.text("search"), RouteFilter: admin.RouteFilter{
+		OfPattern: c.arguments["pattern"] != nil, Pattern: c.text("pattern"), Origin: c.text("origin"), Space: c.text("space"),
+	}}
+	if q.Space != "" && q.Space != admin.PlainSpace && !slices.Contains(routetable.ReservedSchemes(), q.Space) {
+		return admin.Refuse(http.StatusBadRequest, "space is %.100q: give plain, %s", q.Space, strings.Join(routetable.ReservedSchemes(), ", "))
+	}
+	if q.Offset, q.Limit, err = c.page(); err != nil {
+		return err
+	}
+	// The revision is read first. If a change comes between, If-Match with this ETag fails.
+	c.setETag(c.revision())
+	page, total, err := c.core.Routes(c.caller, q)
+	if err != nil {
+		return err
+	}
+	routes := make([]listedRoute, len(page))
+	for i := range page {
+		routes[i] = listedRoute(page[i])
+	}
+	return c.replyPage(routes, q.Offset+len(page), total)
+}
+
+// replyPage writes a part of a list. next is the offset of the entry after it.
+func (c *call) replyPage(page any, next, total int) error {
+	c.w.Header().Set("X-Total-Count", strconv.Itoa(total))
+	if next < total {
+		query := c.r.URL.Query()
+		query.Set("offset", strconv.Itoa(next))
+		c.w.Header().Set("Link", "<"+c.r.URL.Path+"?"+query.Encode()+`>; rel="next"`)
+	}
+	return c.reply(http.StatusOK, page)
+}
+
+// editRoutes returns the endpoint that runs an operation for one route, or for each of a list as one
+// change.
+func editRoutes(operation string) func(*call) error {
+	return func(c *call) error {
+		var body any
+		if err := c.decode(&body, maxJSONBytes); err != nil {
+			return err
+		}
+		if route, ok := body.(map[string]any); ok {
+			if err := c.addArguments(withoutCounters(route)); err != nil {
+				return err
+			}
+			return c.change(operation, c.arguments)
+		}
+		routes, _ := fromJSON(body).([]any)
+		for _, v := range routes {
+			route, ok := v.(map[string]any)
+			if !ok || route["dryRun"] != nil || route["ifRevision"] != nil {
+				routes = nil
+				break
+			}
+			withoutCounters(route)["operation"] = operation
+		}
+		if routes == nil {
+			return admin.Refuse(http.StatusBadRequest, `the body must be a route, such as {"pattern": "orders", "address": "route:new"}, or a list of routes`)
+		}
+		c.arguments["ops"] = routes
+		return c.change("APPLY", c.arguments)
+	}
+}
+
+// withoutCounters lets a client send a route back as it was listed.
+func withoutCounters(route map[string]any) map[string]any {
+	for _, name := range counterNames() {
+		delete(route, name)
+	}
+	return route
+}
+
+func (c *call) deleteRoutes() error {
+	if err := c.readArguments(); err != nil {
+		return err
+	}
+	withoutCounters(c.arguments)
+	if routetable.Configured(c.text("origin")) {
+		delete(c.arguments, "origin") // Pattern and address identify a configured route.
+	}
+	if _, given := c.arguments["address"]; !given {
+		return c.change("DELETE-PATTERN", c.arguments)
+	}
+	return c.change("DELETE-ROUTE", c.arguments)
+}
+
+// editTable returns the endpoint that runs an operation with the members of the body as its arguments.
+func editTable(operation string) func(*call) error {
+	return func(c *call) error {
+		if err := c.readArguments(); err != nil {
+			return err
+		}
+		for name := range c.arguments {
+			if !slices.Contains([]string{"ops", "revision", "ifRevision"}, name) && (name != "dryRun" || operation != "APPLY") {
+				return admin.Refuse(http.StatusBadRequest, "the body has an unknown member, %.100q", name)
+			}
+		}
+		return c.change(operation, c.arguments)
+	}
+}
+
+// change runs an operation that changes the table, under the condition of If-Match.
+func (c *call) change(operation string, arguments map[string]any) error {
+	if err := c.readIfMatch(); err != nil {
+		return err
+	}
+	return c.replyChange(c.manage(operation, arguments))
+}
+
+// replyChange writes the result of a change or of its dry run.
+func (c *call) replyChange(result map[string]any, err error) error {
+	if err != nil {
+		refusal, current := admin.AsError(err), c.revision()
+		c.setETag(current)
+		if seen, given, _ := c.arguments.Count("ifRevision"); given && seen != current && refusal.Status == http.StatusConflict {
+			refusal.Status = http.StatusPreconditionFailed
+		}
+		return refusal
+	}
+	c.setETag(result["revision"])
+	status := http.StatusOK
+	if dryRun, _ := c.arguments.Flag("dryRun"); dryRun {
+		result["dryRun"] = true
+	} else if c.r.Method == http.MethodPost && c.r.URL.Path == Prefix+"routes" && result["added"] != uint64(0) {
+		status = http.StatusCreated
+	}
+	return c.reply(status, result)
+}
+
+func (c *call) explain() error {
+	if c.arguments["address"] == nil && c.arguments["target"] == nil {
+		return admin.Refuse(http.StatusBadRequest, "address is missing: ask for explain?address=NAME")
+	}
+	if text := c.text("properties"); text != "" {
+		var properties map[string]any
+		d := json.NewDecoder(strings.NewReader(text))
+		if d.UseNumber(); d.Decode(&properties) != nil || d.More() {
+			return admin.Refuse(http.StatusBadRequest, `properties must be a JSON object, such as {"region": "eu"}`)
+		}
+		c.arguments["properties"] = fromJSON(properties)
+	} else {
+		delete(c.arguments, "properties")
+	}
+	c.setETag(c.revision())
+	explanation, err := c.manage("EXPLAIN", c.arguments)
+	if err != nil {
+		return err
+	}
+	return c.reply(http.StatusOK, explanation)
+}

@@ -1,0 +1,170 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// exportFormat returns the form in which the client wants the table.
+func (c *call) exportFormat() (string, error) {
+	switch format, accept := c.text("format"), c.r.Header.Get("Accept"); {
+	case format == "arrow", format == "yaml", format == "json":
+		return format, nil
+	case format != "":
+		return "", admin.Refuse(http.StatusBadRequest, "format is %.100q: give arrow, yaml or json", format)
+	case strings.Contains(accept, "yaml"):
+		return "yaml", nil
+	case accept == jsonType:
+		return "json", nil
+	}
+	return "arrow", nil
+}
+
+func (c *call) exportTable() error {
+	format, err := c.exportFormat()
+	if err != nil {
+		return err
+	}
+	c.setETag(c.revision())
+	text, err := c.storeTable()
+	if err != nil {
+		return err
+	}
+	kind := arrowType + "; charset=utf-8"
+	if format != "arrow" {
+		if kind, text, err = convertTable(text, format); err != nil {
+			return err
+		}
+	}
+	c.w.Header().Set("Content-Type", kind)
+	c.w.Header().Set("Vary", "Accept")
+	for len(text) > 0 && c.write(text[:min(len(text), chunkBytes)]) {
+		text = text[min(len(text), chunkBytes):]
+	}
+	return nil
+}
+
+// storeTable returns the table in the arrow form. It reads all pages before the response begins,
+// because a table that is cut short would look complete.
+func (c *call) storeTable() (text []byte, err error) {
+	for arguments := map[string]any{}; ; {
+		page, err := c.manage("STORE", arguments)
+		if err != nil {
+			return nil, err
+		}
+		part, _ := page["text"].(string)
+		if text = append(text, part...); page["next"] == nil {
+			return text, nil
+		}
+		arguments = map[string]any{"snapshot": page["snapshot"], "offset": page["next"]}
+	}
+}
+
+// convertTable rewrites a table in the arrow form as YAML or JSON.
+func convertTable(arrow []byte, format string) (mediaType string, text []byte, err error) {
+	tooLarge := admin.Refuse(http.StatusNotAcceptable, "a table in YAML or JSON has at most %d routes and %d MiB: ask for format=arrow",
+		routetable.MaxYAMLRows, routetable.MaxYAMLBytes>>20)
+	if len(arrow) > routetable.MaxYAMLBytes {
+		return "", nil, tooLarge
+	}
+	f, err := routetable.ParseFile("table", arrow)
+	if err != nil {
+		return "", nil, err
+	}
+	var b bytes.Buffer
+	if format == "yaml" {
+		mediaType, err = yamlType, f.WriteYAML(&b)
+	} else {
+		mediaType, err = jsonType, json.NewEncoder(&b).Encode(map[string]any{"match": f.Match.String(), "routes": append([]routetable.Route{}, f.Routes...)})
+	}
+	if len(f.Routes) > routetable.MaxYAMLRows || b.Len() > routetable.MaxYAMLBytes {
+		return "", nil, tooLarge
+	}
+	return mediaType, b.Bytes(), err
+}
+
+// chunkBytes is the size of the parts in which a table is read and written.
+const chunkBytes = 1 << 20
+
+// loadTable passes the body to a load, which changes nothing until all of it has arrived.
+func (c *call) loadTable() error {
+	mode := cmp.Or(c.text("mode"), "replace")
+	if mode != "replace" && mode != "merge" {
+		return admin.Refuse(http.StatusBadRequest, "mode is %.100q: give replace or merge", mode)
+	}
+	dryRun, err := c.arguments.Flag("dryRun")
+	if err != nil {
+		return err
+	}
+	if err := c.readIfMatch(); err != nil {
+		return err
+	}
+	load, err := c.manage("LOAD-BEGIN", map[string]any{"mode": mode, "source": c.arguments["source"], "ifRevision": c.arguments["ifRevision"]})
+	if err != nil {
+		return err
+	}
+	if err := c.upload(load["session"]); err != nil {
+		c.manage("LOAD-ABORT", map[string]any{"session": load["session"]})
+		return err
+	}
+	return c.replyChange(c.manage("LOAD-COMMIT", map[string]any{"session": load["session"], "dryRun": dryRun}))
+}
+
+func (c *call) upload(session any) error {
+	for first := true; ; first = false {
+		chunk, err := io.ReadAll(io.LimitReader(c, chunkBytes))
+		switch {
+		case err != nil:
+			return admin.Refuse(http.StatusBadRequest, "read the table: %v", err)
+		case len(chunk) == 0 && first:
+			return admin.Refuse(http.StatusBadRequest, `the body is empty, so the table stays as it is: to delete all routes, send {"routes": []}`)
+		case len(chunk) == 0:
+			return nil
+		}
+		if _, err := c.manage("LOAD-CHUNK", map[string]any{"session": session, "text": chunk}); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *call) listHistory() error {
+	c.setETag(c.revision())
+	entries, err := c.core.Call(c.caller, admin.Request{Operation: "HISTORY", Arguments: c.arguments})
+	if err != nil {
+		return err
+	}
+	return c.reply(http.StatusOK, entries)
+}
+
+func (c *call) diff() error {
+	_, limit, err := c.page()
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"from", "to"} {
+		if _, given, err := c.arguments.Count(name); err != nil {
+			return err
+		} else if !given && name == "from" {
+			return admin.Refuse(http.StatusBadRequest, "from is missing: give a revision that the history lists")
+		}
+	}
+	diff, err := c.manage("DIFF", map[string]any{"a": c.arguments["from"], "b": c.arguments["to"]})
+	if err != nil {
+		return err
+	}
+	if diff["next"] != nil { // Asking for the end releases the rest, which is held for a next page.
+		c.manage("DIFF", map[string]any{"diff": diff["diff"], "offset": diff["total"]})
+		delete(diff, "diff")
+		delete(diff, "next")
+	}
+	rows, _ := diff["rows"].([]any)
+	diff["rows"] = rows[:min(len(rows), limit)]
+	return c.reply(http.StatusOK, diff)
+}

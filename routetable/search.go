@@ -1,0 +1,82 @@
+package routetable
+
+import (
+	"strings"
+	"unsafe"
+)
+
+// Search describes the routes that Snapshot.Search looks for. The zero value finds all routes.
+type Search struct {
+	// Text must occur in the pattern, address, origin, note, name, when, selector or dead-letter. The
+	// case of ASCII letters is ignored.
+	Text string
+	// Masked makes Text be compared with addresses as MaskUserinfo shows them, so that a search does
+	// not reveal a password.
+	Masked bool
+	// Takes, if not nil, must also hold.
+	Takes func(pattern, origin string) bool
+}
+
+// Search returns at most limit of the routes that q describes, in table order and without the first
+// offset of them. It also returns how many there are in all. Unless q finds all routes, it reads every
+// route once, for about 100 ns each, and decodes only those that it returns.
+func (s *Snapshot) Search(q Search, offset, limit int) (page []*Route, total int) {
+	if q.Text == "" && q.Takes == nil {
+		if offset < s.Len() && limit > 0 {
+			for r := range s.RoutesFrom(offset) {
+				if page = append(page, r); len(page) == limit {
+					break
+				}
+			}
+		}
+		return page, s.Len()
+	}
+	s.records(func(rec record) bool {
+		if (q.Takes == nil || q.Takes(rec.pattern(), rec.origin())) && q.occursIn(rec) {
+			if total++; total > offset && len(page) < limit {
+				page = append(page, decodeRecord(rec, 0))
+			}
+		}
+		return true
+	})
+	return page, total
+}
+
+func (q *Search) occursIn(rec record) bool {
+	has := func(text string) bool { return containsFold(text, q.Text) }
+	address := rec.address()
+	if q.Masked && strings.IndexByte(address, '@') >= 0 {
+		address = MaskUserinfo(address)
+	}
+	if has(rec.pattern()) || has(address) || has(rec.origin()) {
+		return true
+	}
+	// The tail holds the other columns between tags and lengths, so a hit there has to be confirmed.
+	if tail := rec.tail(); !has(unsafe.String(unsafe.SliceData(tail), len(tail))) {
+		return false
+	}
+	var r Route
+	rec.row(&r)
+	return has(r.Note) || has(r.Name) || has(r.When) || has(r.Selector) || has(r.DeadLetter)
+}
+
+// containsFold is strings.Contains that ignores the case of ASCII letters.
+func containsFold(text, part string) bool {
+	for start := 0; start+len(part) <= len(text); start++ {
+		i := 0
+		for i < len(part) && lowerASCII(text[start+i]) == lowerASCII(part[i]) {
+			i++
+		}
+		if i == len(part) {
+			return true
+		}
+	}
+	return false
+}
+
+func lowerASCII(b byte) byte {
+	if b-'A' < 26 {
+		return b + 'a' - 'A'
+	}
+	return b
+}
