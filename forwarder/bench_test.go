@@ -141,12 +141,19 @@ func prepareLoad(b testing.TB, settled bool, size, fan, n int) (run func()) {
 
 func prepareNode(b testing.TB, settled bool, size, fan, n int) (run func(), r *router) {
 	r = start(b, forwarder.Options{})
+	return prepareAcross(b, cluster{r}, settled, size, fan, n), r
+}
+
+// prepareAcross is prepareLoad with the sender at the first router and the receivers at the last.
+func prepareAcross(b testing.TB, c cluster, settled bool, size, fan, n int) (run func()) {
+	r := c[len(c)-1]
 	got := &atomic.Int64{}
 	over := make(chan struct{})
 	for range fan {
 		dialLoader(b, r, &loader{role: engine.RoleReceiver, address: "Q", window: 1000, got: got, want: int64(n * fan), over: over})
 	}
-	s := dialLoader(b, r, &loader{role: engine.RoleSender, address: "Q", settled: settled})
+	c.agree()
+	s := dialLoader(b, c[0], &loader{role: engine.RoleSender, address: "Q", settled: settled})
 	m := wire.Message{Properties: &wire.Properties{To: "Q", HasTo: true}, Data: [][]byte{make([]byte, size)}}
 	s.payload, _ = m.Append(nil)
 	for range 1000 {
@@ -165,7 +172,7 @@ func prepareNode(b testing.TB, settled bool, size, fan, n int) (run func(), r *r
 				return
 			}
 		}
-	}, r
+	}
 }
 
 // The data path allocates nothing per message, settled or not, to one receiver or to several. Dead-letter

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,12 +39,7 @@ type member struct {
 func (n *Node) newMember(name string, awaited bool) *member {
 	m := &member{n: n, name: name, changed: make(chan struct{}, 1), joined: func() {}}
 	if awaited {
-		n.cluster.joining.Add(1)
-		m.joined = sync.OnceFunc(func() {
-			if n.cluster.joining.Add(-1) == 0 {
-				n.runOnClock(n.recheckBlocked)
-			}
-		})
+		m.joined = n.holdSenders()
 	}
 	return m
 }
@@ -55,7 +49,6 @@ func (m *member) run() {
 	n := m.n
 	defer n.running.Done()
 	defer m.joined()
-	defer time.AfterFunc(maxJoinWait, m.joined).Stop()
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 	for warned := ""; ; {
 		all, hops := m.membership(), n.hops.Load()
@@ -199,14 +192,16 @@ func (x *memberConn) opened(c *conn) {
 	p.count = n.hopCountFor(p.endpoint.Text)
 	n.peers[p.key] = p
 	n.mu.Unlock()
-	p.sessionPerLink = true // A closed session window then holds up only the senders of one link.
-	s, err := c.c.Engine.Begin()
-	if err == nil {
-		x.link, err = s.Attach(engine.AttachOptions{
-			Name: n.name + "/receivers", Role: engine.RoleReceiver, Source: &wire.Source{Address: receiversAddress, HasAddress: true}, Target: &wire.Target{},
-			SenderMode: engine.SenderSettled, Credit: 1, Context: x,
-		})
+	p.sessionPerLink = true      // A closed session window then holds up only the senders of one link.
+	s, err := c.c.Engine.Begin() // The window of the reply link's session may close.
+	if err != nil {
+		s = p.s
 	}
+	x.link, err = s.Attach(engine.AttachOptions{
+		Name: n.name + "/receivers", Role: engine.RoleReceiver, SenderMode: engine.SenderSettled,
+		Source: &wire.Source{Address: receiversAddress, HasAddress: true}, Target: &wire.Target{},
+		Credit: 1, Context: x,
+	})
 	if err != nil {
 		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "no link for announcements: " + err.Error()})
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +60,7 @@ type cluster struct {
 	mu      sync.Mutex                 // guards what follows; Node.mu may be taken under it
 	members map[string]*member         // by name; each has a goroutine
 	remote  map[string]*remoteInterest // by the name of their hop
+	listed  func()                     // ends the wait of AwaitMembers; may be nil
 }
 
 // SetMembers makes the node a member of a cluster with one address space. self is the node's name in
@@ -92,6 +94,29 @@ func (n *Node) SetMembers(self string, secret []byte, members []Member) error {
 	return errors.Join(problems...)
 }
 
+// AwaitMembers holds senders back from now on, as the first SetMembers does, until that is called or
+// for at most 2 s. It is for a node that has to listen before it can call SetMembers.
+func (n *Node) AwaitMembers() {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	if n.cluster.listed == nil && n.cluster.members == nil {
+		n.cluster.listed = n.holdSenders()
+	}
+}
+
+// holdSenders adds to cluster.joining until release is called, or for maxJoinWait. release may be called
+// again.
+func (n *Node) holdSenders() (release func()) {
+	n.cluster.joining.Add(1)
+	release = sync.OnceFunc(func() {
+		if n.cluster.joining.Add(-1) == 0 {
+			n.runOnClock(n.recheckBlocked)
+		}
+	})
+	time.AfterFunc(maxJoinWait, release)
+	return release
+}
+
 // applyMembership starts a goroutine for each new member, and has the others look at the list again.
 // It reports whether a member has left the list.
 func (n *Node) applyMembership(m *membership) (shrunk bool) {
@@ -111,6 +136,9 @@ func (n *Node) applyMembership(m *membership) (shrunk bool) {
 			x.members[name] = n.newMember(name, isFirst)
 			go x.members[name].run()
 		}
+	}
+	if x.listed != nil {
+		x.listed()
 	}
 	return shrunk
 }
@@ -138,7 +166,7 @@ func (x *cluster) wakeMember(name string) {
 // isShared reports whether the receivers of a pattern belong to the cluster's address space. The names
 // of the other protocols span routers by their own links, and replies by reply links.
 func (x *cluster) isShared(pattern string) bool {
-	if scheme, reserved := routetable.ReservedScheme(pattern); reserved {
+	if scheme, reserved := routetable.ReservedScheme(strings.TrimPrefix(pattern, "glob:")); reserved {
 		_, carried := routetable.NeighbourSchemes()
 		return slices.Contains(carried, scheme) && !x.inMesh.Load()
 	}

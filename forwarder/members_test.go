@@ -3,7 +3,9 @@ package forwarder_test
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -321,6 +323,15 @@ func TestAStuckReceiverAtAMemberHoldsUpNoOtherAddress(t *testing.T) {
 		}
 	}
 	c[0].send("shared").mustSend(body("free", 1), "accepted")
+
+	other := 0 // This target has the hash of the next sender's.
+	for crc32.ChecksumIEEE(fmt.Append(nil, other))%255 != crc32.ChecksumIEEE([]byte("stuck"))%255 {
+		other++
+	}
+	for s := c[0].send("stuck"); len(s.sent) < 40; {
+		s.put(body("", 1), true)
+	}
+	c[0].send(fmt.Sprint(other)).mustSend(body("free", 1), "accepted")
 }
 
 func TestLargeAndOpaqueMessagesCrossMembers(t *testing.T) {
@@ -412,12 +423,14 @@ func TestANewMemberKnowsTheReceiversBeforeItTakesMessages(t *testing.T) {
 	c := cluster{start(t, patient), start(t, patient)}
 	dialRaw(t, c[1]).attachMany(3000, func(i int) string { return fmt.Sprint(strings.Repeat("long", 50), i) })
 	last := c[1].accepting("last")
+	began := time.Now()
+	c[0].node.AwaitMembers()
+	s := c[0].send("")
 	for _, i := range []int{1, 0} {
 		if err := c[i].node.SetMembers(memberName(i), []byte(clusterSecret), c.list()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	began, s := time.Now(), c[0].send("")
 	if got := s.outcome(s.put(body("last", 1), false)); (got != "accepted" || last.arrived() != 1) && time.Since(began) < time.Second { // The wait has a bound.
 		t.Errorf("got %s", got)
 	}
@@ -504,6 +517,27 @@ func TestTheMeshTakesTopicsOver(t *testing.T) {
 	for _, r := range c {
 		r.until("only the plain name is shared", func() bool { return slices.Equal(r.routesOf("member:"), []string{"plain||all|false"}) })
 	}
+}
+
+func TestNoAllocationPerMessageAcrossMembers(t *testing.T) {
+	const n = 40_000 // Two routers have more to set up than one.
+	for _, settled := range []bool{true, false} {
+		run := prepareAcross(t, startCluster(t, 2, patient), settled, 100, 1, n)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		run()
+		runtime.ReadMemStats(&after)
+		if per := float64(after.Mallocs-before.Mallocs) / n; per > 2*allocationsAllowed {
+			t.Errorf("pre-settled %v: %.2f allocations a message", settled, per)
+		}
+	}
+}
+
+func BenchmarkAcrossMembers(b *testing.B) {
+	run := prepareAcross(b, startCluster(b, 2, patient), false, 100, 1, b.N)
+	b.ReportAllocs()
+	b.ResetTimer()
+	run()
 }
 
 func TestSetMembersRefusesWhatCannotWork(t *testing.T) {

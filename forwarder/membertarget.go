@@ -16,8 +16,9 @@ import (
 // message of a plan share one copy. One that a group may or may not pick gets a copy of its own, because
 // it may come back and go elsewhere without the others.
 //
-// Copies travel on the peer's shards (shards.go). That keeps the order of a sender's messages, whichever
-// interests they are for, and a large message holds up no other sender.
+// Copies travel on the peer's shards (shards.go), where each target of a sender has its own. That keeps
+// the order of a sender's messages, whichever interests they are for. A large message or a slow receiver
+// holds up no sender with another target.
 
 // receiversKey is the delivery annotation of a copy for a member. Its value is binary: one byte of
 // sender flags, and then the entries.
@@ -75,7 +76,11 @@ type memberTarget struct {
 
 // memberTarget makes t lead to a remote interest, and reports whether its member is still connected.
 func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.Route) bool {
-	q := in.conn.peer.queueFor(&in.conn.peer.endpoint, b.from.shardKey())
+	key := b.from.shardKey()
+	if key.shard != 0 { // Targets with one hash must not wait for each other's receivers.
+		key.target = b.from.target
+	}
+	q := in.conn.peer.queueFor(&in.conn.peer.endpoint, key)
 	if q == nil {
 		return false
 	}

@@ -85,13 +85,17 @@ func (q *sendQueue) attach() {
 }
 
 func (q *sendQueue) attachOptions() engine.AttachOptions {
-	target := &wire.Target{Address: q.target, HasAddress: !q.anonymous, Durable: uint32(q.durability)}
+	address := q.target
+	if q.anonymous { // The shard of a member has a target, which only tells it from the others.
+		address = ""
+	}
+	target := &wire.Target{Address: address, HasAddress: !q.anonymous, Durable: uint32(q.durability)}
 	for name := range strings.FieldsFuncSeq(q.capabilities, func(r rune) bool { return r == ',' }) {
 		target.Capabilities = append(target.Capabilities, wire.Symbol(name))
 	}
 	return engine.AttachOptions{
 		Name: fmt.Sprintf("%s/%d", q.n.name, q.n.nextID.Add(1)), Role: engine.RoleSender,
-		Source: &wire.Source{Address: q.target, HasAddress: !q.anonymous}, Target: target,
+		Source: &wire.Source{Address: address, HasAddress: !q.anonymous}, Target: target,
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
 		Context: q,
 	}
