@@ -64,7 +64,7 @@ func (o *Options) server() (so *server.Options, err error) {
 	so = &server.Options{
 		ServerName: o.Name, JetStream: true, StoreDir: o.Dir, NoSigs: true, NoLog: true, DontListen: listen == "", MaxPayload: int32(min(max(o.MaxMessage, leastMessage), mostMessage)),
 		JetStreamMaxMemory: 256 << 20, JetStreamMaxStore: 4 << 30, Username: o.Login.User, Password: o.Login.Password, Authorization: o.Login.Token,
-		PingInterval: pingEvery, MaxPingsOut: maxPings,
+		PingInterval: pingEvery, MaxPingsOut: maxPings, SyncAlways: o.Sync,
 	}
 	if o.Impatient {
 		so.MaxPingsOut = fewPings

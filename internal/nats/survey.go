@@ -1,0 +1,46 @@
+package nats
+
+import (
+	"context"
+
+	"github.com/nats-io/nats.go"
+)
+
+// The users of a Log also talk to each other directly. These messages are not stored, and need no majority.
+
+// Listen has handle called with each message of Tell and Ask on a topic, this connection's own
+// included. A result that is not nil is the answer.
+func (l *Log) Listen(topic string, handle func(data []byte) []byte) (*Subscription, error) {
+	return l.subscribe("all."+topic, func(m *nats.Msg) {
+		if answer := handle(m.Data); answer != nil && m.Reply != "" {
+			m.Respond(answer) // The one who asked treats a lost answer as silence.
+		}
+	})
+}
+
+// Tell sends a message to all who listen on a topic, if NATS can be reached.
+func (l *Log) Tell(topic string, data []byte) {
+	if l.c.Connected() {
+		l.c.nc.Publish(l.prefix+"all."+topic, data)
+	}
+}
+
+// Ask sends a question to all who listen on a topic. It calls answered with each answer, until
+// that returns false or ctx ends.
+func (l *Log) Ask(ctx context.Context, topic string, question []byte, answered func([]byte) (more bool)) {
+	if !l.c.Connected() {
+		return
+	}
+	answers, err := l.c.nc.SubscribeSync(l.c.nc.NewInbox())
+	if err != nil {
+		return
+	}
+	defer answers.Unsubscribe()
+	err = l.c.nc.PublishRequest(l.prefix+"all."+topic, answers.Subject, question)
+	for err == nil {
+		var m *nats.Msg
+		if m, err = answers.NextMsgWithContext(ctx); err == nil && !answered(m.Data) {
+			return
+		}
+	}
+}
