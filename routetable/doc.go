@@ -17,6 +17,7 @@
 //	disk       state.go writes, replay.go reads
 //	history    history.go, command.go, undo.go, diff.go, rollback.go
 //	packing    packedfile.go, yamlpieces.go (reading), packededit.go (loading), routelist.go, excerpt.go (writing)
+//	replicas   opcodec.go (ops as bytes), export.go (a whole table as bytes), mirror.go (a table that follows another)
 //	diagnosis  explain.go, lint.go
 //	files      file.go, decode.go, form.go, field.go, expect.go, property.go; arrow*.go and yaml*.go (the two formats);
 //	           keep*.go (edits that preserve the rest of a file); released.go (files of release 0.1.0)

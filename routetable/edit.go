@@ -23,7 +23,8 @@ type edit struct {
 	// The pages of base are those of a batch that nobody reads yet, and this edit may change them too.
 	shared bool
 
-	packed bool // touched holds no Routes: see packededit.go
+	mirrored bool // the edit repeats a change of another table: see mirror.go
+	packed   bool // touched holds no Routes: see packededit.go
 
 	nextPos    int64
 	appended   int64 // the last position given behind all others
@@ -461,14 +462,16 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 		return e.base, c, nil
 	}
 	s := e.s
-	if err := s.checkCycles(c.Lists()); err != nil {
-		return nil, Change{}, err
+	if !e.mirrored { // A mirror cannot refuse. If its own routes close a cycle, lookups stop at MaxDepth.
+		if err := s.checkCycles(c.Lists()); err != nil {
+			return nil, Change{}, err
+		}
 	}
 	if err := s.checkObjects(); len(c.Objects) > 0 && err != nil {
 		return nil, Change{}, err
 	}
 	s.generation++
-	if configured {
+	if configured && !s.follows {
 		s.revision++
 	}
 	c.Revision, c.Generation = s.revision, s.generation

@@ -114,9 +114,10 @@ func (f *finder) withHash(text string, kind int, hash uint32, yield func(record)
 	}
 }
 
-// reaches reports whether an op of an origin means a route of another: all configured origins are one.
-func reaches(origin, other string) bool {
-	return origin == other || Configured(origin) && Configured(other)
+// reaches reports whether an op of an origin means a route of another: all configured origins are one,
+// except that a mirror keeps its own apart from the shared ones.
+func (s *Snapshot) reaches(origin, other string) bool {
+	return origin == other || Configured(origin) && Configured(other) && (!s.follows || Shared(origin) == Shared(other))
 }
 
 // find is Snapshot.find.
@@ -125,7 +126,7 @@ func (f *finder) find(text, normal, origin string) (found *Route) {
 		return f.s.find(text, normal, origin)
 	}
 	f.withHash(text, textKind(text), keyHash32(normal), func(rec record) bool {
-		if reaches(origin, rec.origin()) && key(rec.address()) == normal {
+		if f.s.reaches(origin, rec.origin()) && key(rec.address()) == normal {
 			found = f.s.routeOf(rec.slot())
 		}
 		return found == nil
@@ -136,7 +137,7 @@ func (f *finder) find(text, normal, origin string) (found *Route) {
 // findRecord is find for an address as it was written, whose normal form has the given hash.
 func (f *finder) findRecord(text, address string, hash uint32, origin string) (found record) {
 	f.withHash(text, textKind(text), hash, func(rec record) bool {
-		if reaches(origin, rec.origin()) && sameAddress(rec.address(), address) {
+		if f.s.reaches(origin, rec.origin()) && sameAddress(rec.address(), address) {
 			found = rec
 		}
 		return found == nil

@@ -90,7 +90,7 @@ func (t *Table) History(before uint64, limit int) []Revision {
 // newEntry makes the entry of an edit that is done; nil where there is nothing to remember.
 func newEntry(a Author, ops []Op, e *edit, c *Change) *historyEntry {
 	listed := c.Revision != e.base.revision
-	if !listed && !slices.ContainsFunc(e.stayed, func(r stayed) bool { return r.was.pos != r.now.pos }) {
+	if e.s.follows || !listed && !slices.ContainsFunc(e.stayed, func(r stayed) bool { return r.was.pos != r.now.pos }) {
 		return nil
 	}
 	if a.At.IsZero() {

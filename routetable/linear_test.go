@@ -84,7 +84,7 @@ var crowdWorks = []crowdWork{
 	}},
 	{"restart", false, func(t *testing.T, table *Table, routes []Route) {
 		var state bytes.Buffer
-		if err := writeState(&state, table.Snapshot(), table.ids, table.nextPos, nil); err != nil {
+		if err := writeState(&state, table.Snapshot(), durable, table.ids, table.nextPos, nil); err != nil {
 			t.Fatal(err)
 		}
 		r := newReplay(New())

@@ -106,6 +106,8 @@ type Op struct {
 
 	Object, Text string // object: its name, and the text that it is to have; an empty text takes it away
 
+	delta *delta // of Change.Mirror
+
 	IfRevision *uint64 // the revision that the caller saw; another one is a ConflictError
 }
 
@@ -124,6 +126,7 @@ type Change struct {
 	Warnings   []Warning
 
 	moved  []*Route     // rows of which only the position is another
+	delta  *delta       // for Mirror; set if the table has a mirror
 	packed *ChangeLists // instead of Added, Removed, Updated and Before
 }
 

@@ -50,8 +50,12 @@ func (e *edit) do(op *Op) error {
 		if op.Match == e.s.match {
 			e.note("match is %s already", op.Match)
 		}
-		e.s.match = op.Match
+		if e.s.match = op.Match; e.s.follows {
+			e.setMatchOf(ownMatchMark, op.Match)
+		}
 		return nil
+	case verbMirror:
+		return e.mirror(op.delta)
 	case VerbRollback:
 		return e.rollback(op)
 	case VerbObject:
@@ -684,7 +688,7 @@ func (l *loading) putNew() error {
 // ours reports whether the load answers for rows of an origin.
 func (l *loading) ours(origin string) bool {
 	if l.origin == OriginOperator {
-		return Configured(origin) && origin != OriginCluster
+		return l.e.s.reaches(l.origin, origin) && origin != OriginCluster
 	}
 	return origin == l.origin
 }

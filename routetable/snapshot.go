@@ -18,6 +18,7 @@ type Snapshot struct {
 	revision     uint64
 	match        MatchMode
 	dynamicHosts bool // captures may supply whole hosts in every row
+	follows      bool // the table is a mirror; see mirror.go
 
 	chunks  []chunk              // records
 	slots   persistent.RefArray  // ref of the record of each slot, 0 is none
@@ -242,7 +243,6 @@ func (s *Snapshot) find(text, key, origin string) *Route {
 func (s *Snapshot) findKind(kind int, text, key, origin string) *Route {
 	var found *Route
 	hash := keyHash32(key)
-	configured := Configured(origin)
 	rows := func(yield func(record) bool) { s.recordsOfKind(kind, text, yield) }
 	if Learned(origin) {
 		rows = func(yield func(record) bool) { s.recordsOfOrigin(origin, text, yield) }
@@ -251,7 +251,7 @@ func (s *Snapshot) findKind(kind int, text, key, origin string) *Route {
 		if rec.keyHash() != hash {
 			return true
 		}
-		if o := rec.origin(); o != origin && !(configured && Configured(o)) {
+		if !s.reaches(origin, rec.origin()) {
 			return true
 		}
 		if r := s.routeOf(rec.slot()); r.c.key == key {

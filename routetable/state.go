@@ -2,6 +2,7 @@ package routetable
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,6 +19,10 @@ type state struct {
 	log     *slog.Logger
 
 	refused string // what the log was told of the disk; empty: it takes changes; guarded by the table's turn
+
+	// Mirrored changes that wait for the next sync; guarded by the table's turn.
+	deferred      []deferredFrame
+	deferredBytes int
 
 	// Guarded by the table's mu.
 	size    int64 // of the journal when the last snapshot was begun
@@ -64,13 +69,17 @@ func Open(dir string, log *slog.Logger, opts ...Option) (*Table, error) {
 // Close waits for changes under way and gives the directory free. Later changes are refused.
 func (t *Table) Close() error {
 	t.turn.Lock()
+	var err error
+	if t.state != nil && len(t.state.deferred) > 0 && !t.closed {
+		err = t.state.commit(&batch{})
+	}
 	t.closed = true
 	t.turn.Unlock()
 	if t.state == nil {
 		return nil
 	}
 	t.running.Wait()
-	return t.state.journal.Close()
+	return errors.Join(err, t.state.journal.Close())
 }
 
 // ReadValue returns a value that WriteValue kept in the table's directory: such as the node's id. It is os.ErrNotExist where there is
@@ -207,12 +216,12 @@ func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int
 	return dst, true
 }
 
-// writeState writes a snapshot for the disk.
+// writeState writes a snapshot for the disk, with the routes of the origins that it keeps.
 //
 //	snapshot = flags [ marks ] [ objects ] generation revision serial wild position count { record } count { length entry }
 //
 // wild is how many of the rows are not the one address that their pattern is.
-func writeState(w io.Writer, s *Snapshot, ids idSource, nextPos int64, entries []*historyEntry) error {
+func writeState(w io.Writer, s *Snapshot, keeps func(origin string) bool, ids idSource, nextPos int64, entries []*historyEntry) error {
 	var b []byte
 	flush := func(least int) error {
 		if len(b) < least {
@@ -224,7 +233,7 @@ func writeState(w io.Writer, s *Snapshot, ids idSource, nextPos int64, entries [
 	}
 	n, wild := uint64(0), uint64(0)
 	s.records(func(rec record) bool {
-		if durable(rec.origin()) {
+		if keeps(rec.origin()) {
 			n++
 			if rec.flags()&recWild != 0 {
 				wild++
@@ -238,7 +247,7 @@ func writeState(w io.Writer, s *Snapshot, ids idSource, nextPos int64, entries [
 	b = appendNumbers(b, n)
 	var err error
 	s.records(func(rec record) bool {
-		if durable(rec.origin()) {
+		if keeps(rec.origin()) {
 			b = append(b, rec...)
 			err = flush(1 << 18)
 		}
@@ -268,7 +277,7 @@ func (t *Table) compact() {
 	t.mu.Lock()
 	s, live := t.snapshot.Load(), int64(t.arena.live)
 	size := st.journal.Size()
-	due := !st.writing && size-st.size > max(leastJournal, live)
+	due := !st.writing && len(st.deferred) == 0 && size-st.size > max(leastJournal, live)
 	ids, nextPos := t.ids, t.nextPos
 	var entries []*historyEntry
 	if due {
@@ -287,7 +296,7 @@ func (t *Table) compact() {
 	t.running.Add(1)
 	go func() {
 		defer t.running.Done()
-		err := w.Write(func(w io.Writer) error { return writeState(w, s, ids, nextPos, entries) })
+		err := w.Write(func(w io.Writer) error { return writeState(w, s, durable, ids, nextPos, entries) })
 		t.snapshotDone(size, err)
 	}()
 }
@@ -324,13 +333,21 @@ func (t *Table) mend() error {
 	t.mu.Lock()
 	s, ids, nextPos, entries := t.snapshot.Load(), t.ids, t.nextPos, slices.Clone(t.history.entries)
 	t.mu.Unlock()
-	w, err := st.journal.Rotate()
-	if err != nil {
-		return err
-	}
-	if err := w.Write(func(w io.Writer) error { return writeState(w, s, ids, nextPos, entries) }); err != nil {
+	if err := st.restart(s, ids, nextPos, entries); err != nil {
 		return err
 	}
 	st.log.Info("the table is kept in a new journal")
 	return nil
+}
+
+// restart begins a new journal, and returns when its snapshot is on disk.
+func (st *state) restart(s *Snapshot, ids idSource, nextPos int64, entries []*historyEntry) error {
+	w, err := st.journal.Rotate()
+	if err == nil {
+		err = w.Write(func(w io.Writer) error { return writeState(w, s, durable, ids, nextPos, entries) })
+	}
+	if err == nil {
+		st.deferred, st.deferredBytes = nil, 0
+	}
+	return err
 }

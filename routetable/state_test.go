@@ -319,7 +319,7 @@ func FuzzReplay(f *testing.F) {
 	change, _ := appendChange(nil, s, &c, &table.ids, table.nextPos, true, table.history.entries[0])
 	f.Add(change, false)
 	var b strings.Builder
-	if err := writeState(&b, s, table.ids, table.nextPos, table.history.entries); err != nil {
+	if err := writeState(&b, s, durable, table.ids, table.nextPos, table.history.entries); err != nil {
 		f.Fatal(err)
 	}
 	f.Add([]byte(b.String()), true)

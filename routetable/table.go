@@ -36,6 +36,7 @@ type Table struct {
 	queue   []Change                 // to be seen and not yet told to the watchers
 	closed  bool
 
+	leads   bool   // another table mirrors this one; set before the table is used
 	state   *state // set before the table is used; nil is none
 	running sync.WaitGroup
 

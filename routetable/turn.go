@@ -51,6 +51,7 @@ type batch struct {
 type frame struct {
 	generation uint64
 	end        int // of its payload in payloads
+	mirrored   bool
 }
 
 // Bounds of a batch, and of the room that is kept for the next.
@@ -243,6 +244,9 @@ func (t *Table) do(x *Request) (done bool) {
 		e.forget()
 		return true
 	}
+	if t.leads {
+		x.Change.delta = e.deltaOf(&c)
+	}
 	e.commit()
 	e.tidy() // behind commit, which counts what the edit dropped as dead
 	t.head = s
@@ -275,7 +279,7 @@ func (t *Table) file(x *Request, e *edit, s *Snapshot, entry *historyEntry) {
 	}
 	var kept bool
 	if b.payloads, kept = appendChange(b.payloads, s, &x.Change, &t.ids, t.nextPos, e.marked, entry); kept {
-		b.frames = append(b.frames, frame{s.generation, len(b.payloads)})
+		b.frames = append(b.frames, frame{s.generation, len(b.payloads), e.mirrored})
 	} else {
 		x.passing = true
 	}
@@ -351,12 +355,10 @@ func (t *Table) write() error {
 		}
 		t.state.log.Info("the state directory has a new format version, which older routers refuse", "version", version)
 	}
-	begin := 0
-	for _, f := range b.frames {
-		j.Append(f.generation, b.payloads[begin:f.end])
-		begin = f.end
+	if t.state.deferBatch(b) {
+		return nil
 	}
-	return j.Commit()
+	return t.state.commit(b)
 }
 
 // takeBack gives up the edits of the batch, of which each gets the error, but those that need no disk are done again without the others.

@@ -110,7 +110,10 @@ func appendShifts(u undo, rows []stayed, all bool) undo {
 			shifts = append(shifts, shift{r.now.Order, r.now.pos, r.now.pos, delta})
 		}
 	}
-	shifts = slices.DeleteFunc(shifts, func(s shift) bool { return s.delta == 0 })
+	return u.withShifts(slices.DeleteFunc(shifts, func(s shift) bool { return s.delta == 0 }))
+}
+
+func (u undo) withShifts(shifts []shift) undo {
 	u = appendNumbers(u, uint64(len(shifts)))
 	for _, s := range shifts {
 		u = appendSigned(u, int64(s.order), s.low, s.high, s.delta)

@@ -1,0 +1,144 @@
+package routetable
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+)
+
+// exportVersion is the first byte of an export. The rest is a snapshot as writeState writes it.
+const exportVersion = 1
+
+// Export returns a function that writes the table as it is now, for [Table.Import]: the [Shared]
+// routes, the objects, the match mode, the revision and the history.
+func (t *Table) Export() func(io.Writer) error {
+	t.turn.Lock()
+	s, ids, nextPos, entries := *t.snapshot.Load(), idSource{serial: t.ids.serial}, t.nextPos, slices.Clone(t.history.entries)
+	t.turn.Unlock()
+	s.marks = nil
+	return func(w io.Writer) error {
+		if _, err := w.Write([]byte{exportVersion}); err != nil {
+			return err
+		}
+		shared := make([]*historyEntry, len(entries))
+		for i, x := range entries {
+			shared[i] = x.sharedPart()
+		}
+		return writeState(w, &s, Shared, ids, nextPos, shared)
+	}
+}
+
+// sharedPart returns the entry with an undo that brings back only shared routes.
+func (x *historyEntry) sharedPart() *historyEntry {
+	isLocal := func(it undoItem) bool { return it.row != nil && !Shared(it.row.origin()) }
+	var shifts []shift
+	var match MatchMode
+	found := false
+	x.undo.read(func(m MatchMode) { match = m }, func(s []shift) { shifts = s }, func(it undoItem) { found = found || isLocal(it) })
+	if !found {
+		return x
+	}
+	u := undo{byte(match)}.withShifts(shifts)
+	x.undo.read(func(MatchMode) {}, func([]shift) {}, func(it undoItem) {
+		switch {
+		case it.object != "":
+			u = appendText(appendText(append(u, itemObject), it.object), it.text)
+		case it.row == nil:
+			u = appendText(appendText(append(u, itemAbsent), it.pattern), it.key)
+		case isLocal(it):
+			u = appendText(appendText(append(u, itemAbsent), it.pattern), key(it.row.address()))
+		default:
+			u = append(append(u, itemRow), it.row...)
+		}
+	})
+	part := *x
+	part.undo = u
+	return &part
+}
+
+// Import replaces all that the table has by what [Table.Export] wrote, and gives it the marks. With a
+// state directory it returns when that is on disk. Watchers are not told. After an error the table is
+// unchanged.
+func (t *Table) Import(data []byte, marks map[string]string) error {
+	if len(data) == 0 || data[0] != exportVersion {
+		return errors.New("the exported table is of a format that this release does not know")
+	}
+	n := New()
+	r := newReplay(n)
+	if err := r.snapshot(bytes.NewReader(data[1:]), int64(len(data))); err != nil {
+		return err
+	}
+	t.turn.Lock()
+	defer t.turn.Unlock()
+	if t.closed {
+		return errClosed
+	}
+	r.e.s.generation, r.e.s.marks, r.e.s.dynamicHosts = t.head.generation+1, maps.Clone(marks), t.head.dynamicHosts
+	r.finish()
+	if t.state != nil {
+		if err := t.state.replace(n); err != nil {
+			return &StateError{err}
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.head, t.arena, t.ids, t.nextPos, t.history, t.indexes = n.head, n.arena, n.ids, n.nextPos, n.history, nil
+	t.owner = max(t.owner, n.owner)
+	t.snapshot.Store(n.head)
+	return nil
+}
+
+// replace begins a new journal with a snapshot of a table.
+func (s *state) replace(t *Table) error {
+	if version := t.formatVersion(); version > s.journal.Version() {
+		if err := s.journal.Upgrade(version); err != nil {
+			return err
+		}
+	}
+	return s.restart(t.head, t.ids, t.nextPos, t.history.entries)
+}
+
+// formatVersion returns the format version that the routes and the history need.
+func (t *Table) formatVersion() uint32 {
+	var r Route
+	version := r.formatVersion()
+	note := func(rec record) bool {
+		if rec != nil && rec.row(&r) {
+			version = max(version, r.formatVersion())
+		}
+		return true
+	}
+	t.head.records(note)
+	for _, x := range t.history.entries {
+		x.undo.read(func(MatchMode) {}, func([]shift) {}, func(it undoItem) { note(it.row) })
+	}
+	return version
+}
+
+// IsBlank reports whether the table has neither routes nor objects.
+func (s *Snapshot) IsBlank() bool { return s.Len() == 0 && len(s.objects) == 0 }
+
+// Checksum returns 32 hexadecimal digits that stand for the [Shared] routes in their order, the
+// objects and the match mode. How the table came to have them does not count. It reads every route.
+func (s *Snapshot) Checksum() string {
+	sum := sha256.New()
+	b := appendTexts([]byte{byte(s.match)}, s.objects)
+	var r Route
+	for rec := range s.records {
+		if !Shared(rec.origin()) {
+			continue
+		}
+		rec.row(&r)
+		r.ID, r.pos, r.line, r.column = 0, 0, 0, 0
+		if b = appendHashedRecord(b, &r, 0, false); len(b) > 64<<10 {
+			sum.Write(b)
+			b = b[:0]
+		}
+	}
+	sum.Write(b)
+	return hex.EncodeToString(sum.Sum(nil)[:16])
+}

@@ -1,0 +1,264 @@
+package routetable
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A table can mirror the operator's routes, the objects and the revision of another. Its other
+// routes are its own: they move no revision and enter no history, and one of a table file may have
+// the same pattern and address as a mirrored one. Mirrored routes keep their order among each other.
+// The match mode is first if that of the source is, or if the mirror itself was told so.
+
+// Shared reports whether routes of the origin are mirrored (see [Table.Follow]): those of the operator.
+func Shared(origin string) bool { return origin == "" || origin == OriginOperator }
+
+// Follow makes the table a mirror of source. The caller applies [Snapshot.Mirror] of source once,
+// and then [Change.Mirror] of each of its changes in order. Such a change is not synced to disk, because
+// source has it. Call Follow before either table is in use.
+func (t *Table) Follow(source *Table) {
+	source.leads = true
+	next := *t.head
+	next.follows = true
+	t.head = &next
+	t.snapshot.Store(&next)
+}
+
+// The marks of a mirror.
+const (
+	revisionMark    = "mirror.revision" // of the source
+	sourceMatchMark = "mirror.match"    // set if the source's mode is first
+	ownMatchMark    = "mirror.own-match"
+)
+
+// IsMirror reports whether the last change of the revision was a mirrored one.
+func (s *Snapshot) IsMirror() bool {
+	return s.marks[revisionMark] == strconv.FormatUint(s.revision, 10)
+}
+
+// verbMirror is the verb of the ops that Mirror returns.
+const verbMirror Verb = 255
+
+// delta is what a mirror needs to make a change of its source.
+type delta struct {
+	revision uint64
+	match    MatchMode
+	objects  map[string]string // those that changed, or all if whole is set
+
+	whole  []record // all routes, in place of the two lists
+	gone   []routeName
+	routes []placement // in table order
+}
+
+// routeName identifies a shared route.
+type routeName struct{ pattern, address string }
+
+// placement is a route that is new or has changed.
+type placement struct {
+	route  record
+	was    *routeName // nil for a new route
+	stays  bool       // it keeps its place
+	anchor record     // it goes before this route, which stays; nil is behind all others
+}
+
+// Mirror returns the op that makes a mirror agree with s. It costs time for every route.
+func (s *Snapshot) Mirror() Op {
+	d := &delta{revision: s.revision, match: s.match, objects: s.objects, whole: make([]record, 0, s.Len())}
+	for rec := range s.records {
+		d.whole = append(d.whole, rec)
+	}
+	return Op{Verb: verbMirror, delta: d}
+}
+
+// Mirror returns the op that makes this change in a mirror, in time proportional to its size.
+func (c Change) Mirror() Op { return Op{Verb: verbMirror, delta: c.delta} }
+
+// deltaOf describes a change that the edit has finished.
+func (e *edit) deltaOf(c *Change) *delta {
+	s, l := e.s, c.Lists()
+	if e.isMany(l.Len()) {
+		return s.Mirror().delta
+	}
+	d := &delta{revision: s.revision, match: s.match, objects: map[string]string{}}
+	for _, o := range c.Objects {
+		d.objects[o.Name] = o.After
+	}
+	for r := range l.Removed.All() {
+		d.gone = append(d.gone, routeName{r.Pattern, r.Address})
+	}
+	for r := range l.Added.All() {
+		d.routes = append(d.routes, placement{route: s.record(uint32(r.ID))})
+	}
+	for i := range l.Before.Len() {
+		was := l.Before.compiled(i)
+		now := s.record(uint32(was.ID))
+		stays := now.orderKey() == was.orderKey() && !e.renumbered && !e.moved[was.ID]
+		d.routes = append(d.routes, placement{route: now, was: &routeName{was.Pattern, was.Address}, stays: stays})
+	}
+	slices.SortFunc(d.routes, func(a, b placement) int {
+		if a.route.before(b.route) {
+			return -1
+		}
+		return 1
+	})
+	for i := len(d.routes) - 1; i >= 0; i-- {
+		p := &d.routes[i]
+		_, next, _, ok := s.order.Around(p.route.orderKey())
+		switch {
+		case !ok || int(next.Order) != p.route.order():
+		case i+1 < len(d.routes) && d.routes[i+1].route.slot() == next.Slot && !d.routes[i+1].stays:
+			p.anchor = d.routes[i+1].anchor
+		default:
+			p.anchor = s.record(next.Slot)
+		}
+	}
+	return d
+}
+
+var errNotMirror = errors.New("the table is not a mirror of the one that the change was made to")
+
+// mirror applies a delta.
+func (e *edit) mirror(d *delta) error {
+	if d == nil || !e.s.follows || d.whole == nil && d.revision != e.base.revision+1 {
+		return errNotMirror
+	}
+	e.mirrored = true
+	if _, before := e.s.marks[revisionMark]; !before && e.s.hasFileMarks() {
+		e.setMatchOf(ownMatchMark, e.s.match) // A table file may have set it, and is not loaded again.
+	}
+	e.s.revision = d.revision
+	e.mark(map[string]string{revisionMark: strconv.FormatUint(d.revision, 10)})
+	e.setMatchOf(sourceMatchMark, d.match)
+	for name, text := range d.objects {
+		e.setObject(name, text)
+	}
+	if d.whole == nil {
+		return e.mirrorRoutes(d)
+	}
+	for name := range e.base.objects {
+		e.setObject(name, d.objects[name])
+	}
+	return e.load(&Op{records: d.whole})
+}
+
+func (s *Snapshot) hasFileMarks() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(s.marks)), func(name string) bool { return strings.HasPrefix(name, "file:") })
+}
+
+// setMatchOf sets one of the two match modes of a mirror.
+func (e *edit) setMatchOf(mark string, mode MatchMode) {
+	value := ""
+	if mode == MatchFirst {
+		value = mode.String()
+	}
+	e.mark(map[string]string{mark: value})
+	if e.s.match = MatchAll; e.s.marks[ownMatchMark] != "" || e.s.marks[sourceMatchMark] != "" {
+		e.s.match = MatchFirst
+	}
+}
+
+func (e *edit) mirrorRoutes(d *delta) error {
+	missing := false
+	find := func(pattern, address string) *Route {
+		r := e.find(pattern, key(address), OriginOperator)
+		missing = missing || r == nil
+		return r
+	}
+	// All are found first, because one route may take the address of another.
+	var leaving []*Route
+	for _, name := range d.gone {
+		leaving = append(leaving, find(name.pattern, name.address))
+	}
+	old := make([]*Route, len(d.routes))
+	for i, p := range d.routes {
+		if p.was == nil {
+			continue
+		}
+		if old[i] = find(p.was.pattern, p.was.address); !p.stays {
+			leaving = append(leaving, old[i])
+		}
+	}
+	if missing {
+		return errNotMirror
+	}
+	for _, r := range leaving {
+		e.drop(r)
+	}
+	for i, p := range d.routes {
+		if p.stays {
+			r := p.newRoute()
+			r.pos = old[i].pos
+			e.change(old[i], r)
+		}
+	}
+	for i, p := range d.routes {
+		if p.stays {
+			continue
+		}
+		r := p.newRoute()
+		if p.anchor == nil {
+			r.pos = e.lastPos()
+		} else if anchor := find(p.anchor.pattern(), p.anchor.address()); anchor != nil {
+			r.pos = e.posBeside(anchor, true)
+		} else {
+			return errNotMirror
+		}
+		if old[i] == nil {
+			e.put(r)
+			continue
+		}
+		r.ID = old[i].ID
+		e.move(r.ID)
+		e.restore(r)
+	}
+	return nil
+}
+
+// newRoute returns the route, without an id.
+func (p *placement) newRoute() *Route {
+	r := decodeRecord(p.route, 0)
+	r.ID = 0
+	return r
+}
+
+// maxDeferred bounds the mirrored changes that wait for a sync of the disk, in bytes.
+const maxDeferred = 256 << 10
+
+// deferredFrame is an entry of the journal that is not written yet.
+type deferredFrame struct {
+	generation uint64
+	payload    []byte
+}
+
+// deferBatch holds a batch of mirrored changes back until the next sync, and reports whether it did.
+func (s *state) deferBatch(b *batch) bool {
+	if s.deferredBytes+len(b.payloads) > maxDeferred || slices.ContainsFunc(b.frames, func(f frame) bool { return !f.mirrored }) {
+		return false
+	}
+	begin := 0
+	for _, f := range b.frames {
+		s.deferred, begin = append(s.deferred, deferredFrame{f.generation, slices.Clone(b.payloads[begin:f.end])}), f.end
+	}
+	s.deferredBytes += len(b.payloads)
+	return true
+}
+
+// commit writes the deferred changes and those of a batch, and syncs.
+func (s *state) commit(b *batch) error {
+	for _, f := range s.deferred {
+		s.journal.Append(f.generation, f.payload)
+	}
+	begin := 0
+	for _, f := range b.frames {
+		s.journal.Append(f.generation, b.payloads[begin:f.end])
+		begin = f.end
+	}
+	err := s.journal.Commit()
+	if err == nil {
+		s.deferred, s.deferredBytes = nil, 0
+	}
+	return err
+}

@@ -1,0 +1,148 @@
+package routetable
+
+import (
+	"errors"
+	"slices"
+	"strings"
+)
+
+// The flags of an encoded op.
+const (
+	opBefore = 1 << iota
+	opSetMatch
+	opIfRevision
+	opPacked // the routes of the load are checked, and each is there once
+	opFlags  = opBefore | opSetMatch | opIfRevision | opPacked
+)
+
+// AppendOps appends ops as bytes, for [ReadOps]. Equal tables do the same with them in any process.
+// It refuses a route that no table takes, if a record cannot hold it.
+//
+//	op = verb flags mode match columns to revision record text*5 count { text } count { record }
+//
+// The first four are bytes and the other numbers uvarints. A text is a length and its bytes.
+func AppendOps(dst []byte, ops []Op) ([]byte, error) {
+	for i := range ops {
+		var err error
+		if dst, err = ops[i].appendTo(dst); err != nil {
+			if len(ops) > 1 {
+				err = &OpError{i, ops[i].Verb, err}
+			}
+			return nil, err
+		}
+	}
+	return dst, nil
+}
+
+func (op *Op) appendTo(dst []byte) ([]byte, error) {
+	flags, revision := byte(0), uint64(0)
+	if op.Before {
+		flags |= opBefore
+	}
+	if op.SetMatch {
+		flags |= opSetMatch
+	}
+	if op.IfRevision != nil {
+		flags, revision = flags|opIfRevision, *op.IfRevision
+	}
+	if op.records != nil {
+		flags |= opPacked
+	}
+	dst = append(dst, byte(op.Verb), flags, byte(op.Mode), byte(op.Match))
+	dst = appendNumbers(dst, uint64(op.Columns), op.To, revision)
+	dst, err := appendUncompiled(dst, &op.Route)
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range [...]string{op.Anchor, op.AnchorAddress, op.Origin, op.Object, op.Text} {
+		dst = appendText(dst, text)
+	}
+	dst = appendNumbers(dst, uint64(len(op.Addresses)))
+	for _, address := range op.Addresses {
+		dst = appendText(dst, address)
+	}
+	dst = appendNumbers(dst, uint64(len(op.records)+len(op.Routes)))
+	size := 0
+	for _, rec := range op.records {
+		size += len(rec)
+	}
+	dst = slices.Grow(dst, size)
+	for _, rec := range op.records {
+		dst = append(dst, rec...)
+	}
+	for i := range op.Routes {
+		if dst, err = appendUncompiled(dst, &op.Routes[i]); err != nil {
+			return nil, atLine(&op.Routes[i], err)
+		}
+	}
+	return dst, nil
+}
+
+// appendUncompiled appends the record of a route that nothing has checked.
+func appendUncompiled(dst []byte, r *Route) ([]byte, error) {
+	switch {
+	case len(r.Pattern) > MaxTextBytes:
+		return nil, &RefusedError{What: "the pattern is longer than 64 KiB", Where: "pattern"}
+	case len(r.Address) > MaxTextBytes:
+		return nil, &RefusedError{What: "the address is longer than 64 KiB", Where: "address"}
+	}
+	return appendHashedRecord(dst, r, 0, false), checkColumns(r)
+}
+
+var errOps = errors.New("the ops are damaged, or use a verb or a column that this release does not know")
+
+// ReadOps reads what [AppendOps] wrote. The ops refer to data, which must not change afterwards.
+func ReadOps(data []byte) (ops []Op, err error) {
+	for r := (reader{b: data}); len(r.b) > 0; {
+		if ops = append(ops, r.op()); r.bad {
+			return nil, errOps
+		}
+	}
+	return ops, nil
+}
+
+func (r *reader) op() (op Op) {
+	verb, flags := r.byte(), r.byte()
+	op.Verb, op.Mode, op.Match = Verb(verb), LoadMode(r.byte()), MatchMode(r.byte())
+	op.Before, op.SetMatch = flags&opBefore != 0, flags&opSetMatch != 0
+	columns, to, revision := r.number(), r.number(), r.number()
+	if op.Columns, op.To = ColumnSet(columns), to; flags&opIfRevision != 0 {
+		op.IfRevision = &revision
+	}
+	r.bad = r.bad || int(verb) >= len(verbNames) || flags&^opFlags != 0 || columns&^uint64(AllColumns) != 0
+	r.route(&op.Route)
+	for _, text := range [...]*string{&op.Anchor, &op.AnchorAddress, &op.Origin, &op.Object, &op.Text} {
+		*text = strings.Clone(r.text())
+	}
+	for n := r.count(); n > 0 && !r.bad; n-- {
+		op.Addresses = append(op.Addresses, r.text())
+	}
+	n := r.count()
+	if r.bad = r.bad || n > len(r.b)/recordHeader; r.bad {
+		return op
+	}
+	if flags&opPacked == 0 {
+		op.Routes = make([]Route, n)
+		for i := range op.Routes {
+			r.route(&op.Routes[i])
+		}
+		return op
+	}
+	op.records = make([]record, n)
+	var scratch Route
+	for i := range op.records {
+		op.records[i] = r.route(&scratch)
+	}
+	return op
+}
+
+// route reads a record into row.
+func (r *reader) route(row *Route) record {
+	rec, rest, ok := readRecord(r.b)
+	if !ok || !rec.row(row) {
+		r.b, r.bad = nil, true
+		return nil
+	}
+	r.b, row.ID, row.pos = rest, 0, 0
+	return rec
+}
