@@ -215,7 +215,7 @@ func (c Load) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	// Checked here for its words, which a batch of ops would put a number before; the table checks it again.
 	if want := c.IfRevision; want != nil {
-		if err := atRevision(s, *want); err != nil {
+		if err := AtRevision(s, *want); err != nil {
 			return nil, err
 		}
 	}

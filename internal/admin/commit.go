@@ -31,8 +31,14 @@ const maxBatch = 1024
 // visible and, with a state directory, on disk.
 func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch routetable.Change, err error)) {
 	b := c.batches.Get().(*batch)
-	for first := 0; first < len(commands); first += maxBatch {
-		b.prepare(caller, commands[first:min(first+maxBatch, len(commands))], c.o.Now())
+	for first, end := 0, 0; first < len(commands); first = end {
+		n, shared := c.nextRun(commands[first:])
+		if end = first + n; shared {
+			offset := first
+			c.commitShared(caller, commands[first:end], func(i int, ch routetable.Change, err error) { done(offset+i, ch, err) })
+			continue
+		}
+		b.prepare(caller, commands[first:end], c.o.Now())
 		c.table.PlanAll(b.requests)
 		for i := range b.edits {
 			e := &b.edits[i]
@@ -84,7 +90,7 @@ func (e *edit) prepare(caller Caller, cmd Command, now time.Time) (err error) {
 	if err := caller.may(cmd.role(), cmd.operation()); err != nil {
 		return err
 	}
-	e.Author = routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: historyText(cmd), At: now}
+	e.Author = authorOf(caller, cmd, now)
 	switch cmd := cmd.(type) {
 	case singleOp:
 		e.op[0], err = cmd.op()
@@ -100,6 +106,10 @@ func (e *edit) prepare(caller Caller, cmd Command, now time.Time) (err error) {
 		return ops, err
 	}
 	return nil
+}
+
+func authorOf(caller Caller, cmd Command, now time.Time) routetable.Author {
+	return routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: historyText(cmd), At: now}
 }
 
 // historyText returns the history entry of a command that its ops do not describe. For other

@@ -14,6 +14,10 @@ type Core struct {
 	o       Options
 	unwatch func()
 
+	// shared is the table that has the operator's routes: table itself, unless log edits it for a cluster.
+	shared *routetable.Table
+	log    Log
+
 	batches sync.Pool // of *batch
 	traces  Traces
 
@@ -54,7 +58,7 @@ func New(t *routetable.Table, o Options) *Core {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	c := &Core{table: t, o: o}
+	c := &Core{table: t, shared: t, o: o}
 	c.batches.New = func() any { return new(batch) }
 	c.born.base = t.Revision()
 	c.unwatch = t.OnPackedChange(c.noteChange)

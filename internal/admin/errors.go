@@ -15,6 +15,8 @@ const (
 	StatusTooLarge       = 413
 	StatusInternal       = 500
 	StatusNotImplemented = 501
+	StatusUnavailable    = 503 // the cluster takes no edit now, and nothing was changed
+	StatusUnknown        = 504 // the edit may or may not take effect
 )
 
 // Error is a refusal: the status for the wire and words for a person. It is the reply.

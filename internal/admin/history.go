@@ -38,7 +38,7 @@ func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
 	list := []any{}
 	answered := answer{status: StatusOK}.with("revision", c.table.Revision())
 	room := maxPageBytes
-	for _, r := range c.table.History(before, int(limit)) {
+	for _, r := range c.shared.History(before, int(limit)) {
 		if room -= 200 + len(r.User) + len(r.From) + len(r.Command); room < 0 && len(list) > 0 {
 			answered = answered.with("next", list[len(list)-1].(map[string]any)["revision"])
 			break
@@ -59,8 +59,8 @@ func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
 	return answered, nil
 }
 
-// atRevision answers nil, or that the table is at another revision.
-func atRevision(s *routetable.Snapshot, want uint64) error {
+// AtRevision returns a conflict unless the table is at the revision.
+func AtRevision(s *routetable.Snapshot, want uint64) error {
 	if s.Revision() == want {
 		return nil
 	}
@@ -174,7 +174,7 @@ func (c *Core) makeDiff(caller Caller, a args) (*heldDiff, error) {
 		to = c.table.Revision()
 	}
 	h.from, h.to = from, to
-	if h.d, err = c.table.Diff(from, to); err != nil {
+	if h.d, err = c.shared.Diff(from, to); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -192,7 +192,7 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	if err != nil {
 		return err
 	}
-	s := c.table.Snapshot()
+	s := c.shared.Snapshot()
 	h.from, h.to = s.Revision(), firstOf(x.source, "-")
 	if h.d, err = s.DiffFile(f); err != nil {
 		return err

@@ -24,7 +24,7 @@ func (Renew) role() Role        { return RoleNone }
 
 func (c Renew) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	if c.IfRevision != nil {
-		if err := atRevision(s, *c.IfRevision); err != nil {
+		if err := AtRevision(s, *c.IfRevision); err != nil {
 			return nil, err
 		}
 	}

@@ -60,7 +60,7 @@ func command(operation string) func(*Core, Caller, args) (answer, error) {
 		}
 		var ch routetable.Change
 		if dryRun {
-			ch, err = Rehearse(cmd, c.table.Snapshot())
+			ch, err = Rehearse(cmd, c.tableOf(cmd).Snapshot())
 		} else {
 			ch, err = c.Do(caller, cmd)
 		}
@@ -244,7 +244,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	}
 	var ch routetable.Change
 	if dryRun {
-		ch, err = Rehearse(Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, c.table.Snapshot())
+		ch, err = Rehearse(Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, c.shared.Snapshot())
 	} else {
 		ch, err = c.Do(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev})
 	}

@@ -301,7 +301,7 @@ func (w *Watch) change(x waitingChange) []byte {
 		body["match"] = x.match.String()
 	}
 	if ch.Revision != w.revision { // else only learned rows changed, which the history does not keep
-		if h := w.c.table.History(ch.Revision+1, 1); len(h) == 1 && h[0].Revision == ch.Revision {
+		if h := w.c.shared.History(ch.Revision+1, 1); len(h) == 1 && h[0].Revision == ch.Revision {
 			body["author"] = map[string]any{
 				"user": h[0].User, "from": h[0].From, "command": h[0].Command, "at": wire.Timestamp(h[0].At.UnixMilli()),
 			}

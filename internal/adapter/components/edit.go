@@ -44,6 +44,11 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 	if err := who.May(role, "a change of objects"); err != nil {
 		return Edited{}, err
 	}
+	if !x.DryRun {
+		if err := b.core.Sync(); err != nil {
+			return Edited{}, err
+		}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now.Load()
