@@ -155,7 +155,12 @@ components:
   jwks: {file: "", namespace: "", audience: ""}   # logins by JWT
   tokenReview: {url: "", ca: "", tokenFile: "", namespace: "", audience: ""}   # by Kubernetes
 
-# The NATS between the component brokers of several routers.
+# Routers with one table and one address space. A member needs state.
+cluster:
+  name: ""                        # the same at every member; empty is no cluster
+  advertise: ""                   # amqp://HOST:PORT where the other members reach this router
+
+# The NATS of a cluster, and between the component brokers of several routers.
 nats:
   url: embedded                   # or nats://HOST:PORT, or off
   listen: ""                      # HOST:PORT where other routers connect to the embedded server

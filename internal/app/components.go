@@ -17,7 +17,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
 // Components configures the component broker.
@@ -168,7 +167,6 @@ type broker struct {
 	*components.Broker
 	grpc    *components.Server
 	genesis *components.Gateway
-	nats    *nats.Conn // nil: there is none
 }
 
 // options reads the files of the configuration; key is the one that names what is wrong.
@@ -211,9 +209,6 @@ func (c *Config) checkComponents() error {
 	if _, key, err := c.Components.options(); err != nil {
 		return c.at("components"+key, err)
 	}
-	if _, key, err := c.NATS.options(); err != nil {
-		return c.at("nats"+key, err)
-	}
 	return nil
 }
 
@@ -229,22 +224,12 @@ func (a *App) startComponents(core *admin.Core) error {
 	}
 	o.Log = a.log
 	a.warnOfIgnoredKeys(o.Verifiers)
-	if a.config.NATS.URL != "off" {
-		if o.NATS, err = a.openNATS(); err != nil {
-			return err
-		}
-	}
+	o.NATS = a.nats
 	b, err := components.New(a.node, core, o)
 	if err != nil {
-		if o.NATS != nil {
-			o.NATS.Close()
-		}
 		return err
 	}
-	a.components = &broker{Broker: b, nats: o.NATS}
-	if o.NATS != nil {
-		a.followNATS()
-	}
+	a.components = &broker{Broker: b}
 	return nil
 }
 
@@ -264,9 +249,6 @@ func (a *App) listenComponents() (lines []string, err error) {
 	c, b := &a.config.Components, a.components
 	if b == nil {
 		return nil, nil
-	}
-	if b.nats != nil && b.nats.URL() != "" {
-		lines = append(lines, "ready "+b.nats.URL())
 	}
 	if isOn(c.GRPC) {
 		t, scheme := a.secret.listenerTLS("components.tls"), "grpc"
@@ -313,17 +295,13 @@ func (a *App) reloadComponents(c *Config) (use func() error, err error) {
 	if err != nil {
 		return nil, c.at("components"+key, err)
 	}
-	useNATS, err := a.rereadNATS()
-	if err != nil {
-		return nil, err
-	}
 	return func() error {
 		if err := a.components.Use(o.Objects); err != nil {
 			return err
 		}
 		a.components.UseVerifiers(o.Verifiers)
 		a.warnOfIgnoredKeys(o.Verifiers)
-		return useNATS()
+		return nil
 	}, nil
 }
 
@@ -340,8 +318,5 @@ func (a *App) stopComponents(ctx context.Context) {
 	b.Close()
 	if b.grpc != nil {
 		b.grpc.Close(ctx)
-	}
-	if b.nats != nil {
-		b.nats.Close()
 	}
 }

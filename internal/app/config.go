@@ -85,8 +85,11 @@ type Config struct {
 	// Components configures the KubeFox component broker. Its components connect by gRPC, and HTTP
 	// requests become their events.
 	Components Components `yaml:"components"`
-	// NATS configures the NATS that connects the component brokers of several routers. It is used
-	// only with `components.file`. A plain string is short for `{url: STRING}`.
+	// Cluster makes the router a member of a [cluster](cluster.md): routers with one table and one
+	// address space. It needs `state`.
+	Cluster Cluster `yaml:"cluster"`
+	// NATS configures the NATS that holds a cluster's log and connects component brokers. It is used
+	// only with `cluster` or `components.file`. A plain string is short for `{url: STRING}`.
 	NATS NATS `yaml:"nats"`
 	// TableCredentials lets the router log in with a user and password written in a route's
 	// address.
@@ -541,6 +544,9 @@ func (c *Config) validate() (admin.Role, error) {
 	}
 	if key, err := c.Components.check(); err != nil {
 		all.add(c.at("components"+key, err))
+	}
+	if path, err := c.checkCluster(); err != nil {
+		all.add(c.at(path, err))
 	}
 	if key, err := c.NATS.check(); err != nil {
 		all.add(c.at("nats"+key, err))

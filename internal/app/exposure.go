@@ -62,7 +62,7 @@ func (c *Config) exposures() (all []exposure) {
 	if c.HTTP.on() {
 		all = append(all, c.httpExposures(hasRembus)...)
 	}
-	return append(all, c.componentExposures()...)
+	return slices.Concat(all, c.componentExposures(), c.natsExposures())
 }
 
 // anonymousRights says what ANONYMOUS may do over AMQP from another host.
@@ -116,8 +116,16 @@ func (c *Config) componentExposures() (all []exposure) {
 			allows: "send HTTP requests to components", remedy: "authenticate requests in the components, or in a proxy",
 		})
 	}
-	n := &c.NATS
-	if n.URL == "off" || !n.embedded() || n.User != "" || n.TokenFile != "" || n.TokenEnv != "" || n.TLS.CA != "" {
+	return all
+}
+
+// natsExposures lists the ports of an embedded server that needs no login.
+func (c *Config) natsExposures() (all []exposure) {
+	n, allows := &c.NATS, "read and forge the events of components"
+	if c.inCluster() {
+		allows = "read and edit the cluster's table, and pose as a member"
+	}
+	if !c.usesNATS() || !n.embedded() || n.User != "" || n.TokenFile != "" || n.TokenEnv != "" || n.TLS.CA != "" {
 		return all
 	}
 	_, inURL, _ := strings.Cut(n.URL, "://")
@@ -125,7 +133,7 @@ func (c *Config) componentExposures() (all []exposure) {
 		if at != "" {
 			all = append(all, exposure{
 				listener: "nats://" + at, public: !isLoopbackAddress(at),
-				allows: "read and forge the events of components", remedy: "set nats.user and nats.passwordFile",
+				allows: allows, remedy: "set nats.user and nats.passwordFile",
 			})
 		}
 	}

@@ -50,8 +50,8 @@ func (c *Config) unused() (all []string) {
 	if c.Relay.Keys != "" && !c.HTTP.on() {
 		all = append(all, "relay.keys has no effect without an HTTP listener: give --http or http.listen")
 	}
-	if n := &c.NATS; c.Components.File == "" && (n.Listen != "" || strings.Contains(n.URL, "://")) {
-		all = append(all, "nats has no effect without components: give components.file")
+	if n := &c.NATS; !c.usesNATS() && (n.Listen != "" || strings.Contains(n.URL, "://")) {
+		all = append(all, "nats has no effect without components: give components.file, or cluster.name for a cluster")
 	}
 	if c.Users != "" && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return len(l.SASL) == 0 && !strings.HasPrefix(l.URL, "rembus") }) {
 		all = append(all, "users is set, but a listener without sasl also lets clients in as ANONYMOUS: set sasl on each listener, and list ANONYMOUS only where you want that")

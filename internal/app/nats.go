@@ -16,7 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
-// NATS configures the NATS between component brokers.
+// NATS configures the NATS of a cluster and of component brokers.
 type NATS struct {
 	// URL is `embedded` for a server inside the router, `nats://HOST:PORT` for external servers
 	// (separate several by commas), or `off`. Default: `embedded`.
@@ -33,8 +33,8 @@ type NATS struct {
 	// Replicas is how many servers hold each stream and bucket, from 1 to 5. Default: 3 in a
 	// cluster of three or more routers, else 1.
 	Replicas int `yaml:"replicas"`
-	// ServerName identifies the embedded server in its cluster. Default: derived from the node id;
-	// without `state`, from `cluster`.
+	// ServerName identifies the embedded server in its cluster. Default: the router's name if it is a
+	// member of a [cluster](cluster.md); else derived from the node id, or without `state` from `cluster`.
 	ServerName string `yaml:"serverName"`
 	// User is the user to log in as. An embedded server requires this login of others.
 	User string `yaml:"user"`
@@ -220,11 +220,26 @@ func secretOf(what, file, env string) (secret, key string, err error) {
 	return "", "", nil
 }
 
-// openNATS starts the server of the configuration, or connects to it.
-func (a *App) openNATS() (*nats.Conn, error) {
+func (c *Config) usesNATS() bool {
+	return c.NATS.URL != "off" && (c.inCluster() || c.Components.File != "")
+}
+
+// checkNATS reads the files that the configuration names for NATS, if the router needs it.
+func (c *Config) checkNATS() error {
+	if _, key, err := c.NATS.options(); err != nil && c.usesNATS() {
+		return c.at("nats"+key, err)
+	}
+	return nil
+}
+
+// startNATS starts the server of the configuration, or connects to it, if the router needs it.
+func (a *App) startNATS() error {
+	if !a.config.usesNATS() {
+		return nil
+	}
 	o, key, err := a.config.NATS.options()
 	if err != nil {
-		return nil, &ConfigError{a.config.at("nats"+key, err)}
+		return &ConfigError{a.config.at("nats"+key, err)}
 	}
 	o.Name, o.Log = a.config.serverName(a.node.ID()), a.log
 	o.MaxMessage = int(a.config.Components.MaxEvent) * 3 / 2
@@ -232,7 +247,11 @@ func (a *App) openNATS() (*nats.Conn, error) {
 	if a.config.State != "" {
 		o.Dir = filepath.Join(a.config.State, "nats")
 	}
-	return nats.Open(o)
+	o.Sync = a.config.inCluster()
+	if a.nats, err = nats.Open(o); err == nil {
+		a.followNATS()
+	}
+	return err
 }
 
 // serverName returns the name of the embedded server. A cluster knows its members by name, so the
@@ -243,6 +262,8 @@ func (c *Config) serverName(nodeID string) string {
 	switch ip := net.ParseIP(host); {
 	case c.NATS.ServerName != "":
 		return c.NATS.ServerName
+	case c.inCluster() && c.Name != "": // A replacement then takes the place of the server too.
+		return c.Name
 	case c.State != "" || err != nil || port == "0":
 		return "broker-" + nodeID
 	case host == "" || host == "localhost" || ip.IsUnspecified() || ip.IsLoopback():
@@ -257,14 +278,14 @@ func (c *Config) serverName(nodeID string) string {
 
 // rereadNATS reads the passwords and certificates of the running NATS again; use puts them in force.
 func (a *App) rereadNATS() (use func() error, err error) {
-	if a.components == nil || a.components.nats == nil {
+	if a.nats == nil {
 		return func() error { return nil }, nil
 	}
 	o, key, err := a.config.NATS.options()
 	if err != nil {
 		return nil, fmt.Errorf("nats%s: %w", key, err)
 	}
-	return func() error { return a.components.nats.UseSecrets(o.Login, o.TLS) }, nil
+	return func() error { return a.nats.UseSecrets(o.Login, o.TLS) }, nil
 }
 
 // followNATS has the files of NATS read again when they change.

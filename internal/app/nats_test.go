@@ -31,7 +31,7 @@ func TestTheServerNameSurvivesARestart(t *testing.T) {
 // natsCertificate returns the common name in the certificate of the router's NATS.
 func natsCertificate(t *testing.T, a *App, pool *x509.CertPool) string {
 	t.Helper()
-	c, err := net.Dial("tcp", strings.TrimPrefix(a.components.nats.URL(), "nats://"))
+	c, err := net.Dial("tcp", strings.TrimPrefix(a.nats.URL(), "nats://"))
 	if err != nil {
 		t.Fatal(err)
 	}

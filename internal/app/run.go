@@ -19,6 +19,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/internal/web/api"
@@ -46,7 +48,9 @@ type App struct {
 	mesh       *mesh.Mesh
 	grants     *routetable.Table // who may use private topics of the mesh
 	events     *events.Router
-	components *broker // nil: there is none
+	components *broker         // nil: there is none
+	nats       *nats.Conn      // of the cluster and the components; nil if neither needs it
+	member     *cluster.Member // nil outside a cluster
 	http       *web.Server
 	files      *tableFiles
 	secret     *secrets
@@ -64,6 +68,7 @@ func Check(c Config) error {
 	_, err := c.secure()
 	all.add(err)
 	all.add(c.checkComponents())
+	all.add(c.checkNATS())
 	all.add(c.checkMesh())
 	_, err = c.eventLinks()
 	all.add(err)
@@ -145,8 +150,12 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		RowCounters: func(r *routetable.Route) admin.RowCounters { return a.node.RowCounters(r) },
 	})
 	a.core, a.files = core, newTableFiles(core, log)
+	if err := a.openCluster(name, id); err != nil {
+		a.closeState()
+		return nil, err
+	}
 	if err := a.files.use(c.Tables); err != nil {
-		a.table.Close()
+		a.closeState()
 		var disk *routetable.StateError
 		if errors.As(err, &disk) {
 			return nil, err
@@ -173,6 +182,10 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		a.Stop()
 		return nil, err
 	}
+	if err := a.startNATS(); err != nil {
+		a.Stop()
+		return nil, err
+	}
 	if err := a.startComponents(core); err != nil {
 		a.Stop()
 		return nil, err
@@ -187,6 +200,12 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	}
 	registerAdapters(core, a.node, a.relay, a.events, a.mesh, a.components)
 	lines, err := a.listen()
+	if err == nil {
+		err = a.startCluster(name, lines)
+	}
+	if a.nats != nil && a.nats.URL() != "" {
+		lines = append(lines, "ready "+a.nats.URL())
+	}
 	if err == nil {
 		var more []string
 		more, err = a.listenComponents()
@@ -223,6 +242,11 @@ func (a *App) openTable() (id string, err error) {
 	if a.config.State == "" {
 		a.table = routetable.New()
 		return forwarder.NewID(), nil
+	}
+	if !a.config.inCluster() {
+		if err := cluster.Leave(a.config.State, a.log); err != nil {
+			return "", err
+		}
 	}
 	if a.table, err = routetable.Open(a.config.State, a.log); err != nil {
 		return "", err
@@ -283,7 +307,7 @@ func (a *App) listen() (lines []string, err error) {
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),
 			Metrics: web.Metrics{
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
-				Memory: a.Budget(), Sources: a.node.Sources,
+				Memory: a.Budget(), Cluster: a.clusterStatus(), Sources: a.node.Sources,
 			},
 		})
 		if err != nil {
@@ -321,10 +345,14 @@ func (a *App) Reload() error {
 	if err != nil {
 		return err
 	}
+	useNATS, err := a.rereadNATS()
+	if err != nil {
+		return err
+	}
 	if err := a.files.use(c.Tables); err != nil {
 		return c.ofTable(err)
 	}
-	if err := use(); err != nil {
+	if err := errors.Join(use(), useNATS()); err != nil {
 		return err
 	}
 	a.useLog(&c)
@@ -396,8 +424,6 @@ func (a *App) Stop() {
 	case <-ended:
 	case <-ctx.Done():
 	}
-	if err := a.table.Close(); err != nil {
-		a.log.Error("the state directory could not be closed", "error", err)
-	}
+	a.closeState()
 	a.log.Info("stopped")
 }

@@ -314,6 +314,7 @@ func needRestart(old, now *Config) (keys []string) {
 	}
 	add("components", x, y)
 	add("components.file", old.Components.File == "", now.Components.File == "") // It turns the broker on.
+	add("cluster", old.Cluster, now.Cluster)
 	add("nats", old.NATS, now.NATS)
 	a, b := old.Limits, now.Limits
 	for _, l := range []*Limits{&a, &b} { // those that change at once

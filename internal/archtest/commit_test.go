@@ -13,8 +13,9 @@ import (
 )
 
 // tableWriters are the functions of the router that may call a writing method of routetable.Table.
-// Only commit writes to the table that routes messages. The others fill a table that they made.
-var tableWriters = []string{"commit", "NewGrants", "NewRuleSet", "checkExpectations"}
+// Only commit writes to the table that routes messages. The others fill a table that they made,
+// such as the shared table of a cluster (apply).
+var tableWriters = []string{"commit", "apply", "NewGrants", "NewRuleSet", "checkExpectations"}
 
 // writingMethods returns the methods of routetable.Table that change it, by name.
 func writingMethods(t *testing.T, load types.Importer) map[string]types.Object {

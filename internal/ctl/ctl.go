@@ -133,7 +133,7 @@ func (r *run) root() *cobra.Command {
 		listCommand(r), r.warnOfPasted(explainCommand(r)),
 		loadCommand(r), storeCommand(r), applyCommand(r),
 		diffCommand(r), historyCommand(r), rollbackCommand(r), watchCommand(r), traceCommand(r),
-		testCommand(r), lintCommand(r), ruleCommand(r), componentCommand(r), sourceCommand(r),
+		testCommand(r), lintCommand(r), ruleCommand(r), clusterCommand(r), componentCommand(r), sourceCommand(r),
 		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
 		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
 		drainCommand(r), undrainCommand(r), logLevelCommand(r),

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -78,7 +77,7 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 	}
 	s := LogState{First: info.State.FirstSeq, Last: info.State.LastSeq, Written: info.State.LastTime, Replicas: info.Config.Replicas, Current: 1}
 	if subjects := info.Config.Subjects; len(subjects) == 1 {
-		s.ID = strings.TrimSuffix(strings.TrimPrefix(subjects[0], l.prefix+"log."), ".*")
+		s.ID = strings.TrimSuffix(strings.TrimPrefix(subjects[0], l.prefix+"log."), ".>")
 	}
 	if s.Replicas <= 1 {
 		return s, nil
@@ -157,9 +156,9 @@ func (l *Log) Create(ctx context.Context, id string) error {
 	if err := l.create(ctx, jetstream.StreamConfig{Name: l.chunks.name, Subjects: []string{l.prefix + "chunk.>"}}); err != nil {
 		return err
 	}
-	subjects := l.prefix + "log." + id + ".*"
+	subjects := l.prefix + "log." + id + ".>"
 	return l.create(ctx, jetstream.StreamConfig{
-		Name: l.entries.name, Subjects: []string{subjects}, RePublish: &jetstream.RePublish{Source: subjects, Destination: l.prefix + "appended.*"},
+		Name: l.entries.name, Subjects: []string{subjects}, RePublish: &jetstream.RePublish{Source: subjects, Destination: l.prefix + "appended.>"},
 	})
 }
 
@@ -263,12 +262,8 @@ func dataOf(m *jetstream.RawStreamMsg, err error) ([]byte, error) {
 }
 
 // Follow has handle called with entries as they are appended. It may miss some.
-func (l *Log) Follow(handle func(seq uint64, data []byte)) (*Subscription, error) {
-	return l.subscribe("appended.*", func(m *nats.Msg) {
-		if seq, err := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64); err == nil {
-			handle(seq, m.Data)
-		}
-	})
+func (l *Log) Follow(handle func(data []byte)) (*Subscription, error) {
+	return l.subscribe("appended.>", func(m *nats.Msg) { handle(m.Data) })
 }
 
 func (l *Log) subscribe(subject string, handle nats.MsgHandler) (*Subscription, error) {

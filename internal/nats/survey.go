@@ -26,8 +26,8 @@ func (l *Log) Tell(topic string, data []byte) {
 }
 
 // Ask sends a question to all who listen on a topic. It calls answered with each answer, until
-// that returns false or ctx ends.
-func (l *Log) Ask(ctx context.Context, topic string, question []byte, answered func([]byte) (more bool)) {
+// ctx ends.
+func (l *Log) Ask(ctx context.Context, topic string, question []byte, answered func([]byte)) {
 	if !l.c.Connected() {
 		return
 	}
@@ -39,8 +39,8 @@ func (l *Log) Ask(ctx context.Context, topic string, question []byte, answered f
 	err = l.c.nc.PublishRequest(l.prefix+"all."+topic, answers.Subject, question)
 	for err == nil {
 		var m *nats.Msg
-		if m, err = answers.NextMsgWithContext(ctx); err == nil && !answered(m.Data) {
-			return
+		if m, err = answers.NextMsgWithContext(ctx); err == nil {
+			answered(m.Data)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
+	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -31,6 +32,7 @@ type Metrics struct {
 	Relay    func() relay.Stats
 	Events   func() events.Stats
 	Memory   *forwarder.Budget
+	Cluster  func() cluster.Status
 }
 
 // File is a table file.
@@ -92,6 +94,9 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	if m.Events != nil {
 		collectEvents(m.Events(), put)
 	}
+	if m.Cluster != nil {
+		collectCluster(m.Cluster(), put)
+	}
 	if m.Memory != nil {
 		put(memoryLimit, float64(m.Memory.Limit()))
 		for protocol, used := range m.Memory.ByProtocol() {
@@ -152,6 +157,21 @@ func collectSources(sources []forwarder.SourceState, put func(d metric, v float6
 	}
 }
 
+// collectCluster gives the series of a member.
+func collectCluster(s cluster.Status, put func(d metric, v float64, labels ...string)) {
+	oneIf := map[bool]float64{true: 1}
+	put(clusterQuorum, oneIf[s.Quorum])
+	put(clusterLag, float64(s.Lag))
+	put(clusterApplied, float64(s.Applied))
+	put(clusterMembers, float64(s.Members))
+	put(clusterReplicas, float64(s.Replicas))
+	put(clusterFailedEdits, float64(s.Refused), "refused")
+	put(clusterFailedEdits, float64(s.Unknown), "unknown")
+	for _, state := range cluster.States() {
+		put(clusterState, oneIf[s.State == state], string(state))
+	}
+}
+
 // collectEvents gives the series of the event router.
 func collectEvents(s events.Stats, put func(d metric, v float64, labels ...string)) {
 	put(eventConnections, float64(s.Components), "component")
@@ -190,6 +210,16 @@ type metric struct {
 	kind       prometheus.ValueType
 	labels     []string
 }
+
+var (
+	clusterQuorum      = metric{"cluster_quorum", "1 if this router reaches a majority of the NATS servers that hold the log, else 0.", prometheus.GaugeValue, nil}
+	clusterLag         = metric{"cluster_lag_entries", "Entries that this router knows to be in the log and has not applied.", prometheus.GaugeValue, nil}
+	clusterApplied     = metric{"cluster_applied_entry", "Sequence number of the last entry of the log that this router has applied.", prometheus.GaugeValue, nil}
+	clusterMembers     = metric{"cluster_members", "Members of the cluster, running or not.", prometheus.GaugeValue, nil}
+	clusterReplicas    = metric{"cluster_log_replicas", "NATS servers that are reachable and have the whole log.", prometheus.GaugeValue, nil}
+	clusterState       = metric{"cluster_state", "1 for the state that this router is in, else 0. It takes edits only in `ok`.", prometheus.GaugeValue, []string{"state"}}
+	clusterFailedEdits = metric{"cluster_edits_failed_total", "Edits that the state of the cluster made `refused`, or `unknown` in their outcome.", prometheus.CounterValue, []string{"outcome"}}
+)
 
 var (
 	buildInfo       = metric{"build_info", "The running build; always 1.", prometheus.GaugeValue, []string{"version", "revision", "goversion"}}

@@ -24,7 +24,7 @@ curl -s http://127.0.0.1:8080/metrics | grep fingerpost_outcomes_total
 
 The page needs no login unless ~http.metrics~ is ~login~. The cost of a scrape does not depend on the
 size of the table. The Go runtime's ~go_…~ and ~process_…~ metrics are included. The metrics of table
-files and of components appear only if the router has those. In metric names, a ~row~ is a route.
+files, of a cluster and of components appear only if the router has those. In metric names, a ~row~ is a route.
 
 To see the counters of every route, use [~routectl list -o wide~](commands.md#routectl-list) or
 ~-o json~. The management entities of type ~route~ have the same values: ~matched~, ~copied~,
@@ -37,6 +37,7 @@ var metricSections = []struct{ title, pattern string }{
 	{"Routes and hops", `^(table|route|hop|row)_`},
 	{"Sources", `^source_`},
 	{"Connections and access", `^(connections|open_|links?_|logins|handshakes|unauthorized|too_large|users|certificates|hops_)`},
+	{"Cluster", `^cluster_`},
 	{"Process", `^(build|memory|spool)_`},
 	{"Events", `^(events?_|receivers_behind|messages_replayed)`},
 	{"Relay", `^relay_`},

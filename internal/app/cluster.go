@@ -1,0 +1,136 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Cluster configures the router as a member of a cluster.
+type Cluster struct {
+	// Name is the cluster's name, the same at every member: up to 64 letters, digits, `-` and `_`.
+	// Without it the router is in no cluster.
+	Name string `yaml:"name"`
+	// Advertise is the `amqp://HOST:PORT` or `amqps://HOST:PORT` at which the other members reach
+	// this router. Default: the first such listener, unless it listens on all addresses.
+	Advertise string `yaml:"advertise"`
+}
+
+var (
+	clusterName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+	memberName  = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+)
+
+func (c *Config) inCluster() bool { return c.Cluster.Name != "" }
+
+// checkCluster says what is wrong, and at which path.
+func (c *Config) checkCluster() (path string, err error) {
+	switch {
+	case c.Cluster == Cluster{}:
+		return "", nil
+	case !c.inCluster():
+		return "cluster.name", errors.New("it is missing: give every member the same name, or remove cluster")
+	case !clusterName.MatchString(c.Cluster.Name):
+		return "cluster.name", fmt.Errorf("%q: write up to 64 letters, digits, - and _", c.Cluster.Name)
+	case c.State == "":
+		return "cluster", errors.New("a member needs a state directory, for its copy of the table: set state")
+	case c.Name != "" && !memberName.MatchString(c.Name):
+		return "name", fmt.Errorf("%q: the name of a member is up to 128 letters, digits, -, _ and dots", c.Name)
+	case c.NATS.URL == "off":
+		return "nats", errors.New("a cluster keeps its log in NATS: configure the embedded server, or name external ones")
+	}
+	return "cluster.advertise", c.checkAdvertise()
+}
+
+func (c *Config) checkAdvertise() error {
+	const hint = "write amqp://HOST:PORT or amqps://HOST:PORT, where the other members reach this router"
+	text := c.Cluster.Advertise
+	if text == "" {
+		if first := firstAMQP(c.listenerURLs()); first == "" || isWildcard(first) {
+			return errors.New("it is missing, and no listener gives an address: " + hint)
+		}
+		return nil
+	}
+	address, err := listenAddress(text)
+	if err != nil || firstAMQP([]string{text}) == "" || isWildcard(text) || strings.HasSuffix(address, ":0") {
+		return fmt.Errorf("%q: %s", routetable.MaskUserinfo(text), hint)
+	}
+	return nil
+}
+
+func (c *Config) listenerURLs() (urls []string) {
+	for _, l := range c.Listeners {
+		urls = append(urls, l.URL)
+	}
+	return urls
+}
+
+// firstAMQP returns the first URL of AMQP over TCP, or "". The word before a ready line is ignored.
+func firstAMQP(urls []string) string {
+	for _, u := range urls {
+		if u = strings.TrimPrefix(u, "ready "); strings.HasPrefix(u, "amqp://") || strings.HasPrefix(u, "amqps://") {
+			return u
+		}
+	}
+	return ""
+}
+
+func isWildcard(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && (u.Hostname() == "" || net.ParseIP(u.Hostname()).IsUnspecified())
+}
+
+// openCluster gives the table the cluster's routes, if the router is a member.
+func (a *App) openCluster(name, id string) (err error) {
+	if c := &a.config; c.inCluster() {
+		a.member, err = cluster.Open(a.core, cluster.Options{Cluster: c.Cluster.Name, Name: name, NodeID: id, State: c.State, Log: a.log})
+	}
+	return err
+}
+
+// startCluster begins to follow the cluster's log. ready are the lines of the listeners.
+func (a *App) startCluster(name string, ready []string) error {
+	if a.member == nil {
+		return nil
+	}
+	advertise := cmp.Or(a.config.Cluster.Advertise, firstAMQP(ready))
+	return a.member.Start(a.nats, advertise, func(secret []byte, peers []cluster.Peer) {
+		members := make([]forwarder.Member, len(peers))
+		for i, p := range peers {
+			members[i] = forwarder.Member{Name: p.Name, URL: p.Advertise}
+		}
+		if err := a.node.SetMembers(name, secret, members); err != nil {
+			a.log.Error("cluster: a member cannot be used", "error", err)
+		}
+	})
+}
+
+// clusterStatus returns the source of the cluster's metrics, or nil.
+func (a *App) clusterStatus() func() cluster.Status {
+	if a.member == nil {
+		return nil
+	}
+	return a.member.Status
+}
+
+// closeState closes NATS and the state directory, when nothing else uses them.
+func (a *App) closeState() {
+	var err error
+	if a.member != nil {
+		err = a.member.Close()
+	}
+	if a.nats != nil {
+		a.nats.Close()
+	}
+	if err := errors.Join(err, a.table.Close()); err != nil {
+		a.log.Error("the state directory could not be closed", "error", err)
+	}
+}

@@ -1,0 +1,36 @@
+// Package cluster keeps the tables of several routers the same, by one ordered log in NATS
+// JetStream. Read Member.run first, then Member.propose and replica.apply.
+//
+// # Two tables
+//
+// What an edit does depends on the table that it meets, and table files and receivers differ from
+// router to router. A member therefore has a second table, the shared one, which holds only the
+// cluster's routes, objects, match mode and history. Entries of the log are applied to it, and give
+// the same result everywhere. The table that routes messages mirrors it (routetable.Table.Follow).
+//
+// # The path of an edit
+//
+//  1. admin.Core.commit passes it to Member.Propose, which encodes its ops and queues it. Large ops
+//     go to the chunk store first (blob.go).
+//  2. Member.propose puts all queued edits into one entry (entry.go), which names its sequence number
+//     and the checksum of the entry before it. NATS appends it only at that number. If another
+//     member was first, this one applies the other entry and tries again.
+//  3. Every member applies the entry (replica.go), and stores its position in the same commit. An edit
+//     that the table refuses is in the log too, and is refused everywhere. Refusals are thus ordered
+//     like changes, which a check against a table that may lag could not guarantee.
+//  4. The proposer recognises its entry by the checksum, and answers.
+//
+// An append that is not answered leaves the entry in doubt. Whichever entry then gets the sequence
+// number settles the doubt, so no edit is applied twice.
+//
+// # Files
+//
+//	member.go     the goroutine and the state of a member
+//	propose.go    writing; turn.go keeps it fair
+//	follow.go     reading, and noticing a log that is not the one applied so far
+//	snapshot.go   snapshots, which bound the log, and reseeding
+//	join.go       founding, joining and leaving; roster.go is the list of members
+//	survey.go     questions to all members; entity.go offers them at the management endpoint
+//
+// The goroutine of Member.run owns the replica and does all writing. Member.mu is a leaf lock.
+package cluster

@@ -1,0 +1,47 @@
+package cluster
+
+import "github.com/fingerpost/fingerpost/internal/admin"
+
+// memberEntity is the entity type member of the management endpoint.
+type memberEntity struct{ m *Member }
+
+func (memberEntity) Type() string { return "member" }
+
+func (memberEntity) Attributes() []string {
+	return []string{"state", "revision", "checksum", "reason", "advertise", "nodeId", "self", "applied", "lag", "replicas"}
+}
+
+func (memberEntity) Operations() []string { return []string{"RESEED", "JOIN", "REMOVE"} }
+
+func (e memberEntity) List() (list []admin.Entity) {
+	for _, r := range e.m.Reports() {
+		list = append(list, admin.Entity{
+			"name": r.Name, "identity": "member/" + r.NodeID, "state": string(r.State), "revision": r.Revision, "checksum": r.Checksum,
+			"reason": r.Reason, "advertise": r.Advertise, "nodeId": r.NodeID, "self": r.Instance == e.m.instance,
+			"applied": r.Applied, "lag": r.Lag, "replicas": uint64(max(r.Replicas, 0)),
+		})
+	}
+	return list
+}
+
+func (e memberEntity) Operate(caller admin.Caller, operation string, arguments admin.Arguments) (map[string]any, error) {
+	if err := caller.May(admin.RoleAdmin, operation); err != nil {
+		return nil, err
+	}
+	force, err := arguments.Flag("force")
+	if err != nil {
+		return nil, err
+	}
+	name := e.m.self.Name
+	switch operation {
+	case "RESEED":
+		err = e.m.Reseed(force)
+	case "JOIN":
+		err = e.m.Join(force)
+	default:
+		if name, err = arguments.Text("member"); err == nil {
+			err = e.m.Remove(name)
+		}
+	}
+	return map[string]any{"cluster": e.m.o.Cluster, "member": name, "revision": e.m.shared.Revision()}, err
+}

@@ -1,0 +1,315 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// follower is what a member remembers between reads of the log.
+type follower struct {
+	polled     time.Time
+	last       uint64    // the highest sequence number seen in the log
+	verified   time.Time // when the log's last entry was written, if it was found to be the one applied
+	replicated time.Time // when the log was last offered more replicas
+
+	unmirrored bool // the routing table has missed a change of the shared one
+
+	// A snapshot that was rejected is not fetched again before retry.
+	rejection error
+	retry     time.Time
+}
+
+const (
+	requestTimeout   = time.Second // of a small request to NATS
+	maxEntriesAtOnce = 256         // that share a sync of the disk
+)
+
+func (m *Member) requestContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(m.ctx, requestTimeout)
+}
+
+// poll compares the log with what is applied, applies what is new, and sets the state.
+func (m *Member) poll() {
+	m.setState(m.synchronize())
+	m.follower.polled = time.Now()
+}
+
+func (m *Member) synchronize() error {
+	if m.follower.unmirrored {
+		if err := m.mirrorAll(); err != nil {
+			return err
+		}
+	}
+	state, err := m.readState()
+	switch {
+	case err != nil && !errors.Is(err, nats.ErrNoLog):
+		return err
+	case m.isRemoved():
+		return errRemoved
+	case !m.replica.hasJoined():
+		err = m.enter(state)
+	case err != nil:
+		return diverged("the cluster's log is gone from NATS, and this router has applied %d entries of it", m.replica.position.Seq)
+	default:
+		err = m.catchUp(state)
+	}
+	if err != nil {
+		return err
+	}
+	m.addReplicas(state)
+	return m.enrol(false)
+}
+
+// readState asks for the state of the log. If there is no log, the state is zero.
+func (m *Member) readState() (nats.LogState, error) {
+	ctx, cancel := m.requestContext()
+	defer cancel()
+	state, err := m.log.State(ctx)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.status.Quorum, m.status.Replicas = err == nil || errors.Is(err, nats.ErrNoLog), state.Current
+	if m.status.Quorum {
+		m.follower.last, m.status.Lag = state.Last, state.Last-min(state.Last, m.status.Applied)
+	}
+	return state, err
+}
+
+// addReplicas offers the log to more servers, if it was created before they had started.
+func (m *Member) addReplicas(state nats.LogState) {
+	const interval = 5 * time.Second
+	if state.ID == "" || state.Replicas >= m.log.WantedReplicas() || time.Since(m.follower.replicated) < interval {
+		return
+	}
+	m.follower.replicated = time.Now()
+	ctx, cancel := m.requestContext()
+	defer cancel()
+	if err := m.log.Replicate(ctx); err != nil {
+		m.o.Log.Debug("cluster: the log has too few replicas", "replicas", state.Replicas, "error", err)
+	}
+}
+
+// catchUp applies the log to its end. If the log does not continue what is applied, a snapshot may.
+func (m *Member) catchUp(state nats.LogState) error {
+	err := m.verify(state)
+	if err == nil {
+		err = m.readTo(&m.replica, state.Last, m.apply)
+	}
+	if stateOf(err) != StateDiverged {
+		return err
+	}
+	if err := m.skipToSnapshot(state, err); err != nil {
+		return err
+	}
+	return m.readTo(&m.replica, state.Last, m.apply)
+}
+
+// verify checks that the log has the last entry applied. If it has more, the next entry tells.
+func (m *Member) verify(state nats.LogState) error {
+	at := m.replica.position
+	switch {
+	case state.ID != m.replica.roster.Log:
+		return diverged("NATS has a different log than the one this router has applied")
+	case state.Last < at.Seq || state.Last == at.Seq && at.Done > 0:
+		return diverged("the log is shorter than what this router has applied: it has %d entries, not %d", state.Last, at.Seq+uint64(min(at.Done, 1)))
+	case state.Last > at.Seq || state.Written.Equal(m.follower.verified):
+		return nil
+	}
+	e, err := m.read(at.Seq)
+	if err != nil {
+		return err
+	}
+	if e.checksum != at.Checksum {
+		return errDifferent(at.Seq)
+	}
+	m.follower.verified = state.Written
+	return nil
+}
+
+func errDifferent(seq uint64) error {
+	return diverged("the log is different from what this router has applied, at or before entry %d", seq)
+}
+
+func (m *Member) read(seq uint64) (*entry, error) {
+	ctx, cancel := m.requestContext()
+	defer cancel()
+	data, err := m.log.Read(ctx, seq)
+	if errors.Is(err, nats.ErrNoEntry) {
+		return nil, diverged("entry %d is missing from the log", seq)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return decodeEntry(data)
+}
+
+// readTo reads the entries after a replica's position up to last, and passes them to apply in batches.
+func (m *Member) readTo(r *replica, last uint64, apply func([]*entry) error) error {
+	for r.position.Seq < last {
+		var batch []*entry
+		for at := r.position; at.Seq < last && len(batch) < maxEntriesAtOnce; {
+			e, err := m.read(at.Seq + 1)
+			if err != nil {
+				return err
+			}
+			if !at.precedes(e) {
+				return errDifferent(at.Seq)
+			}
+			if batch, at = append(batch, e), at.after(e); e.weight() > chunkBytes {
+				break // One large edit at a time is enough to hold in memory.
+			}
+		}
+		if err := apply(batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// receive applies an entry that was broadcast, and those that wait behind it.
+func (m *Member) receive(data []byte) {
+	if m.Status().State != StateOK {
+		return
+	}
+	var batch []*entry
+	at, gap := m.replica.position, false
+	for {
+		switch e, err := decodeEntry(data); {
+		case err == nil && at.precedes(e):
+			batch, at = append(batch, e), at.after(e)
+		case err != nil || e.Seq > at.Seq:
+			gap = true
+		}
+		if gap || len(m.appended) == 0 || len(batch) == maxEntriesAtOnce {
+			break
+		}
+		data = <-m.appended
+	}
+	if err := m.apply(batch); err != nil || gap || m.isRemoved() {
+		m.poll()
+	}
+}
+
+// apply applies entries that follow the replica's position.
+func (m *Member) apply(entries []*entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	defer m.beginApplying()()
+	return m.applyTo(entries, m.applyChanges, m.replace)
+}
+
+// beginApplying keeps waiting edits from timing out until the result is called.
+func (m *Member) beginApplying() (end func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.applying = true
+	before := m.replica.position.Checksum
+	return func() {
+		m.publishRoster()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.applying = false; m.replica.position.Checksum != before {
+			m.progress = time.Now()
+		}
+	}
+}
+
+// applyTo fetches the blobs of entries, and passes seeds to seed and runs of other entries to changes.
+func (m *Member) applyTo(entries []*entry, changes func([]*entry) error, seed func(*entry, []byte) error) error {
+	first := 0
+	flush := func(end int) error {
+		run := entries[first:end]
+		if first = end + 1; len(run) == 0 {
+			return nil
+		}
+		return changes(run)
+	}
+	for i, e := range entries {
+		if err := m.fetchEdits(e); err != nil {
+			return err
+		}
+		if e.Snapshot == nil || !e.Snapshot.Seed {
+			continue
+		}
+		table, err := fetchBlob(m.ctx, m.log, &e.Snapshot.Table)
+		if err == nil {
+			err = flush(i)
+		}
+		if err == nil {
+			err = seed(e, table)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return flush(len(entries))
+}
+
+func (m *Member) fetchEdits(e *entry) (err error) {
+	for i := range e.Edits {
+		if x := &e.Edits[i]; x.Blob != nil && x.fetched == nil {
+			if x.fetched, err = fetchBlob(m.ctx, m.log, x.Blob); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// applyChanges applies entries to the shared table and to the routing table, and answers the edits
+// that this member proposed.
+func (m *Member) applyChanges(entries []*entry) error {
+	before := m.replica.position
+	results, err := m.replica.apply(entries)
+	if err != nil {
+		m.follower.unmirrored = true
+		return err
+	}
+	err = m.mirror(results)
+	m.publishRoster()
+	for i, e := range entries {
+		m.settle(e, results[i], err)
+		m.noteWriter(e)
+		m.snapshotIfDue(before, e)
+		before = before.after(e)
+	}
+	return err
+}
+
+// mirror makes the changes in the routing table. Each result then describes that table's routes,
+// whose ids are those that clients see.
+func (m *Member) mirror(results [][]*routetable.Request) (failed error) {
+	var changed []*routetable.Change
+	var ops []routetable.Op
+	for _, requests := range results {
+		for _, x := range requests {
+			if x.Err == nil && x.Change.Changed() {
+				changed, ops = append(changed, &x.Change), append(ops, x.Change.Mirror())
+			} else {
+				x.Change.Generation = m.core.Table().Generation()
+			}
+		}
+	}
+	admin.Mirror(m.core, ops, func(i int, c routetable.Change, err error) {
+		c.Note, c.Warnings = changed[i].Note, changed[i].Warnings
+		*changed[i], failed = c, errors.Join(failed, err)
+	})
+	if failed != nil {
+		return m.mirrorAll()
+	}
+	return nil
+}
+
+// mirrorAll makes the routing table agree with the shared one.
+func (m *Member) mirrorAll() (failed error) {
+	admin.Mirror(m.core, []routetable.Op{m.shared.Snapshot().Mirror()}, func(_ int, _ routetable.Change, err error) { failed = err })
+	if m.follower.unmirrored = failed != nil; failed != nil {
+		return fmt.Errorf("take over the cluster's routes: %w", failed)
+	}
+	return nil
+}

@@ -1,0 +1,226 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// setupTimeout bounds creating the log, which takes elections.
+const setupTimeout = 10 * time.Second
+
+// adoptOwnTable copies the routes and the history that the router got outside a cluster to the shared
+// table. It has no position then, so the router joins as a newcomer that has a table.
+func (m *Member) adoptOwnTable() error {
+	own := m.core.Table()
+	if m.shared.Generation() > 0 && (own.Snapshot().IsMirror() || own.Snapshot().Checksum() == m.shared.Snapshot().Checksum()) {
+		return nil
+	}
+	var table bytes.Buffer
+	if err := own.Export()(&table); err != nil {
+		return err
+	}
+	return m.shared.Import(table.Bytes(), nil)
+}
+
+// enter gives a newcomer the cluster's table, or the cluster the newcomer's.
+func (m *Member) enter(state nats.LogState) error {
+	if state.Last == 0 {
+		return m.found(state.ID)
+	}
+	if time.Now().Before(m.follower.retry) {
+		return m.follower.rejection
+	}
+	return m.join(state, false)
+}
+
+// found begins the log with this router's table. id is that of an empty log, if there is one.
+func (m *Member) found(id string) error {
+	for _, r := range m.survey(question{}, true) {
+		if r.Applied == 0 {
+			continue
+		}
+		if state, _ := m.readState(); state.Last > 0 { // That member has just founded it.
+			return m.join(state, false)
+		}
+		return diverged("the cluster's log is gone from NATS, and member %s has applied %d entries of it", r.Name, r.Applied)
+	}
+	if id == "" {
+		ctx, cancel := context.WithTimeout(m.ctx, setupTimeout)
+		defer cancel()
+		id = rand.Text()
+		if err := m.log.Create(ctx, id); err != nil {
+			return err
+		}
+	}
+	return m.seed(position{}, roster{Log: id}.with(m.self))
+}
+
+// join takes the cluster's table. It refuses to drop a different table of this router unless discard is set.
+func (m *Member) join(state nats.LogState, discard bool) error {
+	e, err := m.lastSnapshot(state)
+	if err != nil {
+		return err
+	}
+	defer m.beginApplying()()
+	table, err := fetchBlob(m.ctx, m.log, &e.Snapshot.Table)
+	if err != nil {
+		return err
+	}
+	if own := m.shared.Snapshot(); !own.IsBlank() || own.Revision() > 0 {
+		theirs, same, err := m.compare(e, table, state.Last)
+		if err != nil {
+			return err
+		}
+		s := theirs.table.Snapshot()
+		// Routers that start together found the cluster in any order, and the one with a table must prevail.
+		unused := s.IsBlank() && s.Revision() == theirs.roster.SeedRevision
+		switch {
+		case unused && !discard && (!own.IsBlank() || s.Revision() == 0):
+			return m.seed(theirs.position, theirs.roster)
+		case same || own.IsBlank():
+		case !discard:
+			return m.reject(errOwnTable(m.o.Cluster, own, s))
+		default:
+			if err := m.saveTable(); err != nil {
+				return err
+			}
+		}
+	}
+	if err := m.replace(e, table); err != nil {
+		return err
+	}
+	return m.readTo(&m.replica, state.Last, m.apply)
+}
+
+// compare builds the cluster's table in memory. same reports whether this router's is the same now,
+// or was at the snapshot.
+func (m *Member) compare(e *entry, table []byte, last uint64) (theirs *replica, same bool, err error) {
+	theirs = &replica{table: routetable.New()}
+	if err := theirs.install(e, table); err != nil {
+		return nil, false, err
+	}
+	own, atSnapshot := m.shared.Snapshot().Checksum(), theirs.table.Snapshot().Checksum()
+	changes := func(entries []*entry) error { _, err := theirs.apply(entries); return err }
+	err = m.readTo(theirs, last, func(entries []*entry) error { return m.applyTo(entries, changes, theirs.install) })
+	return theirs, own == atSnapshot || own == theirs.table.Snapshot().Checksum(), err
+}
+
+func errOwnTable(cluster string, own, theirs *routetable.Snapshot) error {
+	return &stateError{StateRefused, fmt.Sprintf("this router has a table of its own (%d routes, %d objects) that is different from that of cluster %s "+
+		"(%d routes, %d objects), and neither is overwritten: to keep its routes, run `routectl store FILE` here and `routectl load --merge FILE` at a member; "+
+		"then run `routectl cluster join --discard-table` here, or start it with an empty state directory",
+		own.Len(), len(own.Objects()), cluster, theirs.Len(), len(theirs.Objects()))}
+}
+
+var errRemoved = &stateError{StateRemoved, "this router was removed from the cluster, or another has replaced it: " +
+	"run `routectl cluster join` here to join again, or remove `cluster` from its configuration"}
+
+func (m *Member) isRemoved() bool {
+	return slices.Contains(m.replica.roster.Removed, m.self.NodeID)
+}
+
+// enrol puts this router on the roster, unless it was removed and again is not set. It replaces a
+// member of the same name or node id only if that one does not answer.
+func (m *Member) enrol(again bool) error {
+	self := m.self
+	if m.isRemoved() && !again {
+		return errRemoved
+	}
+	if slices.Contains(m.replica.roster.Members, self) {
+		return nil
+	}
+	if slices.ContainsFunc(m.replica.roster.Members, self.rivals) {
+		for _, r := range m.survey(question{}, true) {
+			if r.Instance != m.instance && self.rivals(r.Peer) && slices.Contains(m.replica.roster.Members, r.Peer) {
+				return &stateError{StateRefused, fmt.Sprintf("member %s at %s is running with the same name or node id: "+
+					"give this router another name and a state directory of its own, or stop that one to replace it", r.Name, r.Advertise)}
+			}
+		}
+	}
+	for {
+		e := m.newEntry()
+		e.Join = &self
+		err := m.appendNow(m.replica.roster.Log, e)
+		if err == nil {
+			return m.apply([]*entry{e})
+		}
+		if !errors.Is(err, nats.ErrConflict) {
+			return err
+		}
+		// Newcomers start together, and race like any writers.
+		m.claimTurn()
+		state, failed := m.readState()
+		if failed == nil {
+			failed = m.catchUp(state)
+		}
+		if failed != nil || m.replica.position.Seq < e.Seq {
+			return errors.Join(failed, err)
+		}
+	}
+}
+
+// Join makes a router that was refused or removed a member. With discard it drops a table of its own.
+func (m *Member) Join(discard bool) error {
+	return m.do(func() error {
+		state, err := m.readState()
+		if err == nil && m.replica.hasJoined() {
+			err = m.catchUp(state)
+		}
+		if err == nil && !m.replica.hasJoined() || stateOf(err) == StateDiverged && discard {
+			err = m.join(state, discard)
+		}
+		if err == nil {
+			err = m.enrol(true)
+		}
+		if m.poll(); err != nil {
+			return admin.Refuse(admin.StatusConflict, "%v", err)
+		}
+		return nil
+	})
+}
+
+// Remove takes a member off the roster.
+func (m *Member) Remove(name string) error {
+	return m.write(func(e *entry) error {
+		roster := m.replica.roster
+		if _, ok := roster.find(name); !ok {
+			return admin.Refuse(admin.StatusNotFound, "the cluster has no member %.200q: `routectl cluster status` lists them", name)
+		}
+		if len(roster.Members) == 1 {
+			return admin.Refuse(admin.StatusConflict, "%s is the last member: remove `cluster` from its configuration instead", name)
+		}
+		e.Remove = name
+		return nil
+	})
+}
+
+// Leave prepares the state directory of a former member for a router in no cluster. The routing table
+// may lack the last edits after a crash, because only the shared one is synced.
+func Leave(state string, log *slog.Logger) error {
+	if _, err := os.Stat(Directory(state)); err != nil {
+		return nil
+	}
+	table, err := routetable.Open(state, log)
+	if err != nil {
+		return err
+	}
+	if table.Snapshot().IsMirror() {
+		log.Warn("cluster: this router was a member, and goes on alone with the table that it has")
+		var m *Member
+		if m, err = Open(admin.New(table, admin.Options{}), Options{State: state, Log: log}); err == nil {
+			err = m.Close()
+		}
+	}
+	return errors.Join(err, table.Close())
+}

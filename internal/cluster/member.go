@@ -1,0 +1,255 @@
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Options describe a member.
+type Options struct {
+	Cluster string // the cluster's name: letters, digits, "-" and "_"
+	Name    string // this router's
+	NodeID  string
+	State   string       // the router's state directory
+	Log     *slog.Logger // nil is no log
+
+	// SnapshotEvery is how many small entries lead to a snapshot; 0 is 1000.
+	SnapshotEvery int
+}
+
+// Directory returns the directory of the shared table in a state directory.
+func Directory(state string) string { return filepath.Join(state, "cluster") }
+
+// Member is this router's part in a cluster. Its methods are safe for concurrent use.
+type Member struct {
+	// Set by Open and Start, and never changed.
+	o          Options
+	self       Peer
+	core       *admin.Core
+	shared     *routetable.Table
+	log        *nats.Log
+	instance   string // tells this process from another with the same configuration
+	setMembers func(secret []byte, members []Peer)
+	ctx        context.Context
+	cancel     context.CancelFunc
+	running    sync.WaitGroup
+	listeners  []*nats.Subscription
+	appended   chan []byte   // entries as NATS broadcasts them
+	wake       chan struct{} // there are proposals
+	tasks      chan func()   // to be run by the goroutine of run
+
+	checksums checksumCache
+
+	// Owned by the goroutine of run.
+	replica  replica
+	follower follower
+	writer   writer
+
+	mu       sync.Mutex // guards what follows, and the phase of proposals
+	status   Status
+	roster   roster // a copy of the replica's
+	queue    []*proposal
+	applying bool              // an entry is being applied, which may take seconds
+	progress time.Time         // when that last ended
+	gaveUp   bool              // an edit has waited in vain since the state was last StateOK
+	claims   map[string]*claim // by member; see turn.go
+}
+
+// Status is a member's view of itself.
+type Status struct {
+	State    State
+	Reason   string // why State is not StateOK
+	Quorum   bool   // a majority of the log's servers answered the last time they were asked
+	Applied  uint64 // the sequence number of the last entry applied
+	Lag      uint64 // entries that were in the log, and are not applied
+	Replicas int    // servers that hold all of the log
+	Members  int
+
+	// Refused and Unknown count the edits that got these answers because of the state of the cluster.
+	Refused, Unknown uint64
+}
+
+// Open makes a router a member, as far as that needs no NATS: its table then has the cluster's routes
+// as they were last applied. Call it before anything else uses core, and call Start next.
+func Open(core *admin.Core, o Options) (*Member, error) {
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	shared, err := routetable.Open(Directory(o.State), o.Log)
+	if err != nil {
+		return nil, err
+	}
+	m := &Member{
+		o: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
+		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()),
+		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet"}, claims: map[string]*claim{},
+	}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	if err = m.adoptOwnTable(); err == nil {
+		admin.Replicate(core, shared, m)
+		err = errors.Join(m.replica.readMarks(), m.mirrorAll())
+	}
+	if err != nil {
+		m.Close()
+		return nil, fmt.Errorf("open %s: %w", Directory(o.State), err)
+	}
+	return m, nil
+}
+
+// Start begins to follow the log. It does not wait for NATS. advertise is the AMQP URL of this router.
+// setMembers is called with the members that are stored, and again whenever they change.
+func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(secret []byte, members []Peer)) error {
+	m.log, m.setMembers = conn.Log(m.o.Cluster), setMembers
+	m.self = Peer{Name: m.o.Name, Advertise: advertise, NodeID: m.o.NodeID}
+	m.publishRoster()
+	var failed error
+	keep := func(s *nats.Subscription, err error) {
+		if failed = errors.Join(failed, err); err == nil {
+			m.listeners = append(m.listeners, s)
+		}
+	}
+	keep(m.log.Follow(func(data []byte) {
+		select {
+		case m.appended <- data:
+		default: // The next entry or poll reveals the gap.
+		}
+	}))
+	keep(m.log.Listen(topicReport, m.answerReport))
+	keep(m.log.Listen(topicClaim, m.noteClaim))
+	if failed == nil {
+		m.core.Register(memberEntity{m})
+		m.running.Go(m.run)
+	}
+	return failed
+}
+
+// Close stops following the log. The router stays a member.
+func (m *Member) Close() error {
+	m.cancel()
+	for _, s := range m.listeners {
+		s.Stop()
+	}
+	m.running.Wait()
+	return m.shared.Close()
+}
+
+// Status returns the member's view of itself.
+func (m *Member) Status() Status {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.status
+}
+
+// A member asks for the state of the log this often. That is how it notices a lost majority, a lost
+// log, and a last entry whose broadcast it missed.
+const (
+	pollInterval  = time.Second
+	retryInterval = 200 * time.Millisecond // in a transient state
+)
+
+// run reads and writes the log until the member is closed.
+func (m *Member) run() {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-m.ctx.Done():
+			return
+		case <-timer.C:
+			m.poll()
+			timer.Reset(pollInterval)
+		case data := <-m.appended:
+			m.receive(data)
+		case task := <-m.tasks:
+			task()
+		case <-m.wake:
+			m.propose()
+		}
+		if m.Status().State.isTransient() {
+			timer.Reset(time.Until(m.follower.polled.Add(retryInterval)))
+		}
+	}
+}
+
+var errClosed = admin.Refuse(admin.StatusUnavailable, "the router is shutting down")
+
+// do runs a task in the goroutine of run, and waits for it.
+func (m *Member) do(task func() error) error {
+	result := make(chan error, 1)
+	select {
+	case m.tasks <- func() { result <- task() }:
+		return <-result
+	case <-m.ctx.Done():
+		return errClosed
+	}
+}
+
+// setState records the result of reading or writing the log.
+func (m *Member) setState(err error) {
+	if m.ctx.Err() != nil {
+		return
+	}
+	state, reason := stateOf(err), ""
+	if err != nil {
+		reason = err.Error()
+	}
+	m.mu.Lock()
+	before := m.status.State
+	m.status.State, m.status.Reason = state, reason
+	m.status.Quorum = m.status.Quorum && state != StateNoQuorum
+	m.gaveUp = m.gaveUp && state != StateOK
+	if state != StateOK && !state.isTransient() {
+		for _, p := range m.queue {
+			p.finish(m.refusal())
+		}
+		m.queue = nil
+	}
+	m.mu.Unlock()
+	switch {
+	case state == StateOK:
+		if m.signal(); before != state {
+			m.o.Log.Info("cluster: this router follows the log and takes edits", "cluster", m.o.Cluster, "revision", m.shared.Revision())
+		}
+	case state == before:
+	case state.isTransient():
+		m.o.Log.Warn("cluster: edits are refused; routing goes on", "state", state, "reason", reason)
+	default:
+		m.o.Log.Error("cluster: edits are refused; routing goes on", "state", state, "reason", reason)
+	}
+}
+
+// signal wakes the goroutine of run to look at the queue.
+func (m *Member) signal() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// publishRoster shows the replica's roster and position to other goroutines.
+func (m *Member) publishRoster() {
+	now := m.replica.roster
+	m.mu.Lock()
+	before := m.roster
+	m.roster, m.status.Members, m.status.Applied = now, len(now.Members), m.replica.position.Seq
+	m.status.Lag = m.follower.last - min(m.follower.last, m.status.Applied)
+	m.mu.Unlock()
+	if slices.Equal(before.Members, now.Members) && slices.Equal(before.Secret, now.Secret) {
+		return
+	}
+	if listed, _ := now.find(m.self.Name); listed.NodeID != m.self.NodeID {
+		now.Members = nil
+	}
+	m.setMembers(now.Secret, now.Members)
+}

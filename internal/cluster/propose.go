@@ -1,0 +1,379 @@
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+const (
+	// patience is how long an edit waits while the log does not advance.
+	patience = 4 * time.Second
+
+	appendTimeout = 1500 * time.Millisecond // of one attempt
+
+	// An entry is less than twice maxEntryBytes, and thus fits a NATS message as a chunk does.
+	maxEntryBytes  = 256 << 10
+	maxInlineBytes = 64 << 10
+)
+
+// proposal is something on its way into the log.
+type proposal struct {
+	// request is the edit to make. Without one, fill gives the content of a whole entry. It runs in
+	// the goroutine of run, at the position that the entry will follow.
+	request *admin.Proposal
+	fill    func(*entry) error
+
+	edit edit
+	log  string // the id of the log whose store has edit.Blob
+
+	// refused is the error of fill or of the request's plan. It holds only if the entry is appended.
+	refused error
+
+	phase  phase
+	change routetable.Change
+	err    error
+	done   chan struct{}
+}
+
+type phase uint8
+
+const (
+	queued   phase = iota // certainly not in the log
+	sent                  // perhaps in the log
+	finished              // answered
+)
+
+// finish answers the proposal unless it is answered. The caller holds Member.mu.
+func (p *proposal) finish(err error) {
+	if p.phase != finished {
+		p.phase, p.err = finished, err
+		close(p.done)
+	}
+}
+
+// readsTable reports whether the proposal depends on the position, and so needs an entry of its own.
+func (p *proposal) readsTable() bool { return p.request == nil || p.request.ReadsTable }
+
+// writer is what a member remembers between attempts to append.
+type writer struct {
+	attempt *attempt // the entry that may be in the log at the next position, or nil
+	lost    int      // how often in a row another member was first
+}
+
+type attempt struct {
+	entry     *entry
+	data      []byte
+	proposals []*proposal
+	inDoubt   bool // an append had no answer
+}
+
+// Propose implements admin.Log.
+func (m *Member) Propose(requests []*admin.Proposal) {
+	start := time.Now()
+	all := make([]*proposal, len(requests))
+	var encoded []*proposal
+	for i, x := range requests {
+		p := &proposal{request: x}
+		if all[i] = p; !x.ReadsTable {
+			p.err = m.encode(p, m.Sync)
+		}
+		if p.edit.Blob != nil {
+			start = time.Now()
+		}
+		if p.err == nil {
+			encoded = append(encoded, p)
+		}
+	}
+	m.submit(start, encoded...)
+	for i, p := range all {
+		requests[i].Change, requests[i].Err = p.change, p.err
+	}
+}
+
+// Sync implements admin.Log.
+func (m *Member) Sync() error { return m.write(func(*entry) error { return nil }) }
+
+// write appends an entry that fill makes, and waits until it is applied.
+func (m *Member) write(fill func(*entry) error) error {
+	p := &proposal{fill: fill}
+	m.submit(time.Now(), p)
+	return p.err
+}
+
+// encode plans a request and makes its edit. It calls beforeStore, if that is not nil, before it
+// stores a blob.
+func (m *Member) encode(p *proposal, beforeStore func() error) error {
+	x := p.request
+	ops, err := x.Plan(m.shared.Snapshot())
+	if err != nil {
+		return err
+	}
+	data, err := routetable.AppendOps(nil, ops)
+	if err != nil {
+		return err
+	}
+	p.edit = edit{User: clip(x.Author.User), From: clip(x.Author.From), Command: clip(x.Author.Command), At: x.Author.At.UnixNano(), IfRevision: x.IfRevision}
+	if len(data) <= maxInlineBytes {
+		p.edit.Ops = data
+		return nil
+	}
+	if beforeStore != nil {
+		if err := beforeStore(); err != nil {
+			return err
+		}
+	}
+	m.mu.Lock()
+	p.log = m.roster.Log
+	m.mu.Unlock()
+	if p.edit.Blob, err = storeBlob(m.ctx, m.log, data); err != nil {
+		return admin.Refuse(admin.StatusUnavailable, "the edit is refused, and nothing was changed: %v", err)
+	}
+	p.edit.fetched = data
+	return nil
+}
+
+// clip cuts off more of a text than the history ever keeps.
+func clip(text string) string { return text[:min(len(text), 1<<10)] }
+
+// submit queues proposals and waits until each is answered, or the log has stalled.
+func (m *Member) submit(start time.Time, proposals ...*proposal) {
+	m.mu.Lock()
+	for _, p := range proposals {
+		p.done = make(chan struct{})
+		// Only the first edits of an outage wait. Otherwise those behind them would wait for longer.
+		if state := m.status.State; state == StateOK || state.isTransient() && !m.gaveUp {
+			m.queue = append(m.queue, p)
+		} else {
+			p.finish(m.refusal())
+		}
+	}
+	m.mu.Unlock()
+	m.signal()
+	timer := time.NewTimer(patience - time.Since(start))
+	defer timer.Stop()
+	for rest := proposals; len(rest) > 0; {
+		select {
+		case <-rest[0].done:
+			rest = rest[1:]
+		case <-m.ctx.Done():
+			m.giveUp(rest)
+		case <-timer.C:
+			if left := m.patienceLeft(); left > 0 {
+				timer.Reset(left)
+			} else {
+				m.giveUp(rest)
+			}
+		}
+	}
+}
+
+func (m *Member) patienceLeft() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.applying {
+		return retryInterval
+	}
+	return patience - time.Since(m.progress)
+}
+
+// giveUp answers the proposals that are still waiting.
+func (m *Member) giveUp(proposals []*proposal) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.gaveUp = true
+	for _, p := range proposals {
+		switch p.phase {
+		case queued:
+			p.finish(m.refusal())
+		case sent:
+			p.finish(m.unknown())
+		}
+	}
+	m.queue = slices.DeleteFunc(m.queue, func(p *proposal) bool { return p.phase == finished })
+}
+
+// reason says why the log does not advance. The caller holds mu.
+func (m *Member) reason() string {
+	switch {
+	case m.ctx.Err() != nil:
+		return errClosed.Error()
+	case m.status.Reason != "":
+		return m.status.Reason
+	}
+	return fmt.Sprintf("no majority of the NATS servers answered within %v", patience)
+}
+
+// refusal counts and returns the answer to an edit that is not in the log. The caller holds mu.
+func (m *Member) refusal() error {
+	m.status.Refused++
+	what := "this router is " + string(m.status.State)
+	if state := m.status.State; state == StateOK || state.isTransient() {
+		what = "the cluster has no quorum"
+	}
+	return admin.Refuse(admin.StatusUnavailable, "the edit is refused, and nothing was changed: %s: %s", what, m.reason())
+}
+
+// unknown counts and returns the answer to an edit that may be in the log. The caller holds mu.
+func (m *Member) unknown() error {
+	m.status.Unknown++
+	return admin.Refuse(admin.StatusUnknown,
+		"the outcome of the edit is unknown: %s; it is applied at most once, and `routectl history` shows whether it was when the cluster has a quorum", m.reason())
+}
+
+// propose makes one attempt to append what is queued.
+func (m *Member) propose() {
+	if m.Status().State != StateOK {
+		return
+	}
+	a := m.nextAttempt()
+	if a == nil {
+		return
+	}
+	defer m.signal()
+	ctx, cancel := context.WithTimeout(m.ctx, appendTimeout)
+	defer cancel()
+	err := m.log.Append(ctx, m.replica.roster.Log, a.entry.kind(), a.entry.Seq, a.data)
+	conflict, unavailable := errors.Is(err, nats.ErrConflict), errors.Is(err, nats.ErrUnavailable)
+	if a.inDoubt = a.inDoubt || !conflict && !unavailable; !a.inDoubt {
+		m.requeue()
+	}
+	switch {
+	case err == nil:
+		if err := m.apply([]*entry{a.entry}); err != nil || m.isRemoved() {
+			m.poll()
+		}
+	case conflict:
+		m.claimTurn()
+		m.awaitEntry()
+	case unavailable:
+		m.setState(err)
+	default:
+		m.setState(fmt.Errorf("%w: an entry was not acknowledged (%v)", nats.ErrUnavailable, err))
+	}
+}
+
+// nextAttempt returns the entry that is in doubt while somebody waits for it, or else a new one.
+func (m *Member) nextAttempt() *attempt {
+	m.mu.Lock()
+	a, idle := m.writer.attempt, len(m.queue) == 0
+	awaited := a != nil && slices.ContainsFunc(a.proposals, func(p *proposal) bool { return p.phase != finished })
+	m.mu.Unlock()
+	if awaited {
+		return a
+	}
+	if m.writer.attempt = nil; idle {
+		m.writer.lost = 0
+		return nil
+	}
+	if m.owesTurn() {
+		m.awaitEntry()
+		m.signal()
+		return nil
+	}
+	a = &attempt{entry: m.newEntry(), proposals: m.takeBatch()}
+	for _, p := range a.proposals {
+		p.refused = m.addTo(a.entry, p)
+	}
+	a.data, m.writer.attempt = a.entry.encode(), a
+	return a
+}
+
+func (m *Member) newEntry() *entry {
+	at := m.replica.position
+	return &entry{Seq: at.Seq + 1, Previous: at.Checksum, ID: rand.Text(), Writer: m.self.Name}
+}
+
+// takeBatch takes the proposals of one entry from the queue.
+func (m *Member) takeBatch() []*proposal {
+	const overhead = 64 // bytes of an edit besides its texts
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n, size := 0, 0
+	for _, p := range m.queue {
+		if n > 0 && (p.readsTable() || size > maxEntryBytes) {
+			break
+		}
+		p.phase = sent
+		if n++; p.readsTable() || p.edit.Blob != nil {
+			break
+		}
+		size += overhead + len(p.edit.Ops) + len(p.edit.User) + len(p.edit.From) + len(p.edit.Command)
+	}
+	batch := slices.Clone(m.queue[:n])
+	m.queue = slices.Delete(m.queue, 0, n)
+	return batch
+}
+
+// addTo puts a proposal into an entry.
+func (m *Member) addTo(e *entry, p *proposal) error {
+	if p.request == nil {
+		return p.fill(e)
+	}
+	// Chunks that are older than the last snapshot's may be trimmed before every member has read them.
+	roster := &m.replica.roster
+	if b := p.edit.Blob; p.request.ReadsTable || b != nil && (p.log != roster.Log || b.First < roster.Snapshot.First) {
+		if err := m.encode(p, nil); err != nil {
+			return err
+		}
+	}
+	e.Edits = append(e.Edits, p.edit)
+	return nil
+}
+
+// requeue takes back the attempt, which is certainly not in the log.
+func (m *Member) requeue() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	waiting := slices.DeleteFunc(m.writer.attempt.proposals, func(p *proposal) bool { return p.phase == finished })
+	for _, p := range waiting {
+		p.phase = queued
+	}
+	m.queue, m.writer.attempt = append(waiting, m.queue...), nil
+}
+
+// settle ends the attempt, now that the entry at its position is applied. failed is not nil if the
+// routing table lacks the entry.
+func (m *Member) settle(e *entry, results []*routetable.Request, failed error) {
+	a := m.writer.attempt
+	if a == nil {
+		return
+	}
+	if a.entry.checksum != e.checksum {
+		m.requeue()
+		m.signal()
+		return
+	}
+	if failed != nil || len(results) != len(e.Edits) {
+		m.abandonAttempt()
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.writer = writer{}
+	for _, p := range a.proposals {
+		err := p.refused
+		if p.request != nil && err == nil {
+			if err = results[0].Err; p.phase != finished {
+				p.change = results[0].Change
+			}
+			results = results[1:]
+		}
+		p.finish(err)
+	}
+}
+
+// abandonAttempt ends an attempt whose result this member will not learn.
+func (m *Member) abandonAttempt() {
+	if a := m.writer.attempt; a != nil {
+		m.writer.attempt = nil
+		m.giveUp(a.proposals)
+	}
+}

@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// position says how much of the log a table has applied.
+type position struct {
+	Seq      uint64 `cbor:"1,keyasint"` // of the last whole entry; 0 before the router has joined
+	Checksum digest `cbor:"2,keyasint"` // of that entry
+	Weight   int64  `cbor:"3,keyasint"` // of the entries since the last snapshot; see entry.weight
+
+	// A crash can interrupt an entry. Its first Done edits are applied then, and Next is its checksum.
+	Done int     `cbor:"4,keyasint,omitempty"`
+	Next *digest `cbor:"5,keyasint,omitempty"`
+}
+
+// precedes reports whether e is the entry after p.
+func (p position) precedes(e *entry) bool {
+	return e.Seq == p.Seq+1 && e.Previous == p.Checksum && (p.Next == nil || *p.Next == e.checksum)
+}
+
+// after returns the position after e.
+func (p position) after(e *entry) position {
+	next := position{Seq: e.Seq, Checksum: e.checksum}
+	if e.Snapshot == nil {
+		next.Weight = p.Weight + e.weight()
+	}
+	return next
+}
+
+// The marks of the shared table. Their names carry the version of their format.
+const (
+	positionMark = "position.1"
+	rosterMark   = "roster.1"
+)
+
+// replica is the state that the log gives: a table, with the roster and the position as its marks.
+// It does not use NATS.
+type replica struct {
+	table    *routetable.Table
+	position position
+	roster   roster
+}
+
+// readMarks sets the position and the roster to what the table has stored.
+func (r *replica) readMarks() error {
+	r.position, r.roster = position{}, roster{}
+	s := r.table.Snapshot()
+	for name, value := range map[string]any{positionMark: &r.position, rosterMark: &r.roster} {
+		if text, ok := s.Mark(name); ok {
+			if err := decoding.Unmarshal([]byte(text), value); err != nil {
+				return fmt.Errorf("the stored %s of the cluster cannot be read (%v): %w", name, err, errNewerFormat)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *replica) hasJoined() bool { return r.position.Seq > 0 }
+
+// install replaces everything by the snapshot of an entry. table is the content of its blob.
+func (r *replica) install(e *entry, table []byte) error {
+	at, roster := e.Snapshot.At, e.Snapshot.Roster
+	if e.Snapshot.Seed {
+		at, roster.Snapshot = at.after(e), e.Snapshot.Table
+	}
+	if err := r.table.Import(table, map[string]string{positionMark: string(marshal(at)), rosterMark: string(marshal(roster))}); err != nil {
+		return fmt.Errorf("install the snapshot of entry %d: %w", e.Seq, err)
+	}
+	return r.readMarks()
+}
+
+// apply applies consecutive entries, none of them a seed, whose blobs are fetched. They share a sync
+// of the disk. It returns the requests of each entry's edits, which hold the results.
+func (r *replica) apply(entries []*entry) (results [][]*routetable.Request, err error) {
+	var b requestBatch
+	at, roster := r.position, r.roster
+	for _, e := range entries {
+		first := len(b.requests)
+		for i := at.Done; i < len(e.Edits); i++ {
+			at.Done, at.Next = i+1, &e.checksum
+			if err := b.addEdit(&e.Edits[i], at); err != nil {
+				return nil, fmt.Errorf("entry %d of the log cannot be read (%v): %w", e.Seq, err, errNewerFormat)
+			}
+		}
+		results = append(results, slices.Clip(b.requests[first:]))
+		// A refused edit stores no marks, so the end of an entry is a request of its own.
+		at = at.after(e)
+		marks := map[string]string{positionMark: string(marshal(at))}
+		if next, changed := roster.after(e); changed {
+			roster, marks[rosterMark] = next, string(marshal(next))
+		}
+		b.add(routetable.Author{Marks: marks}, nil, nil)
+	}
+	r.table.PlanAll(b.requests)
+	if err := b.requests[len(b.requests)-1].Err; err != nil {
+		return nil, errors.Join(err, r.readMarks())
+	}
+	r.position, r.roster = at, roster
+	return results, nil
+}
+
+// after returns the roster after an entry.
+func (r roster) after(e *entry) (_ roster, changed bool) {
+	switch {
+	case e.Join != nil:
+		return r.with(*e.Join), true
+	case e.Remove != "":
+		return r.without(func(p Peer) bool { return p.Name == e.Remove }), true
+	case e.Snapshot != nil:
+		r.Snapshot = e.Snapshot.Table
+		return r, true
+	}
+	return r, false
+}
+
+// requestBatch is requests that must take effect without a gap.
+type requestBatch struct{ requests []*routetable.Request }
+
+func (b *requestBatch) addEdit(x *edit, after position) error {
+	encoded := x.Ops
+	if x.Blob != nil {
+		encoded = x.fetched
+	}
+	ops, err := routetable.ReadOps(encoded)
+	if err == nil {
+		marks := map[string]string{positionMark: string(marshal(after))}
+		b.add(routetable.Author{User: x.User, From: x.From, Command: x.Command, At: time.Unix(0, x.At), Marks: marks}, x.IfRevision, ops)
+	}
+	return err
+}
+
+func (b *requestBatch) add(author routetable.Author, ifRevision *uint64, ops []routetable.Op) {
+	earlier := b.requests
+	b.requests = append(b.requests, &routetable.Request{Author: author, Plan: func(s *routetable.Snapshot) ([]routetable.Op, error) {
+		if err := diskError(earlier); err != nil {
+			return nil, err
+		}
+		if ifRevision != nil {
+			return ops, admin.AtRevision(s, *ifRevision)
+		}
+		return ops, nil
+	}})
+}
+
+// diskError returns the error of the disk if it has lost one of the requests. The table may commit
+// a batch in parts, and would go on after a part that failed.
+func diskError(requests []*routetable.Request) error {
+	for _, x := range slices.Backward(requests) {
+		if _, lost := errors.AsType[*routetable.StateError](x.Err); lost || x.Err == nil {
+			return x.Err
+		}
+	}
+	return nil
+}

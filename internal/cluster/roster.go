@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Peer is a member as the others know it.
+type Peer struct {
+	Name      string `cbor:"1,keyasint"`
+	Advertise string `cbor:"2,keyasint"` // the AMQP URL at which members reach it
+	NodeID    string `cbor:"3,keyasint"`
+}
+
+// rivals reports whether two peers cannot both be members.
+func (p Peer) rivals(other Peer) bool { return p.Name == other.Name || p.NodeID == other.NodeID }
+
+// roster is the replicated state besides the table. Entries of the log change it, and each member
+// stores it with its table. Its slices are replaced, and never changed.
+type roster struct {
+	Log   string `cbor:"1,keyasint"` // the id of the log in NATS
+	Epoch uint64 `cbor:"2,keyasint"` // counts reseeds; a seed of a later epoch replaces any table
+
+	Secret  []byte   `cbor:"3,keyasint"` // by which members prove themselves to each other
+	Members []Peer   `cbor:"4,keyasint"` // sorted by name
+	Removed []string `cbor:"5,keyasint"` // node ids that do not join again by themselves
+
+	SeedRevision uint64 `cbor:"6,keyasint"` // the revision of the table in the last seed
+	Snapshot     blob   `cbor:"7,keyasint"` // the table in the last snapshot
+}
+
+// maxRemoved bounds Removed. The oldest are forgotten.
+const maxRemoved = 32
+
+// with returns the roster with a member, which replaces its rivals.
+func (r roster) with(p Peer) roster {
+	r = r.without(p.rivals)
+	r.Members = append(r.Members, p)
+	slices.SortFunc(r.Members, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
+	r.Removed = slices.DeleteFunc(r.Removed, func(id string) bool { return id == p.NodeID })
+	return r
+}
+
+// without returns the roster without some members.
+func (r roster) without(remove func(Peer) bool) roster {
+	members, removed := r.Members, slices.Clone(r.Removed)
+	r.Members = nil
+	for _, p := range members {
+		if remove(p) {
+			removed = append(removed, p.NodeID)
+		} else {
+			r.Members = append(r.Members, p)
+		}
+	}
+	r.Removed = removed[max(0, len(removed)-maxRemoved):]
+	return r
+}
+
+func (r roster) find(name string) (Peer, bool) {
+	if i := slices.IndexFunc(r.Members, func(p Peer) bool { return p.Name == name }); i >= 0 {
+		return r.Members[i], true
+	}
+	return Peer{}, false
+}

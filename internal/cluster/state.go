@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/internal/nats"
+)
+
+// State says whether a member takes edits, or why not. It routes messages in every state.
+type State string
+
+// The states of a member.
+const (
+	StateOK       State = "ok"
+	StateJoining  State = "joining"   // it has not read the log since it started
+	StateNoQuorum State = "no-quorum" // NATS, or a majority of its servers, is unavailable
+	StateDiverged State = "diverged"  // the log is not the one that it has applied
+	StateRefused  State = "refused"   // it has a table of its own, or another member's name
+	StateRemoved  State = "removed"
+	StateFailed   State = "failed" // it cannot store or understand an entry
+
+	// StateUnreachable is what the others say of a member that does not answer.
+	StateUnreachable State = "unreachable"
+)
+
+// States returns the states that a member can be in by its own account.
+func States() []State {
+	return []State{StateOK, StateJoining, StateNoQuorum, StateDiverged, StateRefused, StateRemoved, StateFailed}
+}
+
+// isTransient reports whether the state may end within the time that an edit waits.
+func (s State) isTransient() bool { return s == StateJoining || s == StateNoQuorum }
+
+// stateError is an error that puts a member into a state.
+type stateError struct {
+	state  State
+	reason string
+}
+
+func (e *stateError) Error() string { return e.reason }
+
+func diverged(format string, args ...any) error {
+	const advice = ": run `routectl cluster status`, then `routectl cluster reseed` at the router with the highest revision"
+	return &stateError{StateDiverged, fmt.Sprintf(format, args...) + advice}
+}
+
+// stateOf returns the state that the result of reading the log leads to.
+func stateOf(err error) State {
+	if e, ok := errors.AsType[*stateError](err); ok {
+		return e.state
+	}
+	switch {
+	case err == nil:
+		return StateOK
+	case errors.Is(err, nats.ErrUnavailable), errors.Is(err, nats.ErrNoLog), errors.Is(err, nats.ErrConflict):
+		return StateNoQuorum
+	}
+	return StateFailed
+}

@@ -1,0 +1,85 @@
+package cluster
+
+import "time"
+
+// Members that write at the same time race for each position, and the one nearest to the leader of
+// the log could win every time. So a member that has lost claims a turn, and those who have lost
+// less often let it go first. A claim is a hint: a lost or stale one costs only time.
+
+const topicClaim = "claim"
+
+const (
+	// claimAfter is how many races a member loses before it claims a turn.
+	claimAfter = 2
+
+	// turnTime is how long a member waits for an entry of another. It covers a round trip and a sync.
+	turnTime = 50 * time.Millisecond
+)
+
+type claim struct {
+	Member string `cbor:"1,keyasint"`
+	Lost   int    `cbor:"2,keyasint"`
+	After  uint64 `cbor:"3,keyasint"` // the member's position; any later entry of its own ends the claim
+
+	heard  time.Time
+	served uint64 // the member's last entry that is applied here
+}
+
+// claimTurn notes a lost race.
+func (m *Member) claimTurn() {
+	if m.writer.lost++; m.writer.lost >= claimAfter {
+		m.log.Tell(topicClaim, marshal(claim{Member: m.self.Name, Lost: m.writer.lost, After: m.replica.position.Seq}))
+	}
+}
+
+func (m *Member) noteClaim(data []byte) []byte {
+	var heard claim
+	if decoding.Unmarshal(data, &heard) != nil {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, ok := m.roster.find(heard.Member); ok && heard.Member != m.self.Name {
+		if old := m.claims[heard.Member]; old != nil {
+			heard.served = old.served
+		}
+		heard.heard, m.claims[heard.Member] = time.Now(), &heard
+	}
+	return nil
+}
+
+// noteWriter ends the claim of an entry's writer.
+func (m *Member) noteWriter(e *entry) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if c := m.claims[e.Writer]; c != nil {
+		c.served = e.Seq
+	}
+}
+
+// owesTurn reports whether another member should write first.
+func (m *Member) owesTurn() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range m.claims {
+		if c.Lost > m.writer.lost && c.served <= c.After && time.Since(c.heard) < turnTime {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitEntry applies the next entry of another member. If no broadcast brings one, it asks the log.
+func (m *Member) awaitEntry() {
+	timer := time.NewTimer(turnTime)
+	defer timer.Stop()
+	for at := m.replica.position.Seq; m.replica.position.Seq == at; {
+		select {
+		case data := <-m.appended:
+			m.receive(data)
+		case <-timer.C:
+			m.poll()
+			return
+		}
+	}
+}
