@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/routetable"
 )
