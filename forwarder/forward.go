@@ -10,7 +10,7 @@ import (
 // reports its copy's outcome, and delivery.finish then answers the sender.
 func (c *conn) forward(l *inboundLink, d *delivery) {
 	if l.kind == sourceLink { // It holds what has no route, instead of failing it.
-		l.source.forward(d)
+		l.source.forward(d, &c.reader.batch)
 		return
 	}
 	if l.kind == memberLink {

@@ -28,6 +28,10 @@ type heldMessage struct {
 	d   *delivery // has no copies
 	why holdReason
 	due int64 // when it is routed again, in Unix nanoseconds
+
+	// plan is that of the attempt that failed, or nil. The message is due once the plan is invalid, so
+	// that it keeps its place when its receiver is replaced.
+	plan *plan
 }
 
 type holdReason uint8
@@ -132,18 +136,9 @@ func (p *plan) missingTarget(groups []int32) *planTarget {
 	return nil
 }
 
-// forward is conn.forward for a message that has just been pulled. The caller holds the lock.
-func (s *source) forward(d *delivery) {
-	if d.stream == nil && (s.resuming || len(s.held) > 0 && (s.recheckDue || s.generation != s.n.table.Snapshot().Generation())) {
-		s.hold(heldMessage{d: d, why: heldForRetry})
-		return
-	}
-	s.route(d, &d.conn.reader.batch)
-}
-
-// route screens a message and looks it up, and reports whether it added copies to b. The caller holds the
-// lock.
-func (s *source) route(d *delivery, b *batch) bool {
+// forward is conn.forward for a message that is new or was held. It reports whether it added copies to
+// b. The caller holds the lock.
+func (s *source) forward(d *delivery, b *batch) bool {
 	l, c := d.link, d.conn
 	if s.retiredAt != 0 {
 		s.hold(heldMessage{d: d, why: heldRefused})
@@ -167,6 +162,8 @@ func (s *source) route(d *delivery, b *batch) bool {
 		return false
 	}
 	switch p := s.n.findPlan(l, &d.Message); {
+	case d.stream == nil && s.wouldOvertake(b):
+		s.hold(heldMessage{d: d, why: heldForRetry})
 	case !c.mayUse(l, d, p):
 		d.rejectUnauthorized()
 	case p.declined != 0 && d.declinedOutcome(p).Kind != wire.Released:
@@ -181,6 +178,13 @@ func (s *source) route(d *delivery, b *batch) bool {
 		s.hold(heldMessage{d: d, why: heldForRoute, due: c.clock() + int64(lastBackOff)})
 	}
 	return false
+}
+
+// wouldOvertake reports whether a message that was just looked up has to wait behind held ones. Those may
+// be due, be on their way in another batch than b, or have been looked up in an older table.
+func (s *source) wouldOvertake(b *batch) bool {
+	isNew := b == &s.link.c.reader.batch
+	return isNew && s.resuming || len(s.held) > 0 && (isNew && s.recheckDue || s.link.plans.generation != s.generation)
 }
 
 // hold adds a message to those that are held. The caller holds the lock.
@@ -227,7 +231,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		s.pauseForStream(d, o)
 		return
 	}
-	h := heldMessage{d: d.handOver(o), why: heldForRetry}
+	h := heldMessage{d: d.handOver(o), why: heldForRetry, plan: d.plan}
 	if isFinal(o) {
 		h.why = heldRefused
 		s.pauseFor(d, describeRejection(o))
@@ -319,12 +323,12 @@ func (s *source) routeHeld(b *batch, at int64) (sent bool) {
 	if len(s.held) == 0 || s.retiredAt != 0 || s.n.draining.Load() {
 		return false
 	}
-	generation := s.n.table.Snapshot().Generation()
-	all, tableChanged := s.held, generation != s.generation
-	s.held, s.generation, s.recheckDue = nil, generation, false
+	table := s.n.table.Snapshot()
+	all, tableChanged := s.held, table.Generation() != s.generation
+	s.held, s.generation, s.recheckDue = nil, table.Generation(), false
 	for _, h := range all {
-		if h.why != heldRefused && (h.due <= at || h.why == heldForRoute && tableChanged) {
-			sent = h.d.conn.scanHead(h.d) && s.route(h.d, b) || sent
+		if h.why != heldRefused && (h.due <= at || tableChanged && (h.plan == nil || !h.plan.isValid(s.n, table))) {
+			sent = h.d.conn.scanHead(h.d) && s.forward(h.d, b) || sent
 		} else {
 			s.hold(h)
 		}
