@@ -23,6 +23,6 @@
 // Traces (trace.go) passes records of messages from the forwarder to readers. tracefeed.go is the
 // reader for $management.
 //
-// The package opens no socket, starts no goroutine, and takes its clock from Options. Core.mu is a
-// leaf lock.
+// The package opens no socket, leaves no goroutine running, and takes its clock from Options.
+// Core.mu is a leaf lock.
 package admin

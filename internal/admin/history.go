@@ -188,6 +188,7 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	if err != nil {
 		return err
 	}
+	defer x.limitGarbage()()
 	f, err := x.parse(firstOf(x.source, "load"))
 	if err != nil {
 		return err

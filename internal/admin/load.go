@@ -1,13 +1,13 @@
 package admin
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"net"
-	"runtime"
+	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -35,7 +35,7 @@ type load struct {
 	orphan  bool   // that connection has closed; the user may still go on over another
 }
 
-// append adds to the text. It fills the last block first, so tiny chunks cost no more than large ones.
+// append adds to the text, and may keep the slice. Small chunks share a block.
 func (x *load) append(text []byte) {
 	const leastBlock = 64 << 10
 	x.size, x.chunked = x.size+len(text), true
@@ -45,7 +45,7 @@ func (x *load) append(text []byte) {
 		x.text[n-1], text = append(last, text[:fits]...), text[fits:]
 	}
 	if len(text) >= leastBlock {
-		x.text = append(x.text, bytes.Clone(text))
+		x.text = append(x.text, slices.Clip(text))
 	} else if len(text) > 0 {
 		x.text = append(x.text, append(make([]byte, 0, leastBlock), text...))
 	}
@@ -53,23 +53,20 @@ func (x *load) append(text []byte) {
 
 // parse reads the text, and releases it.
 func (x *load) parse(name string) (*routetable.File, error) {
-	x.collect()
 	f, err := routetable.ScanTable(name, &x.text, int64(x.size))
 	if err == nil {
 		f.DropText()
 	}
-	x.collect()
 	return f, err
 }
 
-// collect runs the garbage collector between the steps of a large load, so that each step reuses
-// the memory of the one before. Left alone, the runtime would let the heap double first. Records
-// hold no pointers, so a collection is short.
-func (x *load) collect() {
+// limitGarbage keeps the heap small while a large load is parsed and applied, until stop is called.
+func (x *load) limitGarbage() (stop func()) {
 	const large = 16 << 20
-	if x.size > large {
-		runtime.GC()
+	if x.size < large {
+		return func() {}
 	}
+	return memory.CollectOften()
 }
 
 // Disconnected tells the Core that a caller's connection has closed. Its unfinished loads then

@@ -226,6 +226,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if x.mode == modeDiff {
 		return answer{}, refuse(StatusBadRequest, "LOAD-COMMIT: the load was begun for a DIFF")
 	}
+	defer x.limitGarbage()()
 	f, err := x.parse("load")
 	if err != nil {
 		return answer{}, err
@@ -237,7 +238,6 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if f.Listing() { // It cannot say a match mode, so the table keeps its own.
 		f.Match = c.table.Snapshot().Match()
 	}
-	defer x.collect()
 	cmd := Load{File: f, Source: x.source}
 	if x.mode == "merge" {
 		cmd.Mode = routetable.LoadMerge

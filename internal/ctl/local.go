@@ -8,9 +8,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"runtime"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -27,6 +27,7 @@ type local struct {
 
 // openLocal reads a table file. One that is not there is an empty table, unless mustExist.
 func (r *run) openLocal(name string, mustExist bool) (editor, error) {
+	defer limitGarbage(name)()
 	r.progress.set("reading " + name)
 	f, err := routetable.ScanFile(name)
 	if errors.Is(err, fs.ErrNotExist) && !mustExist {
@@ -36,23 +37,22 @@ func (r *run) openLocal(name string, mustExist bool) (editor, error) {
 		return nil, usage("--file: %v", err)
 	}
 	r.progress.set("indexing " + plural(f.Len(), "row"))
-	collectAfter(f)
 	t := routetable.New()
 	if _, err := t.LoadFile(f, routetable.LoadReplace); err != nil {
 		return nil, usage("--file: %s: %v", name, err)
 	}
-	collectAfter(f)
 	r.printNotices(name, f)
 	r.progress.set("working on " + plural(f.Len(), "row"))
 	return &local{name: name, file: f, read: f, yaml: f.InYAML(isYAML(name)), json: f.Listing() && isJSON(name), table: t}, nil
 }
 
-// collectAfter runs the garbage collector after a step of the work on a large file, so that the next
-// step reuses its memory. Left alone, the runtime would let the heap double first.
-func collectAfter(f *routetable.File) {
-	if f.Len() > routetable.MaxYAMLRows {
-		runtime.GC()
+// limitGarbage keeps the heap small while a table file is read or written, until stop is called. It
+// leaves a file alone that is small enough to be YAML, whose tree of pointers makes collections slow.
+func limitGarbage(name string) (stop func()) {
+	if info, err := os.Stat(name); err != nil || info.Size() <= routetable.MaxYAMLBytes {
+		return func() {}
 	}
+	return memory.CollectOften()
 }
 
 // printNotices prints on standard error what is to be said of how a file was read.
@@ -118,6 +118,7 @@ func resultOf(ch routetable.Change) result {
 
 // save writes the table back in the form that the file has. Lines of rows that did not change stay as they are.
 func (t *local) save() error {
+	defer limitGarbage(t.name)()
 	f := t.table.Snapshot().PackedFile(false)
 	f.Keep(t.file)
 	write := f.WriteArrow
