@@ -20,11 +20,11 @@ SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="atexit_s
 
 HARNESS = go run -C bench .
 
-# Builds the router of commit RELEASE in $$release, a temporary directory that is removed when the recipe line ends.
+# Builds the programs of commit RELEASE in $$release, a temporary directory that is removed when the recipe line ends.
 BUILD_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && git archive $(RELEASE) | tar -x -C "$$release" && \
-	go build -C "$$release" -o router ./cmd/router
+	go build -C "$$release" -o . ./cmd/router ./cmd/routectl
 
-.PHONY: build docs test interop soak bench bench-all bench-release bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build docs test interop soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -52,6 +52,9 @@ bench-all: ## every suite of bench/, in under ten minutes; BENCHFLAGS='-update .
 
 bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, in alternating turns
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -only release $(BENCHFLAGS)
+
+bench-bulk: ## routectl load and --file add with a million routes, beside commit RELEASE
+	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -only bulk $(BENCHFLAGS)
 
 bench-table: ## the routing table, beside a map and other matchers
 	@$(HARNESS) -only 'load|memory|hot|uniform|peers|edit|durable' $(BENCHFLAGS)

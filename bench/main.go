@@ -24,7 +24,7 @@ type settings struct {
 	links       int           // idle links
 	dir         string        // scratch directory, removed on exit
 	router      func() string // returns the path of the router, and builds it on first use
-	against     string        // path of the router that the release suite compares with
+	against     string        // path of the router that the suites release and bulk compare with
 }
 
 // memoryRounds limits the rounds of memory figures, which take long and vary little.
@@ -54,6 +54,7 @@ var suites = []suite{
 	{"peers", measurePeers},
 	{"edit", measureEdits},
 	{"durable", measureDurable},
+	{"bulk", measureBulk},
 }
 
 func main() {
@@ -66,7 +67,7 @@ func main() {
 	flag.IntVar(&s.rows, "rows", 1_000_000, "routes in the large table")
 	flag.IntVar(&s.connections, "idle-connections", 10_000, "number of idle connections")
 	flag.IntVar(&s.links, "idle-links", 100_000, "number of idle links")
-	flag.StringVar(&s.against, "against", "", "`path` of the router that the release suite compares with")
+	flag.StringVar(&s.against, "against", "", "`path` of the router that the suites release and bulk compare with")
 	router := flag.String("router", "", "`path` of the router to measure (default: build ../cmd/router)")
 	dir := flag.String("dir", "", "`directory` on the disk to measure (default: the temporary directory)")
 	quick := flag.Bool("quick", false, "smoke test: 10,000 routes, few idle connections and short turns")
@@ -82,10 +83,10 @@ func main() {
 		usage("-only takes a regular expression, -rows is at least 100, other numbers are positive, and there are no arguments")
 	}
 	selected := slices.DeleteFunc(suites, func(x suite) bool {
-		return !chosen.MatchString(x.name) || x.name == "release" && s.against == ""
+		return !chosen.MatchString(x.name) || (x.name == "release" || x.name == "bulk") && s.against == ""
 	})
 	if len(selected) == 0 {
-		usage("-only " + *only + " selects no suite; README.md lists them, and release needs -against")
+		usage("-only " + *only + " selects no suite; README.md lists them, and release and bulk need -against")
 	}
 
 	exitOnSignal()
@@ -119,11 +120,11 @@ func usage(text string) {
 	os.Exit(2)
 }
 
-// findRouter returns path, or builds this tree's router in dir if path is empty.
+// findRouter returns path, or builds this tree's router and routectl in dir if path is empty.
 func findRouter(path, dir string) string {
 	if path == "" {
 		path = must(filepath.Abs(filepath.Join(dir, "router")))
-		build := exec.Command("go", "build", "-C", "..", "-o", path, "./cmd/router")
+		build := exec.Command("go", "build", "-C", "..", "-o", filepath.Dir(path), "./cmd/router", "./cmd/routectl")
 		build.Stderr = os.Stderr
 		check(build.Run())
 	}
