@@ -63,7 +63,8 @@ func (x *localInterests) start(n *Node) {
 		if !n.start() {
 			return
 		}
-		unwatch := n.table.OnChange(x.noteChange)
+		// A packed change leaves its fields empty. It is the load of a file, which has no routes of receivers.
+		unwatch := n.table.OnPackedChange(x.noteChange)
 		go func() { defer n.running.Done(); <-n.ctx.Done(); unwatch() }()
 		s := n.table.Snapshot()
 		x.generation = s.Generation()
