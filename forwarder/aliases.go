@@ -58,6 +58,18 @@ func SocketPeer(remote net.Addr) TrustPeer { return trust.SocketPeer(remote) }
 // RequestPeer describes an HTTP request, for TrustPolicy.Local.
 func RequestPeer(r *http.Request) TrustPeer { return trust.RequestPeer(r) }
 
+// These types report what becomes of messages. Core.Traces leads to them.
+type (
+	Traces           = admin.Traces           // the running traces; Start begins one
+	Trace            = admin.Trace            // the records that one reader has yet to Take
+	TraceBatch       = admin.TraceBatch       // some records, and how many were skipped
+	TracedMessage    = admin.TracedMessage    // the record of one message
+	TracedRoute      = admin.TracedRoute      // a route that it matched
+	TracedCopy       = admin.TracedCopy       // one of its copies
+	TracedDeadLetter = admin.TracedDeadLetter // its dead letter, or a copy's
+	Feed             = admin.Feed             // the messages of a watch or a trace, for a management client
+)
+
 // These types make up an Outcome.
 type (
 	OutcomeKind   = wire.StateKind // one of the Outcome constants

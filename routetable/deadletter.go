@@ -23,7 +23,7 @@ func CheckDeadLetter(name string) error {
 	case strings.Contains(name, "://"):
 		return errors.New("this is a URL, not a name: give a name such as DLQ, and add a route from it to the URL")
 	case strings.HasPrefix(name, "route:"):
-		return errors.New("give the name without route:")
+		return errors.New(`give the name without "route:" in front`)
 	}
 	return nil
 }
