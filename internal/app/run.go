@@ -22,13 +22,14 @@ import (
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
+	"github.com/fingerpost/fingerpost/internal/version"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Version is the version of the program.
-const Version = admin.Version
+var Version = version.Current().Version
 
 // ConfigError is bad configuration: the program ends with status 2.
 type ConfigError struct{ Err error }

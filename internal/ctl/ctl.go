@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime/debug"
+	"runtime"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/version"
 )
 
 // Env is what the process gives to a command line.
@@ -255,18 +255,8 @@ type versionView struct {
 }
 
 func buildVersion() versionView {
-	v := versionView{Version: admin.Version}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return v
-	}
-	v.Go = info.GoVersion
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			v.Revision = s.Value
-		}
-	}
-	return v
+	b := version.Current()
+	return versionView{Version: b.Version, Revision: b.Revision, Go: runtime.Version()}
 }
 
 // arguments makes a wrong number of arguments say what is right.

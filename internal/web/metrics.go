@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/http"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/version"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -61,7 +61,7 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	put := func(d metric, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("fingerpost_"+d.name, d.help, d.labels, nil), d.kind, v, labels...)
 	}
-	put(buildInfo, 1, m.Version, revision(), runtime.Version())
+	put(buildInfo, 1, m.Version, version.Current().Revision, runtime.Version())
 	if m.Table != nil {
 		s := m.Table.Snapshot()
 		put(tableRows, float64(s.Len()))
@@ -372,15 +372,4 @@ func snake(name string) string {
 		b.WriteRune(r)
 	}
 	return b.String()
-}
-
-func revision() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				return s.Value
-			}
-		}
-	}
-	return ""
 }

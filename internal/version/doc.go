@@ -1,0 +1,2 @@
+// Package version says which build of Fingerpost is running. Start at [Current].
+package version

@@ -1,0 +1,51 @@
+package version
+
+import (
+	"cmp"
+	"regexp"
+	"runtime/debug"
+	"strings"
+)
+
+// lastRelease names the builds of a checkout that has no tags. packaging/version.sh reads this line.
+const lastRelease = "0.1.0"
+
+// The linker sets these in "make dist" and "make deb". Nothing else writes them.
+var stampedVersion, stampedRevision string
+
+// Build identifies a build of the programs.
+type Build struct {
+	Version  string // a semantic version without the leading v
+	Revision string // the commit, or empty if it is not known
+}
+
+// Current returns the running build: as the linker stamped it, or else as the Go tool recorded it.
+func Current() Build {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		info = new(debug.BuildInfo)
+	}
+	return identify(Build{stampedVersion, stampedRevision}, info)
+}
+
+// pseudoVersion matches the Go tool's name for a commit without a tag. Its groups are the base
+// version, the time, the commit, and the mark of a changed checkout.
+var pseudoVersion = regexp.MustCompile(`^(.*)[-.](\d{14})-([0-9a-f]{12})(\+dirty)?$`)
+
+func identify(stamped Build, info *debug.BuildInfo) Build {
+	found := Build{Version: strings.TrimPrefix(info.Main.Version, "v")}
+	if found.Version == "" || found.Version == "(devel)" {
+		found.Version = lastRelease + "+devel"
+	} else if m := pseudoVersion.FindStringSubmatch(found.Version); m != nil {
+		found.Revision = m[3]
+		if m[1] == "0.0.0" { // The tool saw no tag, and the build would seem older than every release.
+			found.Version = lastRelease + "+" + m[2] + "." + m[3] + strings.Replace(m[4], "+", ".", 1)
+		}
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			found.Revision = s.Value
+		}
+	}
+	return Build{cmp.Or(strings.TrimPrefix(stamped.Version, "v"), found.Version), cmp.Or(stamped.Revision, found.Revision)}
+}
