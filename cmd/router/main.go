@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -49,11 +50,17 @@ environment, which overrides the configuration file.
 The exit status is 0 after a shutdown, 1 after a failure at run time, and 2 for a mistake in the
 command line, the configuration or a table file.`
 
+// installedName is the program's name in the packages, where "router" would be too general.
+const installedName = "fingerpost-router"
+
 func main() {
-	status := 0
-	if err := command(&status).Execute(); err != nil {
+	name, status := "router", 0
+	if filepath.Base(os.Args[0]) == installedName {
+		name = installedName
+	}
+	if err := command(name, &status).Execute(); err != nil {
 		for _, e := range app.Each(err) {
-			fmt.Fprintln(os.Stderr, "router: "+e.Error())
+			fmt.Fprintln(os.Stderr, name+": "+e.Error())
 		}
 		status = cmp.Or(status, exitUsage)
 	}
@@ -61,12 +68,12 @@ func main() {
 }
 
 // command returns the router's command line. Running it stores the exit status in status.
-func command(status *int) *cobra.Command {
+func command(name string, status *int) *cobra.Command {
 	var f flags
 	cmd := &cobra.Command{
-		Use: "router", Short: "run an AMQP 1.0 message router", Long: help, Version: app.Version,
-		Example: `  router --listen amqp://127.0.0.1:5673 --table tables/router.yaml --state ./state
-  router --config router.example.yaml --check`,
+		Use: name, Short: "run an AMQP 1.0 message router", Long: help, Version: app.Version,
+		Example: fmt.Sprintf(`  %[1]s --listen amqp://127.0.0.1:5673 --table tables/router.yaml --state ./state
+  %[1]s --config router.example.yaml --check`, name),
 		Args: noArguments, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := noneEmpty(cmd.Flags()); err != nil {
@@ -98,16 +105,16 @@ func command(status *int) *cobra.Command {
 }
 
 // noArguments refuses what is no flag, and says which flags files are given by.
-func noArguments(_ *cobra.Command, args []string) error {
+func noArguments(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%q is no flag: a table is given as --table FILE, a configuration as --config FILE; router --help lists the flags", args[0])
+	return fmt.Errorf("%q is no flag: a table is given as --table FILE, a configuration as --config FILE; %s --help lists the flags", args[0], cmd.Name())
 }
 
 // badFlag says where to look.
-func badFlag(_ *cobra.Command, err error) error {
-	return fmt.Errorf("%w: router --help lists the flags", err)
+func badFlag(cmd *cobra.Command, err error) error {
+	return fmt.Errorf("%w: %s --help lists the flags", err, cmd.CommandPath())
 }
 
 // noneEmpty refuses a flag whose value is empty: that is a variable of a script that is not set, and to keep no state, say, would tell nobody.
@@ -239,6 +246,9 @@ func run(f *flags) (int, error) {
 // untilEnd reloads the configuration on each SIGHUP, until a signal ends the program. Reloads are numbered in the log, so that each is answered at
 // once: a line like the one before is held back.
 func untilEnd(signals <-chan os.Signal, a *app.App, log *slog.Logger) {
+	manager := supervisor{log}
+	manager.ready("routing")
+	defer manager.stopping()
 	for reload := 1; ; reload++ {
 		var s os.Signal
 		select {
@@ -250,10 +260,13 @@ func untilEnd(signals <-chan os.Signal, a *app.App, log *slog.Logger) {
 			log.Info("the end has begun: what is in flight may settle", "signal", s.String(), "grace", a.Grace())
 			return
 		}
+		manager.reloading()
 		if err := a.Reload(); err != nil {
 			log.Error("reload refused, nothing was changed", "reload", reload, "error", err)
+			manager.ready("routing; the last reload was refused, see the log")
 		} else {
 			log.Info("configuration reloaded", "reload", reload)
+			manager.ready("routing")
 		}
 	}
 }

@@ -52,13 +52,13 @@ func TestArgumentsAreRefused(t *testing.T) {
 		t.Error(err)
 	}
 	const want = `"tables/router.yaml" is no flag: a table is given as --table FILE, a configuration as --config FILE; router --help lists the flags`
-	if err := noArguments(nil, []string{"tables/router.yaml"}); err == nil || err.Error() != want {
+	if err := noArguments(&cobra.Command{Use: "router"}, []string{"tables/router.yaml"}); err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
 func TestABadFlagSaysWhereToLook(t *testing.T) {
-	cmd := &cobra.Command{SilenceErrors: true, SilenceUsage: true}
+	cmd := &cobra.Command{Use: "router", SilenceErrors: true, SilenceUsage: true}
 	cmd.SetFlagErrorFunc(badFlag)
 	cmd.SetArgs([]string{"--lisen", "amqp://127.0.0.1:1"})
 	const want = "unknown flag: --lisen: router --help lists the flags"

@@ -27,7 +27,7 @@ the commands below it.
 // TestCommandsReferencePage generates docs/commands.md from the command trees of both programs.
 func TestCommandsReferencePage(t *testing.T) {
 	t.Parallel()
-	router := command(new(int))
+	router := command("router", new(int))
 	router.InitDefaultVersionFlag()
 	routectl := ctl.Command()
 	routectl.InitDefaultHelpCmd()
@@ -102,11 +102,15 @@ func flagRow(f *pflag.Flag) string {
 	}
 	if m := statedDefault.FindStringSubmatch(meaning); m != nil {
 		meaning, value = strings.TrimSuffix(meaning, m[0]), markCode(m[1])
-	} else if !slices.Contains([]string{"", "false", "[]", "0", "0s"}, f.DefValue) {
+	} else if hasDefault(f) {
 		value = "`" + f.DefValue + "`"
 	}
 	escape := strings.NewReplacer("|", `\|`).Replace
 	return fmt.Sprintf("| `%s` | %s | %s |\n", escape(name), value, escape(markCode(meaning)))
+}
+
+func hasDefault(f *pflag.Flag) bool {
+	return !slices.Contains([]string{"", "false", "[]", "0", "0s"}, f.DefValue)
 }
 
 func unindent(text string) string { return strings.ReplaceAll("\n"+text, "\n  ", "\n")[1:] }

@@ -77,6 +77,7 @@ var dependencies = map[string][]string{
 	"github.com/prometheus/client_golang":   {"internal/web"},
 	"github.com/Azure/go-amqp":              {"internal/ctl"},
 	"github.com/spf13/cobra":                {"cmd/router", "cmd/routectl", "internal/ctl"},
+	"github.com/coreos/go-systemd/v22":      {"cmd/router"},
 	"go.uber.org/goleak":                    {"internal/testutil/leaks"},
 	"github.com/spf13/pflag":                {"cmd/router", "cmd/routectl", "internal/ctl"},
 }
