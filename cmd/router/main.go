@@ -31,6 +31,7 @@ const (
 type flags struct {
 	config, name, http  string
 	state, relayKeys    string
+	advertise           string
 	listen, tables      []string
 	logLevel, logFormat string
 	check               bool
@@ -97,6 +98,7 @@ func command(name string, status *int) *cobra.Command {
 	fl.StringVar(&f.http, "http", "", "`HOST:PORT` of the HTTP listener (console, /metrics, WebSockets), or off (default: 127.0.0.1:8080, but off with --listen or --config)")
 	fl.StringArrayVar(&f.tables, "table", nil, "load this table `FILE`, and again when it changes; may be repeated")
 	fl.StringVar(&f.state, "state", "", "persist the route table, its history and the node id in `DIR` (default: nothing is persisted)")
+	fl.StringVar(&f.advertise, "advertise", "", "the `URL` at which the other members of the cluster reach this router, in place of cluster.advertise")
 	fl.StringVar(&f.relayKeys, "relay-keys", "", "serve the relay at /api/DOMAIN/relay/connect of the HTTP listener, with the access keys in `FILE`")
 	fl.StringVar(&f.logLevel, "log-level", "info", "log `LEVEL`: debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "text", "log `FORMAT`: text or json")
@@ -133,7 +135,7 @@ func noneEmpty(flags *pflag.FlagSet) (err error) {
 
 // environment fills flags that were not given from FINGERPOST_ variables. An empty one is as good as none.
 func (f *flags) environment(cmd *cobra.Command) {
-	for _, name := range []string{"config", "name", "http", "state", "relay-keys", "log-level", "log-format", "listen", "table"} {
+	for _, name := range []string{"config", "name", "http", "state", "advertise", "relay-keys", "log-level", "log-format", "listen", "table"} {
 		v, ok := os.LookupEnv("FINGERPOST_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
 		if !ok || v == "" || cmd.Flags().Changed(name) {
 			continue
@@ -175,6 +177,9 @@ func (f *flags) load() (app.Config, error) {
 	}
 	if f.http != "" {
 		c.ListenHTTP(f.http)
+	}
+	if f.advertise != "" {
+		c.Advertise(f.advertise)
 	}
 	if f.relayKeys != "" {
 		c.Relay.Keys = f.relayKeys

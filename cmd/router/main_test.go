@@ -112,3 +112,26 @@ func TestEachSignalIsAnsweredInTheLog(t *testing.T) {
 		}
 	}
 }
+
+func TestMembersShareAFileAndAdvertiseByFlag(t *testing.T) {
+	const member = "state: state\nlisteners: [{url: 'amqp://0.0.0.0:5672'}]\ncluster: {name: east}\n"
+	for _, c := range []struct{ name, config, advertise, want string }{
+		{"the variable completes the file", member, "amqp://a.example:5672", ""},
+		{"without it the address is missing", member, "", "cluster.advertise: it is missing"},
+		{"a mistake is reported of the flag", member, "a.example", `--advertise: "a.example": write amqp://HOST:PORT`},
+		{"it needs a cluster", "state: state\n", "amqp://a.example:5672", "cluster.name: it is missing"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			if err := os.WriteFile("router.yaml", []byte(c.config), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("FINGERPOST_ADVERTISE", c.advertise)
+			cmd := command("router", new(int))
+			cmd.SetArgs([]string{"--config", "router.yaml", "--check"})
+			if err := cmd.Execute(); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %v, want %q", err, c.want)
+			}
+		})
+	}
+}

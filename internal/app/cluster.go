@@ -31,6 +31,12 @@ var (
 
 func (c *Config) inCluster() bool { return c.Cluster.Name != "" }
 
+// Advertise sets the URL of --advertise, so that the members of a cluster can share one file.
+func (c *Config) Advertise(url string) {
+	c.Cluster.Advertise = url
+	c.given("cluster.advertise", "--advertise")
+}
+
 // checkCluster says what is wrong, and at which path.
 func (c *Config) checkCluster() (path string, err error) {
 	switch {
