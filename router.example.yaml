@@ -68,6 +68,7 @@ sources:                          # queues that the router pulls from; the login
     to: COLOSSUS                  # default: each message's own to
     selector: ""                  # a JMS selector for the broker to apply
     capabilities: []              # of the link's source; for Artemis: [queue]
+    member: ""                    # in a cluster, the only router that runs it
 
 limits:
   memory: 0                       # for all messages, such as 256MiB; 0 is 60 % of the memory

@@ -79,10 +79,41 @@ func (n *Node) explainDrains(x *routetable.Explanation) {
 type drainEntity struct{ n *Node }
 
 func (drainEntity) Type() string         { return "drain" }
-func (drainEntity) Attributes() []string { return []string{"state", "inFlight", "held"} }
+func (drainEntity) Attributes() []string { return []string{"state", "inFlight", "held", "waitingFor"} }
 func (drainEntity) Operations() []string { return []string{"DRAIN", "UNDRAIN"} }
 
-func (e drainEntity) List() (list []Entity) {
+// List adds up the copies at all members of a cluster. waitingFor names the members that have copies
+// in flight, do not have the drain yet, or do not answer.
+func (e drainEntity) List() []Entity {
+	drains := e.ListLocal()
+	if len(drains) == 0 {
+		return nil
+	}
+	members := admin.Gather(e.n.core, e.Type())
+	if members == nil {
+		return drains
+	}
+	for _, drain := range drains {
+		var inFlight, held uint64
+		var waitingFor []string
+		for _, name := range slices.Sorted(maps.Keys(members)) {
+			var theirs Entity
+			if i := slices.IndexFunc(members[name], func(x Entity) bool { return x["name"] == drain["name"] }); i >= 0 {
+				theirs = members[name][i]
+			}
+			sent, _ := theirs["inFlight"].(uint64)
+			kept, _ := theirs["held"].(uint64)
+			if inFlight, held = inFlight+sent, held+kept; theirs == nil || sent > 0 {
+				waitingFor = append(waitingFor, name)
+			}
+		}
+		drain["inFlight"], drain["held"], drain["waitingFor"] = inFlight, held, strings.Join(waitingFor, ", ")
+		drain["state"] = drainState{inFlight: len(waitingFor)}.state()
+	}
+	return drains
+}
+
+func (e drainEntity) ListLocal() (list []Entity) {
 	for _, d := range e.n.drainStates() {
 		list = append(list, Entity{
 			"name": d.hop.String(), "identity": drainPrefix + d.hop.String(),

@@ -25,6 +25,9 @@ type Source struct {
 
 	Selector     string   `json:"selector,omitempty"`     // a JMS selector for the broker to apply
 	Capabilities []string `json:"capabilities,omitempty"` // of the link's source, such as queue
+
+	// Member is the name of the one router of a cluster that runs the source. If it is empty, all do.
+	Member string `json:"member,omitempty"`
 }
 
 // These bound the texts of a source, in bytes. All but To travel in one attach frame.
@@ -102,7 +105,7 @@ func isOneLine(text string) bool {
 }
 
 func (s *Source) equals(o *Source) bool {
-	return s.Name == o.Name && s.URL == o.URL && s.To == o.To && s.Selector == o.Selector && slices.Equal(s.Capabilities, o.Capabilities)
+	return s.Name == o.Name && s.URL == o.URL && s.To == o.To && s.Member == o.Member && s.Selector == o.Selector && slices.Equal(s.Capabilities, o.Capabilities)
 }
 
 // sourceObjectPrefix begins the names of the table's objects that hold sources, as JSON.
@@ -132,7 +135,7 @@ func parseSourceObject(name, text string) (Source, error) {
 // command returns the routectl command that adds the source, for the history.
 func (s *Source) command() string {
 	words := []string{"source", "add", s.Name, quoteWord(s.URL)}
-	for _, flag := range [][2]string{{"--to", s.To}, {"--selector", s.Selector}, {"--capabilities", strings.Join(s.Capabilities, ",")}} {
+	for _, flag := range [][2]string{{"--to", s.To}, {"--member", s.Member}, {"--selector", s.Selector}, {"--capabilities", strings.Join(s.Capabilities, ",")}} {
 		if flag[1] != "" {
 			words = append(words, flag[0], quoteWord(flag[1]))
 		}

@@ -13,7 +13,7 @@ import (
 type SourceState struct {
 	Source
 	Origin string // "config", or "operator" for one that is stored in the table
-	State  string // connecting, running, waiting, paused, refused, reconnecting or unused
+	State  string // connecting, running, waiting, paused, refused, reconnecting, unused or elsewhere
 
 	WaitingFor  string    // what is missing, if State is "waiting"
 	LastError   string    // stays after the source has recovered
@@ -37,6 +37,7 @@ const (
 	sourceRefused      = "refused"      // the broker refuses the login or the link
 	sourceReconnecting = "reconnecting" // the broker is unreachable, or the link has ended
 	sourceUnused       = "unused"       // it is stored, but invalid or overridden
+	sourceElsewhere    = "elsewhere"    // another member of the cluster runs it
 )
 
 // describe returns the source's state. The caller holds sourceSet.mu.
@@ -77,7 +78,7 @@ func (sourceEntity) Operations() []string { return []string{addSource, deleteSou
 
 func (sourceEntity) Attributes() []string {
 	return []string{
-		"url", "to", "selector", "capabilities", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
+		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
 		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held",
 	}
 }
@@ -90,7 +91,7 @@ func (e sourceEntity) List() (list []Entity) {
 		}
 		list = append(list, Entity{
 			"name": s.Name, "identity": "source/" + s.Origin + "/" + s.Name, "url": s.URL, "to": s.To, "selector": s.Selector,
-			"capabilities": strings.Join(s.Capabilities, ","), "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
+			"capabilities": strings.Join(s.Capabilities, ","), "member": s.Member, "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
 			"lastError": s.LastError, "lastErrorAt": at, "received": s.Received, "accepted": s.Accepted, "expired": s.Expired,
 			"deadLettered": s.DeadLettered, "retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
 		})
@@ -129,7 +130,7 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 
 // readSource reads the arguments of an operation. Only ADD-SOURCE takes more than the name.
 func readSource(operation string, a admin.Arguments) (s Source, err error) {
-	texts := map[string]*string{"name": &s.Name, "url": &s.URL, "to": &s.To, "selector": &s.Selector}
+	texts := map[string]*string{"name": &s.Name, "url": &s.URL, "to": &s.To, "selector": &s.Selector, "member": &s.Member}
 	for name := range a {
 		switch text := texts[name]; {
 		case name != "name" && operation != addSource, name != "capabilities" && text == nil:
@@ -149,6 +150,9 @@ func readSource(operation string, a admin.Arguments) (s Source, err error) {
 func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 	if key, err := s.Check(); err != nil {
 		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "%s: %v", key, err)
+	}
+	if m := x.n.cluster.membership.Load(); !x.runsHere(s) && (m == nil || m.others[s.Member] == nil) {
+		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "member: the cluster has no member %.200q: routectl cluster status lists them", s.Member)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -205,7 +209,7 @@ func (x *sourceSet) resume(name string) (map[string]any, error) {
 	case s != nil:
 		return map[string]any{"resumed": s.resumeByOperator()}, nil
 	case slices.ContainsFunc(x.unused, func(u SourceState) bool { return u.Name == name }):
-		return nil, admin.Refuse(admin.StatusConflict, "the source %s is invalid: routectl source list says why", name)
+		return nil, admin.Refuse(admin.StatusConflict, "the source %s does not run at this router: routectl source list says why", name)
 	}
 	return nil, errNoSource(name)
 }

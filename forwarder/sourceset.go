@@ -23,7 +23,7 @@ type sourceSet struct {
 	started    bool       // SetSources was called
 	configured []Source
 	active     map[string]*source // by name
-	unused     []SourceState      // stored sources that do not run
+	unused     []SourceState      // sources that do not run here
 }
 
 // originConfig is the origin of the sources that SetSources names.
@@ -82,10 +82,18 @@ func (x *sourceSet) sync() {
 
 // wanted returns the sources that should run, and fills unused. The caller holds x.mu.
 func (x *sourceSet) wanted() (all []SourceState) {
-	for _, s := range x.configured {
-		all = append(all, SourceState{Source: s, Origin: originConfig})
-	}
 	x.unused = nil
+	add := func(w SourceState) {
+		if x.runsHere(w.Source) {
+			all = append(all, w)
+		} else {
+			w.State = sourceElsewhere
+			x.unused = append(x.unused, w)
+		}
+	}
+	for _, s := range x.configured {
+		add(SourceState{Source: s, Origin: originConfig})
+	}
 	for object, text := range x.n.table.Snapshot().Objects() {
 		name, ok := strings.CutPrefix(object, sourceObjectPrefix)
 		if !ok {
@@ -101,10 +109,13 @@ func (x *sourceSet) wanted() (all []SourceState) {
 			x.unused = append(x.unused, w)
 			continue
 		}
-		all = append(all, w)
+		add(w)
 	}
 	return all
 }
+
+// runsHere reports whether a source is for all members of a cluster, or names this one.
+func (x *sourceSet) runsHere(s Source) bool { return s.Member == "" || s.Member == x.n.options.Name }
 
 // isConfigured reports whether the configuration has a source of a name. The caller holds x.mu.
 func (x *sourceSet) isConfigured(name string) bool {

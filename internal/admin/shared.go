@@ -16,6 +16,22 @@ type Log interface {
 	Propose([]*Proposal)
 	// Sync returns when this router has applied every edit that was acknowledged anywhere before.
 	Sync() error
+	// Gather asks all members for their entities of a type; see Gather.
+	Gather(kind string) map[string][]Entity
+}
+
+// Local is a Provider whose List combines the entities of all members of a cluster.
+type Local interface {
+	ListLocal() []Entity // those of this router alone
+}
+
+// Gather returns the result of each member's ListLocal for an entity type, by the member's name. That
+// of a member that does not answer is empty. Outside a cluster Gather returns nil.
+func Gather(c *Core, kind string) map[string][]Entity {
+	if c.log == nil {
+		return nil
+	}
+	return c.log.Gather(kind)
 }
 
 // Proposal is an edit of the shared table.

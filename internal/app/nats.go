@@ -247,7 +247,7 @@ func (a *App) startNATS() error {
 	if a.config.State != "" {
 		o.Dir = filepath.Join(a.config.State, "nats")
 	}
-	o.Sync = a.config.inCluster()
+	o.Member = a.config.inCluster()
 	if a.nats, err = nats.Open(o); err == nil {
 		a.followNATS()
 	}

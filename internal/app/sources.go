@@ -24,6 +24,9 @@ type Source struct {
 	// Capabilities are the capabilities of the link's source, such as `[queue]` for ActiveMQ
 	// Artemis.
 	Capabilities nameList `yaml:"capabilities"`
+	// Member is the `name` of the only router that runs the source, so that the members of a cluster
+	// can share this list. Default: every router that has it.
+	Member string `yaml:"member"`
 }
 
 // nameList is a list of names. It may also be written as the route column is: one text with commas.
@@ -40,7 +43,7 @@ func (l *nameList) UnmarshalYAML(n *yaml.Node) error {
 
 func (c *Config) sources() (all []forwarder.Source) {
 	for _, s := range c.Sources {
-		all = append(all, forwarder.Source{Name: s.Name, URL: s.URL, To: s.To, Selector: s.Selector, Capabilities: s.Capabilities})
+		all = append(all, forwarder.Source{Name: s.Name, URL: s.URL, To: s.To, Selector: s.Selector, Capabilities: s.Capabilities, Member: s.Member})
 	}
 	return all
 }

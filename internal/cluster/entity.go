@@ -32,7 +32,7 @@ func (e memberEntity) Operate(caller admin.Caller, operation string, arguments a
 	if err != nil {
 		return nil, err
 	}
-	name := e.m.self.Name
+	name, warning := e.m.self.Name, ""
 	switch operation {
 	case "RESEED":
 		err = e.m.Reseed(force)
@@ -40,8 +40,8 @@ func (e memberEntity) Operate(caller admin.Caller, operation string, arguments a
 		err = e.m.Join(force)
 	default:
 		if name, err = arguments.Text("member"); err == nil {
-			err = e.m.Remove(name)
+			warning, err = e.m.Remove(name)
 		}
 	}
-	return map[string]any{"cluster": e.m.o.Cluster, "member": name, "revision": e.m.shared.Revision()}, err
+	return map[string]any{"cluster": e.m.o.Cluster, "member": name, "warning": warning, "revision": e.m.shared.Revision()}, err
 }

@@ -190,9 +190,11 @@ func (m *Member) Join(discard bool) error {
 	})
 }
 
-// Remove takes a member off the roster.
-func (m *Member) Remove(name string) error {
-	return m.write(func(e *entry) error {
+// Remove takes a member off the roster, and its embedded server out of the NATS cluster. The warning
+// says if only the first was done.
+func (m *Member) Remove(name string) (warning string, err error) {
+	members := m.members()
+	err = m.write(func(e *entry) error {
 		roster := m.replica.roster
 		if _, ok := roster.find(name); !ok {
 			return admin.Refuse(admin.StatusNotFound, "the cluster has no member %.200q: `routectl cluster status` lists them", name)
@@ -203,6 +205,19 @@ func (m *Member) Remove(name string) error {
 		e.Remove = name
 		return nil
 	})
+	gone, _ := roster{Members: members}.find(name)
+	if err != nil || gone.Server == "" {
+		return "", err
+	}
+	if servers := slices.DeleteFunc(members, func(p Peer) bool { return p.Server == "" }); len(servers) <= 2 {
+		return "the log still needs the NATS server of " + name + ", because a NATS cluster has at least two", nil
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, setupTimeout)
+	defer cancel()
+	if err := m.conn.RemoveServer(ctx, gone.Server); err != nil {
+		return fmt.Sprintf("the NATS server %s may still count towards the majority: %v", gone.Server, err), nil
+	}
+	return "", nil
 }
 
 // Leave prepares the state directory of a former member for a router in no cluster. The routing table

@@ -38,9 +38,11 @@ type Member struct {
 	self       Peer
 	core       *admin.Core
 	shared     *routetable.Table
+	conn       *nats.Conn
 	log        *nats.Log
 	instance   string // tells this process from another with the same configuration
 	setMembers func(secret []byte, members []Peer)
+	started    chan struct{} // closed when Start has set its fields
 	ctx        context.Context
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
@@ -92,7 +94,7 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 	}
 	m := &Member{
 		o: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
-		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()),
+		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()), started: make(chan struct{}),
 		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet"}, claims: map[string]*claim{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -110,8 +112,9 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 // Start begins to follow the log. It does not wait for NATS. advertise is the AMQP URL of this router.
 // setMembers is called with the members that are stored, and again whenever they change.
 func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(secret []byte, members []Peer)) error {
-	m.log, m.setMembers = conn.Log(m.o.Cluster), setMembers
-	m.self = Peer{Name: m.o.Name, Advertise: advertise, NodeID: m.o.NodeID}
+	defer close(m.started)
+	m.conn, m.log, m.setMembers = conn, conn.Log(m.o.Cluster), setMembers
+	m.self = Peer{Name: m.o.Name, Advertise: advertise, NodeID: m.o.NodeID, Server: conn.ServerName()}
 	m.publishRoster()
 	var failed error
 	keep := func(s *nats.Subscription, err error) {
@@ -205,7 +208,7 @@ func (m *Member) setState(err error) {
 		reason = err.Error()
 	}
 	m.mu.Lock()
-	before := m.status.State
+	before, said := m.status.State, m.status.Reason
 	m.status.State, m.status.Reason = state, reason
 	m.status.Quorum = m.status.Quorum && state != StateNoQuorum
 	m.gaveUp = m.gaveUp && state != StateOK
@@ -221,7 +224,9 @@ func (m *Member) setState(err error) {
 		if m.signal(); before != state {
 			m.o.Log.Info("cluster: this router follows the log and takes edits", "cluster", m.o.Cluster, "revision", m.shared.Revision())
 		}
+	case reason == said:
 	case state == before:
+		m.o.Log.Debug("cluster: edits are still refused", "state", state, "reason", reason)
 	case state.isTransient():
 		m.o.Log.Warn("cluster: edits are refused; routing goes on", "state", state, "reason", reason)
 	default:

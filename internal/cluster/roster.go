@@ -10,6 +10,7 @@ type Peer struct {
 	Name      string `cbor:"1,keyasint"`
 	Advertise string `cbor:"2,keyasint"` // the AMQP URL at which members reach it
 	NodeID    string `cbor:"3,keyasint"`
+	Server    string `cbor:"4,keyasint,omitempty"` // the name of its embedded NATS server, if that is in a cluster
 }
 
 // rivals reports whether two peers cannot both be members.

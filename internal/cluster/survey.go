@@ -6,8 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/routetable"
 	"github.com/fxamacker/cbor/v2"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 const topicReport = "report"
@@ -21,7 +23,8 @@ const (
 // question says what a report should have besides the state. Unlike entries, questions and reports
 // may have fields that the reader does not know.
 type question struct {
-	Checksum bool `cbor:"1,keyasint,omitempty"`
+	Checksum bool   `cbor:"1,keyasint,omitempty"`
+	Entities string `cbor:"2,keyasint,omitempty"` // a type whose provider is an admin.Local
 }
 
 // Report is what a router says of itself.
@@ -32,6 +35,8 @@ type Report struct {
 	Epoch    uint64 `cbor:"4,keyasint"`
 	Revision uint64 `cbor:"5,keyasint"`
 	Checksum string `cbor:"6,keyasint"` // of the shared table
+
+	Entities []admin.Entity `cbor:"7,keyasint,omitempty"`
 }
 
 // checksumCache saves reading all routes again while the table has not changed.
@@ -54,6 +59,9 @@ func (m *Member) report(q question) Report {
 	m.mu.Lock()
 	r := Report{Peer: m.self, Status: m.status, Instance: m.instance, Epoch: m.roster.Epoch}
 	m.mu.Unlock()
+	if p, ok := m.core.Provider(q.Entities).(admin.Local); ok {
+		r.Entities = p.ListLocal()
+	}
 	s := m.shared.Snapshot()
 	if r.Revision = s.Revision(); q.Checksum {
 		r.Checksum = m.checksums.of(s)
@@ -106,8 +114,24 @@ func (m *Member) members() []Peer {
 
 // Reports returns a report of each member in the order of their names, and then this router's if it
 // is not a member.
-func (m *Member) Reports() []Report {
-	answers := m.survey(question{Checksum: true}, false)
+func (m *Member) Reports() []Report { return m.reports(question{Checksum: true}) }
+
+// Gather implements admin.Log.
+func (m *Member) Gather(kind string) map[string][]admin.Entity {
+	select {
+	case <-m.started:
+	case <-m.ctx.Done():
+		return nil
+	}
+	all := map[string][]admin.Entity{}
+	for _, r := range m.reports(question{Entities: kind}) {
+		all[r.Name] = r.Entities
+	}
+	return all
+}
+
+func (m *Member) reports(q question) []Report {
+	answers := m.survey(q, false)
 	var reports []Report
 	for _, p := range m.members() {
 		r := Report{Peer: p, Status: Status{State: StateUnreachable, Reason: "it does not answer through NATS"}}

@@ -105,6 +105,9 @@ func (r *run) operateCluster(ctx context.Context, operation string, arguments ma
 	body, _ := plain(a.body).(map[string]any)
 	result := entity(body)
 	return r.print(result, func(p *printer) {
+		if warning := result.text("warning"); warning != "" {
+			p.line("warning: " + oneLine(warning))
+		}
 		p.line(fmt.Sprintf(format, cell(result.text("member")), cell(result.text("cluster"))) + " (revision " + result.text("revision") + ")")
 	})
 }

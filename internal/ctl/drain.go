@@ -15,12 +15,13 @@ const drainPoll = 100 * time.Millisecond
 
 // drainResult is what drain and undrain print.
 type drainResult struct {
-	Hop      string   `json:"hop"`
-	State    string   `json:"state"` // draining, drained or undrained
-	InFlight int64    `json:"inFlight"`
-	Changed  bool     `json:"changed"`
-	Revision int64    `json:"revision"`
-	Warnings []string `json:"warnings"`
+	Hop        string   `json:"hop"`
+	State      string   `json:"state"` // draining, drained or undrained
+	InFlight   int64    `json:"inFlight"`
+	WaitingFor string   `json:"waitingFor,omitempty"` // the members of a cluster that are not drained
+	Changed    bool     `json:"changed"`
+	Revision   int64    `json:"revision"`
+	Warnings   []string `json:"warnings"`
 }
 
 func drainCommand(r *run) *cobra.Command {
@@ -40,6 +41,9 @@ func drainCommand(r *run) *cobra.Command {
 			x, err := r.setDrain(c.Context(), "DRAIN", argv[0], func(m caller, x *drainResult) error {
 				return r.awaitDrain(c.Context(), m, x, noWait, timeout)
 			})
+			if err == nil && x.WaitingFor != "" && !noWait {
+				return no("%s is not drained at %s after %v; the drain stays in force", cell(x.Hop), oneLine(x.WaitingFor), timeout)
+			}
 			if err == nil && x.InFlight > 0 && !noWait {
 				return no("%s still has copies in flight after %v; it stays drained", cell(x.Hop), timeout)
 			}
@@ -102,11 +106,12 @@ func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, noWait b
 			return no("%s was undrained meanwhile", cell(x.Hop))
 		}
 		x.State, x.InFlight = drains[i].text("state"), wholeOr(drains[i]["inFlight"], 0)
-		if x.InFlight == 0 || noWait || timeout > 0 && time.Since(began) >= timeout {
+		x.WaitingFor = drains[i].text("waitingFor")
+		if x.InFlight == 0 && x.WaitingFor == "" || noWait || timeout > 0 && time.Since(began) >= timeout {
 			return nil
 		}
 		if !told && r.env.Terminal {
-			fmt.Fprintf(r.env.Stderr, "waiting for the copies in flight: %d\n", x.InFlight)
+			fmt.Fprintf(r.env.Stderr, "waiting for the copies in flight: %d%s\n", x.InFlight, x.members())
 		}
 		select {
 		case <-ctx.Done():
@@ -126,7 +131,15 @@ func (x drainResult) draw(p *printer) {
 	} else if x.State == "undrained" && !x.Changed {
 		text = "nothing changed: there is no drain of " + cell(x.Hop)
 	}
-	p.line(fmt.Sprintf("%s (revision %d)", text, x.Revision))
+	p.line(fmt.Sprintf("%s (revision %d)", text+x.members(), x.Revision))
+}
+
+// members says which members of a cluster the drain waits for.
+func (x drainResult) members() string {
+	if x.WaitingFor == "" {
+		return ""
+	}
+	return "; not confirmed by " + oneLine(x.WaitingFor)
 }
 
 // callForEntity makes a call whose answer is a map.

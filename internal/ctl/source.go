@@ -21,7 +21,7 @@ func sourceCommand(r *run) *cobra.Command {
 }
 
 func sourceAddCommand(r *run) *cobra.Command {
-	var to, selector string
+	var to, selector, member string
 	var capabilities []string
 	c := &cobra.Command{
 		Use:   "add NAME URL",
@@ -36,12 +36,13 @@ func sourceAddCommand(r *run) *cobra.Command {
 				names = append(names, strings.TrimSpace(name))
 			}
 			return r.editSource(c.Context(), "ADD-SOURCE", map[string]any{
-				"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names,
+				"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names, "member": member,
 			})
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "route the messages by this `NAME` (default: by each message's to)")
 	c.Flags().StringVar(&selector, "selector", "", "ask the broker only for messages that match this JMS `SELECTOR`")
+	c.Flags().StringVar(&member, "member", "", "in a cluster, run it only at the router with this `NAME` (default: at every member)")
 	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as queue")
 	return c
 }
@@ -51,7 +52,7 @@ func sourceListCommand(r *run) *cobra.Command {
 		verb: "list", kind: "source", short: "list the sources, with state, counts and last error",
 		columns: []viewColumn{
 			{"NAME", "name", false}, {"STATE", "state", false}, {"URL", "url", false}, {"TO", "to", false},
-			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"ORIGIN", "origin", true},
+			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", true}, {"ORIGIN", "origin", true},
 			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
 			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"DEAD-LETTERED", "deadLettered", true}, {"EXPIRED", "expired", true},
 			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},

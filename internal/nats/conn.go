@@ -49,8 +49,9 @@ type Options struct {
 	// Impatient has a server in this process drop a client that hangs within seconds, and so also one that takes as long to send a message.
 	Impatient bool
 
-	// Sync has a server in this process sync each write to disk before it acknowledges it.
-	Sync bool
+	// Member says that a server in this process holds the log of a cluster of routers. It then syncs
+	// each write to disk before it acknowledges it, and RemoveServer works.
+	Member bool
 
 	// Replicas is how many servers keep each stream and bucket; 0 is 1, and 3 in a cluster with two other servers or more.
 	Replicas int

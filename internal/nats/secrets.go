@@ -53,6 +53,9 @@ func (e *embedded) reload(s *secrets) error {
 		return nil
 	}
 	o.Login, o.TLS = s.login, s.tls
+	if e.gate != nil {
+		e.gate.login.Store(&s.login)
+	}
 	so, err := o.server()
 	if err == nil {
 		err = e.srv.ReloadOptions(so)

@@ -18,8 +18,9 @@ import (
 
 // embedded is a server in this process.
 type embedded struct {
-	srv *server.Server
-	dir string // of JetStream, where it is not to be kept; removed at the end
+	srv  *server.Server
+	gate *gate  // nil unless Options.Member
+	dir  string // of JetStream, where it is not to be kept; removed at the end
 
 	mu        sync.Mutex  // guards what follows
 	options   Options     // in force; Dir is never empty
@@ -40,8 +41,15 @@ func startServer(o *Options) (*embedded, error) {
 		}
 		so.StoreDir, e.options.Dir = e.dir, e.dir
 	}
+	if o.Member {
+		e.gate = newGate(o.Login)
+		so.CustomClientAuthentication = e.gate
+	}
 	if e.srv, err = server.NewServer(so); err != nil {
 		return nil, errors.Join(err, e.clean())
+	}
+	if e.gate != nil {
+		e.gate.server.Store(e.srv)
 	}
 	e.srv.SetLoggerV2(&serverLog{o.Log}, false, false, false)
 	e.srv.Start()
@@ -64,7 +72,7 @@ func (o *Options) server() (so *server.Options, err error) {
 	so = &server.Options{
 		ServerName: o.Name, JetStream: true, StoreDir: o.Dir, NoSigs: true, NoLog: true, DontListen: listen == "", MaxPayload: int32(min(max(o.MaxMessage, leastMessage), mostMessage)),
 		JetStreamMaxMemory: 256 << 20, JetStreamMaxStore: 4 << 30, Username: o.Login.User, Password: o.Login.Password, Authorization: o.Login.Token,
-		PingInterval: pingEvery, MaxPingsOut: maxPings, SyncAlways: o.Sync,
+		PingInterval: pingEvery, MaxPingsOut: maxPings, SyncAlways: o.Member,
 	}
 	if o.Impatient {
 		so.MaxPingsOut = fewPings

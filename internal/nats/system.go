@@ -1,0 +1,77 @@
+package nats
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/json"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// gate checks the logins of an embedded server's clients as the server would. It also admits this
+// process to the system account, which alone may remove a server from a cluster. Declaring a system
+// user in the server's options would open the other account to clients without a login.
+type gate struct {
+	login  atomic.Pointer[Login]
+	token  string // of the system account; it never leaves the process
+	server atomic.Pointer[server.Server]
+}
+
+func newGate(login Login) *gate {
+	g := &gate{token: rand.Text()}
+	g.login.Store(&login)
+	return g
+}
+
+// Check implements server.Authentication.
+func (g *gate) Check(c server.ClientAuthentication) bool {
+	equal := func(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+	switch given, want := c.GetOpts(), g.login.Load(); {
+	case equal(given.Token, g.token):
+		c.RegisterUser(&server.User{Account: g.server.Load().SystemAccount()})
+		return true
+	case want.Token != "":
+		return equal(given.Token, want.Token)
+	case want.User != "":
+		return given.Username == want.User && equal(given.Password, want.Password)
+	}
+	return true
+}
+
+// ServerName returns the name of the embedded server if it is in a cluster, else "".
+func (c *Conn) ServerName() string {
+	if c.server == nil || c.cluster.Listen == "" {
+		return ""
+	}
+	return c.server.srv.Name()
+}
+
+// RemoveServer takes a server out of the cluster of the embedded one, so that it no longer counts
+// towards a majority and other servers take over its replicas. It needs Options.Member.
+func (c *Conn) RemoveServer(ctx context.Context, name string) error {
+	if c.ServerName() == "" || c.server.gate == nil {
+		return fmt.Errorf("this router's NATS server is not in a cluster with %s", name)
+	}
+	system, err := nats.Connect("", nats.InProcessServer(c.server.srv), nats.Token(c.server.gate.token), nats.NoReconnect())
+	if err != nil {
+		return err
+	}
+	defer system.Close()
+	request, _ := json.Marshal(server.JSApiMetaServerRemoveRequest{Server: name}) // Strings always encode.
+	answer, err := system.RequestWithContext(ctx, server.JSApiRemoveServer, request)
+	if err != nil {
+		return err
+	}
+	var result server.JSApiMetaServerRemoveResponse
+	if err := json.Unmarshal(answer.Data, &result); err != nil {
+		return err
+	}
+	if result.Error != nil && !server.IsNatsErr(result.Error, server.JSClusterServerNotMemberErr) {
+		return result.Error
+	}
+	return nil
+}
