@@ -29,7 +29,9 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		l.waitForRoute(d)
 		return
 	}
-	switch p := c.n.findPlan(l, &d.Message); {
+	p := c.n.findPlan(l, &d.Message)
+	l.sampleAddress(d, p)
+	switch {
 	case !c.mayUse(l, d, p):
 		d.rejectUnauthorized()
 	case p.declined != 0 && !l.inlet.quiet:

@@ -25,6 +25,7 @@ type inboundLink struct {
 
 	credit     linkCredit
 	plans      planCache
+	sampler    addressSampler
 	recent     recentHops
 	reassembly linkReassembly
 	wait       routeWait

@@ -106,6 +106,7 @@ type Node struct {
 	otherHops hopCount
 
 	lost         lostTally
+	recent       recentAddresses
 	missedEvents missedTally
 }
 

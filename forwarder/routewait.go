@@ -146,6 +146,7 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 	for len(l.wait.messages) > 0 {
 		d := l.wait.messages[0]
 		p := c.n.findPlan(l, &d.Message)
+		l.sampleAddress(d, p)
 		if !c.mayUse(l, d, p) {
 			l.wait.pop()
 			d.rejectUnauthorized()

@@ -161,7 +161,9 @@ func (s *source) forward(d *delivery, b *batch) bool {
 		d.reject(failNoRoute, wire.CondNotFound, "the message has no to, and neither has the source")
 		return false
 	}
-	switch p := s.n.findPlan(l, &d.Message); {
+	p := s.n.findPlan(l, &d.Message)
+	l.sampleAddress(d, p)
+	switch {
 	case d.stream == nil && s.wouldOvertake(b):
 		s.hold(heldMessage{d: d, why: heldForRetry})
 	case !c.mayUse(l, d, p):

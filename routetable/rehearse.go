@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
@@ -13,17 +14,45 @@ const rehearsalOwner persistent.Owner = 1 << 63
 // Rehearse returns what [Table.Apply] would do to a table that is at s, and changes nothing. The
 // Change has the revision and the generation of s. A rollback cannot be rehearsed.
 func (s *Snapshot) Rehearse(ops ...Op) (Change, error) {
+	_, c, err := s.rehearse(history{}, ops)
+	return c, err
+}
+
+// Rehearsal is an edit that was made on a copy of a table.
+type Rehearsal struct {
+	Before, After *Snapshot // the same if the edit changes nothing
+	Change        Change    // it has the revision and the generation of Before
+}
+
+// Rehearse returns what [Table.Plan] would do, and changes nothing. It can rehearse a rollback.
+func (t *Table) Rehearse(plan func(*Snapshot) ([]Op, error)) (r Rehearsal, err error) {
+	t.mu.Lock()
+	r.Before = t.snapshot.Load()
+	past := t.history
+	past.entries = slices.Clone(past.entries)
+	t.mu.Unlock()
+	ops, err := plan(r.Before)
+	if err != nil {
+		return r, err
+	}
+	if r.After, r.Change, err = r.Before.rehearse(past, ops); !r.Change.Changed() {
+		r.After = r.Before
+	}
+	return r, err
+}
+
+func (s *Snapshot) rehearse(past history, ops []Op) (*Snapshot, Change, error) {
 	fork := *s
 	fork.caches, fork.emptied = newCaches(), &emptied{}
 	fork.index.paths, fork.index.grams = s.index.paths.clone(), s.index.grams.clone()
-	t := &Table{owner: rehearsalOwner}
+	t := &Table{owner: rehearsalOwner, history: past}
 	for _, c := range s.chunks {
 		t.arena.lastID = max(t.arena.lastID, c.id)
 	}
 	t.resume(&fork)
-	_, c, err := newEdit(t, t.Snapshot()).run(ops)
+	after, c, err := newEdit(t, t.Snapshot()).run(ops)
 	c.Revision, c.Generation = s.revision, s.generation
-	return c, err
+	return after, c, err
 }
 
 // clone returns a copy of the bits, while the table's writer may be setting more. The counts are the

@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -19,6 +20,7 @@ type Core struct {
 	log    Log
 
 	batches sync.Pool // of *batch
+	recent  atomic.Pointer[func() []SeenAddress]
 	traces  Traces
 
 	mu        sync.Mutex // guards what follows; a leaf

@@ -83,11 +83,11 @@ func (c *Core) handleRollback(caller Caller, a args) (answer, error) {
 	} else if given {
 		ifRevision = &n
 	}
-	ch, err := c.Do(caller, Rollback{To: revision, IfRevision: ifRevision})
+	dryRun, err := a.flag("dryRun")
 	if err != nil {
 		return answer{}, err
 	}
-	return changeAnswer(ch), nil
+	return c.change(caller, Rollback{To: revision, IfRevision: ifRevision}, dryRun, nil)
 }
 
 // The bounds of the differences that are held for clients that page over them.

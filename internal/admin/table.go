@@ -58,17 +58,21 @@ func command(operation string) func(*Core, Caller, args) (answer, error) {
 		if err != nil {
 			return answer{}, err
 		}
-		var ch routetable.Change
-		if dryRun {
-			ch, err = Rehearse(cmd, c.tableOf(cmd).Snapshot())
-		} else {
-			ch, err = c.Do(caller, cmd)
-		}
-		if err != nil {
-			return answer{}, err
-		}
-		return changeAnswer(ch), nil
+		return c.change(caller, cmd, dryRun, nil)
 	}
+}
+
+// change runs a command or its dry run. The answer has the given warnings after its own.
+func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings []routetable.Warning) (answer, error) {
+	if dryRun {
+		return c.dryRun(caller, cmd, warnings)
+	}
+	ch, err := c.Do(caller, cmd)
+	if err != nil {
+		return answer{}, err
+	}
+	ch.Warnings = routetable.JoinWarnings(ch.Warnings, warnings)
+	return changeAnswer(ch), nil
 }
 
 func parseEdit(operation string, a args) (cmd Command, dryRun bool, err error) {
@@ -242,17 +246,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if x.mode == "merge" {
 		cmd.Mode = routetable.LoadMerge
 	}
-	var ch routetable.Change
-	if dryRun {
-		ch, err = Rehearse(Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, c.shared.Snapshot())
-	} else {
-		ch, err = c.Do(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev})
-	}
-	if err != nil {
-		return answer{}, err
-	}
-	ch.Warnings = routetable.JoinWarnings(ch.Warnings, f.Warnings)
-	return changeAnswer(ch), nil
+	return c.change(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, f.Warnings)
 }
 
 func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
@@ -264,20 +258,6 @@ func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
 	_, err = c.loads.take(c.o.Now(), caller.User, id)
 	c.mu.Unlock()
 	return answer{status: StatusOK}, err
-}
-
-// Rehearse runs a command on a snapshot and says what it would change there; the table stays as it is.
-func Rehearse(cmd Command, s *routetable.Snapshot) (routetable.Change, error) {
-	ops, err := Plan(cmd, s)
-	if err != nil {
-		return routetable.Change{}, err
-	}
-	if len(ops) == 0 {
-		return routetable.Change{Revision: s.Revision(), Generation: s.Generation(), Note: nothingToDo}, nil
-	}
-	ops = slices.Clone(ops)
-	ops[0].IfRevision = nil
-	return s.Rehearse(ops...)
 }
 
 // storePageBytes bounds the text of one STORE page.

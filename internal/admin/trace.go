@@ -120,7 +120,7 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 	if s.Len() >= maxTraces {
 		return nil, refuse(StatusTooLarge, "TRACE: %d traces are running already: end one of them", maxTraces)
 	}
-	t := &Trace{set: s, matches: matches, ready: make(chan struct{}, 1)}
+	t := &Trace{set: s, matches: matches, ready: make(chan struct{}, 1), capacity: maxTraceMessages}
 	s.running.Store(new(append(slices.Clone(s.all()), t)))
 	return t, nil
 }
@@ -132,11 +132,19 @@ type Trace struct {
 	matches func(address string) bool
 	ready   chan struct{}
 
-	mu      sync.Mutex // guards what follows; a leaf
-	waiting []*TracedMessage
-	bytes   int
-	skipped uint64
-	closed  bool
+	mu       sync.Mutex // guards what follows; a leaf
+	capacity int        // of waiting
+	waiting  []*TracedMessage
+	bytes    int
+	skipped  uint64
+	closed   bool
+}
+
+// SetCapacity lowers the number of records that may wait, for a reader that wants only a sample.
+func (t *Trace) SetCapacity(records int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.capacity = min(records, maxTraceMessages)
 }
 
 // admit reports whether the trace has space for a record now. If not, it counts one as skipped.
@@ -147,7 +155,7 @@ func (t *Trace) admit() bool {
 }
 
 func (t *Trace) admitLocked() bool {
-	if len(t.waiting) < maxTraceMessages && t.bytes < maxTraceBytes {
+	if len(t.waiting) < t.capacity && t.bytes < maxTraceBytes {
 		return !t.closed
 	}
 	t.skipped++ // Ready has been signalled for what waits.

@@ -160,6 +160,9 @@ func (w *Watch) fallBehind(from uint64) {
 	w.wake()
 }
 
+// Wake signals Ready, for a reader that stops before Next has returned nil.
+func (w *Watch) Wake() { w.wake() }
+
 func (w *Watch) wake() {
 	select {
 	case w.ready <- struct{}{}:

@@ -165,23 +165,30 @@ func (t *remote) readDiff(ctx context.Context, arguments map[string]any) (differ
 			x.Match = []string{fmt.Sprint(list[0]), fmt.Sprint(list[1])}
 		}
 		x.Objects = readObjectDifferences(m["objects"])
-		rows := plainList(m["rows"])
-		for _, v := range rows {
-			one, _ := v.(map[string]any)
-			row := differenceRow{Change: fmt.Sprint(plain(one["change"]))}
-			if row.Before, err = readRow(one["before"]); err == nil {
-				row.After, err = readRow(one["after"])
-			}
-			if err != nil {
-				return x, err
-			}
-			x.Rows = append(x.Rows, row)
+		if x.Rows, err = readDifferenceRows(x.Rows, m["rows"]); err != nil {
+			return x, err
 		}
-		if m["next"] == nil || len(rows) == 0 {
+		if m["next"] == nil || len(plainList(m["rows"])) == 0 {
 			return x, nil
 		}
 		arguments = map[string]any{"diff": m["diff"], "offset": m["next"]}
 	}
+}
+
+// readDifferenceRows appends the rows of a list in an answer.
+func readDifferenceRows(rows []differenceRow, list any) (_ []differenceRow, err error) {
+	for _, v := range plainList(list) {
+		one, _ := v.(map[string]any)
+		row := differenceRow{Change: fmt.Sprint(plain(one["change"]))}
+		if row.Before, err = readRow(one["before"]); err == nil {
+			row.After, err = readRow(one["after"])
+		}
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, row)
+	}
+	return rows, nil
 }
 
 func readObjectDifferences(v any) (list []objectDifference) {

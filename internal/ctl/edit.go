@@ -252,6 +252,9 @@ func (r *run) printResult(x result) error {
 		for _, w := range x.Warnings {
 			p.line("warning: " + w)
 		}
+		if x.preview != nil {
+			x.preview.draw(p, x.Added+x.Updated+x.Removed)
+		}
 		p.line(x.summary())
 	})
 }

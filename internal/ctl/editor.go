@@ -72,4 +72,6 @@ type result struct {
 
 	Objects []objectDifference `json:"objects,omitempty"`
 	DryRun  bool               `json:"dry-run,omitempty"`
+
+	*preview // of a router's dry run
 }

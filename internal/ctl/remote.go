@@ -101,7 +101,9 @@ func readResult(a reply) (result, error) {
 	for _, w := range list {
 		x.Warnings = append(x.Warnings, fmt.Sprint(plain(w)))
 	}
-	return x, nil
+	var err error
+	x.preview, err = readPreview(m)
+	return x, err
 }
 
 func wholeOr(v any, otherwise int64) int64 {

@@ -158,3 +158,23 @@ func TestChangesAreStreamedUntilShutdown(t *testing.T) {
 	}
 	r.check(stream.Err())
 }
+
+func TestATraceIsStreamed(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", threeRoutes)
+	stream := bufio.NewScanner(r.send("GET trace?pattern=orders/*", "", as("operator")).Body)
+	r.nextEvent(stream, "start")
+	r.want(200, "POST messages", `{"address": "orders"}`)
+	r.want(200, "POST messages", `{"address": "orders/eu", "body": "private"}`)
+	r.nextEvent(stream, "trace").has(`"address":"orders/eu"`, `"outcome":"accepted"`).lacks("private")
+}
+
+func TestADryRunNamesTheAddressesThatWouldGoElsewhere(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", threeRoutes)
+	r.want(200, "POST messages", `{"address": "orders/eu"}`)
+	r.want(200, "POST rollback?dryRun", `{"revision": 0}`).
+		has(`"removed":3`, `"before":{"pattern":"orders"`, `"address":"orders/eu","after":[],"before":["null"]`, `"reroutedTotal":1`)
+	r.want(200, "PATCH routes?dryRun", `{"pattern": "orders", "address": "null", "note": "New"}`).has(`"note":"Old"`, `"note":"New"`, `"rerouted":[]`)
+	r.want(200, "GET routes", "").header("ETag", `"1"`).header("X-Total-Count", "3")
+}

@@ -45,10 +45,11 @@ func endpoints() []endpoint {
 		{put, "table", operator, "mode source dryRun", (*call).loadTable},
 		{get, "history", viewer, "before limit", (*call).listHistory},
 		{get, "diff", viewer, "from to limit", (*call).diff},
-		{post, "rollback", operator, "revision", editTable("ROLLBACK")},
+		{post, "rollback", operator, "revision dryRun", editTable("ROLLBACK")},
 		{get, "changes", viewer, "snapshot", (*call).streamChanges},
 
 		{post, "messages", operator, "", (*call).sendMessage},
+		{get, "trace", operator, "pattern", (*call).streamTrace},
 
 		{get, "hops", viewer, paging, list("hop")},
 		{post, "hops/drain", operator, "hop", operate("drain", "DRAIN")},

@@ -185,6 +185,7 @@ paths:
       x-role: operator
       parameters:
         - {name: revision, in: query, schema: *count, description: Instead of the member of the body.}
+        - *dryRun
         - *ifMatch
       requestBody: {content: {application/json: {schema: {type: object, properties: {revision: *count}}}}}
       responses: *changed
@@ -224,6 +225,19 @@ paths:
                   description: *text
                   messageId: *text
                   ms: {type: number}
+        default: *error
+  /api/v1/trace:
+    get:
+      summary: Follow the messages whose address matches a pattern
+      x-role: operator
+      parameters:
+        - {name: pattern, in: query, required: true, schema: *text}
+      responses:
+        "200":
+          description: >-
+            Server-sent events: start, then up to four trace events a second. Each has messages, up to 100 records as
+            routectl trace -o json prints them, and skipped, the number that were left out.
+          content: *events
         default: *error
   /api/v1/hops:
     get: &list
@@ -356,7 +370,14 @@ components:
         note: *text
         warnings: *texts
         objects: *objects
-        dryRun: *flag
+        dryRun: {type: boolean, description: Only a dry run has this member and those that follow.}
+        diff: *differences
+        seen: {type: integer, description: The recently seen addresses that were examined.}
+        reroutedTotal: {type: integer, description: Those that would go elsewhere.}
+        rerouted:
+          type: array
+          description: The latest 1000 of them. before and after list hops, and are empty for an address that is unrouted.
+          items: {type: object, required: [address, before, after], properties: {address: *text, lastSeen: *time, before: *texts, after: *texts}}
     Difference:
       type: object
       required: [change]

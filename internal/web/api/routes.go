@@ -105,7 +105,7 @@ func editTable(operation string) func(*call) error {
 			return err
 		}
 		for name := range c.arguments {
-			if !slices.Contains([]string{"ops", "revision", "ifRevision"}, name) && (name != "dryRun" || operation != "APPLY") {
+			if !slices.Contains([]string{"ops", "revision", "ifRevision", "dryRun"}, name) {
 				return admin.Refuse(http.StatusBadRequest, "the body has an unknown member, %.100q", name)
 			}
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // heartbeatEvery is how often a stream shows proxies that it is alive, and checks its caller's role.
@@ -16,27 +18,19 @@ func encodeEvent(name, body any) []byte {
 	return fmt.Appendf(nil, "event: %s\ndata: %s\n\n", name, data)
 }
 
-// stream sends the event first, and then those that next returns after each signal on ready. It ends
-// when the client leaves, when its role is lowered, or when the listener shuts down.
-func (c *call) stream(first []byte, ready <-chan struct{}, next func() []byte) {
+// stream sends the event first. After each signal on ready it sends what next returns, which may be
+// nothing. It ends when the client leaves, when its role is lowered, or when the listener shuts down.
+func stream[T any](c *call, first []byte, ready <-chan T, next func() []byte) {
 	c.w.Header().Set("Content-Type", "text/event-stream")
 	c.w.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back.
 	heartbeat := time.NewTicker(heartbeatEvery)
 	defer heartbeat.Stop()
-	for event, role := first, c.caller.Role; c.r.Method != http.MethodHead; event = next() {
-		if event != nil && !c.write(event) {
-			return
-		}
-		wake := ready
-		if event != nil {
-			wake = alwaysReady
-		} else if !c.flush() {
-			return
-		}
+	for events, role := first, c.caller.Role; c.r.Method != http.MethodHead && c.write(events) && c.flush(); {
 		select {
-		case <-wake:
+		case <-ready:
+			events = next()
 		case <-heartbeat.C:
-			if c.identify(endpoint{}) != nil || c.caller.Role < role || !c.write([]byte(":\n\n")) {
+			if events = []byte(":\n\n"); c.identify(endpoint{}) != nil || c.caller.Role < role {
 				return
 			}
 		case <-c.r.Context().Done():
@@ -46,13 +40,6 @@ func (c *call) stream(first []byte, ready <-chan struct{}, next func() []byte) {
 		}
 	}
 }
-
-// alwaysReady is a closed channel.
-var alwaysReady = func() <-chan struct{} {
-	c := make(chan struct{})
-	close(c)
-	return c
-}()
 
 // flush sends what has been written, and reports whether the client took it.
 func (c *call) flush() bool {
@@ -72,9 +59,45 @@ func (c *call) streamChanges() error {
 		return err
 	}
 	defer watch.Close()
-	c.stream(encodeEvent("start", start), watch.Ready(), func() []byte {
-		event, _ := watch.Next()
-		return event
+	stream(c, encodeEvent("start", start), watch.Ready(), func() (events []byte) {
+		for len(events) < chunkBytes {
+			event, _ := watch.Next()
+			if event == nil {
+				return events
+			}
+			events = append(events, event...)
+		}
+		watch.Wake() // The rest follows when these have been written.
+		return events
+	})
+	return nil
+}
+
+// traceEvery is the least time between two batches of a trace. A busy router is sampled, since a page
+// cannot show more, and encoding every record would cost more than routing the messages.
+const traceEvery = 250 * time.Millisecond
+
+// maxTraceBatch bounds the records of one batch. The others count as skipped.
+const maxTraceBatch = 100
+
+func (c *call) streamTrace() error {
+	if c.arguments["pattern"] == nil {
+		return admin.Refuse(http.StatusBadRequest, "pattern is missing: give * for all plain names")
+	}
+	trace, err := c.core.Traces().Start(c.caller, c.text("pattern"))
+	if err != nil {
+		return err
+	}
+	defer trace.Close()
+	trace.SetCapacity(maxTraceBatch)
+	pace := time.NewTicker(traceEvery)
+	defer pace.Stop()
+	stream(c, encodeEvent("start", map[string]any{"pattern": c.text("pattern")}), pace.C, func() []byte {
+		batch := trace.Take()
+		if len(batch.Messages) == 0 && batch.Skipped == 0 {
+			return nil
+		}
+		return encodeEvent("trace", batch)
 	})
 	return nil
 }

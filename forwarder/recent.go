@@ -1,0 +1,124 @@
+package forwarder
+
+import (
+	"hash/maphash"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// recentAddresses remembers the addresses of recent messages, so that a dry run can say which of them a
+// change would send elsewhere. The plans cannot tell, since one plan may serve all addresses of a
+// wildcard. The memory is fixed: a full bucket forgets its oldest address.
+type recentAddresses struct {
+	buckets atomic.Pointer[[recentBuckets]recentBucket] // nil until the first message
+}
+
+const (
+	recentBuckets = 256
+	recentWays    = 16
+	recentFor     = 24 * time.Hour
+)
+
+type recentBucket struct {
+	mu     sync.Mutex // guards what follows; a leaf
+	hashes [recentWays]uint64
+	seenAt [recentWays]int64 // Unix nanoseconds; 0 for a free slot
+	slots  [recentWays]recentSlot
+}
+
+type recentSlot struct {
+	text    []byte // the message's address, then its link's target; it begins in storage
+	split   int    // the length of the address
+	hasTo   bool
+	storage [88]byte // enough for most, so that noting an address allocates nothing
+}
+
+// addressSampler bounds the work that one link spends on recentAddresses. A link notes up to noteBurst
+// addresses at once, and beyond that one in each noteEvery. Repeats do not count.
+type addressSampler struct {
+	next    int64  // no address is noted before this time; it lags by the burst that is left
+	refresh int64  // nor, before this time, the same one again
+	noted   uint64 // the hash of the latest one
+}
+
+const (
+	noteBurst    = recentBuckets * recentWays
+	noteEvery    = int64(10 * time.Millisecond)
+	refreshEvery = int64(time.Second)
+)
+
+// sampleAddress notes the address of a message whose plan is p, if it is the link's turn. The caller
+// holds the lock, and has not yet dispatched the message.
+func (l *inboundLink) sampleAddress(d *delivery, p *plan) {
+	if d.receivedAt >= l.sampler.next && (d.receivedAt >= l.sampler.refresh || p != l.plans.last || p.anyName) {
+		l.noteAddress(d)
+	}
+}
+
+func (l *inboundLink) noteAddress(d *delivery) {
+	s, at := &l.sampler, d.receivedAt
+	to, hasTo := d.lookupName()
+	hash := maphash.Bytes(planSeed, to)
+	if at < s.refresh && hash == s.noted {
+		return
+	}
+	s.next, s.refresh, s.noted = max(s.next, at-noteBurst*noteEvery)+noteEvery, at+refreshEvery, hash
+	// Reply addresses are many and short-lived, and would displace the others.
+	if len(to)+len(l.target) <= maxPlanName && (hasTo || l.hasTarget) && !strings.HasPrefix(view(to), replyPrefix) {
+		l.c.n.recent.add(to, hasTo, l.target, at)
+	}
+}
+
+func (x *recentAddresses) add(to []byte, hasTo bool, target string, at int64) {
+	if x.buckets.Load() == nil {
+		x.buckets.CompareAndSwap(nil, new([recentBuckets]recentBucket))
+	}
+	hash := 3*maphash.Bytes(planSeed, to) + maphash.String(planSeed, target) + uint64(bit(hasTo))
+	b := &x.buckets.Load()[hash%recentBuckets]
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	oldest := 0
+	for i := range recentWays {
+		if b.hashes[i] == hash { // Two addresses with one hash would only hide each other in a preview.
+			b.seenAt[i] = at
+			return
+		}
+		if b.seenAt[i] < b.seenAt[oldest] {
+			oldest = i
+		}
+	}
+	slot := &b.slots[oldest]
+	if slot.text == nil {
+		slot.text = slot.storage[:]
+	}
+	slot.text, slot.split, slot.hasTo = append(append(slot.text[:0], to...), target...), len(to), hasTo
+	b.hashes[oldest], b.seenAt[oldest] = hash, at
+}
+
+// list returns the addresses that were seen within recentFor, in no particular order.
+func (x *recentAddresses) list() (all []admin.SeenAddress) {
+	buckets := x.buckets.Load()
+	if buckets == nil {
+		return nil
+	}
+	since := now() - int64(recentFor)
+	for i := range buckets {
+		b := &buckets[i]
+		b.mu.Lock()
+		for j, at := range b.seenAt {
+			if slot := &b.slots[j]; at > since {
+				seen := admin.SeenAddress{Address: string(slot.text[:slot.split]), Target: string(slot.text[slot.split:]), At: time.Unix(0, at)}
+				if !slot.hasTo {
+					seen.Address, seen.Target = seen.Target, ""
+				}
+				all = append(all, seen)
+			}
+		}
+		b.mu.Unlock()
+	}
+	return all
+}

@@ -1,0 +1,54 @@
+package forwarder
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
+	n, table := planningNode(t)
+	table.Add("dev/*", "null")
+	in := n.NewInlet(InletOptions{})
+	in.c.at = now() // The clock stands still until Flush.
+	send := func(address string) {
+		if err := in.Send(scanned(t, address, nil).Payload, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	has := func(address string) bool {
+		return slices.ContainsFunc(n.recent.list(), func(x admin.SeenAddress) bool { return x.Address == address })
+	}
+	for range 2 * noteBurst {
+		send("dev/busy")
+	}
+	send("dev/rare")
+	send("unrouted")
+	send(replyPrefix + "1")
+	if got := n.recent.list(); len(got) != 3 || !has("dev/busy") || !has("dev/rare") || !has("unrouted") {
+		t.Errorf("repeats have used up the burst, or a shared plan has hidden an address: %v", got)
+	}
+	for i := range noteBurst {
+		send("dev/" + strconv.Itoa(i))
+	}
+	if send("dev/late"); has("dev/late") {
+		t.Error("a link has noted more than its burst")
+	}
+	in.c.at += 2 * noteEvery
+	if send("dev/later"); !has("dev/later") {
+		t.Error("a link has noted nothing after its pause")
+	}
+	in.Flush()
+
+	address, i := []byte("address/0000"), 0
+	if allocs := testing.AllocsPerRun(10, func() {
+		for range noteBurst {
+			i++
+			n.recent.add(strconv.AppendInt(address[:6], int64(i), 10), true, "", now())
+		}
+	}); allocs > 0 || len(n.recent.list()) != recentBuckets*recentWays {
+		t.Errorf("%v allocations, and %d addresses", allocs, len(n.recent.list()))
+	}
+}

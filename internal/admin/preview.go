@@ -1,0 +1,191 @@
+package admin
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// SeenAddress is the address of a recent message.
+type SeenAddress struct {
+	Address string // the message's own, or else the target of its link
+	Target  string // the target of its link, if it has both
+	At      time.Time
+}
+
+// SetRecent gives dry runs their source of recent addresses.
+func (c *Core) SetRecent(list func() []SeenAddress) { c.recent.Store(&list) }
+
+// These bound the lists in the answer to a dry run.
+const (
+	maxRerouted     = 1000
+	maxDestinations = 20 // of one address
+)
+
+// dryRun answers what a command would do: what the answer to the change would say, with
+//
+//	diff           the first routes that would change, as DIFF lists them
+//	seen           the number of recent addresses that were examined
+//	rerouted       those that would go elsewhere, latest first: address, lastSeen, before and after
+//	reroutedTotal  their number, of which rerouted lists at most maxRerouted
+func (c *Core) dryRun(caller Caller, cmd Command, warnings []routetable.Warning) (answer, error) {
+	r, err := c.tableOf(cmd).Rehearse(cmd.plan)
+	if err != nil {
+		return answer{}, err
+	}
+	if !r.Change.Changed() {
+		r.Change.Note = firstOf(r.Change.Note, nothingToDo)
+	}
+	r.Change.Warnings = routetable.JoinWarnings(r.Change.Warnings, warnings)
+	a := changeAnswer(r.Change)
+	body := a.body.(map[string]any)
+	body["diff"] = c.differences(caller, r.Change.Lists())
+	if c.isShared(cmd) && r.Before != r.After { // Messages also meet this router's files and receivers.
+		mirror := []routetable.Op{r.After.Mirror()}
+		if r, err = c.table.Rehearse(func(*routetable.Snapshot) ([]routetable.Op, error) { return mirror, nil }); err != nil {
+			return answer{}, err
+		}
+	}
+	c.addRerouted(body, r.Before, r.After)
+	return a, nil
+}
+
+// differences returns the first routes of a change, as many as changeAnswer names.
+func (c *Core) differences(caller Caller, l routetable.ChangeLists) []any {
+	first := func(list routetable.RouteList) (routes []*routetable.Route) {
+		for r := range list.All() {
+			if routes = append(routes, new(*r)); len(routes) == maxChangeRows {
+				break
+			}
+		}
+		return routes
+	}
+	var all []routetable.Difference
+	for _, r := range first(l.Removed) {
+		all = append(all, routetable.Difference{Before: r})
+	}
+	before := first(l.Before)
+	for i, r := range first(l.Updated) {
+		all = append(all, routetable.Difference{Before: before[i], After: r})
+	}
+	for _, r := range first(l.Added) {
+		all = append(all, routetable.Difference{After: r})
+	}
+	rows := []any{}
+	for i, room := 0, maxPageBytes; i < len(all) && room > 0; i++ {
+		row, size := c.differenceMap(caller, &all[i])
+		rows, room = append(rows, row), room-size
+	}
+	return rows
+}
+
+// addRerouted adds to an answer which recent addresses lead elsewhere in after than in before.
+func (c *Core) addRerouted(body map[string]any, before, after *routetable.Snapshot) {
+	var seen []SeenAddress
+	if list := c.recent.Load(); list != nil {
+		seen = (*list)()
+	}
+	slices.SortFunc(seen, func(a, b SeenAddress) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Address, b.Address)) })
+	rerouted, total, room := []any{}, uint64(0), maxPageBytes
+	addresses, reported := map[string]bool{}, map[string]bool{}
+	for _, x := range seen {
+		if addresses[x.Address] = true; before == after || reported[x.Address] {
+			continue
+		}
+		was, will := destinationsOf(before, x), destinationsOf(after, x)
+		if slices.Equal(was, will) {
+			continue
+		}
+		reported[x.Address] = true // Links with different targets may have sent to it.
+		if total++; len(rerouted) == maxRerouted || room < 0 {
+			continue
+		}
+		was, will = shorten(was, will), shorten(will, was)
+		room -= len(x.Address) + len(strings.Join(was, "")) + len(strings.Join(will, ""))
+		address := validText(x.Address)
+		if strings.Contains(address, "://") {
+			address = maskUserinfo(address)
+		}
+		rerouted = append(rerouted, map[string]any{
+			"address": address, "lastSeen": wire.Timestamp(x.At.UnixMilli()), "before": listOf(was), "after": listOf(will),
+		})
+	}
+	body["seen"], body["rerouted"], body["reroutedTotal"] = uint64(len(addresses)), rerouted, total
+}
+
+// shorten returns at most maxDestinations of a sorted list. If it has to cut, it keeps those that the
+// other list lacks.
+func shorten(list, other []string) []string {
+	if len(list) <= maxDestinations {
+		return list
+	}
+	list = slices.DeleteFunc(slices.Clone(list), func(d string) bool {
+		_, shared := slices.BinarySearch(other, d)
+		return shared
+	})
+	return append(list[:min(len(list), maxDestinations-1)], "and others")
+}
+
+// destinationsOf returns the hops that a message may reach, sorted. A hop that gets only some messages
+// has its conditions in parentheses. The properties of the message are not known.
+func destinationsOf(s *routetable.Snapshot, seen SeenAddress) []string {
+	w := destinationWalk{s: s, followed: map[string]bool{}}
+	w.follow(seen.Address, seen.Target, nil, 0)
+	slices.Sort(w.found)
+	return slices.Compact(w.found)
+}
+
+// destinationWalk follows the routes of an address through the names that they lead to.
+type destinationWalk struct {
+	s        *routetable.Snapshot
+	followed map[string]bool // names, so that each is looked up once
+	found    []string
+}
+
+func (w *destinationWalk) follow(name, target string, outer []string, depth int) {
+	matches := slices.DeleteFunc(w.s.Explain(name, target, nil).Matches, func(m routetable.Explained) bool {
+		return m.Problem != "" || !m.Used && m.Route.When == "" && m.Selector == ""
+	})
+	size, earlier := map[int]int{}, map[int]bool{} // by group
+	for _, m := range matches {
+		size[m.Group]++
+	}
+	for _, m := range matches {
+		conditions := slices.Clone(outer)
+		switch {
+		case m.Pick == routetable.PickAny && size[m.Group] > 1:
+			conditions = append(conditions, "shared")
+		case m.Pick == routetable.PickFirst && earlier[m.Group]:
+			conditions = append(conditions, "standby")
+		}
+		earlier[m.Group] = true
+		if m.Optional {
+			conditions = append(conditions, "optional")
+		}
+		for _, predicate := range []string{m.Route.When, m.Selector} {
+			if predicate != "" {
+				conditions = append(conditions, "if "+predicate)
+			}
+		}
+		w.reach(m, conditions, depth)
+	}
+}
+
+func (w *destinationWalk) reach(m routetable.Explained, conditions []string, depth int) {
+	if hop, err := routetable.ParseHop(m.Result); err == nil && hop.IsName() {
+		if name := hop.LookupName(); depth < routetable.MaxDepth && !w.followed[name] {
+			w.followed[name] = true
+			w.follow(name, "", conditions, depth+1)
+		}
+		return
+	}
+	text := m.Hop
+	if len(conditions) > 0 {
+		text += " (" + strings.Join(conditions, ", ") + ")"
+	}
+	w.found = append(w.found, validText(text))
+}

@@ -1,0 +1,73 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// preview is what a router adds to the result of a dry run.
+type preview struct {
+	Diff          []differenceRow `json:"diff"` // the first routes that would change
+	Seen          int             `json:"seen"` // the recent addresses that were examined
+	Rerouted      []reroute       `json:"rerouted"`
+	ReroutedTotal int             `json:"reroutedTotal"`
+}
+
+// reroute is a recently seen address that would go elsewhere.
+type reroute struct {
+	Address  string   `json:"address"`
+	LastSeen string   `json:"lastSeen"` // RFC 3339, UTC
+	Before   []string `json:"before"`
+	After    []string `json:"after"`
+}
+
+// readPreview returns nil for an answer that has none, as that of an older router.
+func readPreview(answer map[string]any) (*preview, error) {
+	if answer["seen"] == nil {
+		return nil, nil
+	}
+	x := &preview{Rerouted: []reroute{}, Seen: int(wholeOr(answer["seen"], 0)), ReroutedTotal: int(wholeOr(answer["reroutedTotal"], 0))}
+	texts := func(v any) []string {
+		list := []string{}
+		for _, text := range plainList(v) {
+			list = append(list, fmt.Sprint(plain(text)))
+		}
+		return list
+	}
+	for _, v := range plainList(answer["rerouted"]) {
+		m, _ := v.(map[string]any)
+		at, _ := m["lastSeen"].(time.Time)
+		x.Rerouted = append(x.Rerouted, reroute{stringOf(m, "address"), at.UTC().Format(time.RFC3339Nano), texts(m["before"]), texts(m["after"])})
+	}
+	var err error
+	x.Diff, err = readDifferenceRows([]differenceRow{}, answer["diff"])
+	return x, err
+}
+
+// draw prints the diff and the rerouted addresses. changed is the number of all routes that would change.
+func (x *preview) draw(p *printer, changed int) {
+	for line := range strings.Lines(difference{Rows: x.Diff}.text()) {
+		p.line(strings.TrimSuffix(line, "\n"))
+	}
+	if more := changed - len(x.Diff); more > 0 {
+		p.line(fmt.Sprintf("and %d more", more))
+	}
+	switch {
+	case x.Seen == 0:
+		return
+	case x.ReroutedTotal == 0:
+		p.line("no recently seen address would go elsewhere")
+		return
+	}
+	p.line(fmt.Sprintf("recently seen addresses that would go elsewhere: %d of %d", x.ReroutedTotal, x.Seen))
+	p.columns("ADDRESS", "NOW", "AFTERWARDS")
+	hops := func(list []string) string { return cmp.Or(strings.Join(list, ", "), "unrouted") }
+	for _, r := range x.Rerouted {
+		p.columns(patternCell(r.Address), hops(r.Before), hops(r.After))
+	}
+	if more := x.ReroutedTotal - len(x.Rerouted); more > 0 {
+		p.line(fmt.Sprintf("and %d more", more))
+	}
+}

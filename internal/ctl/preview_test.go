@@ -1,0 +1,44 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
+	t.Parallel()
+	router := newCoreCaller(t, admin.RoleAdmin)
+	router.core.SetRecent(func() (seen []admin.SeenAddress) {
+		for _, address := range []string{"eu/1", "eu/2", "new", "pair", "same"} {
+			seen = append(seen, admin.SeenAddress{Address: address, At: time.Unix(1e9, 0)})
+		}
+		return append(seen, admin.SeenAddress{Address: "own", Target: "same", At: time.Unix(1e9, 0)})
+	})
+	const table = "eu/% --> route:out/$1\nout/* --> amqp://a/$1\nsame --> null\npair --> amqp://a ; pick=first\npair --> amqp://b ; pick=first\n"
+	runOn(router, table, "load", "-")
+	for _, c := range []struct{ name, verb, input, want string }{
+		{"a change behind a name moves one address of a wildcard", "apply", "add out/2 amqp://u:pw@b",
+			"+ out/2 --> amqp://u:pw@b | 1 of 6 | eu/2 amqp://a/2 amqp://***@b, amqp://a/2 dry run: 1 added"},
+		{"an unrouted address gets a route", "load", table + "new --> null", "1 of 6 | new unrouted null dry"},
+		{"a message leaves its link's target", "apply", "add own amqp://c", "1 of 6 | own null amqp://c dry"},
+		{"a target carries its messages along", "apply", "delete-pattern same", "2 of 6 | own null unrouted same null unrouted dry"},
+		{"the standby becomes the primary", "apply", "delete pair amqp://a\nadd pair amqp://a --pick first",
+			"pair amqp://a, amqp://b (standby) amqp://a (standby), amqp://b dry"},
+		{"a selector is shown, since properties are not known", "apply", "add new null --selector 'n > 1'", "new unrouted null (if n > 1)"},
+		{"a note moves nothing", "apply", "set same null --note n", "no recently seen address would go elsewhere"},
+	} {
+		got := strings.Join(strings.Fields(runOn(router, c.input, c.verb, "-", "--dry-run")), " ")
+		for part := range strings.SplitSeq(c.want, " | ") {
+			if !strings.Contains(got, part) {
+				t.Errorf("%s: %q is not in %q", c.name, part, got)
+			}
+		}
+	}
+	got := strings.Join(strings.Fields(runOn(router, "add new null", "apply", "-", "--dry-run", "-o", "json")), "")
+	if want := `"rerouted":[{"address":"new","lastSeen":"2001-09-09T01:46:40Z","before":[],"after":["null"]}]`; !strings.Contains(got, want) {
+		t.Errorf("%s is not in %s", want, got)
+	}
+}
