@@ -200,6 +200,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		return nil, err
 	}
 	registerAdapters(core, a.node, a.relay, a.events, a.mesh, a.components)
+	if a.member != nil {
+		a.node.AwaitMembers()
+	}
 	lines, err := a.listen()
 	if err == nil {
 		err = a.startCluster(name, lines)
