@@ -41,6 +41,7 @@ var suites = []suite{
 	{"predicates", workloads("predicates")},
 	{"wildcards", workloads("wildcards")},
 	{"transports", workloads("transports")},
+	{"members", measureMembers},
 	{"clients", measureClients},
 	{"release", measureRelease},
 	{"relay", measureRelay},

@@ -133,6 +133,12 @@ func writeFile(path string, write func(io.Writer)) error {
 	return errors.Join(w.Flush(), f.Close())
 }
 
+// Across returns routers that the caller has started, for Turn. The senders attach at one address and
+// the receivers at the other, which may be the same. Only the process pid is measured.
+func Across(senders, receivers string, pid int) *Router {
+	return &Router{Address: senders, PID: pid, next: &Router{Address: receivers}}
+}
+
 // Turn returns a function that puts the load o on the router and measures it for d.
 func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*Figures, error) {
 	o.Dial.Address, o.Dial.TLS, o.PID = r.Address, r.tls, r.PID

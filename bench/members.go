@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	transport "github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/load"
+)
+
+// amqpRouter is a router process with an AMQP listener.
+type amqpRouter struct {
+	*part
+	address string // host:port
+}
+
+func startAMQPRouter(s settings, config string, args ...string) amqpRouter {
+	p := startRouter(s, "listeners: [{url: 'amqp://127.0.0.1:0'}]\n"+config, append(args, "--http", "off")...)
+	return amqpRouter{p, p.ready("ready amqp://")}
+}
+
+// startMembers starts a cluster of n routers, and waits until each reaches the receivers of all.
+func startMembers(s settings, n int) (members []amqpRouter) {
+	var ports []string
+	for range n {
+		l := must(net.Listen("tcp", "127.0.0.1:0"))
+		ports = append(ports, l.Addr().String())
+		check(l.Close())
+	}
+	token := writeFile(s, "token", "bench")
+	for i, port := range ports {
+		members = append(members, startAMQPRouter(s, fmt.Sprintf(
+			"name: m%d\nstate: %q\ncluster: {name: bench}\nnats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}\n",
+			i, must(os.MkdirTemp(s.dir, "state")), port, strings.Join(ports, "', 'nats://"), token)))
+	}
+	for _, at := range members {
+		p := newProbe(at, members...)
+		p.reach("started")
+		p.close()
+	}
+	return members
+}
+
+// probe is a connection for receivers at one router, and a sender at each of some others.
+type probe struct {
+	conns     []*amqp.Conn
+	receivers *amqp.Session
+	senders   []*amqp.Sender
+}
+
+func newProbe(receivers amqpRouter, senders ...amqpRouter) *probe {
+	ctx, p := context.Background(), &probe{}
+	session := func(r amqpRouter) *amqp.Session {
+		c := must(amqp.Dial(ctx, "amqp://"+r.address, &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()}))
+		p.conns = append(p.conns, c)
+		return must(c.NewSession(ctx, nil))
+	}
+	p.receivers = session(receivers)
+	for _, r := range senders {
+		p.senders = append(p.senders, must(session(r).NewSender(ctx, "", nil)))
+	}
+	return p
+}
+
+func (p *probe) close() {
+	for _, c := range p.conns {
+		check(c.Close())
+	}
+}
+
+// reach attaches a receiver, and returns when it has accepted a message from every sender.
+func (p *probe) reach(name string) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	address := fmt.Sprint(name, "/", time.Now().UnixNano())
+	r := must(p.receivers.NewReceiver(ctx, address, &amqp.ReceiverOptions{Credit: 10}))
+	go func() {
+		for m, err := r.Receive(ctx, nil); err == nil; m, err = r.Receive(ctx, nil) {
+			r.AcceptMessage(ctx, m)
+		}
+	}()
+	m := &amqp.Message{Properties: &amqp.MessageProperties{To: &address}, Data: [][]byte{{}}}
+	for _, s := range p.senders {
+		for s.Send(ctx, m, nil) != nil {
+			check(ctx.Err())
+			time.Sleep(200 * time.Microsecond) // The routers share the processors with this loop.
+		}
+	}
+}
+
+// crowd is a connection that attaches many receivers at once, each to its own address. It uses the
+// router's engine, because a client library would take longer for that than the routers do.
+type crowd struct {
+	engine.NoHandler
+	c        *transport.Conn
+	left     int // receivers whose attach is not answered yet
+	attached chan struct{}
+}
+
+// attachMany returns when all n receivers are attached.
+func attachMany(at amqpRouter, n int) *transport.Conn {
+	x := &crowd{left: n, attached: make(chan struct{})}
+	o := transport.DialOptions{Address: at.address, Engine: engine.Config{ContainerID: "crowd"}}
+	must(transport.Dial(context.Background(), o, func(c *transport.Conn) transport.Owner { x.c = c; return x }))
+	select {
+	case <-x.attached:
+	case <-x.c.Done():
+		check(fmt.Errorf("attach %d receivers: %w", n, x.c.Err()))
+	}
+	return x.c
+}
+
+func (x *crowd) Opened() {
+	s := must(x.c.Engine.Begin())
+	for i := range x.left {
+		name := fmt.Sprint("many/", i)
+		must(s.Attach(engine.AttachOptions{Name: name, Role: engine.RoleReceiver, Source: &wire.Source{Address: name}, Target: &wire.Target{}}))
+	}
+}
+
+func (x *crowd) Attached(*engine.Link) {
+	if x.left--; x.left == 0 {
+		close(x.attached)
+	}
+}
+
+func (*crowd) AfterInput(bool)          {}
+func (*crowd) BeforeFlush()             {}
+func (*crowd) TakeWork() transport.Work { return nil }
+
+// measureMembers compares the address space of a cluster with single routers and with a chain.
+func measureMembers(s settings) (figures []figure) {
+	const address, many = "orders", 10_000
+	members := startMembers(s, 3)
+	last := startAMQPRouter(s, "")
+	first := startAMQPRouter(s, "", "--table", writeFile(s, "*.routes", fmt.Sprintf("%s --> amqp://%s/%[1]s\n", address, last.address)))
+	for _, r := range append(members, first, last) {
+		defer r.end()
+	}
+
+	cost := func(senders, receivers, measured amqpRouter, settled bool) func() float64 {
+		o := load.Options{Size: 100, Address: address, Settled: settled}
+		turn := load.Across(senders.address, receivers.address, measured.cmd.Process.Pid).Turn(context.Background(), o, s.turn)
+		return func() float64 { return must(turn()).PerCopy * 1e3 }
+	}
+	for _, mode := range []string{"unsettled", "pre-settled"} {
+		settled, a, b := mode == "pre-settled", members[0], members[1]
+		r := interleave(s.count,
+			cost(a, b, a, settled), cost(first, last, first, settled),
+			cost(a, b, b, settled), cost(first, last, last, settled),
+			cost(a, a, a, settled), cost(last, last, last, settled))
+		figures = append(figures,
+			compare("Across two members, "+mode+": CPU per message at the sender's", ns, r[0], "first of a chain", r[1]),
+			compare("Across two members, "+mode+": CPU per message at the receiver's", ns, r[2], "second of a chain", r[3]),
+			compare("Within one member, "+mode+": CPU per message", ns, r[4], "a single router", r[5]))
+	}
+
+	// A member announces its receivers in the order of their attach, so the last one stands for all.
+	reach := func(before int, receivers amqpRouter, senders ...amqpRouter) func() float64 {
+		return func() float64 {
+			p := newProbe(receivers, senders...)
+			defer p.close()
+			p.reach("warm")
+			if before == 0 {
+				return timed(func() { p.reach("new") })
+			}
+			var c *transport.Conn
+			took := timed(func() { c = attachMany(receivers, before); p.reach("last") })
+			c.Close(nil)
+			<-c.Done()
+			p.reach("after") // The next turn must not wait for these routes to be removed.
+			return took
+		}
+	}
+	one := interleave(5*s.count, reach(0, members[0], members[1]), reach(0, last, last))
+	all := interleave(s.count, reach(many, members[0], members[1:]...), reach(many, last, last))
+	return append(figures,
+		compare("A new receiver: time from its attach until another member reaches it", ns, one[0], "a single router", one[1]),
+		compare(thousands(many)+" new receivers: time until both other members reach all", ns, all[0], "a single router", all[1]))
+}
