@@ -1,0 +1,209 @@
+//go:build heavy
+
+package interop
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+)
+
+// addressSpace is a cluster of three routers, named a, b and c.
+type addressSpace struct {
+	t       *testing.T
+	configs [3]string
+	urls    [3]string
+	routers [3]*router
+}
+
+func startAddressSpace(t *testing.T) *addressSpace {
+	x, dir := &addressSpace{t: t}, t.TempDir()
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	token, nats := write("token", "s3cret"), []string{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}
+	for i, name := range []string{"a", "b", "c"} {
+		x.urls[i] = "amqp://" + ports.Reserve(t)
+		x.configs[i] = write(name+".yaml", fmt.Sprintf(
+			"name: %s\nstate: %q\nlisteners: [{url: %q}]\ncluster: {name: east}\nnats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}\n",
+			name, filepath.Join(dir, name), x.urls[i], nats[i], strings.Join(nats, "', 'nats://"), token))
+		x.start(i)
+	}
+	x.awaitConnections()
+	return x
+}
+
+func (x *addressSpace) start(i int) {
+	p := start(x.t, fmt.Sprint("router ", i), routerProgram, "--config", x.configs[i], "--http", "off")
+	addr, ok := strings.CutPrefix(p.line(), "ready amqp://")
+	if !ok {
+		x.t.Fatalf("router %d is not ready: it printed %q", i, addr)
+	}
+	x.routers[i] = &router{process: p, addr: addr}
+}
+
+func (x *addressSpace) awaitConnections() {
+	for _, r := range x.routers {
+		eventually(x.t, "a router is connected to the others", func() bool { return strings.Count(r.ctl(x.t, "hops"), " connected ") == 2 })
+	}
+}
+
+// awaitRoutes waits until a router lists so many routes to the receivers of other members.
+func (x *addressSpace) awaitRoutes(i, n int) {
+	x.t.Helper()
+	eventually(x.t, fmt.Sprintf("router %d has %d routes to other members", i, n), func() bool {
+		return strings.Count(x.routers[i].ctl(x.t, "list", "--origin", "member"), "link:") == n
+	})
+}
+
+func TestForeignClientsShareOneAddressSpace(t *testing.T) {
+	x := startAddressSpace(t)
+	a := x.routers[0]
+	news := batchOf{to: "news", id: "n", count: 6, sizes: []int{0, 100, 70_000, 3 << 20}}
+	var received []func() []got
+	for i, kind := range allClients {
+		received = append(received, receiveBy(t, kind, x.urls[i], "news", news.count))
+	}
+	x.awaitRoutes(0, 2)
+	if out := a.ctl(t, "explain", "news"); !strings.Contains(out, "link:b/") || !strings.Contains(out, "link:c/") {
+		t.Errorf("explain shows no receivers at the other members:\n%s", out)
+	}
+	sameOutcomes(t, "proton", sendBy(t, proton, a.url(), news), "accepted")
+	for i, messages := range received {
+		sameMessages(t, allClients[i], messages(), news.want())
+	}
+	x.awaitRoutes(0, 0)
+
+	waitReady(client(t, rhea, "recv", "--url", x.urls[1], "--address", "service", "--reply", "--quiet"))
+	x.awaitRoutes(0, 1)
+	q := client(t, proton, "request", "--url", a.url(), "--to", "service", "--count", "2")
+	q.expect("attached")
+	q.expect("reply")
+	q.expect("reply")
+}
+
+func TestAPausedMemberIsForgottenAndFoundAgain(t *testing.T) {
+	x := startAddressSpace(t)
+	waitReady(client(t, proton, "recv", "--url", x.urls[1], "--address", "at-b", "--quiet"))
+	waitReady(client(t, rhea, "recv", "--url", x.urls[2], "--address", "at-c", "--quiet"))
+	x.awaitRoutes(0, 2)
+
+	paused := x.routers[1].cmd.Process
+	paused.Signal(syscall.SIGSTOP)
+	defer paused.Signal(syscall.SIGCONT)
+	began := time.Now()
+	x.awaitRoutes(0, 1)
+	t.Logf("forgotten after %v", time.Since(began))
+	paused.Signal(syscall.SIGCONT)
+	x.awaitRoutes(0, 2)
+
+	x.routers[2].kill() // NATS still has a majority.
+	x.awaitRoutes(0, 1)
+	x.routers[0].kill() // Now it has none, and the router that starts has only its state directory.
+	x.start(0)
+	x.routers[0].ctl(t, "send", "at-b", "x")
+}
+
+// keepConnected calls work with a new session whenever the last one has failed, until ctx ends.
+func keepConnected(ctx context.Context, url string, work func(*amqp.Session)) {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for ; ctx.Err() == nil; <-tick.C {
+		c, err := amqp.Dial(ctx, url, &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()})
+		if err != nil {
+			continue
+		}
+		if s, err := c.NewSession(ctx, nil); err == nil {
+			work(s)
+		}
+		c.Close()
+	}
+}
+
+func TestNoAcceptedMessageIsLostWhileMembersRestart(t *testing.T) {
+	x := startAddressSpace(t)
+	ctx, cancel := context.WithCancel(context.Background())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer cancel()
+	var accepted, consumed sync.Map
+	var numbers atomic.Int64
+	var progress [3]atomic.Int64
+	consume := func(url string) {
+		keepConnected(ctx, url, func(s *amqp.Session) {
+			r, err := s.NewReceiver(ctx, "jobs", &amqp.ReceiverOptions{Credit: 5, SourceCapabilities: []string{"queue"}})
+			for err == nil {
+				var m *amqp.Message
+				if m, err = r.Receive(ctx, nil); err == nil {
+					consumed.Store(string(m.GetData()), true)
+					err = r.AcceptMessage(ctx, m)
+				}
+			}
+		})
+	}
+	for _, url := range x.urls[1:] {
+		clients.Go(func() { consume(url) })
+	}
+	x.awaitRoutes(0, 2)
+	for i, url := range x.urls {
+		for range 8 {
+			clients.Go(func() {
+				keepConnected(ctx, url, func(s *amqp.Session) {
+					sender, err := s.NewSender(ctx, "jobs", nil)
+					for err == nil {
+						number := fmt.Sprint(numbers.Add(1))
+						var receipt amqp.SendReceipt
+						if receipt, err = sender.SendWithReceipt(ctx, amqp.NewMessage([]byte(number)), nil); err != nil {
+							return
+						}
+						if state, _ := receipt.Wait(ctx); stateInWords(state) == "accepted" {
+							accepted.Store(number, true)
+							progress[i].Add(1)
+						}
+					}
+				})
+			})
+		}
+	}
+	flows := func() {
+		for i := range progress {
+			before := progress[i].Load()
+			eventually(t, "messages are accepted at every router", func() bool { return progress[i].Load() > before+100 })
+		}
+	}
+	for _, end := range []func(*process){(*process).stop, (*process).kill} {
+		for i := range x.routers {
+			flows()
+			end(x.routers[i].process)
+			x.start(i)
+			x.awaitConnections()
+			x.awaitRoutes(0, 2)
+		}
+	}
+	flows()
+	cancel()
+	clients.Wait()
+	count := 0
+	for number := range accepted.Range {
+		count++
+		if _, ok := consumed.Load(number); !ok {
+			t.Fatalf("message %s was accepted, and no consumer has it", number)
+		}
+	}
+	t.Logf("%d of %d messages were accepted", count, numbers.Load())
+}
