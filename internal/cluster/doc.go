@@ -20,7 +20,7 @@
 //     like changes, which a check against a table that may lag could not guarantee.
 //  4. The proposer recognises its entry by the checksum, and answers.
 //
-// An append that is not answered leaves the entry in doubt. Whichever entry then gets the sequence
+// An append that is not acknowledged leaves the entry in doubt. Whichever entry then gets the sequence
 // number settles the doubt, so no edit is applied twice.
 //
 // # Files

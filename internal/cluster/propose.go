@@ -72,7 +72,7 @@ type attempt struct {
 	entry     *entry
 	data      []byte
 	proposals []*proposal
-	inDoubt   bool // an append had no answer
+	inDoubt   bool // an append has reached a server
 }
 
 // Propose implements admin.Log.
@@ -242,7 +242,8 @@ func (m *Member) propose() {
 	defer cancel()
 	err := m.log.Append(ctx, m.replica.roster.Log, a.entry.kind(), a.entry.Seq, a.data)
 	conflict, unavailable := errors.Is(err, nats.ErrConflict), errors.Is(err, nats.ErrUnavailable)
-	if a.inDoubt = a.inDoubt || !conflict && !unavailable; !a.inDoubt {
+	// Even a conflict leaves doubt. When a partition heals, the old leader may refuse what the new one takes.
+	if a.inDoubt = a.inDoubt || !unavailable; !a.inDoubt {
 		m.requeue()
 	}
 	switch {

@@ -216,8 +216,8 @@ func (l *Log) Delete(ctx context.Context) error {
 }
 
 // Append writes entry seq of the log with that id, if seq-1 is the last one. It returns nil when a
-// majority has the entry. After ErrConflict or ErrUnavailable this call has written nothing; after
-// any other error the entry may still appear, but only as seq. kind is a word for Last.
+// majority has the entry. After ErrUnavailable this call has written nothing. After any other
+// error, ErrConflict too, the entry may still appear, but only as seq. kind is a word for Last.
 func (l *Log) Append(ctx context.Context, id, kind string, seq uint64, data []byte) error {
 	if err := l.checkConnection(); err != nil {
 		return err
