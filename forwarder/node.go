@@ -296,7 +296,7 @@ func (n *Node) receiver(name string) *receiver {
 func (n *Node) newReplyAddress() string { return replyPrefix + n.id + "/" + randomID(12) }
 
 // NewID returns a new node id of 64 random bits.
-func NewID() string { return randomID(8) }
+func NewID() string { return admin.NewNodeID() }
 
 func randomID(bytes int) string {
 	b := make([]byte, bytes)

@@ -64,20 +64,32 @@ func (x *historyEntry) sharedPart() *historyEntry {
 // state directory it returns when that is on disk. Watchers are not told. After an error the table is
 // unchanged.
 func (t *Table) Import(data []byte, marks map[string]string) error {
-	if len(data) == 0 || data[0] != exportVersion {
-		return errors.New("the exported table is of a format that this release does not know")
-	}
-	n := New()
-	r := newReplay(n)
-	if err := r.snapshot(bytes.NewReader(data[1:]), int64(len(data))); err != nil {
+	r, err := readExport(data)
+	if err != nil {
 		return err
 	}
+	r.e.s.marks = maps.Clone(marks)
+	return t.become(r)
+}
+
+// readExport reads an exported table into a replay that is not finished.
+func readExport(data []byte) (*replay, error) {
+	if len(data) == 0 || data[0] != exportVersion {
+		return nil, errors.New("the exported table is of a format that this release does not know")
+	}
+	r := newReplay(New())
+	return r, r.snapshot(bytes.NewReader(data[1:]), int64(len(data)))
+}
+
+// become finishes a replay, and replaces all that the table has by its result.
+func (t *Table) become(r *replay) error {
+	n := r.t
 	t.turn.Lock()
 	defer t.turn.Unlock()
 	if t.closed {
 		return errClosed
 	}
-	r.e.s.generation, r.e.s.marks, r.e.s.dynamicHosts = t.head.generation+1, maps.Clone(marks), t.head.dynamicHosts
+	r.e.s.generation, r.e.s.dynamicHosts = t.head.generation+1, t.head.dynamicHosts
 	r.finish()
 	if t.state != nil {
 		if err := t.state.replace(n); err != nil {

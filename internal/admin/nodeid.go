@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"regexp"
 	"strings"
@@ -10,6 +12,13 @@ import (
 const NodeValue = "node"
 
 var nodePattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+// NewNodeID returns a random node id.
+func NewNodeID() string {
+	var id [8]byte
+	rand.Read(id[:])
+	return hex.EncodeToString(id[:])
+}
 
 // ParseNodeID reads NodeValue: 64 bits in hexadecimal digits, and the end of the line.
 func ParseNodeID(value []byte) (string, error) {

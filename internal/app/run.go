@@ -18,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/backup"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/nats"
@@ -54,6 +55,7 @@ type App struct {
 	member     *cluster.Member // nil outside a cluster
 	http       *web.Server
 	files      *tableFiles
+	backups    *backup.Service
 	secret     *secrets
 
 	ready   atomic.Bool        // tables are loaded, listeners are open, and the end has not begun
@@ -199,6 +201,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		a.Stop()
 		return nil, err
 	}
+	a.offerBackups(name, id)
 	registerAdapters(core, a.node, a.relay, a.events, a.mesh, a.components)
 	if a.member != nil {
 		a.node.AwaitMembers()
@@ -427,6 +430,9 @@ func (a *App) Stop() {
 	select {
 	case <-ended:
 	case <-ctx.Done():
+	}
+	if a.backups != nil {
+		a.backups.Close()
 	}
 	a.closeState()
 	a.log.Info("stopped")

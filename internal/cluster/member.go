@@ -258,3 +258,6 @@ func (m *Member) publishRoster() {
 	}
 	m.setMembers(now.Secret, now.Members)
 }
+
+// Table returns the shared table, for reading.
+func (m *Member) Table() *routetable.Table { return m.shared }

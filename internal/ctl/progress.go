@@ -24,7 +24,7 @@ const (
 // tableVerbs are the commands whose work grows with the table.
 var tableVerbs = []string{
 	"add", "insert", "set", "replace", "replace-all", "delete", "delete-pattern", "clear",
-	"apply", "load", "store", "diff", "rollback", "list", "explain", "lint", "test",
+	"apply", "load", "store", "diff", "rollback", "list", "explain", "lint", "test", "backup", "restore",
 }
 
 // progress is a line on a terminal that says what a command is doing, and for how long. Other output
@@ -46,7 +46,7 @@ type progress struct {
 // showProgress starts the progress of a command, if it can take long and standard error is a terminal.
 func (r *run) showProgress(c *cobra.Command, argv []string) {
 	in, isFile := r.env.Stdin.(*os.File)
-	typed := slices.Contains(argv, "-") && c.Name() != "store" && isFile && isTerminal(in)
+	typed := slices.Contains(argv, "-") && c.Name() != "store" && c.Name() != "backup" && isFile && isTerminal(in)
 	if !r.env.Terminal || typed || c.Parent() != c.Root() || !slices.Contains(tableVerbs, c.Name()) {
 		return
 	}

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -120,6 +121,11 @@ func writerOf(content []byte) func(io.Writer) error {
 // rename, fsync of the directory. A symbolic link stays one, the file that it leads to is replaced; the mode of the
 // file stays. The error names the file.
 func writeFileAtomic(name string, write func(io.Writer) error) error {
+	return replaceFile(name, 0, write)
+}
+
+// replaceFile is writeFileAtomic. Unless mode is 0, the file gets that mode.
+func replaceFile(name string, mode fs.FileMode, write func(io.Writer) error) error {
 	fail := func(err error) error {
 		if p, ok := errors.AsType[*fs.PathError](err); ok {
 			err = p.Err
@@ -132,20 +138,20 @@ func writeFileAtomic(name string, write func(io.Writer) error) error {
 	if err != nil {
 		return fail(err)
 	}
-	mode, exists := fs.FileMode(0), false
+	setMode := mode != 0
 	if info, err := os.Stat(file); err == nil {
 		if !info.Mode().IsRegular() {
 			return fail(errors.New("not a regular file"))
 		}
-		mode, exists = info.Mode().Perm(), true
+		mode, setMode = cmp.Or(mode, info.Mode().Perm()), true
 	}
 	dir := filepath.Dir(file)
-	tmp, err := createBeside(file, exists)
+	tmp, err := createBeside(file, setMode)
 	if err != nil {
 		return fail(err)
 	}
 	err = write(tmp)
-	if err == nil && exists {
+	if err == nil && setMode {
 		err = tmp.Chmod(mode)
 	}
 	if err == nil {
@@ -192,15 +198,15 @@ func followLinks(name string) (string, error) {
 	return "", errors.New("too many links")
 }
 
-// createBeside makes a temporary file in the directory of another: one for the owner alone where that one exists, else
+// createBeside makes a temporary file in the directory of another: one for the owner alone if private is set, else
 // one with the mode of a new file.
-func createBeside(file string, exists bool) (*os.File, error) {
+func createBeside(file string, private bool) (*os.File, error) {
 	dir, base := filepath.Split(file)
 	if len(base) > 200 {
 		base = base[:200] // names are bounded
 	}
 	perm := fs.FileMode(0o600)
-	if !exists {
+	if !private {
 		perm = 0o666
 	}
 	for try := 0; ; try++ {

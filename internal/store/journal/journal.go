@@ -163,3 +163,6 @@ func (j *Journal) Close() error {
 	}
 	return nil
 }
+
+// Holder reports whether a process has the directory open. pid is 0 if it is not known.
+func Holder(dir string) (pid int, held bool) { return system{}.holder(join(dir, lockName)) }

@@ -62,3 +62,12 @@ func write(r io.Reader) func(f file) error {
 		return err
 	}
 }
+
+// WriteFile makes a file durably and in one step, with its directory, for their owner alone.
+func WriteFile(dir, name string, content []byte) error {
+	err := system{}.mkdir(dir)
+	if err == nil {
+		_, err = place(system{}, dir, name, write(bytes.NewReader(content)))
+	}
+	return err
+}
