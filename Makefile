@@ -24,10 +24,14 @@ HARNESS = go run -C bench .
 BUILD_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && git archive $(RELEASE) | tar -x -C "$$release" && \
 	go build -C "$$release" -o . ./cmd/router ./cmd/routectl
 
-.PHONY: build docs test interop soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster docs test interop soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
+
+cluster: build ## three routers as a cluster on loopback, until Ctrl-C
+	@go build -o bin/ ./internal/trycluster
+	@exec bin/trycluster bin
 
 docs: ## regenerate docs/commands.md, docs/configuration.md and docs/metrics.md
 	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs

@@ -1,0 +1,6 @@
+package main
+
+import "syscall"
+
+// endWithParent has the kernel stop a router if this program is killed.
+func endWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} }
