@@ -1,0 +1,160 @@
+//go:build heavy
+
+package interop
+
+import (
+	"bufio"
+	"bytes"
+	"net"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// siteNetwork carries all connections between sites, and can isolate one site. Data from or to that
+// site then waits, and arrives when the partition heals, as with TCP.
+type siteNetwork struct {
+	t       *testing.T
+	running sync.WaitGroup
+
+	mu       sync.Mutex // guards what follows
+	changed  sync.Cond
+	isolated string            // the name of a site, or ""
+	gateways map[string]string // the port of a gateway, by the port behind it
+	open     []interface{ Close() error }
+	closed   bool
+}
+
+func newSiteNetwork(t *testing.T) *siteNetwork {
+	n := &siteNetwork{t: t, gateways: map[string]string{}}
+	n.changed.L = &n.mu
+	t.Cleanup(func() {
+		n.isolate("")
+		n.mu.Lock()
+		n.closed = true
+		for _, c := range n.open {
+			c.Close()
+		}
+		n.mu.Unlock()
+		n.running.Wait()
+	})
+	return n
+}
+
+func (n *siteNetwork) isolate(site string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.isolated = site
+	n.changed.Broadcast()
+}
+
+// closeAtEnd has a listener or a connection closed when the test ends.
+func (n *siteNetwork) closeAtEnd(c interface{ Close() error }) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.open = append(n.open, c); n.closed {
+		c.Close()
+	}
+}
+
+// gateway returns the address by which other sites reach an address of a site.
+func (n *siteNetwork) gateway(site, behind string) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.closeAtEnd(l)
+	n.mu.Lock()
+	_, inner, _ := net.SplitHostPort(behind)
+	_, n.gateways[inner], _ = net.SplitHostPort(l.Addr().String())
+	n.mu.Unlock()
+	n.running.Go(func() {
+		for {
+			near, err := l.Accept()
+			if err != nil {
+				return
+			}
+			n.running.Go(func() { n.connect(near, site, behind) })
+		}
+	})
+	return l.Addr().String()
+}
+
+// crossing is one connection through a gateway.
+type crossing struct {
+	to   string
+	from atomic.Pointer[string] // nil until the dialler has named itself, in its handshake
+}
+
+func (n *siteNetwork) connect(near net.Conn, site, behind string) {
+	defer near.Close()
+	far, err := net.Dial("tcp", behind)
+	if err != nil {
+		return
+	}
+	n.closeAtEnd(near)
+	n.closeAtEnd(far)
+	c := &crossing{to: site}
+	n.running.Go(func() { n.pass(c, far, near, false) })
+	n.pass(c, near, far, true)
+}
+
+var (
+	siteName = regexp.MustCompile(`site-[a-z]`)
+	infoPort = regexp.MustCompile(`"port":\d+`)
+)
+
+// pass carries one direction of a connection.
+func (n *siteNetwork) pass(c *crossing, from, to net.Conn, fromDialler bool) {
+	defer to.Close()
+	in, buf := bufio.NewReader(from), make([]byte, 32<<10)
+	head, _ := in.Peek(4)
+	for isAMQP := string(head) == "AMQP"; ; {
+		var data []byte
+		var err error
+		if isAMQP {
+			var size int
+			size, err = in.Read(buf)
+			data = buf[:size]
+		} else { // All that NATS sends ends with a line feed.
+			data, err = in.ReadBytes('\n')
+			data = n.hidePort(data)
+		}
+		if fromDialler && c.from.Load() == nil {
+			if name := siteName.Find(data); name != nil {
+				c.from.Store(new(string(name)))
+			}
+		}
+		n.awaitPath(c)
+		if _, failed := to.Write(data); err != nil || failed != nil {
+			return
+		}
+	}
+}
+
+// hidePort puts the gateway's port into a NATS server's INFO. Servers tell each other of the ports
+// that they learn there, and would connect past the gateways.
+func (n *siteNetwork) hidePort(line []byte) []byte {
+	if !bytes.HasPrefix(line, []byte("INFO {")) {
+		return line
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return infoPort.ReplaceAllFunc(line, func(field []byte) []byte {
+		name, port, _ := bytes.Cut(field, []byte(":"))
+		if outer, ok := n.gateways[string(port)]; ok {
+			return []byte(string(name) + ":" + outer)
+		}
+		return field
+	})
+}
+
+// awaitPath returns when no partition lies between the ends of a connection.
+func (n *siteNetwork) awaitPath(c *crossing) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for from := c.from.Load(); from != nil && (*from == n.isolated) != (c.to == n.isolated); {
+		n.changed.Wait()
+	}
+}
