@@ -131,3 +131,5 @@ broker:
 	fi
 	@command -v nats-server >/dev/null
 	@command -v chromium >/dev/null
+
+include packaging/packages.mk

@@ -1,0 +1,28 @@
+# Build from the root of the repository:
+#
+#   docker build -f deploy/Dockerfile --build-arg VERSION=$(sh packaging/version.sh) -t fingerpost .
+
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+WORKDIR /src
+COPY go.mod go.sum ./
+RUN go mod download
+COPY . .
+ARG TARGETOS TARGETARCH VERSION
+RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
+      -ldflags "-s -w -X github.com/fingerpost/fingerpost/internal/version.stampedVersion=$VERSION" \
+      -o /image/usr/bin/ ./cmd/router ./cmd/routectl
+RUN mv /image/usr/bin/router /image/usr/bin/fingerpost-router \
+ && install -D -m 0644 deploy/docker/router.yaml /image/etc/fingerpost/router.yaml \
+ && install -D -m 0644 LICENSE /image/usr/share/doc/fingerpost/copyright \
+ && install -D -m 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
+ && install -d -m 1777 /image/tmp \
+ && install -d -m 0700 -o 65532 -g 65532 /image/var/lib/fingerpost
+
+FROM scratch
+COPY --from=build /image/ /
+ENV PATH=/usr/bin
+USER 65532:65532
+VOLUME /var/lib/fingerpost
+EXPOSE 5672 8080
+ENTRYPOINT ["/usr/bin/fingerpost-router"]
+CMD ["--config", "/etc/fingerpost/router.yaml"]

@@ -1,0 +1,12 @@
+# A cluster of three routers; see docs/installing.md. Create the secret fingerpost-nats first.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - configmap.yaml
+  - services.yaml
+  - statefulset.yaml
+  - policies.yaml
+images:
+  - name: fingerpost
+    newName: fingerpost # where you have pushed the image of deploy/Dockerfile
+    newTag: latest

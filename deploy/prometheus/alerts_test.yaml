@@ -1,0 +1,255 @@
+# promtool test rules alerts_test.yaml
+# In each test the router "bad" has the fault, and the router "good" must raise nothing.
+rule_files: [alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="fingerpost", instance="good"}', values: 1x30}
+      - {series: 'up{job="fingerpost", instance="bad"}', values: 0x30}
+    alert_rule_test:
+      - alertname: FingerpostDown
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "Prometheus cannot scrape bad."
+              runbook: docs/troubleshooting.md#the-router-does-not-start
+
+  - interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="fingerpost", instance="good"}', values: 1x20 2x10}
+      - {series: 'process_start_time_seconds{job="fingerpost", instance="bad"}', values: 1+1x30}
+    alert_rule_test:
+      - alertname: FingerpostRestarting
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has restarted more than twice in 15 minutes."
+              runbook: docs/troubleshooting.md#the-router-does-not-start
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_outcomes_total{job="fingerpost", instance="good", outcome="accepted"}', values: 0+99x30}
+      - {series: 'fingerpost_outcomes_total{job="fingerpost", instance="bad", outcome="accepted"}', values: 0+75x30}
+      - {series: 'fingerpost_outcomes_total{job="fingerpost", instance="good", outcome="released"}', values: 0+1x30}
+      - {series: 'fingerpost_outcomes_total{job="fingerpost", instance="bad", outcome="released"}', values: 0+25x30}
+    alert_rule_test:
+      - alertname: FingerpostMessagesFailing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad does not accept 25% of its messages."
+              runbook: docs/troubleshooting.md#messages-are-not-accepted
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_dropped_total{job="fingerpost", instance="good", reason="busy"}', values: 7x30}
+      - {series: 'fingerpost_dropped_total{job="fingerpost", instance="bad", reason="busy"}', values: 0+1x30}
+    alert_rule_test:
+      - alertname: FingerpostMessagesDropped
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, reason: busy, severity: warning}
+            exp_annotations:
+              summary: "bad drops pre-settled copies or copies for taps: busy."
+              runbook: docs/troubleshooting.md#messages-are-missing-or-arrive-twice
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_messages_looped_total{job="fingerpost", instance="good"}', values: 7x30}
+      - {series: 'fingerpost_messages_looped_total{job="fingerpost", instance="bad"}', values: 0+1x30}
+    alert_rule_test:
+      - alertname: FingerpostRoutingLoop
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad refuses messages that are in a loop."
+              runbook: docs/troubleshooting.md#messages-are-not-accepted
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_dead_letters_failed_total{job="fingerpost", instance="good"}', values: 7x30}
+      - {series: 'fingerpost_dead_letters_failed_total{job="fingerpost", instance="bad"}', values: 0+1x30}
+    alert_rule_test:
+      - alertname: FingerpostDeadLettersFailing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad cannot deliver its dead letters."
+              runbook: docs/troubleshooting.md#messages-are-not-accepted
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_hop_connections{job="fingerpost", instance="good", hop="b1"}', values: 0x30}
+      - {series: 'fingerpost_hop_connections{job="fingerpost", instance="bad", hop="b1"}', values: 0x30}
+      - {series: 'fingerpost_hop_waiting{job="fingerpost", instance="good", hop="b1"}', values: 0x30}
+      - {series: 'fingerpost_hop_waiting{job="fingerpost", instance="bad", hop="b1"}', values: 5x22 0 5x7}
+    alert_rule_test:
+      - alertname: FingerpostHopDown
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, hop: b1, severity: critical}
+            exp_annotations:
+              summary: "bad has messages for b1 and no connection to it."
+              runbook: docs/troubleshooting.md#senders-are-slow-or-stuck
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="good", source="in", state="running"}', values: 1x30}
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="bad", source="in", state="running"}', values: 0x30}
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="good", source="in", state="connecting"}', values: 0x30}
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="bad", source="in", state="connecting"}', values: 1x20 0x10}
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="good", source="in", state="refused"}', values: 0x30}
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="bad", source="in", state="refused"}', values: 0x20 1x10}
+    alert_rule_test:
+      - alertname: FingerpostSourceStopped
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, source: in, severity: warning}
+            exp_annotations:
+              summary: "The source in of bad is not running."
+              runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="good", source="in", state="paused"}', values: 0x30}
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="bad", source="in", state="paused"}', values: 1x30}
+    alert_rule_test:
+      - alertname: FingerpostSourcePaused
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, source: in, state: paused, severity: critical}
+            exp_annotations:
+              summary: "The source in of bad is paused."
+              runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_memory_used_bytes{job="fingerpost", instance="good", protocol="amqp"}', values: 40x30}
+      - {series: 'fingerpost_memory_used_bytes{job="fingerpost", instance="bad", protocol="amqp"}', values: 40x30}
+      - {series: 'fingerpost_memory_used_bytes{job="fingerpost", instance="good", protocol="mesh"}', values: 0x30}
+      - {series: 'fingerpost_memory_used_bytes{job="fingerpost", instance="bad", protocol="mesh"}', values: 40x30}
+      - {series: 'fingerpost_memory_limit_bytes{job="fingerpost", instance="good"}', values: 100x30}
+      - {series: 'fingerpost_memory_limit_bytes{job="fingerpost", instance="bad"}', values: 100x30}
+    alert_rule_test:
+      - alertname: FingerpostMemoryHigh
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad uses 80% of limits.memory, and slows its senders."
+              runbook: docs/troubleshooting.md#memory-is-high
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_connections_refused_total{job="fingerpost", instance="good"}', values: 7x30}
+      - {series: 'fingerpost_connections_refused_total{job="fingerpost", instance="bad"}', values: 0+1x30}
+    alert_rule_test:
+      - alertname: FingerpostConnectionsRefused
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad refuses clients at a connection limit."
+              runbook: docs/troubleshooting.md#a-client-cannot-connect
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_logins_failed_total{job="fingerpost", instance="good"}', values: 0+1x30}
+      - {series: 'fingerpost_logins_failed_total{job="fingerpost", instance="bad"}', values: 0+60x30}
+    alert_rule_test:
+      - alertname: FingerpostLoginsFailing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "Logins at bad keep failing."
+              runbook: docs/troubleshooting.md#a-client-cannot-connect
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_table_file_ok{job="fingerpost", instance="good", file="routes.yaml"}', values: 1x30}
+      - {series: 'fingerpost_table_file_ok{job="fingerpost", instance="bad", file="routes.yaml"}', values: 0x30}
+    alert_rule_test:
+      - alertname: FingerpostTableFileRefused
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, file: routes.yaml, severity: warning}
+            exp_annotations:
+              summary: "bad has refused routes.yaml, and routes by its earlier content."
+              runbook: docs/troubleshooting.md#a-change-has-no-effect
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_users_refused_total{job="fingerpost", instance="good"}', values: 1x30}
+      - {series: 'fingerpost_users_refused_total{job="fingerpost", instance="bad"}', values: 0x30}
+      - {series: 'fingerpost_certificates_refused_total{job="fingerpost", instance="good"}', values: 0x30}
+      - {series: 'fingerpost_certificates_refused_total{job="fingerpost", instance="bad"}', values: 0x20 1x10}
+    alert_rule_test:
+      - alertname: FingerpostSecretFileRefused
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has refused a changed users, certificate or password file."
+              runbook: docs/troubleshooting.md#a-change-has-no-effect
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_cluster_quorum{job="fingerpost", instance="good"}', values: 1x23 0x6}
+      - {series: 'fingerpost_cluster_quorum{job="fingerpost", instance="bad"}', values: 0x30}
+    alert_rule_test:
+      - alertname: FingerpostClusterNoQuorum
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "bad reaches no majority. It routes, and refuses edits."
+              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_cluster_state{job="fingerpost", instance="good", state="ok"}', values: 1x30}
+      - {series: 'fingerpost_cluster_state{job="fingerpost", instance="bad", state="ok"}', values: 0x30}
+      - {series: 'fingerpost_cluster_state{job="fingerpost", instance="good", state="diverged"}', values: 0x30}
+      - {series: 'fingerpost_cluster_state{job="fingerpost", instance="bad", state="diverged"}', values: 1x30}
+    alert_rule_test:
+      - alertname: FingerpostClusterMemberStuck
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, state: diverged, severity: critical}
+            exp_annotations:
+              summary: "bad does not follow the cluster: diverged."
+              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_cluster_lag_entries{job="fingerpost", instance="good"}', values: 2x30}
+      - {series: 'fingerpost_cluster_lag_entries{job="fingerpost", instance="bad"}', values: 2x30}
+      - {series: 'fingerpost_cluster_applied_entry{job="fingerpost", instance="good"}', values: 0+9x30}
+      - {series: 'fingerpost_cluster_applied_entry{job="fingerpost", instance="bad"}', values: 9x30}
+    alert_rule_test:
+      - alertname: FingerpostClusterLagging
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad is 2 entries behind the log."
+              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_cluster_log_replicas{job="fingerpost", instance="good"}', values: 1x30}
+      - {series: 'fingerpost_cluster_log_replicas{job="fingerpost", instance="bad"}', values: 3x5 2x25}
+    alert_rule_test:
+      - alertname: FingerpostClusterReplicaLost
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad sees only 2 current copies of the log."
+              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
