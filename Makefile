@@ -24,6 +24,13 @@ HARNESS = go run -C bench .
 BUILD_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && git archive $(RELEASE) | tar -x -C "$$release" && \
 	go build -C "$$release" -o . ./cmd/router ./cmd/routectl
 
+# The console's libraries, as npm distributes them: FILE in node_modules = NAME in static/lib.
+CONSOLE      = internal/web/console
+CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=preact-hooks.js preact/LICENSE=preact.LICENSE \
+	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
+	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
+
+.PHONY: console-tools console-libs lint-console
 .PHONY: build cluster docs test interop soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
@@ -82,7 +89,7 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 		done; \
 	done
 
-lint: ## gofmt, go vet (the programs also for Windows and macOS), staticcheck
+lint: lint-console ## gofmt, go vet (the programs also for Windows and macOS), staticcheck, and lint-console
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 	go vet -tags heavy,soak ./...
@@ -93,6 +100,22 @@ lint: ## gofmt, go vet (the programs also for Windows and macOS), staticcheck
 	go vet -C bench ./...
 	go test -C bench -vet=off ./...
 	go run -C bench $(STATICCHECK) ./...
+
+lint-console: console-tools ## the console's linter and type checker, and whether its libraries are those of the lock file
+	$(CONSOLE)/node_modules/.bin/biome ci --error-on-warnings
+	$(CONSOLE)/node_modules/.bin/tsc -p $(CONSOLE)
+	@cd $(CONSOLE) && for lib in $(CONSOLE_LIBS); do \
+		cmp "node_modules/$${lib%=*}" "static/lib/$${lib#*=}" || { echo "run make console-libs" >&2; exit 1; }; \
+	done
+
+console-libs: console-tools ## copy the libraries of the console's lock file to where the router embeds them
+	cd $(CONSOLE) && rm -rf static/lib && mkdir static/lib && for lib in $(CONSOLE_LIBS); do \
+		install -m 644 "node_modules/$${lib%=*}" "static/lib/$${lib#*=}"; \
+	done
+
+console-tools:
+	@command -v npm >/dev/null || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm; }
+	@cd $(CONSOLE) && { cmp -s package-lock.json node_modules/.installed || { npm ci --silent && cp package-lock.json node_modules/.installed; }; }
 
 # What the tests need beside Go. A part that cannot be had is an error: no test is left out for want of it.
 parts:

@@ -85,13 +85,26 @@ func (n *Node) checkPassword(r *http.Request, users Users, user, password string
 		}
 		return nil, err
 	}
-	logins := users.Logins()
-	if logins.Check(user, password) {
-		if account := users.Account(logins.Name(user)); account != nil {
-			return account, nil
-		}
+	if account := accountOf(users, user, password); account != nil {
+		return account, nil
 	}
 	n.guard.Failed(from, time.Now())
 	n.reportFailedLogin(from, fmt.Errorf("HTTP Basic: user %.100q", user))
 	return nil, errWrongPassword
+}
+
+// Reauthenticate returns the account of a user whose password Authenticate has accepted before, or nil
+// if it would not now. It neither waits nor counts a failure, so it must never be given a guess.
+func (n *Node) Reauthenticate(user, password string) *admin.Account {
+	if a := n.access.Load(); a.takesPasswords() {
+		return accountOf(a.Users, user, password)
+	}
+	return nil
+}
+
+func accountOf(users Users, user, password string) *admin.Account {
+	if logins := users.Logins(); logins.Check(user, password) {
+		return users.Account(logins.Name(user))
+	}
+	return nil
 }

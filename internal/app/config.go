@@ -135,9 +135,9 @@ type HTTP struct {
 	Listen string `yaml:"listen"`
 	// TLS turns on HTTPS.
 	TLS TLS `yaml:"tls"`
-	// Origins lists the web origins that may open WebSockets and use the Rembus gateway, such as
-	// `https://app.example`, or `*`. Clients other than browsers are always allowed, and so are the
-	// router's own pages under an IP address or `localhost`.
+	// Origins lists the web origins that may open WebSockets and use the Rembus gateway and the HTTP API,
+	// such as `https://app.example`, or `*`. Clients other than browsers are always allowed, and so are
+	// the router's own pages under an IP address or `localhost`.
 	Origins []string `yaml:"origins"`
 	// Hosts lists the `Host` names that HTTP and WebSocket listeners on loopback accept, or `*`. IP
 	// addresses and `localhost` are always accepted.

@@ -9,6 +9,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/web/api"
+	"github.com/fingerpost/fingerpost/internal/web/console"
 )
 
 // authenticator is implemented by handlers whose requests may carry a token or a login.
@@ -41,45 +43,57 @@ func checkHosts(node *forwarder.Node, mux *http.ServeMux) http.Handler {
 
 // viewerPage is a page that needs the role viewer, unless isOpen lets the request through.
 type viewerPage struct {
-	node   *forwarder.Node
-	isOpen func(*http.Request) bool
-	page   http.Handler
+	authenticate func(*http.Request) (*admin.Account, error)
+	isOpen       func(*http.Request) bool
+	hasLoginForm func() bool
+	name         string // of its page in the console; empty if it has none
+	page         http.Handler
 }
 
 // forViewers protects a page. Without a node there is no policy, and the page stays open.
-func forViewers(node *forwarder.Node, isOpen func(*http.Request) bool, page http.Handler) http.Handler {
-	if node == nil {
+func (o Options) forViewers(isOpen func(*http.Request) bool, name string, page http.Handler) http.Handler {
+	if o.Node == nil {
 		return page
 	}
-	return &viewerPage{node, isOpen, page}
+	p := &viewerPage{o.Node.Authenticate, isOpen, o.Node.TakesPasswords, name, page}
+	if o.API != nil {
+		p.authenticate = o.API.Authenticate
+	}
+	return p
 }
 
 func (p *viewerPage) Authenticates(r *http.Request) bool {
-	_, err := p.node.Authenticate(r)
+	_, err := p.authenticate(r)
 	return err == nil
 }
 
 func (p *viewerPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if p.isOpen(r) || requireRole(p.node, admin.RoleViewer, w, r) != nil {
+	if p.isOpen(r) {
 		p.page.ServeHTTP(w, r)
+		return
 	}
-}
-
-// requireRole returns the account of a request that logs in with at least the given role.
-// Otherwise it writes the refusal and returns nil.
-func requireRole(node *forwarder.Node, role admin.Role, w http.ResponseWriter, r *http.Request) *admin.Account {
-	account, err := node.Authenticate(r)
+	account, err := p.authenticate(r)
 	switch {
 	case errors.Is(err, amqp.ErrTooManyLogins):
 		w.Header().Set("Retry-After", "5")
 		http.Error(w, "too many failed logins from this address: try again later", http.StatusTooManyRequests)
+	case err != nil && p.showsConsole(r):
+		w.Header().Set("WWW-Authenticate", api.Challenge(true))
+		console.ServePage(w, http.StatusUnauthorized, p.name)
 	case err != nil:
-		w.Header().Set("WWW-Authenticate", `Basic realm="Fingerpost", charset="UTF-8"`)
+		w.Header().Set("WWW-Authenticate", api.Challenge(r.Header.Get("X-Requested-With") != ""))
 		http.Error(w, err.Error(), http.StatusUnauthorized)
-	case account.Role < role:
-		http.Error(w, "this page needs the role "+role.String()+": grant it with routectl user add --role", http.StatusForbidden)
+	case account.Role < admin.RoleViewer && p.showsConsole(r):
+		console.ServePage(w, http.StatusForbidden, p.name)
+	case account.Role < admin.RoleViewer:
+		http.Error(w, "this page needs the role viewer: grant it with routectl user add --role", http.StatusForbidden)
 	default:
-		return account
+		p.page.ServeHTTP(w, r)
 	}
-	return nil
+}
+
+// showsConsole reports whether a refusal has the console as its body, so that the user can log in or out.
+// The console's HTML holds nothing of the router's.
+func (p *viewerPage) showsConsole(r *http.Request) bool {
+	return p.name != "" && wantsHTML(r.Header.Get("Accept")) && p.hasLoginForm()
 }

@@ -1,2 +1,4 @@
-// Package web is the HTTP listener: whether the router is alive and ready, and its metrics. Read first: handler in server.go.
+// Package web is the HTTP listener: probes, metrics, and the pages /topology and /health. It also
+// mounts the HTTP API (package api), the console (package console) and the adapters' handlers. Read
+// handler in server.go first.
 package web

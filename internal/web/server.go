@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/web/api"
+	"github.com/fingerpost/fingerpost/internal/web/console"
 )
 
 // Server answers HTTP.
@@ -106,7 +107,7 @@ func handler(o Options) http.Handler {
 		fmt.Fprintln(w, "ready")
 	})
 	metricsAreOpen := func(*http.Request) bool { return o.MetricsLogin == nil || !o.MetricsLogin() }
-	mux.Handle("GET /metrics", forViewers(o.Node, metricsAreOpen, o.Metrics.handler()))
+	mux.Handle("GET /metrics", o.forViewers(metricsAreOpen, "", o.Metrics.handler()))
 	if o.AMQP != nil {
 		mux.Handle("/amqp", o.AMQP)
 	}
@@ -127,9 +128,10 @@ func handler(o Options) http.Handler {
 	}
 	if o.Topology != nil {
 		allowsAnonymous := func(r *http.Request) bool { return o.Node.Anonymous(r) != nil }
-		o.Topology.register(func(pattern string, page http.HandlerFunc) {
-			mux.Handle(pattern, forViewers(o.Node, allowsAnonymous, page))
+		o.Topology.register(func(pattern, name string, page http.HandlerFunc) {
+			mux.Handle(pattern, o.forViewers(allowsAnonymous, name, page))
 		})
+		mux.HandleFunc(console.FilesPattern, console.ServeFile)
 	}
 	if o.Node == nil {
 		return mux

@@ -2,9 +2,6 @@ package web
 
 import (
 	"cmp"
-	"crypto/rand"
-	_ "embed"
-	"encoding/hex"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -17,6 +14,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
+	"github.com/fingerpost/fingerpost/internal/web/api"
+	"github.com/fingerpost/fingerpost/internal/web/console"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -132,6 +131,9 @@ type routeView struct {
 	// These two describe the target of the dialled link.
 	Capabilities string                `json:"capabilities,omitempty"`
 	Durability   routetable.Durability `json:"durability,omitempty"`
+
+	Matched uint64 `json:"matched"` // messages
+	Copied  uint64 `json:"copied"`
 }
 
 // Bounds of what one answer lists.
@@ -160,7 +162,7 @@ func (t *Topology) view() *view {
 	}
 	v.readNode(t)
 	v.readPeers(t)
-	v.readRoutes(t.Table.Snapshot())
+	v.readRoutes(t.Table.Snapshot(), t.Node)
 	v.findShared()
 	v.findUnread(t.Node)
 	return v
@@ -243,7 +245,7 @@ func (v *view) readPeers(t *Topology) {
 }
 
 // readRoutes lists the rows that the lists of components and links do not tell of.
-func (v *view) readRoutes(s *routetable.Snapshot) {
+func (v *view) readRoutes(s *routetable.Snapshot, n *forwarder.Node) {
 	looked := 0
 	for r := range s.Routes() {
 		if looked++; looked > 10*maxShownRoutes || len(v.Routes) == maxShownRoutes {
@@ -252,7 +254,11 @@ func (v *view) readRoutes(s *routetable.Snapshot) {
 		if strings.HasPrefix(r.Origin, "event:") || strings.HasPrefix(r.Origin, "link:") || strings.HasPrefix(r.Pattern, "$") {
 			continue
 		}
-		v.Routes = append(v.Routes, routeView{r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address), r.Selector, r.Capabilities, r.Durability})
+		count := n.RowCounters(r)
+		v.Routes = append(v.Routes, routeView{
+			r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address),
+			r.Selector, r.Capabilities, r.Durability, count.Matched, count.Copied,
+		})
 	}
 }
 
@@ -325,33 +331,21 @@ func (v *view) findUnread(n *forwarder.Node) {
 	}
 }
 
-//go:embed topology.html
-var topologyPage string
-
 // register adds the pages.
-func (t *Topology) register(handle func(pattern string, page http.HandlerFunc)) {
-	topology := func(w http.ResponseWriter, r *http.Request) {
-		if t.Hidden {
-			http.NotFound(w, r)
-			return
-		}
-		answer(w, r, topologyPage, func() any { return t.view() })
-	}
-	handle("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
-		if t.Hidden {
-			http.NotFound(w, r)
-			return
-		}
-		answer(w, r, strings.Replace(topologyPage, `data-page="topology"`, `data-page="console"`, 1), func() any { return t.view() })
-	})
-	health := func(w http.ResponseWriter, r *http.Request) {
-		answer(w, r, strings.Replace(topologyPage, `data-page="topology"`, `data-page="health"`, 1), func() any { return t.health() })
-	}
-	for _, path := range []string{"/topology", "/edri/topology"} {
-		handle("GET "+path, topology)
+func (t *Topology) register(handle func(pattern, name string, page http.HandlerFunc)) {
+	for path, name := range map[string]string{"/{$}": "console", "/topology": "topology", "/edri/topology": "topology"} {
+		handle("GET "+path, name, func(w http.ResponseWriter, r *http.Request) {
+			if t.Hidden {
+				http.NotFound(w, r)
+				return
+			}
+			answer(w, r, name, func() any { return t.view() })
+		})
 	}
 	for _, path := range []string{"/health", "/edri/health", "/edri/health-check-status"} {
-		handle("GET "+path, health)
+		handle("GET "+path, "health", func(w http.ResponseWriter, r *http.Request) {
+			answer(w, r, "health", func() any { return t.health() })
+		})
 	}
 }
 
@@ -362,12 +356,14 @@ type healthView struct {
 		Missed   []missedView   `json:"missed"`
 	} `json:"data"`
 	Status string `json:"status"` // of the answer
+	Health string `json:"health"` // the worst of Statuses
 }
 
 type healthStatus struct {
 	Name           string            `json:"name"`
-	Class          string            `json:"class"` // component; receiver of events over AMQP, grpc: these are not asked how they are
+	Class          string            `json:"class"` // component; receiver of events over AMQP, grpc, hop: these are not asked how they are
 	Status         string            `json:"status"`
+	Reason         string            `json:"reason,omitempty"` // of a hop
 	Connected      bool              `json:"connected"`
 	LastReply      *string           `json:"lastReply"`
 	ExceptionCount uint64            `json:"exceptionCount"`
@@ -377,18 +373,37 @@ type healthStatus struct {
 }
 
 func (t *Topology) health() *healthView {
-	v := &healthView{Status: "OK"}
+	v := &healthView{Status: "OK", Health: "OK"}
 	v.Data.Statuses = []healthStatus{}
 	for _, c := range t.Events.Statuses() {
-		s := healthStatus{c.Name, "component", c.Health, c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound}
+		s := healthStatus{c.Name, "component", c.Health, "", c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound}
 		if c.LastReply != "" {
 			s.LastReply = &c.LastReply
 		}
 		v.Data.Statuses = append(v.Data.Statuses, s)
 	}
 	t.addOthers(v)
+	t.addDownHops(v)
 	v.Data.Missed = t.missed()
+	for _, s := range v.Data.Statuses {
+		if s.Status == "ERROR" || v.Health == "OK" {
+			v.Health = s.Status
+		}
+	}
 	return v
+}
+
+// addDownHops adds the dialled hops that cannot be reached, refuse a link, or take nothing.
+func (t *Topology) addDownHops(v *healthView) {
+	for _, h := range t.Node.Hops() {
+		o := t.outbound(h.Backlog, h.Copies)
+		o.Failed = h.State == "away" || h.State == "refused" || h.State == "failed"
+		if isConnected := h.State == "connected" || h.State == "refused"; o.Failed || isConnected && o.StalledSeconds != nil {
+			v.Data.Statuses = append(v.Data.Statuses, healthStatus{
+				Name: h.Hop, Class: "hop", Status: "ERROR", Reason: h.Reason, Connected: isConnected, Exceptions: []json.RawMessage{}, Outbound: o,
+			})
+		}
+	}
 }
 
 // addOthers adds those who are not asked how they are: they are well while they take what there is for them.
@@ -418,23 +433,21 @@ func (t *Topology) addOthers(v *healthView) {
 	}
 }
 
-// answer gives HTML to a browser, and JSON to everybody else.
+// answer gives a browser the console, at the named page, and everybody else JSON.
 func answer(w http.ResponseWriter, r *http.Request, page string, data func() any) {
 	h := w.Header()
 	h.Set("Vary", "Accept")
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
-	if !wantsHTML(r.Header.Get("Accept")) {
-		h.Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(data())
+	if wantsHTML(r.Header.Get("Accept")) {
+		console.ServePage(w, http.StatusOK, page)
 		return
 	}
-	var b [16]byte
-	rand.Read(b[:])
-	nonce := hex.EncodeToString(b[:])
-	h.Set("Content-Type", "text/html; charset=utf-8")
-	h.Set("Content-Security-Policy", "default-src 'none'; connect-src 'self'; img-src data:; style-src 'nonce-"+nonce+"'; script-src 'nonce-"+nonce+"'")
-	w.Write([]byte(strings.ReplaceAll(page, "NONCE", nonce)))
+	began := time.Now()
+	v := data()
+	api.SetServerTiming(w, began)
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Content-Type", "application/json")
+	json.NewEncoder(w).Encode(v)
 }
 
 // wantsHTML tells whether an Accept prefers text/html, which browsers name and others do not.

@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -192,6 +194,35 @@ func TestHealthAsJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := v.Data.Statuses; v.Status != "OK" || len(s) != 1 || s[0].Name != "Mail" || s[0].Status != "OK" || s[0].LastReply == nil || string(s[0].Vitals) != `{"rss":5}` || s[0].Exceptions == nil {
+		t.Errorf("%+v", v)
+	}
+}
+
+func TestHealthNamesAHopThatIsDown(t *testing.T) {
+	table := routetable.New()
+	core := admin.New(table, admin.Options{})
+	node := forwarder.New(core, forwarder.Options{})
+	defer node.Stop(context.Background())
+	router := events.New(core, events.Options{ID: node.ID()})
+	defer router.Close()
+	pages := &Topology{Table: table, Node: node, Events: router}
+	notAMQP := httptest.NewServer(http.NotFoundHandler())
+	defer notAMQP.Close()
+	hop := "amqp://" + notAMQP.Listener.Addr().String()
+	if _, err := table.Add("orders", hop, routetable.WithTimeout(time.Millisecond)); err != nil {
+		t.Fatal(err)
+	}
+	if v := pages.health(); v.Health != "OK" {
+		t.Errorf("before the first message: %+v", v)
+	}
+	payload, _ := (&wire.Message{HasValue: true}).Append(nil)
+	inlet, ended := node.NewInlet(forwarder.InletOptions{}), make(chan struct{}, 1)
+	for v := pages.health(); v.Health != "ERROR" || v.Data.Statuses[0].Reason == ""; v = pages.health() {
+		inlet.SendAs("orders", payload, func(forwarder.Outcome) { ended <- struct{}{} })
+		inlet.Flush()
+		<-ended
+	}
+	if v := pages.health(); v.Status != "OK" || v.Data.Statuses[0].Name != hop || v.Data.Statuses[0].Class != "hop" {
 		t.Errorf("%+v", v)
 	}
 }

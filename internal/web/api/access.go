@@ -14,22 +14,13 @@ import (
 
 // Authenticate is Node.Authenticate for a request that may also prove its login by a session cookie.
 func (a *API) Authenticate(r *http.Request) (*admin.Account, error) {
-	user, password, ok := a.sessions.open(r)
-	if !ok || r.Header.Get("Authorization") != "" {
-		return a.node.Authenticate(r)
-	}
-	account, err := a.node.Authenticate(withLogin(r, user, password))
-	if err != nil && !errors.Is(err, amqp.ErrTooManyLogins) && r.Context().Err() == nil {
+	if user, password, ok := a.sessions.open(r); ok && r.Header.Get("Authorization") == "" {
+		if account := a.node.Reauthenticate(user, password); account != nil {
+			return account, nil
+		}
 		a.sessions.end(r) // The user is gone, or has another password.
 	}
-	return account, err
-}
-
-// withLogin returns a copy of a request that logs in by HTTP Basic.
-func withLogin(r *http.Request, user, password string) *http.Request {
-	r = r.Clone(r.Context())
-	r.SetBasicAuth(user, password)
-	return r
+	return a.node.Authenticate(r)
 }
 
 // Challenge returns the WWW-Authenticate header of a 401. A browser answers a Basic challenge with a

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -26,6 +27,7 @@ const (
 
 const (
 	maxProblemsOfType = 20
+	stalledAfter      = 5 * time.Second
 	unroutedFor       = time.Minute // how long after its last message an address is a problem
 )
 
@@ -38,8 +40,8 @@ func (c *call) listProblems() error {
 	for _, x := range []struct {
 		kind  string
 		judge func(admin.Entity) problem // returns no severity for an entity that is well
-	}{{"file", judgeFile}, {"hop", judgeHop}, {"source", judgeSource}, {"unrouted", judgeUnrouted}} {
-		entities, err := c.core.Entities(c.caller, x.kind)
+	}{{"member", judgeMember}, {"file", judgeFile}, {"hop", judgeHop}, {"source", judgeSource}, {"unrouted", judgeUnrouted}} {
+		entities, err := c.entities(x.kind)
 		if err != nil {
 			return err
 		}
@@ -51,13 +53,40 @@ func (c *call) listProblems() error {
 			}
 		}
 	}
+	all = append(all, c.stalled()...)
 	slices.SortStableFunc(all, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	return c.reply(http.StatusOK, all)
+}
+
+// stalled returns the receivers and the connected hops that take nothing, although copies wait for them.
+func (c *call) stalled() (all []problem) {
+	add := func(kind, name string, b forwarder.Backlog) {
+		if b.Stalled >= stalledAfter && len(all) < maxProblemsOfType {
+			reason := fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", b.Stalled.Round(time.Second), b.Depth)
+			all = append(all, problem{severityError, kind, name, "stalled", reason})
+		}
+	}
+	for _, h := range c.node.Hops() {
+		if h.State == "connected" {
+			add("hop", h.Hop, h.Backlog)
+		}
+	}
+	for _, l := range c.node.Links() {
+		add("receiver", fmt.Sprintf("%s, on connection %d", l.Address, l.Connection), l.Backlog)
+	}
+	return all
 }
 
 func attribute(e admin.Entity, name string) string {
 	text, _ := e[name].(string)
 	return text
+}
+
+func judgeMember(e admin.Entity) problem {
+	if state := attribute(e, "state"); state != "ok" {
+		return problem{Severity: severityError, State: state, Reason: attribute(e, "reason")}
+	}
+	return problem{}
 }
 
 func judgeHop(e admin.Entity) problem {

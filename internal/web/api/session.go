@@ -21,7 +21,7 @@ const (
 )
 
 // sessions holds the logins of browsers. A session stands for a name and a password, which are checked
-// at each request as those of HTTP Basic are. A changed users file therefore applies at once.
+// again at each request, so a changed users file applies at once.
 //
 // The password is sealed with a key that only the browser's cookie holds.
 type sessions struct {
@@ -131,7 +131,12 @@ func (c *call) logIn() error {
 	if !c.node.TakesPasswords() {
 		return admin.Refuse(http.StatusUnauthorized, "this listener takes no passwords: see the keys users and http.sasl")
 	}
-	account, err := c.node.Authenticate(withLogin(c.r, login.User, login.Password))
+	if strings.Contains(login.User, ":") { // HTTP Basic would take the rest for a part of the password.
+		return admin.Refuse(http.StatusUnauthorized, "a user name with a colon cannot log in over HTTP")
+	}
+	basic := c.r.Clone(c.r.Context())
+	basic.SetBasicAuth(login.User, login.Password)
+	account, err := c.node.Authenticate(basic)
 	if err != nil {
 		return loginError(err)
 	}

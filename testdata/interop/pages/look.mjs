@@ -13,7 +13,7 @@ const errors = [];
 page.on("pageerror", e => errors.push(String(e)));
 page.on("console", m => m.type() === "error" && errors.push(m.text()));
 await page.goto(arg.url);
-await page.waitForFunction(() => document.getElementById("state").textContent === "live");
+await page.waitForSelector("svg .node, tbody tr");
 
 async function look() {
   const shown = await page.evaluate(() => ({

@@ -1,0 +1,132 @@
+// The console's side of the HTTP API: requests, polling and streams.
+import { useEffect, useState } from "preact/hooks";
+
+/** Fires "changed" after a write, and "unauthorized" when the login has ended. */
+export const bus = new EventTarget();
+
+export class Refusal extends Error {
+  /** @param {number} status @param {string} text */
+  constructor(status, text) {
+    super(text);
+    this.status = status;
+  }
+}
+
+/**
+ * Returns the URL of an endpoint, or of a page if the path begins with a slash. Empty parameters are left out.
+ * @param {string} path @param {Record<string, Scalar>} [query]
+ */
+export function url(path, query = {}) {
+  const given = Object.entries(query).filter(([, value]) => value !== "");
+  const search = new URLSearchParams(given.map(([name, value]) => [name, String(value)]));
+  return `${path.startsWith("/") ? "" : "/api/v1/"}${path}${given.length ? `?${search}` : ""}`;
+}
+
+/** @typedef {{ body?: object | File, ifMatch?: string, signal?: AbortSignal }} Options */
+
+/** @param {string} method @param {string} target @param {Options} options */
+async function send(method, target, { body, ifMatch, signal }) {
+  // X-Requested-With keeps the browser's own login dialog away.
+  const headers = new Headers({ Accept: "application/json", "X-Requested-With": "fetch" });
+  if (body) headers.set("Content-Type", body instanceof File ? "text/vnd.fingerpost.routes" : "application/json");
+  if (ifMatch) headers.set("If-Match", ifMatch);
+  const content = body instanceof File ? body : body && JSON.stringify(body);
+  // With the origin, since the page's own URL may have a password in it.
+  const response = await fetch(location.origin + target, { method, headers, body: content, signal }).catch((error) => {
+    throw signal?.aborted ? error : new Refusal(0, "The router does not answer.");
+  });
+  if (response.ok) return response;
+  if (response.status === 401 && target !== url("session")) bus.dispatchEvent(new Event("unauthorized"));
+  const isJSON = response.headers.get("Content-Type") === "application/json";
+  throw new Refusal(response.status, isJSON ? (await response.json()).error : await response.text());
+}
+
+/**
+ * Makes a request, and throws a Refusal unless it succeeds.
+ * @param {string} method @param {string} target @param {Options} [options]
+ */
+export async function request(method, target, options = {}) {
+  const response = await send(method, target, options);
+  const data = response.status === 204 ? undefined : await response.json();
+  if (method !== "GET" && !target.includes("dryRun=")) bus.dispatchEvent(new Event("changed"));
+  return { data, headers: response.headers };
+}
+
+/** @param {unknown} error */
+export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
+
+const POLL_MS = 2000;
+const SLOWEST_POLL_MS = 120_000;
+
+// A poll pauses this many times as long as the router took for it. A search of a million routes then
+// costs the router no more than a search of ten.
+const PAUSE_FACTOR = 300;
+
+/** @template T @typedef {{ data?: T, total: number, at: number, error?: string }} Polled */
+
+/**
+ * Fetches a URL again and again while the page is visible, and at once after a write.
+ * The data of the previous URL stays until that of a new one has arrived.
+ * @template T @param {string | null} target @returns {Polled<T>}
+ */
+export function usePoll(target) {
+  const [state, setState] = useState(/** @type {Polled<T>} */ ({ total: 0, at: 0 }));
+  useEffect(() => {
+    if (target === null) return;
+    let controller = new AbortController();
+    let timer = 0;
+    let cost = 0;
+    let pause = POLL_MS;
+    const stop = () => {
+      controller.abort();
+      clearTimeout(timer);
+    };
+    const poll = async () => {
+      stop();
+      controller = new AbortController();
+      const { signal } = controller;
+      try {
+        const { data, headers } = await request("GET", target, { signal });
+        const previous = cost;
+        cost = Number(headers.get("Server-Timing")?.split("dur=")[1] ?? 0);
+        // One slow response may be chance, so the faster of two counts.
+        pause = Math.min(Math.max(POLL_MS, Math.min(cost, previous) * PAUSE_FACTOR), SLOWEST_POLL_MS);
+        setState({ data, total: Number(headers.get("X-Total-Count")), at: Date.now() / 1000 });
+      } catch (error) {
+        if (signal.aborted) return;
+        setState((old) => ({ ...old, error: messageOf(error) }));
+        if (error instanceof Refusal && error.status === 401) return; // Further polls would count as guesses.
+      }
+      timer = setTimeout(pollIfVisible, pause);
+    };
+    const pollIfVisible = () => document.hidden || poll();
+    poll();
+    bus.addEventListener("changed", poll);
+    document.addEventListener("visibilitychange", pollIfVisible);
+    return () => {
+      stop();
+      bus.removeEventListener("changed", poll);
+      document.removeEventListener("visibilitychange", pollIfVisible);
+    };
+  }, [target]);
+  return state;
+}
+
+/**
+ * Calls onEvent for each server-sent event, until the stream ends or the signal aborts it.
+ * EventSource would not give the reason of a refusal.
+ * @template T @param {string} target @param {AbortSignal} signal @param {(name: string, data: T) => void} onEvent
+ */
+export async function follow(target, signal, onEvent) {
+  const { body } = await send("GET", target, { signal });
+  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) {
+    const events = (rest + part.value).split("\n\n");
+    rest = events.pop() ?? "";
+    for (const event of events) {
+      const [name, data] = event.split("\n");
+      if (data) onEvent(name.slice("event: ".length), JSON.parse(data.slice("data: ".length)));
+    }
+  }
+}

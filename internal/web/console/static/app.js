@@ -1,0 +1,161 @@
+// The shell of the console: the session, the navigation, and the samples that the charts show.
+import { render } from "preact";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { bus, messageOf, request, url, usePoll } from "./api.js";
+import { Cluster } from "./pages/cluster.js";
+import { Connections } from "./pages/connections.js";
+import { Explain } from "./pages/explain.js";
+import { Health } from "./pages/health.js";
+import { History } from "./pages/history.js";
+import { Hops } from "./pages/hops.js";
+import { Login } from "./pages/login.js";
+import { Overview } from "./pages/overview.js";
+import { Routes } from "./pages/routes.js";
+import { Sources } from "./pages/sources.js";
+import { Topology } from "./pages/topology.js";
+import { Trace } from "./pages/trace.js";
+import { announce, failure, html } from "./ui.js";
+
+/** @type {Role[]} */
+const ROLES = ["none", "viewer", "operator", "admin"];
+
+/** @type {[name: string, page: (props: PageProps) => Markup, role: Role][]} */
+const PAGES = [
+  ["Overview", Overview, "viewer"],
+  ["Routes", Routes, "viewer"],
+  ["Explain", Explain, "viewer"],
+  ["Trace", Trace, "operator"],
+  ["History", History, "viewer"],
+  ["Hops", Hops, "viewer"],
+  ["Sources", Sources, "viewer"],
+  ["Connections", Connections, "viewer"],
+  ["Cluster", Cluster, "viewer"],
+  ["Topology", Topology, "none"],
+  ["Health", Health, "none"],
+];
+
+const CHART_SECONDS = 600;
+
+/** Returns the page that the fragment names, as in #/routes?search=orders, or else that of the path. */
+function usePlace() {
+  const [fragment, setFragment] = useState(location.hash);
+  useEffect(() => {
+    const follow = () => setFragment(location.hash);
+    addEventListener("hashchange", follow);
+    return () => removeEventListener("hashchange", follow);
+  }, []);
+  const [, name, query] = fragment.match(/^#\/(\w+)\??(.*)$/) ?? [];
+  return { fragment, name: name ?? document.body.dataset.page, query: new URLSearchParams(query) };
+}
+
+function useSession() {
+  const [state, setState] = useState(/** @type {{ session?: Session, error?: string }} */ ({}));
+  const [refused, setRefused] = useState(false);
+  const refresh = () =>
+    request("GET", url("session")).then(
+      ({ data }) => setState({ session: data }),
+      (error) => setState({ error: messageOf(error) }),
+    );
+  useEffect(() => {
+    refresh();
+    bus.addEventListener("unauthorized", () => refresh().then(() => setRefused(true)));
+  }, []);
+  return { ...state, refused, refresh: () => refresh().then(() => setRefused(false)) };
+}
+
+/** @param {boolean} allowed */
+function useSamples(allowed) {
+  /** @type {import("./api.js").Polled<Status>} */
+  const { data, at, error } = usePoll(allowed ? url("status") : null);
+  const [samples, setSamples] = useState(/** @type {Sample[]} */ ([]));
+  useEffect(() => {
+    if (!data) return;
+    // A restart resets the counters. A poll right after a write is too close to give a rate.
+    const isKept = (/** @type {Sample} */ s) => s.status.started === data.started && at - s.at < CHART_SECONDS && at - s.at > 1;
+    setSamples((old) => [...old.filter(isKept), { at, status: data }]);
+  }, [at]);
+  return { samples, error };
+}
+
+function ThemeSwitch() {
+  const [theme, setTheme] = useState(localStorage.getItem("theme") ?? "auto");
+  useLayoutEffect(() => {
+    document.documentElement.dataset.theme = theme;
+    localStorage.setItem("theme", theme);
+    bus.dispatchEvent(new Event("changed")); // The charts take their colours when they get a sample.
+  }, [theme]);
+  const next = { auto: "light", light: "dark" }[theme] ?? "auto";
+  return html`<button type="button" class="small" onClick=${() => setTheme(next)}>Theme: ${theme}</button>`;
+}
+
+function Toast() {
+  const [text, setText] = useState("");
+  useEffect(() => document.addEventListener("announce", (event) => setText(/** @type {CustomEvent} */ (event).detail)), []);
+  useEffect(() => {
+    const timer = setTimeout(() => setText(""), 6000);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return html`<div class="toast" role="status">${text || null}</div>`;
+}
+
+/** @param {{ session: Session, onChange: () => void }} props */
+function Account({ session, onChange }) {
+  const logOut = () => request("DELETE", url("session")).then(onChange, (error) => announce(messageOf(error)));
+  return html`
+    <span class="who">${session.user || "anonymous"} <span class="soft">${session.role}</span></span>
+    ${session.canLogOut && html`<button type="button" class="small" onClick=${logOut}>Log out</button>`}
+    ${session.canLogIn && !session.user && html`<a class="button small" href="#/login">Log in</a>`}`;
+}
+
+/** @param {{ session: Session, refused: boolean, refresh: () => Promise<void> }} props */
+function Console({ session, refused, refresh }) {
+  const can = (/** @type {Role} */ role) => ROLES.indexOf(session.role) >= ROLES.indexOf(role);
+  const { fragment, name, query } = usePlace();
+  const { samples, error } = useSamples(can("viewer"));
+  const [title, Page, role] = PAGES.find(([page]) => page.toLowerCase() === name) ?? PAGES[0];
+  const needsLogin = name === "login" || !can(role) || (refused && !can("viewer"));
+  const router = samples.at(-1)?.status.name;
+  const main = useRef(/** @type {HTMLElement | null} */ (null));
+  const focusPage = () => main.current?.querySelector("h1")?.focus();
+  useEffect(() => {
+    document.title = [needsLogin ? "Log in" : title, router, "Fingerpost"].filter(Boolean).join(" · ");
+  }, [title, router, needsLogin]);
+  const firstFragment = useRef(fragment);
+  useEffect(() => void (fragment !== firstFragment.current && focusPage()), [fragment]);
+  const loggedIn = () => {
+    if (name === "login") location.hash = "#/overview";
+    return refresh();
+  };
+  const link = (/** @type {string} */ page) =>
+    html`<a href="#/${page.toLowerCase()}" aria-current=${page === title && !needsLogin ? "page" : undefined}>${page}</a>`;
+  return html`
+    <button type="button" class="skip" onClick=${focusPage}>Skip to the page</button>
+    <aside>
+      <div class="brand">
+        <img src=${url("console/icon.svg")} alt="" width="32" height="32" />
+        <div><b>Fingerpost</b><span class="soft">${router}</span></div>
+        <span id="state" class=${error ? "error" : "ok"} role="status">${error ? "offline" : "live"}</span>
+      </div>
+      <nav aria-label="Pages">${PAGES.filter(([, , needed]) => can(needed)).map(([page]) => link(page))}</nav>
+      <div class="account"><${Account} session=${session} onChange=${refresh} /><${ThemeSwitch} /></div>
+    </aside>
+    <main ref=${main}>
+      ${failure(error)}
+      ${
+        needsLogin
+          ? html`<${Login} session=${session} role=${name === "login" ? "none" : role} onDone=${loggedIn} />`
+          : html`<${Page} key=${fragment} can=${can} samples=${samples} query=${query} />`
+      }
+    </main>
+    <${Toast} />`;
+}
+
+function App() {
+  const { session, error, refused, refresh } = useSession();
+  if (error) return html`<main>${failure(error)}<button type="button" onClick=${refresh}>Try again</button></main>`;
+  // The key discards all that was loaded for another user.
+  return session && html`<${Console} key="${session.user} ${session.role}" session=${session} refused=${refused} refresh=${refresh} />`;
+}
+
+document.body.replaceChildren();
+render(html`<${App} />`, document.body);

@@ -1,0 +1,91 @@
+// Every change of the table is shown as a dry run first, and then applied to the revision that was shown.
+import { useEffect, useState } from "preact/hooks";
+import { Refusal, request, url } from "./api.js";
+import { ago, count, plural, settings } from "./format.js";
+import { useAction } from "./hooks.js";
+import { announce, code, Dialog, failure, html, soft, table } from "./ui.js";
+
+/** @param {string} sign @param {string} kind @param {Markup} content */
+const line = (sign, kind, content) =>
+  html`<li class=${kind}><span role="img" aria-label=${kind}>${sign}</span><span>${content}</span></li>`;
+
+/** @param {Route} route */
+function routeText(route) {
+  const columns = [...settings(route), ...(route.note ? [`note=${route.note}`] : [])];
+  return html`${code(route.pattern)} → ${code(route.address)} ${soft(columns.join("  "))}`;
+}
+
+/** @param {Diff} diff */
+export function diffView({ rows, total, match, objects = [] }) {
+  if (total + objects.length === 0 && !match) return html`<p class="soft">No route differs.</p>`;
+  return html`
+    <ul class="diff">
+      ${match && line("~", "changed", `match: ${match[0]} → ${match[1]}`)}
+      ${rows.map(({ change, before, after }) =>
+        change === "moved" && after
+          ? line("↕", "moved", routeText(after))
+          : [before && line("−", "removed", routeText(before)), after && line("+", "added", routeText(after))],
+      )}
+      ${objects.map(({ name, change }) => line({ added: "+", removed: "−" }[change] ?? "~", change, code(name)))}
+      ${total > rows.length && html`<li class="soft">and ${count(total - rows.length)} more</li>`}
+    </ul>`;
+}
+
+/** @param {Change} change */
+function reroutedView({ seen, rerouted, reroutedTotal }) {
+  if (!reroutedTotal) {
+    return html`<p class="soft">${seen ? "No recently seen address would go elsewhere." : "The router has seen no address recently."}</p>`;
+  }
+  const hops = (/** @type {string[]} */ list) =>
+    list.length ? list.map((hop) => html`<div>${code(hop)}</div>`) : html`<span class="chip warning">unrouted</span>`;
+  return html`
+    <p>${count(reroutedTotal)} of ${plural(seen, "recently seen address", "recently seen addresses")} would go elsewhere.</p>
+    <div class="framed">${table(rerouted, (x) => x.address, "", [
+      ["Address", (x) => code(x.address), "wide"],
+      ["Now", (x) => hops(x.before), "wide"],
+      ["Afterwards", (x) => hops(x.after), "wide"],
+      ["Seen", (x) => ago(x.lastSeen), "number"],
+    ])}</div>
+    ${reroutedTotal > rerouted.length && html`<p class="soft">and ${count(reroutedTotal - rerouted.length)} more</p>`}`;
+}
+
+/** @param {{ proposal: Proposal, onCancel: () => void, onDone: () => void }} props */
+export function Review({ proposal, onCancel, onDone }) {
+  const { title, method, path, query, body } = proposal;
+  const [preview, setPreview] = useState(/** @type {Change | undefined} */ (undefined));
+  const { busy, error, run } = useAction();
+  const rehearse = async () => setPreview((await request(method, url(path, { ...query, dryRun: true }), { body })).data);
+  useEffect(() => void run(rehearse), []);
+
+  const apply = async () => {
+    try {
+      const { data } = await request(method, url(path, query), { body, ifMatch: `"${preview?.revision}"` });
+      announce(`Applied. The table is at revision ${data.revision}.`);
+      onDone();
+    } catch (refusal) {
+      if (!(refusal instanceof Refusal && refusal.status === 412)) throw refusal;
+      setPreview(undefined);
+      await rehearse();
+      throw new Error("Somebody has changed the table meanwhile, so nothing was applied. This preview is new: check it again.");
+    }
+  };
+  return html`
+    <${Dialog} title=${title} onClose=${onCancel}>
+      ${failure(error)}
+      ${
+        preview
+          ? html`
+            ${preview.warnings.map((warning) => html`<p class="notice warning">${warning}</p>`)}
+            <h3>Routes</h3>
+            ${diffView({ rows: preview.diff, total: preview.added + preview.removed + preview.updated, objects: preview.objects })}
+            ${preview.note && html`<p class="soft">${preview.note}</p>`}
+            <h3>Traffic</h3>
+            ${reroutedView(preview)}`
+          : !error && html`<p class="soft">Working out what would change…</p>`
+      }
+      <footer>
+        <button type="button" onClick=${onCancel}>Back</button>
+        ${preview && html`<button type="button" class="primary" aria-disabled=${busy} onClick=${() => run(apply)}>Apply</button>`}
+      </footer>
+    <//>`;
+}

@@ -1,0 +1,76 @@
+// Numbers, times and routes as text.
+
+const whole = new Intl.NumberFormat("en");
+const short = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+/** @param {number} n */
+export const count = (n) => whole.format(n);
+
+/** @param {number} n */
+export const compact = (n) => short.format(n < 10 ? Math.round(n * 10) / 10 : Math.round(n));
+
+/** @param {number | undefined} perSecond */
+export const rate = (perSecond) => (perSecond ? `${compact(perSecond)}/s` : "");
+
+/** @param {number} n @param {string} one @param {string} [many] */
+export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
+
+/** @param {number} n */
+export function bytes(n) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(n, 1)) / 10));
+  return `${Number((n / 1024 ** power).toPrecision(3))} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** @param {number} seconds */
+export function duration(seconds) {
+  if (seconds < 100) return `${Math.round(seconds)} s`;
+  if (seconds < 6000) return `${Math.round(seconds / 60)} min`;
+  return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} days`;
+}
+
+/** @param {string} time in RFC 3339 */
+export function ago(time) {
+  const seconds = (Date.now() - Date.parse(time)) / 1000;
+  return seconds < 3 ? "now" : `${duration(seconds)} ago`;
+}
+
+/** @param {number} ms */
+export const millis = (ms) => `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
+
+/** @param {string | number} time */
+export const clock = (time) => new Date(time).toLocaleTimeString("en-GB");
+
+/** The members of a listed route that are no optional columns. */
+const NOT_SETTINGS = ["pattern", "address", "origin", "note", "matched", "copied", "delivered", "released", "dropped", "lastUsed"];
+
+/**
+ * Returns the columns of a route that are not at their default, as a table file has them.
+ * @param {Route} route
+ */
+export function settings(route) {
+  const isDefault = (/** @type {string} */ name) => !route[name] && name !== "retry";
+  return Object.keys(route)
+    .filter((name) => !NOT_SETTINGS.includes(name) && !isDefault(name) && !(name === "pick" && route.pick === "all"))
+    .map((name) => (route[name] === true ? name : `${name}=${route[name]}`));
+}
+
+/** @param {Outbound} queue @returns {string[]} what is remarkable about it */
+export function backlog(queue) {
+  return [
+    queue.depth ? `${count(queue.depth)} waiting` : "",
+    queue.slow ? "slow" : "",
+    queue.stalledSeconds ? `stalled ${duration(queue.stalledSeconds)}` : "",
+  ].filter(Boolean);
+}
+
+/** @type {[Tone, string[]][]} */
+const TONES = [
+  ["ok", ["ok", "connected", "running", "accepted"]],
+  ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
+  ["warning", ["joining", "removed"]],
+  ["error", ["unreachable", "no-quorum", "diverged"]],
+  ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
+];
+
+/** @param {string} state of a hop, a source, a member or a message @returns {Tone} */
+export const toneOf = (state) => TONES.find(([, states]) => states.includes(state.toLowerCase()))?.[0] ?? "neutral";

@@ -1,0 +1,190 @@
+// Turns the answer of /topology into a graph with three columns: senders, names and receivers.
+import { backlog, count, toneOf } from "./format.js";
+import { NAME } from "./lookup.js";
+
+/**
+ * @typedef {object} GraphNode
+ * @property {string} key
+ * @property {number} column
+ * @property {string} label
+ * @property {string} note
+ * @property {Tone} tone
+ * @property {number} rate messages per second
+ * @property {string} address what routes call it
+ *
+ * @typedef {{ from: GraphNode, to: GraphNode, rate: number, isResponse: boolean }} Edge
+ * @typedef {{ columns: GraphNode[][], edges: Edge[] }} Graph
+ */
+
+const [SENDERS, NAMES, RECEIVERS] = [0, 1, 2];
+const MAX_UNROUTED = 10;
+
+/** @param {Topology} t @returns {[string, number][]} the counters of the rates that buildGraph reads */
+export function countersOf(t) {
+  /** @type {[string, number][]} */
+  const counters = [];
+  for (const l of t.amqp) counters.push([`link ${l.link}`, l.messages]);
+  for (const c of t.components) counters.push([`component ${c.name}`, c.outbound.sent]);
+  for (const l of t.links) counters.push([`router ${l.router}`, l.outbound.sent]);
+  for (const r of t.routes)
+    counters.push([`matched ${r.pattern}\n${r.address}`, r.matched], [`copied ${r.pattern}\n${r.address}`, r.copied]);
+  return counters;
+}
+
+/** @param {Outbound} queue @returns {Tone} */
+const toneOfQueue = (queue) => (queue.stalledSeconds ? "error" : queue.slow ? "warning" : "ok");
+
+class Builder {
+  /** @type {Map<string, GraphNode>} */
+  nodes = new Map();
+  /** @type {Edge[]} */
+  edges = [];
+
+  /** @param {Topology} topology @param {Map<string, number>} rates */
+  constructor(topology, rates) {
+    this.t = topology;
+    this.rates = rates;
+  }
+
+  /** @param {string} key */
+  rate(key) {
+    return this.rates.get(key) ?? 0;
+  }
+
+  /** @param {number} column @param {string} id @param {string} label @param {string[]} notes @param {Tone} tone */
+  node(column, id, label, notes, tone = "neutral") {
+    const key = `${column} ${id}`;
+    const node = this.nodes.get(key) ?? { key, column, label, note: notes.filter(Boolean).join(" · "), tone, rate: 0, address: id };
+    this.nodes.set(key, node);
+    return node;
+  }
+
+  /** @param {string} address */
+  name(address) {
+    const [, direction, type] = address.match(/^event:(req|res)\/(.*)$/s) ?? [];
+    const kind = { req: "request", res: "response" }[direction] ?? "address";
+    const isShared = this.t.shared.some((s) => s.type === type && s.direction === kind);
+    return this.node(NAMES, address, type ?? address, [kind, isShared ? "more than one handler" : ""]);
+  }
+
+  /** @param {GraphNode} from @param {GraphNode} to */
+  connect(from, to, rate = 0) {
+    this.edges.push({ from, to, rate, isResponse: from.address.startsWith("event:res/") });
+  }
+
+  /** @param {Subscriber} subscriber @param {GraphNode} node */
+  subscribe(subscriber, node) {
+    for (const type of subscriber.requests) this.connect(this.name(`event:req/${type}`), node);
+    for (const type of subscriber.responses) this.connect(this.name(`event:res/${type}`), node);
+  }
+
+  addEventClients() {
+    for (const c of this.t.components) {
+      const notes = ["component", ...backlog(c.outbound), c.connected ? "" : "away"];
+      const node = this.node(RECEIVERS, `event-conn:${c.name}`, c.name, notes, toneOf(c.health));
+      node.rate = this.rate(`component ${c.name}`);
+      this.subscribe(c, node);
+    }
+    for (const l of this.t.links) {
+      const node = this.node(
+        RECEIVERS,
+        `router ${l.router}`,
+        `router ${l.router}`,
+        ["linked", ...backlog(l.outbound)],
+        toneOfQueue(l.outbound),
+      );
+      node.rate = this.rate(`router ${l.router}`);
+      this.subscribe(l, node);
+    }
+  }
+
+  addLinks() {
+    for (const l of this.t.amqp) {
+      const [rate, label] = [this.rate(`link ${l.link}`), l.container || l.link];
+      if (l.outbound) {
+        const node = this.node(RECEIVERS, `receiver ${l.link}`, label, ["receiver", ...backlog(l.outbound)], toneOfQueue(l.outbound));
+        const name = this.name(l.address);
+        node.rate = rate;
+        name.rate += rate;
+        this.connect(name, node, rate);
+      } else if (l.address || l.messages) {
+        const node = this.node(SENDERS, `sender ${label}`, label, [l.address ? "sender" : "anonymous sender"], "ok");
+        node.rate += rate;
+        if (l.address) this.connect(node, this.name(l.address), rate);
+      }
+    }
+  }
+
+  /** @param {number} column @param {Topology["peers"][number]} p */
+  peer(column, p) {
+    const notes = [`${p.class} ${p.remote ?? ""}`.trim(), p.connected ? "" : "away", p.waiting ? `${count(p.waiting)} waiting` : ""];
+    return this.node(column, p.hop, p.name, notes, !p.connected ? "error" : p.slow ? "warning" : "ok");
+  }
+
+  /** @param {Topology["routes"][number]} route */
+  destination({ address, hop: hopName }) {
+    const peer = this.t.peers.find((p) => p.hop === address);
+    const hop = this.t.hops.find((h) => h.hop === hopName);
+    if (peer) return this.peer(RECEIVERS, peer);
+    if (hop) {
+      const tone = hop.state === "connected" ? toneOfQueue(hop.outbound) : toneOf(hop.state);
+      return this.node(RECEIVERS, address, address, [hop.state, ...backlog(hop.outbound), hop.reason ?? ""], tone);
+    }
+    if (this.t.unread.includes(address)) return this.node(RECEIVERS, address, address, ["nobody is there"], "error");
+    return this.node(RECEIVERS, address, address, [address === "null" ? "discards" : "hop"]);
+  }
+
+  addRoutes() {
+    for (const r of this.t.routes.filter(({ address }) => address !== "replay:ring")) {
+      const [matched, copied] = ["matched", "copied"].map((counter) => this.rate(`${counter} ${r.pattern}\n${r.address}`));
+      const leadsOn = NAME.test(r.address);
+      const from = leadsOn ? this.node(SENDERS, r.pattern, r.pattern, ["leads on"]) : this.name(r.pattern);
+      const to = leadsOn ? this.name(r.address.replace(/^route:/, "")) : this.destination(r);
+      // A route that makes no copy itself counts only matches, which are its traffic if it is always picked.
+      const rate = (leadsOn || r.address === "null") && r.pick === "all" ? matched : copied;
+      from.rate = Math.max(from.rate, matched);
+      if (!leadsOn) to.rate += rate;
+      this.connect(from, to, rate);
+    }
+    for (const p of this.t.peers) if (!this.nodes.has(`${RECEIVERS} ${p.hop}`)) this.peer(SENDERS, p); // It only sends.
+  }
+
+  addUnrouted() {
+    const events = this.t.unrouted.map((u) => ({ ...u, address: `event:${u.direction.slice(0, 3)}/${u.type}` }));
+    for (const u of [...events, ...this.t.unroutedAddresses.slice(0, MAX_UNROUTED)]) {
+      Object.assign(this.name(u.address), { note: `${u.state} · ${count(u.drops)}`, tone: "error" });
+    }
+  }
+}
+
+/** @param {Topology} topology @param {Map<string, number>} rates @returns {Graph} */
+export function buildGraph(topology, rates) {
+  const b = new Builder(topology, rates);
+  b.addEventClients();
+  b.addLinks();
+  b.addRoutes();
+  b.addUnrouted();
+  const columns = [SENDERS, NAMES, RECEIVERS].map((column) => [...b.nodes.values()].filter((n) => n.column === column));
+  // A node stands near what it leads to, so that fewer edges cross.
+  for (const column of [NAMES, SENDERS]) {
+    const places = new Map(columns[column + 1].map((node, i) => [node, i]));
+    const meanPlace = (/** @type {GraphNode} */ node) => {
+      const targets = b.edges.filter((e) => e.from === node).map((e) => places.get(e.to) ?? 0);
+      return targets.length ? targets.reduce((sum, place) => sum + place) / targets.length : places.size;
+    };
+    const means = new Map(columns[column].map((node) => [node, meanPlace(node)]));
+    columns[column].sort((x, y) => (means.get(x) ?? 0) - (means.get(y) ?? 0) || x.label.localeCompare(y.label));
+  }
+  return { columns, edges: b.edges };
+}
+
+/**
+ * Returns a node with all that leads to it, and all that it leads to.
+ * @param {Graph} graph @param {GraphNode} node
+ */
+export function reachOf({ edges }, node) {
+  const [before, after] = [new Set([node]), new Set([node])];
+  for (const n of before) for (const e of edges) if (e.to === n) before.add(e.from);
+  for (const n of after) for (const e of edges) if (e.from === n) after.add(e.to);
+  return new Set([...before, ...after]);
+}

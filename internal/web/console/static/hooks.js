@@ -1,0 +1,70 @@
+// State that several pages keep in the same way.
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { messageOf, url, usePoll } from "./api.js";
+
+/**
+ * Returns a value once it has stopped changing, so that typing makes few requests.
+ * @template T @param {T} value
+ */
+export function useSettled(value) {
+  const [settled, setSettled] = useState(value);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(value), 250);
+    return () => clearTimeout(timer);
+  }, [value]);
+  return settled;
+}
+
+/**
+ * Returns how fast counters grow, per second, between the two latest polls.
+ * @param {number} at the time of the latest poll @param {() => [string, number][]} read gives its counters by key
+ */
+export function useRates(at, read) {
+  const previous = useRef({ at: 0, counts: /** @type {Map<string, number>} */ (new Map()), rates: new Map() });
+  return useMemo(() => {
+    const before = previous.current;
+    if (at - before.at < 0.5 && before.counts.size) return before.rates; // Too short to measure.
+    const counts = new Map(read());
+    /** @type {Map<string, number>} */
+    const rates = new Map();
+    for (const [key, count] of counts) rates.set(key, Math.max(0, count - (before.counts.get(key) ?? count)) / (at - before.at));
+    previous.current = { at, counts, rates };
+    return rates;
+  }, [at]);
+}
+
+export const PAGE_SIZE = 50;
+
+/**
+ * Polls one page of a list that can be searched.
+ * @template T @param {string} path @param {string} [initialSearch]
+ */
+export function useListing(path, initialSearch = "") {
+  const [search, setSearch] = useState(initialSearch);
+  const settled = useSettled(search.trim());
+  const [place, setPlace] = useState({ search: settled, offset: 0 });
+  const offset = place.search === settled ? place.offset : 0;
+  const setOffset = (/** @type {number} */ to) => setPlace({ search: settled, offset: to });
+  /** @type {import("./api.js").Polled<T[]>} */
+  const polled = usePoll(url(path, { search: settled, offset, limit: PAGE_SIZE }));
+  useEffect(() => {
+    if (offset > 0 && offset >= polled.total) setOffset(Math.max(0, Math.ceil(polled.total / PAGE_SIZE) - 1) * PAGE_SIZE);
+  }, [polled.at]);
+  return { ...polled, search, setSearch, offset, setOffset };
+}
+
+/** Runs one action at a time, and keeps the reason of its failure. */
+export function useAction() {
+  const [state, setState] = useState({ busy: false, error: "" });
+  const run = async (/** @type {() => Promise<unknown>} */ action) => {
+    if (state.busy) return;
+    setState({ busy: true, error: "" });
+    try {
+      await action();
+      setState({ busy: false, error: "" });
+    } catch (error) {
+      setState({ busy: false, error: messageOf(error) });
+    }
+  };
+  return { ...state, run };
+}

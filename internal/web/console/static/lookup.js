@@ -1,0 +1,48 @@
+// Explains an address, and the names that its routes lead to.
+import { useEffect, useState } from "preact/hooks";
+import { messageOf, request, url } from "./api.js";
+import { useSettled } from "./hooks.js";
+
+/** The schemes of hops that are looked up again. */
+export const NAME = /^(route|event|topic|rpc|relay|web|comp|node):/;
+
+const MAX_LOOKUPS = 30;
+
+/**
+ * @param {string} address @param {string} properties a JSON object, or nothing
+ * @param {AbortSignal} signal @param {Set<string>} asked the names so far, since they may lead in a circle
+ * @returns {Promise<Explanation>}
+ */
+async function explain(address, properties, signal, asked) {
+  asked.add(address);
+  /** @type {Explanation} */
+  const explanation = (await request("GET", url("explain", { address, properties }), { signal })).data;
+  for (const match of explanation.matches) {
+    const name = match.used && match.hop && NAME.test(match.hop) ? match.hop.replace(/^route:/, "") : "";
+    if (name && !asked.has(name) && asked.size < MAX_LOOKUPS) match.inner = await explain(name, properties, signal, asked);
+  }
+  return explanation;
+}
+
+/**
+ * Follows what is typed, and the changes of the table.
+ * @param {string} typedAddress @param {string} typedProperties @param {Sample[]} samples
+ */
+export function useExplanation(typedAddress, typedProperties, samples) {
+  const [address, properties] = [useSettled(typedAddress), useSettled(typedProperties)];
+  const [state, setState] = useState(/** @type {{ explanation?: Explanation, error?: string }} */ ({}));
+  const status = samples.at(-1)?.status;
+  useEffect(() => {
+    if (!address) return setState({});
+    const controller = new AbortController();
+    explain(address, properties, controller.signal, new Set()).then(
+      (explanation) => setState({ explanation }),
+      (error) => controller.signal.aborted || setState({ error: messageOf(error) }),
+    );
+    return () => controller.abort();
+  }, [address, properties, status?.revision, status?.rows]);
+  return state;
+}
+
+/** @param {Explanation | undefined} explanation @returns {Match[]} the routes that are used, at every depth */
+export const usedMatches = (explanation) => explanation?.matches.filter((m) => m.used).flatMap((m) => [m, ...usedMatches(m.inner)]) ?? [];

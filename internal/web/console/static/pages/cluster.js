@@ -1,0 +1,34 @@
+import { url, usePoll } from "../api.js";
+import { count } from "../format.js";
+import { useListing } from "../hooks.js";
+import { Card, chip, code, failure, Heading, html, Listing, soft, table } from "../ui.js";
+
+export function Cluster() {
+  /** @type {import("../api.js").Polled<Member[]>} */
+  const members = usePoll(url("cluster"));
+  /** @type {ReturnType<typeof useListing<Peer>>} */
+  const peers = useListing("peers");
+  return html`
+    <${Heading} title="Cluster" about="The routers that share this router's table." />
+    <${Card} title="Members">
+      ${failure(members.error)}
+      ${table(members.data, (m) => m.name, "This router is not a member of a cluster.", [
+        ["Member", (m) => html`<b>${m.name}</b> ${m.self && soft("this router")}`, "wide"],
+        ["State", (m) => chip(m.state)],
+        ["Reason", (m) => soft(m.reason), "wide"],
+        ["Address", (m) => m.advertise && code(m.advertise)],
+        ["Revision", (m) => count(m.revision), "number"],
+        ["Lag", (m) => count(m.lag), "number"],
+        ["Checksum", (m) => m.checksum && code(m.checksum.slice(0, 16)), "number"],
+      ])}
+    <//>
+    <${Listing} list=${peers} what="peers" title="Linked routers and mesh peers">
+      ${table(peers.data, (p) => p.identity, "No peer is listed.", [
+        ["Peer", (p) => p.name, "wide"],
+        ["Class", (p) => p.class],
+        ["State", (p) => chip(p.state)],
+        ["Remote", (p) => p.remote && code(p.remote)],
+        ["Waiting", (p) => count(p.waiting), "number"],
+      ])}
+    <//>`;
+}

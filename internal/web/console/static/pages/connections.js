@@ -1,0 +1,49 @@
+import { request, url } from "../api.js";
+import { ago, count, rate } from "../format.js";
+import { useListing, useRates } from "../hooks.js";
+import { actions, code, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+
+/** @param {PageProps} props */
+export function Connections({ can }) {
+  /** @type {ReturnType<typeof useListing<Connection>>} */
+  const connections = useListing("connections");
+  /** @type {ReturnType<typeof useListing<Link>>} */
+  const links = useListing("links");
+  const rates = useRates(connections.at, () => connections.data?.map((c) => [c.identity, c.received + c.sent]) ?? []);
+  const linkRates = useRates(links.at, () => links.data?.map((l) => [l.identity, l.messages]) ?? []);
+  const { ask, dialog } = useQuestion();
+  const close = (/** @type {Connection} */ c) =>
+    ask({
+      title: `Close connection ${c.name}?`,
+      verb: "Close connection",
+      content: html`<p>${c.container} at ${code(c.remote)} is disconnected. It may connect again.</p>`,
+      action: () => request("DELETE", url(`connections/${encodeURIComponent(c.name)}`)),
+    });
+  return html`
+    <${Heading} title="Connections" about="Clients and peers of every protocol." />
+    <${Listing} list=${connections} what="connections">
+      ${table(connections.data, (c) => c.identity, "No connection is listed.", [
+        ["Client", (c) => html`${c.container} ${soft(`#${c.name}`)}`, "wide"],
+        ["Class", (c) => html`${c.class} ${soft(c.transport)}`],
+        ["Remote", (c) => code(c.remote)],
+        ["User", (c) => c.user],
+        ["Rate", (c) => rate(rates.get(c.identity)), "number"],
+        ["Received", (c) => count(c.received), "number"],
+        ["Sent", (c) => count(c.sent), "number"],
+        ["Opened", (c) => soft(ago(c.since)), "number"],
+        ...actions(can("admin"), (/** @type {Connection} */ c) => rowButton("Close", `connection ${c.name}`, () => close(c))),
+      ])}
+    <//>
+    <${Listing} list=${links} what="links" title="AMQP links">
+      ${table(links.data, (l) => l.identity, "No link is listed.", [
+        ["Client", (l) => html`${l.container} ${soft(`#${l.connection}`)}`, "wide"],
+        ["Class", (l) => l.class],
+        ["Address", (l) => l.address && code(l.address), "wide"],
+        ["Rate", (l) => rate(linkRates.get(l.identity)), "number"],
+        ["Messages", (l) => count(l.messages), "number"],
+        ["Credit", (l) => count(l.credit), "number"],
+        ["In flight", (l) => count(l.inFlight), "number"],
+      ])}
+    <//>
+    ${dialog}`;
+}

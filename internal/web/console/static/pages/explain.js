@@ -1,0 +1,115 @@
+import { useState } from "preact/hooks";
+import { request, url, usePoll } from "../api.js";
+import { millis } from "../format.js";
+import { useAction } from "../hooks.js";
+import { NAME, useExplanation } from "../lookup.js";
+import { Card, chip, code, Field, failure, Heading, html, soft, submitted, typed } from "../ui.js";
+
+/**
+ * Reads `region=eu, amount=1200, zip="01234"`. A value that is valid JSON has that type, and any other is a string.
+ * @param {string} text
+ */
+function readProperties(text) {
+  const scalarOf = (/** @type {string} */ value) => {
+    try {
+      const parsed = JSON.parse(value);
+      return typeof parsed === "object" ? value : parsed;
+    } catch {
+      return value;
+    }
+  };
+  const pairs = [...text.matchAll(/([^,=]+)=\s*("(?:[^"\\]|\\.)*"|[^,]*)/g)];
+  return Object.fromEntries(pairs.map(([, name, value]) => [name.trim(), scalarOf(value.trim())]));
+}
+
+/** @param {Match} match @param {Explanation} explanation @param {Hop[]} hops */
+function hopView({ hop = "", optional }, explanation, hops) {
+  const dialled = hops.find((h) => hop === h.name || hop.startsWith(`${h.name}/`));
+  const kind = hop === "null" ? "discards" : hop.startsWith("link:") ? "receiver" : "hop";
+  const state = explanation.drained?.includes(hop) ? "drained" : dialled?.state;
+  return html`
+    <div class="step hop lit">
+      <div>${soft(optional ? `${kind}, optional` : kind)}${code(hop)}${state && chip(state)}</div>
+      ${dialled?.reason && html`<p class="soft">${dialled.reason}</p>`}
+    </div>`;
+}
+
+/** @param {Explanation} explanation @param {Hop[]} hops @returns {Markup} */
+function branches(explanation, hops) {
+  const branch = (/** @type {Match} */ m) => {
+    const isLit = m.used && !m.problem;
+    const remark = m.problem ?? m.why ?? m.nowhere ?? m.selector ?? m.when;
+    const pick = m.pick === "all" ? "" : `pick ${m.pick}, ${m.chosen ? "chosen" : "not chosen"} now`;
+    return html`
+      <li class=${isLit ? "lit" : ""}>
+        <div class="step ${isLit ? "lit" : ""}">
+          <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${pick && chip(pick)}</div>
+          ${remark && html`<p class="soft">${remark}</p>`}
+        </div>
+        ${m.inner ? branches(m.inner, hops) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, explanation, hops)}</li></ul>`}
+      </li>`;
+  };
+  const { emptied, near = [], matches, address } = explanation;
+  const hints = [...(emptied ? [`${emptied.pattern} had routes until revision ${emptied.revision}.`] : []), ...near];
+  return html`
+    <ul class="tree">
+      ${matches.map(branch)}
+      ${
+        matches.length === 0 &&
+        html`<li><div class="step">
+          <div>${chip("unrouted", "warning")} No route matches ${code(address)}</div>
+          ${hints.map((hint) => html`<p class="soft">${hint}</p>`)}
+        </div></li>`
+      }
+    </ul>`;
+}
+
+/** @param {{ address: string, properties: object }} props */
+function TestMessage({ address, properties }) {
+  const { busy, error, run } = useAction();
+  const [result, setResult] = useState(/** @type {Outcome | undefined} */ (undefined));
+  const send = (/** @type {Record<string, string>} */ { body }) =>
+    run(async () => {
+      setResult(undefined);
+      setResult((await request("POST", url("messages"), { body: { address, properties, body } })).data);
+    });
+  return html`
+    <${Card} title="Send a test message" aside="Real receivers get it.">
+      <form class="padded inline" onSubmit=${submitted(send)}>
+        <${Field} label="Body" name="body" defaultValue="test" />
+        <button type="submit" class="primary" aria-disabled=${busy}>Send</button>
+      </form>
+      ${failure(error)}
+      <div role="status">
+        ${busy && html`<p class="result soft">Waiting for the outcome…</p>`}
+        ${result && html`<p class="result">${chip(result.outcome)} ${soft(`after ${millis(result.ms)}`)} ${result.condition} ${result.description}</p>`}
+      </div>
+    <//>`;
+}
+
+/** @param {PageProps} props */
+export function Explain({ can, samples, query }) {
+  const [address, setAddress] = useState(query.get("address") ?? "");
+  const [propertyText, setPropertyText] = useState("");
+  const properties = readProperties(propertyText);
+  const { explanation, error } = useExplanation(address, JSON.stringify(properties), samples);
+  /** @type {import("../api.js").Polled<Hop[]>} */
+  const hops = usePoll(url("hops"));
+  return html`
+    <${Heading} title="Explain" about="Type an address, and see where a message for it would go." />
+    <${Card}>
+      <div class="padded fields">
+        <${Field} label="Address" placeholder="orders/eu" value=${address} onInput=${typed(setAddress)} />
+        <${Field} label="Properties" placeholder="region=eu, amount=1200" value=${propertyText} onInput=${typed(setPropertyText)} />
+      </div>
+      ${failure(error)}
+      ${
+        explanation &&
+        html`<div class="padded path">
+          <div class="step lit"><div>${soft("message for")}${code(explanation.address)}</div></div>
+          ${branches(explanation, hops.data ?? [])}
+        </div>`
+      }
+    <//>
+    ${can("operator") && address && html`<${TestMessage} key=${address} address=${address} properties=${properties} />`}`;
+}

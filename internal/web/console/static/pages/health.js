@@ -1,0 +1,44 @@
+import { usePoll } from "../api.js";
+import { ago, backlog, count, plural } from "../format.js";
+import { Card, chip, code, failure, Heading, html, soft, table } from "../ui.js";
+
+/** @param {Missed[]} missed */
+export const missedEvents = (missed) =>
+  missed.length > 0 &&
+  html`<${Card} title="Events that did not get there">
+    ${table(missed, (m) => m.hop, "", [
+      ["Hop", (m) => code(m.hop), "wide"],
+      ["Events", (m) => count(m.count), "number"],
+      ["Last", (m) => ago(m.last), "number"],
+    ])}
+  <//>`;
+
+/** @param {unknown} value which a component has sent, so it may be anything */
+const textOf = (value) => (typeof value === "string" ? value : JSON.stringify(value));
+
+/** @param {HealthStatus} s */
+function remarks(s) {
+  const lines = [s.reason, backlog(s.outbound).join(" · ")];
+  if (s.exceptionCount) lines.push(`${plural(s.exceptionCount, "exception")}, the last: ${textOf(s.exceptions.at(-1))}`);
+  return lines.filter(Boolean).map((line) => html`<div>${line}</div>`);
+}
+
+export function Health() {
+  /** @type {import("../api.js").Polled<Health>} */
+  const { data, error } = usePoll("/health");
+  return html`
+    <${Heading} title="Health" about="Hops that are down, event components, and gRPC components.">${data && chip(data.health)}<//>
+    <${Card}>
+      ${failure(error)}
+      ${table(data?.data.statuses, (s) => `${s.class} ${s.name}`, "No hop is down, and no component has connected.", [
+        ["Name", (s) => s.name, "wide"],
+        ["Class", (s) => s.class],
+        ["Health", (s) => chip(s.status)],
+        ["Connected", (s) => (s.connected ? "yes" : "no")],
+        ["Last reply", (s) => (s.lastReply ? ago(s.lastReply) : s.class === "component" && "never")],
+        ["Remarks", remarks, "wide"],
+        ["Vitals", (s) => Boolean(s.vitals) && soft(textOf(s.vitals)), "wide"],
+      ])}
+    <//>
+    ${data && missedEvents(data.data.missed)}`;
+}

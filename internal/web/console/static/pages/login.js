@@ -1,0 +1,29 @@
+import { request, url } from "../api.js";
+import { useAction } from "../hooks.js";
+import { Card, Field, failure, Heading, html, submitted } from "../ui.js";
+
+/** @param {{ session: Session, role: Role, onDone: () => Promise<void> }} props role is what the requested page needs */
+export function Login({ session, role, onDone }) {
+  const { busy, error, run } = useAction();
+  const logIn = (/** @type {Record<string, string>} */ body) => run(() => request("POST", url("session"), { body }).then(onDone));
+  return html`
+    <div class="narrow">
+      <${Heading} title="Log in" about=${role !== "none" && `This page needs the role ${role}.`} />
+      <${Card}>
+        ${
+          session.canLogIn
+            ? html`
+              <form class="padded" onSubmit=${submitted(logIn)}>
+                <${Field} label="User" name="user" autocomplete="username" required />
+                <${Field} label="Password" name="password" type="password" autocomplete="current-password" required />
+                ${failure(error)}
+                <button type="submit" class="primary" aria-disabled=${busy}>Log in</button>
+              </form>`
+            : html`<p class="padded">
+                This listener takes no passwords. Open the console on the router's own machine, or give the router a users
+                file with <code>routectl user add</code>.
+              </p>`
+        }
+      <//>
+    </div>`;
+}

@@ -1,0 +1,68 @@
+import { useRef, useState } from "preact/hooks";
+import { url } from "../api.js";
+import { Review } from "../change.js";
+import { ago, count, rate, settings } from "../format.js";
+import { useListing, useRates } from "../hooks.js";
+import { NAME } from "../lookup.js";
+import { RouteForm } from "../routeform.js";
+import { actions, code, Heading, html, Listing, rowButton, soft, table } from "../ui.js";
+
+/** @param {Route} route */
+export const routeKey = (route) => `${route.pattern}\n${route.address}\n${route.origin}`;
+
+/** @param {Route} route @returns {boolean} false for a route that a connection or the router itself has made */
+const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.origin);
+
+/** @param {Route} route */
+const details = (route) => html`
+  ${code(route.address)}
+  ${settings(route).length > 0 && html`<div class="tags">${settings(route).map((text) => html`<span>${text}</span>`)}</div>`}
+  ${route.note && html`<div class="note">${route.note}</div>`}`;
+
+/** @param {PageProps} props */
+export function Routes({ can, query }) {
+  /** @type {ReturnType<typeof useListing<Route>>} */
+  const list = useListing("routes", query.get("search") ?? "");
+  const rates = useRates(list.at, () => list.data?.map((r) => [routeKey(r), r.matched]) ?? []);
+  const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
+  const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
+  const close = () => setDialog(null);
+  const edit = (/** @type {Route | undefined} */ route) => setDialog(html`<${RouteForm} route=${route} onClose=${close} />`);
+  const review = (/** @type {Proposal} */ proposal) =>
+    setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
+  const remove = (/** @type {Route} */ { pattern, address }) =>
+    review({ title: "Delete this route?", method: "DELETE", path: "routes", body: { pattern, address } });
+  const load = (/** @type {{ currentTarget: HTMLInputElement }} */ { currentTarget }) => {
+    const file = currentTarget.files?.[0];
+    if (file)
+      review({ title: `Replace the table with ${file.name}?`, method: "PUT", path: "table", query: { source: file.name }, body: file });
+    currentTarget.value = "";
+  };
+  const buttons = (/** @type {Route} */ r) =>
+    isConfigured(r) && [rowButton("Edit", r.pattern, () => edit(r)), rowButton("Delete", r.pattern, () => remove(r))];
+  return html`
+    <${Heading} title="Routes" about="In table order. Counters run since a route was added, or the router started.">
+      <a class="button" href=${url("table")} download="table.routes">Export</a>
+      ${
+        can("operator") &&
+        html`
+          <input type="file" hidden ref=${picker} onChange=${load} />
+          <button type="button" onClick=${() => picker.current?.click()}>Load a file</button>
+          <button type="button" class="primary" onClick=${() => edit(undefined)}>Add route</button>`
+      }
+    <//>
+    <${Listing} list=${list} what="routes">
+      ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
+        ["Pattern", (r) => code(r.pattern), "wide"],
+        ["Address", details, "wide"],
+        ["Origin", (r) => soft(r.origin)],
+        ["Rate", (r) => rate(rates.get(routeKey(r))), "number"],
+        ["Matched", (r) => count(r.matched), "number"],
+        ["Delivered", (r) => !NAME.test(r.address) && count(r.delivered), "number"],
+        ["Failed", (r) => r.released + r.dropped > 0 && html`<span class="error">${count(r.released + r.dropped)}</span>`, "number"],
+        ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
+        ...actions(can("operator"), buttons),
+      ])}
+    <//>
+    ${dialog}`;
+}

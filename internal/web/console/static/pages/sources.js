@@ -1,0 +1,55 @@
+import { request, url } from "../api.js";
+import { count, rate } from "../format.js";
+import { useListing, useRates } from "../hooks.js";
+import { actions, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+
+/** @param {PageProps} props */
+export function Sources({ can }) {
+  /** @type {ReturnType<typeof useListing<Source>>} */
+  const sources = useListing("sources");
+  const rates = useRates(sources.at, () => sources.data?.map((s) => [s.identity, s.received]) ?? []);
+  const { ask, dialog } = useQuestion();
+  const add = () =>
+    ask({
+      title: "Add a source",
+      verb: "Add",
+      content: html`
+        <div class="fields">
+          <${Field} label="Name" name="name" required />
+          <${Field} label="URL" name="url" hint="amqp://broker:5672/queue" required />
+          <${Field} label="To" name="to" hint="The name that its messages are routed by" />
+          <${Field} label="Selector" name="selector" />
+        </div>`,
+      action: (body) => request("POST", url("sources"), { body }),
+    });
+  const buttons = (/** @type {Source} */ { name, state, origin }) => {
+    const path = `sources/${encodeURIComponent(name)}`;
+    /** @param {string} verb @param {string} about @param {() => Promise<unknown>} action */
+    const button = (verb, about, action) =>
+      rowButton(verb, name, () => ask({ title: `${verb} ${name}?`, verb, content: html`<p>${about}</p>`, action }));
+    return [
+      state === "paused" &&
+        button("Resume", "The held message is tried again.", () => request("POST", url(`${path}/resume`), { body: {} })),
+      origin === "operator" &&
+        button("Delete", "The router stops pulling. What it has not settled stays in the queue.", () => request("DELETE", url(path))),
+    ];
+  };
+  return html`
+    <${Heading} title="Sources" about="Queues of brokers that this router pulls messages from.">
+      ${can("operator") && html`<button type="button" class="primary" onClick=${add}>Add source</button>`}
+    <//>
+    <${Listing} list=${sources} what="sources">
+      ${table(sources.data, (s) => s.identity, "No source is listed.", [
+        ["Name", (s) => html`<b>${s.name}</b>`],
+        ["Queue", (s) => html`${code(s.url)}${s.to && html` → ${code(s.to)}`}`, "wide"],
+        ["State", (s) => chip(s.state)],
+        ["Reason", (s) => s.state !== "running" && soft(s.waitingFor || s.lastError), "wide"],
+        ["Rate", (s) => rate(rates.get(s.identity)), "number"],
+        ["Received", (s) => count(s.received), "number"],
+        ["In flight", (s) => count(s.inFlight), "number"],
+        ["Held", (s) => count(s.held), "number"],
+        ...actions(can("operator"), buttons),
+      ])}
+    <//>
+    ${dialog}`;
+}

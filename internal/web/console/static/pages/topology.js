@@ -1,0 +1,144 @@
+import { useMemo, useState } from "preact/hooks";
+import { url, usePoll } from "../api.js";
+import { ago, count, rate, toneOf } from "../format.js";
+import { buildGraph, countersOf, reachOf } from "../graph.js";
+import { useRates } from "../hooks.js";
+import { usedMatches, useExplanation } from "../lookup.js";
+import { Card, chip, code, failure, Heading, html, table, typed } from "../ui.js";
+import { missedEvents } from "./health.js";
+
+/** @typedef {import("../graph.js").Graph} Graph @typedef {import("../graph.js").GraphNode} GraphNode */
+
+const WIDTH = 1000;
+const [ROW, BOX, TOP] = [54, 42, 40];
+const COLUMNS = [
+  { title: "Senders and aliases", x: 16, width: 230 },
+  { title: "Names", x: 340, width: 240 },
+  { title: "Receivers and hops", x: 674, width: 310 },
+];
+
+/** @param {string} text @param {number} most characters */
+const cut = (text, most) => (text.length > most ? `${text.slice(0, most - 1)}…` : text);
+
+/**
+ * @param {Pick<GraphNode, "label" | "note" | "tone" | "rate">} node
+ * @param {number} x @param {number} y @param {number} width @param {number} radius
+ */
+const box = ({ label, note, tone, rate: perSecond }, x, y, width, radius) => html`
+  <title>${label}${"\n"}${note}</title>
+  <rect x=${x} y=${y} width=${width} height=${BOX} rx=${radius} />
+  <circle class=${tone} cx=${x + 17} cy=${y + BOX / 2} r="4" />
+  <text x=${x + 30} y=${y + 18}>${cut(label, Math.floor((width - 40) / 7.4))}</text>
+  <text class="small" x=${x + 30} y=${y + 33}>${cut(note, Math.floor((width - (perSecond ? 90 : 40)) / 5.6))}</text>
+  ${perSecond > 0 && html`<text class="rate" x=${x + width - 14} y=${y + 33}>${rate(perSecond)}</text>`}`;
+
+/** @param {{ graph: Graph, found?: Set<GraphNode> }} props found is what an address lights up */
+function Picture({ graph, found }) {
+  const [pointedKey, setPointedKey] = useState("");
+  const pointed = graph.columns.flat().find((node) => node.key === pointedKey);
+  const lit = pointed ? reachOf(graph, pointed) : found;
+  const rows = Math.max(...graph.columns.map((nodes) => nodes.length));
+  if (rows === 0) return html`<p class="empty">There are no routes and no clients yet.</p>`;
+  const tops = new Map(graph.columns.flatMap((nodes) => nodes.map((node, i) => [node, TOP + (i + (rows - nodes.length) / 2) * ROW])));
+  const edge = (/** @type {import("../graph.js").Edge} */ { from, to, rate: perSecond, isResponse }) => {
+    const [x1, x2] = [COLUMNS[from.column].x + COLUMNS[from.column].width, COLUMNS[to.column].x];
+    const [y1, y2] = [from, to].map((node) => (tops.get(node) ?? 0) + BOX / 2);
+    const classes = ["edge", perSecond && "busy", isResponse && "response", lit?.has(from) && lit.has(to) && "lit"];
+    return html`<path class=${classes.filter(Boolean).join(" ")} stroke-width=${1.25 + Math.log10(1 + perSecond)}
+      d="M${x1} ${y1} C${(x1 + x2) / 2} ${y1} ${(x1 + x2) / 2} ${y2} ${x2} ${y2}" />`;
+  };
+  const node = (/** @type {GraphNode} */ n) => {
+    const [point, leave] = [() => setPointedKey(n.key), () => setPointedKey("")];
+    return html`
+      <g key=${n.key} class="node ${lit?.has(n) ? "lit" : ""}" tabindex="0" onMouseEnter=${point} onMouseLeave=${leave} onFocus=${point} onBlur=${leave}>
+        ${box(n, COLUMNS[n.column].x, tops.get(n) ?? 0, COLUMNS[n.column].width, n.column === 1 ? BOX / 2 : 8)}
+      </g>`;
+  };
+  return html`
+    <svg class="graph ${lit ? "focused" : ""}" viewBox="0 0 ${WIDTH} ${TOP + rows * ROW + 6}" role="group" aria-label="Who sends and receives what">
+      ${COLUMNS.map(({ title, x }) => html`<text class="head" x=${x} y="24">${title}</text>`)}
+      ${graph.edges.map(edge)}${graph.columns.flat().map(node)}
+    </svg>`;
+}
+
+/** @param {{ members: Member[] }} props */
+function ClusterPicture({ members }) {
+  const [perRow, width, pitch] = [4, 224, 248];
+  const height = TOP + Math.ceil(members.length / perRow) * ROW;
+  const member = (/** @type {Member} */ m, /** @type {number} */ i) => {
+    const [x, y] = [16 + (i % perRow) * pitch, TOP + Math.floor(i / perRow) * ROW];
+    const node = {
+      label: m.self ? `${m.name} (this router)` : m.name,
+      note: `${m.state} · revision ${m.revision}`,
+      tone: toneOf(m.state),
+      rate: 0,
+    };
+    return html`
+      ${i % perRow > 0 && html`<path class="edge" stroke-width="2" d="M${x - pitch + width} ${y + BOX / 2} H${x}" />`}
+      <g class="node">${box(node, x, y, width, 8)}</g>`;
+  };
+  return html`
+    <svg class="graph" viewBox="0 0 ${WIDTH} ${height}" role="group" aria-label="The cluster">
+      <text class="head" x="16" y="24">Cluster</text>${members.map(member)}
+    </svg>`;
+}
+
+/** @param {Graph} graph @param {Explanation} explanation @returns {Set<GraphNode>} the nodes of the routes that an address uses */
+function nodesOf(graph, explanation) {
+  const matches = usedMatches(explanation);
+  const names = new Set(matches.flatMap((m) => [m.pattern, m.address, m.address.replace(/^route:/, "")]));
+  const attached = new Set(matches.filter((m) => /^(link|event-conn):/.test(m.address)).map((m) => m.pattern));
+  const receivers = graph.edges.filter((e) => attached.has(e.from.address) && e.to.address.startsWith("receiver ")).map((e) => e.to);
+  return new Set([...graph.columns.flat().filter((node) => names.has(node.address)), ...receivers]);
+}
+
+/** @param {Topology} t */
+function remarks(t) {
+  const lost = [...t.unrouted.map((u) => ({ ...u, address: `${u.type} (${u.direction})` })), ...t.unroutedAddresses].slice(0, 20);
+  const { shareable, requests, responses } = t.connector;
+  const crossing = Object.entries({ "May cross": shareable, "Requests that cross": requests, "Responses that cross": responses });
+  return [
+    t.unread.length > 0 &&
+      html`<${Card} title="Routed to, and not read">${table(t.unread, String, "", [["Hop or name", code, "wide"]])}<//>`,
+    missedEvents(t.missed),
+    lost.length > 0 &&
+      html`<${Card} title="Unrouted">${table(lost, (u) => u.address, "", [
+        ["Name", (u) => code(u.address), "wide"],
+        ["Reason", (u) => chip(u.state)],
+        ["Dropped", (u) => count(u.drops), "number"],
+        ["Last", (u) => ago(u.lastDrop), "number"],
+      ])}<//>`,
+    shareable.length > 0 &&
+      html`<${Card} title="Events to other routers">${table(crossing, ([kind]) => kind, "", [
+        ["Kind", ([kind]) => kind],
+        ["Types", ([, types]) => types.join(", ") || "none", "wide"],
+      ])}<//>`,
+  ];
+}
+
+/** @param {PageProps} props */
+export function Topology({ can, samples }) {
+  /** @type {import("../api.js").Polled<Topology>} */
+  const { data, at, error } = usePoll("/topology");
+  /** @type {import("../api.js").Polled<Member[]>} */
+  const { data: members = [] } = usePoll(can("viewer") ? url("cluster") : null);
+  const rates = useRates(at, () => (data ? countersOf(data) : []));
+  const graph = useMemo(() => data && buildGraph(data, rates), [data, rates]);
+  const [address, setAddress] = useState("");
+  const { explanation } = useExplanation(address, "", samples);
+  return html`
+    <${Heading} title="Topology" about="Who sends and receives what, for the first 300 routes and 500 links.">
+      ${can("viewer") && html`<input type="search" aria-label="Light up an address" placeholder="Light up an address" value=${address} onInput=${typed(setAddress)} />`}
+    <//>
+    ${failure(error)}
+    ${
+      data &&
+      graph &&
+      html`
+        <${Card}><div class="scroll">
+          ${members.length > 0 && html`<${ClusterPicture} members=${members} />`}
+          <${Picture} graph=${graph} found=${explanation && nodesOf(graph, explanation)} />
+        </div><//>
+        ${remarks(data)}`
+    }`;
+}

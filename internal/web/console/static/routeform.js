@@ -1,0 +1,94 @@
+// The form that adds or edits a route.
+import { useState } from "preact/hooks";
+import { Review } from "./change.js";
+import { Dialog, Field, html, submitted } from "./ui.js";
+
+/** @typedef {{ name: string, label: string, hint?: string, options?: string[], type?: string, required?: boolean }} Input */
+
+/** @type {Input[]} */
+const MAIN = [
+  { name: "pattern", label: "Pattern", hint: "orders/* matches any rest; % stops at a slash", required: true },
+  { name: "address", label: "Address", hint: "amqp://host:5672/queue, route:NAME or null", required: true },
+  { name: "pick", label: "Pick", hint: "Which routes of the pattern get a copy", options: ["all", "any", "first"] },
+  { name: "note", label: "Note" },
+];
+
+/** @type {Input[]} */
+const MORE = [
+  { name: "selector", label: "Selector", hint: "region = 'eu' AND amount > 1000" },
+  { name: "when", label: "When", hint: "Property(`tier`, `gold`)" },
+  { name: "balance", label: "Balance", options: ["", "least-busy", "round-robin", "weighted", "hash"] },
+  { name: "weight", label: "Weight", type: "number" },
+  { name: "hash-key", label: "Hash key" },
+  { name: "order", label: "Order", type: "number" },
+  { name: "timeout", label: "Timeout", hint: "Such as 30s or 2m" },
+  { name: "retry", label: "Retry", type: "number" },
+  { name: "dead-letter", label: "Dead letter" },
+  { name: "name", label: "Name" },
+  { name: "capabilities", label: "Capabilities" },
+  { name: "durability", label: "Durability", options: ["", "configuration", "unsettled-state"] },
+  { name: "fallback", label: "Fallback", type: "checkbox" },
+  { name: "optional", label: "Optional", type: "checkbox" },
+  { name: "dynamic-host", label: "Dynamic host", type: "checkbox" },
+];
+
+/**
+ * Returns a route's column as the form gives it: the empty text is the default.
+ * @param {Route | undefined} route @param {string} name
+ */
+function textOf(route, name) {
+  const value = route?.[name];
+  return value === undefined || value === false || (name === "order" && value === 0) ? "" : String(value);
+}
+
+/**
+ * Returns the commands that make a route what the form says.
+ * @param {Route | undefined} old @param {Record<string, string>} values
+ */
+function commandsFor(old, values) {
+  const given = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ""));
+  if (!old) return [{ operation: "add", ...given }];
+  const { pattern, address } = old;
+  if (values.pattern !== pattern || values.address !== address) {
+    // Pattern and address identify a route, so a new one takes its place.
+    return [
+      { operation: "insert", before: pattern, anchorAddress: address, ...given },
+      { operation: "delete", pattern, address },
+    ];
+  }
+  const changed = [...MAIN, ...MORE].filter(({ name }) => (values[name] ?? "") !== textOf(old, name));
+  const columns = Object.fromEntries(changed.map(({ name }) => [name, given[name] ?? null]));
+  return changed.length ? [{ operation: "set", pattern, address, ...columns }] : [];
+}
+
+/** @param {{ route?: Route, onClose: () => void }} props without a route, the form adds one */
+export function RouteForm({ route, onClose }) {
+  const [proposal, setProposal] = useState(/** @type {Proposal | undefined} */ (undefined));
+  const review = (/** @type {Record<string, string>} */ values) =>
+    setProposal({ title: "Review the change", method: "POST", path: "apply", body: { ops: commandsFor(route, values) } });
+  const [values, setValues] = useState(() => Object.fromEntries([...MAIN, ...MORE].map(({ name }) => [name, textOf(route, name)])));
+  const field = (/** @type {Input} */ input) => {
+    const isFlag = input.type === "checkbox";
+    const value = values[input.name] || (input.options?.[0] ?? "");
+    const onInput = (/** @type {{ currentTarget: HTMLInputElement }} */ { currentTarget }) => {
+      const text = isFlag && !currentTarget.checked ? "" : currentTarget.value;
+      setValues((old) => ({ ...old, [input.name]: text }));
+    };
+    return html`<${Field} ...${input} ...${isFlag ? { value: "true", checked: value !== "" } : { value }} onInput=${onInput} />`;
+  };
+  return html`
+    <${Dialog} title=${route ? "Edit route" : "Add a route"} onClose=${onClose}>
+      <form onSubmit=${submitted(review)}>
+        <div class="fields">${MAIN.map(field)}</div>
+        <details open=${MORE.some(({ name }) => textOf(route, name))}>
+          <summary>More columns</summary>
+          <div class="fields">${MORE.map(field)}</div>
+        </details>
+        <footer>
+          <button type="button" onClick=${onClose}>Cancel</button>
+          <button type="submit" class="primary">Preview</button>
+        </footer>
+      </form>
+    <//>
+    ${proposal && html`<${Review} proposal=${proposal} onCancel=${() => setProposal(undefined)} onDone=${onClose} />`}`;
+}

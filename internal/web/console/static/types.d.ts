@@ -1,0 +1,105 @@
+// The JSON of the HTTP API (internal/web/api/openapi.yaml) and of /topology and /health.
+
+type Role = "none" | "viewer" | "operator" | "admin";
+type Tone = "ok" | "warning" | "error" | "neutral";
+type Markup = import("preact").ComponentChildren;
+type Scalar = string | number | boolean;
+
+interface Session { user: string; role: Role; canLogIn: boolean; canLogOut: boolean }
+
+interface Status {
+  name: string; version: string; uptime: number; started: string; revision: number; rows: number; connections: number;
+  received: number; copies: number; accepted: number; rejected: number; released: number; modified: number; unrouted: number;
+  memory: { used: number; limit: number; byProtocol: Record<string, number> };
+}
+
+/** A status, and when it arrived, in seconds since 1970. */
+interface Sample { at: number; status: Status }
+
+interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string }
+
+interface Route {
+  pattern: string; address: string; pick: string; origin: string; note?: string;
+  matched: number; delivered: number; released: number; dropped: number; lastUsed?: string;
+  [column: string]: Scalar | undefined;
+}
+
+interface Difference { change: string; before?: Route; after?: Route }
+interface ObjectChange { name: string; change: string }
+interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: ObjectChange[] }
+
+interface Change {
+  revision: number; added: number; removed: number; updated: number; note: string; warnings: string[]; objects?: ObjectChange[];
+  diff: Difference[]; seen: number; reroutedTotal: number;
+  rerouted: { address: string; lastSeen: string; before: string[]; after: string[] }[];
+}
+
+/** A request that changes the table, which the user has not yet confirmed. */
+interface Proposal { title: string; method: string; path: string; query?: Record<string, string>; body: object | File }
+
+interface Revision {
+  revision: number; at: string; user: string; from: string; command: string;
+  added: number; removed: number; updated: number; objects?: number; gone?: boolean;
+}
+
+interface Match {
+  pattern: string; address: string; result: string; hop?: string; pick: string; used: boolean; chosen?: boolean;
+  optional: boolean; fallback: boolean; why?: string; problem?: string; nowhere?: string; selector?: string; when?: string;
+  /** The console adds what the name leads to, if the route leads to a name. */
+  inner?: Explanation;
+}
+interface Explanation { address: string; matches: Match[]; hops: string[]; near?: string[]; drained?: string[]; emptied?: { pattern: string; revision: number } }
+
+interface Outcome { outcome: string; condition?: string; description?: string; ms: number }
+
+interface Traced {
+  time: string; sender: string; address: string; outcome: string; error?: string; ms: number;
+  copies: { hop: string; outcome: string; error?: string; ms: number }[];
+}
+
+interface Entity { name: string; identity: string }
+interface Hop extends Entity { state: string; reason: string; links: number; waiting: number; copies: number }
+interface Source extends Entity {
+  url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; received: number; inFlight: number; held: number;
+}
+interface Connection extends Entity {
+  class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;
+}
+interface Link extends Entity { connection: number; container: string; class: string; address: string; credit: number; inFlight: number; messages: number }
+interface Peer extends Entity { class: string; state: string; remote: string; waiting: number }
+interface Unrouted extends Entity { address: string; reason: string; count: number; last: string }
+interface Member extends Entity { state: string; revision: number; checksum: string; advertise: string; reason: string; self: boolean; lag: number }
+
+interface Outbound { depth: number; slow: boolean; sent: number; stalledSeconds?: number | null }
+interface Missed { hop: string; count: number; last: string }
+interface Subscriber { requests: string[]; responses: string[]; outbound: Outbound }
+
+interface Topology {
+  router: { name: string };
+  components: (Subscriber & { name: string; health: string; connected: boolean })[];
+  links: (Subscriber & { router: string })[];
+  connector: { requests: string[]; responses: string[]; shareable: string[] };
+  amqp: { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; outbound?: Outbound }[];
+  peers: { hop: string; class: string; name: string; remote?: string; connected: boolean; waiting: number; slow: boolean }[];
+  hops: { hop: string; state: string; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
+  routes: { pattern: string; address: string; pick: string; hop?: string; matched: number; copied: number }[];
+  shared: { type: string; direction: string }[];
+  unrouted: { type: string; direction: string; state: string; drops: number; lastDrop: string }[];
+  unroutedAddresses: { address: string; state: string; drops: number; lastDrop: string }[];
+  unread: string[];
+  missed: Missed[];
+}
+
+interface HealthStatus {
+  name: string; class: string; status: string; connected: boolean; reason?: string; lastReply: string | null;
+  exceptionCount: number; exceptions: unknown[]; vitals: unknown; outbound: Outbound;
+}
+interface Health { health: string; data: { statuses: HealthStatus[]; missed: Missed[] } }
+
+/** What the shell gives every page. */
+interface PageProps {
+  can: (role: Role) => boolean;
+  samples: Sample[];
+  /** The part of the address after the "?" in the fragment. */
+  query: URLSearchParams;
+}

@@ -1,0 +1,167 @@
+// The parts that pages are made of. Preact inserts every value as text, and nothing here uses innerHTML.
+import htm from "htm";
+import { h } from "preact";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { count, toneOf } from "./format.js";
+import { PAGE_SIZE, useAction } from "./hooks.js";
+
+export const html = htm.bind(h);
+
+/** @param {{ title: string, about?: string, children?: Markup }} props the children are the page's actions */
+export const Heading = ({ title, about, children }) => html`
+  <header class="heading">
+    <div><h1 id="title" tabindex="-1">${title}</h1>${about && html`<p>${about}</p>`}</div>
+    <div class="actions">${children}</div>
+  </header>`;
+
+/** @param {{ title?: string, aside?: Markup, children: Markup }} props */
+export const Card = ({ title, aside, children }) => html`
+  <section class="card">
+    ${title && html`<header><h2>${title}</h2><span class="aside">${aside}</span></header>`}
+    ${children}
+  </section>`;
+
+/** @param {string} state @param {Tone} [tone] */
+export const chip = (state, tone = toneOf(state)) => html`<span class="chip ${tone}">${state}</span>`;
+
+/**
+ * Shows a pattern or an address, which may wrap after a slash.
+ * @param {string} text
+ */
+export const code = (text) =>
+  html`<code>${text === "" ? '""' : text.split(/(?<=[^/]\/)(?!\/)/).flatMap((part, i) => (i ? [html`<wbr />`, part] : part))}</code>`;
+
+/** @param {Markup} text */
+export const soft = (text) => text && html`<span class="soft">${text}</span>`;
+
+/** @param {string | undefined} text */
+export const failure = (text) => (text ? html`<p class="notice error" role="alert">${text}</p>` : null);
+
+/**
+ * @template T
+ * @typedef {[head: string, cell: (row: T) => Markup, kind?: "number" | "wide" | "actions"]} Column
+ */
+
+/**
+ * Draws a table, which becomes a list of cards on a narrow screen.
+ * @template T @param {T[] | undefined} rows @param {(row: T) => string | number} keyOf @param {string} empty @param {Column<T>[]} columns
+ */
+export function table(rows, keyOf, empty, columns) {
+  if (!rows?.length) return html`<p class="empty">${rows ? empty : "Loading…"}</p>`;
+  return html`
+    <div class="scroll"><table>
+      <thead><tr>${columns.map(([head, , kind]) => html`<th scope="col" class=${kind}>${head}</th>`)}</tr></thead>
+      <tbody>
+        ${rows.map((row) => html`<tr key=${keyOf(row)}>${columns.map(([head, cell, kind]) => html`<td class=${kind} data-head=${head}>${cell(row) || null}</td>`)}</tr>`)}
+      </tbody>
+    </table></div>`;
+}
+
+/**
+ * Returns the column of a table's buttons, or none if the user may not press them.
+ * @template T @param {boolean} allowed @param {(row: T) => Markup} cell @returns {Column<T>[]}
+ */
+export const actions = (allowed, cell) => (allowed ? [["", cell, "actions"]] : []);
+
+/**
+ * Returns a small button of a table's row. Its name for a screen reader includes the row's subject.
+ * @param {string} verb @param {string} subject @param {() => void} onClick
+ */
+export const rowButton = (verb, subject, onClick) =>
+  html`<button type="button" class="small" aria-label="${verb} ${subject}" onClick=${onClick}>${verb}</button>`;
+
+/** @param {(text: string) => void} set @returns {(event: { currentTarget: HTMLInputElement }) => void} */
+export const typed = (set) => (event) => set(event.currentTarget.value);
+
+/**
+ * Draws the search box, the table and the pager of a list from useListing.
+ * @param {{ list: Omit<ReturnType<typeof import("./hooks.js").useListing>, "data">, what: string, title?: string, children: Markup }} props
+ */
+export function Listing({ list, what, title, children }) {
+  const { offset, total, setOffset } = list;
+  const end = Math.min(offset + PAGE_SIZE, total);
+  const pages = Math.ceil(total / PAGE_SIZE);
+  const step = (/** @type {string} */ name, /** @type {number} */ to, /** @type {boolean} */ possible) =>
+    html`<button type="button" class="small" aria-disabled=${!possible} onClick=${() => possible && setOffset(to)}>${name}</button>`;
+  return html`
+    <${Card} title=${title}>
+      <div class="toolbar">
+        <input type="search" aria-label="Search ${what}" placeholder="Search ${what}" value=${list.search} onInput=${typed(list.setSearch)} />
+        <span class="soft" role="status">${total > 0 && `${count(offset + 1)}–${count(end)} of ${count(total)}`}</span>
+        ${
+          pages > 1 &&
+          html`<span class="actions">
+            ${step("First", 0, offset > 0)} ${step("Previous", offset - PAGE_SIZE, offset > 0)}
+            ${step("Next", end, end < total)} ${step("Last", (pages - 1) * PAGE_SIZE, end < total)}
+          </span>`
+        }
+      </div>
+      ${failure(list.error)}${children}
+    <//>`;
+}
+
+/** @param {{ label: string, hint?: string, options?: string[], [attribute: string]: unknown }} props */
+export function Field({ label, hint, options, ...input }) {
+  const id = useId();
+  const common = { id, "aria-describedby": hint && `${id}-hint`, ...input };
+  return html`
+    <div class="field ${input.type === "checkbox" ? "checkbox" : ""}">
+      <label for=${id}>${label}</label>
+      ${
+        options
+          ? html`<select ...${common}>${options.map((option) => html`<option value=${option}>${option || "default"}</option>`)}</select>`
+          : html`<input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${common} />`
+      }
+      ${hint && html`<small id="${id}-hint">${hint}</small>`}
+    </div>`;
+}
+
+/** @param {(values: Record<string, string>) => unknown} handle @returns {(event: SubmitEvent) => void} */
+export const submitted = (handle) => (event) => {
+  event.preventDefault();
+  const form = new FormData(/** @type {HTMLFormElement} */ (event.currentTarget));
+  handle(Object.fromEntries([...form].map(([name, value]) => [name, String(value)])));
+};
+
+/**
+ * Shows a modal dialog. The browser keeps the focus inside it, and gives it back afterwards.
+ * @param {{ title: string, onClose: () => void, children: Markup }} props
+ */
+export function Dialog({ title, onClose, children }) {
+  const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
+  useLayoutEffect(() => {
+    const element = dialog.current;
+    element?.showModal();
+    return () => element?.close();
+  }, []);
+  return html`<dialog ref=${dialog} aria-label=${title} onCancel=${onClose}><h2>${title}</h2>${children}</dialog>`;
+}
+
+/** @typedef {{ title: string, verb: string, action: (values: Record<string, string>) => Promise<unknown>, content: Markup }} Question */
+
+/**
+ * Asks before an action, and stays open with the reason if that fails.
+ * @param {Question & { onClose: () => void }} props
+ */
+function Confirm({ title, verb, action, content, onClose }) {
+  const { busy, error, run } = useAction();
+  return html`
+    <${Dialog} title=${title} onClose=${onClose}>
+      <form onSubmit=${submitted((values) => run(() => action(values).then(onClose)))}>
+        ${content}${failure(error)}
+        <footer>
+          <button type="button" onClick=${onClose}>Cancel</button>
+          <button type="submit" class="primary" aria-disabled=${busy}>${verb}</button>
+        </footer>
+      </form>
+    <//>`;
+}
+
+/** Returns a function that asks a Question, and the dialog that the page has to draw for it. */
+export function useQuestion() {
+  const [question, ask] = useState(/** @type {Question | undefined} */ (undefined));
+  return { ask, dialog: question && html`<${Confirm} ...${question} onClose=${() => ask(undefined)} />` };
+}
+
+/** @param {string} text is shown for a moment, and read out */
+export const announce = (text) => document.dispatchEvent(new CustomEvent("announce", { detail: text }));

@@ -1,0 +1,125 @@
+//go:build heavy
+
+package interop
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// browser is a script of testdata/interop/console, which takes turns with its test.
+type browser struct{ *process }
+
+// reach waits until the script has come to a step.
+func (b browser) reach(step string) {
+	b.t.Helper()
+	if got := b.line(); got != step {
+		b.t.Fatalf("the browser is at %q, want %q", got, step)
+	}
+}
+
+// resume lets the script go on.
+func (b browser) resume(answer string) { fmt.Fprintln(b.stdin, answer) }
+
+// startConsole runs a router with a table and further configuration, and returns the console's URL.
+func startConsole(t testing.TB, f *fortress, program, table, config string) string {
+	f.write(t, "main.routes", []byte(table))
+	f.write(t, "router.yaml", []byte("listeners: [{url: 'amqp://127.0.0.1:0'}]\ntables: [main.routes]\n"+config))
+	p := start(t, "router", program, "--config", f.path("router.yaml"))
+	f.router = &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
+	return strings.TrimPrefix(p.line(), "ready ")
+}
+
+// A route that is added in the page carries a message, a rollback undoes it, a pattern with markup stays
+// text, and a viewer cannot edit.
+func TestTheConsoleOperatesARouter(t *testing.T) {
+	r := &fortress{dir: t.TempDir()}
+	r.userAdd(t, "secret", "ada", "--role", "admin")
+	r.userAdd(t, "secret", "vic", "--role", "viewer")
+	url := startConsole(t, r, routerProgram, "old/* --> null\n", "users: users.yaml\nhttp: {listen: '127.0.0.1:0', sasl: [SCRAM-SHA-256]}\n")
+	inbox := start(t, "receiver", routectlProgram, "--url", r.url(), "recv", "inbox", "--count", "100")
+	eventually(t, "the receiver has a route", func() bool { return strings.Contains(r.ctl(t, "list"), "inbox") })
+	expectBody := func(body string) {
+		t.Helper()
+		if got := inbox.line(); !strings.Contains(got, body) {
+			t.Fatalf("the receiver got %q, want %q", got, body)
+		}
+	}
+	expectUnrouted := func() {
+		t.Helper()
+		if out, stderr, _ := r.tryCtl(t, "send", "orders/eu", "x"); !strings.Contains(out+stderr, "no route matches") {
+			t.Fatalf("send: %s%s", out, stderr)
+		}
+	}
+
+	b := browser{start(t, "chromium", nodeProgram, "console/operate.mjs", url)}
+	b.reach("logged in")
+	expectUnrouted()
+	b.resume("")
+	b.reach("previewed")
+	expectUnrouted()
+	r.ctl(t, "add", "meanwhile", "null")
+	b.resume("")
+	b.reach("added")
+	r.ctl(t, "send", "orders/eu", "by the new route")
+	expectBody("by the new route")
+	b.resume("")
+	b.reach("tracing")
+	expectBody("from the page")
+	r.ctl(t, "send", "orders/traced", "x")
+	b.resume("")
+	b.reach("rolled back")
+	expectUnrouted()
+	b.resume("")
+
+	hop, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hop.Close()
+	b.reach("which hop")
+	b.resume("amqp://" + hop.Addr().String())
+	b.reach("closed")
+	eventually(t, "the receiver's route is gone", func() bool { return !strings.Contains(r.ctl(t, "list"), "inbox") })
+	inbox.stop()
+	b.resume("")
+	b.reach("done")
+	if got := r.ctl(t, "list"); !strings.Contains(got, "<script>alert(1)</script>") || !strings.Contains(got, "optional") || strings.Contains(got, "meanwhile") {
+		t.Errorf("the table is\n%s", got)
+	}
+	if got := r.ctl(t, "history"); !strings.Contains(got, "ada") {
+		t.Errorf("the history is\n%s", got)
+	}
+}
+
+// BenchmarkOpenConsole reports the share of one core that a router with a million routes uses while a page
+// of the console is open. Run it with -benchtime 1x.
+func BenchmarkOpenConsole(b *testing.B) {
+	const span = 20 * time.Second
+	var table strings.Builder
+	for i := range 1_000_000 {
+		fmt.Fprintf(&table, "tenant/%d/orders --> route:shard/%d\n", i, i%64)
+	}
+	r := &fortress{dir: b.TempDir()}
+	url := startConsole(b, r, buildWithoutRace(b), table.String(), "http: {listen: '127.0.0.1:0'}\n")
+	pid := strconv.Itoa(r.cmd.Process.Pid)
+	measure := func(name string) {
+		before, began := cpuOf(pid), time.Now()
+		<-time.After(span)
+		b.ReportMetric(float64(cpuOf(pid)-before)/time.Since(began).Seconds(), "%core/"+name)
+	}
+	page := browser{start(b, "chromium", nodeProgram, "console/watch.mjs", url)}
+	page.reach("open")
+	for _, fragment := range []string{"overview", "routes", "routes?search=4711", "topology"} {
+		page.resume(fragment)
+		page.reach("open")
+		measure(fragment)
+	}
+	page.resume("")
+	page.reach("done")
+	measure("closed")
+}

@@ -1,0 +1,46 @@
+// What the console's browser tests share. A script and its Go test take turns, by lines of standard output and input.
+import assert from "node:assert/strict";
+import { createInterface } from "node:readline";
+import { chromium } from "playwright-core";
+
+const input = createInterface({ input: process.stdin });
+const lines = input[Symbol.asyncIterator]();
+
+/** Prints the name of a step, and waits until the test has done its part. */
+export async function turn(name) {
+  console.log(name);
+  return (await lines.next()).value;
+}
+
+/** Runs a scenario in a page. It fails on a script error, a policy violation, a dialog, or a request to another origin. */
+export async function withConsole(url, scenario) {
+  const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox"] });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+  page.setDefaultTimeout(45_000);
+  const faults = [];
+  page.on("pageerror", (error) => faults.push(String(error)));
+  page.on("dialog", (dialog) => faults.push(`a dialog: ${dialog.message()}`) && dialog.dismiss());
+  page.on("request", (request) => request.url().startsWith(url) || faults.push(`a request for ${request.url()}`));
+  page.on("console", (message) => {
+    // A refusal by the API is logged too, and is no fault of the page.
+    if (message.type() === "error" && !/status of 4(0[0139]|12)/.test(message.text())) faults.push(message.text());
+  });
+  try {
+    await page.goto(url);
+    await scenario(page);
+    assert.deepEqual(faults, []);
+    console.log("done");
+  } catch (error) {
+    console.error(faults, await page.locator("body").innerText());
+    throw error;
+  } finally {
+    await browser.close();
+    input.close();
+  }
+}
+
+/** Goes to a page by the navigation. */
+export async function visit(page, name) {
+  await page.getByRole("navigation").getByRole("link", { name }).click();
+  await page.getByRole("heading", { name, level: 1 }).waitFor();
+}
