@@ -27,6 +27,9 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Table:    table,
 		Property: property,
 		Hop: func(m *routetable.Match) pick.Hop {
+			if m.Route.Pick != routetable.PickAll && n.leadsOnlyToDrained(table, m, property) {
+				return pick.Hop{Status: pick.Down}
+			}
 			if explained[m.Route.ID] == nil { // The route was found under another name.
 				return n.describe(m.Hop, space, "")
 			}
@@ -52,6 +55,16 @@ func (n *Node) Choose(x *routetable.Explanation) {
 			}
 		}
 	}
+}
+
+// leadsOnlyToDrained reports whether a route leads to a name whose hops are all drained.
+func (n *Node) leadsOnlyToDrained(table *routetable.Snapshot, m *routetable.Match, property func(string) (string, bool)) bool {
+	if !m.Hop.IsName() {
+		return false
+	}
+	ends := table.Resolve(nil, table.Inner(nil, m.Hop, property), nil, property)
+	ends = slices.DeleteFunc(ends, func(c routetable.Candidate) bool { return c.End != routetable.EndHop || c.Optional })
+	return len(ends) > 0 && !slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return !n.isDrained(c.Hop.Text) })
 }
 
 // describe reports the state of a hop as a plan would find it. The message is routed from inside

@@ -69,6 +69,10 @@ func TestGroupsAvoidADrainedHop(t *testing.T) {
 	r.setDrain(a.url, true)
 	sendEach("any", "any", "first", "q", "names")
 	expect(2, 5)
+	x := r.table.Snapshot().Explain("names", "", nil)
+	if r.node.Choose(x); len(x.Next) != 1 || x.Next[0] != b.url+"/q" {
+		t.Errorf("explain says that the next message goes to %v", x.Next)
+	}
 	r.setDrain(a.url, false)
 	sendEach("first", "q", "names")
 	expect(5, 5)

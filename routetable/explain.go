@@ -68,6 +68,7 @@ type Explained struct {
 // Rows are in table order, used ones and others. The lists are never nil. Hops holds "null" only where nothing else is left.
 func (s *Snapshot) Explain(addr, target string, property func(string) (string, bool)) *Explanation {
 	x := &Explanation{Address: addr, Revision: s.revision, Matches: []Explained{}, Hops: []string{}}
+	property = withTo(property, addr)
 	groups, routed, ok := s.Route(nil, addr, true, target, target != "", property)
 	if !ok && len(groups) == 0 {
 		routed = addr

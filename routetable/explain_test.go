@@ -106,3 +106,13 @@ func TestLintFindsRowsThatLeadToOneHopTwice(t *testing.T) {
 		})
 	}
 }
+
+func TestExplainTakesTheAddressAsTheMessagesTo(t *testing.T) {
+	table := New()
+	must(t)(table.Add("a/%", "amqp://127.0.0.1:1", WithSelector("JMSDestination = 'a/1'"), WithWhen("Property(`to`, `a/1`)")))
+	for address, want := range map[string]int{"a/1": 1, "a/2": 0} {
+		if got := table.Snapshot().Explain(address, "", PropertiesOf(nil)).Hops; len(got) != want {
+			t.Errorf("%s leads to %v", address, got)
+		}
+	}
+}
