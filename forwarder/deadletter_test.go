@@ -232,6 +232,19 @@ func TestADeadLetterCrossesRoutersByItsName(t *testing.T) {
 	}
 }
 
+func TestADeadLetterThatNobodyGetsAtTheNextRouterFails(t *testing.T) {
+	t.Parallel()
+	next := start(t, forwarder.Options{}, "quiet --> topic:dead")
+	next.recv("selective", selecting("a = 1"))
+	next.until("the receiver has a route", func() bool { return next.table.Snapshot().HasWhen() })
+	for _, name := range []string{"selective", "quiet"} {
+		s := start(t, forwarder.Options{DeadLetter: name}, name+" --> "+next.url).send("")
+		if got := s.outcome(s.put(expired("X"), false)); got != "rejected fingerpost:expired" {
+			t.Errorf("%s: got %s", name, got)
+		}
+	}
+}
+
 func TestALoopHasOneDeadLetterAtTheFirstRouter(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, withDLQ), start(t, withDLQ)

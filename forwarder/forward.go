@@ -103,6 +103,9 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		c.countLookup(p)
 		c.n.noteUnrouted(l, d, p.problem.text)
 		d.reject(failNoRoute, p.problem.condition, p.problem.text)
+	case p.quiet && d.needsReceiver():
+		c.n.count.unrouted.Add(1)
+		c.endUnrouted(l, d, p)
 	case p.discarded:
 		c.countDiscarded(l, d, p)
 		d.settle(Outcome{Kind: wire.Accepted})
@@ -144,7 +147,7 @@ func (c *conn) handleUnrouted(l *inboundLink, d *delivery, p *plan) {
 	}
 	c.n.count.unrouted.Add(1)
 	switch {
-	case !p.found && l.allowsNoSubscriber(d):
+	case !p.found && l.allowsNoSubscriber(d) && !d.needsReceiver():
 		c.countLookup(p)
 		c.n.countNotFound(l, d, p)
 		d.settle(Outcome{Kind: wire.Accepted})
@@ -165,3 +168,7 @@ func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
 	scheme, ok := routetable.ReservedScheme(l.addressOf(d))
 	return ok && routetable.AllowsNoSubscriber(scheme)
 }
+
+// needsReceiver reports whether the message fails at a name without subscribers, as it would at the
+// router that sent it: it is a dead letter, or comes from a source's queue.
+func (d *delivery) needsReceiver() bool { return d.extras().givenName != "" }

@@ -101,7 +101,9 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	switch {
 	case !r.isPattern && c.n.isDynamicTarget(r.address):
 		return nil
-	case isSource && strings.HasPrefix(r.address, "$"), !r.private && strings.HasPrefix(r.address, replyPrefix):
+	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
+		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own, and this is not the dynamic target of an attached sender"}
+	case isSource && strings.HasPrefix(r.address, "$"):
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own"}
 	case c.isGranted(r):
 		return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -494,6 +495,19 @@ func TestAPausedSourceResumesWhenADeadLetterTakesItsMessage(t *testing.T) {
 			t.Errorf("%s comes last: got %v and %+v", last, annotations, s)
 		}
 	}
+}
+
+func TestAPulledMessageThatNoConsumerSelectsWaitsOrIsADeadLetter(t *testing.T) {
+	t.Parallel()
+	b, r := startQueueBroker(t, text("", "x")), start(t, patient)
+	r.recv("NAME", selecting("a = 1"), func(o *engine.AttachOptions) { o.Source.DistributionMode = "move" })
+	r.until("the receiver has a route", func() bool { return r.table.Snapshot().HasWhen() })
+	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.until("the message is held", func() bool { return strings.Contains(r.source().WaitingFor, "whose selector takes") })
+	dead := r.accepting("DEAD")
+	r.setDeadLetter("DEAD")
+	r.until("the dead letter", func() bool { return dead.arrived() == 1 })
+	r.awaitAccepted(b, 1)
 }
 
 func TestAPulledMessageInALoopGoesToTheDeadLetter(t *testing.T) {

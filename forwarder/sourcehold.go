@@ -98,7 +98,11 @@ func (s *source) waitingFor() string {
 		return missing
 	}
 	if i := slices.IndexFunc(s.held, func(h heldMessage) bool { return h.why == heldForRoute }); i >= 0 {
-		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(s.held[i].d))
+		d := s.held[i].d
+		if s.n.findPlan(s.link, &d.Message).declined != 0 {
+			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
+		}
+		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(d))
 	}
 	if len(s.held) >= maxHeld {
 		return "receivers that accept the held messages"
@@ -168,7 +172,7 @@ func (s *source) forward(d *delivery, b *batch) bool {
 		s.hold(heldMessage{d: d, why: heldForRetry})
 	case !c.mayUse(l, d, p):
 		d.rejectUnauthorized()
-	case p.declined != 0 && d.declinedOutcome(p).Kind != wire.Released:
+	case p.declined != 0 && (d.declinedOutcome(p).Kind != wire.Released || s.n.deadLetterName(p.deadLetter) != ""):
 		return c.decline(l, d, p, b)
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)

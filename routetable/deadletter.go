@@ -22,6 +22,8 @@ func CheckDeadLetter(name string) error {
 		return errors.New("names that begin with $ are the router's own")
 	case strings.Contains(name, "://"):
 		return errors.New("this is a URL, not a name: give a name such as DLQ, and add a route from it to the URL")
+	case name == NullAddress, strings.HasPrefix(name, "link:"):
+		return errors.New("this is a hop, not a name: give a name such as DLQ, and add a route from it to the hop")
 	case strings.HasPrefix(name, "route:"):
 		return errors.New(`give the name without "route:" in front`)
 	}
