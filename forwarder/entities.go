@@ -13,7 +13,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.Connections(n.connectionEntities, n.CloseConnection))
 	n.core.Register(sourceEntity{&n.sources})
 	n.core.Register(drainEntity{n})
-	n.core.SetRecent(n.recent.list)
+	admin.SetRecent(n.core, n.recent.list)
 	n.core.Register(admin.Peers(n.peerEntities))
 	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,

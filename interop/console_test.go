@@ -99,13 +99,15 @@ func TestTheConsoleOperatesARouter(t *testing.T) {
 // BenchmarkOpenConsole reports the share of one core that a router with a million routes uses while a page
 // of the console is open. Run it with -benchtime 1x.
 func BenchmarkOpenConsole(b *testing.B) {
-	const span = 20 * time.Second
+	const span = 15 * time.Second
 	var table strings.Builder
 	for i := range 1_000_000 {
 		fmt.Fprintf(&table, "tenant/%d/orders --> route:shard/%d\n", i, i%64)
 	}
 	r := &fortress{dir: b.TempDir()}
-	url := startConsole(b, r, buildWithoutRace(b), table.String(), "http: {listen: '127.0.0.1:0'}\n")
+	url := startConsole(b, r, buildWithoutRace(b), "first --> null\n", "http: {listen: '127.0.0.1:0'}\n")
+	r.write(b, "million.routes", []byte(table.String()))
+	r.ctl(b, "load", r.path("million.routes")) // As a table file, it would be read every 5 s to see whether it has changed.
 	pid := strconv.Itoa(r.cmd.Process.Pid)
 	measure := func(name string) {
 		before, began := cpuOf(pid), time.Now()

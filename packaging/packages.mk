@@ -26,14 +26,15 @@ stage_share = \
 	{ cat LICENSE; $(library_licences); } >"$$docs/copyright"; \
 	chmod -R u=rwX,go=rX "$$stage/share"
 
-# Prints the licences of Go and of the modules that are linked into the programs.
+# Prints the licences of Go, of the modules that are linked into the programs, and of the console's libraries.
 library_licences = \
 	{ echo "Go $$(go env GOROOT)"; go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/... | sort -u; } | \
 	while read -r module dir; do \
 		for file in "$$dir"/{LICEN[CS]E,COPYING,NOTICE}*; do \
 			if [ -f "$$file" ]; then printf '\n\n==== %s ====\n\n' "$$module"; cat "$$file"; fi; \
 		done; \
-	done
+	done; \
+	for file in $(CONSOLE)/static/lib/*.LICENSE; do printf '\n\n==== %s ====\n\n' "$$(basename "$$file" .LICENSE)"; cat "$$file"; done
 
 # $(call build_programs,OS,ARCH,DIR)
 build_programs = \

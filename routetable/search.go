@@ -62,7 +62,15 @@ func (q *Search) occursIn(rec record) bool {
 
 // containsFold is strings.Contains that ignores the case of ASCII letters.
 func containsFold(text, part string) bool {
-	for start := 0; start+len(part) <= len(text); start++ {
+	if part == "" || len(part) > len(text) {
+		return part == ""
+	}
+	const caseBit = 'a' - 'A'
+	first := part[0] | caseBit
+	for start, b := range []byte(text[:len(text)-len(part)+1]) {
+		if b|caseBit != first { // This is true of most bytes, and cheaper than the exact test.
+			continue
+		}
 		i := 0
 		for i < len(part) && lowerASCII(text[start+i]) == lowerASCII(part[i]) {
 			i++

@@ -15,7 +15,7 @@ type Request struct {
 }
 
 // Call runs a request as $management would, and returns the body of the answer. An error is an *Error.
-func (c *Core) Call(caller Caller, r Request) (any, error) {
+func Call(c *Core, caller Caller, r Request) (any, error) {
 	a, err := c.handle(caller, request{operation: r.Operation, kind: r.Type, name: r.Name, properties: args{}, body: r.Arguments})
 	if err != nil {
 		return nil, AsError(err)
@@ -32,7 +32,7 @@ func AsError(err error) *Error {
 
 // WatchAs begins a watch whose events are encoded by format, and returns the body of the answer to
 // WATCH. With snapshot, the first events are the table itself.
-func (c *Core) WatchAs(caller Caller, snapshot bool, format func(event map[string]any) []byte) (*Watch, any, error) {
+func WatchAs(c *Core, caller Caller, snapshot bool, format func(event map[string]any) []byte) (*Watch, any, error) {
 	a, err := c.handle(caller, request{operation: "WATCH", replyTo: "caller", body: map[string]any{"snapshot": snapshot}})
 	if err != nil {
 		return nil, nil, AsError(err)
@@ -43,7 +43,7 @@ func (c *Core) WatchAs(caller Caller, snapshot bool, format func(event map[strin
 
 // Entities returns the entities of a type as the caller may see them. A type that the node does not
 // have has none. Routes are listed by Routes.
-func (c *Core) Entities(caller Caller, kind string) ([]Entity, error) {
+func Entities(c *Core, caller Caller, kind string) ([]Entity, error) {
 	if err := caller.may(RoleViewer, "QUERY"); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ type CountedRoute struct {
 }
 
 // Routes returns a page of routes in table order, and how many routes the query selects in all.
-func (c *Core) Routes(caller Caller, q RouteQuery) (page []CountedRoute, total int, err error) {
+func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total int, err error) {
 	if err := caller.may(RoleViewer, "QUERY"); err != nil {
 		return nil, 0, err
 	}

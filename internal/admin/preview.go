@@ -18,7 +18,7 @@ type SeenAddress struct {
 }
 
 // SetRecent gives dry runs their source of recent addresses.
-func (c *Core) SetRecent(list func() []SeenAddress) { c.recent.Store(&list) }
+func SetRecent(c *Core, list func() []SeenAddress) { c.recent.Store(&list) }
 
 // These bound the lists in the answer to a dry run.
 const (

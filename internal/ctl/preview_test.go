@@ -11,7 +11,7 @@ import (
 func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 	t.Parallel()
 	router := newCoreCaller(t, admin.RoleAdmin)
-	router.core.SetRecent(func() (seen []admin.SeenAddress) {
+	admin.SetRecent(router.core, func() (seen []admin.SeenAddress) {
 		for _, address := range []string{"eu/1", "eu/2", "new", "pair", "same"} {
 			seen = append(seen, admin.SeenAddress{Address: address, At: time.Unix(1e9, 0)})
 		}

@@ -125,14 +125,14 @@ func (c *call) serve(e endpoint) error {
 
 // manage runs an operation of the table whose answer is a map.
 func (c *call) manage(operation string, arguments map[string]any) (map[string]any, error) {
-	body, err := c.core.Call(c.caller, admin.Request{Operation: operation, Arguments: arguments})
+	body, err := admin.Call(c.core, c.caller, admin.Request{Operation: operation, Arguments: arguments})
 	m, _ := body.(map[string]any)
 	return m, err
 }
 
 // revision returns the revision that a compare-and-set has to name now.
 func (c *call) revision() uint64 {
-	tables, _ := c.core.Entities(admin.Caller{Role: admin.RoleViewer}, "table")
+	tables, _ := admin.Entities(c.core, admin.Caller{Role: admin.RoleViewer}, "table")
 	revision, _ := tables[0]["revision"].(uint64)
 	return revision
 }

@@ -15,7 +15,7 @@ func (c *call) entities(kind string) ([]admin.Entity, error) {
 	if asked := time.Now(); kind == "member" {
 		defer func() { c.began = c.began.Add(time.Since(asked)) }()
 	}
-	return c.core.Entities(c.caller, kind)
+	return admin.Entities(c.core, c.caller, kind)
 }
 
 // list returns the endpoint that lists the entities of a type.
@@ -56,7 +56,7 @@ func operate(kind, operation string) func(*call) error {
 		if c.arguments["dryRun"] != nil || c.arguments["ifRevision"] != nil || c.r.Header.Get("If-Match") != "" {
 			return admin.Refuse(http.StatusBadRequest, "this operation has no dry run, and takes no If-Match")
 		}
-		result, err := c.core.Call(c.caller, admin.Request{Operation: operation, Type: kind, Arguments: c.arguments})
+		result, err := admin.Call(c.core, c.caller, admin.Request{Operation: operation, Type: kind, Arguments: c.arguments})
 		if err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func operate(kind, operation string) func(*call) error {
 }
 
 func (c *call) closeConnection() error {
-	if _, err := c.core.Call(c.caller, admin.Request{Operation: "DELETE", Type: "connection", Name: c.text("name")}); err != nil {
+	if _, err := admin.Call(c.core, c.caller, admin.Request{Operation: "DELETE", Type: "connection", Name: c.text("name")}); err != nil {
 		return err
 	}
 	c.w.WriteHeader(http.StatusNoContent)
@@ -74,7 +74,7 @@ func (c *call) closeConnection() error {
 }
 
 func (c *call) showStatus() error {
-	routers, err := c.core.Entities(c.caller, "router")
+	routers, err := admin.Entities(c.core, c.caller, "router")
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func (c *call) listRoutes() (err error) {
 	}
 	// The revision is read first. If a change comes between, If-Match with this ETag fails.
 	c.setETag(c.revision())
-	page, total, err := c.core.Routes(c.caller, q)
+	page, total, err := admin.Routes(c.core, c.caller, q)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func (c *call) streamChanges() error {
 	if err != nil {
 		return err
 	}
-	watch, start, err := c.core.WatchAs(c.caller, snapshot, func(event map[string]any) []byte { return encodeEvent(event["event"], event) })
+	watch, start, err := admin.WatchAs(c.core, c.caller, snapshot, func(event map[string]any) []byte { return encodeEvent(event["event"], event) })
 	if err != nil {
 		return err
 	}

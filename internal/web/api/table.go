@@ -136,7 +136,7 @@ func (c *call) upload(session any) error {
 
 func (c *call) listHistory() error {
 	c.setETag(c.revision())
-	entries, err := c.core.Call(c.caller, admin.Request{Operation: "HISTORY", Arguments: c.arguments})
+	entries, err := admin.Call(c.core, c.caller, admin.Request{Operation: "HISTORY", Arguments: c.arguments})
 	if err != nil {
 		return err
 	}

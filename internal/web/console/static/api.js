@@ -75,7 +75,7 @@ export function usePoll(target) {
     if (target === null) return;
     let controller = new AbortController();
     let timer = 0;
-    let cost = 0;
+    let cost = target.includes("search=") ? Number.POSITIVE_INFINITY : 0; // Only a search is expected to be slow.
     let pause = POLL_MS;
     const stop = () => {
       controller.abort();
