@@ -58,8 +58,9 @@ func (n *siteNetwork) closeAtEnd(c interface{ Close() error }) {
 	}
 }
 
-// gateway returns the address by which other sites reach an address of a site.
-func (n *siteNetwork) gateway(site, behind string) string {
+// gateway returns the address by which one site reaches an address of another. If from is empty, the
+// gateway serves all sites, and lets a handshake pass until the dialler has named itself.
+func (n *siteNetwork) gateway(from, site, behind string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		n.t.Fatal(err)
@@ -75,7 +76,7 @@ func (n *siteNetwork) gateway(site, behind string) string {
 			if err != nil {
 				return
 			}
-			n.running.Go(func() { n.connect(near, site, behind) })
+			n.running.Go(func() { n.connect(near, from, site, behind) })
 		}
 	})
 	return l.Addr().String()
@@ -84,10 +85,10 @@ func (n *siteNetwork) gateway(site, behind string) string {
 // crossing is one connection through a gateway.
 type crossing struct {
 	to   string
-	from atomic.Pointer[string] // nil until the dialler has named itself, in its handshake
+	from atomic.Pointer[string] // nil until it is known
 }
 
-func (n *siteNetwork) connect(near net.Conn, site, behind string) {
+func (n *siteNetwork) connect(near net.Conn, from, site, behind string) {
 	defer near.Close()
 	far, err := net.Dial("tcp", behind)
 	if err != nil {
@@ -96,6 +97,9 @@ func (n *siteNetwork) connect(near net.Conn, site, behind string) {
 	n.closeAtEnd(near)
 	n.closeAtEnd(far)
 	c := &crossing{to: site}
+	if from != "" {
+		c.from.Store(&from)
+	}
 	n.running.Go(func() { n.pass(c, far, near, false) })
 	n.pass(c, near, far, true)
 }

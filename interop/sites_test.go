@@ -29,17 +29,20 @@ type site struct {
 func startSites(t *testing.T, external bool) ([]*site, *siteNetwork) {
 	network := newSiteNetwork(t)
 	var sites []*site
-	var routePorts, routes, clientPorts, servers []string
+	var routePorts, routes, clientPorts []string
 	for i, name := range []string{"site-a", "site-b", "site-c"} {
 		sites = append(sites, &site{router: &router{addr: ports.Reserve(t)}, t: t, name: name, dir: t.TempDir(), external: external})
 		routePorts, clientPorts = append(routePorts, ports.Reserve(t)), append(clientPorts, ports.Reserve(t))
-		routes = append(routes, fmt.Sprintf(`"nats://%s"`, network.gateway(name, routePorts[i])))
-		servers = append(servers, "nats://"+network.gateway(name, clientPorts[i]))
+		routes = append(routes, fmt.Sprintf(`"nats://%s"`, network.gateway("", name, routePorts[i])))
 	}
 	for i, s := range sites {
 		others := routes[(i+1)%3] + ", " + routes[(i+2)%3]
 		nats := fmt.Sprintf("{url: embedded, cluster: %q, routes: [%s]}", routePorts[i], others)
 		if external {
+			var servers []string
+			for j, other := range sites {
+				servers = append(servers, "nats://"+network.gateway(s.name, other.name, clientPorts[j]))
+			}
 			nats = fmt.Sprintf("%q", strings.Join(servers, ","))
 			writeFile(t, s.path("nats.conf"), fmt.Sprintf(
 				"server_name: %s\nlisten: %q\njetstream {store_dir: %q}\ncluster {name: test, listen: %q, no_advertise: true, routes: [%s]}\n",
@@ -47,7 +50,7 @@ func startSites(t *testing.T, external bool) ([]*site, *siteNetwork) {
 		}
 		writeFile(t, s.path("router.yaml"), fmt.Sprintf(
 			"name: %s\nstate: ./state\nlisteners: [{url: %q}]\ncluster: {name: east, advertise: 'amqp://%s'}\nnats: %s\n",
-			s.name, s.url(), network.gateway(s.name, s.addr), nats))
+			s.name, s.url(), network.gateway("", s.name, s.addr), nats))
 		s.start()
 	}
 	return sites, network
