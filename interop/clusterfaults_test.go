@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// recoveryPatience bounds each wait for a cluster. It allows for several elections on a busy machine.
-const recoveryPatience = 3 * time.Minute
+// recoveryPatience bounds each wait for a cluster. It allows for several elections on a busy machine,
+// and for nats-server 2.9, which can take no edit for three minutes after a server is killed.
+const recoveryPatience = 5 * time.Minute
 
 // faultRun is a cluster of three under load.
 type faultRun struct {
