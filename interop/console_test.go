@@ -97,31 +97,34 @@ func TestTheConsoleOperatesARouter(t *testing.T) {
 }
 
 // BenchmarkOpenConsole reports the share of one core that a router with a million routes uses while a page
-// of the console is open. Run it with -benchtime 1x.
+// of the console is open. A second router has no console, and shows what is still due to the load. Run it
+// with -benchtime 1x.
 func BenchmarkOpenConsole(b *testing.B) {
 	const span = 15 * time.Second
 	var table strings.Builder
 	for i := range 1_000_000 {
 		fmt.Fprintf(&table, "tenant/%d/orders --> route:shard/%d\n", i, i%64)
 	}
-	r := &fortress{dir: b.TempDir()}
-	url := startConsole(b, r, buildWithoutRace(b), "first --> null\n", "http: {listen: '127.0.0.1:0'}\n")
-	r.write(b, "million.routes", []byte(table.String()))
-	r.ctl(b, "load", r.path("million.routes")) // As a table file, it would be read every 5 s to see whether it has changed.
-	pid := strconv.Itoa(r.cmd.Process.Pid)
-	measure := func(name string) {
-		before, began := cpuOf(pid), time.Now()
-		<-time.After(span)
-		b.ReportMetric(float64(cpuOf(pid)-before)/time.Since(began).Seconds(), "%core/"+name)
+	program := buildWithoutRace(b)
+	startLoaded := func() (url, pid string) {
+		r := &fortress{dir: b.TempDir()}
+		url = startConsole(b, r, program, "first --> null\n", "http: {listen: '127.0.0.1:0'}\n")
+		r.write(b, "million.routes", []byte(table.String()))
+		r.ctl(b, "load", r.path("million.routes")) // As a table file, it would be read every 5 s to see whether it has changed.
+		return url, strconv.Itoa(r.cmd.Process.Pid)
 	}
+	url, watched := startLoaded()
+	_, control := startLoaded()
 	page := browser{start(b, "chromium", nodeProgram, "console/watch.mjs", url)}
 	page.reach("open")
-	for _, fragment := range []string{"overview", "routes", "routes?search=4711", "topology"} {
+	for _, fragment := range []string{"overview", "routes", "topology", "routes?search=4711"} {
 		page.resume(fragment)
 		page.reach("open")
-		measure(fragment)
+		with, without, began := cpuOf(watched), cpuOf(control), time.Now()
+		<-time.After(span)
+		b.ReportMetric(float64(cpuOf(watched)-with)/time.Since(began).Seconds(), "%core/"+fragment)
+		b.ReportMetric(float64(cpuOf(control)-without)/time.Since(began).Seconds(), "%core/"+fragment+"/control")
 	}
 	page.resume("")
 	page.reach("done")
-	measure("closed")
 }
