@@ -23,7 +23,7 @@ type edit struct {
 	// The pages of base are those of a batch that nobody reads yet, and this edit may change them too.
 	shared bool
 
-	mirrored bool // the edit repeats a change of another table, and needs no sync: see mirror.go
+	mirrored bool // the edit repeats a change of another table: see mirror.go
 	packed   bool // touched holds no Routes: see packededit.go
 
 	nextPos    int64

@@ -125,8 +125,7 @@ func (e *edit) mirror(d *delta) error {
 	if d == nil || !e.s.follows || d.whole == nil && d.revision != e.base.revision+1 {
 		return errNotMirror
 	}
-	// The first change is synced. After a crash the table would otherwise pass for one of its own.
-	e.mirrored = e.base.IsMirror()
+	e.mirrored = true
 	if _, before := e.s.marks[revisionMark]; !before && e.s.hasFileMarks() {
 		e.setMatchOf(ownMatchMark, e.s.match) // A table file may have set it, and is not loaded again.
 	}

@@ -279,7 +279,8 @@ func (t *Table) file(x *Request, e *edit, s *Snapshot, entry *historyEntry) {
 	}
 	var kept bool
 	if b.payloads, kept = appendChange(b.payloads, s, &x.Change, &t.ids, t.nextPos, e.marked, entry); kept {
-		b.frames = append(b.frames, frame{s.generation, len(b.payloads), e.mirrored})
+		// The first mirrored change is synced. After a crash the table would otherwise pass for one of its own.
+		b.frames = append(b.frames, frame{s.generation, len(b.payloads), e.mirrored && e.base.IsMirror()})
 	} else {
 		x.passing = true
 	}
