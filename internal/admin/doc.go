@@ -23,6 +23,9 @@
 // Traces (trace.go) passes records of messages from the forwarder to readers. tracefeed.go is the
 // reader for $management.
 //
+// In a cluster, step 3 passes edits of the shared table to the cluster's Log (shared.go), and their
+// changes come back through Mirror.
+//
 // The package opens no socket, leaves no goroutine running, and takes its clock from Options.
 // Core.mu is a leaf lock.
 package admin

@@ -205,17 +205,25 @@ func (m *Member) Remove(name string) (warning string, err error) {
 		e.Remove = name
 		return nil
 	})
-	gone, _ := roster{Members: members}.find(name)
-	if err != nil || gone.Server == "" {
-		return "", err
-	}
-	if servers := slices.DeleteFunc(members, func(p Peer) bool { return p.Server == "" }); len(servers) <= 2 {
-		return "the log still needs the NATS server of " + name + ", because a NATS cluster has at least two", nil
-	}
+	gone, listed := roster{Members: members}.find(name)
+	others := slices.DeleteFunc(members, func(p Peer) bool { return p.Server == "" || p.Name == name })
 	ctx, cancel := context.WithTimeout(m.ctx, setupTimeout)
 	defer cancel()
-	if err := m.conn.RemoveServer(ctx, gone.Server); err != nil {
-		return fmt.Sprintf("the NATS server %s may still count towards the majority: %v", gone.Server, err), nil
+	switch refusal, _ := errors.AsType[*admin.Error](err); {
+	case !listed && refusal != nil && refusal.Status == admin.StatusNotFound:
+		// The server of a router that was refused, or that an earlier removal missed, still counts.
+		isUsed := slices.ContainsFunc(others, func(p Peer) bool { return p.Server == name })
+		if len(others) >= 2 && !isUsed && m.conn.RemoveServer(ctx, name) == nil {
+			return "", nil
+		}
+		return "", err
+	case err != nil || gone.Server == "":
+		return "", err
+	case len(others) < 2:
+		return "the log still needs the NATS server of " + name + ", because a NATS cluster has at least two", nil
+	}
+	if err := m.conn.RemoveServer(ctx, gone.Server); err != nil && !errors.Is(err, nats.ErrNoServer) {
+		return fmt.Sprintf("its NATS server may still count towards the majority (%v): run `routectl cluster remove %s` again", err, gone.Server), nil
 	}
 	return "", nil
 }

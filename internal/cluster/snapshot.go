@@ -234,12 +234,18 @@ func (m *Member) appendNow(log string, e *entry) error {
 // Reseed makes this member's table that of the cluster. Unless force is set, it refuses if a member
 // that answers has a later revision.
 func (m *Member) Reseed(force bool) error {
+	m.awaitElection()
 	reports := m.survey(question{}, true)
+	// An acknowledged edit is applied at some member. So a log that does not answer has none of its
+	// own, if all members do.
+	silent := slices.ContainsFunc(m.members(), func(p Peer) bool {
+		return !slices.ContainsFunc(reports, func(r Report) bool { return r.NodeID == p.NodeID })
+	})
 	return m.do(func() error {
 		m.poll()
 		status, roster := m.Status(), m.replica.roster
 		switch {
-		case status.State == StateNoQuorum && !force, status.State == StateRemoved:
+		case status.State == StateNoQuorum && silent && !force, status.State == StateRemoved:
 			return admin.Refuse(admin.StatusUnavailable, "the log cannot be reseeded from this router now: %s", status.Reason)
 		case !m.replica.hasJoined() && !force:
 			return admin.Refuse(admin.StatusConflict, "this router has never had the cluster's table: reseed at a member, or give --force to replace every member's table")
@@ -257,6 +263,15 @@ func (m *Member) Reseed(force bool) error {
 		m.poll()
 		return nil
 	})
+}
+
+// awaitElection gives a log that has no leader the time to elect one.
+func (m *Member) awaitElection() {
+	ctx, cancel := context.WithTimeout(m.ctx, setupTimeout)
+	defer cancel()
+	for tick := time.Tick(retryInterval); m.Status().State.isTransient() && ctx.Err() == nil; {
+		<-tick
+	}
 }
 
 // reseed appends a seed of a new epoch. A log that the member follows goes on, so that no edit of

@@ -25,6 +25,9 @@ const (
 type question struct {
 	Checksum bool   `cbor:"1,keyasint,omitempty"`
 	Entities string `cbor:"2,keyasint,omitempty"` // a type whose provider is an admin.Local
+
+	// Applied is the asker's position. A member that is about to reach it answers when it has.
+	Applied uint64 `cbor:"3,keyasint,omitempty"`
 }
 
 // Report is what a router says of itself.
@@ -74,6 +77,12 @@ func (m *Member) answerReport(data []byte) []byte {
 	if cbor.Unmarshal(data, &q) != nil {
 		return nil
 	}
+	const step = 2 * time.Millisecond
+	for end := time.Now().Add(surveyTimeout / 3); time.Now().Before(end); time.Sleep(step) {
+		if s := m.Status(); s.State != StateOK || s.Applied >= q.Applied {
+			break
+		}
+	}
 	return marshal(m.report(q))
 }
 
@@ -81,6 +90,7 @@ func (m *Member) answerReport(data []byte) []byte {
 // have answered, and with strangers not before others have had time to.
 func (m *Member) survey(q question, strangers bool) []Report {
 	reports := []Report{m.report(q)}
+	q.Applied = reports[0].Applied
 	silent := slices.DeleteFunc(m.members(), func(p Peer) bool { return p == m.self })
 	ctx, cancel := context.WithTimeout(m.ctx, surveyTimeout)
 	defer cancel()

@@ -87,7 +87,7 @@ func clusterReseedCommand(r *run) *cobra.Command {
 			return r.operateCluster(c.Context(), "RESEED", map[string]any{"force": force}, "%s has reseeded the log of cluster %s")
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "reseed even if another member has a later revision, or the log does not answer")
+	c.Flags().BoolVar(&force, "force", false, "reseed even if another member has a later revision, or neither the log nor all members answer")
 	return c
 }
 

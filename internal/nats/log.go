@@ -72,6 +72,9 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 		return LogState{}, err
 	}
 	info, err := l.entries.refresh(ctx, l.c)
+	if e := l.c.server; errors.Is(err, ErrUnavailable) && e != nil && e.srv.NumRemotes()+1 < len(l.c.cluster.Routes) {
+		err = fmt.Errorf("%w (%d of the %d servers of nats.routes are connected, and their first start needs all)", err, e.srv.NumRemotes()+1, len(l.c.cluster.Routes))
+	}
 	if err != nil {
 		return LogState{}, err
 	}

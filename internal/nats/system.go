@@ -5,8 +5,9 @@ import (
 	"crypto/rand"
 	"crypto/subtle"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -50,11 +51,14 @@ func (c *Conn) ServerName() string {
 	return c.server.srv.Name()
 }
 
+// ErrNoServer says that the cluster has no server of a name.
+var ErrNoServer = errors.New("the NATS cluster has no such server")
+
 // RemoveServer takes a server out of the cluster of the embedded one, so that it no longer counts
 // towards a majority and other servers take over its replicas. It needs Options.Member.
 func (c *Conn) RemoveServer(ctx context.Context, name string) error {
 	if c.ServerName() == "" || c.server.gate == nil {
-		return fmt.Errorf("this router's NATS server is not in a cluster with %s", name)
+		return errors.New("this router has no server in that NATS cluster")
 	}
 	system, err := nats.Connect("", nats.InProcessServer(c.server.srv), nats.Token(c.server.gate.token), nats.NoReconnect())
 	if err != nil {
@@ -62,7 +66,11 @@ func (c *Conn) RemoveServer(ctx context.Context, name string) error {
 	}
 	defer system.Close()
 	request, _ := json.Marshal(server.JSApiMetaServerRemoveRequest{Server: name}) // Strings always encode.
-	answer, err := system.RequestWithContext(ctx, server.JSApiRemoveServer, request)
+	const attemptTimeout = time.Second                                            // Nobody answers during an election.
+	answer, err := system.Request(server.JSApiRemoveServer, request, attemptTimeout)
+	for errors.Is(err, nats.ErrTimeout) && ctx.Err() == nil {
+		answer, err = system.Request(server.JSApiRemoveServer, request, attemptTimeout)
+	}
 	if err != nil {
 		return err
 	}
@@ -70,8 +78,11 @@ func (c *Conn) RemoveServer(ctx context.Context, name string) error {
 	if err := json.Unmarshal(answer.Data, &result); err != nil {
 		return err
 	}
-	if result.Error != nil && !server.IsNatsErr(result.Error, server.JSClusterServerNotMemberErr) {
-		return result.Error
+	switch {
+	case result.Error == nil:
+		return nil
+	case server.IsNatsErr(result.Error, server.JSClusterServerNotMemberErr):
+		return ErrNoServer
 	}
-	return nil
+	return result.Error
 }

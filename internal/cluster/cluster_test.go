@@ -1,0 +1,266 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+func TestConcurrentEditsAtAllMembersHaveOneOrder(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b", "c")
+	const writers, each = 6, 10
+	var revisions sync.Map
+	var wg sync.WaitGroup
+	for w := range writers {
+		wg.Go(func() {
+			r := all[w%len(all)]
+			for i := range each {
+				c, err := r.edit(adding(fmt.Sprint("p", w, "-", i)))
+				if _, twice := revisions.LoadOrStore(c.Revision, true); err != nil || twice || r.table.Snapshot().Row(c.Added[0].ID) == nil {
+					t.Errorf("revision %d: %v; given twice: %v", c.Revision, err, twice)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	agree(t, all...)
+	for _, r := range all[0].Reports() {
+		if r.State != StateUnreachable && (r.Revision != writers*each || r.Checksum != all[1].table.Snapshot().Checksum()) {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
+func TestOneOfSeveralConditionalEditsWins(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b", "c")
+	var byRevision, byCheck atomic.Int32
+	var wg sync.WaitGroup
+	for _, r := range all {
+		wg.Go(func() {
+			_, err := r.edit(admin.Apply{Commands: []admin.Command{adding(r.o.Name)}, IfRevision: new(uint64(0))})
+			if _, conflict := errors.AsType[*routetable.ConflictError](err); err == nil {
+				byRevision.Add(1)
+			} else if !conflict {
+				t.Error(err)
+			}
+			_, err = r.edit(admin.SetObject{Name: "o", Text: r.o.Name, Check: func(s *routetable.Snapshot) error {
+				if s.Objects()["o"] != "" {
+					return os.ErrExist
+				}
+				return nil
+			}})
+			if err == nil {
+				byCheck.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	if agree(t, all...); byRevision.Load() != 1 || byCheck.Load() != 1 || all[0].table.Revision() != 2 {
+		t.Errorf("%d and %d edits won, and the revision is %d", byRevision.Load(), byCheck.Load(), all[0].table.Revision())
+	}
+}
+
+func TestTableFilesAndReceiversStayLocal(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	a, b := all[0], all[1]
+	file := routetable.Op{Verb: routetable.VerbLoad, Origin: "file:f", Routes: []routetable.Route{routetable.NewRoute("both", "null")}}
+	for _, cmd := range []admin.Command{admin.LoadFiles{Ops: []routetable.Op{file}}, admin.Subscribe{Origin: "link:1", Pattern: "receiver", Address: "link:1"}} {
+		_, err := a.edit(cmd)
+		check(t, err)
+	}
+	b.add("both", "shared")
+	a.expect("both receiver both shared")
+	_, err := a.edit(admin.Rollback{To: 0})
+	check(t, err)
+	a.expect("both receiver")
+	b.expect("")
+	if c, _ := a.edit(admin.Delete{Pattern: "both", Address: "null"}); c.Revision != 3 || !strings.Contains(c.Note, "file:f") {
+		t.Errorf("%+v", c)
+	}
+	if _, err := a.edit(admin.Apply{Commands: []admin.Command{adding("x"), admin.Clear{Origin: "link:1"}}}); statusOf(err) != admin.StatusBadRequest {
+		t.Errorf("an edit of both kinds: %v", err)
+	}
+	agree(t, a, b)
+}
+
+func TestSnapshotsBoundTheLogAndBringOthersUpToDate(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	a := newRouter(t, conn, "a")
+	a.o.SnapshotEvery = 10
+	a.start().await(StateOK)
+	behind := startMembers(t, conn, "behind")[0]
+	a.add("first")
+	behind.expect("first")
+	behind.stop()
+	load := &routetable.File{}
+	for i := range 30 { // Together they need more than one chunk.
+		r := routetable.NewRoute(fmt.Sprint("big", i), "null")
+		r.Note = strings.Repeat("n", chunkBytes/20)
+		load.Routes = append(load.Routes, r)
+	}
+	if c, err := a.edit(admin.Load{File: load}); err != nil || c.Revision != 2 || len(c.Added) != len(load.Routes) {
+		t.Fatalf("revision %d: %v", c.Revision, err)
+	}
+	eventually(t, "the log is trimmed past the stopped member", func() bool {
+		a.add(fmt.Sprint("p", a.table.Revision()))
+		state, _ := conn.Log("test").State(context.Background())
+		return state.First > 6
+	})
+	newcomer := startMembers(t, conn, "newcomer")[0]
+	agree(t, a, behind.start().await(StateOK), newcomer)
+	_, err := newcomer.edit(admin.Rollback{To: 1})
+	check(t, err)
+	behind.expect("first")
+}
+
+func TestAShorterOrDifferentLogIsNoticed(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	all := startMembers(t, conn, "a", "b")
+	a, b := all[0], all[1]
+	a.add("x")
+	b.expect("x")
+	b.stop()
+	a.add("lost")
+	a.stop()
+	loseTail(t, conn, 1)
+	a.start().await(StateDiverged).expectRefusal("shorter")
+	b.start().await(StateOK).add("fork")
+	eventually(t, "the fork is noticed", func() bool { return strings.Contains(a.Status().Reason, "different") })
+	b.add("more")
+	a.expect("x lost")
+	check(t, b.Reseed(false))
+	a.await(StateOK).expect("x fork more")
+	expectSaved(t, a, "lost")
+}
+
+func expectSaved(t *testing.T, r *router, pattern string) {
+	t.Helper()
+	names, _ := filepath.Glob(filepath.Join(r.o.State, "replaced-*.routes"))
+	if len(names) != 1 {
+		t.Fatalf("saved tables: %q", names)
+	}
+	f, err := routetable.ReadFile(names[0])
+	if err != nil || !slices.ContainsFunc(f.Routes, func(r routetable.Route) bool { return r.Pattern == pattern }) {
+		t.Fatalf("the saved table lacks %s: %v", pattern, err)
+	}
+}
+
+func TestASingleRouterGivesAnUnusedClusterItsTableAndHistory(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	empty := startMembers(t, conn, "empty")[0]
+	first := newRouter(t, conn, "first").editAlone("x", "y").start().await(StateOK)
+	empty.expect("x y")
+	_, err := empty.edit(admin.Rollback{To: 1})
+	check(t, err)
+	first.expect("x")
+	same := newRouter(t, conn, "same").editAlone("x").start().await(StateOK)
+	agree(t, first, empty, same)
+}
+
+func TestAMemberWithADifferentTableIsRefused(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	a := newRouter(t, conn, "a").editAlone("theirs").start().await(StateOK)
+	b := newRouter(t, conn, "b").editAlone("own").start().await(StateRefused)
+	b.expectRefusal("--discard-table")
+	if err := b.Join(false); err == nil || b.patterns() != "own" || a.patterns() != "theirs" || len(a.Reports()) != 1 {
+		t.Fatalf("%v: %q and %q", err, a.patterns(), b.patterns())
+	}
+	check(t, b.Join(true))
+	b.expect("theirs")
+	expectSaved(t, b, "own")
+
+	// So is a member that was edited outside the cluster.
+	b.stop()
+	check(t, Leave(b.o.State, slog.New(slog.DiscardHandler)))
+	b.editAlone("alone").start().await(StateRefused).expect("theirs alone")
+}
+
+func TestFormatVersion1IsStillRead(t *testing.T) {
+	t.Parallel()
+	const fixture, checksum = "testdata/version1", "97d450b3c470fc280c6971b163ac62c2"
+	conn, ctx := newNATS(t), context.Background()
+	a := newRouter(t, conn, "a")
+	a.o.NodeID, a.conn = "a", newNATS(t)
+	check(t, os.CopyFS(a.o.State, os.DirFS(fixture+"/state")))
+	if a.start().expectPeers("a"); a.table.Snapshot().Checksum() != checksum {
+		t.Fatalf("the stored table has %q, with the checksum %s", a.patterns(), a.table.Snapshot().Checksum())
+	}
+	stopped := a.Member
+	a.stop()
+
+	log, id := conn.Log("test"), stopped.replica.roster.Log
+	check(t, log.Create(ctx, id))
+	for _, kind := range []string{"chunks", "entries"} {
+		names, _ := filepath.Glob(fixture + "/" + kind + "/*")
+		for _, name := range names {
+			data, err := os.ReadFile(name)
+			check(t, err)
+			if e, _ := decodeEntry(data); kind == "entries" {
+				err = log.Append(ctx, id, e.kind(), e.Seq, data)
+			} else {
+				_, err = log.PutChunk(ctx, filepath.Base(name), data)
+			}
+			check(t, err)
+		}
+	}
+	a.conn = conn
+	agree(t, a.start().await(StateOK), startMembers(t, conn, "newcomer")[0])
+}
+
+func FuzzDecodeEntry(f *testing.F) {
+	f.Add(marshal(&entry{Seq: 1, Edits: []edit{{User: "u", Blob: &blob{}}}, Join: &Peer{}, Snapshot: &snapshot{}}))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		data := append([]byte{formatVersion}, body...)
+		sum := sha256.Sum256(data)
+		if _, err := decodeEntry(append(data, sum[:]...)); err != nil && !errors.Is(err, errNewerFormat) {
+			t.Fatal(err)
+		}
+		sum[0]++
+		if _, err := decodeEntry(append(data, sum[:]...)); stateOf(err) != StateDiverged {
+			t.Fatalf("a damaged entry: %v", err)
+		}
+	})
+}
+
+func TestAnEntryThatACrashInterruptedGoesOnWhereItStopped(t *testing.T) {
+	t.Parallel()
+	e := &entry{Seq: 1}
+	for _, op := range []routetable.Op{{Route: routetable.NewRoute("x", "null")}, {Verb: routetable.VerbRollback}, {Route: routetable.NewRoute("y", "null")}} {
+		ops, err := routetable.AppendOps(nil, []routetable.Op{op})
+		check(t, err)
+		e.Edits = append(e.Edits, edit{Ops: ops})
+	}
+	e.encode()
+	r := &replica{table: routetable.New()}
+	var before requestBatch
+	for i := range 2 {
+		check(t, before.addEdit(&e.Edits[i], position{Done: i + 1, Next: &e.checksum}))
+	}
+	r.table.PlanAll(before.requests)
+	check(t, r.readMarks())
+	if other := (&entry{Seq: 1}); r.position.precedes(other) || !r.position.precedes(e) {
+		t.Error("the position does not name the interrupted entry")
+	}
+	if _, err := r.apply([]*entry{e}); err != nil || r.table.Revision() != 3 || r.position.Seq != 1 {
+		t.Errorf("revision %d at %+v: %v", r.table.Revision(), r.position, err)
+	}
+}

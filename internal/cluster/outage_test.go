@@ -1,0 +1,94 @@
+//go:build heavy
+
+package cluster
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+)
+
+// These tests wait for a member's timeouts.
+
+func TestWithoutNATSAMemberHasItsTableAndItsPeers(t *testing.T) {
+	t.Parallel()
+	a := startMembers(t, newNATS(t), "a", "b")[0]
+	a.add("kept")
+	a.expectPeers("a", "b")
+	a.stop()
+	secret := a.secret
+	a.secret, a.conn = nil, openNATS(t, nats.Options{URL: "nats://" + ports.Reserve(t)})
+	if a.start(); a.patterns() != "kept" || len(a.peers) != 2 || len(secret) != secretBytes || !slices.Equal(a.secret, secret) {
+		t.Fatalf("%q, %v", a.patterns(), a.peers)
+	}
+	a.await(StateNoQuorum).expectRefusal("NATS cannot be reached")
+}
+
+func TestAnEditInDoubtIsUnknownAndAppliedOnce(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	b := startMembers(t, conn, "b")[0]
+	proxy := newProxy(t, strings.TrimPrefix(conn.URL(), "nats://"))
+	a := startMembers(t, openNATS(t, nats.Options{URL: "nats://" + proxy.address}), "a")[0]
+	a.add("x", "y")
+	proxy.cutAnswersAfter("rollback")
+	if _, err := a.edit(admin.Rollback{To: 1}); statusOf(err) != admin.StatusUnknown || a.Status().Unknown != 1 {
+		t.Fatal(err)
+	}
+	b.expect("x")
+	b.add("z") // A second rollback would remove it.
+	proxy.resume()
+	a.await(StateOK).add("last")
+	b.expect("x z last")
+	agree(t, a, b)
+}
+
+func TestALostLogStopsEditsUntilItIsReseeded(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	all := startMembers(t, conn, "a", "b")
+	a, b := all[0], all[1]
+	a.add("x")
+	b.expect("x")
+	b.stop()
+	a.add("y")
+	check(t, conn.Log("test").Delete(context.Background()))
+	a.await(StateDiverged).expectRefusal("gone from NATS")
+	newcomer := newRouter(t, conn, "c").start().await(StateDiverged)
+	if err := b.start().await(StateDiverged).Reseed(false); statusOf(err) != admin.StatusConflict {
+		t.Fatalf("a reseed from the member that lacks an edit: %v", err)
+	}
+	check(t, a.Reseed(false))
+	b.await(StateOK).add("z")
+	newcomer.expect("x y z")
+	agree(t, a, b, newcomer)
+}
+
+func TestMembersAreRemovedAndReplaced(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	all := startMembers(t, conn, "a", "b", "c")
+	a, b, c := all[0], all[1], all[2]
+	a.add("x")
+	_, err := a.Remove("c")
+	check(t, err)
+	b.expectPeers("a", "b")
+	c.await(StateRemoved).expectRefusal("removed")
+	c.expectPeers()
+	if _, err := a.Remove("c"); statusOf(err) != admin.StatusNotFound {
+		t.Errorf("a second removal: %v", err)
+	}
+	a.add("y")
+	check(t, c.Join(false))
+	c.expect("x y")
+
+	replacement := newRouter(t, conn, "b").start().await(StateRefused)
+	b.stop()
+	replacement.await(StateOK).expectPeers("a", "b", "c")
+	b.start().await(StateRemoved)
+}
