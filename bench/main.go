@@ -55,6 +55,7 @@ var suites = []suite{
 	{"peers", measurePeers},
 	{"edit", measureEdits},
 	{"durable", measureDurable},
+	{"cluster", measureClusterEdits},
 	{"bulk", measureBulk},
 }
 
