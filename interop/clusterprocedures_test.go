@@ -1,0 +1,262 @@
+//go:build heavy
+
+package interop
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+)
+
+// These tests follow the procedures of docs/cluster.md.
+
+// clusterMember is a router process that keeps its ports and its directory over restarts.
+type clusterMember struct {
+	router
+	t               *testing.T
+	name, dir, http string
+	nats, more      string // the value of the key nats, and further keys
+}
+
+func newClusterMember(t *testing.T, name, nats string) *clusterMember {
+	m := &clusterMember{t: t, name: name, dir: t.TempDir(), http: ports.Reserve(t), nats: nats}
+	m.addr = ports.Reserve(t)
+	return m
+}
+
+// embeddedMembers returns routers whose embedded servers have routes to the first three.
+func embeddedMembers(t *testing.T, names ...string) (all []*clusterMember) {
+	t.Setenv("NATS_PASSWORD", "secret")
+	var listen []string
+	for range max(len(names), 3) {
+		listen = append(listen, ports.Reserve(t))
+	}
+	for i, name := range names {
+		routes := `["nats://` + strings.Join(listen[:3], `", "nats://`) + `"]`
+		all = append(all, newClusterMember(t, name, fmt.Sprintf("{cluster: %q, routes: %s, user: u, passwordEnv: NATS_PASSWORD}", listen[i], routes)))
+	}
+	return all
+}
+
+func (m *clusterMember) run() *clusterMember {
+	m.t.Helper()
+	config := fmt.Sprintf("name: %s\nstate: ./state\nlisteners: [{url: %q}]\nhttp: {listen: %q}\n%s\n", m.name, m.url(), m.http, m.more)
+	if m.nats != "" {
+		config += fmt.Sprintf("cluster: {name: east, advertise: %q}\nnats: %s\n", m.url(), m.nats)
+	}
+	file := filepath.Join(m.dir, "router.yaml")
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		m.t.Fatal(err)
+	}
+	if m.process = start(m.t, "router "+m.name, routerProgram, "--config", file); !strings.HasPrefix(m.line(), "ready") {
+		m.t.Fatalf("%s is not ready", m.name)
+	}
+	return m
+}
+
+type memberStatus struct {
+	Name, State, Checksum string
+	Revision, Replicas    int
+}
+
+func (m *clusterMember) status() (all []memberStatus) {
+	m.t.Helper()
+	if err := json.Unmarshal([]byte(m.ctl(m.t, "cluster", "status", "-o", "json")), &all); err != nil {
+		m.t.Fatal(err)
+	}
+	return all
+}
+
+// awaitMembers waits until the status lists exactly these NAME=STATE, and those that are ok agree.
+func (m *clusterMember) awaitMembers(want string) {
+	m.t.Helper()
+	eventually(m.t, m.name+" lists "+want, func() bool {
+		var states, tables []string
+		for _, s := range m.status() {
+			if states = append(states, s.Name+"="+s.State); s.State == "ok" {
+				tables = append(tables, fmt.Sprint(s.Revision, s.Checksum))
+			}
+		}
+		return strings.Join(states, " ") == want && len(slices.Compact(tables)) <= 1
+	})
+}
+
+func (m *clusterMember) awaitMetric(line string) {
+	m.t.Helper()
+	eventually(m.t, m.name+" has the metric "+line, func() bool {
+		page, err := http.Get("http://" + m.http + "/metrics")
+		if err != nil {
+			return false
+		}
+		defer page.Body.Close()
+		text, _ := io.ReadAll(page.Body)
+		return strings.Contains(string(text), "\nfingerpost_cluster_"+line+"\n")
+	})
+}
+
+// add adds a route, trying again while the servers elect a leader.
+func (m *clusterMember) add(pattern string) {
+	m.t.Helper()
+	eventually(m.t, m.name+" adds "+pattern, func() bool {
+		_, _, status := m.tryCtl(m.t, "add", pattern, "null")
+		return status == 0
+	})
+}
+
+func (m *clusterMember) expectFailure(reason string, args ...string) {
+	m.t.Helper()
+	if _, stderr, status := m.tryCtl(m.t, args...); status != 1 || !strings.Contains(stderr, reason) {
+		m.t.Fatalf("routectl %q: status %d, %q; want %q", args, status, stderr, reason)
+	}
+}
+
+func (m *clusterMember) removeState(path string) {
+	if err := os.RemoveAll(filepath.Join(m.dir, "state", path)); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func TestClusterFromAReleasedRouter(t *testing.T) {
+	all := embeddedMembers(t, "a", "b", "c")
+	a, b, c := all[0], all[1], all[2]
+	if out, err := exec.Command("cp", "-r", "../testdata/release-59a7cde/.", a.dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	nats := a.nats
+	a.nats, a.more = "", "tables: [tables/followed.routes]\ncomponents: {file: components.yaml}"
+	routes, history := a.run().ctl(t, "store", "-"), a.ctl(t, "history", "-o", "json")
+	a.expectFailure("in no cluster", "cluster", "status")
+	a.stop()
+
+	a.nats = nats
+	b.run()
+	c.run()
+	a.run().awaitMembers("a=ok b=ok c=ok")
+	if got := a.ctl(t, "store", "-"); got != routes {
+		t.Errorf("the first member has\n%s\nand had\n%s", got, routes)
+	}
+	if got := c.ctl(t, "history", "-o", "json"); got != history {
+		t.Errorf("a member has the history\n%s\nwant\n%s", got, history)
+	}
+	a.awaitMetric("log_replicas 3")
+	c.add("new")
+	b.ctl(t, "rollback", "20")
+	a.awaitMembers("a=ok b=ok c=ok")
+	if got := b.ctl(t, "list"); strings.Contains(got, "file:") || !strings.Contains(a.ctl(t, "list"), "file:followed.routes") {
+		t.Errorf("a rollback has moved the routes of a table file:\n%s", got)
+	}
+}
+
+func TestClusterMembersComeAndGo(t *testing.T) {
+	all := embeddedMembers(t, "a", "b", "c", "d")
+	a, b, c, d := all[0].run(), all[1].run(), all[2].run(), all[3]
+	a.awaitMembers("a=ok b=ok c=ok")
+	a.awaitMetric("log_replicas 3")
+	a.add("first")
+
+	hop := "amqp://" + ports.Reserve(t)
+	a.expectFailure("no member", "source", "add", "in", hop+"/q", "--member", "nobody")
+	a.ctl(t, "source", "add", "in", hop+"/q", "--member", "b")
+	eventually(t, "b alone runs the source", func() bool {
+		return strings.Contains(c.ctl(t, "source", "list"), "elsewhere") && strings.Contains(b.ctl(t, "source", "list"), "connecting")
+	})
+	c.ctl(t, "drain", hop+"/early")
+
+	// Replace c by a router of the same name without its state.
+	c.kill()
+	a.add("second")
+	a.expectFailure("c after 100ms", "drain", hop, "--timeout", "100ms")
+	c.removeState("")
+	c.run().awaitMembers("a=ok b=ok c=ok")
+	a.ctl(t, "drain", hop)
+
+	// Add d and remove a. The others then have the three replicas, and survive a failure.
+	d.run().awaitMembers("a=ok b=ok c=ok d=ok")
+	if out := b.ctl(t, "cluster", "remove", "a"); strings.Contains(out, "warning") {
+		t.Error(out)
+	}
+	a.stop()
+	b.awaitMembers("b=ok c=ok d=ok")
+	d.add("third")
+	d.awaitMetric("log_replicas 3")
+	b.kill()
+	d.add("fourth")
+	c.awaitMembers("b=unreachable c=ok d=ok")
+
+	// Without a majority, and after a restart, the table is still there.
+	c.kill()
+	d.awaitMetric("quorum 0")
+	d.expectFailure("no quorum", "add", "refused", "null")
+	d.kill()
+	d.run().ctl(t, "send", "fourth", "text")
+
+	// The removed router goes on alone.
+	a.nats = ""
+	a.run().add("alone")
+	a.ctl(t, "send", "second", "text")
+}
+
+func TestClusterIsReseededAfterJetStreamIsLost(t *testing.T) {
+	t.Run("embedded", func(t *testing.T) {
+		all := embeddedMembers(t, "a", "b", "c")
+		loseJetStream(t, all, func() {
+			for _, m := range all {
+				m.kill()
+				m.removeState("nats")
+			}
+			for _, m := range all {
+				m.run()
+			}
+		})
+	})
+	for _, n := range []int{1, 3} {
+		t.Run(fmt.Sprint(n, " external"), func(t *testing.T) {
+			var clients, routes []string
+			for range n {
+				clients, routes = append(clients, ports.Reserve(t)), append(routes, ports.Reserve(t))
+			}
+			var servers []*process
+			restart := func() {
+				for _, s := range servers {
+					s.kill()
+				}
+				for i := range n {
+					host, port, _ := strings.Cut(clients[i], ":")
+					args := []string{"-js", "-sd", t.TempDir(), "-a", host, "-p", port, "-n", fmt.Sprint("n", i)}
+					if n > 1 {
+						args = append(args, "--cluster_name", "n", "--cluster", "nats://"+routes[i], "--routes", "nats://"+strings.Join(routes, ",nats://"))
+					}
+					servers = append(servers, start(t, "nats-server", "nats-server", args...))
+				}
+			}
+			restart()
+			url := `"nats://` + strings.Join(clients, ",nats://") + `"`
+			loseJetStream(t, []*clusterMember{newClusterMember(t, "a", url), newClusterMember(t, "b", url), newClusterMember(t, "c", url)}, restart)
+		})
+	}
+}
+
+func loseJetStream(t *testing.T, all []*clusterMember, lose func()) {
+	a, b, c := all[0].run(), all[1].run(), all[2].run()
+	a.awaitMembers("a=ok b=ok c=ok")
+	a.add("kept")
+	b.awaitMembers("a=ok b=ok c=ok")
+	lose()
+	b.awaitMembers("a=diverged b=diverged c=diverged")
+	c.expectFailure("routectl cluster reseed", "add", "refused", "null")
+	c.ctl(t, "send", "kept", "text")
+	b.ctl(t, "cluster", "reseed")
+	c.add("later")
+	if a.awaitMembers("a=ok b=ok c=ok"); a.status()[0].Revision != 2 {
+		t.Errorf("%+v", a.status())
+	}
+}
