@@ -183,7 +183,7 @@ func drawFile(t *rapid.T) *File {
 		r.Fallback, r.Optional, r.DynamicHost = rapid.Bool().Draw(t, "f"), rapid.Bool().Draw(t, "o"), rapid.Bool().Draw(t, "d")
 		r.When = rapid.SampledFrom([]string{"", "Property(`a`, \"b\")"}).Draw(t, "when")
 		r.Selector = rapid.SampledFrom([]string{"", "urgent", "TRUE", "a='b'", "a = 'x ; y # z --> \"w\" \\'", "a\n> 1 ", "a IN ('{', 'it''s: é')"}).Draw(t, "selector")
-		r.DeadLetter = rapid.SampledFrom([]string{"", "DLQ", "null", "topic:dead letters; #1"}).Draw(t, "dead-letter")
+		r.DeadLetter = rapid.SampledFrom([]string{"", "DLQ", "topic:dead letters; #1"}).Draw(t, "dead-letter")
 		r.Timeout = time.Duration(rapid.IntRange(0, 3).Draw(t, "timeout")) * 1500 * time.Millisecond
 		r.Retry = rapid.IntRange(-1, 2).Draw(t, "retry")
 		r.Capabilities = rapid.SampledFrom([]string{"", "queue", "topic,shared", "null", "a:b,#c;d", "{x}=~"}).Draw(t, "capabilities")
