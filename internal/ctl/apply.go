@@ -26,7 +26,6 @@ const (
 )
 
 func applyCommand(r *run) *cobra.Command {
-	var ifRevision uint64
 	var o applyOptions
 	c := &cobra.Command{
 		Use:   "apply FILE",
@@ -61,9 +60,7 @@ func applyCommand(r *run) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if c.Flags().Changed("if-revision") {
-				o.ifRevision = &ifRevision
-			}
+			o.ifRevision = wantedRevision(c)
 			r.progress.set("applying " + plural(len(edits), "edit"))
 			x, err := ed.apply(c.Context(), edits, o)
 			if err != nil {
@@ -73,7 +70,7 @@ func applyCommand(r *run) *cobra.Command {
 			return r.printResult(x)
 		},
 	}
-	c.Flags().Uint64Var(&ifRevision, "if-revision", 0, "refuse the change unless the table is at this `REVISION`")
+	addIfRevision(c)
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "show what would change, and change nothing")
 	return c
 }

@@ -127,6 +127,7 @@ func (r *run) root() *cobra.Command {
 	edits := editCommands(r.edit)
 	for _, c := range edits {
 		completeColumns(c)
+		addIfRevision(c)
 	}
 	root.AddCommand(edits...)
 	root.AddCommand(

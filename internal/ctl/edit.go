@@ -83,7 +83,7 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 				if f := c.Flags().Lookup("origin"); f != nil && f.Changed {
 					m["origin"] = text(f.Value.String())
 				}
-				e := edit{operation: operation, arguments: m}
+				e := edit{operation: operation, arguments: m, ifRevision: wantedRevision(c)}
 				if f := c.Flags().Lookup("dry-run"); f != nil {
 					e.dryRun = f.Value.String() == "true"
 				}
@@ -183,6 +183,20 @@ func addOrigin(c *cobra.Command) {
 	c.Flags().String("origin", "", "act on the routes of this `ORIGIN`, even if they are learned")
 }
 
+// addIfRevision gives a command the flag that makes its change a compare-and-set.
+func addIfRevision(c *cobra.Command) {
+	c.Flags().Uint64("if-revision", 0, "refuse the change unless the table is at this `REVISION`")
+}
+
+// wantedRevision returns the value of --if-revision, or nil if it was not given.
+func wantedRevision(c *cobra.Command) *uint64 {
+	revision, err := c.Flags().GetUint64("if-revision")
+	if err != nil || !c.Flags().Changed("if-revision") {
+		return nil
+	}
+	return &revision
+}
+
 // text is an argument as management takes it: a string, or binary where it is not UTF-8 (patterns are bytes).
 func text(s string) any {
 	if !utf8.ValidString(s) {
@@ -236,7 +250,7 @@ func (r *run) edit(ctx context.Context, e edit) error {
 	if err != nil {
 		return err
 	}
-	x, err := ed.apply(ctx, []edit{e}, applyOptions{dryRun: e.dryRun})
+	x, err := ed.apply(ctx, []edit{e}, applyOptions{dryRun: e.dryRun, ifRevision: e.ifRevision})
 	if err != nil {
 		return err
 	}

@@ -38,10 +38,11 @@ type editor interface {
 
 // edit is one writing verb: an operation of the management type "table", with its arguments.
 type edit struct {
-	operation string
-	arguments map[string]any
-	dryRun    bool     // asked for by the verb itself
-	quoted    []string // the words that an apply file has in quotes, which are taken as they stand
+	operation  string
+	arguments  map[string]any
+	dryRun     bool     // asked for by the verb itself
+	ifRevision *uint64  // likewise; nil is any
+	quoted     []string // the words that an apply file has in quotes, which are taken as they stand
 }
 
 // applyOptions say how edits are made.
@@ -52,11 +53,12 @@ type applyOptions struct {
 
 // loadOptions say how a load is done.
 type loadOptions struct {
-	merge    bool
-	dryRun   bool
-	source   string            // the name of the file, for the history
-	progress func(text string) // where not nil, is told what goes on
-	say      func(text string) // where not nil, is told what a person has to know at once
+	merge      bool
+	dryRun     bool
+	ifRevision *uint64           // nil is any
+	source     string            // the name of the file, for the history
+	progress   func(text string) // where not nil, is told what goes on
+	say        func(text string) // where not nil, is told what a person has to know at once
 
 	mode string // of the session, where it is not by merge
 }

@@ -140,7 +140,6 @@ func (t *local) history(context.Context, int) ([]revision, error) {
 }
 
 func rollbackCommand(r *run) *cobra.Command {
-	var ifRevision uint64
 	c := &cobra.Command{
 		Use:   "rollback REV",
 		Short: "restore an earlier revision of the table",
@@ -153,23 +152,19 @@ func rollbackCommand(r *run) *cobra.Command {
 			if r.file != "" {
 				return usage("rollback: a file has no revisions: give --url")
 			}
-			var want *uint64
-			if c.Flags().Changed("if-revision") {
-				want = &ifRevision
-			}
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {
 				return err
 			}
 			defer ed.close()
-			x, err := ed.rollback(c.Context(), to, want)
+			x, err := ed.rollback(c.Context(), to, wantedRevision(c))
 			if err != nil {
 				return err
 			}
 			return r.printResult(x)
 		},
 	}
-	c.Flags().Uint64Var(&ifRevision, "if-revision", 0, "refuse the change unless the table is at this `REVISION`")
+	addIfRevision(c)
 	return c
 }
 

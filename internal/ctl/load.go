@@ -18,11 +18,15 @@ func loadCommand(r *run) *cobra.Command {
 		Short: "replace the configured routes with those of a file",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
+			if o.ifRevision = wantedRevision(c); o.ifRevision != nil && r.file != "" {
+				return errNoRevisions()
+			}
 			return r.load(c.Context(), argv[0], o)
 		},
 	}
 	c.Flags().BoolVar(&o.merge, "merge", false, "add to the existing routes instead of replacing them")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "show what would change, and change nothing")
+	addIfRevision(c)
 	return c
 }
 

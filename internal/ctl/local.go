@@ -70,7 +70,7 @@ func (t *local) close() {}
 
 func (t *local) apply(_ context.Context, edits []edit, o applyOptions) (result, error) {
 	if o.ifRevision != nil {
-		return result{}, usage("--if-revision: a file has no revisions: use --url")
+		return result{}, errNoRevisions()
 	}
 	cmd := admin.Apply{}
 	for _, e := range edits {
@@ -82,6 +82,8 @@ func (t *local) apply(_ context.Context, edits []edit, o applyOptions) (result, 
 	}
 	return t.do(cmd, o.dryRun)
 }
+
+func errNoRevisions() error { return usage("--if-revision: a file has no revisions: use --url") }
 
 // do runs a command on the table and writes the file where that changed something.
 func (t *local) do(cmd admin.Command, dryRun bool) (result, error) {

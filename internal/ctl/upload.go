@@ -58,7 +58,11 @@ func (t *remote) begin(ctx context.Context, o loadOptions) (session string, maxF
 	if o.merge {
 		mode = "merge"
 	}
-	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-BEGIN", map[string]any{"mode": mode, "source": sourceName(o.source)})
+	arguments := map[string]any{"mode": mode, "source": sourceName(o.source)}
+	if o.ifRevision != nil {
+		arguments["ifRevision"] = *o.ifRevision
+	}
+	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-BEGIN", arguments)
 	m, _ := a.body.(map[string]any)
 	return stringOf(m, "session"), wholeOr(m["maxFile"], 0), err
 }
