@@ -58,7 +58,7 @@ soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (Test
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
-bench-all: ## every suite of bench/, in under ten minutes; BENCHFLAGS='-update ../docs/speed.md' refreshes that page
+bench-all: ## the suites of bench/ except bulk; BENCHFLAGS='-update ../docs/speed.md' refreshes that page
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" $(BENCHFLAGS)
 
 bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, in alternating turns
