@@ -85,6 +85,9 @@ func main() {
 		usage("-only takes a regular expression, -rows is at least 100, other numbers are positive, and there are no arguments")
 	}
 	selected := slices.DeleteFunc(suites, func(x suite) bool {
+		if x.name == "bulk" && *only == "" { // It takes more than a minute for each round.
+			return true
+		}
 		return !chosen.MatchString(x.name) || (x.name == "release" || x.name == "bulk") && s.against == ""
 	})
 	if len(selected) == 0 {
