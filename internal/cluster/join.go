@@ -190,6 +190,10 @@ func (m *Member) Join(discard bool) error {
 	})
 }
 
+// newcomerDelay is how long NATS may need to learn that a new server can hold replicas. A removal
+// before that leaves the log with one replica too few.
+const newcomerDelay = 3 * time.Second
+
 // Remove takes a member off the roster, and its embedded server out of the NATS cluster. The warning
 // says if only the first was done.
 func (m *Member) Remove(name string) (warning string, err error) {
@@ -207,7 +211,7 @@ func (m *Member) Remove(name string) (warning string, err error) {
 	})
 	gone, listed := roster{Members: members}.find(name)
 	others := slices.DeleteFunc(members, func(p Peer) bool { return p.Server == "" || p.Name == name })
-	ctx, cancel := context.WithTimeout(m.ctx, setupTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, newcomerDelay+setupTimeout)
 	defer cancel()
 	switch refusal, _ := errors.AsType[*admin.Error](err); {
 	case !listed && refusal != nil && refusal.Status == admin.StatusNotFound:
@@ -222,10 +226,35 @@ func (m *Member) Remove(name string) (warning string, err error) {
 	case len(others) < 2:
 		return "the log still needs the NATS server of " + name + ", because a NATS cluster has at least two", nil
 	}
+	select {
+	case <-time.After(newcomerDelay):
+	case <-ctx.Done():
+	}
 	if err := m.conn.RemoveServer(ctx, gone.Server); err != nil && !errors.Is(err, nats.ErrNoServer) {
 		return fmt.Sprintf("its NATS server may still count towards the majority (%v): run `routectl cluster remove %s` again", err, gone.Server), nil
 	}
+	if name != m.self.Name && !m.awaitReplicas(ctx, gone.Server, len(others)) {
+		return "its copy of the log is not replaced yet: stop no other member until fingerpost_cluster_log_replicas is back", nil
+	}
 	return "", nil
+}
+
+// awaitReplicas waits until the log has all its copies, or one at each remaining server, and none of
+// them at the server that is gone. Until then another failure would cost the majority.
+func (m *Member) awaitReplicas(ctx context.Context, gone string, servers int) bool {
+	// Answers for a whole second also outlast what the other members' metrics say of the old holders.
+	const answers = 5
+	for tick, good := time.Tick(retryInterval), 0; ctx.Err() == nil; <-tick {
+		var state nats.LogState
+		err := m.do(func() (err error) { state, err = m.readState(); return err })
+		if good++; err != nil || state.Current < min(state.Replicas, servers) || slices.Contains(state.Holders, gone) {
+			good = 0
+		}
+		if good == answers {
+			return true
+		}
+	}
+	return false
 }
 
 // Leave prepares the state directory of a former member for a router in no cluster. The routing table

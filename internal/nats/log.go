@@ -61,6 +61,7 @@ type LogState struct {
 	Written     time.Time // of the last entry
 	Replicas    int       // how many servers should hold the log
 	Current     int       // how many of them are reachable and have all of it
+	Holders     []string  // the names of those, if the log is replicated
 }
 
 // silentReplica is how long a replica may be silent and still count. It hears a heartbeat every second.
@@ -89,10 +90,11 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 		return s, fmt.Errorf("%w: the log has no leader", ErrUnavailable)
 	}
 	reachable := 1
+	s.Holders = []string{info.Cluster.Leader}
 	for _, r := range info.Cluster.Replicas {
 		if !r.Offline && r.Active < silentReplica {
 			if reachable++; r.Current {
-				s.Current++
+				s.Current, s.Holders = s.Current+1, append(s.Holders, r.Name)
 			}
 		}
 	}
