@@ -17,11 +17,11 @@ var examples = []struct {
 	source       map[string]any // of the answer, where it counts
 }{
 	{rhea, "helloworld", nil},
-	{rhea, "selector", map[string]any{"filter": nil}},
+	{rhea, "selector", nil},
 	{rhea, "browser", nil},
 	{rhea, "durable", map[string]any{"durable": 0.0, "expiry": "link-detach"}},
 	{proton, "helloworld", nil},
-	{proton, "selector", map[string]any{"filter": nil}},
+	{proton, "selector", nil},
 	{proton, "browser", nil},
 	{proton, "blocking", nil},
 	{proton, "sync", nil},
@@ -42,16 +42,22 @@ func TestExamplesOfTheClients(t *testing.T) {
 					waitReady(client(t, rhea, "recv", "--url", url, "--address", address, "--reply", "--quiet"))
 				}
 				p := client(t, x.client, "examples", "--url", url, "--example", x.name, "--address", address)
-				e := p.next()
+				e, colours := p.next(), "green red green"
+				if x.name == "selector" {
+					colours = "green green"
+				}
 				for ; e.text("event") == "source"; e = p.next() {
+					if echoed := e["filter"] != nil; echoed != (x.name == "selector") {
+						t.Errorf("filter of the source: got %v", e["filter"])
+					}
 					for key, want := range x.source {
 						if e[key] != want {
 							t.Errorf("%s of the source: got %v, want %v", key, e[key], want)
 						}
 					}
 				}
-				if e.text("event") != "done" || e.text("got") != "green red green" {
-					t.Errorf("got %v, want all three messages", e)
+				if e.text("event") != "done" || e.text("got") != colours {
+					t.Errorf("got %v, want %s", e, colours)
 				}
 			})
 		}

@@ -41,7 +41,7 @@ class Receive(Client):
 
     def on_message(self, event):
         self.got.append(event.message.body)
-        if len(self.got) == len(COLOURS):
+        if len(self.got) == (2 if self.f.example == "selector" else len(COLOURS)):
             emit("done", got=" ".join(self.got))
             self.connection.close()
 

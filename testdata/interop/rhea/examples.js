@@ -29,7 +29,7 @@ c.once('sendable', (context) => {
 });
 c.on('message', (context) => {
     got.push(context.message.body);
-    if (got.length < colours.length) return;
+    if (got.length < (f.example === 'selector' ? 2 : colours.length)) return;
     if (f.example !== 'durable') return finish();
     setImmediate(() => context.receiver.detach()); // not closed: a subscription that is to last
 });
