@@ -19,7 +19,7 @@ func TestTheRoutingWorkloadsDeliverTheirMessages(t *testing.T) {
 	run.Stderr = &stderr
 	out, _ := run.Output() // a missed limit gives the status 1, and no text
 	var verdicts []struct{ Median float64 }
-	if err := json.Unmarshal(out, &verdicts); err != nil || len(verdicts) != 14 || stderr.Len() > 0 {
+	if err := json.Unmarshal(out, &verdicts); err != nil || len(verdicts) != 15 || stderr.Len() > 0 {
 		t.Fatalf("%v: %s%s", err, out, &stderr)
 	}
 	for i, v := range verdicts {
