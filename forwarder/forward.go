@@ -169,6 +169,6 @@ func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
 	return ok && routetable.AllowsNoSubscriber(scheme)
 }
 
-// needsReceiver reports whether the message fails at a name without subscribers, as it would at the
-// router that sent it: it is a dead letter, or comes from a source's queue.
+// needsReceiver reports whether the message must fail if its topic has no subscriber. That holds for
+// dead letters and for a source's messages with a to, which would be lost if they were accepted.
 func (d *delivery) needsReceiver() bool { return d.extras().givenName != "" }

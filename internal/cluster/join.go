@@ -242,7 +242,8 @@ func (m *Member) Remove(name string) (warning string, err error) {
 // awaitReplicas waits until the log has all its copies, or one at each remaining server, and none of
 // them at the server that is gone. Until then another failure would cost the majority.
 func (m *Member) awaitReplicas(ctx context.Context, gone string, servers int) bool {
-	// Answers for a whole second also outlast what the other members' metrics say of the old holders.
+	// The other members refresh their metrics once a second. Waiting about that long keeps an
+	// operator from reading a count that still includes the removed server.
 	const answers = 5
 	for tick, good := time.Tick(retryInterval), 0; ctx.Err() == nil; <-tick {
 		var state nats.LogState
