@@ -12,7 +12,8 @@
 //	           resolve.go follows names that lead to names
 //	indexes    index.go, outline.go; compact.go for small tables; crowd.go for many routes of a pattern
 //	memory     record.go encodes a route as bytes; arena.go holds the records
-//	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (each verb),
+//	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (dispatch);
+//	           add.go, replace.go and delete.go (the verbs); load.go, loading.go, loadplace.go and repeated.go (a load);
 //	           edit.go, bulk.go, cycle.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
 //	disk       state.go writes, replay.go reads
 //	history    history.go, command.go, undo.go, diff.go, rollback.go

@@ -1,0 +1,94 @@
+package routetable
+
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// add appends a row, or puts it beside place where that says how.
+func (e *edit) add(op *Op, place func(*Route)) error {
+	w := &struct {
+		Route
+		c compiled
+	}{}
+	r := &w.Route
+	named := r.fill(op)
+	if err := checkOrigin(r.Origin); err != nil {
+		return err
+	}
+	p, err := pattern.Compile(r.Pattern)
+	if err != nil {
+		return err
+	}
+	if err := e.compileInto(&w.c, r, p); err != nil {
+		return err
+	}
+	if old := e.find(r.Pattern, r.c.key, r.Origin); old != nil {
+		if c := differingColumn(old, r, named); c != "" {
+			return &ConflictError{
+				What:     fmt.Sprintf("%s --> %s is there with another %s", arrowField(old.Pattern), arrowField(MaskUserinfo(old.Address)), c),
+				Hint:     "use set to change its columns",
+				Revision: e.base.revision,
+			}
+		}
+		e.note("already there")
+		return nil
+	}
+	if err := e.joinGroup(r, named); err != nil {
+		return err
+	}
+	if place != nil {
+		place(r)
+	} else {
+		r.pos = e.lastPos()
+	}
+	e.put(r)
+	return nil
+}
+
+// joinGroup gives r the balance of the any group that it joins, and refuses another one.
+func (e *edit) joinGroup(r *Route, named ColumnSet) error {
+	if r.Pick != PickAny {
+		return nil
+	}
+	first := e.groupFirst(r)
+	if first == nil {
+		return nil
+	}
+	if named&ColBalance != 0 && r.Balance != first.Balance || named&ColHashKey != 0 && hashKey(r) != hashKey(first) {
+		return &RefusedError{
+			What:  fmt.Sprintf("the group of %s has balance %s", arrowField(r.Pattern), balanceText(first)),
+			Where: "balance", Hint: "set it on the group's first row",
+		}
+	}
+	r.Balance, r.HashKey = first.Balance, first.HashKey
+	return nil
+}
+
+func balanceText(r *Route) string {
+	if k := hashKey(r); k != "" {
+		return r.Balance.String() + " by " + k
+	}
+	return r.Balance.String()
+}
+
+func (e *edit) insert(op *Op) error {
+	want := ""
+	if op.AnchorAddress != "" {
+		want = key(op.AnchorAddress)
+	}
+	// The anchor is a configured row where there is one.
+	anchor := e.edge(op.Anchor, want, true, !op.Before)
+	if anchor == nil {
+		anchor = e.edge(op.Anchor, want, false, !op.Before)
+	}
+	if anchor == nil {
+		return fmt.Errorf("insert beside %s: %w", arrowField(op.Anchor), ErrNotFound)
+	}
+	with := *op
+	if namedColumns(op)&ColOrder == 0 {
+		with.Route.Order = anchor.Order
+	}
+	return e.add(&with, func(r *Route) { r.pos = e.posBeside(anchor, op.Before) })
+}

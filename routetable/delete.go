@@ -1,0 +1,105 @@
+package routetable
+
+import "strings"
+
+func (e *edit) delete(op *Op) error {
+	k := key(op.Route.Address)
+	r := e.find(op.Route.Pattern, k, op.Origin)
+	if r == nil {
+		e.note("nothing to delete%s", e.learnedHint(op.Route.Pattern, k, op.Origin))
+		return nil
+	}
+	e.drop(r)
+	return nil
+}
+
+// learnedHint names the origin of a learned row that a delete without an origin did not reach.
+func (e *edit) learnedHint(pattern, key, origin string) string {
+	if origin != "" {
+		return ""
+	}
+	if r := e.edge(pattern, key, false, false); r != nil {
+		return ": the row is learned, from " + r.Origin + ", and is reached with its origin"
+	}
+	return ""
+}
+
+// meant reports whether a delete-pattern or clear with this origin means r: without one, every configured row.
+func meant(r *Route, origin string) bool {
+	if origin == "" {
+		return Configured(r.Origin)
+	}
+	return r.Origin == origin
+}
+
+func (e *edit) deletePattern(op *Op) error {
+	var gone []*Route
+	for _, r := range e.routesOf(op.Route.Pattern, Configured(op.Origin)) {
+		if meant(r, op.Origin) {
+			gone = append(gone, r)
+		}
+	}
+	if len(gone) == 0 {
+		e.note("nothing to delete")
+	}
+	for _, r := range gone {
+		e.drop(r)
+	}
+	return nil
+}
+
+// dropAll drops every row for which is holds, and says how many there were. It looks at the records of all rows.
+func (e *edit) dropAll(is func(record) bool) int {
+	var gone []uint64
+	for rec := range e.s.records {
+		if is(rec) {
+			gone = append(gone, rec.id())
+		}
+	}
+	e.dropRows(gone)
+	return len(gone)
+}
+
+func (e *edit) clear(op *Op) error {
+	n := 0
+	if op.Origin == "" {
+		n = e.dropAll(func(rec record) bool { return Configured(rec.origin()) })
+	} else {
+		n = e.dropOrigin(op.Origin)
+	}
+	if n == 0 {
+		e.note("nothing to clear")
+	}
+	return nil
+}
+
+func (e *edit) withdraw(op *Op) error {
+	if op.Origin == "" || op.Origin == "/" {
+		return &RefusedError{What: "a withdraw needs an origin", Where: "origin"}
+	}
+	if e.dropOrigin(op.Origin) == 0 {
+		e.note("nothing to withdraw")
+	}
+	return nil
+}
+
+// dropOrigin drops the rows of an origin, or of all that begin with it where it ends with a slash. Learned rows are found by their origin.
+func (e *edit) dropOrigin(origin string) int {
+	is := func(rec record) bool {
+		o := rec.origin()
+		return o == origin || strings.HasSuffix(origin, "/") && strings.HasPrefix(o, origin)
+	}
+	if !Learned(origin) {
+		return e.dropAll(is)
+	}
+	var gone []uint32
+	for _, w := range e.s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32)) {
+		if rec := e.s.record(uint32(w)); rec != nil && is(rec) {
+			gone = append(gone, rec.slot())
+		}
+	}
+	for _, slot := range gone {
+		e.drop(e.s.lastOf(slot))
+	}
+	return len(gone)
+}

@@ -1,0 +1,143 @@
+package routetable
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+func (e *edit) load(op *Op) error {
+	origin := op.Origin
+	if origin == "" {
+		origin = OriginOperator
+	}
+	if err := checkOrigin(origin); err != nil {
+		return err
+	}
+	if op.Match > MatchFirst {
+		return &RefusedError{What: "unknown match mode", Where: "match", Hint: "use all or first"}
+	}
+	if op.SetMatch && op.Match != e.s.match {
+		e.s.match = op.Match
+		e.note("match is %s now", op.Match)
+	}
+	rows, err := e.loadList(op)
+	if err != nil {
+		return err
+	}
+	l := e.newLoading(rows, origin)
+	l.chunks = op.chunks
+	if op.Mode == LoadReplace {
+		return l.replace()
+	}
+	return l.merge()
+}
+
+// loadList makes the rows of a load, each once.
+func (e *edit) loadList(op *Op) (RouteList, error) {
+	if op.records != nil {
+		e.packed = true
+		return RouteList{records: op.records}, nil
+	}
+	rows, err := e.compileList(op)
+	return RouteList{routes: rows}, err
+}
+
+// compileList compiles the Routes of a load, and leaves out those that it has twice.
+func (e *edit) compileList(op *Op) ([]*Route, error) {
+	rows := make([]*Route, len(op.Routes))
+	list := make([]*compiled, len(op.Routes))
+	var mu sync.Mutex
+	var failed error
+	first, changed := len(rows), len(op.compiled) < len(rows)
+	inParts(len(rows), func(from, to int) {
+		err := e.loadRows(op, rows, list, from, to)
+		mu.Lock()
+		defer mu.Unlock()
+		for i := from; i < to && !changed && err == nil; i++ {
+			changed = list[i] != op.compiled[i]
+		}
+		if err != nil && from < first {
+			first, failed = from, err
+		}
+	})
+	if failed != nil {
+		return nil, failed
+	}
+	if op.once && !changed {
+		return rows, nil
+	}
+	seen, n := newSeen(len(rows)), 0
+	for i, r := range rows {
+		if o := seen.putRoute(op.Routes, list, i, rowHash(r.Pattern, r.c.key)); o >= 0 {
+			if err := e.twice(&op.Routes[o], r); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		rows[n] = r
+		n++
+	}
+	return rows[:n], nil
+}
+
+// loadRows makes the rows of a part of a load.
+func (e *edit) loadRows(op *Op, rows []*Route, list []*compiled, from, to int) error {
+	origin := op.Origin
+	if origin == "" {
+		origin = OriginOperator
+	}
+	var room []Route
+	for i := from; i < to; i++ {
+		if len(room) == 0 {
+			room = make([]Route, min(to-i, 64))
+		}
+		rows[i], room = &room[0], room[1:]
+		var c *compiled
+		if i < len(op.compiled) {
+			c = op.compiled[i]
+		}
+		if err := e.loadRow(rows[i], &op.Routes[i], origin, c); err != nil {
+			return err
+		}
+		list[i] = rows[i].c
+	}
+	return nil
+}
+
+// bulk is the number of rows from which an edit does not say what is probably not meant in each: ParseFile has, and Lint does.
+const bulk = 1000
+
+// loadRow makes r the row of a load. c is what a file made of the row when it was read, nil where it was not read.
+func (e *edit) loadRow(r, from *Route, origin string, c *compiled) error {
+	*r = *from
+	if r.Retry < 0 {
+		r.Retry = -1
+	}
+	r.Origin, r.ID, r.pos, r.c, r.key = origin, 0, 0, nil, 0
+	err := checkColumns(r)
+	if err == nil && c != nil && c.holds(r) {
+		r.c = c // shared with the file
+		return nil
+	}
+	var p *pattern.Pattern
+	if err == nil {
+		p, err = pattern.Compile(r.Pattern)
+	}
+	if err == nil {
+		err = e.compile(r, p)
+	}
+	if err != nil {
+		return atLine(r, err)
+	}
+	return nil
+}
+
+// atLine says at which line of its file a row is refused.
+func atLine(r *Route, err error) error {
+	if r.line == 0 {
+		return err
+	}
+	return &RefusedError{What: err.Error(), Where: fmt.Sprintf("line %d, column %d", r.line, r.column)}
+}

@@ -1,0 +1,100 @@
+package routetable
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
+)
+
+// place gives a position to every row that does not keep its own. Where there is no room between two rows, those about them are moved, and
+// it begins again.
+func (l *loading) place() {
+	for tries := 0; !l.tryPlace(tries == 3); tries++ {
+	}
+}
+
+func (l *loading) tryPlace(last bool) (done bool) {
+	l.tail = l.tail[:0]
+	l.tail = slices.Grow(l.tail, len(l.old))
+	byOrder := map[int][]int{0: make([]int, 0, len(l.old))} // Most rows have the default order.
+	for i, ref := range l.old {
+		if o := l.e.recordOf(ref); l.keeps[i] {
+			l.pos[i] = l.e.s.record(o.slot()).pos() // It may have moved to make room.
+		} else if o != nil && !l.ours(o.origin()) {
+			continue // stays another origin's
+		}
+		order := l.rows.order(i)
+		byOrder[order] = append(byOrder[order], i)
+	}
+	for _, order := range slices.Sorted(maps.Keys(byOrder)) {
+		list := byOrder[order]
+		for from := 0; from < len(list); {
+			if l.keeps[list[from]] {
+				from++
+				continue
+			}
+			to := from
+			for to < len(list) && !l.keeps[list[to]] {
+				to++
+			}
+			if !l.placeRun(order, list, from, to, last) {
+				return false
+			}
+			from = to
+		}
+	}
+	slices.Sort(l.tail) // in the order of the file, whatever the rows' orders
+	for _, i := range l.tail {
+		l.pos[i] = l.e.lastPos()
+	}
+	return true
+}
+
+// placeRun gives positions to the rows list[from:to], which stand between rows that keep theirs. It is not done where it made room instead;
+// for the last time it puts the rows behind all others.
+func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done bool) {
+	e, n := l.e, int64(to-from)
+	room := gap * (n + 1)
+	var lo, hi int64
+	var k persistent.OrderKey
+	first, stood := l.first[order]
+	switch {
+	case to < len(list): // before the row that follows
+		k = persistent.OrderKey{Pos: l.pos[list[to]], Order: int32(order)}
+		prev, _, has, _ := e.s.order.Around(k)
+		if lo, hi = k.Pos-room, k.Pos; has && prev.Order == k.Order {
+			lo = prev.Pos
+		}
+	case l.origin != OriginOperator && (from > 0 || stood): // behind the one that they follow, or where the first stood
+		k = first
+		if from > 0 {
+			k = persistent.OrderKey{Pos: l.pos[list[from-1]], Order: int32(order), Slot: math.MaxUint32}
+		}
+		prev, next, hasPrev, hasNext := e.s.order.Around(k)
+		lo, hi = k.Pos-gap, k.Pos+room
+		if from > 0 {
+			lo = k.Pos
+		} else if hasPrev && prev.Order == k.Order {
+			lo = prev.Pos
+		}
+		if hasNext && next.Order == k.Order {
+			hi = next.Pos
+		}
+	}
+	step := (hi - lo) / (n + 1)
+	if step == 0 && hi != lo && !last {
+		e.spread(k)
+		return false
+	}
+	if step <= 0 {
+		l.tail = append(l.tail, list[from:to]...)
+		return true
+	}
+	for i, at := range list[from:to] {
+		l.pos[at] = lo + step*int64(i+1)
+		e.nextPos = max(e.nextPos, l.pos[at])
+	}
+	return true
+}

@@ -1,0 +1,47 @@
+package routetable
+
+import "fmt"
+
+// seen finds rows of a list that are there already, by the hash of pattern and normalised address: a table of their places and 1.
+type seen []int32
+
+func newSeen(n int) seen {
+	size := 16
+	for size < 2*n {
+		size *= 2
+	}
+	return make(seen, size)
+}
+
+// rowHash is the hash that tells rows of a list apart.
+func rowHash(pattern, key string) uint64 {
+	return mix(hashAddress(pattern)^mix(hashAddress(key), 1), 2)
+}
+
+// putRoute is put for compiled routes.
+func (s seen) putRoute(rows []Route, compiled []*compiled, i int, hash uint64) int {
+	return s.put(i, hash, func(o int) bool { return rows[o].Pattern == rows[i].Pattern && compiled[o].key == compiled[i].key })
+}
+
+// put notes row i, and returns the place of the row that is the same one, or -1.
+func (s seen) put(i int, hash uint64, same func(o int) bool) int {
+	for ; ; hash++ {
+		at := &s[hash&uint64(len(s)-1)]
+		if *at == 0 {
+			*at = int32(i + 1)
+			return -1
+		}
+		if o := int(*at - 1); same(o) {
+			return o
+		}
+	}
+}
+
+// twice judges that row r is there already, as o.
+func (e *edit) twice(o, r *Route) error {
+	if c := differingColumn(o, r, AllColumns); c != "" {
+		return atLine(r, &RefusedError{What: fmt.Sprintf("%s --> %s is there twice, with another %s", arrowField(r.Pattern), arrowField(MaskUserinfo(r.Address)), c)})
+	}
+	e.warn = append(e.warn, Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: "the row is there twice"})
+	return nil
+}

@@ -1,0 +1,172 @@
+package routetable
+
+import (
+	"fmt"
+	"strings"
+)
+
+func (e *edit) set(op *Op) error {
+	origin := op.Origin
+	old := e.find(op.Route.Pattern, key(op.Route.Address), origin)
+	if old == nil {
+		where := ""
+		if origin != "" {
+			where = " of " + origin
+		}
+		return fmt.Errorf("set %s --> %s%s: %w", arrowField(op.Route.Pattern), arrowField(MaskUserinfo(op.Route.Address)), where, ErrNotFound)
+	}
+	named := namedColumns(op)
+	if named == 0 {
+		return &RefusedError{What: "no column is named", Hint: "the columns are " + strings.Join(ColumnNames(), ", ")}
+	}
+	if !Configured(old.Origin) && named&^(ColOrder|ColWeight) != 0 {
+		return &RefusedError{What: "only order and weight of a learned row can be set", Where: "row of " + old.Origin}
+	}
+	if differingColumn(old, &op.Route, named) == "" {
+		e.note("already so")
+		return nil
+	}
+	r := *old
+	copyColumns(&r, &op.Route, named)
+	if r.Retry < 0 {
+		r.Retry = -1
+	}
+	if err := e.compile(&r, old.c.pattern); err != nil {
+		return err
+	}
+	if r.Pick != old.Pick || r.Fallback != old.Fallback {
+		if err := e.joinGroup(&r, named); err != nil {
+			return err
+		}
+	} else if r.Pick == PickAny {
+		first := e.groupFirst(&r)
+		if first != nil && first.before(old) &&
+			(r.Balance != first.Balance && named&ColBalance != 0 || hashKey(&r) != hashKey(first) && named&ColHashKey != 0) {
+			return e.joinGroup(&r, named)
+		}
+	}
+	e.change(old, &r)
+	return nil
+}
+
+func (e *edit) replace(op *Op) error {
+	first := e.edge(op.Route.Pattern, "", true, false)
+	if first == nil {
+		return e.add(op, nil)
+	}
+	r, named := rowOf(op)
+	r.Origin, r.pos = first.Origin, first.pos
+	if named&ColNote == 0 {
+		r.Note = first.Note
+	}
+	if named&ColName == 0 {
+		r.Name = first.Name
+	}
+	if err := e.compile(r, first.c.pattern); err != nil {
+		return err
+	}
+	if equal := e.find(r.Pattern, r.c.key, first.Origin); equal != nil && equal.ID != first.ID {
+		e.drop(equal)
+		e.note("the equal row further on is removed")
+	}
+	if r.c.key == first.c.key {
+		// The address is kept as it was written.
+		r.Address, r.c = first.Address, r.c.withAddress(first.c, r)
+		if sameColumns(first, r) {
+			e.note("already there")
+			return nil
+		}
+	}
+	r.ID = first.ID
+	if err := e.joinGroup(r, named); err != nil {
+		return err
+	}
+	e.change(first, r)
+	return nil
+}
+
+// withAddress is c with the address of o, whose key is the same.
+func (c *compiled) withAddress(o *compiled, r *Route) *compiled {
+	fresh := o.of(r)
+	fresh.when = c.when
+	return fresh
+}
+
+func (e *edit) replaceAll(op *Op) error {
+	old := e.routesOf(op.Route.Pattern, true)
+	if len(op.Addresses) == 0 {
+		return &RefusedError{What: "no address is given", Hint: "delete-pattern removes the rows of a pattern"}
+	}
+	if len(old) == 0 {
+		for _, a := range op.Addresses {
+			with := *op
+			with.Route.Address = a
+			if err := e.add(&with, nil); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	// The rows as they will be, each once, those that exist with their id, origin and note.
+	var rows []*Route
+	exists := map[string]*Route{}
+	for _, r := range old {
+		exists[r.c.key] = r
+	}
+	seen := map[string]bool{}
+	for _, a := range op.Addresses {
+		with := *op
+		with.Route.Address = a
+		r, named := rowOf(&with)
+		if err := e.compile(r, old[0].c.pattern); err != nil {
+			return err
+		}
+		if seen[r.c.key] {
+			e.note("%s is given twice", arrowField(MaskUserinfo(a)))
+			continue
+		}
+		seen[r.c.key] = true
+		if o := exists[r.c.key]; o != nil {
+			r.ID, r.Origin, r.Address = o.ID, o.Origin, o.Address
+			r.c = r.c.withAddress(o.c, r)
+			if named&ColNote == 0 {
+				r.Note = o.Note
+			}
+			if named&ColName == 0 {
+				r.Name = o.Name
+			}
+		}
+		rows = append(rows, r)
+	}
+	if len(rows) == len(old) {
+		same := true
+		for i, r := range rows {
+			same = same && r.ID == old[i].ID && sameColumns(old[i], r)
+		}
+		if same {
+			e.note("already so")
+			return nil
+		}
+	}
+	for _, o := range old {
+		e.drop(o)
+	}
+	var last uint64
+	for i, r := range rows {
+		if err := e.joinGroup(r, namedColumns(op)); err != nil {
+			return err
+		}
+		r.pos = old[0].pos
+		if i > 0 {
+			r.pos = e.posBeside(e.s.Row(last), false)
+		}
+		if r.ID == 0 {
+			e.put(r)
+		} else {
+			e.move(r.ID)
+			e.restore(r)
+		}
+		last = r.ID
+	}
+	return nil
+}
