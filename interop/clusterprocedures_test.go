@@ -235,7 +235,7 @@ func TestClusterIsReseededAfterJetStreamIsLost(t *testing.T) {
 					if n > 1 {
 						args = append(args, "--cluster_name", "n", "--cluster", "nats://"+routes[i], "--routes", "nats://"+strings.Join(routes, ",nats://"))
 					}
-					servers = append(servers, start(t, "nats-server", "nats-server", args...))
+					servers = append(servers, start(t, "nats-server", currentNATS(t), args...))
 				}
 			}
 			restart()

@@ -45,7 +45,7 @@ func startSites(t *testing.T, external bool) ([]*site, *siteNetwork) {
 			}
 			nats = fmt.Sprintf("%q", strings.Join(servers, ","))
 			writeFile(t, s.path("nats.conf"), fmt.Sprintf(
-				"server_name: %s\nlisten: %q\njetstream {store_dir: %q}\ncluster {name: test, listen: %q, no_advertise: true, routes: [%s]}\n",
+				"server_name: %s\nlisten: %q\njetstream {store_dir: %q, sync_interval: always}\ncluster {name: test, listen: %q, no_advertise: true, routes: [%s]}\n",
 				s.name, clientPorts[i], s.jetStreamDir(), routePorts[i], others))
 		}
 		writeFile(t, s.path("router.yaml"), fmt.Sprintf(
@@ -67,7 +67,7 @@ func (s *site) jetStreamDir() string {
 
 func (s *site) start() {
 	if s.external {
-		s.nats = start(s.t, "NATS of "+s.name, "nats-server", "-c", s.path("nats.conf"))
+		s.nats = start(s.t, "NATS of "+s.name, currentNATS(s.t), "-c", s.path("nats.conf"))
 	}
 	s.process = start(s.t, "router "+s.name, routerProgram, "--config", s.path("router.yaml"))
 	s.line()
