@@ -56,6 +56,8 @@ type clientOrigin struct {
 	listener *ListenOptions // nil for the HTTP listener
 
 	direct, shared, wholeOnly bool // as in ListenOptions
+
+	members *membership // that a member's login is checked against; nil outside a cluster
 }
 
 // connReader is the state of the goroutine that reads the connection. Only the atomics are shared.

@@ -292,7 +292,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	cfg := n.engineConfig()
 	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(nc, o)
 	if m := n.cluster.membership.Load(); m != nil {
-		cfg.Mechanisms = append(cfg.Mechanisms, m.mechanism())
+		cfg.Mechanisms, owner.client.members = append(cfg.Mechanisms, m.mechanism()), m
 	}
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)
 	if held := n.count.connections.Add(1); held > int64(a.Limits.Connections) {

@@ -66,7 +66,7 @@ func (m *member) run() {
 		if wasUp || reason != warned {
 			level, warned = slog.LevelWarn, reason
 		}
-		n.log.Log(n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].Text, "reason", reason)
+		n.log.Log(n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].hop.Text, "reason", reason)
 		select {
 		case <-time.After(retry.Next()):
 		case <-m.changed:
@@ -82,7 +82,7 @@ func reasonOfMember(err error) string {
 	case errors.Is(err, engine.ErrNoMechanism):
 		return "what listens there is not in a cluster, or has not joined it yet"
 	case errors.Is(err, engine.ErrAuthentication):
-		return "what listens there is another member, or belongs to another cluster: check cluster.advertise"
+		return "what listens there does not list this router yet, or is not that member: if this lasts, check cluster.advertise"
 	}
 	return reasonOf(err)
 }
@@ -130,7 +130,7 @@ type remoteInterest struct {
 // connect dials the member, and follows its receivers until the connection ends. It reports whether it
 // has learned them.
 func (m *member) connect(all *membership) (wasUp bool, err error) {
-	n, hop := m.n, all.others[m.name]
+	n, hop := m.n, all.others[m.name].hop
 	addresses, err := n.dialOptions(hop)
 	if err != nil {
 		return false, err
@@ -163,7 +163,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 			}
 		case <-m.changed:
 			now := n.cluster.membership.Load()
-			if to := now.others[m.name]; to == nil || to.Key != hop.Key || now.self != all.self {
+			if !now.keeps(all, m.name) || now.others[m.name].hop.Key != hop.Key || now.self != all.self {
 				return wasUp, errors.New("the list of members has changed")
 			}
 			x.removeUnshared()

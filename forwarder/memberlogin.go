@@ -1,9 +1,8 @@
 package forwarder
 
 import (
-	"crypto/hmac"
+	"crypto/ed25519"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,26 +20,35 @@ import (
 //	dialler → its proof
 //	        ← the listener's proof, with the outcome
 //
-// A proof is an HMAC under the secret, of the prover's role, both names and both nonces. It is
-// therefore of no use on another connection, in the other direction, or at a third member.
+// A proof is an Ed25519 signature of the prover's role, both names and both nonces. It is therefore
+// of no use on another connection, in the other direction, or at a third member.
 const memberMechanism = wire.Symbol("X-FINGERPOST-MEMBER")
 
 const nonceBytes = 32
 
 // memberLogin is one exchange of memberMechanism, at either end.
 type memberLogin struct {
-	secret                      []byte
+	members                     *membership
 	dialler, listener           string
 	diallerNonce, listenerNonce []byte
 }
 
-func (x *memberLogin) proof(role string) []byte {
-	h := hmac.New(sha256.New, x.secret)
+// transcript returns what the end with that role signs.
+func (x *memberLogin) transcript(role string) (b []byte) {
 	for _, part := range []string{string(memberMechanism), role, x.dialler, x.listener, string(x.diallerNonce), string(x.listenerNonce)} {
-		h.Write(binary.AppendUvarint(nil, uint64(len(part))))
-		h.Write([]byte(part))
+		b = append(binary.AppendUvarint(b, uint64(len(part))), part...)
 	}
-	return h.Sum(nil)
+	return b
+}
+
+func (x *memberLogin) proof(role string) []byte {
+	return ed25519.Sign(x.members.key, x.transcript(role))
+}
+
+// verify reports whether the listed member of that name has made the proof.
+func (x *memberLogin) verify(name, role string, proof []byte) bool {
+	other := x.members.others[name]
+	return other != nil && ed25519.Verify(other.key, x.transcript(role), proof)
 }
 
 func newNonce() []byte {
@@ -53,7 +61,7 @@ func newNonce() []byte {
 type diallerLogin struct{ memberLogin }
 
 func (m *membership) loginAt(name string) *diallerLogin {
-	return &diallerLogin{memberLogin{secret: m.secret, dialler: m.self, listener: name}}
+	return &diallerLogin{memberLogin{members: m, dialler: m.self, listener: name}}
 }
 
 // Choose begins the exchange, if the other end is in a cluster.
@@ -73,22 +81,19 @@ func (x *diallerLogin) Respond(challenge []byte) ([]byte, error) {
 
 // Finish checks the listener's proof.
 func (x *diallerLogin) Finish(additional []byte) error {
-	if x.listenerNonce == nil || !hmac.Equal(additional, x.proof("listener")) {
+	if x.listenerNonce == nil || !x.verify(x.listener, "listener", additional) {
 		return fmt.Errorf("the other end has not proven to be the member %q", x.listener)
 	}
 	return nil
 }
 
 // listenerLogin is the end of the member that is dialled.
-type listenerLogin struct {
-	memberLogin
-	members *membership
-}
+type listenerLogin struct{ memberLogin }
 
 // mechanism returns what a listener offers to other members, whatever it offers to clients.
 func (m *membership) mechanism() engine.Mechanism {
 	return engine.Mechanism{Name: memberMechanism, IdleTimeout: memberIdleTimeout, Start: func() engine.Exchange {
-		return &listenerLogin{memberLogin{secret: m.secret, listener: m.self}, m}
+		return &listenerLogin{memberLogin{members: m, listener: m.self}}
 	}}
 }
 
@@ -100,8 +105,10 @@ func (x *listenerLogin) Step(response []byte) (challenge []byte, user string, do
 	case x.listenerNonce == nil:
 		x.diallerNonce, x.dialler, x.listenerNonce = slices.Clone(response[:nonceBytes]), string(response[nonceBytes:]), newNonce()
 		return x.listenerNonce, "", false, nil
-	case !hmac.Equal(response, x.proof("dialler")):
-		return nil, "", false, fmt.Errorf("%.100q lacks the secret of this cluster, or has dialled it as another member than %q", x.dialler, x.listener)
+	case x.members.others[x.dialler] == nil:
+		return nil, "", false, fmt.Errorf("%.100q is not on this router's list of members", x.dialler)
+	case !x.verify(x.dialler, "dialler", response):
+		return nil, "", false, fmt.Errorf("%.100q lacks that member's key, or meant to dial another member than %q", x.dialler, x.listener)
 	}
 	return x.proof("listener"), x.dialler, true, nil
 }
@@ -118,10 +125,10 @@ func (c *conn) admitMember() {
 	}
 }
 
-// checkMembership closes the connection of a member that is not on the list, and reports whether it
-// is. The caller holds the lock.
+// checkMembership closes the connection of a member that is no longer on the list with the key of its
+// login, and reports whether it still is. The caller holds the lock.
 func (c *conn) checkMembership() bool {
-	if c.n.cluster.membership.Load().others[c.member.name] != nil {
+	if c.n.cluster.membership.Load().keeps(c.client.members, c.member.name) {
 		return true
 	}
 	c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: fmt.Sprintf("%.100q is not on this router's list of members", c.member.name)})

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"bytes"
+	"crypto/ed25519"
 	"slices"
 	"testing"
 
@@ -23,10 +24,16 @@ func exchange(dialler *diallerLogin, listener *membership, change func(proof []b
 }
 
 func TestAProofOfMembershipFitsOnlyItsOwnLogin(t *testing.T) {
-	secret := []byte("0123456789abcdef")
-	a, b, c := &membership{self: "a", secret: secret}, &membership{self: "b", secret: secret}, &membership{self: "c", secret: secret}
+	listed := map[string]*listedMember{}
+	newMember := func(name string) *membership {
+		public, private, _ := ed25519.GenerateKey(nil)
+		listed[name] = &listedMember{key: public}
+		return &membership{self: name, key: private, others: listed}
+	}
+	a, b, c := newMember("a"), newMember("b"), newMember("c")
+	posingAs := func(name string) *membership { return &membership{self: name, key: c.key, others: listed} }
 	earlier, listenerAccepts, diallerAccepts := exchange(a.loginAt("b"), b, nil)
-	if !listenerAccepts || !diallerAccepts || bytes.Contains(slices.Concat(earlier...), secret) {
+	if !listenerAccepts || !diallerAccepts || bytes.Contains(slices.Concat(earlier...), a.key.Seed()) {
 		t.Fatalf("the listener accepts: %v, the dialler: %v; they said %q", listenerAccepts, diallerAccepts, earlier)
 	}
 	reflected := a.loginAt("b")
@@ -35,7 +42,8 @@ func TestAProofOfMembershipFitsOnlyItsOwnLogin(t *testing.T) {
 		listener *membership
 		change   func([]byte) []byte
 	}{
-		"another secret":       {a.loginAt("b"), &membership{self: "b", secret: []byte("fedcba9876543210")}, nil},
+		"another member's key": {posingAs("a").loginAt("b"), b, nil},
+		"an unlisted name":     {posingAs("d").loginAt("b"), b, nil},
 		"another member":       {a.loginAt("b"), c, nil},
 		"an earlier proof":     {a.loginAt("b"), b, func([]byte) []byte { return earlier[2] }},
 		"the other end's role": {reflected, b, func([]byte) []byte { return reflected.proof("listener") }},
@@ -44,6 +52,9 @@ func TestAProofOfMembershipFitsOnlyItsOwnLogin(t *testing.T) {
 		if _, listenerAccepts, diallerAccepts := exchange(x.dialler, x.listener, x.change); listenerAccepts || diallerAccepts {
 			t.Errorf("%s: the listener accepts: %v, the dialler: %v", name, listenerAccepts, diallerAccepts)
 		}
+	}
+	if _, _, diallerAccepts := exchange(a.loginAt("b"), posingAs("b"), nil); diallerAccepts {
+		t.Error("a listener with another member's key was accepted")
 	}
 	if a.loginAt("b").Finish(earlier[3]) == nil {
 		t.Error("a listener that skips the challenge was accepted")

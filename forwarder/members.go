@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,7 +17,7 @@ import (
 // attached there, and adds routes to them. The router where a message enters then does all the routing:
 // it names the receivers in a delivery annotation, and the other member looks nothing up.
 //
-//	memberlogin.go     both ends prove that they know the secret
+//	memberlogin.go     both ends prove who they are
 //	memberconn.go      the connection to one member, and the routes that are learned over it
 //	memberinterest.go  the receivers of this router, which memberannounce.go tells the others of
 //	membertarget.go    a copy is planned for a member, and sent
@@ -29,10 +30,9 @@ import (
 type Member struct {
 	Name string // unique in the cluster
 	URL  string // where the other members reach it: amqp://host:port or amqps://host:port
-}
 
-// minSecretBytes is the length of the shortest secret. A recorded proof lets a shorter one be guessed.
-const minSecretBytes = 16
+	Key ed25519.PublicKey // verifies its logins
+}
 
 // maxJoinWait bounds how long senders wait at the start for the receivers of the other members.
 const maxJoinWait = 2 * time.Second
@@ -40,8 +40,19 @@ const maxJoinWait = 2 * time.Second
 // membership is what SetMembers was last given. It is immutable.
 type membership struct {
 	self   string
-	secret []byte
-	others map[string]*routetable.Hop // by name
+	key    ed25519.PrivateKey
+	others map[string]*listedMember // by name
+}
+
+type listedMember struct {
+	hop *routetable.Hop
+	key ed25519.PublicKey
+}
+
+// keeps reports whether a member of an earlier list is still listed, with the same key.
+func (m *membership) keeps(earlier *membership, name string) bool {
+	now := m.others[name]
+	return now != nil && now.key.Equal(earlier.others[name].key)
 }
 
 // cluster is the node's part in a cluster.
@@ -64,17 +75,17 @@ type cluster struct {
 }
 
 // SetMembers makes the node a member of a cluster with one address space. self is the node's name in
-// the cluster, and secret is what all members share: at least 16 random bytes. The list may include
+// the cluster, and key signs its logins. The others must list its public key. The list may include
 // the node itself. SetMembers may be called again whenever one of them changes, and does not wait for
 // any connection. After the first call, senders get no credit until the listed members have answered
 // or failed to, for at most 2 s.
 //
-// A member with an invalid URL is left out and reported in the error; the others take effect.
-func (n *Node) SetMembers(self string, secret []byte, members []Member) error {
-	if self == "" || len(secret) < minSecretBytes {
-		return fmt.Errorf("set members: a member needs a name, and a secret of at least %d bytes", minSecretBytes)
+// A member with an invalid URL or key is left out and reported in the error; the others take effect.
+func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member) error {
+	if self == "" || len(key) != ed25519.PrivateKeySize {
+		return errors.New("set members: a member needs a name and an Ed25519 private key")
 	}
-	m := &membership{self: self, secret: slices.Clone(secret), others: map[string]*routetable.Hop{}}
+	m := &membership{self: self, key: slices.Clone(key), others: map[string]*listedMember{}}
 	var problems []error
 	for _, x := range members {
 		if x.Name == self {
@@ -85,7 +96,11 @@ func (n *Node) SetMembers(self string, secret []byte, members []Member) error {
 			problems = append(problems, fmt.Errorf("member %q: %q is not an address like amqp://host:5672", x.Name, routetable.MaskUserinfo(x.URL)))
 			continue
 		}
-		m.others[x.Name] = hop
+		if len(x.Key) != ed25519.PublicKeySize {
+			problems = append(problems, fmt.Errorf("member %q: its key is not an Ed25519 public key", x.Name))
+			continue
+		}
+		m.others[x.Name] = &listedMember{hop, slices.Clone(x.Key)}
 	}
 	n.cluster.local.start(n)
 	if n.applyMembership(m) {
@@ -118,17 +133,18 @@ func (n *Node) holdSenders() (release func()) {
 }
 
 // applyMembership starts a goroutine for each new member, and has the others look at the list again.
-// It reports whether a member has left the list.
+// It reports whether a member has left the list, or has another key.
 func (n *Node) applyMembership(m *membership) (shrunk bool) {
 	x := &n.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	isFirst := x.membership.Swap(m) == nil
+	before := x.membership.Swap(m)
+	isFirst := before == nil
 	if isFirst {
 		x.members, x.remote = map[string]*member{}, map[string]*remoteInterest{}
 	}
 	for name, known := range x.members {
-		shrunk = shrunk || m.others[name] == nil
+		shrunk = shrunk || before.others[name] != nil && !m.keeps(before, name)
 		signal(known.changed)
 	}
 	for name := range m.others {

@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"context"
+	"crypto/ed25519"
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
@@ -18,7 +19,11 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-const clusterSecret = "0123456789abcdef0123456789abcdef"
+func keyOf(name string) ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%*s", ed25519.SeedSize, name))
+}
+
+func publicKeyOf(name string) ed25519.PublicKey { return keyOf(name).Public().(ed25519.PublicKey) }
 
 // cluster is routers named a, b, c and so on.
 type cluster []*router
@@ -37,14 +42,14 @@ func startCluster(t testing.TB, n int, o forwarder.Options, rows ...string) (c c
 
 func (c cluster) list() (members []forwarder.Member) {
 	for i, r := range c {
-		members = append(members, forwarder.Member{Name: memberName(i), URL: r.url})
+		members = append(members, forwarder.Member{Name: memberName(i), URL: r.url, Key: publicKeyOf(memberName(i))})
 	}
 	return members
 }
 
 func (c cluster) introduce() {
 	for i, r := range c {
-		if err := r.node.SetMembers(memberName(i), []byte(clusterSecret), c.list()); err != nil {
+		if err := r.node.SetMembers(memberName(i), keyOf(memberName(i)), c.list()); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -412,7 +417,7 @@ func TestReceiversAreForgottenWithTheirMember(t *testing.T) {
 
 	c[0].recv("own")
 	c[2].until("the receiver is known", func() bool { return len(c[2].routesOf("member:a/")) == 1 })
-	if err := c[0].node.SetMembers("a", []byte(clusterSecret), nil); err != nil {
+	if err := c[0].node.SetMembers("a", keyOf("a"), nil); err != nil {
 		t.Fatal(err)
 	}
 	c[0].until("a removed member has no part", func() bool { return len(c[0].routesOf("member:"))+len(c[2].routesOf("member:a/")) == 0 })
@@ -427,7 +432,7 @@ func TestANewMemberKnowsTheReceiversBeforeItTakesMessages(t *testing.T) {
 	c[0].node.AwaitMembers()
 	s := c[0].send("")
 	for _, i := range []int{1, 0} {
-		if err := c[i].node.SetMembers(memberName(i), []byte(clusterSecret), c.list()); err != nil {
+		if err := c[i].node.SetMembers(memberName(i), keyOf(memberName(i)), c.list()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -476,9 +481,9 @@ func TestOnlyAMemberIsTreatedAsOne(t *testing.T) {
 		t.Errorf("a client asks for announcements: %v", err)
 	}
 
-	for name, secret := range map[string]string{"b": strings.ToUpper(clusterSecret), "unlisted": clusterSecret} {
+	for name, key := range map[string]ed25519.PrivateKey{"b": keyOf("a"), "unlisted": keyOf("b")} {
 		stranger := start(t, patient)
-		if err := stranger.node.SetMembers(name, []byte(secret), c.list()[:1]); err != nil {
+		if err := stranger.node.SetMembers(name, key, c.list()[:1]); err != nil {
 			t.Fatal(err)
 		}
 		stranger.send("").mustSend(body("private", 1), "rejected amqp:not-found")
@@ -486,6 +491,20 @@ func TestOnlyAMemberIsTreatedAsOne(t *testing.T) {
 	if private.arrived() != 0 {
 		t.Error("a message has reached the receiver")
 	}
+}
+
+func TestAReplacedMemberLosesBothConnections(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 2, patient)
+	c[0].recv("at-a")
+	c[1].recv("at-b")
+	c.agree()
+	list := c.list()
+	list[1].Key = publicKeyOf("its replacement")
+	if err := c[0].node.SetMembers("a", keyOf("a"), list); err != nil {
+		t.Fatal(err)
+	}
+	c[0].until("neither has routes to the other", func() bool { return len(c[0].routesOf("member:"))+len(c[1].routesOf("member:")) == 0 })
 }
 
 func TestAMemberTakesItsRepliesFromWhoeverClaimedThem(t *testing.T) {
@@ -497,7 +516,7 @@ func TestAMemberTakesItsRepliesFromWhoeverClaimedThem(t *testing.T) {
 	}
 	service(c[1], "")
 	for i, r := range c {
-		if err := r.node.SetMembers(memberName(i), []byte(clusterSecret), c.list()); err != nil {
+		if err := r.node.SetMembers(memberName(i), keyOf(memberName(i)), c.list()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -544,9 +563,11 @@ func TestSetMembersRefusesWhatCannotWork(t *testing.T) {
 	t.Parallel()
 	n := start(t, patient).node
 	if err := n.SetMembers("a", []byte("short"), nil); err == nil {
-		t.Error("a short secret was taken")
+		t.Error("a short key was taken")
 	}
-	if err := n.SetMembers("a", []byte(clusterSecret), []forwarder.Member{{Name: "b", URL: "topic:b"}}); err == nil || !strings.Contains(err.Error(), `member "b"`) {
-		t.Errorf("got %v", err)
+	for _, b := range []forwarder.Member{{Name: "b", URL: "topic:b", Key: publicKeyOf("b")}, {Name: "b", URL: "amqp://127.0.0.1:1"}} {
+		if err := n.SetMembers("a", keyOf("a"), []forwarder.Member{b}); err == nil || !strings.Contains(err.Error(), `member "b"`) {
+			t.Errorf("%+v: got %v", b, err)
+		}
 	}
 }

@@ -13,9 +13,8 @@ import (
 	"time"
 )
 
-// recoveryPatience bounds each wait for a cluster. It allows for several elections on a busy machine,
-// and for nats-server 2.9, which can take no edit for three minutes after a server is killed.
-const recoveryPatience = 5 * time.Minute
+// recoveryPatience bounds each wait for a cluster. It allows for several elections on a busy machine.
+const recoveryPatience = 3 * time.Minute
 
 // faultRun is a cluster of three under load.
 type faultRun struct {
@@ -96,8 +95,8 @@ func eachNATS(t *testing.T, faults func(*faultRun)) {
 }
 
 func runFaults(t *testing.T, external bool, faults func(*faultRun)) {
-	r := &faultRun{t: t, random: rand.New(rand.NewPCG(rand.Uint64(), 0))}
-	r.sites, r.network = startSites(t, external)
+	r := &faultRun{t: t, random: rand.New(rand.NewPCG(rand.Uint64(), 0)), network: newSiteNetwork(t)}
+	r.sites = startSites(t, r.network, external)
 	r.awaitHealth()
 	first := r.awaitAgreement()
 	r.load = startClusterLoad(t, r.sites)

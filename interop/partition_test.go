@@ -5,6 +5,7 @@ package interop
 import (
 	"bufio"
 	"bytes"
+	"io"
 	"net"
 	"regexp"
 	"sync"
@@ -15,8 +16,9 @@ import (
 // siteNetwork carries all connections between sites, and can isolate one site. Data from or to that
 // site then waits, and arrives when the partition heals, as with TCP.
 type siteNetwork struct {
-	t       *testing.T
-	running sync.WaitGroup
+	t         *testing.T
+	running   sync.WaitGroup
+	recording bool // keep all traffic; set before the first gateway is made
 
 	mu       sync.Mutex // guards what follows
 	changed  sync.Cond
@@ -24,6 +26,7 @@ type siteNetwork struct {
 	gateways map[string]string // the port of a gateway, by the port behind it
 	open     []interface{ Close() error }
 	closed   bool
+	recorded []*bytes.Buffer // each direction of each connection
 }
 
 func newSiteNetwork(t *testing.T) *siteNetwork {
@@ -112,7 +115,7 @@ var (
 // pass carries one direction of a connection.
 func (n *siteNetwork) pass(c *crossing, from, to net.Conn, fromDialler bool) {
 	defer to.Close()
-	in, buf := bufio.NewReader(from), make([]byte, 32<<10)
+	in, buf := bufio.NewReader(io.TeeReader(from, n.newRecorder())), make([]byte, 32<<10)
 	head, _ := in.Peek(4)
 	for isAMQP := string(head) == "AMQP"; ; {
 		var data []byte
@@ -135,6 +138,36 @@ func (n *siteNetwork) pass(c *crossing, from, to net.Conn, fromDialler bool) {
 			return
 		}
 	}
+}
+
+type writerFunc func([]byte)
+
+func (f writerFunc) Write(b []byte) (int, error) { f(b); return len(b), nil }
+
+// newRecorder returns the writer for one direction of a connection.
+func (n *siteNetwork) newRecorder() io.Writer {
+	if !n.recording {
+		return io.Discard
+	}
+	record := new(bytes.Buffer)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.recorded = append(n.recorded, record)
+	return writerFunc(func(data []byte) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		record.Write(data)
+	})
+}
+
+// traffic returns all that was recorded.
+func (n *siteNetwork) traffic() (all []byte) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, record := range n.recorded {
+		all = append(all, record.Bytes()...)
+	}
+	return all
 }
 
 // hidePort puts the gateway's port into a NATS server's INFO. Servers tell each other of the ports

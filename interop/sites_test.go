@@ -26,9 +26,7 @@ type site struct {
 }
 
 // startSites starts a cluster of three.
-func startSites(t *testing.T, external bool) ([]*site, *siteNetwork) {
-	network := newSiteNetwork(t)
-	var sites []*site
+func startSites(t *testing.T, network *siteNetwork, external bool) (sites []*site) {
 	var routePorts, routes, clientPorts []string
 	for i, name := range []string{"site-a", "site-b", "site-c"} {
 		sites = append(sites, &site{router: &router{addr: ports.Reserve(t)}, t: t, name: name, dir: t.TempDir(), external: external})
@@ -53,7 +51,7 @@ func startSites(t *testing.T, external bool) ([]*site, *siteNetwork) {
 			s.name, s.url(), network.gateway("", s.name, s.addr), nats))
 		s.start()
 	}
-	return sites, network
+	return sites
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }

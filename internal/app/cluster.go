@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"net"
@@ -108,12 +109,12 @@ func (a *App) startCluster(name string, ready []string) error {
 		return nil
 	}
 	advertise := cmp.Or(a.config.Cluster.Advertise, firstAMQP(ready))
-	return a.member.Start(a.nats, advertise, func(secret []byte, peers []cluster.Peer) {
+	return a.member.Start(a.nats, advertise, func(key ed25519.PrivateKey, peers []cluster.Peer) {
 		members := make([]forwarder.Member, len(peers))
 		for i, p := range peers {
-			members[i] = forwarder.Member{Name: p.Name, URL: p.Advertise}
+			members[i] = forwarder.Member{Name: p.Name, URL: p.Advertise, Key: p.Key[:]}
 		}
-		if err := a.node.SetMembers(name, secret, members); err != nil {
+		if err := a.node.SetMembers(name, key, members); err != nil {
 			a.log.Error("cluster: a member cannot be used", "error", err)
 		}
 	})

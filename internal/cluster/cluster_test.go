@@ -194,9 +194,29 @@ func TestAMemberWithADifferentTableIsRefused(t *testing.T) {
 	b.editAlone("alone").start().await(StateRefused).expect("theirs alone")
 }
 
+func TestAMemberThatHasLostItsKeyEnrolsWithANewOne(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	a, b := all[0], all[1]
+	old := a.self
+	a.stop()
+	names, _ := filepath.Glob(filepath.Join(Directory(a.o.State), "*"+keyValue))
+	if len(names) != 1 {
+		t.Fatalf("files of the key: %q", names)
+	}
+	if info, err := os.Stat(names[0]); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the file of the key: %v, %v", info, err)
+	}
+	check(t, os.Truncate(names[0], 5))
+	if a.start().await(StateOK).self == old {
+		t.Error("the key is the same")
+	}
+	eventually(t, "b has the new key", func() bool { return slices.Equal(b.members(), []Peer{a.self, b.self}) })
+}
+
 func TestFormatVersion1IsStillRead(t *testing.T) {
 	t.Parallel()
-	const fixture, checksum = "testdata/version1", "97d450b3c470fc280c6971b163ac62c2"
+	const fixture, checksum = "testdata/version1", "909247bc5cb7265567620b95adb24faf"
 	conn, ctx := newNATS(t), context.Background()
 	a := newRouter(t, conn, "a")
 	a.o.NodeID, a.conn = "a", newNATS(t)

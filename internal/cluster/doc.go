@@ -30,6 +30,7 @@
 //	follow.go     reading, and noticing a log that is not the one applied so far
 //	snapshot.go   snapshots, which bound the log, and reseeding
 //	join.go       founding, joining and leaving; roster.go is the list of members
+//	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
 //
 // The goroutine of Member.run owns the replica and does all writing. Member.mu is a leaf lock.

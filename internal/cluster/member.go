@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -36,12 +37,13 @@ type Member struct {
 	// Set by Open and Start, and never changed.
 	o          Options
 	self       Peer
+	key        ed25519.PrivateKey
 	core       *admin.Core
 	shared     *routetable.Table
 	conn       *nats.Conn
 	log        *nats.Log
 	instance   string // tells this process from another with the same configuration
-	setMembers func(secret []byte, members []Peer)
+	setMembers func(key ed25519.PrivateKey, members []Peer)
 	started    chan struct{} // closed when Start has set its fields
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -110,13 +112,17 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 }
 
 // Start begins to follow the log. It does not wait for NATS. advertise is the AMQP URL of this router.
-// setMembers is called with the members that are stored, and again whenever they change.
-func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(secret []byte, members []Peer)) error {
+// setMembers is called with this router's key and the stored members, and again whenever they change.
+func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed25519.PrivateKey, members []Peer)) error {
 	defer close(m.started)
+	var failed error
+	if m.key, failed = m.loadKey(); failed != nil {
+		return failed
+	}
 	m.conn, m.log, m.setMembers = conn, conn.Log(m.o.Cluster), setMembers
 	m.self = Peer{Name: m.o.Name, Advertise: advertise, NodeID: m.o.NodeID, Server: conn.ServerName()}
+	copy(m.self.Key[:], m.key.Public().(ed25519.PublicKey))
 	m.publishRoster()
-	var failed error
 	keep := func(s *nats.Subscription, err error) {
 		if failed = errors.Join(failed, err); err == nil {
 			m.listeners = append(m.listeners, s)
@@ -250,13 +256,13 @@ func (m *Member) publishRoster() {
 	m.roster, m.status.Members, m.status.Applied = now, len(now.Members), m.replica.position.Seq
 	m.status.Lag = m.follower.last - min(m.follower.last, m.status.Applied)
 	m.mu.Unlock()
-	if slices.Equal(before.Members, now.Members) && slices.Equal(before.Secret, now.Secret) {
+	if slices.Equal(before.Members, now.Members) {
 		return
 	}
 	if listed, _ := now.find(m.self.Name); listed.NodeID != m.self.NodeID {
 		now.Members = nil
 	}
-	m.setMembers(now.Secret, now.Members)
+	m.setMembers(m.key, now.Members)
 }
 
 // Table returns the shared table, for reading.

@@ -21,9 +21,9 @@ func TestWithoutNATSAMemberHasItsTableAndItsPeers(t *testing.T) {
 	a.add("kept")
 	a.expectPeers("a", "b")
 	a.stop()
-	secret := a.secret
-	a.secret, a.conn = nil, openNATS(t, nats.Options{URL: "nats://" + ports.Reserve(t)})
-	if a.start(); a.patterns() != "kept" || len(a.peers) != 2 || len(secret) != secretBytes || !slices.Equal(a.secret, secret) {
+	key, peers := a.key, a.peers
+	a.key, a.peers, a.conn = nil, nil, openNATS(t, nats.Options{URL: "nats://" + ports.Reserve(t)})
+	if a.start(); a.patterns() != "kept" || !slices.Equal(a.peers, peers) || !key.Equal(a.key) {
 		t.Fatalf("%q, %v", a.patterns(), a.peers)
 	}
 	a.await(StateNoQuorum).expectRefusal("NATS cannot be reached")

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"crypto/ed25519"
 	"slices"
 )
 
@@ -11,6 +12,8 @@ type Peer struct {
 	Advertise string `cbor:"2,keyasint"` // the AMQP URL at which members reach it
 	NodeID    string `cbor:"3,keyasint"`
 	Server    string `cbor:"4,keyasint,omitempty"` // the name of its embedded NATS server, if that is in a cluster
+
+	Key [ed25519.PublicKeySize]byte `cbor:"5,keyasint"` // verifies its logins at other members
 }
 
 // rivals reports whether two peers cannot both be members.
@@ -22,12 +25,11 @@ type roster struct {
 	Log   string `cbor:"1,keyasint"` // the id of the log in NATS
 	Epoch uint64 `cbor:"2,keyasint"` // counts reseeds; a seed of a later epoch replaces any table
 
-	Secret  []byte   `cbor:"3,keyasint"` // by which members prove themselves to each other
-	Members []Peer   `cbor:"4,keyasint"` // sorted by name
-	Removed []string `cbor:"5,keyasint"` // node ids that do not join again by themselves
+	Members []Peer   `cbor:"3,keyasint"` // sorted by name
+	Removed []string `cbor:"4,keyasint"` // node ids that do not join again by themselves
 
-	SeedRevision uint64 `cbor:"6,keyasint"` // the revision of the table in the last seed
-	Snapshot     blob   `cbor:"7,keyasint"` // the table in the last snapshot
+	SeedRevision uint64 `cbor:"5,keyasint"` // the revision of the table in the last seed
+	Snapshot     blob   `cbor:"6,keyasint"` // the table in the last snapshot
 }
 
 // maxRemoved bounds Removed. The oldest are forgotten.

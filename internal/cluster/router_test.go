@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -58,9 +59,9 @@ type router struct {
 	table *routetable.Table
 	core  *admin.Core
 
-	mu     sync.Mutex // guards what the member last passed to setMembers
-	secret []byte
-	peers  []Peer
+	mu    sync.Mutex // guards what the member last passed to setMembers
+	key   ed25519.PrivateKey
+	peers []Peer
 }
 
 func newRouter(t *testing.T, conn *nats.Conn, name string) *router {
@@ -88,10 +89,10 @@ func (r *router) start() *router {
 	r.core = admin.New(r.table, admin.Options{})
 	r.Member, err = Open(r.core, r.o)
 	check(r.t, err)
-	check(r.t, r.Start(r.conn, "amqp://127.0.0.1:1", func(secret []byte, peers []Peer) {
+	check(r.t, r.Start(r.conn, "amqp://127.0.0.1:1", func(key ed25519.PrivateKey, peers []Peer) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.secret, r.peers = secret, peers
+		r.key, r.peers = key, peers
 	}))
 	return r
 }

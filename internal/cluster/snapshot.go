@@ -193,15 +193,8 @@ func (m *Member) saveTable() error {
 	return nil
 }
 
-// secretBytes is the length of the members' secret.
-const secretBytes = 32
-
 // seed appends this member's table as the cluster's, after a position of the log that roster names.
 func (m *Member) seed(after position, roster roster) error {
-	if roster.Secret == nil {
-		roster.Secret = make([]byte, secretBytes)
-		rand.Read(roster.Secret)
-	}
 	roster.SeedRevision = m.shared.Revision()
 	var table bytes.Buffer
 	if err := m.shared.Export()(&table); err != nil {
