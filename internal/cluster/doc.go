@@ -14,7 +14,7 @@
 //     go to the chunk store first (blob.go).
 //  2. Member.propose puts all queued edits into one entry (entry.go), which names its sequence number
 //     and the checksum of the entry before it. NATS appends it only at that number. If another
-//     member was first, this one applies the other entry and tries again.
+//     member was first, this one tries again after the other entry (race.go).
 //  3. Every member applies the entry (replica.go), and stores its position in the same commit. An edit
 //     that the table refuses is in the log too, and is refused everywhere. Refusals are thus ordered
 //     like changes, which a check against a table that may lag could not guarantee.
@@ -26,7 +26,7 @@
 // # Files
 //
 //	member.go     the goroutine and the state of a member
-//	propose.go    writing; turn.go keeps it fair
+//	propose.go    writing; race.go keeps it fast among several writers, and turn.go fair
 //	follow.go     reading, and noticing a log that is not the one applied so far
 //	snapshot.go   snapshots, which bound the log, and reseeding
 //	join.go       founding, joining and leaving; roster.go is the list of members

@@ -70,6 +70,8 @@ func (e *entry) kind() string {
 	return kindChange
 }
 
+func (e *entry) changesRoster() bool { return e.Join != nil || e.Remove != "" || e.Snapshot != nil }
+
 // decoding accepts any bytes as text, as the history does.
 var decoding, _ = cbor.DecOptions{UTF8: cbor.UTF8DecodeInvalid, ExtraReturnErrors: cbor.ExtraDecErrorUnknownField}.DecMode()
 

@@ -18,6 +18,9 @@ type follower struct {
 	verified   time.Time // when the log's last entry was written, if it was found to be the one applied
 	replicated time.Time // when the log was last offered more replicas
 
+	// received follow the replica's position, and are not applied yet; see race.go.
+	received []*entry
+
 	unmirrored bool // the routing table has missed a change of the shared one
 
 	// A snapshot that was rejected is not fetched again before retry.
@@ -36,6 +39,7 @@ func (m *Member) requestContext() (context.Context, context.CancelFunc) {
 
 // poll compares the log with what is applied, applies what is new, and sets the state.
 func (m *Member) poll() {
+	m.apply(m.takeReceived()) // synchronize meets any failure again.
 	m.setState(m.synchronize())
 	m.follower.polled = time.Now()
 }
@@ -171,30 +175,6 @@ func (m *Member) readTo(r *replica, last uint64, apply func([]*entry) error) err
 	return nil
 }
 
-// receive applies an entry that was broadcast, and those that wait behind it.
-func (m *Member) receive(data []byte) {
-	if m.Status().State != StateOK {
-		return
-	}
-	var batch []*entry
-	at, gap := m.replica.position, false
-	for {
-		switch e, err := decodeEntry(data); {
-		case err == nil && at.precedes(e):
-			batch, at = append(batch, e), at.after(e)
-		case err != nil || e.Seq > at.Seq:
-			gap = true
-		}
-		if gap || len(m.appended) == 0 || len(batch) == maxEntriesAtOnce {
-			break
-		}
-		data = <-m.appended
-	}
-	if err := m.apply(batch); err != nil || gap || m.isRemoved() {
-		m.poll()
-	}
-}
-
 // apply applies entries that follow the replica's position.
 func (m *Member) apply(entries []*entry) error {
 	if len(entries) == 0 {
@@ -274,8 +254,8 @@ func (m *Member) applyChanges(entries []*entry) error {
 	err = m.mirror(results)
 	m.publishRoster()
 	for i, e := range entries {
+		m.noteEntry(e)
 		m.settle(e, results[i], err)
-		m.noteWriter(e)
 		m.snapshotIfDue(before, e)
 		before = before.after(e)
 	}

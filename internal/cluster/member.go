@@ -180,7 +180,9 @@ func (m *Member) run() {
 			timer.Reset(pollInterval)
 		case data := <-m.appended:
 			m.receive(data)
+			m.propose()
 		case task := <-m.tasks:
+			m.applyReceived()
 			task()
 		case <-m.wake:
 			m.propose()

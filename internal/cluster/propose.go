@@ -59,8 +59,11 @@ func (p *proposal) finish(err error) {
 	}
 }
 
-// readsTable reports whether the proposal depends on the position, and so needs an entry of its own.
-func (p *proposal) readsTable() bool { return p.request == nil || p.request.ReadsTable }
+// needsReplica reports whether the proposal may read the table or the roster. It then gets an entry of
+// its own, after all earlier ones are applied.
+func (p *proposal) needsReplica() bool {
+	return p.request == nil || p.request.ReadsTable || p.edit.Blob != nil
+}
 
 // writer is what a member remembers between attempts to append.
 type writer struct {
@@ -228,8 +231,15 @@ func (m *Member) unknown() error {
 		"the outcome of the edit is unknown: %s; it is applied at most once, and `routectl history` shows whether it was when the cluster has a quorum", m.reason())
 }
 
-// propose makes one attempt to append what is queued.
+// propose applies the entries that are received, unless that can wait, and makes one attempt to append
+// what is queued. If it leaves work, it signals.
 func (m *Member) propose() {
+	if len(m.appended) > 0 {
+		m.receive(<-m.appended)
+	}
+	if !m.canDeferApplying() {
+		m.applyReceived()
+	}
 	if m.Status().State != StateOK {
 		return
 	}
@@ -248,9 +258,8 @@ func (m *Member) propose() {
 	}
 	switch {
 	case err == nil:
-		if err := m.apply([]*entry{a.entry}); err != nil || m.isRemoved() {
-			m.poll()
-		}
+		m.follower.received = append(m.follower.received, a.entry)
+		m.applyReceived()
 	case conflict:
 		m.claimTurn()
 		m.awaitEntry()
@@ -267,11 +276,15 @@ func (m *Member) nextAttempt() *attempt {
 	a, idle := m.writer.attempt, len(m.queue) == 0
 	awaited := a != nil && slices.ContainsFunc(a.proposals, func(p *proposal) bool { return p.phase != finished })
 	m.mu.Unlock()
-	if awaited {
+	if awaited && m.tip().precedes(a.entry) {
 		return a
+	}
+	if awaited { // The log has lost an entry that this one follows.
+		m.abandonAttempt()
 	}
 	if m.writer.attempt = nil; idle {
 		m.writer.lost = 0
+		m.applyReceived()
 		return nil
 	}
 	if m.owesTurn() {
@@ -288,7 +301,7 @@ func (m *Member) nextAttempt() *attempt {
 }
 
 func (m *Member) newEntry() *entry {
-	at := m.replica.position
+	at := m.tip()
 	return &entry{Seq: at.Seq + 1, Previous: at.Checksum, ID: rand.Text(), Writer: m.self.Name}
 }
 
@@ -299,11 +312,11 @@ func (m *Member) takeBatch() []*proposal {
 	defer m.mu.Unlock()
 	n, size := 0, 0
 	for _, p := range m.queue {
-		if n > 0 && (p.readsTable() || size > maxEntryBytes) {
+		if p.needsReplica() && n+len(m.follower.received) > 0 || size > maxEntryBytes {
 			break
 		}
 		p.phase = sent
-		if n++; p.readsTable() || p.edit.Blob != nil {
+		if n++; p.needsReplica() {
 			break
 		}
 		size += overhead + len(p.edit.Ops) + len(p.edit.User) + len(p.edit.From) + len(p.edit.Command)
@@ -340,16 +353,11 @@ func (m *Member) requeue() {
 	m.queue, m.writer.attempt = append(waiting, m.queue...), nil
 }
 
-// settle ends the attempt, now that the entry at its position is applied. failed is not nil if the
-// routing table lacks the entry.
+// settle answers the attempt if e, which is applied, is its entry. failed is not nil if the routing
+// table lacks the entry.
 func (m *Member) settle(e *entry, results []*routetable.Request, failed error) {
 	a := m.writer.attempt
-	if a == nil {
-		return
-	}
-	if a.entry.checksum != e.checksum {
-		m.requeue()
-		m.signal()
+	if a == nil || a.entry.checksum != e.checksum {
 		return
 	}
 	if failed != nil || len(results) != len(e.Edits) {

@@ -2,9 +2,9 @@ package cluster
 
 import "time"
 
-// Members that write at the same time race for each position, and the one nearest to the leader of
-// the log could win every time. So a member that has lost claims a turn, and those who have lost
-// less often let it go first. A claim is a hint: a lost or stale one costs only time.
+// The member nearest to the leader of the log could win every race. So a member that has lost claims a
+// turn, and those who have lost less often let it go first. A claim is a hint: a lost or stale one costs
+// only time.
 
 const topicClaim = "claim"
 
@@ -22,13 +22,13 @@ type claim struct {
 	After  uint64 `cbor:"3,keyasint"` // the member's position; any later entry of its own ends the claim
 
 	heard  time.Time
-	served uint64 // the member's last entry that is applied here
+	served uint64 // the member's last entry that is known here
 }
 
 // claimTurn notes a lost race.
 func (m *Member) claimTurn() {
 	if m.writer.lost++; m.writer.lost >= claimAfter {
-		m.log.Tell(topicClaim, marshal(claim{Member: m.self.Name, Lost: m.writer.lost, After: m.replica.position.Seq}))
+		m.log.Tell(topicClaim, marshal(claim{Member: m.self.Name, Lost: m.writer.lost, After: m.tip().Seq}))
 	}
 }
 
@@ -53,7 +53,7 @@ func (m *Member) noteWriter(e *entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if c := m.claims[e.Writer]; c != nil {
-		c.served = e.Seq
+		c.served = max(c.served, e.Seq)
 	}
 }
 
@@ -69,11 +69,11 @@ func (m *Member) owesTurn() bool {
 	return false
 }
 
-// awaitEntry applies the next entry of another member. If no broadcast brings one, it asks the log.
+// awaitEntry receives the next entry of another member. If no broadcast brings one, it asks the log.
 func (m *Member) awaitEntry() {
 	timer := time.NewTimer(turnTime)
 	defer timer.Stop()
-	for at := m.replica.position.Seq; m.replica.position.Seq == at; {
+	for at := m.tip().Seq; m.tip().Seq == at; {
 		select {
 		case data := <-m.appended:
 			m.receive(data)

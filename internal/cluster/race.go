@@ -1,0 +1,71 @@
+package cluster
+
+import "slices"
+
+// Members that write at the same time race for each position of the log. The next entry needs only the
+// checksum of the last one, so a member with queued edits does not apply the winner's entry first. It
+// tries again at once, and applies what it has received together with its own entry. No sync of a
+// router's disk then lies between two entries, and several entries share one.
+
+// maxUnapplied bounds how far a member that keeps losing falls behind.
+const maxUnapplied = 16
+
+// tip returns the position after the entries that are received.
+func (m *Member) tip() position {
+	if n := len(m.follower.received); n > 0 {
+		last := m.follower.received[n-1]
+		return position{Seq: last.Seq, Checksum: last.checksum}
+	}
+	return m.replica.position
+}
+
+// receive takes an entry that was broadcast, and those that wait behind it.
+func (m *Member) receive(data []byte) {
+	if m.Status().State != StateOK {
+		return
+	}
+	for ; ; data = <-m.appended {
+		switch e, err := decodeEntry(data); {
+		case err == nil && m.tip().precedes(e):
+			m.follower.received = append(m.follower.received, e)
+			m.noteEntry(e)
+		case err != nil || e.Seq > m.tip().Seq:
+			m.poll()
+			return
+		}
+		if len(m.appended) == 0 || len(m.follower.received) >= maxEntriesAtOnce {
+			return
+		}
+	}
+}
+
+// noteEntry notes who has won a position. An attempt at it that has lost is queued again.
+func (m *Member) noteEntry(e *entry) {
+	if a := m.writer.attempt; a != nil && a.entry.Seq == e.Seq && a.entry.checksum != e.checksum {
+		m.requeue()
+		m.signal()
+	}
+	m.noteWriter(e)
+}
+
+// canDeferApplying reports whether the next entry can be made without applying those received.
+func (m *Member) canDeferApplying() bool {
+	received := m.follower.received
+	if m.writer.attempt != nil || len(received) >= maxUnapplied || slices.ContainsFunc(received, (*entry).changesRoster) {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.status.State == StateOK && len(m.queue) > 0 && !m.queue[0].needsReplica()
+}
+
+func (m *Member) takeReceived() (entries []*entry) {
+	entries, m.follower.received = m.follower.received, nil
+	return entries
+}
+
+func (m *Member) applyReceived() {
+	if entries := m.takeReceived(); len(entries) > 0 && (m.apply(entries) != nil || m.isRemoved()) {
+		m.poll()
+	}
+}
