@@ -71,7 +71,9 @@ func TestATapChangesNoOutcomeAndStarvesNoFallback(t *testing.T) {
 	r.until("the fallback has its message", func() bool { return dlq.Load() == 1 })
 	r.rows(row{"us/*", "route:gone", fallback})
 	r.recv("gone").close()
-	r.until("it has no route", func() bool { return s.outcome(s.put(body("us/1", 1), false)) == "rejected amqp:not-found" })
+	if got := s.outcome(s.put(body("us/1", 1), false)); got != "rejected amqp:not-found" {
+		t.Errorf("a fallback that leads nowhere: got %s", got)
+	}
 	if got := tallied(r)[0]; !strings.HasPrefix(got, "us/1 not wired") {
 		t.Errorf("an address that was never served: got %s", got)
 	}

@@ -445,3 +445,21 @@ func TestAMessageOfATransactionIsRefused(t *testing.T) {
 		t.Errorf("%d messages were taken", got)
 	}
 }
+
+// The router waits a moment for a client to close its socket. The client's routes must not wait with it.
+func TestRoutesAreGoneWhenACloseIsAnswered(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{})
+	p := dialPlain(t, r, "receiver")
+	p.in = make([]byte, 0, 256<<10)
+	p.put((&wire.Attach{Name: "r", Role: wire.RoleReceiver, Source: &wire.Source{Address: "A", HasAddress: true}, Target: &wire.Target{}}).Append)
+	p.await(t, wire.CodeAttach)
+	p.put((&wire.Close{}).Append)
+	p.await(t, wire.CodeClose)
+	if groups := r.table.Lookup("A"); len(groups) > 0 {
+		t.Errorf("the table still has %v", groups)
+	}
+	if frame := p.next(); frame != nil {
+		t.Errorf("the close is followed by %x", frame)
+	}
+}

@@ -367,7 +367,6 @@ func (c *Conn) Close(e *wire.Error) {
 		c.phase = phaseClosed
 		return
 	}
-	c.Flush()
 	c.sendClose(e)
 	c.phase = phaseClosing
 }
@@ -380,6 +379,7 @@ func (c *Conn) sendClose(e *wire.Error) {
 		return
 	}
 	c.sendOpen() // a close must follow an open
+	c.Flush()
 	cl := wire.Close{Error: e}
 	c.sendPerformative(0, cl.Append)
 }
@@ -394,13 +394,22 @@ func (c *Conn) Terminate(err error) {
 	if c.closeErr == nil {
 		c.closeErr = err
 	}
+	c.DropSessions()
+	c.h.Closed(c.closeErr)
+}
+
+// DropSessions reports the end of all links and deliveries. The owner may call it once Input has
+// failed, to learn of them before it has written the close. Terminate calls it in any case.
+func (c *Conn) DropSessions() {
+	encoded := len(c.out.buf)
 	for _, s := range c.byLocal {
+		s.ended = true
 		s.drop(c.closeErr)
 	}
+	c.out.buf = c.out.buf[:encoded] // No frame may follow the close, whatever the handler did.
 	clear(c.byLocal)
 	clear(c.byRemote)
 	c.last = nil
-	c.h.Closed(c.closeErr)
 }
 
 // Done tells whether no more input will be looked at: the owner may close the transport.
