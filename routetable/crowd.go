@@ -47,11 +47,12 @@ type member struct {
 
 // predicateSet is routes with an index of their predicates. It is nil if there are none.
 type predicateSet struct {
-	members []member
-	index   *predicate.Index
+	members  []member
+	index    *predicate.Index
+	firstKey uint64 // in Matched.Keys, firstKey+i stands for members[i]
 }
 
-func newPredicateSet(members []member) *predicateSet {
+func (c *crowdCache) newPredicateSet(members []member) *predicateSet {
 	if len(members) == 0 {
 		return nil
 	}
@@ -59,8 +60,11 @@ func newPredicateSet(members []member) *predicateSet {
 	for i := range members {
 		list[i] = members[i].when
 	}
-	return &predicateSet{members, predicate.NewIndex(list)}
+	return &predicateSet{members, predicate.NewIndex(list), c.newKeys(len(members))}
 }
+
+// newKeys returns the first of n consecutive keys for Matched.Keys. No record's key has the top bit.
+func (c *crowdCache) newKeys(n int) uint64 { return 1<<63 | (c.usedKeys.Add(uint64(n)) - uint64(n)) }
 
 func (p *predicateSet) list() []member {
 	if p == nil {
@@ -75,7 +79,7 @@ type crowdCache struct {
 	entries  sync.Map // of uint32 to *crowdEntry
 	count    atomic.Int64
 	compiled atomic.Int64  // routes added since the last sweep for unused crowds
-	lastKey  atomic.Uint64 // of family.alwaysKey
+	usedKeys atomic.Uint64 // by newKeys
 
 	// These belong to whoever publishes snapshots.
 	edits  int // since the last sweep for removed routes
@@ -261,7 +265,7 @@ func (s *Snapshot) buildFamily(slots []uint32, old *family) *family {
 		}
 	}
 	if !slices.Equal(f.always, old.always) {
-		f.alwaysKey = 1<<63 | s.caches.crowds.lastKey.Add(1) // No record's key has the top bit.
+		f.alwaysKey = s.caches.crowds.newKeys(1)
 	}
 	if kept < len(gone) {
 		f.gone = gone
@@ -276,9 +280,9 @@ func (s *Snapshot) buildFamily(slots []uint32, old *family) *family {
 			}
 		}
 		slices.SortFunc(recent, func(a, b member) int { return cmp.Compare(a.slot, b.slot) })
-		f.base, f.recent, f.gone = newPredicateSet(recent), nil, nil
+		f.base, f.recent, f.gone = s.caches.crowds.newPredicateSet(recent), nil, nil
 	case !slices.Equal(recent, inRecent.list):
-		f.recent = newPredicateSet(recent)
+		f.recent = s.caches.crowds.newPredicateSet(recent)
 	}
 	return f
 }

@@ -35,9 +35,12 @@ type Matcher struct {
 
 // hit is a route that applies.
 type hit struct {
-	key   uint64 // of its record
-	route *Route // nil if the search did without it
-	slot  uint32 // set if route is nil
+	key uint64 // see Matched.Keys
+
+	// The first of these that is set says which route it is.
+	route  *Route
+	member *member // is not read before it is needed, since it is rarely in the processor's cache
+	slot   uint32
 }
 
 // Matched identifies the routes that apply to a message. Two names with equal Keys and Mode get the
@@ -46,7 +49,8 @@ type Matched struct {
 	// Keys lists the routes whose pattern fits and whose predicate holds, fallback and optional
 	// routes included, in a deterministic order. In all snapshots of one table, equal keys mean the
 	// same route with the same columns and the same place among the others. If a pattern has many
-	// routes, one key may stand for all of them that have no predicate.
+	// routes, one key may stand for all of them that have no predicate, and a route's key may change
+	// when others are edited.
 	Keys []uint64
 	// Mode differs whenever the same Keys could give other groups.
 	Mode uint8
@@ -109,6 +113,16 @@ func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string,
 	return out
 }
 
+// Prefetch prepares a call of Match for another message to the same name as in the latest call. It
+// reports whether that name has so many predicates that it pays to prefetch for several messages before
+// matching them. It changes no result.
+func (m *Matcher) Prefetch(property func(string) (string, bool)) (pays bool) {
+	for _, f := range m.fitting.families {
+		pays = f.base != nil && f.base.index.Prefetch(property) || pays
+	}
+	return pays
+}
+
 // Lookup returns the groups that [Snapshot.LookupUncached] would. The groups and their routes are
 // valid until the next call of m, so a route that is not cached can be decoded into m's memory.
 // Lookup allocates for a route whose address has captures or, in a large table, is not canonical.
@@ -162,6 +176,8 @@ func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 func (m *Matcher) noteRoute(r *Route) {
 	if r.c.when != nil {
 		m.fitting.routes = append(m.fitting.routes, r)
+		m.matched.Tested = true
+		m.matched.Selective |= r.selective()
 	} else {
 		m.takeRoute(r)
 	}
@@ -169,11 +185,11 @@ func (m *Matcher) noteRoute(r *Route) {
 
 // testPredicates takes the routes of m.fitting that apply.
 func (m *Matcher) testPredicates(property func(string) (string, bool)) {
-	clear(m.always) // A family can be large, and its routes may be gone.
-	m.always = m.always[:0]
+	if len(m.always) > 0 {
+		clear(m.always) // A family can be large, and its routes may be gone.
+		m.always = m.always[:0]
+	}
 	for _, r := range m.fitting.routes {
-		m.matched.Tested = true
-		m.matched.Selective |= r.selective()
 		if property != nil && r.c.when.Match(property) {
 			m.takeRoute(r)
 		}
@@ -285,7 +301,7 @@ func (m *Matcher) takeHolding(set *predicateSet, gone []bool, property func(stri
 	m.holding = set.index.Append(m.holding[:0], property)
 	for _, i := range m.holding {
 		if gone == nil || !gone[i] {
-			m.hits = append(m.hits, hit{key: set.members[i].key, slot: set.members[i].slot})
+			m.hits = append(m.hits, hit{key: set.firstKey + uint64(i), member: &set.members[i]})
 		}
 	}
 }
@@ -306,6 +322,9 @@ func (m *Matcher) routes(s *Snapshot, borrow bool) []*Route {
 		if h.route != nil {
 			rows = append(rows, h.route)
 			continue
+		}
+		if h.member != nil {
+			h.slot = h.member.slot
 		}
 		ref := *s.slots.At(int(h.slot))
 		r := s.kept(h.slot, ref)

@@ -19,7 +19,8 @@ type Index struct {
 type table struct {
 	source
 	buckets valueMap[*bucket]
-	quick   shortcuts // to some of buckets.texts
+
+	texts, naturals shortcuts // to some of the buckets of these kinds
 }
 
 // bucket holds the predicates that are filed under one value. If many of them need further tests, as
@@ -101,7 +102,9 @@ func (b *indexer) build() *Index {
 		filed.refine(append(slices.Clip(b.above), from))
 	}
 	for i := range x.tables {
-		x.tables[i].quick = newShortcuts(x.tables[i].buckets.texts)
+		t := &x.tables[i]
+		t.texts = newShortcuts(t.buckets.texts, func(text string) string { return text })
+		t.naturals = newShortcuts(t.buckets.naturals, numberText)
 	}
 	return x
 }
@@ -227,16 +230,33 @@ func (x *Index) Append(dst []int32, property func(string) (string, bool)) []int3
 	return dst
 }
 
+// Prefetch asks the processor for the memory that Append will read first. It reports whether the index
+// is so large that this is worth while; otherwise it reads no property.
+func (x *Index) Prefetch(property func(string) (string, bool)) (isLarge bool) {
+	for i := range x.tables {
+		t := &x.tables[i]
+		if t.texts.slots == nil && t.naturals.slots == nil {
+			continue
+		}
+		isLarge = true
+		if t.kind != testIn {
+			text, _ := property(t.key)
+			t.texts.prefetch(text)
+		} else if v := canonical(readValue(property, t.key)); isNatural(v) {
+			t.naturals.prefetch(numberText(v.Bits))
+		} else {
+			t.texts.prefetch(v.Text)
+		}
+	}
+	return isLarge
+}
+
 // collect is Append in any order. A predicate that is filed under several properties may be repeated.
 func (x *Index) collect(dst []int32, property func(string) (string, bool)) []int32 {
 	for i := range x.tables {
 		t := &x.tables[i]
 		if t.kind == testIn {
-			if v := canonical(readValue(property, t.key)); v.Kind == wire.ScalarText {
-				dst = t.collectText(dst, v.Text, property)
-			} else {
-				dst = t.buckets.get(v).collect(dst, property)
-			}
+			dst = t.collectValue(dst, canonical(readValue(property, t.key)), property)
 		} else if text, ok := property(t.key); ok && t.kind == testProperty {
 			dst = t.collectText(dst, text, property)
 		} else if ok {
@@ -244,6 +264,19 @@ func (x *Index) collect(dst []int32, property func(string) (string, bool)) []int
 		}
 	}
 	return appendHolding(dst, x.rest, property)
+}
+
+// collectValue collects the bucket of a canonical value.
+func (t *table) collectValue(dst []int32, v value, property func(string) (string, bool)) []int32 {
+	if v.Kind == wire.ScalarText {
+		return t.collectText(dst, v.Text, property)
+	}
+	if isNatural(v) {
+		if position, ok := t.naturals.get(numberText(v.Bits)); ok {
+			return append(dst, position)
+		}
+	}
+	return t.buckets.get(v).collect(dst, property)
 }
 
 // collectValues collects the bucket of each of the values that JoinValues has joined in text.
@@ -256,10 +289,8 @@ func (t *table) collectValues(dst []int32, text string, property func(string) (s
 
 // collectText collects the bucket of a text.
 func (t *table) collectText(dst []int32, text string, property func(string) (string, bool)) []int32 {
-	if t.quick.canHold(text) {
-		if s := t.quick.find(text); s.length > 0 {
-			return append(dst, s.position)
-		}
+	if position, ok := t.texts.get(text); ok {
+		return append(dst, position)
 	}
 	return t.buckets.texts[text].collect(dst, property)
 }

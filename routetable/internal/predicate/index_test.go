@@ -144,3 +144,25 @@ func TestALargeIndexFindsTextsOfEveryKind(t *testing.T) {
 		}
 	}
 }
+
+func TestALargeIndexFindsNumbersOfEveryKind(t *testing.T) {
+	list := family(t, "", "id = #", 2*minShortcuts)
+	n := int32(len(list))
+	for _, selector := range []string{"id = 1.0", "id = -2", "id = 2.5", "id = '3'"} {
+		list = append(list, mustCompile(t, "", selector))
+	}
+	index := NewIndex(list)
+	for id, want := range map[any][]int32{
+		0: {0}, 1: {1, n}, 2: {2}, uint8(2): {2}, 2.0: {2}, -2: {n + 1}, 2.5: {n + 2}, "3": {n + 3}, 3: {3}, n: nil, numberText(4): nil,
+	} {
+		property := PropertiesOf(map[string]any{"id": id})
+		if got := index.Append(nil, property); !index.Prefetch(property) || !slices.Equal(got, want) {
+			t.Errorf("id %#v: predicates %v hold, want %v", id, got, want)
+		}
+	}
+	property := PropertiesOf(map[string]any{"id": 7})
+	found := make([]int32, 0, 1)
+	if n := testing.AllocsPerRun(10, func() { index.Prefetch(property); index.Append(found, property) }); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+}

@@ -69,7 +69,7 @@ func (g generator) literal() formula {
 	return pick(g.Rand, g.numeral(), literalFormula(pick(g.Rand, "x", "xy", "1")))
 }
 
-func binary(a formula, operator string, b formula, apply func(a any, operator string, b any) any) formula {
+func infix(a formula, operator string, b formula, apply func(a any, operator string, b any) any) formula {
 	return formula{"(" + a.text + " " + operator + " " + b.text + ")", func(m map[string]any) any { return apply(a.eval(m), operator, b.eval(m)) }}
 }
 
@@ -152,32 +152,32 @@ func (g generator) number(depth int) formula {
 	if depth == 0 || g.IntN(2) == 0 {
 		return pick(g.Rand, g.property(), g.numeral())
 	}
-	return binary(g.number(depth-1), pick(g.Rand, "+", "-", "*", "/"), g.number(depth-1), naiveArithmetic)
+	return infix(g.number(depth-1), pick(g.Rand, "+", "-", "*", "/"), g.number(depth-1), naiveArithmetic)
 }
 
 func (g generator) selector(depth int) formula {
 	switch n := g.IntN(8); {
 	case depth == 0:
 	case n < 5:
-		return binary(g.selector(depth-1), pick(g.Rand, "AND", "AND", "OR"), g.selector(depth-1), naiveLogic)
+		return infix(g.selector(depth-1), pick(g.Rand, "AND", "AND", "OR"), g.selector(depth-1), naiveLogic)
 	case n < 7:
 		return negate("NOT ", g.selector(depth-1))
 	default:
-		return binary(g.selector(depth-1), pick(g.Rand, "=", "<>"), pick(g.Rand, g.property(), literalFormula(false)), naiveCompare)
+		return infix(g.selector(depth-1), pick(g.Rand, "=", "<>"), pick(g.Rand, g.property(), literalFormula(false)), naiveCompare)
 	}
 	p := g.property()
 	switch g.IntN(12) {
 	case 0, 1:
-		return binary(g.number(2), pick(g.Rand, "=", "<>", "<", "<=", ">", ">="), g.number(1), naiveCompare)
+		return infix(g.number(2), pick(g.Rand, "=", "<>", "<", "<=", ">", ">="), g.number(1), naiveCompare)
 	case 2:
 		low, high := g.number(1), g.number(1)
-		f := binary(binary(p, ">=", low, naiveCompare), "AND", binary(p, "<=", high, naiveCompare), naiveLogic)
+		f := infix(infix(p, ">=", low, naiveCompare), "AND", infix(p, "<=", high, naiveCompare), naiveLogic)
 		return formula{"(" + p.text + " BETWEEN " + low.text + " AND " + high.text + ")", f.eval}
 	case 3, 4:
 		f, list := literalFormula(false), []string(nil)
 		for range 1 + g.IntN(7) {
 			literal := g.literal()
-			f, list = binary(f, "OR", binary(p, "=", literal, naiveCompare), naiveLogic), append(list, literal.text)
+			f, list = infix(f, "OR", infix(p, "=", literal, naiveCompare), naiveLogic), append(list, literal.text)
 		}
 		return formula{"(" + p.text + " IN (" + strings.Join(list, ", ") + "))", f.eval}
 	case 5:
@@ -192,16 +192,16 @@ func (g generator) selector(depth int) formula {
 	case 6:
 		return formula{"(" + p.text + " IS NULL)", func(m map[string]any) any { return p.eval(m) == nil }}
 	case 7:
-		return binary(p, "=", literalFormula(true), naiveCompare)
+		return infix(p, "=", literalFormula(true), naiveCompare)
 	}
-	return binary(p, "=", g.literal(), naiveCompare)
+	return infix(p, "=", g.literal(), naiveCompare)
 }
 
 func (g generator) when(depth int) formula {
 	name, text := g.name(), pick(g.Rand, "x", "1", "true", "x\ny")
 	switch n := g.IntN(8); {
 	case depth > 0 && n < 4:
-		return binary(g.when(depth-1), pick(g.Rand, "&&", "||"), g.when(depth-1), naiveLogic)
+		return infix(g.when(depth-1), pick(g.Rand, "&&", "||"), g.when(depth-1), naiveLogic)
 	case depth > 0 && n < 6:
 		return negate("!", g.when(depth-1))
 	case n == 0:
@@ -224,7 +224,7 @@ func TestStepsAndIndexAgreeWithNaiveEvaluator(t *testing.T) {
 		var compiled []*When
 		for range 400 {
 			when, selector := pick(g.Rand, always, always, g.when(g.IntN(3))), pick(g.Rand, always, g.selector(1), g.selector(g.IntN(4)), g.selector(2))
-			naive, compiled = append(naive, binary(when, "AND", selector, naiveLogic)), append(compiled, mustCompile(t, when.text, selector.text))
+			naive, compiled = append(naive, infix(when, "AND", selector, naiveLogic)), append(compiled, mustCompile(t, when.text, selector.text))
 		}
 		index := NewIndex(compiled)
 		for range 40 {

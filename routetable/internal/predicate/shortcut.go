@@ -1,8 +1,11 @@
 package predicate
 
 import (
+	"encoding/binary"
 	"hash/maphash"
 	"math/bits"
+
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
 // shortcuts answers the usual lookup in a large table from one cache line: a short text that exactly
@@ -23,18 +26,42 @@ type shortcut struct {
 // minShortcuts is the number of texts from which their buckets no longer stay in the processor's cache.
 const minShortcuts = 256
 
-func newShortcuts(texts map[string]*bucket) (x shortcuts) {
-	if len(texts) < minShortcuts {
+// newShortcuts makes the shortcuts to buckets, whose keys textOf turns into texts.
+func newShortcuts[K comparable](buckets map[K]*bucket, textOf func(K) string) (x shortcuts) {
+	if len(buckets) < minShortcuts {
 		return x
 	}
-	x.seed, x.slots = maphash.MakeSeed(), make([]shortcut, 1<<bits.Len(uint(len(texts)*3/2)))
-	for text, b := range texts {
-		if x.canHold(text) && b.finer == nil && len(b.candidates) == 1 && b.candidates[0].check == nil {
+	x.seed, x.slots = maphash.MakeSeed(), make([]shortcut, 1<<bits.Len(uint(len(buckets)*3/2)))
+	for key, b := range buckets {
+		if text := textOf(key); x.canHold(text) && b.finer == nil && len(b.candidates) == 1 && b.candidates[0].check == nil {
 			s := x.find(text)
 			s.position, s.length = b.candidates[0].position, uint8(copy(s.text[:], text))
 		}
 	}
 	return x
+}
+
+// numberText returns the text that stands for a number in shortcuts.
+func numberText(n uint64) string {
+	var text [8]byte
+	binary.LittleEndian.PutUint64(text[:], n)
+	return string(text[:])
+}
+
+// get returns the position of the one predicate that asks for a text, if there is a shortcut to it.
+func (x *shortcuts) get(text string) (position int32, ok bool) {
+	if !x.canHold(text) {
+		return 0, false
+	}
+	s := x.find(text)
+	return s.position, s.length > 0
+}
+
+// prefetch asks the processor for the slot that get will read first.
+func (x *shortcuts) prefetch(text string) {
+	if x.canHold(text) {
+		prefetch.ToRead(&x.slots[maphash.String(x.seed, text)&uint64(len(x.slots)-1)], 1)
+	}
 }
 
 func (x *shortcuts) canHold(text string) bool {

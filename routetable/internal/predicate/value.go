@@ -49,6 +49,8 @@ func floatValue(kind wire.ScalarKind, f float64) value {
 
 func isNumber(v value) bool { return v.Kind >= wire.ScalarInteger }
 
+func isNatural(v value) bool { return v.Kind == wire.ScalarInteger && !v.Negative }
+
 func toFloat(v value) float64 {
 	switch {
 	case v.Kind != wire.ScalarInteger:
@@ -189,7 +191,7 @@ func (m *valueMap[T]) get(key value) T {
 	switch {
 	case key.Kind == wire.ScalarText:
 		return m.texts[key.Text]
-	case key.Kind == wire.ScalarInteger && !key.Negative:
+	case isNatural(key):
 		return m.naturals[key.Bits]
 	}
 	return m.others[key]
@@ -199,7 +201,7 @@ func (m *valueMap[T]) put(key value, element T) {
 	switch {
 	case key.Kind == wire.ScalarText:
 		put(&m.texts, key.Text, element)
-	case key.Kind == wire.ScalarInteger && !key.Negative:
+	case isNatural(key):
 		put(&m.naturals, key.Bits, element)
 	default:
 		put(&m.others, key, element)
