@@ -4,35 +4,57 @@ import (
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// With thousands of addresses, a message's bucket, plan and send queue are in no processor cache, and
-// each is found only through the one before. So consecutive messages of anonymous links are looked up
-// together, and each step is prefetched for all of them. They are forwarded in their order, before
-// any other frame of the connection is handled.
+// With thousands of addresses or predicates, a message's bucket, plan and send queue are in no processor
+// cache, and each is found only through the one before. So consecutive messages are looked up together,
+// and each step is prefetched for all of them. They are forwarded in their order, before any other
+// frame of the connection is handled.
 
 // pendingLookup is a message whose lookup was deferred.
 type pendingLookup struct {
 	d      *delivery
-	bucket *planBucket
+	bucket *planBucket // nil for a lookup by answers, until the first question is asked
 	tag    uint8
-	guess  *plan // the plan with that tag; may be nil or, rarely, another address's
+	guess  *plan // the plan with that tag; may be nil or, rarely, that of another key
+
+	// These are set for a lookup by answers.
+	table *routetable.Snapshot
+	name  []byte // with hasTo, the message's lookupName
+	hasTo bool
+	key   []byte // the first question with its answer
 }
 
-const maxPendingLookups = 96
+const (
+	maxPendingLookups = 96
+	maxPendingKey     = 256 // bytes; it bounds connReader.keys
+)
 
-// deferLookup leaves a message of an anonymous link for forwardPending, and reports whether it did.
-// The reader calls it under the lock.
+// deferLookup leaves a message for forwardPending if that is likely to save time, and reports whether it
+// did. The reader calls it under the lock.
 func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
-	if d.stream != nil || l.plans.last != nil && l.plans.last.isByAnswers() || !l.recent.areSeveral(d.receivedAt) {
+	var bucket *planBucket
+	var tag uint8
+	switch last := l.plans.last; {
+	case d.stream != nil:
 		return false
-	}
-	to, _ := d.To()
-	bucket, tag := c.n.shared.bucket(to)
-	if bucket == nil {
+	case last != nil && last.isByAnswers():
+		if !l.plans.changed || !last.tested || !last.needsOneQuestion() || l.kind != senderLink {
+			return false
+		}
+		if x := c.inquire(c.n.table.Snapshot(), &d.Message); !x.matcher.Prefetch(x.property) {
+			return false
+		}
+	case l.hasTarget || l.kind == memberLink || !l.recent.areSeveral(d.receivedAt):
 		return false
+	default:
+		to, _ := d.To()
+		if bucket, tag = c.n.shared.bucket(to); bucket == nil {
+			return false
+		}
+		prefetch.ToRead(bucket, 1)
 	}
-	prefetch.ToRead(bucket, 1)
 	if !d.Settled {
 		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
 	}
@@ -42,6 +64,9 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 	}
 	return true
 }
+
+// needsOneQuestion reports whether the plan is in the decision tree, directly behind the first question.
+func (p *plan) needsOneQuestion() bool { return p.key != "" && p.key[0] == firstQuestion }
 
 // TransfersEnded forwards the pending messages when no further transfer follows at once.
 func (c *conn) TransfersEnded() { c.forwardPending() }
@@ -53,14 +78,16 @@ func (c *conn) forwardPending() {
 		return
 	}
 	c.reader.pending = nil // Forwarding may detach a link, which may lead here again.
+	c.askPending(all)
 	for i := range all {
-		g := &all[i]
-		g.guess = g.bucket.first(g.bucket.tagged(g.tag))
-		prefetch.ToRead(g.guess, planHead)
+		if g := &all[i]; g.bucket != nil {
+			g.guess = g.bucket.first(g.bucket.tagged(g.tag))
+			prefetch.ToRead(g.guess, planHead)
+		}
 	}
-	for _, g := range all {
-		g.d.retainIfUnsettled()
-		if p := g.guess; p != nil {
+	for i := range all {
+		all[i].d.retainIfUnsettled()
+		if p := all[i].guess; p != nil {
 			prefetch.ToRead(unsafe.StringData(p.key), 1)
 			if q := p.target.queue; q != nil {
 				prefetch.ToRead(q, 1)
@@ -68,14 +95,47 @@ func (c *conn) forwardPending() {
 			}
 		}
 	}
-	for _, g := range all {
-		if l := g.d.link; g.guess != nil && g.guess.scheme == l.inlet.own {
+	for i := range all {
+		g := &all[i]
+		if l := g.d.link; g.table == nil && g.guess != nil && g.guess.scheme == l.inlet.own {
 			l.plans.last = g.guess // findPlan tries this one first.
 		}
+		c.reader.ahead = g
 		c.forward(g.d.link, g.d)
 	}
 	clear(all)
-	c.reader.pending = all[:0]
+	c.reader.pending, c.reader.ahead = all[:0], nil
+}
+
+// askPending asks the first question for each lookup by answers, and prefetches its bucket.
+func (c *conn) askPending(all []pendingLookup) {
+	s, keys := c.n.table.Snapshot(), c.reader.keys[:0]
+	for i := range all {
+		g := &all[i]
+		if g.bucket != nil {
+			continue
+		}
+		to, hasTo := g.d.lookupName()
+		x := c.inquire(s, &g.d.Message)
+		if x.askFirst(g.d.link, view(to), hasTo); len(x.key) > maxPendingKey {
+			continue
+		}
+		keys = append(keys, x.key...)
+		g.table, g.name, g.hasTo, g.key = s, to, hasTo, keys[len(keys)-len(x.key):]
+		g.bucket, g.tag = c.n.byAnswers.bucket(x.key)
+		prefetch.ToRead(g.bucket, 1)
+	}
+	c.reader.keys = keys
+}
+
+// planFor returns the plan that the first question has led to, if the message is still looked up by the
+// same name in the same table. g may be nil.
+func (g *pendingLookup) planFor(s *routetable.Snapshot, m *Message, name []byte, hasTo bool) *plan {
+	if g == nil || g.table != s || m != &g.d.Message || g.guess == nil || g.guess.branch != nil ||
+		g.guess.key != string(g.key) || hasTo != g.hasTo || string(name) != string(g.name) {
+		return nil
+	}
+	return g.guess
 }
 
 // planHead is the size of the part of a plan that every message reads.

@@ -1,11 +1,13 @@
 package forwarder_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Messages that are looked up together go on in their order and are answered, before whatever follows them in the same read.
@@ -57,6 +59,63 @@ func TestGatheredMessagesComeBeforeWhatFollows(t *testing.T) {
 				t.Errorf("got messages of %v bytes, want each longer than the last", sizes)
 			}
 		})
+	}
+}
+
+// Messages for a name with many predicates are looked up together. Each still goes where it would alone.
+func TestGatheredMessagesFollowTheirOwnPredicates(t *testing.T) {
+	t.Parallel()
+	const customers, burst = 300, 90
+	r := start(t, forwarder.Options{})
+	route := func(customer int, to string) {
+		r.rows(row{"orders", fmt.Sprintf("route:%s/%d", to, customer), []routetable.Column{routetable.WithSelector(fmt.Sprint("customer = ", customer))}})
+	}
+	receivers, want := map[string]*hand{}, map[string][]int64{}
+	for _, name := range []string{"even", "odd", "other"} {
+		receivers[name] = r.accepting(name)
+		r.rows(row{name + "/*", "route:" + name, nil})
+	}
+	destinations := make([]string, customers)
+	for i := range destinations {
+		destinations[i] = []string{"even", "odd"}[i%2]
+		route(i, destinations[i])
+	}
+	s := r.sendAsRouter("")
+	for round := range 4 { // Later rounds find the plans of earlier ones.
+		s.until("credit", func() bool { return s.link.Credit() >= burst })
+		sent := make([]dispatch, burst)
+		s.conn.Do(func() {
+			for i := range sent {
+				m, customer, to := body("orders", 1), int64(i*3), destinations[i*3]
+				if i%7 == round { // Its name changes after the first question has been asked.
+					m, to = givenName("other", "orders"), "other"
+				}
+				m.ApplicationProperties = wire.Map{{Key: "customer", Value: customer}}
+				payload, _ := m.Append(nil)
+				sent[i].out.Context = &sent[i]
+				s.link.Send(&sent[i].out, false, 0, nil, payload)
+				want[to] = append(want[to], customer)
+			}
+		})
+		for i := range sent {
+			if got := s.outcome(&sent[i]); got != "accepted" {
+				t.Fatalf("round %d, message %d: got %s", round, i, got)
+			}
+		}
+		if round == 2 {
+			r.table.Delete("orders", "route:even/30")
+			destinations[30] = "odd"
+			route(30, "odd")
+		}
+	}
+	for name, h := range receivers {
+		var got []int64
+		for i := range h.arrived() {
+			got = append(got, h.message(i).message.ApplicationProperties[0].Value.(int64))
+		}
+		if !slices.Equal(got, want[name]) {
+			t.Errorf("%s got the customers\n%v, want\n%v", name, got, want[name])
+		}
 	}
 }
 

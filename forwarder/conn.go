@@ -64,6 +64,8 @@ type clientOrigin struct {
 type connReader struct {
 	batch   batch
 	pending []pendingLookup
+	keys    []byte         // the storage of their keys
+	ahead   *pendingLookup // the one of these that is being forwarded, or nil
 
 	// delivering is set while batch has copies that have not reached their outlets. Messages that
 	// wait for a route must not overtake these, so the node's clock then only sets recheckWanted.

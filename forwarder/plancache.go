@@ -15,6 +15,8 @@ type planCache struct {
 	last *plan // the plan of the latest message that was routed
 	noTo *plan // the plan of messages without an address of their own
 
+	changed bool // the message before the latest had another plan
+
 	// A plan from the decision tree does not know whether an address still leads to it.
 	lastName []byte // the address of the message that last was found for
 	current  bool   // the table has not changed since
@@ -46,6 +48,9 @@ func (n *Node) findPlan(l *inboundLink, m *Message) *plan {
 	}
 	to, hasTo := m.lookupName()
 	shares := hasTo && !l.hasTarget && !l.c.client.direct && l.inlet.inside == ""
+	if p := l.c.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(n, s) {
+		return p
+	}
 	last := l.plans.last
 	// The next message of a link is usually found in the same way as the one before.
 	answersFirst := last != nil && last.isByAnswers()
@@ -121,7 +126,8 @@ func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
 
 // noteRouted records the plan of a message that was just looked up and is routed.
 func (c *planCache) noteRouted(p *plan, m *Message) {
-	if c.last = p; !p.isByAnswers() {
+	c.last, c.changed = p, p != c.last
+	if !p.isByAnswers() || !c.changed && !p.anyName && c.current { // Then lastName is the plan's only name.
 		return
 	}
 	name, _ := m.lookupName()

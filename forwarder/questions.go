@@ -22,6 +22,12 @@ import (
 // its answer. The first question is always the message's own address or, without one, the link's
 // target; in place of an id it has all that the planner reads of the link.
 
+// A key of Node.byAnswers begins with one of these.
+const (
+	firstQuestion = iota
+	laterQuestion
+)
+
 // question is one lookup that a message repeats to find its plan.
 type question struct {
 	kind questionKind
@@ -99,8 +105,10 @@ func (c *conn) releaseInquiry() {
 // message has in it.
 func (x *inquiry) readProperty(name string) (string, bool) {
 	value, ok := x.properties.Get(name)
-	if source, has := x.message.extras().source.(PropertySource); has && (!ok || value == wire.EncodedNull) {
-		return source.MessageProperty(x.message, name)
+	if !ok || value == wire.EncodedNull {
+		if source, has := x.message.extras().source.(PropertySource); has {
+			return source.MessageProperty(x.message, name)
+		}
 	}
 	return value, ok
 }
@@ -115,7 +123,7 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 		written = to
 	}
 	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != ""
-	x.key = appendText(append(x.key[:0], 0, bit(hasTo)|bit(l.hasTarget)<<1|bit(l.c.client.direct)<<2|bit(hasMore)<<3), l.target)
+	x.key = appendText(append(x.key[:0], firstQuestion, bit(hasTo)|bit(l.hasTarget)<<1|bit(l.c.client.direct)<<2|bit(hasMore)<<3), l.target)
 	if hasMore {
 		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)
 	}
@@ -139,7 +147,7 @@ func (n *Node) isSpecial(address string) bool {
 
 // ask asks the question of a branch.
 func (x *inquiry) ask(b *branch) {
-	x.key = binary.LittleEndian.AppendUint64(append(x.key[:0], 1), b.id)
+	x.key = binary.LittleEndian.AppendUint64(append(x.key[:0], laterQuestion), b.id)
 	switch b.kind {
 	case askName:
 		x.match(b.name)
