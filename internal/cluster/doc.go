@@ -28,7 +28,7 @@
 //	member.go     the goroutine and the state of a member
 //	propose.go    writing; race.go keeps it fast among several writers, and turn.go fair
 //	follow.go     reading, and noticing a log that is not the one applied so far
-//	snapshot.go   snapshots, which bound the log, and reseeding
+//	snapshot.go   snapshots, which bound the log; seed.go writes those that begin or restore it
 //	join.go       founding, joining and leaving; roster.go is the list of members
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
