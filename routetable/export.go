@@ -15,11 +15,16 @@ const exportVersion = 1
 
 // Export returns a function that writes the table as it is now, for [Table.Import]: the [Shared]
 // routes, the objects, the match mode, the revision and the history.
-func (t *Table) Export() func(io.Writer) error {
+func (t *Table) Export() func(io.Writer) error { return t.export(nil) }
+
+// export is Export. amend, unless nil, may change the copy of the snapshot, and returns its history.
+func (t *Table) export(amend func(*Snapshot, []*historyEntry) []*historyEntry) func(io.Writer) error {
 	t.turn.Lock()
 	s, ids, nextPos, entries := *t.snapshot.Load(), idSource{serial: t.ids.serial}, t.nextPos, slices.Clone(t.history.entries)
 	t.turn.Unlock()
-	s.marks = nil
+	if s.marks = nil; amend != nil {
+		entries = amend(&s, entries)
+	}
 	return func(w io.Writer) error {
 		if _, err := w.Write([]byte{exportVersion}); err != nil {
 			return err

@@ -63,7 +63,7 @@ type historyEntry struct {
 // from is the revision before the change.
 func (x *historyEntry) from() uint64 {
 	if x.unlisted {
-		return x.Revision.Revision
+		return x.Revision.Revision - x.skipped()
 	}
 	return x.Revision.Revision - 1
 }
@@ -186,6 +186,9 @@ func (h *history) since(s *Snapshot, revision uint64) ([]*historyEntry, error) {
 	first := len(kept)
 	for first > 0 && kept[first-1].Revision.Revision > revision {
 		first--
+	}
+	if first < len(kept) && kept[first].from() < revision {
+		return nil, errSkipped(revision, kept[first])
 	}
 	return slices.Clone(kept[first:]), nil
 }
