@@ -260,3 +260,21 @@ func loseJetStream(t *testing.T, all []*clusterMember, lose func()) {
 		t.Errorf("%+v", a.status())
 	}
 }
+
+// The relay makes a current server pass for an old one.
+func TestAMemberWarnsOfAServerThatCannotSync(t *testing.T) {
+	address := ports.Reserve(t)
+	host, port, _ := strings.Cut(address, ":")
+	start(t, "nats-server", currentNATS(t), "-js", "-sd", t.TempDir(), "-a", host, "-p", port)
+	network := newSiteNetwork(t)
+	network.version = "2.9.10"
+	a := newClusterMember(t, "a", "nats://"+address).run()
+	b := newClusterMember(t, "b", "nats://"+network.gateway("b", "nats", address)).run()
+	const warning = "nats-server 2.9.10 cannot sync"
+	eventually(t, "the status warns of b's server", func() bool { return strings.Contains(a.ctl(t, "cluster", "status"), "b: warning: "+warning) })
+	a.awaitMembers("a=ok b=ok")
+	if status := a.ctl(t, "cluster", "status"); strings.Contains(status, "a: warning") {
+		t.Error(status)
+	}
+	eventually(t, "b logs the warning", func() bool { return strings.Contains(b.log.String(), warning) })
+}

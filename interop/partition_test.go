@@ -18,7 +18,8 @@ import (
 type siteNetwork struct {
 	t         *testing.T
 	running   sync.WaitGroup
-	recording bool // keep all traffic; set before the first gateway is made
+	recording bool   // keep all traffic; set before the first gateway is made
+	version   string // that NATS servers seem to have, unless it is empty; set likewise
 
 	mu       sync.Mutex // guards what follows
 	changed  sync.Cond
@@ -108,8 +109,9 @@ func (n *siteNetwork) connect(near net.Conn, from, site, behind string) {
 }
 
 var (
-	siteName = regexp.MustCompile(`site-[a-z]`)
-	infoPort = regexp.MustCompile(`"port":\d+`)
+	siteName    = regexp.MustCompile(`site-[a-z]`)
+	infoPort    = regexp.MustCompile(`"port":\d+`)
+	infoVersion = regexp.MustCompile(`"version":"[^"]*"`)
 )
 
 // pass carries one direction of a connection.
@@ -126,7 +128,7 @@ func (n *siteNetwork) pass(c *crossing, from, to net.Conn, fromDialler bool) {
 			data = buf[:size]
 		} else { // All that NATS sends ends with a line feed.
 			data, err = in.ReadBytes('\n')
-			data = n.hidePort(data)
+			data = n.rewriteInfo(data)
 		}
 		if fromDialler && c.from.Load() == nil {
 			if name := siteName.Find(data); name != nil {
@@ -170,11 +172,14 @@ func (n *siteNetwork) traffic() (all []byte) {
 	return all
 }
 
-// hidePort puts the gateway's port into a NATS server's INFO. Servers tell each other of the ports
+// rewriteInfo puts the gateway's port into a NATS server's INFO. Servers tell each other of the ports
 // that they learn there, and would connect past the gateways.
-func (n *siteNetwork) hidePort(line []byte) []byte {
+func (n *siteNetwork) rewriteInfo(line []byte) []byte {
 	if !bytes.HasPrefix(line, []byte("INFO {")) {
 		return line
+	}
+	if n.version != "" {
+		line = infoVersion.ReplaceAllLiteral(line, []byte(`"version":"`+n.version+`"`))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

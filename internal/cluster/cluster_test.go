@@ -145,7 +145,7 @@ func TestAShorterOrDifferentLogIsNoticed(t *testing.T) {
 	eventually(t, "the fork is noticed", func() bool { return strings.Contains(a.Status().Reason, "different") })
 	b.add("more")
 	a.expect("x lost")
-	check(t, b.Reseed(false))
+	check(t, b.Reseed(operator, false))
 	a.await(StateOK).expect("x fork more")
 	expectSaved(t, a, "lost")
 }

@@ -32,6 +32,7 @@
 //	join.go       founding, joining and leaving; roster.go is the list of members
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
+//	revisions.go  the last known revision of each member
 //
 // The goroutine of Member.run owns the replica and does all writing. Member.mu is a leaf lock.
 package cluster

@@ -8,7 +8,7 @@ type memberEntity struct{ m *Member }
 func (memberEntity) Type() string { return "member" }
 
 func (memberEntity) Attributes() []string {
-	return []string{"state", "revision", "checksum", "reason", "advertise", "nodeId", "self", "applied", "lag", "replicas"}
+	return []string{"state", "revision", "checksum", "reason", "warning", "advertise", "nodeId", "self", "applied", "lag", "replicas"}
 }
 
 func (memberEntity) Operations() []string { return []string{"RESEED", "JOIN", "REMOVE"} }
@@ -17,7 +17,7 @@ func (e memberEntity) List() (list []admin.Entity) {
 	for _, r := range e.m.Reports() {
 		list = append(list, admin.Entity{
 			"name": r.Name, "identity": "member/" + r.NodeID, "state": string(r.State), "revision": r.Revision, "checksum": r.Checksum,
-			"reason": r.Reason, "advertise": r.Advertise, "nodeId": r.NodeID, "self": r.Instance == e.m.instance,
+			"reason": r.Reason, "warning": r.Warning, "advertise": r.Advertise, "nodeId": r.NodeID, "self": r.Instance == e.m.instance,
 			"applied": r.Applied, "lag": r.Lag, "replicas": uint64(max(r.Replicas, 0)),
 		})
 	}
@@ -35,7 +35,7 @@ func (e memberEntity) Operate(caller admin.Caller, operation string, arguments a
 	name, warning := e.m.self.Name, ""
 	switch operation {
 	case "RESEED":
-		err = e.m.Reseed(force)
+		err = e.m.Reseed(caller, force)
 	case "JOIN":
 		err = e.m.Join(force)
 	default:

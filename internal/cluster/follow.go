@@ -18,6 +18,9 @@ type follower struct {
 	verified   time.Time // when the log's last entry was written, if it was found to be the one applied
 	replicated time.Time // when the log was last offered more replicas
 
+	toldRevision uint64 // see tellRevision
+	told         time.Time
+
 	// received follow the replica's position, and are not applied yet; see race.go.
 	received []*entry
 
@@ -41,7 +44,28 @@ func (m *Member) requestContext() (context.Context, context.CancelFunc) {
 func (m *Member) poll() {
 	m.apply(m.takeReceived()) // synchronize meets any failure again.
 	m.setState(m.synchronize())
+	m.checkServer()
 	m.follower.polled = time.Now()
+}
+
+// checkServer warns of a NATS server that cannot sync. A reconnection may lead to another server.
+func (m *Member) checkServer() {
+	version, canSync := m.conn.ServerVersion()
+	if version == "" {
+		return
+	}
+	warning := ""
+	if !canSync {
+		warning = fmt.Sprintf("nats-server %s cannot sync each write, so a power failure can lose acknowledged edits: "+
+			"use 2.10 or later, with sync_interval: always", version)
+	}
+	m.mu.Lock()
+	isNew := warning != m.status.Warning
+	m.status.Warning = warning
+	m.mu.Unlock()
+	if isNew && warning != "" {
+		m.o.Log.Warn("cluster: " + warning)
+	}
 }
 
 func (m *Member) synchronize() error {

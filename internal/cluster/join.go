@@ -63,7 +63,7 @@ func (m *Member) found(id string) error {
 			return err
 		}
 	}
-	return m.seed(position{}, roster{Log: id}.with(m.self))
+	return m.seed(position{}, roster{Log: id}.with(m.self), nil, routetable.Author{})
 }
 
 // join takes the cluster's table. It refuses to drop a different table of this router unless discard is set.
@@ -87,7 +87,7 @@ func (m *Member) join(state nats.LogState, discard bool) error {
 		unused := s.IsBlank() && s.Revision() == theirs.roster.SeedRevision
 		switch {
 		case unused && !discard && (!own.IsBlank() || s.Revision() == 0):
-			return m.seed(theirs.position, theirs.roster)
+			return m.seed(theirs.position, theirs.roster, []Report{{Revision: s.Revision(), EditedAt: editedAt(theirs.table, s.Revision())}}, routetable.Author{Command: "cluster join"})
 		case same || own.IsBlank():
 		case !discard:
 			return m.reject(errOwnTable(m.o.Cluster, own, s))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -60,20 +61,22 @@ type Member struct {
 	follower follower
 	writer   writer
 
-	mu       sync.Mutex // guards what follows, and the phase of proposals
-	status   Status
-	roster   roster // a copy of the replica's
-	queue    []*proposal
-	applying bool              // an entry is being applied, which may take seconds
-	progress time.Time         // when that last ended
-	gaveUp   bool              // an edit has waited in vain since the state was last StateOK
-	claims   map[string]*claim // by member; see turn.go
+	mu        sync.Mutex // guards what follows, and the phase of proposals
+	status    Status
+	roster    roster // a copy of the replica's
+	queue     []*proposal
+	applying  bool              // an entry is being applied, which may take seconds
+	progress  time.Time         // when that last ended
+	gaveUp    bool              // an edit has waited in vain since the state was last StateOK
+	claims    map[string]*claim // by member; see turn.go
+	revisions map[string]uint64 // by node id; see revisions.go
 }
 
 // Status is a member's view of itself.
 type Status struct {
 	State    State
 	Reason   string // why State is not StateOK
+	Warning  string // of something that does not stop edits
 	Quorum   bool   // a majority of the log's servers answered the last time they were asked
 	Applied  uint64 // the sequence number of the last entry applied
 	Lag      uint64 // entries that were in the log, and are not applied
@@ -97,7 +100,8 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 	m := &Member{
 		o: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
 		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()), started: make(chan struct{}),
-		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet"}, claims: map[string]*claim{},
+		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet"},
+		claims: map[string]*claim{}, revisions: map[string]uint64{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	if err = m.adoptOwnTable(); err == nil {
@@ -136,6 +140,7 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 	}))
 	keep(m.log.Listen(topicReport, m.answerReport))
 	keep(m.log.Listen(topicClaim, m.noteClaim))
+	keep(m.log.Listen(topicRevision, m.hearRevision))
 	if failed == nil {
 		m.core.Register(memberEntity{m})
 		m.running.Go(m.run)
@@ -187,6 +192,7 @@ func (m *Member) run() {
 		case <-m.wake:
 			m.propose()
 		}
+		m.tellRevision()
 		if m.Status().State.isTransient() {
 			timer.Reset(time.Until(m.follower.polled.Add(retryInterval)))
 		}
@@ -257,8 +263,12 @@ func (m *Member) publishRoster() {
 	before := m.roster
 	m.roster, m.status.Members, m.status.Applied = now, len(now.Members), m.replica.position.Seq
 	m.status.Lag = m.follower.last - min(m.follower.last, m.status.Applied)
+	changed := !slices.Equal(before.Members, now.Members)
+	if changed {
+		maps.DeleteFunc(m.revisions, func(id string, _ uint64) bool { return !now.lists(id) })
+	}
 	m.mu.Unlock()
-	if slices.Equal(before.Members, now.Members) {
+	if !changed {
 		return
 	}
 	if listed, _ := now.find(m.self.Name); listed.NodeID != m.self.NodeID {

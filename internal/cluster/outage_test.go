@@ -48,6 +48,37 @@ func TestAnEditInDoubtIsUnknownAndAppliedOnce(t *testing.T) {
 	agree(t, a, b)
 }
 
+// When a partition heals, the old leader of the log may refuse an entry that the new one appends.
+func TestAnEditThatIsAppendedDespiteAConflictIsAcknowledged(t *testing.T) {
+	t.Parallel()
+	proxy := newProxy(t, strings.TrimPrefix(newNATS(t).URL(), "nats://"))
+	a := startMembers(t, openNATS(t, nats.Options{URL: "nats://" + proxy.address}), "a")[0]
+	repeated := proxy.repeatRequestWith("contested")
+	c, err := a.edit(admin.Apply{Commands: []admin.Command{adding("contested")}, IfRevision: new(uint64(0))})
+	if <-repeated; err != nil || c.Revision != 1 || len(c.Added) != 1 {
+		t.Errorf("%+v, %v; the table has %q", c, err, a.patterns())
+	}
+}
+
+func TestASilentMembersRevisionIsShownAndNotUsedAgain(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	all := startMembers(t, conn, "a", "b")
+	a, b := all[0], all[1]
+	b.expectPeers("a", "b")
+	a.add("x", "y")
+	eventually(t, "b has heard a's revision", func() bool { revision, _ := b.lastKnownRevision(a.self); return revision == 2 })
+	b.expect("x y")
+	a.stop()
+	b.add("z")
+	if r := b.Reports()[0]; r.State != StateUnreachable || r.Revision != 2 {
+		t.Errorf("%+v", r)
+	}
+	b.noteRevision(a.o.NodeID, 5) // As if the log had lost a's last edits.
+	check(t, b.Reseed(operator, false))
+	b.expectNoRevisionUpTo(5)
+}
+
 func TestALostLogStopsEditsUntilItIsReseeded(t *testing.T) {
 	t.Parallel()
 	conn := newNATS(t)
@@ -60,10 +91,10 @@ func TestALostLogStopsEditsUntilItIsReseeded(t *testing.T) {
 	check(t, conn.Log("test").Delete(context.Background()))
 	a.await(StateDiverged).expectRefusal("gone from NATS")
 	newcomer := newRouter(t, conn, "c").start().await(StateDiverged)
-	if err := b.start().await(StateDiverged).Reseed(false); statusOf(err) != admin.StatusConflict {
+	if err := b.start().await(StateDiverged).Reseed(operator, false); statusOf(err) != admin.StatusConflict {
 		t.Fatalf("a reseed from the member that lacks an edit: %v", err)
 	}
-	check(t, a.Reseed(false))
+	check(t, a.Reseed(operator, false))
 	b.await(StateOK).add("z")
 	newcomer.expect("x y z")
 	agree(t, a, b, newcomer)

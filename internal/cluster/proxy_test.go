@@ -10,13 +10,15 @@ import (
 	"testing"
 )
 
-// proxy passes connections on to a server, and can hold the server's answers back.
+// proxy passes connections on to a server, and can repeat a request or hold the server's answers back.
 type proxy struct {
 	address string
 
-	mu      sync.Mutex
-	trigger []byte
-	resumed chan struct{} // not nil while answers are held
+	mu       sync.Mutex
+	trigger  []byte
+	resumed  chan struct{} // not nil while answers are held
+	toRepeat []byte
+	repeated chan struct{}
 }
 
 func newProxy(t *testing.T, server string) *proxy {
@@ -35,7 +37,7 @@ func newProxy(t *testing.T, server string) *proxy {
 				client.Close()
 				continue
 			}
-			go pass(upstream, client, p.seeRequest)
+			go pass(upstream, client, func(request []byte) { p.seeRequest(request); p.repeat(upstream, request) })
 			go pass(client, upstream, p.seeAnswer)
 		}
 	}()
@@ -58,6 +60,24 @@ func (p *proxy) seeRequest(b []byte) {
 	defer p.mu.Unlock()
 	if p.trigger != nil && bytes.Contains(b, p.trigger) {
 		p.trigger, p.resumed = nil, make(chan struct{})
+	}
+}
+
+// repeatRequestWith sends the next request that has the text twice. The client gets only the second answer.
+func (p *proxy) repeatRequestWith(text string) (done <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.toRepeat, p.repeated = []byte(text), make(chan struct{})
+	return p.repeated
+}
+
+func (p *proxy) repeat(server io.Writer, request []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.toRepeat != nil && bytes.Contains(request, p.toRepeat) {
+		server.Write(bytes.ReplaceAll(request, []byte("_INBOX."), []byte("_NOBODY.")))
+		p.toRepeat = nil
+		close(p.repeated)
 	}
 }
 

@@ -59,6 +59,10 @@ func (r roster) without(remove func(Peer) bool) roster {
 	return r
 }
 
+func (r roster) lists(nodeID string) bool {
+	return slices.ContainsFunc(r.Members, func(p Peer) bool { return p.NodeID == nodeID })
+}
+
 func (r roster) find(name string) (Peer, bool) {
 	if i := slices.IndexFunc(r.Members, func(p Peer) bool { return p.Name == name }); i >= 0 {
 		return r.Members[i], true

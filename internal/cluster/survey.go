@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,7 +40,18 @@ type Report struct {
 	Revision uint64 `cbor:"5,keyasint"`
 	Checksum string `cbor:"6,keyasint"` // of the shared table
 
-	Entities []admin.Entity `cbor:"7,keyasint,omitempty"`
+	EditedAt int64 `cbor:"7,keyasint"` // see editedAt
+
+	Entities []admin.Entity `cbor:"8,keyasint,omitempty"`
+}
+
+// editedAt returns when a revision was made, in nanoseconds since 1970, or 0. That tells two tables at
+// one revision apart, without reading their routes.
+func editedAt(t *routetable.Table, revision uint64) int64 {
+	if last := t.History(revision+1, 1); len(last) > 0 {
+		return last[0].At.UnixNano()
+	}
+	return 0
 }
 
 // checksumCache saves reading all routes again while the table has not changed.
@@ -66,7 +78,8 @@ func (m *Member) report(q question) Report {
 		r.Entities = p.ListLocal()
 	}
 	s := m.shared.Snapshot()
-	if r.Revision = s.Revision(); q.Checksum {
+	r.Revision, r.EditedAt = s.Revision(), editedAt(m.shared, s.Revision())
+	if q.Checksum {
 		r.Checksum = m.checksums.of(s)
 	}
 	return r
@@ -109,6 +122,7 @@ func (m *Member) survey(q question, strangers bool) []Report {
 		var r Report
 		if cbor.Unmarshal(data, &r) == nil && r.Instance != m.instance {
 			reports = append(reports, r)
+			m.noteRevision(r.NodeID, r.Revision)
 			silent = slices.DeleteFunc(silent, func(p Peer) bool { return p.NodeID == r.NodeID })
 			endIfComplete()
 		}
@@ -123,8 +137,18 @@ func (m *Member) members() []Peer {
 }
 
 // Reports returns a report of each member in the order of their names, and then this router's if it
-// is not a member.
-func (m *Member) Reports() []Report { return m.reports(question{Checksum: true}) }
+// is not a member. A router that has no list of members reports the routers that answer.
+func (m *Member) Reports() []Report {
+	q := question{Checksum: true}
+	if len(m.members()) > 0 {
+		return m.reports(q)
+	}
+	const unlisted = "it has not joined, so it has no list of the members, and shows the routers that answer through NATS"
+	reports := m.survey(q, true)
+	reports[0].Warning = strings.TrimSuffix(unlisted+"; "+reports[0].Warning, "; ")
+	slices.SortStableFunc(reports, func(a, b Report) int { return strings.Compare(a.Name, b.Name) })
+	return reports
+}
 
 // Gather implements admin.Log.
 func (m *Member) Gather(kind string) map[string][]admin.Entity {
@@ -144,7 +168,7 @@ func (m *Member) reports(q question) []Report {
 	answers := m.survey(q, false)
 	var reports []Report
 	for _, p := range m.members() {
-		r := Report{Peer: p, Status: Status{State: StateUnreachable, Reason: "it does not answer through NATS"}}
+		r := m.reportSilent(p)
 		if i := slices.IndexFunc(answers, func(r Report) bool { return r.Name == p.Name && r.NodeID == p.NodeID }); i >= 0 {
 			r = answers[i]
 		}
@@ -154,4 +178,14 @@ func (m *Member) reports(q question) []Report {
 		reports = append(reports, answers[0])
 	}
 	return reports
+}
+
+// reportSilent describes a member that does not answer.
+func (m *Member) reportSilent(p Peer) Report {
+	revision, known := m.lastKnownRevision(p)
+	reason := "it does not answer through NATS, and its revision is not known"
+	if known {
+		reason = "it does not answer through NATS; its revision is the last one that it has reported"
+	}
+	return Report{Peer: p, Status: Status{State: StateUnreachable, Reason: reason}, Revision: revision}
 }

@@ -44,6 +44,9 @@ func clusterStatusCommand(r *run) *cobra.Command {
 					if reason := e.text("reason"); reason != "" {
 						p.line(e.text("name") + ": " + oneLine(reason))
 					}
+					if warning := e.text("warning"); warning != "" {
+						p.line(e.text("name") + ": warning: " + oneLine(warning))
+					}
 				}
 			})
 		},

@@ -6,6 +6,7 @@ import (
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -49,6 +50,17 @@ func (c *Conn) ServerName() string {
 		return ""
 	}
 	return c.server.srv.Name()
+}
+
+// ServerVersion returns the version of the server that is connected, or "" if none is. canSync reports
+// whether that version has sync_interval. Only the system account could read the setting itself.
+func (c *Conn) ServerVersion() (version string, canSync bool) {
+	if c.Connected() {
+		version = c.nc.ConnectedServerVersion()
+	}
+	var major, minor int
+	fmt.Sscanf(version, "%d.%d", &major, &minor) // An unreadable version counts as too old.
+	return version, major > 2 || major == 2 && minor >= 10
 }
 
 // ErrNoServer says that the cluster has no server of a name.

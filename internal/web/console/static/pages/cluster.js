@@ -15,7 +15,7 @@ export function Cluster() {
       ${table(members.data, (m) => m.name, "This router is not a member of a cluster.", [
         ["Member", (m) => html`<b>${m.name}</b> ${m.self && soft("this router")}`, "wide"],
         ["State", (m) => chip(m.state)],
-        ["Reason", (m) => soft(m.reason), "wide"],
+        ["Reason", (m) => soft([m.reason, m.warning].filter(Boolean).join("; ")), "wide"],
         ["Address", (m) => m.advertise && code(m.advertise)],
         ["Revision", (m) => count(m.revision), "number"],
         ["Lag", (m) => count(m.lag), "number"],
