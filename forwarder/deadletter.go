@@ -153,7 +153,7 @@ func (c *conn) routeLetter(letter *delivery, name string) {
 		}
 	}
 	switch {
-	case !p.found || p.refuses || p.tapsOnly || p.quiet: // Nobody would have it.
+	case !p.hasReceiver() || p.refuses:
 		c.countLookup(p)
 		c.n.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
 		letter.settle(Outcome{Kind: wire.Released})

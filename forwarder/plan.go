@@ -90,6 +90,9 @@ func (p *plan) addressOf(m *Message) string {
 // isByAnswers reports whether the plan belongs in the decision tree, and not under its address.
 func (p *plan) isByAnswers() bool { return p.tested || p.anyName }
 
+// hasReceiver reports whether the plan leads to more than taps and topics without a subscriber.
+func (p *plan) hasReceiver() bool { return p.found && !p.tapsOnly && !p.quiet }
+
 // hopKinds says which kinds of hop a plan leads to.
 type hopKinds struct {
 	receiver  bool // a client's link, which gets no router annotations

@@ -110,9 +110,6 @@ func (s *source) waitingFor() string {
 	return ""
 }
 
-// hasReceiver reports whether the plan leads to more than taps and topics without a subscriber.
-func (p *plan) hasReceiver() bool { return p.found && !p.tapsOnly && !p.quiet }
-
 // missingTarget returns a target that is down and that the groups cannot do without, or nil.
 func (p *plan) missingTarget(groups []int32) *planTarget {
 	for _, gi := range groups {
