@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -24,19 +23,19 @@ func (m *Message) scanOpaque(fromNode bool) {
 // makeHead encodes what precedes the bare message toward dialled hops: the sections as received, with
 // this node added to x-opt-via.
 func (d *delivery) makeHead(node string) {
-	address := d.plan.address
-	if d.plan.byOwnName {
-		address = strings.Clone(d.plan.nameOf(&d.Message)) // The payload may move.
+	x, address := d.ensureExtras(), d.plan.address
+	if d.plan.byOwnName { // The name is copied, since the payload may move.
+		x.ownName = append(x.ownName[:0], d.plan.nameOf(&d.Message)...)
+		address = view(x.ownName)
 	}
 	if d.plan.hops.replyLink {
 		if to, ok := d.To(); !ok || string(to) != address || d.annotated {
-			d.ensureExtras().replyAddress = address
+			x.replyAddress = address
 		}
 	}
-	if d.plan.hops.neighbour && d.extras().stamp == (stamp{}) {
-		d.ensureExtras().stamp = d.conn.n.newStamp()
+	if d.plan.hops.neighbour && x.stamp == (stamp{}) {
+		x.stamp = d.conn.n.newStamp()
 	}
-	x := d.ensureExtras()
 	x.routed = d.link.passName(address)
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
 	if x.givenName != "" {

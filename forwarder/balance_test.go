@@ -213,7 +213,9 @@ func TestPickingAllocatesNothing(t *testing.T) {
 		for _, address := range []string{"peer:0", "peer:1"} {
 			r.rows(row{"A", address, []routetable.Column{routetable.WithPick(routetable.PickAny), routetable.WithBalance(balance)}})
 		}
-		in, payload := r.node.NewInlet(forwarder.InletOptions{}), encoded(t, body("A", 100))
+		m := body("A", 100)
+		m.Properties.GroupID, m.Properties.HasGroupID = "the key of the hash", true
+		in, payload := r.node.NewInlet(forwarder.InletOptions{}), encoded(t, m)
 		n := testing.AllocsPerRun(1000, func() {
 			in.Send(payload, nil)
 			in.Flush()

@@ -178,7 +178,7 @@ func (d *delivery) countCopy(t *planTarget) {
 }
 
 // choose returns the target of an any or first group that gets the message, or -1 if all that could
-// take it were tried. The batch may be nil.
+// take it were tried. The batch may be nil. The caller holds the lock of d.conn.
 func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 	i := g.rule.Choose(&pick.Input{
 		Up: func(i int) bool { return g.targets[i].present() },
@@ -192,7 +192,9 @@ func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 				return t.busy() + b.count(t), true
 			}
 		},
-		Property: d.property,
+		Property: func(name string) (string, bool) {
+			return d.conn.inquire(d.conn.n.table.Snapshot(), &d.Message).readProperty(name)
+		},
 		Tried:    tried,
 	})
 	if i >= 0 && g.rule.ByLoad() {

@@ -104,3 +104,15 @@ func TestAGivenNameCostsNoAllocation(t *testing.T) {
 		t.Errorf("%v allocations for the heads %q and %q", n, d.extra.head, d.extra.named)
 	}
 }
+
+func TestTheAddressOfAWildcardCostsNoAllocation(t *testing.T) {
+	d := &delivery{plan: &plan{anyName: true, byOwnName: true}}
+	d.Payload = scanned(t, "dev/17/t", nil).Payload
+	if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
+		t.Fatal(err)
+	}
+	n := testing.AllocsPerRun(100, func() { d.makeHead("00000000000000dd") })
+	if clear(d.Payload); n != 0 || d.extra.routed != "dev/17/t" {
+		t.Errorf("%v allocations, and the message was routed by %q", n, d.extra.routed)
+	}
+}

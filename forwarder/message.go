@@ -53,6 +53,7 @@ type messageExtras struct {
 	receivers wire.Span // of a message from a member: the value of receiversKey
 
 	routed   string // the address that this node routed it by
+	ownName  []byte // the storage of routed, if the plan serves many addresses
 	returned bool   // it has been at this node before
 	byTarget bool   // the link's target outranks its own address
 
@@ -117,6 +118,6 @@ func (m *Message) reset() {
 		m.settledLate.Store(false)
 	}
 	if x := m.extra; x != nil {
-		*x = messageExtras{head: x.head[:0], plain: x.plain[:0], named: x.named[:0]}
+		*x = messageExtras{head: x.head[:0], plain: x.plain[:0], named: x.named[:0], ownName: x.ownName[:0]}
 	}
 }
