@@ -16,17 +16,18 @@ import (
 // One link sends to ten million different addresses, after a smaller run has filled every cache.
 func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 	const (
-		warmUp, addresses = 500_000, 10_000_000
-		maxGrowthMiB      = 32 // about three bytes for each address
+		warmUp       = 500_000
+		maxGrowthMiB = 32 // A cache entry for each address would take more than 100 MiB for a million.
 	)
 	program := buildWithoutRace(t)
 	for _, c := range []struct {
 		name, table, source string
 		routed              bool
+		addresses           uint64 // With the race detector, the client needs some 15 s for a million.
 	}{
-		{"to one name", "dev/%/t --> route:out", "out", true},
-		{"to a name for each address", "dev/%/t --> route:out/$1", "out/*", true},
-		{"without a route", "dev/%/other --> route:out", "out", false},
+		{"to one name", "dev/%/t --> route:out", "out", true, 2_000_000},
+		{"to a name for each address", "dev/%/t --> route:out/$1", "out/*", true, 10_000_000},
+		{"without a route", "dev/%/other --> route:out", "out", false, 1_000_000},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			table := filepath.Join(t.TempDir(), "devices.routes")
@@ -37,7 +38,7 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 			r.process = start(t, "router", program, "--listen", "amqp://127.0.0.1:0", "--table", table)
 			o := load.Options{
 				Dial: amqp.DialOptions{Address: strings.TrimPrefix(r.line(), "ready amqp://")}, Anonymous: true,
-				Routed:   &load.Routed{To: "dev/" + load.Number + "/t", Next: load.Scatter(10 * addresses), Source: c.source},
+				Routed:   &load.Routed{To: "dev/" + load.Number + "/t", Next: load.Scatter(100_000_000), Source: c.source},
 				Duration: 10 * time.Minute, Patience: time.Minute,
 			}
 			peakAfter := func(n uint64) int {
@@ -56,7 +57,7 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 				return r.peakMiB()
 			}
 			before := peakAfter(warmUp)
-			after := peakAfter(addresses)
+			after := peakAfter(c.addresses)
 			t.Logf("peak of resident memory: %d MiB, and then %d MiB", before, after)
 			if after > before+maxGrowthMiB {
 				t.Errorf("it grew by more than %d MiB", maxGrowthMiB)
