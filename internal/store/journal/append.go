@@ -1,9 +1,13 @@
 package journal
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"iter"
+	"slices"
 )
 
 // keepBuffer is what a buffer may keep between commits: enough for 20 000 usual entries.
@@ -11,49 +15,72 @@ const keepBuffer = 8 << 20
 
 var errNotRecovered = errors.New("the journal was not recovered")
 
-// Append buffers an entry for the next Commit; payload is copied, unless it is over 8 MiB: then it must not change
-// before the Commit. Generations begin above 0 and strictly increase, also over files; an
-// entry whose Commit failed was never there, so its generation may come again. What cannot be written, such as a generation that does
-// not increase, is told by the Commit.
+// Append buffers an entry for the next Commit. The payload is copied, unless it is over 8 MiB: then it
+// must not change before the Commit. Generations begin above 0 and strictly increase, also across
+// files. The generation of an entry whose Commit failed may be used again. The Commit reports an
+// entry that cannot be written, such as one whose generation does not increase.
 func (j *Journal) Append(generation uint64, payload []byte) {
+	if len(payload) > keepBuffer {
+		j.AppendPieces(generation, payload, slices.Values([][]byte{}))
+	} else if j.accept(generation, len(payload)) {
+		j.buf = appendFrame(j.buf, j.number, j.end+j.buffered(), j.end, generation, payload)
+	}
+}
+
+// AppendPieces is Append for a large payload that consists of first and the pieces of rest. Nothing is
+// copied. rest is read three times, and must yield the same bytes until the Commit has returned.
+func (j *Journal) AppendPieces(generation uint64, first []byte, rest iter.Seq[[]byte]) {
+	payload := func(yield func([]byte) bool) {
+		if yield(first) {
+			rest(yield)
+		}
+	}
+	size := 0
+	for piece := range payload {
+		size += len(piece)
+	}
+	if !j.accept(generation, size) {
+		return
+	}
+	head, padding := frameAround(j.number, j.end+j.buffered(), j.end, generation, payload, size)
+	before := append(j.buf, head...)
+	j.parts, j.buf = append(j.parts, slices.Values([][]byte{before}), payload), padding
+	j.partBytes += int64(len(before) + size)
+}
+
+// accept reports whether an entry of size bytes may be appended, and notes its generation or why not.
+func (j *Journal) accept(generation uint64, size int) bool {
 	switch {
 	case j.refused != nil:
 	case j.f == nil:
 		j.refused = errNotRecovered
 	case generation <= j.appended:
 		j.refused = fmt.Errorf("append to %s: generation %d does not follow %d", j.name, generation, j.appended)
-	case len(payload) > maxPayload:
-		j.refused = fmt.Errorf("append to %s: an entry of %d bytes, at most %d fit", j.name, len(payload), maxPayload)
-	case len(payload) > keepBuffer:
-		head, padding := frameAround(j.number, j.end+j.buffered(), j.end, generation, payload)
-		j.parts, j.buf = append(j.parts, append(j.buf, head...), payload), padding
-		j.appended = generation
+	case size > maxPayload:
+		j.refused = fmt.Errorf("append to %s: an entry of %d bytes, at most %d fit", j.name, size, maxPayload)
 	default:
-		j.buf = appendFrame(j.buf, j.number, j.end+j.buffered(), j.end, generation, payload)
 		j.appended = generation
 	}
+	return j.refused == nil
 }
 
 // buffered returns the number of bytes that the next Commit writes.
-func (j *Journal) buffered() int64 {
-	n := len(j.buf)
-	for _, part := range j.parts {
-		n += len(part)
-	}
-	return int64(n)
-}
+func (j *Journal) buffered() int64 { return j.partBytes + int64(len(j.buf)) }
 
 // writeParts writes at the end of what is committed.
-func (j *Journal) writeParts(parts [][]byte, last []byte) error {
-	at := j.end
-	for _, part := range parts {
-		if _, err := j.f.WriteAt(part, at); err != nil {
-			return err
-		}
-		at += int64(len(part))
+func (j *Journal) writeParts(parts []iter.Seq[[]byte], last []byte) error {
+	if len(parts) == 0 {
+		_, err := j.f.WriteAt(last, j.end)
+		return err
 	}
-	_, err := j.f.WriteAt(last, at)
-	return err
+	w := bufio.NewWriterSize(io.NewOffsetWriter(j.f, j.end), 256<<10)
+	for _, part := range parts {
+		for piece := range part {
+			w.Write(piece) // Flush returns the first error.
+		}
+	}
+	w.Write(last)
+	return w.Flush()
 }
 
 // Commit writes what is buffered with one write (more for a large entry) and one sync; where it returns nil, a crash cannot take that away.
@@ -65,7 +92,7 @@ func (j *Journal) writeParts(parts [][]byte, last []byte) error {
 // Cost: about 110 ns for each entry of 150 bytes to frame it, about 1 µs with the disk in a group of 10 000, and one sync: a millisecond or a few.
 func (j *Journal) Commit() error {
 	parts, buf, size, appended, refused := j.parts, j.buf, j.buffered(), j.appended, j.refused
-	j.parts, j.buf, j.appended, j.refused = nil, j.buf[:0], j.last, nil
+	j.parts, j.partBytes, j.buf, j.appended, j.refused = nil, 0, j.buf[:0], j.last, nil
 	if cap(j.buf) > keepBuffer {
 		j.buf = nil
 	}

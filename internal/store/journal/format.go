@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"math"
 	"slices"
 	"strconv"
@@ -165,10 +166,13 @@ func appendFrameHead(b []byte, group int64, generation uint64, payload int) []by
 	return le.AppendUint64(b, uint64(group))
 }
 
-// frameAround returns the bytes that appendFrame would put before and behind the payload.
-func frameAround(number uint64, offset, group int64, generation uint64, payload []byte) (head, padding []byte) {
-	head, padding = appendFrameHead(nil, group, generation, len(payload)), make([]byte, frameSize(len(payload))-frameHead-len(payload))
-	sum := crc32.Update(frameSum(number, offset, head), castagnoli, payload)
+// frameAround returns the bytes that appendFrame would put before and after a payload of size bytes.
+func frameAround(number uint64, offset, group int64, generation uint64, payload iter.Seq[[]byte], size int) (head, padding []byte) {
+	head, padding = appendFrameHead(nil, group, generation, size), make([]byte, frameSize(size)-frameHead-size)
+	sum := frameSum(number, offset, head)
+	for piece := range payload {
+		sum = crc32.Update(sum, castagnoli, piece)
+	}
 	le.PutUint32(head, crc32.Update(sum, castagnoli, padding))
 	return head, padding
 }

@@ -3,6 +3,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"sync"
 )
@@ -14,7 +15,7 @@ type Options struct {
 
 // Journal is a directory in use.
 //
-// Recover, Append, Commit, Rotate, Version and Upgrade are for one goroutine. Size, Broken, ReadValue, WriteValue and the writing of a snapshot may run on others.
+// Recover, Append, AppendPieces, Commit, Rotate, Version and Upgrade are for one goroutine. Size, Broken, ReadValue, WriteValue and the writing of a snapshot may run on others.
 type Journal struct {
 	// Set at construction, never changed.
 	dir  string
@@ -23,17 +24,18 @@ type Journal struct {
 	lock held
 
 	// Owned by the goroutine that appends.
-	f         file     // nil before Recover and after Close
-	name      string   // of f, with the directory
-	number    uint64   // of f
-	version   uint32   // of f, and of the files that follow it
-	end       int64    // behind the last committed entry of f
-	last      uint64   // generation of the last committed entry, in f or before it
-	parts     [][]byte // large entries and what precedes them; they are written before buf
-	buf       []byte   // frames for the next Commit; Invariant: they belong at end
-	appended  uint64   // generation of the last entry in buf; last where that is empty
-	refused   error    // why the next Commit cannot be
-	recovered bool     // Recover was called
+	f         file               // nil before Recover and after Close
+	name      string             // of f, with the directory
+	number    uint64             // of f
+	version   uint32             // of f, and of the files that follow it
+	end       int64              // behind the last committed entry of f
+	last      uint64             // generation of the last committed entry, in f or before it
+	parts     []iter.Seq[[]byte] // large entries and what precedes them; they are written before buf
+	partBytes int64              // of parts
+	buf       []byte             // frames for the next Commit; Invariant: they belong at end
+	appended  uint64             // generation of the last entry in buf; last where that is empty
+	refused   error              // why the next Commit cannot be
+	recovered bool               // Recover was called
 
 	writers sync.WaitGroup // snapshots being written; grows only while closed is false
 
@@ -153,7 +155,7 @@ func (j *Journal) Close() error {
 	var err error
 	if j.f != nil {
 		err = j.f.Close()
-		j.f, j.parts, j.buf = nil, nil, nil
+		j.f, j.parts, j.partBytes, j.buf = nil, nil, 0, nil
 	}
 	if released := j.lock.Close(); err == nil {
 		err = released

@@ -138,6 +138,19 @@ func TestALargeEntryIsCommittedBetweenSmallOnes(t *testing.T) {
 	}
 }
 
+func TestAnEntryInPiecesIsReadAsOne(t *testing.T) {
+	dir := t.TempDir()
+	j, _ := opened(t, dir, journal.Options{})
+	j.Append(1, []byte("a"))
+	j.AppendPieces(2, []byte("b"), slices.Values([][]byte{[]byte("cd"), nil, []byte("e")}))
+	commit(t, j, 3, "f")
+	commit(t, j, 4, "g")
+	j.Close()
+	if _, got := opened(t, dir, journal.Options{}); got != " 1a 2bcde 3f 4g" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestASnapshotOfManyBytesIsStreamed(t *testing.T) {
 	dir := t.TempDir()
 	j, _ := opened(t, dir, journal.Options{})
