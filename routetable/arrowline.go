@@ -85,6 +85,10 @@ func (l *arrowLine) field(what string, equals bool) (string, error) {
 	}
 	n := 0
 	l.odd = false
+	if word := usualWord(rest); word != "" {
+		l.at += len(word)
+		return word, nil
+	}
 scan:
 	for ; n < len(rest); n++ {
 		switch c := rest[n]; {
@@ -207,3 +211,29 @@ func (l *arrowLine) explain(err error) error {
 	}
 	return cmp.Or(checkUTF8(code, l.line), err)
 }
+
+// usualWord returns the text up to the first space, if it is short and has only ordinary characters
+// and dashes. It does not branch on each byte, because the processor cannot predict the dashes.
+func usualWord(text string) string {
+	const long = 256
+	word, _, _ := strings.Cut(text[:min(len(text), long)], " ")
+	var found byte
+	for i := range len(word) {
+		found |= unusual[word[i]]
+	}
+	if found != 0 || len(word) == long {
+		return ""
+	}
+	return word
+}
+
+// unusual is 1 for the bytes that usualWord refuses. It never changes. As ">" is one of them, a usual
+// word holds no arrow.
+var unusual = func() (table [256]byte) {
+	for c := range table {
+		if !ordinary[c] && c != '-' {
+			table[c] = 1
+		}
+	}
+	return table
+}()

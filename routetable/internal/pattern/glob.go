@@ -77,6 +77,12 @@ func checkGlobSyntax(text string) error {
 // IsStars reports whether stars are the only special characters of a glob: pattern.
 func IsStars(text string) bool { return !strings.ContainsAny(text, `?[]{}\`) }
 
+// isSimpleGlob reports whether a glob: pattern is short, and has only stars and printable ASCII text.
+// checkGlobSyntax accepts every such pattern.
+func isSimpleGlob(text string) bool {
+	return len(text) <= maxGlobBytes && IsStars(text) && !strings.ContainsFunc(text, func(c rune) bool { return c < ' ' || c > '~' })
+}
+
 // CompileStars compiles a pattern for which IsStars holds. It reports false if the pattern exceeds
 // maxRescans; CompileGlob accepts such a pattern.
 func (p *Pattern) CompileStars(storage *WildStorage, text string) bool {

@@ -160,7 +160,7 @@ func (s *Scratch) Compile(p *Pattern, text string) bool {
 // CompileNew is the function Compile for a pattern that is not plain, and is needed only until the
 // next call. It may use p and the scratch memory for the result.
 func (s *Scratch) CompileNew(p *Pattern, text string) (*Pattern, error) {
-	if len(text) > address.MaxBytes || strings.HasPrefix(text, GlobPrefix) || !s.Compile(p, text) {
+	if len(text) > address.MaxBytes || strings.HasPrefix(text, GlobPrefix) && !isSimpleGlob(text) || !s.Compile(p, text) {
 		return Compile(text)
 	}
 	return p, s.storage.wild.check()
