@@ -1,5 +1,7 @@
 package routetable
 
+import "slices"
+
 // arena holds the records of rows, in chunks. A record is written once, behind the others, and never changed: a reader of an older
 // snapshot sees the bytes that it always saw. What is in no row any more is dead; a chunk with many dead bytes is emptied by writing its
 // live records again, and the garbage collector takes it when nobody reads it any more.
@@ -73,13 +75,23 @@ func (a *arena) open(size int) {
 	a.use[a.head] = chunkUse{}
 }
 
-// adopt takes over memory that is full of records, and returns the ref of the first. They count as
-// dead until revive is called for them.
-func (a *arena) adopt(b []byte) (ref uint64) {
-	a.lastID++
-	a.chunks, a.use = append(a.chunks, chunk{a.lastID, b}), append(a.use, chunkUse{end: len(b), dead: len(b)})
-	a.dead += len(b)
-	return uint64(len(a.chunks)-1)<<offsetBits + 1
+// adopt takes over memory that is full of records, and returns the ref of the first record of each
+// block. The records count as dead until revive is called for them.
+func (a *arena) adopt(blocks [][]byte) (refs []uint64) {
+	a.chunks = slices.Clone(a.chunks)
+	for _, b := range blocks {
+		at := len(a.chunks)
+		if n := len(a.free); n > 0 {
+			at, a.free = a.free[n-1], a.free[:n-1]
+		} else {
+			a.chunks, a.use = append(a.chunks, chunk{}), append(a.use, chunkUse{})
+		}
+		a.lastID++
+		a.chunks[at], a.use[at] = chunk{a.lastID, b}, chunkUse{end: len(b), dead: len(b)}
+		a.dead += len(b)
+		refs = append(refs, uint64(at)<<offsetBits+1)
+	}
+	return refs
 }
 
 // revive says that a row uses an adopted record.
@@ -115,15 +127,19 @@ func (a *arena) worst() int {
 	return worst
 }
 
-// release gives a chunk up. Its records were written again, which counts them as live twice: what is left is subtracted.
+// release gives a chunk up. Its live records were written again and so count twice, which it corrects.
 func (a *arena) release(i int) {
-	u := &a.use[i]
+	u := a.use[i]
 	a.live -= u.end - u.dead
 	a.dead -= u.dead
-	*u = chunkUse{}
-	a.chunks = append([]chunk(nil), a.chunks...)
-	a.chunks[i] = chunk{}
+	a.chunks = slices.Clone(a.chunks)
+	a.chunks[i], a.use[i] = chunk{}, chunkUse{}
 	a.free = append(a.free, i)
+}
+
+// isSparse reports whether a chunk has so few live records that moving them costs next to nothing.
+func (a *arena) isSparse(i int) bool {
+	return i != a.head && a.use[i].dead > a.use[i].end/8*7
 }
 
 // reset makes the arena that of a snapshot, after newer ones were given up.

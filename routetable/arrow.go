@@ -228,6 +228,7 @@ func (f *File) arrowColumns(l *arrowLine, set func(name, value string, at place)
 
 // arrowExpect reads an expect line.
 func (f *File) arrowExpect(l *arrowLine) (err error) {
+	l.text = strings.Clone(l.text) // The expectation must not keep the whole text alive.
 	e := Expect{Line: l.line}
 	l.take("expect:")
 	l.blank()

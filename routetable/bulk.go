@@ -22,7 +22,7 @@ type bunch struct {
 
 	rows    []bunchRow
 	records []byte
-	order   []persistent.OrderKey
+	order   []persistent.OrderKey // only of records that are read from disk
 	hashes  []uint32
 	forms   []int // where the keys of each end
 	keys    []wildKey
@@ -42,25 +42,23 @@ func (b *bunch) clear() {
 	b.forms, b.keys, b.whens, b.err = b.forms[:0], b.keys[:0], 0, nil
 }
 
-// addRow notes a row that is compiled.
+// addRow notes a compiled route.
 func (b *bunch) addRow(r *Route) {
+	at := len(b.records)
 	b.records = appendRecord(b.records, r)
-	b.file(r, r.c.pattern)
+	b.file(b.records[at:], r.c.pattern)
 }
 
-// file notes where a row is filed, whose record is the last.
-func (b *bunch) file(r *Route, p *pattern.Pattern) {
-	b.order = append(b.order, r.orderKey())
-	if r.hasPredicate() {
-		b.whens++
-	}
+// file notes the keys of a route. Its record is the last of b.records, unless the table has it already.
+func (b *bunch) file(rec record, p *pattern.Pattern) {
+	b.whens += rec.predicates()
 	if !p.IsPlain() {
 		b.hashes = append(b.hashes, uint32(hashText(kindText, p.Text)>>32))
 	}
 	for _, lit := range p.Literals {
 		b.hashes = append(b.hashes, uint32(hashText(kindExact, lit)>>32))
 	}
-	for h := range originKeys(r.Origin) {
+	for h := range originKeys(rec.origin()) {
 		b.hashes = append(b.hashes, uint32(h>>32))
 	}
 	for i := range p.Forms {
@@ -72,7 +70,7 @@ func (b *bunch) file(r *Route, p *pattern.Pattern) {
 		}
 		b.forms = append(b.forms, len(b.keys))
 	}
-	b.rows = append(b.rows, bunchRow{uint32(r.ID), len(b.records), len(b.hashes), len(b.forms)})
+	b.rows = append(b.rows, bunchRow{rec.slot(), len(b.records), len(b.hashes), len(b.forms)})
 }
 
 // inBunches works through bunches: next fills one and reports whether there was anything left, work is called on any goroutine, put in order.
@@ -174,8 +172,7 @@ func (e *edit) putAll(rows []*Route) error {
 	}
 	words := len(rows)
 	for _, r := range rows {
-		e.fresh = append(e.fresh, len(e.touched))
-		e.touched = append(e.touched, touch{id: r.ID, now: r})
+		e.touchNew(r.ID, r)
 		words += len(r.c.pattern.Forms)
 	}
 	return e.fileAll(len(rows), words, all, func(b *bunch) {
@@ -201,47 +198,62 @@ func (e *edit) fileAll(n, words int, order []persistent.OrderKey, fill func(*bun
 	}, fill, e.putBunch)
 }
 
-// dropRows drops the rows with these ids. Where they are most of the table, the others are filed anew.
-func (e *edit) dropRows(ids []uint64) {
+// dropRows drops the routes with these ids. If they are a large part of the table, it indexes the
+// others anew, which costs a fraction of a removal for each.
+func (e *edit) dropRows(ids []uint64) error {
 	left := e.s.Len() - len(ids)
-	if len(ids) < bulk || left > len(ids)/4 {
+	if len(ids) < bulk || left > 4*len(ids) {
 		for _, id := range ids {
 			e.drop(e.s.lastOf(uint32(id)))
 		}
-		return
-	}
-	if e.places == nil {
-		e.places = make(map[uint64]int, len(ids))
+		return nil
 	}
 	e.touched, e.dropped = slices.Grow(e.touched, len(ids)), slices.Grow(e.dropped, len(ids))
-	rows := make([]*Route, len(ids))
+	first := len(e.touched)
+	for _, id := range ids {
+		e.touch(id, nil, nil)
+		e.setSlot(uint32(id), 0)
+	}
 	if !e.packed {
-		inParts(len(ids), func(from, to int) {
-			for i := from; i < to; i++ {
-				rows[i] = e.s.lastOf(uint32(ids[i]))
+		inParts(len(e.touched)-first, func(from, to int) {
+			for i := first + from; i < first+to; i++ {
+				e.versions[i].was = decodeRecord(e.recordOf(e.touched[i].ref), 0)
 			}
 		})
 	}
-	for i, id := range ids {
-		e.touch(id, rows[i], nil)
-		e.setSlot(uint32(id), 0)
-	}
-	keys := make([]persistent.OrderKey, 0, left)
+	keys, slots, wild := make([]persistent.OrderKey, 0, left), make([]uint32, 0, left), 0
 	e.s.order.Each(0, func(k persistent.OrderKey) bool {
-		if *e.s.slots.At(int(k.Slot)) != 0 {
-			keys = append(keys, k)
+		if rec := e.s.record(k.Slot); rec != nil {
+			if keys, slots = append(keys, k), append(slots, k.Slot); rec.isWild() {
+				wild++
+			}
 		}
 		return true
 	})
-	e.s.order.Fill(keys, e.owner)
 	e.s.index, e.s.whens = index{}, 0
-	for _, k := range keys {
-		r := e.s.lastOf(k.Slot)
-		e.s.index.add(r, e.owner)
-		if r.c.when != nil {
-			e.s.whens++
+	return e.fileSlots(slots, wild, keys)
+}
+
+// fileSlots indexes the routes of slots that have their records, and of which wild have
+// wildcards. order is the order of the table with them.
+func (e *edit) fileSlots(slots []uint32, wild int, order []persistent.OrderKey) error {
+	e.reserveWild(wild)
+	return e.fileAll(len(slots), len(slots)+wild, order, func(b *bunch) {
+		var scratch rowScratch
+		for _, slot := range slots[b.from:b.to] {
+			rec := e.s.record(slot)
+			if b.err = scratch.recompilePattern(rec); b.err != nil {
+				return
+			}
+			b.file(rec, &scratch.pattern)
 		}
-	}
+	})
+}
+
+// reserveWild prepares the index for more routes with wildcards.
+func (e *edit) reserveWild(more int) {
+	e.s.index.keys.Settle(e.owner)
+	e.s.index.reserve(e.s, more)
 }
 
 // inParts calls f for parts of n things, on all processors where they are many.

@@ -1,6 +1,9 @@
 package routetable
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 func (e *edit) delete(op *Op) error {
 	k := key(op.Route.Address)
@@ -48,43 +51,47 @@ func (e *edit) deletePattern(op *Op) error {
 	return nil
 }
 
-// dropAll drops every row for which is holds, and says how many there were. It looks at the records of all rows.
-func (e *edit) dropAll(is func(record) bool) int {
+// dropAll drops every route for which is holds, and returns their number. It reads all records.
+func (e *edit) dropAll(is func(record) bool) (int, error) {
 	var gone []uint64
 	for rec := range e.s.records {
-		if is(rec) {
-			gone = append(gone, rec.id())
+		if !is(rec) {
+			continue
 		}
+		if len(gone) == bulk { // Growing step by step would leave five times the garbage.
+			gone = slices.Grow(gone, e.s.Len()-bulk)
+		}
+		gone = append(gone, rec.id())
 	}
-	e.dropRows(gone)
-	return len(gone)
+	return len(gone), e.dropRows(gone)
 }
 
-func (e *edit) clear(op *Op) error {
-	n := 0
+func (e *edit) clear(op *Op) (err error) {
+	var n int
 	if op.Origin == "" {
-		n = e.dropAll(func(rec record) bool { return Configured(rec.origin()) })
+		n, err = e.dropAll(func(rec record) bool { return Configured(rec.origin()) })
 	} else {
-		n = e.dropOrigin(op.Origin)
+		n, err = e.dropOrigin(op.Origin)
 	}
 	if n == 0 {
 		e.note("nothing to clear")
 	}
-	return nil
+	return err
 }
 
 func (e *edit) withdraw(op *Op) error {
 	if op.Origin == "" || op.Origin == "/" {
 		return &RefusedError{What: "a withdraw needs an origin", Where: "origin"}
 	}
-	if e.dropOrigin(op.Origin) == 0 {
+	n, err := e.dropOrigin(op.Origin)
+	if n == 0 {
 		e.note("nothing to withdraw")
 	}
-	return nil
+	return err
 }
 
 // dropOrigin drops the rows of an origin, or of all that begin with it where it ends with a slash. Learned rows are found by their origin.
-func (e *edit) dropOrigin(origin string) int {
+func (e *edit) dropOrigin(origin string) (int, error) {
 	is := func(rec record) bool {
 		o := rec.origin()
 		return o == origin || strings.HasSuffix(origin, "/") && strings.HasPrefix(o, origin)
@@ -101,5 +108,5 @@ func (e *edit) dropOrigin(origin string) int {
 	for _, slot := range gone {
 		e.drop(e.s.lastOf(slot))
 	}
-	return len(gone)
+	return len(gone), nil
 }

@@ -14,10 +14,10 @@
 //	memory     record.go encodes a route as bytes; arena.go holds the records
 //	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (dispatch);
 //	           add.go, replace.go and delete.go (the verbs); load.go, loading.go, loadplace.go and repeated.go (a load);
-//	           edit.go, bulk.go, cycle.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
+//	           edit.go, bulk.go, slotmap.go, cycle.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
 //	disk       state.go writes, replay.go reads
 //	history    history.go, command.go, undo.go, diff.go, rollback.go
-//	packing    packedfile.go, yamlpieces.go (reading), packededit.go (loading), routelist.go, excerpt.go (writing)
+//	packing    packedfile.go, yamlpieces.go (reading), packededit.go (editing), routelist.go, excerpt.go (writing)
 //	replicas   opcodec.go (ops as bytes), export.go (a whole table as bytes), mirror.go (a table that follows another)
 //	diagnosis  explain.go, lint.go
 //	files      file.go, decode.go, form.go, field.go, expect.go, property.go; arrow*.go and yaml*.go (the two formats);
@@ -67,8 +67,12 @@
 //
 // A compiled Route takes about a kilobyte, and its record 150 bytes. [ScanFile] therefore packs a
 // large file: it compiles one route at a time and keeps only the record. The load of such a file
-// works on records too, and so does its [Change], which [Change.Lists] reads. A watcher that is
-// registered with [Table.OnChange] makes the table unpack it; the router uses [Table.OnPackedChange].
+// works on records too, and so does its [Change], which [Change.Lists] reads. Op.Packed asks the same
+// of a clear or a rollback. A watcher that is registered with [Table.OnChange] makes the table unpack
+// the change; the router uses [Table.OnPackedChange].
+//
+// A load that writes a quarter of the file's routes or more adopts the file's memory, and the journal
+// is written from there. A load therefore holds at most the old and the new records at once.
 //
 // # The state directory
 //

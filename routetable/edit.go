@@ -24,15 +24,16 @@ type edit struct {
 	shared bool
 
 	mirrored bool // the edit repeats a change of another table: see mirror.go
-	packed   bool // touched holds no Routes: see packededit.go
+	packed   bool // the edit keeps no Routes: see packededit.go
 
 	nextPos    int64
 	appended   int64 // the last position given behind all others
 	ids        idSource
 	touched    []touch
-	places     map[uint64]int // where in touched a row of base is, by id
-	fresh      []int          // where in touched the rows with new ids are, by serial
-	moved      map[uint64]bool
+	versions   []versions      // of each element of touched; not kept in a packed edit
+	places     slotMap         // where in touched a route of base is, plus 1
+	fresh      []int32         // where in touched the routes with new ids are, by serial
+	moved      slotMap         // the routes of base that are meant to change their place
 	marked     bool            // the marks are not those of base
 	objects    map[string]bool // names of those that were set; nil: those of s are those of base
 	written    []uint64        // refs of records written
@@ -44,12 +45,14 @@ type edit struct {
 	warn       []Warning
 }
 
-// touch is a row that the edit changes: as it was, nil for a new one, and as it is, nil for one that is gone.
+// touch is a route that the edit changes.
 type touch struct {
-	id       uint64
-	ref      uint64 // of the record as it was; 0 for a new row
-	was, now *Route // not reliable in a packed edit
+	id  uint64
+	ref uint64 // of the record as it was; 0 for a new route
 }
+
+// versions is a touched route as it was and as it is. was is nil for a new route, and now for a removed one.
+type versions struct{ was, now *Route }
 
 // idSource gives ids: a slot, and a serial number that tells apart the rows that have a slot one after the other.
 type idSource struct {
@@ -88,7 +91,7 @@ func newEdit(t *Table, base *Snapshot) *edit {
 	*s = *base
 	*e = edit{
 		t: t, base: base, finder: finder{s, t.indexes}, nextPos: t.nextPos, ids: t.ids, buffer: e.buffer[:0],
-		touched: e.touched[:0], fresh: e.fresh[:0], written: e.written[:0], dropped: e.dropped[:0],
+		touched: e.touched[:0], versions: e.versions[:0], fresh: e.fresh[:0], written: e.written[:0], dropped: e.dropped[:0],
 	}
 	if t.batch.snapshot == base {
 		e.owner, e.shared = t.batch.owner, true
@@ -111,33 +114,49 @@ func (e *edit) forget() {
 	} else if t.head == e.base {
 		t.scratch = e.s
 	}
-	clear(e.touched)
+	clear(e.versions)
 	e.base, e.s = nil, nil
 	t.idle = e
 }
 
-// touch notes that a row changes from was to now, before its slot does. Either may be nil.
+// touch notes that a route changes from was to now, before its slot does. Either may be nil, and a
+// packed edit ignores both.
 func (e *edit) touch(id uint64, was, now *Route) {
-	if e.packed {
-		was, now = nil, nil
+	at, known := e.placeOf(id)
+	if known && !e.packed {
+		e.versions[at].now = now
+	} else if !known {
+		slot := uint32(id)
+		e.appendTouch(touch{id, *e.s.slots.At(int(slot))}, versions{was, now})
+		e.places.set(slot, int32(len(e.touched)), e.base.slots.Len())
 	}
-	if serial := uint32(id >> 32); serial-e.t.ids.serial-1 < uint32(len(e.fresh)) {
-		e.touched[e.fresh[serial-e.t.ids.serial-1]].now = now
-		return
+}
+
+// touchNew notes a route with the latest id. r may be nil in a packed edit.
+func (e *edit) touchNew(id uint64, r *Route) {
+	e.fresh = append(e.fresh, int32(len(e.touched)))
+	e.appendTouch(touch{id: id}, versions{now: r})
+}
+
+func (e *edit) appendTouch(x touch, v versions) {
+	if e.touched = append(e.touched, x); !e.packed {
+		e.versions = append(e.versions, v)
 	}
-	if at, ok := e.places[id]; ok {
-		e.touched[at].now = now
-		return
+}
+
+// freshIndex returns the index in fresh of an id. ok is false if the id is older than the edit.
+func (e *edit) freshIndex(id uint64) (i uint32, ok bool) {
+	i = uint32(id>>32) - e.t.ids.serial - 1
+	return i, i < uint32(len(e.fresh))
+}
+
+// placeOf returns where in touched a route is.
+func (e *edit) placeOf(id uint64) (at int32, known bool) {
+	if i, ok := e.freshIndex(id); ok {
+		return e.fresh[i], true
 	}
-	if e.places == nil {
-		e.places = map[uint64]int{}
-	}
-	e.places[id] = len(e.touched)
-	x := touch{id: id, was: was, now: now}
-	if slot := int(uint32(id)); slot < e.s.slots.Len() {
-		x.ref = *e.s.slots.At(slot)
-	}
-	e.touched = append(e.touched, x)
+	at = e.places.get(uint32(id)) - 1
+	return at, at >= 0
 }
 
 // compile checks the texts and columns of r and fills r.c.
@@ -238,9 +257,7 @@ func (e *edit) put(r *Route) {
 		e.makePlace(r)
 	}
 	r.ID = e.ids.next()
-	e.fresh = append(e.fresh, len(e.touched))
-	e.touched = append(e.touched, touch{id: r.ID})
-	e.touch(r.ID, nil, r)
+	e.touchNew(r.ID, r)
 	e.insertRow(r)
 }
 
@@ -422,13 +439,15 @@ func (e *edit) spread(k persistent.OrderKey) {
 	}
 }
 
-// move notes that the row's place among the others is meant to be another.
+// move notes that a route is meant to change its place among the others.
 func (e *edit) move(id uint64) {
-	if e.moved == nil {
-		e.moved = map[uint64]bool{}
+	if _, isNew := e.freshIndex(id); !isNew {
+		e.moved.set(uint32(id), 1, e.base.slots.Len())
 	}
-	e.moved[id] = true
 }
+
+// isMoved reports whether move was called for a route of base.
+func (e *edit) isMoved(id uint64) bool { return e.moved.get(uint32(id)) != 0 }
 
 func (e *edit) note(format string, args ...any) {
 	e.notes = append(e.notes, fmt.Sprintf(format, args...))
@@ -485,8 +504,8 @@ func (e *edit) listTouched(c *Change) (configured bool) {
 		return e.listPacked(c)
 	}
 	c.Added = make([]*Route, 0, len(e.fresh))
-	for i := range e.touched {
-		was, now := e.touched[i].was, e.touched[i].now
+	for i, v := range e.versions {
+		was, now := v.was, v.now
 		switch {
 		case was == nil && now == nil:
 			continue
@@ -494,8 +513,8 @@ func (e *edit) listTouched(c *Change) (configured bool) {
 			c.Added = append(c.Added, now)
 		case now == nil:
 			c.Removed = append(c.Removed, was)
-		case was.c.key == now.c.key && was.Address == now.Address && was.Origin == now.Origin && !e.moved[was.ID] && sameColumns(was, now):
-			e.noteStayed(c, was, now)
+		case was.c.key == now.c.key && was.Address == now.Address && was.Origin == now.Origin && !e.isMoved(was.ID) && sameColumns(was, now):
+			e.noteStayed(c, e.recordOf(e.touched[i].ref), e.s.record(uint32(now.ID)))
 			continue
 		default:
 			c.Updated, c.Before = append(c.Updated, now), append(c.Before, was)
@@ -509,13 +528,13 @@ func (e *edit) listTouched(c *Change) (configured bool) {
 	return configured
 }
 
-// noteStayed notes a row that the edit touched, and of which at most the position changed.
-func (e *edit) noteStayed(c *Change, was, now *Route) {
-	if was.pos != now.pos {
+// noteStayed notes a route that the edit touched, and of which at most the position changed.
+func (e *edit) noteStayed(c *Change, was, now record) {
+	if was.pos() != now.pos() {
 		c.moved = append(c.moved, now)
 	}
-	if Configured(now.Origin) {
-		e.stayed = append(e.stayed, stayed{was, now})
+	if Configured(now.origin()) {
+		e.stayed = append(e.stayed, stayed{now.order(), was.pos(), now.pos()})
 	}
 }
 
@@ -551,8 +570,16 @@ func (e *edit) commit() {
 }
 
 // tidy empties the chunks with the most dead bytes, while there are many. It stops when it has moved
-// more records than the edit dropped, so that its cost follows the size of the edit.
+// more records than the edit dropped, so that its cost follows the size of the edit. A large edit
+// first empties all chunks that are nearly dead.
 func (e *edit) tidy() {
+	if len(e.dropped) > bulk {
+		for i := range e.t.arena.use {
+			if e.t.arena.isSparse(i) {
+				e.emptyChunk(i)
+			}
+		}
+	}
 	for moved := 0; moved <= len(e.dropped); {
 		worst := e.t.arena.worst()
 		if worst < 0 {
@@ -566,7 +593,7 @@ func (e *edit) tidy() {
 func (e *edit) emptyChunk(worst int) (moved int) {
 	a := &e.t.arena
 	b := record(a.chunks[worst].b[:a.use[worst].end])
-	for at := 0; at < len(b); {
+	for at, hasLive := 0, a.use[worst].dead < len(b); hasLive && at < len(b); {
 		rec := b[at:]
 		rec = rec[:rec.size()]
 		ref := (uint64(worst)<<offsetBits | uint64(at)) + 1

@@ -121,13 +121,21 @@ func (s *Snapshot) reaches(origin, other string) bool {
 }
 
 // find is Snapshot.find.
-func (f *finder) find(text, normal, origin string) (found *Route) {
+func (f *finder) find(text, normal, origin string) *Route {
 	if Learned(origin) && f.s.index.keys.Count(uint32(hashText(kindOrigin, origin)>>32)) <= manyRows {
 		return f.s.find(text, normal, origin)
 	}
+	if rec := f.findNormal(text, normal, origin); rec != nil {
+		return f.s.routeOf(rec.slot())
+	}
+	return nil
+}
+
+// findNormal returns the record of the route that find would.
+func (f *finder) findNormal(text, normal, origin string) (found record) {
 	f.withHash(text, textKind(text), keyHash32(normal), func(rec record) bool {
 		if f.s.reaches(origin, rec.origin()) && key(rec.address()) == normal {
-			found = f.s.routeOf(rec.slot())
+			found = rec
 		}
 		return found == nil
 	})

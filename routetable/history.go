@@ -1,7 +1,6 @@
 package routetable
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -90,7 +89,7 @@ func (t *Table) History(before uint64, limit int) []Revision {
 // newEntry makes the entry of an edit that is done; nil where there is nothing to remember.
 func newEntry(a Author, ops []Op, e *edit, c *Change) *historyEntry {
 	listed := c.Revision != e.base.revision
-	if e.s.follows || !listed && !slices.ContainsFunc(e.stayed, func(r stayed) bool { return r.was.pos != r.now.pos }) {
+	if e.s.follows || !listed && !slices.ContainsFunc(e.stayed, func(r stayed) bool { return r.was != r.now }) {
 		return nil
 	}
 	if a.At.IsZero() {
@@ -222,7 +221,10 @@ const (
 //
 // flags is one byte; time is a varint of nanoseconds since 1970; other numbers are uvarints; user, from and command are each a length and
 // bytes; the undo goes to the end.
-func (x *historyEntry) appendTo(dst []byte) []byte {
+func (x *historyEntry) appendTo(dst []byte) []byte { return append(x.appendHead(dst), x.undo...) }
+
+// appendHead appends all of the entry but its undo.
+func (x *historyEntry) appendHead(dst []byte) []byte {
 	flags := byte(0)
 	if x.unlisted {
 		flags |= entryUnlisted
@@ -242,16 +244,7 @@ func (x *historyEntry) appendTo(dst []byte) []byte {
 	for _, s := range [...]string{x.User, x.From, x.Command} {
 		dst = appendText(dst, s)
 	}
-	return append(dst, x.undo...)
-}
-
-// maxSize bounds the number of bytes that appendTo appends. x may be nil.
-func (x *historyEntry) maxSize() int {
-	if x == nil {
-		return 0
-	}
-	const numbers = 10 * binary.MaxVarintLen64
-	return numbers + len(x.User) + len(x.From) + len(x.Command) + len(x.undo)
+	return dst
 }
 
 // readEntry reads what appendTo wrote. The bytes may be anything, and are not kept.

@@ -396,11 +396,12 @@ func (x *index) renew(s *Snapshot, more int) {
 	if paths+others+int(x.filed[kindRest]) == 0 {
 		return
 	}
+	var scratch rowScratch
 	s.records(func(rec record) bool {
-		if rec.flags()&recWild == 0 {
+		if rec.flags()&recWild == 0 || scratch.recompilePattern(rec) != nil {
 			return true
 		}
-		forms := s.routeOf(rec.slot()).c.pattern.Forms
+		forms := scratch.pattern.Forms
 		for i := range forms {
 			var room [maxGrams + 4]wildKey
 			for _, k := range keysOf(room[:0], &forms[i]) {

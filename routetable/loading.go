@@ -6,29 +6,44 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// loading is a load under way. Its slices have an element for each row of the file.
+// loading is a load under way. rows are the routes of the file; old, pos, keeps and adopted have an
+// element for each.
 type loading struct {
 	e       *edit
 	origin  string
 	rows    RouteList
 	chunks  *fileChunks // the memory of packed rows, or nil
+	merging bool        // routes that the table has keep their position, and their address as written
 	scratch [2]Route
-	old     []uint64                    // refs of the records that the table had for the rows; 0 for new ones
-	pos     []int64                     // the positions that the rows get
-	keeps   []bool                      // the row stands where it stood; set where inOrder
-	tail    []int                       // rows that go behind all others
-	first   map[int]persistent.OrderKey // where the first row of the origin stood, by order; of an origin other than operator
+	old     []uint64                    // the ref of the record that the table had, or 0
+	pos     []int64                     // the position that the route gets
+	keeps   []bool                      // the route keeps its position
+	adopted []uint64                    // the ref of the file's own record, if the table has adopted its memory
+	first   map[int]persistent.OrderKey // by order, where the first route of a table file's origin stood
 }
 
 // newLoading finds the rows that the table has already.
 func (e *edit) newLoading(rows RouteList, origin string) *loading {
 	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, rows.Len()), pos: make([]int64, rows.Len())}
+	if e.s.Len() < min(bulk, rows.Len()) && !e.s.hasReached(origin) { // Even a new router has system routes.
+		return l
+	}
 	for i := range l.old {
 		if rec := rows.findIn(&e.finder, i, origin); rec != nil {
 			l.old[i] = *e.s.slots.At(int(rec.slot()))
 		}
 	}
 	return l
+}
+
+// hasReached reports whether an op of the origin can mean any route of the table.
+func (s *Snapshot) hasReached(origin string) bool {
+	for rec := range s.records {
+		if s.reaches(origin, rec.origin()) {
+			return true
+		}
+	}
+	return false
 }
 
 // route returns row i, compiled and with its origin and position.
@@ -44,40 +59,78 @@ func (l *loading) differs(i int, rec record) bool {
 	return !sameColumns(&l.scratch[0], l.rows.at(i, &l.scratch[1]))
 }
 
-// merge adds the new rows behind all others, and gives the others the columns of the file.
+// merge appends the new routes, and gives the others the columns of the file.
 func (l *loading) merge() error {
+	l.merging = true
+	var changed []int32
 	for i, ref := range l.old {
 		if rec := l.e.recordOf(ref); rec == nil {
 			l.pos[i] = l.e.lastPos()
 		} else if l.differs(i, rec) {
-			old, r := l.e.s.lastOf(rec.slot()), l.route(i)
-			r.Address, r.Origin, r.pos = old.Address, old.Origin, old.pos
-			l.e.change(old, r)
+			changed = append(changed, int32(i))
 		}
 	}
-	return l.putNew()
+	return l.write(changed)
 }
 
-// putNew puts the rows that the table does not have. They have their positions.
-func (l *loading) putNew() error {
-	fresh, wild := make([]int, 0, len(l.old)), 0
-	for i, ref := range l.old {
-		if ref == 0 {
-			if fresh = append(fresh, i); l.rows.isWild(i) {
-				wild++
-			}
+// write changes the routes with the given indexes, and puts those that are not in the table: new
+// ones, and those that were taken out to stand elsewhere. All have their positions.
+func (l *loading) write(changed []int32) error {
+	e := l.e
+	absent := make([]int32, 0, len(l.old)-len(changed))
+	for i := range l.old {
+		if l.current(i) == nil {
+			absent = append(absent, int32(i))
 		}
 	}
-	l.e.s.index.keys.Settle(l.e.owner)
-	l.e.s.index.reserve(l.e.s, wild)
-	if l.rows.records != nil && l.e.isMany(len(fresh)) {
-		return l.putPacked(fresh, wild)
+	l.adopt(len(changed) + len(absent))
+	for _, i := range changed {
+		l.change(int(i))
 	}
-	routes := make([]*Route, len(fresh))
-	for n, i := range fresh {
-		routes[n] = l.route(i)
+	l.moveUnchanged()
+	if l.rows.records != nil && e.isMany(len(absent)) {
+		if done, err := l.putPacked(absent); done {
+			return err
+		}
 	}
-	return l.e.putAll(routes)
+	fresh, wild := make([]*Route, 0, len(absent)), 0
+	for _, i := range absent {
+		r := l.route(int(i))
+		if was := e.recordOf(l.old[i]); was != nil { // A load keeps a route's origin.
+			r.ID, r.Origin = was.id(), strings.Clone(was.origin())
+			e.move(r.ID)
+			e.restore(r)
+		} else if fresh = append(fresh, r); l.rows.isWild(int(i)) {
+			wild++
+		}
+	}
+	e.reserveWild(wild)
+	return e.putAll(fresh)
+}
+
+// current returns the record that the table has now for row i, or nil.
+func (l *loading) current(i int) record {
+	if was := l.e.recordOf(l.old[i]); was != nil {
+		return l.e.s.record(was.slot())
+	}
+	return nil
+}
+
+// change gives a route of the table the columns of row i.
+func (l *loading) change(i int) {
+	now := l.current(i)
+	if l.merging {
+		l.pos[i] = now.pos()
+	}
+	if l.rows.records != nil {
+		l.changePacked(i, now)
+		return
+	}
+	old, r := l.e.s.lastOf(now.slot()), l.route(i)
+	if r.Origin = old.Origin; l.merging {
+		r.Address = old.Address
+	}
+	l.e.change(old, r)
 }
 
 // ours reports whether the load answers for rows of an origin.
@@ -88,9 +141,10 @@ func (l *loading) ours(origin string) bool {
 	return origin == l.origin
 }
 
-// replace makes the rows the only ones that the load answers for. Rows that are there already keep their ids, and their positions
-// where they stand in the order of the file. A new row stands between those that it stands between in the file; rows of a file stand where
-// rows of that file stood before, also where none of them is left.
+// replace makes the rows the only routes that the load answers for. Routes that the table has keep
+// their ids, and their positions if these are in the order of the file. A new route goes between its
+// neighbours in the file. The routes of a table file's origin go where that origin's routes stood,
+// even if none of those is left.
 func (l *loading) replace() error {
 	e, origin := l.e, l.origin
 	l.keeps, l.first = make([]bool, len(l.old)), map[int]persistent.OrderKey{}
@@ -117,43 +171,42 @@ func (l *loading) replace() error {
 			return true
 		})
 	}
-	e.dropAll(func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
-	if !inOrder { // every row of ours is taken out, to stand elsewhere
-		clear(l.keeps)
-		var ids []uint64
-		for _, ref := range l.old {
-			if o := e.recordOf(ref); o != nil && l.ours(o.origin()) {
-				ids = append(ids, o.id())
-			}
-		}
-		e.dropRows(ids)
+	_, err := e.dropAll(func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
+	if err == nil && !inOrder {
+		err = l.takeOut()
+	}
+	if err != nil {
+		return err
 	}
 	l.place()
-	return l.put()
+	return l.write(l.changed())
 }
 
-// put puts the rows, which have their positions.
-func (l *loading) put() error {
-	e := l.e
-	for i, ref := range l.old {
-		was := e.recordOf(ref)
-		if was == nil {
-			continue
-		}
-		switch now, r := e.s.record(was.slot()), l.rows.at(i, &l.scratch[1]); {
-		case now == nil: // It was taken out to stand elsewhere. An edit keeps a row's origin.
-			r = l.route(i)
-			r.ID, r.Origin = was.id(), strings.Clone(was.origin())
-			e.move(r.ID)
-			e.restore(r)
-		case !l.ours(now.origin()):
-			// Another configured origin asserts the row: it stays that one's.
-			e.warn = append(e.warn, warning(r, "the row is there already, of "+now.origin()))
-		case r.Address != now.address() || l.pos[i] != now.pos() || l.differs(i, now):
-			o, r := e.s.lastOf(now.slot()), l.route(i)
-			r.Origin = o.Origin
-			e.change(o, r)
+// takeOut drops every route that the load answers for, so that each can get a new position.
+func (l *loading) takeOut() error {
+	clear(l.keeps)
+	ids := make([]uint64, 0, len(l.old))
+	for _, ref := range l.old {
+		if o := l.e.recordOf(ref); o != nil && l.ours(o.origin()) {
+			ids = append(ids, o.id())
 		}
 	}
-	return l.putNew()
+	return l.e.dropRows(ids)
+}
+
+// changed returns the indexes of the rows that the table has with another address text, position or
+// column. It warns of those that belong to another configured origin, which keeps them.
+func (l *loading) changed() (list []int32) {
+	for i := range l.old {
+		now := l.current(i)
+		if now == nil {
+			continue
+		}
+		if _, address := l.rows.texts(i); !l.ours(now.origin()) {
+			l.e.warn = append(l.e.warn, warning(l.rows.at(i, &l.scratch[1]), "the row is there already, of "+now.origin()))
+		} else if address != now.address() || l.pos[i] != now.pos() || l.differs(i, now) {
+			list = append(list, int32(i))
+		}
+	}
+	return list
 }

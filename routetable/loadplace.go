@@ -8,26 +8,31 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// place gives a position to every row that does not keep its own. Where there is no room between two rows, those about them are moved, and
-// it begins again.
+// atEnd stands in loading.pos for a position after all others, until those are known.
+const atEnd = math.MinInt64
+
+// place gives a position to every row that does not keep its own. If there is no space between two
+// routes, it spreads their neighbours and starts again.
 func (l *loading) place() {
 	for tries := 0; !l.tryPlace(tries == 3); tries++ {
 	}
 }
 
 func (l *loading) tryPlace(last bool) (done bool) {
-	l.tail = l.tail[:0]
-	l.tail = slices.Grow(l.tail, len(l.old))
-	byOrder := map[int][]int{0: make([]int, 0, len(l.old))} // Most rows have the default order.
+	byOrder, usual := map[int][]int32{}, make([]int32, 0, len(l.old)) // usual has the default order.
 	for i, ref := range l.old {
 		if o := l.e.recordOf(ref); l.keeps[i] {
 			l.pos[i] = l.e.s.record(o.slot()).pos() // It may have moved to make room.
 		} else if o != nil && !l.ours(o.origin()) {
 			continue // stays another origin's
 		}
-		order := l.rows.order(i)
-		byOrder[order] = append(byOrder[order], i)
+		if order := l.rows.order(i); order == 0 {
+			usual = append(usual, int32(i))
+		} else {
+			byOrder[order] = append(byOrder[order], int32(i))
+		}
 	}
+	byOrder[0] = usual
 	for _, order := range slices.Sorted(maps.Keys(byOrder)) {
 		list := byOrder[order]
 		for from := 0; from < len(list); {
@@ -45,16 +50,17 @@ func (l *loading) tryPlace(last bool) (done bool) {
 			from = to
 		}
 	}
-	slices.Sort(l.tail) // in the order of the file, whatever the rows' orders
-	for _, i := range l.tail {
-		l.pos[i] = l.e.lastPos()
+	for i, pos := range l.pos { // in the order of the file, whatever the rows' orders
+		if pos == atEnd {
+			l.pos[i] = l.e.lastPos()
+		}
 	}
 	return true
 }
 
-// placeRun gives positions to the rows list[from:to], which stand between rows that keep theirs. It is not done where it made room instead;
-// for the last time it puts the rows behind all others.
-func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done bool) {
+// placeRun gives positions to the rows list[from:to], which lie between rows that keep theirs. It
+// returns false if it had to spread routes first. In the last try it appends the rows instead.
+func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (done bool) {
 	e, n := l.e, int64(to-from)
 	room := gap * (n + 1)
 	var lo, hi int64
@@ -89,7 +95,9 @@ func (l *loading) placeRun(order int, list []int, from, to int, last bool) (done
 		return false
 	}
 	if step <= 0 {
-		l.tail = append(l.tail, list[from:to]...)
+		for _, at := range list[from:to] {
+			l.pos[at] = atEnd
+		}
 		return true
 	}
 	for i, at := range list[from:to] {

@@ -95,7 +95,7 @@ func (e *edit) deltaOf(c *Change) *delta {
 	for i := range l.Before.Len() {
 		was := l.Before.compiled(i)
 		now := s.record(uint32(was.ID))
-		stays := now.orderKey() == was.orderKey() && !e.renumbered && !e.moved[was.ID]
+		stays := now.orderKey() == was.orderKey() && !e.renumbered && !e.isMoved(was.ID)
 		d.routes = append(d.routes, placement{route: now, was: &routeName{was.Pattern, was.Address}, stays: stays})
 	}
 	slices.SortFunc(d.routes, func(a, b placement) int {
@@ -235,7 +235,7 @@ type deferredFrame struct {
 
 // deferBatch holds a batch of mirrored changes back until the next sync, and reports whether it did.
 func (s *state) deferBatch(b *batch) bool {
-	if s.deferredBytes+len(b.payloads) > maxDeferred || slices.ContainsFunc(b.frames, func(f frame) bool { return !f.mirrored }) {
+	if s.deferredBytes+len(b.payloads) > maxDeferred || slices.ContainsFunc(b.frames, func(f frame) bool { return !f.mirrored || f.tail != nil }) {
 		return false
 	}
 	begin := 0
@@ -253,7 +253,11 @@ func (s *state) commit(b *batch) error {
 	}
 	begin := 0
 	for _, f := range b.frames {
-		s.journal.Append(f.generation, b.payloads[begin:f.end])
+		if f.tail == nil {
+			s.journal.Append(f.generation, b.payloads[begin:f.end])
+		} else {
+			s.journal.AppendPieces(f.generation, b.payloads[begin:f.end], f.tail)
+		}
 		begin = f.end
 	}
 	err := s.journal.Commit()

@@ -106,6 +106,10 @@ type Op struct {
 
 	Object, Text string // object: its name, and the text that it is to have; an empty text takes it away
 
+	// Packed says that the caller reads the Change by [Change.Lists]. An edit of many routes, such as a
+	// clear or a rollback, then need not decode them. The load of a packed file implies it.
+	Packed bool
+
 	delta *delta // of Change.Mirror
 
 	IfRevision *uint64 // the revision that the caller saw; another one is a ConflictError
@@ -125,7 +129,7 @@ type Change struct {
 	Note       string         // why nothing was done, or what else was ("already there", "nothing to delete")
 	Warnings   []Warning
 
-	moved  []*Route     // rows of which only the position is another
+	moved  []record     // the routes of which only the position has changed
 	delta  *delta       // for Mirror; set if the table has a mirror
 	packed *ChangeLists // instead of Added, Removed, Updated and Before
 }

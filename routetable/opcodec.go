@@ -11,8 +11,9 @@ const (
 	opBefore = 1 << iota
 	opSetMatch
 	opIfRevision
-	opPacked // the routes of the load are checked, and each is there once
-	opFlags  = opBefore | opSetMatch | opIfRevision | opPacked
+	opPacked       // the routes of the load are checked, and each is there once
+	opPackedChange // Op.Packed
+	opFlags        = opBefore | opSetMatch | opIfRevision | opPacked | opPackedChange
 )
 
 // AppendOps appends ops as bytes, for [ReadOps]. Equal tables do the same with them in any process.
@@ -47,6 +48,9 @@ func (op *Op) appendTo(dst []byte) ([]byte, error) {
 	}
 	if op.records != nil {
 		flags |= opPacked
+	}
+	if op.Packed {
+		flags |= opPackedChange
 	}
 	dst = append(dst, byte(op.Verb), flags, byte(op.Mode), byte(op.Match))
 	dst = appendNumbers(dst, uint64(op.Columns), op.To, revision)
@@ -104,7 +108,7 @@ func ReadOps(data []byte) (ops []Op, err error) {
 func (r *reader) op() (op Op) {
 	verb, flags := r.byte(), r.byte()
 	op.Verb, op.Mode, op.Match = Verb(verb), LoadMode(r.byte()), MatchMode(r.byte())
-	op.Before, op.SetMatch = flags&opBefore != 0, flags&opSetMatch != 0
+	op.Before, op.SetMatch, op.Packed = flags&opBefore != 0, flags&opSetMatch != 0, flags&opPackedChange != 0
 	columns, to, revision := r.number(), r.number(), r.number()
 	if op.Columns, op.To = ColumnSet(columns), to; flags&opIfRevision != 0 {
 		op.IfRevision = &revision

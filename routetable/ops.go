@@ -16,6 +16,7 @@ func (e *edit) do(op *Op) error {
 			Revision: e.base.revision,
 		}
 	}
+	e.packed = e.packed || op.Packed
 	switch op.Verb {
 	case VerbAdd:
 		return e.add(op, nil)

@@ -93,6 +93,72 @@ func writtenText(t *testing.T, f *File, yaml bool) string {
 	return b.String()
 }
 
+// checkAccounts compares what a table counts and indexes with its records.
+func checkAccounts(t *testing.T, step string, table *Table) {
+	t.Helper()
+	s, live, whens, f := table.Snapshot(), 0, 0, newFinder(table.Snapshot())
+	for rec := range s.records {
+		live, whens = live+len(rec), whens+rec.predicates()
+		if found := f.findRecord(rec.pattern(), rec.address(), rec.keyHash(), rec.origin()); found == nil || found.id() != rec.id() {
+			t.Fatalf("%s: the index lacks %s", step, rec.pattern())
+		}
+	}
+	if table.arena.live != live || s.whens != whens {
+		t.Errorf("%s: the table counts %d bytes and %d predicates, and has %d and %d", step, table.arena.live, s.whens, live, whens)
+	}
+}
+
+func TestAPackedClearAndItsRollbackDecodeNoRoutes(t *testing.T) {
+	t.Parallel()
+	const n = 2 * bulk
+	dir := t.TempDir()
+	table := openTable(t, dir)
+	text := textOfRoutes(generatedRoutes(rand.New(rand.NewPCG(5, 6)), 0, n), false)
+	if _, err := table.LoadFile(parseBoth(t, text)[1], LoadReplace); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := table.Add("learned/*", "null", WithOrigin("component:c")); err != nil {
+		t.Fatal(err)
+	}
+	want := writtenText(t, table.Snapshot().File(false), false)
+	for _, op := range []Op{{Verb: VerbClear, Packed: true}, {Verb: VerbRollback, To: 1, Packed: true}} {
+		c, err := table.Apply(op)
+		if err != nil || c.Lists().Len() != n || len(c.Added)+len(c.Removed) > 0 {
+			t.Fatalf("%v: got %d routes, %d of them decoded: %v", op.Verb, c.Lists().Len(), len(c.Added)+len(c.Removed), err)
+		}
+		if checkAccounts(t, op.Verb.String(), table); len(table.Lookup("learned/x")) != 1 {
+			t.Errorf("%v: the learned route is lost", op.Verb)
+		}
+	}
+	table.Close()
+	table = openTable(t, dir)
+	defer table.Close()
+	if writtenText(t, table.Snapshot().File(false), false) != want {
+		t.Error("after a restart the table is not as it was before the clear")
+	}
+}
+
+func TestALoadThatReplacesHalfOfTheRoutesReleasesTheOldMemory(t *testing.T) {
+	t.Parallel()
+	table := New()
+	for round := range 3 {
+		var b strings.Builder
+		for i := range 4 * bulk {
+			fmt.Fprintf(&b, "p/%d/%d --> null ; note=%0200d\n", i, i%2*round, i)
+		}
+		f, err := parseFile("t", b.String(), true)
+		if err == nil {
+			_, err = table.LoadFile(f, LoadReplace)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if checkAccounts(t, fmt.Sprint("round ", round), table); table.arena.dead > chunkBytes {
+			t.Errorf("round %d: the table holds %d dead bytes", round, table.arena.dead)
+		}
+	}
+}
+
 func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 	t.Parallel()
 	const n = bulk + 100
@@ -105,6 +171,12 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 	for i := range noted {
 		noted[i].Note = "changed"
 	}
+	reordered, halved := slices.Clone(first), slices.Clone(first)
+	for i := range first {
+		if reordered[i].Order = i % 3; i%2 == 0 {
+			halved[i] = second[i]
+		}
+	}
 	for _, step := range []struct {
 		name   string
 		routes []Route
@@ -116,6 +188,9 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 		{"new routes between the old ones", slices.Concat(first[:500], second, first[510:]), LoadReplace, ""},
 		{"merge other columns", noted, LoadMerge, ""},
 		{"another order", slices.Concat(first[9:], first[:9]), LoadReplace, ""},
+		{"half of them replaced", halved, LoadReplace, ""},
+		{"merge another order column", reordered, LoadMerge, ""},
+		{"other columns and places", noted, LoadReplace, ""},
 		{"another origin", slices.Concat(second, first[:3]), LoadReplace, "file:x"},
 		{"all replaced", generatedRoutes(rng, 2*n, n), LoadReplace, ""},
 	} {
@@ -159,6 +234,7 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 		if len(told.Added) != len(want.Added) || len(told.Removed) != len(want.Removed) || len(told.Before) != len(want.Before) {
 			t.Errorf("%s: a watcher did not get the routes", step.name)
 		}
+		checkAccounts(t, step.name, packed)
 		for _, address := range []string{"a/8", "b/1101/x", "c/2202/y", "shared"} {
 			if a, b := len(packed.Snapshot().rowsFor(address)), len(plain.Snapshot().rowsFor(address)); a != b {
 				t.Errorf("%s: %s finds %d routes, want %d", step.name, address, a, b)
@@ -170,9 +246,10 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 	defer packed.Close()
 	for _, to := range []uint64{plain.Revision(), 3, 1} {
 		for _, table := range []*Table{plain, packed} {
-			if _, err := table.Apply(Op{Verb: VerbRollback, To: to}); err != nil {
+			if _, err := table.Apply(Op{Verb: VerbRollback, To: to, Packed: table == packed}); err != nil {
 				t.Fatal(err)
 			}
+			checkAccounts(t, "a rollback", table)
 		}
 		if writtenText(t, packed.Snapshot().PackedFile(false), false) != writtenText(t, plain.Snapshot().File(false), false) {
 			t.Errorf("after a restart, revision %d differs", to)

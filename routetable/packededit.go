@@ -6,13 +6,20 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// An edit that loads a packed file is packed too. It keeps no Route of the routes that it touches,
-// and its Change lists their records.
+// An edit is packed if it loads a packed file or an op asks for it. It keeps no Route of the routes
+// that it touches, and its Change lists their records.
 
 // listPacked is listTouched for a packed edit.
 func (e *edit) listPacked(c *Change) (configured bool) {
-	added, removed := make([]record, 0, len(e.fresh)), make([]record, 0, len(e.touched)-len(e.fresh))
-	var updated, before []record
+	gone := 0
+	for _, x := range e.touched {
+		if x.ref != 0 && *e.s.slots.At(int(uint32(x.id))) == 0 {
+			gone++
+		}
+	}
+	kept := len(e.touched) - len(e.fresh) - gone
+	added, removed := make([]record, 0, len(e.fresh)), make([]record, 0, gone)
+	updated, before := make([]record, 0, kept), make([]record, 0, kept)
 	var a, b Route
 	for _, x := range e.touched {
 		was, now := e.recordOf(x.ref), e.s.record(uint32(x.id))
@@ -23,8 +30,8 @@ func (e *edit) listPacked(c *Change) (configured bool) {
 			added, was = append(added, now), now
 		case now == nil:
 			removed = append(removed, was)
-		case !e.moved[x.id] && was.row(&a) && now.row(&b) && sameRow(&a, &b):
-			e.noteStayed(c, decodeRecord(was, 0), decodeRecord(now, 0))
+		case !e.isMoved(x.id) && was.row(&a) && now.row(&b) && sameRow(&a, &b):
+			e.noteStayed(c, was, now)
 			continue
 		default:
 			updated, before = append(updated, now), append(before, was)
@@ -38,45 +45,109 @@ func (e *edit) listPacked(c *Change) (configured bool) {
 	return configured
 }
 
-// putPacked is putAll for the routes of a packed load that have the given indexes. wild of them
-// have wildcards.
-func (l *loading) putPacked(fresh []int, wild int) error {
+// arrival is a route that a packed edit puts into the table.
+type arrival struct {
+	spot
+	id uint64 // the id that it had before the edit dropped it; 0 for a new route
+}
+
+// putRecords is putAll for a packed edit. at describes each of the n routes, and write must give the
+// slot of its id a record. putRecords does nothing and reports false if a position is taken.
+func (e *edit) putRecords(n int, at func(i int) arrival, write func(i int, id uint64)) (done bool, err error) {
+	keys := make([]persistent.OrderKey, n, n+e.s.Len())
+	ids, fresh := e.ids, 0
+	for i := range keys {
+		x := at(i)
+		if x.id == 0 {
+			x.id, fresh = ids.next(), fresh+1
+		}
+		keys[i] = persistent.OrderKey{Pos: x.pos, Order: int32(x.order), Slot: uint32(x.id)}
+	}
+	order, ok := e.s.order.Merge(keys)
+	if !ok {
+		return false, nil
+	}
+	e.touched, e.fresh, e.written = slices.Grow(e.touched, fresh), slices.Grow(e.fresh, fresh), slices.Grow(e.written, n)
+	slots, wild := make([]uint32, n), 0
+	for i := range slots {
+		id := at(i).id
+		if id == 0 {
+			id = e.ids.next()
+			e.touchNew(id, nil)
+		}
+		write(i, id)
+		if slots[i] = uint32(id); e.s.record(slots[i]).isWild() {
+			wild++
+		}
+	}
+	return true, e.fileSlots(slots, wild, order)
+}
+
+// writeCopy writes a copy of a record that has another id and position.
+func (e *edit) writeCopy(rec record, id uint64, pos int64) {
+	e.buffer = append(e.buffer[:0], rec...)
+	record(e.buffer).place(id, pos)
+	e.writeRecord(e.buffer)
+}
+
+// putPacked is putRecords for the rows of a packed load that have the given indexes.
+func (l *loading) putPacked(rows []int32) (done bool, err error) {
 	e := l.e
-	newIDs := make([]uint64, len(fresh))
-	keys := make([]persistent.OrderKey, len(fresh), len(fresh)+e.s.Len())
-	ids := e.ids
-	for n, i := range fresh {
-		newIDs[n] = e.ids.next()
-		keys[n] = persistent.OrderKey{Pos: l.pos[i], Order: int32(l.rows.order(i)), Slot: uint32(newIDs[n])}
-	}
-	all, ok := e.s.order.Merge(keys)
-	if !ok { // A position is taken, and its route has to move.
-		e.ids = ids
-		for _, i := range fresh {
-			e.put(l.route(i))
+	return e.putRecords(len(rows), func(n int) arrival {
+		i := int(rows[n])
+		x := arrival{spot: spot{l.rows.order(i), l.pos[i]}}
+		if was := e.recordOf(l.old[i]); was != nil {
+			x.id = was.id()
 		}
-		return nil
-	}
-	e.touched, e.fresh, e.written = slices.Grow(e.touched, len(fresh)), slices.Grow(e.fresh, len(fresh)), slices.Grow(e.written, len(fresh))
-	for _, id := range newIDs {
-		e.fresh, e.touched = append(e.fresh, len(e.touched)), append(e.touched, touch{id: id})
-	}
-	adopted := l.adopt(fresh, newIDs)
-	return e.fileAll(len(fresh), len(fresh)+wild, all, func(b *bunch) {
-		var scratch rowScratch
-		r := &scratch.route
-		for n := b.from; n < b.to && b.err == nil; n++ {
-			rec := l.rows.records[fresh[n]]
-			rec.row(r)
-			r.ID, r.pos, r.Origin = newIDs[n], l.pos[fresh[n]], l.origin
-			if !adopted {
-				b.records = appendHashedRecord(b.records, r, rec.keyHash(), rec.flags()&recWild != 0)
-			}
-			if b.err = scratch.recompilePattern(rec); b.err == nil {
-				b.file(r, &scratch.pattern)
-			}
+		return x
+	}, func(n int, id uint64) {
+		i, origin := int(rows[n]), l.origin
+		if was := e.recordOf(l.old[i]); was != nil {
+			origin = was.origin()
+			e.move(id)
 		}
+		l.writeRow(i, id, origin, l.rows.records[i].address())
 	})
+}
+
+// changePacked is edit.change for row i of a packed load, whose record in the table is old.
+func (l *loading) changePacked(i int, old record) {
+	e, address := l.e, l.rows.records[i].address()
+	if l.merging {
+		address = old.address()
+	}
+	if order := l.rows.order(i); order != old.order() {
+		r := &l.scratch[0]
+		r.ID, r.Order, r.pos = old.id(), order, l.pos[i]
+		e.makePlace(r)
+		l.pos[i] = r.pos
+	}
+	e.touch(old.id(), nil, nil)
+	l.writeRow(i, old.id(), old.origin(), address)
+	rec := e.s.record(old.slot())
+	if rec.orderKey() != old.orderKey() {
+		e.s.order.Remove(old.orderKey(), e.owner)
+		e.s.order.Add(rec.orderKey(), e.owner)
+	}
+	e.s.whens += rec.predicates() - old.predicates()
+}
+
+// writeRow gives the slot of an id the record of row i, with its position and the two texts.
+func (l *loading) writeRow(i int, id uint64, origin, address string) {
+	e, rec := l.e, l.rows.records[i]
+	switch {
+	case origin != rec.origin() || address != rec.address():
+		r := &l.scratch[0]
+		rec.row(r)
+		r.ID, r.pos, r.Origin, r.Address = id, l.pos[i], origin, address
+		e.buffer = appendHashedRecord(e.buffer[:0], r, rec.keyHash(), rec.flags()&recWild != 0)
+		e.writeRecord(e.buffer)
+	case l.adopted == nil:
+		e.writeCopy(rec, id, l.pos[i])
+	default:
+		rec.place(id, l.pos[i])
+		l.useAdopted(i)
+	}
 }
 
 // fileChunks is the memory that holds the records of a packed file, in their order.
@@ -84,28 +155,46 @@ type fileChunks struct {
 	list [][]byte // nil once a table has adopted it; the records must not change after that
 }
 
-// adopt makes the records of the new routes the table's own, where they are, and reports whether it
-// did. That saves a copy of the whole table. It does not pay if most routes are not new, and the
-// records have no space for an origin.
-func (l *loading) adopt(fresh []int, ids []uint64) bool {
-	if l.chunks == nil || l.chunks.list == nil || l.origin != OriginOperator || 2*len(fresh) < len(l.old) {
-		return false
+// adopt makes the memory of a packed file the table's own, so that the n records to be written need
+// no copy. It does not pay if they are a small part of the file, or if they need another origin.
+func (l *loading) adopt(n int) {
+	if l.chunks == nil || l.chunks.list == nil || l.origin != OriginOperator || 4*n < len(l.old) {
+		return
 	}
-	e, n := l.e, 0
-	for _, b := range l.chunks.list {
-		first := e.t.arena.adopt(b)
-		e.s.chunks = e.t.arena.chunks
-		for at := 0; at < len(b) && n < len(fresh); at += record(b[at:]).size() {
-			if rec := l.rows.records[fresh[n]]; &rec[0] == &b[at] {
-				ref := first + uint64(at)
-				rec.place(ids[n], l.pos[fresh[n]])
-				e.t.arena.revive(ref)
-				e.written = append(e.written, ref)
-				e.setSlot(rec.slot(), ref)
-				n++
+	e, records := l.e, l.rows.records
+	l.adopted = make([]uint64, 0, len(records))
+	for c, first := range e.t.arena.adopt(l.chunks.list) {
+		b := l.chunks.list[c]
+		for at := 0; at < len(b) && len(records) > 0; {
+			if rec := records[0]; &rec[0] == &b[at] {
+				l.adopted, records = append(l.adopted, first+uint64(at)), records[1:]
+				at += len(rec)
+			} else { // The file repeats a route here.
+				at += record(b[at:]).size()
 			}
 		}
 	}
-	l.chunks.list = nil
-	return true
+	e.s.chunks, l.chunks.list = e.t.arena.chunks, nil
+	e.written = slices.Grow(e.written, len(l.old))
+}
+
+// useAdopted gives the record of row i, in the adopted memory, to its slot.
+func (l *loading) useAdopted(i int) {
+	e, ref := l.e, l.adopted[i]
+	e.t.arena.revive(ref)
+	e.written = append(e.written, ref)
+	e.setSlot(l.rows.records[i].slot(), ref)
+}
+
+// moveUnchanged moves the routes that the load leaves alone into the adopted memory, each over its
+// twin from the file. Otherwise both the old and the new memory would be half dead, and compacting
+// them would take a third copy.
+func (l *loading) moveUnchanged() {
+	for i := range l.adopted {
+		old, twin := l.e.recordOf(l.old[i]), l.rows.records[i]
+		if len(old) == len(twin) && *l.e.s.slots.At(int(old.slot())) == l.old[i] && old.address() == twin.address() && old.origin() == twin.origin() {
+			copy(twin, old)
+			l.useAdopted(i)
+		}
+	}
 }

@@ -79,7 +79,7 @@ func (f *File) at(i int, r *Route) {
 func (f *File) Mask() { f.masked = true }
 
 // DropText releases the text that the file was read from, and its comments. The routes stay.
-func (f *File) DropText() { f.text, f.doc, f.comments = "", nil, comments{} }
+func (f *File) DropText() { f.text, f.doc, f.comments, f.row = "", nil, comments{}, fileRow{} }
 
 // rowScratch is memory in which one route after another is compiled.
 type rowScratch struct {
@@ -188,7 +188,7 @@ func (f *File) checkPacked(e *edit) (names []record, err error) {
 			}
 		}
 	}
-	e.warn = append(e.warn, k.warnings...)
+	e.warn = slices.Insert(k.warnings, 0, e.warn...) // Every route may have one, so they are not copied.
 	if len(k.loose) > manyLoose {
 		for _, i := range k.loose {
 			e.warn = warnLoose(e.warn, decodeRecord(k.records[i], 0))

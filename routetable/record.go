@@ -74,6 +74,16 @@ func (b record) place(id uint64, pos int64) {
 
 func (b record) fallback() bool { return b.flags()&recFallback != 0 }
 
+func (b record) isWild() bool { return b.flags()&recWild != 0 }
+
+// predicates returns what the route adds to Snapshot.whens.
+func (b record) predicates() int {
+	if b.flags()&recWhen != 0 {
+		return 1
+	}
+	return 0
+}
+
 func (b record) orderKey() persistent.OrderKey {
 	return persistent.OrderKey{Pos: b.pos(), Order: int32(b.order()), Slot: b.slot()}
 }

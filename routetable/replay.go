@@ -97,8 +97,9 @@ func (r *replay) rows(b *bufio.Reader, size int64, rows int) error {
 		}
 		return u.to > 0 && failed == nil
 	}, func(u *bunch) {
+		var scratch rowScratch
 		for rest := u.raw; len(rest) > 0 && u.err == nil; {
-			rest, u.err = u.addRecord(rest)
+			rest, u.err = u.addRecord(rest, &scratch)
 		}
 	}, func(u *bunch) error {
 		keys = append(keys, u.order...)
@@ -140,24 +141,16 @@ func appendRead(dst []byte, b *bufio.Reader, size int64) ([]byte, error) {
 }
 
 // addRecord notes the row of the record at the start of b, and cuts it off.
-func (u *bunch) addRecord(b []byte) (rest []byte, err error) {
+func (u *bunch) addRecord(b []byte, scratch *rowScratch) (rest []byte, err error) {
 	rec, rest, ok := readRecord(b)
-	var row Route
-	if !ok || !validRecord(rec, &row) {
+	if !ok || !validRecord(rec, &scratch.route) {
 		return nil, errChange
 	}
-	u.records = append(u.records, rec...)
-	if rec.flags()&recWild == 0 {
-		var p pattern.Pattern
-		p.CompilePlain(new(pattern.PlainStorage), row.Pattern)
-		u.file(&row, &p)
-		return rest, nil
-	}
-	p, err := pattern.Recompile(row.Pattern)
-	if err != nil {
+	if err := scratch.recompilePattern(rec); err != nil {
 		return nil, fmt.Errorf("%w: %w", errChange, err)
 	}
-	u.file(&row, p)
+	u.records, u.order = append(u.records, rec...), append(u.order, rec.orderKey())
+	u.file(rec, &scratch.pattern)
 	return rest, nil
 }
 

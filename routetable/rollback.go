@@ -8,15 +8,20 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// Rollback makes the configured rows, the objects and the match mode those of an earlier revision, as a new change: address texts, origins, columns and
-// the order of the rows among each other. Learned rows are not touched. Rows that come back get new ids. A revision that the history does
-// not reach is a RefusedError. It can be undone as any other change.
+// Rollback makes the configured routes, the objects and the match mode those of an earlier revision.
+// It restores address texts, origins, columns and the order of the routes, as a new change that can
+// itself be undone. Routes that come back get new ids, and learned routes are not touched. A revision
+// that the history does not reach is a RefusedError.
 func (t *Table) Rollback(a Author, revision uint64) (Change, error) {
 	return t.ApplyAs(a, Op{Verb: VerbRollback, To: revision})
 }
 
-// goal is a row as it is and as it is to be; either may be nil.
-type goal struct{ now, then *Route }
+// goal is a route as it is and as it is to be. Either record may be nil.
+type goal struct {
+	now, then record
+	pos       int64 // the position that it is to have
+	moved     bool  // it changes its place among the others
+}
 
 // rollback plans the way back to op.To. It has to be the only op of its edit.
 func (e *edit) rollback(op *Op) error {
@@ -30,7 +35,7 @@ func (e *edit) rollback(op *Op) error {
 		return nil
 	}
 	p := s.before(entries)
-	goals, moved := e.goalsInPlace(p)
+	goals := e.goalsInPlace(p)
 	if !slices.ContainsFunc(goals, goal.differs) {
 		d := s.between(s.before(nil), p)
 		if d.Empty() {
@@ -38,63 +43,95 @@ func (e *edit) rollback(op *Op) error {
 			return nil
 		}
 		if goals == nil {
-			goals, moved = e.goalsAnew(p, d)
+			goals = e.goalsAnew(p, d)
 		}
 	}
 	e.s.match = p.match
 	for name, text := range p.objects {
 		e.setObject(name, text)
 	}
-	return e.reach(goals, moved)
+	return e.reach(goals)
 }
 
-// differs reports whether the row is another one, be it at its place or not.
+// differs reports whether anything but the position of the route is to change.
 func (g goal) differs() bool {
-	return (g.now == nil) != (g.then == nil) || g.now != nil && !sameRow(g.now, g.then)
+	if g.now == nil || g.then == nil {
+		return g.now != nil || g.then != nil
+	}
+	var now, then Route
+	g.now.row(&now)
+	g.then.row(&then)
+	return !sameRow(&now, &then)
 }
 
-// reach makes the rows what they are to be. All that goes or moves goes first, so that no two rows have one position.
-func (e *edit) reach(goals []goal, moved map[rowKey]bool) error {
-	var gone, back []*Route
-	var kept []goal
+// arrival returns where the route is to be, and the id that it keeps.
+func (g goal) arrival() arrival {
+	x := arrival{spot: spot{g.then.order(), g.pos}}
+	if g.now != nil {
+		x.id = g.now.id()
+	}
+	return x
+}
+
+// reach makes the routes what they are to be. It drops all of them first, so that no two routes have
+// one position.
+func (e *edit) reach(goals []goal) error {
+	gone := make([]arrival, 0, len(goals))
 	for _, g := range goals {
 		if g.now != nil {
-			gone = append(gone, g.now)
+			gone = append(gone, arrival{spot{g.now.order(), g.now.pos()}, g.now.id()})
 		}
-		switch {
-		case g.then == nil:
-		case g.now == nil:
-			r := *g.then
-			back = append(back, &r)
-		default:
-			kept = append(kept, g)
+		if g.moved {
+			e.move(g.now.id())
 		}
 	}
-	slices.SortFunc(gone, compareRoutes)
+	slices.SortFunc(gone, func(a, b arrival) int { return cmp.Or(a.compare(b.spot), cmp.Compare(uint32(a.id), uint32(b.id))) })
 	ids := make([]uint64, len(gone))
-	for i, r := range gone {
-		ids[i] = r.ID
+	for i := range gone {
+		ids[i] = gone[i].id
 	}
-	e.dropRows(ids)
-	slices.SortFunc(kept, func(x, y goal) int { return compareRoutes(x.then, y.then) })
-	for _, g := range kept {
-		if err := e.comeBack(g, moved); err != nil {
+	if err := e.dropRows(ids); err != nil {
+		return err
+	}
+	goals = slices.DeleteFunc(goals, func(g goal) bool { return g.then == nil })
+	slices.SortFunc(goals, func(a, b goal) int {
+		return cmp.Or(spot{a.then.order(), a.pos}.compare(spot{b.then.order(), b.pos}), cmp.Compare(a.then.slot(), b.then.slot()))
+	})
+	if e.packed && e.isMany(len(goals)) {
+		write := func(i int, id uint64) { e.writeCopy(goals[i].then, id, goals[i].pos) }
+		if done, err := e.putRecords(len(goals), func(i int) arrival { return goals[i].arrival() }, write); done {
 			return err
 		}
 	}
-	slices.SortFunc(back, compareRoutes)
-	if err := e.compileAll(back); err != nil {
-		return err
-	}
-	return e.putAll(back)
+	return e.putGoals(goals)
 }
 
-// compileAll compiles rows that are to be put.
-func (e *edit) compileAll(rows []*Route) error {
+// putGoals decodes the routes as they are to be, and puts them into a table that lacks them.
+func (e *edit) putGoals(goals []goal) error {
+	var fresh []*Route
+	for _, g := range goals {
+		if g.now != nil {
+			r := decodeRecord(g.then, 0)
+			r.ID, r.pos = g.now.id(), g.pos
+			e.restore(r)
+			continue
+		}
+		r := new(Route)
+		g.then.row(r)
+		r.ID, r.pos, fresh = 0, g.pos, append(fresh, r)
+	}
+	if err := e.compileAll(fresh); err != nil {
+		return err
+	}
+	return e.putAll(fresh)
+}
+
+// compileAll compiles routes that are to be put.
+func (e *edit) compileAll(routes []*Route) error {
 	var mu sync.Mutex
 	var failed error
-	inParts(len(rows), func(from, to int) {
-		for _, r := range rows[from:to] {
+	inParts(len(routes), func(from, to int) {
+		for _, r := range routes[from:to] {
 			p, err := pattern.Compile(r.Pattern)
 			if err == nil {
 				err = e.compile(r, p)
@@ -110,144 +147,127 @@ func (e *edit) compileAll(rows []*Route) error {
 	return failed
 }
 
-func presence(r *Route) int {
-	if r == nil {
-		return 0
-	}
-	return 1
-}
-
-// comeBack puts a row that is there now, and whose place is free, as it is to be.
-func (e *edit) comeBack(g goal, moved map[rowKey]bool) error {
-	r := *g.then
-	if r.Address == g.now.Address && r.When == g.now.When && r.Selector == g.now.Selector {
-		r.c = g.now.c.of(&r)
-	} else if err := e.compile(&r, g.now.c.pattern); err != nil {
-		return err
-	}
-	r.ID = g.now.ID
-	if moved[rowKey{r.Pattern, r.c.key}] {
-		e.move(r.ID)
-	}
-	e.restore(&r)
-	return nil
-}
-
-// goalsInPlace lets the rows that differ have the positions that they had. It is nil where these mean other places today: where rows were
-// renumbered since, or another row took a position.
-func (e *edit) goalsInPlace(p *past) (goals []goal, moved map[rowKey]bool) {
+// goalsInPlace gives the routes that differ the positions that they had. It returns nil if those mean
+// other places today, because routes were renumbered since or a learned route has taken one.
+func (e *edit) goalsInPlace(p *past) []goal {
 	if len(p.shifts) > 0 {
-		return nil, nil
+		return nil
 	}
-	s := e.base
-	goals = s.differing(p)
-	moved = map[rowKey]bool{}
-	wanted := map[spot]bool{}
+	goals := e.base.differing(p)
+	if !slices.ContainsFunc(goals, func(g goal) bool { return g.then != nil }) {
+		return goals
+	}
+	taken := map[spot]bool{}
+	for rec := range e.base.records {
+		if !Configured(rec.origin()) {
+			taken[spot{rec.order(), rec.pos()}] = true
+		}
+	}
+	last := e.nextPos // A renumbering that no route lived through has begun again below.
 	for _, g := range goals {
 		if g.then == nil {
 			continue
 		}
-		wanted[spotOf(g.then)] = true
-		if g.now != nil && g.now.pos != g.then.pos {
-			moved[rowKey{g.now.Pattern, g.now.c.key}] = true
+		if taken[spot{g.then.order(), g.pos}] {
+			return nil
 		}
+		last = max(last, g.pos)
 	}
-	if len(wanted) == 0 {
-		return goals, moved
-	}
-	taken := false
-	s.records(func(rec record) bool {
-		taken = wanted[spot{rec.order(), rec.pos()}] && !Configured(rec.origin())
-		return !taken
-	})
-	if taken {
-		return nil, nil
-	}
-	for pos := range wanted {
-		e.nextPos = max(e.nextPos, pos.pos) // a renumbering that no row lived through began again below
-	}
-	return goals, moved
+	e.nextPos = last
+	return goals
 }
 
-// differing lists the rows that were others, or elsewhere. It is not nil.
+// differing lists the routes that had other columns or positions in a past without renumberings. The
+// list is not nil.
 func (s *Snapshot) differing(p *past) []goal {
 	goals := make([]goal, 0, len(p.rows))
 	f := newFinder(s)
-	for k := range p.rows {
-		now := f.find(k.pattern, k.key, OriginOperator)
-		then := p.row(k, now)
-		if now == nil && then == nil || now != nil && then != nil && sameRow(now, then) && now.pos == then.pos {
-			continue
+	for k, was := range p.rows {
+		g := goal{now: f.findNormal(k.pattern, k.key, OriginOperator), then: was.row}
+		if g.then != nil {
+			g.pos = g.then.pos()
+			g.moved = g.now != nil && g.now.pos() != g.pos
 		}
-		goals = append(goals, goal{now, then})
+		if g.moved || g.differs() {
+			goals = append(goals, g)
+		}
 	}
 	return goals
 }
 
-// goalsAnew numbers all rows of the table anew. Rows of other origins keep their order, and stay behind the configured row that they stand
-// behind now, of those that keep their places.
-func (e *edit) goalsAnew(p *past, d *Diff) (goals []goal, moved map[rowKey]bool) {
-	moved = map[rowKey]bool{}
-	for _, r := range d.Rows {
-		if r.Moved {
-			moved[rowKey{r.After.Pattern, key(r.After.Address)}] = true
+// goalsAnew numbers all routes of the table anew. Learned routes keep their order. Each stays after
+// the configured route that it follows now, of those that keep their places.
+func (e *edit) goalsAnew(p *past, d *Diff) []goal {
+	present := slices.AppendSeq(make([]record, 0, e.s.Len()), e.s.records)
+	slices.SortFunc(present, func(a, b record) int { return cmp.Compare(a.pos(), b.pos()) })
+	goals := p.configuredGoals(present, d)
+	var both []*pair // the routes that are there now and then; index is the slot
+	for _, g := range goals {
+		if g.now != nil && g.then != nil {
+			both = append(both, &pair{b: spot{pos: g.pos}, index: int(g.now.slot())})
 		}
-	}
-	rows := slices.SortedFunc(e.s.Routes(), func(a, b *Route) int { return cmp.Compare(a.pos, b.pos) })
-	var both []*pair // rows that are there now and then
-	done := map[rowKey]bool{}
-	for _, r := range rows {
-		if !Configured(r.Origin) {
-			continue
-		}
-		k := rowKey{r.Pattern, r.c.key}
-		done[k] = true
-		then := p.row(k, r)
-		goals = append(goals, goal{r, then})
-		if then != nil {
-			both = append(both, &pair{before: r, a: spot{pos: r.pos}, b: spot{pos: then.pos}})
-		}
-	}
-	for k := range p.rows {
-		if then := p.row(k, nil); then != nil && !done[k] {
-			goals = append(goals, goal{nil, then})
-		}
-	}
-	slices.SortFunc(goals, func(x, y goal) int {
-		if x.then == nil || y.then == nil {
-			return cmp.Compare(presence(x.then), presence(y.then))
-		}
-		return cmp.Compare(x.then.pos, y.then.pos)
-	})
-
-	e.nextPos, e.renumbered = 0, true
-	var all []goal
-	place := func(now, then *Route) {
-		r := *then
-		r.pos = e.lastPos()
-		all = append(all, goal{now, &r})
 	}
 	stay := longestRun(both)
-	// others places the rows of other origins up to the next configured row that stays.
-	others := func() {
-		for len(rows) > 0 && (len(stay) == 0 || rows[0] != stay[0].before) {
-			if r := rows[0]; !Configured(r.Origin) {
-				place(r, r)
+	staysNext := func(rec record) bool { return len(stay) > 0 && rec != nil && int(rec.slot()) == stay[0].index }
+	slices.SortFunc(goals, func(x, y goal) int { return cmp.Compare(x.pos, y.pos) })
+
+	e.nextPos, e.renumbered = 0, true
+	// placeLearned places the learned routes up to the next configured one that stays.
+	placeLearned := func() {
+		for ; len(present) > 0 && !staysNext(present[0]); present = present[1:] {
+			if rec := present[0]; !Configured(rec.origin()) {
+				goals = append(goals, goal{now: rec, then: rec, pos: e.lastPos()})
 			}
-			rows = rows[1:]
 		}
 	}
-	others()
-	for _, g := range goals {
-		if g.then == nil {
-			all = append(all, g)
+	configured := len(goals)
+	placeLearned()
+	for i := range configured {
+		if goals[i].then == nil {
 			continue
 		}
-		place(g.now, g.then)
-		if len(stay) > 0 && g.now == stay[0].before {
-			stay, rows = stay[1:], rows[1:]
-			others()
+		if goals[i].pos = e.lastPos(); staysNext(goals[i].now) {
+			stay, present = stay[1:], present[1:]
+			placeLearned()
 		}
 	}
-	return all, moved
+	return goals
+}
+
+// configuredGoals returns a goal, with the past position, for each configured route of present in its
+// order, and then for each route that only the past has. d leads from the present to the past.
+func (p *past) configuredGoals(present []record, d *Diff) []goal {
+	moved, seen := map[rowKey]bool{}, map[rowKey]bool{}
+	for _, r := range d.Rows {
+		if r.Moved {
+			moved[keyOf(r.After)] = true
+		}
+	}
+	goals := make([]goal, 0, len(present))
+	add := func(now record, was pastRow, moved bool) {
+		g := goal{now: now, then: was.row, moved: moved}
+		if g.then != nil {
+			g.pos = p.pos(g.then.order(), g.then.pos(), was.shifts)
+		}
+		goals = append(goals, g)
+	}
+	for _, rec := range present {
+		if !Configured(rec.origin()) {
+			continue
+		}
+		k := rowKey{rec.pattern(), key(rec.address())}
+		was, differs := p.rows[k]
+		if differs {
+			seen[k] = true
+		} else {
+			was.row = rec
+		}
+		add(rec, was, moved[k])
+	}
+	for k, was := range p.rows {
+		if was.row != nil && !seen[k] {
+			add(nil, was, false)
+		}
+	}
+	return goals
 }

@@ -25,6 +25,18 @@ func (l RouteList) All() iter.Seq[*Route] {
 	}
 }
 
+// Where is All for the routes whose pattern and origin are taken. It decodes no others.
+func (l RouteList) Where(takes func(pattern, origin string) bool) iter.Seq[*Route] {
+	return func(yield func(*Route) bool) {
+		scratch := l.newScratch()
+		for i := range l.Len() {
+			if pattern, _ := l.texts(i); takes(pattern, l.origin(i)) && !yield(l.at(i, scratch)) {
+				return
+			}
+		}
+	}
+}
+
 // newScratch returns the memory that at needs.
 func (l RouteList) newScratch() *Route {
 	if l.records == nil {
@@ -48,6 +60,14 @@ func (l RouteList) compiled(i int) *Route {
 		return l.routes[i]
 	}
 	return decodeRecord(l.records[i], 0)
+}
+
+// id returns the id of route i.
+func (l RouteList) id(i int) uint64 {
+	if l.records == nil {
+		return l.routes[i].ID
+	}
+	return l.records[i].id()
 }
 
 // origin returns the origin of route i.
@@ -146,7 +166,7 @@ func (c Change) Lists() ChangeLists {
 }
 
 // Unpack returns the change with the fields Added, Removed, Updated and Before filled. Only the load
-// of a packed file (see [ScanFile]) leaves them empty. It costs about 1 KiB for each route of such a load.
+// of a packed file (see [ScanFile]) and an op with Packed leave them empty. It costs about 1 KiB a route.
 func (c Change) Unpack() Change {
 	if l := c.packed; l != nil {
 		c.Added, c.Removed, c.Updated, c.Before, c.packed = l.Added.unpack(), l.Removed.unpack(), l.Updated.unpack(), l.Before.unpack(), nil
@@ -158,10 +178,13 @@ func (c Change) Unpack() Change {
 func (l ChangeLists) Len() int { return l.Added.Len() + l.Removed.Len() + l.Updated.Len() }
 
 // All yields the routes of all four lists, as [RouteList.All] does.
-func (l ChangeLists) All() iter.Seq[*Route] {
+func (l ChangeLists) All() iter.Seq[*Route] { return l.Where(func(_, _ string) bool { return true }) }
+
+// Where is [RouteList.Where] for all four lists.
+func (l ChangeLists) Where(takes func(pattern, origin string) bool) iter.Seq[*Route] {
 	return func(yield func(*Route) bool) {
 		for _, list := range [...]RouteList{l.Added, l.Removed, l.Updated, l.Before} {
-			for r := range list.All() {
+			for r := range list.Where(takes) {
 				if !yield(r) {
 					return
 				}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -167,24 +168,23 @@ func appendTexts(dst []byte, texts map[string]string) []byte {
 	return dst
 }
 
-// appendChange appends a change for the journal, where it touches anything that is kept.
+// appendChange appends the journal entry of a change. kept is false if the change touches nothing
+// that is stored. Of a packed change it appends only the beginning, and tail yields the rest without
+// copying it.
 //
 //	change = flags [ marks ] [ objects ] revision serial position gone { id } count { record } [ entry ]
 //
-// flags is one byte, position a varint, ids are u64, the other numbers uvarints; the rows are as they are after it, those that are gone by
-// their ids; what is left is the entry of the history.
-func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int64, marked bool, x *historyEntry) (_ []byte, kept bool) {
+// flags is one byte, position a varint, an id a u64, and the other numbers are uvarints. The ids are
+// those of the removed routes, the records are the changed routes, and entry is that of the history.
+func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int64, marked bool, x *historyEntry) (_ []byte, tail iter.Seq[[]byte], kept bool) {
 	l := c.Lists()
-	lists := [...]RouteList{l.Added, l.Updated, {routes: c.moved}}
-	gone, rows, size := l.Removed.count(durable), 0, 0
+	lists := [...]RouteList{l.Added, l.Updated, {records: c.moved}}
+	gone, rows := l.Removed.count(durable), 0
 	for _, list := range lists {
 		rows += list.count(durable)
-		for _, rec := range list.records {
-			size += len(rec)
-		}
 	}
 	if gone+rows == 0 && x == nil && !c.MatchSet && !marked {
-		return dst, false
+		return dst, nil, false
 	}
 	objects := make(map[string]string, len(c.Objects))
 	for _, o := range c.Objects {
@@ -193,16 +193,16 @@ func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int
 	dst = appendStateHead(dst, s, marked, objects)
 	dst = appendNumbers(dst, s.revision, uint64(ids.serial))
 	dst = appendSigned(dst, nextPos)
-	dst = appendNumbers(dst, uint64(gone))
-	if c.packed != nil { // Growing step by step would copy hundreds of megabytes several times.
-		dst = slices.Grow(dst, 8*gone+size+x.maxSize()+binary.MaxVarintLen64)
-	}
-	for r := range l.Removed.All() {
-		if durable(r.Origin) {
-			dst = binary.LittleEndian.AppendUint64(dst, r.ID)
+	dst = slices.Grow(appendNumbers(dst, uint64(gone)), 8*gone+binary.MaxVarintLen64)
+	for i := range l.Removed.Len() {
+		if durable(l.Removed.origin(i)) {
+			dst = binary.LittleEndian.AppendUint64(dst, l.Removed.id(i))
 		}
 	}
 	dst = appendNumbers(dst, uint64(rows))
+	if c.packed != nil {
+		return dst, changeTail(lists, rows == l.Added.Len()+l.Updated.Len()+len(c.moved), x), true
+	}
 	for _, list := range lists {
 		for i := range list.Len() {
 			if durable(list.origin(i)) {
@@ -213,7 +213,24 @@ func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int
 	if x != nil {
 		dst = x.appendTo(dst)
 	}
-	return dst, true
+	return dst, nil, true
+}
+
+// changeTail yields the stored records of packed lists, and then the history entry if there is one.
+// With all, every record is known to be stored, which saves reading it.
+func changeTail(lists [3]RouteList, all bool, x *historyEntry) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, list := range lists {
+			for _, rec := range list.records {
+				if (all || durable(rec.origin())) && !yield(rec) {
+					return
+				}
+			}
+		}
+		if x != nil && yield(x.appendHead(nil)) {
+			yield(x.undo)
+		}
+	}
 }
 
 // writeState writes a snapshot for the disk, with the routes of the origins that it keeps.

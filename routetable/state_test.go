@@ -316,7 +316,7 @@ func FuzzReplay(f *testing.F) {
 		f.Fatal(err)
 	}
 	s := table.Snapshot()
-	change, _ := appendChange(nil, s, &c, &table.ids, table.nextPos, true, table.history.entries[0])
+	change, _, _ := appendChange(nil, s, &c, &table.ids, table.nextPos, true, table.history.entries[0])
 	f.Add(change, false)
 	var b strings.Builder
 	if err := writeState(&b, s, durable, table.ids, table.nextPos, table.history.entries); err != nil {

@@ -2,6 +2,7 @@ package routetable
 
 import (
 	"errors"
+	"iter"
 	"slices"
 	"strings"
 
@@ -50,7 +51,8 @@ type batch struct {
 
 type frame struct {
 	generation uint64
-	end        int // of its payload in payloads
+	end        int              // of its payload in payloads
+	tail       iter.Seq[[]byte] // the rest of the payload of a packed change, or nil
 	mirrored   bool
 }
 
@@ -69,6 +71,7 @@ func (b *batch) clear() {
 	b.snapshot = nil
 	clear(b.changes)
 	clear(b.entries)
+	clear(b.frames)
 	clear(b.ready)
 	clear(b.waits)
 	b.changes, b.entries, b.frames, b.payloads, b.ready, b.waits = b.changes[:0], b.entries[:0], b.frames[:0], b.payloads[:0], b.ready[:0], b.waits[:0]
@@ -277,10 +280,10 @@ func (t *Table) file(x *Request, e *edit, s *Snapshot, entry *historyEntry) {
 	if t.state == nil {
 		return
 	}
-	var kept bool
-	if b.payloads, kept = appendChange(b.payloads, s, &x.Change, &t.ids, t.nextPos, e.marked, entry); kept {
+	payloads, tail, kept := appendChange(b.payloads, s, &x.Change, &t.ids, t.nextPos, e.marked, entry)
+	if b.payloads = payloads; kept {
 		// The first mirrored change is synced. After a crash the table would otherwise pass for one of its own.
-		b.frames = append(b.frames, frame{s.generation, len(b.payloads), e.mirrored && e.base.IsMirror()})
+		b.frames = append(b.frames, frame{s.generation, len(b.payloads), tail, e.mirrored && e.base.IsMirror()})
 	} else {
 		x.passing = true
 	}
@@ -394,7 +397,7 @@ func (t *Table) again(x *Request, refused error) (Change, error) {
 		return c, err
 	}
 	entry := newEntry(x.Author, ops, e, &c)
-	if _, kept := appendChange(nil, s, &c, &e.ids, e.nextPos, false, entry); kept { // without those before it, it is another edit
+	if _, _, kept := appendChange(nil, s, &c, &e.ids, e.nextPos, false, entry); kept { // without those before it, it is another edit
 		e.abandon()
 		return Change{}, refused
 	}

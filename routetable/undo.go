@@ -38,8 +38,11 @@ func (s shift) compare(order int, low int64) int {
 	return cmp.Or(cmp.Compare(s.order, order), cmp.Compare(s.low, low))
 }
 
-// stayed is a configured row that an edit touched without another change than of its position, which happens where all are renumbered.
-type stayed struct{ was, now *Route }
+// stayed is a configured route of which an edit changed at most the position, from was to now.
+type stayed struct {
+	order    int
+	was, now int64
+}
 
 // undoOf makes the undo of an edit that is done, nil where it would not fit into the history.
 func undoOf(e *edit, c *Change) undo {
@@ -98,16 +101,17 @@ func (u undo) absent(r *Route) undo {
 	return appendText(appendText(append(u, itemAbsent), r.Pattern), r.normalAddress())
 }
 
-// appendShifts appends the shifts of rows that stayed. Where all rows were renumbered, rows in a run moved by the same are taken together.
-func appendShifts(u undo, rows []stayed, all bool) undo {
-	slices.SortFunc(rows, func(a, b stayed) int { return compareRoutes(a.now, b.now) })
+// appendShifts appends the shifts of routes that stayed. If all routes were renumbered, neighbours
+// that moved by the same distance share a shift.
+func appendShifts(u undo, routes []stayed, all bool) undo {
+	slices.SortFunc(routes, func(a, b stayed) int { return spot{a.order, a.now}.compare(spot{b.order, b.now}) })
 	var shifts []shift
-	for _, r := range rows {
-		delta := r.was.pos - r.now.pos
-		if n := len(shifts); n > 0 && all && shifts[n-1].delta == delta && shifts[n-1].order == r.now.Order {
-			shifts[n-1].high = r.now.pos
+	for _, r := range routes {
+		delta := r.was - r.now
+		if n := len(shifts); n > 0 && all && shifts[n-1].delta == delta && shifts[n-1].order == r.order {
+			shifts[n-1].high = r.now
 		} else {
-			shifts = append(shifts, shift{r.now.Order, r.now.pos, r.now.pos, delta})
+			shifts = append(shifts, shift{r.order, r.now, r.now, delta})
 		}
 	}
 	return u.withShifts(slices.DeleteFunc(shifts, func(s shift) bool { return s.delta == 0 }))
