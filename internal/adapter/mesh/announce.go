@@ -76,7 +76,7 @@ func (m *Mesh) othersHavePattern(s *session, pattern string) bool {
 	if !m.opts.Server && m.table.Snapshot().Find(pattern, hopOf(s.name), originOf(s.name)+"c") != nil {
 		own = 1
 	}
-	m.patterns.mu.Lock()
+	m.patterns.lockCounts()
 	defer m.patterns.mu.Unlock()
 	return m.patterns.routes[pattern] > own
 }

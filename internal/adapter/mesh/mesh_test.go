@@ -61,7 +61,7 @@ func (r *router) ways() int {
 func (r *router) knows(pattern string, n int) {
 	r.t.Helper()
 	r.until(fmt.Sprintf("%s has %d rows", pattern, n), func() bool {
-		r.m.patterns.mu.Lock()
+		r.m.patterns.lockCounts()
 		defer r.m.patterns.mu.Unlock()
 		return r.m.patterns.routes[pattern] == n
 	})
@@ -142,6 +142,32 @@ func (c *client) quiet() {
 }
 
 // A request is answered over three hops, by the nearest who can.
+func TestTopicsAreCountedFromTheFirstPeerOn(t *testing.T) {
+	t.Parallel()
+	a, b := startRouter(t, Options{Name: "a"}), startRouter(t, Options{Name: "b"})
+	for _, topic := range []string{"topic:kept", "topic:gone"} {
+		if _, err := a.m.table.Add(topic, "null"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := a.m.table.Delete("topic:gone", "null"); err != nil {
+		t.Fatal(err)
+	}
+	a.m.patterns.mu.Lock()
+	counted := len(a.m.patterns.routes)
+	a.m.patterns.mu.Unlock()
+	if counted != 0 {
+		t.Errorf("a router without peers counts %d patterns", counted)
+	}
+	a.join(b, "a")
+	b.knows("topic:kept", 1)
+	b.knows("topic:gone", 0)
+	if _, err := a.m.table.Delete("topic:kept", "null"); err != nil {
+		t.Fatal(err)
+	}
+	b.knows("topic:kept", 0)
+}
+
 func TestRequestsAcrossRouters(t *testing.T) {
 	routers := meshOf(t, 4, graphs["line"]...)
 	far, near := routers[3].component("far"), routers[1].component("near")
@@ -262,7 +288,7 @@ func TestManyTopicsAreKnown(t *testing.T) {
 	knows := func(r *router) {
 		t.Helper()
 		r.until("all are known", func() bool {
-			r.m.patterns.mu.Lock()
+			r.m.patterns.lockCounts()
 			defer r.m.patterns.mu.Unlock()
 			return len(r.m.patterns.routes) >= topics
 		})

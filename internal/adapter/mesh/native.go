@@ -63,7 +63,7 @@ func isLearned(origin string) bool {
 // withdrawStaleRoutes removes the learned routes of a previous run.
 func (np *nativePeers) withdrawStaleRoutes() {
 	stale := map[string]bool{}
-	for r := range np.m.table.Snapshot().Routes() {
+	for r := range routesWhere(np.m.table.Snapshot(), hasPeerOrigin) {
 		if isLearned(r.Origin) {
 			stale[r.Origin] = true
 		}
@@ -162,6 +162,7 @@ func (np *nativePeers) addNeighbour(s *session, id uint64) {
 	np.count.Add(1)
 	np.adjacent[id] = append(np.adjacent[id], s)
 	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // drop routes from its earlier commands
+	np.m.patterns.startCounts()
 	list := np.localChanges()
 	if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(id)}, true); ok {
 		list = append(list, ad)

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"iter"
-	"maps"
 	"net/url"
 	"strings"
 	"sync"
@@ -68,10 +67,13 @@ func (m *Mesh) mayGrow(s *session, more int) bool {
 }
 
 // patternIndex counts the routes of each topic and method, so that announcements need no table
-// scan.
+// scan. The counts by pattern begin when the first peer needs them, so a router without peers does
+// not pay for a large table of topics.
 type patternIndex struct {
+	table *routetable.Table
+
 	mu          sync.Mutex            // guards the fields below; it is a leaf
-	routes      map[string]int        // counts routes by pattern: topic:T or rpc:T
+	routes      map[string]int        // counts routes by pattern: topic:T or rpc:T; nil until lockCounts
 	local       map[string]int        // counts those that are not learned from native peers
 	changed     map[string]bool       // holds patterns whose local count has left 0 (true) or reached it
 	touched     map[string]bool       // lists patterns that have gained or lost any route
@@ -79,9 +81,9 @@ type patternIndex struct {
 	weight      int                   // is the sum over usage
 	cleared     []string              // lists peers that have lost their last route
 	wake        chan struct{}         // signals a change
-	early       []routetable.Change   // holds changes that arrive before the first scan
-	started     bool
-	ignorePeers bool // leaves out the routes to peers, for Options.Server
+	charged     uint64                // is the generation of the scan that usage began with
+	counted     uint64                // is the generation of the scan that routes began with
+	ignorePeers bool                  // leaves out the routes to peers, for Options.Server
 }
 
 // isAnnounced reports whether peers are told about a pattern.
@@ -89,41 +91,50 @@ func isAnnounced(pattern string) bool {
 	return strings.HasPrefix(pattern, "topic:") || strings.HasPrefix(pattern, "rpc:")
 }
 
-func (n *patternIndex) add(by int, routes iter.Seq[*routetable.Route]) {
-	for r := range routes {
-		n.charge(by, r)
-		if !isAnnounced(r.Pattern) || n.ignorePeers && strings.HasPrefix(r.Address, "peer:") {
-			continue
-		}
-		tally(n.routes, r.Pattern, by)
-		n.touched[r.Pattern] = true
-		if !isLearned(r.Origin) && tally(n.local, r.Pattern, by) {
-			n.changed[r.Pattern] = by > 0
-		}
-	}
+// hasPeerOrigin and hasAnnouncedPattern select routes of a table or a change.
+func hasPeerOrigin(_, origin string) bool { return strings.HasPrefix(origin, "peer:") }
+
+func hasAnnouncedPattern(pattern, _ string) bool { return isAnnounced(pattern) }
+
+// routesWhere yields the routes of a table that takes selects. It decodes no others.
+func routesWhere(s *routetable.Snapshot, takes func(pattern, origin string) bool) iter.Seq[*routetable.Route] {
+	_, from := s.Where(takes)
+	return from(0)
 }
 
-// reserve makes space for the routes of a large load. A map that grows step by step hashes each
-// pattern several times.
-func (n *patternIndex) reserve(added routetable.RouteList) {
-	const many = 1000
-	if added.Len() < max(many, len(n.routes)) {
+// count adds by to the counts of a route's pattern, which is announced. The caller holds n.mu.
+func (n *patternIndex) count(by int, r *routetable.Route) {
+	if n.ignorePeers && strings.HasPrefix(r.Address, "peer:") {
 		return
 	}
-	more := 0
-	for r := range added.All() {
-		if isAnnounced(r.Pattern) {
-			more++
-		}
+	pattern := strings.Clone(r.Pattern) // The text of a packed route would keep its whole chunk alive.
+	tally(n.routes, pattern, by)
+	n.touched[pattern] = true
+	if !isLearned(r.Origin) && tally(n.local, pattern, by) {
+		n.changed[pattern] = by > 0
 	}
-	n.routes, n.local, n.changed, n.touched = grown(n.routes, more), grown(n.local, more), grown(n.changed, more), grown(n.touched, more)
 }
 
-// grown returns a copy of m with space for more entries.
-func grown[V any](m map[string]V, more int) map[string]V {
-	larger := make(map[string]V, len(m)+more)
-	maps.Copy(larger, m)
-	return larger
+// startCounts makes sure that the routes are counted by pattern.
+func (n *patternIndex) startCounts() {
+	n.lockCounts()
+	n.mu.Unlock()
+}
+
+// lockCounts locks n.mu. The first call counts the routes of the table.
+func (n *patternIndex) lockCounts() {
+	n.mu.Lock()
+	if n.routes != nil {
+		return
+	}
+	s := n.table.Snapshot()
+	size, from := s.Where(hasAnnouncedPattern)
+	n.routes, n.local, n.changed = make(map[string]int, size), make(map[string]int, size), make(map[string]bool, size)
+	n.touched, n.counted = map[string]bool{}, s.Generation()
+	for r := range from(0) {
+		n.count(1, r)
+		clear(n.touched) // No peer has been told anything yet.
+	}
 }
 
 // tally changes a count and reports whether it has left or reached 0.
@@ -154,35 +165,35 @@ func (n *patternIndex) takeTouched() (touched map[string]bool) {
 func (n *patternIndex) applyChange(ch routetable.Change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.started {
-		n.early = append(n.early, ch)
-		return
-	}
 	l := ch.Lists()
-	n.reserve(l.Added)
-	n.add(-1, l.Removed.All())
-	n.add(-1, l.Before.All())
-	n.add(1, l.Added.All())
-	n.add(1, l.Updated.All())
+	for _, part := range [...]struct {
+		by     int
+		routes routetable.RouteList
+	}{{-1, l.Removed}, {-1, l.Before}, {1, l.Added}, {1, l.Updated}} {
+		if ch.Generation > n.charged {
+			for r := range part.routes.Where(hasPeerOrigin) {
+				n.charge(part.by, r)
+			}
+		}
+		if n.routes != nil && ch.Generation > n.counted {
+			for r := range part.routes.Where(hasAnnouncedPattern) {
+				n.count(part.by, r)
+			}
+		}
+	}
 	signal(n.wake)
 }
 
-// watch scans the table and then follows its changes.
+// watch charges the peers for the routes of the table, and then follows its changes.
 func (n *patternIndex) watch(t *routetable.Table) (stop func()) {
-	stop = t.OnPackedChange(n.applyChange)
-	snap := t.Snapshot()
 	n.mu.Lock()
-	n.routes, n.local, n.started = map[string]int{}, map[string]int{}, true
-	n.changed, n.touched, n.usage = map[string]bool{}, map[string]bool{}, map[string]routeUsage{}
-	n.add(1, snap.Routes())
-	early := n.early
-	n.early = nil
-	n.mu.Unlock()
-	signal(n.wake)
-	for _, ch := range early {
-		if ch.Generation > snap.Generation() {
-			n.applyChange(ch)
-		}
+	defer n.mu.Unlock()
+	stop = t.OnPackedChange(n.applyChange)
+	s := t.Snapshot()
+	n.table, n.usage, n.charged = t, map[string]routeUsage{}, s.Generation()
+	for r := range routesWhere(s, hasPeerOrigin) {
+		n.charge(1, r)
 	}
+	signal(n.wake)
 	return stop
 }

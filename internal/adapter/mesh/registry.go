@@ -37,7 +37,7 @@ func newNameRegistry(m *Mesh) *nameRegistry {
 			r.entries[name] = &nameEntry{element: r.offline.PushBack(name)}
 		}
 	}
-	for route := range m.table.Snapshot().Routes() {
+	for route := range routesWhere(m.table.Snapshot(), hasPeerOrigin) {
 		add(peerOf(route.Origin))
 	}
 	files, _ := os.ReadDir(m.opts.Acks) // the directory is created with the first log

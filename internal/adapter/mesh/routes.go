@@ -65,9 +65,9 @@ func (m *Mesh) pick() (routetable.Pick, routetable.Balance) {
 func (m *Mesh) applyPolicy() {
 	pick, balance := m.pick()
 	var commands []admin.Command
-	for r := range m.table.Snapshot().Routes() {
+	for r := range routesWhere(m.table.Snapshot(), hasPeerOrigin) {
 		chosen := strings.HasPrefix(r.Pattern, "rpc:") || strings.HasPrefix(r.Pattern, "node:") && r.Fallback
-		if chosen && strings.HasPrefix(r.Origin, "peer:") && (r.Pick != pick || r.Balance != balance) {
+		if chosen && (r.Pick != pick || r.Balance != balance) {
 			route := *r
 			route.Pick, route.Balance = pick, balance
 			commands = append(commands, admin.Assert{Route: route})
@@ -205,7 +205,7 @@ func (m *Mesh) topicsFor(s *session) (exposed, subscribed []string) {
 			own[r.Pattern]++
 		}
 	}
-	m.patterns.mu.Lock()
+	m.patterns.lockCounts()
 	for pattern, n := range m.patterns.routes {
 		if n <= own[pattern] {
 			continue

@@ -70,10 +70,8 @@ func (r *roles) note(ch routetable.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seen = ch.Generation
-	for row := range ch.Lists().All() {
-		if fitsRelay(row.Pattern) {
-			r.items = append(r.items, item{after: s, pattern: row.Pattern, address: row.Address})
-		}
+	for row := range ch.Lists().Where(func(pattern, _ string) bool { return fitsRelay(pattern) }) {
+		r.items = append(r.items, item{after: s, pattern: row.Pattern, address: row.Address})
 	}
 	if len(r.items) > 0 {
 		r.poke()
