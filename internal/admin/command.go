@@ -205,11 +205,13 @@ func (c DeletePattern) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Clear) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	return []routetable.Op{{Verb: routetable.VerbClear, Origin: c.Origin}}, nil
+	return []routetable.Op{{Verb: routetable.VerbClear, Origin: c.Origin, Packed: routetable.Configured(c.Origin)}}, nil
 }
 
 func (c Load) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	return []routetable.Op{c.File.Op(c.Mode)}, nil
+	op := c.File.Op(c.Mode)
+	op.Packed = true // A small file may replace a large table.
+	return []routetable.Op{op}, nil
 }
 
 func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
@@ -236,10 +238,16 @@ func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Rollback) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	return []routetable.Op{{Verb: routetable.VerbRollback, To: c.To, IfRevision: c.IfRevision}}, nil
+	return []routetable.Op{{Verb: routetable.VerbRollback, To: c.To, IfRevision: c.IfRevision, Packed: true}}, nil
 }
 
-func (c LoadFiles) plan(*routetable.Snapshot) ([]routetable.Op, error) { return c.Ops, nil }
+func (c LoadFiles) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	ops := slices.Clone(c.Ops)
+	for i := range ops {
+		ops[i].Packed = true
+	}
+	return ops, nil
+}
 
 func (c AddSystem) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 	c.Route.Origin = routetable.OriginSystem

@@ -30,6 +30,7 @@ const maxBatch = 1024
 // It authorises the commands, applies them in order, and calls done for each when its change is
 // visible and, with a state directory, on disk.
 func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch routetable.Change, err error)) {
+	defer c.limitGarbage(commands...)()
 	b := c.batches.Get().(*batch)
 	for first, end := 0, 0; first < len(commands); first = end {
 		n, shared := c.nextRun(commands[first:])

@@ -87,7 +87,7 @@ func (c *Core) handleRollback(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return c.change(caller, Rollback{To: revision, IfRevision: ifRevision}, dryRun, nil)
+	return c.change(caller, Rollback{To: revision, IfRevision: ifRevision}, dryRun, fileWarnings{})
 }
 
 // The bounds of the differences that are held for clients that page over them.
@@ -188,7 +188,7 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	if err != nil {
 		return err
 	}
-	defer x.limitGarbage()()
+	defer x.limitGarbage(c.table.Snapshot())()
 	f, err := x.parse(firstOf(x.source, "load"))
 	if err != nil {
 		return err

@@ -60,10 +60,34 @@ func (x *load) parse(name string) (*routetable.File, error) {
 	return f, err
 }
 
-// limitGarbage keeps the heap small while a large load is parsed and applied, until stop is called.
-func (x *load) limitGarbage() (stop func()) {
-	const large = 16 << 20
-	if x.size < large {
+// limitGarbage keeps the heap small while the load is parsed and meets a table, until stop is called.
+func (x *load) limitGarbage(s *routetable.Snapshot) (stop func()) {
+	const largeText = 16 << 20
+	return collectOftenIf(x.size >= largeText || s.Len() >= largeTable)
+}
+
+// largeTable is the number of routes from which work on all of them leaves much garbage.
+const largeTable = 200_000
+
+// limitGarbage keeps the heap small while commands may change all routes of a large table, until
+// stop is called.
+func (c *Core) limitGarbage(commands ...Command) (stop func()) {
+	return collectOftenIf(c.table.Snapshot().Len() >= largeTable && slices.ContainsFunc(commands, isSweeping))
+}
+
+// isSweeping reports whether a short command can change any number of configured routes.
+func isSweeping(cmd Command) bool {
+	switch cmd := cmd.(type) {
+	case Apply:
+		return slices.ContainsFunc(cmd.Commands, isSweeping)
+	case Clear, Rollback, LoadFiles:
+		return true
+	}
+	return false
+}
+
+func collectOftenIf(large bool) (stop func()) {
+	if !large {
 		return func() {}
 	}
 	return memory.CollectOften()

@@ -58,7 +58,7 @@ func TestPlan(t *testing.T) {
 		{
 			name: "a batch is its ops in order, the first with the revision",
 			cmd:  admin.Apply{Commands: []admin.Command{admin.Clear{}, admin.DeletePattern{Pattern: "A"}}, IfRevision: &revision},
-			want: []routetable.Op{{Verb: routetable.VerbClear, IfRevision: &revision}, {Verb: routetable.VerbDeletePattern, Route: row("A", "")}},
+			want: []routetable.Op{{Verb: routetable.VerbClear, IfRevision: &revision, Packed: true}, {Verb: routetable.VerbDeletePattern, Route: row("A", "")}},
 		},
 		{
 			name: "a bad command in a batch is named",
@@ -67,7 +67,7 @@ func TestPlan(t *testing.T) {
 		},
 		{
 			name: "load brings the file's match mode", cmd: admin.Load{File: &routetable.File{HasMatch: true, Match: routetable.MatchFirst, Routes: []routetable.Route{row("A", "amqp://a")}}, Mode: routetable.LoadMerge},
-			want: []routetable.Op{{Verb: routetable.VerbLoad, Mode: routetable.LoadMerge, SetMatch: true, Match: routetable.MatchFirst, Routes: []routetable.Route{row("A", "amqp://a")}}},
+			want: []routetable.Op{{Verb: routetable.VerbLoad, Packed: true, Mode: routetable.LoadMerge, SetMatch: true, Match: routetable.MatchFirst, Routes: []routetable.Route{row("A", "amqp://a")}}},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

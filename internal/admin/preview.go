@@ -32,7 +32,8 @@ const (
 //	seen           the number of recent addresses that were examined
 //	rerouted       those that would go elsewhere, latest first: address, lastSeen, before and after
 //	reroutedTotal  their number, of which rerouted lists at most maxRerouted
-func (c *Core) dryRun(caller Caller, cmd Command, warnings []routetable.Warning) (answer, error) {
+func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer, error) {
+	defer c.limitGarbage(cmd)()
 	r, err := c.tableOf(cmd).Rehearse(cmd.plan)
 	if err != nil {
 		return answer{}, err
@@ -40,8 +41,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings []routetable.Warning)
 	if !r.Change.Changed() {
 		r.Change.Note = firstOf(r.Change.Note, nothingToDo)
 	}
-	r.Change.Warnings = routetable.JoinWarnings(r.Change.Warnings, warnings)
-	a := changeAnswer(r.Change)
+	a := warnings.answer(r.Change)
 	body := a.body.(map[string]any)
 	body["diff"] = c.differences(caller, r.Change.Lists())
 	if c.isShared(cmd) && r.Before != r.After { // Messages also meet this router's files and receivers.

@@ -58,12 +58,12 @@ func command(operation string) func(*Core, Caller, args) (answer, error) {
 		if err != nil {
 			return answer{}, err
 		}
-		return c.change(caller, cmd, dryRun, nil)
+		return c.change(caller, cmd, dryRun, fileWarnings{})
 	}
 }
 
 // change runs a command or its dry run. The answer has the given warnings after its own.
-func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings []routetable.Warning) (answer, error) {
+func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarnings) (answer, error) {
 	if dryRun {
 		return c.dryRun(caller, cmd, warnings)
 	}
@@ -71,8 +71,7 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings []routet
 	if err != nil {
 		return answer{}, err
 	}
-	ch.Warnings = routetable.JoinWarnings(ch.Warnings, warnings)
-	return changeAnswer(ch), nil
+	return warnings.answer(ch), nil
 }
 
 func parseEdit(operation string, a args) (cmd Command, dryRun bool, err error) {
@@ -87,14 +86,6 @@ const maxChangeRows = 100
 
 // changeAnswer tells what a change did: counts, the note, the warnings, and the first rows.
 func changeAnswer(ch routetable.Change) answer {
-	warnings := []any{}
-	for i, w := range ch.Warnings {
-		if i == maxChangeRows {
-			warnings = append(warnings, fmt.Sprintf("and %d more", len(ch.Warnings)-i))
-			break
-		}
-		warnings = append(warnings, w.String())
-	}
 	rows, room, l := []any{}, maxPageBytes, ch.Lists()
 	for _, part := range []struct {
 		what string
@@ -114,7 +105,7 @@ func changeAnswer(ch routetable.Change) answer {
 	body := map[string]any{
 		"revision": ch.Revision, "generation": ch.Generation,
 		"added": uint64(l.Added.Len()), "removed": uint64(l.Removed.Len()), "updated": uint64(l.Updated.Len()),
-		"note": note, "warnings": warnings, "rows": rows,
+		"note": note, "warnings": warningTexts(ch.Warnings, 0), "rows": rows,
 	}
 	if len(ch.Objects) > 0 {
 		body["objects"] = ObjectMaps(ch.Objects)
@@ -230,7 +221,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if x.mode == modeDiff {
 		return answer{}, refuse(StatusBadRequest, "LOAD-COMMIT: the load was begun for a DIFF")
 	}
-	defer x.limitGarbage()()
+	defer x.limitGarbage(c.table.Snapshot())()
 	f, err := x.parse("load")
 	if err != nil {
 		return answer{}, err
@@ -246,7 +237,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if x.mode == "merge" {
 		cmd.Mode = routetable.LoadMerge
 	}
-	return c.change(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, f.Warnings)
+	return c.change(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, takeWarnings(f))
 }
 
 func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
