@@ -190,9 +190,8 @@ func (m *Member) Join(discard bool) error {
 	})
 }
 
-// newcomerDelay is how long NATS may need to learn that a new server can hold replicas. A removal
-// before that leaves the log with one replica too few.
-const newcomerDelay = 3 * time.Second
+// removalTimeout bounds the wait for NATS to replace a server, which may take an election.
+const removalTimeout = 15 * time.Second
 
 // Remove takes a member off the roster, and its embedded server out of the NATS cluster. The warning
 // says if only the first was done.
@@ -211,7 +210,7 @@ func (m *Member) Remove(name string) (warning string, err error) {
 	})
 	gone, listed := roster{Members: members}.find(name)
 	others := slices.DeleteFunc(members, func(p Peer) bool { return p.Server == "" || p.Name == name })
-	ctx, cancel := context.WithTimeout(m.ctx, newcomerDelay+setupTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, removalTimeout)
 	defer cancel()
 	switch refusal, _ := errors.AsType[*admin.Error](err); {
 	case !listed && refusal != nil && refusal.Status == admin.StatusNotFound:
@@ -226,10 +225,6 @@ func (m *Member) Remove(name string) (warning string, err error) {
 	case len(others) < 2:
 		return "the log still needs the NATS server of " + name + ", because a NATS cluster has at least two", nil
 	}
-	select {
-	case <-time.After(newcomerDelay):
-	case <-ctx.Done():
-	}
 	if err := m.conn.RemoveServer(ctx, gone.Server); err != nil && !errors.Is(err, nats.ErrNoServer) {
 		return fmt.Sprintf("its NATS server may still count towards the majority (%v): run `routectl cluster remove %s` again", err, gone.Server), nil
 	}
@@ -242,16 +237,10 @@ func (m *Member) Remove(name string) (warning string, err error) {
 // awaitReplicas waits until the log has all its copies, or one at each remaining server, and none of
 // them at the server that is gone. Until then another failure would cost the majority.
 func (m *Member) awaitReplicas(ctx context.Context, gone string, servers int) bool {
-	// The other members refresh their metrics once a second. Waiting about that long keeps an
-	// operator from reading a count that still includes the removed server.
-	const answers = 5
-	for tick, good := time.Tick(retryInterval), 0; ctx.Err() == nil; <-tick {
-		var state nats.LogState
-		err := m.do(func() (err error) { state, err = m.readState(); return err })
-		if good++; err != nil || state.Current < min(state.Replicas, servers) || slices.Contains(state.Holders, gone) {
-			good = 0
-		}
-		if good == answers {
+	for tick := time.Tick(retryInterval); ctx.Err() == nil; <-tick {
+		attempt, cancel := m.requestContext()
+		replaced := m.log.IsReplicatedWithout(attempt, gone, servers)
+		if cancel(); replaced {
 			return true
 		}
 	}

@@ -61,7 +61,6 @@ type LogState struct {
 	Written     time.Time // of the last entry
 	Replicas    int       // how many servers should hold the log
 	Current     int       // how many of them are reachable and have all of it
-	Holders     []string  // the names of those, if the log is replicated
 }
 
 // silentReplica is how long a replica may be silent and still count. It hears a heartbeat every second.
@@ -90,11 +89,10 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 		return s, fmt.Errorf("%w: the log has no leader", ErrUnavailable)
 	}
 	reachable := 1
-	s.Holders = []string{info.Cluster.Leader}
 	for _, r := range info.Cluster.Replicas {
-		if !r.Offline && r.Active < silentReplica {
+		if isReachable(r) {
 			if reachable++; r.Current {
-				s.Current, s.Holders = s.Current+1, append(s.Holders, r.Name)
+				s.Current++
 			}
 		}
 	}
@@ -102,6 +100,32 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 		return s, fmt.Errorf("%w: %d of %d answer", ErrUnavailable, reachable, s.Replicas)
 	}
 	return s, nil
+}
+
+func isReachable(r *jetstream.PeerInfo) bool { return !r.Offline && r.Active < silentReplica }
+
+// IsReplicatedWithout reports whether the log and its store have all their copies, or one at each of
+// so many servers, and none at the server that is gone.
+func (l *Log) IsReplicatedWithout(ctx context.Context, gone string, servers int) bool {
+	for _, s := range []*logStream{&l.entries, &l.chunks} {
+		info, err := s.refresh(ctx, l.c)
+		if err != nil || info.Cluster == nil || info.Cluster.Leader == "" || info.Cluster.Leader == gone {
+			return false
+		}
+		copies := 1
+		for _, r := range info.Cluster.Replicas {
+			if r.Name == gone {
+				return false
+			}
+			if isReachable(r) && r.Current {
+				copies++
+			}
+		}
+		if copies < min(info.Config.Replicas, servers) {
+			return false
+		}
+	}
+	return true
 }
 
 // checkConnection fails if no request can succeed. A leader that has lost its followers takes
