@@ -20,7 +20,7 @@ func readText(t testing.TB, name ...string) string {
 // backUp fills a router's table and takes a backup.
 func backUp(t *testing.T, r *router) (file string) {
 	t.Helper()
-	r.ctl(t, "add", "orders", "null", "--note", "first")
+	r.ctl(t, "add", "orders", "null", "--note", "HOME")
 	r.ctl(t, "add", "audit/*", "null", "--selector", "amount > 5")
 	r.ctl(t, "add", "onward", r.url()+"/orders")
 	file = filepath.Join(t.TempDir(), "router.backup")
@@ -98,5 +98,46 @@ func TestTheBackupOfAMemberRunsAloneOrFoundsACluster(t *testing.T) {
 	}
 	if got, want := rebuilt.ctl(t, "store", "-"), r.ctl(t, "store", "-"); got != want {
 		t.Errorf("the new cluster has:\n%s\nthe old one:\n%s", got, want)
+	}
+}
+
+func TestABackupHasTheComponentObjectsAndTheirHistory(t *testing.T) {
+	t.Parallel()
+	for name, more := range map[string]string{"of a single router": "nats: 'off'", "of a member": "name: a\ncluster: {name: east}"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			path := func(name string) string { return filepath.Join(dir, name) }
+			const components = "components: {file: components.yaml, grpc: '127.0.0.1:0', genesis: '127.0.0.1:0'}\n"
+			writeFile(t, path("components.yaml"), readText(t, "../testdata/components/components.yaml"))
+			writeFile(t, path("original.yaml"), components+more)
+			writeFile(t, path("copy.yaml"), components+"nats: 'off'")
+			put := func(r *router, variable string) string {
+				writeFile(t, path("next.yaml"), "environments: {prod: {vars: {who: Everybody, sub: prod}, secrets: {key: {env: "+variable+"}}}}")
+				_, stderr, _ := r.tryCtl(t, "component", "put", "-f", path("next.yaml"))
+				return stderr
+			}
+			original := startKept(t, path("original"), "--config", path("original.yaml"))
+			for _, secret := range []string{"HOME", "PATH"} {
+				eventually(t, "the objects are put", func() bool { return put(original, secret) == "" })
+			}
+			original.ctl(t, "backup", path("backup"))
+			original.ctl(t, "restore", path("backup"), "--state", path("copy"))
+			copied := startKept(t, path("copy"), "--config", path("copy.yaml"))
+			if got, want := copied.ctl(t, "component", "list"), original.ctl(t, "component", "list"); got != want {
+				t.Errorf("the copy has:\n%s\nthe original:\n%s", got, want)
+			}
+			// A put of the object that is there makes no revision.
+			expectSecret := func(secret string) {
+				t.Helper()
+				before := copied.ctl(t, "history")
+				if failure := put(copied, secret); failure != "" || copied.ctl(t, "history") != before {
+					t.Errorf("the copy lacks the secret %q: %s\n%s", secret, failure, before)
+				}
+			}
+			expectSecret("PATH")
+			copied.ctl(t, "rollback", "1")
+			expectSecret("HOME")
+		})
 	}
 }
