@@ -199,7 +199,7 @@ func (f *flags) defaults(c *app.Config) {
 		}
 	}
 	if len(c.Listeners) == 0 {
-		c.Listen([]string{"amqp://127.0.0.1:5672"})
+		c.ListenByDefault()
 	}
 	if f.config == "" && len(f.tables) == 0 {
 		if _, err := os.Stat(defaultTable); err == nil {

@@ -38,6 +38,23 @@ func (c *Config) Advertise(url string) {
 	c.given("cluster.advertise", "--advertise")
 }
 
+// ListenByDefault sets the listeners of a router that is given none. A member must listen where it
+// tells the others to dial it. An amqps address needs a certificate, and thus a configured listener.
+func (c *Config) ListenByDefault() {
+	const local = "amqp://127.0.0.1:5672"
+	advertised := c.Cluster.Advertise
+	if !strings.HasPrefix(advertised, "amqp://") || c.checkAdvertise() != nil {
+		c.Listen([]string{local})
+		return
+	}
+	urls := []string{local, advertised}
+	if address, _ := listenAddress(advertised); isLoopbackAddress(address) {
+		urls = urls[1:]
+	}
+	c.Listen(urls)
+	c.given("listeners", "cluster.advertise")
+}
+
 // checkCluster says what is wrong, and at which path.
 func (c *Config) checkCluster() (path string, err error) {
 	switch {

@@ -19,7 +19,8 @@ type Config struct {
 	// nothing survives a restart.
 	State string `yaml:"state"`
 	// Listeners are the ports on which AMQP and Rembus clients connect. Default: one listener,
-	// `amqp://127.0.0.1:5672`.
+	// `amqp://127.0.0.1:5672`. A member of a cluster also listens on an `amqp://` address in
+	// `cluster.advertise`, and only there if that is on loopback.
 	Listeners []Listener `yaml:"listeners"`
 	// HTTP configures the listener for the console, health probes, metrics, AMQP over WebSocket
 	// (`/amqp`), the relay, events and the Rembus gateway.
