@@ -37,12 +37,13 @@ func (s *Snapshot) prepareCaches() {
 // rowCache is rows made of their records, at the place that their slot gives: a table that fits has a place for each. What is in a place
 // is told by the key of the record, which never changes.
 type rowCache struct {
-	tags []atomic.Uint32 // of the keys of the rows, so that a row that is not there costs one look at a small array
-	rows []atomic.Pointer[Route]
+	tags   []atomic.Uint32 // of the keys of the rows, so that a row that is not there costs one look at a small array
+	rows   []atomic.Pointer[Route]
+	missed []atomic.Uint32 // for each place, the slot that missedBefore was last asked about, plus 1
 }
 
 func newRowCache(n int) *rowCache {
-	return &rowCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n)}
+	return &rowCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n), make([]atomic.Uint32, n)}
 }
 
 // tagOf is what a place tells of the row in it.
@@ -57,6 +58,12 @@ func (c *rowCache) get(slot uint32, key uint64) *Route {
 		return r
 	}
 	return nil
+}
+
+// missedBefore notes that the route of a slot is not in the cache, and reports whether the previous
+// miss at its place was of the same slot.
+func (c *rowCache) missedBefore(slot uint32) bool {
+	return c.missed[int(slot)&(len(c.missed)-1)].Swap(slot+1) == slot+1
 }
 
 // put keeps the row, unless others are there and it is not its turn: of rows that are looked up once, most would only push others out.

@@ -46,7 +46,8 @@
 // that identify the routes. The others go on:
 //
 //  4. Matcher.routes decodes the routes that apply, and sorts them in table order (order, then
-//     position). [Matcher.Lookup] decodes into its own memory; the lookups of Snapshot share theirs.
+//     position). [Matcher.Lookup] decodes into its own memory, and [Snapshot.LookupUncached] copies
+//     its result from there (keptmatches.go). The other lookups share the routes of the route cache.
 //  5. Matcher.compute applies fallback and the match mode, expands addresses, and returns groups.
 //
 // [Snapshot.LookupInto] first asks the match cache, which has results by address. An entry stays valid

@@ -41,11 +41,26 @@ func (s *Snapshot) LookupInto(dst []Group, addr string, property func(string) (s
 	return dst
 }
 
-// LookupUncached is LookupInto without the cache of addresses. It allocates each route that is not in
-// the route cache; [Matcher.Lookup] does not.
+// LookupUncached is LookupInto without the cache of addresses. The caller may keep the result, so it
+// needs new memory for each route that is not in the route cache: about 500 bytes, which are allocated
+// for 64 routes at a time. A kept result holds that block, and the part of the table with its texts.
+// [Matcher.Lookup] needs no new memory.
 func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string) (string, bool)) []Group {
-	dst, _, _, _ = s.search(dst, addr, hashAddress(addr), property)
+	m := s.caches.matchers.Get().(*Matcher)
+	dst = m.lookupKept(dst, s, addr, property)
+	s.caches.putMatcher(m)
 	return dst
+}
+
+// lookupKept appends groups that stay valid after the next call of m.
+func (m *Matcher) lookupKept(dst []Group, s *Snapshot, addr string, property func(string) (string, bool)) []Group {
+	m.find(s, addr, hashAddress(addr), property)
+	m.space.reset()
+	out, _, _ := m.compute(dst, s, addr, m.routes(s, borrowRare), &m.space)
+	for i := len(dst); i < len(out); i++ {
+		out[i].Matches = m.kept.keep(out[i].Matches)
+	}
+	return out
 }
 
 // look appends the groups for addr, and reports whether a row counts (is not optional and has no problem) in the first pass, and at all.
@@ -65,16 +80,20 @@ func (s *Snapshot) look(dst []Group, addr string, property func(string) (string,
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
-	out, first, found = m.compute(dst, s, addr, m.routes(s, false), nil)
+	out, first, found = m.compute(dst, s, addr, m.routes(s, borrowNone), nil)
 	tested = m.matched.Tested
-	if len(m.hits) <= maxPooledHits {
-		s.caches.matchers.Put(m)
-	}
+	s.caches.putMatcher(m)
 	return out, first, found, tested
 }
 
 // maxPooledHits keeps the buffers of a very large result, and the routes in them, out of the pool.
 const maxPooledHits = 1 << 10
+
+func (c *caches) putMatcher(m *Matcher) {
+	if len(m.hits) <= maxPooledHits {
+		c.matchers.Put(m)
+	}
+}
 
 // newMatcher returns a Matcher that has the buffers for a usual lookup, in one allocation.
 func newMatcher() *Matcher {

@@ -31,6 +31,7 @@ type Matcher struct {
 	groups   []Group
 	space    matchSpace
 	borrowed []*borrowedRow
+	kept     keptMatches
 }
 
 // hit is a route that applies.
@@ -129,7 +130,7 @@ func (m *Matcher) Prefetch(property func(string) (string, bool)) (pays bool) {
 func (m *Matcher) Lookup(s *Snapshot, name string, property func(string) (string, bool)) []Group {
 	m.find(s, name, hashAddress(name), property)
 	m.space.reset()
-	m.groups, _, _ = m.compute(m.groups[:0], s, name, m.routes(s, s.slots.Len() > maxRowCache), &m.space)
+	m.groups, _, _ = m.compute(m.groups[:0], s, name, m.routes(s, borrowAll), &m.space)
 	return m.groups
 }
 
@@ -309,9 +310,21 @@ func (m *Matcher) takeHolding(set *predicateSet, gone []bool, property func(stri
 // maxBorrowed bounds the routes that a Matcher decodes into its own memory for one lookup.
 const maxBorrowed = 64
 
-// routes returns the routes that find has found, in table order. With borrow, those that are not in
-// the route cache are decoded into m's memory.
-func (m *Matcher) routes(s *Snapshot, borrow bool) []*Route {
+// borrowing says which routes a Matcher decodes into its own memory, of those that are not in the
+// route cache. It allocates the others and offers them to the cache.
+type borrowing uint8
+
+const (
+	borrowNone borrowing = iota
+	borrowRare           // those that the cache has not missed lately
+	borrowAll
+)
+
+// routes returns the routes that find has found, in table order.
+func (m *Matcher) routes(s *Snapshot, borrow borrowing) []*Route {
+	if s.slots.Len() <= maxRowCache { // The cache has a place for every route.
+		borrow = borrowNone
+	}
 	for _, f := range m.always {
 		for i := range f.always {
 			m.hits = append(m.hits, hit{key: f.always[i].key, slot: f.always[i].slot})
@@ -328,7 +341,7 @@ func (m *Matcher) routes(s *Snapshot, borrow bool) []*Route {
 		}
 		ref := *s.slots.At(int(h.slot))
 		r := s.kept(h.slot, ref)
-		if r == nil && borrow && used < maxBorrowed {
+		if r == nil && used < maxBorrowed && (borrow == borrowAll || borrow == borrowRare && !s.caches.rows.Load().missedBefore(h.slot)) {
 			if used == len(m.borrowed) {
 				m.borrowed = append(m.borrowed, &borrowedRow{})
 			}
