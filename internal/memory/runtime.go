@@ -5,7 +5,6 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"time"
 )
 
@@ -59,17 +58,8 @@ type sample struct {
 }
 
 func (b *Budget) sample() sample {
-	m := []metrics.Sample{
-		{Name: "/memory/classes/total:bytes"},
-		{Name: "/memory/classes/heap/released:bytes"},
-		{Name: "/gc/heap/allocs:bytes"},
-	}
-	metrics.Read(m)
-	return sample{
-		peak:      b.takePeak(),
-		retained:  int64(m[0].Value.Uint64() - m[1].Value.Uint64()),
-		allocated: int64(m[2].Value.Uint64()),
-	}
+	h := readHeap()
+	return sample{peak: b.takePeak(), retained: int64(h.retained), allocated: int64(h.allocated)}
 }
 
 // ebb finds the end of a load in a series of samples. The runtime does not find it for minutes: it
