@@ -56,7 +56,7 @@ func measureRelease(s settings) (figures []figure) {
 			ctx, o := context.Background(), load.Options{Size: 100, Receivers: receivers, Settled: mode == "pre-settled"}
 			r := must(load.Alternate(3*s.count, routers[0].Turn(ctx, o, s.turn), routers[1].Turn(ctx, o, s.turn)))
 			figures = append(figures, compare(fmt.Sprintf("1 → %d, 100 B, %s: CPU per copy", receivers, mode),
-				ns, load.Column(r[0], perCopy), "the other build", load.Column(r[1], perCopy)))
+				ns, load.Column(r[0], perCopy), otherBuild, load.Column(r[1], perCopy)))
 		}
 	}
 	return figures

@@ -7,79 +7,151 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
-	"sync"
+	"time"
 
-	"github.com/fingerpost/fingerpost/internal/load"
 	"github.com/fingerpost/fingerpost/internal/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
+// cost is the CPU time and the peak memory of a process, as the two columns of a round.
+type cost = []float64
+
 // measureBulk runs routectl and the router of this tree and of the other build on large table files.
-func measureBulk(s settings) (figures []figure) {
+func measureBulk(s settings) []figure {
 	// The peak of a child process starts at that of its parent, so reset what other suites have left.
 	debug.FreeOSMemory()
 	check(os.WriteFile("/proc/self/clear_refs", []byte("5"), 0))
+	const arrowRow, yamlRow = "%s --> %s\n", "  - {pattern: %q, address: %q}\n"
 	yamlRows := min(s.rows, routetable.MaxYAMLRows-1) // The add needs space for one more.
-	for _, file := range []struct{ what, path string }{
-		{thousands(s.rows) + " routes", writeTable(s, "*.routes", "", "%s --> %s\n", s.rows)},
-		{thousands(yamlRows) + " routes in YAML", writeTable(s, "*.yaml", "routes:\n", "  - {pattern: %q, address: %q}\n", yamlRows)},
-	} {
-		turn := func(router string) func() []float64 {
-			return func() []float64 { return append(liveLoad(router, file.path), fileAdd(router, file.path)...) }
-		}
-		rounds := interleave(s.memoryRounds(), turn(s.router()), turn(s.against))
-		for i, process := range []string{"`load` of %s, router", "`load` of %s, routectl", "`--file add` to %s"} {
-			what := fmt.Sprintf(process, file.what)
-			figures = append(figures,
-				compare(what+": CPU", ns, column(rounds[0], 2*i), "the other build", column(rounds[1], 2*i)),
-				compare(what+": peak memory", memory, column(rounds[0], 2*i+1), "the other build", column(rounds[1], 2*i+1)))
-		}
-	}
-	return figures
+	first, second := writeTable(s, "*.routes", "", arrowRow, 0, s.rows), writeTable(s, "*.routes", "", arrowRow, s.rows, s.rows)
+	what := thousands(s.rows) + " routes"
+	return slices.Concat(
+		compareFile(s, what, first),
+		compareReloads(s, what, first, second),
+		compareFile(s, thousands(yamlRows)+" routes in YAML", writeTable(s, "*.yaml", "routes:\n", yamlRow, 0, yamlRows)))
 }
 
-// writeTable writes n generated routes, each by a format for its pattern and address.
-func writeTable(s settings, name, head, format string, n int) (path string) {
+// compareFile compares the two builds at a load of a file, and at an edit of it.
+func compareFile(s settings, what, path string) []figure {
+	turn := func(router string) func() []float64 {
+		return func() []float64 {
+			r := startLoadedRouter(router, "")
+			routerCost, ctlCost := r.load(path)
+			r.end()
+			return slices.Concat(routerCost, ctlCost, fileAdd(router, path), []float64{routerCost[0] + ctlCost[0]})
+		}
+	}
+	rounds := interleave(s.memoryRounds(), turn(s.router()), turn(s.against))
+	costs := func(format string, at int) []figure {
+		return compareCosts(fmt.Sprintf(format, what), rounds[0], at, otherBuild, rounds[1], at)
+	}
+	both := compare("`load` of "+what+", both: CPU", ns, column(rounds[0], 6), otherBuild, column(rounds[1], 6))
+	return slices.Concat(costs("`load` of %s, router", 0), costs("`load` of %s, routectl", 2), []figure{both}, costs("`--file add` to %s", 4))
+}
+
+// compareReloads measures a router that loads two different files in turns, with and without a state
+// directory. The other build makes only the first load, because it needs gigabytes for another.
+func compareReloads(s settings, what, first, second string) []figure {
+	const reloads = 3
+	turn := func(router string, keepsState bool, reloads int) func() []float64 {
+		return func() []float64 {
+			dir := ""
+			if keepsState {
+				dir = must(os.MkdirTemp(s.dir, "state"))
+				defer os.RemoveAll(dir)
+			}
+			r := startLoadedRouter(router, dir)
+			defer r.end()
+			initial, _ := r.load(first)
+			var cpu, peak float64
+			for i := range reloads {
+				again, _ := r.load([]string{second, first}[i%2])
+				cpu, peak = cpu+again[0]/float64(reloads), again[1]
+			}
+			return append(initial, cpu, peak)
+		}
+	}
+	rounds := interleave(s.memoryRounds(), turn(s.router(), false, reloads), turn(s.router(), true, reloads), turn(s.against, true, 0))
+	return slices.Concat(
+		compareCosts("`load` onto "+what+", router", rounds[0], 2, "the first load", rounds[0], 0),
+		compareCosts("`load` of "+what+", router with state", rounds[1], 0, otherBuild, rounds[2], 0),
+		compareCosts("`load` onto "+what+", router with state", rounds[1], 2, "the first load", rounds[1], 0))
+}
+
+const otherBuild = "the other build"
+
+// compareCosts compares the cost that begins at a column of some rounds with one of other rounds.
+func compareCosts(what string, rounds [][]float64, at int, yardstick string, others [][]float64, otherAt int) []figure {
+	return []figure{
+		compare(what+": CPU", ns, column(rounds, at), yardstick, column(others, otherAt)),
+		compare(what+": peak memory", memory, column(rounds, at+1), yardstick, column(others, otherAt+1)),
+	}
+}
+
+// writeTable writes n generated routes from the given one on, each by a format for its pattern and
+// address. The host of each address becomes a part of its name, so that all routes lead to loopback.
+func writeTable(s settings, name, head, format string, from, n int) (path string) {
 	f := must(os.CreateTemp(s.dir, name))
 	w := bufio.NewWriter(f)
 	w.WriteString(head)
 	for i := range n {
-		r := mix.Mix{Rows: n}.Row(i)
-		fmt.Fprintf(w, format, r.Pattern, r.Address)
+		r := mix.Mix{Rows: n}.Row(from + i)
+		_, rest, _ := strings.Cut(r.Address, ".")
+		fmt.Fprintf(w, format, r.Pattern, "amqp://127.0.0.1:9/"+rest)
 	}
 	check(w.Flush())
 	check(f.Close())
 	return f.Name()
 }
 
-// liveLoad loads a file into a new router. It returns the CPU time and the peak memory of the
-// router, and then those of routectl.
-func liveLoad(router, path string) []float64 {
-	r := must(load.StartRouter(router, 0))
-	stop := sync.OnceFunc(r.Stop)
-	atExit(stop)
-	defer stop()
-	ctl := runRoutectl(router, "--url", "amqp://"+r.Address, "load", path)
-	_, status, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", r.PID)))), "VmHWM:")
+// loadedRouter is a router that gets table files and no messages.
+type loadedRouter struct {
+	*part
+	url string
+}
+
+// startLoadedRouter starts a router, with a state directory unless stateDir is empty.
+func startLoadedRouter(program, stateDir string) loadedRouter {
+	args := []string{"--listen", "amqp://127.0.0.1:0", "--http", "off", "--log-level", "error"}
+	if stateDir != "" {
+		args = append(args, "--state", stateDir)
+	}
+	p := startPart(program, args...)
+	return loadedRouter{p, "amqp://" + p.ready("ready amqp://")}
+}
+
+// load loads a file. The router's CPU time includes what it does after its answer, such as writing a
+// snapshot. Its peak memory is that since its start.
+func (r loadedRouter) load(path string) (router, routectl cost) {
+	const quiet = 200 * time.Millisecond
+	before := r.cpu()
+	routectl = runRoutectl(r.cmd.Path, "--url", r.url, "load", path)
+	after := before
+	for now := r.cpu(); now-after > int64(quiet/20); now = r.cpu() {
+		after = now
+		time.Sleep(quiet)
+	}
+	_, status, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", r.cmd.Process.Pid)))), "VmHWM:")
 	var peakKiB float64
 	must(fmt.Sscan(status, &peakKiB))
-	return append([]float64{float64(must(load.UsageOf(r.PID)).CPU), peakKiB * 1024}, ctl...)
+	return cost{float64(r.cpu() - before), peakKiB * 1024}, routectl
 }
 
 // fileAdd adds a route to a copy of a file.
-func fileAdd(router, path string) []float64 {
+func fileAdd(router, path string) cost {
 	edited := filepath.Join(filepath.Dir(path), "edited"+filepath.Ext(path))
 	check(os.Link(path, edited)) // An edit replaces the file, so the original stays as it is.
 	defer os.Remove(edited)
 	return runRoutectl(router, "--file", edited, "add", "one/more", "null")
 }
 
-// runRoutectl runs the routectl beside a router, and returns its CPU time and peak memory.
-func runRoutectl(router string, args ...string) []float64 {
+// runRoutectl runs the routectl beside a router.
+func runRoutectl(router string, args ...string) cost {
 	cmd := exec.Command(filepath.Join(filepath.Dir(router), "routectl"), args...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		check(fmt.Errorf("%s: %w: %s", cmd, err, out))
 	}
-	return []float64{float64(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()), peakMemory(cmd.ProcessState)}
+	return cost{float64(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()), peakMemory(cmd.ProcessState)}
 }
