@@ -8,14 +8,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Bucket is keys with values, which whoever watches it is told of.
+// Bucket is a key-value store that can be watched.
 type Bucket struct {
 	c    *Conn
 	kv   jetstream.KeyValue
 	beat heartbeat
 }
 
-// Bucket gives a bucket, which it makes where there is none; a value goes when it is ttl old.
+// Bucket opens a bucket, and creates it if necessary. Its values expire after ttl.
 func (c *Conn) Bucket(ctx context.Context, name string, ttl time.Duration) (*Bucket, error) {
 	const maxBytes = maxMemory / 4
 	kv, err := c.js.KeyValue(ctx, name)
@@ -36,16 +36,17 @@ func (b *Bucket) Put(ctx context.Context, key string, value []byte) error {
 	return err
 }
 
-// Delete takes a key away.
+// Delete removes a key.
 func (b *Bucket) Delete(ctx context.Context, key string) error { return b.kv.Delete(ctx, key) }
 
-// Watch calls changed with each key that is there, then with those that change; value nil is a key that is gone. It returns when ctx ends.
+// Watch calls changed with each existing key, and then with each change. A nil value means that the
+// key was deleted. Watch returns when ctx ends.
 func (b *Bucket) Watch(ctx context.Context, changed func(key string, value []byte)) error {
 	w, err := b.kv.WatchAll(ctx)
 	if err != nil {
 		return err
 	}
-	defer b.c.end(func() { w.Stop() }) // it asks the server, which may be away
+	defer b.c.end(func() { w.Stop() }) // Stop asks the server, which may be down.
 	for {
 		select {
 		case <-ctx.Done():
@@ -54,7 +55,7 @@ func (b *Bucket) Watch(ctx context.Context, changed func(key string, value []byt
 			switch {
 			case !ok:
 				return nil
-			case x == nil: // all that is there has come
+			case x == nil: // the end of the existing keys
 			case x.Operation() == jetstream.KeyValuePut:
 				b.noteStamp(x)
 				changed(x.Key(), x.Value())

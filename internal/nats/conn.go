@@ -13,51 +13,55 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Bounds of the largest message that a server of one's own takes: more than the most it does not.
+// The bounds of Options.MaxMessage.
 const (
 	leastMessage = 8 << 20
 	mostMessage  = 64 << 20
 )
 
-// A connection ends when the other side, client or server, leaves so many pings unanswered. Until then what hangs keeps its subscriptions: for minutes, by NATS's defaults.
+// A connection ends when the other side leaves this many pings unanswered. Until then a client that
+// hangs keeps its subscriptions, which by the defaults of NATS takes minutes.
 const (
 	pingEvery = time.Second
-	maxPings  = 60 // they wait behind all that a slow link has to carry
+	maxPings  = 60 // pings wait behind all that a slow link has to carry
 	fewPings  = 4  // between servers, and with Options.Impatient
 )
 
-// Options say which NATS. The zero value is a server in this process that keeps nothing.
+// Options describe a connection. The zero value is an embedded server that persists nothing.
 type Options struct {
-	// URL is "embedded" or empty: a server in this process, which only this process reaches; "embedded://HOST:PORT": others too; or URLs of servers,
-	// nats://host:4222,…
+	// URL is "embedded" or empty for a server that only this process reaches, and "embedded://HOST:PORT"
+	// for one that others reach too. Otherwise it lists external servers, as "nats://HOST:PORT,…".
 	URL  string
 	Dir  string       // of the embedded server's JetStream; empty: in memory
 	Name string       // of the connection and the server
 	Log  *slog.Logger // nil: no log
 
-	// The login of this connection. Where the server is in this process it is what others have to show, by a user or a token.
+	// Login is that of this connection. An embedded server requires its user or token of other clients.
 	Login Login
 
-	// TLS of the connection; with a server in this process that of its listeners: those that connect show a certificate where ClientCAs are set.
-	// nil: none, and for tls:// URLs the system's authorities.
+	// TLS is that of the connection, or of the listeners of an embedded server. Those require a client
+	// certificate if ClientCAs is set. If TLS is nil, only tls:// URLs use TLS, with the CAs of the
+	// system.
 	TLS *tls.Config
 
-	Cluster Cluster // of a server in this process
+	Cluster Cluster // of an embedded server
 
-	MaxMessage int // bytes of the largest message of a server in this process; 8 MiB at least, 64 MiB at most
+	MaxMessage int // bytes that an embedded server takes in a message; from 8 MiB to 64 MiB
 
-	// Impatient has a server in this process drop a client that hangs within seconds, and so also one that takes as long to send a message.
+	// Impatient makes an embedded server drop a hanging client within seconds. It then also drops a client
+	// that takes as long to send one message.
 	Impatient bool
 
 	// Member says that a server in this process holds the log of a cluster of routers. It then syncs
 	// each write to disk before it acknowledges it, and RemoveServer works.
 	Member bool
 
-	// Replicas is how many servers keep each stream and bucket; 0 is 1, and 3 in a cluster with two other servers or more.
+	// Replicas is how many servers hold each stream and bucket. 0 means 3 in a cluster of three or more,
+	// and else 1.
 	Replicas int
 }
 
-// Login is who connects: by one of the four. The zero value is nobody.
+// Login holds one of four kinds of credentials. The zero value is no login.
 type Login struct {
 	User, Password string
 	Token          string
@@ -82,12 +86,12 @@ func isEmbedded(url string) bool {
 	return url == "" || url == "embedded" || strings.HasPrefix(url, "embedded://")
 }
 
-// Conn is a connection. It connects, and connects again, by itself.
+// Conn is a connection to NATS. It reconnects by itself.
 type Conn struct {
 	nc            *nats.Conn
 	js            jetstream.JetStream
-	server        *embedded // nil: another's
-	second        *Conn     // see Connections; nil where the server is ours
+	server        *embedded // nil if the server is external
+	second        *Conn     // see Connections; nil if the server is embedded
 	memory        bool
 	cluster       Cluster
 	fixedReplicas int // Options.Replicas
@@ -96,14 +100,15 @@ type Conn struct {
 	log           *slog.Logger
 	posts         posts
 	recent        recent
-	away          atomic.Bool    // the connection was lost, and is not back
-	upsets        chan struct{}  // of room one
+	away          atomic.Bool    // the connection is lost, and not restored yet
+	upsets        chan struct{}  // has capacity 1
 	ending        sync.WaitGroup // watches that are being ended
-	endMu         sync.Mutex     // guards what follows, and that nothing is added to ending behind it
+	endMu         sync.Mutex     // guards closed, and additions to ending
 	closed        bool
 }
 
-// Open starts the server, where it is ours, and connects. A server of others that is away is waited for.
+// Open starts the server if it is embedded, and connects. If an external server is down, Open returns
+// and keeps dialling.
 func Open(o Options) (*Conn, error) {
 	c, err := connect(o)
 	if err != nil || c.server != nil {
@@ -159,7 +164,7 @@ func connect(o Options) (*Conn, error) {
 	return c, nil
 }
 
-// options are those of the connection.
+// options returns the options of the client library.
 func (o *Options) options(c *Conn) ([]nats.Option, error) {
 	log, said := o.Log, ""
 	server := func(nc *nats.Conn) string {
@@ -172,7 +177,7 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 		nats.Name(o.Name), nats.MaxReconnects(-1), nats.ReconnectWait(200 * time.Millisecond), nats.Timeout(5 * time.Second),
 		nats.PingInterval(pingEvery), nats.MaxPingsOutstanding(maxPings), nats.SetCustomDialer(dialer{quiet: 3 * pingEvery / 2, greeting: 3 * time.Second}),
 		nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
-		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond), // also with TLS: who stays away for a second is taken for dead
+		nats.ReconnectJitter(100*time.Millisecond, 100*time.Millisecond), // with TLS too, since a router that is absent for a second counts as dead
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			c.away.Store(true)
 			c.posts.lost()
@@ -216,7 +221,7 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 	return list, nil
 }
 
-// URL is where others reach the server that is ours; empty where they do not.
+// URL returns the address of the embedded server, or "" if other processes cannot reach one.
 func (c *Conn) URL() string {
 	if c.server == nil || c.server.srv.Addr() == nil {
 		return ""
@@ -224,7 +229,7 @@ func (c *Conn) URL() string {
 	return "nats://" + c.server.srv.Addr().String()
 }
 
-// Close ends the connection, and the server where it is ours.
+// Close closes the connection, and stops an embedded server.
 func (c *Conn) Close() {
 	if c.second != nil {
 		var closing sync.WaitGroup // both may wait for a server that hangs
@@ -247,7 +252,8 @@ func (c *Conn) Close() {
 	}
 }
 
-// end has f done that ends something, which Close waits for; after Close at once: there is nobody to ask any more.
+// end runs f, which stops something, in a goroutine that Close waits for. After Close it runs f
+// directly, since f can no longer block on the server.
 func (c *Conn) end(f func()) {
 	c.endMu.Lock()
 	closed := c.closed
@@ -260,11 +266,12 @@ func (c *Conn) end(f func()) {
 	}
 }
 
-// Connected tells whether there is a server at the other end now. While there is none the client library is not asked: it answers nobody while it
-// waits for the greeting of a server that hangs.
+// Connected reports whether a server is connected now. While none is, it avoids the client library,
+// which blocks all calls while it waits for the greeting of a server that hangs.
 func (c *Conn) Connected() bool { return !c.away.Load() && c.nc.IsConnected() }
 
-// Upsets tells one reader when the server may have lost what was made there: the connection is a new one, or a consumer does not answer.
+// Upsets signals to one reader that the server may have lost streams or consumers: the connection is
+// new, or a consumer does not answer.
 func (c *Conn) Upsets() <-chan struct{} { return c.upsets }
 
 func (c *Conn) upset() {
@@ -279,13 +286,14 @@ type Message struct {
 	Subject string
 	Header  func(name string) string
 	Data    []byte
-	At      time.Time // when the server took it, by the server's clock (see Skew); zero where it does not tell
-	Tries   int       // how often it was delivered, with this time
+	At      time.Time // when the server stored it, by its clock (see Skew); zero if unknown
+	Tries   int       // the number of deliveries, including this one
 
 	done func(ok bool)
 }
 
-// Done says what became of the message: it is not delivered again, or it is, to whoever takes from the same group.
+// Done acknowledges the message if ok is set. Otherwise it is delivered again, to any member of the
+// group.
 func (m *Message) Done(ok bool) {
 	if m.done != nil {
 		m.done(ok)
@@ -295,12 +303,13 @@ func (m *Message) Done(ok bool) {
 // ErrTooLarge is the error for a message that is over the limit of the server or of its stream.
 var ErrTooLarge = nats.ErrMaxPayload
 
-// Publish sends a message with the header ce_id, and does not wait for anybody to have it.
+// Publish sends a message with the header ce_id, and does not wait for an answer.
 func (c *Conn) Publish(subject, id string, data []byte) error {
 	return c.nc.PublishMsg(message(subject, id, data))
 }
 
-// maxID is the longest id that is told in a header: JetStream takes no message with a large one.
+// maxID is the length of the longest id that gets a header. JetStream refuses a message with a large
+// header.
 const maxID = 1 << 10
 
 func message(subject, id string, data []byte) *nats.Msg {
@@ -312,13 +321,14 @@ func message(subject, id string, data []byte) *nats.Msg {
 	return m
 }
 
-// Subscription is what a Subscribe or Consume goes on with until Stop.
+// Subscription delivers the messages of a Subscribe or Consume until Stop.
 type Subscription struct{ stop func() }
 
-// Stop ends it: nothing is sent here any more, but handle is still called with what has come.
+// Stop ends the subscription. The handler is still called with the messages that have arrived.
 func (s *Subscription) Stop() { s.stop() }
 
-// Subscribe has handle called with each message of a subject, one at a time; of those with the same queue one gets it.
+// Subscribe calls handle with each message of a subject, one at a time. Subscribers with the same
+// queue share the messages.
 func (c *Conn) Subscribe(subject, queue string, handle func(*Message)) (*Subscription, error) {
 	s, err := c.nc.QueueSubscribe(subject, queue, func(m *nats.Msg) {
 		handle(&Message{Subject: m.Subject, Header: m.Header.Get, Data: m.Data})

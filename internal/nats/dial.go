@@ -8,28 +8,30 @@ import (
 	"time"
 )
 
-var errHangs = errors.New("the server says nothing, and greets nobody")
+var errHangs = errors.New("the server hangs: it sends nothing, and does not greet a new connection")
 
-// dialer makes connections that end when their server hangs. Pings cannot tell that: on a slow link they wait behind large messages.
-// So when nothing comes, the server is asked for its greeting on a new connection.
+// dialer makes connections that end when their server hangs. Pings cannot detect that, because on a
+// slow link they wait behind large messages. So when a connection is silent, the dialer checks whether
+// the server greets a new one.
 type dialer struct {
-	quiet    time.Duration // after which it is asked; longer than pingEvery
-	greeting time.Duration // that it has for it
+	quiet    time.Duration // of silence before a check; longer than pingEvery
+	greeting time.Duration // that the server has for its greeting
 }
 
-// Dial is for the client library.
+// Dial implements nats.CustomDialer.
 func (d dialer) Dial(network, address string) (net.Conn, error) {
 	c, err := net.DialTimeout(network, address, d.quiet+d.greeting)
 	if err != nil {
 		return nil, err
 	}
 	w := &watched{Conn: c, dialer: d}
-	w.timer = time.AfterFunc(time.Hour, w.check) // not before it is assigned
+	w.timer = time.AfterFunc(time.Hour, w.check) // check must not run before timer is assigned.
 	w.timer.Reset(d.quiet)
 	return w, nil
 }
 
-// hangs tells whether a server lets a new client wait. One that refuses it may well serve those that it has.
+// hangs reports whether a server lets a new client wait. A server that refuses new clients may still
+// serve its old ones.
 func (d dialer) hangs(server net.Addr) bool {
 	end := time.Now().Add(d.greeting)
 	c, err := (&net.Dialer{Deadline: end}).Dial(server.Network(), server.String())

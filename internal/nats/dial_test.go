@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Nothing comes on a connection. It ends only where the server greets nobody else either.
+// A silent connection ends only if the server does not greet a new one either.
 func TestAQuietConnection(t *testing.T) {
 	dial := func(t *testing.T, address string) *watched {
 		c, err := dialer{quiet: time.Hour, greeting: time.Hour}.Dial("tcp", address)

@@ -1,4 +1,5 @@
-// Package nats is the router's NATS: a server of its own, in this process, or the connection to another.
+// Package nats connects the router to NATS, and can run a server inside its process.
 //
-// Read Open in conn.go first. Whoever uses it sees subjects, buckets, logs (log.go) and messages, and none of the client library's types.
+// Read Open in conn.go first. Callers see subjects, buckets, logs (log.go) and messages, and no type
+// of the client library.
 package nats

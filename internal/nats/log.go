@@ -290,7 +290,7 @@ func dataOf(m *jetstream.RawStreamMsg, err error) ([]byte, error) {
 	return m.Data, nil
 }
 
-// Follow has handle called with entries as they are appended. It may miss some.
+// Follow calls handle with entries as they are appended. It may miss some.
 func (l *Log) Follow(handle func(data []byte)) (*Subscription, error) {
 	return l.subscribe("appended.>", func(m *nats.Msg) { handle(m.Data) })
 }

@@ -212,7 +212,7 @@ func TestPost(t *testing.T) {
 	}
 }
 
-// A server of one's own takes and keeps messages of the largest size that is asked for.
+// An embedded server accepts and stores messages of the largest configured size.
 func TestLargestMessage(t *testing.T) {
 	const most = 10 << 20
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

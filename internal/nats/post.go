@@ -15,17 +15,18 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Why nobody has a message that was posted.
+// The reasons why a posted message may not have arrived.
 var (
 	ErrNobody  = errors.New("nobody takes the subject")
 	ErrRefused = errors.New("JetStream refused the message")
 	ErrLost    = errors.New("the connection was lost: whether anybody has it is not known")
 )
 
-// posts are messages of which is not known yet whether anybody takes them.
+// posts tracks the messages that are not yet known to have a subscriber.
 //
-// Of a message that nobody takes the server tells on the connection that it came by, before it does anything with what comes next there. So when a message to
-// oneself is back, somebody takes all that were sent before it and were not told of.
+// The server reports a message without a subscriber on the connection that sent it, before it handles
+// the next message from there. So when a message to ourselves returns, every earlier message that was
+// not reported has a subscriber.
 type posts struct {
 	nc *nats.Conn
 
@@ -39,11 +40,11 @@ type posts struct {
 	timer   *time.Timer
 }
 
-// postLife is after how long a server that tells nothing of messages is taken to have brought them.
+// postLife is how long a message waits for an answer of the server before it counts as delivered.
 const postLife = 5 * time.Second
 
-// Post sends a message with the header ce_id, and another one where it is not empty. Where Post gives no error taken is called once: with nil, ErrNobody or
-// ErrLost, soon after the next Ask.
+// Post sends a message with the header ce_id, and with header unless that is empty. If Post returns
+// nil, it calls taken once, soon after the next Ask, with nil, ErrNobody or ErrLost.
 func (c *Conn) Post(subject, id string, header [2]string, data []byte, taken func(error)) error {
 	m := message(subject, id, data)
 	if header[0] != "" {
@@ -80,7 +81,7 @@ func (c *Conn) post(m *nats.Msg, toStream bool, taken func(error)) error {
 	return nil
 }
 
-// Ask has the server tell what became of all that was posted.
+// Ask requests the results of all posted messages.
 func (c *Conn) Ask() error {
 	p := &c.posts
 	p.mu.Lock()
@@ -93,7 +94,7 @@ func (c *Conn) Ask() error {
 	return c.nc.Publish(subject, nil)
 }
 
-// begin subscribes to answers. mu is held.
+// begin subscribes to answers. The caller holds mu.
 func (p *posts) begin(nc *nats.Conn) (err error) {
 	if p.sub != nil {
 		return nil
@@ -103,7 +104,7 @@ func (p *posts) begin(nc *nats.Conn) (err error) {
 	return err
 }
 
-// answered takes an answer.
+// answered handles an answer of the server.
 func (p *posts) answered(m *nats.Msg) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(m.Subject, p.inbox), 10, 64)
 	if err != nil {
@@ -136,7 +137,7 @@ func refusalIn(pubAck []byte) error {
 	return fmt.Errorf("%w: %s", kind, ack.Error.Description)
 }
 
-// tellStored tells what became of one message to a stream.
+// tellStored reports the result of one message to a stream.
 func (p *posts) tellStored(n uint64, what error) {
 	p.mu.Lock()
 	taken := p.stored[n]
@@ -147,7 +148,7 @@ func (p *posts) tellStored(n uint64, what error) {
 	}
 }
 
-// giveUp tells of all messages up to a number, without waiting any longer for the server.
+// giveUp reports a result for all messages up to a number, without waiting for the server.
 func (p *posts) giveUp(upTo uint64, what error) {
 	p.tell(upTo, what)
 	p.mu.Lock()
@@ -160,7 +161,7 @@ func (p *posts) giveUp(upTo uint64, what error) {
 	}
 }
 
-// tell tells what became of the messages up to a number.
+// tell reports the result of the messages up to a number.
 func (p *posts) tell(upTo uint64, what error) {
 	p.mu.Lock()
 	first := p.last - uint64(len(p.waiting)) // the number before it
@@ -180,7 +181,7 @@ func (p *posts) tell(upTo uint64, what error) {
 	}
 }
 
-// watch has what waits now told of in time, whatever the server says. mu is held.
+// watch ensures that the messages that wait now get a result within postLife. The caller holds mu.
 func (p *posts) watch() {
 	upTo := p.last
 	p.watched = true
@@ -194,7 +195,7 @@ func (p *posts) watch() {
 	})
 }
 
-// lost tells of all that wait that the connection is gone.
+// lost reports ErrLost for all messages that wait.
 func (p *posts) lost() {
 	p.mu.Lock()
 	if p.watched && p.timer.Stop() {

@@ -7,11 +7,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// recent are the last messages that came from a stream, by their number. The server sends one again that is not Done in time, also where it is only slow
-// to arrive. A place has the time of its message, which is negative once that is done.
+// recent filters repeated deliveries of a stream. The server repeats a message that is not Done in
+// time, even if it is only slow to arrive. The slot of a sequence number holds the time of its
+// message, negated once the message is done.
 type recent [4096]atomic.Int64
 
-// take gives a message, or nil where it is here already or was done here.
+// take returns the message, or nil if it is being handled or was handled already.
 func (r *recent) take(m jetstream.Msg) *Message {
 	meta, err := m.Metadata()
 	if err != nil {

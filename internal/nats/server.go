@@ -20,7 +20,7 @@ import (
 type embedded struct {
 	srv  *server.Server
 	gate *gate  // nil unless Options.Member
-	dir  string // of JetStream, where it is not to be kept; removed at the end
+	dir  string // the temporary directory of JetStream, if it has one; close removes it
 
 	mu        sync.Mutex  // guards what follows
 	options   Options     // in force; Dir is never empty
@@ -28,7 +28,7 @@ type embedded struct {
 	closed    bool
 }
 
-// startServer starts a server. One without listeners only this process reaches.
+// startServer starts a server. Without listeners, only this process reaches it.
 func startServer(o *Options) (*embedded, error) {
 	e := &embedded{options: *o}
 	so, err := o.server()
@@ -60,7 +60,7 @@ func startServer(o *Options) (*embedded, error) {
 	return e, nil
 }
 
-// server is the options as the server has them.
+// server converts the options to those of nats-server.
 func (o *Options) server() (so *server.Options, err error) {
 	listen, _ := strings.CutPrefix(o.URL, "embedded://")
 	if listen == "embedded" {
@@ -78,7 +78,7 @@ func (o *Options) server() (so *server.Options, err error) {
 		so.MaxPingsOut = fewPings
 	}
 	if o.Login.Credentials != "" || o.Login.NKey != "" {
-		return nil, errors.New("a server of one's own knows users and tokens")
+		return nil, errors.New("an embedded server accepts only a user or a token")
 	}
 	if listen != "" {
 		if so.Host, so.Port, err = hostPort(listen); err != nil {
@@ -160,27 +160,28 @@ func (e *embedded) close() {
 		e.compactor.Stop()
 	}
 	e.mu.Unlock()
-	e.await(lull)
+	e.awaitRequests(requestGrace)
 	e.srv.Shutdown()
 	e.srv.WaitForShutdown()
 	e.clean()
 }
 
-// lull is how long a server that is to end has for what it was asked.
-const lull = 5 * time.Second
+// requestGrace is how long a server may finish its requests at shutdown.
+const requestGrace = 5 * time.Second
 
-// await waits, but not longer than most, until the server is at no request of JetStream: a stream that it makes while it shuts down is never closed.
-func (e *embedded) await(most time.Duration) {
+// awaitRequests waits up to limit until the server handles no JetStream request. A stream that it
+// creates during its shutdown would never be closed.
+func (e *embedded) awaitRequests(limit time.Duration) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(most); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(limit); time.Now().Before(end); <-tick.C {
 		if info, err := e.srv.Jsz(nil); err != nil || info.API.Inflight == 0 {
 			return
 		}
 	}
 }
 
-// serverLog passes on what the server says is wrong.
+// serverLog passes the server's warnings and errors to the router's log.
 type serverLog struct{ log *slog.Logger }
 
 func (l *serverLog) Noticef(string, ...any)        {}

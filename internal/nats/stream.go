@@ -21,7 +21,7 @@ type Stream struct {
 	MaxBytes int64
 }
 
-// maxMemory is how much a stream holds that is in memory.
+// maxMemory bounds the bytes of a stream that is in memory.
 const maxMemory = 64 << 20
 
 // EnsureStream returns the name of the stream that takes the subject, and creates it if necessary.
@@ -121,8 +121,9 @@ func (c *Conn) update(ctx context.Context, config jetstream.StreamConfig) error 
 	return err
 }
 
-// Consume has handle called with each new message of a subject of a stream; of those with the same group one gets it, and another where it is not Done in time. A
-// connection is in one group of a subject at most. The group is forgotten when nobody was in it for idle.
+// Consume calls handle with each new message of a subject of a stream. One member of the group gets
+// each message, and another gets it if it is not Done in time. A connection may be in only one group
+// of a subject. The server deletes a group that has been empty for idle.
 func (c *Conn) Consume(ctx context.Context, stream, group, subject string, idle time.Duration, handle func(*Message)) (*Subscription, error) {
 	consumer, err := c.js.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
 		Durable: group, FilterSubject: subject, DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy,
@@ -142,7 +143,7 @@ func (c *Conn) Consume(ctx context.Context, stream, group, subject string, idle 
 	return &Subscription{x.Drain}, nil
 }
 
-// consumeFailed tells of a consumer that may be gone: the client library does not make it again.
+// consumeFailed signals a consumer that may be gone. The client library does not create it again.
 func (c *Conn) consumeFailed(_ jetstream.ConsumeContext, err error) {
 	if errors.Is(err, jetstream.ErrConsumerDeleted) || errors.Is(err, jetstream.ErrNoHeartbeat) || errors.Is(err, nats.ErrNoResponders) {
 		c.upset()

@@ -8,7 +8,7 @@ import (
 
 // The users of a Log also talk to each other directly. These messages are not stored, and need no majority.
 
-// Listen has handle called with each message of Tell and Ask on a topic, this connection's own
+// Listen calls handle with each message of Tell and Ask on a topic, this connection's own
 // included. A result that is not nil is the answer.
 func (l *Log) Listen(topic string, handle func(data []byte) []byte) (*Subscription, error) {
 	return l.subscribe("all."+topic, func(m *nats.Msg) {
