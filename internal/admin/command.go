@@ -174,10 +174,16 @@ func Plan(cmd Command, s *routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Add) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	if err := checkUnmasked(c.Route.Pattern, c.Route.Address); err != nil {
+		return nil, err
+	}
 	return []routetable.Op{{Verb: routetable.VerbAdd, Route: c.Route, Columns: c.Columns}}, nil
 }
 
 func (c Insert) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	if err := checkUnmasked(c.Route.Pattern, c.Route.Address); err != nil {
+		return nil, err
+	}
 	return []routetable.Op{{
 		Verb: routetable.VerbInsert, Route: c.Route, Columns: c.Columns,
 		Before: c.Before, Anchor: c.Anchor, AnchorAddress: c.AnchorAddress,
@@ -189,10 +195,16 @@ func (c Set) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Replace) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	if err := checkUnmasked(c.Route.Pattern, c.Route.Address); err != nil {
+		return nil, err
+	}
 	return []routetable.Op{{Verb: routetable.VerbReplace, Route: c.Route, Columns: c.Columns}}, nil
 }
 
 func (c ReplaceAll) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	if err := checkUnmasked(c.Pattern, c.Addresses...); err != nil {
+		return nil, err
+	}
 	return []routetable.Op{{Verb: routetable.VerbReplaceAll, Route: routetable.NewRoute(c.Pattern, ""), Addresses: c.Addresses}}, nil
 }
 
@@ -209,6 +221,9 @@ func (c Clear) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Load) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+	if r := c.File.FirstMasked(); r != nil {
+		return nil, checkUnmasked(r.Pattern, r.Address)
+	}
 	op := c.File.Op(c.Mode)
 	op.Packed = true // A small file may replace a large table.
 	return []routetable.Op{op}, nil
@@ -224,7 +239,9 @@ func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	var ops []routetable.Op
 	for i, x := range c.Commands {
 		more, err := x.plan(s)
-		if err != nil {
+		if err != nil && len(c.Commands) == 1 {
+			return nil, err
+		} else if err != nil {
 			return nil, refuse(StatusBadRequest, "op %d: %v", i+1, err)
 		}
 		ops = append(ops, more...)

@@ -178,3 +178,20 @@ func TestADryRunNamesTheAddressesThatWouldGoElsewhere(t *testing.T) {
 	r.want(200, "PATCH routes?dryRun", `{"pattern": "orders", "address": "null", "note": "New"}`).has(`"note":"Old"`, `"note":"New"`, `"rerouted":[]`)
 	r.want(200, "GET routes", "").header("ETag", `"1"`).header("X-Total-Count", "3")
 }
+
+func TestAMaskedPasswordIsNeverStored(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", threeRoutes)
+	const masked, refusal = `"pattern": "audit", "address": "amqp://***@127.0.0.1:1/q"`, "in place of its login"
+	for _, op := range []string{`"add"`, `"replace"`, `"insert", "before": "orders"`, `"replace-all", "addresses": ["null", "***@127.0.0.1:1"]`} {
+		r.want(400, "POST apply", `{"ops": [{"operation": `+op+`, `+masked+`}]}`).has(refusal)
+	}
+	r.want(400, "POST routes", r.want(200, "GET routes", "", as("viewer")).body).has("op 3", refusal)
+	for _, format := range []string{"arrow", "yaml", "json"} {
+		export := r.want(200, "GET table?format="+format, "", as("viewer"))
+		for _, query := range []string{"", "?mode=merge", "?dryRun"} {
+			r.want(400, "PUT table"+query, export.body, "Content-Type: "+export.Get("Content-Type")).has(refusal).lacks("op 1")
+		}
+	}
+	r.want(200, "GET routes", "").header("ETag", `"1"`).has("hunter2")
+}
