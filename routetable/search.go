@@ -2,13 +2,14 @@ package routetable
 
 import (
 	"strings"
+	"unicode/utf8"
 	"unsafe"
 )
 
 // Search describes the routes that Snapshot.Search looks for. The zero value finds all routes.
 type Search struct {
-	// Text must occur in the pattern, address, origin, note, name, when, selector or dead-letter. The
-	// case of ASCII letters is ignored.
+	// Text must occur in the pattern, address, origin, note, name, when, selector or dead-letter.
+	// Case is ignored.
 	Text string
 	// Masked makes Text be compared with addresses as MaskUserinfo shows them, so that a search does
 	// not reveal a password.
@@ -31,8 +32,12 @@ func (s *Snapshot) Search(q Search, offset, limit int) (page []*Route, total int
 		}
 		return page, s.Len()
 	}
+	has := func(text string) bool { return containsFoldASCII(text, q.Text) }
+	if !isASCII(q.Text) {
+		has = func(text string) bool { return !isASCII(text) && containsFold(text, q.Text) }
+	}
 	s.records(func(rec record) bool {
-		if (q.Takes == nil || q.Takes(rec.pattern(), rec.origin())) && q.occursIn(rec) {
+		if (q.Takes == nil || q.Takes(rec.pattern(), rec.origin())) && q.occursIn(rec, has) {
 			if total++; total > offset && len(page) < limit {
 				page = append(page, decodeRecord(rec, 0))
 			}
@@ -42,8 +47,8 @@ func (s *Snapshot) Search(q Search, offset, limit int) (page []*Route, total int
 	return page, total
 }
 
-func (q *Search) occursIn(rec record) bool {
-	has := func(text string) bool { return containsFold(text, q.Text) }
+// occursIn reports whether has is true of a column that a search covers.
+func (q *Search) occursIn(rec record, has func(text string) bool) bool {
 	address := rec.address()
 	if q.Masked && strings.IndexByte(address, '@') >= 0 {
 		address = MaskUserinfo(address)
@@ -60,8 +65,36 @@ func (q *Search) occursIn(rec record) bool {
 	return has(r.Note) || has(r.Name) || has(r.When) || has(r.Selector) || has(r.DeadLetter)
 }
 
-// containsFold is strings.Contains that ignores the case of ASCII letters.
+// containsFold is strings.Contains under Unicode case folding. The two cases of a letter may differ
+// in their number of bytes, so it compares windows of as many runes as part has.
 func containsFold(text, part string) bool {
+	start, missing := 0, utf8.RuneCountInString(part)
+	for end := 0; end < len(text); {
+		_, size := utf8.DecodeRuneInString(text[end:])
+		end += size
+		if missing--; missing > 0 {
+			continue
+		}
+		if strings.EqualFold(text[start:end], part) {
+			return true
+		}
+		_, size = utf8.DecodeRuneInString(text[start:])
+		start += size
+	}
+	return false
+}
+
+func isASCII(text string) bool {
+	for i := range len(text) {
+		if text[i] >= utf8.RuneSelf {
+			return false
+		}
+	}
+	return true
+}
+
+// containsFoldASCII is a faster containsFold for a part that is all ASCII.
+func containsFoldASCII(text, part string) bool {
 	if part == "" || len(part) > len(text) {
 		return part == ""
 	}

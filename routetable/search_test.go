@@ -9,9 +9,9 @@ func TestSearchFindsTextInTheColumns(t *testing.T) {
 	table := New()
 	for _, err := range []error{
 		errOf(table.Add("Orders/eu", "amqp://ann:hunter2@one/q")),
-		errOf(table.Add("orders/us", "amqp://two/q", WithNote("Moved in May"))),
+		errOf(table.Add("orders/us", "amqp://two/q", WithNote("Moved in May to GIEẞEN, Österreich"))),
 		errOf(table.Add("audit", "route:orders/eu", WithSelector("region = 'north'"))),
-		errOf(table.Add("spam", "null")),
+		errOf(table.Add("спам", "null")),
 	} {
 		if err != nil {
 			t.Fatal(err)
@@ -29,6 +29,10 @@ func TestSearchFindsTextInTheColumns(t *testing.T) {
 		{"patterns and addresses match in any case", Search{Text: "ORDERS"}, 0, 9, "Orders/eu orders/us audit", 3},
 		{"a page counts all matches", Search{Text: "orders"}, 1, 1, "orders/us", 3},
 		{"a note matches", Search{Text: "in may"}, 0, 9, "orders/us", 1},
+		{"other alphabets match in any case", Search{Text: "СПА"}, 0, 9, "спам", 1},
+		{"the end of a note matches in any case", Search{Text: "österREICH"}, 0, 9, "orders/us", 1},
+		{"the cases of a letter may differ in length", Search{Text: "gießen"}, 0, 9, "orders/us", 1},
+		{"another letter does not match", Search{Text: "üsterreich"}, 0, 9, "", 0},
 		{"a selector matches", Search{Text: "north"}, 0, 9, "audit", 1},
 		{"a password matches", Search{Text: "hunter"}, 0, 9, "Orders/eu", 1},
 		{"a masked password does not", Search{Text: "hunter", Masked: true}, 0, 9, "", 0},
