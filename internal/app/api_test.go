@@ -1,6 +1,7 @@
 package app
 
 import (
+	"encoding/json"
 	"net/http"
 	"strings"
 	"testing"
@@ -18,5 +19,25 @@ func TestTheAPIFollowsTheHostPolicyAndLeavesTheRelayItsPath(t *testing.T) {
 	}
 	if w, _ := s.request("http", "/api/v1/changes"); w.StatusCode != http.StatusOK { // Stop has to end it.
 		t.Errorf("the stream has the status %d", w.StatusCode)
+	}
+}
+
+func TestEveryRefusalOfTheAPIIsJSON(t *testing.T) {
+	for name, ports := range map[string]string{"with a gateway": everyPort, "without a gateway": `listeners: [{url: "amqp://127.0.0.1:0"}]` + "\n"} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, ports+withHTTP)
+			wantError := func(status int, path, says string, headers ...string) {
+				t.Helper()
+				var refusal struct{ Error string }
+				body := s.want(status, "/api/v1/"+path, headers...)
+				if json.Unmarshal([]byte(body), &refusal) != nil || !strings.Contains(refusal.Error, says) {
+					t.Errorf("%s: got %s, want a JSON error with %q", path, body, says)
+				}
+			}
+			for _, path := range []string{"", "nothing", "routes/", "hops/drain/now", "relay/other", "relay/connect/more"} {
+				wantError(http.StatusNotFound, path, "openapi.json")
+			}
+			wantError(http.StatusForbidden, "routes", "http.hosts", otherHost)
+		})
 	}
 }

@@ -24,8 +24,17 @@ func isProbe(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && slices.Contains([]string{"/healthz", "/readyz", "/metrics"}, r.URL.Path)
 }
 
+// refuse writes an error: as JSON to a client of the API, and as plain text to any other.
+func refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
+	if api.Owns(r) {
+		api.Error(w, r, status, text)
+	} else {
+		http.Error(w, text, status)
+	}
+}
+
 // checkHosts refuses requests under an unknown host name, except probes and authenticated requests.
-func checkHosts(node *forwarder.Node, mux *http.ServeMux) http.Handler {
+func checkHosts(node *forwarder.Node, mux apiMux) http.Handler {
 	isExempt := func(r *http.Request) bool {
 		h, pattern := mux.Handler(r)
 		a, ok := h.(authenticator)
@@ -34,7 +43,7 @@ func checkHosts(node *forwarder.Node, mux *http.ServeMux) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := node.Trust().CheckHost(trust.RequestPeer(r)); err != nil && !isExempt(r) {
-			http.Error(w, err.Error(), http.StatusForbidden)
+			refuse(w, r, http.StatusForbidden, err.Error())
 			return
 		}
 		mux.ServeHTTP(w, r)

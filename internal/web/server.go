@@ -17,34 +17,34 @@ import (
 	"github.com/fingerpost/fingerpost/internal/web/console"
 )
 
-// Server answers HTTP.
+// Server is the router's HTTP listener.
 type Server struct {
 	ln  net.Listener
 	srv *http.Server
 }
 
-// Options of a server.
+// Options configure a Server. A handler that is nil is not served.
 type Options struct {
-	Ready   func() bool // whether the router takes messages; nil: it does
+	Ready   func() bool // reports whether the router accepts messages; nil: always
 	Metrics Metrics
-	AMQP    http.Handler // at /amqp; nil: there is none
-	Relay   http.Handler // at /api/{domain}/relay/connect; nil: there is none
-	Events  http.Handler // at /router/manager; nil: there is none
+	AMQP    http.Handler // at /amqp
+	Relay   http.Handler // at /api/{domain}/relay/connect
+	Events  http.Handler // at /router/manager
 	TLS     *tls.Config  // nil: plain HTTP
-	Log     *slog.Logger // of clients that fail, at level debug; nil: none
+	Log     *slog.Logger // gets the clients' errors, at level debug; nil: no log
 
-	EventLinks http.Handler // at /router/link; nil: there is none
+	EventLinks http.Handler // at /router/link
 
-	Rembus http.Handler // at every other path: /{topic} and more; nil: there is none
+	Rembus http.Handler // at every other path: /{topic} and more
 
-	API *api.API // under /api/v1/; nil: there is none
+	API *api.API // under /api/v1/
 
-	Topology *Topology // of /topology and /health; nil: they are not there
+	Topology *Topology // at /, /topology and /health
 
 	Node         *forwarder.Node // its access policy governs pages and host names; nil: everything is open
 	MetricsLogin func() bool     // reports whether /metrics needs a login; nil: it does not
 
-	Seats *forwarder.Seats // how many sockets there may be, with those that become WebSockets; nil: no limit
+	Seats *forwarder.Seats // limits the sockets, including WebSockets; nil: no limit
 }
 
 // Listen opens the port.
@@ -79,16 +79,16 @@ func Listen(address string, o Options) (*Server, error) {
 	return &Server{ln: ln, srv: srv}, nil
 }
 
-// tooMany is the key of whether a connection is one too many.
+// tooMany is the context key of a bool: the connection exceeds the limit.
 type tooMany struct{}
 
-// refuseTooMany answers connections that are too many: they get what tells how the router is, and nothing else.
+// refuseTooMany serves only probes on a connection that exceeds the limit.
 func refuseTooMany(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if over, _ := r.Context().Value(tooMany{}).(bool); over {
 			w.Header().Set("Connection", "close")
 			if !isProbe(r) {
-				http.Error(w, "this router has as many connections as it takes (limits.connections)", http.StatusServiceUnavailable)
+				refuse(w, r, http.StatusServiceUnavailable, "this router has as many connections as it takes (limits.connections)")
 				return
 			}
 		}
@@ -96,8 +96,21 @@ func refuseTooMany(h http.Handler) http.Handler {
 	})
 }
 
+// apiMux is a ServeMux that leaves the unknown paths under /api/v1/ to the API, and not to the gateway.
+type apiMux struct{ *http.ServeMux }
+
+func (m apiMux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if api.Owns(r) {
+		if _, pattern := m.Handler(r); pattern == "" || pattern == "/" {
+			api.NotFound(w, r)
+			return
+		}
+	}
+	m.ServeMux.ServeHTTP(w, r)
+}
+
 func handler(o Options) http.Handler {
-	mux := http.NewServeMux()
+	mux := apiMux{http.NewServeMux()}
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if o.Ready != nil && !o.Ready() {
@@ -124,7 +137,7 @@ func handler(o Options) http.Handler {
 		mux.Handle("/", o.Rembus)
 	}
 	if o.API != nil {
-		o.API.Register(mux)
+		o.API.Register(mux.ServeMux)
 	}
 	if o.Topology != nil {
 		allowsAnonymous := func(r *http.Request) bool { return o.Node.Anonymous(r) != nil }
@@ -139,10 +152,10 @@ func handler(o Options) http.Handler {
 	return checkHosts(o.Node, mux)
 }
 
-// Addr is the address that was bound.
+// Addr returns the address that was bound.
 func (s *Server) Addr() net.Addr { return s.ln.Addr() }
 
-// Serve answers until Close.
+// Serve serves requests until Close.
 func (s *Server) Serve() error {
 	if err := s.srv.Serve(s.ln); err != http.ErrServerClosed {
 		return err
@@ -150,5 +163,5 @@ func (s *Server) Serve() error {
 	return nil
 }
 
-// Close ends it; requests that are being answered have until ctx ends.
+// Close stops the server. It waits for the requests in progress until ctx ends.
 func (s *Server) Close(ctx context.Context) error { return s.srv.Shutdown(ctx) }

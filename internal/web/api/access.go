@@ -77,10 +77,14 @@ func (c *call) checkPage(e endpoint) error {
 	if isSameOrigin(c.r) && (e.method == http.MethodGet || e.role == admin.RoleNone || c.caller.User != "") {
 		return nil
 	}
-	if err := origins.CheckFetch(c.r); err != nil {
+	switch err := origins.CheckFetch(c.r); {
+	case err == nil:
+		return nil
+	case c.origins.Any():
+		return admin.Refuse(http.StatusForbidden, `the "*" in http.origins allows no writes to the API: list the origin %.200q by name`, c.r.Header.Get("Origin"))
+	default:
 		return admin.Refuse(http.StatusForbidden, "%v", err)
 	}
-	return nil
 }
 
 // isSameOrigin reports whether a browser says that the request comes from a page of the same host.

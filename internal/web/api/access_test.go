@@ -27,7 +27,7 @@ func TestEveryEndpointChecksRoleOriginAndContentType(t *testing.T) {
 		if e.method == "GET" {
 			continue
 		}
-		r.want(403, target, "", "Origin: https://other.example").has("http.origins")
+		r.want(403, target, "", "Origin: https://other.example").has("http.origins allows no writes", "https://other.example")
 		r.want(403, target, "", "Sec-Fetch-Site: cross-site")
 		for _, kind := range []string{"", "text/plain", "application/x-www-form-urlencoded", "multipart/form-data", "text/plain; application/json"} {
 			r.want(415, target, oneRoute, "Content-Type: "+kind)

@@ -37,7 +37,8 @@ func New(core *admin.Core, node *forwarder.Node, origins trust.Origins) *API {
 // EndStreams ends the responses that would otherwise never end, so that the listener can shut down.
 func (a *API) EndStreams() { a.endStreams() }
 
-// Register adds the endpoints to mux. It claims no subtree, since /api/v1/relay/connect is the relay's.
+// Register adds the endpoints to mux. It claims no subtree, since that would conflict with the relay's
+// pattern. The server calls NotFound for the deeper paths that no endpoint has.
 func (a *API) Register(mux *http.ServeMux) {
 	byPath := map[string][]endpoint{"{unknown}": nil, "{$}": nil}
 	for _, e := range endpoints() {
@@ -46,6 +47,19 @@ func (a *API) Register(mux *http.ServeMux) {
 	for path, methods := range byPath {
 		mux.Handle(Prefix+path, resource{a, methods})
 	}
+}
+
+// Owns reports whether a request is for the API, and not for the relay's domain "v1".
+func Owns(r *http.Request) bool {
+	return strings.HasPrefix(r.URL.Path, Prefix) && r.URL.Path != Prefix+"relay/connect"
+}
+
+// NotFound answers a request for a path that the API does not have.
+func NotFound(w http.ResponseWriter, r *http.Request) { resource{}.ServeHTTP(w, r) }
+
+// Error is http.Error in the API's form, for a request that is refused before it reaches an endpoint.
+func Error(w http.ResponseWriter, r *http.Request, status int, text string) {
+	newCall(nil, w, r).fail(admin.Refuse(status, "%s", text))
 }
 
 // resource is the endpoints of one path.
@@ -61,10 +75,7 @@ func (x resource) Authenticates(r *http.Request) bool {
 }
 
 func (x resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
-	c := &call{API: x.api, w: w, r: r, began: time.Now()}
+	c := newCall(x.api, w, r)
 	e, err := x.find(c)
 	if err == nil {
 		err = c.serve(e)
@@ -100,6 +111,14 @@ type call struct {
 	account   *admin.Account // without a role if the client has to log in
 	caller    admin.Caller
 	arguments admin.Arguments // from the query, and after readArguments from the body too
+}
+
+// newCall sets the headers that every response has.
+func newCall(a *API, w http.ResponseWriter, r *http.Request) *call {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+	return &call{API: a, w: w, r: r, began: time.Now()}
 }
 
 // serve checks a request and runs its endpoint. If it returns an error, nothing has been written.

@@ -57,7 +57,7 @@ func TestIfMatchIsCompareAndSet(t *testing.T) {
 	}
 	r.want(200, "DELETE routes?pattern=orders", "", `If-Match: "7", W/"1"`).header("ETag", `"2"`)
 	r.want(200, "POST rollback", `{"revision": 1}`, "If-Match: *").has(`"added":1`).header("ETag", `"3"`)
-	r.want(200, "GET diff?from=2&to=3", "").has(`"after":{"pattern":"orders","address":"null"`, `"total":1`)
+	r.want(200, "GET diff?from=2&to=3", "").has(`"after":{"pattern":"orders","address":"null"`, `"total":1`).header("ETag", `"3"`)
 }
 
 func TestAnExportedTableLoadsInEveryForm(t *testing.T) {

@@ -124,7 +124,7 @@ func (c *call) upload(session any) error {
 		case err != nil:
 			return admin.Refuse(http.StatusBadRequest, "read the table: %v", err)
 		case len(chunk) == 0 && first:
-			return admin.Refuse(http.StatusBadRequest, `the body is empty, so the table stays as it is: to delete all routes, send {"routes": []}`)
+			return admin.Refuse(http.StatusBadRequest, `the table file is empty, so nothing was changed: to delete all routes, load the text "routes: []"`)
 		case len(chunk) == 0:
 			return nil
 		}
@@ -155,6 +155,7 @@ func (c *call) diff() error {
 			return admin.Refuse(http.StatusBadRequest, "from is missing: give a revision that the history lists")
 		}
 	}
+	c.setETag(c.revision())
 	diff, err := c.manage("DIFF", map[string]any{"a": c.arguments["from"], "b": c.arguments["to"]})
 	if err != nil {
 		return err
