@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -29,6 +30,8 @@ const (
 // dryRun answers what a command would do: what the answer to the change would say, with
 //
 //	diff           the first routes that would change, as DIFF lists them
+//	match          the match mode before and after, if it would change
+//	seenBy         in a cluster, the name of this member: it knows only its own recent addresses
 //	seen           the number of recent addresses that were examined
 //	rerouted       those that would go elsewhere, latest first: address, lastSeen, before and after
 //	reroutedTotal  their number, of which rerouted lists at most maxRerouted
@@ -44,6 +47,12 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	a := warnings.answer(r.Change)
 	body := a.body.(map[string]any)
 	body["diff"] = c.differences(caller, r.Change.Lists())
+	if before, after := r.Before.Match(), r.After.Match(); before != after {
+		body["match"] = []any{before.String(), after.String()}
+	}
+	if c.log != nil {
+		body["seenBy"] = c.o.Name
+	}
 	if c.isShared(cmd) && r.Before != r.After { // Messages also meet this router's files and receivers.
 		mirror := []routetable.Op{r.After.Mirror()}
 		if r, err = c.table.Rehearse(func(*routetable.Snapshot) ([]routetable.Op, error) { return mirror, nil }); err != nil {
@@ -70,7 +79,7 @@ func (c *Core) differences(caller Caller, l routetable.ChangeLists) []any {
 	}
 	before := first(l.Before)
 	for i, r := range first(l.Updated) {
-		all = append(all, routetable.Difference{Before: before[i], After: r})
+		all = append(all, routetable.Difference{Before: before[i], After: r, Moved: sameColumns(before[i], r)})
 	}
 	for _, r := range first(l.Added) {
 		all = append(all, routetable.Difference{After: r})
@@ -81,6 +90,13 @@ func (c *Core) differences(caller Caller, l routetable.ChangeLists) []any {
 		rows, room = append(rows, row), room-size
 	}
 	return rows
+}
+
+// sameColumns reports whether two routes differ at most in their place in the table.
+func sameColumns(a, b *routetable.Route) bool {
+	x, _ := a.MarshalJSON()
+	y, _ := b.MarshalJSON()
+	return bytes.Equal(x, y)
 }
 
 // addRerouted adds to an answer which recent addresses lead elsewhere in after than in before.

@@ -9,8 +9,10 @@ import (
 
 // preview is what a router adds to the result of a dry run.
 type preview struct {
-	Diff          []differenceRow `json:"diff"` // the first routes that would change
-	Seen          int             `json:"seen"` // the recent addresses that were examined
+	Diff          []differenceRow `json:"diff"`             // the first routes that would change
+	Match         []string        `json:"match,omitempty"`  // before and after, if the match mode would change
+	SeenBy        string          `json:"seenBy,omitempty"` // in a cluster, the member whose addresses were examined
+	Seen          int             `json:"seen"`             // the recent addresses that were examined
 	Rerouted      []reroute       `json:"rerouted"`
 	ReroutedTotal int             `json:"reroutedTotal"`
 }
@@ -36,6 +38,7 @@ func readPreview(answer map[string]any) (*preview, error) {
 		}
 		return list
 	}
+	x.Match, x.SeenBy = texts(answer["match"]), stringOf(answer, "seenBy")
 	for _, v := range plainList(answer["rerouted"]) {
 		m, _ := v.(map[string]any)
 		at, _ := m["lastSeen"].(time.Time)
@@ -48,11 +51,14 @@ func readPreview(answer map[string]any) (*preview, error) {
 
 // draw prints the diff and the rerouted addresses. changed is the number of all routes that would change.
 func (x *preview) draw(p *printer, changed int) {
-	for line := range strings.Lines(difference{Rows: x.Diff}.text()) {
+	for line := range strings.Lines(difference{Rows: x.Diff, Match: x.Match}.text()) {
 		p.line(strings.TrimSuffix(line, "\n"))
 	}
 	if more := changed - len(x.Diff); more > 0 {
 		p.line(fmt.Sprintf("and %d more", more))
+	}
+	if x.SeenBy != "" {
+		p.line("recently seen addresses cover only the member " + cell(x.SeenBy) + ", and not the rest of the cluster")
 	}
 	switch {
 	case x.Seen == 0:

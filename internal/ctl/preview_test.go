@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
@@ -28,6 +29,8 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 		{"the standby becomes the primary", "apply", "delete pair amqp://a\nadd pair amqp://a --pick first",
 			"pair amqp://a, amqp://b (standby) amqp://a (standby), amqp://b dry"},
 		{"a selector is shown, since properties are not known", "apply", "add new null --selector 'n > 1'", "new unrouted null (if n > 1)"},
+		{"a new match mode is a difference", "load", "match: first\n" + table, "match: all -> first"},
+		{"a route that only changes its place is shown once", "load", "same --> null\n" + strings.Replace(table, "same --> null\n", "", 1), "> same --> null"},
 		{"a note moves nothing", "apply", "set same null --note n", "no recently seen address would go elsewhere"},
 	} {
 		got := strings.Join(strings.Fields(runOn(router, c.input, c.verb, "-", "--dry-run")), " ")
@@ -40,5 +43,23 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 	got := strings.Join(strings.Fields(runOn(router, "add new null", "apply", "-", "--dry-run", "-o", "json")), "")
 	if want := `"rerouted":[{"address":"new","lastSeen":"2001-09-09T01:46:40Z","before":[],"after":["null"]}]`; !strings.Contains(got, want) {
 		t.Errorf("%s is not in %s", want, got)
+	}
+}
+
+// unusedLog stands for the log of a cluster, to which a dry run proposes nothing.
+type unusedLog struct{ admin.Log }
+
+func (unusedLog) Sync() error { return nil }
+
+func TestADryRunInAClusterSaysWhoseAddressesItCovers(t *testing.T) {
+	t.Parallel()
+	const notice = "cover only the member r,"
+	router := newCoreCaller(t, admin.RoleAdmin)
+	if got := runOn(router, "add a null", "apply", "-", "--dry-run"); strings.Contains(got, notice) {
+		t.Errorf("a single router prints %q", got)
+	}
+	admin.Replicate(router.core, routetable.New(), unusedLog{})
+	if got := runOn(router, "add a null", "apply", "-", "--dry-run"); !strings.Contains(got, notice) {
+		t.Errorf("%q is not in %q", notice, got)
 	}
 }

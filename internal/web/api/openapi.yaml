@@ -372,6 +372,8 @@ components:
         objects: *objects
         dryRun: {type: boolean, description: Only a dry run has this member and those that follow.}
         diff: *differences
+        match: {type: array, items: *text, description: "The match mode before and after, if it would change."}
+        seenBy: {type: string, description: "In a cluster, the member whose recently seen addresses were examined."}
         seen: {type: integer, description: The recently seen addresses that were examined.}
         reroutedTotal: {type: integer, description: Those that would go elsewhere.}
         rerouted:
