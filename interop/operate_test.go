@@ -130,8 +130,9 @@ func TestADrainWaitsAndIsStored(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.refuses(t, 1, "cannot be drained", "drain", "link:1")
-	r.refuses(t, 1, "has a capture", "drain", a.url()+"/$1")
+	r.refuses(t, 2, "cannot be drained", "drain", "link:1")
+	r.refuses(t, 2, "cannot be drained", "undrain", "route:q")
+	r.refuses(t, 2, "has a capture", "drain", a.url()+"/$1")
 	r.refuses(t, 1, "still has copies in flight", "drain", a.addr, "--timeout", "1ms")
 	containsAll(t, "drain", r.ctl(t, "drain", "amqp://me:secret@"+a.addr, "--no-wait"), a.url()+" is draining: 1 in flight (revision 2)")
 	containsAll(t, "hops", r.ctl(t, "hops"), "draining")

@@ -68,17 +68,19 @@ func TestSourcesAreStoredAndReloaded(t *testing.T) {
 	broker, dir := startRouter(t, "broker", ""), t.TempDir()
 	queue := broker.url() + "/q"
 	r := startConfigured(t, dir, "state: state")
-	refused := func(want string, args ...string) {
+	refused := func(wantStatus int, want string, args ...string) {
 		t.Helper()
-		if _, stderr, status := r.tryCtl(t, append([]string{"source"}, args...)...); status == 0 || !strings.Contains(stderr, want) || strings.Contains(stderr, "s3cret") {
-			t.Errorf("source %q: got status %d and %q, want %q", args, status, stderr, want)
+		if _, stderr, status := r.tryCtl(t, append([]string{"source"}, args...)...); status != wantStatus || !strings.Contains(stderr, want) || strings.Contains(stderr, "s3cret") {
+			t.Errorf("source %q: got status %d and %q, want %d and %q", args, status, stderr, wantStatus, want)
 		}
 	}
 	r.ctl(t, "add", "OUT", "null")
 	r.ctl(t, "source", "add", "in", queue, "--to", "OUT", "--capabilities", "queue")
-	refused("delete it first", "add", "in", queue)
-	refused("hops:", "add", "other", strings.Replace(queue, "//", "//u:s3cret@", 1))
-	refused("no source", "delete", "other")
+	refused(1, "delete it first", "add", "in", queue)
+	refused(2, "hops:", "add", "other", strings.Replace(queue, "//", "//u:s3cret@", 1))
+	refused(2, "name", "add", "two words", queue)
+	refused(2, "selector", "add", "other", queue, "--selector", "(")
+	refused(1, "no source", "delete", "other")
 	if history, want := r.ctl(t, "history"), "source add in "+queue+" --to OUT --capabilities queue"; !strings.Contains(history, want) {
 		t.Errorf("the history lacks %q:\n%s", want, history)
 	}
@@ -100,8 +102,8 @@ func TestSourcesAreStoredAndReloaded(t *testing.T) {
 	if s := r.awaitSource(t, "waiting", "LATER"); s.Origin != "config" {
 		t.Errorf("got %+v", s)
 	}
-	refused("SIGHUP", "delete", "filed")
-	refused("configuration file", "add", "filed", queue)
+	refused(1, "SIGHUP", "delete", "filed")
+	refused(1, "configuration file", "add", "filed", queue)
 	configure(t, dir, "state: state")
 	r.cmd.Process.Signal(syscall.SIGHUP)
 	eventually(t, "the source is gone", func() bool { return len(r.sources(t)) == 0 })

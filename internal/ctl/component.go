@@ -24,23 +24,16 @@ func componentCommand(r *run) *cobra.Command {
 	return c
 }
 
-// objectEdit is the flags of what edits objects.
+// objectEdit is a change of component objects, as a command line gives it.
 type objectEdit struct {
-	put        string
-	deletes    []string
-	dryRun     bool
-	ifRevision uint64
-	atRevision bool
+	put     string
+	deletes []string
+	dryRun  bool
 }
 
 func (x *objectEdit) flags(c *cobra.Command) {
 	c.Flags().BoolVar(&x.dryRun, "dry-run", false, "show what would change, and change nothing")
-	c.Flags().Uint64Var(&x.ifRevision, "if-revision", 0, "refuse the change unless the table is at this `REVISION`")
-	run := c.RunE
-	c.RunE = func(c *cobra.Command, argv []string) error {
-		x.atRevision = c.Flags().Changed("if-revision")
-		return run(c, argv)
-	}
+	addIfRevision(c)
 }
 
 // objectResult is what an edit of objects did.
@@ -52,7 +45,8 @@ type objectResult struct {
 	Warnings []string           `json:"warnings"`
 }
 
-func (r *run) editObjects(ctx context.Context, x *objectEdit) error {
+func (r *run) editObjects(c *cobra.Command, x *objectEdit) error {
+	ctx := c.Context()
 	m, err := r.caller(ctx)
 	if err != nil {
 		return err
@@ -66,8 +60,8 @@ func (r *run) editObjects(ctx context.Context, x *objectEdit) error {
 	if deletes != nil {
 		body["delete"] = deletes
 	}
-	if x.atRevision {
-		body["ifRevision"] = x.ifRevision
+	if revision := wantedRevision(c); revision != nil {
+		body["ifRevision"] = *revision
 	}
 	a, err := (&remote{caller: m}).do(ctx, call{operation: "EDIT-OBJECTS", kind: "object", name: "main", body: body})
 	if err != nil {
@@ -126,7 +120,7 @@ func componentPutCommand(r *run) *cobra.Command {
 				return err
 			}
 			x.put = string(text)
-			return r.editObjects(c.Context(), &x)
+			return r.editObjects(c, &x)
 		},
 	}
 	c.Flags().StringVarP(&file, "from", "f", "", "`FILE` of objects; - is standard input")
@@ -148,7 +142,7 @@ func componentDeleteCommand(r *run) *cobra.Command {
 				}
 				x.deletes = append(x.deletes, full)
 			}
-			return r.editObjects(c.Context(), &x)
+			return r.editObjects(c, &x)
 		},
 	}
 	x.flags(c)
@@ -183,7 +177,7 @@ func componentReleaseCommand(r *run) *cobra.Command {
 				return err
 			}
 			x.put = string(text)
-			return r.editObjects(c.Context(), &x)
+			return r.editObjects(c, &x)
 		},
 	}
 	x.flags(c)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // drainPoll is how often drain asks the router whether copies are still in flight.
@@ -142,10 +144,13 @@ func (x drainResult) members() string {
 	return "; not confirmed by " + oneLine(x.WaitingFor)
 }
 
-// callForEntity makes a call whose answer is a map.
+// callForEntity makes a call whose answer is a map. Only the router can check its arguments, so a bad
+// request is a mistake in the command line.
 func callForEntity(ctx context.Context, m caller, q call) (entity, error) {
 	a, err := m.call(ctx, q)
-	if status, ok := errors.AsType[*statusError](err); ok {
+	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusBadRequest {
+		return nil, usage("%v", status)
+	} else if ok {
 		return nil, no("%v", status)
 	}
 	body, _ := plain(a.body).(map[string]any)

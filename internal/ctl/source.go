@@ -108,7 +108,5 @@ func (r *run) askSources(ctx context.Context, operation string, body map[string]
 		return nil, err
 	}
 	defer m.close()
-	a, err := (&remote{caller: m}).do(ctx, call{operation: operation, kind: "source", name: "main", body: body})
-	done, _ := a.body.(map[string]any)
-	return done, err
+	return callForEntity(ctx, m, call{operation: operation, kind: "source", name: "main", body: body})
 }
