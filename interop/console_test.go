@@ -96,6 +96,37 @@ func TestTheConsoleOperatesARouter(t *testing.T) {
 	}
 }
 
+func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
+	down, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer down.Close()
+	go func() { // The hop hangs up on every connection.
+		for c, err := down.Accept(); err == nil; c, err = down.Accept() {
+			c.Close()
+		}
+	}()
+	stuck := startRouter(t, "stuck", "") // It gives no credit for a name without a route.
+	table := fmt.Sprintf("broker/down --> %s/q\nbroker/stuck --> %s/q ; timeout=10m\n", down.Addr(), stuck.url())
+	table += fmt.Sprintf("broker/login --> amqp://u:pw@%s/q\n", stuck.addr) // This is another hop, which gets no message.
+	for i := range 400 {
+		table += fmt.Sprintf("tenant/%d --> route:shard\n", i)
+	}
+	r := &fortress{dir: t.TempDir()}
+	r.userAdd(t, "secret", "ada", "--role", "operator")
+	url := startConsole(t, r, routerProgram, table, "users: users.yaml\nhttp: {listen: '127.0.0.1:0'}\nshutdownGrace: 1ms\n")
+	for _, address := range []string{"broker/down", "broker/stuck"} {
+		defer start(t, "sender", routectlProgram, "--url", r.url(), "send", address, "x", "--count", "1000").kill()
+	}
+	b := browser{start(t, "chromium", nodeProgram, "console/details.mjs", url)}
+	for _, step := range []string{"logged in", "edited", "faults shown", "topology shown"} {
+		b.reach(step)
+		b.resume("")
+	}
+	b.reach("done")
+}
+
 // BenchmarkOpenConsole reports the share of one core that a router with a million routes uses while a page
 // of the console is open. A second router has no console, and shows what is still due to the load. Run it
 // with -benchtime 1x.

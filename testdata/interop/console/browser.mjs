@@ -22,8 +22,8 @@ export async function withConsole(url, scenario) {
   page.on("dialog", (dialog) => faults.push(`a dialog: ${dialog.message()}`) && dialog.dismiss());
   page.on("request", (request) => request.url().startsWith(url) || faults.push(`a request for ${request.url()}`));
   page.on("console", (message) => {
-    // A refusal by the API is logged too, and is no fault of the page.
-    if (message.type() === "error" && !/status of 4(0[0139]|12)/.test(message.text())) faults.push(message.text());
+    // A refusal by the API or of a connection is logged too, and is no fault of the page.
+    if (message.type() === "error" && !/status of 4(0[0139]|12)|ERR_CONNECTION_REFUSED/.test(message.text())) faults.push(message.text());
   });
   try {
     await page.goto(url);

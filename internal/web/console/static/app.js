@@ -2,6 +2,7 @@
 import { render } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { bus, messageOf, request, url, usePoll } from "./api.js";
+import { clock } from "./format.js";
 import { Cluster } from "./pages/cluster.js";
 import { Connections } from "./pages/connections.js";
 import { Explain } from "./pages/explain.js";
@@ -38,14 +39,16 @@ const CHART_SECONDS = 600;
 
 /** Returns the page that the fragment names, as in #/routes?search=orders, or else that of the path. */
 function usePlace() {
-  const [fragment, setFragment] = useState(location.hash);
+  // A page rewrites its own fragment without an event, so a link may lead to the fragment held here. visit counts that too.
+  const [{ fragment, previous, visit }, setPlace] = useState({ fragment: location.hash, previous: "", visit: 0 });
   useEffect(() => {
-    const follow = () => setFragment(location.hash);
+    const follow = (/** @type {HashChangeEvent} */ { oldURL }) =>
+      setPlace((old) => ({ fragment: location.hash, previous: new URL(oldURL).hash, visit: old.visit + 1 }));
     addEventListener("hashchange", follow);
     return () => removeEventListener("hashchange", follow);
   }, []);
   const [, name, query] = fragment.match(/^#\/(\w+)\??(.*)$/) ?? [];
-  return { fragment, name: name ?? document.body.dataset.page, query: new URLSearchParams(query) };
+  return { previous, visit, name: name ?? document.body.dataset.page, query: new URLSearchParams(query) };
 }
 
 function useSession() {
@@ -110,7 +113,7 @@ function Account({ session, onChange }) {
 /** @param {{ session: Session, refused: boolean, refresh: () => Promise<void> }} props */
 function Console({ session, refused, refresh }) {
   const can = (/** @type {Role} */ role) => ROLES.indexOf(session.role) >= ROLES.indexOf(role);
-  const { fragment, name, query } = usePlace();
+  const { previous, visit, name, query } = usePlace();
   const { samples, error } = useSamples(can("viewer"));
   const [title, Page, role] = PAGES.find(([page]) => page.toLowerCase() === name) ?? PAGES[0];
   const needsLogin = name === "login" || !can(role) || (refused && !can("viewer"));
@@ -120,10 +123,12 @@ function Console({ session, refused, refresh }) {
   useEffect(() => {
     document.title = [needsLogin ? "Log in" : title, router, "Fingerpost"].filter(Boolean).join(" · ");
   }, [title, router, needsLogin]);
-  const firstFragment = useRef(fragment);
-  useEffect(() => void (fragment !== firstFragment.current && focusPage()), [fragment]);
+  useLayoutEffect(() => {
+    if (needsLogin) main.current?.querySelector("input")?.focus();
+    else if (visit > 0 || session.user) focusPage();
+  }, [visit, needsLogin]);
   const loggedIn = () => {
-    if (name === "login") location.hash = "#/overview";
+    if (name === "login") location.hash = previous || "#/overview";
     return refresh();
   };
   const link = (/** @type {string} */ page) =>
@@ -139,12 +144,12 @@ function Console({ session, refused, refresh }) {
       <nav aria-label="Pages">${PAGES.filter(([, , needed]) => can(needed)).map(([page]) => link(page))}</nav>
       <div class="account"><${Account} session=${session} onChange=${refresh} /><${ThemeSwitch} /></div>
     </aside>
-    <main ref=${main}>
-      ${failure(error)}
+    <main ref=${main} class=${error ? "offline" : ""}>
+      ${failure(error && `${error}${samples.length ? ` What you see is from ${clock(samples[samples.length - 1].at * 1000)}.` : ""}`)}
       ${
         needsLogin
           ? html`<${Login} session=${session} role=${name === "login" ? "none" : role} onDone=${loggedIn} />`
-          : html`<${Page} key=${fragment} can=${can} samples=${samples} query=${query} />`
+          : html`<${Page} key=${visit} can=${can} samples=${samples} query=${query} />`
       }
     </main>
     <${Toast} />`;

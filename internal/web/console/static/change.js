@@ -1,7 +1,7 @@
 // Every change of the table is shown as a dry run first, and then applied to the revision that was shown.
 import { useEffect, useState } from "preact/hooks";
 import { Refusal, request, url } from "./api.js";
-import { ago, count, plural, settings } from "./format.js";
+import { ago, count, plural, settings, visible } from "./format.js";
 import { useAction } from "./hooks.js";
 import { announce, code, Dialog, failure, html, soft, table } from "./ui.js";
 
@@ -11,7 +11,7 @@ const line = (sign, kind, content) =>
 
 /** @param {Route} route */
 function routeText(route) {
-  const columns = [...settings(route), ...(route.note ? [`note=${route.note}`] : [])];
+  const columns = [...settings(route), ...(route.note ? [visible(`note=${route.note}`)] : [])];
   return html`${code(route.pattern)} → ${code(route.address)} ${soft(columns.join("  "))}`;
 }
 
@@ -29,6 +29,22 @@ export function diffView({ rows, total, match, objects = [] }) {
       ${objects.map(({ name, change }) => line({ added: "+", removed: "−" }[change] ?? "~", change, code(name)))}
       ${total > rows.length && html`<li class="soft">and ${count(total - rows.length)} more</li>`}
     </ul>`;
+}
+
+/** @param {Change} change @returns {string} how much it changes, or "" if nothing */
+function totalsOf({ added, removed, updated, objects = [], match }) {
+  const routes = Object.entries({ added, removed, changed: updated }).map(([verb, n]) => n && `${plural(n, "route")} ${verb}`);
+  return [...routes, objects.length && `${plural(objects.length, "object")} changed`, match && "match mode changed"]
+    .filter(Boolean)
+    .join(", ");
+}
+
+/** @param {Change} change @returns {string[]} a warning for each table file whose routes it changes */
+function fileWarnings({ diff }) {
+  const origins = new Set(diff.map(({ before }) => before?.origin ?? "").filter((origin) => origin.startsWith("file:")));
+  return [...origins].map(
+    (origin) => `This does not edit ${origin.slice("file:".length)}. When that file next changes, its routes return as it has them.`,
+  );
 }
 
 /** @param {Change} change */
@@ -51,15 +67,20 @@ function reroutedView({ seen, rerouted, reroutedTotal }) {
 
 /** @param {{ proposal: Proposal, onCancel: () => void, onDone: () => void }} props */
 export function Review({ proposal, onCancel, onDone }) {
-  const { title, method, path, query, body } = proposal;
-  const [preview, setPreview] = useState(/** @type {Change | undefined} */ (undefined));
+  const { title, method, path, query } = proposal;
+  const [preview, setPreview] = useState(/** @type {Change & { body: object } | undefined} */ (undefined));
   const { busy, error, run } = useAction();
-  const rehearse = async () => setPreview((await request(method, url(path, { ...query, dryRun: true }), { body })).data);
+  const rehearse = async () => {
+    const body = typeof proposal.body === "function" ? await proposal.body() : proposal.body;
+    const { data } = await request(method, url(path, { ...query, dryRun: true }), { body });
+    setPreview({ ...data, body });
+  };
+  const totals = preview && totalsOf(preview);
   useEffect(() => void run(rehearse), []);
 
   const apply = async () => {
     try {
-      const { data } = await request(method, url(path, query), { body, ifMatch: `"${preview?.revision}"` });
+      const { data } = await request(method, url(path, query), { body: preview?.body, ifMatch: `"${preview?.revision}"` });
       announce(`Applied. The table is at revision ${data.revision}.`);
       onDone();
     } catch (refusal) {
@@ -75,17 +96,19 @@ export function Review({ proposal, onCancel, onDone }) {
       ${
         preview
           ? html`
-            ${preview.warnings.map((warning) => html`<p class="notice warning">${warning}</p>`)}
-            <h3>Routes</h3>
-            ${diffView({ rows: preview.diff, total: preview.added + preview.removed + preview.updated, objects: preview.objects })}
+            ${[...preview.warnings, ...fileWarnings(preview)].map((warning) => html`<p class="notice warning">${warning}</p>`)}
+            <h3>Table</h3>
+            ${totals && html`<p>${totals}</p>`}
+            ${diffView({ ...preview, rows: preview.diff, total: preview.added + preview.removed + preview.updated })}
             ${preview.note && html`<p class="soft">${preview.note}</p>`}
             <h3>Traffic</h3>
-            ${reroutedView(preview)}`
+            ${reroutedView(preview)}
+            ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`
           : !error && html`<p class="soft">Working out what would change…</p>`
       }
       <footer>
         <button type="button" onClick=${onCancel}>Back</button>
-        ${preview && html`<button type="button" class="primary" aria-disabled=${busy} onClick=${() => run(apply)}>Apply</button>`}
+        ${totals && html`<button type="button" class="primary" aria-disabled=${busy} onClick=${() => run(apply)}>Apply</button>`}
       </footer>
     <//>`;
 }

@@ -40,6 +40,15 @@ export const millis = (ms) => `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
 /** @param {string | number} time */
 export const clock = (time) => new Date(time).toLocaleTimeString("en-GB");
 
+/**
+ * Writes control characters as escapes, as a table file does. They would be invisible, or reverse the text after them.
+ * @param {string} text
+ */
+export const visible = (text) =>
+  text.replace(/[\p{Cc}\p{Bidi_Control}\u200b\ufeff]/gu, (c) =>
+    c === "\n" ? "\\n" : `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+
 /** The members of a listed route that are no optional columns. */
 const NOT_SETTINGS = ["pattern", "address", "origin", "note", "matched", "copied", "delivered", "released", "dropped", "lastUsed"];
 
@@ -51,7 +60,7 @@ export function settings(route) {
   const isDefault = (/** @type {string} */ name) => !route[name] && name !== "retry";
   return Object.keys(route)
     .filter((name) => !NOT_SETTINGS.includes(name) && !isDefault(name) && !(name === "pick" && route.pick === "all"))
-    .map((name) => (route[name] === true ? name : `${name}=${route[name]}`));
+    .map((name) => (route[name] === true ? name : visible(`${name}=${route[name]}`)));
 }
 
 /** @param {Outbound} queue @returns {string[]} what is remarkable about it */
@@ -68,7 +77,7 @@ const TONES = [
   ["ok", ["ok", "connected", "running", "accepted"]],
   ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
   ["warning", ["joining", "removed"]],
-  ["error", ["unreachable", "no-quorum", "diverged"]],
+  ["error", ["unreachable", "no-quorum", "diverged", "stalled"]],
   ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
 ];
 

@@ -138,7 +138,7 @@ class Builder {
     for (const r of this.t.routes.filter(({ address }) => address !== "replay:ring")) {
       const [matched, copied] = ["matched", "copied"].map((counter) => this.rate(`${counter} ${r.pattern}\n${r.address}`));
       const leadsOn = NAME.test(r.address);
-      const from = leadsOn ? this.node(SENDERS, r.pattern, r.pattern, ["leads on"]) : this.name(r.pattern);
+      const from = leadsOn ? this.node(SENDERS, r.pattern, r.pattern, ["alias"]) : this.name(r.pattern);
       const to = leadsOn ? this.name(r.address.replace(/^route:/, "")) : this.destination(r);
       // A route that makes no copy itself counts only matches, which are its traffic if it is always picked.
       const rate = (leadsOn || r.address === "null") && r.pick === "all" ? matched : copied;
@@ -177,6 +177,12 @@ export function buildGraph(topology, rates) {
   }
   return { columns, edges: b.edges };
 }
+
+/** @param {Graph} graph @param {Set<GraphNode>} nodes @returns {Graph} the part that has only these nodes */
+export const partOf = ({ columns, edges }, nodes) => ({
+  columns: columns.map((column) => column.filter((node) => nodes.has(node))),
+  edges: edges.filter((e) => nodes.has(e.from) && nodes.has(e.to)),
+});
 
 /**
  * Returns a node with all that leads to it, and all that it leads to.

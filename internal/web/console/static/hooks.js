@@ -16,6 +16,30 @@ export function useSettled(value) {
 }
 
 /**
+ * Keeps a page's inputs in the URL, so that Back, a reload and a shared link restore them.
+ * @param {string} page @param {Record<string, string>} inputs
+ */
+export function useInputsInURL(page, inputs) {
+  const query = useSettled(String(new URLSearchParams(Object.entries(inputs).filter(([, value]) => value !== ""))));
+  useEffect(() => {
+    const isShown = location.hash ? location.hash.split("?")[0] === `#/${page}` : query !== "";
+    if (isShown) history.replaceState(null, "", `#/${page}${query && `?${query}`}`);
+  }, [query]);
+}
+
+/** Reports whether the screen has the layout for phones of style.css. */
+export function useNarrowScreen() {
+  const query = useMemo(() => matchMedia("(max-width: 760px)"), []);
+  const [isNarrow, setNarrow] = useState(query.matches);
+  useEffect(() => {
+    const follow = () => setNarrow(query.matches);
+    query.addEventListener("change", follow);
+    return () => query.removeEventListener("change", follow);
+  }, []);
+  return isNarrow;
+}
+
+/**
  * Returns how fast counters grow, per second, between the two latest polls.
  * @param {number} at the time of the latest poll @param {() => [string, number][]} read gives its counters by key
  */

@@ -1,5 +1,6 @@
 // The form that adds or edits a route.
 import { useState } from "preact/hooks";
+import { request, url } from "./api.js";
 import { Review } from "./change.js";
 import { Dialog, Field, html, submitted } from "./ui.js";
 
@@ -7,7 +8,7 @@ import { Dialog, Field, html, submitted } from "./ui.js";
 
 /** @type {Input[]} */
 const MAIN = [
-  { name: "pattern", label: "Pattern", hint: "orders/* matches any rest; % stops at a slash", required: true },
+  { name: "pattern", label: "Pattern", hint: "* matches any text, and % any without a slash", required: true },
   { name: "address", label: "Address", hint: "amqp://host:5672/queue, route:NAME or null", required: true },
   { name: "pick", label: "Pick", hint: "Which routes of the pattern get a copy", options: ["all", "any", "first"] },
   { name: "note", label: "Note" },
@@ -16,7 +17,7 @@ const MAIN = [
 /** @type {Input[]} */
 const MORE = [
   { name: "selector", label: "Selector", hint: "region = 'eu' AND amount > 1000" },
-  { name: "when", label: "When", hint: "Property(`tier`, `gold`)" },
+  { name: "when", label: "When", hint: 'Property("tier", "gold")' },
   { name: "balance", label: "Balance", options: ["", "least-busy", "round-robin", "weighted", "hash"] },
   { name: "weight", label: "Weight", type: "number" },
   { name: "hash-key", label: "Hash key" },
@@ -41,11 +42,24 @@ function textOf(route, name) {
   return value === undefined || value === false || (name === "order" && value === 0) ? "" : String(value);
 }
 
+/** @param {Route | undefined} route @returns {Record<string, string>} */
+const valuesOf = (route) => Object.fromEntries([...MAIN, ...MORE].map(({ name }) => [name, textOf(route, name)]));
+
+/** @param {Route} route @returns {Promise<Route>} the route as the table has it now */
+async function readAgain({ pattern, address, origin }) {
+  /** @type {{ data: Route[] }} */
+  const { data } = await request("GET", url("routes", { pattern, origin, search: address }));
+  const current = data.find((route) => route.pattern === pattern && route.address === address);
+  if (!current) throw new Error("Somebody has deleted this route meanwhile, or changed its pattern or address.");
+  return current;
+}
+
 /**
- * Returns the commands that make a route what the form says.
- * @param {Route | undefined} old @param {Record<string, string>} values
+ * Returns the commands that make the edits to a route. Its other columns stay as they are.
+ * @param {Route | undefined} old @param {Record<string, string>} edits
  */
-function commandsFor(old, values) {
+function commandsFor(old, edits) {
+  const values = { ...valuesOf(old), ...edits };
   const given = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ""));
   if (!old) return [{ operation: "add", ...given }];
   const { pattern, address } = old;
@@ -56,7 +70,7 @@ function commandsFor(old, values) {
       { operation: "delete", pattern, address },
     ];
   }
-  const changed = [...MAIN, ...MORE].filter(({ name }) => (values[name] ?? "") !== textOf(old, name));
+  const changed = [...MAIN, ...MORE].filter(({ name }) => values[name] !== textOf(old, name));
   const columns = Object.fromEntries(changed.map(({ name }) => [name, given[name] ?? null]));
   return changed.length ? [{ operation: "set", pattern, address, ...columns }] : [];
 }
@@ -64,9 +78,14 @@ function commandsFor(old, values) {
 /** @param {{ route?: Route, onClose: () => void }} props without a route, the form adds one */
 export function RouteForm({ route, onClose }) {
   const [proposal, setProposal] = useState(/** @type {Proposal | undefined} */ (undefined));
-  const review = (/** @type {Record<string, string>} */ values) =>
-    setProposal({ title: "Review the change", method: "POST", path: "apply", body: { ops: commandsFor(route, values) } });
-  const [values, setValues] = useState(() => Object.fromEntries([...MAIN, ...MORE].map(({ name }) => [name, textOf(route, name)])));
+  const [values, setValues] = useState(() => valuesOf(route));
+  const review = () => {
+    // Only what was typed counts, since an input cannot hold every text, and others may edit the other columns meanwhile.
+    const typed = Object.entries(values).filter(([name, value]) => value !== textOf(route, name));
+    const edits = Object.fromEntries(typed.map(([name, value]) => [name, value.trim()]));
+    const body = async () => ({ ops: commandsFor(route && (await readAgain(route)), edits) });
+    setProposal({ title: "Review the change", method: "POST", path: "apply", body });
+  };
   const field = (/** @type {Input} */ input) => {
     const isFlag = input.type === "checkbox";
     const value = values[input.name] || (input.options?.[0] ?? "");

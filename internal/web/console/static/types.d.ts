@@ -30,12 +30,16 @@ interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: 
 
 interface Change {
   revision: number; added: number; removed: number; updated: number; note: string; warnings: string[]; objects?: ObjectChange[];
-  diff: Difference[]; seen: number; reroutedTotal: number;
+  diff: Difference[]; match?: string[]; seen: number; seenBy?: string; reroutedTotal: number;
   rerouted: { address: string; lastSeen: string; before: string[]; after: string[] }[];
 }
 
 /** A request that changes the table, which the user has not yet confirmed. */
-interface Proposal { title: string; method: string; path: string; query?: Record<string, string>; body: object | File }
+interface Proposal {
+  title: string; method: string; path: string; query?: Record<string, string>;
+  /** A function makes the body anew for each preview. */
+  body: object | File | (() => Promise<object>);
+}
 
 interface Revision {
   revision: number; at: string; user: string; from: string; command: string;

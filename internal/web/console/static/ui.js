@@ -2,7 +2,7 @@
 import htm from "htm";
 import { h } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { count, toneOf } from "./format.js";
+import { count, toneOf, visible } from "./format.js";
 import { PAGE_SIZE, useAction } from "./hooks.js";
 
 export const html = htm.bind(h);
@@ -29,7 +29,13 @@ export const chip = (state, tone = toneOf(state)) => html`<span class="chip ${to
  * @param {string} text
  */
 export const code = (text) =>
-  html`<code>${text === "" ? '""' : text.split(/(?<=[^/]\/)(?!\/)/).flatMap((part, i) => (i ? [html`<wbr />`, part] : part))}</code>`;
+  html`<code>${
+    text === ""
+      ? '""'
+      : visible(text)
+          .split(/(?<=[^/]\/)(?!\/)/)
+          .flatMap((part, i) => (i ? [html`<wbr />`, part] : part))
+  }</code>`;
 
 /** @param {Markup} text */
 export const soft = (text) => text && html`<span class="soft">${text}</span>`;

@@ -17,8 +17,8 @@ export function Cluster() {
         ["State", (m) => chip(m.state)],
         ["Reason", (m) => soft([m.reason, m.warning].filter(Boolean).join("; ")), "wide"],
         ["Address", (m) => m.advertise && code(m.advertise)],
-        ["Revision", (m) => count(m.revision), "number"],
-        ["Lag", (m) => count(m.lag), "number"],
+        ["Revision", (m) => m.state !== "unreachable" && count(m.revision), "number"],
+        ["Lag", (m) => m.state !== "unreachable" && count(m.lag), "number"],
         ["Checksum", (m) => m.checksum && code(m.checksum.slice(0, 16)), "number"],
       ])}
     <//>

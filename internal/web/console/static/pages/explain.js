@@ -1,12 +1,13 @@
 import { useState } from "preact/hooks";
 import { request, url, usePoll } from "../api.js";
-import { millis } from "../format.js";
-import { useAction } from "../hooks.js";
+import { millis, toneOf } from "../format.js";
+import { useAction, useInputsInURL } from "../hooks.js";
 import { NAME, useExplanation } from "../lookup.js";
 import { Card, chip, code, Field, failure, Heading, html, soft, submitted, typed } from "../ui.js";
 
 /**
  * Reads `region=eu, amount=1200, zip="01234"`. A value that is valid JSON has that type, and any other is a string.
+ * unread is the text that is no such pair.
  * @param {string} text
  */
 function readProperties(text) {
@@ -18,8 +19,9 @@ function readProperties(text) {
       return value;
     }
   };
-  const pairs = [...text.matchAll(/([^,=]+)=\s*("(?:[^"\\]|\\.)*"|[^,]*)/g)];
-  return Object.fromEntries(pairs.map(([, name, value]) => [name.trim(), scalarOf(value.trim())]));
+  const pair = /([^,=]+)=\s*("(?:[^"\\]|\\.)*"|[^,]*)/g;
+  const properties = Object.fromEntries([...text.matchAll(pair)].map(([, name, value]) => [name.trim(), scalarOf(value.trim())]));
+  return { properties, unread: text.replace(pair, "").replaceAll(",", " ").trim() };
 }
 
 /** @param {Match} match @param {Explanation} explanation @param {Hop[]} hops */
@@ -28,7 +30,7 @@ function hopView({ hop = "", optional }, explanation, hops) {
   const kind = hop === "null" ? "discards" : hop.startsWith("link:") ? "receiver" : "hop";
   const state = explanation.drained?.includes(hop) ? "drained" : dialled?.state;
   return html`
-    <div class="step hop lit">
+    <div class="step hop lit ${state ? toneOf(state) : ""}">
       <div>${soft(optional ? `${kind}, optional` : kind)}${code(hop)}${state && chip(state)}</div>
       ${dialled?.reason && html`<p class="soft">${dialled.reason}</p>`}
     </div>`;
@@ -90,8 +92,9 @@ function TestMessage({ address, properties }) {
 /** @param {PageProps} props */
 export function Explain({ can, samples, query }) {
   const [address, setAddress] = useState(query.get("address") ?? "");
-  const [propertyText, setPropertyText] = useState("");
-  const properties = readProperties(propertyText);
+  const [propertyText, setPropertyText] = useState(query.get("properties") ?? "");
+  useInputsInURL("explain", { address, properties: propertyText });
+  const { properties, unread } = readProperties(propertyText);
   const { explanation, error } = useExplanation(address, JSON.stringify(properties), samples);
   /** @type {import("../api.js").Polled<Hop[]>} */
   const hops = usePoll(url("hops"));
@@ -100,7 +103,8 @@ export function Explain({ can, samples, query }) {
     <${Card}>
       <div class="padded fields">
         <${Field} label="Address" placeholder="orders/eu" value=${address} onInput=${typed(setAddress)} />
-        <${Field} label="Properties" placeholder="region=eu, amount=1200" value=${propertyText} onInput=${typed(setPropertyText)} />
+        <${Field} label="Properties" placeholder="region=eu, amount=1200" value=${propertyText} onInput=${typed(setPropertyText)}
+          hint=${unread && `"${unread}" is ignored: write NAME=VALUE`} />
       </div>
       ${failure(error)}
       ${

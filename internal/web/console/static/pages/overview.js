@@ -24,9 +24,11 @@ function placeOf({ type, name }) {
 
 function Problems() {
   /** @type {import("../api.js").Polled<Problem[]>} */
-  const { data } = usePoll(url("problems"));
+  const { data: latest, error } = usePoll(url("problems"));
+  const data = error ? undefined : latest;
   return html`
     <${Card} title="What is wrong now" aside=${data?.length ? count(data.length) : ""}>
+      ${error && html`<p class="empty">Unknown. ${error}</p>`}
       ${data?.length === 0 && html`<p class="empty">Nothing. No hop, source, member or receiver reports a problem.</p>`}
       <ul class="problems">
         ${data?.map(

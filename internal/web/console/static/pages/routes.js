@@ -1,28 +1,34 @@
 import { useRef, useState } from "preact/hooks";
-import { url } from "../api.js";
+import { url, usePoll } from "../api.js";
 import { Review } from "../change.js";
-import { ago, count, rate, settings } from "../format.js";
-import { useListing, useRates } from "../hooks.js";
+import { ago, count, rate, settings, visible } from "../format.js";
+import { useInputsInURL, useListing, useRates } from "../hooks.js";
+import { useHopFaults } from "../hopfaults.js";
 import { NAME } from "../lookup.js";
 import { RouteForm } from "../routeform.js";
-import { actions, code, Heading, html, Listing, rowButton, soft, table } from "../ui.js";
+import { actions, chip, code, Heading, html, Listing, rowButton, soft, table } from "../ui.js";
 
 /** @param {Route} route */
 export const routeKey = (route) => `${route.pattern}\n${route.address}\n${route.origin}`;
 
+/** @param {Route} route */
+const isFromFile = (route) => route.origin.startsWith("file:");
+
 /** @param {Route} route @returns {boolean} false for a route that a connection or the router itself has made */
 const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.origin);
 
-/** @param {Route} route */
-const details = (route) => html`
-  ${code(route.address)}
+/** @param {Route} route @param {Problem | undefined} fault of its hop */
+const details = (route, fault) => html`
+  <div class="address">${code(route.address)} ${fault && html`<a href="#/hops" title=${fault.reason}>${chip(fault.state, fault.severity)}</a>`}</div>
   ${settings(route).length > 0 && html`<div class="tags">${settings(route).map((text) => html`<span>${text}</span>`)}</div>`}
-  ${route.note && html`<div class="note">${route.note}</div>`}`;
+  ${route.note && html`<div class="note">${visible(route.note)}</div>`}`;
 
 /** @param {PageProps} props */
 export function Routes({ can, query }) {
   /** @type {ReturnType<typeof useListing<Route>>} */
   const list = useListing("routes", query.get("search") ?? "");
+  useInputsInURL("routes", { search: list.search });
+  const faultOf = useHopFaults();
   const rates = useRates(list.at, () => list.data?.map((r) => [routeKey(r), r.matched]) ?? []);
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
@@ -38,8 +44,12 @@ export function Routes({ can, query }) {
       review({ title: `Replace the table with ${file.name}?`, method: "PUT", path: "table", query: { source: file.name }, body: file });
     currentTarget.value = "";
   };
-  const buttons = (/** @type {Route} */ r) =>
-    isConfigured(r) && [rowButton("Edit", r.pattern, () => edit(r)), rowButton("Delete", r.pattern, () => remove(r))];
+  // In a cluster, commands edit the shared table, which does not have the routes of a member's files.
+  const members = usePoll(can("operator") && list.data?.some(isFromFile) ? url("cluster", { limit: 1 }) : null);
+  const buttons = (/** @type {Route} */ r) => {
+    if (members.total > 0 && isFromFile(r)) return soft("edit its file");
+    return isConfigured(r) && [rowButton("Edit", r.pattern, () => edit(r)), rowButton("Delete", r.pattern, () => remove(r))];
+  };
   return html`
     <${Heading} title="Routes" about="In table order. Counters run since a route was added, or the router started.">
       <a class="button" href=${url("table")} download="table.routes">Export</a>
@@ -54,7 +64,7 @@ export function Routes({ can, query }) {
     <${Listing} list=${list} what="routes">
       ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
         ["Pattern", (r) => code(r.pattern), "wide"],
-        ["Address", details, "wide"],
+        ["Address", (r) => details(r, faultOf(r.address)), "wide"],
         ["Origin", (r) => soft(r.origin)],
         ["Rate", (r) => rate(rates.get(routeKey(r))), "number"],
         ["Matched", (r) => count(r.matched), "number"],

@@ -1,9 +1,10 @@
 import { useMemo, useState } from "preact/hooks";
 import { url, usePoll } from "../api.js";
-import { ago, count, rate, toneOf } from "../format.js";
-import { buildGraph, countersOf, reachOf } from "../graph.js";
-import { useRates } from "../hooks.js";
+import { ago, count, rate, toneOf, visible } from "../format.js";
+import { buildGraph, countersOf, partOf, reachOf } from "../graph.js";
+import { useInputsInURL, useNarrowScreen, useRates } from "../hooks.js";
 import { usedMatches, useExplanation } from "../lookup.js";
+import { Outline, outlineItem } from "../outline.js";
 import { Card, chip, code, failure, Heading, html, table, typed } from "../ui.js";
 import { missedEvents } from "./health.js";
 
@@ -11,6 +12,7 @@ import { missedEvents } from "./health.js";
 
 const WIDTH = 1000;
 const [ROW, BOX, TOP] = [54, 42, 40];
+const ROWS_ON_SCREEN = 12;
 const COLUMNS = [
   { title: "Senders and aliases", x: 16, width: 230 },
   { title: "Names", x: 340, width: 240 },
@@ -28,7 +30,7 @@ const box = ({ label, note, tone, rate: perSecond }, x, y, width, radius) => htm
   <title>${label}${"\n"}${note}</title>
   <rect x=${x} y=${y} width=${width} height=${BOX} rx=${radius} />
   <circle class=${tone} cx=${x + 17} cy=${y + BOX / 2} r="4" />
-  <text x=${x + 30} y=${y + 18}>${cut(label, Math.floor((width - 40) / 7.4))}</text>
+  <text x=${x + 30} y=${y + 18}>${cut(visible(label), Math.floor((width - 40) / 7.4))}</text>
   <text class="small" x=${x + 30} y=${y + 33}>${cut(note, Math.floor((width - (perSecond ? 90 : 40)) / 5.6))}</text>
   ${perSecond > 0 && html`<text class="rate" x=${x + width - 14} y=${y + 33}>${rate(perSecond)}</text>`}`;
 
@@ -38,8 +40,9 @@ function Picture({ graph, found }) {
   const pointed = graph.columns.flat().find((node) => node.key === pointedKey);
   const lit = pointed ? reachOf(graph, pointed) : found;
   const rows = Math.max(...graph.columns.map((nodes) => nodes.length));
-  if (rows === 0) return html`<p class="empty">There are no routes and no clients yet.</p>`;
-  const tops = new Map(graph.columns.flatMap((nodes) => nodes.map((node, i) => [node, TOP + (i + (rows - nodes.length) / 2) * ROW])));
+  // A short column is centred on the first screen, and not on the whole of a long picture.
+  const firstRow = (/** @type {GraphNode[]} */ nodes) => Math.max(0, Math.min(rows, ROWS_ON_SCREEN) - nodes.length) / 2;
+  const tops = new Map(graph.columns.flatMap((nodes) => nodes.map((node, i) => [node, TOP + (firstRow(nodes) + i) * ROW])));
   const edge = (/** @type {import("../graph.js").Edge} */ { from, to, rate: perSecond, isResponse }) => {
     const [x1, x2] = [COLUMNS[from.column].x + COLUMNS[from.column].width, COLUMNS[to.column].x];
     const [y1, y2] = [from, to].map((node) => (tops.get(node) ?? 0) + BOX / 2);
@@ -61,21 +64,24 @@ function Picture({ graph, found }) {
     </svg>`;
 }
 
+/** @param {Member} m */
+const memberNode = (m) => ({
+  label: m.self ? `${m.name} (this router)` : m.name,
+  note: m.state === "unreachable" ? m.state : `${m.state} · revision ${m.revision}`,
+  tone: toneOf(m.state),
+  rate: 0,
+});
+
 /** @param {{ members: Member[] }} props */
 function ClusterPicture({ members }) {
+  if (useNarrowScreen()) return html`<ul class="outline"><li><h3>Cluster</h3>${members.map((m) => outlineItem(memberNode(m)))}</li></ul>`;
   const [perRow, width, pitch] = [4, 224, 248];
   const height = TOP + Math.ceil(members.length / perRow) * ROW;
   const member = (/** @type {Member} */ m, /** @type {number} */ i) => {
     const [x, y] = [16 + (i % perRow) * pitch, TOP + Math.floor(i / perRow) * ROW];
-    const node = {
-      label: m.self ? `${m.name} (this router)` : m.name,
-      note: `${m.state} · revision ${m.revision}`,
-      tone: toneOf(m.state),
-      rate: 0,
-    };
     return html`
       ${i % perRow > 0 && html`<path class="edge" stroke-width="2" d="M${x - pitch + width} ${y + BOX / 2} H${x}" />`}
-      <g class="node">${box(node, x, y, width, 8)}</g>`;
+      <g class="node">${box(memberNode(m), x, y, width, 8)}</g>`;
   };
   return html`
     <svg class="graph" viewBox="0 0 ${WIDTH} ${height}" role="group" aria-label="The cluster">
@@ -92,6 +98,33 @@ function nodesOf(graph, explanation) {
   return new Set([...graph.columns.flat().filter((node) => names.has(node.address)), ...receivers]);
 }
 
+/**
+ * Draws the graph. An address lights up its path. If that might be out of sight, the path is drawn alone.
+ * @param {{ graph: Graph, explanation?: Explanation }} props
+ */
+function Network({ graph, explanation }) {
+  const isNarrow = useNarrowScreen();
+  const rows = Math.max(...graph.columns.map((nodes) => nodes.length));
+  if (rows === 0) return html`<p class="empty">There are no routes and no clients yet.</p>`;
+  const found = explanation && nodesOf(graph, explanation);
+  const shown = found && (isNarrow || rows > ROWS_ON_SCREEN) ? partOf(graph, found) : graph;
+  return [
+    explanation && missingRoutes(graph, explanation),
+    isNarrow ? html`<${Outline} graph=${shown} />` : html`<${Picture} graph=${shown} found=${found} />`,
+  ];
+}
+
+/** @param {Graph} graph @param {Explanation} explanation @returns {Markup} a remark if the graph cannot show the whole path */
+function missingRoutes(graph, explanation) {
+  const { address } = explanation;
+  const [matches, drawn] = [usedMatches(explanation), new Set(graph.columns.flat().map((node) => node.address))];
+  if (matches.length > 0 && matches.every((m) => drawn.has(m.pattern))) return null;
+  return html`<p class="padded soft" role="status">
+    ${matches.length ? "Not all routes of this address are in the picture." : "No route takes this address."}${" "}
+    <a href="#/explain?${new URLSearchParams({ address })}">See Explain</a>
+  </p>`;
+}
+
 /** @param {Topology} t */
 function remarks(t) {
   const lost = [...t.unrouted.map((u) => ({ ...u, address: `${u.type} (${u.direction})` })), ...t.unroutedAddresses].slice(0, 20);
@@ -99,13 +132,13 @@ function remarks(t) {
   const crossing = Object.entries({ "May cross": shareable, "Requests that cross": requests, "Responses that cross": responses });
   return [
     t.unread.length > 0 &&
-      html`<${Card} title="Routed to, and not read">${table(t.unread, String, "", [["Hop or name", code, "wide"]])}<//>`,
+      html`<${Card} title="Destinations without a receiver">${table(t.unread, String, "", [["Hop or name", code, "wide"]])}<//>`,
     missedEvents(t.missed),
     lost.length > 0 &&
       html`<${Card} title="Unrouted">${table(lost, (u) => u.address, "", [
         ["Name", (u) => code(u.address), "wide"],
         ["Reason", (u) => chip(u.state)],
-        ["Dropped", (u) => count(u.drops), "number"],
+        ["Messages", (u) => count(u.drops), "number"],
         ["Last", (u) => ago(u.lastDrop), "number"],
       ])}<//>`,
     shareable.length > 0 &&
@@ -117,14 +150,15 @@ function remarks(t) {
 }
 
 /** @param {PageProps} props */
-export function Topology({ can, samples }) {
+export function Topology({ can, samples, query }) {
   /** @type {import("../api.js").Polled<Topology>} */
   const { data, at, error } = usePoll("/topology");
   /** @type {import("../api.js").Polled<Member[]>} */
   const { data: members = [] } = usePoll(can("viewer") ? url("cluster") : null);
   const rates = useRates(at, () => (data ? countersOf(data) : []));
   const graph = useMemo(() => data && buildGraph(data, rates), [data, rates]);
-  const [address, setAddress] = useState("");
+  const [address, setAddress] = useState((can("viewer") && query.get("address")) || "");
+  useInputsInURL("topology", { address });
   const { explanation } = useExplanation(address, "", samples);
   return html`
     <${Heading} title="Topology" about="Who sends and receives what, for the first 300 routes and 500 links.">
@@ -137,7 +171,7 @@ export function Topology({ can, samples }) {
       html`
         <${Card}><div class="scroll">
           ${members.length > 0 && html`<${ClusterPicture} members=${members} />`}
-          <${Picture} graph=${graph} found=${explanation && nodesOf(graph, explanation)} />
+          <${Network} graph=${graph} explanation=${explanation} />
         </div><//>
         ${remarks(data)}`
     }`;

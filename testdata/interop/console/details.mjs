@@ -1,0 +1,111 @@
+// Checks the console's less common paths on a router with a large table file: node details.mjs URL
+import assert from "node:assert/strict";
+import { turn, visit, withConsole } from "./browser.mjs";
+
+const url = process.argv[2];
+
+async function write(method, path, body) {
+  const response = await fetch(`${url}/api/v1/${path}`, {
+    method,
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify(body),
+  });
+  assert.ok(response.ok, await response.text());
+}
+
+const read = async (path) => (await fetch(`${url}/api/v1/${path}`)).json();
+
+await withConsole(url, async (page) => {
+  const button = (name) => page.getByRole("button", { name, exact: true });
+  const field = (name) => page.getByLabel(name, { exact: true });
+  const row = (text) => page.getByRole("row").filter({ hasText: text });
+  const dialog = page.getByRole("dialog").last();
+  const sees = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
+  const load = (text) =>
+    page.locator("input[type=file]").setInputFiles({ name: "t.routes", mimeType: "text/plain", buffer: Buffer.from(text) });
+
+  async function search(text) {
+    await page.getByRole("searchbox").fill(text);
+    await page.waitForURL(`**/*=${encodeURIComponent(text)}`);
+  }
+
+  // A login begins in the first field, and returns to the page with its search.
+  const note = "one\ntwo\u202e";
+  await write("POST", "routes", { pattern: "moving", address: "route:old", note });
+  await visit(page, "Routes");
+  await search("moving");
+  await page.getByRole("link", { name: "Log in" }).click();
+  await page.locator("input[name=user]:focus").fill("ada");
+  await field("Password").fill("secret");
+  await page.keyboard.press("Enter");
+  await button("Log out").waitFor();
+  await sees("1–1 of 1");
+  await sees("one\\ntwo\\u202e");
+  await turn("logged in");
+
+  // An edit changes only what was typed, and keeps what somebody else has set meanwhile.
+  await button("Edit moving").click();
+  await button("Preview").click();
+  await sees("No route differs");
+  assert.equal(await button("Apply").count(), 0);
+  await button("Back").click();
+  await field("Address").fill("route:new ");
+  await button("Preview").click();
+  await sees("1 route added, 1 route removed");
+  await write("PATCH", "routes", { pattern: "moving", address: "route:old", timeout: "9s" });
+  await button("Apply").click();
+  await sees("changed the table meanwhile");
+  await button("Apply").click();
+  await dialog.waitFor({ state: "detached" });
+  const [moved] = await read("routes?pattern=moving");
+  assert.deepEqual([moved.address, moved.timeout, moved.note], ["route:new", "9s", note]);
+  await turn("edited");
+
+  // The preview of a load has totals, the match mode, and a warning about the table file.
+  await load("match: first\na --> null\n");
+  await sees(/1 route added, \d+ routes removed, match mode changed/);
+  await sees("match: all → first");
+  await sees("This does not edit main.routes");
+  await button("Back").click();
+
+  // A hop that is down is marked wherever its address is shown, and so is one that takes nothing.
+  await search("broker");
+  await row("broker/down").locator(".chip.error").waitFor();
+  await row("broker/stuck").getByText("stalled").waitFor();
+  assert.equal(await row("broker/login").locator(".chip").count(), 0);
+  await visit(page, "Hops");
+  await row("stalled").getByText("has taken nothing").waitFor();
+  await visit(page, "Explain");
+  await field("Address").fill("broker/down");
+  await field("Properties").fill("a=1, junk");
+  await page.locator(".step.hop.error").waitFor();
+  await sees('"junk" is ignored');
+  await turn("faults shown");
+
+  // In a long picture, the names and the path of an address are in sight.
+  const isInSight = async (text) => (await page.locator(".node").filter({ hasText: text }).boundingBox()).y < 800;
+  await visit(page, "Topology");
+  assert.ok(await isInSight("shard"));
+  await search("tenant/99");
+  await page.locator(".graph.focused").waitFor();
+  assert.ok(await isInSight("tenant/99"));
+  await search("tenant/399");
+  await sees("Not all routes of this address");
+  await page.setViewportSize({ width: 390, height: 800 });
+  await search("broker/down");
+  const hop = await page.locator(".outline .related").filter({ hasText: "127.0.0.1" }).first().boundingBox();
+  assert.ok(hop.x + hop.width <= 390, "the hop is off the screen");
+  await turn("topology shown");
+
+  // A member of a cluster cannot edit the routes of its files.
+  await page.route("**/api/v1/cluster?*", (route) => route.fulfill({ json: [{ name: "a" }], headers: { "X-Total-Count": "1" } }));
+  await visit(page, "Routes");
+  await row("broker/down").getByText("edit its file").waitFor();
+
+  // The overview does not call a router healthy that no longer answers.
+  await visit(page, "Overview");
+  await sees("hop stalled");
+  await page.route("**/api/v1/**", (route) => route.abort("connectionrefused"));
+  await sees("Unknown. The router does not answer");
+  await sees("What you see is from");
+});
