@@ -41,6 +41,7 @@ func TestPackages(t *testing.T) {
 		root := t.TempDir()
 		outputIn(t, dist, "tar", "-xzf", archive+".tar.gz", "-C", root)
 		checkInstallation(t, filepath.Join(root, archive), version)
+		outputIn(t, filepath.Join(root, archive), "test", "-f", "share/zsh/site-functions/_routectl")
 	})
 
 	t.Run("deb", func(t *testing.T) {
@@ -48,6 +49,7 @@ func TestPackages(t *testing.T) {
 		outputIn(t, dist, "dpkg-deb", "--extract", deb, root)
 		outputIn(t, dist, "dpkg-deb", "--control", deb, control)
 		checkInstallation(t, filepath.Join(root, "usr"), version)
+		outputIn(t, root, "test", "-f", "usr/share/zsh/vendor-completions/_routectl")
 		outputIn(t, root, "usr/bin/fingerpost-router", "--config", "etc/fingerpost/router.yaml", "--check")
 		if got := strings.Fields(outputIn(t, control, "cat", "conffiles")); !slices.Equal(got, []string{"/etc/fingerpost/router.yaml", "/etc/fingerpost/routes.yaml"}) {
 			t.Errorf("an upgrade keeps %q, want both files in /etc", got)

@@ -45,8 +45,10 @@ write_checksums = cd "$(DIST)"; sha256sum fingerpost_* >SHA256SUMS
 
 .PHONY: dist deb monitoring
 
+# An archive is copied to /usr/local, where zsh reads site-functions. Only Debian's /usr has vendor-completions.
 dist: ## an archive for each of PLATFORMS, and SHA256SUMS, in dist/
 	@$(stage_share); \
+	mv "$$stage/share/zsh/vendor-completions" "$$stage/share/zsh/site-functions"; \
 	for platform in $(PLATFORMS); do \
 		name=fingerpost_$(package_version)_$${platform/\//_}; \
 		$(call build_programs,$${platform%/*},$${platform#*/},$$stage/$$name/bin); \
