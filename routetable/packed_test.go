@@ -295,8 +295,8 @@ func TestAPieceOfYAMLDoesNotEndInsideAQuotedText(t *testing.T) {
 func TestNestedYAMLIsRefusedBeforeItIsParsed(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
-		"short lists":      strings.Repeat("- ["+strings.Repeat("a,", 99)+"a]\n", 5100),
-		"lists in lists":   strings.Repeat(strings.Repeat("- ", 100)+"a\n", 5100),
+		"short lists":      strings.Repeat("- ["+strings.Repeat("a,", 99)+"a]\n", maxYAMLItems/100+100),
+		"lists in lists":   strings.Repeat(strings.Repeat("- ", 100)+"a\n", maxYAMLItems/100+100),
 		"one deep list":    strings.Repeat("[", maxYAMLItems+1),
 		"one deep mapping": strings.Repeat("{", maxYAMLItems+1),
 	} {

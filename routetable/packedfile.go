@@ -149,7 +149,7 @@ func (k *packer) add(route *Route) {
 	k.chunks[last] = append(k.chunks[last], k.buffer...)
 	rec := record(slices.Clip(k.chunks[last][at:]))
 	r.Pattern, r.Address = rec.pattern(), rec.address() // A warning must not keep the whole text alive.
-	if len(k.warnings) > cap(k.records)/16 { // Most routes may have one, and growing step by step leaves much garbage.
+	if len(k.warnings) > cap(k.records)/16 {            // Most routes may have one, and growing step by step leaves much garbage.
 		k.warnings = slices.Grow(k.warnings, max(0, cap(k.records)-len(k.warnings)))
 	}
 	k.warnings = k.empty.warnRow(k.warnings, r)

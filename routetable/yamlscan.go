@@ -12,7 +12,7 @@ const tooManyRows = "at most 100000 rows in YAML (use the arrow form)"
 // Bounds of all collections together, which nesting cannot evade. A table of the largest size has
 // fewer: an item is a route, an expectation or a hop, and a key with its value takes 8 bytes or more.
 const (
-	maxYAMLItems = 5 * MaxYAMLRows
+	maxYAMLItems = 10 * MaxYAMLRows
 	maxYAMLKeys  = MaxYAMLBytes / 8
 )
 
