@@ -6,7 +6,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// add appends a row, or puts it beside place where that says how.
+// add appends a route. If place is not nil, it gives the route its position instead.
 func (e *edit) add(op *Op, place func(*Route)) error {
 	w := &struct {
 		Route
@@ -78,7 +78,7 @@ func (e *edit) insert(op *Op) error {
 	if op.AnchorAddress != "" {
 		want = key(op.AnchorAddress)
 	}
-	// The anchor is a configured row where there is one.
+	// A configured route is preferred as the anchor.
 	anchor := e.edge(op.Anchor, want, true, !op.Before)
 	if anchor == nil {
 		anchor = e.edge(op.Anchor, want, false, !op.Before)

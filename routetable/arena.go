@@ -2,22 +2,22 @@ package routetable
 
 import "slices"
 
-// arena holds the records of rows, in chunks. A record is written once, behind the others, and never changed: a reader of an older
-// snapshot sees the bytes that it always saw. What is in no row any more is dead; a chunk with many dead bytes is emptied by writing its
-// live records again, and the garbage collector takes it when nobody reads it any more.
+// arena holds the records of the routes, in chunks. A record is appended and never changed, so older
+// snapshots stay valid. A record that no route uses is dead. A chunk with many dead bytes is emptied by
+// writing its live records again, and the garbage collector frees it when no snapshot has it.
 //
-// Snapshots share the list of chunks: it is copied before a place in it is used anew.
+// Snapshots share the list of chunks, so it is copied before an element is replaced.
 type arena struct {
 	chunks []chunk
 	use    []chunkUse // of each chunk
 	lastID uint64     // of chunks
 	head   int        // the chunk that is written to
-	free   []int      // places in chunks that hold none
-	live   int        // bytes that rows use
-	dead   int        // bytes in chunks that no row uses
+	free   []int      // the indexes of the unused elements of chunks
+	live   int        // bytes that routes use
+	dead   int        // bytes in chunks that no route uses
 }
 
-// chunk is memory for records. Its id is never given again, so that it and an offset name a record for ever.
+// chunk is memory for records. Its id is never reused, so the id and an offset identify a record.
 type chunk struct {
 	id uint64
 	b  []byte
@@ -25,12 +25,12 @@ type chunk struct {
 
 type chunkUse struct {
 	end  int // bytes written
-	dead int // of these, in no row
+	dead int // of these, the bytes that no route uses
 }
 
 const (
 	chunkBytes = 256 << 10
-	offsetBits = 32 // a ref is the chunk, the offset in it, and one more: 0 is no record
+	offsetBits = 32 // A ref is the chunk's index and the offset in it, plus 1. 0 is no record.
 )
 
 // recordAt returns the record of a ref.
@@ -41,7 +41,7 @@ func recordAt(chunks []chunk, ref uint64) record {
 	return rec[:n:n]
 }
 
-// recordKey returns the name of the record of a ref.
+// recordKey returns the number that identifies the record of a ref in all snapshots.
 func recordKey(chunks []chunk, ref uint64) uint64 {
 	ref--
 	return chunks[ref>>offsetBits].id<<offsetBits | ref&(1<<offsetBits-1)
@@ -94,7 +94,7 @@ func (a *arena) adopt(blocks [][]byte) (refs []uint64) {
 	return refs
 }
 
-// revive says that a row uses an adopted record.
+// revive notes that a route uses an adopted record.
 func (a *arena) revive(ref uint64) {
 	n := recordAt(a.chunks, ref).size()
 	a.use[(ref-1)>>offsetBits].dead -= n
@@ -102,7 +102,7 @@ func (a *arena) revive(ref uint64) {
 	a.dead -= n
 }
 
-// drop says that no row uses a record any more.
+// drop notes that no route uses a record any more.
 func (a *arena) drop(ref uint64) {
 	n := recordAt(a.chunks, ref).size()
 	a.use[(ref-1)>>offsetBits].dead += n
@@ -113,7 +113,7 @@ func (a *arena) drop(ref uint64) {
 // slack is how many dead bytes the arena may hold whatever its size.
 const slack = 4 << 20
 
-// worst returns the chunk to be emptied next, or -1 while dead bytes are few: less than half of the live ones.
+// worst returns the chunk to empty next, or -1 while there are less than half as many dead bytes as live ones.
 func (a *arena) worst() int {
 	if a.dead < slack || a.dead < a.live/2 {
 		return -1

@@ -9,29 +9,29 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// Many rows at once: what can be made of each by itself is made on all processors, bunch by bunch, and put into the edit in order.
+// A large edit prepares its routes in bunches on all processors, and then indexes them in order.
 
-// bunchRows is the rows of a bunch.
+// bunchRows is the number of routes in a bunch.
 const bunchRows = 2048
 
-// bunch is rows with all that the edit needs of each: its record, the hashes that it is filed under, and for a wildcard form the keys of which
-// one is chosen when it is filed. The lists of all rows stand one behind the other.
+// bunch holds what the edit needs of some routes: their records, the hashes that they are indexed
+// under, and for each wildcard form the keys to choose from. Each list is that of all routes in turn.
 type bunch struct {
-	from, to int // of the rows that are put
+	from, to int // its part of the routes that are put
 	raw      []byte
 
 	rows    []bunchRow
 	records []byte
 	order   []persistent.OrderKey // only of records that are read from disk
 	hashes  []uint32
-	forms   []int // where the keys of each end
+	forms   []int // where the keys of each form end
 	keys    []wildKey
 	whens   int
 	err     error
 	done    chan struct{}
 }
 
-// bunchRow is where the lists of a row end.
+// bunchRow says where the lists of one route end.
 type bunchRow struct {
 	slot                  uint32
 	record, hashes, forms int
@@ -73,14 +73,15 @@ func (b *bunch) file(rec record, p *pattern.Pattern) {
 	b.rows = append(b.rows, bunchRow{rec.slot(), len(b.records), len(b.hashes), len(b.forms)})
 }
 
-// inBunches works through bunches: next fills one and reports whether there was anything left, work is called on any goroutine, put in order.
+// inBunches processes bunches. next fills one, and reports false if nothing is left. work runs on any
+// goroutine. put runs on the caller's, in the order of next.
 func inBunches(next func(*bunch) bool, work func(*bunch), put func(*bunch) error) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	var under, idle []*bunch
+	var running, idle []*bunch
 	last := func() error {
-		b := under[0]
-		under = under[1:]
+		b := running[0]
+		running = running[1:]
 		<-b.done
 		idle = append(idle, b)
 		if b.err != nil {
@@ -98,13 +99,13 @@ func inBunches(next func(*bunch) bool, work func(*bunch), put func(*bunch) error
 			break
 		}
 		wg.Go(func() { work(b); b.done <- struct{}{} })
-		if under = append(under, b); len(under) > runtime.GOMAXPROCS(0) {
+		if running = append(running, b); len(running) > runtime.GOMAXPROCS(0) {
 			if err := last(); err != nil {
 				return err
 			}
 		}
 	}
-	for len(under) > 0 {
+	for len(running) > 0 {
 		if err := last(); err != nil {
 			return err
 		}
@@ -112,10 +113,10 @@ func inBunches(next func(*bunch) bool, work func(*bunch), put func(*bunch) error
 	return nil
 }
 
-// putBunch puts the rows of a bunch, which are new, but for their places in the order of the table.
+// putBunch writes and indexes the new routes of a bunch. It leaves the order of the table to the caller.
 func (e *edit) putBunch(b *bunch) error {
 	var record, hash, form, key int
-	var room [maxGrams + 4]wildKey
+	var buffer [maxGrams + 4]wildKey
 	x := &e.s.index
 	if x.keys.Len() > 0 {
 		x.keys.Prefetch(b.hashes)
@@ -140,7 +141,7 @@ func (e *edit) putBunch(b *bunch) error {
 				if decoded == nil {
 					decoded = decodeRecord(e.s.record(r.slot), 0)
 				}
-				keys = keysOf(room[:0], &decoded.c.pattern.Forms[form-firstForm])
+				keys = keysOf(buffer[:0], &decoded.c.pattern.Forms[form-firstForm])
 			}
 			x.mark(x.fileForm(keys, b.hashes[first], r.slot, e.owner))
 			key = b.forms[form]
@@ -150,7 +151,7 @@ func (e *edit) putBunch(b *bunch) error {
 	return nil
 }
 
-// putAll puts new rows that are compiled and have their positions.
+// putAll puts new routes that are compiled and have their positions.
 func (e *edit) putAll(rows []*Route) error {
 	var all []persistent.OrderKey
 	ids := e.ids
@@ -163,7 +164,7 @@ func (e *edit) putAll(rows []*Route) error {
 		}
 		all, many = e.s.order.Merge(keys)
 	}
-	if !many { // or a position is taken already: whoever has it moves
+	if !many { // The routes are few, or a position is taken and its route has to move.
 		e.ids = ids
 		for _, r := range rows {
 			e.put(r)
@@ -182,10 +183,10 @@ func (e *edit) putAll(rows []*Route) error {
 	})
 }
 
-// isMany reports whether n new rows are worth building the order of the table anew.
+// isMany reports whether n new routes are worth building the order of the table anew.
 func (e *edit) isMany(n int) bool { return n >= bulk && n >= e.s.Len()/16 }
 
-// fileAll puts n new rows, which fill adds to bunches. They need about words entries in the index,
+// fileAll puts n new routes, which fill adds to bunches. They need about words entries in the index,
 // and order is the order of the table with them.
 func (e *edit) fileAll(n, words int, order []persistent.OrderKey, fill func(*bunch)) error {
 	e.s.index.keys.Reserve(words, e.owner)
@@ -256,7 +257,7 @@ func (e *edit) reserveWild(more int) {
 	e.s.index.reserve(e.s, more)
 }
 
-// inParts calls f for parts of n things, on all processors where they are many.
+// inParts calls f for ranges that cover 0 to n, on all processors if n is large.
 func inParts(n int, f func(from, to int)) {
 	parts := runtime.GOMAXPROCS(0)
 	if n < bulk {

@@ -16,7 +16,7 @@ func (e *edit) delete(op *Op) error {
 	return nil
 }
 
-// learnedHint names the origin of a learned row that a delete without an origin did not reach.
+// learnedHint names the origin of a learned route that a delete without an origin did not reach.
 func (e *edit) learnedHint(pattern, key, origin string) string {
 	if origin != "" {
 		return ""
@@ -27,7 +27,8 @@ func (e *edit) learnedHint(pattern, key, origin string) string {
 	return ""
 }
 
-// meant reports whether a delete-pattern or clear with this origin means r: without one, every configured row.
+// meant reports whether a delete-pattern with this origin applies to r. Without an origin it applies
+// to every configured route.
 func meant(r *Route, origin string) bool {
 	if origin == "" {
 		return Configured(r.Origin)
@@ -90,7 +91,8 @@ func (e *edit) withdraw(op *Op) error {
 	return err
 }
 
-// dropOrigin drops the rows of an origin, or of all that begin with it where it ends with a slash. Learned rows are found by their origin.
+// dropOrigin drops the routes of an origin. An origin that ends with a slash is a prefix. The index
+// finds learned routes; any other origin needs a scan.
 func (e *edit) dropOrigin(origin string) (int, error) {
 	is := func(rec record) bool {
 		o := rec.origin()

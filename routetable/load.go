@@ -34,7 +34,7 @@ func (e *edit) load(op *Op) error {
 	return l.merge()
 }
 
-// loadList makes the rows of a load, each once.
+// loadList returns the routes of a load, each once.
 func (e *edit) loadList(op *Op) (RouteList, error) {
 	if op.records != nil {
 		e.packed = true
@@ -82,18 +82,18 @@ func (e *edit) compileList(op *Op) ([]*Route, error) {
 	return rows[:n], nil
 }
 
-// loadRows makes the rows of a part of a load.
+// loadRows compiles the routes of a load from one index to another.
 func (e *edit) loadRows(op *Op, rows []*Route, list []*compiled, from, to int) error {
 	origin := op.Origin
 	if origin == "" {
 		origin = OriginOperator
 	}
-	var room []Route
+	var block []Route
 	for i := from; i < to; i++ {
-		if len(room) == 0 {
-			room = make([]Route, min(to-i, 64))
+		if len(block) == 0 {
+			block = make([]Route, min(to-i, 64))
 		}
-		rows[i], room = &room[0], room[1:]
+		rows[i], block = &block[0], block[1:]
 		var c *compiled
 		if i < len(op.compiled) {
 			c = op.compiled[i]
@@ -106,10 +106,11 @@ func (e *edit) loadRows(op *Op, rows []*Route, list []*compiled, from, to int) e
 	return nil
 }
 
-// bulk is the number of rows from which an edit does not say what is probably not meant in each: ParseFile has, and Lint does.
+// bulk is the number of routes from which an edit counts as large. A large edit does not warn of
+// single routes; ParseFile and Lint do that.
 const bulk = 1000
 
-// loadRow makes r the row of a load. c is what a file made of the row when it was read, nil where it was not read.
+// loadRow makes r a compiled copy of from, for a load. c is what the file compiled from it, or nil.
 func (e *edit) loadRow(r, from *Route, origin string, c *compiled) error {
 	*r = *from
 	if r.Retry < 0 {
@@ -134,7 +135,7 @@ func (e *edit) loadRow(r, from *Route, origin string, c *compiled) error {
 	return nil
 }
 
-// atLine says at which line of its file a row is refused.
+// atLine adds to an error the line of the file that r was read from.
 func atLine(r *Route, err error) error {
 	if r.line == 0 {
 		return err

@@ -22,7 +22,7 @@ type loading struct {
 	first   map[int]persistent.OrderKey // by order, where the first route of a table file's origin stood
 }
 
-// newLoading finds the rows that the table has already.
+// newLoading finds the routes of the file that the table has already.
 func (e *edit) newLoading(rows RouteList, origin string) *loading {
 	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, rows.Len()), pos: make([]int64, rows.Len())}
 	if e.s.Len() < min(bulk, rows.Len()) && !e.s.hasReached(origin) { // Even a new router has system routes.
@@ -133,7 +133,7 @@ func (l *loading) change(i int) {
 	l.e.change(old, r)
 }
 
-// ours reports whether the load answers for rows of an origin.
+// ours reports whether the load may replace the routes of an origin.
 func (l *loading) ours(origin string) bool {
 	if l.origin == OriginOperator {
 		return l.e.s.reaches(l.origin, origin) && origin != OriginCluster
@@ -149,7 +149,7 @@ func (l *loading) replace() error {
 	e, origin := l.e, l.origin
 	l.keeps, l.first = make([]bool, len(l.old)), map[int]persistent.OrderKey{}
 	inOrder := true
-	last := map[int]int64{} // by order: rows of two orders stand apart whatever their positions
+	last := map[int]int64{} // by order, because positions count only within one order
 	keep := make([]bool, e.s.slots.Len())
 	for i, ref := range l.old {
 		o := e.recordOf(ref)

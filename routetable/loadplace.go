@@ -22,7 +22,7 @@ func (l *loading) tryPlace(last bool) (done bool) {
 	byOrder, usual := map[int][]int32{}, make([]int32, 0, len(l.old)) // usual has the default order.
 	for i, ref := range l.old {
 		if o := l.e.recordOf(ref); l.keeps[i] {
-			l.pos[i] = l.e.s.record(o.slot()).pos() // It may have moved to make room.
+			l.pos[i] = l.e.s.record(o.slot()).pos() // A spread may have moved it.
 		} else if o != nil && !l.ours(o.origin()) {
 			continue // stays another origin's
 		}
@@ -62,7 +62,7 @@ func (l *loading) tryPlace(last bool) (done bool) {
 // returns false if it had to spread routes first. In the last try it appends the rows instead.
 func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (done bool) {
 	e, n := l.e, int64(to-from)
-	room := gap * (n + 1)
+	span := gap * (n + 1)
 	var lo, hi int64
 	var k persistent.OrderKey
 	first, stood := l.first[order]
@@ -70,7 +70,7 @@ func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (do
 	case to < len(list): // before the row that follows
 		k = persistent.OrderKey{Pos: l.pos[list[to]], Order: int32(order)}
 		prev, _, has, _ := e.s.order.Around(k)
-		if lo, hi = k.Pos-room, k.Pos; has && prev.Order == k.Order {
+		if lo, hi = k.Pos-span, k.Pos; has && prev.Order == k.Order {
 			lo = prev.Pos
 		}
 	case l.origin != OriginOperator && (from > 0 || stood): // behind the one that they follow, or where the first stood
@@ -79,7 +79,7 @@ func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (do
 			k = persistent.OrderKey{Pos: l.pos[list[from-1]], Order: int32(order), Slot: math.MaxUint32}
 		}
 		prev, next, hasPrev, hasNext := e.s.order.Around(k)
-		lo, hi = k.Pos-gap, k.Pos+room
+		lo, hi = k.Pos-gap, k.Pos+span
 		if from > 0 {
 			lo = k.Pos
 		} else if hasPrev && prev.Order == k.Order {

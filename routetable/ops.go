@@ -59,7 +59,7 @@ func (e *edit) do(op *Op) error {
 	return &RefusedError{What: fmt.Sprintf("unknown verb %d", op.Verb)}
 }
 
-// rowOf makes the row that an op asks for, with the columns that it names.
+// rowOf returns the route that an op asks for, and the columns that it names.
 func rowOf(op *Op) (*Route, ColumnSet) {
 	r := new(Route)
 	return r, r.fill(op)
@@ -81,7 +81,7 @@ func (r *Route) fill(op *Op) ColumnSet {
 	return named
 }
 
-// key returns the address in the form that rows are told apart by, whether or not it is a good one.
+// key returns the normalised address, by which routes are told apart. An invalid address has one too.
 func key(text string) string {
 	value := text
 	if strings.IndexByte(text, '$') >= 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// record is a row as bytes: what the table holds of it, what the journal and a snapshot of the table on disk hold, and what the history
-// remembers. It has no pointers, so that a million rows cost the garbage collector nothing. All numbers are little endian.
+// record is a route as bytes, in the table, in the state directory and in the history. It has no
+// pointers, so the garbage collector does not scan it. All numbers are little endian.
 //
 //	 0  u32 size of the record, a multiple of 8
 //	 4  u32 slot, and
@@ -93,7 +93,7 @@ func (b record) before(o record) bool {
 	return cmp.Or(cmp.Compare(b.order(), o.order()), cmp.Compare(b.pos(), o.pos()), cmp.Compare(b.slot(), o.slot())) < 0
 }
 
-// text is the string that the bytes are; they never change.
+// text returns bytes of the record as a string, without a copy.
 func (b record) text(from, n int) string {
 	if n == 0 {
 		return ""
@@ -113,7 +113,7 @@ func (b record) origin() string {
 	return b.text(recordHeader+int(b.u32(32))+int(b.u32(36)), n)
 }
 
-// tail is what stands behind the texts.
+// tail returns the tagged columns, which follow the texts.
 func (b record) tail() []byte {
 	return b[recordHeader+int(b.u32(32))+int(b.u32(36))+int(b.u32(40)):]
 }
@@ -192,7 +192,8 @@ func appendHashedRecord(dst []byte, r *Route, keyHash uint32, wild bool) []byte 
 	return dst
 }
 
-// readRecord checks the frame of the record at the start of b, which may be anything, and cuts it off. What texts say is not checked.
+// readRecord checks the frame of the record at the start of b, which may hold any bytes, and cuts it
+// off. It does not check the texts.
 func readRecord(b []byte) (rec record, rest []byte, ok bool) {
 	if len(b) < recordHeader {
 		return nil, nil, false

@@ -2,7 +2,7 @@ package routetable
 
 import "fmt"
 
-// seen finds rows of a list that are there already, by the hash of pattern and normalised address: a table of their places and 1.
+// seen is a hash table that finds the routes that a list has twice. An entry is an index in the list, plus 1.
 type seen []int32
 
 func newSeen(n int) seen {
@@ -13,7 +13,7 @@ func newSeen(n int) seen {
 	return make(seen, size)
 }
 
-// rowHash is the hash that tells rows of a list apart.
+// rowHash is the hash of the pattern and the normalised address of a route.
 func rowHash(pattern, key string) uint64 {
 	return mix(hashAddress(pattern)^mix(hashAddress(key), 1), 2)
 }
@@ -23,7 +23,7 @@ func (s seen) putRoute(rows []Route, compiled []*compiled, i int, hash uint64) i
 	return s.put(i, hash, func(o int) bool { return rows[o].Pattern == rows[i].Pattern && compiled[o].key == compiled[i].key })
 }
 
-// put notes row i, and returns the place of the row that is the same one, or -1.
+// put notes route i. It returns the index of an earlier route that is the same, or -1.
 func (s seen) put(i int, hash uint64, same func(o int) bool) int {
 	for ; ; hash++ {
 		at := &s[hash&uint64(len(s)-1)]
@@ -37,7 +37,7 @@ func (s seen) put(i int, hash uint64, same func(o int) bool) int {
 	}
 }
 
-// twice judges that row r is there already, as o.
+// twice warns that r repeats o, or refuses r if their columns differ.
 func (e *edit) twice(o, r *Route) error {
 	if c := differingColumn(o, r, AllColumns); c != "" {
 		return atLine(r, &RefusedError{What: fmt.Sprintf("%s --> %s is there twice, with another %s", arrowField(r.Pattern), arrowField(MaskUserinfo(r.Address)), c)})

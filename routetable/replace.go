@@ -85,7 +85,7 @@ func (e *edit) replace(op *Op) error {
 	return nil
 }
 
-// withAddress is c with the address of o, whose key is the same.
+// withAddress returns a copy of c for r that has the address of o. Both have the same key.
 func (c *compiled) withAddress(o *compiled, r *Route) *compiled {
 	fresh := o.of(r)
 	fresh.when = c.when
@@ -107,7 +107,7 @@ func (e *edit) replaceAll(op *Op) error {
 		}
 		return nil
 	}
-	// The rows as they will be, each once, those that exist with their id, origin and note.
+	// rows are the routes as they will be, each once. Those that exist keep their id, origin and note.
 	var rows []*Route
 	exists := map[string]*Route{}
 	for _, r := range old {
