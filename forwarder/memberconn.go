@@ -81,8 +81,10 @@ func reasonOfMember(err error) string {
 	switch {
 	case errors.Is(err, engine.ErrNoMechanism):
 		return "what listens there is not in a cluster, or has not joined it yet"
+	case errors.Is(err, errUnlisted):
+		return errUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
 	case errors.Is(err, engine.ErrAuthentication):
-		return "what listens there does not list this router yet, or is not that member: if this lasts, check cluster.advertise"
+		return "what listens there is another member: check cluster.advertise"
 	}
 	return reasonOf(err)
 }

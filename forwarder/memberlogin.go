@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/binary"
@@ -15,8 +16,8 @@ import (
 
 // memberMechanism is the SASL mechanism by which members log in to each other:
 //
-//	dialler → its nonce, and its name
-//	        ← the listener's nonce
+//	dialler → its nonce, its public key and its name
+//	        ← the listener's nonce, or unlistedChallenge
 //	dialler → its proof
 //	        ← the listener's proof, with the outcome
 //
@@ -25,6 +26,13 @@ import (
 const memberMechanism = wire.Symbol("X-FINGERPOST-MEMBER")
 
 const nonceBytes = 32
+
+// unlistedChallenge tells the dialler that the listener has no member with that name and key. The
+// dialler then closes the connection. A newcomer is unlisted for a moment, and must not count as a failed
+// login, which would slow down the clients at its address.
+const unlistedChallenge = "unlisted"
+
+var errUnlisted = errors.New("what listens there does not have this router on its list of members")
 
 // memberLogin is one exchange of memberMechanism, at either end.
 type memberLogin struct {
@@ -67,11 +75,15 @@ func (m *membership) loginAt(name string) *diallerLogin {
 // Choose begins the exchange, if the other end is in a cluster.
 func (x *diallerLogin) Choose(offered []wire.Symbol) (wire.Symbol, []byte, bool) {
 	x.diallerNonce = newNonce()
-	return memberMechanism, slices.Concat(x.diallerNonce, []byte(x.dialler)), slices.Contains(offered, memberMechanism)
+	key := x.members.key.Public().(ed25519.PublicKey)
+	return memberMechanism, slices.Concat(x.diallerNonce, key, []byte(x.dialler)), slices.Contains(offered, memberMechanism)
 }
 
 // Respond answers the listener's nonce.
 func (x *diallerLogin) Respond(challenge []byte) ([]byte, error) {
+	if string(challenge) == unlistedChallenge {
+		return nil, errUnlisted
+	}
 	if len(challenge) != nonceBytes || x.listenerNonce != nil {
 		return nil, errors.New("the challenge is malformed")
 	}
@@ -99,16 +111,18 @@ func (m *membership) mechanism() engine.Mechanism {
 
 // Step takes the dialler's nonce, and then its proof.
 func (x *listenerLogin) Step(response []byte) (challenge []byte, user string, done bool, err error) {
+	const nameAt = nonceBytes + ed25519.PublicKeySize
 	switch {
-	case x.listenerNonce == nil && len(response) <= nonceBytes:
-		return nil, "", false, errors.New("a member's login lacks its nonce or its name")
+	case x.listenerNonce == nil && len(response) <= nameAt:
+		return nil, "", false, errors.New("a member's login lacks its nonce, its key or its name")
 	case x.listenerNonce == nil:
-		x.diallerNonce, x.dialler, x.listenerNonce = slices.Clone(response[:nonceBytes]), string(response[nonceBytes:]), newNonce()
+		x.diallerNonce, x.dialler, x.listenerNonce = slices.Clone(response[:nonceBytes]), string(response[nameAt:]), newNonce()
+		if listed := x.members.others[x.dialler]; listed == nil || !bytes.Equal(listed.key, response[nonceBytes:nameAt]) {
+			return []byte(unlistedChallenge), "", false, nil
+		}
 		return x.listenerNonce, "", false, nil
-	case x.members.others[x.dialler] == nil:
-		return nil, "", false, fmt.Errorf("%.100q is not on this router's list of members", x.dialler)
 	case !x.verify(x.dialler, "dialler", response):
-		return nil, "", false, fmt.Errorf("%.100q lacks that member's key, or meant to dial another member than %q", x.dialler, x.listener)
+		return nil, "", false, fmt.Errorf("%.100q lacks the key of such a member, or meant to dial another member than %q", x.dialler, x.listener)
 	}
 	return x.proof("listener"), x.dialler, true, nil
 }

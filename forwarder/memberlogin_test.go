@@ -36,6 +36,7 @@ func TestAProofOfMembershipFitsOnlyItsOwnLogin(t *testing.T) {
 	if !listenerAccepts || !diallerAccepts || bytes.Contains(slices.Concat(earlier...), a.key.Seed()) {
 		t.Fatalf("the listener accepts: %v, the dialler: %v; they said %q", listenerAccepts, diallerAccepts, earlier)
 	}
+	withPublicKeyOfA := &membership{self: "a", key: append(c.key.Seed(), listed["a"].key...), others: listed}
 	reflected := a.loginAt("b")
 	for name, x := range map[string]struct {
 		dialler  *diallerLogin
@@ -43,6 +44,7 @@ func TestAProofOfMembershipFitsOnlyItsOwnLogin(t *testing.T) {
 		change   func([]byte) []byte
 	}{
 		"another member's key": {posingAs("a").loginAt("b"), b, nil},
+		"only its public key":  {withPublicKeyOfA.loginAt("b"), b, nil},
 		"an unlisted name":     {posingAs("d").loginAt("b"), b, nil},
 		"another member":       {a.loginAt("b"), c, nil},
 		"an earlier proof":     {a.loginAt("b"), b, func([]byte) []byte { return earlier[2] }},
@@ -55,6 +57,9 @@ func TestAProofOfMembershipFitsOnlyItsOwnLogin(t *testing.T) {
 	}
 	if _, _, diallerAccepts := exchange(a.loginAt("b"), posingAs("b"), nil); diallerAccepts {
 		t.Error("a listener with another member's key was accepted")
+	}
+	if said, _, _ := exchange(posingAs("d").loginAt("b"), b, nil); string(said[1]) != unlistedChallenge || said[2] != nil {
+		t.Errorf("an unlisted router is not told so, or goes on: %q", said)
 	}
 	if a.loginAt("b").Finish(earlier[3]) == nil {
 		t.Error("a listener that skips the challenge was accepted")
