@@ -38,7 +38,7 @@ func (d *delivery) makeHead(node string) {
 	}
 	x.routed = d.link.passName(address)
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
-	if x.givenName != "" {
+	if d.needsReceiver() {
 		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(x.named[:0], false)):]
 		x.named = append(d.appendToward(append(x.named[:0], d.scan.Header.Of(d.Payload)...), true), annotations...)
 	}
@@ -46,9 +46,12 @@ func (d *delivery) makeHead(node string) {
 
 // appendAnnotations appends the annotations as received, with node added to x-opt-via.
 func (m *Message) appendAnnotations(dst []byte, node string, toRouter bool) []byte {
-	s := &m.scan
-	dst = m.appendToward(dst, toRouter)
-	section := s.MessageAnnotations.Of(m.Payload)
+	return m.appendPass(m.appendToward(dst, toRouter), node)
+}
+
+// appendPass appends the message annotations, with node added to x-opt-via.
+func (m *Message) appendPass(dst []byte, node string) []byte {
+	section := m.scan.MessageAnnotations.Of(m.Payload)
 	var viaBuffer, passesBuffer [128]byte // enough for three passes
 	var sectionBuffer [512]byte
 	via := wire.AppendListWithString(viaBuffer[:0], m.annotation(viaKey), node)
@@ -62,7 +65,7 @@ func (m *Message) appendAnnotations(dst []byte, node string, toRouter bool) []by
 
 // appendToward appends the delivery annotations as received, and the address of a reply.
 func (m *Message) appendToward(dst []byte, toRouter bool) []byte {
-	var buffer [256]byte
+	var buffer [512]byte
 	section := m.deliveryAnnotations(buffer[:0], toRouter)
 	if m.extras().replyAddress == "" {
 		return append(dst, section...)
@@ -81,7 +84,7 @@ func (m *Message) findRouterAnnotations() {
 	}
 	annotations, ofDelivery := m.scan.MessageAnnotations.Of(m.Payload), m.scan.DeliveryAnnotations.Of(m.Payload)
 	m.annotated = hasAnnotation(annotations, viaKey) || hasAnnotation(annotations, stampKey) ||
-		hasAnnotation(ofDelivery, towardKey) || hasAnnotation(ofDelivery, routeByKey)
+		hasAnnotation(ofDelivery, towardKey) || hasAnnotation(ofDelivery, routeByKey) || hasAnnotation(ofDelivery, needKey)
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -103,7 +106,7 @@ func (m *Message) appendPlain(dst []byte) []byte {
 
 // appendPlainDelivery appends the delivery annotations without those of routers.
 func (m *Message) appendPlainDelivery(dst []byte) []byte {
-	var buffer [256]byte
+	var buffer [512]byte
 	return appendWith(dst, m.deliveryAnnotations(buffer[:0], false), wire.CodeDeliveryAnnotations, towardKey, nil)
 }
 

@@ -43,6 +43,7 @@ func (c *conn) countDeclined(l *inboundLink, d *delivery) {
 //	only other routes       rejected
 //
 // A message that was queued for a receiver that has left is released, since that one did want it.
+// So is a pulled message of which a copy has failed, where it would be accepted.
 func (d *delivery) declinedOutcome(p *plan) Outcome {
 	switch {
 	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphaned:
@@ -50,6 +51,9 @@ func (d *delivery) declinedOutcome(p *plan) Outcome {
 	case d.extras().givenName != "" && d.isDeadLetter(): // Its sender must learn that nobody got it.
 		return rejected(wire.CondNotFound, reasonDeclined)
 	case p.declined&routetable.SelectiveCopy != 0, d.link != nil && d.link.allowsNoSubscriber(d):
+		if d.extras().need == needDelivery {
+			return Outcome{Kind: wire.Released}
+		}
 		return Outcome{Kind: wire.Accepted}
 	case d.link == nil:
 		return rejected(wire.CondNotFound, reasonDeclined)

@@ -58,6 +58,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 	}
 	if d.findRouterAnnotations(); d.annotated {
 		l.readGivenName(d)
+		l.readNeed(d)
 	}
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false
@@ -168,7 +169,3 @@ func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
 	scheme, ok := routetable.ReservedScheme(l.addressOf(d))
 	return ok && routetable.AllowsNoSubscriber(scheme)
 }
-
-// needsReceiver reports whether the message must fail if its topic has no subscriber. That holds for
-// dead letters and for a source's messages with a to, which would be lost if they were accepted.
-func (d *delivery) needsReceiver() bool { return d.extras().givenName != "" }

@@ -116,3 +116,15 @@ func TestTheAddressOfAWildcardCostsNoAllocation(t *testing.T) {
 		t.Errorf("%v allocations, and the message was routed by %q", n, d.extra.routed)
 	}
 }
+
+func TestANeedCostsNoAllocation(t *testing.T) {
+	d := &delivery{plan: &plan{address: "NAME"}}
+	d.Payload = requestOf("here", true)
+	if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
+		t.Fatal(err)
+	}
+	d.ensureExtras().need = needReceiver
+	if n := testing.AllocsPerRun(100, func() { d.makeHead("00000000000000dd") }); n != 0 || len(d.extra.named) <= len(d.extra.head) {
+		t.Errorf("%v allocations for the heads %q and %q", n, d.extra.head, d.extra.named)
+	}
+}

@@ -39,9 +39,10 @@ type Message struct {
 type messageExtras struct {
 	head  []byte // precedes the bare message toward dialled hops
 	plain []byte // precedes it toward receivers, if the message is annotated
-	named []byte // precedes it toward dialled routers, if the message has a givenName
+	named []byte // precedes it toward dialled routers, if the message has a givenName or a need
 
 	givenName string // stands in for its own address: see routeBy
+	need      need   // what it takes for it to be accepted
 
 	replyAddress string     // the address that a reply returns to a router by, if not its own
 	lookupAs     string     // the address to look up, if not its own

@@ -28,6 +28,7 @@ type peer struct {
 	down     atomic.Bool // the last dial failed, or the connection broke
 	noRelay  atomic.Bool // it has no anonymous terminus: see norelay.go
 	named    atomic.Bool // a route names its host, so it is not just a sender's choice
+	isRouter atomic.Bool // nodeID is not empty
 
 	busyShards   atomic.Int32              // the sum of sendQueue.busy over its shards
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and shares none
@@ -327,6 +328,7 @@ func (p *peer) opened(c *conn) {
 		return
 	}
 	p.c, p.s, p.nodeID = c, s, c.peerID
+	p.isRouter.Store(c.peerID != "")
 	p.failure = refusal{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
 		p.n.pruned.Add(1)

@@ -26,7 +26,7 @@ type plan struct {
 	found     bool // the message is sent somewhere, discarded, or refused for a reason
 	refuses   bool // the message is rejected with problem
 	discarded bool // only null routes or topics without subscribers match
-	quiet     bool // discarded, but by no null route, so the message counts as unrouted
+	quiet     bool // only topics without subscribers count, so the message is unrouted
 	tapsOnly  bool // all targets are optional: they get copies, but the message counts as unrouted
 	single    bool // every message gets one copy, which goes to target, by its route and at most one more
 	isShared  bool // the plan is, or was, in Node.shared

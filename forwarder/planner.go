@@ -385,7 +385,7 @@ func (b *planner) conclude() {
 	case b.counted > 0 || b.optional == 0 && len(p.roots) > 0:
 		p.found = true
 	case b.optional > 0 && b.nulls+b.quiet > 0:
-		p.found = true // The message is discarded, except for the taps.
+		p.found, p.quiet = true, b.nulls == 0 // The message is discarded, except for the taps.
 	case b.optional > 0:
 		p.found, p.tapsOnly, p.problem.text = true, true, "no route that counts matches the address "+p.address
 	case b.nulls > 0 || b.quiet > 0:

@@ -17,8 +17,8 @@ import (
 )
 
 // source pulls from one queue, on an inbound link of the kind sourceLink. This file keeps that link
-// attached. sourcehold.go keeps the messages that cannot be delivered yet, and sourcepause.go stops
-// the source for one that is refused.
+// attached. sourcehold.go keeps the messages that cannot be delivered yet, sourceretry.go remembers
+// their attempts, and sourcepause.go stops the source for one that is refused.
 //
 // A source has a connection of its own. A broker counts a redelivery for every unsettled message when
 // a connection ends, and it may end or block one because of what the node sends to it.
@@ -48,6 +48,7 @@ type source struct {
 	lastPass  string      // the latest result of passName, which saves an allocation
 
 	heldMessages
+	owed   owedMessages
 	pause  *sourcePause // nil unless the source is paused
 	losses int          // how often the link ended with unsettled messages since one was last accepted
 }

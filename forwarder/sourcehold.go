@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A broker discards a message that is rejected, and one that is released too often. So a pulled
@@ -41,13 +42,6 @@ const (
 	heldForRetry
 	heldRefused // it is due when the source's pause ends
 )
-
-// pullHistory is what earlier attempts have made of a pulled message.
-type pullHistory struct {
-	failures int
-	served   []string // the hops that have accepted it, and get no second copy
-	complete bool     // those are all the hops that it has now
-}
 
 // maxHeld is the number of held messages at which a source takes no more. Below it, a message that
 // cannot be delivered does not stop those that can.
@@ -153,7 +147,7 @@ func (s *source) forward(d *delivery, b *batch) bool {
 	if l.hasTarget {
 		l.routeBy(d, l.target)
 	}
-	if !l.screen(d) {
+	if s.setNeed(d); !l.screen(d) {
 		return false
 	}
 	d.retainIfUnsettled()
@@ -169,7 +163,7 @@ func (s *source) forward(d *delivery, b *batch) bool {
 		s.hold(heldMessage{d: d, why: heldForRetry})
 	case !c.mayUse(l, d, p):
 		d.rejectUnauthorized()
-	case p.declined != 0 && (d.declinedOutcome(p).Kind != wire.Released || s.n.deadLetterName(p.deadLetter) != ""):
+	case p.declined != 0 && !s.holdsDeclined(d, p):
 		return c.decline(l, d, p, b)
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
@@ -181,6 +175,13 @@ func (s *source) forward(d *delivery, b *batch) bool {
 		s.hold(heldMessage{d: d, why: heldForRoute, due: c.clock() + int64(lastBackOff)})
 	}
 	return false
+}
+
+// holdsDeclined reports whether a message that no selector takes waits for a receiver that does. One
+// that competing consumers decline goes to the dead letter instead, if there is one.
+func (s *source) holdsDeclined(d *delivery, p *plan) bool {
+	return d.declinedOutcome(p).Kind == wire.Released &&
+		(p.declined&routetable.SelectiveCompeting == 0 || s.n.deadLetterName(p.deadLetter) == "")
 }
 
 // wouldOvertake reports whether a message that was just looked up has to wait behind held ones. Those may
@@ -221,24 +222,27 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	if o.Kind == wire.Accepted {
 		s.report.Accepted++
 		s.losses = 0
+		s.noteSettled(d)
 		return
 	}
 	if o.Kind == wire.Rejected && (d.isExpired(now()) || conditionOf(o) == condExpired) {
 		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
+		s.noteSettled(d)
 		return
 	}
 	s.report.Retries++
+	history := s.noteFailure(d)
 	if d.stream != nil {
 		d.in.Context, d.in = nil, nil
 		s.abandoned++
 		s.pauseForStream(d, o)
 		return
 	}
-	h := heldMessage{d: d.handOver(o), why: heldForRetry, plan: d.plan}
+	h := heldMessage{d: d.handOver(o, history), why: heldForRetry, plan: d.plan}
 	if isFinal(o) {
 		h.why = heldRefused
 		s.pauseFor(d, describeRejection(o))
-	} else if failures := h.d.extra.pulled.failures; failures > 1 {
+	} else if failures := history.failures; failures > 1 {
 		h.due = now() + int64(min(firstBackOff<<min(failures-2, 10), lastRetryDelay))
 	}
 	s.hold(h)
@@ -260,7 +264,7 @@ func (c *Copy) isOutage() bool {
 
 // handOver moves a message that has failed to a new delivery, since optional copies may still use
 // this one. The caller holds the lock.
-func (d *delivery) handOver(o Outcome) *delivery {
+func (d *delivery) handOver(o Outcome, history *pullHistory) *delivery {
 	next := newDelivery(d.conn, d.link, d.in)
 	d.in.Context, d.in = next, nil
 	next.buf = next.buf[:0]
@@ -274,32 +278,8 @@ func (d *delivery) handOver(o Outcome) *delivery {
 	next.seq, next.receivedAt = d.seq, d.receivedAt
 	next.link.credit.inFlight++
 	next.charge(deliveryBytes + next.bufferBytes())
-
-	history := cmp.Or(d.extras().pulled, &pullHistory{})
-	history.failures++
-	for i := range d.copies {
-		if c := &d.copies[i]; c.ended && c.outcome.Kind == wire.Accepted {
-			history.served = append(history.served, c.Hop().Text)
-		}
-	}
 	next.ensureExtras().pulled = history
 	return next
-}
-
-// dropServedCopies removes the new copies for hops that accepted an earlier attempt. In a group that
-// picks one hop, any of them counts. The caller holds the lock.
-func (d *delivery) dropServedCopies() {
-	history, before := d.extra.pulled, len(d.copies)
-	isServed := func(t planTarget) bool { return t.outlet != nil && slices.Contains(history.served, t.hop.Text) }
-	for i := before - 1; i >= 0; i-- {
-		c := &d.copies[i]
-		if g := &d.plan.groups[c.group]; isServed(*c.plannedTarget()) || !g.rule.All() && slices.ContainsFunc(g.targets, isServed) {
-			c.outcome = Outcome{Kind: wire.Accepted}
-			d.conn.countEnded(c)
-			d.copies = slices.Delete(d.copies, i, i+1)
-		}
-	}
-	history.complete = before > 0 && len(d.copies) == 0
 }
 
 // recheck routes the held messages that are due, and revises the link's credit. The clock calls it

@@ -56,7 +56,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 			return true
 		}
 		head, body = m.extras().head, m.Payload[m.scan.Bare:]
-		if m.extras().givenName != "" && q.takesGivenNames() {
+		if m.needsReceiver() && q.takesGivenNames() {
 			head = m.extra.named
 		}
 		if id == "" && m.Format != 0 { // Only a router can tell where the head ends.
@@ -75,6 +75,9 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		if cp.needsNewHeader(at) && !q.leadsToMember() {
 			head, body = q.rewriteHead(cp, at), m.Payload[m.scan.Bare:]
 		}
+	}
+	if m.needsReceiver() && cp.hasFailedBefore() && q.takesGivenNames() && !q.leadsToMember() {
+		head = q.headAfterFailure(cp)
 	}
 	if limit := l.MaxMessage(); limit > 0 && uint64(len(head)+len(body)) > limit {
 		q.finish(cp, tooLarge())

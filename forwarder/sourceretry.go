@@ -1,0 +1,112 @@
+package forwarder
+
+import (
+	"cmp"
+	"hash/maphash"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A retry of a pulled message differs from its first attempt in two ways. Hops that have accepted the
+// message get no second copy. And once a required copy has failed, the message is owed: it is not
+// accepted until somebody takes it, even if the receivers that are left decline it.
+
+// pullHistory is what earlier attempts have made of a pulled message.
+type pullHistory struct {
+	failures int
+	owed     bool     // a required copy has failed
+	served   []string // the hops that have accepted it, and get no second copy
+	taken    bool     // one of those has it for certain; a router may have accepted what nobody selects
+	complete bool     // those are all the hops that it has now
+}
+
+// owedMessages has the fingerprints of the messages that are owed. It outlives the link, and with it
+// the histories, so that the source knows such a message when the broker sends it again.
+type owedMessages map[uint64]struct{}
+
+// maxOwed bounds owedMessages, where a message stays if another consumer of the queue gets it.
+const maxOwed = 64 << 10
+
+// fingerprint hashes the start of the bare message, which a broker does not change. Two messages with
+// the same start are both treated as owed, which loses neither.
+func (m *Message) fingerprint() uint64 {
+	bare := m.Payload[m.scan.Bare:]
+	return maphash.Bytes(planSeed, bare[:min(len(bare), 4<<10)])
+}
+
+// setNeed gives a message its need for the attempt that begins. The caller holds the lock.
+func (s *source) setNeed(d *delivery) {
+	x := d.ensureExtras()
+	owed := x.pulled != nil && x.pulled.owed
+	if !owed && len(s.owed) > 0 {
+		_, owed = s.owed[d.fingerprint()]
+	}
+	switch {
+	case owed:
+		x.need = needDelivery
+	case !d.link.hasTarget: // A given name says the same.
+		x.need = needReceiver
+	}
+}
+
+// noteFailure adds an attempt that has failed to the message's history, and returns that. The caller
+// holds the lock.
+func (s *source) noteFailure(d *delivery) *pullHistory {
+	history := cmp.Or(d.extras().pulled, &pullHistory{})
+	history.failures++
+	for i := range d.copies {
+		switch c := &d.copies[i]; {
+		case !c.ended:
+		case c.outcome.Kind == wire.Accepted:
+			history.served = append(history.served, c.Hop().Text)
+			history.taken = history.taken || !c.tap && (c.isDeadLettered() || !c.leadsToRouter() || d.extras().need == needDelivery)
+		case !c.tap:
+			history.owed = true
+		}
+	}
+	if history.owed && len(d.copies) > 0 {
+		if s.owed == nil || len(s.owed) >= maxOwed {
+			s.owed = owedMessages{}
+		}
+		s.owed[d.fingerprint()] = struct{}{}
+	}
+	return history
+}
+
+// noteSettled forgets a message that leaves its queue. The caller holds the lock.
+func (s *source) noteSettled(d *delivery) {
+	if len(s.owed) > 0 {
+		delete(s.owed, d.fingerprint())
+	}
+}
+
+// leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
+func (c *Copy) leadsToRouter() bool {
+	q := c.queue
+	return q != nil && q.peer != nil && q.peer.member == nil && q.peer.isRouter.Load()
+}
+
+// dropServedCopies removes the new copies for hops that accepted an earlier attempt. In a group that
+// picks one hop, any of them counts. If that would leave a message that nobody has for certain without
+// a required copy, those hops are asked again. The caller holds the lock.
+func (d *delivery) dropServedCopies() {
+	history, before := d.extra.pulled, len(d.copies)
+	isServed := func(t planTarget) bool { return t.outlet != nil && slices.Contains(history.served, t.hop.Text) }
+	isNeedless := func(c *Copy) bool {
+		g := &d.plan.groups[c.group]
+		return isServed(*c.plannedTarget()) || !g.rule.All() && slices.ContainsFunc(g.targets, isServed)
+	}
+	mayDrop := history.taken
+	for i := range d.copies {
+		mayDrop = mayDrop || !d.copies[i].tap && !isNeedless(&d.copies[i])
+	}
+	for i := before - 1; i >= 0; i-- {
+		if c := &d.copies[i]; (mayDrop || c.tap) && isNeedless(c) {
+			c.outcome = Outcome{Kind: wire.Accepted}
+			d.conn.countEnded(c)
+			d.copies = slices.Delete(d.copies, i, i+1)
+		}
+	}
+	history.complete = before > 0 && len(d.copies) == 0
+}
