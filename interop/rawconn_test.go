@@ -122,6 +122,18 @@ func (c *rawConn) bytes(b []byte) error {
 	return err
 }
 
+// sendHeartbeats keeps a router with the default idle timeout from closing the connection, until ended is closed.
+func (c *rawConn) sendHeartbeats(ended <-chan struct{}) {
+	for {
+		select {
+		case <-ended:
+			return
+		case <-time.After(50 * time.Second):
+			c.write(0) // The reader reports a broken connection.
+		}
+	}
+}
+
 // header reads a protocol header.
 func (c *rawConn) header() ([]byte, error) {
 	c.SetReadDeadline(time.Now().Add(patience))

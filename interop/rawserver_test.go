@@ -181,6 +181,9 @@ func (s *rawServer) serve(c *rawConn) error {
 	}
 	c.bytes(amqpHeader)
 	c.write(0, composite(open, str("raw-"+s.addr), null, uint32v(64<<10)))
+	ended := make(chan struct{})
+	defer close(ended)
+	s.wg.Go(func() { c.sendHeartbeats(ended) })
 	sessions := map[uint16]*rawSessionIn{}
 	for {
 		f, err := c.read(10 * time.Minute)
