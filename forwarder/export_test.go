@@ -272,3 +272,6 @@ func CheckStoredSource(name, text string) error {
 	}
 	return nil
 }
+
+// ReceiverLinks is the number of attached receivers. It takes no lock.
+func (n *Node) ReceiverLinks() int64 { return int64(n.count.by.links[linkReceiver].Load()) }

@@ -42,6 +42,13 @@ const (
 // findPlan returns the plan for a message's own address or, failing that, for its link's target. It
 // makes one only if no cache has it. The caller holds the lock.
 func (n *Node) findPlan(l *inboundLink, m *Message) *plan {
+	return n.findPlanWithin(l, m, maxPlanAttempts)
+}
+
+// maxPlanAttempts bounds how often a plan is made again because the table changed meanwhile.
+const maxPlanAttempts = 4
+
+func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 	s := n.table.Snapshot()
 	if s.Generation() != l.plans.generation {
 		l.handleTableChange(s)
@@ -71,6 +78,9 @@ func (n *Node) findPlan(l *inboundLink, m *Message) *plan {
 		}
 	}
 	p, questions := n.makePlan(x, l, string(to), hasTo)
+	if p.problem.absentHop != "" && attempts > 1 && n.table.Snapshot().Generation() != s.Generation() {
+		return n.findPlanWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
+	}
 	switch {
 	case p.temporary, !p.anyName && len(to) > maxPlanName:
 	case p.isByAnswers():

@@ -231,7 +231,11 @@ func (c *conn) commitRoutes() {
 	for len(c.pendingRoutes) > 0 { // A receiver whose route is refused is detached, and listed again.
 		list := c.pendingRoutes
 		c.pendingRoutes = nil
-		c.n.core.DoAll(c.caller, c.n.commandsOf(list), func(i int, err error) {
+		commands := c.n.commandsOf(list)
+		c.n.core.DoAll(c.caller, commands, func(i int, err error) {
+			if _, isGone := commands[i].(admin.Withdraw); isGone { // Only now, so that no current route lacks its receiver.
+				c.n.removeReceiver(list[i])
+			}
 			if err != nil {
 				list[i].handleCommitError(err)
 			}
@@ -257,14 +261,13 @@ func (r *receiver) handleCommitError(err error) {
 // maxKeptRoutes bounds the capacity of conn.pendingRoutes that is kept for reuse.
 const maxKeptRoutes = 64
 
-// commandsOf returns the table command for each receiver, and updates Node.receivers.
+// commandsOf returns the table command for each receiver, and adds the new ones to Node.receivers.
 func (n *Node) commandsOf(list []*receiver) []admin.Command {
 	commands := make([]admin.Command, len(list))
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for i, r := range list {
 		if r.routeState == routeRemoved {
-			delete(n.receivers, r.id)
 			commands[i] = admin.Withdraw{Origin: r.origin()}
 			continue
 		}
