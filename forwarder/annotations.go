@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 

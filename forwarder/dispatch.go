@@ -195,7 +195,7 @@ func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 		Property: func(name string) (string, bool) {
 			return d.conn.inquire(d.conn.n.table.Snapshot(), &d.Message).readProperty(name)
 		},
-		Tried:    tried,
+		Tried: tried,
 	})
 	if i >= 0 && g.rule.ByLoad() {
 		b.choose(&g.targets[i])

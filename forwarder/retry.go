@@ -62,6 +62,13 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	return retryEnded
 }
 
+// findsReceiverGone reports whether a copy that was sent again has met no route at the next router.
+// Its first attempt was not rejected, so its receiver has left or that router has restarted. The sender
+// may then try again, as if the receiver had been at this router.
+func (c *Copy) findsReceiverGone() bool {
+	return c.acquired && c.queue != nil && c.queue.peer != nil && c.queue.peer.member == nil && saysNoRoute(c.outcome)
+}
+
 // enclosingGroups yields the copy's group with the targets that were tried, and then each outer group
 // whose route is a name that leads only to this copy.
 func (c *Copy) enclosingGroups() iter.Seq2[int32, pick.Tried] {

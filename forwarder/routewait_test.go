@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestWhatTheLastReceiverLeavesIsReleased(t *testing.T) {
@@ -59,6 +60,63 @@ func TestADeletedRouteIsStillNotFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := s.outcome(s.put(body("", 1), false)); got != "rejected amqp:not-found" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestWhatAReceiverOfTheNextRouterLeavesIsReleased(t *testing.T) {
+	t.Parallel()
+	for _, target := range []string{"", "A"} {
+		next := start(t, forwarder.Options{DeliveryTimeout: time.Hour})
+		r := start(t, forwarder.Options{DeliveryTimeout: time.Hour}, "A --> "+next.url)
+		to, s := next.recv("A"), r.send(target)
+		var sent []*dispatch
+		for range 10 {
+			sent = append(sent, s.put(body("A", 1), false))
+		}
+		next.until("they are queued", func() bool { return next.waiting() == len(sent) })
+		to.close()
+		for i, x := range sent {
+			if got := s.outcome(x); got != "released" {
+				t.Errorf("target %q, message %d: got %s", target, i, got)
+			}
+		}
+		if got := s.outcome(s.put(body("A", 1), false)); got != "rejected amqp:not-found" {
+			t.Errorf("target %q, a later message: got %s", target, got)
+		}
+	}
+}
+
+func TestADeadLetterWaitsForNoRouteAtTheNextRouter(t *testing.T) {
+	t.Parallel()
+	next := start(t, forwarder.Options{RouteWait: time.Hour})
+	r := start(t, forwarder.Options{DeliveryTimeout: time.Hour, DeadLetter: "DLQ"}, "DLQ --> "+next.url)
+	s := r.send("")
+	for range 3 {
+		if got := s.outcome(s.put(body("nowhere", 1), false)); got != "rejected amqp:not-found" {
+			t.Errorf("got %s", got)
+		}
+	}
+}
+
+func TestAReceiverWhoseRouteIsBeingWithdrawnCausesNoRejection(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{})
+	to, s := r.recv("A"), r.send("")
+	held, proceed := make(chan struct{}), make(chan struct{})
+	defer close(proceed)
+	go r.table.Plan(routetable.Author{}, func(*routetable.Snapshot) ([]routetable.Op, error) { // The withdrawal has to wait for this.
+		close(held)
+		<-proceed
+		return nil, nil
+	})
+	<-held
+	to.conn.Do(func() { to.link.Detach(nil) })
+	r.until("the receiver has left", func() bool { return r.node.ReceiverLinks() == 0 })
+	x := s.put(body("A", 1), false)
+	r.until("the message is routed", func() bool { return r.counter("received") == 1 })
+	proceed <- struct{}{}
+	if got := s.outcome(x); got != "released" {
 		t.Errorf("got %s", got)
 	}
 }

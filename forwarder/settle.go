@@ -115,6 +115,9 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 // did either.
 func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	step := retryEnded
+	if c.findsReceiverGone() {
+		c.outcome, c.reason = Outcome{Kind: wire.Released}, endedGone
+	}
 	if c.outcome.Kind == wire.Released {
 		switch step = d.nextStep(c, again); step {
 		case retryResend:
