@@ -233,13 +233,18 @@ func (b *Broker) follow() {
 		case <-b.ctx.Done():
 			return
 		case <-b.objectsChanged:
-			b.mu.Lock()
-			if held := objects.Among(b.core.Table().Snapshot().Objects()); !maps.Equal(held, b.now.Load().held) {
-				if err := b.use(b.situation(b.now.Load().file, held)); err != nil {
-					b.log.Error("objects of the table could not be put in force", "error", err)
-				}
-			}
-			b.mu.Unlock()
+			b.catchUp()
+		}
+	}
+}
+
+// catchUp applies the table's objects, unless they are in force already.
+func (b *Broker) catchUp() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if held := objects.Among(b.core.Table().Snapshot().Objects()); !maps.Equal(held, b.now.Load().held) {
+		if err := b.use(b.situation(b.now.Load().file, held)); err != nil {
+			b.log.Error("objects of the table could not be put in force", "error", err)
 		}
 	}
 }

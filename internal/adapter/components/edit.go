@@ -231,6 +231,7 @@ type Object struct {
 
 // Objects lists all objects, in the order of their names.
 func (b *Broker) Objects() []Object {
+	b.catchUp() // A rollback is answered before follow acts on it.
 	s := b.now.Load()
 	var list []Object
 	for name, text := range s.held {
