@@ -109,7 +109,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 		if x.accepted = o.Kind == wire.Accepted; x.accepted {
 			count.deadLetters[x.reason].Add(1)
 			if s := d.link.source; s != nil {
-				s.report.DeadLettered++
+				s.noteDeadLetter(x)
 			}
 		} else {
 			count.deadLettersFailed.Add(1)

@@ -51,6 +51,9 @@ type source struct {
 	owed   owedMessages
 	pause  *sourcePause // nil unless the source is paused
 	losses int          // how often the link ended with unsettled messages since one was last accepted
+
+	loops        uint64 // messages that went to the dead letter because of a loop
+	loopWarnedAt int64  // when the log last said so
 }
 
 // newSource makes a source of a valid configuration.

@@ -32,7 +32,7 @@ type SourceState struct {
 const (
 	sourceConnecting   = "connecting"   // the first attempt is under way
 	sourceRunning      = "running"      // the broker has credit as far as there is capacity
-	sourceWaiting      = "waiting"      // there is no route or no receiver
+	sourceWaiting      = "waiting"      // a route, a receiver or a hop is missing
 	sourcePaused       = "paused"       // see sourcePause
 	sourceRefused      = "refused"      // the broker refuses the login or the link
 	sourceReconnecting = "reconnecting" // the broker is unreachable, or the link has ended

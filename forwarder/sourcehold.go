@@ -19,6 +19,10 @@ type heldMessages struct {
 	held      []heldMessage // in the order of their arrival
 	abandoned int           // streamed messages that failed; only the broker can send these again
 
+	// missingAtHops says, by delivery.seq, what the messages lack whose latest attempt failed at a dialled
+	// hop. They are held, or in flight again.
+	missingAtHops map[uint64]string
+
 	// A new message must not overtake held ones that are about to go.
 	resuming   bool   // held messages are on their way to their outlets
 	recheckDue bool   // a held message is due now
@@ -85,25 +89,6 @@ func (s *source) missingForTarget() string {
 	return ""
 }
 
-// waitingFor says why the source takes no messages although it is not paused, or holds some that
-// have no route. The caller holds the lock.
-func (s *source) waitingFor() string {
-	if missing := s.missingForTarget(); missing != "" {
-		return missing
-	}
-	if i := slices.IndexFunc(s.held, func(h heldMessage) bool { return h.why == heldForRoute }); i >= 0 {
-		d := s.held[i].d
-		if s.n.findPlan(s.link, &d.Message).declined != 0 {
-			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
-		}
-		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(d))
-	}
-	if len(s.held) >= maxHeld {
-		return "receivers that accept the held messages"
-	}
-	return ""
-}
-
 // missingTarget returns a target that is down and that the groups cannot do without, or nil.
 func (p *plan) missingTarget(groups []int32) *planTarget {
 	for _, gi := range groups {
@@ -148,6 +133,10 @@ func (s *source) forward(d *delivery, b *batch) bool {
 		l.routeBy(d, l.target)
 	}
 	if s.setNeed(d); !l.screen(d) {
+		return false
+	}
+	if d.expiresAt != 0 && d.isExpired(now()) { // screen goes by the time of arrival.
+		d.fail(failExpired, expiredOutcome())
 		return false
 	}
 	d.retainIfUnsettled()
@@ -213,7 +202,7 @@ func (s *source) dropHeld() {
 		h.d.in = nil
 		h.d.fail(failSenderGone, Outcome{Kind: wire.Released})
 	}
-	s.held, s.abandoned = nil, 0
+	s.held, s.abandoned, s.missingAtHops = nil, 0, nil
 }
 
 // handleOutcome decides whether the broker gets the outcome of a message. If it does not, d.in is nil
@@ -238,10 +227,11 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		s.pauseForStream(d, o)
 		return
 	}
+	s.noteMissingAtHop(d)
 	h := heldMessage{d: d.handOver(o, history), why: heldForRetry, plan: d.plan}
 	if isFinal(o) {
 		h.why = heldRefused
-		s.pauseFor(d, describeRejection(o))
+		s.pauseFor(d, d.describeRejection(o))
 	} else if failures := history.failures; failures > 1 {
 		h.due = now() + int64(min(firstBackOff<<min(failures-2, 10), lastRetryDelay))
 	}
@@ -275,7 +265,7 @@ func (d *delivery) handOver(o Outcome, history *pullHistory) *delivery {
 	}
 	next.buf = append(next.buf, rest...)
 	next.Payload, next.owned, next.Format, next.scan = next.buf, true, d.Format, wire.Sections{}
-	next.seq, next.receivedAt = d.seq, d.receivedAt
+	next.seq, next.receivedAt, next.expiresAt = d.seq, d.receivedAt, d.expiresAt
 	next.link.credit.inFlight++
 	next.charge(deliveryBytes + next.bufferBytes())
 	next.ensureExtras().pulled = history
@@ -310,7 +300,7 @@ func (s *source) routeHeld(b *batch, at int64) (sent bool) {
 	all, tableChanged := s.held, table.Generation() != s.generation
 	s.held, s.generation, s.recheckDue = nil, table.Generation(), false
 	for _, h := range all {
-		if h.why != heldRefused && (h.due <= at || tableChanged && (h.plan == nil || !h.plan.isValid(s.n, table))) {
+		if h.why != heldRefused && (h.due <= at || h.d.isExpired(at) || tableChanged && (h.plan == nil || !h.plan.isValid(s.n, table))) {
 			sent = h.d.conn.scanHead(h.d) && s.forward(h.d, b) || sent
 		} else {
 			s.hold(h)

@@ -59,30 +59,12 @@ func (p *sourcePause) watchPlans(d *delivery) {
 		}
 	}
 	watch(d.plan)
-	letters := []*deadLetter{d.extras().deadLetter}
-	for i := range d.copies {
-		if cp := &d.copies[i]; cp.ended {
-			letters = append(letters, cp.extras().deadLetter)
-		}
-	}
-	for _, x := range letters {
-		if x != nil && !x.accepted && d.stream == nil {
+	for _, x := range d.failedLetters() {
+		if d.stream == nil {
 			watch(c.n.findPlan(c.deadLetterLookup(x.name), &s.blank))
 			p.retryAt = now() + int64(retryDeadLetterAfter)
 		}
 	}
-}
-
-// describeRejection says on one line why a message was refused, and what to do.
-func describeRejection(o Outcome) string {
-	text := fmt.Sprintf("%.300s", strings.Join(strings.Fields(errorText(o)), " "))
-	if conditionOf(o) == condLoop {
-		return "a message is in a loop (" + text + "), and no dead letter takes it: change the routes, or set a dead letter"
-	}
-	if text != "" {
-		text = " (" + text + ")"
-	}
-	return "a message was rejected" + text + ", and no dead letter takes it: set a dead letter, or fix the cause and run routectl source resume"
 }
 
 // pauseForStream pauses the source because a streamed message has failed. Each further attempt costs a
@@ -90,7 +72,7 @@ func describeRejection(o Outcome) string {
 func (s *source) pauseForStream(d *delivery, o Outcome) {
 	if !isFinal(o) {
 		s.pauseFor(nil, "a message that is too large to hold could not be delivered: the source will ask the broker for it again").retryAt = now() + int64(redeliveryDelay(s.losses))
-	} else if p := s.pauseFor(d, describeRejection(o)); s.losses > 0 {
+	} else if p := s.pauseFor(d, d.describeRejection(o)); s.losses > 0 {
 		p.notBefore = now() + int64(redeliveryDelay(s.losses))
 	}
 }
@@ -137,6 +119,7 @@ func (s *source) checkPause(at int64) {
 	case table.Revision() != p.revision:
 		s.endPause(true)
 	case p.retryAt != 0 && at >= p.retryAt, p.deadLetter != s.n.deadLetterName(""),
+		slices.ContainsFunc(s.held, func(h heldMessage) bool { return h.why == heldRefused && h.d.isExpired(at) }),
 		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.isValid(s.n, table) }):
 		s.endPause(false)
 	}

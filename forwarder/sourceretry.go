@@ -76,16 +76,21 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 
 // noteSettled forgets a message that leaves its queue. The caller holds the lock.
 func (s *source) noteSettled(d *delivery) {
+	if len(s.missingAtHops) > 0 {
+		delete(s.missingAtHops, d.seq)
+	}
 	if len(s.owed) > 0 {
 		delete(s.owed, d.fingerprint())
 	}
 }
 
-// leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
-func (c *Copy) leadsToRouter() bool {
-	q := c.queue
-	return q != nil && q.peer != nil && q.peer.member == nil && q.peer.isRouter.Load()
+// isDialled reports whether the copy's hop is a broker, or a router outside the cluster.
+func (c *Copy) isDialled() bool {
+	return c.queue != nil && c.queue.peer != nil && !c.queue.leadsToMember()
 }
+
+// leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
+func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRouter.Load() }
 
 // dropServedCopies removes the new copies for hops that accepted an earlier attempt. In a group that
 // picks one hop, any of them counts. If that would leave a message that nobody has for certain without

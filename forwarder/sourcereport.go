@@ -1,0 +1,128 @@
+package forwarder
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// This file words what a source tells operators: what it waits for, and why a message has failed.
+
+// waitingFor says why the source takes no messages although it is not paused, or what its held
+// messages lack. The caller holds the lock.
+func (s *source) waitingFor() string {
+	if missing := s.missingForTarget(); missing != "" {
+		return missing
+	}
+	if i := slices.IndexFunc(s.held, func(h heldMessage) bool { return h.why == heldForRoute }); i >= 0 {
+		d := s.held[i].d
+		if s.n.findPlan(s.link, &d.Message).declined != 0 {
+			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
+		}
+		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(d))
+	}
+	var oldest uint64
+	missing := ""
+	for seq, text := range s.missingAtHops {
+		if missing == "" || seq < oldest {
+			oldest, missing = seq, text
+		}
+	}
+	if missing == "" && (len(s.held) >= maxHeld || slices.ContainsFunc(s.held, func(h heldMessage) bool { return h.due != 0 })) {
+		return "receivers that accept the held messages"
+	}
+	return missing
+}
+
+// noteMissingAtHop records what a message lacks whose attempt has failed at a dialled hop. Its next
+// attempt may wait there for long, and the source should not look healthy meanwhile. The caller holds
+// the lock.
+func (s *source) noteMissingAtHop(d *delivery) {
+	delete(s.missingAtHops, d.seq)
+	for i := range d.copies {
+		c := &d.copies[i]
+		if c.tap || !c.isDialled() || c.outcome.Kind == wire.Accepted || isFinal(c.outcome) {
+			continue
+		}
+		missing := "the hop " + masked(c.Hop().Text)
+		if c.leadsToRouter() && c.state == copySent && !c.inDoubt {
+			missing = "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " at " + masked(c.Hop().Text)
+		}
+		if s.missingAtHops == nil {
+			s.missingAtHops = map[uint64]string{}
+		}
+		s.missingAtHops[d.seq] = missing
+		return
+	}
+}
+
+// loopWarnEvery is the least time between two warnings of one source about a loop.
+const loopWarnEvery = time.Minute
+
+// noteDeadLetter counts a dead letter that was accepted. It reports a loop, which is a fault of the
+// routes and would otherwise empty the queue unnoticed. The caller holds the lock.
+func (s *source) noteDeadLetter(x *deadLetter) {
+	s.report.DeadLettered++
+	if conditionOf(x.original) != condLoop {
+		return
+	}
+	s.noteError(describeLoop(x.original) + ", and has gone to the dead letter " + strconv.Quote(x.name) + ": change the routes")
+	s.loops++
+	if at := now(); at-s.loopWarnedAt >= int64(loopWarnEvery) {
+		s.loopWarnedAt = at
+		s.n.log.Warn("a source's messages are in a loop", "source", s.config.Name, "total", s.loops, "error", s.report.LastError)
+	}
+}
+
+func describeLoop(o Outcome) string { return "a message is in a loop" + quoteError(o) }
+
+// quoteError returns the error of a rejection on one line, in parentheses after a space, or "".
+func quoteError(o Outcome) string {
+	if text := errorText(o); text != "" {
+		return fmt.Sprintf(" (%.300s)", strings.Join(strings.Fields(text), " "))
+	}
+	return ""
+}
+
+// describeRejection says on one line why a message was refused, why no dead letter has taken it, and
+// what to do.
+func (d *delivery) describeRejection(o Outcome) string {
+	what, fix := "a message was rejected"+quoteError(o), "fix the cause and run routectl source resume"
+	if conditionOf(o) == condLoop {
+		what, fix = describeLoop(o), "change the routes"
+	}
+	const remove = ", or take the message out of the queue"
+	switch letters := d.failedLetters(); {
+	case d.stream != nil:
+		return what + ", and is too large for a dead letter: " + fix + remove
+	case len(letters) > 0 && d.Format == 0:
+		return what + ", and the dead letter " + strconv.Quote(letters[0].name) + " has not taken it: give that name a receiver that accepts it, or " + fix
+	case d.Format != 0, len(d.copies) == 0 && isBarred(o):
+		return what + ", and cannot become a dead letter: " + fix + remove
+	case d.isDeadLetter():
+		return what + ", and is a dead letter already: " + fix + remove
+	}
+	return what + ", and no dead letter takes it: set a dead letter, or " + fix
+}
+
+// isBarred reports whether the node has rejected a message for a fault that has no dead letter. The
+// head of such a message may be unreadable.
+func isBarred(o Outcome) bool {
+	condition := conditionOf(o)
+	return condition != wire.CondNotFound && condition != condLoop
+}
+
+// failedLetters returns the dead letters of the message and of its copies that were not accepted.
+func (d *delivery) failedLetters() []*deadLetter {
+	letters := []*deadLetter{d.extras().deadLetter}
+	for i := range d.copies {
+		if c := &d.copies[i]; c.ended {
+			letters = append(letters, c.extras().deadLetter)
+		}
+	}
+	return slices.DeleteFunc(letters, func(x *deadLetter) bool { return x == nil || x.accepted })
+}
