@@ -142,3 +142,26 @@ func TestDropsAreLoggedOnceInAWhile(t *testing.T) {
 		t.Errorf("%d warnings", got)
 	}
 }
+
+func TestASenderThatTheNextRouterPausesHoldsUpNoOther(t *testing.T) {
+	const stuck, free = "A", "free9" // Their hashes lead to the same shard.
+	for name, to := range map[string][2]string{"messages without an address": {}, "messages with an address": {stuck, free}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			next := start(t, forwarder.Options{Memory: 256 << 20, DeliveryTimeout: time.Hour}, free+" --> null")
+			first := start(t, patient, "* --> "+next.url)
+			next.recv(stuck)
+			next.occupy(12)
+			slow, other := first.send(stuck), first.send(free)
+			before := next.node.Budget().Used()
+			slow.put(body(to[0], 70_000), false)
+			slow.put(body(to[0], 70_000), false)
+			next.until("it holds more than the smallest share", func() bool { return next.node.Budget().Used() > before+60_000 })
+			for range 3 {
+				if got := other.outcome(other.put(body(to[1], 1), false)); got != "accepted" {
+					t.Fatalf("got %s", got)
+				}
+			}
+		})
+	}
+}

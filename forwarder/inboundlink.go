@@ -31,7 +31,7 @@ type inboundLink struct {
 	wait       routeWait
 	inlet      inletTraits
 
-	shard       uint16 // of an anonymous link, toward hops without a name; 0 until it needs one
+	shard       uint16 // toward hops without a name; 0 until it needs one
 	shardQueues *shardCache
 }
 

@@ -76,11 +76,7 @@ type memberTarget struct {
 
 // memberTarget makes t lead to a remote interest, and reports whether its member is still connected.
 func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.Route) bool {
-	key := b.from.shardKey()
-	if key.shard != 0 { // Targets with one hash must not wait for each other's receivers.
-		key.target = b.from.target
-	}
-	q := in.conn.peer.queueFor(&in.conn.peer.endpoint, key)
+	q := in.conn.peer.queueFor(&in.conn.peer.endpoint, b.from.memberShardKey())
 	if q == nil {
 		return false
 	}

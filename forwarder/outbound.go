@@ -24,9 +24,16 @@ type terminus struct {
 // reattachAfter is the pause before a refused link is attached again.
 const reattachAfter = time.Second
 
-// sessionFor returns the session for a queue's link. All links share one until the peer ends it. One
-// link may have been the cause (RabbitMQ refuses a link that way), so from then on each queue has its
-// own session while channels last. The caller holds the lock.
+// maxNeighbourSessions keeps most channels of a neighbour's connection free. Both ends begin sessions
+// there, and it would fail if they took the last channel at the same time.
+const maxNeighbourSessions = 2048
+
+// sessionFor returns the session for a queue's link. The caller holds the lock.
+//
+// At a router each queue has its own session while channels last, because a router that is short of
+// memory closes the window of a whole session. At a broker all links share one until the broker ends
+// it. One link may have been the cause (RabbitMQ refuses a link that way), so from then on each queue
+// has its own there too.
 func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
 	if p.s.Ended() {
 		if s, err = p.c.c.Engine.Begin(); err != nil {
@@ -34,10 +41,13 @@ func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
 		}
 		p.s, p.sessionPerLink = s, true
 	}
-	if !p.sessionPerLink {
+	if !p.sessionPerLink && p.nodeID == "" {
 		return p.s, nil
 	}
 	if q.session == nil || q.session.Ended() {
+		if p.neighbour != nil && p.c.c.Engine.Sessions() >= maxNeighbourSessions {
+			return p.s, nil
+		}
 		if s, err = p.c.c.Engine.Begin(); err != nil {
 			return p.s, nil
 		}

@@ -30,9 +30,11 @@ type overflow struct {
 
 // holdsUpOthers reports whether other links are about to wait for the stream, given its lead and that
 // of its session. Links of the session would wait for the window, and other links of the connection
-// for the reader. The caller holds the lock of c.
+// for the reader. A router that forwards on several links would give the message up, rather than let
+// it occupy one of them. The caller holds the lock of c.
 func (s *stream) holdsUpOthers(own, ofSession, capacity int) bool {
-	if s.session.Receivers() > 1 || s.deferred.Load() {
+	fromBusyRouter := s.c.peerID != "" && s.c.member == nil && len(s.c.memory.sessions) > 1
+	if s.session.Receivers() > 1 || fromBusyRouter || s.deferred.Load() {
 		return ofSession >= capacity*3/4 || s.l.reassembly.overflows.Load() > 0
 	}
 	return own > maxStreamLead && s.c.links > 1

@@ -12,8 +12,8 @@ import (
 // A hop without a name leads to the peer's anonymous terminus. On a single link, one slow receiver or
 // large message would hold up all senders, so there are several links, called shards. An inbound link
 // always uses the same shard, which keeps its order. Shard 0 is for inlets. The next maxShards are
-// for links with a target, by a hash of the target. The last maxShards are for anonymous links, which
-// share one only when all are in use.
+// for targets, and the last maxShards for anonymous links. Two targets, or two anonymous links, share
+// a shard only when all are in use.
 const maxShards = 255
 
 // queueKeyFor returns the key of the queue that takes the link's messages to a hop under plan p. If
@@ -35,12 +35,21 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 func (l *inboundLink) shardKey() queueKey {
 	switch {
 	case l.l == nil: // It is an inlet, or detached.
+	case l.shard != 0:
 	case l.hasTarget:
-		return queueKey{anonymous: true, shard: uint16(1 + crc32.ChecksumIEEE([]byte(l.target))%maxShards)}
-	case l.shard == 0:
+		l.shard = l.c.n.shards.acquireFor(l.target)
+	default:
 		l.shard = l.c.n.shards.acquire()
 	}
 	return queueKey{anonymous: true, shard: l.shard}
+}
+
+// memberShardKey is shardKey toward a member, where any number of targets have a shard each.
+func (l *inboundLink) memberShardKey() queueKey {
+	if l.l != nil && l.hasTarget {
+		return queueKey{anonymous: true, shard: 1, target: l.target}
+	}
+	return l.shardKey()
 }
 
 // shardCache holds one link's shards. It is valid while Node.pruned equals pruned.
@@ -49,10 +58,10 @@ type shardCache struct {
 	pruned uint64
 }
 
-// shardQueueFor returns the link's shard for a target. Anonymous links share plans but not shards. The
+// shardQueueFor returns the link's shard for a target. Links may share plans but not shards. The
 // caller holds the lock; l may be nil.
 func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
-	if l == nil || l.hasTarget {
+	if l == nil || l.hasTarget && (t.member != nil || l.shard == t.queue.shard) {
 		return t.queue
 	}
 	n := l.c.n
@@ -73,10 +82,52 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 	return q
 }
 
-// shardTable counts the anonymous links in each of their shards.
+// shardTable counts the users of each shard.
 type shardTable struct {
-	mu    sync.Mutex // a leaf
-	links [maxShards]int32
+	mu       sync.Mutex       // a leaf
+	links    [maxShards]int32 // the anonymous links in each of their shards
+	targets  [maxShards]int32 // the targets in each of theirs
+	byTarget map[string]targetShard
+}
+
+// targetShard is the shard of a target, for as long as links to that target use it.
+type targetShard struct {
+	index int // in shardTable.targets
+	links int
+}
+
+// acquireFor returns the shard of a target. A new target gets one with the fewest others. The search
+// begins at its hash, so that successive senders usually find the shard attached.
+func (x *shardTable) acquireFor(target string) uint16 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	s := x.byTarget[target]
+	if s.links == 0 {
+		s.index = int(crc32.ChecksumIEEE(bytesOf(target)) % maxShards)
+		for fewest := slices.Min(x.targets[:]); x.targets[s.index] != fewest; {
+			s.index = (s.index + 1) % maxShards
+		}
+		x.targets[s.index]++
+	}
+	if x.byTarget == nil {
+		x.byTarget = map[string]targetShard{}
+	}
+	s.links++
+	x.byTarget[target] = s
+	return uint16(1 + s.index)
+}
+
+// releaseFor undoes acquireFor.
+func (x *shardTable) releaseFor(target string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	s := x.byTarget[target]
+	if s.links--; s.links > 0 {
+		x.byTarget[target] = s
+		return
+	}
+	x.targets[s.index]--
+	delete(x.byTarget, target)
 }
 
 // acquire returns the first shard with the fewest links, so that successive senders find it attached.
@@ -91,10 +142,15 @@ func (x *shardTable) acquire() uint16 {
 // leaveShard frees the shard of a detached link after its last message has ended. Any earlier, the
 // next sender would wait behind those messages. The caller holds the lock.
 func (l *inboundLink) leaveShard() {
-	if l.shard != 0 && l.credit.inFlight == 0 {
+	switch {
+	case l.shard == 0 || l.credit.inFlight != 0:
+		return
+	case l.hasTarget:
+		l.c.n.shards.releaseFor(l.target)
+	default:
 		l.c.n.shards.release(l.shard)
-		l.shard = 0
 	}
+	l.shard = 0
 }
 
 // release undoes acquire.

@@ -146,6 +146,9 @@ func (c *Conn) Begin() (*Session, error) {
 	return s, nil
 }
 
+// Sessions returns the number of channels in use.
+func (c *Conn) Sessions() int { return len(c.byLocal) }
+
 func (s *Session) sendBegin() {
 	b := wire.Begin{
 		RemoteChannel: s.remote, HasRemoteChannel: s.hasRemote,
