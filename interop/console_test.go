@@ -141,7 +141,7 @@ func BenchmarkOpenConsole(b *testing.B) {
 		r := &fortress{dir: b.TempDir()}
 		url = startConsole(b, r, program, "first --> null\n", "http: {listen: '127.0.0.1:0'}\n")
 		r.write(b, "million.routes", []byte(table.String()))
-		r.ctl(b, "load", r.path("million.routes")) // As a table file, it would be read every 5 s to see whether it has changed.
+		r.ctl(b, "load", r.path("million.routes"))
 		return url, strconv.Itoa(r.cmd.Process.Pid)
 	}
 	url, watched := startLoaded()

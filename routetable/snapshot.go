@@ -59,14 +59,21 @@ func (s *Snapshot) Mark(name string) (value string, ok bool) {
 // Origins counts the rows by their origins.
 func (s *Snapshot) Origins() map[string]int {
 	n := map[string]int{}
-	s.records(func(rec record) bool {
-		if o := rec.origin(); n[o] > 0 {
-			n[o]++
-		} else {
-			n[strings.Clone(o)] = 1
+	origin, run := "", 0 // Neighbours mostly have one origin, and are counted together.
+	endRun := func() {
+		if run > 0 {
+			n[strings.Clone(origin)] += run
 		}
+	}
+	s.records(func(rec record) bool {
+		if o := rec.origin(); o != origin {
+			endRun()
+			origin, run = o, 0
+		}
+		run++
 		return true
 	})
+	endRun()
 	return n
 }
 

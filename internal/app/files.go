@@ -35,6 +35,8 @@ type tableFiles struct {
 
 	loading sync.Mutex                  // held while files are read and their rows applied; taken before the table's own lock
 	files   atomic.Pointer[[]tableFile] // in the order of the configuration; a change makes a new one, under loading
+
+	lookedAt uint64 // the table's revision at the latest look; guarded by loading
 }
 
 // tableFile is what is known of one file.
@@ -158,6 +160,12 @@ func (t *tableFiles) look(named func(*tableFile) bool) (unsettled bool) {
 	load, unsettled, _ := t.read(next, func(f *tableFile) bool {
 		return named(f) || f.looksChanged() || f.conflict && f.conflictAt != t.table.Revision()
 	})
+	defer t.files.Store(&next)
+	revision := t.table.Revision()
+	if len(load) == 0 && revision == t.lookedAt { // apply would read every route to find nothing to do.
+		return unsettled
+	}
+	t.lookedAt = revision
 	if err := t.apply(next, load); err != nil {
 		for i, c := range load {
 			if len(load) > 1 {
@@ -170,7 +178,6 @@ func (t *tableFiles) look(named func(*tableFile) bool) (unsettled bool) {
 			}
 		}
 	}
-	t.files.Store(&next)
 	return unsettled
 }
 
