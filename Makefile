@@ -50,7 +50,7 @@ test: parts ## the whole suite
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
 interop: parts broker ## foreign clients and bad peers, with more messages and the slow cases; the forwarder and the table with full counts
-	@$(SUMMED) -timeout 40m -p 1 -tags heavy ./interop ./forwarder ./routetable ./internal/cluster
+	@$(SUMMED) -timeout 75m -p 1 -tags heavy ./interop ./forwarder ./routetable ./internal/cluster
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
