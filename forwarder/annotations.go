@@ -37,7 +37,7 @@ func (d *delivery) makeHead(node string) {
 	}
 	x.routed = d.link.passName(address)
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
-	if d.needsReceiver() {
+	if d.hasNamedHead() {
 		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(x.named[:0], false)):]
 		x.named = append(d.appendToward(append(x.named[:0], d.scan.Header.Of(d.Payload)...), true), annotations...)
 	}

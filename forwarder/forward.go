@@ -90,7 +90,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.traceRoutes(p)
 	}
 	switch {
-	case d.extras().returned && d.wasRouted(c.n.id, l.passName(p.addressOf(&d.Message))):
+	case d.extras().returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
 		d.reject(failLoop, condLoop, "this node has routed the message by this address before")
 	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"hash/fnv"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -12,7 +13,8 @@ import (
 
 // A message may return to a router under another address, for example after waiting in a broker's
 // queue. It is in a loop if the router has routed it by the same address before, or if it keeps
-// returning under new ones. Two message annotations, added toward dialled hops, record its way.
+// returning under new ones. Two message annotations, added toward dialled hops, record its way. A pass
+// through any member of a cluster counts as a pass through the others.
 const (
 	// viaKey holds a list of node ids, one for each pass.
 	viaKey = "x-opt-via"
@@ -53,6 +55,25 @@ func (m *Message) wasRouted(node, address string) bool {
 	return bytes.Contains(m.annotation(passesKey), appendPassMark(make([]byte, 0, 16), node, address))
 }
 
+// wasRouted reports whether this node has routed a message of the link by an address before, or
+// another member has and the address is the cluster's.
+func (l *inboundLink) wasRouted(m *Message, address string) bool {
+	n, name := l.c.n, l.passName(address)
+	routedAt := func(node string) bool { return m.wasRouted(node, name) }
+	return routedAt(n.id) || slices.ContainsFunc(l.otherMembers(), routedAt) && n.cluster.isShared(address)
+}
+
+// otherMembers returns the node ids of the members whose passes count as this node's own, for messages
+// of the link. There are none if the messages come straight from a member, and so have not left the
+// cluster. Replies and the mesh lead to one router, and may pass several members on the way.
+func (l *inboundLink) otherMembers() []string {
+	m := l.c.n.cluster.membership.Load()
+	if m == nil || l.kind != senderLink && l.kind != sourceLink || slices.Contains(m.nodeIDs, l.c.peerID) {
+		return nil
+	}
+	return m.nodeIDs
+}
+
 // appendPasses appends the encoded value of passesKey with one more pass.
 func (m *Message) appendPasses(dst []byte, node, address string) []byte {
 	before, _ := textOf(m.annotation(passesKey))
@@ -86,7 +107,11 @@ func (q *sendQueue) wouldLoop(m *Message) bool {
 // reports whether the message goes on. The caller holds the lock.
 func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 	// Ids have a fixed length and are random, so one that is in the list's bytes is in the list.
-	passes := bytes.Count(d.annotation(viaKey), []byte(c.n.id))
+	via := d.annotation(viaKey)
+	passes := bytes.Count(via, bytesOf(c.n.id))
+	for _, id := range l.otherMembers() {
+		passes += bytes.Count(via, bytesOf(id))
+	}
 	if passes == 0 {
 		return true
 	}
@@ -98,7 +123,13 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 		return false
 	}
 	x := d.ensureExtras()
-	x.returned, x.byTarget = true, x.byTarget || c.targetWins(l, d)
+	x.returned = true
+	if !x.byTarget && c.targetWins(l, d) {
+		x.byTarget = true
+		if _, ok := d.ownAddress(); ok { // The next router would route by that.
+			x.onwardName = l.target
+		}
+	}
 	return true
 }
 
@@ -114,7 +145,7 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 		return true
 	}
 	p := c.n.findPlan(l, &d.Message)
-	return !p.found || c.peerID == "" && d.wasRouted(c.n.id, p.addressOf(&d.Message))
+	return !p.found || c.peerID == "" && l.wasRouted(&d.Message, p.addressOf(&d.Message))
 }
 
 // routedTo returns the message's own address, unless its link's target outranks that.

@@ -63,3 +63,72 @@ func TestAMessageMayComeBackFromAnotherRouterUnderAnotherAddress(t *testing.T) {
 		}
 	}
 }
+
+// store sends a message to STORE, and returns it as the broker has it.
+func (r *router) store(b *broker) *wire.Message {
+	r.t.Helper()
+	if s := r.send(""); s.outcome(s.put(text("STORE", "x"), false)) != "accepted" {
+		r.t.Fatal("the message is not stored")
+	}
+	return b.last()
+}
+
+func TestAMessageMayComeBackAtAnotherMember(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, brokerScript{})
+	c := startCluster(t, 3, patient, "STORE --> "+b.url+"/q")
+	rested := c[0].store(b)
+	later := c[2].recv("LATER")
+	later.credit(1)
+	shovel := c[1].send("LATER")
+	x := shovel.put(rested, false)
+	later.accept(later.message(0))
+	if got := shovel.outcome(x); got != "accepted" {
+		t.Errorf("by another address: got %s", got)
+	}
+	if s := c[1].send("STORE"); s.outcome(s.put(rested, false)) != "rejected fingerpost:loop" {
+		t.Error("a return by the same address is not a loop")
+	}
+}
+
+func TestTheFifthPassThroughAClusterIsALoop(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, brokerScript{})
+	c := startCluster(t, 2, patient, "* --> "+b.url+"/q")
+	m := text("first", "x")
+	for pass, want := range []string{"accepted", "accepted", "accepted", "accepted", "rejected fingerpost:loop"} {
+		s := c[pass%2].send(fmt.Sprint("name", pass))
+		if got := s.outcome(s.put(m, false)); got != want {
+			t.Fatalf("pass %d: got %s, want %s", pass+1, got, want)
+		}
+		m = b.last()
+	}
+}
+
+func TestARouteStraightToAnotherMemberIsNotALoop(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 2, patient)
+	c[0].rows(row{"A", c[1].url, nil})
+	c[1].rows(row{"A", "null", nil})
+	if s := c[0].send("A"); s.outcome(s.put(text("A", "x"), false)) != "accepted" {
+		t.Error("the message is not accepted")
+	}
+}
+
+func TestTheTargetOfAReturningMessageWinsAtTheNextRoutersToo(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, brokerScript{})
+	first := start(t, patient, "STORE --> "+b.url+"/q")
+	last := start(t, patient, "STORE --> "+first.url)
+	middle := start(t, patient, "STORE --> "+first.url, "LATER --> "+last.url)
+	first.rows(row{"LATER", middle.url + "/LATER", nil})
+	later := last.recv("LATER")
+	later.credit(1)
+	shovel := first.send("LATER")
+	x := shovel.put(first.store(b), false)
+	got := later.message(0)
+	later.accept(got)
+	if outcome := shovel.outcome(x); outcome != "accepted" || len(got.message.DeliveryAnnotations) != 0 {
+		t.Errorf("got %s, with delivery annotations %v", outcome, got.message.DeliveryAnnotations)
+	}
+}

@@ -32,6 +32,10 @@ type Member struct {
 	URL  string // where the other members reach it: amqp://host:port or amqps://host:port
 
 	Key ed25519.PublicKey // verifies its logins
+
+	// NodeID is the member's Node.ID. Without it, the others do not recognise a message that left the
+	// cluster by this member and returns.
+	NodeID string
 }
 
 // maxJoinWait bounds how long senders wait at the start for the receivers of the other members.
@@ -42,6 +46,8 @@ type membership struct {
 	self   string
 	key    ed25519.PrivateKey
 	others map[string]*listedMember // by name
+
+	nodeIDs []string // of the others
 }
 
 type listedMember struct {
@@ -101,6 +107,9 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 			continue
 		}
 		m.others[x.Name] = &listedMember{hop, slices.Clone(x.Key)}
+		if isNodeID(x.NodeID) && x.NodeID != n.id {
+			m.nodeIDs = append(m.nodeIDs, x.NodeID)
+		}
 	}
 	n.cluster.local.start(n)
 	if n.applyMembership(m) {

@@ -42,7 +42,7 @@ func startCluster(t testing.TB, n int, o forwarder.Options, rows ...string) (c c
 
 func (c cluster) list() (members []forwarder.Member) {
 	for i, r := range c {
-		members = append(members, forwarder.Member{Name: memberName(i), URL: r.url, Key: publicKeyOf(memberName(i))})
+		members = append(members, forwarder.Member{Name: memberName(i), URL: r.url, Key: publicKeyOf(memberName(i)), NodeID: r.node.ID()})
 	}
 	return members
 }

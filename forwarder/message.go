@@ -39,10 +39,11 @@ type Message struct {
 type messageExtras struct {
 	head  []byte // precedes the bare message toward dialled hops
 	plain []byte // precedes it toward receivers, if the message is annotated
-	named []byte // precedes it toward dialled routers, if the message has a givenName or a need
+	named []byte // precedes it toward dialled routers, if the message has an onwardName or a need
 
-	givenName string // stands in for its own address: see routeBy
-	need      need   // what it takes for it to be accepted
+	givenName  string // stands in for its own address: see routeBy
+	onwardName string // the givenName at the next router: this one, or the target that outranks it
+	need       need   // what it takes for it to be accepted
 
 	replyAddress string     // the address that a reply returns to a router by, if not its own
 	lookupAs     string     // the address to look up, if not its own

@@ -22,12 +22,8 @@ const needKey = "x-opt-fingerpost-needs"
 
 func (n need) String() string { return [...]string{"", "receiver", "delivery"}[n] }
 
-// needsReceiver reports whether the message must fail if its topic has no subscriber. A given name
-// implies that, since only dead letters and pulled messages have one.
-func (m *Message) needsReceiver() bool {
-	x := m.extras()
-	return x.need >= needReceiver || x.givenName != ""
-}
+// needsReceiver reports whether the message must fail if its topic has no subscriber.
+func (m *Message) needsReceiver() bool { return m.extras().need >= needReceiver }
 
 // readNeed applies the need that the router at the other end has given a message, if any.
 func (l *inboundLink) readNeed(d *delivery) {

@@ -16,8 +16,13 @@ const routeByKey = "x-opt-fingerpost-route-by"
 // routers that follow. It is called before conn.forward, and the name must not be a view of a payload.
 // If the name is the link's target, the message is treated as one without an address.
 func (l *inboundLink) routeBy(d *delivery, name string) {
+	l.giveName(d, name)
+	d.extra.need = max(d.extra.need, needReceiver) // Only dead letters and pulled messages get a name here.
+}
+
+func (l *inboundLink) giveName(d *delivery, name string) {
 	x := d.ensureExtras()
-	x.givenName, x.byTarget = name, l.hasTarget && l.target == name
+	x.givenName, x.onwardName, x.byTarget = name, name, l.hasTarget && l.target == name
 }
 
 // readGivenName applies the name that the router at the other end has given a message, if any.
@@ -33,9 +38,9 @@ func (l *inboundLink) readGivenName(d *delivery) {
 	switch name, _ := textOf(raw); string(name) {
 	case "":
 	case l.target: // This is the usual case, and needs no copy of the name.
-		l.routeBy(d, l.target)
+		l.giveName(d, l.target)
 	default:
-		l.routeBy(d, string(name))
+		l.giveName(d, string(name))
 	}
 }
 
@@ -61,7 +66,7 @@ func (m *Message) deliveryAnnotations(buffer []byte, toRouter bool) []byte {
 	}
 	half := cap(buffer) / 2 // Each annotation may need a new section.
 	section, buffer = withNeed(buffer[:0:half], section, n), buffer[half:half]
-	if name := m.extras().givenName; toRouter && name != "" {
+	if name := m.extras().onwardName; toRouter && name != "" {
 		var value [128]byte
 		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, routeByKey, wire.AppendString(value[:0], bytesOf(name)))
 	}
@@ -70,6 +75,9 @@ func (m *Message) deliveryAnnotations(buffer []byte, toRouter bool) []byte {
 	}
 	return section
 }
+
+// hasNamedHead reports whether dialled routers get another head than brokers do.
+func (m *Message) hasNamedHead() bool { return m.needsReceiver() || m.extras().onwardName != "" }
 
 // takesGivenNames reports whether the queue leads to a dialled router. The caller holds the lock.
 func (q *sendQueue) takesGivenNames() bool { return q.peer != nil && q.peer.nodeID != "" }

@@ -56,7 +56,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 			return true
 		}
 		head, body = m.extras().head, m.Payload[m.scan.Bare:]
-		if m.needsReceiver() && q.takesGivenNames() {
+		if m.hasNamedHead() && q.takesGivenNames() {
 			head = m.extra.named
 		}
 		if id == "" && m.Format != 0 { // Only a router can tell where the head ends.

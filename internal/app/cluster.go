@@ -129,7 +129,7 @@ func (a *App) startCluster(name string, ready []string) error {
 	return a.member.Start(a.nats, advertise, func(key ed25519.PrivateKey, peers []cluster.Peer) {
 		members := make([]forwarder.Member, len(peers))
 		for i, p := range peers {
-			members[i] = forwarder.Member{Name: p.Name, URL: p.Advertise, Key: p.Key[:]}
+			members[i] = forwarder.Member{Name: p.Name, URL: p.Advertise, Key: p.Key[:], NodeID: p.NodeID}
 		}
 		if err := a.node.SetMembers(name, key, members); err != nil {
 			a.log.Error("cluster: a member cannot be used", "error", err)
