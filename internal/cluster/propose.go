@@ -67,8 +67,9 @@ func (p *proposal) needsReplica() bool {
 
 // writer is what a member remembers between attempts to append.
 type writer struct {
-	attempt *attempt // the entry that may be in the log at the next position, or nil
-	lost    int      // how often in a row another member was first
+	attempt *attempt  // the entry that may be in the log at the next position, or nil
+	lost    int       // how often in a row another member was first
+	wrote   time.Time // when its last entry was applied
 }
 
 type attempt struct {
@@ -237,7 +238,7 @@ func (m *Member) propose() {
 	if len(m.appended) > 0 {
 		m.receive(<-m.appended)
 	}
-	if !m.canDeferApplying() {
+	if m.linger(); !m.canDeferApplying() {
 		m.applyReceived()
 	}
 	if m.Status().State != StateOK {
@@ -366,7 +367,7 @@ func (m *Member) settle(e *entry, results []*routetable.Request, failed error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.writer = writer{}
+	m.writer = writer{wrote: time.Now()}
 	for _, p := range a.proposals {
 		err := p.refused
 		if p.request != nil && err == nil {

@@ -1,6 +1,9 @@
 package cluster
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Members that write at the same time race for each position of the log. The next entry needs only the
 // checksum of the last one, so a member with queued edits does not apply the winner's entry first. It
@@ -46,6 +49,31 @@ func (m *Member) noteEntry(e *entry) {
 		m.signal()
 	}
 	m.noteWriter(e)
+}
+
+// lingerTime is how long after its own entry a member expects another edit. That covers a round trip to
+// a client that sends edits one after the other.
+const lingerTime = 2 * time.Millisecond
+
+// linger waits briefly for such an edit before received entries are applied, so that they share its sync.
+func (m *Member) linger() {
+	left := lingerTime - time.Since(m.writer.wrote)
+	if left <= 0 || len(m.follower.received) == 0 {
+		return
+	}
+	for end := time.After(left); m.isIdle(); {
+		select {
+		case <-m.wake:
+		case <-end:
+			return
+		}
+	}
+}
+
+func (m *Member) isIdle() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.queue) == 0
 }
 
 // canDeferApplying reports whether the next entry can be made without applying those received.

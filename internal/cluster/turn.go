@@ -8,13 +8,8 @@ import "time"
 
 const topicClaim = "claim"
 
-const (
-	// claimAfter is how many races a member loses before it claims a turn.
-	claimAfter = 2
-
-	// turnTime is how long a member waits for an entry of another. It covers a round trip and a sync.
-	turnTime = 50 * time.Millisecond
-)
+// turnTime is how long a member waits for an entry of another. It covers a round trip and a sync.
+const turnTime = 50 * time.Millisecond
 
 type claim struct {
 	Member string `cbor:"1,keyasint"`
@@ -27,9 +22,8 @@ type claim struct {
 
 // claimTurn notes a lost race.
 func (m *Member) claimTurn() {
-	if m.writer.lost++; m.writer.lost >= claimAfter {
-		m.log.Tell(topicClaim, marshal(claim{Member: m.self.Name, Lost: m.writer.lost, After: m.tip().Seq}))
-	}
+	m.writer.lost++
+	m.log.Tell(topicClaim, marshal(claim{Member: m.self.Name, Lost: m.writer.lost, After: m.tip().Seq}))
 }
 
 func (m *Member) noteClaim(data []byte) []byte {
