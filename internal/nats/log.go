@@ -73,7 +73,11 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 	}
 	info, err := l.entries.refresh(ctx, l.c)
 	if e := l.c.server; errors.Is(err, ErrUnavailable) && e != nil && e.srv.NumRemotes()+1 < len(l.c.cluster.Routes) {
-		err = fmt.Errorf("%w (%d of the %d servers of nats.routes are connected, and their first start needs all)", err, e.srv.NumRemotes()+1, len(l.c.cluster.Routes))
+		hint := ""
+		if l.entries.handle.Load() == nil { // Otherwise the servers have had a majority since this one started.
+			hint = "; all must run if none has a copy of the log yet"
+		}
+		err = fmt.Errorf("%w (%d of the %d servers of nats.routes are connected%s)", err, e.srv.NumRemotes()+1, len(l.c.cluster.Routes), hint)
 	}
 	if err != nil {
 		return LogState{}, err
@@ -196,6 +200,10 @@ func (l *Log) Create(ctx context.Context, id string) error {
 func (l *Log) create(ctx context.Context, config jetstream.StreamConfig) error {
 	config.Storage, config.Discard, config.Replicas = jetstream.FileStorage, jetstream.DiscardNew, l.WantedReplicas()
 	_, err := l.c.js.CreateStream(ctx, config)
+	// A server removes the empty directories of a deleted stream later, which can hit the next one.
+	if hasErrorCode(err, server.JSStreamCreateErrF) {
+		_, err = l.c.js.CreateStream(ctx, config)
+	}
 	if err != nil && config.Replicas > 2 && l.c.fixedReplicas == 0 && ctx.Err() == nil {
 		config.Replicas = 2
 		_, err = l.c.js.CreateStream(ctx, config)
