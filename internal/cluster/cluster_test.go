@@ -141,11 +141,13 @@ func TestAShorterOrDifferentLogIsNoticed(t *testing.T) {
 	a.stop()
 	loseTail(t, conn, 1)
 	a.start().await(StateDiverged).expectRefusal("shorter")
-	b.start().await(StateOK).add("fork")
-	eventually(t, "the fork is noticed", func() bool { return strings.Contains(a.Status().Reason, "different") })
-	b.add("more")
+	a.stop()
+	b.start().await(StateOK).add("fork", "more")
+	a.start().await(StateDiverged).expectRefusal("different")
 	a.expect("x lost")
-	check(t, b.Reseed(operator, false))
+	a.expectNoReseed("b would lose edits up to its revision 3", "each have changes of their own")
+	b.expectNoReseed("a would lose edits up to its revision 2", "each have changes of their own")
+	check(t, b.Reseed(operator, true))
 	a.await(StateOK).expect("x fork more")
 	expectSaved(t, a, "lost")
 }
@@ -181,7 +183,7 @@ func TestAMemberWithADifferentTableIsRefused(t *testing.T) {
 	a := newRouter(t, conn, "a").editAlone("theirs").start().await(StateOK)
 	b := newRouter(t, conn, "b").editAlone("own").start().await(StateRefused)
 	b.expectRefusal("--discard-table")
-	if err := b.Join(false); err == nil || b.patterns() != "own" || a.patterns() != "theirs" || len(a.Reports()) != 1 {
+	if err := b.Join(false); err == nil || b.patterns() != "own" || a.patterns() != "theirs" || len(a.members()) != 1 {
 		t.Fatalf("%v: %q and %q", err, a.patterns(), b.patterns())
 	}
 	check(t, b.Join(true))

@@ -29,6 +29,7 @@
 //	propose.go    writing; race.go keeps it fast among several writers, and turn.go fair
 //	follow.go     reading, and noticing a log that is not the one applied so far
 //	snapshot.go   snapshots, which bound the log; seed.go writes those that begin or restore it
+//	loss.go       what a reseed would drop; dispute.go stops edits while the log lacks something
 //	join.go       founding, joining and leaving; roster.go is the list of members
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint

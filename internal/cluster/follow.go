@@ -21,12 +21,15 @@ type follower struct {
 	toldRevision uint64 // see tellRevision
 	told         time.Time
 
+	disputes, askedForDisputes bool // see dispute.go
+
 	// received follow the replica's position, and are not applied yet; see race.go.
 	received []*entry
 
 	unmirrored bool // the routing table has missed a change of the shared one
 
 	// A snapshot that was rejected is not fetched again before retry.
+	rejected  digest // its entry
 	rejection error
 	retry     time.Time
 }
@@ -44,6 +47,7 @@ func (m *Member) requestContext() (context.Context, context.CancelFunc) {
 func (m *Member) poll() {
 	m.apply(m.takeReceived()) // synchronize meets any failure again.
 	m.setState(m.synchronize())
+	m.tellDispute()
 	m.checkServer()
 	m.follower.polled = time.Now()
 }
@@ -91,6 +95,9 @@ func (m *Member) synchronize() error {
 		return err
 	}
 	m.addReplicas(state)
+	if err := m.checkDisputes(); err != nil && !m.isRemoved() {
+		return err
+	}
 	return m.enrol(false)
 }
 

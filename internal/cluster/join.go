@@ -117,17 +117,17 @@ func (m *Member) compare(e *entry, table []byte, last uint64) (theirs *replica, 
 }
 
 func errOwnTable(cluster string, own, theirs *routetable.Snapshot) error {
-	return &stateError{StateRefused, fmt.Sprintf("this router has a table of its own (%d routes, %d objects) that is different from that of cluster %s "+
+	return &stateError{state: StateRefused, reason: fmt.Sprintf("this router has a table of its own (%d routes, %d objects) that is different from that of cluster %s "+
 		"(%d routes, %d objects), and neither is overwritten: to keep its routes, run `routectl store FILE` here and `routectl load --merge FILE` at a member; "+
 		"then run `routectl cluster join --discard-table` here, or start it with an empty state directory",
 		own.Len(), len(own.Objects()), cluster, theirs.Len(), len(theirs.Objects()))}
 }
 
-var errRemoved = &stateError{StateRemoved, "this router was removed from the cluster, or another has replaced it: " +
+var errRemoved = &stateError{state: StateRemoved, reason: "this router was removed from the cluster, or another has replaced it: " +
 	"run `routectl cluster join` here to join again, or remove `cluster` from its configuration"}
 
 func (m *Member) isRemoved() bool {
-	return slices.Contains(m.replica.roster.Removed, m.self.NodeID)
+	return m.replica.roster.hasRemoved(m.self.NodeID)
 }
 
 // enrol puts this router on the roster, unless it was removed and again is not set. It replaces a
@@ -143,7 +143,7 @@ func (m *Member) enrol(again bool) error {
 	if slices.ContainsFunc(m.replica.roster.Members, self.rivals) {
 		for _, r := range m.survey(question{}, true) {
 			if r.Instance != m.instance && self.rivals(r.Peer) && slices.Contains(m.replica.roster.Members, r.Peer) {
-				return &stateError{StateRefused, fmt.Sprintf("member %s at %s is running with the same name or node id: "+
+				return &stateError{state: StateRefused, reason: fmt.Sprintf("member %s at %s is running with the same name or node id: "+
 					"give this router another name and a state directory of its own, or stop that one to replace it", r.Name, r.Advertise)}
 			}
 		}
@@ -197,7 +197,7 @@ const removalTimeout = 15 * time.Second
 // says if only the first was done.
 func (m *Member) Remove(name string) (warning string, err error) {
 	members := m.members()
-	err = m.write(func(e *entry) error {
+	err = m.writeDespiteDispute(func(e *entry) error {
 		roster := m.replica.roster
 		if _, ok := roster.find(name); !ok {
 			return admin.Refuse(admin.StatusNotFound, "the cluster has no member %.200q: `routectl cluster status` lists them", name)

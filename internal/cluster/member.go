@@ -52,6 +52,7 @@ type Member struct {
 	listeners  []*nats.Subscription
 	appended   chan []byte   // entries as NATS broadcasts them
 	wake       chan struct{} // there are proposals
+	pollNow    chan struct{} // a dispute has begun or ended
 	tasks      chan func()   // to be run by the goroutine of run
 
 	checksums checksumCache
@@ -65,11 +66,14 @@ type Member struct {
 	status    Status
 	roster    roster // a copy of the replica's
 	queue     []*proposal
-	applying  bool              // an entry is being applied, which may take seconds
-	progress  time.Time         // when that last ended
-	gaveUp    bool              // an edit has waited in vain since the state was last StateOK
-	claims    map[string]*claim // by member; see turn.go
-	revisions map[string]uint64 // by node id; see revisions.go
+	applying  bool               // an entry is being applied, which may take seconds
+	progress  time.Time          // when that last ended
+	gaveUp    bool               // an edit has waited in vain since the state was last StateOK
+	claims    map[string]*claim  // by member; see turn.go
+	revisions map[string]uint64  // by node id; see revisions.go
+	disputes  map[string]dispute // by node id; see dispute.go
+	disputed  bool               // the state is StateDiverged only because of a dispute
+	reseeding bool
 }
 
 // Status is a member's view of itself.
@@ -101,7 +105,7 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 		o: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
 		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()), started: make(chan struct{}),
 		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet"},
-		claims: map[string]*claim{}, revisions: map[string]uint64{},
+		claims: map[string]*claim{}, revisions: map[string]uint64{}, disputes: map[string]dispute{}, pollNow: make(chan struct{}, 1),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	if err = m.adoptOwnTable(); err == nil {
@@ -141,6 +145,7 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 	keep(m.log.Listen(topicReport, m.answerReport))
 	keep(m.log.Listen(topicClaim, m.noteClaim))
 	keep(m.log.Listen(topicRevision, m.hearRevision))
+	keep(m.log.Listen(topicDispute, m.hearDispute))
 	if failed == nil {
 		m.core.Register(memberEntity{m})
 		m.running.Go(m.run)
@@ -183,6 +188,8 @@ func (m *Member) run() {
 		case <-timer.C:
 			m.poll()
 			timer.Reset(pollInterval)
+		case <-m.pollNow:
+			m.poll()
 		case data := <-m.appended:
 			m.receive(data)
 			m.propose()
@@ -221,7 +228,9 @@ func (m *Member) setState(err error) {
 	if err != nil {
 		reason = err.Error()
 	}
+	cause, _ := errors.AsType[*stateError](err)
 	m.mu.Lock()
+	m.disputed = cause != nil && cause.disputed
 	before, said := m.status.State, m.status.Reason
 	m.status.State, m.status.Reason = state, reason
 	m.status.Quorum = m.status.Quorum && state != StateNoQuorum

@@ -23,20 +23,26 @@ func (p Peer) rivals(other Peer) bool { return p.Name == other.Name || p.NodeID 
 // stores it with its table. Its slices are replaced, and never changed.
 type roster struct {
 	Log   string `cbor:"1,keyasint"` // the id of the log in NATS
-	Epoch uint64 `cbor:"2,keyasint"` // counts reseeds; a seed of a later epoch replaces any table
+	Epoch uint64 `cbor:"2,keyasint"` // counts reseeds
 
 	Members []Peer   `cbor:"3,keyasint"` // sorted by name
 	Removed []string `cbor:"4,keyasint"` // node ids that do not join again by themselves
 
 	SeedRevision uint64 `cbor:"5,keyasint"` // the revision of the table in the last seed
 	Snapshot     blob   `cbor:"6,keyasint"` // the table in the last snapshot
+
+	Forced   bool     `cbor:"7,keyasint,omitempty"` // the last reseed replaces any table of an earlier epoch
+	Returned []string `cbor:"8,keyasint,omitempty"` // a node id for each time that it joined after its removal
 }
 
-// maxRemoved bounds Removed. The oldest are forgotten.
+// maxRemoved bounds Removed and Returned. The oldest are forgotten.
 const maxRemoved = 32
 
 // with returns the roster with a member, which replaces its rivals.
 func (r roster) with(p Peer) roster {
+	if r.hasRemoved(p.NodeID) {
+		r.Returned = slices.Concat(r.Returned[max(0, len(r.Returned)+1-maxRemoved):], []string{p.NodeID})
+	}
 	r = r.without(p.rivals)
 	r.Members = append(r.Members, p)
 	slices.SortFunc(r.Members, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
@@ -61,6 +67,21 @@ func (r roster) without(remove func(Peer) bool) roster {
 
 func (r roster) lists(nodeID string) bool {
 	return slices.ContainsFunc(r.Members, func(p Peer) bool { return p.NodeID == nodeID })
+}
+
+func (r roster) hasRemoved(nodeID string) bool { return slices.Contains(r.Removed, nodeID) }
+
+// moves counts how often a router was removed or has returned. Of two rosters, the later has more.
+func (r roster) moves(nodeID string) (n int) {
+	for _, id := range r.Returned {
+		if id == nodeID {
+			n += 2
+		}
+	}
+	if r.hasRemoved(nodeID) {
+		n++
+	}
+	return n
 }
 
 func (r roster) find(name string) (Peer, bool) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -63,11 +64,18 @@ func (m *Member) appendNow(log string, e *entry) error {
 	return err
 }
 
-// Reseed makes this member's table that of the cluster. Unless force is set, it refuses if a member
-// that answers has a later revision.
+// Reseed makes this member's table that of the cluster. Unless force is set, it refuses if a router
+// that answers would lose something, and a silent one keeps the edits that this member lacks.
 func (m *Member) Reseed(caller admin.Caller, force bool) error {
 	m.awaitElection()
-	reports := m.survey(question{}, true)
+	if m.setReseeding(true) {
+		return errReseeding(m.self.Name)
+	}
+	defer m.setReseeding(false)
+	reports, err := m.surveyForReseed()
+	if err != nil {
+		return err
+	}
 	// Every acknowledged edit is applied at some member. So if all members answer, nothing is lost
 	// with a log that does not.
 	silent := slices.ContainsFunc(m.members(), func(p Peer) bool {
@@ -75,30 +83,50 @@ func (m *Member) Reseed(caller admin.Caller, force bool) error {
 	})
 	return m.do(func() error {
 		m.poll()
-		status, roster := m.Status(), m.replica.roster
+		status := m.Status()
 		switch {
 		case status.State == StateNoQuorum && silent && !force, status.State == StateRemoved:
 			return admin.Refuse(admin.StatusUnavailable, "the log cannot be reseeded from this router now: %s", status.Reason)
 		case !m.replica.hasJoined() && !force:
 			return admin.Refuse(admin.StatusConflict, "this router has never had the cluster's table: reseed at a member, or give --force to replace every member's table")
 		}
-		if !m.replica.hasJoined() {
-			roster = rosterOf(reports).with(m.self)
-		}
-		for _, r := range reports {
-			if roster.Epoch = max(roster.Epoch, r.Epoch); r.Applied > 0 && r.Revision > m.shared.Revision() && !force {
-				return admin.Refuse(admin.StatusConflict, "%s is at revision %d, and this router at %d: reseed there, or give --force to drop its later edits",
-					r.Name, r.Revision, m.shared.Revision())
-			}
+		if err := m.refuseLoss(reports); err != nil && !force {
+			return err
 		}
 		by := routetable.Author{User: caller.User, From: caller.Remote, Command: "cluster reseed"}
-		if err := m.reseed(roster, reports, by); err != nil {
+		if err := m.reseed(reports, force, by); err != nil {
 			return admin.Refuse(admin.StatusUnavailable, "the log is not reseeded: %v: try again", err)
 		}
 		m.o.Log.Warn("cluster: the log is reseeded from this router", "revision", m.shared.Revision())
 		m.poll()
 		return nil
 	})
+}
+
+func (m *Member) setReseeding(now bool) (before bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before, m.reseeding = m.reseeding, now
+	return before
+}
+
+func errReseeding(name string) error {
+	return admin.Refuse(admin.StatusConflict, "%s is reseeding the log already: `routectl cluster status` shows the result", name)
+}
+
+// surveyForReseed returns the reports once no other router is reseeding, because two would delete each
+// other's log. Of two that see each other, one gives up and the other waits for that.
+func (m *Member) surveyForReseed() ([]Report, error) {
+	for end := time.Now().Add(setupTimeout); ; {
+		reports := m.survey(question{Checksum: true, Compare: true}, true)
+		i := slices.IndexFunc(reports, func(r Report) bool { return r.Reseeding && r.Instance != m.instance })
+		if i < 0 {
+			return reports, nil
+		}
+		if reports[i].Instance < m.instance || time.Now().After(end) {
+			return nil, errReseeding(reports[i].Name)
+		}
+	}
 }
 
 // rosterOf lists the routers that report being members, so that a reseed by a newcomer keeps their connections.
@@ -125,24 +153,52 @@ func (m *Member) awaitElection() {
 
 // reseed appends a seed of a new epoch. A log that the member follows goes on, so that no edit of
 // another member is lost meanwhile. Any other log is deleted.
-func (m *Member) reseed(roster roster, reports []Report, by routetable.Author) error {
+func (m *Member) reseed(reports []Report, force bool, by routetable.Author) error {
+	var epoch uint64
+	for _, r := range reports {
+		epoch = max(epoch, r.Roster.Epoch)
+	}
 	if state, err := m.readState(); err == nil {
 		if e, err := m.lastSnapshot(state); err == nil {
-			roster.Epoch = max(roster.Epoch, e.Snapshot.Roster.Epoch)
+			epoch = max(epoch, e.Snapshot.Roster.Epoch)
 		}
 	}
-	roster.Epoch++
-	after := m.replica.position
-	if m.Status().State != StateOK {
-		after, roster.Log = position{}, rand.Text()
-		if err := m.replaceLog(roster.Log); err != nil {
+	seed := func(after position, log string) error {
+		roster := m.replica.roster
+		if !m.replica.hasJoined() {
+			roster = rosterOf(reports).with(m.self)
+		}
+		roster.Log, roster.Epoch, roster.Forced = log, max(epoch, roster.Epoch)+1, force
+		joined := slices.DeleteFunc(slices.Clone(reports), func(r Report) bool { return r.Applied == 0 }) // The others keep their tables.
+		return m.seed(after, roster, joined, by)
+	}
+	if m.followsLog() {
+		return m.winRace(func() error { return seed(m.replica.position, m.replica.roster.Log) })
+	}
+	log := rand.Text()
+	if err := m.replaceLog(log); err != nil {
+		return err
+	}
+	// Members may have made edits until the old log was deleted, so only now are their revisions final.
+	reports = append(reports, m.survey(question{}, true)...)
+	return seed(position{}, log)
+}
+
+// winRace calls write at the end of the log, and again whenever another member's entry was first.
+func (m *Member) winRace(write func() error) error {
+	defer m.holdTurn()()
+	for end := time.Now().Add(setupTimeout); ; {
+		state, err := m.readState()
+		if err == nil {
+			err = m.catchUp(state)
+		}
+		if err == nil {
+			err = write()
+		}
+		if !errors.Is(err, nats.ErrConflict) || time.Now().After(end) {
 			return err
 		}
-		// Members may have made edits until the old log was deleted, so only now are their revisions final.
-		reports = append(reports, m.survey(question{}, true)...)
 	}
-	reports = slices.DeleteFunc(reports, func(r Report) bool { return r.Applied == 0 }) // These keep their tables.
-	return m.seed(after, roster, reports, by)
 }
 
 // replaceLog deletes the log, and creates an empty one with that id.

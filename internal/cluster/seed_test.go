@@ -54,7 +54,7 @@ func TestAReseedSkipsARevisionThatStandsForTwoTables(t *testing.T) {
 	loseTail(t, conn, 1)
 	b.start().await(StateOK).add("fork")
 	a.start().await(StateDiverged)
-	check(t, b.Reseed(operator, false))
+	check(t, b.Reseed(operator, true))
 	a.expect("fork")
 	a.await(StateOK).expectNoRevisionUpTo(1)
 	agree(t, a, b)

@@ -103,6 +103,7 @@ const rejectionTime = 30 * time.Second
 
 // skipToSnapshot installs the last snapshot if the log was reseeded, or if the member has only
 // fallen behind the trimmed log. Otherwise it returns cause, the reason why the log cannot be followed.
+// Only a forced reseed replaces a table that is known to have edits that the snapshot lacks.
 func (m *Member) skipToSnapshot(state nats.LogState, cause error) error {
 	e, err := m.lastSnapshot(state)
 	if stateOf(err) == StateDiverged {
@@ -117,7 +118,7 @@ func (m *Member) skipToSnapshot(state nats.LogState, cause error) error {
 	if !reseeded && !behind {
 		return cause
 	}
-	if !reseeded && time.Now().Before(m.follower.retry) {
+	if e.checksum == m.follower.rejected && time.Now().Before(m.follower.retry) {
 		return m.follower.rejection
 	}
 	defer m.beginApplying()()
@@ -129,11 +130,14 @@ func (m *Member) skipToSnapshot(state nats.LogState, cause error) error {
 	if err := theirs.install(e, table); err != nil {
 		return err
 	}
-	continues, known := continuesHistory(theirs.table, m.shared)
-	if known && !continues && !reseeded {
-		return m.reject(diverged("the log is different from what this router has applied: it lacks revision %d as this router has it", m.shared.Revision()))
+	revision := m.shared.Revision()
+	continues, known := hasEdit(theirs.table, revision, editedAt(m.shared, revision))
+	differs := theirs.table.Snapshot().Checksum() != m.shared.Snapshot().Checksum()
+	if known && !continues && !(reseeded && s.Roster.Forced) {
+		m.follower.rejected = e.checksum
+		return m.reject(diverged("the log is different from what this router has applied: it lacks revision %d as this router has it", revision))
 	}
-	if !continues && theirs.table.Snapshot().Checksum() != m.shared.Snapshot().Checksum() {
+	if !continues && differs {
 		if err := m.saveTable(); err != nil {
 			return err
 		}
@@ -146,22 +150,11 @@ func (m *Member) reject(err error) error {
 	return err
 }
 
-// continuesHistory reports whether a table has the last change of an older one. known is false if its
-// history does not reach back that far.
-func continuesHistory(newer, older *routetable.Table) (continues, known bool) {
-	last := older.History(0, 1)
-	if len(last) == 0 || newer.Revision() < older.Revision() {
-		return older.Snapshot().IsBlank(), true
-	}
-	same := newer.History(last[0].Revision+1, 1)
-	if len(same) == 0 {
-		return false, false
-	}
-	return same[0].At.Equal(last[0].At) && same[0].Command == last[0].Command, true
-}
-
 // replace installs a snapshot in the place of the member's table.
 func (m *Member) replace(e *entry, table []byte) error {
+	if m.replica.position.precedes(e) {
+		m.noteEntry(e)
+	}
 	m.abandonAttempt()
 	if err := m.replica.install(e, table); err != nil {
 		return err

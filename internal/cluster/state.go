@@ -15,7 +15,7 @@ const (
 	StateOK       State = "ok"
 	StateJoining  State = "joining"   // it has not read the log since it started
 	StateNoQuorum State = "no-quorum" // NATS, or a majority of its servers, is unavailable
-	StateDiverged State = "diverged"  // the log is not the one that it has applied
+	StateDiverged State = "diverged"  // the log is not the one that it, or another member, has applied
 	StateRefused  State = "refused"   // it has a table of its own, or another member's name
 	StateRemoved  State = "removed"
 	StateFailed   State = "failed" // it cannot store or understand an entry
@@ -36,13 +36,15 @@ func (s State) isTransient() bool { return s == StateJoining || s == StateNoQuor
 type stateError struct {
 	state  State
 	reason string
+
+	disputed bool // the member follows the log, and another one does not; see dispute.go
 }
 
 func (e *stateError) Error() string { return e.reason }
 
 func diverged(format string, args ...any) error {
-	const advice = ": run `routectl cluster status`, then `routectl cluster reseed` at the router with the highest revision"
-	return &stateError{StateDiverged, fmt.Sprintf(format, args...) + advice}
+	const advice = ": run `routectl cluster reseed` at a member, which refuses if it would drop an edit, and then says what to do"
+	return &stateError{state: StateDiverged, reason: fmt.Sprintf(format, args...) + advice}
 }
 
 // stateOf returns the state that the result of reading the log leads to.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,11 @@ type question struct {
 
 	// Applied is the asker's position. A member that is about to reach it answers when it has.
 	Applied uint64 `cbor:"3,keyasint,omitempty"`
+
+	// Compare asks for the list of members, and whether the table has the asker's last edit.
+	Compare  bool   `cbor:"4,keyasint,omitempty"`
+	Revision uint64 `cbor:"5,keyasint,omitempty"`
+	EditedAt int64  `cbor:"6,keyasint,omitempty"`
 }
 
 // Report is what a router says of itself.
@@ -36,13 +42,17 @@ type Report struct {
 	Peer     `cbor:"1,keyasint"`
 	Status   `cbor:"2,keyasint"`
 	Instance string `cbor:"3,keyasint"`
-	Epoch    uint64 `cbor:"4,keyasint"`
 	Revision uint64 `cbor:"5,keyasint"`
 	Checksum string `cbor:"6,keyasint"` // of the shared table
 
 	EditedAt int64 `cbor:"7,keyasint"` // see editedAt
 
 	Entities []admin.Entity `cbor:"8,keyasint,omitempty"`
+
+	Roster         roster `cbor:"9,keyasint"`            // with Members only for question.Compare
+	HasAskersEdits bool   `cbor:"10,keyasint,omitempty"` // see question.Compare
+	Disputes       bool   `cbor:"11,keyasint,omitempty"` // it has applied entries, and cannot follow the log
+	Reseeding      bool   `cbor:"12,keyasint,omitempty"`
 }
 
 // editedAt returns when a revision was made, in nanoseconds since 1970, or 0. That tells two tables at
@@ -72,8 +82,14 @@ func (c *checksumCache) of(s *routetable.Snapshot) string {
 
 func (m *Member) report(q question) Report {
 	m.mu.Lock()
-	r := Report{Peer: m.self, Status: m.status, Instance: m.instance, Epoch: m.roster.Epoch}
+	r := Report{Peer: m.self, Status: m.status, Instance: m.instance, Roster: m.roster, Reseeding: m.reseeding}
+	r.Disputes = r.State == StateDiverged && r.Applied > 0 && !m.disputed
 	m.mu.Unlock()
+	if q.Compare {
+		r.HasAskersEdits, _ = hasEdit(m.shared, q.Revision, q.EditedAt)
+	} else {
+		r.Roster.Members = nil
+	}
 	if p, ok := m.core.Provider(q.Entities).(admin.Local); ok {
 		r.Entities = p.ListLocal()
 	}
@@ -103,7 +119,7 @@ func (m *Member) answerReport(data []byte) []byte {
 // have answered, and with strangers not before others have had time to.
 func (m *Member) survey(q question, strangers bool) []Report {
 	reports := []Report{m.report(q)}
-	q.Applied = reports[0].Applied
+	q.Applied, q.Revision, q.EditedAt = reports[0].Applied, reports[0].Revision, reports[0].EditedAt
 	silent := slices.DeleteFunc(m.members(), func(p Peer) bool { return p == m.self })
 	ctx, cancel := context.WithTimeout(m.ctx, surveyTimeout)
 	defer cancel()
@@ -136,19 +152,33 @@ func (m *Member) members() []Peer {
 	return slices.Clone(m.roster.Members)
 }
 
-// Reports returns a report of each member in the order of their names, and then this router's if it
-// is not a member. A router that has no list of members reports the routers that answer.
+// Reports returns a report of each member and of each other router that answers, in the order of their
+// names. Another router that was removed, and knows it, is left out.
 func (m *Member) Reports() []Report {
-	q := question{Checksum: true}
-	if len(m.members()) > 0 {
-		return m.reports(q)
+	answers := m.survey(question{Checksum: true}, true)
+	m.mu.Lock()
+	own := m.roster
+	m.mu.Unlock()
+	isListed := own.lists(m.self.NodeID) || own.hasRemoved(m.self.NodeID)
+	if !isListed {
+		answers[0].warn("it has not joined, so its list of the members may be incomplete; it also shows the routers that answer through NATS")
 	}
-	const unlisted = "it has not joined, so it has no list of the members, and shows the routers that answer through NATS"
-	reports := m.survey(q, true)
-	reports[0].Warning = strings.TrimSuffix(unlisted+"; "+reports[0].Warning, "; ")
+	reports := m.reportMembers(answers)
+	for _, r := range answers {
+		isShown := slices.ContainsFunc(reports, func(shown Report) bool { return shown.Instance == r.Instance })
+		if isShown || r.State == StateRemoved && own.hasRemoved(r.NodeID) {
+			continue
+		}
+		if isListed {
+			r.warn(fmt.Sprintf("the router at %s answers, and is not on %s's list of the members", r.Advertise, m.self.Name))
+		}
+		reports = append(reports, r)
+	}
 	slices.SortStableFunc(reports, func(a, b Report) int { return strings.Compare(a.Name, b.Name) })
 	return reports
 }
+
+func (r *Report) warn(text string) { r.Warning = strings.TrimSuffix(text+"; "+r.Warning, "; ") }
 
 // Gather implements admin.Log.
 func (m *Member) Gather(kind string) map[string][]admin.Entity {
@@ -158,14 +188,14 @@ func (m *Member) Gather(kind string) map[string][]admin.Entity {
 		return nil
 	}
 	all := map[string][]admin.Entity{}
-	for _, r := range m.reports(question{Entities: kind}) {
+	for _, r := range m.reportMembers(m.survey(question{Entities: kind}, false)) {
 		all[r.Name] = r.Entities
 	}
 	return all
 }
 
-func (m *Member) reports(q question) []Report {
-	answers := m.survey(q, false)
+// reportMembers returns a report of each member, and then this router's if it is not a member.
+func (m *Member) reportMembers(answers []Report) []Report {
 	var reports []Report
 	for _, p := range m.members() {
 		r := m.reportSilent(p)

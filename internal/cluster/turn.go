@@ -1,6 +1,10 @@
 package cluster
 
-import "time"
+import (
+	"context"
+	"math"
+	"time"
+)
 
 // The member nearest to the leader of the log could win every race. So a member that has lost claims a
 // turn, and those who have lost less often let it go first. A claim is a hint: a lost or stale one costs
@@ -24,6 +28,19 @@ type claim struct {
 func (m *Member) claimTurn() {
 	m.writer.lost++
 	m.log.Tell(topicClaim, marshal(claim{Member: m.self.Name, Lost: m.writer.lost, After: m.tip().Seq}))
+}
+
+// holdTurn asks the others not to write until this member has, or release is called. An entry that
+// takes long to prepare would otherwise lose every race.
+func (m *Member) holdTurn() (release func()) {
+	ctx, release := context.WithCancel(m.ctx)
+	held := marshal(claim{Member: m.self.Name, Lost: math.MaxInt32, After: m.tip().Seq})
+	m.running.Go(func() {
+		for tick := time.Tick(turnTime / 4); ctx.Err() == nil; <-tick {
+			m.log.Tell(topicClaim, held)
+		}
+	})
+	return release
 }
 
 func (m *Member) noteClaim(data []byte) []byte {

@@ -90,7 +90,7 @@ func clusterReseedCommand(r *run) *cobra.Command {
 			return r.operateCluster(c.Context(), "RESEED", map[string]any{"force": force}, "%s has reseeded the log of cluster %s")
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "reseed even if another member has a later revision, or neither the log nor all members answer")
+	c.Flags().BoolVar(&force, "force", false, "reseed even if that drops edits or changes of members that another router has applied, or neither the log nor all members answer")
 	return c
 }
 

@@ -1,0 +1,131 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// A newcomer, or a member that was behind, cannot tell that the log has lost entries. Its edits would
+// begin a second history. So a member that cannot follow the log sends its report after every poll, and
+// those who follow the log refuse edits while it has something that they lack.
+
+const topicDispute = "dispute"
+
+// disputeTime is how long a report counts. A router that is stopped blocks nobody after that.
+const disputeTime = 5 * pollInterval
+
+type dispute struct {
+	Report
+	heard time.Time
+}
+
+// followsLog reports whether the member has applied the log, even if another member disputes it.
+func (m *Member) followsLog() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.status.State == StateOK || m.disputed
+}
+
+// tellDispute sends the member's report if it disputes the log, and once more when that has ended.
+func (m *Member) tellDispute() {
+	if state := m.Status().State; state == StateDiverged || m.follower.disputes && !state.isTransient() {
+		r := m.report(question{})
+		if r.Disputes || m.follower.disputes {
+			m.log.Tell(topicDispute, marshal(r))
+		}
+		m.follower.disputes = r.Disputes
+	}
+}
+
+func (m *Member) hearDispute(data []byte) []byte {
+	var r Report
+	if cbor.Unmarshal(data, &r) != nil || r.Instance == m.instance {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.disputes, func(_ string, d dispute) bool { return time.Since(d.heard) > disputeTime })
+	_, before := m.disputes[r.NodeID]
+	if delete(m.disputes, r.NodeID); r.Disputes {
+		m.disputes[r.NodeID] = dispute{r, time.Now()}
+	}
+	if before != r.Disputes {
+		select {
+		case m.pollNow <- struct{}{}:
+		default:
+		}
+	}
+	return nil
+}
+
+// askForDisputes keeps a router that has just started from taking edits before the next reports come.
+func (m *Member) askForDisputes() {
+	ctx, cancel := context.WithTimeout(m.ctx, strangerWait)
+	defer cancel()
+	m.log.Ask(ctx, topicReport, marshal(question{}), func(data []byte) { m.hearDispute(data) })
+}
+
+// checkDisputes fails if a member has applied something that the log lacks. The log is applied to its end.
+func (m *Member) checkDisputes() error {
+	if !m.follower.askedForDisputes {
+		m.follower.askedForDisputes = true
+		m.askForDisputes()
+	}
+	m.mu.Lock()
+	all := slices.Collect(maps.Values(m.disputes))
+	m.mu.Unlock()
+	slices.SortFunc(all, func(a, b dispute) int { return strings.Compare(a.Name, b.Name) })
+	own := m.replica.roster
+	for _, d := range all {
+		if time.Since(d.heard) > disputeTime || own.hasRemoved(d.NodeID) || own.Forced && d.Roster.Epoch < own.Epoch {
+			continue
+		}
+		lost := own.missedChanges(d.Roster)
+		if has, known := hasEdit(m.shared, d.Revision, d.EditedAt); known && !has {
+			lost = slices.Insert(lost, 0, editsUpTo(d.Revision))
+		}
+		if len(lost) == 0 && d.Roster.Log != own.Log && d.Roster.Epoch >= own.Epoch {
+			lost = []string{"the entries of another log"}
+		}
+		if len(lost) == 0 {
+			continue
+		}
+		without := "stop it"
+		if own.lists(d.NodeID) {
+			without += ", or run `routectl cluster remove " + d.Name + "`"
+		}
+		return &stateError{state: StateDiverged, disputed: true, reason: fmt.Sprintf("the log lacks what member %s has applied (%s): "+
+			"run `routectl cluster reseed` at %[1]s, which refuses if it would drop an edit; to leave that member and its edits out of the cluster, %[3]s",
+			d.Name, strings.Join(lost, " and "), without)}
+	}
+	return nil
+}
+
+// writeDespiteDispute is write for the removal of a member, which may be the one that disputes the log.
+func (m *Member) writeDespiteDispute(fill func(*entry) error) error {
+	if m.Status().State == StateOK || !m.followsLog() {
+		return m.write(fill)
+	}
+	return m.do(func() error {
+		if m.poll(); !m.followsLog() {
+			return admin.Refuse(admin.StatusUnavailable, "nothing was changed: %s", m.Status().Reason)
+		}
+		defer m.poll()
+		e := m.newEntry()
+		if err := fill(e); err != nil {
+			return err
+		}
+		if err := m.appendNow(m.replica.roster.Log, e); err != nil {
+			return admin.Refuse(admin.StatusUnknown, "the outcome is unknown: %v: `routectl cluster status` shows it", err)
+		}
+		return nil
+	})
+}
