@@ -164,7 +164,9 @@ func TestClusterMembersComeAndGo(t *testing.T) {
 	a.add("first")
 
 	hop := "amqp://" + ports.Reserve(t)
-	a.expectFailure("no member", "source", "add", "in", hop+"/q", "--member", "nobody")
+	if _, stderr, status := a.tryCtl(t, "source", "add", "in", hop+"/q", "--member", "nobody"); status != 2 || !strings.Contains(stderr, "no member") {
+		t.Fatalf("a source at an unknown member: status %d, %q", status, stderr)
+	}
 	a.ctl(t, "source", "add", "in", hop+"/q", "--member", "b")
 	eventually(t, "b alone runs the source", func() bool {
 		return strings.Contains(c.ctl(t, "source", "list"), "elsewhere") && strings.Contains(b.ctl(t, "source", "list"), "connecting")
