@@ -11,7 +11,7 @@ import (
 const TypedPrefix = "\x00"
 
 // PropertyReader reads the properties of one message in place. It scans the application properties
-// once, and only as far as the names that are asked for require. A section that is cut short has no
+// only as far as the names that are asked for require, and indexes them from the second name on. A section that is cut short has no
 // properties, and a malformed entry hides itself and those behind it.
 //
 // The zero value reads an empty message. A reader that is reused allocates nothing once its buffers
@@ -28,6 +28,7 @@ type PropertyReader struct {
 	// next to end.
 	entries           []property
 	next, end, unread int
+	first             property // the one that was asked for first; it need not be in entries
 
 	// slots is a hash table of positions in entries, plus one. It is empty until searches, the
 	// number of linear searches in many entries, exceeds maxSearches.
@@ -91,6 +92,12 @@ func (r *PropertyReader) Get(name string) (value string, ok bool) {
 		return value, true
 	}
 	return r.text(r.standardField(name))
+}
+
+// IsInPayload reports whether a result of Get is a view of the payload, and so outlives Reset.
+func (r *PropertyReader) IsInPayload(value string) bool {
+	offset := uintptr(unsafe.Pointer(unsafe.StringData(value))) - uintptr(unsafe.Pointer(unsafe.SliceData(r.payload)))
+	return offset < uintptr(len(r.payload))
 }
 
 func (r *PropertyReader) jmsHeader(name, field, absent string) string {
@@ -187,7 +194,9 @@ func (r *PropertyReader) scanStandard() {
 // application returns the first application property of a name, or nil.
 func (r *PropertyReader) application(name string) *property {
 	if !r.opened {
-		r.open()
+		if r.open(); r.findFirst(name) {
+			return &r.first
+		}
 	}
 	if len(r.entries) > fewEntries {
 		if r.searches++; r.searches > maxSearches {
@@ -206,7 +215,7 @@ func (r *PropertyReader) key(p *property) string { return view(r.payload[p.key.S
 
 // open reads the head of the application properties.
 func (r *PropertyReader) open() {
-	r.opened, r.entries, r.slots, r.searches, r.unread = true, r.entries[:0], r.slots[:0], 0, 0
+	r.opened, r.entries, r.slots, r.searches, r.unread, r.end = true, r.entries[:0], r.slots[:0], 0, 0, 0
 	b, i := r.payload, max(r.head.Bare, int(r.head.Properties.End))
 	if i+6 <= len(b) && string(b[i:i+4]) == shortApplicationProperties {
 		size, count := int(b[i+4]), int(b[i+5])
@@ -221,6 +230,37 @@ func (r *PropertyReader) open() {
 
 // shortApplicationProperties begins the section in its usual form: a small descriptor and a map8.
 const shortApplicationProperties = "\x00\x53\x74\xc1"
+
+// findFirst sets first to the entry of a name, if only entries of the usual form lead up to it. It does
+// not add them to entries, since most messages are asked for one property.
+func (r *PropertyReader) findFirst(name string) bool {
+	b, i := r.payload[:r.end], r.next
+	for left := r.unread; left > 0 && i+1 < len(b) && b[i] == fmtStr8; left-- {
+		at := i + 2 + int(b[i+1])
+		next := shortEnd(b, at)
+		if next == at || next > len(b) {
+			break
+		}
+		if at-i-2 == len(name) && view(b[i+2:at]) == name {
+			r.first = property{value: span(at, next)}
+			return true
+		}
+		i = next
+	}
+	return false
+}
+
+// shortEnd returns the end of the value at i, which may lie beyond b. It returns i unless the value is
+// a str8 or has a common fixed width.
+func shortEnd(b []byte, i int) int {
+	if i >= len(b) {
+		return i
+	}
+	if b[i] == fmtStr8 && i+1 < len(b) {
+		return i + 2 + int(b[i+1])
+	}
+	return i + int(shortSizes[b[i]])
+}
 
 // scanTo adds entries until it has added one of the name, which it returns. It returns nil at the end.
 func (r *PropertyReader) scanTo(name string) *property {
@@ -241,13 +281,7 @@ func (r *PropertyReader) addShort(keySize int) (found bool) {
 	entries := r.entries[:min(cap(r.entries), n+r.unread)]
 	for ; !found && n < len(entries) && i+1 < len(b) && b[i] == fmtStr8; n++ {
 		at := i + 2 + int(b[i+1])
-		if at >= len(b) {
-			break
-		}
-		next := at + int(shortSizes[b[at]])
-		if b[at] == fmtStr8 && at+1 < len(b) {
-			next = at + 2 + int(b[at+1])
-		}
+		next := shortEnd(b, at)
 		if next == at || next > len(b) {
 			break
 		}

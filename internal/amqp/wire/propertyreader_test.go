@@ -161,6 +161,7 @@ func TestPropertyReaderWithThousandsOfProperties(t *testing.T) {
 	payload, names := manyProperties(t, 5000)
 	var r PropertyReader
 	r.Reset(payload, nil)
+	r.Get("p9") // The first is not indexed.
 	if r.Get("p2"); len(r.entries) != 3 {
 		t.Errorf("the reader scanned %d properties to find the third", len(r.entries))
 	}
