@@ -24,6 +24,14 @@ type pendingLookup struct {
 	name  []byte // with hasTo, the message's lookupName
 	hasTo bool
 	key   []byte // the first question with its answer
+
+	read readAhead
+}
+
+// readAhead is the property that was read to prefetch for a message, which saves scanning for it again.
+type readAhead struct {
+	name  string // empty if there is none
+	value string // a view of the payload
 }
 
 const (
@@ -36,6 +44,7 @@ const (
 func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 	var bucket *planBucket
 	var tag uint8
+	var read readAhead
 	switch last := l.plans.last; {
 	case d.stream != nil:
 		return false
@@ -43,9 +52,11 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 		if !l.plans.changed || !last.tested || !last.needsOneQuestion() || l.kind != senderLink {
 			return false
 		}
-		if x := c.inquire(c.n.table.Snapshot(), &d.Message); !x.matcher.Prefetch(x.property) {
+		x := c.inquire(c.n.table.Snapshot(), &d.Message)
+		if !x.matcher.Prefetch(x.noteProperty) {
 			return false
 		}
+		read = x.read
 	case l.hasTarget || l.kind == memberLink || !l.recent.areSeveral(d.receivedAt):
 		return false
 	default:
@@ -59,10 +70,20 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
 	}
 	c.c.Engine.AfterTransfers(c)
-	if c.reader.pending = append(c.reader.pending, pendingLookup{d: d, bucket: bucket, tag: tag}); len(c.reader.pending) == maxPendingLookups {
+	if c.reader.pending = append(c.reader.pending, pendingLookup{d: d, bucket: bucket, tag: tag, read: read}); len(c.reader.pending) == maxPendingLookups {
 		c.forwardPending()
 	}
 	return true
+}
+
+// readAndNote is readProperty, and keeps the property in x.read if its value outlives the reader's
+// next message.
+func (x *inquiry) readAndNote(name string) (string, bool) {
+	value, ok := x.readProperty(name)
+	if ok && x.properties.IsInPayload(value) {
+		x.read = readAhead{name, value}
+	}
+	return value, ok
 }
 
 // needsOneQuestion reports whether the plan is in the decision tree, directly behind the first question.
@@ -117,6 +138,7 @@ func (c *conn) askPending(all []pendingLookup) {
 		}
 		to, hasTo := g.d.lookupName()
 		x := c.inquire(s, &g.d.Message)
+		x.read = g.read
 		if x.askFirst(g.d.link, view(to), hasTo); len(x.key) > maxPendingKey {
 			continue
 		}

@@ -66,14 +66,27 @@ type inquiry struct {
 	property   func(string) (string, bool) // readProperty, bound once
 	groups     []routetable.Group          // scratch for the planner
 
+	read         readAhead                   // of the message
+	noteProperty func(string) (string, bool) // readAndNote, bound once
+
+	answered firstAnswer
+
 	key      []byte   // the latest question and its answer
 	names    []string // the name of each question so far; views of the message or of captured
 	captured []byte
 }
 
+// firstAnswer is the plan that the latest first question led to, unless further ones were needed. It
+// saves the next message with the same answer the making and comparing of a key.
+type firstAnswer struct {
+	link  *inboundLink // nil if there is none
+	hasTo bool
+	plan  *plan
+}
+
 var inquiries = sync.Pool{New: func() any {
 	x := &inquiry{}
-	x.property = x.readProperty
+	x.property, x.noteProperty = x.readProperty, x.readAndNote
 	return x
 }}
 
@@ -83,7 +96,7 @@ func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
 		c.inquiry = inquiries.Get().(*inquiry)
 	}
 	x := c.inquiry
-	x.s, x.message = s, m
+	x.s, x.message, x.read.name = s, m, ""
 	if m.Format == 0 {
 		x.properties.Reset(m.Payload, &m.scan)
 	} else {
@@ -96,7 +109,7 @@ func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
 // holds the lock.
 func (c *conn) releaseInquiry() {
 	if x := c.inquiry; x != nil {
-		c.inquiry, x.s, x.message = nil, nil, nil
+		c.inquiry, x.s, x.message, x.read, x.answered = nil, nil, nil, readAhead{}, firstAnswer{}
 		inquiries.Put(x)
 	}
 }
@@ -104,6 +117,9 @@ func (c *conn) releaseInquiry() {
 // readProperty returns a property of the message, in place. An adapter may know more than the
 // message has in it.
 func (x *inquiry) readProperty(name string) (string, bool) {
+	if x.read.name != "" && name == x.read.name {
+		return x.read.value, true
+	}
 	value, ok := x.properties.Get(name)
 	if !ok || value == wire.EncodedNull {
 		if source, has := x.message.extras().source.(PropertySource); has {
@@ -115,6 +131,7 @@ func (x *inquiry) readProperty(name string) (string, bool) {
 
 // askFirst asks the first question.
 func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Matched {
+	x.answered.link = nil
 	name, written := to, ""
 	switch {
 	case !hasTo:
@@ -178,12 +195,24 @@ func (x *inquiry) match(name string) *routetable.Matched {
 
 // findByAnswers follows the decision tree to a valid plan, or returns nil.
 func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) *plan {
+	if a := &x.answered; a.link == l && a.hasTo == hasTo && !l.plans.changed {
+		name := to
+		if !hasTo {
+			name = l.target
+		}
+		if x.matcher.Repeats(x.s, name, x.property) && a.plan.isValid(n, x.s) {
+			return a.plan
+		}
+	}
 	if n.byAnswers.isEmpty() {
 		return nil
 	}
 	x.askFirst(l, to, hasTo)
 	for last := l.plans.last; ; {
 		if last != nil && last.isByAnswers() && last.key == string(x.key) && last.isValid(n, x.s) {
+			if last.tested && last.needsOneQuestion() {
+				x.answered = firstAnswer{l, hasTo, last}
+			}
 			return last
 		}
 		p := n.byAnswers.get(n, x.s, "", x.key)

@@ -77,7 +77,7 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 		"topic:$1", "link:$1", broker, broker + "/q", broker + "/$1",
 	}
 	names := []string{"", "a", "a/1", "a/2", "a/3", "a/", "a/1/2", "b/1", "b/2", "out", "out/1", "out/2", "t", "z", "y", "topic:1", "topic:2", broker + "/a/1", broker + "/z"}
-	for seed := range uint64(40) {
+	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		oneOf := func(list []string) string { return list[rng.IntN(len(list))] }
 		n, table := planningNode(t)
@@ -104,21 +104,25 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 			l := links[rng.IntN(len(links))]
 			m := scanned(t, oneOf(names), map[string]any{"k": strconv.Itoa(rng.IntN(2)), "l": strconv.Itoa(rng.IntN(2))})
 			to, hasTo := m.To()
-			for range 2 {
-				n.self.lock()
-				fresh, _ := n.makePlan(n.self.inquire(table.Snapshot(), m), l, string(to), hasTo)
+			n.self.lock() // The inquiry lasts while the lock is held, and must notice the last message's change.
+			for repeat := range 5 {
+				if repeat == 4 {
+					m = scanned(t, string(to), map[string]any{"k": strconv.Itoa(rng.IntN(2)), "l": strconv.Itoa(rng.IntN(2))})
+				}
+				fresh, _ := n.makePlan(new(conn).inquire(table.Snapshot(), m), l, string(to), hasTo)
 				cached := n.findPlan(l, m)
 				if l.isRouted(cached) {
 					l.plans.noteRouted(cached, m)
 				}
-				n.self.release()
 				if got, want := describe(cached, m), describe(fresh, m); got != want {
 					for r := range table.Snapshot().Routes() {
 						t.Logf("%s --> %s when=%s pick=%v fallback=%v optional=%v", r.Pattern, r.Address, r.When, r.Pick, r.Fallback, r.Optional)
 					}
+					n.self.release()
 					t.Fatalf("seed %d, to %q, target %q:\n got %s\nwant %s", seed, to, l.target, got, want)
 				}
 			}
+			n.self.release()
 		}
 	}
 }

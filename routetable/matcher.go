@@ -114,6 +114,27 @@ func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string,
 	return out
 }
 
+// Repeats reports whether Match would give its latest result again, at less cost. It may report false
+// although that is so. It invalidates that result.
+func (m *Matcher) Repeats(s *Snapshot, name string, property func(string) (string, bool)) bool {
+	if !m.fitting.isFor(s, name) {
+		return false
+	}
+	n := len(m.hits)
+	m.testPredicates(property)
+	before, now := m.hits[m.fitting.hits:n], m.hits[n:]
+	m.hits = m.hits[:n]
+	if len(before) != len(now) {
+		return false
+	}
+	for i := range now {
+		if now[i].key != before[i].key {
+			return false
+		}
+	}
+	return true
+}
+
 // Prefetch prepares a call of Match for another message to the same name as in the latest call. It
 // reports whether that name has so many predicates that it pays to prefetch for several messages before
 // matching them. It changes no result.

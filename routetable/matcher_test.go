@@ -116,7 +116,14 @@ func (o *observer) check(s *Snapshot, rows []*Route, name string, property func(
 	if len(o.meaning)%2 == 0 { // The matcher may remember the name from a message without properties.
 		o.matcher.Match(s, name, nil)
 	}
+	without := slices.Clone(new(Matcher).Match(s, name, nil).Keys)
 	got := o.matcher.Match(s, name, property)
+	defer func(with []uint64) {
+		tested := o.matcher.Match(s, name, property).Tested
+		if o.matcher.Repeats(s, name, nil) != (tested && slices.Equal(with, without)) || o.matcher.Repeats(s, name, property) != tested {
+			o.t.Errorf("generation %d, %q: Repeats is wrong for %v, and %v without properties", s.generation, name, with, without)
+		}
+	}(slices.Clone(got.Keys))
 	if got.Tested != want.Tested || got.Plain != want.Plain || got.Selective != want.Selective || (len(got.Keys) == 0) != (applying.Len() == 0) {
 		o.t.Errorf("generation %d, %q: got %+v, want %+v with\n%s", s.generation, name, *got, want, &applying)
 	}
