@@ -36,6 +36,11 @@ const (
 //	rerouted       those that would go elsewhere, latest first: address, lastSeen, before and after
 //	reroutedTotal  their number, of which rerouted lists at most maxRerouted
 func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer, error) {
+	if seen := revisionSeen(cmd); seen != nil && *seen > c.table.Revision() { // Another member may have acknowledged it.
+		if err := c.Sync(); err != nil {
+			return answer{}, err
+		}
+	}
 	defer c.limitGarbage(cmd)()
 	r, err := c.tableOf(cmd).Rehearse(cmd.plan)
 	if err != nil {
@@ -61,6 +66,17 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	}
 	c.addRerouted(body, r.Before, r.After)
 	return a, nil
+}
+
+// revisionSeen returns the revision on which a command is conditional, or nil.
+func revisionSeen(cmd Command) *uint64 {
+	switch cmd := cmd.(type) {
+	case Apply:
+		return cmd.IfRevision
+	case Rollback:
+		return cmd.IfRevision
+	}
+	return nil
 }
 
 // differences returns the first routes of a change, as many as changeAnswer names.

@@ -136,11 +136,18 @@ func (c *call) readIfMatch() error {
 		return nil
 	}
 	// A proxy that compresses a response makes its ETag weak.
+	// In a cluster, a revision above the current one may be that of an edit which this member has yet to
+	// apply. The command judges it, after all earlier edits.
 	current := c.revision()
+	var candidates []uint64
 	for tag := range strings.SplitSeq(header, ",") {
-		if strings.Trim(strings.TrimPrefix(strings.TrimSpace(tag), "W/"), `"`) == strconv.FormatUint(current, 10) {
-			return c.addArguments(map[string]any{"ifRevision": current})
+		text := strings.Trim(strings.TrimPrefix(strings.TrimSpace(tag), "W/"), `"`)
+		if revision, err := strconv.ParseUint(text, 10, 63); err == nil && revision >= current && text == strconv.FormatUint(revision, 10) {
+			candidates = append(candidates, revision)
 		}
+	}
+	if len(candidates) > 0 {
+		return c.addArguments(map[string]any{"ifRevision": slices.Min(candidates)})
 	}
 	c.setETag(current)
 	return admin.Refuse(http.StatusPreconditionFailed, "the table is at revision %d, and If-Match is %.100s: read the table again", current, header)
