@@ -280,3 +280,26 @@ func TestAMemberWarnsOfAServerThatCannotSync(t *testing.T) {
 	}
 	eventually(t, "b logs the warning", func() bool { return strings.Contains(b.log.String(), warning) })
 }
+
+func TestClusterMembersAcceptEachOthersETags(t *testing.T) {
+	all := embeddedMembers(t, "a", "b", "c")
+	for _, m := range all {
+		m.run()
+	}
+	all[0].awaitMembers("a=ok b=ok c=ok")
+	etag := "*"
+	for i := range 300 { // A member is behind for a moment after another has acknowledged an edit.
+		route := fmt.Sprintf(`{"pattern": "p%d", "address": "null"}`, i)
+		request, _ := http.NewRequest(http.MethodPost, "http://"+all[i%3].http+"/api/v1/routes", strings.NewReader(route))
+		request.Header = http.Header{"Content-Type": {"application/json"}, "If-Match": {etag}}
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, _ := io.ReadAll(response.Body)
+		if response.Body.Close(); response.StatusCode != http.StatusCreated {
+			t.Fatalf("edit %d with If-Match %s: %s %s", i, etag, response.Status, text)
+		}
+		etag = response.Header.Get("ETag")
+	}
+}
