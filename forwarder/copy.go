@@ -88,6 +88,11 @@ const (
 	endedAborted                     // its stream was aborted, or ended early
 )
 
+// isDialled reports whether the copy's hop is a broker, or a router outside the cluster.
+func (c *Copy) isDialled() bool {
+	return c.queue != nil && c.queue.peer != nil && !c.queue.leadsToMember()
+}
+
 // Message returns the message, which all its copies share.
 func (c *Copy) Message() *Message { return &c.in.Message }
 

@@ -27,6 +27,10 @@ func (m *Message) isDeadLetter() bool {
 	return hasAnnotation(m.scan.MessageAnnotations.Of(m.Payload), deadReasonKey)
 }
 
+// isRoutedAsDeadLetter reports whether the message is a dead letter that goes by a given name, as one
+// from another router does.
+func (m *Message) isRoutedAsDeadLetter() bool { return m.extras().givenName != "" && m.isDeadLetter() }
+
 // appendDeadLetter appends the message as a dead letter. It has no ttl. It also has no record of its
 // way so far, since the loop guard would stop the letter of a message that has looped.
 func (m *Message) appendDeadLetter(dst []byte, x *deadLetter) []byte {

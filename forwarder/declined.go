@@ -48,7 +48,7 @@ func (d *delivery) declinedOutcome(p *plan) Outcome {
 	switch {
 	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphaned:
 		return Outcome{Kind: wire.Released}
-	case d.extras().givenName != "" && d.isDeadLetter(): // Its sender must learn that nobody got it.
+	case d.isRoutedAsDeadLetter(): // Its sender must learn that nobody got it.
 		return rejected(wire.CondNotFound, reasonDeclined)
 	case p.declined&routetable.SelectiveCopy != 0, d.link != nil && d.link.allowsNoSubscriber(d):
 		if d.extras().need == needDelivery {

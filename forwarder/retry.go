@@ -66,7 +66,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 // Its first attempt was not rejected, so its receiver has left or that router has restarted. The sender
 // may then try again, as if the receiver had been at this router.
 func (c *Copy) findsReceiverGone() bool {
-	return c.acquired && c.queue != nil && c.queue.peer != nil && c.queue.peer.member == nil && saysNoRoute(c.outcome)
+	return c.acquired && c.isDialled() && saysNoRoute(c.outcome)
 }
 
 // enclosingGroups yields the copy's group with the targets that were tried, and then each outer group

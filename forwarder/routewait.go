@@ -92,8 +92,7 @@ func (p *plan) hasLostReceiver() bool {
 // mayWait reports whether an unrouted message waits for a route. Another router's dead letter does
 // not, since the sender of the message that failed is waiting for it.
 func (l *inboundLink) mayWait(d *delivery) bool {
-	isLetter := d.extras().givenName != "" && d.isDeadLetter()
-	return l.c.n.options.RouteWait > 0 && !isLetter && !(l.wait.timedOut && l.isOrphaned(d))
+	return l.c.n.options.RouteWait > 0 && !d.isRoutedAsDeadLetter() && !(l.wait.timedOut && l.isOrphaned(d))
 }
 
 // endUnrouted gives a message that found no route its outcome. The caller holds the lock.

@@ -84,11 +84,6 @@ func (s *source) noteSettled(d *delivery) {
 	}
 }
 
-// isDialled reports whether the copy's hop is a broker, or a router outside the cluster.
-func (c *Copy) isDialled() bool {
-	return c.queue != nil && c.queue.peer != nil && !c.queue.leadsToMember()
-}
-
 // leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
 func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRouter.Load() }
 
