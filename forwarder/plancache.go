@@ -48,6 +48,7 @@ func (n *Node) findPlan(l *inboundLink, m *Message) *plan {
 // maxPlanAttempts bounds how often a plan is made again because the table changed meanwhile.
 const maxPlanAttempts = 4
 
+// findPlanWithin is findPlan with a bound on the number of plans that it makes.
 func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 	s := n.table.Snapshot()
 	if s.Generation() != l.plans.generation {
@@ -137,7 +138,8 @@ func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
 // noteRouted records the plan of a message that was just looked up and is routed.
 func (c *planCache) noteRouted(p *plan, m *Message) {
 	c.last, c.changed = p, p != c.last
-	if !p.isByAnswers() || !c.changed && !p.anyName && c.current { // Then lastName is the plan's only name.
+	// A repeated plan that serves only one address has that address in lastName already.
+	if !p.isByAnswers() || !c.changed && !p.anyName && c.current {
 		return
 	}
 	name, _ := m.lookupName()

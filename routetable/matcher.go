@@ -114,8 +114,8 @@ func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string,
 	return out
 }
 
-// Repeats reports whether Match would give its latest result again, at less cost. It may report false
-// although that is so. It invalidates that result.
+// Repeats reports whether Match would give its latest result again, and costs less than Match. It always
+// reports false for a name without predicates. The latest result must not be read afterwards.
 func (m *Matcher) Repeats(s *Snapshot, name string, property func(string) (string, bool)) bool {
 	if !m.fitting.isFor(s, name) {
 		return false

@@ -221,8 +221,8 @@ func (c *Conn) input(p []byte) (used int, err error) {
 		if c.guard != nil && errors.Is(err, engine.ErrAuthentication) {
 			c.guard.Failed(c.nc.RemoteAddr(), time.Now())
 		}
-		if err != nil && !c.Engine.Client() { // A client that has the answer to its close has no links left.
-			c.Engine.DropSessions()
+		if err != nil && !c.Engine.Client() {
+			c.Engine.DropSessions() // The client's routes must be gone before its close is answered.
 		}
 		c.flush()
 		work := c.owner.TakeWork()

@@ -11,8 +11,8 @@ import (
 const TypedPrefix = "\x00"
 
 // PropertyReader reads the properties of one message in place. It scans the application properties
-// only as far as the names that are asked for require, and indexes them from the second name on. A section that is cut short has no
-// properties, and a malformed entry hides itself and those behind it.
+// only as far as it must, and indexes them once a second name is asked for. A section that is cut
+// short has no properties, and a malformed entry hides itself and those behind it.
 //
 // The zero value reads an empty message. A reader that is reused allocates nothing once its buffers
 // have grown to fit the messages. It is not safe for concurrent use.
