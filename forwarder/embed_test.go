@@ -131,3 +131,20 @@ func TestNewNodeNamesWhatIsWrong(t *testing.T) {
 		}
 	}
 }
+
+func TestListenFailsOnceTheNodeIsStopped(t *testing.T) {
+	t.Parallel()
+	n, err := forwarder.NewNode(routetable.New(), forwarder.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopped := make(chan struct{})
+	go func() { n.Stop(t.Context()); close(stopped) }()
+	for err == nil { // Stop has to end each listener that was opened beside it.
+		_, err = n.Listen("127.0.0.1:0")
+	}
+	<-stopped
+	if _, err = n.Listen("127.0.0.1:0"); err == nil || !strings.Contains(err.Error(), "the node is stopped") {
+		t.Fatalf("got %v", err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"net/http"
@@ -198,26 +199,27 @@ func (n *Node) Listen(address string) (net.Addr, error) {
 	return n.ListenWith(ListenOptions{Address: address})
 }
 
-// ListenWith opens an AMQP listener with options.
+// ListenWith opens an AMQP listener with options. It fails once Stop has been called.
 func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
-	ln, err := amqp.ListenWith(o.Address, amqp.ListenOptions{
+	port, err := n.options.Network.Listen(o.Address)
+	if err != nil {
+		return nil, err
+	}
+	ln := amqp.ListenOn(port, amqp.ListenOptions{
 		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected,
 		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },
 		Failing: func(err error) {
 			n.log.Error("connections cannot be accepted for now", "listener", o.Address, "error", err)
 		},
 	})
-	if err != nil {
-		return nil, err
-	}
 	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.stopping {
+		port.Close()
+		return nil, fmt.Errorf("listen at %s: the node is stopped", o.Address)
+	}
 	n.listeners = append(n.listeners, ln)
-	n.mu.Unlock()
-	n.running.Add(1)
-	go func() {
-		defer n.running.Done()
-		ln.Serve(func(nc net.Conn) *amqp.Conn { return n.take(nc, &o) }, n.connEnded)
-	}()
+	n.running.Go(func() { ln.Serve(func(nc net.Conn) *amqp.Conn { return n.take(nc, &o) }, n.connEnded) })
 	return ln.Addr(), nil
 }
 

@@ -82,7 +82,7 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	var addresses []amqp.DialOptions
 	for _, at := range append([]*routetable.Hop{e}, h.Failover...) {
 		o := amqp.DialOptions{
-			Address: addressOf(at), User: h.User, Password: h.Password, PLAIN: h.HasPassword,
+			Address: addressOf(at), Connect: n.options.Network.Dial, User: h.User, Password: h.Password, PLAIN: h.HasPassword,
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(),
 		}
 		o.Engine.Hostname, o.Engine.IdleTimeout = cmp.Or(h.VirtualHost, at.Host), h.IdleTimeout

@@ -2,8 +2,12 @@ package forwarder
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
+	"net"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
 )
 
 // These are the default limits of a hop's send queue.
@@ -40,7 +44,22 @@ type Options struct {
 	Access          Access        // who may connect; SetAccess changes it
 	Hops            Hops          // how hops are dialled; SetHops changes it
 
-	Log *slog.Logger // no log if nil
+	Network Network      // carries the node's AMQP connections; TCP if nil
+	Log     *slog.Logger // no log if nil
+}
+
+// Network opens the sockets of a node. Addresses are host:port. The node adds TLS and WebSocket.
+type Network interface {
+	Listen(address string) (net.Listener, error)
+	Dial(ctx context.Context, address string) (net.Conn, error)
+}
+
+type tcpNetwork struct{}
+
+func (tcpNetwork) Listen(address string) (net.Listener, error) { return amqp.ListenTCP(address) }
+
+func (tcpNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return amqp.DialTCP(ctx, address)
 }
 
 func (o Options) withDefaults() Options {
@@ -62,6 +81,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Name == "" {
 		o.Name = "fingerpost-" + o.ID[:8]
+	}
+	if o.Network == nil {
+		o.Network = tcpNetwork{}
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

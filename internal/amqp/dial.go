@@ -17,6 +17,9 @@ import (
 type DialOptions struct {
 	Open func(ctx context.Context) (net.Conn, error) // opens the connection; nil: by what follows
 
+	// Connect opens the socket to Address, below TLS and WebSocket. nil dials TCP.
+	Connect func(ctx context.Context, address string) (net.Conn, error)
+
 	Address   string      // host:port
 	TLS       *tls.Config // nil: plain TCP
 	WebSocket string      // path of a WebSocket that carries the connection; empty is none
@@ -98,9 +101,18 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 	}
 }
 
+// DialTCP opens a socket to host:port.
+func DialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
+}
+
 // open opens the connection by address, TLS and WebSocket.
 func (o *DialOptions) open(ctx context.Context) (net.Conn, error) {
-	nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", o.Address)
+	connect := o.Connect
+	if connect == nil {
+		connect = DialTCP
+	}
+	nc, err := connect(ctx, o.Address)
 	if err != nil {
 		return nil, err
 	}

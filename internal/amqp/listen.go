@@ -64,9 +64,14 @@ func ListenWith(address string, o ListenOptions) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+	return ListenOn(ln, o), nil
+}
+
+// ListenOn makes a listener of an open port, which it then owns.
+func ListenOn(ln net.Listener, o ListenOptions) *Listener {
 	l := NewListener(o)
 	l.ln = ln
-	return l, nil
+	return l
 }
 
 // NewListener makes a listener without a port: its connections come by WebSocket.
