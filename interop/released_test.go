@@ -8,13 +8,9 @@ import (
 	"testing"
 )
 
-// This test needs the built program. The other tests of the release are in internal/archtest/compat.
+// This test needs the built program. The other tests of the releases are in internal/archtest/compat.
 func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 	t.Parallel()
-	released, err := os.ReadFile("../testdata/surface-59a7cde/router.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
 	help, err := exec.CommandContext(t.Context(), routerProgram, "--help").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -29,9 +25,15 @@ func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 			got = append(got, strings.TrimSuffix(word, ","))
 		}
 	}
-	for _, flag := range strings.Fields(string(released)) {
-		if !slices.Contains(got, flag) {
-			t.Errorf("the release has the flag %s, and this version does not", flag)
+	for _, release := range []string{"59a7cde", "bf1e2c25"} {
+		released, err := os.ReadFile("../testdata/surface-" + release + "/router.txt")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, flag := range strings.Fields(string(released)) {
+			if !slices.Contains(got, flag) {
+				t.Errorf("release %s has the flag %s, and this version does not", release, flag)
+			}
 		}
 	}
 }

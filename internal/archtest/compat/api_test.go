@@ -5,12 +5,15 @@ import (
 	"testing"
 )
 
-// The listing is Go source, written by internal/archtest/recordapi. It is built with -race because the
+// Each listing is Go source, written by internal/archtest/recordapi. It is built with -race because the
 // suite has then compiled its imports already.
 func TestReleasedGoAPIIsStillThere(t *testing.T) {
 	t.Parallel()
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-race", "-gcflags=-e", surface+"/api").CombinedOutput()
-	if err != nil {
-		t.Fatalf("the API of release 59a7cde has changed: %v\n%s", err, out)
+	args := []string{"build", "-race", "-gcflags=-e"}
+	for _, r := range releases {
+		args = append(args, r.surface("api"))
+	}
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("the API of a release has changed: %v\n%s", err, out)
 	}
 }

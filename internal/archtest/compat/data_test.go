@@ -15,25 +15,25 @@ import (
 
 func TestReleasedStateOpens(t *testing.T) {
 	t.Parallel()
-	dir := copyRelease(t)
+	dir := first.copyStored(t)
 	// The second start reads whatever the first one wrote or migrated.
 	for _, start := range []string{"first start", "second start"} {
 		t.Run(start, func(t *testing.T) {
 			r := startRouter(t, dir)
-			expect(t, "node.json", r.query("status"))
-			expect(t, "list.json", r.query("list"))
-			expect(t, "history.json", r.query("history"))
+			first.expect(t, "node.json", r.query("status"))
+			first.expect(t, "list.json", r.query("list"))
+			first.expect(t, "history.json", r.query("history"))
 			objects := r.query("component", "list")
-			expect(t, "objects.json", objects)
+			first.expect(t, "objects.json", objects)
 			bodies := map[string]any{}
 			for _, o := range objects.([]any) {
 				kind, name := field(o, "kind"), field(o, "name")
 				bodies[kind+"/"+name] = r.query("component", "get", kind, name)
 			}
-			expect(t, "object-bodies.json", bodies)
+			first.expect(t, "object-bodies.json", bodies)
 			if start == "second start" {
 				r.query("rollback", "12")
-				expect(t, "rolled-back.json", arrows(r.query("list", "--origin", "operator")))
+				first.expect(t, "rolled-back.json", arrows(r.query("list", "--origin", "operator")))
 			}
 		})
 	}
@@ -42,14 +42,12 @@ func TestReleasedStateOpens(t *testing.T) {
 func TestReleasedCompactedStateOpens(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	unpack(t, filepath.Join(release, "compacted.tar.gz"), dir)
-	config := `{state: compacted, listeners: [{url: "amqp://127.0.0.1:0"}]}`
-	must(t, os.WriteFile(filepath.Join(dir, "router.yaml"), []byte(config), 0o600))
-	r := startRouter(t, dir)
-	expect(t, "compacted-list.json", r.query("list"))
-	expect(t, "compacted-history.json", r.query("history"))
+	unpack(t, first.stored("compacted.tar.gz"), dir)
+	r := startConfigured(t, dir, `{state: compacted, listeners: [{url: "amqp://127.0.0.1:0"}]}`)
+	first.expect(t, "compacted-list.json", r.query("list"))
+	first.expect(t, "compacted-history.json", r.query("history"))
 	r.query("rollback", "1")
-	expect(t, "compacted-rolled-back.json", arrows(r.query("list")))
+	first.expect(t, "compacted-rolled-back.json", arrows(r.query("list")))
 }
 
 func TestStateOfVersion2Opens(t *testing.T) {
@@ -101,15 +99,15 @@ func checkStates(t *testing.T, fixtures []string, describe func(*routetable.Rout
 
 func TestReleasedTableFilesOpen(t *testing.T) {
 	t.Parallel()
-	tables := filepath.Join(copyRelease(t), "tables")
-	expect(t, "stored-routes.json", query(t, "list", "--file", filepath.Join(tables, "stored.routes")))
-	expect(t, "stored-yaml.json", query(t, "list", "--file", filepath.Join(tables, "stored.yaml")))
+	tables := filepath.Join(first.copyStored(t), "tables")
+	first.expect(t, "stored-routes.json", query(t, "list", "--file", filepath.Join(tables, "stored.routes")))
+	first.expect(t, "stored-yaml.json", query(t, "list", "--file", filepath.Join(tables, "stored.yaml")))
 }
 
 func TestReleasedUsersLogIn(t *testing.T) {
 	t.Parallel()
-	dir := copyRelease(t)
-	expect(t, "users.json", query(t, "user", "list", "--users", filepath.Join(dir, "users.yaml")))
+	dir := first.copyStored(t)
+	first.expect(t, "users.json", query(t, "user", "list", "--users", filepath.Join(dir, "users.yaml")))
 	r := startRouter(t, dir)
 	as := func(user, password string, args ...string) int {
 		file := filepath.Join(dir, "password")
@@ -118,7 +116,7 @@ func TestReleasedUsersLogIn(t *testing.T) {
 		return status
 	}
 	const password = "fixture-password"
-	expect(t, "logins.json", map[string]int{
+	first.expect(t, "logins.json", map[string]int{
 		"alice sends orders":  as("alice", password, "send", "orders", "x"),
 		"alice sends HAL9000": as("alice", password, "send", "HAL9000", "x"),
 		"vera lists":          as("vera", password, "list"),

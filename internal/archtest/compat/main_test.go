@@ -16,18 +16,33 @@ import (
 	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 )
 
+// release is the commit of a release.
+type release string
+
 const (
-	release = "../../../testdata/release-59a7cde" // what the release stored
-	surface = "../../../testdata/surface-59a7cde" // the names that the release offered
+	first  release = "59a7cde"
+	second release = "bf1e2c25"
 )
+
+var releases = []release{first, second}
+
+// stored returns the path of something that the release stored.
+func (r release) stored(name string) string {
+	return filepath.Join("../../../testdata", "release-"+string(r), name)
+}
+
+// surface returns the path of a list of names that the release offered.
+func (r release) surface(name string) string {
+	return filepath.Join("../../../testdata", "surface-"+string(r), name)
+}
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// copyRelease returns a private copy of the stored data, which a router may write to.
-func copyRelease(t *testing.T) string {
+// copyStored returns a private copy of the stored data, which a router may write to.
+func (r release) copyStored(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS(release)))
+	must(t, os.CopyFS(dir, os.DirFS(r.stored("."))))
 	must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -60,6 +75,13 @@ func startRouter(t *testing.T, dir string) *router {
 	return r
 }
 
+// startConfigured writes a configuration to dir, and runs a router with it.
+func startConfigured(t *testing.T, dir, config string) *router {
+	t.Helper()
+	must(t, os.WriteFile(filepath.Join(dir, "router.yaml"), []byte(config), 0o600))
+	return startRouter(t, dir)
+}
+
 // query runs routectl against the router and returns what it printed as JSON.
 func (r *router) query(args ...string) any {
 	r.t.Helper()
@@ -84,10 +106,10 @@ func routectl(t *testing.T, args ...string) (status int, stdout, stderr string) 
 }
 
 // expect compares got with a file of expected/. Objects in got may have additional keys.
-func expect(t *testing.T, name string, got any) {
+func (r release) expect(t *testing.T, name string, got any) {
 	t.Helper()
 	var want, plain any
-	text, err := os.ReadFile(filepath.Join(release, "expected", name))
+	text, err := os.ReadFile(r.stored("expected/" + name))
 	must(t, err)
 	must(t, json.Unmarshal(text, &want))
 	text, err = json.Marshal(got)

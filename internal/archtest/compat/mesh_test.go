@@ -33,7 +33,7 @@ const (
 
 func TestReleasedMeshDataOpens(t *testing.T) {
 	t.Parallel()
-	r := startRouter(t, copyRelease(t))
+	r := startRouter(t, first.copyStored(t))
 	verdict := map[bool]string{true: "taken", false: "refused"}
 	got := map[string]any{}
 
@@ -59,8 +59,8 @@ func TestReleasedMeshDataOpens(t *testing.T) {
 	got["not granted"] = verdict[writer.subscribe("vault")]
 
 	// A second router has no connection under that name, so only the key can be the reason.
-	got["another key"] = verdict[startRouter(t, copyRelease(t)).connect().attest("keyed", 7)]
-	expect(t, "mesh.json", got)
+	got["another key"] = verdict[startRouter(t, first.copyStored(t)).connect().attest("keyed", 7)]
+	first.expect(t, "mesh.json", got)
 }
 
 // component is a minimal Rembus client.

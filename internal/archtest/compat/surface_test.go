@@ -16,21 +16,29 @@ import (
 	"github.com/fingerpost/fingerpost/internal/app"
 )
 
-var record = flag.Bool("record", false, "write the lists of a release; run it once, in that release's source")
+var record = flag.String("record", "", "write the lists of the `release`; run it once, in that release's source")
 
-// expectListed fails for each line of a recorded list that is not among got.
+// listed returns the lines of a list that was recorded from the release.
+func (r release) listed(t *testing.T, name string) []string {
+	t.Helper()
+	text, err := os.ReadFile(r.surface(name))
+	must(t, err)
+	return strings.Split(strings.TrimSpace(string(text)), "\n")
+}
+
+// expectListed fails for each line of a release's list that is not among got.
 func expectListed(t *testing.T, name string, got []string) {
 	t.Helper()
-	file := filepath.Join(surface, name)
-	if *record {
+	if *record != "" {
 		slices.Sort(got)
-		must(t, os.WriteFile(file, []byte(strings.Join(slices.Compact(got), "\n")+"\n"), 0o644))
+		got = slices.Compact(got)
+		must(t, os.WriteFile(release(*record).surface(name), []byte(strings.Join(got, "\n")+"\n"), 0o644))
 	}
-	text, err := os.ReadFile(file)
-	must(t, err)
-	for want := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
-		if !slices.Contains(got, want) {
-			t.Errorf("%s: the release has %q, and this version does not", name, want)
+	for _, r := range releases {
+		for _, want := range r.listed(t, name) {
+			if !slices.Contains(got, want) {
+				t.Errorf("%s: release %s has %q, and this version does not", name, r, want)
+			}
 		}
 	}
 }
@@ -86,32 +94,40 @@ func keysOf(t reflect.Type, prefix string) (keys []string) {
 	return keys
 }
 
-// fetch sends a request without a body to the router's HTTP listener.
-func (r *router) fetch(method, path string) (*http.Response, string) {
+// fetch sends a request without a body to the router's HTTP listener. The caller closes the body of
+// the response, which may be a stream without an end.
+func (r *router) fetch(method, path string) *http.Response {
 	r.t.Helper()
 	request, err := http.NewRequestWithContext(r.t.Context(), method, r.urls["http"]+path, nil)
 	must(r.t, err)
 	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
 	must(r.t, err)
+	return response
+}
+
+func (r *router) metrics() string {
+	r.t.Helper()
+	response := r.fetch("GET", "/metrics")
 	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
+	page, err := io.ReadAll(response.Body)
 	must(r.t, err)
-	return response, string(body)
+	return string(page)
 }
 
 // The Rembus gateway answers every path that nothing else has, so a route is recognised by the
 // status and the media type of its answer.
 func TestReleasedHTTPRoutesAreStillThere(t *testing.T) {
 	t.Parallel()
-	r := startRouter(t, copyRelease(t))
-	text, err := os.ReadFile(filepath.Join(surface, "http.txt"))
-	must(t, err)
+	r := startRouter(t, first.copyStored(t))
 	var got []string
-	for line := range strings.Lines(string(text)) {
-		words := strings.Fields(line)
-		response, _ := r.fetch(words[0], words[1])
-		media, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
-		got = append(got, strings.TrimSpace(fmt.Sprintln(words[0], words[1], response.StatusCode, media)))
+	for _, release := range releases {
+		for _, line := range release.listed(t, "http.txt") {
+			words := strings.Fields(line)
+			response := r.fetch(words[0], words[1])
+			response.Body.Close()
+			media, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
+			got = append(got, strings.TrimSpace(fmt.Sprintln(words[0], words[1], response.StatusCode, media)))
+		}
 	}
 	expectListed(t, "http.txt", got)
 }
@@ -124,19 +140,18 @@ var (
 
 func TestReleasedMetricsAreStillThere(t *testing.T) {
 	t.Parallel()
-	// Some series appear only after a table file was loaded, or after traffic.
-	dir := copyRelease(t)
+	// Some series appear only after a table file was loaded, after traffic, with a source, or in a cluster.
+	dir := first.copyStored(t)
 	must(t, os.WriteFile(filepath.Join(dir, "tables", "followed.routes"), []byte("changed --> null"), 0o600))
 	r := startRouter(t, dir)
 	routectl(t, "relay", "request", "echo", "--no-body", "--url", r.urls["http"], "--domain", "acme", "--token", "fixture-token")
 	dir = t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "router.yaml"), []byte(`listeners: [{url: "amqp://127.0.0.1:0"}]`), 0o600))
-	hop := startRouter(t, dir)
-	hop.query("add", "onward", "null")
+	unpack(t, second.stored("single.tar.gz"), dir)
+	hop := startConfigured(t, dir, `{name: a, state: state, cluster: {name: alone}, listeners: [{url: "amqp://127.0.0.1:0"}], http: {listen: "127.0.0.1:0"}}`)
 	r.query("add", "onward", hop.urls["amqp"])
 	r.query("send", "onward", "x")
 
-	_, page := r.fetch("GET", "/metrics")
+	page := r.metrics() + hop.metrics()
 	var got []string
 	for _, m := range metricType.FindAllStringSubmatch(page, -1) {
 		got = append(got, m[1])
