@@ -366,3 +366,16 @@ func wireHex(s string) string {
 	}
 	return b.String()
 }
+
+func TestAnErrorKeepsItsConditionWhenItsTextsAreNotUTF8(t *testing.T) {
+	sent := wire.Close{Error: &wire.Error{
+		Condition: wire.CondNotFound, Description: "no queue ~", Info: wire.Map{{Key: wire.Symbol("queue"), Value: "~"}},
+	}}
+	var got wire.Close
+	if _, err := got.Parse(bytes.ReplaceAll(sent.Append(nil), []byte("~"), []byte{0xe4})); err != nil {
+		t.Fatal(err)
+	}
+	if e := got.Error; e.Condition != wire.CondNotFound || e.Description != "no queue \uFFFD" || e.Info != nil {
+		t.Errorf("got %+v", e)
+	}
+}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -456,6 +457,13 @@ func (e *Error) read(r *reader) {
 	var ok bool
 	e.Condition, ok = r.symbol("condition")
 	r.need("condition", ok)
-	e.Description, _ = r.string("description")
-	e.Info = r.fields("info")
+	// Brokers quote addresses in Latin-1, or cut a text inside a character. That must not hide the condition.
+	text, _ := r.bytes("description", fmtStr8, "string")
+	e.Description = strings.ToValidUTF8(string(text), "\uFFFD")
+	before := *r
+	if e.Info = r.fields("info"); before.err == nil && r.err != nil && strings.HasSuffix(r.err.What, badUTF8) {
+		*r = before
+		r.next()
+		r.i, _ = skip(r.b, r.i) // reader.composite has checked the sizes.
+	}
 }
