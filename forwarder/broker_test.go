@@ -25,6 +25,8 @@ type broker struct {
 	targets []wire.Target
 	hosts   []string      // of the open frames
 	open    int           // connections
+	ids     []string      // the container ids of the open frames
+	links   []grant       // those that it has taken
 	partial int           // bytes of the last message that is not whole
 	fail    func(failure) // ends the link of that message
 }
@@ -35,6 +37,24 @@ type brokerScript struct {
 	refuses     func(*wire.Target) *engine.LinkError // nil or a nil result takes the link
 	fails       func(*wire.Message) failure          // nil or a nil result stores the message
 	mute        bool                                 // it confirms nothing
+	releases    bool                                 // it releases a message before it fails
+	starves     string                               // the links to this target get no credit
+	endsSession bool                                 // it refuses a link by ending the session, as RabbitMQ 4.0 does
+}
+
+// grant is a link that a broker has taken.
+type grant struct {
+	c *amqp.Conn
+	l *engine.Link
+}
+
+// steer calls f for each of the broker's links, and sends what follows from that.
+func (b *broker) steer(f func(*engine.Link)) {
+	var links []grant
+	b.do(func() { links = slices.Clone(b.links) })
+	for _, x := range links {
+		x.c.Do(func() { f(x.l) })
+	}
 }
 
 type stored struct {
@@ -122,17 +142,29 @@ type brokerLink struct {
 	parts  []byte
 }
 
-func (c *brokerConn) Opened() { c.b.hosts = append(c.b.hosts, c.c.Engine.Remote().Hostname) }
+func (c *brokerConn) Opened() {
+	open := c.c.Engine.Remote()
+	c.b.hosts, c.b.ids = append(c.b.hosts, open.Hostname), append(c.b.ids, open.ContainerID)
+}
 
 func (c *brokerConn) Attached(l *engine.Link) {
 	target := l.Remote().Target
 	c.b.targets = append(c.b.targets, *target)
 	if refuses := c.b.script.refuses; refuses != nil && refuses(target) != nil {
-		l.Refuse(refuses(target))
+		if e := refuses(target); c.b.script.endsSession {
+			l.Session().End(&engine.SessionError{Condition: e.Condition, Text: e.Text})
+		} else {
+			l.Refuse(e)
+		}
 		return
 	}
 	l.Context = &brokerLink{target: target.Address}
-	l.Accept(l.Remote().Source, target, 1<<20, engine.AttachOptions{})
+	c.b.links = append(c.b.links, grant{c.c, l})
+	credit := uint32(1 << 20)
+	if target.HasAddress && target.Address == c.b.script.starves {
+		credit = 0
+	}
+	l.Accept(l.Remote().Source, target, credit, engine.AttachOptions{})
 }
 
 func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
@@ -150,7 +182,11 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l.parts, c.b.partial = nil, 0
 	if fails := c.b.script.fails; fails != nil {
 		if fail := fails(m); fail != nil {
-			fail(c.c, d.Link())
+			link := d.Link()
+			if c.b.script.releases {
+				d.Settle(isReleased)
+			}
+			fail(c.c, link)
 			return
 		}
 	}

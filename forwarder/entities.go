@@ -19,7 +19,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.Listing("link", n.linkEntities,
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited"))
 	n.core.Register(admin.Listing("hop", n.hopEntities,
-		"state", "reason", "nodeId", "links", "waiting", "copies", "condition"))
+		"state", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked"))
 }
 
 func (n *Node) connectionEntities() (list []Entity) {
@@ -67,6 +67,7 @@ func (n *Node) hopEntities() (list []Entity) {
 		list = append(list, Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
+			"blocked": h.Blocked,
 		})
 	}
 	return list

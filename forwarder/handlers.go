@@ -208,6 +208,9 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 			o = said
 		}
 	}
+	if o.Kind == wire.Released && cp.queue.holdReleased(cp) {
+		return
+	}
 	cp.queue.finish(cp, o)
 	if isStream { // The link may be free for the next copy now.
 		cp.queue.resume()

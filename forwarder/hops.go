@@ -150,7 +150,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		case <-c.Done():
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:
-			if p.quiet() && reachable(ctx, addresses[0], c.Done()) && p.quiet() {
+			if p.quiet() && reachable(ctx, p.n.asProbe(addresses[0]), c.Done()) && p.quiet() {
 				c.Close(nil)
 				<-c.Done()
 				return true, errPrimaryBack

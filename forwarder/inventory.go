@@ -18,7 +18,7 @@ import (
 type Connection struct {
 	ID        uint64
 	Class     string // client, websocket, router, hop
-	Container string // the other end's container id
+	Container string // the other end's container id; of a Fingerpost router, its name
 	Remote    string // its address
 	Transport string // tcp, tls, websocket, websocket+tls
 	User      string // empty for ANONYMOUS
@@ -47,18 +47,23 @@ type Link struct {
 }
 
 // HopState describes a dialled hop for operators. State is "connected", "refused" (connected, but a
-// link is refused), "away" (reconnecting), "failed" (unreachable, and no longer needed) or "idle".
-// A hop that is drained is "draining" while it has copies in flight, and then "drained".
+// link is refused and no other is attached), "away" (reconnecting), "failed" (unreachable, and no
+// longer needed) or "idle". A hop that is drained is "draining" while it has copies in flight, and
+// then "drained".
 type HopState struct {
 	Hop       string
 	State     string
-	Reason    string // the last error, if it is refused, away or failed, or has messages in doubt
+	Reason    string // the last error of the connection or of a link, or how a link is blocked
 	Condition string // the AMQP error condition in Reason, if the hop gave one
 	NodeID    string // set if the hop is a Fingerpost router
 	Links     int
 	Waiting   int    // copies that are queued or unsettled
 	Copies    uint64 // copies sent; hops beyond the hundredth share one count
 	Backlog
+
+	// Blocked is set from when a connected hop has taken nothing for 5 s while copies waited, until it
+	// would take one.
+	Blocked bool
 }
 
 // connections returns the connections in the order of their ids.
@@ -91,7 +96,11 @@ func (n *Node) Connections() []Connection {
 }
 
 func (c *conn) container() string {
-	id := c.c.Engine.Remote().ContainerID
+	open := c.c.Engine.Remote()
+	id := open.ContainerID
+	if c.peerID != "" {
+		id = routerName(open)
+	}
 	return id[:min(len(id), 200)]
 }
 
@@ -203,10 +212,11 @@ func (n *Node) Hops() []HopState {
 func (p *peer) state() HopState {
 	x := HopState{Hop: endpointText(&p.endpoint), State: "idle", Copies: p.count.copies.Load()}
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	x.NodeID, x.Reason, x.Condition = p.nodeID, p.failure.reason, string(p.failure.condition)
 	switch {
 	case p.c != nil:
-		x.State = "connected"
+		x.State, x.Blocked = "connected", p.intake.blockedAt != 0
 		if qu := p.quarantine; qu != nil && qu.last.byFrame {
 			x.Reason, x.Condition = "messages in doubt are sent one at a time: "+qu.last.reason, string(qu.last.condition)
 		}
@@ -215,23 +225,33 @@ func (p *peer) state() HopState {
 	case p.failure.reason != "":
 		x.State = "failed"
 	}
-	p.mu.Unlock()
-	var refused *sendQueue
-	var why refusal
+	var refused, blocked *sendQueue // of each kind, the one with the first target
+	at, hasLink := now(), false
 	for _, q := range p.allQueues() {
 		x.Waiting += q.Busy()
-		q.mu.Lock()
 		if q.merged == nil {
 			x.Links++
 		}
 		x.add(q.describeBacklog())
-		if q.refused.Load() && (refused == nil || q.target < refused.target) {
-			refused, why = q, q.attachment.refusal
+		switch {
+		case !q.refused.Load():
+			hasLink = hasLink || q.l != nil && q.attachment.askedIn == nil
+		case refused == nil || q.target < refused.target:
+			refused = q
 		}
-		q.mu.Unlock()
+		if p.c != nil && q.linkIsBlocked(at) && (blocked == nil || q.target < blocked.target) {
+			blocked = q
+		}
 	}
-	if refused != nil {
-		x.State, x.Reason, x.Condition = "refused", refused.describe()+": "+why.reason, string(why.condition)
+	if refused != nil && !hasLink {
+		x.State = "refused"
+	}
+	switch {
+	case blocked != nil && (x.Blocked || refused == nil):
+		x.Reason, x.Condition = blocked.describeBlockage(at), ""
+	case refused != nil:
+		why := refused.attachment.refusal
+		x.Reason, x.Condition = refused.describe()+": "+why.reason, string(why.condition)
 	}
 	return x
 }

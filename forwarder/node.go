@@ -72,6 +72,8 @@ type Node struct {
 	sockets atomic.Int64 // counts the clients' sockets, even before their open frame
 	hosts   hosts
 
+	containerIDs containerIDs
+
 	addressRules   atomic.Pointer[[]AddressRule]
 	dynamicTargets sync.Map // its keys are addresses: see dynamictarget.go
 
@@ -156,7 +158,7 @@ func New(core *admin.Core, o Options) *Node {
 // ID returns the node's id, 16 hexadecimal digits.
 func (n *Node) ID() string { return n.id }
 
-// Name returns the node's container id.
+// Name returns the node's name, which its container ids begin with.
 func (n *Node) Name() string { return n.name }
 
 // Budget counts the memory of messages against Options.Memory.

@@ -60,7 +60,13 @@ func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
 // holds the lock.
 func (q *sendQueue) attach() {
 	c := q.peer.c
-	if c == nil || q.l != nil || q.merged != nil || q.attachment.retryAt > now() || !c.c.Engine.IsOpen() {
+	if c == nil || q.l != nil || q.merged != nil || !c.c.Engine.IsOpen() {
+		return
+	}
+	if at := now(); q.attachment.retryAt > at {
+		if q.isMalformed() {
+			q.n.alarms.set(q, at) // The alarm rejects what the caller is about to queue.
+		}
 		return
 	}
 	if q.anonymous && q.peer.noRelay.Load() {
@@ -74,7 +80,7 @@ func (q *sendQueue) attach() {
 		q.peer.held = true
 		return
 	}
-	q.c, q.attachment.sentBefore = c, q.sent
+	q.c, q.attachment.sentBefore, q.attachment.malformed = c, q.sent, false
 	l, err := s.Attach(q.attachOptions())
 	if q.attachment.overLimit = isLimit(err); q.attachment.overLimit { // This session has no handle left.
 		if s, err = c.c.Engine.Begin(); err == nil {
@@ -200,8 +206,14 @@ func (q *sendQueue) handleDetached(err error) {
 	}
 	q.l, q.attachment.spoiledAt, q.attachment.overLimit = nil, 0, isLimit(err) && !carried
 	p.relayed = p.relayed || q.anonymous && carried
-	if spoiled || q.retired || !q.isolate(q.resend, session, err) {
-		q.requeue(q.resend)
+	if qu := p.quarantine; qu != nil && !spoiled && len(q.resend)+len(q.released) > 0 {
+		qu.record(q).failures++
+	}
+	suspected := !spoiled && !q.retired && q.suspectsMessage(session, err)
+	if lost := slices.Concat(q.resend, q.takeReleased(suspected)); suspected {
+		q.isolate(lost, refusalOf(err))
+	} else {
+		q.requeue(lost)
 	}
 	clear(q.resend)
 	q.resend = q.resend[:0]
@@ -214,6 +226,12 @@ func (q *sendQueue) handleDetached(err error) {
 		q.attachment.retryAt, p.recovery.attachDue = 0, true
 	case !carried && q.lacksRelay(err, unanswered):
 		p.giveUpRelay()
+	case open && !carried && q.refusesAsMalformed(why, session):
+		q.markRefused(why)
+		q.attachment.malformed = true
+		q.n.alarms.set(q, at)
+	case open && !carried && why.isMalformed() && p.isFirstSharedSession(session):
+		q.attachment.retryAt, p.recovery.attachDue = 0, true // It asks again on a session of its own.
 	case carried && (why.mayBeMessage() || open && q.suspects != nil):
 		q.noteBreak(why, at)
 	case open && (err != nil || unanswered):
@@ -222,6 +240,12 @@ func (q *sendQueue) handleDetached(err error) {
 	if open {
 		p.attachHeld()
 	}
+}
+
+// isFirstSharedSession reports whether a broker's links have shared a session that has ended now: see
+// sessionFor. The caller holds the lock.
+func (p *peer) isFirstSharedSession(s *engine.Session) bool {
+	return s == p.s && s.Ended() && !p.sessionPerLink
 }
 
 // endedForLink reports whether the peer ended a session to refuse a link. The caller holds the lock.
@@ -302,8 +326,10 @@ type outboundLink struct {
 	drain      atomic.Uint64   // identifies the drain in force, or is 0; written under Node.mu
 	session    *engine.Session // the link's own session, if the peer needs one for each link
 	attachment attachment
+	intake     linkIntake
 
 	resend   []*Copy                    // the copies that were in flight on a link that is just ending
+	released []releasedCopy             // the copies that a broker has just released
 	suspects map[*inboundLink]*suspects // the copies in quarantine, by their inbound link
 
 	used    bool       // a copy came since the last tick
@@ -319,15 +345,16 @@ type attachment struct {
 	sentBefore uint64          // sendQueue.sent at that time
 	refusal    refusal         // what the peer said, while outboundLink.refused is set
 	overLimit  bool            // the link is missing because the peer has too many
+	malformed  bool            // the link is missing because the peer cannot parse its target
 
 	retryAt   int64 // no attach is sent before this
 	brokeAt   int64 // when the peer last ended a link that had carried messages
 	spoiledAt int64 // since when the link waits to be replaced, or 0
 }
 
-// failOver takes from the queue of a disconnected hop the copies that another route of their group
-// could take now. The others wait for the hop to return. So do copies in doubt, unless inDoubtToo is
-// set. The caller holds no lock.
+// failOver takes from the queue of a hop that is down or blocked the copies that another route of
+// their group could take now. The others wait for the hop to return. So do copies in doubt, unless
+// inDoubtToo is set. The caller holds no lock.
 func (q *sendQueue) failOver(inDoubtToo bool) {
 	q.mu.Lock()
 	moved := q.removeIf(nil, func(cp *Copy) bool {

@@ -49,6 +49,7 @@ type peer struct {
 	sessionPerLink bool // each queue has its own session
 	served         bool // it began a session on the last connection; even a refusal sends an open
 	nodeID         string
+	containerID    string      // of its connections; empty until it is first dialled
 	running        bool        // the goroutine of run exists
 	failure        refusal     // why the last dial failed or the connection broke, or zero
 	relayed        bool        // an anonymous link has carried messages
@@ -57,6 +58,7 @@ type peer struct {
 	leaving        int64       // the deadline of a neighbour that is leaving, or 0
 	recovery       peerRecovery
 	replies        peerReplies
+	intake         hopIntake
 	lastUse        int64
 
 	queued, queuedBytes     int // in all queues, as last published
@@ -144,6 +146,7 @@ func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	q := p.queues[k]
 	if q == nil && !p.removed {
 		q = &sendQueue{n: p.n, peer: p, mu: &p.mu, backlog: &backlog{}, outboundLink: &outboundLink{hop: hop, queueKey: k}}
+		q.intake.blocked.Store(p.intake.shut.Load())
 		p.queues[k] = q
 		p.n.addQueue(q)
 	}
@@ -164,6 +167,8 @@ func (p *peer) retire(q *sendQueue) {
 	q.retired = true
 	p.retireMerged(q)
 	q.refused.Store(false)
+	q.intake.heldUpSince = 0
+	q.intake.blocked.Store(false)
 	if q.l != nil {
 		q.l.Detach(nil)
 	}
@@ -213,6 +218,8 @@ func (p *peer) removeIfUnused() {
 		return
 	}
 	p.removed = true
+	p.n.containerIDs.release(p.containerID)
+	p.containerID = ""
 	p.n.mu.Lock()
 	delete(p.n.peers, p.key)
 	p.n.mu.Unlock()
@@ -315,7 +322,10 @@ func (p *peer) connect(ctx context.Context) (opened bool, err error) {
 		return p.connectBy(ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
 	}
 	addresses, err := p.n.dialOptions(&p.endpoint)
+	id, release := p.acquireContainerID()
+	defer release()
 	for i := 0; i < len(addresses) && !opened && ctx.Err() == nil; i++ {
+		addresses[i] = p.n.withContainerID(addresses[i], id)
 		opened, err = p.connectBy(ctx, addresses, i)
 	}
 	return opened, err
@@ -364,15 +374,17 @@ func (p *peer) closed(c *conn, err error) {
 	}
 }
 
-// tick retries refused links, retires idle queues, closes an idle connection, and finally removes the
-// peer.
+// tick retries refused links, retires idle queues, finds blocked ones, closes an idle connection, and
+// finally removes the peer.
 func (p *peer) tick(at int64) {
 	p.mu.Lock()
-	p.tickQueues(at)
+	queues := p.allQueues()
+	p.tickQueues(queues, at)
 	if p.neighbour != nil || p.member != nil {
 		p.tickNeighbour(at)
 		return
 	}
+	blocked := p.checkBlocked(queues, at)
 	if p.c == nil {
 		if !p.running {
 			p.removeIfUnused()
@@ -383,6 +395,9 @@ func (p *peer) tick(at int64) {
 	p.attachReplyLink(at)
 	c := p.c.c
 	c.Release()
+	for _, q := range blocked {
+		q.failOver(false)
+	}
 	if at-p.idleSince() > int64(idlePeer) {
 		c.Close(nil)
 	}
@@ -430,9 +445,8 @@ func isLimit(err error) bool {
 }
 
 // tickQueues attaches busy queues and retires idle ones. The caller holds the lock.
-func (p *peer) tickQueues(at int64) {
+func (p *peer) tickQueues(queues []*sendQueue, at int64) {
 	used := false
-	queues := p.allQueues()
 	excess := excessOf(queues)
 	for _, q := range queues {
 		if q.busy.Load() > 0 {
@@ -443,7 +457,7 @@ func (p *peer) tickQueues(at int64) {
 		case q.used || q.busy.Load() > 0:
 			q.used, q.usedAt = false, at
 			used = true
-		case q.usedAt > 0 && (excess > 0 || at-q.usedAt > int64(p.n.options.IdleLink)):
+		case q.usedAt > 0 && (excess > 0 || at-q.usedAt > int64(q.idleLimit())):
 			excess -= q.weight()
 			p.retire(q)
 		case q.usedAt == 0:
@@ -453,6 +467,15 @@ func (p *peer) tickQueues(at int64) {
 	if used && p.c != nil {
 		p.lastUse = at
 	}
+}
+
+// idleLimit returns how long the queue is kept without traffic. One whose link is held up gets none,
+// and is kept as long as a connection, since a new link would make copies wait again.
+func (q *sendQueue) idleLimit() time.Duration {
+	if q.intake.heldUpSince != 0 {
+		return max(q.n.options.IdleLink, idlePeer)
+	}
+	return q.n.options.IdleLink
 }
 
 func (p *peer) idleSince() int64 {

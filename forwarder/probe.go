@@ -37,7 +37,7 @@ type probe struct {
 type probeResult struct {
 	sent    bool    // the hop gave a link and credit
 	outcome Outcome // zero if the hop gave none
-	refusal refusal // why it gave none
+	refusal refusal // why the link ended, if it did
 }
 
 func (w *prober) run() {
@@ -93,7 +93,7 @@ func (w *prober) send(pr *probe) (r probeResult) {
 		ctx, cancel := context.WithTimeout(n.ctx, dialTimeout(&pr.dial))
 		defer cancel()
 		var pc *probeConn
-		_, err := amqp.Dial(ctx, pr.dial, func(c *amqp.Conn) amqp.Owner {
+		_, err := amqp.Dial(ctx, n.asProbe(pr.dial), func(c *amqp.Conn) amqp.Owner {
 			pc = &probeConn{c: c, changed: make(chan struct{}, 1)}
 			return pc
 		})
@@ -102,7 +102,7 @@ func (w *prober) send(pr *probe) (r probeResult) {
 		}
 		w.conn = pc
 	}
-	if r = w.conn.send(n.ctx, pr); r.outcome.Kind == wire.StateNone {
+	if r = w.conn.send(n.ctx, pr); r.outcome.Kind == wire.StateNone || r.outcome.Kind == wire.Released {
 		w.hangUp()
 	}
 	return r
@@ -153,6 +153,7 @@ func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
 	})
 	if r.sent {
 		pc.await(ctx, pr.timeout, func() bool { return pc.outcome.Kind != wire.StateNone })
+		pc.await(ctx, releaseGrace, func() bool { return pc.outcome.Kind != wire.Released }) // An error may follow.
 		pc.c.Do(func() { r.outcome, r.refusal = pc.outcome, refusalOf(pc.ended) })
 	}
 	return r

@@ -17,6 +17,7 @@ import (
 // An outage looks like a bad message, and must not become a rejection. A copy is therefore rejected
 // only if, alone in flight, it draws an error twice, and the target accepted another message right
 // before the second time. Where there is no other message to compare with, time stands in for it.
+// A user-id that the hop denies needs no comparison.
 //
 // The peer's lock guards everything here.
 
@@ -78,21 +79,28 @@ type suspect struct {
 	compared  bool        // the target accepted another message between its last failure and this probe
 }
 
-// isolate takes the copies of a link that ended by err into quarantine, and reports whether it did.
-// It does where a message may be the cause: the hop said so, or ended the link without a word while
-// the connection stays, or a copy is lost for the second time.
-func (q *sendQueue) isolate(copies []*Copy, session *engine.Session, err error) bool {
+// leadsToBroker reports whether the node dialled the connection, and not to a Fingerpost router, which
+// rejects a bad message instead of ending its link.
+func (c *conn) leadsToBroker() bool { return c.peerID == "" && c.dialledBy != nil }
+
+// suspectsMessage reports whether a copy that was in flight or just released may be why the queue's
+// link ended by err: the hop said so, or ended the link without a word while the connection stays,
+// or a copy is lost for the second time.
+func (q *sendQueue) suspectsMessage(session *engine.Session, err error) bool {
 	p, c := q.peer, q.c
-	if qu := p.quarantine; qu != nil && len(copies) > 0 {
-		qu.record(q).failures++
+	if len(q.resend)+len(q.released) == 0 || !c.leadsToBroker() || p.n.draining.Load() {
+		return false
 	}
-	lostTwice := slices.ContainsFunc(copies, func(cp *Copy) bool { return cp.extras().attempts > 1 })
+	lostTwice := slices.ContainsFunc(q.resend, func(cp *Copy) bool { return cp.extras().attempts > 1 })
 	why, wordless := refusalOf(err), err == nil && c.c.Engine.IsOpen()
-	if len(copies) == 0 || !lostTwice && !wordless && (!why.mayBeMessage() || p.endedForLink(session, why)) {
-		return false
-	}
-	if c.peerID != "" || c.dialledBy == nil || p.n.draining.Load() { // A Fingerpost router rejects a bad message instead.
-		return false
+	return lostTwice || wordless || why.mayBeMessage() && !p.endedForLink(session, why)
+}
+
+// isolate takes the copies of a link that has ended into quarantine.
+func (q *sendQueue) isolate(copies []*Copy, why refusal) {
+	p, c := q.peer, q.c
+	if len(copies) == 0 {
+		return
 	}
 	if p.quarantine == nil {
 		p.quarantine = &quarantine{p: p, targets: map[string]*targetRecord{}}
@@ -108,7 +116,6 @@ func (q *sendQueue) isolate(copies []*Copy, session *engine.Session, err error) 
 		qu.probers++
 		go (&prober{q: qu}).run()
 	}
-	return true
 }
 
 func (qu *quarantine) record(q *sendQueue) *targetRecord {
@@ -146,10 +153,25 @@ func (p *peer) noteAccepted(q *sendQueue) {
 
 // keepsOrder reports whether the link's later copies wait for the suspects. They do not once every
 // suspect has failed, as it takes their outcomes to judge those, nor during an outage, as they may
-// have a standby to go to.
+// have a standby to go to. A copy that the hop has released has lost its place anyway.
 func (s *suspects) keepsOrder() bool {
-	return s.unreachable == 0 && s.target.failures < outageFrom &&
-		slices.ContainsFunc(s.list, func(x *suspect) bool { return x.failedAt == 0 })
+	return !s.isOutage() && slices.ContainsFunc(s.list, func(x *suspect) bool { return x.failedAt == 0 && x.cp.inDoubt })
+}
+
+// isOutage reports whether the target seems to be out of order.
+func (s *suspects) isOutage() bool { return s.unreachable > 0 || s.target.failures >= outageFrom }
+
+// failOver ends, during an outage, the copies that the hop has released and another route can take.
+func (s *suspects) failOver(over []*Copy) []*Copy {
+	if !s.isOutage() {
+		return over
+	}
+	for _, x := range slices.Clone(s.list) {
+		if x != s.probing && !x.cp.inDoubt && x.cp.hasAlternative() {
+			over = append(over, s.end(x, Outcome{Kind: wire.Released})...)
+		}
+	}
+	return over
 }
 
 // holdsBack reports whether a later copy has to wait. One that no credit bounds does not.
@@ -219,31 +241,58 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 	defer s.tidy()
 	if !r.sent {
 		s.noteUnreachable(at)
-		return nil
+		return s.failOver(nil)
 	}
 	s.unreachable = 0
-	switch {
-	case r.outcome.Kind == wire.Accepted:
+	switch r.outcome.Kind {
+	case wire.StateNone:
+		x.cp.inDoubt = true
+	case wire.Released:
+		if !r.refusal.byFrame {
+			return s.end(x, r.outcome)
+		}
+	case wire.Accepted:
 		qu.p.noteAccepted(s.queue)
 		fallthrough
-	case r.outcome.Kind != wire.StateNone:
+	default:
 		s.movedAt = at
 		return s.end(x, r.outcome)
 	}
 	qu.last = r.refusal
+	if r.refusal.condition == wire.CondUnauthorizedAccess && x.cp.in.claimsOtherUser(qu.dial.User) {
+		s.movedAt = at
+		return s.reject(x, r.refusal)
+	}
 	t.failures++
 	t.probeAt = at + int64(min(time.Duration(t.failures-1)*100*time.Millisecond, time.Second))
 	x.noteFailure(r.refusal, t, at)
 	if x.errors >= 2 && (x.compared || qu.convictsAlone(x, r.refusal, at)) {
-		s.queue.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.queue.hop.Text, "error", r.refusal.reason)
-		return s.end(x, rejected(r.refusal.condition, r.refusal.text))
+		return s.reject(x, r.refusal)
 	}
 	if !x.cp.hasAttemptLeft() {
 		qu.p.recovery.unexplained = x.condition
 		return s.end(x, modifiedFailed())
 	}
 	x.cp.ensureExtras().attempts++
-	return nil
+	return s.failOver(nil)
+}
+
+// reject ends a copy that is to blame for the hop's error.
+func (s *suspects) reject(x *suspect, why refusal) []*Copy {
+	s.queue.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.queue.hop.Text, "error", why.reason)
+	return s.end(x, rejected(why.condition, why.text))
+}
+
+// claimsOtherUser reports whether the message has a user-id that is not the given login. If a broker
+// grants the link and then denies access to such a message, the login works and the message is wrong.
+func (m *Message) claimsOtherUser(login string) bool {
+	raw, ok, err := wire.LookupProperty(m.scan.Properties.Of(m.Payload), "user-id")
+	if !ok || err != nil {
+		return false
+	}
+	value, _, _ := wire.ParseValue(raw, nil)
+	user, _ := value.([]byte)
+	return len(user) > 0 && string(user) != login
 }
 
 func (x *suspect) noteFailure(why refusal, t *targetRecord, at int64) {

@@ -72,10 +72,13 @@ func (r refusal) suggestsOutage() bool {
 	return r.condition == wire.CondDetachForced || r.condition == wire.CondStolen || r.condition == wire.CondNotFound
 }
 
+// isMalformed reports whether the hop could not make sense of a field that it was sent.
+func (r refusal) isMalformed() bool { return r.condition == wire.CondInvalidField }
+
 // mayRefuseLink reports whether the condition is one that brokers answer an attach with.
 func (r refusal) mayRefuseLink() bool {
 	switch r.condition {
-	case wire.CondNotFound, wire.CondUnauthorizedAccess, wire.CondNotAllowed, wire.CondPreconditionFailed:
+	case wire.CondNotFound, wire.CondUnauthorizedAccess, wire.CondNotAllowed, wire.CondPreconditionFailed, wire.CondInvalidField:
 		return true
 	}
 	return false

@@ -76,9 +76,9 @@ func (q *sendQueue) Present() bool {
 	case q.isDrained():
 		return false
 	case q.isShard():
-		return !p.down.Load() && !p.refusesShards()
+		return !p.down.Load() && !p.refusesShards() && !q.intake.blocked.Load()
 	default:
-		return !p.down.Load() && !q.refused.Load()
+		return !p.down.Load() && !q.refused.Load() && !q.intake.blocked.Load()
 	}
 }
 

@@ -193,6 +193,7 @@ func (t *streamReader) drop(why endReason, o Outcome) {
 	case cp == nil:
 	case begun:
 		cp.out.Abort()
+		q.forgetReleased(cp)
 		cp.reason = why
 		q.finish(cp, o)
 		q.resume()

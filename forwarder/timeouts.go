@@ -33,8 +33,8 @@ func (q *sendQueue) check(at int64) {
 	unanswered := q.unanswered(at)
 	over = q.mergeShard(over)
 	refused := q.peer != nil && q.refused.Load()
-	if refused { // No new copy will come to trigger the attach.
-		q.attach()
+	if refused {
+		q.retryRefused(at)
 	}
 	q.unlock()
 	q.n.settle(over)
@@ -76,7 +76,8 @@ func (q *sendQueue) expireDelayed(at int64, over []*Copy) []*Copy {
 	return over
 }
 
-// handleAlarm queues the delayed copies that are due, and checks whether the hop is slow.
+// handleAlarm queues the delayed copies that are due, ends those that a hop has released or cannot
+// take, and checks whether the hop is slow.
 func (q *sendQueue) handleAlarm(at int64) {
 	q.mu.Lock()
 	if q.behind && q.l != nil {
@@ -92,11 +93,17 @@ func (q *sendQueue) handleAlarm(at int64) {
 	if len(q.delayed) > 0 {
 		q.n.alarms.set(q, q.delayed[0].extras().due)
 	}
+	var over []*Copy
+	if q.peer != nil {
+		q.passReleased(at)
+		over = q.endMalformed(nil)
+	}
 	refs := q.checkSlow(at)
 	if q.l != nil {
 		q.sendWaiting()
 	}
 	q.unlock()
+	q.n.settle(over)
 	q.n.demoteQueued(refs, q, at)
 }
 

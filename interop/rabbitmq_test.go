@@ -36,10 +36,14 @@ func TestRabbitMQ4(t *testing.T) {
 	runOnQueues("poison/one among 21 large ones", rabbitLargePoisonAmongGood)
 	runOnQueues("poison/two in a row", rabbitTwoPoisons)
 	runOnQueues("poison/alone", rabbitLonePoison)
+	runOnQueues("poison/released before the detach", rabbitReleasedPoison)
+	runOnQueues("poison/another user's id", rabbitForeignUserID)
+	run("poison/a malformed target", rabbitMalformedTarget)
 
 	runOnQueues("outage/the socket is cut", rabbitSocketCut)
 	runOnQueues("outage/the connection is forced closed", rabbitForcedClose)
 	runOnQueues("outage/the queue is deleted", rabbitQueueDeleted)
+	run("outage/a disk alarm", rabbitDiskAlarm)
 
 	runOnQueues("truncation/too large", rabbitTooLarge)
 	runOnQueues("truncation/inside a data section", rabbitCutInsideSection)

@@ -1,0 +1,153 @@
+package forwarder
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// A broker under a resource alarm keeps its connections, and takes nothing. It closes its session
+// window, gives no credit, or stops reading. A link that has held copies up in one of these ways for
+// blockedAfter is blocked: its route counts as down, so groups pick their other routes. It stays
+// blocked until the hop would take a copy, so no message has to try it. A hop is blocked if one of
+// its links is, and none has taken anything for blockedAfter.
+//
+// The clock stores times, and the states are functions of them. Times are Unix nanoseconds. The
+// peer's lock guards everything here that is not atomic.
+
+const (
+	// blockedAfter is longer than a healthy broker pauses, and well within the delivery timeout.
+	blockedAfter = 5 * time.Second
+
+	// alsoBlockedAfter applies to the other links of a hop that is blocked. It leaves a new link time
+	// to get its credit.
+	alsoBlockedAfter = 200 * time.Millisecond
+)
+
+// linkIntake is what the clock has seen of how an outbound link takes copies.
+type linkIntake struct {
+	sent        uint64 // sendQueue.sent at the latest tick
+	unsettled   int    // the copies in flight at the latest tick
+	heldUpSince int64  // since when the hop has held copies up without a break, or 0
+
+	blocked atomic.Bool // publishes linkIsBlocked to other connections
+}
+
+// hopIntake is the same for all links of a peer.
+type hopIntake struct {
+	tookAt    int64 // the latest tick at which a link had taken something
+	blockedAt int64 // the tick since which the hop is blocked, or 0
+
+	shut atomic.Bool // publishes that a new link would be blocked too
+}
+
+// obstacle returns what the hop does to keep the queue from sending. A link that is refused, or a
+// connection that is down, has a state of its own.
+func (q *sendQueue) obstacle() engine.Obstacle {
+	switch p := q.peer; {
+	case p.c == nil || q.refused.Load() || q.merged != nil || q.retired:
+		return engine.NoObstacle
+	case q.l != nil:
+		return q.l.Obstacle()
+	case p.held:
+		return engine.WindowClosed
+	}
+	return engine.NoObstacle
+}
+
+// sharedObstacle returns what keeps any link of the peer from sending, even a new one.
+func (p *peer) sharedObstacle() engine.Obstacle {
+	if p.c == nil {
+		return engine.NoObstacle
+	}
+	o := p.s.Obstacle()
+	if o == engine.WindowClosed && (p.sessionPerLink || p.nodeID != "") {
+		return engine.NoObstacle
+	}
+	return o
+}
+
+// observeIntake updates the queue's times at a tick. A hop that gives outcomes is slow and not
+// blocked, but only a copy that it would take ends a blockage.
+func (q *sendQueue) observeIntake(at int64) {
+	x := &q.intake
+	unsettled := q.Busy() - q.waiting.n - len(q.delayed)
+	took := q.sent != x.sent || unsettled < x.unsettled && !q.linkIsBlocked(at)
+	x.sent, x.unsettled = q.sent, unsettled
+	if took {
+		q.peer.intake.tookAt, x.heldUpSince = at, 0
+	}
+	switch {
+	case q.obstacle() == engine.NoObstacle:
+		x.heldUpSince = 0
+	case x.heldUpSince == 0 && (q.waiting.n > 0 || q.l != nil && q.l.IsSending()):
+		x.heldUpSince = at
+	}
+}
+
+// linkIsBlocked reports whether the hop has held the queue's copies up for too long.
+func (q *sendQueue) linkIsBlocked(at int64) bool {
+	since, hopSince := q.intake.heldUpSince, q.peer.intake.blockedAt
+	if since == 0 {
+		return false
+	}
+	return at-since >= int64(blockedAfter) || hopSince != 0 && at-since >= int64(alsoBlockedAfter)
+}
+
+// checkBlocked updates the times of the peer and of its queues at a tick, and publishes and logs what
+// follows from them. It returns the queues that are blocked and have copies waiting.
+func (p *peer) checkBlocked(queues []*sendQueue, at int64) (blocked []*sendQueue) {
+	for _, q := range queues {
+		q.observeIntake(at)
+	}
+	x := &p.intake
+	wasBlocked := x.blockedAt != 0
+	first := slices.IndexFunc(queues, func(q *sendQueue) bool { return q.linkIsBlocked(at) })
+	isBlocked := first >= 0 && at-x.tookAt >= int64(blockedAfter)
+	switch {
+	case isBlocked && !wasBlocked:
+		x.blockedAt = at
+		p.n.log.Warn("hop blocked", "hop", endpointText(&p.endpoint), "reason", queues[first].describeBlockage(at))
+	case wasBlocked && !isBlocked:
+		p.n.log.Info("hop no longer blocked", "hop", endpointText(&p.endpoint), "after", roundedSince(x.blockedAt, at))
+		x.blockedAt = 0
+	}
+	shut := isBlocked && p.sharedObstacle() != engine.NoObstacle
+	x.shut.Store(shut)
+	for _, q := range queues {
+		is := shut && !q.retired || q.linkIsBlocked(at)
+		if was := q.intake.blocked.Swap(is); was != is && !isBlocked && !wasBlocked {
+			q.logBlockage(is, at)
+		}
+		if is && q.waiting.n > 0 {
+			blocked = append(blocked, q)
+		}
+	}
+	return blocked
+}
+
+// logBlockage tells of a link that is blocked, or no longer, while its hop takes other copies.
+func (q *sendQueue) logBlockage(begins bool, at int64) {
+	if begins {
+		q.n.log.Warn("link to hop blocked", "hop", q.name(), "reason", q.describeBlockage(at))
+	} else {
+		q.n.log.Info("link to hop no longer blocked", "hop", q.name(), "link", q.describe())
+	}
+}
+
+// describeBlockage says for an operator how a link is blocked.
+func (q *sendQueue) describeBlockage(at int64) string {
+	how := "gives no credit"
+	switch q.obstacle() {
+	case engine.WindowClosed:
+		how = "has closed its session window"
+	case engine.OutputFull:
+		how = "does not read its socket"
+	}
+	return fmt.Sprintf("%s: blocked for %v: the hop %s", q.describe(), roundedSince(q.intake.heldUpSince, at), how)
+}
+
+func roundedSince(since, at int64) time.Duration { return time.Duration(at - since).Round(time.Second) }

@@ -1,0 +1,91 @@
+package forwarder
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Some brokers, such as ActiveMQ Classic and IBM MQ, allow one connection for each container id. The
+// node cannot tell which of its addresses lead to the same broker, so no two connections that it
+// dials share an id:
+//
+//	NAME, NAME/2, ...                   hops, in the order in which they were first dialled
+//	NAME/source/S, NAME/source/S/2      the source S, and its replacement while S finishes
+//	NAME/probe/N                        a prober's connection, or the check of a primary address
+//
+// Routers know each other by nodeIDProperty, so replies do not depend on these ids.
+
+// nameProperty is the property of the open frame that holds a router's name, if its container id differs.
+const nameProperty = "fingerpost-name"
+
+// containerIDs is the set of ids that hops and sources hold.
+type containerIDs struct {
+	mu    sync.Mutex // a leaf
+	inUse map[string]bool
+}
+
+// acquire returns base if that is free, and else base with the lowest free number.
+func (x *containerIDs) acquire(base string) string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	id := base
+	for i := 2; x.inUse[id]; i++ {
+		id = fmt.Sprintf("%s/%d", base, i)
+	}
+	if x.inUse == nil {
+		x.inUse = map[string]bool{}
+	}
+	x.inUse[id] = true
+	return id
+}
+
+func (x *containerIDs) release(id string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.inUse, id)
+}
+
+// acquireContainerID returns the id for the peer's next connection, and what to call when that has
+// ended. A hop keeps its id until it is removed, so that a broker in which the newer connection wins
+// drops the hop's dead connection and no other.
+func (p *peer) acquireContainerID() (id string, release func()) {
+	ids := &p.n.containerIDs
+	if p.source != nil {
+		id = ids.acquire(p.n.name + "/source/" + p.source.config.Name)
+		return id, func() { ids.release(id) }
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.containerID == "" {
+		p.containerID = ids.acquire(p.n.name)
+	}
+	return p.containerID, func() {}
+}
+
+// asProbe returns the options for a brief extra connection. Its id is never used again, since the
+// broker may not have finished with one probe's connection when the next arrives.
+func (n *Node) asProbe(o amqp.DialOptions) amqp.DialOptions {
+	return n.withContainerID(o, fmt.Sprintf("%s/probe/%d", n.name, n.nextID.Add(1)))
+}
+
+// withContainerID returns the options with a container id.
+func (n *Node) withContainerID(o amqp.DialOptions, id string) amqp.DialOptions {
+	o.Engine.ContainerID = id
+	if _, has := o.Engine.Properties.Get(nameProperty); !has && id != n.name {
+		o.Engine.Properties = append(slices.Clip(o.Engine.Properties), wire.KV{Key: wire.Symbol(nameProperty), Value: n.name})
+	}
+	return o
+}
+
+// routerName returns the name that a Fingerpost router gave in its open frame, or else the container id.
+func routerName(open *wire.Open) string {
+	value, _ := open.Properties.Get(nameProperty)
+	if name, _ := value.(string); name != "" {
+		return name
+	}
+	return open.ContainerID
+}

@@ -1,0 +1,48 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A queue that is missing may be declared, and a permission may be granted, so copies wait for a link
+// that is refused. A target that the hop cannot parse will never work, so its copies do not wait.
+// The hop's answer stands for reattachAfter, and only a new copy makes the node ask again.
+//
+// The peer's lock guards everything here.
+
+// refusesAsMalformed reports whether the end of a link that carried nothing is the hop's verdict on
+// its target. The end of a session that other links share may be about any of them.
+func (q *sendQueue) refusesAsMalformed(why refusal, session *engine.Session) bool {
+	return why.isMalformed() && !q.anonymous && (!session.Ended() || session == q.session)
+}
+
+// isMalformed reports whether the hop's latest answer is that the target is malformed.
+func (q *sendQueue) isMalformed() bool {
+	return q.attachment.malformed && q.l == nil && q.refused.Load()
+}
+
+// endMalformed moves the waiting copies of a malformed target to over. They are rejected with the
+// hop's error, unless another route of their group can take them.
+func (q *sendQueue) endMalformed(over []*Copy) []*Copy {
+	if !q.isMalformed() {
+		return over
+	}
+	why := q.attachment.refusal
+	return q.removeIf(over, func(cp *Copy) bool {
+		if cp.outcome = (Outcome{Kind: wire.Released}); !cp.hasAlternative() {
+			cp.outcome = rejected(why.condition, why.text)
+		}
+		return true
+	})
+}
+
+// retryRefused asks again for a link that was refused. No new copy will come to trigger that, since
+// the hop counts as down. A malformed target is forgotten instead: senders can make up any number.
+func (q *sendQueue) retryRefused(at int64) {
+	if !q.isMalformed() || q.Busy() > 0 {
+		q.attach()
+	} else if at >= q.attachment.retryAt {
+		q.refused.Store(false)
+	}
+}

@@ -1,0 +1,88 @@
+package forwarder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// RabbitMQ answers some bad messages with released, and then detaches the link with an error. Sent
+// again like any released copy, such a message would break the shared link at every attempt. So a
+// broker's release takes effect only after a grace. If the link ends before that, the copy goes into
+// quarantine with those that were in flight.
+//
+// The peer's lock guards everything here.
+
+const (
+	// releaseGrace is how long after a release the end of its link is attributed to it.
+	releaseGrace = 250 * time.Millisecond
+
+	// briefReleaseGrace applies where the wait keeps a copy from another route. It covers two frames
+	// that the broker writes one after the other.
+	briefReleaseGrace = 20 * time.Millisecond
+)
+
+// releasedCopy is a copy whose release has not taken effect. It still makes its queue busy.
+type releasedCopy struct {
+	cp  *Copy
+	due int64 // the end of its grace, in Unix nanoseconds
+}
+
+// holdReleased starts the grace of a copy that its hop has released. It returns false if the copy
+// could not be probed anyway.
+func (q *sendQueue) holdReleased(cp *Copy) bool {
+	if q.peer == nil || !q.c.leadsToBroker() || cp.in.wantsNoOutcome() || !cp.hasAttemptLeft() {
+		return false
+	}
+	if t := cp.extras().reader; t != nil && t.sending() {
+		return false
+	}
+	due := q.c.clock() + int64(releaseGrace)
+	if cp.hasAlternative() {
+		due = q.c.clock() + int64(briefReleaseGrace)
+	}
+	q.released = append(q.released, releasedCopy{cp, due})
+	q.n.alarms.set(q, due)
+	return true
+}
+
+// passReleased lets the releases take effect whose grace is over.
+func (q *sendQueue) passReleased(at int64) {
+	q.released = slices.DeleteFunc(q.released, func(r releasedCopy) bool {
+		if r.due > at {
+			q.n.alarms.set(q, r.due)
+			return false
+		}
+		q.finish(r.cp, Outcome{Kind: wire.Released})
+		return true
+	})
+}
+
+// forgetReleased ends the grace of a copy that the caller finishes.
+func (q *sendQueue) forgetReleased(cp *Copy) {
+	if q.peer != nil {
+		q.released = slices.DeleteFunc(q.released, func(r releasedCopy) bool { return r.cp == cp })
+	}
+}
+
+// takeReleased ends every grace, because the link has ended. If a message may be the cause, it
+// returns the copies that can be sent again. The others are released.
+func (q *sendQueue) takeReleased(suspected bool) (copies []*Copy) {
+	for _, r := range q.released {
+		cp := r.cp
+		if t := cp.extras().reader; !suspected || t != nil && !q.rewind(t) {
+			q.finish(cp, Outcome{Kind: wire.Released})
+			continue
+		}
+		x := cp.ensureExtras()
+		if x.attempts == 0 && x.releases == 0 {
+			cp.expires = cp.in.expiry(now(), cp.plannedTarget())
+		}
+		x.attempts++
+		cp.acquired = true
+		copies = append(copies, cp)
+	}
+	q.released = nil
+	return copies
+}

@@ -1,0 +1,35 @@
+package engine
+
+// Obstacle is what a peer does to keep us from sending.
+type Obstacle uint8
+
+// The obstacles, from the narrowest to the widest.
+const (
+	NoObstacle   Obstacle = iota
+	NoCredit              // the link has no credit for its next delivery
+	WindowClosed          // the session's window is closed, or the peer has not begun the session
+	OutputFull            // the peer has not read what was written to it
+)
+
+// Obstacle returns the widest obstacle that all links of the session have.
+func (s *Session) Obstacle() Obstacle {
+	switch {
+	case s.c.out.pending() >= s.c.cfg.OutLimit:
+		return OutputFull
+	case s.remoteWindow == 0:
+		return WindowClosed
+	}
+	return NoObstacle
+}
+
+// Obstacle returns the widest obstacle of a sending link. A delivery whose next bytes we do not have
+// yet is not the peer's doing.
+func (l *Link) Obstacle() Obstacle {
+	if o := l.s.Obstacle(); o != NoObstacle || l.credit > 0 || l.out != nil {
+		return o
+	}
+	return NoCredit
+}
+
+// IsSending reports whether a delivery on the link is begun and not complete.
+func (l *Link) IsSending() bool { return l.out != nil }
