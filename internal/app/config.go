@@ -12,8 +12,8 @@ import (
 // the field's name, and ends with "Default: ..." unless the default is empty, false or a fixed
 // number.
 type Config struct {
-	// Name is the router's name in logs and status pages, and its AMQP container id. Default:
-	// `fingerpost-` and the start of the node id.
+	// Name is the router's name in logs and status pages, and the start of its AMQP container
+	// ids. Default: `fingerpost-` and the start of the node id.
 	Name string `yaml:"name"`
 	// State is the directory that persists the route table, its history and the node id. Without it
 	// nothing survives a restart.

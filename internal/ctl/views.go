@@ -86,7 +86,7 @@ func hopsCommand(r *run) *cobra.Command {
 		verb: "hops", kind: "hop", short: "list the brokers and routers that this router connects to",
 		columns: []viewColumn{
 			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false}, {"WAITING", "waiting", false}, {"COPIES", "copies", false},
-			{"REASON", "reason", false}, {"NODE-ID", "nodeId", true},
+			{"BLOCKED", "blocked", false}, {"REASON", "reason", false}, {"NODE-ID", "nodeId", true},
 		},
 	})
 }

@@ -99,7 +99,8 @@ type peerView struct {
 type hopView struct {
 	Hop     string `json:"hop"`
 	State   string `json:"state"`
-	Reason  string `json:"reason,omitempty"` // of a hop that is refused, away or failed
+	Reason  string `json:"reason,omitempty"` // of a hop that is away or failed, or has a link that is refused or blocked
+	Blocked bool   `json:"blocked"`
 	Waiting int    `json:"waiting"`
 	Copies  uint64 `json:"copies"`
 
@@ -211,7 +212,7 @@ func (v *view) readNode(t *Topology) {
 	for _, h := range n.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
 		o.Failed = h.State == "away" || h.State == "refused"
-		v.Hops = append(v.Hops, hopView{h.Hop, h.State, h.Reason, h.Waiting, h.Copies, o})
+		v.Hops = append(v.Hops, hopView{h.Hop, h.State, h.Reason, h.Blocked, h.Waiting, h.Copies, o})
 	}
 	for _, x := range n.Unrouted() {
 		v.Lost = append(v.Lost, lostView{routetable.MaskUserinfo(x.Address), strings.ToUpper(x.Reason), x.Count, stampOf(x.Last)})
@@ -398,7 +399,7 @@ func (t *Topology) addDownHops(v *healthView) {
 	for _, h := range t.Node.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
 		o.Failed = h.State == "away" || h.State == "refused" || h.State == "failed"
-		if isConnected := h.State == "connected" || h.State == "refused"; o.Failed || isConnected && o.StalledSeconds != nil {
+		if isConnected := h.State == "connected" || h.State == "refused"; o.Failed || h.Blocked || isConnected && o.StalledSeconds != nil {
 			v.Data.Statuses = append(v.Data.Statuses, healthStatus{
 				Name: h.Hop, Class: "hop", Status: "ERROR", Reason: h.Reason, Connected: isConnected, Exceptions: []json.RawMessage{}, Outbound: o,
 			})

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -58,21 +57,14 @@ func (c *call) listProblems() error {
 	return c.reply(http.StatusOK, all)
 }
 
-// stalled returns the receivers and the connected hops that take nothing, although copies wait for them.
+// stalled returns the receivers that take nothing, although copies wait for them.
 func (c *call) stalled() (all []problem) {
-	add := func(kind, name string, b forwarder.Backlog) {
-		if b.Stalled >= stalledAfter && len(all) < maxProblemsOfType {
-			reason := fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", b.Stalled.Round(time.Second), b.Depth)
-			all = append(all, problem{severityError, kind, name, "stalled", reason})
-		}
-	}
-	for _, h := range c.node.Hops() {
-		if h.State == "connected" {
-			add("hop", h.Hop, h.Backlog)
-		}
-	}
 	for _, l := range c.node.Links() {
-		add("receiver", fmt.Sprintf("%s, on connection %d", l.Address, l.Connection), l.Backlog)
+		if l.Stalled >= stalledAfter && len(all) < maxProblemsOfType {
+			name := fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
+			reason := fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
+			all = append(all, problem{severityError, "receiver", name, "stalled", reason})
+		}
 	}
 	return all
 }
@@ -97,7 +89,9 @@ func judgeHop(e admin.Entity) problem {
 	case "draining", "drained":
 		p.Severity, p.Reason = severityWarning, "an operator has drained it, so it gets no new messages"
 	default:
-		if p.Reason != "" {
+		if blocked, _ := e["blocked"].(bool); blocked {
+			p.Severity, p.State = severityError, "blocked"
+		} else if p.Reason != "" {
 			p.Severity = severityWarning
 		}
 	}

@@ -77,9 +77,12 @@ const TONES = [
   ["ok", ["ok", "connected", "running", "accepted"]],
   ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
   ["warning", ["joining", "removed"]],
-  ["error", ["unreachable", "no-quorum", "diverged", "stalled"]],
+  ["error", ["unreachable", "no-quorum", "diverged", "stalled", "blocked"]],
   ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
 ];
+
+/** A hop that is blocked is still "connected". @param {{state: string, blocked: boolean}} hop */
+export const stateOfHop = ({ state, blocked }) => (blocked && state === "connected" ? "blocked" : state);
 
 /** @param {string} state of a hop, a source, a member or a message @returns {Tone} */
 export const toneOf = (state) => TONES.find(([, states]) => states.includes(state.toLowerCase()))?.[0] ?? "neutral";

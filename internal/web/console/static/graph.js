@@ -1,5 +1,5 @@
 // Turns the answer of /topology into a graph with three columns: senders, names and receivers.
-import { backlog, count, toneOf } from "./format.js";
+import { backlog, count, stateOfHop, toneOf } from "./format.js";
 import { NAME } from "./lookup.js";
 
 /**
@@ -127,8 +127,9 @@ class Builder {
     const hop = this.t.hops.find((h) => h.hop === hopName);
     if (peer) return this.peer(RECEIVERS, peer);
     if (hop) {
-      const tone = hop.state === "connected" ? toneOfQueue(hop.outbound) : toneOf(hop.state);
-      return this.node(RECEIVERS, address, address, [hop.state, ...backlog(hop.outbound), hop.reason ?? ""], tone);
+      const state = stateOfHop(hop);
+      const tone = state === "connected" ? toneOfQueue(hop.outbound) : toneOf(state);
+      return this.node(RECEIVERS, address, address, [state, ...backlog(hop.outbound), hop.reason ?? ""], tone);
     }
     if (this.t.unread.includes(address)) return this.node(RECEIVERS, address, address, ["nobody is there"], "error");
     return this.node(RECEIVERS, address, address, [address === "null" ? "discards" : "hop"]);

@@ -62,7 +62,7 @@ interface Traced {
 }
 
 interface Entity { name: string; identity: string }
-interface Hop extends Entity { state: string; reason: string; links: number; waiting: number; copies: number }
+interface Hop extends Entity { state: string; blocked: boolean; reason: string; links: number; waiting: number; copies: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; received: number; inFlight: number; held: number;
 }
@@ -85,7 +85,7 @@ interface Topology {
   connector: { requests: string[]; responses: string[]; shareable: string[] };
   amqp: { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; outbound?: Outbound }[];
   peers: { hop: string; class: string; name: string; remote?: string; connected: boolean; waiting: number; slow: boolean }[];
-  hops: { hop: string; state: string; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
+  hops: { hop: string; state: string; blocked: boolean; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
   routes: { pattern: string; address: string; pick: string; hop?: string; matched: number; copied: number }[];
   shared: { type: string; direction: string }[];
   unrouted: { type: string; direction: string; state: string; drops: number; lastDrop: string }[];

@@ -1,7 +1,6 @@
 import { request, url } from "../api.js";
-import { ago, count, rate } from "../format.js";
+import { ago, count, rate, stateOfHop } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
-import { useHopFaults } from "../hopfaults.js";
 import { actions, announce, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
@@ -19,10 +18,6 @@ export function Hops({ can }) {
   /** @type {ReturnType<typeof useListing<Unrouted>>} */
   const unrouted = useListing("unrouted");
   const rates = useRates(hops.at, () => hops.data?.map((h) => [h.name, h.copies]) ?? []);
-  const faultOf = useHopFaults();
-  // A hop that takes nothing is still "connected", and only the list of problems says more.
-  const stallOf = (/** @type {Hop} */ { name, state }) =>
-    state === "connected" && faultOf(name)?.state === "stalled" ? faultOf(name) : undefined;
   const { ask, dialog } = useQuestion();
   const drain = (/** @type {string} */ name) =>
     ask({
@@ -48,8 +43,8 @@ export function Hops({ can }) {
     <${Listing} list=${hops} what="hops">
       ${table(hops.data, (h) => h.identity, "No hop is listed.", [
         ["Hop", (h) => code(h.name), "wide"],
-        ["State", (h) => chip((stallOf(h) ?? h).state)],
-        ["Reason", (h) => soft((stallOf(h) ?? h).reason), "wide"],
+        ["State", (h) => chip(stateOfHop(h))],
+        ["Reason", (h) => soft(h.reason), "wide"],
         ["Rate", (h) => rate(rates.get(h.name)), "number"],
         ["Copies", (h) => count(h.copies), "number"],
         ["Waiting", (h) => count(h.waiting), "number"],
