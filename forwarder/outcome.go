@@ -30,23 +30,15 @@ func (d *delivery) finish() {
 //	any rejected            rejected, with the first error and the list of copies
 //	any other mix           modified and failed, with the list of copies
 //
-// A copy that was rejected as a loop does not count if another copy was accepted.
+// A copy that was rejected as a loop counts only if all were. The previous router leaves a loop out, so
+// that outcome must not stand for another failure.
 func (d *delivery) combineOutcomes() Outcome {
 	var count [wire.Modified + 1]int
 	var last *Copy
-	counted, loops := 0, 0
-	for i := range d.copies {
-		if c := &d.copies[i]; !c.tap {
-			counted, last = counted+1, c
-			count[min(c.outcome.Kind, wire.Modified)]++
-			if s := c.outcome.State; s != nil && c.outcome.Kind == wire.Rejected && s.Error != nil && s.Error.Condition == condLoop {
-				loops++
-			}
-		}
-	}
-	if loops > 0 && count[wire.Accepted] > 0 {
-		counted -= loops
-		count[wire.Rejected] -= loops
+	counted := 0
+	for c := range d.countedCopies {
+		counted, last = counted+1, c
+		count[min(c.outcome.Kind, wire.Modified)]++
 	}
 	switch {
 	case counted == count[wire.Accepted] && !d.plan.tapsOnly:
@@ -59,7 +51,7 @@ func (d *delivery) combineOutcomes() Outcome {
 		return rejected(d.plan.problem.condition, d.plan.problem.text)
 	case counted == count[wire.Released]:
 		return Outcome{Kind: wire.Released}
-	case counted == 1 && loops == 0 || len(d.copies) == 1:
+	case counted == 1:
 		return last.outcome
 	case count[wire.Rejected] > 0:
 		return d.combineRejections()
@@ -70,13 +62,24 @@ func (d *delivery) combineOutcomes() Outcome {
 	}}
 }
 
+// countedCopies yields the copies whose outcomes are combined. It does not read the outcome of a tap,
+// which another goroutine may still write.
+func (d *delivery) countedCopies(yield func(*Copy) bool) {
+	onlyLoops := true
+	for i := 0; i < len(d.copies) && onlyLoops; i++ {
+		onlyLoops = d.copies[i].tap || conditionOf(d.copies[i].outcome) == condLoop
+	}
+	for i := range d.copies {
+		if c := &d.copies[i]; !c.tap && (onlyLoops || conditionOf(c.outcome) != condLoop) && !yield(c) {
+			return
+		}
+	}
+}
+
 func (d *delivery) combineRejections() Outcome {
 	e := &wire.Error{Condition: wire.CondInternalError}
-	for i := range d.copies {
-		if d.copies[i].tap { // Another goroutine may still write its outcome.
-			continue
-		}
-		if o := d.copies[i].outcome; o.Kind == wire.Rejected && o.State != nil && o.State.Error != nil {
+	for c := range d.countedCopies {
+		if o := c.outcome; o.Kind == wire.Rejected && o.State != nil && o.State.Error != nil {
 			e.Condition, e.Description = o.State.Error.Condition, o.State.Error.Description
 			break
 		}
