@@ -5,6 +5,7 @@ SHELL       := /bin/bash
 MAKEFLAGS   += --no-print-directory
 
 PYTHON      ?= /usr/bin/python3
+SIM         ?= 10m
 SOAK        ?= 10m
 SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
@@ -31,7 +32,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: console-tools console-libs lint-console
-.PHONY: build cluster docs test interop soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster docs test interop sim soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -54,6 +55,18 @@ interop: parts broker ## foreign clients and bad peers, with more messages and t
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
+
+# The simulator uses one core. Without SEED it begins at a seed that the clock gives.
+SIMULATE = go test -vet=off -count=1 -timeout 0 -v ./internal/sim
+
+sim: ## the simulator: new seeds for SIM=10m, or one by SEED=n, or SCENARIO=file
+ifdef SCENARIO
+	@$(SIMULATE) -run TestKeptScenarios -scenarios '$(abspath $(SCENARIO))'
+else ifdef SEED
+	@$(SIMULATE) -run TestSeeds -seed $(SEED) -seeds 1
+else
+	@$(SIMULATE) -run TestSeeds -seed $$(date +%s)000 -for $(SIM)
+endif
 
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...

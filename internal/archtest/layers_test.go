@@ -23,7 +23,7 @@ import (
 const module = "github.com/fingerpost/fingerpost"
 
 // support lists the folders of test code and tools, which no product package may import.
-var support = []string{"internal/archtest", "internal/testutil", "interop"}
+var support = []string{"internal/archtest", "internal/sim", "internal/testutil", "interop"}
 
 func isSupport(path string) bool {
 	return slices.ContainsFunc(support, func(dir string) bool { return under(path, dir) })

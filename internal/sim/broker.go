@@ -1,0 +1,177 @@
+package sim
+
+import (
+	"cmp"
+	"io"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// broker is a hop that consumes for any target, and has queues from which sources pull.
+type broker struct {
+	consumer
+	relay    bool // it takes anonymous links
+	limit    int  // a message that returns to its queue more often is discarded
+	listener *listener
+	conns    []*brokerConn
+	queues   map[string][]*message // what is ready, oldest first
+	outlets  []*outlet
+	refusals int
+	deaths   int
+}
+
+// outlet is a link on which a broker delivers from a queue.
+type outlet struct {
+	*pull
+	link     *engine.Link
+	returned []*message // what went with the link
+}
+
+// addBroker starts a broker. "credit" and "delay" are as for a receiver. "limit" is the delivery limit of
+// its queues, and with "relay" it takes anonymous links.
+func (w *world) addBroker(s Step) {
+	b := &broker{consumer: newConsumer(w, s), relay: s.has("relay"), limit: s.number("limit", 20), queues: map[string][]*message{}}
+	if w.enrol(b.owner, b) {
+		b.listener = w.net.listen(b.owner)
+		w.brokers = append(w.brokers, b)
+	}
+}
+
+func (b *broker) accept() {
+	for _, s := range b.listener.takeBacklog() {
+		var config engine.Config
+		if b.relay {
+			config.OfferedCapabilities = []wire.Symbol{"ANONYMOUS-RELAY"}
+		}
+		c := &brokerConn{b: b}
+		c.conn = b.world.newConn(s, config, c)
+		b.conns = append(b.conns, c)
+	}
+}
+
+// fill puts new messages into a queue.
+func (b *broker) fill(s Step) {
+	b.queues[s[2]] = append(b.queues[s[2]], b.world.newMessages(s)...)
+	b.deliver()
+}
+
+func (b *broker) deliver() {
+	for _, o := range b.outlets {
+		for len(b.queues[o.queue]) > 0 && !o.link.Gone() {
+			a := &attempt{m: b.queues[o.queue][0], link: b.owner + "/" + o.queue, node: o.node, target: o.pull.target, pull: o.pull}
+			if !b.world.transfer(o.link, a) {
+				break
+			}
+			b.queues[o.queue], o.attempts = b.queues[o.queue][1:], append(o.attempts, a)
+		}
+	}
+}
+
+// requeue puts messages back at the head of their queue, as a quorum queue does.
+func (b *broker) requeue(queue string, messages ...*message) {
+	messages = slices.DeleteFunc(messages, func(m *message) bool {
+		if m.discarded = len(m.attempts) > b.limit; m.discarded {
+			b.world.log("%s discards %s at its delivery limit", b.owner, m.id)
+		}
+		return m.discarded
+	})
+	b.queues[queue] = append(messages, b.queues[queue]...)
+	b.world.after(0, b.deliver)
+}
+
+// refuse has the broker refuse new links.
+func (b *broker) refuse(s Step) {
+	b.refusals++
+	b.world.undoLater(s, func() { b.refusals-- })
+}
+
+// detach ends all links of the broker.
+func (b *broker) detach(Step) {
+	var links []*engine.Link
+	for _, c := range b.conns {
+		c.conn.Links(func(l *engine.Link) { links = append(links, l) })
+	}
+	for _, l := range links {
+		l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "an operator has closed the link"})
+	}
+}
+
+// kill takes the broker down. Its queues survive.
+func (b *broker) kill(s Step) {
+	b.deaths++
+	b.listener.Close()
+	for _, c := range b.conns {
+		c.conn.end(io.EOF)
+	}
+	b.conns = nil
+	b.world.undoLater(s, func() {
+		if b.deaths--; b.deaths == 0 {
+			b.listener = b.world.net.listen(b.owner)
+		}
+	})
+}
+
+// brokerConn handles one connection of a broker.
+type brokerConn struct {
+	engine.NoHandler
+	b    *broker
+	conn *conn
+}
+
+func (c *brokerConn) Attached(l *engine.Link) {
+	b, w, remote := c.b, c.b.world, l.Remote()
+	target := cmp.Or(remote.Target, &wire.Target{}).Address
+	if b.refusals > 0 || !l.IsSender() && target == "" && !b.relay {
+		l.Refuse(&engine.LinkError{Condition: wire.CondNotFound, Text: "no such queue"})
+		return
+	}
+	l.Accept(remote.Source, remote.Target, 0, engine.AttachOptions{})
+	if !l.IsSender() {
+		b.addIntake(l, func(m *message) string { return b.owner + "/" + cmp.Or(target, m.to) })
+		return
+	}
+	n := w.actors[c.conn.socket.other.owner].(*node)
+	if to, ok := n.sourceTargets[b.owner+"/"+remote.Source.Address]; ok { // Other links ask for replies.
+		o := &outlet{link: l, pull: &pull{span: span{w.now(), never}, broker: b.owner, queue: remote.Source.Address, node: n.name, target: to}}
+		l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
+		w.log("%s/%s has a consumer at %s", b.owner, o.queue, n.name)
+	}
+}
+
+func (c *brokerConn) Detached(l *engine.Link, err error) {
+	b, w := c.b, c.b.world
+	switch x := l.Context.(type) {
+	case *intake:
+		w.breaks = append(w.breaks, w.now())
+		w.log("a link to %s is detached: %v", b.owner, err)
+	case *outlet:
+		x.to = w.now()
+		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
+		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
+		b.requeue(x.queue, x.returned...)
+	}
+}
+
+func (c *brokerConn) Flow(*engine.Link) { c.b.world.after(0, c.b.deliver) }
+
+func (c *brokerConn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
+	a := d.Context.(*attempt)
+	if c.b.world.noteOutcome(a, kind, state); kind == wire.Released || kind == wire.Modified {
+		c.b.requeue(a.pull.queue, a.m)
+	}
+}
+
+func (c *brokerConn) OutDropped(d *engine.OutDelivery, _ bool) {
+	a := d.Context.(*attempt)
+	a.to = c.b.world.now()
+	o := c.b.outlets[slices.IndexFunc(c.b.outlets, func(o *outlet) bool { return o.pull == a.pull })]
+	o.returned = append(o.returned, a.m)
+}
+
+func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
+	c.b.take(d, payload, last)
+}
+func (c *brokerConn) RemoteSettled(d *engine.InDelivery, _ []byte) { c.b.lose(d) }
+func (c *brokerConn) InDropped(d *engine.InDelivery)               { c.b.lose(d) }

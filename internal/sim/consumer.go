@@ -1,0 +1,205 @@
+package sim
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// answer is what a consumer does with a copy.
+type answer string
+
+const (
+	accept        answer = "accept"
+	release       answer = "release"
+	modify        answer = "modify"
+	undeliverable answer = "undeliverable" // modified, with undeliverable-here
+	reject        answer = "reject"
+	mimic         answer = "mimic"  // rejected, in the words of a router that has no route
+	full          answer = "full"   // rejected, as by a queue that is full
+	ignore        answer = "ignore" // nothing until the fault ends, and then accepted
+	choke         answer = "choke"  // the link is detached with an error
+)
+
+func (a answer) state() *wire.State {
+	rejected := func(condition wire.Symbol, text string) *wire.State {
+		return &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: condition, Description: text}}
+	}
+	switch a {
+	case accept:
+		return &wire.State{Kind: wire.Accepted}
+	case release:
+		return &wire.State{Kind: wire.Released}
+	case modify, undeliverable:
+		return &wire.State{Kind: wire.Modified, DeliveryFailed: true, UndeliverableHere: a == undeliverable}
+	case reject:
+		return rejected(wire.CondNotAllowed, "no, thank you")
+	case mimic:
+		return rejected(wire.CondNotFound, `the address "5 Main Street" is unknown`)
+	case full:
+		return rejected(wire.CondResourceLimitExceeded, "the queue is full")
+	}
+	panic("no such answer: " + a)
+}
+
+// consumer is the part of a receiver or a broker that takes copies and answers them.
+type consumer struct {
+	world  *world
+	owner  string
+	credit int           // for each link
+	delay  time.Duration // for each copy, one after the other
+
+	intakes   []*intake
+	busyUntil time.Duration
+	pauses    int
+	habit     *habit // nil while it accepts everything
+}
+
+// habit is an answer that a consumer gives to the next copies.
+type habit struct {
+	answer  answer
+	left    int
+	ignored []*heldCopy
+}
+
+// intake is one link of a consumer.
+type intake struct {
+	link    *engine.Link
+	place   func(*message) string
+	busy    int    // the copies that hold credit
+	partial []byte // of the copy that is arriving
+	since   time.Duration
+}
+
+// heldCopy is a copy that waits for its answer.
+type heldCopy struct {
+	*arrival
+	delivery *engine.InDelivery // nil once no answer is wanted
+}
+
+func newConsumer(w *world, s Step) consumer {
+	return consumer{world: w, owner: s[1], credit: s.number("credit", 10), delay: s.duration("delay", 0)}
+}
+
+func (c *consumer) addIntake(l *engine.Link, place func(*message) string) {
+	in := &intake{link: l, place: place}
+	l.Context = in
+	c.intakes = append(slices.DeleteFunc(c.intakes, func(x *intake) bool { return x.link.Gone() }), in)
+	c.grantCredit(in)
+}
+
+func (c *consumer) grantCredit(in *intake) {
+	if c.pauses == 0 && !in.link.Gone() {
+		in.link.Grant(uint32(max(c.credit-in.busy, 0)))
+	}
+}
+
+// pause has the consumer grant no more credit.
+func (c *consumer) pause(s Step) {
+	c.pauses++
+	c.world.undoLater(s, func() {
+		c.pauses--
+		for _, in := range c.intakes {
+			c.grantCredit(in)
+		}
+	})
+}
+
+// misbehave has the consumer give another answer than accept, to all copies or to the next "n".
+func (c *consumer) misbehave(s Step) {
+	h := &habit{answer: answer(s[2]), left: s.number("n", -1)}
+	c.habit = h
+	c.world.undoLater(s, func() {
+		h.left = 0
+		for _, held := range h.ignored {
+			c.settle(held, accept)
+		}
+	})
+}
+
+// take is engine.Handler.Transfer.
+func (c *consumer) take(d *engine.InDelivery, payload []byte, last bool) {
+	w, in := c.world, d.Link().Context.(*intake)
+	if d.First {
+		in.partial, in.since = in.partial[:0], w.now()
+	}
+	if in.partial = append(in.partial, payload...); !last {
+		return
+	}
+	held := &heldCopy{arrival: c.noteArrival(in), delivery: d}
+	if held.arrival == nil {
+		return
+	}
+	if d.Context = held; d.Settled {
+		held.answer, held.to, held.delivery = accept, w.now(), nil
+	}
+	in.busy++
+	c.busyUntil = max(c.busyUntil, w.now()) + c.delay
+	w.after(c.busyUntil-w.now(), func() {
+		c.respond(held)
+		in.busy--
+		c.grantCredit(in)
+	})
+}
+
+// noteArrival records a whole copy. It returns nil if nobody has sent such a message.
+func (c *consumer) noteArrival(in *intake) *arrival {
+	w := c.world
+	var parsed wire.Message
+	var sections wire.Sections
+	var m *message
+	if parsed.Parse(in.partial) == nil && wire.ScanMessage(in.partial, &sections) == nil && parsed.Properties != nil {
+		id, _ := parsed.Properties.MessageID.(string)
+		if i, err := strconv.Atoi(strings.TrimPrefix(id, "m")); err == nil && i < len(w.messages) {
+			m = w.messages[i]
+		}
+	}
+	if m == nil || len(m.attempts) == 0 || !bytes.Equal(in.partial[sections.Bare:], m.bare) {
+		w.violate(nothingMadeUp, "changed", nil, "%s got %d bytes that nobody sent: %.80q", c.owner, len(in.partial), in.partial)
+		return nil
+	}
+	x := &arrival{span: span{in.since, never}, m: m, consumer: c.owner, place: in.place(m)}
+	if _, ok := parsed.MessageAnnotations.Get("x-opt-dead-letter-reason"); ok {
+		x.place += asLetter
+	}
+	m.arrivals, w.arrivals = append(m.arrivals, x), append(w.arrivals, x)
+	w.log("%s arrives at %s", m.id, x.place)
+	return x
+}
+
+func (c *consumer) respond(held *heldCopy) {
+	h := c.habit
+	if h == nil || h.left == 0 || held.delivery == nil {
+		c.settle(held, accept)
+		return
+	}
+	switch h.left--; h.answer {
+	case ignore:
+		h.ignored = append(h.ignored, held)
+	case choke:
+		held.delivery.Link().Detach(&engine.LinkError{Condition: wire.CondInternalError, Text: "cannot process " + held.m.id})
+	default:
+		c.settle(held, h.answer)
+	}
+}
+
+func (c *consumer) settle(held *heldCopy, a answer) {
+	if d := held.delivery; d != nil {
+		held.answer, held.to, held.delivery = a, c.world.now(), nil
+		c.world.log("%s answers %s: %s", c.owner, held.m.id, a)
+		d.Settle(a.state())
+	}
+}
+
+// lose notes that a copy can no longer be answered.
+func (c *consumer) lose(d *engine.InDelivery) {
+	if held, ok := d.Context.(*heldCopy); ok && held.delivery == d {
+		held.to, held.delivery = c.world.now(), nil
+		c.world.log("%s can no longer answer %s", c.owner, held.m.id)
+	}
+}

@@ -1,0 +1,17 @@
+// Package sim searches for lost messages. It runs real nodes on a simulated clock and an in-memory
+// network, among scripted clients and brokers, injects faults, and checks what those peers saw against
+// the promises of the manual. ARCHITECTURE.md says how to read a failure and how to add a feature.
+//
+// Read [Run] in world.go first.
+//
+//	scenario.go, steps.go     a scenario, its text form and its verbs
+//	generate.go, shrink.go    a seed becomes a scenario, and a failing one becomes small
+//	world.go, network.go      the clock and the connections
+//	node.go                   a router and its operator
+//	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
+//	history.go                what they saw
+//	model.go                  where the tables lead; it shares no code with the router
+//	check.go, recovery.go     the promises
+//
+// A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
+package sim

@@ -1,0 +1,277 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// addresses are the names that messages are sent to.
+var addresses = []string{"orders", "jobs", "eu/x", "eu/y/z", "topic:news", "via/b1"}
+
+// generator writes a scenario. Each seed enables a random subset of the features (swarm testing): a
+// fault that needs three features many times is rare in a scenario that has a little of everything.
+type generator struct {
+	*rand.Rand
+	features map[string]bool // decided when they are first asked for
+	share    float64         // of the features that are enabled
+	steps    Scenario
+
+	nodes, brokers, senders, receivers, addresses []string
+	targets                                       map[string]string // of the senders
+	routes, sources, attached                     []Step
+	bytes                                         int // in all messages, to bound the cost
+}
+
+// Generate returns the scenario of a seed.
+func Generate(seed uint64) Scenario {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
+	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
+	g.setUp()
+	actions := []func(){g.send, g.send, g.send}
+	for _, action := range []func(){
+		g.route, g.unroute, g.drain, g.receiver, g.sender, g.source, g.unsource,
+		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.cut, g.silence,
+	} {
+		if g.Float64() < g.share {
+			actions = append(actions, action)
+		}
+	}
+	for range 4 + g.IntN(20) {
+		oneOf(g, actions...)()
+		if g.IntN(4) > 0 { // Otherwise the next step races with this one.
+			g.add("wait", oneOf(g, "1ms", "1ms", "30ms", "200ms", "1100ms", "3s", g.when("long waits", "25s", "1ms")))
+		}
+	}
+	return g.steps
+}
+
+func oneOf[T any](g *generator, values ...T) T { return values[g.IntN(len(values))] }
+
+func (g *generator) has(feature string) bool {
+	if _, ok := g.features[feature]; !ok {
+		g.features[feature] = g.Float64() < g.share
+	}
+	return g.features[feature]
+}
+
+// when chooses between two values by a feature.
+func (g *generator) when(feature, with, without string) string {
+	if g.has(feature) {
+		return with
+	}
+	return without
+}
+
+// maybe returns an option with one of the values, half of the time that the seed has the option at all.
+func (g *generator) maybe(key string, values ...string) string {
+	if !g.has(key) || g.IntN(2) == 0 {
+		return ""
+	}
+	if len(values) == 0 {
+		return key
+	}
+	return key + "=" + oneOf(g, values...)
+}
+
+// add appends a step. Words may be empty, or hold several.
+func (g *generator) add(words ...string) Step {
+	s := Step(strings.Fields(strings.Join(words, " ")))
+	g.steps = append(g.steps, s)
+	return s
+}
+
+// name adds a name such as r3 to a list.
+func name(list *[]string, letter string) string {
+	*list = append(*list, fmt.Sprint(letter, len(*list)+1))
+	return (*list)[len(*list)-1]
+}
+
+func (g *generator) setUp() {
+	for range 1 + g.IntN(3) {
+		g.addresses = append(g.addresses, oneOf(g, addresses...))
+	}
+	for range oneOf(g, 1, 1, 1, 2, 2, 3) {
+		g.add("node", name(&g.nodes, "n"), oneOf(g, "", "credit=4", "credit=16", "credit=16"), g.maybe("queue", "4", "20"),
+			g.when("memory", "memory=16", ""), g.maybe("frame", "512", "4096"), g.maybe("timeout", "2s", "10s"),
+			g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"))
+	}
+	for range oneOf(g, 1, 1, 2) {
+		g.add("broker", name(&g.brokers, "b"), g.appetite(), g.maybe("relay"), g.maybe("limit", "3"))
+	}
+	g.linkNodes()
+	for _, letters := range []struct{ feature, name string }{{"deadLetter", "DLQ"}, {"dead-letter", "DLQ2"}} {
+		if g.has(letters.feature) && g.IntN(2) == 0 {
+			g.add("receiver", name(&g.receivers, "r"), g.node(), letters.name, g.appetite())
+		} else if g.has(letters.feature) {
+			g.routes = append(g.routes, g.add("route", g.node(), letters.name, "amqp://"+oneOf(g, slices.Concat(g.brokers, g.nodes)...)+"/dead"))
+		}
+	}
+	for range oneOf(g, 0, 0, 1, 2, 4) {
+		g.route()
+	}
+	if g.has("match") && g.IntN(3) == 0 {
+		g.add("match", g.node(), "first")
+	}
+	for range 1 + g.IntN(4) {
+		g.receiver()
+	}
+	for range 1 + g.IntN(2) {
+		g.sender()
+	}
+	g.add("wait 1ms")
+	if g.IntN(3) == 0 {
+		g.source()
+	}
+}
+
+// linkNodes makes a chain of the nodes, or a ring.
+func (g *generator) linkNodes() {
+	for i, from := range g.nodes {
+		if len(g.nodes) == 1 || i == len(g.nodes)-1 && !g.has("ring") {
+			return
+		}
+		hop := "amqp://" + g.nodes[(i+1)%len(g.nodes)]
+		for _, address := range g.addresses {
+			route := oneOf(g, address+" "+hop, address+" "+hop+"/"+address, "* "+hop, "* "+hop+"/$1")
+			g.routes = append(g.routes, g.add("route", from, route, g.maybe("fallback")))
+		}
+	}
+}
+
+func (g *generator) node() string    { return oneOf(g, g.nodes...) }
+func (g *generator) address() string { return oneOf(g, g.addresses...) }
+func (g *generator) consumer() string {
+	return oneOf(g, oneOf(g, g.receivers...), oneOf(g, g.receivers...), oneOf(g, g.brokers...))
+}
+func (g *generator) anybody() string { return oneOf(g, g.consumer(), g.node(), oneOf(g, g.senders...)) }
+func (g *generator) lasting() string {
+	return "for=" + oneOf(g, "50ms", "600ms", "1300ms", "2100ms", "7s", g.when("long faults", "200s", "3s"))
+}
+
+func (g *generator) appetite() string {
+	return oneOf(g, "credit=1", "credit=1", "credit=3", "", "credit=200") + " " + g.maybe("delay", "1ms", "40ms", "400ms")
+}
+
+func (g *generator) receiver() {
+	at := oneOf(g, g.node(), g.nodes[len(g.nodes)-1])
+	g.attached = append(g.attached, g.add("receiver", name(&g.receivers, "r"), at, g.address(),
+		oneOf(g, g.maybe("share"), g.maybe("share"), g.maybe("tap")), g.maybe("selector", colours[:]...), g.appetite()))
+}
+
+// entrance returns a node and an address for messages. Most lead somewhere.
+func (g *generator) entrance() (node, address string) {
+	r := oneOf(g, g.attached...)
+	return oneOf(g, r[2], r[2], "n1", g.node()), oneOf(g, r[3], r[3], g.address())
+}
+
+func (g *generator) sender() {
+	node, address := g.entrance()
+	s := g.add("sender", name(&g.senders, "s"), node, oneOf(g, "", "target="+address))
+	g.targets[s[1]] = s.text("target")
+}
+
+func (g *generator) route() {
+	pattern := oneOf(g, g.address(), g.address(), g.when("wildcards", oneOf(g, "*", "eu/%", "eu/*"), g.address()))
+	hop := "amqp://" + oneOf(g, g.brokers...)
+	address := oneOf(g, hop+"/q1", hop+"/q2", hop+"/$0", hop, "amqp://"+g.node()+oneOf(g, "", "/"+g.address()),
+		g.when("null", "null", hop+"/q1"), g.when("aliases", oneOf(g, "route:"+g.address(), "topic:news"), hop+"/q2"))
+	if g.has("dynamic-host") && slices.Contains(g.addresses, "via/b1") && g.IntN(2) == 0 {
+		pattern, address = "via/%", "amqp://$1/q1"
+	}
+	pick := g.maybe("pick", "any", "first")
+	if pick == "pick=any" {
+		pick += " " + oneOf(g, "", "balance=round-robin", "balance=weighted weight=3", "balance=hash", "balance=hash hash-key=colour")
+	}
+	g.routes = append(g.routes, g.add("route", g.node(), pattern, address, pick, g.maybe("order", "1", "2"),
+		oneOf(g, g.maybe("selector", colours[:]...), g.maybe("when", colours[:]...)), oneOf(g, g.maybe("fallback"), g.maybe("optional"), ""),
+		g.maybe("timeout", "500ms", "3s"), g.maybe("retry", "0", "1", "3"), g.maybe("dead-letter", "DLQ2"),
+		oneOf(g, g.maybe("capabilities", "queue"), g.maybe("durability", "configuration"), g.maybe("note", "x"))))
+}
+
+func (g *generator) unroute() {
+	if len(g.routes) > 0 {
+		g.add("unroute", strings.Join(oneOf(g, g.routes...)[1:4], " "))
+	}
+}
+
+func (g *generator) drain() {
+	g.add("drain", g.node(), "amqp://"+oneOf(g, oneOf(g, g.brokers...)+oneOf(g, "", "/q1"), g.node()), g.lasting())
+}
+
+func (g *generator) source() {
+	node, address := g.entrance()
+	s := g.add("source", node, oneOf(g, g.brokers...), oneOf(g, "in1", "in2"), oneOf(g, "", "to="+address, "to="+address))
+	g.sources = append(g.sources, s)
+	g.add("fill", s[2], s[3], g.messages(true))
+}
+
+func (g *generator) unsource() {
+	if len(g.sources) > 0 {
+		g.add("unsource", strings.Join(oneOf(g, g.sources...)[1:4], " "))
+	}
+}
+
+func (g *generator) send() {
+	if len(g.sources) > 0 && g.IntN(2) == 0 {
+		s := oneOf(g, g.sources...)
+		g.add("fill", s[2], s[3], g.messages(true))
+		return
+	}
+	s := oneOf(g, g.senders...)
+	g.add("send", s, g.messages(g.targets[s] == "" || g.has("to") && g.IntN(3) == 0), g.maybe("settled"))
+}
+
+// messages returns the options for a burst of messages.
+func (g *generator) messages(withTo bool) string {
+	n, size, to := oneOf(g, 1, 2, 6, 15, 40), 0, ""
+	if g.has("large") && g.has("memory") && g.bytes < 16<<20 && g.IntN(3) == 0 {
+		size = 300_000
+	} else if g.has("streams") && g.bytes < 4<<20 && g.IntN(3) == 0 {
+		n, size = min(n, 2), oneOf(g, 1_100_000, 1_100_000, 2_500_000)
+	} else if g.has("frames") {
+		size = oneOf(g, 0, 1500)
+	}
+	if withTo {
+		to = "to=" + oneOf(g, g.address(), strings.Join(g.addresses, ","))
+	}
+	options := fmt.Sprint("n=", n, " ", to, " ", g.maybe("ttl", "100ms", "3s"), " ", g.maybe("priority", "0", "9"))
+	if g.bytes += n * size; size > 0 {
+		options += fmt.Sprint(" size=", size)
+	}
+	return options
+}
+
+func (g *generator) pause()  { g.add("pause", g.consumer(), g.lasting()) }
+func (g *generator) refuse() { g.add("refuse", oneOf(g, g.brokers...), g.lasting()) }
+func (g *generator) detach() {
+	g.add("detach", oneOf(g, g.consumer(), g.consumer(), oneOf(g, g.senders...)))
+}
+func (g *generator) kill() { g.add("kill", g.anybody(), g.lasting()) }
+
+func (g *generator) answer() {
+	how := oneOf(g, release, release, modify, undeliverable, reject, mimic, full, ignore, choke)
+	g.add("answer", g.consumer(), string(how), oneOf(g, "n=1", "n=4", g.lasting()))
+}
+
+func (g *generator) stop() {
+	g.add("stop", g.node(), g.maybe("grace", "0s", "1s"), oneOf(g, "for=0s", g.lasting()))
+}
+
+// restarts stops one node in order, again and again.
+func (g *generator) restarts() {
+	node := g.node()
+	for range 4 {
+		g.add("stop", node, "for=0s")
+		g.add("wait", oneOf(g, "1100ms", "3s"))
+	}
+}
+
+func (g *generator) cut() {
+	g.add("cut", g.anybody(), g.maybe("with", g.nodes...), fmt.Sprint("after=", g.IntN(oneOf(g, 1, 100, 1000, 5000, g.bytes+1))))
+}
+
+func (g *generator) silence() {
+	g.add("silence", g.anybody(), g.maybe("with", g.nodes...), g.lasting())
+}

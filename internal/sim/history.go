@@ -1,0 +1,138 @@
+package sim
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// history is all that the checker knows: what the operator did, and what the clients and brokers saw.
+// Times count from the start of the run. What happens at the same time has no known order.
+type history struct {
+	settings map[string]*settings // by node
+	routes   []*route
+	messages []*message
+	arrivals []*arrival // in order
+	pulls    []*pull
+	silences []*silence
+	breaks   []time.Duration // when a link between a node and a hop ended
+	edits    []time.Duration // when a drain, a source or the match mode changed
+	outages  int             // the steps so far that may end the link of a source
+
+	fates map[question]fate // what the model has worked out
+}
+
+// never is the time of what has not happened.
+const never = time.Duration(math.MaxInt64 / 2)
+
+// span is a period, with both its ends.
+type span struct{ from, to time.Duration }
+
+func (s span) contains(t time.Duration) bool { return s.from <= t && t <= s.to }
+func (s span) overlaps(x span) bool          { return s.from <= x.to && x.from <= s.to }
+
+type silence struct {
+	between
+	span
+}
+
+// settings are what the manual needs to know of a node, beside its routes.
+type settings struct {
+	deadLetter         string
+	timeout, routeWait time.Duration
+	matchFirst         time.Duration // since when the match mode may be "first"
+	stops              []span        // from each stop or crash to the next start
+}
+
+// route is a configured route, or the route of a receiver's link.
+type route struct {
+	node, pattern, address string
+	pick                   string
+	colours                []string // the message must have each, for selector and when
+	fallback, optional     bool
+	deadLetter             string
+	timeout                time.Duration
+	receiver               string // the client, if the route is a receiver's; address is then its place
+	credit                 int    // the receiver's
+
+	// The route was added at some time in added, and removed at some time in removed.
+	added, removed span
+}
+
+// message is a message that a sender has sent, or that was put into a queue.
+type message struct {
+	serial         int // its place in history.messages
+	id, to, colour string
+	head, bare     []byte // the header, and the bare message
+	settled        bool
+	expires        bool
+	attempts       []*attempt // one for a sender's message, and one for each delivery from a queue
+	arrivals       []*arrival
+	discarded      bool // its queue has dropped it at the delivery limit
+}
+
+// attempt is one transfer of a message to a node. Its span ends with the outcome or with the link.
+type attempt struct {
+	span
+	m            *message
+	link         string // the sender's, or the broker's
+	node, target string
+	pull         *pull // nil for a sender
+	outcome      wire.StateKind
+}
+
+// pull is the link of a source, as its broker saw it.
+type pull struct {
+	span
+	broker, queue, node, target string
+	attempts                    []*attempt
+}
+
+// arrival is a copy at a consumer. Its span ends with the answer, or when the node takes it back.
+type arrival struct {
+	span
+	m        *message
+	consumer string
+	place    string // a receiver's link or a broker's queue, with asLetter for a dead letter
+	answer   answer // empty if there was none
+}
+
+// asLetter follows the name of a place that a message reaches as a dead letter.
+const asLetter = " as a dead letter"
+
+// blur returns when one of two actors may have learned of what the other saw at a time.
+func (h *history) blur(t time.Duration, a, b string) span {
+	s := span{t, t}
+	for range h.silences { // One silence may overlap the next.
+		for _, x := range h.silences {
+			if x.covers(a, b) && x.overlaps(s) {
+				s = span{min(s.from, x.from), max(s.to, x.to)}
+			}
+		}
+	}
+	return s
+}
+
+func (h *history) hasSilence(s span) bool {
+	return slices.ContainsFunc(h.silences, func(x *silence) bool { return x.overlaps(s) })
+}
+
+func (h *history) hasBreak(s span) bool { return slices.ContainsFunc(h.breaks, s.contains) }
+
+// changes returns when tables changed, which includes that receivers came and went.
+func (h *history) changes() (all []span) {
+	for _, r := range h.routes {
+		all = append(all, r.added, r.removed)
+	}
+	for _, t := range h.edits {
+		all = append(all, span{t, t})
+	}
+	return all
+}
+
+func (h *history) hasChange(s span) bool { return slices.ContainsFunc(h.changes(), s.overlaps) }
+
+// isStreamed reports whether a node forwards the message while it arrives.
+func (m *message) isStreamed() bool { return len(m.bare) > 1<<20 }

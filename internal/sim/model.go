@@ -1,0 +1,353 @@
+package sim
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The model follows a message through the tables as the manual describes it, without regard to cost.
+// Where the router has a choice, or a table changed during the flight, it follows every possibility.
+
+// fate sums up the ways that a message may go from some point on. The zero value has no way.
+type fate struct {
+	done    bool // on some way, what the consumers have accepted justifies the outcome accepted
+	void    bool // some way leads nowhere, which does not count beside a copy that was accepted
+	mayFail bool // on some way, the message fails even if every consumer accepts it
+	remote  bool // some way leads through another node
+
+	// copies is the most copies that each place gets on one way. The key inAll has their sum.
+	copies map[string]int
+	// optional has the places that some way reaches by an optional route.
+	optional map[string]int
+}
+
+const inAll = ""
+
+var (
+	discarded = fate{done: true}
+	nowhere   = fate{void: true, mayFail: true}
+	declined  = fate{mayFail: true}
+)
+
+// or is the fate of a message that goes one way or the other.
+func (a fate) or(b fate) fate {
+	larger := func(x, y int) int { return max(x, y) }
+	return fate{a.done || b.done, a.void || b.void, a.mayFail || b.mayFail, a.remote || b.remote, merge(a.copies, b.copies, larger), merge(a.optional, b.optional, larger)}
+}
+
+// and is the fate of a message that goes both ways.
+func (a fate) and(b fate) fate {
+	sum := func(x, y int) int { return x + y }
+	done := a.done && (b.done || b.void) || a.void && b.done
+	return fate{done, a.void && b.void, a.mayFail || b.mayFail, a.remote || b.remote, merge(a.copies, b.copies, sum), merge(a.optional, b.optional, sum)}
+}
+
+// aside is the fate of a copy that does not count for the outcome.
+func (a fate) aside() fate {
+	return fate{void: true, remote: a.remote, optional: a.or(fate{copies: a.optional}).copies}
+}
+
+func (a fate) reaches(place string) bool { return a.copies[place]+a.optional[place] > 0 }
+
+// requires reports whether every copy at a place counts for the outcome.
+func (a fate) requires(place string) bool {
+	return a.copies[place] > 0 && a.optional[place] == 0 && !strings.HasSuffix(place, asLetter)
+}
+
+func merge(a, b map[string]int, combine func(x, y int) int) map[string]int {
+	if len(a) == 0 {
+		return b
+	}
+	if len(b) > 0 {
+		a = maps.Clone(a)
+		for place, n := range b {
+			a[place] = combine(a[place], n)
+		}
+	}
+	return a
+}
+
+// flight is a message on its way during a period.
+type flight struct {
+	*history
+	span
+	address, colour string // the message's to and its property
+	pulled          bool
+	accepted        string // ",PLACE," for each place that has accepted it by the end of the period
+}
+
+// question is the key by which history.fates saves the work for messages that are alike.
+type question struct {
+	flight
+	position
+}
+
+// position is where a message is, and what it carries that affects its route.
+type position struct {
+	node     string
+	name     string // the message's to, or the name that a source or a dead letter has given it
+	target   string // of the link that it came by
+	isLetter bool
+	passes   string // "NODE=NAME " for each earlier lookup at a node
+	aliases  string // "NAME " for each name that has led to this one, at this node
+}
+
+// fateOf follows an attempt from the time at which its message was first sent until the given time.
+func (h *history) fateOf(a *attempt, until time.Duration) fate {
+	f := flight{history: h, span: span{a.m.attempts[0].from, until}, address: a.m.to, colour: a.m.colour, pulled: a.pull != nil, accepted: ","}
+	at := position{node: a.node, name: a.m.to, target: a.target}
+	if f.pulled {
+		at.name = cmp.Or(a.target, a.m.to)
+	}
+	for _, x := range a.m.arrivals {
+		if x.answer == accept && x.to <= until {
+			f.accepted += x.place + ","
+		}
+	}
+	return f.enter(at)
+}
+
+// enter is the fate of a message that arrives at a node.
+func (f *flight) enter(at position) fate {
+	result, ok := f.fates[question{*f, at}]
+	if ok {
+		return result
+	}
+	if strings.Count(at.passes, at.node+"=") >= 4 {
+		return nowhere
+	}
+	result = f.lookUp(at, false, at.name, at.target)
+	if strings.Contains(at.passes, at.node+"=") { // A message that returns is routed by its link's target.
+		returned := at
+		returned.name = cmp.Or(at.target, at.name)
+		result = result.or(f.lookUp(returned, false, returned.name))
+		result.mayFail = true
+	}
+	result = result.or(f.deadLetter(at, f.settings[at.node].deadLetter))
+	f.fates[question{*f, at}] = result
+	return result
+}
+
+// deadLetter is the fate of the dead letter that a failure may cause. The model lets one letter stand for
+// all copies that have failed at a node.
+func (f *flight) deadLetter(at position, name string) fate {
+	if name == "" || at.isLetter {
+		return fate{}
+	}
+	letter := f.enter(position{node: at.node, name: name, isLetter: true})
+	return fate{done: letter.done, optional: letter.aside().optional}
+}
+
+// lookUp routes a message by the first of some names that has a route, or else by a fallback route.
+func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
+	names = slices.Compact(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" }))
+	var result fate
+	for _, name := range names {
+		if at.aliases == "" && strings.Contains(at.passes, at.node+"="+name+" ") {
+			return result.or(nowhere) // It is in a loop.
+		}
+		goesOn := false
+		for _, routes := range f.tables(at.node, name, fallback) {
+			taking := slices.DeleteFunc(slices.Clone(routes), func(r *route) bool { return !f.holds(r) })
+			if len(taking) > 0 {
+				result = result.or(f.follow(at, name, taking))
+			}
+			if !slices.ContainsFunc(taking, isRequired) {
+				goesOn = true
+				result = result.or(f.untaken(at, name, routes))
+			}
+		}
+		if !goesOn {
+			return result
+		}
+	}
+	if fallback {
+		return result.or(nowhere)
+	}
+	return result.or(f.lookUp(at, true, names...))
+}
+
+func isRequired(r *route) bool { return !r.optional }
+
+func (f *flight) holds(r *route) bool {
+	return !slices.ContainsFunc(r.colours, func(colour string) bool { return colour != f.colour })
+}
+
+// untaken is the fate of a message that none of a name's required routes takes, unless another name's does.
+func (f *flight) untaken(at position, name string, routes []*route) fate {
+	competes := func(r *route) bool { return r.receiver != "" && r.pick == "any" }
+	subscribes := func(r *route) bool { return r.receiver != "" && !r.optional }
+	isTopic := strings.HasPrefix(name, "topic:")
+	switch {
+	case at.isLetter, slices.ContainsFunc(routes, competes):
+	case slices.ContainsFunc(routes, subscribes), isTopic && (!f.pulled || slices.ContainsFunc(routes, isRequired)):
+		return fate{done: true, mayFail: true}
+	}
+	if slices.ContainsFunc(routes, isRequired) {
+		return declined
+	}
+	return fate{}
+}
+
+// tables returns each set of matching routes that a node may have had during the flight.
+func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
+	var matching []*route
+	times := []time.Duration{f.from}
+	for _, r := range f.routes {
+		if r.node != node || r.fallback != fallback || captures(r.pattern, name) == nil {
+			continue
+		}
+		if added, removed := f.lifeOf(r); f.overlaps(span{added.from, removed.to}) {
+			matching, times = append(matching, r), append(times, added.from, removed.from, added.to, removed.to)
+		}
+	}
+	for _, t := range times {
+		if !f.contains(t) {
+			continue
+		}
+		sets := [][]*route{nil}
+		for _, r := range matching {
+			added, removed := f.lifeOf(r)
+			for i, set := range sets {
+				if with := append(slices.Clip(set), r); added.contains(t) || removed.contains(t) {
+					sets = append(sets, with)
+				} else if added.to < t && t < removed.from {
+					sets[i] = with
+				}
+			}
+		}
+		for _, set := range sets {
+			if !slices.ContainsFunc(all, func(known []*route) bool { return slices.Equal(known, set) }) {
+				all = append(all, set)
+			}
+		}
+	}
+	return all
+}
+
+// lifeOf returns when a route entered and left its node's table, as exactly as an outsider can know.
+func (h *history) lifeOf(r *route) (added, removed span) {
+	if r.receiver == "" {
+		return r.added, r.removed
+	}
+	removed = h.blur(r.removed.to, r.receiver, r.node)
+	for _, stop := range h.settings[r.node].stops {
+		if stop.overlaps(span{r.added.from, r.removed.to}) {
+			removed.from = min(removed.from, stop.from)
+		}
+	}
+	return r.added, removed
+}
+
+// follow is the fate of a message that some routes take. Each group gets it: all of its routes, or one.
+func (f *flight) follow(at position, name string, routes []*route) fate {
+	type group struct{ pattern, pick string }
+	groups := map[group]fate{}
+	for _, r := range routes {
+		g, one := group{r.pattern, r.pick}, f.hop(at, name, r)
+		if r.optional {
+			one = one.aside()
+		}
+		if others, ok := groups[g]; !ok {
+			groups[g] = one
+		} else if r.pick == "all" {
+			groups[g] = others.and(one)
+		} else {
+			groups[g] = others.or(one)
+		}
+	}
+	result := fate{void: true}
+	byPattern := map[string]fate{}
+	for g, one := range groups {
+		result = result.and(one)
+		if others, ok := byPattern[g.pattern]; ok {
+			one = others.and(one)
+		}
+		byPattern[g.pattern] = one
+	}
+	if f.settings[at.node].matchFirst <= f.to { // The model does not know the order of the patterns.
+		for _, one := range byPattern {
+			result = result.or(one)
+		}
+	}
+	result.mayFail = result.mayFail || result.void
+	for _, r := range routes {
+		result = result.or(f.deadLetter(at, r.deadLetter))
+	}
+	return result
+}
+
+// hop is the fate of one route's copy.
+func (f *flight) hop(at position, name string, r *route) fate {
+	address := r.address
+	for i, text := range captures(r.pattern, name) {
+		address = strings.ReplaceAll(address, "$"+string(rune('0'+i)), text)
+	}
+	var result fate
+	switch scheme, rest, _ := strings.Cut(address, ":"); {
+	case r.receiver != "":
+		result = f.place(at, address)
+	case address == "null":
+		result = discarded
+	case scheme == "route":
+		result = f.alias(at, name, rest)
+	case scheme == "topic":
+		result = f.alias(at, name, address)
+	default:
+		host, target, _ := strings.Cut(strings.TrimPrefix(rest, "//"), "/")
+		result = f.dial(at, name, host, target)
+	}
+	return result
+}
+
+// alias is the fate of a copy for a route that leads from one name to another.
+func (f *flight) alias(at position, from, to string) fate {
+	if at.aliases += from + " "; strings.Count(at.aliases, " ") > 8 || strings.Contains(" "+at.aliases, " "+to+" ") {
+		return nowhere
+	}
+	return f.lookUp(at, false, to)
+}
+
+// dial is the fate of a copy for a dialled hop. One without a name routes by the message's "to". If the
+// message has none, or is a dead letter, the link's target is the name that it was routed by.
+func (f *flight) dial(at position, name, host, target string) fate {
+	first, _, _ := strings.Cut(at.aliases+name, " ")
+	if target == "" && (f.address == "" || at.isLetter) {
+		target = first
+	}
+	if f.settings[host] == nil {
+		result := f.place(at, host+"/"+cmp.Or(target, f.address))
+		if target == "" && at.name != f.address { // A broker without an anonymous link may get a source's name.
+			result = result.or(f.place(at, host+"/"+first))
+		}
+		return result
+	}
+	if f.pulled && at.passes == "" && !at.isLetter { // It is in a loop only if it comes out of its queue again.
+		first = "queue"
+	}
+	result := f.enter(position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " "})
+	result.remote = true
+	return result
+}
+
+// place is the fate of a copy for a receiver's link or a broker's queue.
+func (f *flight) place(at position, place string) fate {
+	if at.isLetter {
+		place += asLetter
+	}
+	return fate{done: strings.Contains(f.accepted, ","+place+","), copies: map[string]int{place: 1, inAll: 1}}
+}
+
+// captures returns $0 and $1 if a name matches a pattern, which may end in one wildcard.
+func captures(pattern, name string) []string {
+	prefix := strings.TrimRight(pattern, "*%")
+	rest, ok := strings.CutPrefix(name, prefix)
+	switch wildcard := pattern[len(prefix):]; {
+	case !ok, wildcard == "" && rest != "", wildcard == "%" && strings.Contains(rest, "/"), prefix == "" && strings.Contains(name, ":"):
+		return nil
+	}
+	return []string{name, rest}
+}

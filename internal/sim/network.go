@@ -1,0 +1,294 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// socketBuffer is how many bytes a socket holds for its reader.
+const socketBuffer = 128 << 10
+
+// network carries all connections in memory, without delay. Nodes use its sockets as net.Conn, and
+// block. Scripted peers poll theirs from the world's goroutine.
+type network struct {
+	activity chan struct{} // signals that a scripted peer may have something to do
+	now      func() time.Duration
+
+	mu        sync.Mutex // guards what follows, and all sockets and listeners
+	listeners map[string]*listener
+	dialled   []*socket // the dialling end of each open connection
+	silent    map[*silence]bool
+	breaks    []time.Duration // when an end of a connection that a node had dialled was closed
+}
+
+// between selects the connections of a with b, or all connections of a if b is empty.
+type between struct{ a, b string }
+
+func (x between) covers(p, q string) bool {
+	return x.a == p && (x.b == "" || x.b == q) || x.a == q && (x.b == "" || x.b == p)
+}
+
+// socket is one end of a connection.
+type socket struct {
+	net      *network
+	owner    string
+	other    *socket
+	changed  *sync.Cond // shared by both ends, like fuse
+	fuse     *int       // the bytes that the connection still carries; negative for no limit
+	toHop    bool       // a node has dialled the connection
+	unread   *bytes.Buffer
+	closed   bool
+	deadline [2]time.Time // for reading and for writing
+}
+
+func (n *network) dial(from, to string, toHop bool) (*socket, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l := n.listeners[to]
+	if l == nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	near := &socket{net: n, owner: from, changed: sync.NewCond(&n.mu), fuse: new(-1), toHop: toHop, unread: new(bytes.Buffer)}
+	far := *near
+	near.other, far.other, far.owner, far.unread = &far, near, to, new(bytes.Buffer)
+	n.dialled, l.backlog = append(n.dialled, near), append(l.backlog, &far)
+	l.changed.Signal()
+	near.notify()
+	return near, nil
+}
+
+func (n *network) eachConnection(do func(*socket)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dialled = slices.DeleteFunc(n.dialled, func(s *socket) bool { return s.closed && s.other.closed })
+	for _, s := range n.dialled {
+		do(s)
+		s.notify()
+	}
+}
+
+func (n *network) cut(x between, afterBytes int) {
+	n.eachConnection(func(s *socket) {
+		if x.covers(s.owner, s.other.owner) && *s.fuse != 0 {
+			*s.fuse = afterBytes
+		}
+	})
+}
+
+// disarm calls off the cuts that have not happened yet.
+func (n *network) disarm() {
+	n.eachConnection(func(s *socket) {
+		if *s.fuse > 0 {
+			*s.fuse = -1
+		}
+	})
+}
+
+func (n *network) setSilent(x *silence, on bool) {
+	n.mu.Lock()
+	n.silent[x] = on
+	n.mu.Unlock()
+	n.eachConnection(func(*socket) {})
+}
+
+// closings returns when connections that nodes had dialled were closed.
+func (n *network) closings() []time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.breaks)
+}
+
+func (s *socket) isSilent() bool {
+	for x, on := range s.net.silent {
+		if on && x.covers(s.owner, s.other.owner) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *socket) notify() {
+	s.changed.Broadcast()
+	s.net.wake()
+}
+
+func (n *network) wake() {
+	select {
+	case n.activity <- struct{}{}:
+	default:
+	}
+}
+
+// read and write move what they can without waiting. The caller holds the lock.
+func (s *socket) read(p []byte) (int, error) {
+	switch {
+	case s.closed:
+		return 0, net.ErrClosed
+	case s.isSilent():
+	case s.unread.Len() > 0:
+		s.notify()
+		return s.unread.Read(p)
+	case *s.fuse == 0:
+		return 0, syscall.ECONNRESET
+	case s.other.closed:
+		return 0, io.EOF
+	}
+	return 0, nil
+}
+
+func (s *socket) write(p []byte) (int, error) {
+	if s.closed || (*s.fuse == 0 || s.other.closed) && !s.isSilent() {
+		return 0, syscall.EPIPE
+	}
+	n := min(len(p), socketBuffer-s.other.unread.Len())
+	if *s.fuse >= 0 {
+		n = min(n, *s.fuse)
+		*s.fuse -= n
+	}
+	if n > 0 {
+		s.other.unread.Write(p[:n])
+		s.notify()
+	}
+	return n, nil
+}
+
+// poll calls read or write once.
+func (s *socket) poll(move func([]byte) (int, error), p []byte) (int, error) {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	return move(p)
+}
+
+// await calls read or write until it moves a byte or fails.
+func (s *socket) await(move func([]byte) (int, error), p []byte, deadline *time.Time) (int, error) {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	for deadline.IsZero() || time.Now().Before(*deadline) {
+		if n, err := move(p); n > 0 || err != nil || len(p) == 0 {
+			return n, err
+		}
+		s.changed.Wait()
+	}
+	return 0, os.ErrDeadlineExceeded
+}
+
+func (s *socket) Read(p []byte) (int, error) { return s.await(s.read, p, &s.deadline[0]) }
+
+func (s *socket) Write(p []byte) (written int, err error) {
+	for n := 0; written < len(p) && err == nil; written += n {
+		n, err = s.await(s.write, p[written:], &s.deadline[1])
+	}
+	return written, err
+}
+
+func (s *socket) Close() error {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	if s.toHop && !s.closed {
+		s.net.breaks = append(s.net.breaks, s.net.now())
+	}
+	s.closed = true
+	s.notify()
+	return nil
+}
+
+func (s *socket) setDeadlines(deadlines []time.Time, t time.Time) error {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	for i := range deadlines {
+		deadlines[i] = t
+	}
+	if !t.IsZero() {
+		time.AfterFunc(time.Until(t), func() {
+			s.net.mu.Lock()
+			defer s.net.mu.Unlock()
+			s.changed.Broadcast()
+		})
+	}
+	return nil
+}
+
+func (s *socket) SetDeadline(t time.Time) error      { return s.setDeadlines(s.deadline[:], t) }
+func (s *socket) SetReadDeadline(t time.Time) error  { return s.setDeadlines(s.deadline[:1], t) }
+func (s *socket) SetWriteDeadline(t time.Time) error { return s.setDeadlines(s.deadline[1:], t) }
+func (s *socket) LocalAddr() net.Addr                { return loopback() }
+func (s *socket) RemoteAddr() net.Addr               { return loopback() }
+
+func loopback() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 5672} }
+
+type listener struct {
+	net     *network
+	owner   string
+	changed *sync.Cond
+	backlog []*socket
+}
+
+func (n *network) listen(owner string) *listener {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.listeners[owner] = &listener{net: n, owner: owner, changed: sync.NewCond(&n.mu)}
+	return n.listeners[owner]
+}
+
+// takeBacklog is Accept for a scripted peer.
+func (l *listener) takeBacklog() (sockets []*socket) {
+	l.net.mu.Lock()
+	defer l.net.mu.Unlock()
+	sockets, l.backlog = l.backlog, nil
+	return sockets
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	l.net.mu.Lock()
+	defer l.net.mu.Unlock()
+	for ; l.net.listeners[l.owner] == l; l.changed.Wait() {
+		if len(l.backlog) > 0 {
+			s := l.backlog[0]
+			l.backlog = l.backlog[1:]
+			return s, nil
+		}
+	}
+	return nil, net.ErrClosed
+}
+
+func (l *listener) Close() error {
+	l.net.mu.Lock()
+	if l.net.listeners[l.owner] == l {
+		delete(l.net.listeners, l.owner)
+	}
+	l.changed.Broadcast()
+	l.net.mu.Unlock()
+	for _, s := range l.takeBacklog() {
+		s.Close()
+	}
+	return nil
+}
+
+func (l *listener) Addr() net.Addr { return loopback() }
+
+// host is the network as one run of a node sees it. It implements forwarder.Network.
+type host struct {
+	*listener
+	power context.Context // ends when the node is killed
+}
+
+func (h host) Listen(string) (net.Listener, error) { return h.listener, nil }
+
+func (h host) Dial(_ context.Context, address string) (net.Conn, error) {
+	if h.power.Err() != nil {
+		return nil, syscall.ENETDOWN
+	}
+	name, _, _ := net.SplitHostPort(address)
+	s, err := h.net.dial(h.owner, name, true)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}

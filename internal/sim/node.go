@@ -1,0 +1,200 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"testing/synctest"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// node is a real router and its operator. Its table and its sources survive a restart.
+type node struct {
+	*settings
+	w       *world
+	name    string
+	options forwarder.Options
+	table   *routetable.Table
+	sources []forwarder.Source
+
+	sourceTargets map[string]string // the "to" of each source that it has had, by BROKER/QUEUE
+
+	router   *forwarder.Node // nil from a stop to the next start
+	host     host
+	powerOff context.CancelFunc
+}
+
+// addNode starts a node. "credit" is that of a link, "queue" the soft limit of a send queue, "memory" the
+// bound in MiB, and "frame" the largest frame. The other options are as in the configuration.
+func (w *world) addNode(s Step) {
+	timeout := s.duration("timeout", 5*time.Second)
+	n := &node{
+		w: w, name: s[1], table: routetable.New(), sourceTargets: map[string]string{},
+		settings: &settings{deadLetter: s.text("deadLetter"), timeout: timeout, routeWait: s.duration("routeWait", timeout), matchFirst: never},
+	}
+	if !w.enrol(n.name, n) {
+		return
+	}
+	queue := s.number("queue", forwarder.DefaultSoftQueue)
+	n.options = forwarder.Options{
+		Name: n.name, ID: fmt.Sprintf("%016x", len(w.nodes)+1), LinkCredit: s.number("credit", 0), SoftQueue: queue, HardQueue: 6 * queue,
+		Memory: int64(s.number("memory", 1024)) << 20, MaxFrame: uint32(s.number("frame", 0)), DeadLetter: n.deadLetter,
+		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: 20 * time.Second,
+		Log: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	}
+	w.nodes, w.settings[n.name] = append(w.nodes, n), n.settings
+	synctest.Wait()
+	before := runtime.NumGoroutine()
+	n.start()
+	synctest.Wait()
+	w.goroutines += runtime.NumGoroutine() - before
+}
+
+// Write adds a line of the node's log to the events.
+func (n *node) Write(line []byte) (int, error) {
+	_, text, _ := bytes.Cut(line, []byte(" msg="))
+	n.w.log("%s logs %s", n.name, bytes.TrimSpace(text))
+	return len(line), nil
+}
+
+func (n *node) start() {
+	n.host.listener = n.w.net.listen(n.name)
+	n.host.power, n.powerOff = context.WithCancel(context.Background())
+	n.options.Network = n.host
+	n.router = must(forwarder.NewNode(n.table, n.options))
+	must(n.router.Listen(n.name + ":5672"))
+	n.applySources()
+}
+
+// stop shuts the node down in order, within "grace". It starts again when both the fault and the
+// shutdown are over.
+func (n *node) stop(s Step) {
+	if n.router == nil {
+		return
+	}
+	w, stopped := n.w, n.shutDown(s.duration("grace", 10*time.Second))
+	var restart func()
+	restart = func() {
+		select {
+		case <-stopped:
+			w.log("%s starts", n.name)
+			n.stops[len(n.stops)-1].to = w.now()
+			n.start()
+		default:
+			w.after(50*time.Millisecond, restart)
+		}
+	}
+	w.undoLater(s, restart)
+}
+
+// shutDown begins to stop the router, and returns a channel that is closed when it has.
+func (n *node) shutDown(grace time.Duration) <-chan struct{} {
+	router, stopped := n.router, make(chan struct{})
+	ctx, cancel := context.WithTimeout(n.host.power, grace)
+	n.router, n.stops = nil, append(n.stops, span{n.w.now(), never})
+	go func() {
+		defer close(stopped)
+		defer cancel()
+		router.Stop(ctx)
+	}()
+	return stopped
+}
+
+// kill is a crash: no further byte leaves the node.
+func (n *node) kill(s Step) {
+	n.powerOff()
+	n.host.Close()
+	n.w.net.cut(between{a: n.name}, 0)
+	n.stop(s)
+}
+
+// addRoute adds a route, in place of one with the same pattern and address. Its options are the route's
+// columns, except that "selector" and "when" name a colour. A captured host implies dynamic-host.
+func (n *node) addRoute(s Step) {
+	n.deleteRoute(s)
+	now := n.w.now()
+	r := &route{
+		node: n.name, pattern: s[2], address: s[3], pick: cmp.Or(s.text("pick"), "all"), fallback: s.has("fallback"), optional: s.has("optional"),
+		deadLetter: s.text("dead-letter"), timeout: s.duration("timeout", 0), added: span{now, now}, removed: span{never, never},
+	}
+	columns := []routetable.Column{routetable.WithDynamicHost(strings.HasPrefix(r.address, "amqp://$"))}
+	for _, option := range s.options() {
+		key, _, _ := strings.Cut(option, "=")
+		value := s.text(key)
+		switch key {
+		case "selector":
+			r.colours, value = append(r.colours, value), selectorFor(value)
+		case "when":
+			r.colours, value = append(r.colours, value), fmt.Sprintf(`Property("colour", %q)`, value)
+		}
+		columns = append(columns, func(op *routetable.Op) { must(op, routetable.SetColumn(op, key, value)) })
+	}
+	if _, err := n.table.Add(r.pattern, r.address, columns...); err != nil {
+		n.w.log("%s refuses the route: %v", n.name, err)
+		return
+	}
+	n.w.routes = append(n.w.routes, r)
+}
+
+func (n *node) deleteRoute(s Step) {
+	for _, r := range n.w.routes {
+		if r.node == n.name && r.pattern == s[2] && r.address == s[3] && r.removed.to == never {
+			must(n.table.Delete(r.pattern, r.address))
+			r.removed = span{n.w.now(), n.w.now()}
+		}
+	}
+}
+
+func (n *node) noteEdit() { n.w.edits = append(n.w.edits, n.w.now()) }
+
+func (n *node) setMatch(s Step) {
+	must(n.table.SetMatch(must(routetable.ParseMatchMode(s[2]))))
+	n.noteEdit()
+	if s[2] == "first" {
+		n.matchFirst = min(n.matchFirst, n.w.now())
+	}
+}
+
+// drain drains a hop, by the object that the command stores in the table.
+func (n *node) drain(s Step) {
+	set := func(text string) {
+		must(n.table.Apply(routetable.Op{Verb: routetable.VerbObject, Object: "drain/" + s[2], Text: text}))
+		n.noteEdit()
+	}
+	set("drained")
+	n.w.undoLater(s, func() { set("") })
+}
+
+// addSource pulls from a queue. A queue keeps the first "to" that the node has given it, so that its
+// broker knows by which name each delivery is routed.
+func (n *node) addSource(s Step) {
+	queue := s[2] + "/" + s[3]
+	if _, ok := n.sourceTargets[queue]; !ok {
+		n.sourceTargets[queue] = s.text("to")
+	}
+	n.sources = append(n.sourcesWithout(s), forwarder.Source{Name: s[2] + "." + s[3], URL: "amqp://" + queue, To: n.sourceTargets[queue]})
+	n.applySources()
+}
+
+func (n *node) deleteSource(s Step) {
+	n.sources = n.sourcesWithout(s)
+	n.applySources()
+}
+
+func (n *node) sourcesWithout(s Step) []forwarder.Source {
+	return slices.DeleteFunc(slices.Clone(n.sources), func(x forwarder.Source) bool { return x.Name == s[2]+"."+s[3] })
+}
+
+func (n *node) applySources() {
+	if n.noteEdit(); n.router != nil {
+		must(n, n.router.SetSources(n.sources))
+	}
+}

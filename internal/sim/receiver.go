@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// receiver is a client that consumes from an address. Each of its links is a place of its own.
+type receiver struct {
+	client
+	consumer
+	step  Step
+	route *route // of its latest link
+}
+
+// addReceiver connects a receiver. It gets copies, unless it is a "tap" or competes by "share". Its
+// "selector" is a colour. It keeps "credit" copies unanswered at most, and needs "delay" for each.
+func (w *world) addReceiver(s Step) {
+	x := &receiver{client: client{w: w, name: s[1], node: s[2]}, consumer: newConsumer(w, s), step: s}
+	if x.role = x; w.settings[x.node] != nil && w.enrol(x.name, x) {
+		w.receivers = append(w.receivers, x)
+		x.connect()
+	}
+}
+
+func (x *receiver) attachOptions() engine.AttachOptions {
+	s := x.step
+	x.route = &route{
+		node: x.node, pattern: s[3], address: fmt.Sprint(x.name, "#", x.links), receiver: x.name, credit: x.credit,
+		pick: "all", added: span{x.w.now(), never}, removed: span{never, never},
+	}
+	x.w.routes = append(x.w.routes, x.route)
+	source := &wire.Source{Address: s[3], HasAddress: true}
+	if s.has("tap") {
+		source.Capabilities, x.route.optional = []wire.Symbol{"fingerpost:tap"}, true
+	} else if s.has("share") {
+		source.Capabilities, x.route.pick = []wire.Symbol{"queue"}, "any"
+	}
+	if colour := s.text("selector"); colour != "" {
+		source.Filter = wire.Map{{Key: wire.Symbol("s"), Value: wire.Described{Descriptor: wire.SelectorFilter, Value: selectorFor(colour)}}}
+		x.route.colours = []string{colour}
+	}
+	return engine.AttachOptions{Name: x.name, Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Source: source, Target: &wire.Target{}}
+}
+
+func selectorFor(colour string) string { return "colour = '" + colour + "'" }
+
+func (x *receiver) Attached(l *engine.Link) {
+	r := x.route
+	r.added.to = x.w.now()
+	x.w.log("%s is attached", r.address)
+	x.addIntake(l, func(*message) string { return r.address })
+}
+
+func (x *receiver) Detached(l *engine.Link, err error) {
+	r, now := x.route, x.w.now()
+	r.added.to, r.removed = min(r.added.to, now), span{now, now}
+	x.client.Detached(l, err)
+}
+
+func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {
+	x.take(d, payload, last)
+}
+func (x *receiver) RemoteSettled(d *engine.InDelivery, _ []byte) { x.lose(d) }
+func (x *receiver) InDropped(d *engine.InDelivery)               { x.lose(d) }

@@ -1,0 +1,167 @@
+package sim
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Every run ends in the same way, to check that faults leave no trace: the faults end, a minute passes,
+// senders probe the nodes, and everybody leaves.
+
+func (w *world) endFaults() {
+	w.wait(time.Millisecond)
+	w.log("> the faults end")
+	for _, undo := range w.undos {
+		undo()
+	}
+	for _, x := range w.senders {
+		x.backlog = nil
+	}
+	idleAt := w.now()
+	for _, x := range w.receivers {
+		x.delay, idleAt = 0, max(idleAt, x.busyUntil)
+	}
+	for _, b := range w.brokers {
+		b.delay, idleAt = 0, max(idleAt, b.busyUntil)
+	}
+	w.wait(idleAt - w.now() + time.Minute)
+}
+
+// probesEach is how many messages a probing sender sends to each address. That is more than the share
+// of a small link credit that a stuck hop may hold.
+const probesEach = 12
+
+// probe has the scenario's senders, and a new one at each node, send to all addresses that cannot fail.
+func (w *world) probe() {
+	w.log("> the probes begin")
+	w.checkQueuesAreEmpty()
+	for _, n := range w.nodes {
+		w.addSender(Step{"sender", "probe-" + n.name, n.name})
+	}
+	w.wait(time.Millisecond)
+	first := len(w.messages)
+	for i, x := range w.senders {
+		to := w.safeAddresses(x)
+		if x.left || len(to) == 0 {
+			continue
+		}
+		s := Step{"send", x.name, fmt.Sprint("n=", probesEach*len(to)), "to=" + strings.Join(to, ",")}
+		if (first+i)%2 == 0 {
+			s = append(s, "settled")
+		}
+		x.send(s)
+	}
+	w.wait(6 * time.Second) // A hop may be in its pause between two attempts to connect.
+	for _, m := range w.messages[first:] {
+		if len(m.attempts) == 0 {
+			w.violate(noTrace, "credit", m, "was never sent, for lack of credit")
+		} else if a := m.attempts[0]; !w.fateOf(a, w.now()).done || !m.settled && a.outcome != wire.Accepted {
+			w.violate(noTrace, "probe", m, "was not delivered to healthy receivers; its outcome is %v", a.outcome)
+		}
+	}
+}
+
+// safeAddresses returns the values of "to" with which a sender's messages cannot fail now.
+func (w *world) safeAddresses(x *sender) []string {
+	to := []string{""}
+	if x.target == "" {
+		to = slices.Clone(addresses)
+	}
+	return slices.DeleteFunc(to, func(to string) bool {
+		return slices.ContainsFunc(colours[:], func(colour string) bool {
+			return !w.isSafe(message{to: to, colour: colour}, attempt{node: x.node, target: x.target})
+		})
+	})
+}
+
+// isSafe reports whether such a message would be accepted if it were sent now.
+func (w *world) isSafe(m message, a attempt) bool {
+	a.m, a.from, m.attempts = &m, w.now(), []*attempt{&a}
+	f := w.fateOf(&a, w.now())
+	for place := range f.copies {
+		name, queue, isQueue := strings.Cut(place, "/")
+		if b, ok := w.actors[name].(*broker); isQueue && (!ok || queue == "" && !b.relay) {
+			return false
+		}
+	}
+	return !f.mayFail
+}
+
+// checkQueuesAreEmpty checks that each source has delivered its whole queue, unless it has a reason to
+// pause or to hold a message.
+func (w *world) checkQueuesAreEmpty() {
+	for _, p := range w.pulls {
+		if p.to != never || w.outages > 5 {
+			continue
+		}
+		left := slices.Clone(w.actors[p.broker].(*broker).queues[p.queue])
+		for _, a := range p.attempts {
+			if a.to == never {
+				left = append(left, a.m)
+			}
+		}
+		mayStay := func(m *message) bool {
+			refused := func(x *arrival) bool { return x.answer != accept && x.answer != release && x.answer != "" }
+			return m.isStreamed() || slices.ContainsFunc(m.arrivals, refused) || !w.isSafe(*m, attempt{node: p.node, target: p.target, pull: p})
+		}
+		if len(left) > 0 && !slices.ContainsFunc(left, mayStay) {
+			w.violate(noTrace, "source", left[0], "and %d others are still in %s/%s", len(left)-1, p.broker, p.queue)
+		}
+	}
+}
+
+// checkLeftovers has everybody leave, and checks that the nodes then hold nothing.
+func (w *world) checkLeftovers() {
+	w.log("> everybody leaves")
+	for _, x := range w.senders {
+		x.kill(nil)
+	}
+	for _, x := range w.receivers {
+		x.kill(nil)
+	}
+	for _, n := range w.nodes {
+		n.sources = nil
+		n.applySources()
+		must(n.table.Apply(routetable.Op{Verb: routetable.VerbClear}))
+	}
+	for _, b := range w.brokers {
+		b.kill(Step{"kill", b.owner})
+	}
+	for _, n := range w.nodes { // An unused connection to another node would stay open for minutes.
+		n.router.StopListening()
+		w.net.cut(between{a: n.name}, 0)
+	}
+	for range 12 {
+		if w.wait(10 * time.Second); w.leftovers() == "" {
+			break
+		}
+	}
+	if text := w.leftovers(); text != "" {
+		w.violate(noTrace, "leftovers", nil, "%s", text)
+	}
+	for _, n := range w.nodes { // The bubble fails if a goroutine outlives this.
+		<-n.shutDown(time.Second)
+	}
+}
+
+func (w *world) leftovers() string {
+	for _, n := range w.nodes {
+		if used := n.router.Budget().Used(); used != 0 {
+			return fmt.Sprintf("%s counts %d bytes of memory as used", n.name, used)
+		}
+		if links := n.router.Links(); len(links) > 0 {
+			return fmt.Sprintf("%s still has links: %+v", n.name, links)
+		}
+	}
+	if now := runtime.NumGoroutine(); now > w.goroutines {
+		stacks := make([]byte, 128<<10)
+		return fmt.Sprintf("there are %d goroutines, and %d with new nodes:\n%s", now, w.goroutines, stacks[:runtime.Stack(stacks, true)])
+	}
+	return ""
+}

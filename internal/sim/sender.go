@@ -1,0 +1,109 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// sender is a client that sends each message once, as its credit allows.
+type sender struct {
+	client
+	target   string
+	attached bool
+	backlog  []*message
+}
+
+// addSender connects a sender. Its link is anonymous unless it has a "target".
+func (w *world) addSender(s Step) {
+	x := &sender{client: client{w: w, name: s[1], node: s[2]}, target: s.text("target")}
+	if x.role = x; w.settings[x.node] != nil && w.enrol(x.name, x) {
+		w.senders = append(w.senders, x)
+		x.connect()
+	}
+}
+
+// colours are the values of the property that selectors and conditions test.
+var colours = [...]string{"red", "blue", "green"}
+
+// newMessages makes "n" messages with a body of "size" bytes. They take turns at the addresses of the
+// list "to", and then at the colours.
+func (w *world) newMessages(s Step) []*message {
+	addresses, first := strings.Split(s.text("to"), ","), len(w.messages)
+	for i := range s.number("n", 1) {
+		m := &message{
+			serial: len(w.messages), id: fmt.Sprint("m", len(w.messages)), to: addresses[i%len(addresses)], colour: colours[i/len(addresses)%len(colours)],
+			settled: s.has("settled"), expires: s.has("ttl"),
+		}
+		header := wire.Header{
+			Priority: uint8(s.number("priority", wire.DefaultPriority)), HasPriority: true,
+			TTL: uint32(s.duration("ttl", 0) / time.Millisecond), HasTTL: m.expires,
+		}
+		m.head = header.Append(nil)
+		m.bare = must((&wire.Message{
+			Properties:            &wire.Properties{MessageID: m.id, To: m.to, GroupID: m.colour},
+			ApplicationProperties: wire.Map{{Key: "colour", Value: m.colour}},
+			Data:                  [][]byte{bytes.Repeat([]byte(m.id), s.number("size", 10)/len(m.id))},
+		}).Append(nil))
+		w.messages = append(w.messages, m)
+	}
+	return w.messages[first:]
+}
+
+// send queues new messages, which are pre-settled with "settled".
+func (x *sender) send(s Step) {
+	x.backlog = append(x.backlog, x.w.newMessages(s)...)
+	x.Flow(x.link)
+}
+
+func (x *sender) attachOptions() engine.AttachOptions {
+	x.attached = false
+	return engine.AttachOptions{
+		Name: x.name, Role: engine.RoleSender, SenderMode: engine.SenderMixed,
+		Source: &wire.Source{}, Target: &wire.Target{Address: x.target, HasAddress: x.target != ""},
+	}
+}
+
+func (x *sender) Attached(*engine.Link) { x.attached = true }
+
+func (x *sender) Flow(l *engine.Link) {
+	for l != nil && x.attached && len(x.backlog) > 0 {
+		a := &attempt{m: x.backlog[0], link: fmt.Sprint(x.name, "#", x.links), node: x.node, target: x.target}
+		if !x.w.transfer(l, a) {
+			return
+		}
+		x.backlog = x.backlog[1:]
+	}
+}
+
+func (x *sender) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
+	x.w.noteOutcome(d.Context.(*attempt), kind, state)
+}
+
+func (x *sender) OutDropped(d *engine.OutDelivery, _ bool) { d.Context.(*attempt).to = x.w.now() }
+
+// transfer begins an attempt, if the link has credit and room.
+func (w *world) transfer(l *engine.Link, a *attempt) bool {
+	m := a.m
+	if l.Send(&engine.OutDelivery{Context: a}, m.settled, 0, m.head, m.bare) == engine.Refused {
+		return false
+	}
+	a.span = span{w.now(), never}
+	m.attempts = append(m.attempts, a)
+	w.log("%s sends %s: to %q, %s, settled %t", a.link, m.id, m.to, m.colour, m.settled)
+	return true
+}
+
+func (w *world) noteOutcome(a *attempt, kind wire.StateKind, encoded []byte) {
+	a.outcome, a.to = kind, w.now()
+	var state wire.State
+	if state.Parse(encoded) == nil && state.Error != nil {
+		w.log("%s is told %s is %v: %v", a.link, a.m.id, kind, state.Error)
+	} else {
+		w.log("%s is told %s is %v", a.link, a.m.id, kind)
+	}
+}

@@ -1,0 +1,94 @@
+package sim
+
+import (
+	"strings"
+	"time"
+)
+
+// verb is one kind of step.
+type verb struct {
+	arguments, options string
+	do                 func(*world, Step)
+}
+
+func (v verb) arity() int { return len(strings.Fields(v.arguments)) }
+
+const (
+	messageOptions = "n to size ttl priority"
+	routeColumns   = "pick balance weight hash-key order when selector fallback optional timeout retry " +
+		"dead-letter capabilities durability note"
+)
+
+// verbs is the language of scenarios. Each function's comment explains its options. A fault lasts as
+// long as its option "for" says, or else until the last step is over. It is filled by init, because
+// the functions read their options by it.
+var verbs map[string]verb
+
+func init() {
+	verbs = map[string]verb{
+		"wait": {"DURATION", "", func(w *world, s Step) { w.wait(must(time.ParseDuration(s[1]))) }},
+
+		// Who takes part.
+		"node":     {"NODE", "credit queue memory frame timeout routeWait deadLetter", (*world).addNode},
+		"broker":   {"BROKER", "credit delay limit relay", (*world).addBroker},
+		"sender":   {"CLIENT NODE", "target", (*world).addSender},
+		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay", (*world).addReceiver},
+
+		// Messages.
+		"send": {"CLIENT", messageOptions + " settled", on((*sender).send)},
+		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
+
+		// Edits.
+		"route":    {"NODE PATTERN ADDRESS", routeColumns, on((*node).addRoute)},
+		"unroute":  {"NODE PATTERN ADDRESS", "", on((*node).deleteRoute)},
+		"match":    {"NODE MODE", "", on((*node).setMatch)},
+		"drain":    {"NODE HOP", "for", on((*node).drain)},
+		"source":   {"NODE BROKER QUEUE", "to", on((*node).addSource)},
+		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
+
+		// Faults.
+		"pause":   {"CONSUMER", "for", on(consuming.pause)},
+		"answer":  {"CONSUMER HOW", "n for", on(consuming.misbehave)},
+		"refuse":  {"BROKER", "for", on((*broker).refuse)},
+		"detach":  {"PEER", "", on(detacher.detach)},
+		"kill":    {"ANYBODY", "for", on(mortal.kill)},
+		"stop":    {"NODE", "grace for", on((*node).stop)},
+		"cut":     {"ANYBODY", "with after", (*world).cut},
+		"silence": {"ANYBODY", "with for", (*world).silence},
+	}
+}
+
+type (
+	consuming interface {
+		pause(Step)
+		misbehave(Step)
+	}
+	detacher interface{ detach(Step) }
+	mortal   interface{ kill(Step) }
+)
+
+// on applies a step to the actor that its first argument names, if there is one of that type.
+func on[T any](do func(T, Step)) func(*world, Step) {
+	return func(w *world, s Step) {
+		if actor, ok := w.actors[s[1]].(T); ok {
+			do(actor, s)
+		}
+	}
+}
+
+// cut breaks the connections of an actor, or only those "with" another, "after" so many more bytes.
+func (w *world) cut(s Step) {
+	w.net.cut(between{s[1], s.text("with")}, s.number("after", 0))
+	w.undoLater(s, w.net.disarm)
+}
+
+// silence holds back all bytes from and to an actor, or only those exchanged "with" another.
+func (w *world) silence(s Step) {
+	x := &silence{between{s[1], s.text("with")}, span{w.now(), never}}
+	w.silences = append(w.silences, x)
+	w.net.setSilent(x, true)
+	w.undoLater(s, func() {
+		x.to = w.now()
+		w.net.setSilent(x, false)
+	})
+}

@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"testing/synctest"
+	"time"
+)
+
+// world is one run of a scenario. One goroutine takes the steps and plays all clients and brokers, so
+// only the network and the events need a lock.
+type world struct {
+	history
+	began time.Time
+	net   *network
+
+	actors    map[string]any // all of the next four, by name
+	nodes     []*node
+	brokers   []*broker
+	senders   []*sender
+	receivers []*receiver
+
+	conns      []*conn
+	timers     []timer  // by time
+	undos      []func() // each ends a fault, unless it has ended
+	violations []Violation
+	goroutines int // of the process, when its nodes are new
+
+	mu     sync.Mutex
+	events []string
+}
+
+type timer struct {
+	at time.Duration
+	do func()
+}
+
+// Result is what a run has shown.
+type Result struct {
+	Violations []Violation
+	Events     []string // in order; only if there are violations
+}
+
+// Run plays a scenario, ends its faults, and checks the promises. It must be called in a bubble of
+// testing/synctest, in a process that runs nothing else.
+func Run(sc Scenario) Result {
+	w := &world{began: time.Now(), actors: map[string]any{}, goroutines: runtime.NumGoroutine()}
+	w.settings, w.fates = map[string]*settings{}, map[question]fate{}
+	w.net = &network{activity: make(chan struct{}, 1), now: w.now, listeners: map[string]*listener{}, silent: map[*silence]bool{}}
+	for _, s := range sc {
+		w.log("> %v", s)
+		if slices.Contains([]string{"refuse", "detach", "kill", "stop", "cut", "silence", "source", "unsource"}, s[0]) {
+			w.outages++
+		}
+		verbs[s[0]].do(w, s)
+		w.pump()
+	}
+	w.endFaults()
+	w.probe()
+	w.check()
+	w.checkLeftovers()
+	if len(w.violations) == 0 {
+		return Result{}
+	}
+	return Result{w.violations, w.events}
+}
+
+func (w *world) now() time.Duration { return time.Since(w.began) }
+
+func (w *world) log(format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.events = append(w.events, fmt.Sprintf("%8.3f ", w.now().Seconds())+fmt.Sprintf(format, args...))
+}
+
+// enrol gives an actor its name, and reports whether the name was free.
+func (w *world) enrol(name string, actor any) bool {
+	if w.actors[name] != nil {
+		return false
+	}
+	w.actors[name] = actor
+	return true
+}
+
+// after has the world's goroutine call do after a delay.
+func (w *world) after(delay time.Duration, do func()) {
+	t := timer{w.now() + delay, do}
+	i := len(w.timers)
+	for i > 0 && w.timers[i-1].at > t.at {
+		i--
+	}
+	w.timers = slices.Insert(w.timers, i, t)
+}
+
+// undoLater ends the fault of a step when its option "for" says so, and at the latest after the last step.
+func (w *world) undoLater(s Step, undo func()) {
+	once := sync.OnceFunc(func() {
+		w.log("end of: %v", s)
+		undo()
+	})
+	w.undos = append(w.undos, once)
+	if s.has("for") {
+		w.after(s.duration("for", 0), once)
+	}
+}
+
+// wait plays the clients and brokers while the simulated clock advances.
+func (w *world) wait(d time.Duration) {
+	for end := w.now() + d; ; {
+		if synctest.Wait(); w.pump() {
+			continue
+		}
+		if w.now() >= end {
+			return
+		}
+		next := end
+		if len(w.timers) > 0 {
+			next = min(next, w.timers[0].at)
+		}
+		select {
+		case <-w.net.activity:
+		case <-time.After(next - w.now()):
+		}
+	}
+}
+
+// pump lets the clients and brokers do what is due, and reports whether there was anything.
+func (w *world) pump() (moved bool) {
+	for len(w.timers) > 0 && w.timers[0].at <= w.now() {
+		t := w.timers[0]
+		w.timers, moved = w.timers[1:], true
+		t.do()
+	}
+	for _, b := range w.brokers {
+		b.accept()
+	}
+	for _, c := range w.conns {
+		moved = c.pump() || moved
+	}
+	w.conns = slices.DeleteFunc(w.conns, func(c *conn) bool { return c.ended })
+	return moved
+}
