@@ -174,7 +174,7 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 		if e.row == nil {
 			break
 		}
-		if e.hash == hash && (e.row.plain && e.row.group.Pattern == addr || !e.row.plain && e.row.c.pattern.Match(addr)) {
+		if e.hash == hash && (e.row.plain && e.row.group.Pattern == addr || !e.row.plain && e.row.c.pattern.Fits(addr)) {
 			dst = append(dst, e.row)
 		}
 	}
@@ -187,7 +187,7 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	}
 	for ; set != 0; set &= set - 1 {
 		r := c.wild[bits.TrailingZeros64(uint64(set))]
-		if r.c.pattern.Match(addr) {
+		if r.c.pattern.Fits(addr) {
 			dst = append(dst, r)
 		}
 	}

@@ -216,12 +216,18 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 	switch {
 	case winner == nil:
 		return "no row that counts was found"
+	case winner.c.pattern.Match(addr) && !r.c.pattern.Match(addr):
+		return "the address is no plain name, since a row of the topic was found: " + first
 	case r.Fallback && !winner.Fallback:
 		return "fallback: another row was found: " + first
 	case r.Optional:
 		return "optional: the search ended before it, at " + first
 	}
-	switch s.mode(addr) {
+	mode := s.mode(addr)
+	if !r.c.pattern.Match(addr) {
+		mode = s.mode("") // The row fits the address as a plain name.
+	}
+	switch mode {
 	case address.FirstPattern:
 		if r.Pattern != winner.Pattern {
 			return "match first: another pattern comes first: " + first
@@ -298,7 +304,7 @@ func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
 		}
 		p := s.routeOf(slot).c.pattern
 		fits := slices.ContainsFunc(p.Forms, func(f pattern.Form) bool { return f.Matches(addr) })
-		if fits && !p.Match(addr) && !slices.ContainsFunc(found, func(o *pattern.Pattern) bool { return o.Text == p.Text }) {
+		if fits && !p.Fits(addr) && !slices.ContainsFunc(found, func(o *pattern.Pattern) bool { return o.Text == p.Text }) {
 			found = append(found, p)
 		}
 	}

@@ -304,7 +304,7 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 	}
 	rows := k.rows
 	if p.IsLiteral() {
-		rows = l.s.rowsFor(p.Literals[0])
+		rows = withoutPlainRoutes(l.s.rowsFor(p.Literals[0]), p.Literals[0])
 	}
 	k.rivals = []*Route{}
 	for _, r := range rows {

@@ -115,7 +115,7 @@ func newMatcher() *Matcher {
 
 // compute appends the groups of the routes that apply to addr, and reports what look does.
 func (m *Matcher) compute(dst []Group, s *Snapshot, addr string, rows []*Route, space *matchSpace) (out []Group, first, found bool) {
-	if len(rows) == 0 {
+	if rows = withoutPlainRoutes(rows, addr); len(rows) == 0 {
 		return dst, false, false
 	}
 	if len(rows) <= fewRows && s.apart(addr, rows) {
@@ -344,7 +344,8 @@ func (s *Snapshot) expandAll(c *cand, addr string, space *matchSpace) []Match {
 
 // Route finds the groups for a message by its routing address: the first of its to as written, the name part of a to that is an amqp
 // URL, and the link's target, that matches a row; fallback rows count only after all three. routed is the address that matched. Where
-// ok is false the message is unrouted, and groups holds at most its optional rows.
+// ok is false the message is unrouted, and groups holds at most its optional rows. An address such as topic://news for which no row
+// counts is looked up again as a plain name.
 func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasTarget bool, property func(string) (string, bool)) (groups []Group, routed string, ok bool) {
 	var names [3]string
 	n := 0
@@ -366,7 +367,7 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 	anyFallback := false
 	for i, name := range names[:n] {
 		var first, found bool
-		dst, first, found = s.look(dst[:base], name, property)
+		dst, first, found = s.lookForMessage(dst[:base], name, property)
 		if first {
 			return dst, name, true
 		}
@@ -383,10 +384,10 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 			break
 		}
 		var found bool
-		if dst, _, found = s.look(dst[:base], name, property); found {
+		if dst, _, found = s.lookForMessage(dst[:base], name, property); found {
 			return dst, name, true
 		}
 	}
-	dst, _, _ = s.look(dst[:base], names[rest], property)
+	dst, _, _ = s.lookForMessage(dst[:base], names[rest], property)
 	return dst, names[rest], false
 }

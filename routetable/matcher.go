@@ -95,9 +95,7 @@ func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string,
 		m.hits, out.Keys, out.Plain = m.hits[:f.hits], out.Keys[:0], f.plain
 	} else {
 		m.findFitting(s, name, hashAddress(name))
-		if out.Mode = uint8(s.mode(name)) << 1; s.dynamicHosts {
-			out.Mode |= 1
-		}
+		out.Mode = s.matchedMode(name)
 		f.keepFor(s, name, len(m.hits), out.Plain)
 	}
 	m.testPredicates(property)
@@ -187,7 +185,7 @@ func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 	}
 	for _, key := range p.crowded {
 		for _, f := range s.crowd(key).families {
-			if f.pattern.Match(addr) {
+			if f.pattern.Fits(addr) {
 				m.fitting.families = append(m.fitting.families, f)
 			}
 		}
@@ -248,7 +246,7 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 		if r == nil && refs[i] != 0 && !m.tryRecord(recordAt(s.chunks, refs[i]), recordKey(s.chunks, refs[i]), addr) {
 			r = s.route(slot, refs[i])
 		}
-		if r != nil && (r.plain && r.group.Pattern == addr || !r.plain && r.c.pattern.Match(addr)) {
+		if r != nil && (r.plain && r.group.Pattern == addr || !r.plain && r.c.pattern.Fits(addr)) {
 			m.noteRoute(r)
 		}
 	}
@@ -278,7 +276,7 @@ func (m *Matcher) tryRecord(rec record, key uint64, addr string) (decided bool) 
 	case rec.flags()&recWild == 0:
 		fits, literal = text == addr, true
 	case m.pattern.Text == text || m.scratch.Compile(&m.pattern, text):
-		fits, literal = m.pattern.Match(addr), m.pattern.IsLiteral()
+		fits, literal = m.pattern.Fits(addr), m.pattern.IsLiteral()
 	default:
 		return !pattern.MayMatch(text, addr)
 	}

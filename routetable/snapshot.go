@@ -282,7 +282,7 @@ func (s *Snapshot) fitting(addr string) iter.Seq[*Route] {
 			if rec := s.record(slot); rec == nil || !mayFit(rec, addr) {
 				continue
 			}
-			if r := s.routeOf(slot); r.c.pattern.Match(addr) && !yield(r) {
+			if r := s.routeOf(slot); r.c.pattern.Fits(addr) && !yield(r) {
 				return
 			}
 		}

@@ -119,3 +119,11 @@ func ModeOf(name string) Mode {
 	}
 	return TraitsOf(scheme).Mode
 }
+
+// IsAlsoPlain reports whether a name with a reserved scheme is a plain name too. That is so for
+// "topic://news", which is how some clients write a topic of their broker.
+func IsAlsoPlain(name string) bool {
+	const scheme, slashes = "topic", "://"
+	const end = len(scheme) + len(slashes)
+	return len(name) >= end && name[len(scheme):end] == slashes && lower(name[:len(scheme)]) == scheme
+}

@@ -298,7 +298,12 @@ func (f *Form) Matches(addr string) bool {
 }
 
 // Match reports whether addr matches the pattern.
-func (p *Pattern) Match(addr string) bool {
+func (p *Pattern) Match(addr string) bool { return p.match(addr, false) }
+
+// Fits is Match, but ignores MinPrefix for an address that is also a plain name.
+func (p *Pattern) Fits(addr string) bool { return p.match(addr, true) }
+
+func (p *Pattern) match(addr string, orPlain bool) bool {
 	for _, lit := range p.Literals {
 		if lit == addr {
 			return true
@@ -308,7 +313,7 @@ func (p *Pattern) Match(addr string) bool {
 		return false
 	}
 	for i := range p.Forms {
-		if f := &p.Forms[i]; f.Matches(addr) && (len(f.Prefix) > address.MaxSchemeBytes || len(f.Prefix) >= MinPrefix(addr)) {
+		if f := &p.Forms[i]; f.Matches(addr) && (len(f.Prefix) > address.MaxSchemeBytes || len(f.Prefix) >= MinPrefix(addr) || orPlain && address.IsAlsoPlain(addr)) {
 			return true
 		}
 	}

@@ -1,0 +1,60 @@
+package routetable
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
+)
+
+// Clients of Solace and ActiveMQ write a broker's topic as topic://news, which is also the name of a
+// topic of ours. A message to such an address is for our topic if a route of that takes it. Otherwise
+// the address is a plain name, which a pattern such as "*" matches.
+//
+// A Matcher finds the routes of both readings, so its keys cover both. Only Snapshot.Route uses the
+// second: an allow list with "*" must not open our topics.
+
+// modeAlsoPlain is added to the table's mode in Matched.Mode for an address with two readings.
+const modeAlsoPlain = 0x80
+
+// lookForMessage is look for an address of a message.
+func (s *Snapshot) lookForMessage(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
+	base := len(dst)
+	if dst, first, found = s.look(dst, addr, property); found || !address.IsAlsoPlain(addr) {
+		return dst, first, found
+	}
+	m := s.caches.matchers.Get().(*Matcher)
+	defer s.caches.putMatcher(m)
+	m.find(s, addr, hashAddress(addr), property)
+	rows := slices.DeleteFunc(m.routes(s, borrowNone), func(r *Route) bool { return r.c.pattern.Match(addr) })
+	out = dst // The topic's optional routes stay.
+	for _, fallback := range [...]bool{false, true} {
+		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback }, nil)
+		if s.match == MatchFirst {
+			m.cands = restrict(m.cands, address.FirstPattern, nil)
+		}
+		if out, found = s.pass(out, base, addr, m.cands, nil); found {
+			return out, !fallback, true
+		}
+	}
+	return dst, false, false
+}
+
+// withoutPlainRoutes removes the routes that fit an address only as a plain name.
+func withoutPlainRoutes(rows []*Route, addr string) []*Route {
+	if !address.IsAlsoPlain(addr) {
+		return rows
+	}
+	return slices.DeleteFunc(rows, func(r *Route) bool { return !r.c.pattern.Match(addr) })
+}
+
+// matchedMode returns Matched.Mode for an address.
+func (s *Snapshot) matchedMode(addr string) uint8 {
+	mode := uint8(s.mode(addr)) << 1
+	if address.IsAlsoPlain(addr) {
+		mode = modeAlsoPlain | uint8(s.mode(""))<<1
+	}
+	if s.dynamicHosts {
+		mode |= 1
+	}
+	return mode
+}
