@@ -24,6 +24,8 @@ type PropertyReader struct {
 	// These flags say which parts of the message have been read since Reset.
 	opened, hasStandard, hasJMS bool
 
+	malformed bool // see IsMalformed
+
 	// entries holds the application properties before the offset next. unread counts those from
 	// next to end.
 	entries           []property
@@ -64,7 +66,7 @@ func (r *PropertyReader) Reset(payload []byte, s *Sections) {
 		r.entries, r.slots, r.scratch = nil, nil, nil
 	}
 	r.payload, r.head = payload, s
-	r.opened, r.hasStandard, r.hasJMS = false, false, false
+	r.opened, r.hasStandard, r.hasJMS, r.malformed = false, false, false, false
 	r.scratch = r.scratch[:0]
 }
 
@@ -93,6 +95,10 @@ func (r *PropertyReader) Get(name string) (value string, ok bool) {
 	}
 	return r.text(r.standardField(name))
 }
+
+// IsMalformed reports whether Get has met properties that cannot be decoded since Reset. A property
+// that it did not find may then be there.
+func (r *PropertyReader) IsMalformed() bool { return r.malformed }
 
 // IsInPayload reports whether a result of Get is a view of the payload, and so outlives Reset.
 func (r *PropertyReader) IsInPayload(value string) bool {
@@ -185,6 +191,7 @@ func (r *PropertyReader) scanStandard() {
 	for field := range min(count, propertyFields) {
 		next, bad := skip(r.payload[:end], i)
 		if bad != "" {
+			r.malformed = true
 			return
 		}
 		r.standard[field].value, i = span(i, next), next
@@ -221,10 +228,15 @@ func (r *PropertyReader) open() {
 		size, count := int(b[i+4]), int(b[i+5])
 		if end := i + 5 + size; end <= len(b) && count < size && count%2 == 0 {
 			r.next, r.end, r.unread = i+6, end, count/2
+		} else {
+			r.malformed = true
 		}
-	} else if code, i, bad := descriptor(b, i); bad == "" && code == CodeApplicationProperties {
-		first, count, end, _ := mapHead(b, i)
+	} else if code, at, bad := descriptor(b, i); bad == "" && code == CodeApplicationProperties {
+		first, count, end, bad := mapHead(b, at)
 		r.next, r.end, r.unread = first, end, count/2
+		r.malformed = r.malformed || bad != ""
+	} else if i < len(b) && (bad != "" || code < CodeData || code > CodeFooter) {
+		r.malformed = true
 	}
 }
 
@@ -313,7 +325,7 @@ func (r *PropertyReader) addAny() bool {
 		r.next, bad = skip(b, at)
 	}
 	if r.unread--; bad != "" {
-		r.unread = 0
+		r.unread, r.malformed = 0, true
 		return false
 	}
 	if named {
