@@ -37,14 +37,9 @@ type reply struct {
 type manager struct {
 	at       endpoint
 	conn     *amqp.Conn
-	sender   requestSender
+	sender   messageSender
 	receiver *amqp.Receiver
 	next     uint64 // correlation id of the next call
-}
-
-// requestSender is the part of *amqp.Sender that a manager needs.
-type requestSender interface {
-	Send(ctx context.Context, msg *amqp.Message, o *amqp.SendOptions) error
 }
 
 const managementNode = "$management"
@@ -129,7 +124,7 @@ func (m *manager) call(ctx context.Context, q call) (reply, error) {
 	defer cancel()
 	m.next++
 	id := m.next
-	if err := m.sender.Send(ctx, q.message(id, m.replyTo()), nil); err != nil {
+	if err := m.send(ctx, q.message(id, m.replyTo())); err != nil {
 		return reply{}, m.failed(sendError(ctx, err), q.timeout())
 	}
 	for {
@@ -145,6 +140,26 @@ func (m *manager) call(ctx context.Context, q call) (reply, error) {
 		}
 		return readReply(msg)
 	}
+}
+
+// send sends a request, and returns an error unless it is accepted. go-amqp's Send would return nil for
+// a request that is released, and the call would wait for its answer in vain.
+func (m *manager) send(ctx context.Context, request *amqp.Message) error {
+	receipt, err := m.sender.SendWithReceipt(ctx, request, nil)
+	if err != nil {
+		return err
+	}
+	state, err := receipt.Wait(ctx)
+	if err != nil {
+		return err
+	}
+	if s, ok := state.(*amqp.StateRejected); ok && s.Error != nil {
+		return s.Error
+	}
+	if o := outcomeOf(0, state).Outcome; o != "accepted" && o != "none" {
+		return &amqp.Error{Condition: amqp.ErrCond(o), Description: "the router did not take the request"}
+	}
+	return nil
 }
 
 // timeout is how long a call may take. What changes the table may be behind a load of a million rows, or be one.
