@@ -28,6 +28,7 @@ listeners:
     direct: false                 # dial an address that is an AMQP URL and matches no route
     shared: false                 # receivers on one name compete instead of each getting a copy
     streaming: true               # forward messages over 1 MiB while they are still arriving
+    rejectFailures: false         # report released and modified as rejected, for go-amqp's Send
   # - url: "amqps://0.0.0.0:5671"
   #   tls: {cert: tls.crt, key: tls.key, clientCA: ca.crt}
   #   sasl: [EXTERNAL, SCRAM-SHA-256, PLAIN]
@@ -41,6 +42,7 @@ http:
   sasl: []                        # for /amqp; without ANONYMOUS the console needs a login too
   allowInsecurePlain: false
   streaming: true
+  rejectFailures: false
   metrics: open                   # or login
   hosts: []                       # Host names to accept on loopback, such as router.example
   origins: []                     # web origins to accept, such as https://app.example

@@ -17,7 +17,7 @@ const declinedSuffix = ": its routes have a selector or a when that does not hol
 // decline ends a declined message, and reports whether it added copies for taps to b.
 func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	l.restoreCredit()
-	if p.tapsOnly {
+	if p.tapsOnly || d.isUnreadableFor(p) {
 		return c.dispatch(l, d, p, b)
 	}
 	c.countLookup(p)
@@ -46,6 +46,8 @@ func (c *conn) countDeclined(l *inboundLink, d *delivery) {
 // So is a pulled message of which a copy has failed, where it would be accepted.
 func (d *delivery) declinedOutcome(p *plan) Outcome {
 	switch {
+	case d.isUnreadableFor(p): // Nobody has declined it.
+		return d.unreadableOutcome()
 	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphaned:
 		return Outcome{Kind: wire.Released}
 	case d.isRoutedAsDeadLetter(): // Its sender must learn that nobody got it.

@@ -57,7 +57,7 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 		last = d.fixed(name)
 		own.selective |= last.selective
 	}
-	if !found {
+	if p.selective = own.selective != 0; !found {
 		p.declined = own.selective
 	}
 	if isOwn {

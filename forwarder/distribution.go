@@ -42,10 +42,15 @@ func (n *Node) SetAddressRules(rules []AddressRule) {
 }
 
 // defaultMode returns the distribution mode that the address or the listener gives a receiver. It is
-// empty if neither does, or if the receiver has chosen.
+// empty if neither does, or if the receiver has chosen. No receiver of a temporary queue has a choice.
 func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
-	if src.DistributionMode != "" || slices.Contains(src.Capabilities, capQueue) || slices.Contains(src.Capabilities, capTopic) {
+	switch {
+	case c.n.isOnTemporary(src, capTemporaryQueue):
+		return modeMove
+	case src.DistributionMode != "" || slices.Contains(src.Capabilities, capQueue) || slices.Contains(src.Capabilities, capTopic):
 		return ""
+	case c.n.isOnTemporary(src, capTemporaryTopic):
+		return modeCopy
 	}
 	if rules := c.n.addressRules.Load(); rules != nil {
 		for _, rule := range *rules {
@@ -58,4 +63,10 @@ func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 		return modeMove
 	}
 	return ""
+}
+
+// isOnTemporary reports whether a source is a temporary queue or topic, by the word of its receiver or
+// of the sender that made it.
+func (n *Node) isOnTemporary(src *wire.Source, capability wire.Symbol) bool {
+	return slices.Contains(src.Capabilities, capability) || n.isTemporary(src.Address, capability)
 }

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -10,10 +11,27 @@ import (
 // no wildcard route catches it, and no allow list needs to name it. Unlike the address of a dynamic
 // source it has no receiver yet, so while the sender is attached, whoever learns it may attach one.
 
-// addDynamicTarget records the target of a link that asked for a dynamic one.
-func (n *Node) addDynamicTarget(l *inboundLink) {
+// A JMS client makes its temporary destinations as dynamic targets with one of these capabilities.
+const (
+	capTemporaryQueue = wire.Symbol("temporary-queue")
+	capTemporaryTopic = wire.Symbol("temporary-topic")
+)
+
+// temporaryCapability returns the one of a terminus's capabilities that makes it a temporary queue or
+// topic, or nil.
+func temporaryCapability(all []wire.Symbol) []wire.Symbol {
+	for _, s := range all {
+		if s == capTemporaryQueue || s == capTemporaryTopic {
+			return []wire.Symbol{s}
+		}
+	}
+	return nil
+}
+
+// addDynamicTarget records the target of a link that asked for a dynamic one, with its capabilities.
+func (n *Node) addDynamicTarget(l *inboundLink, capabilities []wire.Symbol) {
 	l.isDynamic = true
-	n.dynamicTargets.Store(l.target, struct{}{})
+	n.dynamicTargets.Store(l.target, capabilities)
 }
 
 // removeDynamicTarget undoes addDynamicTarget, if that was called.
@@ -25,11 +43,23 @@ func (n *Node) removeDynamicTarget(l *inboundLink) {
 
 // isDynamicTarget reports whether an address is the dynamic target of a link that is attached.
 func (n *Node) isDynamicTarget(address string) bool {
-	if !strings.HasPrefix(address, replyPrefix) {
-		return false
-	}
-	_, ok := n.dynamicTargets.Load(address)
+	_, ok := n.findDynamicTarget(address)
 	return ok
+}
+
+// isTemporary reports whether an address is a dynamic target with a capability.
+func (n *Node) isTemporary(address string, capability wire.Symbol) bool {
+	capabilities, _ := n.findDynamicTarget(address)
+	return slices.Contains(capabilities, capability)
+}
+
+func (n *Node) findDynamicTarget(address string) (capabilities []wire.Symbol, ok bool) {
+	if !strings.HasPrefix(address, replyPrefix) {
+		return nil, false
+	}
+	value, ok := n.dynamicTargets.Load(address)
+	capabilities, _ = value.([]wire.Symbol)
+	return capabilities, ok
 }
 
 // deleteOnClose returns the properties of a dynamic node that ends with its link.

@@ -37,6 +37,10 @@ type ListenOptions struct {
 	Direct             bool // an amqp URL that matches no route is dialled
 	Shared             bool // receivers of a plain name compete (pick any) unless they ask otherwise
 	WholeOnly          bool // a large message waits in the spool until all of it has arrived
+
+	// RejectFailures tells senders rejected in place of released and modified, for client libraries
+	// that take those two for success. Other routers still get the true outcomes.
+	RejectFailures bool
 }
 
 // mechanisms returns the names of the SASL mechanisms that the listener may offer.
@@ -111,7 +115,7 @@ func newAccess(a Access) *access {
 	return &access{
 		Access: a,
 		trust:  trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
-		http:   ListenOptions{SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly},
+		http:   ListenOptions{SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly, RejectFailures: h.RejectFailures},
 		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
 		remote: &admin.Account{Role: a.AnonymousRole},
 	}

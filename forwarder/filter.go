@@ -19,10 +19,14 @@ type filters struct {
 }
 
 // readFilters finds the selectors in a filter set. It returns an error if one does not compile.
-func readFilters(set wire.Map) (f filters, _ *engine.LinkError) {
+// noLocal is the selector that stands for the no-local filter, or "" if that cannot be applied.
+func readFilters(set wire.Map, noLocal string) (f filters, _ *engine.LinkError) {
 	var selectors []string
 	for _, entry := range set {
 		value, ok := wire.SelectorValue(entry)
+		if noLocal != "" && isNoLocalFilter(entry) {
+			value, ok = noLocal, true
+		}
 		if !ok {
 			f.ignored = append(f.ignored, entry)
 			continue

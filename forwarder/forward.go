@@ -34,6 +34,8 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 	switch {
 	case !c.mayUse(l, d, p):
 		d.rejectUnauthorized()
+	case l.mustWaitAsReply(d, p):
+		l.waitForConsumer(d)
 	case p.declined != 0 && !l.inlet.quiet:
 		c.decline(l, d, p, &c.reader.batch)
 	case !l.isRouted(p):
@@ -92,6 +94,8 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	switch {
 	case d.extras().returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
 		d.reject(failLoop, condLoop, "this node has routed the message by this address before")
+	case d.isUnreadableFor(p):
+		c.rejectUnreadable(l, d, p)
 	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)
 		d.reject(failRefused, wire.CondMessageSizeExceeded, "a hop of this address takes no message of more than 1 MiB")

@@ -159,7 +159,7 @@ func (h *hand) TakeWork() amqp.Work { return nil }
 
 func (h *hand) note() { close(h.changed); h.changed = make(chan struct{}) }
 
-// connect attaches a hand's link and waits until it is there.
+// connect attaches a hand's link and waits until it is there, or is refused.
 func (r *router) connect(o engine.AttachOptions, cfg engine.Config) *hand {
 	r.t.Helper()
 	if o.Name == "" {
@@ -175,7 +175,7 @@ func (r *router) connect(o engine.AttachOptions, cfg engine.Config) *hand {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(h.close)
-	h.until("the link", func() bool { return h.up })
+	h.until("the link", func() bool { return h.up || h.detached != nil })
 	return h
 }
 

@@ -25,6 +25,7 @@ type HTTPAccess struct {
 	SASL               []string
 	AllowInsecurePlain bool
 	WholeOnly          bool
+	RejectFailures     bool
 }
 
 // Trust returns the current policy on local peers and host names.

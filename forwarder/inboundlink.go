@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -68,6 +69,10 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a sender needs a target; for the anonymous terminus, one without an address"})
 		return
 	}
+	if err := checkNotRabbitManagement(l, t.Address); err != nil {
+		l.Refuse(err)
+		return
+	}
 	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
 	if t.Dynamic {
 		answer.Address, answer.HasAddress = c.n.newReplyAddress(), true
@@ -81,10 +86,11 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 	c.commitRoutes()
 	l.Context = in
 	in.joinSession()
-	in.credit.limited = in.hasTarget && in.kind != managementLink && !in.targetHasRoute()
 	if t.Dynamic {
-		c.n.addDynamicTarget(in)
+		answer.Capabilities = temporaryCapability(t.Capabilities)
+		c.n.addDynamicTarget(in, answer.Capabilities)
 	}
+	in.credit.limited = in.hasTarget && in.kind != managementLink && !in.targetHasRoute()
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
 	c.n.count.by.links[in.class()].Add(1)
 	if in.credit.limited {
@@ -173,11 +179,11 @@ func (l *inboundLink) close() {
 	if l.reassembly.stream != nil {
 		l.reassembly.stream.abort()
 	}
-	for _, d := range l.wait.messages {
+	for _, d := range slices.Concat(l.wait.messages, l.wait.replies) {
 		d.in = nil
 		d.fail(failSenderGone, Outcome{Kind: wire.Released})
 	}
-	if l.wait.messages = nil; l.wait.watched { // Otherwise links that come and go would accumulate.
+	if l.wait.messages, l.wait.replies = nil, nil; l.wait.watched { // Otherwise links that come and go would accumulate.
 		l.c.n.unwatch(l)
 	}
 }

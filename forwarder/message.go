@@ -59,6 +59,8 @@ type messageExtras struct {
 	returned bool   // it has been at this node before
 	byTarget bool   // the link's target outranks its own address
 
+	unreadable bool // a predicate has asked for a property that cannot be read: see unreadable.go
+
 	pulled     *pullHistory // nil unless a source has held it after a failure
 	deadLetter *deadLetter  // nil unless it has failed as a whole and has one
 	isLetter   bool         // it is a dead letter that this node has made

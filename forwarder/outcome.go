@@ -10,6 +10,9 @@ type Outcome struct {
 	State *wire.State    // the full state, if it says more than Kind
 }
 
+// copiesKey is the annotation that lists the copies of a message that ends modified.
+const copiesKey = "x-opt-fingerpost-copies"
+
 // finish ends a message once all copies that count have their outcomes. The caller holds the lock
 // of d.conn.
 func (d *delivery) finish() {
@@ -58,7 +61,7 @@ func (d *delivery) combineOutcomes() Outcome {
 	}
 	return Outcome{Kind: wire.Modified, State: &wire.State{
 		Kind: wire.Modified, DeliveryFailed: true,
-		Annotations: wire.Map{{Key: wire.Symbol("x-opt-fingerpost-copies"), Value: d.copyList()}},
+		Annotations: wire.Map{{Key: wire.Symbol(copiesKey), Value: d.copyList()}},
 	}}
 }
 

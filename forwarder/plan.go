@@ -33,6 +33,7 @@ type plan struct {
 	tested    bool // it depends on the message's properties
 	anyName   bool // it serves every address that has the same routes, so name is empty
 	byOwnName bool // anyName is set and that address was found, so address is empty too
+	selective bool // a route that is not optional has a predicate, which may or may not hold
 	hasRivals bool // it is for a member that has other competing consumers
 	hops      hopKinds
 

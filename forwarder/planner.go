@@ -344,6 +344,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 	under, x := b.under, b.depends.x
 	b.under = b.depends.inner(r, t.hop.LookupName(), under)
 	groups := x.s.Inner(nil, t.hop, x.property)
+	b.p.selective = b.p.selective || !t.optional && b.under.selective != 0
 	if !t.optional && !slices.ContainsFunc(groups, b.counts) {
 		b.p.declined |= b.under.selective
 	}

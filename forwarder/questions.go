@@ -60,6 +60,7 @@ type branch struct {
 type inquiry struct {
 	s       *routetable.Snapshot
 	message *Message
+	from    *conn // that the message came by
 
 	matcher    routetable.Matcher
 	properties wire.PropertyReader
@@ -96,7 +97,7 @@ func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
 		c.inquiry = inquiries.Get().(*inquiry)
 	}
 	x := c.inquiry
-	x.s, x.message, x.read.name = s, m, ""
+	x.s, x.message, x.from, x.read.name = s, m, c, ""
 	if m.Format == 0 {
 		x.properties.Reset(m.Payload, &m.scan)
 	} else {
@@ -109,7 +110,7 @@ func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
 // holds the lock.
 func (c *conn) releaseInquiry() {
 	if x := c.inquiry; x != nil {
-		c.inquiry, x.s, x.message, x.read, x.answered = nil, nil, nil, readAhead{}, firstAnswer{}
+		c.inquiry, x.s, x.message, x.from, x.read, x.answered = nil, nil, nil, nil, readAhead{}, firstAnswer{}
 		inquiries.Put(x)
 	}
 }
@@ -121,10 +122,17 @@ func (x *inquiry) readProperty(name string) (string, bool) {
 		return x.read.value, true
 	}
 	value, ok := x.properties.Get(name)
-	if !ok || value == wire.EncodedNull {
-		if source, has := x.message.extras().source.(PropertySource); has {
-			return source.MessageProperty(x.message, name)
-		}
+	if ok && value != wire.EncodedNull && x.message.Format == 0 {
+		return value, true
+	}
+	if strings.HasPrefix(name, wire.TypedPrefix+sentOnPrefix) {
+		return x.from.readSentOn(name), true
+	}
+	if x.message.Format != 0 || x.properties.IsMalformed() {
+		x.message.ensureExtras().unreadable = true
+	}
+	if source, has := x.message.extras().source.(PropertySource); has {
+		return source.MessageProperty(x.message, name)
 	}
 	return value, ok
 }

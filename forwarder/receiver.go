@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"container/list"
 	"errors"
 	"fmt"
@@ -83,6 +84,10 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
 	isSource := address == src.Address
 	r.isTap = isSource && slices.Contains(src.Capabilities, capTap)
+	if err := cmp.Or(checkNotRabbitManagement(l, address), c.n.checkNotBrowser(src, r.isTap)); err != nil {
+		l.Refuse(err)
+		return
+	}
 	var mode wire.Symbol
 	if isSource && !r.isTap {
 		mode = c.defaultMode(src)
@@ -99,7 +104,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 		return
 	}
-	filters, refusal := readFilters(src.Filter)
+	filters, refusal := readFilters(src.Filter, c.noLocalSelector(address))
 	if refusal != nil {
 		l.Refuse(refusal)
 		return
@@ -124,6 +129,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 		r.startCursor(scheme, l)
 	}
 	filters.logIgnored(r)
+	r.warnIfDurable(src)
 	l.Context = r
 	c.n.count.by.links[linkReceiver].Add(1)
 	if begins != nil {
@@ -161,7 +167,7 @@ func answerTo(src *wire.Source, address string, applied wire.Map) *wire.Source {
 		answer.DynamicNodeProperties = deleteOnClose()
 	}
 	for _, s := range src.Capabilities {
-		if s == capQueue || s == capTopic {
+		if s == capQueue || s == capTopic || s == capTemporaryQueue || s == capTemporaryTopic {
 			answer.Capabilities = append(answer.Capabilities, s)
 		}
 	}

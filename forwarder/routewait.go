@@ -18,6 +18,9 @@ type routeWait struct {
 	resuming bool        // messages that waited are on their way to their outlets
 	timedOut bool        // a message has waited in vain for a receiver that left, so no other waits
 
+	replies         []*delivery // those for temporary queues, in the order of their arrival: see replywait.go
+	resumingReplies bool        // as resuming
+
 	// unmatched is the latest table generation in which no route is known to match the target.
 	unmatched uint64
 }
@@ -38,25 +41,37 @@ func (w *routeWait) remove(d *delivery) {
 	if i := slices.Index(w.messages, d); i >= 0 {
 		w.messages = slices.Delete(w.messages, i, i+1)
 	}
+	if i := slices.Index(w.replies, d); i >= 0 {
+		w.replies = slices.Delete(w.replies, i, i+1)
+	}
 }
 
 // waitForRoute appends a message to those that wait. The caller holds the lock.
 func (l *inboundLink) waitForRoute(d *delivery) {
+	d.beginWait()
+	l.wait.messages = append(l.wait.messages, d)
+	l.limitCredit()
+}
+
+// beginWait keeps the payload of a message, and sets the end of its wait.
+func (d *delivery) beginWait() {
 	d.retainPayload()
-	until := now() + int64(l.c.n.options.RouteWait)
+	until := now() + int64(d.conn.n.options.RouteWait)
 	if d.expiresAt != 0 {
 		until = min(until, d.expiresAt)
 	}
 	d.ensureExtras().waitUntil = until
-	l.wait.messages = append(l.wait.messages, d)
-	l.limitCredit()
 }
 
 // waitForRouteInOrder inserts a message whose receiver left before it was sent, ahead of those that
 // arrived later. The caller holds the lock.
 func (l *inboundLink) waitForRouteInOrder(d *delivery) {
+	d.ensureExtras().orphaned = true
+	if l.isForTemporaryQueue(d) {
+		l.waitForConsumer(d)
+		return
+	}
 	l.waitForRoute(d)
-	d.extra.orphaned = true
 	i := len(l.wait.messages) - 1
 	for ; i > 0 && l.wait.messages[i-1].seq > d.seq; i-- {
 		l.wait.messages[i] = l.wait.messages[i-1]
@@ -125,7 +140,7 @@ func (l *inboundLink) recheckWaiting(at int64) {
 		}
 		l.wait.resuming = l.resumeWaiting(&b, at)
 		more := l.wait.resuming
-		if !more && (l.l == nil || !l.credit.limited && len(l.wait.messages) == 0) {
+		if !more && (l.l == nil || !l.credit.limited && len(l.wait.messages)+len(l.wait.replies) == 0) {
 			c.n.unwatch(l) // This is under the lock, so a message that waits later watches it again.
 		}
 		c.release()
@@ -157,19 +172,7 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 			break
 		}
 		l.wait.pop()
-		switch {
-		case d.isExpired(at):
-			if !p.found {
-				c.n.countNotFound(l, d, p) // That is why it expired.
-			}
-			d.fail(failExpired, expiredOutcome())
-		case p.declined != 0:
-			sent = c.decline(l, d, p, b) || sent
-		case !p.found, !l.isRouted(p) && !d.Settled && l.isOrphaned(d):
-			c.endUnrouted(l, d, p)
-		case c.dispatch(l, d, p, b):
-			sent = true
-		}
+		sent = l.endWait(d, p, b, at) || sent
 	}
 	l.expireWaiting(at)
 	if len(l.wait.messages) == 0 && l.credit.limited && l.targetHasRoute() {
@@ -178,6 +181,25 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 		l.wait.timedOut = unserved
 	}
 	return sent
+}
+
+// endWait forwards or fails a message that waits no longer, and reports whether it added copies to b.
+// The caller holds the lock.
+func (l *inboundLink) endWait(d *delivery, p *plan, b *batch, at int64) bool {
+	switch c := l.c; {
+	case d.isExpired(at):
+		if !p.found {
+			c.n.countNotFound(l, d, p) // That is why it expired.
+		}
+		d.fail(failExpired, expiredOutcome())
+	case p.declined != 0:
+		return c.decline(l, d, p, b)
+	case !p.found, !l.isRouted(p) && !d.Settled && l.isOrphaned(d):
+		c.endUnrouted(l, d, p)
+	default:
+		return c.dispatch(l, d, p, b)
+	}
+	return false
 }
 
 // expireWaiting fails the messages that have expired behind one that still waits. The caller holds
@@ -196,10 +218,10 @@ func (l *inboundLink) expireWaiting(at int64) {
 	}
 }
 
-// targetHasRoute reports whether a route matches the link's target, for some message. The caller
-// holds the lock.
+// targetHasRoute reports whether a route matches the link's target, for some message. A temporary
+// queue counts as one, since its messages wait side by side. The caller holds the lock.
 func (l *inboundLink) targetHasRoute() bool {
-	if o, _ := l.c.n.owned(l.target, l.inlet.inside); o != nil {
+	if o, _ := l.c.n.owned(l.target, l.inlet.inside); o != nil || l.c.n.isTemporary(l.target, capTemporaryQueue) {
 		return true
 	}
 	s := l.c.n.table.Snapshot()
@@ -241,6 +263,7 @@ func (n *Node) recheckLimited(at int64) int {
 	}
 	n.mu.Unlock()
 	for _, l := range links {
+		l.recheckReplies(at)
 		l.recheckWaiting(at)
 	}
 	return len(links)

@@ -200,8 +200,12 @@ func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	if d.in.Link().ReceiverMode() == engine.ReceiverSecond {
 		d.in.Context, held = d.link, true
 	}
-	if o.Kind == wire.Released && d.link.kind == memberLink {
+	switch {
+	case o.Kind == wire.Accepted:
+	case o.Kind == wire.Released && d.link.kind == memberLink:
 		o = d.handBack()
+	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
+		o = d.asRejection(o)
 	}
 	if o.State != nil {
 		d.in.Settle(o.State)

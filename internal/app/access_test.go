@@ -446,3 +446,37 @@ func TestBadAccessSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestRejectFailuresAppliesToItsListenerAndFollowsAReload(t *testing.T) {
+	const listeners = "listeners: [{url: 'amqp://127.0.0.1:0', rejectFailures: true}]\n"
+	s := newSite(t, listeners+"http: {listen: '127.0.0.1:0'}\n")
+	senders := map[string]*amqp.Sender{}
+	for _, scheme := range []string{"amqp", "http"} {
+		c, err := s.dial(scheme, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		session, err := c.NewSession(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		declining := &amqp.ReceiverOptions{SourceCapabilities: []string{"queue"}, Filters: []amqp.LinkFilter{amqp.NewSelectorFilter("n = 1")}}
+		if _, err = session.NewReceiver(t.Context(), "work", declining); err != nil {
+			t.Fatal(err)
+		}
+		if senders[scheme], err = session.NewSender(t.Context(), "work", nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check := func(scheme string, wantError bool) {
+		t.Helper()
+		err := senders[scheme].Send(t.Context(), amqp.NewMessage([]byte("x")), nil)
+		if (err != nil) != wantError || err != nil && !strings.Contains(err.Error(), "fingerpost:released") {
+			t.Errorf("%s: got %v, want a rejection: %v", scheme, err, wantError)
+		}
+	}
+	check("amqp", true)
+	check("http", false)
+	s.reload(listeners + "http: {listen: '127.0.0.1:0', rejectFailures: true}\n")
+	check("http", true)
+}

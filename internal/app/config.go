@@ -107,6 +107,10 @@ type Listener struct {
 	// Streaming forwards a message over 1 MiB to AMQP receivers while it is still arriving. If
 	// false, the message waits in the spool until it is complete. Default: `true`.
 	Streaming *bool `yaml:"streaming"`
+	// RejectFailures tells AMQP senders `rejected` in place of `released` and `modified`, with the
+	// conditions `fingerpost:released` and `fingerpost:modified`. Set it for clients that take those
+	// outcomes for success, as go-amqp's `Send` does. Other routers still get the true outcomes.
+	RejectFailures bool `yaml:"rejectFailures"`
 }
 
 // HTTP configures the HTTP listener.
@@ -131,6 +135,8 @@ type HTTP struct {
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
 	// Streaming is the same as `listeners[].streaming`, for `/amqp`. Default: `true`.
 	Streaming *bool `yaml:"streaming"`
+	// RejectFailures is the same as `listeners[].rejectFailures`, for `/amqp`.
+	RejectFailures bool `yaml:"rejectFailures"`
 	// Metrics is `open`, or `login` to require the role `viewer` for `/metrics`. Default: `open`.
 	Metrics string `yaml:"metrics"`
 }

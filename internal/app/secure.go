@@ -432,6 +432,9 @@ func (c *Config) checkListener(l *Listener) (key string, err error) {
 	if isRembus(l.URL) && l.Streaming != nil {
 		return ".streaming", fmt.Errorf("%s: streaming is for AMQP", l.URL)
 	}
+	if isRembus(l.URL) && l.RejectFailures {
+		return ".rejectFailures", fmt.Errorf("%s: rejectFailures is for AMQP", l.URL)
+	}
 	return c.checkSASL(l.SASL, l.TLS, l.AllowInsecurePlain || c.isTrusted(address))
 }
 

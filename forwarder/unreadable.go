@@ -1,0 +1,34 @@
+package forwarder
+
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A predicate that cannot read a message has neither chosen nor declined it. Any guess would lose the
+// message for a receiver that wants it, or send it down a route that is meant for others. So there is
+// one rule: a message that a predicate of a required route cannot read is rejected, and gets no copy.
+//
+// A stream begins only behind its properties, so a large message is as readable as a small one.
+
+// reasonUnreadable is the reason of such a message among the unrouted addresses.
+const reasonUnreadable = "a selector cannot read it"
+
+// isUnreadableFor reports whether the plan, which was just found for the message, rests on a guess.
+func (d *delivery) isUnreadableFor(p *plan) bool { return p.selective && d.extras().unreadable }
+
+func (c *conn) rejectUnreadable(l *inboundLink, d *delivery, p *plan) {
+	c.countLookup(p)
+	c.n.count.unrouted.Add(1)
+	c.n.noteUnrouted(l, d, reasonUnreadable)
+	d.fail(failNoRoute, d.unreadableOutcome())
+}
+
+func (d *delivery) unreadableOutcome() Outcome {
+	const text = "a route or a receiver of this address has a selector or a when, which cannot read this message: "
+	if d.Format != 0 {
+		return rejected(wire.CondNotImplemented, fmt.Sprintf("%sits message-format is %#x; send messages of format 0, and not as a batch", text, d.Format))
+	}
+	return rejected(wire.CondDecodeError, text+"its properties are malformed")
+}

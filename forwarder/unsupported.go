@@ -1,0 +1,55 @@
+package forwarder
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Some links ask for what only a broker has. Such a link is refused if treating it as an ordinary one
+// would do harm, and logged if its client merely gets less than it thinks.
+
+// checkNotBrowser returns an error for a source that asks for copies of what a queue holds. The node
+// holds nothing, so the link would take new messages from the consumers, or empty a source's queue.
+func (n *Node) checkNotBrowser(src *wire.Source, isTap bool) *engine.LinkError {
+	isQueue := slices.Contains(src.Capabilities, capQueue) || n.isOnTemporary(src, capTemporaryQueue)
+	if isTap || !isQueue || src.DistributionMode != modeCopy {
+		return nil
+	}
+	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "a queue browser (a queue with the distribution mode copy) is not supported: " +
+		"the router stores no messages, so it would consume them. Browse the queue at its broker, or watch new messages with the capability " + string(capTap)}
+}
+
+// RabbitMQ's clients declare queues over a pair of links to this address, which have this property.
+const (
+	rabbitManagementAddress = "/management"
+	pairedProperty          = "paired"
+)
+
+// checkNotRabbitManagement returns an error for either link of that pair. A request has its queue as
+// its to, so it would be routed into that queue as a message.
+func checkNotRabbitManagement(l *engine.Link, address string) *engine.LinkError {
+	if address != rabbitManagementAddress {
+		return nil
+	}
+	if paired, ok := l.Remote().Properties.Get(pairedProperty); !ok || paired == any(false) {
+		return nil
+	}
+	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "RabbitMQ's management link is not supported: this is a router, and has no queues. " +
+		"Declare queues, exchanges and bindings over a connection to the broker itself"}
+}
+
+// warnIfDurable logs a receiver of copies that expects its subscription to outlast its link.
+func (r *receiver) warnIfDurable(src *wire.Source) {
+	if src.Durable == 0 || src.Dynamic || r.pick != routetable.PickAll {
+		return
+	}
+	scheme, _ := routetable.ReservedScheme(r.address)
+	if slices.Contains(src.Capabilities, capTopic) || routetable.IsPubSub(scheme) || src.ExpiryPolicy == wire.ExpireNever {
+		r.n.log.Warn("a durable subscription is granted, but is not durable: the subscriber misses what is published while it is detached; subscribe at a broker to keep that",
+			"address", fmt.Sprintf("%.200s", masked(r.address)), "link", fmt.Sprintf("%.200s", r.l.Remote().Name), "origin", r.origin(), "from", r.c.caller.Remote)
+	}
+}
