@@ -3,12 +3,11 @@ package routetable
 import (
 	"strconv"
 	"strings"
-	"unicode/utf8"
 )
 
 // Release 0.1.0 stored some fields without quotes that are refused today, or read otherwise (see
 // field.go). Its files must still give the same rows. They carry no version, so a file counts as
-// one of them if writing its rows the way that release did gives the file's own lines.
+// one of them if each of its lines is one that the release's store or edits can have written.
 
 // mayBeReleased is the cheap half of isReleased: every stored file has its match mode on a line.
 func mayBeReleased(text string) bool {
@@ -20,17 +19,15 @@ func mayBeReleased(text string) bool {
 	return false
 }
 
-// isReleased reports whether data, which f was read from verbatim, is what release 0.1.0 writes for
-// f's rows. Comments and expectations may be anything, since a store carries them over.
+// isReleased reports whether release 0.1.0 can have written data, which f was read from verbatim.
+// Comments and expectations may be anything, since a store carries them over.
 func (f *File) isReleased(data string) bool {
 	if f.text != data || !strings.HasSuffix(f.text, "\n") || strings.Contains(f.text, "\r") {
 		return false
 	}
-	width := 0
-	for i := range f.Routes {
-		if n := utf8.RuneCountInString(quotePattern(f.Routes[i].Pattern, releasedField)); n <= maxAligned {
-			width = max(width, n)
-		}
+	cutRow := cutReleasedArrow
+	if f.yaml {
+		cutRow = cutReleasedYAML
 	}
 	rows := f.Routes
 	for line := range strings.SplitSeq(f.text, "\n") {
@@ -40,19 +37,44 @@ func (f *File) isReleased(data string) bool {
 		if len(rows) == 0 {
 			return strings.HasPrefix(line, "expect:")
 		}
-		r := &rows[0]
-		want := ""
-		if f.yaml {
-			want = "  - " + yamlMapping(r, strings.TrimPrefix(yamlAddress(r.Address), verbatimTag))
-		} else {
-			want = arrowJoin(r, quotePattern(r.Pattern, releasedField), releasedField(r.Address), width, releasedField)
-		}
-		if rest, ok := strings.CutPrefix(line, want); !ok || rest != "" && !strings.HasPrefix(rest, "  #") {
+		rest, ok := cutRow(line, &rows[0])
+		if !ok || rest != "" && !strings.HasPrefix(rest, "  #") || rows[0].formatVersion() > 1 {
 			return false
 		}
 		rows = rows[1:]
 	}
 	return len(rows) == 0
+}
+
+// cutReleasedArrow cuts the route off the start of a line. An edit aligned a new line with its
+// neighbour, which may be gone since, so the pattern may have any padding.
+func cutReleasedArrow(line string, r *Route) (rest string, ok bool) {
+	rest, ok = strings.CutPrefix(line, quotePattern(r.Pattern, releasedField)+" ")
+	if !ok {
+		return "", false
+	}
+	return strings.CutPrefix(" "+strings.TrimLeft(rest, " "), arrowJoin(r, "", releasedField(r.Address), 0, releasedField))
+}
+
+// cutReleasedYAML cuts the route off the start of a line. An edit quoted a value if its neighbour or
+// the value before it was quoted, so any text may have quotes that it does not need.
+func cutReleasedYAML(line string, r *Route) (rest string, ok bool) {
+	rest, before := line, "  - {"
+	for _, kv := range append([]KV{{"pattern", r.Pattern}, {"address", r.Address}}, FormatColumns(r)...) {
+		value := kv.Value
+		switch key := before + kv.Key + ": "; {
+		case kindOfKey(kv.Key) != textColumn, kv.Key == "address" && value == NullAddress:
+		case strings.HasPrefix(rest, key+`"`):
+			value = yamlQuoted(value)
+		default:
+			value = yamlScalar(value)
+		}
+		if rest, ok = strings.CutPrefix(rest, before+kv.Key+": "+value); !ok {
+			return "", false
+		}
+		before = ", "
+	}
+	return strings.CutPrefix(rest, "}")
 }
 
 // releasedField is arrowField as release 0.1.0 had it.

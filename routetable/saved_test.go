@@ -59,7 +59,8 @@ func TestSavedFilesGiveTheCleanTable(t *testing.T) {
 		{"Routes\n------\nroutes:\n- {pattern: a, address: h}\n", "a --> h\n"},
 		{"MATCH : First\u00a0# why\n" + twoRows, "match: first\n" + twoRows},
 		{"Match: first\nroutes:\n- {pattern: a, address: \"NULL\"}\n", "match: first\na --> null\n"},
-		{"match: all\norders --> 127.0.0.1:7001\naudit --> NULL\n", "match: all\n" + twoRows},
+		{"match: all\norders --> 127.0.0.1:7001\naudit -->  NULL\n", "match: all\n" + twoRows},
+		{"match: all\na --> NULL ; selector=x\n", "match: all\na --> null ; selector=x\n"}, // which had no selectors
 		{"routes:\n\u00a0\u00a0-\u00a0pattern:\u00a0a\u00a0\n\u00a0 \u00a0 address:\u202fh\u00a0# c\n  - {pattern: \"b\u00a0c\",\u00a0address: h\u00a0}\n", "a --> h\n\"b\\u00a0c\" --> h\n"},
 		{`[{"pattern": "a-->b", "address": "null", "origin": "file:x", "matched": 3}, {"pattern": "q", "address": "link:7", "origin": "link:7"}]`, "\"a-->b\" --> null\n"},
 		{"a->b --> h\nc=>d -> h\ne->\"h\"\n", "a->b --> h\nc=>d --> h\ne --> h\n"},

@@ -58,7 +58,17 @@ func (f *File) WriteYAML(w io.Writer) error {
 }
 
 // yamlText is a row as a flow mapping.
-func yamlText(r *Route) string { return yamlMapping(r, yamlAddress(r.Address)) }
+func yamlText(r *Route) string {
+	line := "{pattern: " + yamlScalar(r.Pattern) + ", address: " + yamlAddress(r.Address)
+	for _, kv := range FormatColumns(r) {
+		value := kv.Value
+		if kindOfKey(kv.Key) == textColumn {
+			value = yamlScalar(value)
+		}
+		line += ", " + kv.Key + ": " + value
+	}
+	return line + "}"
+}
 
 // yamlAddress is an address as a YAML scalar.
 func yamlAddress(address string) string {
@@ -69,19 +79,6 @@ func yamlAddress(address string) string {
 		return verbatimTag + yamlScalar(address)
 	}
 	return yamlScalar(address)
-}
-
-// yamlMapping is yamlText with the address as given.
-func yamlMapping(r *Route, address string) string {
-	line := "{pattern: " + yamlScalar(r.Pattern) + ", address: " + address
-	for _, kv := range FormatColumns(r) {
-		value := kv.Value
-		if kindOfKey(kv.Key) == textColumn {
-			value = yamlScalar(value)
-		}
-		line += ", " + kv.Key + ": " + value
-	}
-	return line + "}"
 }
 
 func yamlExpectText(e *Expect) string {

@@ -102,6 +102,11 @@ func TestReleasedTableFilesOpen(t *testing.T) {
 	tables := filepath.Join(first.copyStored(t), "tables")
 	first.expect(t, "stored-routes.json", query(t, "list", "--file", filepath.Join(tables, "stored.routes")))
 	first.expect(t, "stored-yaml.json", query(t, "list", "--file", filepath.Join(tables, "stored.yaml")))
+	for _, name := range []string{"added", "mixed"} {
+		for _, form := range []string{".routes", ".yaml"} {
+			first.expect(t, "edited-"+name+".json", query(t, "list", "--file", first.stored("edited/"+name+form)))
+		}
+	}
 }
 
 func TestReleasedUsersLogIn(t *testing.T) {
