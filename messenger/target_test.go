@@ -37,3 +37,18 @@ func TestTheTargetHasTheColumnsOfItsRoute(t *testing.T) {
 		t.Errorf("the links have the targets %q, want %q", got, want)
 	}
 }
+
+func TestTheTargetHasEncodedCaptures(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, "", "")
+	m := newMessenger(t, messenger.Options{})
+	_, err := m.Routes().Add("o/*", "amqp://"+b.addr()+"//exchanges/ex/$1", routetable.WithEncode(routetable.EncodePercent))
+	must(t, err)
+	_, err = wait(t, put(t, m, &messenger.Message{Address: "o/a b/ä"}))
+	must(t, err)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if got, want := b.termini[0].Address, "/exchanges/ex/a%20b%2F%C3%A4"; got != want {
+		t.Errorf("the link has the target %q, want %q", got, want)
+	}
+}

@@ -13,12 +13,7 @@ func (t *Table) Backup() func(io.Writer) error {
 	t.turn.Lock()
 	s, ids, nextPos, entries := t.snapshot.Load(), idSource{serial: t.ids.serial}, t.nextPos, slices.Clone(t.history.entries)
 	t.turn.Unlock()
-	return func(w io.Writer) error {
-		if _, err := w.Write([]byte{exportVersion}); err != nil {
-			return err
-		}
-		return writeState(w, s, durable, ids, nextPos, entries)
-	}
+	return func(w io.Writer) error { return writeExport(w, s, durable, ids, nextPos, entries) }
 }
 
 // Restore replaces all that the table has by what [Table.Backup] wrote, as [Table.Import] does.

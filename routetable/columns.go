@@ -31,6 +31,7 @@ const (
 	ColDurability
 	ColSelector
 	ColDeadLetter
+	ColEncode
 )
 
 // AllColumns is the set of every column.
@@ -120,6 +121,7 @@ var columns = []column{
 	newColumn("dead-letter", ColDeadLetter, textColumn, parseDeadLetter, identity,
 		func(r *Route) *string { return &r.DeadLetter }),
 	boolean("dynamic-host", ColDynamicHost, func(r *Route) *bool { return &r.DynamicHost }),
+	keyword("encode", ColEncode, encodingNames[:], func(r *Route) *Encoding { return &r.Encode }),
 	newColumn("capabilities", ColCapabilities, textColumn, parseCapabilities, identity,
 		func(r *Route) *string { return &r.Capabilities }),
 	keyword("durability", ColDurability, durabilityNames[:], func(r *Route) *Durability { return &r.Durability }),
@@ -330,6 +332,8 @@ func checkColumns(r *Route) error {
 		return &RefusedError{What: "unknown pick", Where: "pick"}
 	case int(r.Balance) >= len(balanceNames):
 		return &RefusedError{What: "unknown balance", Where: "balance"}
+	case int(r.Encode) >= len(encodingNames):
+		return &RefusedError{What: "unknown encode", Where: "encode", Hint: "use " + strings.Join(encodingNames[:], ", ")}
 	case r.Weight < 0 || r.Weight > maxWeight:
 		return &RefusedError{What: fmt.Sprintf("%d is not a number from 0 to %d", r.Weight, maxWeight), Where: "weight"}
 	case r.Order < -maxOrder || r.Order > maxOrder:

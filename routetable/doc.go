@@ -7,7 +7,7 @@
 //
 // # Files
 //
-//	routes     route.go, columns.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses
+//	routes     route.go, columns.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses, and encode.go encodes it
 //	lookups    matcher.go and fitting.go find routes, lookup.go groups them; group.go, snapshot.go, cache.go;
 //	           resolve.go follows names that lead to names
 //	indexes    index.go, outline.go; compact.go for small tables; crowd.go for many routes of a pattern
@@ -15,7 +15,7 @@
 //	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (dispatch);
 //	           add.go, replace.go and delete.go (the verbs); load.go, loading.go, loadplace.go and repeated.go (a load);
 //	           edit.go, bulk.go, slotmap.go, cycle.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
-//	disk       state.go writes, replay.go reads
+//	disk       state.go writes, replay.go reads; format.go says which version routes need
 //	history    history.go, command.go, undo.go, diff.go, rollback.go
 //	packing    packedfile.go, yamlpieces.go (reading), packededit.go (editing), routelist.go, excerpt.go (writing)
 //	replicas   opcodec.go (ops as bytes), export.go (a whole table as bytes), mirror.go (a table that follows another)
@@ -89,7 +89,9 @@
 //     the history and the verbs then know the column. If the field can hold an invalid value, refuse
 //     that in checkColumns. A With function in op.go is optional.
 //  3. In record.go add a tag at the end, write it in appendRecord and read it in record.row. Older
-//     routers refuse the tag, so it needs a new format version and fixtures; see Route.formatVersion.
+//     routers refuse the tag, so it needs a new format version and fixtures: add it to Route.format
+//     (format.go), and raise latestFormatVersion and the journal's lastVersion. Backups then carry the
+//     version, and a cluster refuses the column until all its members know it.
 //  4. Add a value to sampleValues in columns_test.go, which then checks steps 2 and 3.
 //  5. Add the flag to columnFlags (internal/ctl/edit.go), the management attribute to
 //     routeKind.reader (internal/admin/route.go), and a line to the manual.

@@ -176,14 +176,14 @@ func isSchemeColon(s string) bool {
 
 // expand puts the captures of addr into the template. ends is as pattern.capture gives it. It is pure: what the result is worth
 // is judged by judge. Past MaxTextBytes there is no result.
-func (t *template) expand(addr string, ends []int) (result string, ok bool) {
+func (t *template) expand(addr string, ends []int, e Encoding) (result string, ok bool) {
 	if t.literal {
 		return t.value, true
 	}
 	size := t.size
 	for _, p := range t.parts {
 		if p.lit == "" {
-			size += len(group(addr, ends, p.group))
+			size += e.size(group(addr, ends, p.group))
 			if size > MaxTextBytes {
 				return "", false
 			}
@@ -194,7 +194,7 @@ func (t *template) expand(addr string, ends []int) (result string, ok bool) {
 		if p.lit != "" {
 			out = append(out, p.lit...)
 		} else {
-			out = append(out, group(addr, ends, p.group)...)
+			out = e.appendTo(out, group(addr, ends, p.group))
 		}
 	}
 	return string(out), true
@@ -289,16 +289,16 @@ func (r *Route) AppendName(dst []byte, address string) ([]byte, bool) {
 	ends := r.c.pattern.Capture(room[:0], address)
 	out := dst
 	for i, p := range r.c.template.parts {
-		text := p.lit
+		text, e := p.lit, EncodeNone
 		if i == 0 {
 			text = text[len(scheme):]
 		} else if text == "" {
-			text = group(address, ends, p.group)
+			text, e = group(address, ends, p.group), r.Encode
 		}
-		if len(scheme)+len(out)-len(dst)+len(text) > MaxTextBytes {
+		if len(scheme)+len(out)-len(dst)+e.size(text) > MaxTextBytes {
 			return dst, false
 		}
-		out = append(out, text...)
+		out = e.appendTo(out, text)
 	}
 	return out, len(out) > len(dst)
 }

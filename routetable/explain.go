@@ -54,6 +54,7 @@ type Explained struct {
 	DeadLetter   string     `json:"deadLetter,omitempty"`
 	Capabilities string     `json:"capabilities,omitempty"`
 	Durability   Durability `json:"durability,omitempty"`
+	Encode       Encoding   `json:"encode,omitempty"`
 	Used         bool       `json:"used"`
 	Why          string     `json:"why,omitempty"`     // where it is not used: in a person's words, without credentials
 	Nowhere      string     `json:"nowhere,omitempty"` // where it is used and names what leads to no hop: why, in the same words
@@ -125,7 +126,7 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 			e := Explained{
 				Pattern: r.Pattern, Address: r.Address, Captures: captures, Result: m.Result, Problem: m.Problem, Pick: r.Pick,
 				Group: number, Fallback: r.Fallback, Optional: r.Optional, Used: isUsed, Route: r,
-				Selector: r.Selector, DeadLetter: r.DeadLetter, Capabilities: r.Capabilities, Durability: r.Durability,
+				Selector: r.Selector, DeadLetter: r.DeadLetter, Capabilities: r.Capabilities, Durability: r.Durability, Encode: r.Encode,
 			}
 			if m.Hop != nil {
 				e.Hop = m.Hop.Text

@@ -10,8 +10,22 @@ import (
 	"slices"
 )
 
-// exportVersion is the first byte of an export. The rest is a snapshot as writeState writes it.
-const exportVersion = 1
+// An export is a version byte, and then a snapshot as writeState writes it. The version is that of the
+// format that its routes need, so that an older release says why it cannot read them. The formats up
+// to commonExport are all written as 1, which is what the first release with exports expects.
+const commonExport = 3
+
+// writeExport writes an export with the routes of the origins that it keeps.
+func writeExport(w io.Writer, s *Snapshot, keeps func(origin string) bool, ids idSource, nextPos int64, entries []*historyEntry) error {
+	version := formatOfState(s, keeps, entries).Version
+	if version <= commonExport {
+		version = 1
+	}
+	if _, err := w.Write([]byte{byte(version)}); err != nil {
+		return err
+	}
+	return writeState(w, s, keeps, ids, nextPos, entries)
+}
 
 // Export returns a function that writes the table as it is now, for [Table.Import]: the [Shared]
 // routes, the objects, the match mode, the revision and the history.
@@ -26,14 +40,11 @@ func (t *Table) export(amend func(*Snapshot, []*historyEntry) []*historyEntry) f
 		entries = amend(&s, entries)
 	}
 	return func(w io.Writer) error {
-		if _, err := w.Write([]byte{exportVersion}); err != nil {
-			return err
-		}
 		shared := make([]*historyEntry, len(entries))
 		for i, x := range entries {
 			shared[i] = x.sharedPart()
 		}
-		return writeState(w, &s, Shared, ids, nextPos, shared)
+		return writeExport(w, &s, Shared, ids, nextPos, shared)
 	}
 }
 
@@ -79,7 +90,7 @@ func (t *Table) Import(data []byte, marks map[string]string) error {
 
 // readExport reads an exported table into a replay that is not finished.
 func readExport(data []byte) (*replay, error) {
-	if len(data) == 0 || data[0] != exportVersion {
+	if len(data) == 0 || data[0] == 0 || data[0] > latestFormatVersion {
 		return nil, errors.New("the exported table is of a format that this release does not know")
 	}
 	r := newReplay(New())
@@ -111,29 +122,12 @@ func (t *Table) become(r *replay) error {
 
 // replace begins a new journal with a snapshot of a table.
 func (s *state) replace(t *Table) error {
-	if version := t.formatVersion(); version > s.journal.Version() {
+	if version := formatOfState(t.head, durable, t.history.entries).Version; version > s.journal.Version() {
 		if err := s.journal.Upgrade(version); err != nil {
 			return err
 		}
 	}
 	return s.restart(t.head, t.ids, t.nextPos, t.history.entries)
-}
-
-// formatVersion returns the format version that the routes and the history need.
-func (t *Table) formatVersion() uint32 {
-	var r Route
-	version := r.formatVersion()
-	note := func(rec record) bool {
-		if rec != nil && rec.row(&r) {
-			version = max(version, r.formatVersion())
-		}
-		return true
-	}
-	t.head.records(note)
-	for _, x := range t.history.entries {
-		x.undo.read(func(MatchMode) {}, func([]shift) {}, func(it undoItem) { note(it.row) })
-	}
-	return version
 }
 
 // IsBlank reports whether the table has neither routes nor objects.

@@ -391,7 +391,7 @@ func FuzzExpand(f *testing.F) {
 		}
 		tmpl := compileTemplate(address)
 		ends := p.Capture(nil, addr)
-		result, ok := tmpl.expand(addr, ends)
+		result, ok := tmpl.expand(addr, ends, EncodeNone)
 		hop, problem := tmpl.judge(result, ok, addr, ends, false)
 		if (hop == nil) == (problem == "") {
 			t.Fatalf("hop %v, problem %q", hop, problem)

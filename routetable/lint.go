@@ -134,6 +134,11 @@ func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
 	if t.literal {
 		dst = s.warnLiteral(dst, r)
 	}
+	if r.Encode != EncodeNone && t.literal {
+		say("encode has no effect without captured text, such as $1, in the address")
+	} else if r.Encode != EncodeNone && t.dynamic {
+		say("encode also applies to the captured host, which then cannot bring a port or a name with it")
+	}
 	if r.Weight != 0 && (r.Pick != PickAny || r.Balance != Weighted) {
 		say("weight has no effect without pick any and balance weighted")
 	}

@@ -336,7 +336,7 @@ func (s *Snapshot) expandAll(c *cand, addr string, space *matchSpace) []Match {
 			continue
 		}
 		var ok bool
-		m.Result, ok = t.expand(addr, ends)
+		m.Result, ok = t.expand(addr, ends, m.Route.Encode)
 		m.Hop, m.Problem = t.judge(m.Result, ok, addr, ends, m.Route.DynamicHost || s.dynamicHosts)
 	}
 	return out

@@ -263,6 +263,11 @@ func WithDynamicHost(b bool) Column {
 	return func(o *Op) { o.Route.DynamicHost = b; o.Columns |= ColDynamicHost }
 }
 
+// WithEncode sets how captured text is written into the address.
+func WithEncode(e Encoding) Column {
+	return func(o *Op) { o.Route.Encode = e; o.Columns |= ColEncode }
+}
+
 // WithCapabilities sets the capabilities of the dialled link's target, such as "queue".
 func WithCapabilities(names ...string) Column {
 	list := strings.Join(names, ",")

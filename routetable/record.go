@@ -53,6 +53,7 @@ const (
 	tagDurability   // since version 2 of the state
 	tagSelector     // since version 3 of the state
 	tagDeadLetter   // since version 3 of the state
+	tagEncode       // since version 4 of the state
 )
 
 func (b record) u32(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
@@ -185,6 +186,7 @@ func appendHashedRecord(dst []byte, r *Route, keyHash uint32, wild bool) []byte 
 	number(tagDurability, int64(r.Durability))
 	text(tagSelector, r.Selector)
 	text(tagDeadLetter, r.DeadLetter)
+	number(tagEncode, int64(r.Encode))
 	for (len(dst)-start)%8 != 0 {
 		dst = append(dst, tagEnd)
 	}
@@ -244,15 +246,13 @@ func (b record) row(r *Route) bool {
 		case tagCapabilities:
 			r.Capabilities = tail.text()
 		case tagDurability:
-			n := tail.number()
-			if uint(n) >= uint(len(durabilityNames)) {
-				return false
-			}
-			r.Durability = Durability(n)
+			r.Durability = Durability(tail.keyword(len(durabilityNames)))
 		case tagSelector:
 			r.Selector = tail.text()
 		case tagDeadLetter:
 			r.DeadLetter = tail.text()
+		case tagEncode:
+			r.Encode = Encoding(tail.keyword(len(encodingNames)))
 		default:
 			return false
 		}
@@ -277,6 +277,13 @@ func (t *tagReader) number() int {
 	}
 	t.rest = t.rest[used:]
 	return int(n)
+}
+
+// keyword reads the index of one of count names.
+func (t *tagReader) keyword(count int) int {
+	n := t.number()
+	t.bad = t.bad || uint(n) >= uint(count)
+	return n
 }
 
 func (t *tagReader) text() string {

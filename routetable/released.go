@@ -38,7 +38,7 @@ func (f *File) isReleased(data string) bool {
 			return strings.HasPrefix(line, "expect:")
 		}
 		rest, ok := cutRow(line, &rows[0])
-		if !ok || rest != "" && !strings.HasPrefix(rest, "  #") || rows[0].formatVersion() > 1 {
+		if !ok || rest != "" && !strings.HasPrefix(rest, "  #") || rows[0].format() != firstFormat {
 			return false
 		}
 		rows = rows[1:]

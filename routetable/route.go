@@ -52,6 +52,7 @@ type Route struct {
 	Optional    bool
 	DynamicHost bool
 	Durability  Durability // of the dialled link's target
+	Encode      Encoding   // of captured text in the address
 
 	Weight       int           // weighted: parts; 0 counts as 1
 	HashKey      string        // hash: property name; empty is group-id

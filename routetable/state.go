@@ -103,35 +103,6 @@ func (t *Table) WriteValue(name string, value []byte) error {
 // durable reports whether rows of an origin outlive the process.
 func durable(origin string) bool { return origin != OriginSystem && !Live(origin) }
 
-// formatVersion returns the first format version whose records can hold the route. A directory stays
-// at version 1, which older routers read, until it stores a route that needs a later one. It does
-// not go back, because the history keeps the route.
-func (r *Route) formatVersion() uint32 {
-	switch {
-	case r.Selector != "", r.DeadLetter != "":
-		return 3
-	case r.setsTarget():
-		return 2
-	}
-	return 1
-}
-
-// versionFor returns the format version that the journal needs to store the changes.
-func versionFor(changes []Change) uint32 {
-	version := uint32(1)
-	for i := range changes {
-		l := changes[i].Lists()
-		for _, routes := range [...]RouteList{l.Added, l.Updated} {
-			for r := range routes.All() {
-				if v := r.formatVersion(); v > version && durable(r.Origin) {
-					version = v
-				}
-			}
-		}
-	}
-	return version
-}
-
 // The flags of a change and of a snapshot.
 const (
 	flagMatchFirst = 1 << iota

@@ -583,7 +583,7 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 			problem := r.c.match[0].Problem
 			if !r.c.template.literal {
 				ends := r.c.pattern.Capture(nil, addr)
-				result, ok := r.c.template.expand(addr, ends)
+				result, ok := r.c.template.expand(addr, ends, r.Encode)
 				_, problem = r.c.template.judge(result, ok, addr, ends, r.DynamicHost)
 			}
 			found = found || !r.Optional && problem == ""

@@ -62,9 +62,6 @@ func parseCapabilities(text string) (string, error) {
 	return strings.Join(names, ","), nil
 }
 
-// setsTarget reports whether the route has a column for the target of its dialled link.
-func (r *Route) setsTarget() bool { return r.Capabilities != "" || r.Durability != DurabilityNone }
-
 // TargetColumns returns the route's capabilities and durability as they are written in a table,
 // such as "capabilities=queue durability=configuration". It is empty where the route has neither.
 func (r *Route) TargetColumns() string {

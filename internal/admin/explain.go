@@ -82,6 +82,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		if m.Durability != routetable.DurabilityNone {
 			one["durability"] = m.Durability.String()
 		}
+		if m.Encode != routetable.EncodeNone {
+			one["encode"] = m.Encode.String()
+		}
 		if m.Depth > 0 {
 			one["depth"] = int64(m.Depth)
 		}

@@ -110,6 +110,8 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 			return r.DeadLetter
 		case "dynamicHost", "dynamic-host":
 			return r.DynamicHost
+		case "encode":
+			return r.Encode.String()
 		case "capabilities":
 			return r.Capabilities
 		case "durability":

@@ -31,6 +31,7 @@
 //	snapshot.go   snapshots, which bound the log; seed.go writes those that begin or restore it
 //	loss.go       what a reseed would drop; dispute.go stops edits while the log lacks something
 //	join.go       founding, joining and leaving; roster.go is the list of members
+//	format.go     keeps routes out of the log that a member of an older release cannot read
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
 //	revisions.go  the last known revision of each member

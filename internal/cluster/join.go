@@ -87,6 +87,11 @@ func (m *Member) join(state nats.LogState, discard bool) error {
 		unused := s.IsBlank() && s.Revision() == theirs.roster.SeedRevision
 		switch {
 		case unused && !discard && (!own.IsBlank() || s.Revision() == 0):
+			if f := m.shared.Format(); f.Version > commonFormatVersion {
+				if err := refuseOlder(m.survey(question{}, true), f); err != nil {
+					return m.reject(&stateError{state: StateRefused, reason: "this router's table cannot become the cluster's: " + err.Error()})
+				}
+			}
 			return m.seed(theirs.position, theirs.roster, []Report{{Revision: s.Revision(), EditedAt: editedAt(theirs.table, s.Revision())}}, routetable.Author{Command: "cluster join"})
 		case same || own.IsBlank():
 		case !discard:

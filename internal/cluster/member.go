@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -56,6 +57,7 @@ type Member struct {
 	tasks      chan func()   // to be run by the goroutine of run
 
 	checksums checksumCache
+	verdict   atomic.Pointer[verdict] // the last one; see format.go
 
 	// Owned by the goroutine of run.
 	replica  replica

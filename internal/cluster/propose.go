@@ -124,6 +124,9 @@ func (m *Member) encode(p *proposal, beforeStore func() error) error {
 	if err != nil {
 		return err
 	}
+	if err := m.checkFormat(routetable.FormatOf(ops)); err != nil {
+		return err
+	}
 	p.edit = edit{User: clip(x.Author.User), From: clip(x.Author.From), Command: clip(x.Author.Command), At: x.Author.At.UnixNano(), IfRevision: x.IfRevision}
 	if len(data) <= maxInlineBytes {
 		p.edit.Ops = data

@@ -76,6 +76,9 @@ func (m *Member) Reseed(caller admin.Caller, force bool) error {
 	if err != nil {
 		return err
 	}
+	if err := refuseOlder(reports, m.shared.Format()); err != nil {
+		return err
+	}
 	// Every acknowledged edit is applied at some member. So if all members answer, nothing is lost
 	// with a log that does not.
 	silent := slices.ContainsFunc(m.members(), func(p Peer) bool {

@@ -53,6 +53,8 @@ type Report struct {
 	HasAskersEdits bool   `cbor:"10,keyasint,omitempty"` // see question.Compare
 	Disputes       bool   `cbor:"11,keyasint,omitempty"` // it has applied entries, and cannot follow the log
 	Reseeding      bool   `cbor:"12,keyasint,omitempty"`
+
+	FormatVersion uint32 `cbor:"13,keyasint,omitempty"` // the last one of routes that it reads; see format.go
 }
 
 // editedAt returns when a revision was made, in nanoseconds since 1970, or 0. That tells two tables at
@@ -82,7 +84,7 @@ func (c *checksumCache) of(s *routetable.Snapshot) string {
 
 func (m *Member) report(q question) Report {
 	m.mu.Lock()
-	r := Report{Peer: m.self, Status: m.status, Instance: m.instance, Roster: m.roster, Reseeding: m.reseeding}
+	r := Report{Peer: m.self, Status: m.status, Instance: m.instance, Roster: m.roster, Reseeding: m.reseeding, FormatVersion: routetable.LatestFormatVersion()}
 	r.Disputes = r.State == StateDiverged && r.Applied > 0 && !m.disputed
 	m.mu.Unlock()
 	if q.Compare {

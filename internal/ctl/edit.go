@@ -33,6 +33,7 @@ var columnFlags = []columnFlag{
 	{name: "retry", usage: "retry a delivery at most `N` times (default: until the timeout)"},
 	{name: "dead-letter", usage: "send the route's failed messages to the `NAME` (default: deadLetter of the configuration)"},
 	{name: "dynamic-host", usage: "allow the address to take its host from the message", bare: true},
+	{name: "encode", usage: "how captured text such as $1 is written into the address, `none|percent`: as it is (default), or percent-encoded"},
 	{name: "capabilities", usage: "target capabilities to ask a broker for, `NAME,...`, such as queue; empty for none"},
 	{name: "durability", usage: "target durability `MODE` to ask a broker for: none, configuration or unsettled-state"},
 	{name: "note", usage: "free `TEXT` to store with the route"},
@@ -175,6 +176,7 @@ func completeColumns(c *cobra.Command) {
 var flagValues = map[string][]string{
 	"pick":       {"all", "any", "first"},
 	"balance":    {"least-busy", "round-robin", "weighted", "hash"},
+	"encode":     {"none", "percent"},
 	"durability": {"none", "configuration", "unsettled-state"},
 }
 

@@ -56,7 +56,8 @@ type explainMatch struct {
 	Nowhere  string   `json:"nowhere,omitempty"` // where it is used and leads to no hop that counts
 	Chosen   *bool    `json:"chosen,omitempty"`  // against a running router: the node would send here now
 
-	DeadLetter string `json:"deadLetter,omitempty"`
+	DeadLetter string              `json:"deadLetter,omitempty"`
+	Encode     routetable.Encoding `json:"encode,omitempty"`
 
 	// These two describe the target of the dialled link.
 	Capabilities string                `json:"capabilities,omitempty"`
@@ -197,6 +198,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		if target := (&routetable.Route{Capabilities: m.Capabilities, Durability: m.Durability}).TargetColumns(); target != "" {
 			p.line("target: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(target))
 		}
+		if m.Encode != routetable.EncodeNone {
+			p.line("encode: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + m.Encode.String())
+		}
 		if m.Selector != "" && m.Used {
 			p.line("selector: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.Selector))
 		}
@@ -283,7 +287,7 @@ func explanationOf(t *routetable.Explanation) explanation {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
 			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
-			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability,
+			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability, Encode: m.Encode,
 		}
 		if m.Route.When != "" {
 			one.When, one.Origin = m.Route.When, m.Route.Origin

@@ -68,6 +68,11 @@ func TestStateWithDeadLettersOpens(t *testing.T) {
 		[]string{"plain topic:dead letters"}, []string{"plain ", "orders DLQ"})
 }
 
+func TestStateOfVersion4Opens(t *testing.T) {
+	checkStates(t, []string{"state-v4/upgraded", "state-v4/compacted"}, func(r *routetable.Route) string { return r.Encode.String() },
+		[]string{"plain/* percent"}, []string{"plain/* none", "orders/* percent"})
+}
+
 // checkStates opens the state directories of fixtures. It compares their routes with now, and with
 // then after a rollback to revision 2.
 func checkStates(t *testing.T, fixtures []string, describe func(*routetable.Route) string, now, then []string) {

@@ -334,6 +334,7 @@ components:
         retry: *count
         dead-letter: *text
         dynamic-host: *flag
+        encode: {type: string, enum: [none, percent], description: How captured text is written into the address.}
         capabilities: *text
         durability: *text
         origin: *text

@@ -26,6 +26,7 @@ const MORE = [
   { name: "retry", label: "Retry", type: "number" },
   { name: "dead-letter", label: "Dead letter" },
   { name: "name", label: "Name" },
+  { name: "encode", label: "Encode", hint: "How captured text is written into the address", options: ["", "percent"] },
   { name: "capabilities", label: "Capabilities" },
   { name: "durability", label: "Durability", options: ["", "configuration", "unsettled-state"] },
   { name: "fallback", label: "Fallback", type: "checkbox" },

@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+func addingEncoded(pattern string) admin.Add {
+	add := adding(pattern)
+	add.Route.Encode = routetable.EncodePercent
+	return add
+}
+
+// downgrade stops the router, and answers for it as the release did that reports no format version.
+func (r *router) downgrade() (stop func()) {
+	report := r.report(question{})
+	report.FormatVersion = 0
+	r.stop()
+	s, err := r.conn.Log(r.o.Cluster).Listen(topicReport, func([]byte) []byte { return marshal(report) })
+	check(r.t, err)
+	return s.Stop
+}
+
+func TestANewColumnWaitsUntilEveryMemberKnowsIt(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	a, b := all[0], all[1]
+	a.expectPeers("a", "b")
+	// A loaded machine can make a member seem silent, so each answer is awaited.
+	expect := func(pattern string, status int, text string) {
+		t.Helper()
+		eventually(t, "the answer says "+text, func() bool {
+			a.verdict.Store(nil)
+			_, err := a.edit(addingEncoded(pattern))
+			if err == nil && status != 0 {
+				t.Fatalf("the edit was made; want %q", text)
+			}
+			return err == nil || statusOf(err) == status && strings.Contains(err.Error(), text)
+		})
+	}
+	stop := b.downgrade()
+	expect("first", admin.StatusConflict, "member b runs an older release, which does not know the column encode")
+	a.add("plain")
+	stop()
+	expect("first", admin.StatusUnavailable, "b does not answer")
+	a.expect("plain")
+
+	b.start().await(StateOK)
+	expect("first", 0, "yes")
+	b.expect("plain first")
+	b.stop()
+	expect("second", 0, "yes, although b is down")
+	agree(t, a, b.start().await(StateOK))
+	if got := b.table.Format(); got.Column != "encode" {
+		t.Errorf("b has the format %v", got)
+	}
+}
+
+func TestATableWithANewColumnDoesNotReplaceThatOfOlderMembers(t *testing.T) {
+	t.Parallel()
+	conn := newNATS(t)
+	defer startMembers(t, conn, "old")[0].downgrade()()
+	r := newRouter(t, conn, "new")
+	table, err := routetable.Open(r.o.State, nil)
+	check(t, err)
+	_, err = table.Add("*", "amqp://h/$1", routetable.WithEncode(routetable.EncodePercent))
+	check(t, err)
+	check(t, table.Close())
+
+	const want = "member old runs an older release"
+	if reason := r.start().await(StateRefused).Status().Reason; !strings.Contains(reason, want) {
+		t.Errorf("it joins with the reason %q", reason)
+	}
+	if err := r.Reseed(operator, true); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("a reseed: %v", err)
+	}
+}
