@@ -67,6 +67,7 @@ func TestRabbitMQ4(t *testing.T) {
 	run("settings/idleTimeout finds a silent hop", rabbitSilentHop)
 	run("settings/idleTimeout keeps a quiet hop", rabbitQuietHop)
 	run("settings/capabilities and durability", rabbitTargetColumns)
+	run("settings/encode", rabbitEncodedKeys)
 	run("settings/a hop without a name", rabbitAnonymousLink)
 
 	run("refusals", rabbitRefusals)
