@@ -191,6 +191,9 @@ func (q *sendQueue) unlock() {
 
 // enqueue queues a copy. One that the queue does not admit is added to back, with its outcome.
 func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
+	if q.waiting.n == 0 { // It is not stuck, but the clock checks only the queues that have copies.
+		q.stall.waitingSince, q.stall.stuckAt, q.stall.shares = 0, 0, nil
+	}
 	if !q.admits(cp) {
 		if q.isClientReceiver() && cp.mayNotMiss() && !cp.hasAlternative() {
 			q.fallBehind()
