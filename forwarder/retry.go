@@ -66,7 +66,11 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 // Its first attempt was not rejected, so its receiver has left or that router has restarted. The sender
 // may then try again, as if the receiver had been at this router.
 func (c *Copy) findsReceiverGone() bool {
-	return c.acquired && c.isDialled() && saysNoRoute(c.outcome)
+	if !c.acquired || !c.isDialled() || !saysNoRoute(c.outcome) {
+		return false
+	}
+	_, isMixed := c.outcome.State.Error.Info.Get("copies") // Another of that router's copies may have been accepted.
+	return !isMixed
 }
 
 // enclosingGroups yields the copy's group with the targets that were tried, and then each outer group
