@@ -32,7 +32,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: console-tools console-libs lint-console
-.PHONY: build cluster docs test interop sim soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -67,6 +67,9 @@ else ifdef SEED
 else
 	@$(SIMULATE) -run TestSeeds -seed $$(date +%s)000 -for $(SIM)
 endif
+
+sim-mutants: ## whether the simulator finds each fault of internal/sim/testdata/mutants: all, or MUTANT=regexp
+	@$(SIMULATE) -tags mutants -run 'TestMutants/$(MUTANT)'
 
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
@@ -105,10 +108,10 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 lint: lint-console ## gofmt, go vet (the programs also for Windows and macOS), staticcheck, and lint-console
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
-	go vet -tags heavy,soak ./...
+	go vet -tags heavy,soak,mutants ./...
 	@# Without optimisation and debug information the dependencies compile much faster.
 	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
-	go run $(STATICCHECK) -tags heavy,soak ./...
+	go run $(STATICCHECK) -tags heavy,soak,mutants ./...
 	@# bench is a module of its own, which "./..." leaves out. Its tests check the report and measure nothing.
 	go vet -C bench ./...
 	go test -C bench -vet=off ./...

@@ -229,34 +229,36 @@ func (w *world) checkDiscarded(m *message) {
 // Every restart costs each of these a redelivery. Messages that the source holds after a failure, or
 // that have no receiver, do not count.
 func (w *world) checkPrefetch(p *pull) {
-	credit := 0
-	for _, r := range w.routes {
-		if added, _ := w.lifeOf(r); r.node == p.node && added.from <= p.to {
-			credit += r.credit
-		}
-	}
 	var open []*attempt
+	var all fate
 	for _, a := range p.attempts {
-		f := w.fateOf(a, min(a.to, w.now()))
-		failed := func(x *arrival) bool { return x.answer != accept && x.to < p.to }
-		if f.mayFail || f.remote || w.reachesBroker(f) || slices.ContainsFunc(a.m.arrivals, failed) {
-			return
+		all = all.or(w.fateOf(a, a.from))
+		failed := func(b *attempt) bool {
+			return slices.ContainsFunc(b.m.arrivals, func(x *arrival) bool { return x.answer != accept && x.to <= a.from })
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
-		if len(open) > 10*max(credit, 1) && !w.hasSilence(span{p.from, a.from}) {
+		credit, ok := w.creditOf(all)
+		if !ok || all.mayFail || slices.ContainsFunc(open, failed) || w.hasSilence(span{p.from, a.from}) {
+			return
+		}
+		if len(open) > 10*max(credit, 1) {
 			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
 			return
 		}
 	}
 }
 
-func (w *world) reachesBroker(f fate) bool {
+// creditOf adds up the credit of the places that get required copies. ok is false unless all are
+// receivers at the first node.
+func (w *world) creditOf(f fate) (credit int, ok bool) {
 	for place := range f.copies {
-		if strings.Contains(place, "/") {
-			return true
+		if i := slices.IndexFunc(w.routes, func(r *route) bool { return r.address == place }); i >= 0 {
+			credit += w.routes[i].credit
+		} else if place != inAll {
+			return 0, false
 		}
 	}
-	return false
+	return credit, !f.remote
 }
 
 // checkOrder checks that like messages of one sender's link reach each place in the order of their sending.

@@ -14,6 +14,7 @@ type conn struct {
 	socket  *socket
 	in, out []byte // bytes between the engine and the socket
 	ended   bool
+	watch   func(frames []byte) // if not nil, it sees what the engine has read
 }
 
 func (w *world) newConn(s *socket, config engine.Config, h engine.Handler) *conn {
@@ -41,6 +42,9 @@ func (c *conn) pump() bool {
 	if c.in = c.in[:len(c.in)+read]; read > 0 {
 		var used int
 		used, err = c.Input(c.in)
+		if c.watch != nil {
+			c.watch(c.in[:used])
+		}
 		c.in = c.in[:copy(c.in, c.in[used:])]
 	}
 	if len(c.out) == 0 && c.HasOutput() {

@@ -24,6 +24,7 @@ const (
 	full          answer = "full"   // rejected, as by a queue that is full
 	ignore        answer = "ignore" // nothing until the fault ends, and then accepted
 	choke         answer = "choke"  // the link is detached with an error
+	spit          answer = "spit"   // released, and then as choke
 )
 
 func (a answer) state() *wire.State {
@@ -181,8 +182,12 @@ func (c *consumer) respond(held *heldCopy) {
 	switch h.left--; h.answer {
 	case ignore:
 		h.ignored = append(h.ignored, held)
-	case choke:
-		held.delivery.Link().Detach(&engine.LinkError{Condition: wire.CondInternalError, Text: "cannot process " + held.m.id})
+	case choke, spit:
+		link := held.delivery.Link()
+		if h.answer == spit {
+			c.settle(held, release)
+		}
+		link.Detach(&engine.LinkError{Condition: wire.CondInternalError, Text: "cannot process " + held.m.id})
 	default:
 		c.settle(held, h.answer)
 	}

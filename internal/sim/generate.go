@@ -121,7 +121,7 @@ func (g *generator) setUp() {
 		g.sender()
 	}
 	g.add("wait 1ms")
-	if g.IntN(3) == 0 {
+	if g.IntN(5) < 2 {
 		g.source()
 	}
 }
@@ -151,7 +151,7 @@ func (g *generator) lasting() string {
 }
 
 func (g *generator) appetite() string {
-	return oneOf(g, "credit=1", "credit=1", "credit=3", "", "credit=200") + " " + g.maybe("delay", "1ms", "40ms", "400ms")
+	return oneOf(g, "credit=1", "credit=1", "credit=3", "", "credit=200") + " " + oneOf(g, "", "", "delay=1ms", "delay=40ms", "delay=400ms")
 }
 
 func (g *generator) receiver() {
@@ -179,6 +179,9 @@ func (g *generator) route() {
 		g.when("null", "null", hop+"/q1"), g.when("aliases", oneOf(g, "route:"+g.address(), "topic:news"), hop+"/q2"))
 	if g.has("dynamic-host") && slices.Contains(g.addresses, "via/b1") && g.IntN(2) == 0 {
 		pattern, address = "via/%", "amqp://$1/q1"
+	}
+	if strings.ContainsAny(pattern, "*%") && g.has("encode") && g.IntN(2) == 0 {
+		address = hop + "/$1 encode=percent"
 	}
 	pick := g.maybe("pick", "any", "first")
 	if pick == "pick=any" {
@@ -214,7 +217,7 @@ func (g *generator) unsource() {
 }
 
 func (g *generator) send() {
-	if len(g.sources) > 0 && g.IntN(2) == 0 {
+	if len(g.sources) > 0 && g.IntN(3) > 0 {
 		s := oneOf(g, g.sources...)
 		g.add("fill", s[2], s[3], g.messages(true))
 		return
@@ -251,7 +254,7 @@ func (g *generator) detach() {
 func (g *generator) kill() { g.add("kill", g.anybody(), g.lasting()) }
 
 func (g *generator) answer() {
-	how := oneOf(g, release, release, modify, undeliverable, reject, mimic, full, ignore, choke)
+	how := oneOf(g, release, release, modify, undeliverable, reject, mimic, full, ignore, choke, spit)
 	g.add("answer", g.consumer(), string(how), oneOf(g, "n=1", "n=4", g.lasting()))
 }
 

@@ -52,6 +52,7 @@ type route struct {
 	pick                   string
 	colours                []string // the message must have each, for selector and when
 	fallback, optional     bool
+	encodes                bool // encode=percent
 	deadLetter             string
 	timeout                time.Duration
 	receiver               string // the client, if the route is a receiver's; address is then its place

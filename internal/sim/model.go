@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -284,6 +285,9 @@ func (f *flight) follow(at position, name string, routes []*route) fate {
 func (f *flight) hop(at position, name string, r *route) fate {
 	address := r.address
 	for i, text := range captures(r.pattern, name) {
+		if r.encodes {
+			text = url.QueryEscape(text)
+		}
 		address = strings.ReplaceAll(address, "$"+string(rune('0'+i)), text)
 	}
 	var result fate

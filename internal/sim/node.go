@@ -123,7 +123,7 @@ func (n *node) addRoute(s Step) {
 	now := n.w.now()
 	r := &route{
 		node: n.name, pattern: s[2], address: s[3], pick: cmp.Or(s.text("pick"), "all"), fallback: s.has("fallback"), optional: s.has("optional"),
-		deadLetter: s.text("dead-letter"), timeout: s.duration("timeout", 0), added: span{now, now}, removed: span{never, never},
+		encodes: s.has("encode"), deadLetter: s.text("dead-letter"), timeout: s.duration("timeout", 0), added: span{now, now}, removed: span{never, never},
 	}
 	columns := []routetable.Column{routetable.WithDynamicHost(strings.HasPrefix(r.address, "amqp://$"))}
 	for _, option := range s.options() {

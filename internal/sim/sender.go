@@ -16,6 +16,7 @@ type sender struct {
 	target   string
 	attached bool
 	backlog  []*message
+	answered map[uint32]bool // by delivery id
 }
 
 // addSender connects a sender. Its link is anonymous unless it has a "target".
@@ -61,7 +62,7 @@ func (x *sender) send(s Step) {
 }
 
 func (x *sender) attachOptions() engine.AttachOptions {
-	x.attached = false
+	x.attached, x.answered, x.conn.watch = false, map[uint32]bool{}, x.checkDispositions
 	return engine.AttachOptions{
 		Name: x.name, Role: engine.RoleSender, SenderMode: engine.SenderMixed,
 		Source: &wire.Source{}, Target: &wire.Target{Address: x.target, HasAddress: x.target != ""},
@@ -82,6 +83,23 @@ func (x *sender) Flow(l *engine.Link) {
 
 func (x *sender) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	x.w.noteOutcome(d.Context.(*attempt), kind, state)
+}
+
+// checkDispositions looks for a second outcome of a delivery, which the engine would ignore.
+func (x *sender) checkDispositions(frames []byte) {
+	for frames = bytes.TrimPrefix(frames, []byte(wire.ProtoAMQP)); len(frames) > 0; {
+		h := must(wire.ParseFrameHeader(frames))
+		var d wire.Disposition
+		if _, err := d.Parse(frames[int(h.DataOffset)*4 : h.Size]); err == nil && d.Settled {
+			for id := d.First; id <= d.Last; id++ {
+				if x.answered[id] {
+					x.w.violate(oneOutcome, "twice", nil, "%s got a second outcome for its delivery %d", x.name, id)
+				}
+				x.answered[id] = true
+			}
+		}
+		frames = frames[h.Size:]
+	}
 }
 
 func (x *sender) OutDropped(d *engine.OutDelivery, _ bool) { d.Context.(*attempt).to = x.w.now() }

@@ -16,7 +16,7 @@ func (v verb) arity() int { return len(strings.Fields(v.arguments)) }
 const (
 	messageOptions = "n to size ttl priority"
 	routeColumns   = "pick balance weight hash-key order when selector fallback optional timeout retry " +
-		"dead-letter capabilities durability note"
+		"dead-letter capabilities durability encode note"
 )
 
 // verbs is the language of scenarios. Each function's comment explains its options. A fault lasts as

@@ -1,0 +1,64 @@
+//go:build mutants
+
+package sim
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// findWithin is how long the search for one mutant may take, in real time.
+const findWithin = 2 * time.Minute
+
+// A mutant counts as found by a seed that fails with it and passes without it.
+func TestMutants(t *testing.T) {
+	for _, file := range must(filepath.Glob("testdata/mutants/*.txt")) {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			mutant, original := newWorker(t, buildMutant(t, file)), newWorker(t, os.Args[0])
+			for seed, began := *firstSeed, time.Now(); time.Since(began) < findWithin; seed++ {
+				sc := Generate(seed)
+				if r := mutant.run(sc); len(r.Violations) > 0 && len(original.run(sc).Violations) == 0 {
+					t.Logf("seed %d finds it after %v: %.300v", seed, time.Since(began).Round(time.Second/10), r.Violations[0])
+					return
+				}
+			}
+			t.Errorf("no seed finds it within %v", findWithin)
+		})
+	}
+}
+
+// mutantForm matches a mutant's file: what the fault is, and then the file, the old text and the new text.
+var mutantForm = regexp.MustCompile(`(?s)\n-- (\S+) --\n(.+)\n-- becomes --\n(.*)\n$`)
+
+// buildMutant returns this package's test binary, built with a mutant's fault.
+func buildMutant(t *testing.T, file string) string {
+	parts := mutantForm.FindStringSubmatch(string(must(os.ReadFile(file))))
+	if parts == nil {
+		t.Fatalf("%s needs a description, a line -- FILE --, the old text, a line -- becomes --, and the new text", file)
+	}
+	source, old, replacement := must(filepath.Abs(filepath.Join("..", "..", parts[1]))), parts[2], parts[3]
+	text, err := os.ReadFile(source)
+	if n := strings.Count(string(text), old); err != nil || n != 1 {
+		t.Fatalf("%s is out of date: put its fault into today's code. %s has this text %d times, and must have it once:\n%s", file, parts[1], n, old)
+	}
+	dir := t.TempDir()
+	write := func(name string, content []byte) string {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(dir, name)
+	}
+	mutated := write("mutated.go", []byte(strings.Replace(string(text), old, replacement, 1)))
+	overlay := write("overlay.json", must(json.Marshal(map[string]any{"Replace": map[string]string{source: mutated}})))
+	binary := filepath.Join(dir, "sim.test")
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
+		t.Fatalf("%s does not compile: %v\n%s", file, err, out)
+	}
+	return binary
+}
