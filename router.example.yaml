@@ -71,6 +71,8 @@ sources:                          # queues that the router pulls from; the login
     selector: ""                  # a JMS selector for the broker to apply
     capabilities: []              # of the link's source; for Artemis: [queue]
     member: ""                    # in a cluster, the only router that runs it
+    prefetch: 0                   # the most unsettled messages; 0 is what the receivers can take
+    detachWhenIdle: false         # leave the queue to other consumers while there is no receiver
 
 limits:
   memory: 0                       # for all messages, such as 256MiB; 0 is 60 % of the memory

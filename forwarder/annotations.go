@@ -140,7 +140,7 @@ func (q *sendQueue) remoteNode() (id string, ok bool) {
 	if !q.toRouter && !q.toSource {
 		return "", false
 	}
-	return q.node, true
+	return q.c.peerID, true
 }
 
 // property returns a copy of a property as text: an application property, else a standard one by its

@@ -173,6 +173,25 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 	return q.takeBlocked()
 }
 
+// publishCredit updates spareCredit: a receiver's credit less the copies that it has yet to get. So
+// spareCredit + busy is what the receiver can have at once. Every flow publishes it, and so do new copies
+// if somebody reads it. The caller holds the lock.
+func (q *sendQueue) publishCredit() {
+	if q.l == nil {
+		return
+	}
+	spare := int32(min(q.l.Credit(), unlimited/2))
+	if q.waiting.n > 0 || q.l.Draining() {
+		spare = int32(-q.waiting.n)
+	}
+	if q.backlog != nil {
+		spare -= int32(len(q.delayed))
+	}
+	if spare > q.spareCredit.Swap(spare) {
+		q.deferWake(q.takeBlocked())
+	}
+}
+
 // deferWake has links woken after the queue's lock is released.
 func (q *sendQueue) deferWake(wake []*inboundLink) {
 	if wake != nil {

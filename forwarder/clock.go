@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -50,17 +51,12 @@ const maxCoolDown = 100 * time.Millisecond
 func (n *Node) tick(at int64) {
 	n.mu.Lock()
 	n.active = slices.DeleteFunc(n.active, (*sendQueue).deactivate)
-	queues := make([]*sendQueue, 0, len(n.queues)+len(n.active))
-	for q := range n.queues {
-		queues = append(queues, q)
-	}
-	queues = append(queues, n.active...)
 	peers := make([]*peer, 0, len(n.peers))
 	for _, p := range n.peers {
 		peers = append(peers, p)
 	}
 	n.mu.Unlock()
-	for _, q := range queues {
+	for _, q := range n.busyQueues() {
 		q.check(at)
 	}
 	n.checkStreams(at)
@@ -77,6 +73,14 @@ func (n *Node) tick(at int64) {
 	n.warnOfDrops(at)
 	n.shared.sweep(n, at)
 	n.byAnswers.sweep(n, at)
+}
+
+// busyQueues returns the send queues that may have copies.
+func (n *Node) busyQueues() []*sendQueue {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	queues := make([]*sendQueue, 0, len(n.queues)+len(n.active))
+	return append(slices.AppendSeq(queues, maps.Keys(n.queues)), n.active...)
 }
 
 // fireAlarms calls the queues whose alarm is due, and sets the timer to the next alarm.

@@ -56,9 +56,8 @@ func (l *inboundLink) grantCredit() {
 		l.c.n.blockLink(l) // Its share of memory may grow although none of its messages ends.
 	}
 	if l.source != nil {
-		if want = l.source.limitCredit(have, want); want < have {
-			l.l.Grant(uint32(want))
-		}
+		l.source.grantCredit(have, want)
+		return
 	}
 	if credit.isWorthFlow(have, want) && l.hasTarget && !credit.limited && l.kind != managementLink {
 		want = l.limitToCapacity(want, have)

@@ -94,6 +94,8 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 		return nil
 	case l.kind == sourceLink && !d.Settled && !c.tap && c.isOutage(): // The source or its broker keeps the message.
 		return nil
+	case d.isPulled() && !c.tap && isBackPressure(c.outcome): // So does the source of an earlier router.
+		return nil
 	case d.Settled && (c.queue == nil || c.state == copySent): // The payload was not kept.
 		return nil
 	}
@@ -121,7 +123,7 @@ func (c *Copy) reasonOfCopy() (reason deadReason, problem string, ok bool) {
 		return deadTimeout, "the receiver did not settle the message in time, and may have it", true
 	case c.reason == endedLate:
 		return deadTimeout, fmt.Sprintf("the hop did not take the message within %v", c.plannedTarget().timeout), true
-	case o.Kind == wire.Released && c.reason == endedByReceiver && c.state == copySent && !c.in.conn.n.draining.Load():
+	case c.wasReleased() && !c.in.conn.n.draining.Load():
 		return deadTimeout, "the receiver released the message, and no time or retry is left", true
 	}
 	return 0, "", false

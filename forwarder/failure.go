@@ -76,8 +76,28 @@ func rejected(cond wire.Symbol, text string) Outcome {
 	return Outcome{Kind: wire.Rejected, State: &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: cond, Description: text}}}
 }
 
-func modifiedFailed() Outcome {
-	return Outcome{Kind: wire.Modified, State: &wire.State{Kind: wire.Modified, DeliveryFailed: true}}
+// inDoubt is the state of modifiedFailed. It is never written. Its address tells the node's own doubt from
+// a receiver's answer, and inDoubtKey does the same between routers.
+var inDoubt = wire.State{Kind: wire.Modified, DeliveryFailed: true}
+
+// inDoubtKey is a message annotation of the outcome modified. Only routers get it.
+const inDoubtKey = "x-opt-fingerpost-in-doubt"
+
+// modifiedFailed returns the outcome of a copy that its hop may have, but has not answered.
+func modifiedFailed() Outcome { return Outcome{Kind: wire.Modified, State: &inDoubt} }
+
+// inDoubtForRouter is modifiedFailed as another router is told it.
+func inDoubtForRouter() Outcome {
+	marked := inDoubt
+	marked.Annotations = wire.Map{{Key: wire.Symbol(inDoubtKey), Value: true}}
+	return Outcome{Kind: wire.Modified, State: &marked}
+}
+
+func (o Outcome) isInDoubt() bool { return o.State == &inDoubt }
+
+// saysOnlyFailed reports whether an outcome is modified with delivery-failed, and nothing else.
+func (o Outcome) saysOnlyFailed() bool {
+	return o.Kind == wire.Modified && o.State.DeliveryFailed && !o.State.UndeliverableHere && len(o.State.Annotations) == 0
 }
 
 func tooLarge() Outcome {

@@ -167,7 +167,7 @@ func (r *router) connect(o engine.AttachOptions, cfg engine.Config) *hand {
 	}
 	cfg.ContainerID = "hand"
 	h := &hand{t: r.t, o: o, changed: make(chan struct{})}
-	_, err := amqp.Dial(within(r.t), amqp.DialOptions{Address: r.hop, Engine: cfg}, func(c *amqp.Conn) amqp.Owner {
+	_, err := amqp.Dial(within(r.t), amqp.DialOptions{Address: r.hop, Connect: networkOf(r.t).Dial, Engine: cfg}, func(c *amqp.Conn) amqp.Owner {
 		h.conn = c
 		return h
 	})

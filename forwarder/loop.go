@@ -27,10 +27,10 @@ const (
 	maxPasses = 4
 )
 
-// annotation returns the encoded value of a message annotation, or nil.
+// annotation returns the encoded value of viaKey or passesKey, or nil.
 func (m *Message) annotation(key string) []byte {
 	section := m.scan.MessageAnnotations.Of(m.Payload)
-	if len(section) == 0 {
+	if len(section) == 0 || m.extras().forgetsPasses {
 		return nil
 	}
 	raw, ok, err := wire.LookupAnnotation(section, key)
@@ -80,7 +80,8 @@ func (m *Message) appendPasses(dst []byte, node, address string) []byte {
 	if !utf8.Valid(before) {
 		return nil // The sender wrote an invalid text. The passes are still counted.
 	}
-	return wire.AppendString(dst, appendPassMark(append(make([]byte, 0, 64), before...), node, address))
+	marks := append(append(make([]byte, 0, 96), before...), m.extras().attempt.pullMark...)
+	return wire.AppendString(dst, appendPassMark(marks, node, address))
 }
 
 // passedInMesh reports whether a message has been at a node since it entered the mesh. Mesh
@@ -106,6 +107,9 @@ func (q *sendQueue) wouldLoop(m *Message) bool {
 // checkReturn notes whether a message has been here before, and rejects it if that was too often. It
 // reports whether the message goes on. The caller holds the lock.
 func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
+	if l.source != nil && l.source.wasPulledBeforeChange(&d.Message) {
+		d.ensureExtras().forgetsPasses = true
+	}
 	// Ids have a fixed length and are random, so one that is in the list's bytes is in the list.
 	via := d.annotation(viaKey)
 	passes := bytes.Count(via, bytesOf(c.n.id))

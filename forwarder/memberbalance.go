@@ -43,18 +43,6 @@ func (r *receiver) load(coming int) int {
 	return elsewhereLoad + noCreditLoad + r.Busy() + coming
 }
 
-// publishCredit updates receiver.spareCredit of a competing consumer. The caller holds the lock.
-func (q *sendQueue) publishCredit() {
-	if !q.competes || q.l == nil {
-		return
-	}
-	spare := int32(min(q.l.Credit(), unlimited))
-	if q.waiting.n > 0 || q.l.Draining() {
-		spare = 0
-	}
-	q.l.Context.(*receiver).spareCredit.Store(spare)
-}
-
 // isIdle reports whether a target would send a copy at once. Any goroutine may call it.
 func (t *planTarget) isIdle() bool {
 	if t.member != nil {

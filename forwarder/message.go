@@ -61,6 +61,9 @@ type messageExtras struct {
 
 	unreadable bool // a predicate has asked for a property that cannot be read: see unreadable.go
 
+	forgetsPasses bool // its earlier passes do not count, and are not passed on: see source.pullMark
+
+	attempt    pullAttempt  // zero unless a source routes it
 	pulled     *pullHistory // nil unless a source has held it after a failure
 	deadLetter *deadLetter  // nil unless it has failed as a whole and has one
 	isLetter   bool         // it is a dead letter that this node has made

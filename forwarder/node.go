@@ -131,7 +131,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.spool.Limit = o.Spool
 	n.guard = amqp.NewGuard()
 	n.replies.init()
-	n.sources.n = n
+	n.sources.init(n)
 	n.access.Store(newAccess(o.Access))
 	n.hops.Store(newHops(o.Hops))
 	n.deadLetter.Store(&o.DeadLetter)

@@ -41,6 +41,9 @@ func start(t testing.TB, o forwarder.Options, rows ...string) *router {
 	if o.Memory == 0 {
 		o.Memory = 16 << 30 // whatever the machine has
 	}
+	if o.Network == nil {
+		o.Network = networkOf(t)
+	}
 	n := forwarder.New(admin.New(table, admin.Options{}), o)
 	addr, err := n.Listen("127.0.0.1:0")
 	if err != nil {

@@ -134,6 +134,9 @@ func remoteOutcome(kind wire.StateKind, raw []byte) Outcome {
 	case wire.Rejected, wire.Modified:
 		s := &wire.State{}
 		if err := s.Parse(raw); err == nil {
+			if _, ok := s.Annotations.Get(inDoubtKey); ok {
+				return modifiedFailed()
+			}
 			return Outcome{Kind: kind, State: s}
 		}
 	}

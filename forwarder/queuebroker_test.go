@@ -29,6 +29,11 @@ type queueState struct {
 	others    []wire.StateKind // every outcome but accepted
 	returned  int              // messages that came back because their link ended
 
+	product  string      // in its open frame
+	capacity int         // of the queue, if whenFull is set
+	whenFull *wire.State // its answer to a message that does not fit
+	refused  int
+
 	missing       bool // an attach is refused
 	echoesFilters bool
 	attaches      int
@@ -41,15 +46,13 @@ type queued struct {
 }
 
 func startQueueBroker(t *testing.T, messages ...*wire.Message) *queueBroker {
-	ln, err := amqp.Listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := listen(t)
 	b := &queueBroker{t: t, url: "amqp://" + ln.Addr().String() + "/q"}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		ln.Serve(func(nc net.Conn) *amqp.Conn {
-			return amqp.NewConn(nc, engine.Config{}, &b.mu, func(c *amqp.Conn) amqp.Owner { return &queueConn{b: b, c: c} })
+			config := engine.Config{Properties: wire.Map{{Key: wire.Symbol("product"), Value: b.state().product}}}
+			return amqp.NewConn(nc, config, &b.mu, func(c *amqp.Conn) amqp.Owner { return &queueConn{b: b, c: c} })
 		}, func(*amqp.Conn, error) { b.change(func() {}) }) // Its messages may go to another consumer.
 	})
 	t.Cleanup(func() { ln.Close(context.Background()); serving.Wait() })
@@ -96,6 +99,13 @@ func (b *queueBroker) credit() (sum int) {
 	return sum
 }
 
+// attached returns the number of consumers.
+func (b *queueBroker) attached() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.consumers)
+}
+
 // disconnect closes the consumers' connections, as a restart does.
 func (b *queueBroker) disconnect() {
 	b.mu.Lock()
@@ -135,10 +145,16 @@ func (c *queueConn) Attached(l *engine.Link) {
 
 func (c *queueConn) Detached(*engine.Link, error) {
 	c.b.consumers = slices.DeleteFunc(c.b.consumers, func(x *queueConn) bool { return x == c })
+	c.link, c.returned = nil, 0
 }
 
 // Transfer stores a message of one frame. Consumers get it with the next change.
 func (c *queueConn) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
+	if b := c.b; b.whenFull != nil && len(b.ready) >= b.capacity {
+		b.refused++
+		d.Settle(b.whenFull)
+		return
+	}
 	c.b.ready = append(c.b.ready, &queued{payload: slices.Clone(payload)})
 	d.SettleAs(wire.Accepted)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -31,8 +30,6 @@ type receiver struct {
 	routeState       routeState
 	defaultState     *wire.State // the source's default outcome, or nil
 	paths            *list.List  // the *replyPath that lead over it; guarded by replyRoutes.mu
-
-	spareCredit atomic.Int32 // of a competing consumer: the credit that no copy waits for
 }
 
 // routeState says whether a receiver's route is in the table.
@@ -115,7 +112,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	}
 	r.defaultState = defaultOutcome(src)
 	r.id = c.n.nextID.Add(1)
-	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l, toSource: c.peerID != "", node: c.peerID, competes: r.pick != routetable.PickAll}
+	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l, toSource: c.peerID != "", competes: r.pick != routetable.PickAll}
 	var begins *pendingReplay
 	if scheme, name := c.n.replayer(address); scheme != nil {
 		refusal = checkOrdered(address, scheme, name)

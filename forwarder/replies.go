@@ -378,7 +378,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 		return
 	}
 	r := c.newReceiver(l, replyPattern(c.peerID))
-	r.node, r.toRouter, r.paths = c.peerID, true, list.New()
+	r.toRouter, r.paths = true, list.New()
 	if err := c.n.replies.claim(r, text); err != nil {
 		c.n.removeReceiver(r)
 		l.Context = nil
@@ -401,7 +401,7 @@ func (c *conn) isRouter() bool {
 func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	h := x.nodes[r.node]
+	h := x.nodes[r.c.peerID]
 	if h != nil && len(h.own) > 0 && h.key != key {
 		if r.c.member == nil {
 			return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this node go to another connection, which shows another key"}
@@ -426,7 +426,7 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	}
 	h.own[r] = struct{}{}
 	h.order--
-	x.nodes[r.node] = h
+	x.nodes[r.c.peerID] = h
 	return nil
 }
 
@@ -446,9 +446,9 @@ func (h *replyHolder) evict(key string) {
 func (x *replyRoutes) release(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if h := x.nodes[r.node]; h != nil {
+	if h := x.nodes[r.c.peerID]; h != nil {
 		if delete(h.own, r); len(h.own) == 0 && h.path == nil {
-			delete(x.nodes, r.node)
+			delete(x.nodes, r.c.peerID)
 		}
 	}
 	for e := r.paths.Front(); e != nil; e = r.paths.Front() {

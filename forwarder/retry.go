@@ -4,6 +4,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
@@ -30,6 +31,9 @@ const (
 // nextStep decides what a released copy does. Further copies that it makes are added to more. The
 // caller holds the lock of d.conn.
 func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
+	if c.isWithdrawn() {
+		return retryEnded
+	}
 	if c.reason == endedYielded {
 		if c.mayHandBack() && c.idleRival() == c.target {
 			return retryEnded
@@ -43,23 +47,39 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if t := c.extras().reader; t != nil && !t.mayBegin() {
 		return retryEnded
 	}
-	picked := false // Some group picked one of its routes for the copy.
-	for gi, tried := range c.enclosingGroups() {
-		if d.plan.groups[gi].rule.All() {
-			continue
-		}
-		picked = true
-		if s := d.tryNextRoute(c, gi, tried, more); s != retryEnded {
-			return s
-		}
+	step, picked := d.tryOtherRoutes(c, more)
+	if step != retryEnded {
+		return step
 	}
-	if !picked && c.reason == endedByReceiver && c.state == copySent && d.retry(c) {
+	if c.wasReleased() && !c.tap && d.link != nil && d.link.source != nil {
+		d.link.source.setAside(d)
+	}
+	if !picked && c.wasReleased() && d.retry(c) {
 		return retryResend
 	}
 	if c.reason == endedGone && d.waitAgain(c) {
 		return retryAwaitRoute
 	}
 	return retryEnded
+}
+
+// wasReleased reports whether the copy's hop has had it, and has answered released.
+func (c *Copy) wasReleased() bool {
+	return c.outcome.Kind == wire.Released && c.reason == endedByReceiver && c.state == copySent
+}
+
+// tryOtherRoutes moves a copy to an untried route of the innermost group that has one. picked is set if
+// any group has picked one of its routes for the copy.
+func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picked bool) {
+	for gi, tried := range c.enclosingGroups() {
+		if d.plan.groups[gi].rule.All() {
+			continue
+		}
+		if step, picked = d.tryNextRoute(c, gi, tried, more), true; step != retryEnded {
+			break
+		}
+	}
+	return step, picked
 }
 
 // findsReceiverGone reports whether a copy that was sent again has met no route at the next router.

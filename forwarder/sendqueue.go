@@ -34,6 +34,8 @@ type sendQueue struct {
 
 	busy          atomic.Int32 // copies that are queued, or sent and unsettled
 	idle          atomic.Bool  // the receiver was stuck and has not given credit since
+	spareCredit   atomic.Int32 // of a receiver: see publishCredit
+	isPulledFor   atomic.Bool  // a source reads spareCredit
 	*outboundLink              // nil for a receiver
 
 	published int32  // waiting.n as level has it
@@ -42,7 +44,6 @@ type sendQueue struct {
 	waiting   ring
 
 	n     *Node
-	node  string // the other router's node id, if toRouter or toSource is set
 	level queueLevel
 }
 
@@ -146,7 +147,7 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 // commitAdded adds the copies that add left in flight to busy. An atomic write waits for all earlier
 // writes, so a caller with many queues does this last.
 func (q *sendQueue) commitAdded() {
-	if q.competes {
+	if q.competes || q.isPulledFor.Load() || q.waiting.n > 0 && q.peer == nil {
 		q.publishCredit()
 	}
 	if q.arriving == 0 {

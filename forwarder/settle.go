@@ -118,18 +118,21 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if c.findsReceiverGone() {
 		c.outcome, c.reason = Outcome{Kind: wire.Released}, endedGone
 	}
-	if c.outcome.Kind == wire.Released {
-		switch step = d.nextStep(c, again); step {
-		case retryResend:
-			c.queue = d.queueFor(c.plannedTarget())
-			*again = append(*again, c)
-			return true
-		case retryAwaitRoute:
-			return true
-		}
-		if c.inDoubt { // Released would promise that nobody has it.
-			c.outcome = modifiedFailed()
-		}
+	switch {
+	case c.outcome.Kind == wire.Released:
+		step = d.nextStep(c, again)
+	case d.isPulled():
+		step = d.reviseOutcome(c, again)
+	}
+	switch {
+	case step == retryResend:
+		c.queue = d.queueFor(c.plannedTarget())
+		*again = append(*again, c)
+		return true
+	case step == retryAwaitRoute:
+		return true
+	case c.outcome.Kind == wire.Released && c.inDoubt: // Released would promise that nobody has it.
+		c.outcome = modifiedFailed()
 	}
 	return step != retryMerged && d.deadLetterCopy(c)
 }
@@ -206,6 +209,9 @@ func (d *delivery) sendDisposition(o Outcome) (held bool) {
 		o = d.handBack()
 	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
 		o = d.asRejection(o)
+	}
+	if o.isInDoubt() && d.conn.peerID != "" {
+		o = inDoubtForRouter()
 	}
 	if o.State != nil {
 		d.in.Settle(o.State)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -17,8 +18,9 @@ import (
 )
 
 // source pulls from one queue, on an inbound link of the kind sourceLink. This file keeps that link
-// attached. sourcehold.go keeps the messages that cannot be delivered yet, sourceretry.go remembers
-// their attempts, and sourcepause.go stops the source for one that is refused.
+// attached, and sourcewindow.go gives it credit. sourcehold.go keeps the messages that cannot be
+// delivered yet, sourceretry.go remembers their attempts, sourcerefusal.go says which failures are final,
+// and sourcepause.go stops the source for one of those.
 //
 // A source has a connection of its own. A broker counts a redelivery for every unsettled message when
 // a connection ends, and it may end or block one because of what the node sends to it.
@@ -31,7 +33,8 @@ type source struct {
 	ctx      context.Context  // ends when a retired source has finished, or the node stops
 	cancel   context.CancelFunc
 
-	origin string // sourceSet.mu guards it
+	origin    string       // sourceSet.mu guards it
+	retiredAt atomic.Int64 // when the source was deleted or replaced, or 0
 
 	// The peer's lock guards the rest. Times are Unix nanoseconds.
 	link     *inboundLink       // nil from a detach until the next attach is sent
@@ -42,18 +45,23 @@ type source struct {
 	warned   bool               // the log has told of the current outage
 	selects  bool               // the broker does not apply the selector, so the node tests each message
 
-	retiredAt int64       // when the source was deleted or replaced, or 0
-	report    SourceState // its State is for when no link is attached; Received lacks the messages of link
-	blank     Message     // finds the plan of the link's target
-	lastPass  string      // the latest result of passName, which saves an allocation
+	idleLink  *inboundLink // the link that was detached for want of a receiver, until the next attach
+	idleSince int64        // since when there is no receiver, or 0
+
+	report SourceState // its State is for when no link is attached; Received lacks the messages of link
+	blank  Message     // finds the plan of the link's target
+	marks  sourceMarks
 
 	heldMessages
+	window pullWindow
 	owed   owedMessages
 	pause  *sourcePause // nil unless the source is paused
 	losses int          // how often the link ended with unsettled messages since one was last accepted
 
 	loops        uint64 // messages that went to the dead letter because of a loop
 	loopWarnedAt int64  // when the log last said so
+	redelivered  uint32 // the highest delivery count that the log has warned of
+	readsLog     bool   // a message has had an offset
 }
 
 // newSource makes a source of a valid configuration.
@@ -75,8 +83,8 @@ func newSource(n *Node, config Source) *source {
 // lock takes the source's lock, and returns what releases it and flushes the connection.
 func (s *source) lock() (release func()) {
 	s.peer.mu.Lock()
-	if l := s.link; l != nil {
-		return l.c.release
+	if c := s.peer.c; c != nil {
+		return c.release
 	}
 	return s.peer.mu.Unlock
 }
@@ -116,7 +124,7 @@ var errReattach = errors.New("attached again, so that the broker sends a large m
 func (s *source) noteDisconnect(err error, acceptedBefore uint64) (served bool) {
 	defer s.lock()()
 	served = s.report.Accepted > acceptedBefore
-	err = cmp.Or(s.linkErr, err)
+	err, s.idleLink = cmp.Or(s.linkErr, err), nil
 	s.report.State = sourceReconnecting
 	if refusalOf(err).mayRefuseLink() {
 		s.report.State = sourceRefused
@@ -139,6 +147,7 @@ func (s *source) noteError(text string) {
 // attach asks the broker for the link. It gets credit only after the broker's answer. The caller
 // holds the lock.
 func (s *source) attach(c *conn) {
+	s.idleLink = nil
 	in := &inboundLink{c: c, kind: sourceLink, source: s, target: s.config.To, hasTarget: s.config.To != ""}
 	from := &wire.Source{Address: s.peer.endpoint.Name, HasAddress: true}
 	for _, name := range s.config.Capabilities {
@@ -182,24 +191,32 @@ func (s *source) handleAttached(l *engine.Link) {
 // handleDetached forgets the link and what it held, which the broker now has back.
 func (s *source) handleDetached(err error) {
 	l := s.link
-	if s.ctx.Err() == nil {
+	isIdle := s.idleLink != nil
+	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(refusalOf(err), l.credit.inFlight+s.abandoned)
 	}
+	if l.credit.inFlight > len(s.held) {
+		s.n.runOnClock(s.n.withdrawCopies)
+	}
 	s.report.Received += l.messages
-	s.link, s.attached = nil, false
+	s.link, s.attached, s.window = nil, false, pullWindow{}
 	s.dropHeld()
-	if l.c.c.Engine.IsOpen() {
+	if l.c.c.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))
 	}
 }
 
-// retire has a source stop. Its connection ends when the copies in flight have settled.
+// retire has a source stop. Its connection ends when the copies that were sent have settled.
 func (s *source) retire() {
 	defer s.lock()()
-	s.retiredAt = now()
-	s.checkLink(s.retiredAt)
+	s.retiredAt.Store(now())
+	s.n.runOnClock(s.n.withdrawCopies)
+	s.checkLink(now())
 	s.n.log.Info("source removed", "source", s.config.Name)
 }
+
+// isRetired reports whether the source was deleted or replaced. Any goroutine may call it.
+func (s *source) isRetired() bool { return s.retiredAt.Load() != 0 }
 
 // retireGrace is how long a retired source waits for outcomes. The broker delivers a message again
 // if its outcome comes later.
@@ -209,12 +226,13 @@ const retireGrace = 5 * time.Second
 // caller holds the lock.
 func (s *source) checkLink(at int64) {
 	switch {
-	case s.retiredAt != 0 && (s.link == nil || s.link.credit.inFlight == len(s.held) || at-s.retiredAt > int64(retireGrace)):
+	case s.isRetired() && (s.link == nil || s.link.credit.inFlight == len(s.held) || at-s.retiredAt.Load() > int64(retireGrace)):
 		s.cancel()
 	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
 		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
 	}
-	if s.link != nil {
+	if s.checkIdle(at); s.link != nil {
+		s.checkWindow(at)
 		s.link.scheduleCredit()
 	}
 }
@@ -226,20 +244,6 @@ const attachTimeout = 30 * time.Second
 func (s *source) isQuiet() bool {
 	defer s.lock()()
 	return s.link == nil || s.link.credit.inFlight+s.abandoned == 0
-}
-
-// passName returns the name under which the loop guard records that a message of the link was routed
-// by an address. For a pulled message that includes its queue: the message may have entered the
-// queue by the same address, and loops only if it comes out of there again. l may be nil.
-func (l *inboundLink) passName(address string) string {
-	if l == nil || l.source == nil {
-		return address
-	}
-	s := l.source
-	if queue := s.peer.endpoint.Text; s.lastPass == "" || s.lastPass[len(queue)+1:] != address {
-		s.lastPass = queue + " " + address
-	}
-	return s.lastPass
 }
 
 // streamFrom returns the size in bytes beyond which a message of the link is streamed. A source keeps

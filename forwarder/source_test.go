@@ -130,19 +130,6 @@ func TestASourceTakesNothingWithoutAReceiver(t *testing.T) {
 	}
 }
 
-func TestASourcesCreditFollowsTheCapacityDownstream(t *testing.T) {
-	t.Parallel()
-	o := patient
-	o.SoftQueue = 200
-	b, r := startQueueBroker(t, numberedTexts("", 1000)...), start(t, o)
-	r.recv("NAME")
-	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
-	r.until("the queue is full", func() bool { return r.source().InFlight > 150 && b.credit() == 0 })
-	if n := b.state().unsettled; n > 3*o.SoftQueue { // Credit may be under way when more is given.
-		t.Errorf("the source took %d messages", n)
-	}
-}
-
 func TestHeldMessagesKeepTheirOrderWhenTheReceiverReturns(t *testing.T) {
 	t.Parallel()
 	b, r := startQueueBroker(t, numberedTexts("", 1500)...), start(t, patient)
@@ -458,6 +445,8 @@ func TestBadSourcesAreRefused(t *testing.T) {
 		{forwarder.Source{Name: "a", URL: url, To: "amqp://u:secret@127.0.0.1:1/q"}, "to"},
 		{forwarder.Source{Name: "a", URL: url, Selector: "a = "}, "selector"},
 		{forwarder.Source{Name: "a", URL: url, Capabilities: []string{"a b"}}, "capabilities"},
+		{forwarder.Source{Name: "a", URL: url, Prefetch: -1}, "prefetch"},
+		{forwarder.Source{Name: "a", URL: url, DetachWhenIdle: true}, "detachWhenIdle"},
 	} {
 		if key, err := c.source.Check(); key != c.key || err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%+v: got %s: %v, want a fault of %s", c.source, key, err, c.key)

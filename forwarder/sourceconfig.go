@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -28,7 +27,16 @@ type Source struct {
 
 	// Member is the name of the one router of a cluster that runs the source. If it is empty, all do.
 	Member string `json:"member,omitempty"`
+
+	// Prefetch bounds the messages that the node has unsettled, held ones too. 0 sets no bound.
+	Prefetch int `json:"prefetch,omitempty"`
+
+	// DetachWhenIdle has the link detached while To has no receiver. That deletes an auto-delete queue.
+	DetachWhenIdle bool `json:"detachWhenIdle,omitempty"`
 }
+
+// maxPrefetch is the largest Options.LinkCredit.
+const maxPrefetch = 1 << 24
 
 // These bound the texts of a source, in bytes. All but To travel in one attach frame.
 const (
@@ -64,6 +72,12 @@ func (s *Source) Check() (key string, err error) {
 	}
 	if len(strings.Join(s.Capabilities, ",")) > maxSourceCapabilities {
 		return "capabilities", fmt.Errorf("the list is longer than %d bytes", maxSourceCapabilities)
+	}
+	if s.Prefetch < 0 || s.Prefetch > maxPrefetch {
+		return "prefetch", fmt.Errorf("%d: write a number of messages from 1 to %d, or leave it out", s.Prefetch, maxPrefetch)
+	}
+	if s.DetachWhenIdle && s.To == "" {
+		return "detachWhenIdle", errors.New("the source needs a to: without one, it must take a message to learn whether that has a receiver")
 	}
 	return "", nil
 }
@@ -105,7 +119,7 @@ func isOneLine(text string) bool {
 }
 
 func (s *Source) equals(o *Source) bool {
-	return s.Name == o.Name && s.URL == o.URL && s.To == o.To && s.Member == o.Member && s.Selector == o.Selector && slices.Equal(s.Capabilities, o.Capabilities)
+	return s.Name == o.Name && s.objectText() == o.objectText()
 }
 
 // sourceObjectPrefix begins the names of the table's objects that hold sources, as JSON.
@@ -139,6 +153,12 @@ func (s *Source) command() string {
 		if flag[1] != "" {
 			words = append(words, flag[0], quoteWord(flag[1]))
 		}
+	}
+	if s.Prefetch != 0 {
+		words = append(words, "--prefetch", strconv.Itoa(s.Prefetch))
+	}
+	if s.DetachWhenIdle {
+		words = append(words, "--detach-when-idle")
 	}
 	return strings.Join(words, " ")
 }

@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +18,7 @@ type SourceState struct {
 	State  string // connecting, running, waiting, paused, refused, reconnecting, unused or elsewhere
 
 	WaitingFor  string    // what is missing, if State is "waiting"
+	Warning     string    // what may lose messages although the source runs
 	LastError   string    // stays after the source has recovered
 	LastErrorAt time.Time // zero if there was none
 
@@ -44,8 +47,11 @@ const (
 func (s *source) describe() SourceState {
 	defer s.lock()()
 	x := s.report
-	x.Source, x.Origin, x.Held = s.config, s.origin, len(s.held)
+	x.Source, x.Origin, x.Held, x.Warning = s.config, s.origin, len(s.held), s.warning()
 	l := s.link
+	if s.idleLink != nil {
+		x.State, x.WaitingFor = sourceWaiting, cmp.Or(s.missingForTarget(), "its link")+" (detached)"
+	}
 	if l == nil || !s.attached {
 		return x
 	}
@@ -79,7 +85,7 @@ func (sourceEntity) Operations() []string { return []string{addSource, deleteSou
 func (sourceEntity) Attributes() []string {
 	return []string{
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
-		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held",
+		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning",
 	}
 }
 
@@ -94,6 +100,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"capabilities": strings.Join(s.Capabilities, ","), "member": s.Member, "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
 			"lastError": s.LastError, "lastErrorAt": at, "received": s.Received, "accepted": s.Accepted, "expired": s.Expired,
 			"deadLettered": s.DeadLettered, "retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
+			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning,
 		})
 	}
 	return list
@@ -133,12 +140,20 @@ func readSource(operation string, a admin.Arguments) (s Source, err error) {
 	texts := map[string]*string{"name": &s.Name, "url": &s.URL, "to": &s.To, "selector": &s.Selector, "member": &s.Member}
 	for name := range a {
 		switch text := texts[name]; {
-		case name != "name" && operation != addSource, name != "capabilities" && text == nil:
+		case name != "name" && operation != addSource:
 			err = admin.Refuse(admin.StatusBadRequest, "%s: there is no argument %q", operation, name)
-		case text == nil:
-			s.Capabilities, err = a.Texts(name)
-		default:
+		case text != nil:
 			*text, err = a.Text(name)
+		case name == "capabilities":
+			s.Capabilities, err = a.Texts(name)
+		case name == "prefetch":
+			var n uint64
+			n, _, err = a.Count(name)
+			s.Prefetch = int(min(n, math.MaxInt32))
+		case name == "detachWhenIdle":
+			s.DetachWhenIdle, err = a.Flag(name)
+		default:
+			err = admin.Refuse(admin.StatusBadRequest, "%s: there is no argument %q", operation, name)
 		}
 		if err != nil {
 			return s, err

@@ -23,6 +23,12 @@ type heldMessages struct {
 	// hop. They are held, or in flight again.
 	missingAtHops map[uint64]string
 
+	// pushBack is the wait after back-pressure. It is the same for all messages, so they keep their order.
+	pushBack struct {
+		until int64
+		delay time.Duration // doubles until a message is accepted
+	}
+
 	// A new message must not overtake held ones that are about to go.
 	resuming   bool   // held messages are on their way to their outlets
 	recheckDue bool   // a held message is due now
@@ -44,41 +50,26 @@ type holdReason uint8
 const (
 	heldForRoute holdReason = iota // it is also due when the table changes
 	heldForRetry
-	heldRefused // it is due when the source's pause ends
+	heldForCapacity // it is due at heldMessages.pushBack.until, as far as the pace allows
+	heldRefused     // it is due when the source's pause ends
 )
-
-// maxHeld is the number of held messages at which a source takes no more. Below it, a message that
-// cannot be delivered does not stop those that can.
-const maxHeld = 100
 
 // lastRetryDelay bounds the delay before a failed message is routed again.
 const lastRetryDelay = 5 * time.Second
 
-// limitCredit returns the credit that the broker should have, given what it has and what the link's
-// window allows. The caller holds the lock.
-func (s *source) limitCredit(have, want int) int {
-	switch {
-	case !s.attached, s.retiredAt != 0, s.pause != nil, s.missingForTarget() != "":
-		return 0
-	case s.resuming:
-		return have
-	case len(s.held) > 0:
-		return min(max(have, want), max(maxHeld-len(s.held), 0))
-	}
-	return max(have, want)
+// lacksReceiver reports whether the source's to leads to nobody, whatever the message.
+func (s *source) lacksReceiver() bool {
+	p := s.onlyPlan()
+	return p != nil && !p.hasReceiver()
 }
 
 // missingForTarget says why no message of a source with a to could be delivered now, or returns "".
 // The caller holds the lock.
 func (s *source) missingForTarget() string {
-	l := s.link
-	if !l.hasTarget {
-		return ""
-	}
-	switch p := s.n.findPlan(l, &s.blank); {
-	case p.tested, p.declined != 0: // It depends on the message.
+	switch p := s.onlyPlan(); {
+	case p == nil:
 	case !p.hasReceiver():
-		return "a route or a receiver for " + strconv.Quote(l.target)
+		return "a route or a receiver for " + strconv.Quote(s.config.To)
 	case p.refuses:
 		return "a usable route: " + p.problem.text
 	default:
@@ -120,7 +111,7 @@ func (p *plan) missingTarget(groups []int32) *planTarget {
 // b. The caller holds the lock.
 func (s *source) forward(d *delivery, b *batch) bool {
 	l, c := d.link, d.conn
-	if s.retiredAt != 0 {
+	if s.isRetired() {
 		s.hold(heldMessage{d: d, why: heldRefused})
 		return false
 	}
@@ -132,8 +123,11 @@ func (s *source) forward(d *delivery, b *batch) bool {
 	if l.hasTarget {
 		l.routeBy(d, l.target)
 	}
-	if s.setNeed(d); !l.screen(d) {
+	if s.beginAttempt(d); !l.screen(d) {
 		return false
+	}
+	if b == &c.reader.batch {
+		s.noteWarnings(d)
 	}
 	if d.expiresAt != 0 && d.isExpired(now()) { // screen goes by the time of arrival.
 		d.fail(failExpired, expiredOutcome())
@@ -155,11 +149,17 @@ func (s *source) forward(d *delivery, b *batch) bool {
 	case p.declined != 0 && !s.holdsDeclined(d, p):
 		return c.decline(l, d, p, b)
 	case p.hasReceiver():
+		if !p.discarded && !p.refuses {
+			s.window.noteDestination(p, c.clock())
+		}
 		return c.dispatch(l, d, p, b)
 	default:
 		if b == &c.reader.batch { // It counts once, when it arrives.
 			s.n.count.unrouted.Add(1)
 			s.n.countNotFound(l, d, p)
+		}
+		if s.onlyPlan() == nil {
+			s.setAside(d)
 		}
 		s.hold(heldMessage{d: d, why: heldForRoute, due: c.clock() + int64(lastBackOff)})
 	}
@@ -211,6 +211,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	if o.Kind == wire.Accepted {
 		s.report.Accepted++
 		s.losses = 0
+		s.noteAccepted(d)
 		s.noteSettled(d)
 		return
 	}
@@ -229,27 +230,42 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	}
 	s.noteMissingAtHop(d)
 	h := heldMessage{d: d.handOver(o, history), why: heldForRetry, plan: d.plan}
-	if isFinal(o) {
+	if isRefusal(o) {
+		s.setAside(h.d)
+	} else if _, isAside := s.window.aside[d.seq]; !isAside {
+		s.window.pace = pace{}
+	}
+	switch failures := history.failures; {
+	case isFinal(o):
 		h.why = heldRefused
 		s.pauseFor(d, d.describeRejection(o))
-	} else if failures := history.failures; failures > 1 {
+	case isBackPressure(o):
+		h.why = heldForCapacity
+		s.backOff()
+	case failures > 1:
 		h.due = now() + int64(min(firstBackOff<<min(failures-2, 10), lastRetryDelay))
 	}
 	s.hold(h)
 }
 
-// isFinal reports whether a failure will be the same until somebody changes something. It will not if
-// the next router has no route, since a receiver may attach there.
-func isFinal(o Outcome) bool { return o.Kind == wire.Rejected && !saysNoRoute(o) }
-
-// isOutage reports whether a copy has failed for want of a receiver, and not because one refused it. A
-// pulled message then gets no dead letter: its queue is the better place to wait. Brokers and routers
-// release what they cannot route, so a release is a refusal only from a client, or under a retry limit.
-func (c *Copy) isOutage() bool {
-	if c.outcome.Kind == wire.Released && c.reason == endedByReceiver && c.state == copySent {
-		return c.plannedTarget().retry < 0 && (c.queue == nil || c.queue.peer != nil)
+// backOff begins a wait after back-pressure, unless one is running. The caller holds the lock.
+func (s *source) backOff() {
+	if x, at := &s.pushBack, now(); at >= x.until {
+		x.delay = min(max(2*x.delay, firstBackOff/2), lastBackOff)
+		x.until = at + int64(x.delay)
 	}
-	return !isFinal(c.outcome)
+}
+
+// noteAccepted widens the source's window, and lets the next held message take the place of this one.
+// The caller holds the lock.
+func (s *source) noteAccepted(d *delivery) {
+	s.window.fullSince, s.window.othersWait, s.pushBack.delay = 0, false, 0
+	if p, x := d.plan, &d.extras().attempt; p != nil && (p.hops.dialled || p.hops.member || p.hops.foreign) {
+		s.window.pace.noteAccepted(time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
+	}
+	if len(s.held) > 0 && s.held[0].why == heldForCapacity {
+		s.n.scheduleRecheck()
+	}
 }
 
 // handOver moves a message that has failed to a new delivery, since optional copies may still use
@@ -268,7 +284,8 @@ func (d *delivery) handOver(o Outcome, history *pullHistory) *delivery {
 	next.seq, next.receivedAt, next.expiresAt = d.seq, d.receivedAt, d.expiresAt
 	next.link.credit.inFlight++
 	next.charge(deliveryBytes + next.bufferBytes())
-	next.ensureExtras().pulled = history
+	x := next.ensureExtras()
+	x.pulled, x.forgetsPasses = history, d.extras().forgetsPasses
 	return next
 }
 
@@ -293,14 +310,25 @@ func (s *source) recheck(at int64) {
 // routeHeld adds the copies of the held messages that are due to b, and reports whether there were
 // any. The caller holds the lock.
 func (s *source) routeHeld(b *batch, at int64) (sent bool) {
-	if len(s.held) == 0 || s.retiredAt != 0 || s.n.draining.Load() {
+	if len(s.held) == 0 || s.isRetired() || s.n.draining.Load() {
 		return false
 	}
 	table := s.n.table.Snapshot()
 	all, tableChanged := s.held, table.Generation() != s.generation
+	capacity := s.window.pace.width + lookahead - (s.link.credit.inFlight - len(all))
 	s.held, s.generation, s.recheckDue = nil, table.Generation(), false
 	for _, h := range all {
-		if h.why != heldRefused && (h.due <= at || h.d.isExpired(at) || tableChanged && (h.plan == nil || !h.plan.isValid(s.n, table))) {
+		isDue := h.d.isExpired(at) || tableChanged && (h.plan == nil || !h.plan.isValid(s.n, table))
+		switch h.why {
+		case heldRefused:
+			isDue = false
+		case heldForCapacity:
+			isDue = isDue || at >= s.pushBack.until && capacity > 0
+			capacity--
+		default:
+			isDue = isDue || h.due <= at
+		}
+		if isDue {
 			sent = h.d.conn.scanHead(h.d) && s.forward(h.d, b) || sent
 		} else {
 			s.hold(h)

@@ -160,20 +160,18 @@ func (s *source) endPause(mended bool) {
 		h.why, s.recheckDue = heldForRetry, true
 		p.trial = append(p.trial, copyRef{d: h.d, serial: h.d.serial.Load()})
 		if mended {
-			h.d.forgetPasses()
+			h.d.forgetObstacles()
 		}
 	}
 }
 
-// forgetPasses removes the annotations of routers from a held message. The caller holds the lock.
-func (d *delivery) forgetPasses() {
-	if d.Format != 0 || wire.ScanHead(d.Payload, &d.scan) != nil {
-		return
-	}
-	if d.findRouterAnnotations(); d.annotated {
-		head := d.appendPlain(slices.Clone(d.scan.Header.Of(d.Payload)))
-		d.buf = append(head, d.Payload[d.scan.Bare:]...)
-		d.Payload, d.annotated, d.scan = d.buf, false, wire.Sections{}
-		d.ensureExtras().returned = false
-	}
+// forgetObstacles gives a held message a new start after an operator's change. Only an attached receiver
+// that has refused it for good stays barred, since its link is the same.
+func (d *delivery) forgetObstacles() {
+	history := d.ensureHistory()
+	d.extra.forgetsPasses = true
+	history.barred = slices.DeleteFunc(slices.Clone(history.barred), func(o Outlet) bool {
+		q, ok := o.(*sendQueue)
+		return !ok || q.peer != nil
+	})
 }

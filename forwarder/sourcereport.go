@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strconv"
@@ -45,11 +46,13 @@ func (s *source) noteMissingAtHop(d *delivery) {
 	delete(s.missingAtHops, d.seq)
 	for i := range d.copies {
 		c := &d.copies[i]
-		if c.tap || !c.isDialled() || c.outcome.Kind == wire.Accepted || isFinal(c.outcome) {
+		if c.tap || c.outcome.Kind == wire.Accepted || isFinal(c.outcome) || !c.isDialled() && !isBackPressure(c.outcome) {
 			continue
 		}
 		missing := "the hop " + masked(c.Hop().Text)
-		if c.leadsToRouter() && c.state == copySent && !c.inDoubt {
+		if isBackPressure(c.outcome) {
+			missing = "capacity at " + masked(c.Hop().Text) + quoteError(c.outcome)
+		} else if c.leadsToRouter() && c.state == copySent && !c.inDoubt {
 			missing = "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " at " + masked(c.Hop().Text)
 		}
 		if s.missingAtHops == nil {
@@ -58,6 +61,46 @@ func (s *source) noteMissingAtHop(d *delivery) {
 		s.missingAtHops[d.seq] = missing
 		return
 	}
+}
+
+// warnAtDeliveryCount is half of what a RabbitMQ quorum queue allows by default.
+const warnAtDeliveryCount = 10
+
+// logWarning is what operators are told of a source whose messages have offsets.
+const logWarning = "it reads a log (a stream or a partition) and keeps no position: after each reconnect, messages are skipped or repeated"
+
+// noteWarnings warns of what a new message shows of its queue. The caller holds the lock.
+func (s *source) noteWarnings(d *delivery) {
+	annotations := d.scan.MessageAnnotations.Of(d.Payload)
+	if !s.readsLog && bytes.Contains(annotations, []byte("-offset")) &&
+		(hasAnnotation(annotations, "x-stream-offset") || hasAnnotation(annotations, "x-opt-offset")) {
+		s.readsLog = true
+		s.n.log.Warn("a source cannot deliver every message: "+logWarning, "source", s.config.Name, "url", s.config.URL)
+	}
+	if count := d.deliveryCount(); count > max(warnAtDeliveryCount, s.redelivered) {
+		s.redelivered = count
+		s.n.log.Warn("a source's message has a high delivery count: the broker may soon discard it", "source", s.config.Name, "deliveryCount", count)
+	}
+}
+
+// deliveryCount returns how often the broker has delivered the message before.
+func (m *Message) deliveryCount() uint32 {
+	var header wire.Header
+	if m.resent {
+		_, _ = header.Parse(m.scan.Header.Of(m.Payload)) // readHeader has parsed it before.
+	}
+	return header.DeliveryCount
+}
+
+// warning says what may lose messages although the source runs, or returns "".
+func (s *source) warning() string {
+	switch {
+	case s.readsLog:
+		return logWarning
+	case s.redelivered > 0:
+		return fmt.Sprintf("a message has come with a delivery count of %d: the broker may discard such messages", s.redelivered)
+	}
+	return ""
 }
 
 // loopWarnEvery is the least time between two warnings of one source about a loop.
@@ -101,7 +144,7 @@ func (d *delivery) describeRejection(o Outcome) string {
 		return what + ", and is too large for a dead letter: " + fix + remove
 	case len(letters) > 0 && d.Format == 0:
 		return what + ", and the dead letter " + strconv.Quote(letters[0].name) + " has not taken it: give that name a receiver that accepts it, or " + fix
-	case d.Format != 0, len(d.copies) == 0 && isBarred(o):
+	case d.Format != 0, len(d.copies) == 0 && barsDeadLetter(o):
 		return what + ", and cannot become a dead letter: " + fix + remove
 	case d.isDeadLetter():
 		return what + ", and is a dead letter already: " + fix + remove
@@ -109,9 +152,9 @@ func (d *delivery) describeRejection(o Outcome) string {
 	return what + ", and no dead letter takes it: set a dead letter, or " + fix
 }
 
-// isBarred reports whether the node has rejected a message for a fault that has no dead letter. The
+// barsDeadLetter reports whether the node has rejected a message for a fault that has no dead letter. The
 // head of such a message may be unreadable.
-func isBarred(o Outcome) bool {
+func barsDeadLetter(o Outcome) bool {
 	condition := conditionOf(o)
 	return condition != wire.CondNotFound && condition != condLoop
 }

@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"cmp"
 	"hash/maphash"
 	"slices"
 
@@ -19,6 +18,24 @@ type pullHistory struct {
 	served   []string // the hops that have accepted it, and get no second copy
 	taken    bool     // one of those has it for certain; a router may have accepted what nobody selects
 	complete bool     // those are all the hops that it has now
+	refusals int      // attempts that a receiver has answered with modified
+	barred   []Outlet // the hops that have added undeliverable-here; only ever appended to
+}
+
+func (d *delivery) ensureHistory() *pullHistory {
+	x := d.ensureExtras()
+	if x.pulled == nil {
+		x.pulled = &pullHistory{}
+	}
+	return x.pulled
+}
+
+// pullAttempt describes one attempt. Unlike the history, it does not change while outlets have copies.
+type pullAttempt struct {
+	beganAt  int64
+	inFlight int      // how many messages of the source were on their way then, with this one
+	barred   []Outlet // of the history
+	pullMark string   // see source.pullMark
 }
 
 // owedMessages has the fingerprints of the messages that are owed. It outlives the link, and with it
@@ -35,9 +52,13 @@ func (m *Message) fingerprint() uint64 {
 	return maphash.Bytes(planSeed, bare[:min(len(bare), 4<<10)])
 }
 
-// setNeed gives a message its need for the attempt that begins. The caller holds the lock.
-func (s *source) setNeed(d *delivery) {
+// beginAttempt gives a message what it takes along from its source. The caller holds the lock.
+func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
+	x.attempt = pullAttempt{beganAt: d.conn.clock(), inFlight: d.link.credit.inFlight - len(s.held), pullMark: s.pullMark()}
+	if x.pulled != nil {
+		x.attempt.barred = x.pulled.barred
+	}
 	owed := x.pulled != nil && x.pulled.owed
 	if !owed && len(s.owed) > 0 {
 		_, owed = s.owed[d.fingerprint()]
@@ -53,7 +74,7 @@ func (s *source) setNeed(d *delivery) {
 // noteFailure adds an attempt that has failed to the message's history, and returns that. The caller
 // holds the lock.
 func (s *source) noteFailure(d *delivery) *pullHistory {
-	history := cmp.Or(d.extras().pulled, &pullHistory{})
+	history, refused := d.ensureHistory(), false
 	history.failures++
 	for i := range d.copies {
 		switch c := &d.copies[i]; {
@@ -62,8 +83,11 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 			history.served = append(history.served, c.Hop().Text)
 			history.taken = history.taken || !c.tap && (c.isDeadLettered() || !c.leadsToRouter() || d.extras().need == needDelivery)
 		case !c.tap:
-			history.owed = true
+			history.owed, refused = true, refused || isRefusal(c.outcome)
 		}
+	}
+	if refused {
+		history.refusals++
 	}
 	if history.owed && len(d.copies) > 0 {
 		if s.owed == nil || len(s.owed) >= maxOwed {
@@ -78,6 +102,9 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 func (s *source) noteSettled(d *delivery) {
 	if len(s.missingAtHops) > 0 {
 		delete(s.missingAtHops, d.seq)
+	}
+	if len(s.window.aside) > 0 {
+		delete(s.window.aside, d.seq)
 	}
 	if len(s.owed) > 0 {
 		delete(s.owed, d.fingerprint())

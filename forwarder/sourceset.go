@@ -3,6 +3,7 @@ package forwarder
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ type sourceSet struct {
 	n *Node
 
 	stale   atomic.Bool               // the table's objects have changed since the last sync
+	changes atomic.Uint32             // counts the sources that were started, from a random number
 	running atomic.Pointer[[]*source] // all that have a goroutine, retired ones too; written under mu
 
 	mu         sync.Mutex // guards what follows; a source's lock may be taken under it
@@ -24,6 +26,11 @@ type sourceSet struct {
 	configured []Source
 	active     map[string]*source // by name
 	unused     []SourceState      // sources that do not run here
+}
+
+func (x *sourceSet) init(n *Node) {
+	x.n = n
+	x.changes.Store(rand.Uint32())
 }
 
 // originConfig is the origin of the sources that SetSources names.
@@ -125,6 +132,7 @@ func (x *sourceSet) isConfigured(name string) bool {
 // start makes a source and starts its goroutine, unless the node is stopping. The caller holds x.mu.
 func (x *sourceSet) start(config Source) *source {
 	s := newSource(x.n, config)
+	x.changes.Add(1)
 	if !x.n.start() {
 		return s
 	}

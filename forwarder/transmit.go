@@ -36,6 +36,9 @@ func (q *sendQueue) resume() {
 
 // trySend sends a copy, or ends one that cannot be sent. It returns false if the copy has to wait.
 func (q *sendQueue) trySend(cp *Copy) bool {
+	if cp.in.needsReceiver() && q.c != nil && q.stopPulledCopy(cp) {
+		return true
+	}
 	if q.outboundLink != nil && q.suspects != nil {
 		if s := q.suspects[cp.in.link]; s != nil && s.holdsBack(cp) {
 			s.park(cp)
@@ -195,7 +198,8 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 		return
 	}
 	o, said := q.defaultOutcome()
-	if !said || cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done() { // It may never have left the router.
+	mayNotHaveLeft := cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done()
+	if !said || mayNotHaveLeft || o.saysOnlyFailed() {
 		o = modifiedFailed()
 	}
 	q.finish(cp, o)

@@ -27,6 +27,12 @@ type Source struct {
 	// Member is the `name` of the only router that runs the source, so that the members of a cluster
 	// can share this list. Default: every router that has it.
 	Member string `yaml:"member"`
+	// Prefetch is the most messages that the router has unsettled. Default: as many as the receivers
+	// can take.
+	Prefetch int `yaml:"prefetch"`
+	// DetachWhenIdle has the link detached while `to` has no receiver, so that a queue with a single
+	// active consumer serves somebody else. That deletes an auto-delete queue. Default: false.
+	DetachWhenIdle bool `yaml:"detachWhenIdle"`
 }
 
 // nameList is a list of names. It may also be written as the route column is: one text with commas.
@@ -43,7 +49,10 @@ func (l *nameList) UnmarshalYAML(n *yaml.Node) error {
 
 func (c *Config) sources() (all []forwarder.Source) {
 	for _, s := range c.Sources {
-		all = append(all, forwarder.Source{Name: s.Name, URL: s.URL, To: s.To, Selector: s.Selector, Capabilities: s.Capabilities, Member: s.Member})
+		all = append(all, forwarder.Source{
+			Name: s.Name, URL: s.URL, To: s.To, Selector: s.Selector, Capabilities: s.Capabilities, Member: s.Member,
+			Prefetch: s.Prefetch, DetachWhenIdle: s.DetachWhenIdle,
+		})
 	}
 	return all
 }

@@ -23,6 +23,8 @@ func sourceCommand(r *run) *cobra.Command {
 func sourceAddCommand(r *run) *cobra.Command {
 	var to, selector, member string
 	var capabilities []string
+	var prefetch int
+	var detachWhenIdle bool
 	c := &cobra.Command{
 		Use:   "add NAME URL",
 		Short: "start pulling from a queue",
@@ -35,15 +37,25 @@ func sourceAddCommand(r *run) *cobra.Command {
 			for _, name := range capabilities {
 				names = append(names, strings.TrimSpace(name))
 			}
-			return r.editSource(c.Context(), "ADD-SOURCE", map[string]any{
-				"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names, "member": member,
-			})
+			if prefetch < 0 {
+				return usage("source add: --prefetch is negative: give a number of messages, or leave the flag out")
+			}
+			body := map[string]any{"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names, "member": member}
+			if prefetch > 0 { // An older router refuses the argument.
+				body["prefetch"] = uint64(prefetch)
+			}
+			if detachWhenIdle {
+				body["detachWhenIdle"] = true
+			}
+			return r.editSource(c.Context(), "ADD-SOURCE", body)
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "route the messages by this `NAME` (default: by each message's to)")
 	c.Flags().StringVar(&selector, "selector", "", "ask the broker only for messages that match this JMS `SELECTOR`")
 	c.Flags().StringVar(&member, "member", "", "in a cluster, run it only at the router with this `NAME` (default: at every member)")
 	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as queue")
+	c.Flags().IntVar(&prefetch, "prefetch", 0, "have at most `N` messages unsettled (default: as many as the receivers can take)")
+	c.Flags().BoolVar(&detachWhenIdle, "detach-when-idle", false, "detach from the queue while --to has no receiver; this deletes an auto-delete queue")
 	return c
 }
 
@@ -53,9 +65,11 @@ func sourceListCommand(r *run) *cobra.Command {
 		columns: []viewColumn{
 			{"NAME", "name", false}, {"STATE", "state", false}, {"URL", "url", false}, {"TO", "to", false},
 			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", true}, {"ORIGIN", "origin", true},
+			{"PREFETCH", "prefetch", true}, {"DETACH-WHEN-IDLE", "detachWhenIdle", true},
 			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
 			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"DEAD-LETTERED", "deadLettered", true}, {"EXPIRED", "expired", true},
 			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},
+			{"WARNING", "warning", false},
 		},
 	})
 }

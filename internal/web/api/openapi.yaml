@@ -271,7 +271,11 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object, required: [name, url], properties: {name: *text, url: *text, to: *text, selector: *text, capabilities: *texts}}
+            schema:
+              type: object
+              required: [name, url]
+              properties:
+                {name: *text, url: *text, to: *text, selector: *text, capabilities: *texts, member: *text, prefetch: {type: integer, minimum: 0}, detachWhenIdle: {type: boolean}}
       responses: *operated
   /api/v1/sources/{name}:
     delete:

@@ -101,6 +101,9 @@ func judgeHop(e admin.Entity) problem {
 func judgeSource(e admin.Entity) problem {
 	switch state := attribute(e, "state"); state {
 	case "running", "connecting":
+		if warning := attribute(e, "warning"); warning != "" {
+			return problem{Severity: severityWarning, State: state, Reason: warning}
+		}
 		return problem{}
 	case "waiting":
 		return problem{Severity: severityWarning, State: state, Reason: attribute(e, "waitingFor")}

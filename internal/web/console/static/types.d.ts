@@ -64,7 +64,8 @@ interface Traced {
 interface Entity { name: string; identity: string }
 interface Hop extends Entity { state: string; blocked: boolean; reason: string; links: number; waiting: number; copies: number }
 interface Source extends Entity {
-  url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; received: number; inFlight: number; held: number;
+  url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
+  received: number; inFlight: number; held: number;
 }
 interface Connection extends Entity {
   class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;

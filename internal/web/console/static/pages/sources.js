@@ -43,7 +43,7 @@ export function Sources({ can }) {
         ["Name", (s) => html`<b>${s.name}</b>`],
         ["Queue", (s) => html`${code(s.url)}${s.to && html` → ${code(s.to)}`}`, "wide"],
         ["State", (s) => chip(s.state)],
-        ["Reason", (s) => s.state !== "running" && soft(s.waitingFor || s.lastError), "wide"],
+        ["Reason", (s) => soft(s.state === "running" ? s.warning : s.waitingFor || s.lastError), "wide"],
         ["Rate", (s) => rate(rates.get(s.identity)), "number"],
         ["Received", (s) => count(s.received), "number"],
         ["In flight", (s) => count(s.inFlight), "number"],

@@ -1,0 +1,72 @@
+package forwarder
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+)
+
+// A pulled message loops if it comes out of a queue a second time while nobody has changed anything. An
+// operator who moves a queue, moves it back and moves it again has changed the table or the sources each
+// time. So a source adds a second entry to passesKey, the pull mark:
+//
+//	8 digits for the node, 4 for the table's revision, 4 for sourceSet.changes
+//
+// A message that has the mark of another revision, or of other sources, forgets its passes. The members
+// of a cluster share their revision, but not their sources.
+const (
+	markNodeEnd     = 8
+	markRevisionEnd = 12
+	markSize        = 16
+)
+
+// sourceMarks caches the texts that a source's messages are marked with, which saves allocations.
+type sourceMarks struct {
+	passName string
+
+	pull     string
+	revision uint64
+	changes  uint32
+}
+
+// passName returns the name under which the loop guard records that a message of the link was routed
+// by an address. For a pulled message that includes its queue: the message may have entered the
+// queue by the same address, and loops only if it comes out of there again. l may be nil.
+func (l *inboundLink) passName(address string) string {
+	if l == nil || l.source == nil {
+		return address
+	}
+	x := &l.source.marks
+	if queue := l.source.peer.endpoint.Text; x.passName == "" || x.passName[len(queue)+1:] != address {
+		x.passName = queue + " " + address
+	}
+	return x.passName
+}
+
+// pullMark returns the mark of the messages that the source routes now. The caller holds the lock.
+func (s *source) pullMark() string {
+	x := &s.marks
+	if revision, changes := s.n.table.Revision(), s.n.sources.changes.Load(); x.pull == "" || x.revision != revision || x.changes != changes {
+		x.revision, x.changes = revision, changes
+		x.pull = fmt.Sprintf("%s%04x%04x", appendPassMark(nil, s.n.id, "")[:markNodeEnd], uint16(revision), uint16(changes))
+	}
+	return x.pull
+}
+
+// wasPulledBeforeChange reports whether this node or another member has pulled the message before the
+// latest change. The caller holds the lock.
+func (s *source) wasPulledBeforeChange(m *Message) bool {
+	own := bytesOf(s.pullMark())
+	passes, _ := textOf(m.annotation(passesKey))
+	for ; len(passes) >= markSize; passes = passes[markSize:] {
+		node, revision := passes[:markNodeEnd], passes[markNodeEnd:markRevisionEnd]
+		isMember := func(id string) bool { return bytes.HasPrefix(appendPassMark(make([]byte, 0, markSize), id, ""), node) }
+		switch {
+		case bytes.HasPrefix(own, node) && !bytes.HasPrefix(passes, own):
+			return true
+		case !bytes.Equal(revision, own[markNodeEnd:markRevisionEnd]) && slices.ContainsFunc(s.link.otherMembers(), isMember):
+			return true
+		}
+	}
+	return false
+}

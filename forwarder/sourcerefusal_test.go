@@ -1,0 +1,250 @@
+package forwarder_test
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/testutil/journal"
+)
+
+func rejection(condition wire.Symbol, info ...wire.KV) *wire.State {
+	return &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: condition, Info: info}}
+}
+
+var isUndeliverable = &wire.State{Kind: wire.Modified, UndeliverableHere: true}
+
+// withDeadLetter has the router's dead letters go to a receiver.
+func (r *router) withDeadLetter() *hand {
+	r.setDeadLetter("DEAD")
+	return r.accepting("DEAD")
+}
+
+func TestBackPressureOnlySlowsASource(t *testing.T) {
+	unavailable := rejection("amqp:precondition-failed", wire.KV{Key: wire.Symbol("reason"), Value: wire.Symbol("unavailable")})
+	for name, c := range map[string]struct {
+		product string
+		answer  *wire.State
+		isFinal bool
+	}{
+		"a resource limit":                {"", rejection(wire.CondResourceLimitExceeded), false},
+		"a busy service":                  {"", rejection("com.microsoft:server-busy"), false},
+		"RabbitMQ without an error":       {"RabbitMQ", &wire.State{Kind: wire.Rejected}, false},
+		"RabbitMQ's unavailable queue":    {"RabbitMQ", unavailable, false},
+		"RabbitMQ with another error":     {"RabbitMQ", rejection("amqp:precondition-failed"), true},
+		"another broker without an error": {"", &wire.State{Kind: wire.Rejected}, true},
+	} {
+		for routers := 1; routers <= 2; routers++ {
+			runSimulated(t, fmt.Sprint(name, "/", routers), func(t *testing.T) {
+				const n = 600
+				from, to := startQueueBroker(t, numberedTexts("", n)...), startQueueBroker(t)
+				to.change(func() { to.product, to.capacity, to.whenFull = c.product, 100, c.answer })
+				r, last := chainOf(t, routers, patient, "NAME")
+				last.addRoute("NAME", to.url)
+				dead := last.withDeadLetter()
+				r.pull(forwarder.Source{URL: from.url, To: "NAME"})
+				if pass(time.Minute); c.isFinal {
+					if got := dead.arrived(); got != n-100 {
+						t.Errorf("%d dead letters", got)
+					}
+					return
+				}
+				r.awaitSource("waiting", "capacity at")
+				before := to.state().refused
+				if pass(10 * time.Second); to.state().refused-before > 100 {
+					t.Errorf("%d attempts in 10 s", to.state().refused-before)
+				}
+				moved := 0
+				for range n / 100 {
+					to.change(func() { moved, to.ready = moved+len(to.ready), nil })
+					pass(3 * time.Second)
+				}
+				if r.awaitAccepted(from, n); moved != n || dead.arrived() != 0 || from.state().returned != 0 {
+					t.Errorf("%d moved and %d dead letters: %+v", moved, dead.arrived(), r.source())
+				}
+				r.awaitSource("running", "")
+			})
+		}
+	}
+}
+
+func TestAMessageNeverReturnsToWhereItIsUndeliverable(t *testing.T) {
+	for routers := 1; routers <= 2; routers++ {
+		runSimulated(t, fmt.Sprint("another consumer takes it/", routers), func(t *testing.T) {
+			b := startQueueBroker(t, numberedTexts("", 10)...)
+			r, last := chainOf(t, routers, patient, "NAME")
+			dead := r.withDeadLetter()
+			refusing := last.recv("NAME", asQueue)
+			last.recv("NAME", asQueue).accepts()
+			refusing.credit(1)
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			refusing.answer(refusing.message(0), isUndeliverable)
+			refusing.accepts()
+			r.awaitAccepted(b, 10)
+			for i := 1; i < refusing.arrived(); i++ {
+				if refusing.message(i).text() == refusing.message(0).text() {
+					t.Error("the message has returned")
+				}
+			}
+			if dead.arrived() != 0 {
+				t.Error("a dead letter")
+			}
+		})
+		runSimulated(t, fmt.Sprint("it counts as rejected/", routers), func(t *testing.T) {
+			b := startQueueBroker(t, text("", "x"))
+			r, last := chainOf(t, routers, patient, "NAME")
+			dead, h := r.withDeadLetter(), last.answering("NAME", isUndeliverable)
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			r.awaitAccepted(b, 1)
+			if reason, _ := dead.message(0).message.MessageAnnotations.Get("x-opt-dead-letter-reason"); reason != "rejected" || h.arrived() != 1 {
+				t.Errorf("%d deliveries, and the reason %v", h.arrived(), reason)
+			}
+		})
+	}
+	runSimulated(t, "not after a pause", func(t *testing.T) {
+		b, r := startQueueBroker(t, text("", "x")), start(t, patient)
+		refusing := r.recv("NAME", asQueue)
+		refusing.credit(100)
+		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+		refusing.answer(refusing.message(0), isUndeliverable)
+		r.awaitSource("paused", "undeliverable-here")
+		r.addRoute("UNRELATED", "null")
+		pass(time.Minute)
+		other := r.recv("NAME", asQueue)
+		other.credit(100)
+		for i := range 4 {
+			other.answer(other.message(i), isModified)
+		}
+		other.accept(other.message(4))
+		if r.awaitAccepted(b, 1); refusing.arrived() != 1 {
+			t.Errorf("%d deliveries", refusing.arrived())
+		}
+	})
+}
+
+func TestTenAnswersOfModifiedAreARejection(t *testing.T) {
+	for routers := 1; routers <= 2; routers++ {
+		runSimulated(t, fmt.Sprint("answers/", routers), func(t *testing.T) {
+			b := startQueueBroker(t, text("", "x"))
+			r, last := chainOf(t, routers, patient, "NAME")
+			dead, h := r.withDeadLetter(), last.answering("NAME", isModified)
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			if pass(time.Minute); h.arrived() != 10 || dead.arrived() != 1 || b.state().accepted != 1 {
+				t.Errorf("%d deliveries and %d dead letters", h.arrived(), dead.arrived())
+			}
+		})
+		runSimulated(t, fmt.Sprint("a receiver that dies gives no answer/", routers), func(t *testing.T) {
+			b := startQueueBroker(t, text("", "x"))
+			r, last := chainOf(t, routers, patient, "NAME")
+			dead := r.withDeadLetter()
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			for range 15 {
+				h := last.recv("NAME")
+				h.credit(1)
+				h.message(0)
+				h.cut()
+			}
+			if pass(time.Minute); dead.arrived() != 0 || b.state().unsettled != 1 {
+				t.Errorf("got %+v", r.source())
+			}
+		})
+	}
+}
+
+func TestASourceWarnsOfWhatMayLoseMessages(t *testing.T) {
+	annotated := func(key wire.Symbol) *wire.Message {
+		return &wire.Message{MessageAnnotations: wire.Map{{Key: key, Value: int64(7)}}, Data: [][]byte{nil}}
+	}
+	redelivered := func(count uint32) *wire.Message {
+		return &wire.Message{Header: &wire.Header{DeliveryCount: count}, Data: [][]byte{nil}}
+	}
+	for name, c := range map[string]struct {
+		m    *wire.Message
+		want string
+	}{
+		"a RabbitMQ stream":  {annotated("x-stream-offset"), "keeps no position"},
+		"Event Hubs":         {annotated("x-opt-offset"), "keeps no position"},
+		"another annotation": {annotated("x-utc-offset"), ""},
+		"10 deliveries":      {redelivered(10), ""},
+		"11 deliveries":      {redelivered(11), "delivery count"},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			var log journal.Journal
+			b, r := startQueueBroker(t, c.m, c.m), start(t, forwarder.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, "NAME --> null")
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			r.awaitAccepted(b, 2)
+			got, warnings := r.source().Warning, strings.Count(log.String(), "level=WARN")
+			if warnings != min(len(c.want), 1) || (got == "") != (c.want == "") || !strings.Contains(got, c.want) || !strings.Contains(log.String(), c.want) {
+				t.Errorf("got %q, and the log\n%s", got, log.String())
+			}
+		})
+	}
+}
+
+func TestMovingAQueueBackAndForthIsNoLoop(t *testing.T) {
+	for name, move := range map[string]func(t *testing.T) func(round int, from, to string){
+		"by sources": func(t *testing.T) func(int, string, string) {
+			r := start(t, patient)
+			return func(round int, from, to string) {
+				if round < 2 {
+					r.addRoute("to "+to[7:], to)
+				}
+				r.pull(forwarder.Source{URL: from, To: "to " + to[7:]})
+			}
+		},
+		"through another router": func(t *testing.T) func(int, string, string) {
+			r, next := chainOf(t, 2, patient, "NAME")
+			return func(_ int, from, to string) {
+				r.node.SetSources(nil)
+				next.edited(next.table.Replace("NAME", to))
+				r.pull(forwarder.Source{URL: from, To: "NAME"})
+			}
+		},
+		"by the members of a cluster in turn": func(t *testing.T) func(int, string, string) {
+			c := startCluster(t, 3, patient)
+			return func(round int, from, to string) {
+				for _, r := range c {
+					r.node.SetSources(nil)
+					r.edited(r.table.Replace("NAME", to))
+				}
+				c[round%3].pull(forwarder.Source{URL: from, To: "NAME"})
+			}
+		},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			from, to := startQueueBroker(t, numberedTexts("", 20)...), startQueueBroker(t)
+			move := move(t)
+			for round := range 8 {
+				move(round, from.url, to.url)
+				if pass(time.Second); len(to.state().ready) != 20 {
+					t.Fatalf("move %d has brought %d messages", round+1, len(to.state().ready))
+				}
+				from, to = to, from
+			}
+		})
+	}
+}
+
+func TestTwoSourcesThatFeedEachOtherAreALoop(t *testing.T) {
+	for _, routers := range []int{1, 2} {
+		runSimulated(t, fmt.Sprint(routers), func(t *testing.T) {
+			a, b := startQueueBroker(t, text("", "x")), startQueueBroker(t)
+			r := start(t, patient, "A --> "+a.url, "B --> "+b.url)
+			there, back := forwarder.Source{Name: "in", URL: a.url, To: "B"}, forwarder.Source{Name: "out", URL: b.url, To: "A"}
+			if routers == 1 {
+				r.node.SetSources([]forwarder.Source{there, back})
+			} else {
+				r.pull(there)
+				start(t, patient, "A --> "+a.url).pull(back)
+			}
+			r.until("paused", func() bool { a.put(); b.put(); return r.source().State == "paused" })
+			if n := a.state().accepted; n != 1 {
+				t.Errorf("%d rounds", n)
+			}
+		})
+	}
+}

@@ -1,0 +1,308 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// A pulled message that waits in the router is out of the broker's hands: its lock runs out, nothing
+// can overtake it, no other consumer can have it, and the end of the link costs it a redelivery. So a
+// source takes only what its receivers can take:
+//
+//	credit + unsettled - set aside <= demand + lookahead
+//
+// The demand of an attached receiver is its credit and what it has not settled. The credit of any other
+// hop says nothing about the consumers behind it, so its demand is found by trial: see pace.
+const (
+	// lookahead is how many messages wait for a receiver's next credit. They hide the round trip to
+	// the broker, and serve a receiver that only polls.
+	lookahead = 4
+
+	// maxHeld bounds the messages that wait while a source goes on with others.
+	maxHeld = 100
+)
+
+// pullWindow is what a source knows of the demand for its messages. The source's lock guards it.
+type pullWindow struct {
+	pace         pace
+	destinations []destination // of recent messages, the latest last
+
+	// aside has the delivery.seq of the messages that nobody wants now. They do not count, so that those
+	// behind them can flow.
+	aside map[uint64]struct{}
+
+	fullSince  int64 // since when the window is full and no message was accepted, or 0
+	othersWait bool  // a receiver that is not among the destinations has credit
+}
+
+// demand is how many messages a hop can have at once, and how many of these it lacks.
+type demand struct{ total, spare int }
+
+// grantCredit gives the broker credit, or takes some back. have is the broker's credit, and free is
+// what the link's own window allows. The caller holds the lock.
+func (s *source) grantCredit(have, free int) {
+	l := s.link
+	if !s.attached || s.isRetired() || s.pause != nil || s.missingForTarget() != "" {
+		s.window.pace, s.window.fullSince = pace{}, 0
+		l.l.Grant(0)
+		return
+	}
+	if s.resuming {
+		return
+	}
+	want, most := s.wantedCredit()
+	if want <= 0 && have == 0 {
+		s.awaitCredit()
+		want, most = s.wantedCredit() // A receiver may have given credit meanwhile.
+	}
+	if want = min(want, free); want > have && l.hasTarget {
+		want = l.limitToCapacity(want, have)
+	}
+	switch {
+	case have > most:
+		l.l.Grant(uint32(max(want, 0)))
+	case want > have+have/3: // Less is not worth a flow frame.
+		l.l.Grant(uint32(want))
+	}
+}
+
+// wantedCredit returns the credit that the broker should have, and the most that it may keep. The two
+// differ because outcomes change the demand a moment before they reach the source.
+func (s *source) wantedCredit() (want, most int) {
+	w, unsettled := &s.window, s.link.credit.inFlight
+	least, others, atReceivers := s.surveyDestinations()
+	most = least + lookahead
+	if want = most - unsettled + len(w.aside); want > 0 {
+		w.fullSince, w.othersWait = 0, false
+	} else if w.fullSince == 0 {
+		w.fullSince = now()
+	}
+	if others = min(others, maxHeld+atReceivers-unsettled); others > want {
+		want, most = others, max(most, others)
+	}
+	bound := unlimited
+	if held := max(len(s.held), len(w.aside)); held > 0 {
+		bound = maxHeld - held
+	}
+	if s.config.Prefetch > 0 {
+		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned)
+	}
+	return min(want, bound), max(min(most, bound), 0)
+}
+
+// surveyDestinations returns the demand of the destination that has the least, since the next messages
+// may all be for that one. If messages can go different ways, others is how many the rest could take
+// now. atReceivers is the most that one destination has not settled.
+func (s *source) surveyDestinations() (least, others, atReceivers int) {
+	w := &s.window
+	if p := s.onlyPlan(); p != nil {
+		return w.demandOf(p, p.roots).total, 0, 0
+	}
+	if w.othersWait {
+		others = lookahead
+	}
+	for i, x := range w.destinations {
+		d := w.demandOf(x.plan, x.plan.roots)
+		if i == 0 || d.total < least {
+			least = d.total
+		}
+		atReceivers = max(atReceivers, d.total-d.spare)
+		if x.plan.missingTarget(x.plan.roots) != nil { // Its messages are as good as held.
+			others = max(others, lookahead)
+		} else if len(w.destinations) > 1 {
+			others = max(others, d.spare)
+		}
+	}
+	return least, others, atReceivers
+}
+
+// onlyPlan returns the plan that all messages of the source have, or nil if each finds its own.
+func (s *source) onlyPlan() *plan {
+	if s.config.To == "" {
+		return nil
+	}
+	if p := s.n.findPlan(cmp.Or(s.link, s.idleLink), &s.blank); !p.tested && p.declined == 0 {
+		return p
+	}
+	return nil
+}
+
+// demandOf returns the smallest demand among the groups of a plan.
+func (w *pullWindow) demandOf(p *plan, groups []int32) demand {
+	least := demand{unlimited, unlimited}
+	lower := func(d demand) { least = demand{min(least.total, d.total), min(least.spare, d.spare)} }
+	for _, gi := range groups {
+		g := &p.groups[gi]
+		if !g.rule.All() {
+			lower(w.demandOfTier(p, g))
+			continue
+		}
+		for i := range g.targets {
+			if t := &g.targets[i]; !t.optional {
+				lower(w.demandOfTarget(p, t))
+			}
+		}
+	}
+	return least
+}
+
+// demandOfTier adds up the demand of the targets that a group picks from now.
+func (w *pullWindow) demandOfTier(p *plan, g *planGroup) (sum demand) {
+	lo, hi := g.rule.ActiveTier(func(i int) bool { return g.targets[i].present() })
+	for i := lo; i < hi; i++ {
+		if t := &g.targets[i]; t.present() {
+			d := w.demandOfTarget(p, t)
+			sum = demand{min(sum.total+d.total, unlimited), min(sum.spare+d.spare, unlimited)}
+		}
+	}
+	return sum
+}
+
+func (w *pullWindow) demandOfTarget(p *plan, t *planTarget) demand {
+	switch q := t.queue; {
+	case t.outlet == nil:
+		return w.demandOf(p, t.inner)
+	case t.isNull:
+		return demand{unlimited, unlimited}
+	case q == nil || q.peer != nil:
+		return demand{w.pace.width, max(w.pace.width+1-t.busy(), 0)}
+	case q.gone.Load():
+		return demand{}
+	default:
+		spare := int(q.spareCredit.Load())
+		return demand{max(spare+q.Busy(), 0), max(spare, 0)}
+	}
+}
+
+// awaitCredit has the link's credit revised when one of its receivers gives more.
+func (s *source) awaitCredit() {
+	await := func(t *planTarget) bool {
+		if t.queue.peer == nil {
+			t.queue.level.block(s.link)
+		}
+		return false
+	}
+	if p := s.onlyPlan(); p != nil {
+		p.hasQueue(await)
+		return
+	}
+	for _, x := range s.window.destinations {
+		x.plan.hasQueue(await)
+	}
+}
+
+// setAside stops counting a message that nobody wants now. The caller holds the lock.
+func (s *source) setAside(d *delivery) {
+	if d.in == nil { // It is a dead letter, or its link is gone.
+		return
+	}
+	if s.window.aside == nil {
+		s.window.aside = map[uint64]struct{}{}
+	}
+	s.window.aside[d.seq] = struct{}{}
+	d.link.scheduleCredit()
+}
+
+// destination is a set of hops that messages have gone to.
+type destination struct {
+	plan   *plan  // the latest that led there
+	hops   uint32 // a hash of them
+	usedAt int64
+}
+
+const (
+	// maxDestinations bounds the work of one grant.
+	maxDestinations = 32
+
+	// forgetDestinationAfter is how long a destination that gets no messages keeps the source pulling.
+	forgetDestinationAfter = 10 * time.Second
+
+	// lookAroundAfter is how long a full window may keep a receiver waiting that has had no message yet.
+	lookAroundAfter = 5 * time.Second
+)
+
+// noteDestination records where a message is about to go, and has its receivers publish their credit.
+func (w *pullWindow) noteDestination(p *plan, at int64) {
+	if n := len(w.destinations); n > 0 && w.destinations[n-1].plan == p {
+		w.destinations[n-1].usedAt = at
+		return
+	}
+	x := destination{plan: p, usedAt: at}
+	for i := range p.groups {
+		for j := range p.groups[i].targets {
+			t := &p.groups[i].targets[j]
+			if !t.optional {
+				x.hops += t.hash
+			}
+			if q := t.queue; q != nil && q.peer == nil && !q.isPulledFor.Load() {
+				q.isPulledFor.Store(true)
+			}
+		}
+	}
+	all := slices.DeleteFunc(w.destinations, func(y destination) bool { return y.hops == x.hops })
+	if len(all) == maxDestinations {
+		all = slices.Delete(all, 0, 1)
+	}
+	w.destinations = append(all, x)
+}
+
+// checkWindow forgets the destinations that are out of date. If the window has long been full, it looks
+// for a receiver whose messages may be stuck behind those that wait. The caller holds the lock.
+func (s *source) checkWindow(at int64) {
+	w, table := &s.window, s.n.table.Snapshot()
+	if len(w.destinations) > 1 {
+		latest := w.destinations[len(w.destinations)-1]
+		w.destinations = slices.DeleteFunc(w.destinations, func(x destination) bool {
+			isIdle := at-x.usedAt > int64(forgetDestinationAfter) && w.demandOf(x.plan, x.plan.roots).spare > 0
+			return x != latest && (isIdle || !x.plan.isValid(s.n, table))
+		})
+	}
+	if w.fullSince != 0 && at-w.fullSince >= int64(lookAroundAfter) && s.onlyPlan() == nil {
+		w.fullSince, w.othersWait = at, s.hasOtherReceiver()
+	}
+}
+
+// hasOtherReceiver reports whether a receiver that has had none of the source's messages has credit, and
+// may be the one that a later message is for.
+func (s *source) hasOtherReceiver() bool {
+	s.n.mu.Lock()
+	defer s.n.mu.Unlock()
+	for _, r := range s.n.receivers {
+		mayMatch := !r.private && !r.isTap && (s.config.To == "" || r.isPattern || r.address == s.config.To)
+		leadsThere := func(x destination) bool {
+			return x.plan.hasQueue(func(t *planTarget) bool { return t.queue == &r.sendQueue })
+		}
+		if mayMatch && r.spareCredit.Load() > 0 && !slices.ContainsFunc(s.window.destinations, leadsThere) {
+			return true
+		}
+	}
+	return false
+}
+
+// pace is the demand of hops that are not attached receivers. It grows while they accept messages about
+// as fast as they do when few are in flight. Beyond that, more messages would only wait behind the hop.
+type pace struct {
+	width    int
+	unloaded time.Duration // the mean time to an acceptance while few messages are in flight
+}
+
+// paceSlack keeps the jitter of a fast hop from narrowing the pace.
+const paceSlack = 100 * time.Millisecond
+
+// noteAccepted takes the time that a message needed, and how many were in flight when it left.
+func (p *pace) noteAccepted(took time.Duration, inFlight int) {
+	switch {
+	case inFlight > lookahead:
+	case p.unloaded == 0:
+		p.unloaded = took
+	default:
+		p.unloaded += (took - p.unloaded) / 4
+	}
+	switch {
+	case took > 2*p.unloaded+paceSlack:
+		p.width = max(p.width-1, 0)
+	case p.width < 2*inFlight: // A width that is not used is not proven.
+		p.width++
+	}
+}

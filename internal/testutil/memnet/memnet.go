@@ -1,0 +1,131 @@
+// Package memnet is a loopback network in memory. A goroutine that waits for it lets the clock of
+// testing/synctest advance, which one that waits for a real socket does not. Read first: Network.
+package memnet
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+)
+
+// Network has the ports of 127.0.0.1. The zero value is ready to use.
+type Network struct {
+	mu       sync.Mutex // guards what follows
+	open     map[uint16]*listener
+	lastPort uint16
+}
+
+// firstPort leaves the low ports to tests that want a closed one.
+const firstPort = 10_000
+
+// newAddress returns the address of a port, or of an unused one if that is 0. The caller holds n.mu.
+func (n *Network) newAddress(port uint16) *net.TCPAddr {
+	if port == 0 {
+		n.lastPort = max(n.lastPort+1, firstPort)
+		port = n.lastPort
+	}
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(port)}
+}
+
+// Listen opens a port. Port 0 takes a free one.
+func (n *Network) Listen(address string) (net.Listener, error) {
+	at, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.open[at.Port()] != nil {
+		return nil, syscall.EADDRINUSE
+	}
+	if n.open == nil {
+		n.open = map[uint16]*listener{}
+	}
+	l := &listener{n: n, address: n.newAddress(at.Port()), arriving: make(chan net.Conn), closed: make(chan struct{})}
+	n.open[uint16(l.address.Port)] = l
+	return l, nil
+}
+
+// Dial connects to an open port.
+func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
+	at, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	l, own := n.open[at.Port()], n.newAddress(0)
+	n.mu.Unlock()
+	if l == nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	near, nearWire := net.Pipe()
+	far, farWire := net.Pipe()
+	select {
+	case l.arriving <- socket{far, l.address, own}:
+	case <-l.closed:
+		return nil, syscall.ECONNREFUSED
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	go carry(nearWire, farWire)
+	go carry(farWire, nearWire)
+	return socket{near, own, l.address}, nil
+}
+
+// carry passes bytes on through a buffer, as a socket has one, until either end is closed.
+func carry(from, to net.Conn) {
+	const chunkSize, chunks = 16 << 10, 64
+	buffer := make(chan []byte, chunks)
+	go func() {
+		defer to.Close()
+		for chunk := range buffer {
+			to.Write(chunk) // After an error the rest is discarded.
+		}
+	}()
+	defer close(buffer)
+	for chunk := make([]byte, chunkSize); ; {
+		n, err := from.Read(chunk)
+		if err != nil {
+			return
+		}
+		buffer <- append([]byte(nil), chunk[:n]...)
+	}
+}
+
+type socket struct {
+	net.Conn
+	local, remote net.Addr
+}
+
+func (s socket) LocalAddr() net.Addr  { return s.local }
+func (s socket) RemoteAddr() net.Addr { return s.remote }
+
+type listener struct {
+	n        *Network
+	address  *net.TCPAddr
+	arriving chan net.Conn
+	closed   chan struct{}
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.arriving:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *listener) Close() error {
+	l.n.mu.Lock()
+	defer l.n.mu.Unlock()
+	if port := uint16(l.address.Port); l.n.open[port] == l {
+		delete(l.n.open, port)
+		close(l.closed)
+	}
+	return nil
+}
+
+func (l *listener) Addr() net.Addr { return l.address }
