@@ -70,18 +70,19 @@ func (p *peer) sharedObstacle() engine.Obstacle {
 	return o
 }
 
-// observeIntake updates the queue's times at a tick. A hop that gives outcomes is slow and not
-// blocked, but only a copy that it would take ends a blockage.
+// observeIntake updates the queue's times at a tick. A hop that gives outcomes and no credit yet is
+// merely slow, but outcomes do not end a blockage.
 func (q *sendQueue) observeIntake(at int64) {
 	x := &q.intake
-	unsettled := q.Busy() - q.waiting.n - len(q.delayed)
-	took := q.sent != x.sent || unsettled < x.unsettled && !q.linkIsBlocked(at)
+	obstacle, unsettled := q.obstacle(), q.Busy()-q.waiting.n-len(q.delayed)
+	isSlow := obstacle == engine.NoCredit && unsettled < x.unsettled && !q.linkIsBlocked(at)
+	took := q.sent != x.sent || isSlow
 	x.sent, x.unsettled = q.sent, unsettled
 	if took {
 		q.peer.intake.tookAt, x.heldUpSince = at, 0
 	}
 	switch {
-	case q.obstacle() == engine.NoObstacle:
+	case obstacle == engine.NoObstacle:
 		x.heldUpSince = 0
 	case x.heldUpSince == 0 && (q.waiting.n > 0 || q.l != nil && q.l.IsSending()):
 		x.heldUpSince = at
@@ -147,7 +148,7 @@ func (q *sendQueue) describeBlockage(at int64) string {
 	case engine.OutputFull:
 		how = "does not read its socket"
 	}
-	return fmt.Sprintf("%s: blocked for %v: the hop %s", q.describe(), roundedSince(q.intake.heldUpSince, at), how)
+	return fmt.Sprintf("%s has taken nothing for %v: the hop %s", q.describe(), roundedSince(q.intake.heldUpSince, at), how)
 }
 
 func roundedSince(since, at int64) time.Duration { return time.Duration(at - since).Round(time.Second) }

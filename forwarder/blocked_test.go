@@ -172,7 +172,7 @@ func TestOneLinkWithoutCreditDoesNotBlockItsHop(t *testing.T) {
 		p.pass(time.Second)
 	}
 	s.wantAccepted(x)
-	if h := p.hopAt(p.first); h.Blocked || !strings.HasPrefix(h.Reason, "link to full: blocked") || p.log.count("link to hop blocked") != 1 {
+	if h := p.hopAt(p.first); h.Blocked || !strings.HasPrefix(h.Reason, "link to full has taken nothing") || p.log.count("link to hop blocked") != 1 {
 		t.Errorf("got %+v", h)
 	}
 	p.pass(6 * time.Second)
@@ -197,4 +197,27 @@ func TestACopyWithoutAnotherRouteWaitsForItsBlockedHop(t *testing.T) {
 	if pass(time.Minute); r.hopAt(b).Blocked {
 		t.Error("it stays blocked")
 	}
+}
+
+func TestAHopThatStillGivesOutcomesIsNotBlocked(t *testing.T) {
+	t.Parallel()
+	p := startStandbyPair(t, brokerScript{mute: true, starves: "q"}, "/q")
+	s := p.send("a")
+	sent := s.putAll(4)
+	p.until("the broker has the link", func() (ok bool) { p.first.do(func() { ok = len(p.first.links) == 1 }); return ok })
+	p.first.steer(func(l *engine.Link) { l.Grant(3) })
+	p.until("three are sent and one waits", func() bool { return len(p.first.bodies()) == 3 && p.hopAt(p.first).Depth == 1 })
+	for _, x := range sent[:3] {
+		if p.pass(4 * time.Second); p.hopAt(p.first).Depth != 1 {
+			t.Fatalf("got %+v", p.hopAt(p.first))
+		}
+		p.first.steer(func(l *engine.Link) {
+			c := l.Context.(*brokerLink).c
+			c.unconfirmed[0].Settle(isAccepted)
+			c.unconfirmed = c.unconfirmed[1:]
+		})
+		s.wantAccepted(x)
+	}
+	p.pass(6 * time.Second)
+	s.wantAccepted(sent[3])
 }

@@ -138,6 +138,7 @@ type brokerConn struct {
 }
 
 type brokerLink struct {
+	c      *brokerConn
 	target string
 	parts  []byte
 }
@@ -158,7 +159,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		}
 		return
 	}
-	l.Context = &brokerLink{target: target.Address}
+	l.Context = &brokerLink{c: c, target: target.Address}
 	c.b.links = append(c.b.links, grant{c.c, l})
 	credit := uint32(1 << 20)
 	if target.HasAddress && target.Address == c.b.script.starves {

@@ -71,10 +71,10 @@ await withConsole(url, async (page) => {
   // A hop that is down is marked wherever its address is shown, and so is one that takes nothing.
   await search("broker");
   await row("broker/down").locator(".chip.error").waitFor();
-  await row("broker/stuck").getByText("stalled").waitFor();
+  await row("broker/stuck").getByText("blocked").waitFor();
   assert.equal(await row("broker/login").locator(".chip").count(), 0);
   await visit(page, "Hops");
-  await row("stalled").getByText("has taken nothing").waitFor();
+  await row("blocked").getByText("has taken nothing").waitFor();
   await visit(page, "Explain");
   await field("Address").fill("broker/down");
   await field("Properties").fill("a=1, junk");
@@ -104,7 +104,7 @@ await withConsole(url, async (page) => {
 
   // The overview does not call a router healthy that no longer answers.
   await visit(page, "Overview");
-  await sees("hop stalled");
+  await sees("hop blocked");
   await page.route("**/api/v1/**", (route) => route.abort("connectionrefused"));
   await sees("Unknown. The router does not answer");
   await sees("What you see is from");
