@@ -363,3 +363,16 @@ func withReceivers(t *testing.T, receivers ...[]attachOption) *router {
 	}
 	return r
 }
+
+func TestAPulledMessageThatASelectorCannotReadStaysInItsQueue(t *testing.T) {
+	for _, capability := range []wire.Symbol{"topic", "queue"} {
+		b := startQueueBroker(t)
+		b.change(func() { b.ready = append(b.ready, &queued{payload: []byte("\x00\x53\x74\xc1\x05\x02\xa1\x01a\xff")}) })
+		r := withReceivers(t, []attachOption{selecting("colour = 'red'"), withCapability(capability)})
+		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+		r.awaitSource("paused", "cannot read this message")
+		if s := b.state(); s.accepted != 0 || len(s.others) != 0 {
+			t.Errorf("%s: the broker has an outcome: %+v", capability, s)
+		}
+	}
+}
