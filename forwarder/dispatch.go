@@ -121,7 +121,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 			}
 		}
 	}
-	d.copyToTarget(gi, int32(d.choose(g, b, 0)), b, at)
+	d.copyToTarget(gi, int32(d.choose(g, b, pick.Tried{})), b, at)
 }
 
 // copyToTarget makes a copy for a hop, or the copies for a name. A hop that has a copy gets no

@@ -56,7 +56,7 @@ func withNeed(buffer, section []byte, n need) []byte {
 
 // hasFailedBefore reports whether the copy was sent before, or has come back from another route.
 func (c *Copy) hasFailedBefore() bool {
-	return c.acquired || c.extras().tried != 0 || len(c.extras().triedAround) > 0
+	return c.acquired || !c.extras().tried.IsEmpty() || len(c.extras().triedAround) > 0
 }
 
 // headAfterFailure returns what precedes the bare message when a router gets a copy that has failed

@@ -118,7 +118,7 @@ func (c *Copy) triedIn(group int32) pick.Tried {
 			return x.tried
 		}
 	}
-	return 0
+	return pick.Tried{}
 }
 
 func (c *Copy) noteTried(group int32, tried pick.Tried) {
@@ -185,7 +185,7 @@ func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 		g := &d.plan.groups[gi]
 		from, to := 0, len(g.targets)
 		if !g.rule.All() {
-			from = d.choose(g, nil, 0)
+			from = d.choose(g, nil, pick.Tried{})
 			to = from + 1
 		}
 		for ti := from; ti < to; ti++ {
@@ -210,7 +210,7 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 		case other != nil && other != c:
 			lender = other
 		case s == retryEnded:
-			d.move(c, to, 0)
+			d.move(c, to, pick.Tried{})
 			s = retryResend
 		case d.stream == nil && other == nil && len(d.copies) < cap(d.copies):
 			d.addCopy(to.group, to.target, now())

@@ -35,15 +35,6 @@ type Cursor struct {
 	schedule atomic.Pointer[schedule] // saves New from computing the same schedule again
 }
 
-// Tried is a set of members that have refused a message. Members from 63 on count as one.
-type Tried uint64
-
-// Has reports whether member i is in the set.
-func (t Tried) Has(i int) bool { return t&(1<<min(uint(i), 63)) != 0 }
-
-// With returns the set with member i added.
-func (t Tried) With(i int32) Tried { return t | 1<<min(uint(i), 63) }
-
 // All reports whether every route of g gets a copy. Otherwise one route does.
 func All(g *routetable.Group) bool { return g.Pick == routetable.PickAll }
 
@@ -150,7 +141,7 @@ func (g *Group) Choose(in *Input) int {
 			return i
 		}
 	}
-	if in.Tried != 0 {
+	if !in.Tried.IsEmpty() {
 		return -1
 	}
 	return 0

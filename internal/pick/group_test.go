@@ -73,7 +73,7 @@ func TestChooseAgreesWithANaiveModel(t *testing.T) {
 			p = routetable.PickFirst
 		}
 		if problem := checkGroup(t, p, balance, members, tried); problem != "" {
-			t.Fatalf("seed %d: pick %s, balance %s, %+v, tried %b: %s", seed, p, balance, members, tried, problem)
+			t.Fatalf("seed %d: pick %s, balance %s, %+v, tried %+v: %s", seed, p, balance, members, tried, problem)
 		}
 	}
 }
@@ -83,12 +83,12 @@ func checkGroup(t *testing.T, p routetable.Pick, balance routetable.Balance, mem
 	in.Tried = tried
 	may := eligible(p, members, tried)
 	if len(may) == 0 {
-		if got := rule.Choose(in); got != -min(int(tried), 1) {
+		if got := rule.Choose(in); tried.IsEmpty() && got != 0 || !tried.IsEmpty() && got != -1 {
 			return fmt.Sprint("with nobody up it chose ", got)
 		}
 		return ""
 	}
-	if lo, hi := rule.ActiveTier(in.Up); tried == 0 && (lo > may[0] || hi <= may[len(may)-1] || members[lo].order != members[hi-1].order) {
+	if lo, hi := rule.ActiveTier(in.Up); tried.IsEmpty() && (lo > may[0] || hi <= may[len(may)-1] || members[lo].order != members[hi-1].order) {
 		return fmt.Sprint("the active tier is ", lo, hi)
 	}
 	share, total := map[int]int{}, 0 // the model's share of each member
@@ -114,7 +114,7 @@ func checkGroup(t *testing.T, p routetable.Pick, balance routetable.Balance, mem
 		}
 		got[i]++
 	}
-	whole := may[0] == 0 && !slices.ContainsFunc(members, func(m member) bool { return m.down }) && tried == 0
+	whole := may[0] == 0 && !slices.ContainsFunc(members, func(m member) bool { return m.down }) && tried.IsEmpty()
 	for i, parts := range share {
 		want := rounds * parts
 		slack := want / 3 // for what is hashed or drawn
@@ -179,5 +179,41 @@ func TestChooseDoesNotAllocate(t *testing.T) {
 		if n := testing.AllocsPerRun(100, func() { rule.Choose(in) }); n != 0 {
 			t.Errorf("%s: %v allocations", balance, n)
 		}
+	}
+}
+
+func TestEveryMemberOfALargeGroupIsTriedOnce(t *testing.T) {
+	members := make([]member, 200)
+	for i := range members {
+		members[i].host = fmt.Sprint("h", i)
+	}
+	for _, balance := range balances {
+		rule, in := ruleOf(t, routetable.PickAny, balance, members, new(pick.Cursor))
+		chosen := map[int]bool{}
+		for range members {
+			i := rule.Choose(in)
+			if i < 0 || chosen[i] {
+				t.Fatalf("%s: after %d refusals it chose %d", balance, len(chosen), i)
+			}
+			before := in.Tried
+			chosen[i], in.Tried = true, before.With(int32(i))
+			if before.Has(i) || in.Tried.IsEmpty() {
+				t.Fatalf("%s: With(%d) changed its receiver, or returned an empty set", balance, i)
+			}
+		}
+		if i := rule.Choose(in); i != -1 {
+			t.Errorf("%s: after all refused it chose %d", balance, i)
+		}
+	}
+}
+
+func TestTriedDoesNotAllocateForASmallGroup(t *testing.T) {
+	var tried pick.Tried
+	if n := testing.AllocsPerRun(10, func() {
+		for i := range int32(64) {
+			tried = tried.With(i)
+		}
+	}); n != 0 || !tried.Has(63) || tried.Has(64) {
+		t.Errorf("got %+v with %v allocations", tried, n)
 	}
 }
