@@ -133,8 +133,8 @@ func (w *world) checkOutcome(a *attempt) {
 		}
 	case a.outcome == wire.Released:
 		for _, x := range m.arrivals {
-			if x.answer == accept && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
-				w.violate(releasedIsTrue, "kept", m, "was released, but %s has accepted it", x.place)
+			if x.answer != release && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
+				w.violate(releasedIsTrue, "kept", m, "was released, but %s may have kept it", x.place)
 			}
 		}
 	}
@@ -225,9 +225,9 @@ func (w *world) checkDiscarded(m *message) {
 	}
 }
 
-// checkPrefetch checks that a source takes only what its receivers can take: 10 messages for each credit.
-// Every restart costs each of these a redelivery. Messages that the source holds after a failure, or
-// that have no receiver, do not count.
+// checkPrefetch checks that a source takes only what its receivers can take: their credit, and a few
+// more. Every restart costs each of these a redelivery. The bound does not hold once messages may wait
+// while others flow: after a failure, without a receiver, or among several addresses or selectors.
 func (w *world) checkPrefetch(p *pull) {
 	var open []*attempt
 	var all fate
@@ -238,10 +238,10 @@ func (w *world) checkPrefetch(p *pull) {
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
 		credit, ok := w.creditOf(all)
-		if !ok || all.mayFail || slices.ContainsFunc(open, failed) || w.hasSilence(span{p.from, a.from}) {
+		if !ok || all.mayFail || p.target == "" || slices.ContainsFunc(open, failed) || w.hasSilence(span{p.from, a.from}) {
 			return
 		}
-		if len(open) > 10*max(credit, 1) {
+		if len(open) > credit+9 {
 			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
 			return
 		}
@@ -249,10 +249,10 @@ func (w *world) checkPrefetch(p *pull) {
 }
 
 // creditOf adds up the credit of the places that get required copies. ok is false unless all are
-// receivers at the first node.
+// receivers at the first node, without a selector.
 func (w *world) creditOf(f fate) (credit int, ok bool) {
 	for place := range f.copies {
-		if i := slices.IndexFunc(w.routes, func(r *route) bool { return r.address == place }); i >= 0 {
+		if i := slices.IndexFunc(w.routes, func(r *route) bool { return r.address == place }); i >= 0 && w.routes[i].colours == nil {
 			credit += w.routes[i].credit
 		} else if place != inAll {
 			return 0, false

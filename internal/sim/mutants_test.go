@@ -16,14 +16,15 @@ import (
 // findWithin is how long the search for one mutant may take, in real time.
 const findWithin = 2 * time.Minute
 
-// A mutant counts as found by a seed that fails with it and passes without it.
+// A mutant counts as found by a seed that fails twice with it, and never in three runs without it.
 func TestMutants(t *testing.T) {
 	for _, file := range must(filepath.Glob("testdata/mutants/*.txt")) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			mutant, original := newWorker(t, buildMutant(t, file)), newWorker(t, os.Args[0])
 			for seed, began := *firstSeed, time.Now(); time.Since(began) < findWithin; seed++ {
 				sc := Generate(seed)
-				if r := mutant.run(sc); len(r.Violations) > 0 && len(original.run(sc).Violations) == 0 {
+				fails := func(w *worker) bool { return len(w.run(sc).Violations) > 0 }
+				if r := mutant.run(sc); len(r.Violations) > 0 && fails(mutant) && !fails(original) && !fails(original) && !fails(original) {
 					t.Logf("seed %d finds it after %v: %.300v", seed, time.Since(began).Round(time.Second/10), r.Violations[0])
 					return
 				}
