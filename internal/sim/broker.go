@@ -133,8 +133,10 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		return
 	}
 	n := w.actors[c.conn.socket.other.owner].(*node)
-	if to, ok := n.sourceTargets[b.owner+"/"+remote.Source.Address]; ok { // Other links ask for replies.
-		o := &outlet{link: l, pull: &pull{span: span{w.now(), never}, broker: b.owner, queue: remote.Source.Address, node: n.name, target: to}}
+	if source, ok := n.known[b.owner+"/"+remote.Source.Address]; ok { // Other links ask for replies.
+		o := &outlet{link: l, pull: &pull{
+			span: span{w.now(), never}, broker: b.owner, queue: remote.Source.Address, node: n.name, target: source.To, prefetch: source.Prefetch,
+		}}
 		l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
 		w.log("%s/%s has a consumer at %s", b.owner, o.queue, n.name)
 	}

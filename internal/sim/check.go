@@ -231,17 +231,20 @@ func (w *world) checkDiscarded(m *message) {
 func (w *world) checkPrefetch(p *pull) {
 	var open []*attempt
 	var all fate
+	isBound := p.target != ""
 	for _, a := range p.attempts {
 		all = all.or(w.fateOf(a, a.from))
 		failed := func(b *attempt) bool {
 			return slices.ContainsFunc(b.m.arrivals, func(x *arrival) bool { return x.answer != accept && x.to <= a.from })
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
-		credit, ok := w.creditOf(all)
-		if !ok || all.mayFail || p.target == "" || slices.ContainsFunc(open, failed) || w.hasSilence(span{p.from, a.from}) {
+		if p.prefetch > 0 && len(open) > p.prefetch && !w.hasSilence(span{p.from, a.from}) {
+			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken with a prefetch of %d", len(open), p.node, p.prefetch)
 			return
 		}
-		if len(open) > credit+9 {
+		credit, ok := w.creditOf(all)
+		isBound = isBound && ok && !all.mayFail && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
+		if isBound && len(open) > credit+9 {
 			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
 			return
 		}

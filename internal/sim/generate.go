@@ -205,7 +205,8 @@ func (g *generator) drain() {
 
 func (g *generator) source() {
 	node, address := g.entrance()
-	s := g.add("source", node, oneOf(g, g.brokers...), oneOf(g, "in1", "in2"), oneOf(g, "", "to="+address, "to="+address))
+	s := g.add("source", node, oneOf(g, g.brokers...), oneOf(g, "in1", "in2"), oneOf(g, "", "to="+address, "to="+address),
+		g.maybe("prefetch", "1", "8"), g.maybe("detachWhenIdle"))
 	g.sources = append(g.sources, s)
 	g.add("fill", s[2], s[3], g.messages(true))
 }

@@ -88,6 +88,7 @@ type attempt struct {
 type pull struct {
 	span
 	broker, queue, node, target string
+	prefetch                    int // the source's, or 0
 	attempts                    []*attempt
 }
 

@@ -25,7 +25,7 @@ type node struct {
 	table   *routetable.Table
 	sources []forwarder.Source
 
-	sourceTargets map[string]string // the "to" of each source that it has had, by BROKER/QUEUE
+	known map[string]forwarder.Source // each source that it has had, by BROKER/QUEUE
 
 	router   *forwarder.Node // nil from a stop to the next start
 	host     host
@@ -37,7 +37,7 @@ type node struct {
 func (w *world) addNode(s Step) {
 	timeout := s.duration("timeout", 5*time.Second)
 	n := &node{
-		w: w, name: s[1], table: routetable.New(), sourceTargets: map[string]string{},
+		w: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
 		settings: &settings{deadLetter: s.text("deadLetter"), timeout: timeout, routeWait: s.duration("routeWait", timeout), matchFirst: never},
 	}
 	if !w.enrol(n.name, n) {
@@ -173,14 +173,17 @@ func (n *node) drain(s Step) {
 	n.w.undoLater(s, func() { set("") })
 }
 
-// addSource pulls from a queue. A queue keeps the first "to" that the node has given it, so that its
-// broker knows by which name each delivery is routed.
+// addSource pulls from a queue. Its options are the source's keys. A source that is added again keeps its
+// first options, so that its broker knows by which name each delivery is routed.
 func (n *node) addSource(s Step) {
 	queue := s[2] + "/" + s[3]
-	if _, ok := n.sourceTargets[queue]; !ok {
-		n.sourceTargets[queue] = s.text("to")
+	if _, ok := n.known[queue]; !ok {
+		n.known[queue] = forwarder.Source{
+			Name: s[2] + "." + s[3], URL: "amqp://" + queue, To: s.text("to"),
+			Prefetch: s.number("prefetch", 0), DetachWhenIdle: s.has("detachWhenIdle") && s.has("to"),
+		}
 	}
-	n.sources = append(n.sourcesWithout(s), forwarder.Source{Name: s[2] + "." + s[3], URL: "amqp://" + queue, To: n.sourceTargets[queue]})
+	n.sources = append(n.sourcesWithout(s), n.known[queue])
 	n.applySources()
 }
 

@@ -108,6 +108,11 @@ func (w *world) checkQueuesAreEmpty() {
 		}
 		mayStay := func(m *message) bool {
 			refused := func(x *arrival) bool { return x.answer != accept && x.answer != release && x.answer != "" }
+			if len(m.attempts) > 0 { // Nothing tells a paused source that another node would no longer reject it.
+				if f := w.fateUntil(m, w.now()); f.remote && f.mayFail {
+					return true
+				}
+			}
 			return m.isStreamed() || slices.ContainsFunc(m.arrivals, refused) || !w.isSafe(*m, attempt{node: p.node, target: p.target, pull: p})
 		}
 		if len(left) > 0 && !slices.ContainsFunc(left, mayStay) {

@@ -43,7 +43,7 @@ func init() {
 		"unroute":  {"NODE PATTERN ADDRESS", "", on((*node).deleteRoute)},
 		"match":    {"NODE MODE", "", on((*node).setMatch)},
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
-		"source":   {"NODE BROKER QUEUE", "to", on((*node).addSource)},
+		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle", on((*node).addSource)},
 		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
 
 		// Faults.
