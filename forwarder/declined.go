@@ -25,6 +25,7 @@ func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	if o := d.declinedOutcome(p); o.Kind == wire.Accepted {
 		d.settle(o)
 	} else {
+		d.plan = p // A source that pauses for the message asks why.
 		d.fail(failNoRoute, o)
 	}
 	return false
