@@ -69,7 +69,7 @@ else
 endif
 
 sim-mutants: ## whether the simulator finds each fault of internal/sim/testdata/mutants: all, or MUTANT=regexp
-	@$(SIMULATE) -tags mutants -run 'TestMutants/$(MUTANT)'
+	@$(SIMULATE) -tags mutants -run 'TestMutants/($(MUTANT))'
 
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
