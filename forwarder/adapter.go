@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -29,14 +30,16 @@ func (c *Copy) Keep() { c.in.retainPayload() }
 // Expires returns when an unsent copy has to be given back. If life is true, its time to live ends
 // then, and its outcome is Expired; otherwise it is released.
 func (c *Copy) Expires() (at time.Time, life bool) {
-	return time.Unix(0, c.expires), c.in.isExpired(c.expires)
+	return time.Now().Add(time.Duration(c.expires - now())), c.in.isExpired(c.expires)
 }
 
 // Expired returns the outcome of a copy whose time to live ended before it was sent.
-func Expired() Outcome { return expiredOutcome() }
+func Expired() Outcome { return outcomeOf(cause.Expired, nil) }
 
 // Rejected returns the outcome of a copy that its hop cannot take.
-func Rejected(condition wire.Symbol, text string) Outcome { return rejected(condition, text) }
+func Rejected(condition wire.Symbol, text string) Outcome {
+	return outcomeOf(cause.Rejected, cause.Rejection(condition, text))
+}
 
 // Property returns an application property as text, or else the standard property of that name
 // ("reply-to", "correlation-id"). ok is false if there is none, or if it has no text form.
@@ -81,7 +84,7 @@ func SettleAll(copies []*Copy, o Outcome) {
 		return
 	}
 	for _, c := range copies {
-		c.outcome = o
+		c.endByOutlet(o)
 	}
 	copies[0].in.conn.node().settle(copies)
 }

@@ -16,7 +16,7 @@ type alarms struct {
 
 // alarmSlot is a send queue's place among the alarms. alarms.mu guards it.
 type alarmSlot struct {
-	at    int64 // Unix nanoseconds; 0 if the queue has no alarm
+	at    int64 // 0 if the queue has no alarm
 	index int
 }
 

@@ -15,7 +15,7 @@ import (
 // blocked until the hop would take a copy, so no message has to try it. A hop is blocked if one of
 // its links is, and none has taken anything for blockedAfter.
 //
-// The clock stores times, and the states are functions of them. Times are Unix nanoseconds. The
+// The clock stores times, and the states are functions of them. The
 // peer's lock guards everything here that is not atomic.
 
 const (

@@ -35,13 +35,13 @@ func (n *Node) loop() {
 		case <-t.C:
 			n.tick(now())
 		}
-		began := time.Now()
-		if n.recheckLimited(began.UnixNano())+n.sources.recheck(began.UnixNano()) == 0 {
+		began := now()
+		if n.recheckLimited(began)+n.sources.recheck(began) == 0 {
 			continue
 		}
 		// The pause keeps rechecking to a fifth of the time, however fast the table changes.
 		changed = nil
-		coolDown.Reset(min(4*time.Since(began), maxCoolDown))
+		coolDown.Reset(min(4*time.Duration(now()-began), maxCoolDown))
 	}
 }
 
@@ -140,4 +140,19 @@ func (q *sendQueue) deactivate() bool {
 	return true
 }
 
-func now() int64 { return time.Now().UnixNano() }
+// started is the origin of the node's time.
+var started = time.Now()
+
+// now returns the node's time in nanoseconds. All times of this package are on that scale, which begins
+// as Unix time and does not follow a step of the wall clock.
+func now() int64 { return started.UnixNano() + int64(time.Since(started)) }
+
+// wallClockLead returns how far the wall clock has been set ahead of the node's time, in nanoseconds.
+// Only a message's absolute expiry and what people read depend on it.
+func wallClockLead() int64 {
+	t := time.Now()
+	return int64((t.Round(0).Sub(started) - t.Sub(started)).Round(time.Millisecond))
+}
+
+// wallTime converts the node's time for display.
+func wallTime(at int64) time.Time { return time.Unix(0, at+wallClockLead()) }

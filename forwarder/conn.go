@@ -29,7 +29,7 @@ type conn struct {
 	account   *admin.Account
 	watchRole admin.Role // the highest role that a watch was begun with
 	class     connClass
-	since     int64 // when the connection opened, in Unix nanoseconds
+	since     int64 // when the connection opened
 	links     int   // how many links the other end has attached
 
 	reassembly  connReassembly

@@ -1,6 +1,9 @@
 package forwarder
 
 import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -17,21 +20,21 @@ type Copy struct {
 	// The node sets these before an outlet gets the copy. They do not change while the outlet has it.
 	group, target int32 // the target's position in in.plan
 	route         *routeCount
-	expires       int64 // when it is given back if still unsent, in Unix nanoseconds
+	expires       int64 // when it is given back if still unsent
 	droppable     bool  // no credit covers it, so a hop at its hard limit drops it
 	timed         bool  // its receiver has Options.FanOutTimeout to settle it
 	acquired      bool  // a receiver has had it before
 
-	// The lock of in.conn guards these. A copy "counts" if the sender's outcome waits for it.
-	tap   bool // it does not count: it is optional, or pre-settled and for a slow hop
+	// The lock of in.conn guards these.
+	role  copyRole
 	ended bool // it has its outcome
 
 	// The outlet owns these until it settles the copy.
 	state    copyState
 	inDoubt  bool // it was in flight on a link that broke
-	reason   endReason
+	cause    cause.Cause
 	outcome  Outcome
-	answerBy int64 // the deadline of a timed copy that was sent, in Unix nanoseconds
+	answerBy int64 // the deadline of a timed copy that was sent
 
 	extra *copyExtras // nil until needed
 }
@@ -39,14 +42,14 @@ type Copy struct {
 // copyExtras holds the fields that only streamed, retried, failed and traced copies need.
 type copyExtras struct {
 	reader      *streamReader // the copy's position in a stream
-	due         int64         // when a released copy is sent again, in Unix nanoseconds; 0 is now
+	due         int64         // when a released copy is sent again; 0 is now
 	heldBy      uint64        // the drain during which it was last queued: see outboundLink.drain
 	releases    uint32        // how often it was sent again after a release
 	attempts    uint32        // how often it was in flight on a link that broke
 	tried       pick.Tried    // the targets of its group that were tried before
 	triedAround []triedGroup  // the same for outer groups
 	deadLetter  *deadLetter   // nil unless it has failed and has one
-	endedAt     int64         // of a traced message, in Unix nanoseconds
+	endedAt     int64         // of a traced message
 }
 
 var noCopyExtras copyExtras // never written
@@ -73,20 +76,49 @@ const (
 	copySent             // the peer has some or all of it
 )
 
-// endReason says why a copy ended.
-type endReason uint8
+// copyRole says whether a copy counts: whether the sender's outcome waits for it.
+type copyRole uint8
 
 const (
-	endedByReceiver endReason = iota // the hop gave the outcome
-	endedBusy                        // the queue was full, or a stuck hop had its share of the link's credit
-	endedGone                        // the hop no longer exists
-	endedLate                        // it was not sent in time
-	endedExpired                     // its time to live ended
-	endedOverdue                     // its receiver did not settle it in time
-	endedStalled                     // its receiver took nothing of a stream
-	endedYielded                     // its receiver takes nothing, and another is idle
-	endedAborted                     // its stream was aborted, or ended early
+	roleRequired copyRole = iota // it counts
+	roleOptional                 // its route is optional, or its receiver is a tap
+	roleDemoted                  // it is pre-settled and for a slow hop, or its receivers had left before it came
+	roleMerged                   // another copy for the same hop counts in its place
 )
+
+func (c *Copy) counts() bool { return c.role == roleRequired }
+
+// roleOf returns the role of a new copy for a target.
+func roleOf(t *planTarget) copyRole {
+	if t.optional {
+		return roleOptional
+	}
+	return roleRequired
+}
+
+// awaitCopy counts a new copy or a dead letter as pending, and releaseCopy undoes that. With setRole, they
+// are the only writers of delivery.pending and delivery.counting. The caller holds the lock of d.conn.
+func (d *delivery) awaitCopy(role copyRole) {
+	if d.pending++; role == roleRequired {
+		d.counting++
+	}
+}
+
+func (d *delivery) releaseCopy(role copyRole) {
+	if d.pending--; role == roleRequired {
+		d.counting--
+	}
+}
+
+// setRole changes whether a copy counts. The caller holds the lock of d.conn, and finishes the delivery if
+// no copy is left that counts.
+func (d *delivery) setRole(c *Copy, role copyRole) {
+	if !c.ended {
+		d.releaseCopy(c.role)
+		d.awaitCopy(role)
+	}
+	c.role = role
+}
 
 // isDialled reports whether the copy's hop is a broker, or a router outside the cluster.
 func (c *Copy) isDialled() bool {
@@ -107,30 +139,42 @@ func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 // Settle reports the copy's outcome. It is called once, by any goroutine that holds no connection's
 // lock.
 func (c *Copy) Settle(o Outcome) {
-	c.outcome = o
+	c.endByOutlet(o)
 	c.in.conn.node().settle([]*Copy{c})
 }
 
-// markRefused sets the outcome of a copy that Deliver did not take.
-func (c *Copy) markRefused(err error) {
-	c.outcome = Outcome{Kind: wire.Released}
-	c.reason = endedGone
-	if err == ErrBusy {
-		c.reason = endedBusy
+// end gives the copy its outcome: the state, or else the cause's own. Nothing else writes an outcome.
+func (c *Copy) end(why cause.Cause, state *wire.State) {
+	c.cause, c.outcome = why, outcomeOf(why, state)
+}
+
+// endByOutlet takes the outcome of an adapter. One that releases a copy has not sent it.
+func (c *Copy) endByOutlet(o Outcome) {
+	switch o.Kind {
+	case wire.Accepted:
+		c.end(cause.Accepted, nil)
+	case wire.Released:
+		c.end(cause.Returned, nil)
+	default:
+		c.end(cause.Read(cmp.Or(o.State, &wire.State{Kind: o.Kind}), cause.Router))
 	}
 }
 
-// timeOut sets the outcome of a copy that was not sent in time: modified if it is in doubt, rejected
-// if it has expired, and otherwise released.
-func (cp *Copy) timeOut(at int64) {
-	cp.reason = endedLate
-	switch {
-	case cp.inDoubt:
-		cp.outcome = modifiedFailed()
-	case cp.in.isExpired(at):
-		cp.reason, cp.outcome = endedExpired, expiredOutcome()
-	default:
-		cp.outcome = Outcome{Kind: wire.Released}
+// markRefused ends a copy that Deliver did not take.
+func (c *Copy) markRefused(err error) {
+	if err == ErrBusy {
+		c.end(cause.Busy, nil)
+	} else {
+		c.end(cause.Gone, nil)
+	}
+}
+
+// timeOut ends a copy that was not sent in time. One that a hop may have is not rejected as expired.
+func (c *Copy) timeOut(at int64) {
+	if c.in.isExpired(at) && !c.inDoubt {
+		c.end(cause.Expired, nil)
+	} else {
+		c.end(cause.Late, nil)
 	}
 }
 

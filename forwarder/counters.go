@@ -3,6 +3,7 @@ package forwarder
 import (
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -22,7 +23,6 @@ type counters struct {
 	notWired    atomic.Uint64 // it never had any, as far as the table remembers
 	unselected  atomic.Uint64 // it has routes, but the predicate of none holds
 
-	loops    atomic.Uint64
 	repeats  atomic.Uint64 // duplicates that came from neighbours
 	problems atomic.Uint64 // matched routes whose address cannot be reached
 	plans    atomic.Uint64 // plans that were made
@@ -30,7 +30,6 @@ type counters struct {
 	connectionsRefused atomic.Uint64 // connections beyond the limit
 	handshakesFailed   atomic.Uint64 // TLS handshakes
 	loginsFailed       atomic.Uint64
-	unauthorized       atomic.Uint64 // messages and links for addresses that the client may not use
 	linksRefused       atomic.Uint64 // links beyond a connection's limit
 	tooLarge           atomic.Uint64 // links that were ended by an oversized message
 
@@ -38,24 +37,16 @@ type counters struct {
 
 	streamed atomic.Uint64 // messages that were streamed
 	aborted  atomic.Uint64 // those that their sender aborted or did not finish
-	stalled  atomic.Uint64 // copies of them whose receiver took nothing
 
-	// The dropped counters count pre-settled messages and optional copies, of which no sender is
-	// told.
-	droppedBusy       dropCounter
-	droppedGone       dropCounter   // the hop was gone
-	droppedLate       dropCounter   // the delivery timeout ran out
-	droppedRefused    dropCounter   // no route, not allowed, or refused by the hop
-	droppedExpired    dropCounter   // the time to live ended
-	droppedUnfinished dropCounter   // overdue or stalled
-	behind            atomic.Uint64 // receivers that were detached because too many events waited for them
-	eventsMissed      atomic.Uint64 // copies of events that missed a hop which cannot be told
-	expired           atomic.Uint64 // messages or copies whose time to live ended
-	overdue           atomic.Uint64 // copies of a fan-out that were not settled in time
+	byCause [cause.Count]atomic.Uint64 // messages and copies that failed; links that were not allowed too
+	dropped [cause.Drops]dropCounter   // those of which no sender is told
 
-	deadLetters           [deadReasons]atomic.Uint64 // dead letters that were accepted
-	deadLettersFailed     atomic.Uint64              // those that were not, or had no route
-	deadLettersImpossible atomic.Uint64              // messages that were streamed or opaque, and so had none
+	behind       atomic.Uint64 // receivers that were detached because too many events waited for them
+	eventsMissed atomic.Uint64 // copies of events that missed a hop which cannot be told
+
+	deadLetters           [cause.Letters]atomic.Uint64 // dead letters that were accepted
+	deadLettersFailed     atomic.Uint64                // those that were not, or had no route
+	deadLettersImpossible atomic.Uint64                // messages that were streamed or opaque, and so had none
 
 	// Management traffic is counted here, and in none of the above.
 	management           atomic.Uint64 // requests
@@ -63,32 +54,14 @@ type counters struct {
 	managementUnanswered atomic.Uint64 // answers whose requester was gone
 }
 
-// ended counts a copy that was not accepted, if it has a reason of its own or no sender hears of it.
+// ended counts a copy that was not accepted. An optional copy that its hop refuses is no drop, and a failed
+// letter is counted as its message.
 func (c *counters) ended(cp *Copy) {
-	dropped := !cp.isDeadLettered() && (cp.tap || !cp.in.extras().isLetter) // A failed letter is counted as its message.
-	quiet := dropped && (cp.in.Settled || cp.tap)
-	switch {
-	case quiet && cp.reason == endedExpired:
-		c.droppedExpired.addCopy(cp)
-	case quiet && (cp.reason == endedOverdue || cp.reason == endedStalled):
-		c.droppedUnfinished.addCopy(cp)
-	}
-	switch {
-	case cp.reason == endedExpired:
-		c.expired.Add(1)
-	case cp.reason == endedOverdue:
-		c.overdue.Add(1)
-	case cp.reason == endedStalled:
-		c.stalled.Add(1)
-	case cp.reason == endedAborted:
-	case cp.reason == endedBusy && quiet:
-		c.droppedBusy.addCopy(cp)
-	case cp.reason == endedGone && quiet:
-		c.droppedGone.addCopy(cp)
-	case cp.reason == endedLate && quiet:
-		c.droppedLate.addCopy(cp)
-	case cp.in.Settled && dropped:
-		c.droppedRefused.addCopy(cp)
+	c.byCause[cp.cause].Add(1)
+	drop := cp.cause.Rule().Drop
+	isUntold := cp.in.Settled && !(cp.counts() && cp.in.extras().isLetter) || !cp.counts() && drop != cause.DropRefused
+	if isUntold && !cp.isDeadLettered() {
+		c.dropped[drop].addCopy(cp)
 	}
 }
 
@@ -123,18 +96,18 @@ func (n *Node) Counters() map[string]uint64 {
 		"connections": uint64(max(c.connections.Load(), 0)),
 		"received":    sumOf(c.by.received[:]) - c.by.received[linkManagement].Load(), "copies": sumOf(c.by.copies[:]),
 		"accepted": c.outcome(wire.Accepted), "rejected": c.outcome(wire.Rejected), "released": c.outcome(wire.Released), "modified": c.outcome(wire.Modified),
-		"discarded": c.discarded.Load(), "unrouted": c.unrouted.Load(), "loops": c.loops.Load(), "repeats": c.repeats.Load(), "problems": c.problems.Load(),
-		"droppedBusy": c.droppedBusy.Load(), "droppedGone": c.droppedGone.Load(),
+		"discarded": c.discarded.Load(), "unrouted": c.unrouted.Load(), "loops": c.byCause[cause.Loop].Load(), "repeats": c.repeats.Load(), "problems": c.problems.Load(),
+		"droppedBusy": c.dropped[cause.DropBusy].Load(), "droppedGone": c.dropped[cause.DropGone].Load(),
 		"connectionsRefused": c.connectionsRefused.Load(), "handshakesFailed": c.handshakesFailed.Load(), "loginsFailed": c.loginsFailed.Load(),
-		"unauthorized": c.unauthorized.Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
-		"droppedLate": c.droppedLate.Load(), "droppedRefused": c.droppedRefused.Load(),
+		"unauthorized": c.byCause[cause.Unauthorized].Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
+		"droppedLate": c.dropped[cause.DropLate].Load(), "droppedRefused": c.dropped[cause.DropRefused].Load(),
 		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(), "unselected": c.unselected.Load(),
 		"management": c.management.Load(), "managementAnswers": c.managementAnswers.Load(), "managementUnanswered": c.managementUnanswered.Load(),
-		"behind": c.behind.Load(), "eventsMissed": c.eventsMissed.Load(), "replayed": c.replayed.Load(), "expired": c.expired.Load(), "overdue": c.overdue.Load(),
-		"deadLettersNoRoute": c.deadLetters[deadNoRoute].Load(), "deadLettersExpired": c.deadLetters[deadExpired].Load(),
-		"deadLettersRejected": c.deadLetters[deadRejected].Load(), "deadLettersTimeout": c.deadLetters[deadTimeout].Load(),
+		"behind": c.behind.Load(), "eventsMissed": c.eventsMissed.Load(), "replayed": c.replayed.Load(), "expired": c.byCause[cause.Expired].Load(), "overdue": c.byCause[cause.Overdue].Load(),
+		"deadLettersNoRoute": c.deadLetters[cause.LetterNoRoute].Load(), "deadLettersExpired": c.deadLetters[cause.LetterExpired].Load(),
+		"deadLettersRejected": c.deadLetters[cause.LetterRejected].Load(), "deadLettersTimeout": c.deadLetters[cause.LetterTimeout].Load(),
 		"deadLettersFailed": c.deadLettersFailed.Load(), "deadLettersImpossible": c.deadLettersImpossible.Load(),
 		"traces":   uint64(n.traces.Len()),
-		"streamed": c.streamed.Load(), "aborted": c.aborted.Load(), "stalled": c.stalled.Load(), "spoolBytes": uint64(n.spool.Used()),
+		"streamed": c.streamed.Load(), "aborted": c.aborted.Load(), "stalled": c.byCause[cause.Stalled].Load(), "spoolBytes": uint64(n.spool.Used()),
 	}
 }

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -17,7 +18,7 @@ import (
 // deadLetter is the attempt to send one dead letter.
 type deadLetter struct {
 	name     string
-	reason   deadReason
+	cause    cause.Cause
 	address  string  // what the message was routed by; may be a view of the payload until it is sent
 	hop      string  // where the copy failed, or empty
 	problem  string  // the error, for people
@@ -46,19 +47,17 @@ func (n *Node) SetDeadLetter(name string) error {
 
 // deadLetterMessage sends a dead letter for a message that has failed as a whole, if it has one. It
 // then reports true, and the message is or will be settled. The caller holds the lock of d.conn.
-func (d *delivery) deadLetterMessage(why failure, o Outcome) bool {
+func (d *delivery) deadLetterMessage(why cause.Cause, o Outcome) bool {
 	x := d.letterForMessage(why, o)
 	if x == nil {
 		return false
 	}
 	d.ensureExtras().deadLetter = x
-	d.pending++
-	d.counting++
+	d.awaitCopy(roleRequired)
 	d.sendDeadLetter(x, func() {
-		d.pending--
-		d.counting--
+		d.releaseCopy(roleRequired)
 		if x.accepted {
-			d.settle(Outcome{Kind: wire.Accepted})
+			d.accept()
 		} else {
 			d.giveUp(why, o)
 		}
@@ -77,7 +76,7 @@ func (d *delivery) deadLetterCopy(c *Copy) bool {
 	d.sendDeadLetter(x, func() {
 		d.conn.countEnded(c)
 		if x.accepted {
-			c.outcome = Outcome{Kind: wire.Accepted}
+			c.end(cause.Accepted, nil)
 		}
 		d.endCopy(c)
 	})
@@ -107,7 +106,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 	letter := d.newLetter(x)
 	letter.extra.onOutcome = func(o Outcome) {
 		if x.accepted = o.Kind == wire.Accepted; x.accepted {
-			count.deadLetters[x.reason].Add(1)
+			count.deadLetters[x.cause.Rule().Letter].Add(1)
 			if s := d.link.source; s != nil {
 				s.noteDeadLetter(x)
 			}
@@ -117,7 +116,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 		done()
 	}
 	if wire.ScanHead(letter.Payload, &letter.scan) != nil {
-		letter.settle(Outcome{Kind: wire.Released})
+		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 		return
 	}
 	letter.readHeader()
@@ -156,12 +155,12 @@ func (c *conn) routeLetter(letter *delivery, name string) {
 	case !p.hasReceiver() || p.refuses:
 		c.countLookup(p)
 		c.n.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
-		letter.settle(Outcome{Kind: wire.Released})
+		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 	case p.discarded:
 		c.countLookup(p)
-		letter.settle(Outcome{Kind: wire.Accepted})
+		letter.accept()
 	case c.n.makeCopies(letter, p, c.deadLetterBatch()) == 0:
-		letter.settle(Outcome{Kind: wire.Released})
+		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 	}
 }
 

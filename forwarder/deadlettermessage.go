@@ -45,7 +45,7 @@ func (m *Message) appendDeadLetter(dst []byte, x *deadLetter) []byte {
 	dst = m.appendPlainDelivery(dst)
 	annotations := m.appendPlainMessage(nil)
 	for _, a := range [...]struct{ key, text string }{
-		{deadReasonKey, x.reason.String()}, {deadAddressKey, masked(x.address)}, {deadHopKey, masked(x.hop)}, {deadErrorKey, x.problem},
+		{deadReasonKey, x.cause.Rule().Letter.String()}, {deadAddressKey, masked(x.address)}, {deadHopKey, masked(x.hop)}, {deadErrorKey, x.problem},
 	} {
 		var value []byte // nil removes what the sender may have written
 		if a.text != "" || a.key != deadHopKey {

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -11,9 +12,6 @@ import (
 // reasonDeclined is the reason of a declined message among the unrouted addresses.
 const reasonDeclined = "no selector matches"
 
-// declinedSuffix ends the text with which a declined message is rejected.
-const declinedSuffix = ": its routes have a selector or a when that does not hold"
-
 // decline ends a declined message, and reports whether it added copies for taps to b.
 func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	l.restoreCredit()
@@ -22,11 +20,11 @@ func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	}
 	c.countLookup(p)
 	c.countDeclined(l, d)
-	if o := d.declinedOutcome(p); o.Kind == wire.Accepted {
-		d.settle(o)
+	if why, state := d.declinedOutcome(p); why == cause.Accepted {
+		d.accept()
 	} else {
 		d.plan = p // A source that pauses for the message asks why.
-		d.fail(failNoRoute, o)
+		d.fail(why, state)
 	}
 	return false
 }
@@ -45,21 +43,21 @@ func (c *conn) countDeclined(l *inboundLink, d *delivery) {
 //
 // A message that was queued for a receiver that has left is released, since that one did want it.
 // So is a pulled message of which a copy has failed, where it would be accepted.
-func (d *delivery) declinedOutcome(p *plan) Outcome {
+func (d *delivery) declinedOutcome(p *plan) (cause.Cause, *wire.State) {
 	switch {
 	case d.isUnreadableFor(p): // Nobody has declined it.
-		return d.unreadableOutcome()
+		return cause.Unroutable, d.unreadableOutcome()
 	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphaned:
-		return Outcome{Kind: wire.Released}
+		return cause.Unselected, nil
 	case d.isRoutedAsDeadLetter(): // Its sender must learn that nobody got it.
-		return rejected(wire.CondNotFound, reasonDeclined)
+		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)
 	case p.declined&routetable.SelectiveCopy != 0, d.link != nil && d.link.allowsNoSubscriber(d):
 		if d.extras().need == needDelivery {
-			return Outcome{Kind: wire.Released}
+			return cause.Unselected, nil
 		}
-		return Outcome{Kind: wire.Accepted}
+		return cause.Accepted, nil
 	case d.link == nil:
-		return rejected(wire.CondNotFound, reasonDeclined)
+		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)
 	}
-	return rejected(wire.CondNotFound, d.link.noRouteText(d, &plan{})+declinedSuffix)
+	return cause.Unroutable, cause.Rejection(wire.CondNotFound, d.link.noRouteText(d, &plan{})+cause.DeclinedSuffix)
 }

@@ -3,8 +3,8 @@ package forwarder
 import (
 	"sync"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
@@ -98,9 +98,8 @@ func (w *deferredWork) forwardUpdates() {
 	w.progress, w.settled, w.demoted = nil, nil, nil
 }
 
-// deferSettle gives a copy its outcome, which reaches its delivery after the lock is released.
-func (c *conn) deferSettle(cp *Copy, o Outcome) {
-	cp.outcome = o
+// deferSettle has the outcome of a copy reach its delivery after the lock is released.
+func (c *conn) deferSettle(cp *Copy) {
 	w := c.deferred()
 	w.copies = append(w.copies, cp)
 }
@@ -110,7 +109,8 @@ func (c *conn) deferSettle(cp *Copy, o Outcome) {
 func (c *conn) deferAccepted(cp *Copy) {
 	prefetch.Start(&cp.queue.busy)
 	prefetch.Start(cp.in)
-	c.deferSettle(cp, Outcome{Kind: wire.Accepted})
+	cp.end(cause.Accepted, nil)
+	c.deferSettle(cp)
 	c.work.busy = append(c.work.busy, cp.queue)
 }
 

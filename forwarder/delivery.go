@@ -87,7 +87,7 @@ func (d *delivery) recycle() {
 	d.charged, d.relieved = 0, false
 	d.Message.reset()
 	d.conn, d.link, d.in, d.plan = nil, nil, nil, nil
-	d.pending, d.counting, d.answered, d.uncredited, d.chainLength = 0, 0, false, false, 0
+	d.answered, d.uncredited, d.chainLength = false, false, 0
 	if d.nextFree, c.free = c.free, d; d.nextFree != nil {
 		d.chainLength = d.nextFree.chainLength + 1
 	}

@@ -36,7 +36,10 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	if d.extra != nil && d.extra.pulled != nil {
 		d.dropServedCopies()
 	}
-	if d.pending = int32(len(d.copies)); d.pending > 1 {
+	for i := range d.copies {
+		d.awaitCopy(d.copies[i].role)
+	}
+	if d.pending > 1 {
 		d.charge(int64(d.pending) * copyBytes)
 	}
 	d.classifyCopies(at)
@@ -57,7 +60,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	return made
 }
 
-// classifyCopies works out which copies the sender waits for, and which may time out or be dropped.
+// classifyCopies works out which copies are demoted, and which may time out or be dropped.
 func (d *delivery) classifyCopies(at int64) {
 	switch len(d.copies) {
 	case 0:
@@ -65,27 +68,19 @@ func (d *delivery) classifyCopies(at int64) {
 	case 1:
 		c := &d.copies[0]
 		q := c.queue
-		if d.counting = 1; c.tap {
-			d.counting = 0
-		}
 		if d.link != nil && q != nil {
 			d.link.recent.note(q, q, at)
 		}
-		if d.Settled && q != nil && !c.tap && d.stream == nil {
+		if d.Settled && q != nil && c.counts() && d.stream == nil {
 			d.demoteIfSlow(c, q, at)
 		}
-		c.droppable, c.timed = c.tap || d.isUnthrottled(), c.tap
+		c.droppable, c.timed = !c.counts() || d.isUnthrottled(), !c.counts()
 		return
 	}
 	d.classifyFanOut(at)
 }
 
 func (d *delivery) classifyFanOut(at int64) {
-	for i := range d.copies {
-		if !d.copies[i].tap {
-			d.counting++
-		}
-	}
 	many, unthrottled := d.counting > 1, d.isUnthrottled()
 	if q := d.copies[0].queue; d.link != nil && q != nil {
 		d.link.recent.note(q, d.copies[len(d.copies)-1].queue, at)
@@ -95,7 +90,7 @@ func (d *delivery) classifyFanOut(at int64) {
 	}
 	for i := range d.copies {
 		c := &d.copies[i]
-		c.timed, c.droppable = many || c.tap, unthrottled || c.tap
+		c.timed, c.droppable = many || !c.counts(), unthrottled || !c.counts()
 	}
 }
 
@@ -116,7 +111,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 	if len(d.copies) > 0 && g.rule.Competing() {
 		for ti := range g.targets {
 			if c := d.copyTo(g.targets[ti].outlet); c != nil {
-				c.tap = c.tap && g.targets[ti].optional
+				c.role = min(c.role, roleOf(&g.targets[ti]))
 				return
 			}
 		}
@@ -136,7 +131,7 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 		return
 	}
 	if c := d.copyTo(t.outlet); c != nil {
-		c.tap = c.tap && t.optional
+		c.role = min(c.role, roleOf(t))
 		return
 	}
 	d.addCopy(gi, ti, at)
@@ -166,7 +161,7 @@ func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	n := len(d.copies)
 	d.copies = d.copies[:n+1] // makeCopies reserved the element, and recycle zeroed it.
 	c := &d.copies[n]
-	c.in, c.group, c.target, c.tap = d, group, target, t.optional
+	c.in, c.group, c.target, c.role = d, group, target, roleOf(t)
 	c.queue, c.route, c.expires = d.queueFor(t), t.route, d.expiry(at, t)
 }
 

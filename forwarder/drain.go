@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -134,7 +134,7 @@ func (q *sendQueue) hold(copies, back []*Copy) []*Copy {
 	for _, cp := range copies {
 		cp.queue, cp.state = q, copyQueued
 		if cp.hasAlternative() {
-			cp.outcome = Outcome{Kind: wire.Released}
+			cp.end(cause.Returned, nil)
 			back = append(back, cp)
 			continue
 		}
@@ -160,7 +160,7 @@ func (q *sendQueue) leaveDrained(over []*Copy) []*Copy {
 		if !q.holds(cp) && (q.stall.stuckAt == 0 || cp.inDoubt) || !cp.hasAlternative() {
 			return false
 		}
-		cp.outcome = Outcome{Kind: wire.Released}
+		cp.end(cause.Returned, nil)
 		return true
 	})
 }

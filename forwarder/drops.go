@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -29,19 +30,8 @@ func (c *dropCounter) addCopy(cp *Copy) {
 
 // warnOfDrops logs the drops since the last warning. The node's clock calls it.
 func (n *Node) warnOfDrops(at int64) {
-	c := &n.count
-	for _, x := range []struct {
-		counter *dropCounter
-		reason  string
-	}{
-		{&c.droppedBusy, "their hop does not keep up and is at its hard limit"},
-		{&c.droppedGone, "their hop or their sender went away"},
-		{&c.droppedLate, "their hop did not take them within the delivery timeout"},
-		{&c.droppedRefused, "they have no route, are not allowed, or their hop refused them"},
-		{&c.droppedExpired, "their time to live is over"},
-		{&c.droppedUnfinished, "their hop stopped taking or answering them"},
-	} {
-		d := x.counter
+	for reason := cause.NoDrop + 1; reason < cause.Drops; reason++ {
+		d := &n.count.dropped[reason]
 		total := d.Load()
 		if total == d.warned || at-d.warnedAt < int64(dropWarnEvery) {
 			continue
@@ -50,7 +40,7 @@ func (n *Node) warnOfDrops(at int64) {
 		if hop := d.lastHop.Swap(nil); hop != nil {
 			attrs = append(attrs, "lastHop", label(routetable.MaskUserinfo(hop.Text)))
 		}
-		n.log.Warn("pre-settled or optional messages were dropped: "+x.reason, attrs...)
+		n.log.Warn("pre-settled or optional messages were dropped: "+reason.String(), attrs...)
 		d.warned, d.warnedAt = total, at
 	}
 }

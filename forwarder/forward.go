@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -33,7 +34,7 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 	l.sampleAddress(d, p)
 	switch {
 	case !c.mayUse(l, d, p):
-		d.rejectUnauthorized()
+		d.fail(cause.Unauthorized, nil)
 	case l.mustWaitAsReply(d, p):
 		l.waitForConsumer(d)
 	case p.declined != 0 && !l.inlet.quiet:
@@ -72,11 +73,11 @@ func (l *inboundLink) screen(d *delivery) bool {
 		d.ensureExtras().lookupAs = l.target
 	}
 	if d.readHeader(); d.isExpired(d.receivedAt) {
-		d.fail(failExpired, expiredOutcome())
+		d.fail(cause.Expired, nil)
 		return false
 	}
 	if c.isDuplicate(l, d) {
-		d.settle(Outcome{Kind: wire.Accepted})
+		d.accept()
 		return false
 	}
 	c.learnReplyRoute(d)
@@ -93,27 +94,27 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	}
 	switch {
 	case d.extras().returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
-		d.reject(failLoop, condLoop, "this node has routed the message by this address before")
+		d.reject(cause.Loop, cause.CondLoop, "this node has routed the message by this address before")
 	case d.isUnreadableFor(p):
 		c.rejectUnreadable(l, d, p)
 	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)
-		d.reject(failRefused, wire.CondMessageSizeExceeded, "a hop of this address takes no message of more than 1 MiB")
+		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "a hop of this address takes no message of more than 1 MiB")
 	case d.Format != 0 && p.hops.foreign:
 		c.countLookup(p)
-		d.reject(failRefused, wire.CondNotImplemented, "a hop of this address takes AMQP messages only, of message-format 0")
+		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address takes AMQP messages only, of message-format 0")
 	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
 		d.stream.deferUntilWhole()
 	case p.refuses:
 		c.countLookup(p)
 		c.n.noteUnrouted(l, d, p.problem.text)
-		d.reject(failNoRoute, p.problem.condition, p.problem.text)
+		d.reject(cause.Unroutable, p.problem.condition, p.problem.text)
 	case p.quiet && d.needsReceiver():
 		c.n.count.unrouted.Add(1)
 		c.endUnrouted(l, d, p)
 	case p.discarded:
 		c.countDiscarded(l, d, p)
-		d.settle(Outcome{Kind: wire.Accepted})
+		d.accept()
 	default:
 		if p.tapsOnly {
 			c.countTapsOnly(l, d, p)
@@ -130,10 +131,10 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 			return true
 		}
 		if h := d.extras().pulled; h != nil && h.complete {
-			d.settle(Outcome{Kind: wire.Accepted})
+			d.accept()
 			return false
 		}
-		d.fail(failCopies, Outcome{Kind: wire.Released})
+		d.fail(cause.Gone, nil)
 	}
 	return false
 }
@@ -147,7 +148,7 @@ func (c *conn) handleUnrouted(l *inboundLink, d *delivery, p *plan) {
 		return
 	}
 	if l.inlet.quiet && !p.found {
-		d.fail(failUnwanted, Outcome{Kind: wire.Released})
+		d.fail(cause.Unwanted, nil)
 		return
 	}
 	c.n.count.unrouted.Add(1)
@@ -155,7 +156,7 @@ func (c *conn) handleUnrouted(l *inboundLink, d *delivery, p *plan) {
 	case !p.found && l.allowsNoSubscriber(d) && !d.needsReceiver():
 		c.countLookup(p)
 		c.n.countNotFound(l, d, p)
-		d.settle(Outcome{Kind: wire.Accepted})
+		d.accept()
 	case l.hasTarget && !d.Settled && !c.n.isDead(l.addressOf(d)):
 		if l.waitForRoute(d); !l.mayWait(d) {
 			c.n.scheduleRecheck()

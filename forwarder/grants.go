@@ -3,6 +3,7 @@ package forwarder
 import (
 	"strings"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -84,12 +85,12 @@ func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 		return nil
 	case in.target == managementAddress:
 		if c.caller.Role == admin.RoleNone {
-			c.n.count.unauthorized.Add(1)
+			c.n.count.byCause[cause.Unauthorized].Add(1)
 			return unauthorized("this client has no role at $management: log in as a user who has one (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
 		}
 		return nil
 	case !c.account.Send.Allow(in.target) || !c.mayPass(in, in.target):
-		c.n.count.unauthorized.Add(1)
+		c.n.count.byCause[cause.Unauthorized].Add(1)
 		return unauthorized("this client may not send to this address")
 	}
 	return nil
@@ -108,7 +109,7 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	case c.isGranted(r):
 		return nil
 	}
-	c.n.count.unauthorized.Add(1)
+	c.n.count.byCause[cause.Unauthorized].Add(1)
 	if r.isPattern {
 		return unauthorized("a receiver on a pattern needs role operator")
 	}

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -176,7 +177,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 		cp.answerBy = c.clock() + int64(c.n.options.FanOutTimeout)
 	}
 	if d.Link() == nil || cp.in.wantsNoOutcome() && cp.queue.settlesEarly(cp) {
-		cp.queue.finish(cp, Outcome{Kind: wire.Accepted})
+		cp.queue.finish(cp, cause.Accepted, nil)
 	}
 }
 
@@ -202,16 +203,14 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 		c.deferAccepted(cp)
 		return
 	}
-	o := remoteOutcome(kind, raw)
-	if kind == wire.StateNone || kind == wire.Received {
-		if said, ok := cp.queue.defaultOutcome(); ok {
-			o = said
-		}
+	why, state := readOutcome(kind, raw, cp.queue.peerKind())
+	if said := cp.queue.defaultOutcome(); said != nil && (kind == wire.StateNone || kind == wire.Received) {
+		why, state = cause.Read(said, cause.Other)
 	}
-	if o.Kind == wire.Released && cp.queue.holdReleased(cp) {
+	if why == cause.Released && cp.queue.holdReleased(cp) {
 		return
 	}
-	cp.queue.finish(cp, o)
+	cp.queue.finish(cp, why, state)
 	if isStream { // The link may be free for the next copy now.
 		cp.queue.resume()
 	}

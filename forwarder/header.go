@@ -47,7 +47,7 @@ func (m *Message) isPlain() bool {
 		!mayHaveField(s.Properties.Of(m.Payload), replyToField)
 }
 
-// isExpired reports whether the message's time to live is over at a time, in Unix nanoseconds.
+// isExpired reports whether the message's time to live is over at a time.
 func (m *Message) isExpired(at int64) bool { return m.expiresAt != 0 && m.expiresAt <= at }
 
 // mayHaveField reports whether a properties section may have n fields. The section was scanned, so it
@@ -65,7 +65,7 @@ func mayHaveField(section []byte, n byte) bool {
 	return true
 }
 
-// expiryOf returns the absolute-expiry-time in Unix nanoseconds, or 0.
+// expiryOf returns the absolute-expiry-time as the node's time, or 0.
 func expiryOf(section []byte) int64 {
 	raw, ok, err := wire.LookupProperty(section, "absolute-expiry-time")
 	if !ok || err != nil {
@@ -79,7 +79,7 @@ func expiryOf(section []byte) int64 {
 	return 0
 }
 
-// expiryNanos converts a timestamp to Unix nanoseconds, clamped to the years 1970 to 2262. Clients
+// expiryNanos converts a timestamp to the node's time. One after the year 2116 never comes. Clients
 // write 0 to mean none.
 func expiryNanos(ms wire.Timestamp) int64 {
 	const last = (1<<63 - 1) / 1_000_000
@@ -88,10 +88,10 @@ func expiryNanos(ms wire.Timestamp) int64 {
 		return 0
 	case ms < 0:
 		return 1
-	case int64(ms) > last:
+	case int64(ms) > last/2:
 		return 1<<63 - 1
 	}
-	return int64(ms) * 1_000_000
+	return max(int64(ms)*1_000_000-wallClockLead(), 1)
 }
 
 // appendHead appends what precedes the bare message of a copy whose header has changed: its ttl, its

@@ -1,8 +1,8 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A receiver that takes or answers nothing must not keep work from competing consumers, nor hold the
@@ -21,7 +21,7 @@ func (q *sendQueue) yield(out []*Copy) []*Copy {
 			return false
 		}
 		left--
-		cp.reason, cp.outcome = endedYielded, Outcome{Kind: wire.Released}
+		cp.end(cause.Yielded, nil)
 		return true
 	})
 }

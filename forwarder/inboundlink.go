@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -129,7 +130,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 
 	if c.memory.overrunning == l.session && c.isUnreadTooLong() {
 		c.n.log.Warn("messages are given back: they came after their session window was closed, and limits.memory is used up", "from", c.caller.Remote)
-		d.fail(failNoMemory, Outcome{Kind: wire.Released})
+		d.fail(cause.NoMemory, nil)
 		return
 	}
 	if !c.scanHead(d) || (!l.hasTarget || l.plans.changed) && c.deferLookup(l, d) {
@@ -146,7 +147,7 @@ func (c *conn) scanHead(d *delivery) bool {
 	if d.Format != 0 {
 		d.scanOpaque(c.peerID != "")
 	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
-		d.reject(failRefused, wire.CondDecodeError, err.Error())
+		d.reject(cause.Refused, wire.CondDecodeError, err.Error())
 		return false
 	}
 	return true
@@ -181,7 +182,7 @@ func (l *inboundLink) close() {
 	}
 	for _, d := range slices.Concat(l.wait.messages, l.wait.replies) {
 		d.in = nil
-		d.fail(failSenderGone, Outcome{Kind: wire.Released})
+		d.fail(cause.SenderGone, nil)
 	}
 	if l.wait.messages, l.wait.replies = nil, nil; l.wait.watched { // Otherwise links that come and go would accumulate.
 		l.c.n.unwatch(l)

@@ -83,7 +83,7 @@ func (n *Node) Connections() []Connection {
 		x := Connection{
 			ID: c.id, Class: c.class.String(), Container: c.container(), Remote: c.c.RemoteAddr().String(), Transport: c.c.Transport(),
 			User: c.c.Engine.User(), Mechanism: string(c.c.Engine.Mechanism()), Role: c.caller.Role.String(), NodeID: c.peerID,
-			Since: time.Unix(0, c.since), Received: c.counters.received, Sent: c.counters.sent,
+			Since: wallTime(c.since), Received: c.counters.received, Sent: c.counters.sent,
 		}
 		if c.dialled != nil {
 			x.Role, x.Hop = admin.RoleNone.String(), endpointText(&c.dialled.endpoint)

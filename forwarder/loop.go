@@ -8,6 +8,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -123,7 +124,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
 		d.readStamp()
 	}
 	if passes >= maxPasses || l.kind == neighbourLink && d.passedInMesh(c.n.id) {
-		d.reject(failLoop, condLoop, "the message keeps returning to this node")
+		d.reject(cause.Loop, cause.CondLoop, "the message keeps returning to this node")
 		return false
 	}
 	x := d.ensureExtras()

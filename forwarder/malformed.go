@@ -1,8 +1,8 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A queue that is missing may be declared, and a permission may be granted, so copies wait for a link
@@ -30,8 +30,8 @@ func (q *sendQueue) endMalformed(over []*Copy) []*Copy {
 	}
 	why := q.attachment.refusal
 	return q.removeIf(over, func(cp *Copy) bool {
-		if cp.outcome = (Outcome{Kind: wire.Released}); !cp.hasAlternative() {
-			cp.outcome = rejected(why.condition, why.text)
+		if cp.end(cause.Returned, nil); !cp.hasAlternative() {
+			cp.end(cause.Rejected, cause.Rejection(why.condition, why.text))
 		}
 		return true
 	})

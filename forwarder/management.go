@@ -3,6 +3,7 @@ package forwarder
 import (
 	"sync"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -159,11 +160,11 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 func (c *conn) handleRequest(d *delivery) {
 	switch to := string(d.replyTo()); {
 	case d.Format != 0:
-		d.reject(failRefused, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
+		d.reject(cause.Refused, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
 	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.replies.container != nil && c.replies.container.of[to] != nil:
 		c.n.makeCopies(d, c.n.managementPlan, &c.reader.batch)
 	default:
-		d.reject(failUnauthorized, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
+		d.reject(cause.Unauthorized, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
 	}
 }
 

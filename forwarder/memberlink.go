@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -20,7 +21,7 @@ import (
 type fromMember struct {
 	name    string
 	plans   map[string]*memberPlan // by the entries of the annotation
-	sweptAt int64                  // Unix nanoseconds
+	sweptAt int64
 }
 
 // memberPlan is a plan for the receivers of some interests. It is valid while these keep their versions.
@@ -51,12 +52,9 @@ func (c *conn) forwardFromMember(l *inboundLink, d *delivery) {
 	}
 	switch {
 	case p == nil:
-		d.reject(failRefused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
+		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
 	case !p.found:
-		if d.Settled {
-			c.n.count.droppedGone.Add(1)
-		}
-		d.fail(failUnwanted, rejected(condNoReceiver, "the receivers have left"))
+		d.fail(cause.NoReceiver, nil)
 	default:
 		c.dispatch(l, d, p, &c.reader.batch)
 	}
@@ -74,11 +72,11 @@ func (d *delivery) traceFromMember(p *plan) {
 // screenFromMember reads the head of a message, and reports whether the message goes on.
 func (l *inboundLink) screenFromMember(d *delivery) bool {
 	if !d.readReceivers() {
-		d.reject(failRefused, wire.CondDecodeError, "a message from a member lacks the annotation "+receiversKey)
+		d.reject(cause.Refused, wire.CondDecodeError, "a message from a member lacks the annotation "+receiversKey)
 		return false
 	}
 	if d.readHeader(); d.isExpired(d.receivedAt) {
-		d.fail(failExpired, expiredOutcome())
+		d.fail(cause.Expired, nil)
 		return false
 	}
 	l.c.learnReplyRoute(d)
@@ -195,47 +193,20 @@ func (n *Node) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberP
 	return p
 }
 
-// A member hands a copy back by rejecting it with one of these conditions. They all mean that no
-// receiver has seen it. The outcome released, which cannot carry a reason, is left for a receiver's own.
-const (
-	condNoReceiver   = wire.Symbol("fingerpost:member:no-receiver") // they had left before it came
-	condReceiverGone = wire.Symbol("fingerpost:member:gone")
-	condReceiverBusy = wire.Symbol("fingerpost:member:busy")
-	condReceiverLate = wire.Symbol("fingerpost:member:late")
-	condYielded      = wire.Symbol("fingerpost:member:yielded")
-)
-
-func reasonOfHandBack(condition wire.Symbol) (_ endReason, ok bool) {
-	switch condition {
-	case condNoReceiver, condReceiverGone:
-		return endedGone, true
-	case condReceiverBusy:
-		return endedBusy, true
-	case condReceiverLate:
-		return endedLate, true
-	case condYielded:
-		return endedYielded, true
-	}
-	return 0, false
-}
-
-// handBack returns what a member is told of a message that is released.
-func (d *delivery) handBack() Outcome {
-	condition := condReceiverBusy // There was no memory for it, unless it has copies.
+// handBack returns the condition with which a member is told that no receiver has seen its message, or
+// "" if one has. The outcome released, which cannot carry a reason, is left for a receiver's own.
+func (d *delivery) handBack() wire.Symbol {
+	why := d.extras().cause
 	for i := range d.copies {
 		switch c := &d.copies[i]; {
-		case c.tap:
-		case c.reason == endedLate:
-			condition = condReceiverLate
+		case !c.counts():
+		case c.cause == cause.Late:
+			why = c.cause
 		case c.acquired || c.state == copySent:
-			return Outcome{Kind: wire.Released}
-		case c.reason == endedYielded:
-			condition = condYielded
-		case c.reason == endedGone && condition != condReceiverLate:
-			condition = condReceiverGone
+			return ""
 		}
 	}
-	return rejected(condition, "")
+	return cmp.Or(why.Rule().Member, cause.Busy.Rule().Member)
 }
 
 // fromMemberScheme is inletTraits.own of the link on which a member returns replies. It keeps the plans

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -232,27 +233,20 @@ func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
 func (d *delivery) handleMemberOutcome(c *Copy) {
 	c.addRemoteBusy(-1)
 	t := c.plannedTarget()
-	if t.member == nil || c.outcome.Kind != wire.Rejected || c.outcome.State.Error == nil {
+	if t.member == nil || c.cause.Rule().Member == "" || c.outcome.Kind != wire.Released || c.in.Settled {
 		return
 	}
-	condition := c.outcome.State.Error.Condition
-	reason, ok := reasonOfHandBack(condition)
-	if !ok {
-		return
+	if c.state = copyQueued; c.cause == cause.Yielded && c.expires <= now() {
+		c.end(cause.Late, nil)
 	}
-	if reason == endedYielded && c.expires <= now() {
-		reason = endedLate
-	}
-	c.outcome, c.reason, c.state = Outcome{Kind: wire.Released}, reason, copyQueued
-	if condition == condNoReceiver && t.member.first.Pick == routetable.PickAll && !t.maybe && !c.tap && d.hasOtherRequiredCopy(c) {
-		c.tap = true // The receivers had left before the message came, so the others decide.
-		d.counting--
+	if c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.maybe && c.counts() && d.hasOtherRequiredCopy(c) {
+		d.setRole(c, roleDemoted) // The others decide.
 	}
 }
 
 func (d *delivery) hasOtherRequiredCopy(c *Copy) bool {
 	for i := range d.copies {
-		if other := &d.copies[i]; other != c && !other.tap {
+		if other := &d.copies[i]; other != c && other.counts() {
 			return true
 		}
 	}

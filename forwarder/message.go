@@ -3,6 +3,7 @@ package forwarder
 import (
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -19,8 +20,8 @@ type Message struct {
 	stream        *stream        // set for a large message, of which Payload is the first part
 	buf           []byte         // reused memory for Payload
 
-	receivedAt int64  // Unix nanoseconds
-	expiresAt  int64  // Unix nanoseconds; 0 means never
+	receivedAt int64
+	expiresAt  int64  // 0 means never
 	ttl        uint32 // from the header, in milliseconds; 0 means none
 
 	charged int32 // bytes that the budget counts for it
@@ -66,13 +67,14 @@ type messageExtras struct {
 	attempt    pullAttempt  // zero unless a source routes it
 	pulled     *pullHistory // nil unless a source has held it after a failure
 	deadLetter *deadLetter  // nil unless it has failed as a whole and has one
+	cause      cause.Cause  // why it has failed
 	isLetter   bool         // it is a dead letter that this node has made
 
 	trace *messageTrace // nil unless a trace has selected it
 
 	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
 	orphaned  bool          // it was queued for a receiver that left
-	waitUntil int64         // the end of its wait for a route, in Unix nanoseconds
+	waitUntil int64         // the end of its wait for a route
 }
 
 var noMessageExtras messageExtras // never written

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -82,11 +83,11 @@ func (n *Node) missed(cp *Copy) {
 	if t.optional || cp.outcome.Kind == wire.Accepted {
 		return
 	}
-	if q := t.queue; q != nil && q.isClientReceiver() && (cp.reason == endedBusy || cp.reason == endedGone) {
+	if q := t.queue; q != nil && q.isClientReceiver() && (cp.cause == cause.Busy || cp.cause == cause.Gone) {
 		return // The receiver learns of it by the detach.
 	}
 	n.count.eventsMissed.Add(1)
-	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), time.Unix(0, cp.in.conn.clock()))
+	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), wallTime(cp.in.conn.clock()))
 }
 
 func (n *Node) logMissed() {

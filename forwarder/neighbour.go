@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -137,15 +138,12 @@ func (q *sendQueue) leave() (busy bool) {
 	if q.backlog != nil {
 		disconnected := q.c == nil
 		over = q.removeIf(nil, func(cp *Copy) bool {
-			cp.reason, cp.outcome = endedGone, Outcome{Kind: wire.Released}
-			if cp.inDoubt {
-				cp.outcome = modifiedFailed()
-			}
+			cp.end(cause.Gone, nil)
 			return disconnected || !cp.inDoubt
 		})
 		q.addBusy(-int32(len(q.delayed)))
 		for _, cp := range q.delayed {
-			cp.reason, cp.outcome = endedGone, Outcome{Kind: wire.Released}
+			cp.end(cause.Gone, nil)
 			over = append(over, cp)
 		}
 		q.delayed = nil

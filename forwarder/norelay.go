@@ -46,7 +46,7 @@ func (p *peer) rerouteShards(c *conn) {
 	for _, q := range p.shards() {
 		q.refused.Store(false)
 		for _, cp := range q.takeByAddress(q.takeAll(), nil) {
-			c.deferSettle(cp, cp.outcome)
+			c.deferSettle(cp)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -155,12 +156,11 @@ func (q *sendQueue) handleAttached(l *engine.Link) {
 func (q *sendQueue) resendLater(cp *Copy) {
 	switch {
 	case cp.in.Settled:
-		cp.reason = endedGone
-		q.finish(cp, Outcome{Kind: wire.Released})
+		q.finish(cp, cause.Gone, nil)
 		return
 	case !cp.hasAttemptLeft(), cp.inDoubt && cp.expires <= now():
 		cp.inDoubt = true
-		q.finish(cp, modifiedFailed())
+		q.finish(cp, cause.InDoubt, nil)
 		return
 	}
 	cp.ensureExtras().attempts++
@@ -361,7 +361,7 @@ func (q *sendQueue) failOver(inDoubtToo bool) {
 		if cp.inDoubt && !inDoubtToo || !cp.hasAlternative() {
 			return false
 		}
-		cp.outcome = Outcome{Kind: wire.Released}
+		cp.end(cause.Returned, nil)
 		return true
 	})
 	q.unlock()

@@ -1,6 +1,12 @@
 package forwarder
 
 import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -10,18 +16,31 @@ type Outcome struct {
 	State *wire.State    // the full state, if it says more than Kind
 }
 
+// outcomeOf returns the outcome with a state, or else with the cause's own.
+func outcomeOf(why cause.Cause, state *wire.State) Outcome {
+	if state == nil {
+		state = why.Rule().State
+	}
+	return Outcome{Kind: state.Kind, State: state}
+}
+
 // copiesKey is the annotation that lists the copies of a message that ends modified.
 const copiesKey = "x-opt-fingerpost-copies"
 
 // finish ends a message once all copies that count have their outcomes. The caller holds the lock
 // of d.conn.
 func (d *delivery) finish() {
-	if c := d.copies; len(c) == 1 && !c[0].tap && c[0].outcome.Kind == wire.Accepted { // This is the usual case.
-		d.settle(Outcome{Kind: wire.Accepted})
-	} else if o := d.combineOutcomes(); o.Kind == wire.Accepted {
-		d.settle(o)
-	} else {
-		d.fail(failCopies, o)
+	if c := d.copies; len(c) == 1 && c[0].counts() && c[0].outcome.Kind == wire.Accepted { // This is the usual case.
+		d.accept()
+		return
+	}
+	switch why, state := d.combineOutcomes(); {
+	case why == cause.Accepted:
+		d.accept()
+	case why == cause.LoopAhead, d.plan.tapsOnly: // No copy has had a dead letter for this.
+		d.fail(why, state)
+	default:
+		d.giveUp(why, outcomeOf(why, state))
 	}
 }
 
@@ -35,60 +54,67 @@ func (d *delivery) finish() {
 //
 // A copy that was rejected as a loop counts only if all were. The previous router leaves a loop out, so
 // that outcome must not stand for another failure.
-func (d *delivery) combineOutcomes() Outcome {
+func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
+	isRead := d.in != nil || d.extras().onOutcome != nil // If not, the details would only cost allocations.
+	switch p := d.plan; {
+	case p.declined != 0:
+		return d.declinedOutcome(p)
+	case p.tapsOnly && !isRead:
+		return cause.NoRoute, nil
+	case p.tapsOnly:
+		return cause.NoRoute, cause.Rejection(p.problem.condition, p.problem.text)
+	}
 	var count [wire.Modified + 1]int
-	var last *Copy
+	var worst *Copy
 	counted := 0
 	for c := range d.countedCopies {
-		counted, last = counted+1, c
-		count[min(c.outcome.Kind, wire.Modified)]++
+		if counted++; worst == nil || c.severity() > worst.severity() {
+			worst = c
+		}
+		count[c.outcome.Kind]++
 	}
 	switch {
-	case counted == count[wire.Accepted] && !d.plan.tapsOnly:
-		return Outcome{Kind: wire.Accepted}
-	case d.in == nil && d.extras().onOutcome == nil: // Nobody reads the details, which cost allocations.
-		return Outcome{Kind: wire.Modified}
-	case d.plan.declined != 0:
-		return d.declinedOutcome(d.plan)
-	case d.plan.tapsOnly:
-		return rejected(d.plan.problem.condition, d.plan.problem.text)
-	case counted == count[wire.Released]:
-		return Outcome{Kind: wire.Released}
-	case counted == 1:
-		return last.outcome
+	case counted == count[wire.Accepted]:
+		return cause.Accepted, nil
+	case !isRead:
+		return cause.Lost, nil
+	case counted == 1, counted == count[wire.Released]:
+		return worst.cause, worst.outcome.State
 	case count[wire.Rejected] > 0:
-		return d.combineRejections()
+		e := *cmp.Or(worst.outcome.State.Error, &wire.Error{Condition: wire.CondInternalError})
+		e.Info = wire.Map{{Key: wire.Symbol("copies"), Value: d.copyList()}}
+		return worst.cause, &wire.State{Kind: wire.Rejected, Error: &e}
 	}
-	return Outcome{Kind: wire.Modified, State: &wire.State{
-		Kind: wire.Modified, DeliveryFailed: true,
-		Annotations: wire.Map{{Key: wire.Symbol(copiesKey), Value: d.copyList()}},
-	}}
+	return worst.cause, &wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: wire.Map{{Key: wire.Symbol(copiesKey), Value: d.copyList()}}}
 }
 
-// countedCopies yields the copies whose outcomes are combined. It does not read the outcome of a tap,
-// which another goroutine may still write.
+// severity ranks the outcomes of copies. The first of the highest speaks for the message.
+func (c *Copy) severity() int {
+	switch o := c.outcome; {
+	case o.Kind == wire.Rejected && o.State.Error != nil:
+		return 4
+	case o.Kind == wire.Rejected:
+		return 3
+	case c.cause == cause.Modified:
+		return 2
+	case o.Kind != wire.Accepted:
+		return 1
+	}
+	return 0
+}
+
+// countedCopies yields the copies whose outcomes are combined. It does not read the outcome of the
+// others, which another goroutine may still write.
 func (d *delivery) countedCopies(yield func(*Copy) bool) {
 	onlyLoops := true
 	for i := 0; i < len(d.copies) && onlyLoops; i++ {
-		onlyLoops = d.copies[i].tap || conditionOf(d.copies[i].outcome) == condLoop
+		onlyLoops = !d.copies[i].counts() || d.copies[i].cause == cause.LoopAhead
 	}
 	for i := range d.copies {
-		if c := &d.copies[i]; !c.tap && (onlyLoops || conditionOf(c.outcome) != condLoop) && !yield(c) {
+		if c := &d.copies[i]; c.counts() && (onlyLoops || c.cause != cause.LoopAhead) && !yield(c) {
 			return
 		}
 	}
-}
-
-func (d *delivery) combineRejections() Outcome {
-	e := &wire.Error{Condition: wire.CondInternalError}
-	for c := range d.countedCopies {
-		if o := c.outcome; o.Kind == wire.Rejected && o.State != nil && o.State.Error != nil {
-			e.Condition, e.Description = o.State.Error.Condition, o.State.Error.Description
-			break
-		}
-	}
-	e.Info = wire.Map{{Key: wire.Symbol("copies"), Value: d.copyList()}}
-	return Outcome{Kind: wire.Rejected, State: &wire.State{Kind: wire.Rejected, Error: e}}
 }
 
 // copyList lists the hop and the outcome of each copy that counts.
@@ -96,12 +122,12 @@ func (d *delivery) copyList() wire.List {
 	var list wire.List
 	for i := range d.copies {
 		c := &d.copies[i]
-		if c.tap {
+		if !c.counts() {
 			continue
 		}
 		m := wire.Map{
 			{Key: wire.Symbol("hop"), Value: c.Hop().Text},
-			{Key: wire.Symbol("outcome"), Value: kindName(c.outcome.Kind)},
+			{Key: wire.Symbol("outcome"), Value: c.outcome.Kind.String()},
 		}
 		if s := c.outcome.State; s != nil && s.Error != nil {
 			m = append(m, wire.KV{Key: wire.Symbol("condition"), Value: s.Error.Condition},
@@ -112,33 +138,38 @@ func (d *delivery) copyList() wire.List {
 	return list
 }
 
-func kindName(k wire.StateKind) string {
-	switch k {
-	case wire.Accepted:
-		return "accepted"
-	case wire.Rejected:
-		return "rejected"
-	case wire.Released:
-		return "released"
-	}
-	return "modified"
-}
-
-// remoteOutcome decodes a receiver's outcome. Settling without an outcome counts as accepting.
-func remoteOutcome(kind wire.StateKind, raw []byte) Outcome {
+// readOutcome decodes a hop's outcome. Settling without an outcome counts as accepting.
+func readOutcome(kind wire.StateKind, raw []byte, from cause.Peer) (cause.Cause, *wire.State) {
 	switch kind {
 	case wire.StateNone, wire.Received, wire.Accepted:
-		return Outcome{Kind: wire.Accepted}
+		return cause.Accepted, nil
 	case wire.Released:
-		return Outcome{Kind: wire.Released}
+		return cause.Released, nil
 	case wire.Rejected, wire.Modified:
-		s := &wire.State{}
-		if err := s.Parse(raw); err == nil {
-			if _, ok := s.Annotations.Get(inDoubtKey); ok {
-				return modifiedFailed()
-			}
-			return Outcome{Kind: kind, State: s}
+		if s := new(wire.State); s.Parse(raw) == nil {
+			return cause.Read(s, from)
 		}
 	}
-	return rejected(wire.CondNotImplemented, "the receiver answered with a state that is not an outcome")
+	return cause.Rejected, cause.Rejection(wire.CondNotImplemented, "the receiver answered with a state that is not an outcome")
+}
+
+// brokerKind returns the kind of a peer that is no router, by its open frame.
+func brokerKind(c *engine.Conn) cause.Peer {
+	if product, _ := c.Remote().Properties.Get("product"); strings.Contains(fmt.Sprint(product), "RabbitMQ") {
+		return cause.RabbitMQ
+	}
+	return cause.Other
+}
+
+// peerKind returns the kind of the queue's hop. The caller holds the lock.
+func (q *sendQueue) peerKind() cause.Peer {
+	switch {
+	case q.leadsToMember():
+		return cause.Member
+	case q.c.peerID != "":
+		return cause.Router
+	case q.peer != nil:
+		return brokerKind(q.c.c.Engine)
+	}
+	return cause.Other
 }

@@ -3,8 +3,7 @@ package forwarder
 import (
 	"errors"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -57,7 +56,7 @@ func (discard) Busy() int { return 0 }
 func (o discard) Deliver(batch []*Copy) (int, error) {
 	o.n.count.discarded.Add(uint64(len(batch)))
 	for _, c := range batch {
-		c.outcome = Outcome{Kind: wire.Accepted}
+		c.end(cause.Accepted, nil)
 	}
 	o.n.settle(append([]*Copy(nil), batch...))
 	return len(batch), nil

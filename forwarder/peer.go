@@ -30,8 +30,6 @@ type peer struct {
 	named    atomic.Bool // a route names its host, so it is not just a sender's choice
 	isRouter atomic.Bool // nodeID is not empty
 
-	isRabbitMQ atomic.Bool // its open frame says so
-
 	busyShards   atomic.Int32              // the sum of sendQueue.busy over its shards
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and shares none
 
@@ -341,8 +339,6 @@ func (p *peer) opened(c *conn) {
 	}
 	p.c, p.s, p.nodeID = c, s, c.peerID
 	p.isRouter.Store(c.peerID != "")
-	product, _ := c.c.Engine.Remote().Properties.Get("product")
-	p.isRabbitMQ.Store(strings.Contains(fmt.Sprint(product), "RabbitMQ"))
 	p.failure = refusal{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
 		p.n.pruned.Add(1)

@@ -24,7 +24,7 @@ type planCache struct {
 	selective atomic.Bool // predicates have chosen among the hops of the link's messages
 
 	generation uint64 // the table's generation at the latest lookup
-	sweptAt    int64  // Unix nanoseconds
+	sweptAt    int64
 }
 
 const (

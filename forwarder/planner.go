@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -382,7 +383,7 @@ func (b *planner) conclude() {
 	switch {
 	case b.lookups > maxLookups:
 		p.roots = nil
-		p.found, p.problem.text, p.problem.condition = true, "the address leads through too many names", condLoop
+		p.found, p.problem.text, p.problem.condition = true, "the address leads through too many names", cause.CondLoop
 	case b.counted > 0 || b.optional == 0 && len(p.roots) > 0:
 		p.found = true
 	case b.optional > 0 && b.nulls+b.quiet > 0:
@@ -392,7 +393,7 @@ func (b *planner) conclude() {
 	case b.nulls > 0 || b.quiet > 0:
 		p.found, p.discarded, p.quiet = true, true, b.nulls == 0
 	case b.deep:
-		p.found, p.problem.text, p.problem.condition = true, "the address leads through more than 8 names", condLoop
+		p.found, p.problem.text, p.problem.condition = true, "the address leads through more than 8 names", cause.CondLoop
 	}
 	p.refuses = p.problem.text != "" && !p.tapsOnly
 	if p.found && !p.tapsOnly {

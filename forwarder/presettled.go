@@ -1,8 +1,8 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A copy may be sent unsettled although nobody waits for its outcome: its sender has settled it since
@@ -57,7 +57,7 @@ func (q *sendQueue) passSettled() {
 	})
 	for _, cp := range settled {
 		cp.out.Settle()
-		q.finish(cp, Outcome{Kind: wire.Accepted})
+		q.finish(cp, cause.Accepted, nil)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -35,7 +36,8 @@ type probe struct {
 
 // probeResult is what became of a probe.
 type probeResult struct {
-	sent    bool    // the hop gave a link and credit
+	sent    bool // the hop gave a link and credit
+	cause   cause.Cause
 	outcome Outcome // zero if the hop gave none
 	refusal refusal // why the link ended, if it did
 }
@@ -127,6 +129,7 @@ type probeConn struct {
 	session *engine.Session
 	link    *engine.Link
 	out     engine.OutDelivery
+	cause   cause.Cause
 	outcome Outcome
 	ended   error // why the link ended
 }
@@ -144,7 +147,7 @@ func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
 	}
 	pc.await(ctx, probeCreditWait, func() bool {
 		if limit := pc.link.MaxMessage(); limit > 0 && uint64(len(pr.head)+len(pr.body)) > limit {
-			pc.outcome, r.sent = tooLarge(), true
+			pc.cause, pc.outcome, r.sent = cause.TooLarge, outcomeOf(cause.TooLarge, nil), true
 		} else {
 			pc.outcome = Outcome{}
 			r.sent = pc.link.Send(&pc.out, false, pr.format, pr.head, pr.body) != engine.Refused
@@ -154,7 +157,7 @@ func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
 	if r.sent {
 		pc.await(ctx, pr.timeout, func() bool { return pc.outcome.Kind != wire.StateNone })
 		pc.await(ctx, releaseGrace, func() bool { return pc.outcome.Kind != wire.Released }) // An error may follow.
-		pc.c.Do(func() { r.outcome, r.refusal = pc.outcome, refusalOf(pc.ended) })
+		pc.c.Do(func() { r.cause, r.outcome, r.refusal = pc.cause, pc.outcome, refusalOf(pc.ended) })
 	}
 	return r
 }
@@ -200,7 +203,8 @@ func (pc *probeConn) Attached(l *engine.Link) {
 func (pc *probeConn) Flow(*engine.Link) { signal(pc.changed) }
 
 func (pc *probeConn) Settled(_ *engine.OutDelivery, kind wire.StateKind, state []byte) {
-	pc.outcome = remoteOutcome(kind, state)
+	why, said := readOutcome(kind, state, brokerKind(pc.c.Engine))
+	pc.cause, pc.outcome = why, outcomeOf(why, said)
 	signal(pc.changed)
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -50,11 +51,11 @@ type quarantine struct {
 type targetRecord struct {
 	accepted int   // messages
 	failures int   // since the last accepted message
-	probeAt  int64 // no probe begins before this time, in Unix nanoseconds
+	probeAt  int64 // no probe begins before this time
 }
 
 // suspects are the copies in doubt that came by one link and go to one send queue. They still count
-// as making that queue busy. Times here and in suspect are Unix nanoseconds.
+// as making that queue busy.
 type suspects struct {
 	queue  *sendQueue
 	from   *inboundLink
@@ -168,7 +169,7 @@ func (s *suspects) failOver(over []*Copy) []*Copy {
 	}
 	for _, x := range slices.Clone(s.list) {
 		if x != s.probing && !x.cp.inDoubt && x.cp.hasAlternative() {
-			over = append(over, s.end(x, Outcome{Kind: wire.Released})...)
+			over = append(over, s.end(x, cause.Released, nil)...)
 		}
 	}
 	return over
@@ -249,14 +250,14 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 		x.cp.inDoubt = true
 	case wire.Released:
 		if !r.refusal.byFrame {
-			return s.end(x, r.outcome)
+			return s.end(x, r.cause, r.outcome.State)
 		}
 	case wire.Accepted:
 		qu.p.noteAccepted(s.queue)
 		fallthrough
 	default:
 		s.movedAt = at
-		return s.end(x, r.outcome)
+		return s.end(x, r.cause, r.outcome.State)
 	}
 	qu.last = r.refusal
 	if r.refusal.condition == wire.CondUnauthorizedAccess && x.cp.in.claimsOtherUser(qu.dial.User) {
@@ -271,7 +272,7 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 	}
 	if !x.cp.hasAttemptLeft() {
 		qu.p.recovery.unexplained = x.condition
-		return s.end(x, modifiedFailed())
+		return s.end(x, cause.InDoubt, nil)
 	}
 	x.cp.ensureExtras().attempts++
 	return s.failOver(nil)
@@ -280,7 +281,7 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 // reject ends a copy that is to blame for the hop's error.
 func (s *suspects) reject(x *suspect, why refusal) []*Copy {
 	s.queue.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.queue.hop.Text, "error", why.reason)
-	return s.end(x, rejected(why.condition, why.text))
+	return s.end(x, cause.Rejected, cause.Rejection(why.condition, why.text))
 }
 
 // claimsOtherUser reports whether the message has a user-id that is not the given login. If a broker
@@ -336,10 +337,10 @@ func (s *suspects) noteUnreachable(at int64) {
 }
 
 // end takes a copy out of quarantine with its outcome.
-func (s *suspects) end(x *suspect, o Outcome) []*Copy {
+func (s *suspects) end(x *suspect, why cause.Cause, state *wire.State) []*Copy {
 	s.list = slices.DeleteFunc(s.list, func(y *suspect) bool { return y == x })
 	s.queue.decBusy()
-	x.cp.outcome = o
+	x.cp.end(why, state)
 	return []*Copy{x.cp}
 }
 

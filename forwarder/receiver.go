@@ -182,15 +182,13 @@ func defaultOutcome(src *wire.Source) *wire.State {
 
 // defaultOutcome returns the outcome of a sent copy to which the receiver gave none, if the receiver
 // has named one (AMQP 1.0 part 3, 3.5.3). The caller holds the lock.
-func (q *sendQueue) defaultOutcome() (o Outcome, ok bool) {
-	if q.l == nil {
-		return o, false
+func (q *sendQueue) defaultOutcome() *wire.State {
+	if q.l != nil {
+		if r, ok := q.l.Context.(*receiver); ok {
+			return r.defaultState
+		}
 	}
-	r, _ := q.l.Context.(*receiver)
-	if r == nil || r.defaultState == nil {
-		return o, false
-	}
-	return Outcome{Kind: r.defaultState.Kind, State: r.defaultState}, true
+	return nil
 }
 
 // checkReceivable returns an error if the address cannot be received from.

@@ -26,7 +26,7 @@ const (
 type recentBucket struct {
 	mu     sync.Mutex // guards what follows; a leaf
 	hashes [recentWays]uint64
-	seenAt [recentWays]int64 // Unix nanoseconds; 0 for a free slot
+	seenAt [recentWays]int64 // 0 for a free slot
 	slots  [recentWays]recentSlot
 }
 
@@ -111,7 +111,7 @@ func (x *recentAddresses) list() (all []admin.SeenAddress) {
 		b.mu.Lock()
 		for j, at := range b.seenAt {
 			if slot := &b.slots[j]; at > since {
-				seen := admin.SeenAddress{Address: string(slot.text[:slot.split]), Target: string(slot.text[slot.split:]), At: time.Unix(0, at)}
+				seen := admin.SeenAddress{Address: string(slot.text[:slot.split]), Target: string(slot.text[slot.split:]), At: wallTime(at)}
 				if !slot.hasTo {
 					seen.Address, seen.Target = seen.Target, ""
 				}

@@ -1,6 +1,9 @@
 package forwarder
 
 import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -21,42 +24,14 @@ func (c *conn) rejectsFailures() bool {
 }
 
 // asRejection returns the rejection that stands for a released or a modified outcome.
-func (d *delivery) asRejection(o Outcome) Outcome {
+func (d *delivery) asRejection(o Outcome) *wire.State {
+	why := ": " + cmp.Or(d.extra.cause.Rule().Text, "the next hop did not accept it")
 	if o.Kind == wire.Released {
-		return rejected(condReleased, "the message was not delivered"+d.describeFailure()+"; send it again later")
+		return cause.Rejection(condReleased, "the message was not delivered"+why+"; send it again later")
 	}
-	r := rejected(condModified, "delivery failed or is in doubt"+d.describeFailure()+"; a receiver may have the message, and would get it twice if it is sent again")
-	if o.State != nil {
-		if list, ok := o.State.Annotations.Get(copiesKey); ok {
-			r.State.Error.Info = wire.Map{{Key: wire.Symbol("copies"), Value: list}}
-		}
+	r := cause.Rejection(condModified, "delivery failed or is in doubt"+why+"; a receiver may have the message, and would get it twice if it is sent again")
+	if list, ok := o.State.Annotations.Get(copiesKey); ok {
+		r.Error.Info = wire.Map{{Key: wire.Symbol("copies"), Value: list}}
 	}
 	return r
-}
-
-// describeFailure says, after a colon, why the first required copy failed. It returns "" if that is
-// not known.
-func (d *delivery) describeFailure() string {
-	if d.extras().orphaned && len(d.copies) == 0 {
-		return ": its receiver has left"
-	}
-	for i := range d.copies {
-		c := &d.copies[i]
-		if c.tap || !c.ended || c.outcome.Kind == wire.Accepted {
-			continue
-		}
-		switch c.reason {
-		case endedLate:
-			return ": the next hop is down, or did not take it in time"
-		case endedBusy, endedYielded, endedStalled:
-			return ": the next hop is not taking messages"
-		case endedGone:
-			return ": its receiver has left"
-		case endedOverdue:
-			return ": a receiver did not settle it in time"
-		case endedByReceiver:
-			return ": the next hop did not accept it"
-		}
-	}
-	return ""
 }

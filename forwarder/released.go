@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 )
 
 // RabbitMQ answers some bad messages with released, and then detaches the link with an error. Sent
@@ -26,7 +26,7 @@ const (
 // releasedCopy is a copy whose release has not taken effect. It still makes its queue busy.
 type releasedCopy struct {
 	cp  *Copy
-	due int64 // the end of its grace, in Unix nanoseconds
+	due int64 // the end of its grace
 }
 
 // holdReleased starts the grace of a copy that its hop has released. It returns false if the copy
@@ -54,7 +54,7 @@ func (q *sendQueue) passReleased(at int64) {
 			q.n.alarms.set(q, r.due)
 			return false
 		}
-		q.finish(r.cp, Outcome{Kind: wire.Released})
+		q.finish(r.cp, cause.Released, nil)
 		return true
 	})
 }
@@ -72,7 +72,7 @@ func (q *sendQueue) takeReleased(suspected bool) (copies []*Copy) {
 	for _, r := range q.released {
 		cp := r.cp
 		if t := cp.extras().reader; !suspected || t != nil && !q.rewind(t) {
-			q.finish(cp, Outcome{Kind: wire.Released})
+			q.finish(cp, cause.Released, nil)
 			continue
 		}
 		x := cp.ensureExtras()

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -95,7 +96,7 @@ type connReplies struct {
 // peerReplies is the link on which a dialled router returns replies. The peer's lock guards it.
 type peerReplies struct {
 	link    *inboundLink
-	retryAt int64 // no attach is sent before this time, in Unix nanoseconds
+	retryAt int64 // no attach is sent before this time
 	warned  bool  // the log has said that the peer refuses the link
 }
 
@@ -204,7 +205,7 @@ func (c *conn) checkReply(d *delivery) bool {
 		}
 	}
 	c.n.count.unrouted.Add(1)
-	d.reject(failNoRoute, wire.CondNotFound, "not an address for replies")
+	d.reject(cause.Unroutable, wire.CondNotFound, "not an address for replies")
 	return false
 }
 
@@ -365,7 +366,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 	key, _ := l.Remote().Properties.Get(string(keyProperty))
 	text, _ := key.(string)
 	if !c.isRouter() || !c.mayTakeReplies() {
-		c.n.count.unauthorized.Add(1)
+		c.n.count.byCause[cause.Unauthorized].Add(1)
 		l.Refuse(unauthorized("a router that wants replies has an id of its own, logs in where there are users, and has $reply/* on its receive list if it has one"))
 		return
 	}

@@ -3,6 +3,8 @@ package forwarder
 import (
 	"cmp"
 	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 )
 
 // A JMS requester often sends its request before it attaches a consumer to its temporary queue, so the
@@ -73,7 +75,7 @@ func (l *inboundLink) resumeReplies(b *batch, at int64) (sent bool) {
 		}
 		switch {
 		case !c.mayUse(l, d, p):
-			d.rejectUnauthorized()
+			d.fail(cause.Unauthorized, nil)
 		case !p.hasReceiver() && !d.isUnreadableFor(p) && d.extra.waitUntil > at && l.isForTemporaryQueue(d):
 			l.wait.replies = append(l.wait.replies, d)
 		default:

@@ -1,10 +1,11 @@
 package forwarder
 
 import (
+	"cmp"
 	"iter"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
@@ -31,17 +32,17 @@ const (
 // nextStep decides what a released copy does. Further copies that it makes are added to more. The
 // caller holds the lock of d.conn.
 func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
-	if c.isWithdrawn() {
+	if !c.cause.Rule().Reroute || c.isWithdrawn() {
 		return retryEnded
 	}
-	if c.reason == endedYielded {
+	if c.cause == cause.Yielded {
 		if c.mayHandBack() && c.idleRival() == c.target {
 			return retryEnded
 		}
 		d.moveToRival(c)
 		return retryResend
 	}
-	if c.reason == endedLate || c.reason == endedExpired || d.Settled && c.state == copySent {
+	if d.Settled && c.state == copySent {
 		return retryEnded
 	}
 	if t := c.extras().reader; t != nil && !t.mayBegin() {
@@ -51,21 +52,16 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if step != retryEnded {
 		return step
 	}
-	if c.wasReleased() && !c.tap && d.link != nil && d.link.source != nil {
+	if c.cause == cause.Released && c.counts() && d.link != nil && d.link.source != nil {
 		d.link.source.setAside(d)
 	}
-	if !picked && c.wasReleased() && d.retry(c) {
+	if !picked && c.cause == cause.Released && d.retry(c) {
 		return retryResend
 	}
-	if c.reason == endedGone && d.waitAgain(c) {
+	if (c.cause == cause.Gone || c.cause == cause.NoReceiver) && d.waitAgain(c) {
 		return retryAwaitRoute
 	}
 	return retryEnded
-}
-
-// wasReleased reports whether the copy's hop has had it, and has answered released.
-func (c *Copy) wasReleased() bool {
-	return c.outcome.Kind == wire.Released && c.reason == endedByReceiver && c.state == copySent
 }
 
 // tryOtherRoutes moves a copy to an untried route of the innermost group that has one. picked is set if
@@ -86,7 +82,7 @@ func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picke
 // Its first attempt was not rejected, so its receiver has left or that router has restarted. The sender
 // may then try again, as if the receiver had been at this router.
 func (c *Copy) findsReceiverGone() bool {
-	if !c.acquired || !c.isDialled() || !saysNoRoute(c.outcome) {
+	if !c.acquired || !c.isDialled() || c.cause != cause.NoRouteAhead {
 		return false
 	}
 	_, isMixed := c.outcome.State.Error.Info.Get("copies") // Another of that router's copies may have been accepted.
@@ -158,7 +154,6 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	d.conn.tally(c.route).released++
 	c.group, c.target, c.route = to.group, to.target, t.route
 	c.ensureExtras().tried = tried
-	c.reason = endedByReceiver
 	c.clearDelay()
 	if c.state == copySent {
 		c.acquired, c.expires = true, d.expiry(now(), t)
@@ -215,11 +210,9 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 		case d.stream == nil && other == nil && len(d.copies) < cap(d.copies):
 			d.addCopy(to.group, to.target, now())
 			x := &d.copies[len(d.copies)-1]
-			x.tap = x.tap || c.tap
-			if d.pending++; !x.tap {
-				d.counting++
-			}
-			x.timed, x.droppable = x.tap || d.counting > 1, x.tap || d.isUnthrottled()
+			x.role = cmp.Or(x.role, c.role)
+			d.awaitCopy(x.role)
+			x.timed, x.droppable = !x.counts() || d.counting > 1, !x.counts() || d.isUnthrottled()
 			*more = append(*more, x)
 		}
 	}
@@ -233,16 +226,13 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 // mergeCopy stops counting a copy whose new hop already has another, and counts that one in its
 // place.
 func (d *delivery) mergeCopy(c, other *Copy, optional bool) {
-	if !c.tap && !optional && other.tap {
-		other.tap = false
-		if !other.ended {
-			d.counting++
-		}
+	if !c.counts() {
+		return
 	}
-	if !c.tap {
-		c.tap = true
-		d.counting--
+	if !optional {
+		d.setRole(other, roleRequired)
 	}
+	d.setRole(c, roleMerged)
 }
 
 // retry schedules a copy for the same hop, behind later messages, and reports whether it did.
@@ -287,8 +277,9 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	if d.stream != nil {
 		d.stream.forgetReaders()
 	}
+	d.releaseCopy(c.role)
 	clear(d.copies)
-	d.copies, d.pending, d.counting = d.copies[:0], 0, 0
+	d.copies = d.copies[:0]
 	l.waitForRouteInOrder(d)
 	return true
 }

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -23,7 +23,7 @@ type routeCount struct {
 	delivered atomic.Uint64 // copies accepted, or messages discarded by a null route
 	released  atomic.Uint64 // copies released, modified, or moved to another route
 	dropped   atomic.Uint64 // copies rejected, refused or timed out, and lost pre-settled ones
-	lastUsed  atomic.Int64  // Unix nanoseconds; 0 means never
+	lastUsed  atomic.Int64  // 0 means never
 	cursor    pick.Cursor   // of the group that begins with this route
 
 	id      uint64 // Route.ID
@@ -84,7 +84,7 @@ func (c RowCounter) Cursor() *Cursor { return &c.route.cursor }
 func (c RowCounter) Add(x admin.RowCounters) {
 	t := routeTally{route: c.route, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
 	var other routeTally
-	t.add(x.LastUsed.UnixNano(), &other)
+	t.add(x.LastUsed.UnixNano()-wallClockLead(), &other)
 	other.addTo(c.other)
 }
 
@@ -147,7 +147,7 @@ func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
 		Released: c.released.Load(), Dropped: c.dropped.Load(),
 	}
 	if at := c.lastUsed.Load(); at != 0 {
-		x.LastUsed = time.Unix(0, at)
+		x.LastUsed = wallTime(at)
 	}
 	return x
 }
@@ -264,13 +264,10 @@ func (c *conn) countEnded(cp *Copy) {
 	if cp.isOrdered() {
 		c.n.missed(cp)
 	}
-	switch {
-	case cp.reason == endedLate && cp.extras().releases > 0:
+	if cp.cause.Rule().GivenBack && !cp.in.Settled || cp.cause == cause.Late && cp.extras().releases > 0 {
 		t.released++
-	case cp.outcome.Kind == wire.Rejected, cp.reason != endedByReceiver, cp.in.Settled:
+	} else {
 		t.dropped++
-	default:
-		t.released++
 	}
 }
 

@@ -3,7 +3,9 @@ package forwarder
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A link whose target matches no route has one credit. Its message waits for a route for
@@ -118,11 +120,15 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
 	c.n.countNotFound(l, d, p)
 	if d.Settled || !l.isOrphaned(d) {
-		d.reject(failNoRoute, wire.CondNotFound, l.noRouteText(d, p))
+		why := cause.NoRoute
+		if len(l.wholeAddress(d)) > routetable.MaxTextBytes {
+			why = cause.Unroutable
+		}
+		d.reject(why, wire.CondNotFound, l.noRouteText(d, p))
 		return
 	}
 	l.wait.timedOut = true
-	d.fail(failNoRoute, Outcome{Kind: wire.Released})
+	d.fail(cause.Unselected, nil)
 }
 
 // recheckWaiting forwards the waiting messages that have a route now, and ends those that have waited
@@ -165,7 +171,7 @@ func (l *inboundLink) resumeWaiting(b *batch, at int64) (sent bool) {
 		l.sampleAddress(d, p)
 		if !c.mayUse(l, d, p) {
 			l.wait.pop()
-			d.rejectUnauthorized()
+			d.fail(cause.Unauthorized, nil)
 			continue
 		}
 		if !l.isRouted(p) && p.declined == 0 && d.extras().waitUntil > at && l.mayWait(d) {
@@ -191,7 +197,7 @@ func (l *inboundLink) endWait(d *delivery, p *plan, b *batch, at int64) bool {
 		if !p.found {
 			c.n.countNotFound(l, d, p) // That is why it expired.
 		}
-		d.fail(failExpired, expiredOutcome())
+		d.fail(cause.Expired, nil)
 	case p.declined != 0:
 		return c.decline(l, d, p, b)
 	case !p.found, !l.isRouted(p) && !d.Settled && l.isOrphaned(d):
@@ -214,7 +220,7 @@ func (l *inboundLink) expireWaiting(at int64) {
 		return true
 	})
 	for _, d := range over {
-		d.fail(failExpired, expiredOutcome())
+		d.fail(cause.Expired, nil)
 	}
 }
 

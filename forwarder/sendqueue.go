@@ -5,8 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // sendQueue is the outlet of one outbound AMQP link: the copies that wait for the link, in order.
@@ -270,12 +270,10 @@ func (q *sendQueue) close() {
 	}
 	q.stall.shares = nil
 	for q.waiting.n > 0 {
-		cp := q.waiting.pop()
-		cp.reason = endedGone
-		q.finish(cp, Outcome{Kind: wire.Released})
+		q.finish(q.waiting.pop(), cause.Gone, nil)
 	}
 	for _, cp := range q.delayed {
-		q.finish(cp, Outcome{Kind: wire.Released})
+		q.finish(cp, cause.Returned, nil)
 	}
 	q.delayed, q.bytes, q.replay = nil, 0, nil
 	q.deferWake(q.publish())

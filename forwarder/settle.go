@@ -4,6 +4,7 @@ import (
 	"sync"
 	"unsafe"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
@@ -116,7 +117,7 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	step := retryEnded
 	if c.findsReceiverGone() {
-		c.outcome, c.reason = Outcome{Kind: wire.Released}, endedGone
+		c.end(cause.Gone, nil)
 	}
 	switch {
 	case c.outcome.Kind == wire.Released:
@@ -132,7 +133,7 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	case step == retryAwaitRoute:
 		return true
 	case c.outcome.Kind == wire.Released && c.inDoubt: // Released would promise that nobody has it.
-		c.outcome = modifiedFailed()
+		c.end(cause.InDoubt, nil)
 	}
 	return step != retryMerged && d.deadLetterCopy(c)
 }
@@ -146,11 +147,7 @@ func (d *delivery) endCopy(c *Copy) {
 	if t := c.extras().reader; t != nil && t.remove() {
 		d.conn.updateWindow(t.s.session)
 	}
-	d.pending--
-	if !c.tap {
-		d.counting--
-	}
-	switch {
+	switch d.releaseCopy(c.role); {
 	case d.counting == 0 && !d.answered:
 		d.finish()
 	case d.pending == 0:
@@ -205,18 +202,17 @@ func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	}
 	switch {
 	case o.Kind == wire.Accepted:
-	case o.Kind == wire.Released && d.link.kind == memberLink:
-		o = d.handBack()
-	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
-		o = d.asRejection(o)
-	}
-	if o.isInDoubt() && d.conn.peerID != "" {
-		o = inDoubtForRouter()
-	}
-	if o.State != nil {
-		d.in.Settle(o.State)
-	} else {
 		d.in.SettleAs(o.Kind)
+	case o.Kind == wire.Released && d.link.kind == memberLink && d.handBack() != "":
+		d.in.Settle(cause.Rejection(d.handBack(), ""))
+	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
+		d.in.Settle(d.asRejection(o))
+	case o.Kind == wire.Released:
+		d.in.SettleAs(o.Kind)
+	case d.conn.peerID != "":
+		d.in.Settle(d.extra.cause.Tell(o.State))
+	default:
+		d.in.Settle(o.State)
 	}
 	return held
 }

@@ -21,7 +21,7 @@ const (
 // stop the link.
 const multiHopFor = 10 * time.Second
 
-// recentHops remembers where the latest messages of a link went. Times are Unix nanoseconds.
+// recentHops remembers where the latest messages of a link went.
 type recentHops struct {
 	first, last *sendQueue      // the queues of the latest message's first and last copy
 	remote      *remoteInterest // the receivers of the latest first copy that went to a member
@@ -63,7 +63,7 @@ func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {
 	return r.fast != nil && r.fast != q && !r.fast.slow.Load() && !r.fast.gone.Load() && at-r.fastAt < int64(stuckAfter)
 }
 
-// stallState tracks whether a send queue's hop keeps up. Times are Unix nanoseconds, and 0 means
+// stallState tracks whether a send queue's hop keeps up. A time of 0 means
 // that the condition does not hold.
 type stallState struct {
 	fullSince    int64  // since when the queue is over its soft limit
@@ -112,7 +112,7 @@ func (d *delivery) demoteIfSlow(c *Copy, q *sendQueue, at int64) {
 		return
 	}
 	if l.recent.hasFaster(q, at) {
-		c.tap, d.counting = true, 0
+		d.setRole(c, roleDemoted)
 	}
 }
 
@@ -123,7 +123,7 @@ func (d *delivery) demoteSlowCopies() {
 	for i := range d.copies {
 		c := &d.copies[i]
 		q := c.queue
-		if c.tap || q == nil || !q.slow.Load() {
+		if !c.counts() || q == nil || !q.slow.Load() {
 			continue
 		}
 		slow++
@@ -137,11 +137,10 @@ func (d *delivery) demoteSlowCopies() {
 	all := slow == int(d.counting)
 	for i := range d.copies {
 		c := &d.copies[i]
-		if q := c.queue; c.tap || q == nil || !q.slow.Load() || all && i == best {
+		if q := c.queue; !c.counts() || q == nil || !q.slow.Load() || all && i == best {
 			continue
 		}
-		c.tap = true
-		d.counting--
+		d.setRole(c, roleDemoted)
 	}
 }
 
@@ -150,9 +149,8 @@ func (d *delivery) demoteSlowCopies() {
 func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	for _, r := range refs {
 		r.conn.lock()
-		if d, c := r.d, r.copy; d.serial.Load() == r.serial && !c.ended && !c.tap && c.extras().reader == nil && (c.timed || d.link != nil && d.link.recent.hasFaster(q, at)) {
-			c.tap = true
-			if d.counting--; d.counting == 0 && !d.answered {
+		if d, c := r.d, r.copy; d.serial.Load() == r.serial && !c.ended && c.counts() && c.extras().reader == nil && (c.timed || d.link != nil && d.link.recent.hasFaster(q, at)) {
+			if d.setRole(c, roleDemoted); d.counting == 0 && !d.answered {
 				d.finish()
 			}
 		}

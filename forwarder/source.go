@@ -36,7 +36,7 @@ type source struct {
 	origin    string       // sourceSet.mu guards it
 	retiredAt atomic.Int64 // when the source was deleted or replaced, or 0
 
-	// The peer's lock guards the rest. Times are Unix nanoseconds.
+	// The peer's lock guards the rest.
 	link     *inboundLink       // nil from a detach until the next attach is sent
 	attached bool               // the broker has accepted link
 	askedAt  int64              // when the attach was sent

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -38,7 +39,7 @@ type heldMessages struct {
 type heldMessage struct {
 	d   *delivery // has no copies
 	why holdReason
-	due int64 // when it is routed again, in Unix nanoseconds
+	due int64 // when it is routed again
 
 	// plan is that of the attempt that failed, or nil. The message is due once the plan is invalid, so
 	// that it keeps its place when its receiver is replaced.
@@ -130,13 +131,13 @@ func (s *source) forward(d *delivery, b *batch) bool {
 		s.noteWarnings(d)
 	}
 	if d.expiresAt != 0 && d.isExpired(now()) { // screen goes by the time of arrival.
-		d.fail(failExpired, expiredOutcome())
+		d.fail(cause.Expired, nil)
 		return false
 	}
 	d.retainIfUnsettled()
 	if to, _ := d.ownAddress(); len(to) == 0 {
 		s.n.count.unrouted.Add(1)
-		d.reject(failNoRoute, wire.CondNotFound, "the message has no to, and neither has the source")
+		d.reject(cause.Unroutable, wire.CondNotFound, "the message has no to, and neither has the source")
 		return false
 	}
 	p := s.n.findPlan(l, &d.Message)
@@ -145,7 +146,7 @@ func (s *source) forward(d *delivery, b *batch) bool {
 	case d.stream == nil && s.wouldOvertake(b):
 		s.hold(heldMessage{d: d, why: heldForRetry})
 	case !c.mayUse(l, d, p):
-		d.rejectUnauthorized()
+		d.fail(cause.Unauthorized, nil)
 	case p.declined != 0 && !s.holdsDeclined(d, p):
 		return c.decline(l, d, p, b)
 	case p.hasReceiver():
@@ -169,8 +170,8 @@ func (s *source) forward(d *delivery, b *batch) bool {
 // holdsDeclined reports whether a message that no selector takes waits for a receiver that does. One
 // that competing consumers decline goes to the dead letter instead, if there is one.
 func (s *source) holdsDeclined(d *delivery, p *plan) bool {
-	return d.declinedOutcome(p).Kind == wire.Released &&
-		(p.declined&routetable.SelectiveCompeting == 0 || s.n.deadLetterName(p.deadLetter) == "")
+	why, _ := d.declinedOutcome(p)
+	return why == cause.Unselected && (p.declined&routetable.SelectiveCompeting == 0 || s.n.deadLetterName(p.deadLetter) == "")
 }
 
 // wouldOvertake reports whether a message that was just looked up has to wait behind held ones. Those may
@@ -183,7 +184,7 @@ func (s *source) wouldOvertake(b *batch) bool {
 // hold adds a message to those that are held. The caller holds the lock.
 func (s *source) hold(h heldMessage) {
 	if h.d.stream != nil {
-		h.d.settle(Outcome{Kind: wire.Released}) // handleOutcome keeps this from the broker.
+		h.d.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil)) // handleOutcome keeps this from the broker.
 		return
 	}
 	h.d.retainPayload()
@@ -200,7 +201,7 @@ func (s *source) hold(h heldMessage) {
 func (s *source) dropHeld() {
 	for _, h := range s.held {
 		h.d.in = nil
-		h.d.fail(failSenderGone, Outcome{Kind: wire.Released})
+		h.d.fail(cause.SenderGone, nil)
 	}
 	s.held, s.abandoned, s.missingAtHops = nil, 0, nil
 }
@@ -215,7 +216,8 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		s.noteSettled(d)
 		return
 	}
-	if o.Kind == wire.Rejected && (d.isExpired(now()) || conditionOf(o) == condExpired) {
+	why := d.extra.cause
+	if o.Kind == wire.Rejected && (d.isExpired(now()) || why == cause.ExpiredAhead) {
 		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
 		s.noteSettled(d)
 		return
@@ -230,16 +232,16 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	}
 	s.noteMissingAtHop(d)
 	h := heldMessage{d: d.handOver(o, history), why: heldForRetry, plan: d.plan}
-	if isRefusal(o) {
+	if why == cause.Modified {
 		s.setAside(h.d)
 	} else if _, isAside := s.window.aside[d.seq]; !isAside {
 		s.window.pace = pace{}
 	}
 	switch failures := history.failures; {
-	case isFinal(o):
+	case !why.Rule().Outage:
 		h.why = heldRefused
 		s.pauseFor(d, d.describeRejection(o))
-	case isBackPressure(o):
+	case why == cause.BackPressure:
 		h.why = heldForCapacity
 		s.backOff()
 	case failures > 1:

@@ -15,7 +15,7 @@ type sourcePause struct {
 	reason string
 
 	manual    bool  // only an operator ends it
-	notBefore int64 // it does not end by itself before this time, in Unix nanoseconds
+	notBefore int64 // it does not end by itself before this time
 
 	// It ends by itself at retryAt, unless that is 0, or when one of the others has changed.
 	retryAt    int64
@@ -77,7 +77,7 @@ func (p *sourcePause) watchPlans(d *delivery) {
 // pauseForStream pauses the source because a streamed message has failed. Each further attempt costs a
 // redelivery. The caller holds the lock.
 func (s *source) pauseForStream(d *delivery, o Outcome) {
-	if !isFinal(o) {
+	if d.extra.cause.Rule().Outage {
 		s.pauseFor(nil, "a message that is too large to hold could not be delivered: the source will ask the broker for it again").retryAt = now() + int64(redeliveryDelay(s.losses))
 	} else if p := s.pauseFor(d, d.describeRejection(o)); s.losses > 0 {
 		p.notBefore = now() + int64(redeliveryDelay(s.losses))

@@ -4,31 +4,17 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A sender decides for itself what to do with a message that was not accepted. For a pulled message the
-// routers have to decide, so they sort its failures into two kinds. A rejection is final: the message
-// becomes a dead letter, or its source pauses. After anything else the source tries again. This file has
-// the outcomes that are not what they look like.
-
-// isFinal reports whether a failure will be the same until somebody changes something. It will not if
-// the next router has no route, since a receiver may attach there.
-func isFinal(o Outcome) bool {
-	return o.Kind == wire.Rejected && !saysNoRoute(o) && !isBackPressure(o)
-}
-
-// isBackPressure reports whether a rejection says that the hop is full or busy, and nothing of the message.
-func isBackPressure(o Outcome) bool {
-	condition := conditionOf(o)
-	return condition == wire.CondResourceLimitExceeded || condition == "com.microsoft:server-busy"
-}
+// routers have to decide. After an outage (see cause.Rule) the source tries again. Any other failure is
+// final: the message becomes a dead letter, or its source pauses. This file has the cases in which that
+// depends on more than the cause.
 
 // isPulled reports whether a source, here or at an earlier router, has the message unsettled.
 func (m *Message) isPulled() bool { return m.needsReceiver() && !m.Settled && !m.extras().isLetter }
-
-// condUndeliverable rejects a pulled message that its receivers keep answering with modified.
-const condUndeliverable = wire.Symbol("fingerpost:undeliverable")
 
 // maxRefusals is how many answers of modified make a rejection. A broker cannot count them, since it
 // never hears of them.
@@ -37,41 +23,16 @@ const maxRefusals = 10
 // reviseOutcome gives a failed copy of a pulled message the outcome that it counts as. It returns
 // retryEnded unless another route takes the copy. The caller holds the lock of d.conn.
 func (d *delivery) reviseOutcome(c *Copy, more *[]*Copy) retryStep {
-	switch o := c.outcome; {
-	case c.isDialled() && c.queue.peer.isRabbitMQ.Load() && isRabbitBackPressure(o):
-		c.outcome = rejected(wire.CondResourceLimitExceeded, "the queue is full or unavailable")
-	case !isRefusal(o):
-	case o.State.UndeliverableHere:
+	switch state := c.outcome.State; {
+	case c.cause == cause.BackPressure && state.Error == nil: // An earlier router can be told only with an error.
+		c.end(c.cause, cause.Rejection(wire.CondResourceLimitExceeded, "the queue is full or unavailable"))
+	case c.cause != cause.Modified:
+	case state.UndeliverableHere:
 		return d.deliverElsewhere(c, more)
 	case d.extra.pulled != nil && d.extra.pulled.refusals >= maxRefusals-1:
-		c.outcome = rejected(condUndeliverable, fmt.Sprintf("its receivers have answered modified %d times", maxRefusals))
+		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its receivers have answered modified %d times", maxRefusals)))
 	}
 	return retryEnded
-}
-
-// isRabbitBackPressure reports whether RabbitMQ has rejected a message because of its queue. Before
-// release 4.3 it gives no error for that.
-func isRabbitBackPressure(o Outcome) bool {
-	if conditionOf(o) == "" {
-		return o.Kind == wire.Rejected
-	}
-	reason, _ := o.State.Error.Info.Get("reason")
-	return slices.Contains([]string{"maxlen", "unavailable"}, fmt.Sprint(reason))
-}
-
-// isRefusal reports whether an outcome is a receiver's answer of modified. A router says modified too, of
-// a copy that is in doubt and of a mixture of outcomes.
-func isRefusal(o Outcome) bool {
-	if o.Kind != wire.Modified || o.State == nil || o.isInDoubt() {
-		return false
-	}
-	copies, isMixture := o.State.Annotations.Get(copiesKey)
-	list, _ := copies.(wire.List)
-	return !isMixture || slices.ContainsFunc(list, func(entry any) bool {
-		fields, _ := entry.(wire.Map)
-		outcome, _ := fields.Get("outcome")
-		return outcome == kindName(wire.Modified)
-	})
 }
 
 // deliverElsewhere moves a copy whose receiver has answered undeliverable-here (AMQP 1.0 part 3, 3.4.5)
@@ -87,7 +48,7 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 		}
 	}
 	if source == nil || d.plan.isValid(d.conn.n, d.conn.n.table.Snapshot()) { // If not, the next attempt may find a new receiver.
-		c.outcome = rejected(condUndeliverable, "its receiver has answered modified with undeliverable-here")
+		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, "its receiver has answered modified with undeliverable-here"))
 	}
 	return retryEnded
 }
@@ -110,10 +71,9 @@ func (c *Copy) isWithdrawn() bool {
 func (q *sendQueue) stopPulledCopy(cp *Copy) bool {
 	switch {
 	case cp.isWithdrawn():
-		cp.markRefused(ErrGone)
-		q.finish(cp, cp.outcome)
+		q.finish(cp, cause.Withdrawn, nil)
 	case cp.isBarred():
-		q.finish(cp, Outcome{Kind: wire.Modified, State: &wire.State{Kind: wire.Modified, UndeliverableHere: true}})
+		q.finish(cp, cause.Modified, &wire.State{Kind: wire.Modified, UndeliverableHere: true})
 	default:
 		return false
 	}
@@ -128,7 +88,7 @@ func (n *Node) withdrawCopies() {
 			if !cp.isWithdrawn() {
 				return false
 			}
-			cp.markRefused(ErrGone)
+			cp.end(cause.Withdrawn, nil)
 			return true
 		})
 		q.unlock()
@@ -140,8 +100,8 @@ func (n *Node) withdrawCopies() {
 // pulled message then gets no dead letter: its queue is the better place to wait. Brokers and routers
 // release what they cannot route, so a release is a refusal only from a client, or under a retry limit.
 func (c *Copy) isOutage() bool {
-	if c.wasReleased() {
-		return c.plannedTarget().retry < 0 && (c.queue == nil || c.queue.peer != nil)
+	if c.cause == cause.Released {
+		return c.plannedTarget().retry < 0 && c.queue.peer != nil
 	}
-	return !isFinal(c.outcome)
+	return c.cause.Rule().Outage
 }

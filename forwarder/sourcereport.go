@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -46,11 +47,11 @@ func (s *source) noteMissingAtHop(d *delivery) {
 	delete(s.missingAtHops, d.seq)
 	for i := range d.copies {
 		c := &d.copies[i]
-		if c.tap || c.outcome.Kind == wire.Accepted || isFinal(c.outcome) || !c.isDialled() && !isBackPressure(c.outcome) {
+		if !c.counts() || !c.cause.Rule().Outage || !c.isDialled() && c.cause != cause.BackPressure {
 			continue
 		}
 		missing := "the hop " + masked(c.Hop().Text)
-		if isBackPressure(c.outcome) {
+		if c.cause == cause.BackPressure {
 			missing = "capacity at " + masked(c.Hop().Text) + quoteError(c.outcome)
 		} else if c.leadsToRouter() && c.state == copySent && !c.inDoubt {
 			missing = "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " at " + masked(c.Hop().Text)
@@ -110,7 +111,7 @@ const loopWarnEvery = time.Minute
 // routes and would otherwise empty the queue unnoticed. The caller holds the lock.
 func (s *source) noteDeadLetter(x *deadLetter) {
 	s.report.DeadLettered++
-	if conditionOf(x.original) != condLoop {
+	if !x.cause.IsLoop() {
 		return
 	}
 	s.noteError(describeLoop(x.original) + ", and has gone to the dead letter " + strconv.Quote(x.name) + ": change the routes")
@@ -135,7 +136,7 @@ func quoteError(o Outcome) string {
 // what to do.
 func (d *delivery) describeRejection(o Outcome) string {
 	what, fix := "a message was rejected"+quoteError(o), "fix the cause and run routectl source resume"
-	if conditionOf(o) == condLoop {
+	if d.extra.cause.IsLoop() {
 		what, fix = describeLoop(o), "change the routes"
 	}
 	const remove = ", or take the message out of the queue"
@@ -144,19 +145,12 @@ func (d *delivery) describeRejection(o Outcome) string {
 		return what + ", and is too large for a dead letter: " + fix + remove
 	case len(letters) > 0 && d.Format == 0:
 		return what + ", and the dead letter " + strconv.Quote(letters[0].name) + " has not taken it: give that name a receiver that accepts it, or " + fix
-	case d.Format != 0, len(d.copies) == 0 && barsDeadLetter(o):
+	case d.Format != 0, d.extra.cause.Rule().Letter == cause.NoLetter: // Its head may be unreadable.
 		return what + ", and cannot become a dead letter: " + fix + remove
 	case d.isDeadLetter():
 		return what + ", and is a dead letter already: " + fix + remove
 	}
 	return what + ", and no dead letter takes it: set a dead letter, or " + fix
-}
-
-// barsDeadLetter reports whether the node has rejected a message for a fault that has no dead letter. The
-// head of such a message may be unreadable.
-func barsDeadLetter(o Outcome) bool {
-	condition := conditionOf(o)
-	return condition != wire.CondNotFound && condition != condLoop
 }
 
 // failedLetters returns the dead letters of the message and of its copies that were not accepted.

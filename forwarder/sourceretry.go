@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -81,9 +82,9 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 		case !c.ended:
 		case c.outcome.Kind == wire.Accepted:
 			history.served = append(history.served, c.Hop().Text)
-			history.taken = history.taken || !c.tap && (c.isDeadLettered() || !c.leadsToRouter() || d.extras().need == needDelivery)
-		case !c.tap:
-			history.owed, refused = true, refused || isRefusal(c.outcome)
+			history.taken = history.taken || c.counts() && (c.isDeadLettered() || !c.leadsToRouter() || d.extras().need == needDelivery)
+		case c.counts():
+			history.owed, refused = true, refused || c.cause == cause.Modified
 		}
 	}
 	if refused {
@@ -126,11 +127,11 @@ func (d *delivery) dropServedCopies() {
 	}
 	mayDrop := history.taken
 	for i := range d.copies {
-		mayDrop = mayDrop || !d.copies[i].tap && !isNeedless(&d.copies[i])
+		mayDrop = mayDrop || d.copies[i].counts() && !isNeedless(&d.copies[i])
 	}
 	for i := before - 1; i >= 0; i-- {
-		if c := &d.copies[i]; (mayDrop || c.tap) && isNeedless(c) {
-			c.outcome = Outcome{Kind: wire.Accepted}
+		if c := &d.copies[i]; (mayDrop || !c.counts()) && isNeedless(c) {
+			c.end(cause.Accepted, nil)
 			d.conn.countEnded(c)
 			d.copies = slices.Delete(d.copies, i, i+1)
 		}

@@ -1,5 +1,7 @@
 package forwarder
 
+import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
+
 // SendStraight does what Send and Flush would for n pre-settled messages to one address, without
 // making AMQP messages of them. It applies only if the table copies every message, whatever its
 // content, to hops of the adapter's own scheme and to no others, and if no trace is running.
@@ -21,9 +23,9 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 			taken, err := give(t.outlet)
 			in.given = append(in.given, directResult{t.route, taken})
 			if err == ErrBusy {
-				c.n.count.droppedBusy.Add(uint64(n - taken))
+				c.n.count.dropped[cause.DropBusy].Add(uint64(n - taken))
 			} else if err != nil {
-				c.n.count.droppedGone.Add(uint64(n - taken))
+				c.n.count.dropped[cause.DropGone].Add(uint64(n - taken))
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -49,7 +50,7 @@ type stream struct {
 
 	overflow *overflow // may be nil; set once, under both the lock of c and mu
 
-	mu          sync.Mutex // guards what follows; a leaf. Times are Unix nanoseconds.
+	mu          sync.Mutex // guards what follows; a leaf.
 	first       []byte     // Message.Payload
 	chunks      []*chunk
 	base        int // the offset of chunks[0] in the message
@@ -257,11 +258,11 @@ func (s *stream) notifyCopies() {
 	for _, x := range all {
 		switch {
 		case dead:
-			x.t.drop(endedAborted, modifiedFailed())
+			x.t.drop(cause.Aborted)
 		case x.cut:
-			x.t.drop(endedBusy, modifiedFailed())
+			x.t.drop(cause.Busy)
 		case x.large:
-			x.t.drop(endedByReceiver, tooLarge())
+			x.t.drop(cause.TooLarge)
 		default:
 			x.t.feed()
 		}
@@ -358,7 +359,7 @@ func (s *stream) abort() {
 	s.cancel()
 	l.wait.remove(d)
 	if d.counting == 0 && !d.answered {
-		d.fail(failIncomplete, Outcome{Kind: wire.Released})
+		d.fail(cause.Incomplete, nil)
 	}
 }
 
@@ -389,9 +390,9 @@ func (s *stream) check(at int64) (over bool) {
 	s.mu.Unlock()
 	for _, t := range stalled {
 		if dead {
-			t.drop(endedAborted, modifiedFailed())
+			t.drop(cause.Aborted)
 		} else {
-			t.drop(endedStalled, modifiedFailed())
+			t.drop(cause.Stalled)
 		}
 	}
 	if windowClosed {
@@ -431,7 +432,7 @@ func (s *stream) giveUp() {
 	s.cancel()
 	if o == nil || o.Kind == wire.Accepted {
 		s.c.n.count.aborted.Add(1)
-		d.fail(failIncomplete, modifiedFailed())
+		d.fail(cause.Incomplete, cause.Lost.Rule().State)
 	} else {
 		d.settle(*o) // It has failed before.
 	}

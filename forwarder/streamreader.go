@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -32,7 +33,7 @@ func (s *stream) makeReaders(d *delivery) {
 	s.readers, s.dispatched = nil, true
 	for i := range d.copies {
 		c := &d.copies[i]
-		t := &streamReader{s: s, cp: c, tap: c.tap}
+		t := &streamReader{s: s, cp: c, tap: !c.counts()}
 		c.ensureExtras().reader = t
 		s.readers = append(s.readers, t)
 	}
@@ -138,22 +139,16 @@ func (t *streamReader) remove() (reopen bool) {
 	return s.freeChunks()
 }
 
-// finish removes the reader of a copy that was begun, and returns the copy's outcome. A receiver that
-// lacks part of the message cannot have accepted it. The caller holds the queue's lock.
-func (t *streamReader) finish(c *conn, o Outcome) Outcome {
+// finish removes the reader of a copy that was begun, and reports whether its receiver lacks a part. The
+// caller holds the queue's lock.
+func (t *streamReader) finish(c *conn) (isPartial bool) {
 	t.s.mu.Lock()
 	begun, done := t.begun, t.done
 	t.s.mu.Unlock()
-	if !begun {
-		return o
-	}
-	if !done && o.Kind == wire.Accepted {
-		o = modifiedFailed()
-	}
-	if t.remove() {
+	if begun && t.remove() {
 		t.s.deferNotify(c)
 	}
-	return o
+	return begun && !done
 }
 
 // feed continues sending a copy that had run out of bytes.
@@ -177,7 +172,7 @@ func (t *streamReader) copy() *Copy {
 
 // drop ends a copy without waiting for its receiver. It aborts a copy that has begun, and removes any
 // other from its queue.
-func (t *streamReader) drop(why endReason, o Outcome) {
+func (t *streamReader) drop(why cause.Cause) {
 	t.s.mu.Lock()
 	q := t.queue
 	t.s.mu.Unlock()
@@ -194,15 +189,18 @@ func (t *streamReader) drop(why endReason, o Outcome) {
 	case begun:
 		cp.out.Abort()
 		q.forgetReleased(cp)
-		cp.reason = why
-		q.finish(cp, o)
+		state := why.Rule().State
+		if state.Kind == wire.Released { // Its receiver has had a part.
+			state = cause.Lost.Rule().State
+		}
+		q.finish(cp, why, state)
 		q.resume()
 	default:
 		out = q.removeIf(nil, func(x *Copy) bool {
 			if x != cp {
 				return false
 			}
-			cp.reason, cp.outcome = why, Outcome{Kind: wire.Released}
+			cp.end(why, nil)
 			return true
 		})
 	}

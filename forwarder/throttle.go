@@ -25,7 +25,7 @@ type connMemory struct {
 	throttled bool              // the budget was tight at the last flush
 
 	// overrunning is a session that sends although its window is closed, or nil. unreadAt is since
-	// when the connection is not read for that reason, in Unix nanoseconds, or 0.
+	// when the connection is not read for that reason, or 0.
 	overrunning *inboundSession
 	unreadAt    int64
 

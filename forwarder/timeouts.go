@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
@@ -144,7 +145,6 @@ func (q *sendQueue) forgetGone() {
 func (q *sendQueue) abandon(copies []*Copy) {
 	for _, cp := range copies {
 		cp.out.Settle()
-		cp.reason = endedOverdue
-		q.finish(cp, modifiedFailed())
+		q.finish(cp, cause.Overdue, nil)
 	}
 }

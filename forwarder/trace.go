@@ -3,7 +3,6 @@ package forwarder
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -52,7 +51,7 @@ func (d *delivery) startRecord(addresses []string) {
 		return
 	}
 	x := &messageTrace{traces: traces}
-	x.Time, x.PreSettled = time.Unix(0, d.receivedAt).UTC(), d.Settled
+	x.Time, x.PreSettled = wallTime(d.receivedAt).UTC(), d.Settled
 	x.Address, x.Routes = peerText(masked(addresses[0])), []admin.TracedRoute{}
 	if to, ok := d.To(); ok {
 		x.To = peerText(masked(view(to)))
@@ -104,7 +103,7 @@ func (d *delivery) traceRoutes(p *plan) {
 // traceOutcome records what the sender of a traced message is told.
 func (d *delivery) traceOutcome(o Outcome) {
 	x := d.extra.trace
-	x.Outcome, x.Error, x.Millis = kindName(o.Kind), peerText(errorText(o)), d.millisUntil(now())
+	x.Outcome, x.Error, x.Millis = o.Kind.String(), peerText(errorText(o)), d.millisUntil(now())
 	switch {
 	case o.Kind == wire.Accepted:
 	case d.Settled:
@@ -136,13 +135,13 @@ func (d *delivery) endTrace() {
 }
 
 func (c *Copy) traced() admin.TracedCopy {
-	x, o := c.extras(), c.outcome
+	x, why, o := c.extras(), c.cause, c.outcome
 	if x.deadLetter != nil {
-		o = x.deadLetter.original
+		why, o = x.deadLetter.cause, x.deadLetter.original
 	}
 	return admin.TracedCopy{
-		Hop: peerText(masked(c.Hop().Text)), Outcome: kindName(o.Kind), Error: peerText(cmp.Or(errorText(o), c.reason.text())),
-		Millis: c.in.millisUntil(x.endedAt), Optional: c.tap, Retries: int(x.releases + x.attempts), DeadLetter: x.deadLetter.traced(),
+		Hop: peerText(masked(c.Hop().Text)), Outcome: o.Kind.String(), Error: peerText(cmp.Or(errorText(o), why.Rule().Text)),
+		Millis: c.in.millisUntil(x.endedAt), Optional: !c.counts(), Retries: int(x.releases + x.attempts), DeadLetter: x.deadLetter.traced(),
 	}
 }
 
@@ -151,24 +150,5 @@ func (x *deadLetter) traced() *admin.TracedDeadLetter {
 	if x == nil {
 		return nil
 	}
-	return &admin.TracedDeadLetter{Name: x.name, Reason: x.reason.String(), Accepted: x.accepted}
-}
-
-// text says why the router ended a copy. It is empty if the hop did.
-func (r endReason) text() string {
-	switch r {
-	case endedBusy:
-		return "the hop is too busy to queue the copy"
-	case endedGone:
-		return "the hop is gone"
-	case endedLate:
-		return "the delivery timeout ran out"
-	case endedOverdue:
-		return "the receiver did not settle the copy in time"
-	case endedStalled:
-		return "the receiver stopped reading"
-	case endedAborted:
-		return "the message was aborted"
-	}
-	return ""
+	return &admin.TracedDeadLetter{Name: x.name, Reason: x.cause.Rule().Letter.String(), Accepted: x.accepted}
 }

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -55,7 +56,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		head, body = q.memberHead(cp, q.c.clock()), m.Payload[m.scan.Bare:]
 	} else if id, ok := q.remoteNode(); ok {
 		if m.annotated && q.wouldLoop(m) {
-			q.finish(cp, rejected(condLoop, "the message has been at the next node before"))
+			q.finish(cp, cause.LoopAhead, nil)
 			return true
 		}
 		head, body = m.extras().head, m.Payload[m.scan.Bare:]
@@ -71,8 +72,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	if m.expiresAt != 0 || cp.acquired {
 		at := q.c.clock()
 		if m.isExpired(at) {
-			cp.reason = endedExpired
-			q.finish(cp, expiredOutcome())
+			q.finish(cp, cause.Expired, nil)
 			return true
 		}
 		if cp.needsNewHeader(at) && !q.leadsToMember() {
@@ -83,7 +83,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		head = q.headAfterFailure(cp)
 	}
 	if limit := l.MaxMessage(); limit > 0 && uint64(len(head)+len(body)) > limit {
-		q.finish(cp, tooLarge())
+		q.finish(cp, cause.TooLarge, nil)
 		return true
 	}
 	settled := m.wantsNoOutcome()
@@ -113,13 +113,12 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int) bool {
 	t := cp.extras().reader
 	if !t.begin(q, from) {
-		cp.reason = endedAborted
-		q.finish(cp, Outcome{Kind: wire.Released})
+		q.finish(cp, cause.Aborted, nil)
 		return true
 	}
 	if limit := q.l.MaxMessage(); limit > 0 && uint64(len(head)+t.s.size()-from) > limit {
 		t.cancelBegin()
-		q.finish(cp, tooLarge())
+		q.finish(cp, cause.TooLarge, nil)
 		return true
 	}
 	cp.out.Context = cp
@@ -143,7 +142,7 @@ func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool
 	}
 	q.noteSent(cp, settled)
 	if r == engine.Complete && (settled || cp.in.wantsNoOutcome() && q.settlesEarly(cp)) {
-		q.finish(cp, Outcome{Kind: wire.Accepted})
+		q.finish(cp, cause.Accepted, nil)
 	}
 	return true
 }
@@ -171,7 +170,7 @@ func (q *sendQueue) rewriteHead(cp *Copy, at int64) []byte {
 }
 
 // finish gives a copy its outcome and takes it off the queue's counts. The caller holds the lock.
-func (q *sendQueue) finish(cp *Copy, o Outcome) {
+func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
 	q.decBusy()
 	if cp.state == copyQueued {
 		cp.in.retainPayload() // It may become a dead letter after the reader's buffer is reused.
@@ -180,9 +179,12 @@ func (q *sendQueue) finish(cp *Copy, o Outcome) {
 		if q.sending == t {
 			q.sending, q.streamEndedAt = nil, q.c.clock()
 		}
-		o = t.finish(q.c, o)
+		if isPartial := t.finish(q.c); isPartial && why == cause.Accepted { // Its receiver cannot have accepted that.
+			why, state = cause.Lost, nil
+		}
 	}
-	q.c.deferSettle(cp, o)
+	cp.end(why, state)
+	q.c.deferSettle(cp)
 }
 
 // handleLostCopy takes back a copy that was in flight when its link ended. A dialled hop gets it
@@ -192,15 +194,15 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 		q.resendLater(cp)
 		return
 	}
-	if cp.in.Settled {
-		cp.reason = endedGone
-		q.finish(cp, Outcome{Kind: wire.Released})
-		return
+	switch said := q.defaultOutcome(); {
+	case cp.in.Settled:
+		q.finish(cp, cause.Gone, nil)
+	case said == nil, cp.extras().reader != nil, said.Kind == wire.Accepted && q.c.c.Engine.Done(): // It may never have left the router.
+		q.finish(cp, cause.Lost, nil)
+	case said.Kind == wire.Modified:
+		q.finish(cp, cause.Lost, said)
+	default:
+		why, state := cause.Read(said, cause.Other)
+		q.finish(cp, why, state)
 	}
-	o, said := q.defaultOutcome()
-	mayNotHaveLeft := cp.extras().reader != nil || o.Kind == wire.Accepted && q.c.c.Engine.Done()
-	if !said || mayNotHaveLeft || o.saysOnlyFailed() {
-		o = modifiedFailed()
-	}
-	q.finish(cp, o)
 }

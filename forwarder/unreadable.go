@@ -3,6 +3,7 @@ package forwarder
 import (
 	"fmt"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -22,13 +23,13 @@ func (c *conn) rejectUnreadable(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
 	c.n.count.unrouted.Add(1)
 	c.n.noteUnrouted(l, d, reasonUnreadable)
-	d.fail(failNoRoute, d.unreadableOutcome())
+	d.fail(cause.Unroutable, d.unreadableOutcome())
 }
 
-func (d *delivery) unreadableOutcome() Outcome {
+func (d *delivery) unreadableOutcome() *wire.State {
 	const text = "a route or a receiver of this address has a selector or a when, which cannot read this message: "
 	if d.Format != 0 {
-		return rejected(wire.CondNotImplemented, fmt.Sprintf("%sits message-format is %#x; send messages of format 0, and not as a batch", text, d.Format))
+		return cause.Rejection(wire.CondNotImplemented, fmt.Sprintf("%sits message-format is %#x; send messages of format 0, and not as a batch", text, d.Format))
 	}
-	return rejected(wire.CondDecodeError, text+"its properties are malformed")
+	return cause.Rejection(wire.CondDecodeError, text+"its properties are malformed")
 }

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -116,17 +115,6 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
 }
 
-// saysNoRoute reports whether an outcome is a router's answer to an address without a route or a
-// receiver. A receiver may reject with the same condition, so the text decides.
-func saysNoRoute(o Outcome) bool {
-	if conditionOf(o) != wire.CondNotFound {
-		return false
-	}
-	text := o.State.Error.Description
-	return !strings.HasSuffix(text, declinedSuffix) &&
-		(strings.HasPrefix(text, "no route matches the address ") || strings.HasPrefix(text, "no route that counts ") || strings.HasPrefix(text, `the address "`))
-}
-
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
 func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
 	reason := reasonNotWired
@@ -144,7 +132,7 @@ func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
 
 // noteUnrouted tallies an address whose message goes nowhere, and why. The caller holds the lock.
 func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
-	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], time.Unix(0, l.c.clock()))
+	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.c.clock()))
 }
 
 // AddUnrouted tallies an address for which an adapter's own lookup found no route. It takes no

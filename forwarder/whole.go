@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/store/spool"
 )
@@ -50,8 +51,8 @@ func (s *stream) refuseUnspooled() {
 	n.log.Warn("a large message for a hop with streaming: false does not fit into the spool: see to limits.spool and TMPDIR", "bytes", s.size())
 	switch {
 	case int64(s.size()) >= n.spool.Limit/spool.FileSize*spool.FileSize:
-		d.reject(failRefused, wire.CondMessageSizeExceeded, "a hop of this address takes only whole messages, and this one is larger than the spool")
+		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "a hop of this address takes only whole messages, and this one is larger than the spool")
 	default:
-		d.fail(failNoMemory, Outcome{Kind: wire.Released})
+		d.fail(cause.NoMemory, nil)
 	}
 }

@@ -1,0 +1,134 @@
+package cause
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A router passes the errors of receivers on unchanged, so an error's condition and text cannot tell the
+// previous router who is speaking. The router therefore adds the cause: to the info of a rejection, or
+// to the annotations of modified. Only routers get it, and it is believed only from them.
+const causeKey = wire.Symbol("x-opt-fingerpost-cause")
+
+// names has the causes that routers tell each other.
+var names = [...]string{
+	Modified: "modified", Rejected: "rejected", BackPressure: "back-pressure", NoRouteAhead: "no-route",
+	LoopAhead: "loop", ExpiredAhead: "expired", Lost: "lost",
+}
+
+// Peer is the kind of hop that has given an answer.
+type Peer uint8
+
+// The kinds of hop.
+const (
+	Other Peer = iota // a client, or a broker of another make
+	RabbitMQ
+	Router // a Fingerpost router, or one of this router's adapters
+	Member // a router of the same cluster
+)
+
+// Read returns the cause of a hop's outcome, and the state to pass on. A nil state is the cause's own.
+func Read(s *wire.State, from Peer) (Cause, *wire.State) {
+	switch {
+	case s.Kind == wire.Accepted:
+		return Accepted, nil
+	case s.Kind == wire.Released:
+		return Released, nil
+	case s.Kind == wire.Modified && from >= Router:
+		plain := *s
+		if told, ok := takeCause(&plain.Annotations); ok && told == Lost {
+			return Lost, &plain
+		}
+		return Modified, &plain
+	case s.Kind == wire.Modified:
+		return Modified, s
+	case s.Error != nil && from >= Router:
+		return readFromRouter(*s.Error, from)
+	case isBackPressure(s.Error, from):
+		return BackPressure, s
+	}
+	return Rejected, s
+}
+
+func readFromRouter(e wire.Error, from Peer) (Cause, *wire.State) {
+	told, ok := takeCause(&e.Info)
+	s := &wire.State{Kind: wire.Rejected, Error: &e}
+	if ok && told.Rule().State.Kind == wire.Rejected {
+		return told, s
+	}
+	if i := slices.IndexFunc(rules[:], func(r Rule) bool { return r.Member == e.Condition }); i >= 0 && e.Condition != "" && from == Member {
+		return Cause(i), nil
+	}
+	switch { // Releases 59a7cde and bf1e2c25 tell no cause.
+	case e.Condition == CondLoop:
+		return LoopAhead, s
+	case e.Condition == CondExpired:
+		return ExpiredAhead, s
+	case e.Condition == wire.CondNotFound && saysNoRoute(e.Description):
+		return NoRouteAhead, s
+	case isBackPressure(&e, from):
+		return BackPressure, s
+	}
+	return Rejected, s
+}
+
+// DeclinedSuffix ends the text with which a message is rejected that no predicate takes.
+const DeclinedSuffix = ": its routes have a selector or a when that does not hold"
+
+// saysNoRoute recognises the texts for an address without a route or a receiver. The earlier releases
+// recognise them too, so they must not change.
+func saysNoRoute(text string) bool {
+	return !strings.HasSuffix(text, DeclinedSuffix) &&
+		(strings.HasPrefix(text, "no route matches the address ") || strings.HasPrefix(text, "no route that counts ") || strings.HasPrefix(text, `the address "`))
+}
+
+// isBackPressure reports whether the error of a rejection says that the hop is full or busy. RabbitMQ
+// gives no error for that before release 4.3.
+func isBackPressure(e *wire.Error, from Peer) bool {
+	if e == nil {
+		return from == RabbitMQ
+	}
+	if e.Condition == wire.CondResourceLimitExceeded || e.Condition == "com.microsoft:server-busy" {
+		return true
+	}
+	reason, ok := e.Info.Get("reason")
+	return ok && from == RabbitMQ && slices.Contains([]string{"maxlen", "unavailable"}, fmt.Sprint(reason))
+}
+
+// takeCause removes causeKey from a copy of the map, and returns the cause that it names.
+func takeCause(m *wire.Map) (_ Cause, ok bool) {
+	name, ok := m.Get(string(causeKey))
+	if !ok {
+		return 0, false
+	}
+	if *m = withoutCause(*m); len(*m) == 0 {
+		*m = nil
+	}
+	i := slices.Index(names[:], fmt.Sprint(name))
+	return Cause(max(i, 0)), i > 0
+}
+
+func withoutCause(m wire.Map) wire.Map {
+	return slices.DeleteFunc(slices.Clone(m), func(e wire.KV) bool { return fmt.Sprint(e.Key) == string(causeKey) })
+}
+
+// Tell returns the state that another router gets for a cause. A rejection without an error has no
+// place for it.
+func (c Cause) Tell(s *wire.State) *wire.State {
+	told := *s
+	switch {
+	case s.Kind == wire.Modified && c == Modified:
+		told.Annotations = withoutCause(s.Annotations)
+	case s.Kind == wire.Modified:
+		told.Annotations = append(withoutCause(s.Annotations), wire.KV{Key: causeKey, Value: names[Lost]})
+	case s.Error != nil:
+		e := *s.Error
+		e.Info = append(withoutCause(e.Info), wire.KV{Key: causeKey, Value: names[cmp.Or(rules[c].Upstream, Rejected)]})
+		told.Error = &e
+	}
+	return &told
+}

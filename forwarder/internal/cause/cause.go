@@ -1,0 +1,204 @@
+// Package cause says why a message or a copy has ended, and what follows from that. Read the table
+// rules first: the forwarder names a cause, and takes everything else from its row.
+package cause
+
+import "github.com/fingerpost/fingerpost/internal/amqp/wire"
+
+// Cause is why a message or a copy has ended.
+type Cause uint8
+
+// The causes. Read turns the answer of a hop into one of the first group.
+const (
+	Accepted Cause = iota
+	Released
+	Modified
+	Rejected
+	BackPressure // a rejection that says nothing of the message
+	NoRouteAhead // the next router has no route or no receiver
+	LoopAhead    // the next router has had the message
+	ExpiredAhead
+	Lost // its receiver left without an answer, here or at the next router
+
+	// The node ends a copy for these.
+	Returned // it was not sent, since its hop is down, drained or blocked
+	Busy
+	Gone
+	NoReceiver // a member's receivers had left before it came
+	Yielded    // its receiver takes nothing, and another is idle
+	Late
+	InDoubt // its link broke, and it cannot be sent again
+	Overdue
+	Stalled
+	Aborted
+	Withdrawn // its broker has the message back
+	TooLarge
+	Undeliverable
+
+	// The node ends a message for these, and a copy too if it expires.
+	Expired
+	NoRoute
+	Unselected // somebody may yet take it: its receiver has left, or competing consumers decline it
+	Unroutable // its routes do not take it, and no receiver that attaches would change that
+	Unwanted   // it has no route, and its adapter sent it on the off chance
+	Unauthorized
+	Loop
+	Refused // it is malformed, or too large or of the wrong format for a hop
+	NoMemory
+	Incomplete // its sender did not send all of it
+	SenderGone
+
+	Count
+)
+
+// Rule is what follows from a cause.
+type Rule struct {
+	// State is what the sender is told, unless the caller has a state that says more. It is never written.
+	State *wire.State
+
+	Reroute   bool // a copy that was released may go to another route of its group
+	GivenBack bool // its route counts the copy as released, and not as dropped
+	Outage    bool // a later attempt may succeed although nobody changes anything, so a source tries again
+
+	Drop   Drop   // the counter, if no sender is told
+	Letter Letter // the reason of the dead letter
+
+	Text       string // says for people what the node has done
+	LetterText string // the dead letter's error, if the outcome has none
+
+	Upstream Cause       // what a rejection counts as at the previous router; Rejected if not set
+	Member   wire.Symbol // the condition with which a member hands an unsent copy back
+}
+
+// These are the error conditions that Fingerpost adds to AMQP's.
+const (
+	CondLoop          = wire.Symbol("fingerpost:loop")
+	CondExpired       = wire.Symbol("fingerpost:expired")
+	CondUndeliverable = wire.Symbol("fingerpost:undeliverable")
+)
+
+var (
+	accepted = &wire.State{Kind: wire.Accepted}
+	released = &wire.State{Kind: wire.Released}
+	failed   = &wire.State{Kind: wire.Modified, DeliveryFailed: true}
+	rejected = &wire.State{Kind: wire.Rejected}
+)
+
+// Rejection returns the state rejected, with an error.
+func Rejection(condition wire.Symbol, text string) *wire.State {
+	return &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: condition, Description: text}}
+}
+
+const noError = "the receiver gave no error"
+
+var rules = [Count]Rule{
+	Accepted: {State: accepted},
+	Released: {
+		State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused,
+		Letter: LetterTimeout, LetterText: "the receiver released the message, and no time or retry is left",
+	},
+	Modified:     {State: failed, GivenBack: true, Outage: true, Drop: DropRefused},
+	Rejected:     {State: rejected, Drop: DropRefused, Letter: LetterRejected, LetterText: noError},
+	BackPressure: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterRejected, LetterText: noError, Upstream: BackPressure},
+	NoRouteAhead: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterRejected, Upstream: NoRouteAhead},
+	LoopAhead: {
+		State: Rejection(CondLoop, "the message has been at the next node before"), Drop: DropRefused,
+		Letter: LetterRejected, Upstream: LoopAhead,
+	},
+	ExpiredAhead: {State: rejected, Drop: DropRefused, Letter: LetterExpired, Upstream: ExpiredAhead},
+	Lost:         {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver has left without an answer"},
+
+	Returned: {State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused},
+	Busy: {
+		State: released, Reroute: true, Outage: true, Drop: DropBusy,
+		Text: "the hop is too busy to queue the copy", Member: "fingerpost:member:busy",
+	},
+	Gone:       {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is gone", Member: "fingerpost:member:gone"},
+	NoReceiver: {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is gone", Member: "fingerpost:member:no-receiver"},
+	Yielded:    {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:yielded"},
+	Late: {
+		State: released, Outage: true, Drop: DropLate, Text: "the delivery timeout ran out", Member: "fingerpost:member:late",
+		Letter: LetterTimeout, LetterText: "the hop did not take the message",
+	},
+	InDoubt: {
+		State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "the link to the hop broke before the outcome",
+		Letter: LetterTimeout, LetterText: "the link to the hop broke before the outcome, so the hop may have the message",
+	},
+	Overdue: {
+		State: failed, Outage: true, Drop: DropUnfinished, Text: "the receiver did not settle the copy in time",
+		Letter: LetterTimeout, LetterText: "the receiver did not settle the message in time, and may have it",
+	},
+	Stalled:   {State: released, Reroute: true, Outage: true, Drop: DropUnfinished, Text: "the receiver stopped reading"},
+	Aborted:   {State: released, Outage: true, Text: "the message was aborted"},
+	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "the link of its source has ended"},
+	TooLarge: {
+		State: Rejection(wire.CondMessageSizeExceeded, "the message is larger than the receiver takes"), Drop: DropRefused,
+		Letter: LetterRejected,
+	},
+	Undeliverable: {State: rejected, Letter: LetterRejected},
+
+	Expired: {State: Rejection(CondExpired, "the message's time to live is over"), Drop: DropExpired, Letter: LetterExpired, Upstream: ExpiredAhead},
+	NoRoute: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterNoRoute, Upstream: NoRouteAhead},
+	Unselected: {
+		State: released, Outage: true, Drop: DropRefused, Text: "no receiver takes it",
+		Letter: LetterNoRoute, LetterText: "amqp:not-found: no receiver takes the message",
+	},
+	Unroutable:   {State: rejected, Drop: DropRefused, Letter: LetterNoRoute},
+	Unwanted:     {State: released, Outage: true},
+	Unauthorized: {State: Rejection(wire.CondUnauthorizedAccess, "this client may not send to this address"), Drop: DropRefused},
+	Loop:         {State: rejected, Drop: DropRefused, Letter: LetterRejected, Upstream: LoopAhead},
+	Refused:      {State: rejected, Drop: DropRefused},
+	NoMemory:     {State: released, Outage: true, Drop: DropBusy, Text: "the router is short of memory"},
+	Incomplete:   {State: released, Outage: true},
+	SenderGone:   {State: released, Outage: true, Drop: DropGone},
+}
+
+// Rule returns the cause's row of the table. The caller must not change it.
+func (c Cause) Rule() *Rule { return &rules[c] }
+
+// IsLoop reports whether this router or a later one has found the message in a loop.
+func (c Cause) IsLoop() bool { return c == Loop || c == LoopAhead }
+
+// Drop is a counter of pre-settled messages and optional copies that were not delivered.
+type Drop uint8
+
+// The counters.
+const (
+	NoDrop Drop = iota
+	DropBusy
+	DropGone
+	DropLate
+	DropRefused
+	DropExpired
+	DropUnfinished
+	Drops
+)
+
+// String says for the log why the messages were dropped.
+func (d Drop) String() string {
+	return [Drops]string{
+		DropBusy:       "their hop does not keep up and is at its hard limit",
+		DropGone:       "their hop or their sender went away",
+		DropLate:       "their hop did not take them within the delivery timeout",
+		DropRefused:    "they have no route, are not allowed, or their hop refused them",
+		DropExpired:    "their time to live is over",
+		DropUnfinished: "their hop stopped taking or answering them",
+	}[d]
+}
+
+// Letter is the reason of a dead letter.
+type Letter uint8
+
+// The reasons.
+const (
+	NoLetter Letter = iota
+	LetterNoRoute
+	LetterExpired
+	LetterRejected
+	LetterTimeout
+	Letters
+)
+
+// String returns the value of the dead letter's annotation.
+func (l Letter) String() string {
+	return [Letters]string{"", "no-route", "expired", "rejected", "timeout"}[l]
+}
