@@ -37,13 +37,12 @@ func (s *Snapshot) prepareCaches() {
 // rowCache is rows made of their records, at the place that their slot gives: a table that fits has a place for each. What is in a place
 // is told by the key of the record, which never changes.
 type rowCache struct {
-	tags   []atomic.Uint32 // of the keys of the rows, so that a row that is not there costs one look at a small array
-	rows   []atomic.Pointer[Route]
-	missed []atomic.Uint32 // for each place, the slot that missedBefore was last asked about, plus 1
+	tags []atomic.Uint32 // of the keys of the rows, so that a row that is not there costs one look at a small array
+	rows []atomic.Pointer[Route]
 }
 
 func newRowCache(n int) *rowCache {
-	return &rowCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n), make([]atomic.Uint32, n)}
+	return &rowCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n)}
 }
 
 // tagOf is what a place tells of the row in it.
@@ -58,12 +57,6 @@ func (c *rowCache) get(slot uint32, key uint64) *Route {
 		return r
 	}
 	return nil
-}
-
-// missedBefore notes that the route of a slot is not in the cache, and reports whether the previous
-// miss at its place was of the same slot.
-func (c *rowCache) missedBefore(slot uint32) bool {
-	return c.missed[int(slot)&(len(c.missed)-1)].Swap(slot+1) == slot+1
 }
 
 // put keeps the row, unless others are there and it is not its turn: of rows that are looked up once, most would only push others out.
@@ -176,27 +169,6 @@ func decodeRecord(rec record, key uint64) *Route {
 	ok := w.read(rec)
 	w.pattern.CompileWild(&w.room, w.Pattern)
 	return w.finish(key, ok)
-}
-
-// borrowedRow is memory that a Matcher decodes one route after another into.
-type borrowedRow struct {
-	wholeRow
-	scratch pattern.Scratch
-}
-
-// decode makes the row of a record, whose texts it shares. It returns nil for a row that would
-// allocate each time, which is better taken from the route cache.
-func (w *borrowedRow) decode(rec record) *Route {
-	switch {
-	case rec.flags()&recWhen != 0 || strings.IndexByte(rec.address(), '$') >= 0:
-		return nil
-	case rec.flags()&recWild == 0:
-		w.pattern.CompilePlain(&w.literal, rec.pattern())
-	case !w.scratch.Compile(&w.pattern, rec.pattern()):
-		return nil
-	}
-	w.c = compiled{}
-	return w.finish(0, rec.row(&w.Route))
 }
 
 // read fills the columns of the row from a copy of the record.

@@ -29,7 +29,7 @@
 //
 // # A lookup
 //
-// A lookup reads one immutable [Snapshot]. Every kind of lookup finds its routes with Matcher.find:
+// A lookup reads one immutable [Snapshot]. Every kind of lookup finds its routes with Matcher.findFitting:
 //
 //  1. index.find hashes parts of the address and collects candidate slots from one multimap. A
 //     literal pattern is indexed by its text, a wildcard pattern by its rarest literal part, and the
@@ -46,8 +46,7 @@
 // that identify the routes. The others go on:
 //
 //  4. Matcher.routes decodes the routes that apply, and sorts them in table order (order, then
-//     position). [Matcher.Lookup] decodes into its own memory, and [Snapshot.LookupUncached] copies
-//     its result from there (keptmatches.go). The other lookups share the routes of the route cache.
+//     position). Decoded routes are shared through the route cache.
 //  5. Matcher.compute applies fallback and the match mode, expands addresses, and returns groups.
 //
 // [Snapshot.LookupInto] first asks the match cache, which has results by address. An entry stays valid

@@ -102,7 +102,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 // explainRows appends every row whose pattern fits addr. Groups that are not used get the numbers after n.
 func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int, n int, property func(string) (string, bool)) []Explained {
 	rows := s.rowsFor(addr)
-	cands := groupRows(make([]cand, 0, len(rows)), rows, func(*Route) bool { return true }, nil)
+	cands := groupRows(make([]cand, 0, len(rows)), rows, func(*Route) bool { return true })
 	for i := range cands {
 		c := &cands[i]
 		ends := c.pattern.Capture(nil, addr)
@@ -120,7 +120,7 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 			n++
 			number = n
 		}
-		for _, m := range s.expandAll(c, addr, nil) {
+		for _, m := range s.expandAll(c, addr) {
 			r := m.Route
 			_, isUsed := used[r.ID]
 			e := Explained{

@@ -80,7 +80,7 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 	if k == nil {
 		k = &patternRoutes{pattern: pattern, rows: l.s.rowsOf(pattern)}
 		if len(k.rows) > 1 {
-			k.groups = groupRows(nil, k.rows, func(*Route) bool { return true }, nil)
+			k.groups = groupRows(nil, k.rows, func(*Route) bool { return true })
 		}
 		if len(k.rows) > manyRows {
 			l.many[pattern] = k
@@ -242,7 +242,7 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []W
 			continue
 		}
 		seen := map[string]*Route{}
-		for _, m := range s.expandAll(g, addr, nil) {
+		for _, m := range s.expandAll(g, addr) {
 			if m.Hop == nil || m.Problem != "" || m.Route.hasPredicate() {
 				continue
 			}

@@ -41,26 +41,11 @@ func (s *Snapshot) LookupInto(dst []Group, addr string, property func(string) (s
 	return dst
 }
 
-// LookupUncached is LookupInto without the cache of addresses. The caller may keep the result, so it
-// needs new memory for each route that is not in the route cache: about 500 bytes, which are allocated
-// for 64 routes at a time. A kept result holds that block, and the part of the table with its texts.
-// [Matcher.Lookup] needs no new memory.
+// LookupUncached is LookupInto without the cache of addresses. It allocates for each route that is not
+// in the route cache, and for a group that has several routes or an address with captures.
 func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string) (string, bool)) []Group {
-	m := s.caches.matchers.Get().(*Matcher)
-	dst = m.lookupKept(dst, s, addr, property)
-	s.caches.putMatcher(m)
+	dst, _, _, _ = s.search(dst, addr, hashAddress(addr), property)
 	return dst
-}
-
-// lookupKept appends groups that stay valid after the next call of m.
-func (m *Matcher) lookupKept(dst []Group, s *Snapshot, addr string, property func(string) (string, bool)) []Group {
-	m.find(s, addr, hashAddress(addr), property)
-	m.space.reset()
-	out, _, _ := m.compute(dst, s, addr, m.routes(s, borrowRare), &m.space)
-	for i := len(dst); i < len(out); i++ {
-		out[i].Matches = m.kept.keep(out[i].Matches)
-	}
-	return out
 }
 
 // look appends the groups for addr, and reports whether a row counts (is not optional and has no problem) in the first pass, and at all.
@@ -80,7 +65,7 @@ func (s *Snapshot) look(dst []Group, addr string, property func(string) (string,
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
-	out, first, found = m.compute(dst, s, addr, m.routes(s, borrowNone), nil)
+	out, first, found = m.compute(dst, s, addr, m.routes(s))
 	tested = m.matched.Tested
 	s.caches.putMatcher(m)
 	return out, first, found, tested
@@ -114,7 +99,7 @@ func newMatcher() *Matcher {
 }
 
 // compute appends the groups of the routes that apply to addr, and reports what look does.
-func (m *Matcher) compute(dst []Group, s *Snapshot, addr string, rows []*Route, space *matchSpace) (out []Group, first, found bool) {
+func (m *Matcher) compute(dst []Group, s *Snapshot, addr string, rows []*Route) (out []Group, first, found bool) {
 	if rows = withoutPlainRoutes(rows, addr); len(rows) == 0 {
 		return dst, false, false
 	}
@@ -127,31 +112,12 @@ func (m *Matcher) compute(dst []Group, s *Snapshot, addr string, rows []*Route, 
 	}
 	base := len(dst)
 	for _, fallback := range [...]bool{false, true} {
-		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback }, space)
-		if dst, found = s.pass(dst, base, addr, m.cands, space); found {
+		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback })
+		if dst, found = s.pass(dst, base, addr, m.cands); found {
 			return dst, !fallback, true
 		}
 	}
 	return dst, false, false
-}
-
-// matchSpace is memory for the matches of groups that a Matcher uses again. A nil matchSpace
-// allocates each list, which the caller can then keep.
-type matchSpace struct{ block []Match }
-
-func (s *matchSpace) reset() { s.block = s.block[:0] }
-
-// list returns an empty list with capacity n.
-func (s *matchSpace) list(n int) []Match {
-	if s == nil {
-		return make([]Match, 0, n)
-	}
-	if len(s.block)+n > cap(s.block) {
-		s.block = make([]Match, 0, 2*(cap(s.block)+n))
-	}
-	at := len(s.block)
-	s.block = s.block[:at+n]
-	return s.block[at : at : at+n]
 }
 
 // fewRows is up to how many rows the common case is looked for.
@@ -180,7 +146,7 @@ type cand struct {
 }
 
 // groupRows appends the groups of the rows for which holds is true, in table order of their first rows.
-func groupRows(cands []cand, rows []*Route, holds func(*Route) bool, space *matchSpace) []cand {
+func groupRows(cands []cand, rows []*Route, holds func(*Route) bool) []cand {
 	base := len(cands)
 	var at map[groupKey]int
 	for _, r := range rows {
@@ -214,7 +180,7 @@ func groupRows(cands []cand, rows []*Route, holds func(*Route) bool, space *matc
 		}
 		c := &cands[i]
 		if n := len(c.matches); n == cap(c.matches) {
-			c.matches = append(space.list(min(2*n, len(rows))), c.matches...)
+			c.matches = append(make([]Match, 0, min(2*n, len(rows))), c.matches...)
 		}
 		c.matches = append(c.matches, r.c.match[0])
 		c.template = c.template || !r.c.template.literal
@@ -233,12 +199,12 @@ type groupKey struct {
 
 // pass appends the groups of the first pass, or of the fallback rows, and reports whether a row counts as found: not optional, no
 // problem. Groups get the numbers that follow base.
-func (s *Snapshot) pass(dst []Group, base int, addr string, cands []cand, space *matchSpace) ([]Group, bool) {
+func (s *Snapshot) pass(dst []Group, base int, addr string, cands []cand) ([]Group, bool) {
 	if len(cands) == 0 {
 		return dst, false
 	}
 	if mode := s.mode(addr); mode != address.AllRoutes {
-		cands = restrict(cands, mode, space)
+		cands = restrict(cands, mode)
 	}
 	found := false
 	for i := range cands {
@@ -246,7 +212,7 @@ func (s *Snapshot) pass(dst []Group, base int, addr string, cands []cand, space 
 		r := c.first()
 		g := Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: len(dst) - base + 1, Matches: c.matches}
 		if c.template {
-			g.Matches = s.expandAll(c, addr, space)
+			g.Matches = s.expandAll(c, addr)
 		}
 		for j := range g.Matches {
 			found = found || g.Matches[j].Problem == "" && !g.Matches[j].Route.Optional
@@ -281,7 +247,7 @@ func (c *cand) firstCounting() *Route {
 
 // restrict keeps the rows of the pattern, the group or the row that is first, and the optional rows before it. Where every row is
 // optional it keeps all.
-func restrict(cands []cand, mode address.Mode, space *matchSpace) []cand {
+func restrict(cands []cand, mode address.Mode) []cand {
 	winner := -1
 	var end *Route
 	for i := range cands {
@@ -311,7 +277,7 @@ func restrict(cands []cand, mode address.Mode, space *matchSpace) []cand {
 			continue
 		}
 		if n < len(c.matches) {
-			kept := space.list(n)
+			kept := make([]Match, 0, n)
 			for j := range c.matches {
 				if keep(c.matches[j].Route) {
 					kept = append(kept, c.matches[j])
@@ -325,10 +291,10 @@ func restrict(cands []cand, mode address.Mode, space *matchSpace) []cand {
 }
 
 // expandAll returns the matches of c with the templates among them expanded.
-func (s *Snapshot) expandAll(c *cand, addr string, space *matchSpace) []Match {
+func (s *Snapshot) expandAll(c *cand, addr string) []Match {
 	var room [32]int
 	ends := c.pattern.Capture(room[:0], addr)
-	out := append(space.list(len(c.matches)), c.matches...)
+	out := append(make([]Match, 0, len(c.matches)), c.matches...)
 	for i := range out {
 		m := &out[i]
 		t := m.Route.c.template

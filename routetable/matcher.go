@@ -7,8 +7,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// A Matcher finds the routes that apply to a message without allocating, and without a cache of
-// addresses. The zero value works. Only one goroutine may use it at a time.
+// A Matcher finds the routes that apply to a message, without a cache of addresses. [Matcher.Match]
+// does not allocate. The zero value works. Only one goroutine may use it at a time.
 //
 // Predicates, and patterns with escapes or with glob syntax other than stars, are compiled at their
 // first use. That allocates; the table then caches them.
@@ -26,12 +26,9 @@ type Matcher struct {
 	touch   uint32 // the sum of loads that only prefetch
 
 	// Buffers of the result.
-	rows     []*Route
-	cands    []cand
-	groups   []Group
-	space    matchSpace
-	borrowed []*borrowedRow
-	kept     keptMatches
+	rows   []*Route
+	cands  []cand
+	groups []Group
 }
 
 // hit is a route that applies.
@@ -143,13 +140,10 @@ func (m *Matcher) Prefetch(property func(string) (string, bool)) (pays bool) {
 	return pays
 }
 
-// Lookup returns the groups that [Snapshot.LookupUncached] would. The groups and their routes are
-// valid until the next call of m, so a route that is not cached can be decoded into m's memory.
-// Lookup allocates for a route whose address has captures or, in a large table, is not canonical.
+// Lookup returns the groups that [Snapshot.LookupUncached] would, at the same cost. The list is valid
+// until the next call of m.
 func (m *Matcher) Lookup(s *Snapshot, name string, property func(string) (string, bool)) []Group {
-	m.find(s, name, hashAddress(name), property)
-	m.space.reset()
-	m.groups, _, _ = m.compute(m.groups[:0], s, name, m.routes(s, borrowAll), &m.space)
+	m.groups = s.LookupUncached(m.groups[:0], name, property)
 	return m.groups
 }
 
@@ -326,51 +320,23 @@ func (m *Matcher) takeHolding(set *predicateSet, gone []bool, property func(stri
 	}
 }
 
-// maxBorrowed bounds the routes that a Matcher decodes into its own memory for one lookup.
-const maxBorrowed = 64
-
-// borrowing says which routes a Matcher decodes into its own memory, of those that are not in the
-// route cache. It allocates the others and offers them to the cache.
-type borrowing uint8
-
-const (
-	borrowNone borrowing = iota
-	borrowRare           // those that the cache has not missed lately
-	borrowAll
-)
-
-// routes returns the routes that find has found, in table order.
-func (m *Matcher) routes(s *Snapshot, borrow borrowing) []*Route {
-	if s.slots.Len() <= maxRowCache { // The cache has a place for every route.
-		borrow = borrowNone
-	}
+// routes returns the routes that apply, in table order. It decodes those that are not in the route cache.
+func (m *Matcher) routes(s *Snapshot) []*Route {
 	for _, f := range m.always {
 		for i := range f.always {
 			m.hits = append(m.hits, hit{key: f.always[i].key, slot: f.always[i].slot})
 		}
 	}
-	rows, used := m.rows[:0], 0
+	rows := m.rows[:0]
 	for _, h := range m.hits {
-		if h.route != nil {
+		switch {
+		case h.route != nil:
 			rows = append(rows, h.route)
-			continue
+		case h.member != nil:
+			rows = append(rows, s.routeOf(h.member.slot))
+		default:
+			rows = append(rows, s.routeOf(h.slot))
 		}
-		if h.member != nil {
-			h.slot = h.member.slot
-		}
-		ref := *s.slots.At(int(h.slot))
-		r := s.kept(h.slot, ref)
-		if r == nil && used < maxBorrowed && (borrow == borrowAll || borrow == borrowRare && !s.caches.rows.Load().missedBefore(h.slot)) {
-			if used == len(m.borrowed) {
-				m.borrowed = append(m.borrowed, &borrowedRow{})
-			}
-			r = m.borrowed[used].decode(recordAt(s.chunks, ref))
-			used++
-		}
-		if r == nil {
-			r = s.route(h.slot, ref)
-		}
-		rows = append(rows, r)
 	}
 	m.rows = rows
 	return rows[:sortRoutes(rows)]

@@ -103,23 +103,15 @@ func BenchmarkMatchAfterEdit(b *testing.B) {
 	}
 }
 
-// BenchmarkUncachedLookup asks for any address, in the three ways that use no cache of addresses.
-func BenchmarkUncachedLookup(b *testing.B) {
+// BenchmarkMatchUniform matches any address of a table of generated routes.
+func BenchmarkMatchUniform(b *testing.B) {
 	eachSize(b, func(b *testing.B, n int) {
 		s, addrs := mixTables[n]().Snapshot(), mix.Mix{Rows: n}.Addresses(max(4096, n/2), 1, mix.All)
-		run := func(name string, lookup func(string)) {
-			b.Run(name, func(b *testing.B) {
-				b.ReportAllocs()
-				for i := 0; b.Loop(); i++ {
-					lookup(addrs[i%len(addrs)])
-				}
-			})
-		}
 		var m routetable.Matcher
-		var dst []routetable.Group
-		run("Snapshot", func(addr string) { dst = s.LookupUncached(dst[:0], addr, nil) })
-		run("Lookup", func(addr string) { m.Lookup(s, addr, nil) })
-		run("Match", func(addr string) { m.Match(s, addr, nil) })
+		b.ReportAllocs()
+		for i := 0; b.Loop(); i++ {
+			m.Match(s, addrs[i%len(addrs)], nil)
+		}
 	})
 }
 
@@ -147,8 +139,8 @@ func TestMatchAllocatesNothing(t *testing.T) {
 	}
 }
 
-// The table has more routes than the route cache, so that the Matcher has to decode them.
-func TestMatcherLookupInALargeTableAllocatesNothing(t *testing.T) {
+// The table has more routes than the route cache, so that the Matcher has to read their records.
+func TestMatchInALargeTableAllocatesNothing(t *testing.T) {
 	routes := mix.Mix{Rows: 17_000}
 	s := tableWith(t, routes.Rows, func(i int) routetable.Route {
 		if mix.KindOf(i) == mix.Glob {
@@ -161,7 +153,6 @@ func TestMatcherLookupInALargeTableAllocatesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(1, func() {
 		for _, addr := range addrs {
 			m.Match(s, addr, nil)
-			m.Lookup(s, addr, nil)
 		}
 	}); n != 0 {
 		t.Errorf("%d lookups allocate %v times", len(addrs), n)
@@ -174,9 +165,16 @@ func TestMatcherLookupInALargeTableAllocatesNothing(t *testing.T) {
 		}
 		return text
 	}
+	var results [][]routetable.Group // They must stay valid after further lookups.
 	for _, addr := range addrs {
-		if got, want := describe(m.Lookup(s, addr, nil)), describe(s.LookupUncached(nil, addr, nil)); got != want {
-			t.Errorf("%s: got\n%swant\n%s", addr, got, want)
+		results = append(results, s.LookupUncached(nil, addr, nil))
+	}
+	for i, addr := range addrs {
+		want := describe(s.LookupInto(nil, addr, nil))
+		for _, got := range []string{describe(results[i]), describe(m.Lookup(s, addr, nil))} {
+			if got != want {
+				t.Errorf("%s: got\n%swant\n%s", addr, got, want)
+			}
 		}
 	}
 }

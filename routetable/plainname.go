@@ -25,14 +25,14 @@ func (s *Snapshot) lookForMessage(dst []Group, addr string, property func(string
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
 	m.find(s, addr, hashAddress(addr), property)
-	rows := slices.DeleteFunc(m.routes(s, borrowNone), func(r *Route) bool { return r.c.pattern.Match(addr) })
+	rows := slices.DeleteFunc(m.routes(s), func(r *Route) bool { return r.c.pattern.Match(addr) })
 	out = dst // The topic's optional routes stay.
 	for _, fallback := range [...]bool{false, true} {
-		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback }, nil)
+		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback })
 		if s.match == MatchFirst {
-			m.cands = restrict(m.cands, address.FirstPattern, nil)
+			m.cands = restrict(m.cands, address.FirstPattern)
 		}
-		if out, found = s.pass(out, base, addr, m.cands, nil); found {
+		if out, found = s.pass(out, base, addr, m.cands); found {
 			return out, !fallback, true
 		}
 	}
