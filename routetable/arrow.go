@@ -9,9 +9,9 @@ import (
 // The arrow form:
 //
 //	file    = { line }
-//	line    = [ row | match | expect ] [ comment ] | title | rule | Markdown fence
-//	match   = "match:" ( "all" | "first" )                    before the first row; in any case
-//	row     = field arrow field { ";" column }
+//	line    = [ route | match | expect ] [ comment ] | title | rule | Markdown fence
+//	match   = "match:" ( "all" | "first" )                    before the first route; in any case
+//	route     = field arrow field { ";" column }
 //	expect  = "expect:" field arrow { field } { ";" column }  the columns are target and, as often as needed, property="k=v"
 //	column  = key [ "=" field ]
 //	field   = Go quoted string | text without blanks, ";", quotes and "-->" (see field.go)
@@ -59,10 +59,10 @@ func (f *File) parseArrow(text string) error {
 			// Comments among the expect lines come behind them.
 			continue
 		}
-		comment, err := f.arrowRow(l)
+		comment, err := f.arrowRoute(l)
 		if err != nil {
-			underRow := len(f.Routes) > 0 && f.Routes[len(f.Routes)-1].line == number-1 // more likely a mistyped row than a title
-			if !isRule(rest) && !isFence(rest) && (underRow || !isTitle(rest, text)) {
+			underRoute := len(f.Routes) > 0 && f.Routes[len(f.Routes)-1].line == number-1 // more likely a mistyped route than a title
+			if !isRule(rest) && !isFence(rest) && (underRoute || !isTitle(rest, text)) {
 				return l.explain(err)
 			}
 			if err := f.checkHeading(number - 1); err != nil && isRule(rest) {
@@ -106,7 +106,7 @@ func (f *File) arrowMatch(l *arrowLine, rest string) (err error) {
 	return nil
 }
 
-// checkHeading refuses an underlined line that was read as the first row and may as well be a
+// checkHeading refuses an underlined line that was read as the first route and may as well be a
 // heading, such as "pattern --> address".
 func (f *File) checkHeading(line int) error {
 	if len(f.Routes) != 1 {
@@ -138,7 +138,7 @@ func lastBlank(lines []string) int {
 	return -1
 }
 
-// keepComments gives the last row its comments.
+// keepComments gives the last route its comments.
 func (f *File) keepComments(before []string, after string) {
 	if len(before) == 0 && (after == "" || strings.HasPrefix(after, fromPrefix)) {
 		return
@@ -152,8 +152,8 @@ func (f *File) keepComments(before []string, after string) {
 	}
 }
 
-// arrowRow reads a row.
-func (f *File) arrowRow(l *arrowLine) (comment string, err error) {
+// arrowRoute reads a route.
+func (f *File) arrowRoute(l *arrowLine) (comment string, err error) {
 	begin := l.place()
 	pattern, err := f.arrowValue(l, "pattern", l.pattern)
 	if err != nil {
@@ -173,12 +173,12 @@ func (f *File) arrowRow(l *arrowLine) (comment string, err error) {
 	}
 	if comment = l.blank(); l.end() && f.later != nil { // nothing that needs more care
 		f.Routes = append(f.Routes, Route{Pattern: pattern, Address: address, Retry: -1, line: begin.line, column: begin.column})
-		f.noteRow()
-		f.compileMore(laterRows)
+		f.noteRoute()
+		f.compileMore(laterRoutes)
 		return comment, nil
 	}
-	r := &f.row
-	*r = fileRow{op: Op{Route: NewRoute(pattern, address)}, pattern: begin, hasPattern: true, hasAddress: true}
+	r := &f.route
+	*r = fileRoute{op: Op{Route: NewRoute(pattern, address)}, pattern: begin, hasPattern: true, hasAddress: true}
 	r.address = l.placeOf(at)
 	if !l.end() {
 		comment, err = f.arrowColumns(l, r.column)
@@ -186,7 +186,7 @@ func (f *File) arrowRow(l *arrowLine) (comment string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return comment, f.addRow(r, begin)
+	return comment, f.addRoute(r, begin)
 }
 
 // arrowColumns reads { ";" key [ "=" value ] } to the end of the line.

@@ -130,7 +130,7 @@ func (l *arrowLine) pattern() (string, error) {
 	begin := l.at
 	text, err := l.field("the pattern", false)
 	if err == nil && strings.HasPrefix(l.text[l.at:], " "+arrow) {
-		return text, nil // Most rows end here.
+		return text, nil // Most routes end here.
 	}
 	if err == nil && (l.text[begin] == '"' || l.text[begin] == '`' || arrowLen(strings.TrimLeftFunc(l.text[l.at:], isBlank)) > 0) {
 		return text, nil

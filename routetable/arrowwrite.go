@@ -64,8 +64,8 @@ func needsQuotes(s string) bool {
 	return strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) || c == 0xfeff })
 }
 
-// WriteRows writes what a load takes of f, in the arrow form: the match mode, where f says one, and each row on a line of its own. Comments and
-// expectations are not written, so the line of a row tells which it is (see [File.RowAt]).
+// WriteRows writes what a load takes of f, in the arrow form: the match mode, where f says one, and each route on a line of its own. Comments and
+// expectations are not written, so the line of a route tells which it is (see [File.RowAt]).
 func (f *File) WriteRows(w io.Writer) error {
 	b := bufio.NewWriter(w)
 	if f.HasMatch {
@@ -80,7 +80,7 @@ func (f *File) WriteRows(w io.Writer) error {
 	return b.Flush()
 }
 
-// RowAt gives the place in f's own text, from 1, of the row that WriteRows writes on that line. There is none where ok is false.
+// RowAt gives the place in f's own text, from 1, of the route that WriteRows writes on that line. There is none where ok is false.
 func (f *File) RowAt(line int) (at, column int, ok bool) {
 	i := line - 1
 	if f.HasMatch {
@@ -135,12 +135,12 @@ func (f *File) WriteArrow(w io.Writer) error {
 	return b.Flush()
 }
 
-// arrowText is a row as a line.
+// arrowText is a route as a line.
 func arrowText(r *Route, width int) string {
 	return arrowJoin(r, arrowPattern(r.Pattern), arrowAddress(r.Address), width, arrowField)
 }
 
-// arrowJoin joins a row's pattern and address, as written, with its columns, as field writes them.
+// arrowJoin joins a route's pattern and address, as written, with its columns, as field writes them.
 func arrowJoin(r *Route, pattern, address string, width int, field func(string) string) string {
 	if n := width - utf8.RuneCountInString(pattern); n > 0 {
 		pattern += strings.Repeat(" ", n)

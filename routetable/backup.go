@@ -10,9 +10,9 @@ import (
 // Backup returns a function that writes all that a state directory would keep of the table as it is
 // now, for [Table.Restore]. The function writes the same bytes each time, and delays no change.
 func (t *Table) Backup() func(io.Writer) error {
-	t.turn.Lock()
+	t.editMu.Lock()
 	s, ids, nextPos, entries := t.snapshot.Load(), idSource{serial: t.ids.serial}, t.nextPos, slices.Clone(t.history.entries)
-	t.turn.Unlock()
+	t.editMu.Unlock()
 	return func(w io.Writer) error { return writeExport(w, s, durable, ids, nextPos, entries) }
 }
 

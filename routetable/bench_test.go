@@ -14,7 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// mixTables are tables of the mix, each made when it is first asked for. Who edits one leaves its rows as they were.
+// mixTables are tables of the mix, each made when it is first asked for. Who edits one leaves its routes as they were.
 var mixTables = map[int]func() *routetable.Table{
 	100:       sync.OnceValue(func() *routetable.Table { return mixTable(100) }),
 	10_000:    sync.OnceValue(func() *routetable.Table { return mixTable(10_000) }),
@@ -35,7 +35,7 @@ func mixTable(n int) *routetable.Table {
 	return t
 }
 
-// eachSize runs f with 100 and 10,000 rows, and with a million where -bench names that number.
+// eachSize runs f with 100 and 10,000 routes, and with a million where -bench names that number.
 func eachSize(b *testing.B, f func(b *testing.B, n int)) {
 	for _, n := range []int{100, 10_000, 1_000_000} {
 		b.Run(fmt.Sprintf("rows=%d", n), func(b *testing.B) {
@@ -77,7 +77,7 @@ func BenchmarkUniformLookup(b *testing.B) {
 	})
 }
 
-// BenchmarkRowEdit does one of four edits on a row that was not there before: add, set, set, delete.
+// BenchmarkRowEdit does one of four edits on a route that was not there before: add, set, set, delete.
 func BenchmarkRowEdit(b *testing.B) {
 	eachSize(b, func(b *testing.B, n int) {
 		t := mixTables[n]()
@@ -108,7 +108,7 @@ func BenchmarkRowEdit(b *testing.B) {
 		for b.Loop() {
 			edit()
 		}
-		for i%4 != 0 { // the row is gone again
+		for i%4 != 0 { // the route is gone again
 			edit()
 		}
 	})

@@ -11,8 +11,8 @@ import (
 
 // A large edit prepares its routes in bunches on all processors, and then indexes them in order.
 
-// bunchRows is the number of routes in a bunch.
-const bunchRows = 2048
+// bunchRoutes is the number of routes in a bunch.
+const bunchRoutes = 2048
 
 // bunch holds what the edit needs of some routes: their records, the hashes that they are indexed
 // under, and for each wildcard form the keys to choose from. Each list is that of all routes in turn.
@@ -20,30 +20,30 @@ type bunch struct {
 	from, to int // its part of the routes that are put
 	raw      []byte
 
-	rows    []bunchRow
+	routes  []bunchRoute
 	records []byte
 	order   []persistent.OrderKey // only of records that are read from disk
 	hashes  []uint32
 	forms   []int // where the keys of each form end
-	keys    []wildKey
+	keys    []formKey
 	whens   int
 	err     error
 	done    chan struct{}
 }
 
-// bunchRow says where the lists of one route end.
-type bunchRow struct {
+// bunchRoute says where the lists of one route end.
+type bunchRoute struct {
 	slot                  uint32
 	record, hashes, forms int
 }
 
 func (b *bunch) clear() {
-	b.rows, b.records, b.order, b.hashes = b.rows[:0], b.records[:0], b.order[:0], b.hashes[:0]
+	b.routes, b.records, b.order, b.hashes = b.routes[:0], b.records[:0], b.order[:0], b.hashes[:0]
 	b.forms, b.keys, b.whens, b.err = b.forms[:0], b.keys[:0], 0, nil
 }
 
-// addRow notes a compiled route.
-func (b *bunch) addRow(r *Route) {
+// addRoute notes a compiled route.
+func (b *bunch) addRoute(r *Route) {
 	at := len(b.records)
 	b.records = appendRecord(b.records, r)
 	b.file(b.records[at:], r.c.pattern)
@@ -66,11 +66,11 @@ func (b *bunch) file(rec record, p *pattern.Pattern) {
 		if k, ok := pathKey(&p.Forms[i]); ok && k.cost == 0 {
 			b.keys = append(b.keys, k)
 		} else {
-			b.keys = keysOf(b.keys, &p.Forms[i])
+			b.keys = appendFormKeys(b.keys, &p.Forms[i])
 		}
 		b.forms = append(b.forms, len(b.keys))
 	}
-	b.rows = append(b.rows, bunchRow{rec.slot(), len(b.records), len(b.hashes), len(b.forms)})
+	b.routes = append(b.routes, bunchRoute{rec.slot(), len(b.records), len(b.hashes), len(b.forms)})
 }
 
 // inBunches processes bunches. next fills one, and reports false if nothing is left. work runs on any
@@ -116,13 +116,13 @@ func inBunches(next func(*bunch) bool, work func(*bunch), put func(*bunch) error
 // putBunch writes and indexes the new routes of a bunch. It leaves the order of the table to the caller.
 func (e *edit) putBunch(b *bunch) error {
 	var record, hash, form, key int
-	var buffer [maxGrams + 4]wildKey
+	var buffer [maxGrams + 4]formKey
 	x := &e.s.index
 	if x.keys.Len() > 0 {
 		x.keys.Prefetch(b.hashes)
 	}
-	for i := range b.rows {
-		r := &b.rows[i]
+	for i := range b.routes {
+		r := &b.routes[i]
 		if record < r.record { // Otherwise the table has the record already.
 			if e.s.record(r.slot) != nil {
 				return errChange
@@ -137,13 +137,13 @@ func (e *edit) putBunch(b *bunch) error {
 		var decoded *Route
 		for firstForm := form; form < r.forms; form++ {
 			keys := b.keys[key:b.forms[form]]
-			if len(keys) == 1 && keys[0].kind == kindPath && !x.settlesOn(keys[0], b.hashes[first]) {
+			if len(keys) == 1 && keys[0].kind == kindPath && !x.acceptsFirstKey(keys[0], b.hashes[first]) {
 				if decoded == nil {
 					decoded = decodeRecord(e.s.record(r.slot), 0)
 				}
-				keys = keysOf(buffer[:0], &decoded.c.pattern.Forms[form-firstForm])
+				keys = appendFormKeys(buffer[:0], &decoded.c.pattern.Forms[form-firstForm])
 			}
-			x.mark(x.fileForm(keys, b.hashes[first], r.slot, e.owner))
+			x.addToFilter(x.addForm(keys, b.hashes[first], r.slot, e.owner))
 			key = b.forms[form]
 		}
 	}
@@ -152,13 +152,13 @@ func (e *edit) putBunch(b *bunch) error {
 }
 
 // putAll puts new routes that are compiled and have their positions.
-func (e *edit) putAll(rows []*Route) error {
+func (e *edit) putAll(routes []*Route) error {
 	var all []persistent.OrderKey
 	ids := e.ids
-	many := e.isMany(len(rows))
+	many := e.isMany(len(routes))
 	if many {
-		keys := make([]persistent.OrderKey, len(rows), len(rows)+e.s.Len())
-		for i, r := range rows {
+		keys := make([]persistent.OrderKey, len(routes), len(routes)+e.s.Len())
+		for i, r := range routes {
 			r.ID = e.ids.next()
 			keys[i] = r.orderKey()
 		}
@@ -166,19 +166,19 @@ func (e *edit) putAll(rows []*Route) error {
 	}
 	if !many { // The routes are few, or a position is taken and its route has to move.
 		e.ids = ids
-		for _, r := range rows {
+		for _, r := range routes {
 			e.put(r)
 		}
 		return nil
 	}
-	words := len(rows)
-	for _, r := range rows {
+	words := len(routes)
+	for _, r := range routes {
 		e.touchNew(r.ID, r)
 		words += len(r.c.pattern.Forms)
 	}
-	return e.fileAll(len(rows), words, all, func(b *bunch) {
-		for _, r := range rows[b.from:b.to] {
-			b.addRow(r)
+	return e.fileAll(len(routes), words, all, func(b *bunch) {
+		for _, r := range routes[b.from:b.to] {
+			b.addRoute(r)
 		}
 	})
 }
@@ -193,19 +193,19 @@ func (e *edit) fileAll(n, words int, order []persistent.OrderKey, fill func(*bun
 	e.s.order.Fill(order, e.owner)
 	at := 0
 	return inBunches(func(b *bunch) bool {
-		b.from, b.to = at, min(at+bunchRows, n)
+		b.from, b.to = at, min(at+bunchRoutes, n)
 		at = b.to
 		return b.from < b.to
 	}, fill, e.putBunch)
 }
 
-// dropRows drops the routes with these ids. If they are a large part of the table, it indexes the
+// dropRoutes drops the routes with these ids. If they are a large part of the table, it indexes the
 // others anew, which costs a fraction of a removal for each.
-func (e *edit) dropRows(ids []uint64) error {
+func (e *edit) dropRoutes(ids []uint64) error {
 	left := e.s.Len() - len(ids)
 	if len(ids) < bulk || left > 4*len(ids) {
 		for _, id := range ids {
-			e.drop(e.s.lastOf(uint32(id)))
+			e.drop(e.s.peekRoute(uint32(id)))
 		}
 		return nil
 	}
@@ -240,7 +240,7 @@ func (e *edit) dropRows(ids []uint64) error {
 func (e *edit) fileSlots(slots []uint32, wild int, order []persistent.OrderKey) error {
 	e.reserveWild(wild)
 	return e.fileAll(len(slots), len(slots)+wild, order, func(b *bunch) {
-		var scratch rowScratch
+		var scratch routeScratch
 		for _, slot := range slots[b.from:b.to] {
 			rec := e.s.record(slot)
 			if b.err = scratch.recompilePattern(rec); b.err != nil {

@@ -14,7 +14,7 @@ import (
 // caches are what lookups keep between them, shared by all snapshots of a table. They only save work: an entry is used where it is known
 // to be what the snapshot says.
 type caches struct {
-	rows    atomic.Pointer[rowCache]
+	routes  atomic.Pointer[routeCache]
 	matches atomic.Pointer[matchCache]
 	compact atomic.Pointer[compact]
 	crowds  crowdCache
@@ -29,50 +29,50 @@ func (s *Snapshot) isPublished() bool { return s.generation <= s.caches.publishe
 
 // prepareCaches is called just before s is published.
 func (s *Snapshot) prepareCaches() {
-	s.caches.fit(s.slots.Len())
+	s.caches.growRouteCache(s.slots.Len())
 	s.caches.crowds.noteEdit(s)
 	s.caches.published.Store(s.generation)
 }
 
-// rowCache is rows made of their records, at the place that their slot gives: a table that fits has a place for each. What is in a place
+// routeCache is routes made of their records, at the place that their slot gives: a table that fits has a place for each. What is in a place
 // is told by the key of the record, which never changes.
-type rowCache struct {
-	tags []atomic.Uint32 // of the keys of the rows, so that a row that is not there costs one look at a small array
-	rows []atomic.Pointer[Route]
+type routeCache struct {
+	tags   []atomic.Uint32 // of the keys of the routes, so that a route that is not there costs one look at a small array
+	routes []atomic.Pointer[Route]
 }
 
-func newRowCache(n int) *rowCache {
-	return &rowCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n)}
+func newRouteCache(n int) *routeCache {
+	return &routeCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n)}
 }
 
-// tagOf is what a place tells of the row in it.
-func tagOf(key uint64) uint32 { return uint32(key*0x9e3779b97f4a7c15>>32) | 1 }
+// routeTag is what a place tells of the route in it.
+func routeTag(key uint64) uint32 { return uint32(key*0x9e3779b97f4a7c15>>32) | 1 }
 
-func (c *rowCache) get(slot uint32, key uint64) *Route {
-	i := int(slot) & (len(c.rows) - 1)
-	if c.tags[i].Load() != tagOf(key) {
+func (c *routeCache) get(slot uint32, key uint64) *Route {
+	i := int(slot) & (len(c.routes) - 1)
+	if c.tags[i].Load() != routeTag(key) {
 		return nil
 	}
-	if r := c.rows[i].Load(); r != nil && r.key == key {
+	if r := c.routes[i].Load(); r != nil && r.key == key {
 		return r
 	}
 	return nil
 }
 
-// put keeps the row, unless others are there and it is not its turn: of rows that are looked up once, most would only push others out.
-func (c *rowCache) put(slot uint32, r *Route) {
-	i := int(slot) & (len(c.rows) - 1)
-	if len(c.rows) == maxRowCache && c.tags[i].Load() != 0 && rand.Uint32()%4 != 0 {
+// put keeps the route, unless others are there and it is not its turn: of routes that are looked up once, most would only push others out.
+func (c *routeCache) put(slot uint32, r *Route) {
+	i := int(slot) & (len(c.routes) - 1)
+	if len(c.routes) == maxRouteCache && c.tags[i].Load() != 0 && rand.Uint32()%4 != 0 {
 		return
 	}
-	c.rows[i].Store(r)
-	c.tags[i].Store(tagOf(r.key))
+	c.routes[i].Store(r)
+	c.tags[i].Store(routeTag(r.key))
 }
 
 // Bounds of the caches, in entries.
 const (
-	minRowCache   = 1 << 8
-	maxRowCache   = 1 << 14
+	minRouteCache = 1 << 8
+	maxRouteCache = 1 << 14
 	minMatchCache = 1 << 10
 	maxMatchCache = 1 << 16
 )
@@ -80,52 +80,52 @@ const (
 func newCaches() *caches {
 	c := &caches{}
 	c.matchers.New = func() any { return newMatcher() }
-	c.rows.Store(newRowCache(minRowCache))
+	c.routes.Store(newRouteCache(minRouteCache))
 	c.matches.Store(newMatchCache(minMatchCache))
 	return c
 }
 
-// fit makes the row cache fit a table of n slots.
-func (c *caches) fit(n int) {
-	have := len(c.rows.Load().rows)
+// growRouteCache makes the route cache fit a table of n slots.
+func (c *caches) growRouteCache(n int) {
+	have := len(c.routes.Load().routes)
 	want := have
-	for want < maxRowCache && want < n {
+	for want < maxRouteCache && want < n {
 		want *= 2
 	}
 	if want != have {
-		c.rows.Store(newRowCache(want))
+		c.routes.Store(newRouteCache(want))
 	}
 }
 
-// routeOf returns the row of a slot that has one. It is shared.
-func (s *Snapshot) routeOf(slot uint32) *Route { return s.route(slot, *s.slots.At(int(slot))) }
+// routeOf returns the route of a slot that has one. It is shared.
+func (s *Snapshot) routeOf(slot uint32) *Route { return s.loadRoute(slot, *s.slots.At(int(slot))) }
 
-// route returns the row of a slot's ref. It is shared.
-func (s *Snapshot) route(slot uint32, ref uint64) *Route {
-	if r := s.kept(slot, ref); r != nil {
+// loadRoute returns the route of a slot's ref. It is shared.
+func (s *Snapshot) loadRoute(slot uint32, ref uint64) *Route {
+	if r := s.cachedRoute(slot, ref); r != nil {
 		return r
 	}
 	r := decodeRecord(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
-	s.caches.rows.Load().put(slot, r)
+	s.caches.routes.Load().put(slot, r)
 	return r
 }
 
-// lastOf is routeOf for a row that goes: the cache does not take it up.
-func (s *Snapshot) lastOf(slot uint32) *Route {
+// peekRoute is routeOf for a route that goes: the cache does not take it up.
+func (s *Snapshot) peekRoute(slot uint32) *Route {
 	ref := *s.slots.At(int(slot))
-	if r := s.kept(slot, ref); r != nil {
+	if r := s.cachedRoute(slot, ref); r != nil {
 		return r
 	}
 	return decodeRecord(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
 }
 
-// kept returns the row of a slot's ref if it is in the cache.
-func (s *Snapshot) kept(slot uint32, ref uint64) *Route {
-	return s.caches.rows.Load().get(slot, recordKey(s.chunks, ref))
+// cachedRoute returns the route of a slot's ref if it is in the cache.
+func (s *Snapshot) cachedRoute(slot uint32, ref uint64) *Route {
+	return s.caches.routes.Load().get(slot, recordKey(s.chunks, ref))
 }
 
-// wholeRow is a row with all that belongs to it, in one piece.
-type wholeRow struct {
+// decodedRoute is a route with all that belongs to it, in one piece.
+type decodedRoute struct {
 	Route
 	group   Group
 	c       compiled
@@ -134,56 +134,56 @@ type wholeRow struct {
 	texts   [160]byte // of a usual record
 }
 
-// wildRow is a row whose pattern has wildcards.
-type wildRow struct {
-	wholeRow
-	room pattern.WildStorage
+// decodedWildRoute is a route whose pattern has wildcards.
+type decodedWildRoute struct {
+	decodedRoute
+	storage pattern.WildStorage
 }
 
-// globRow is a row whose pattern is a glob.
-type globRow struct {
-	wholeRow
-	room pattern.GlobStorage
+// decodedGlobRoute is a route whose pattern is a glob.
+type decodedGlobRoute struct {
+	decodedRoute
+	storage pattern.GlobStorage
 }
 
-// decodeRecord makes the row of a record. The row has its own copy of the texts, so that it does not keep a chunk alive.
+// decodeRecord makes the route of a record. The route has its own copy of the texts, so that it does not keep a chunk alive.
 func decodeRecord(rec record, key uint64) *Route {
 	switch {
 	case rec.flags()&recWild == 0:
-		w := &wholeRow{}
+		w := &decodedRoute{}
 		ok := w.read(rec)
 		w.pattern.CompilePlain(&w.literal, w.Pattern)
 		return w.finish(key, ok)
 	case strings.HasPrefix(rec.pattern(), pattern.GlobPrefix):
 		if pattern.IsStars(rec.pattern()) {
-			w := &wildRow{}
-			if ok := w.read(rec); w.pattern.CompileStars(&w.room, w.Pattern) {
+			w := &decodedWildRoute{}
+			if ok := w.read(rec); w.pattern.CompileStars(&w.storage, w.Pattern) {
 				return w.finish(key, ok)
 			}
 		}
-		w := &globRow{}
-		ok := w.read(rec) && w.pattern.CompileGlob(&w.room, w.Pattern) == nil
+		w := &decodedGlobRoute{}
+		ok := w.read(rec) && w.pattern.CompileGlob(&w.storage, w.Pattern) == nil
 		return w.finish(key, ok)
 	}
-	w := &wildRow{}
+	w := &decodedWildRoute{}
 	ok := w.read(rec)
-	w.pattern.CompileWild(&w.room, w.Pattern)
+	w.pattern.CompileWild(&w.storage, w.Pattern)
 	return w.finish(key, ok)
 }
 
-// read fills the columns of the row from a copy of the record.
-func (w *wholeRow) read(rec record) (ok bool) {
-	return append(record(w.texts[:0]), rec...).row(&w.Route)
+// read fills the columns of the route from a copy of the record.
+func (w *decodedRoute) read(rec record) (ok bool) {
+	return append(record(w.texts[:0]), rec...).decode(&w.Route)
 }
 
-// finish compiles what is left, and returns the row. The pattern is there; ok tells whether all was well until now.
-func (w *wholeRow) finish(key uint64, ok bool) *Route {
+// finish compiles what is left, and returns the route. The pattern is there; ok tells whether all was well until now.
+func (w *decodedRoute) finish(key uint64, ok bool) *Route {
 	r, c := &w.Route, &w.c
 	if !ok {
 		w.pattern.Text = r.Pattern
 	}
 	if err := c.compile(r, &w.pattern); err != nil || !ok {
-		// Only a record that was damaged in a way that its checksum does not tell: the row is there and leads nowhere.
+		// Only a record that was damaged in a way that its checksum does not tell: the route is there and leads nowhere.
 		c.match[0], c.template, c.when = Match{Result: r.Address, Problem: "the row's record is damaged"}, &literalTemplate, nil
 	}
 	r.c = c
@@ -206,24 +206,24 @@ type matchCache struct {
 // matchSet is one line of the processor's cache.
 type matchSet struct {
 	tags    [setSize]atomic.Uint32 // of entries: a part of the hash
-	entries [setSize]atomic.Pointer[cached]
+	entries [setSize]atomic.Pointer[cachedResult]
 	_       [64 - setSize*12]byte
 }
 
 // setSize is the number of places for addresses of one set.
 const setSize = 4
 
-// cached is what an address led to from one generation to another, in one piece where it is not large.
-type cached struct {
-	hash   uint64
-	from   uint64        // the generation that it was made at
-	until  atomic.Uint64 // a later one that it still holds at
-	addr   string
-	groups []Group
-	first  bool // a row counts in the first pass
-	found  bool // a row counts, be it a fallback
-	text   [48]byte
-	few    [2]Group
+// cachedResult is what an address led to from one generation to another, in one piece where it is not large.
+type cachedResult struct {
+	hash         uint64
+	from         uint64        // the generation that it was made at
+	until        atomic.Uint64 // a later one that it still holds at
+	addr         string
+	groups       []Group
+	first        bool // a route counts in the first pass
+	found        bool // a route counts, be it a fallback
+	inlineAddr   [48]byte
+	inlineGroups [2]Group
 }
 
 func newMatchCache(n int) *matchCache {
@@ -239,7 +239,7 @@ func (c *matchCache) grown() *matchCache {
 			if e == nil {
 				continue
 			}
-			if set, k := next.free(e.hash); set != nil {
+			if set, k := next.freeEntry(e.hash); set != nil {
 				set.put(k, e)
 			}
 		}
@@ -247,9 +247,9 @@ func (c *matchCache) grown() *matchCache {
 	return next
 }
 
-// free is a free place for a hash, nil where there is none.
-func (c *matchCache) free(hash uint64) (set *matchSet, i int) {
-	for _, set := range [2]*matchSet{c.set(hash), c.other(hash)} {
+// freeEntry is a free place for a hash, nil where there is none.
+func (c *matchCache) freeEntry(hash uint64) (set *matchSet, i int) {
+	for _, set := range [2]*matchSet{c.firstSet(hash), c.secondSet(hash)} {
 		for i := range set.entries {
 			if set.entries[i].Load() == nil {
 				return set, i
@@ -259,22 +259,22 @@ func (c *matchCache) free(hash uint64) (set *matchSet, i int) {
 	return nil, 0
 }
 
-func (set *matchSet) put(i int, e *cached) {
+func (set *matchSet) put(i int, e *cachedResult) {
 	set.entries[i].Store(e)
 	set.tags[i].Store(matchTag(e.hash))
 }
 
 // find is the entry of an address, and where it is; nil where there is none.
-func (c *matchCache) find(addr string, hash uint64) (e *cached, set *matchSet, i int) {
-	set = c.set(hash)
+func (c *matchCache) find(addr string, hash uint64) (e *cachedResult, set *matchSet, i int) {
+	set = c.firstSet(hash)
 	if e, i = set.find(addr, hash); e == nil {
-		set = c.other(hash)
+		set = c.secondSet(hash)
 		e, i = set.find(addr, hash)
 	}
 	return e, set, i
 }
 
-func (set *matchSet) find(addr string, hash uint64) (e *cached, i int) {
+func (set *matchSet) find(addr string, hash uint64) (e *cachedResult, i int) {
 	tag := matchTag(hash)
 	for i := range set.tags {
 		if set.tags[i].Load() != tag {
@@ -292,22 +292,22 @@ func hashAddress(addr string) uint64 { return maphash.String(seed, addr) }
 // matchTag is the tag of a hash, which is not 0.
 func matchTag(hash uint64) uint32 { return uint32(hash>>32) | 1 }
 
-// set is the set of a hash, and other the one where it is when that was full.
-func (c *matchCache) set(hash uint64) *matchSet { return &c.sets[hash&uint64(len(c.sets)-1)] }
+// firstSet is the set of a hash, and other the one where it is when that was full.
+func (c *matchCache) firstSet(hash uint64) *matchSet { return &c.sets[hash&uint64(len(c.sets)-1)] }
 
-func (c *matchCache) other(hash uint64) *matchSet { return &c.sets[hash>>16&uint64(len(c.sets)-1)] }
+func (c *matchCache) secondSet(hash uint64) *matchSet { return &c.sets[hash>>16&uint64(len(c.sets)-1)] }
 
-// cached returns what is known of addr and holds in s, or nil.
-func (s *Snapshot) cached(addr string, hash uint64) *cached {
+// cachedResult returns what is known of addr and holds in s, or nil.
+func (s *Snapshot) cachedResult(addr string, hash uint64) *cachedResult {
 	e, _, _ := s.caches.matches.Load().find(addr, hash)
-	if e == nil || !s.holds(e) {
+	if e == nil || !s.revalidate(e) {
 		return nil
 	}
 	return e
 }
 
-// holds reports whether an entry is what s says.
-func (s *Snapshot) holds(e *cached) bool {
+// revalidate reports whether an entry is what s says.
+func (s *Snapshot) revalidate(e *cachedResult) bool {
 	until := e.until.Load()
 	switch {
 	case until == s.generation:
@@ -321,8 +321,8 @@ func (s *Snapshot) holds(e *cached) bool {
 	return true
 }
 
-// keep makes an entry for addr, where it was asked for before.
-func (s *Snapshot) keep(addr string, hash uint64, groups []Group, first, found bool) {
+// cacheResult makes an entry for addr, where it was asked for before.
+func (s *Snapshot) cacheResult(addr string, hash uint64, groups []Group, first, found bool) {
 	c, tag := s.caches.matches.Load(), matchTag(hash)
 	if at := &c.seen[hash>>16&uint64(len(c.seen)-1)]; at.Load() != tag {
 		at.Store(tag)
@@ -333,22 +333,22 @@ func (s *Snapshot) keep(addr string, hash uint64, groups []Group, first, found b
 	if len(addr) > maxCachedBytes {
 		return
 	}
-	e := &cached{hash: hash, from: s.generation, first: first, found: found}
-	if len(addr) <= len(e.text) {
-		e.addr = unsafe.String(&e.text[0], copy(e.text[:], addr))
+	e := &cachedResult{hash: hash, from: s.generation, first: first, found: found}
+	if len(addr) <= len(e.inlineAddr) {
+		e.addr = unsafe.String(&e.inlineAddr[0], copy(e.inlineAddr[:], addr))
 	} else {
 		e.addr = strings.Clone(addr)
 	}
 	e.until.Store(s.generation)
-	e.groups = append(e.few[:0], groups...)
+	e.groups = append(e.inlineGroups[:0], groups...)
 	// The place of an older entry of the same address, or a free one, or any.
 	old, set, at := c.find(addr, hash)
 	if old == nil {
-		set, at = c.free(hash)
+		set, at = c.freeEntry(hash)
 	}
 	if set == nil {
 		n := c.evicted.Add(1)
-		set, at = c.set(hash), int(uint64(n)+hash>>40)%setSize
+		set, at = c.firstSet(hash), int(uint64(n)+hash>>40)%setSize
 		if size := setSize * len(c.sets); n > int64(size/8) && size < maxMatchCache {
 			s.caches.matches.CompareAndSwap(c, c.grown())
 		}

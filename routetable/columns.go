@@ -172,7 +172,7 @@ func retryColumn() column {
 	return c
 }
 
-// Bounds of the numbers in a row.
+// Bounds of the numbers in a route.
 const (
 	maxOrder  = 1<<31 - 1
 	maxWeight = 1 << 20

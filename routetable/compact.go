@@ -18,46 +18,46 @@ import (
 // wildcard routes has none, and neither has one with a crowd.
 type compact struct {
 	generation uint64
-	asked      atomic.Int32 // lookups before it was made
-	made       atomic.Bool
+	lookups    atomic.Int32 // lookups before it was made
+	built      atomic.Bool
 
-	exact    []exactRow                // by the hash of a literal address, open addressing: a power of two, half of them free
-	wild     []*Route                  // by bit, in table order
-	sized    [compactLevels + 2]rowSet // by the number of segments; the last is for more
-	open     [compactLevels]rowSet     // at each segment from the start: those that take anything there
-	openEnd  [compactEnds]rowSet       // from the end
-	ends     rowSet                    // those not open from the end everywhere
-	segments []segmentRows             // open addressing, as exact
+	exact    []exactRoute                // by the hash of a literal address, open addressing: a power of two, half of them free
+	wild     []*Route                    // by bit, in table order
+	sized    [compactLevels + 2]routeSet // by the number of segments; the last is for more
+	open     [compactLevels]routeSet     // at each segment from the start: those that take anything there
+	openEnd  [compactEnds]routeSet       // from the end
+	ends     routeSet                    // those not open from the end everywhere
+	segments []segmentRoutes             // open addressing, as exact
 }
 
-// rowSet has a bit for each wildcard row.
-type rowSet uint64
+// routeSet has a bit for each wildcard route.
+type routeSet uint64
 
-// exactRow is a row that has a literal address of that hash.
-type exactRow struct {
-	hash uint64
-	row  *Route // nil is free
+// exactRoute is a route that has a literal address of that hash.
+type exactRoute struct {
+	hash  uint64
+	route *Route // nil is free
 }
 
-// segmentRows are the rows that take a segment at a place, as hashAt gives it. Those of two segments with one hash are together: a row too many
+// segmentRoutes are the routes that take a segment at a place, as hashAt gives it. Those of two segments with one hash are together: a route too many
 // is told by its pattern.
-type segmentRows struct {
-	hash uint64
-	rows rowSet // none is free
+type segmentRoutes struct {
+	hash   uint64
+	routes routeSet // none is free
 }
 
-// What a table of few rows is.
+// What a table of few routes is.
 const (
-	compactMost   = 256 // what a change makes anew
-	compactLevels = 8   // segments from the start that are looked at
-	compactEnds   = 2   // and from the end, where any number of them may be before
-	compactTried  = 4   // wildcard rows that cost less to try than to choose among
-	compactAfter  = 16  // lookups that do without: rows that change all the time are not worth the making
+	compactMaxRoutes = 256 // what a change makes anew
+	compactLevels    = 8   // segments from the start that are looked at
+	compactEnds      = 2   // and from the end, where any number of them may be before
+	compactTried     = 4   // wildcard routes that cost less to try than to choose among
+	compactAfter     = 16  // lookups that do without: routes that change all the time are not worth the making
 )
 
-// compact returns the index of a table of few rows; nil if it is not one, or was not asked for often enough.
+// compact returns the index of a table of few routes; nil if it is not one, or was not asked for often enough.
 func (s *Snapshot) compact() *compact {
-	if s.order.Len() > compactMost || !s.isPublished() {
+	if s.order.Len() > compactMaxRoutes || !s.isPublished() {
 		return nil
 	}
 	c := s.caches.compact.Load()
@@ -68,12 +68,12 @@ func (s *Snapshot) compact() *compact {
 		c = &compact{generation: s.generation}
 		s.caches.compact.Store(c)
 	}
-	if !c.made.Load() {
-		if c.asked.Add(1) != compactAfter {
+	if !c.built.Load() {
+		if c.lookups.Add(1) != compactAfter {
 			return nil
 		}
-		c.fill(s)
-		c.made.Store(true)
+		c.build(s)
+		c.built.Store(true)
 	}
 	if c.exact == nil {
 		return nil
@@ -81,20 +81,20 @@ func (s *Snapshot) compact() *compact {
 	return c
 }
 
-// fill makes the index, unless there are too many wildcard rows or too many rows of one pattern.
-func (c *compact) fill(s *Snapshot) {
-	var literals []exactRow
-	var segs []segmentRows
-	var rows []*Route
-	s.records(func(rec record) bool { rows = append(rows, s.routeOf(rec.slot())); return true })
+// build makes the index, unless there are too many wildcard routes or too many routes of one pattern.
+func (c *compact) build(s *Snapshot) {
+	var literals []exactRoute
+	var segs []segmentRoutes
+	var routes []*Route
+	s.records(func(rec record) bool { routes = append(routes, s.routeOf(rec.slot())); return true })
 	perPattern := map[string]int{}
-	for _, r := range rows {
+	for _, r := range routes {
 		if perPattern[r.Pattern]++; perPattern[r.Pattern] > fewSlots {
 			c.wild = nil
 			return
 		}
 		for _, lit := range r.c.pattern.Literals {
-			literals = append(literals, exactRow{hashAddress(lit), r})
+			literals = append(literals, exactRoute{hashAddress(lit), r})
 		}
 		if len(r.c.pattern.Forms) == 0 {
 			continue
@@ -103,33 +103,33 @@ func (c *compact) fill(s *Snapshot) {
 			c.wild = nil
 			return
 		}
-		bit := rowSet(1) << len(c.wild)
+		bit := routeSet(1) << len(c.wild)
 		c.wild = append(c.wild, r)
 		for i := range r.c.pattern.Forms {
-			segs = c.fillForm(segs, &r.c.pattern.Forms[i], bit)
+			segs = c.addForm(segs, &r.c.pattern.Forms[i], bit)
 		}
 	}
-	c.segments = make([]segmentRows, 1<<bits.Len(uint(2*len(segs))))
+	c.segments = make([]segmentRoutes, 1<<bits.Len(uint(2*len(segs))))
 	for _, one := range segs {
 		at := int(one.hash) & (len(c.segments) - 1)
-		for c.segments[at].rows != 0 && c.segments[at].hash != one.hash {
+		for c.segments[at].routes != 0 && c.segments[at].hash != one.hash {
 			at = (at + 1) & (len(c.segments) - 1)
 		}
 		c.segments[at].hash = one.hash
-		c.segments[at].rows |= one.rows
+		c.segments[at].routes |= one.routes
 	}
-	c.exact = make([]exactRow, 1<<bits.Len(uint(2*len(literals))))
+	c.exact = make([]exactRoute, 1<<bits.Len(uint(2*len(literals))))
 	for _, one := range literals {
 		at := int(one.hash) & (len(c.exact) - 1)
-		for c.exact[at].row != nil {
+		for c.exact[at].route != nil {
 			at = (at + 1) & (len(c.exact) - 1)
 		}
 		c.exact[at] = one
 	}
 }
 
-// fillForm puts a form of the row of a bit into the sets, and appends the segments that it asks for.
-func (c *compact) fillForm(segs []segmentRows, form *pattern.Form, bit rowSet) []segmentRows {
+// addForm puts a form of the route of a bit into the sets, and appends the segments that it asks for.
+func (c *compact) addForm(segs []segmentRoutes, form *pattern.Form, bit routeSet) []segmentRoutes {
 	var path segments
 	path.read(form)
 	least, most := len(path.before()), len(path.before())
@@ -148,14 +148,14 @@ func (c *compact) fillForm(segs []segmentRows, form *pattern.Form, bit rowSet) [
 		if path.long || i >= len(path.before()) || path.before()[i].wild {
 			c.open[i] |= bit
 		} else {
-			segs = append(segs, segmentRows{hashOf(path.before()[i].text, i), bit})
+			segs = append(segs, segmentRoutes{hashOf(path.before()[i].text, i), bit})
 		}
 	}
 	for i := range c.openEnd {
 		if last := len(path.after()) - 1 - i; path.long || last < 0 || path.after()[last].wild {
 			c.openEnd[i] |= bit
 		} else {
-			segs = append(segs, segmentRows{hashOf(path.after()[last].text, ^i), bit})
+			segs = append(segs, segmentRoutes{hashOf(path.after()[last].text, ^i), bit})
 			c.ends |= bit
 		}
 	}
@@ -167,21 +167,21 @@ func hashOf(segment string, place int) uint64 {
 	return hashAt([]byte(segment), 0, len(segment), place)
 }
 
-// find appends the rows that fit addr, in no order. One can be there more than once.
+// find appends the routes that fit addr, in no order. One can be there more than once.
 func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	for at := int(hash); ; at++ {
 		e := &c.exact[at&(len(c.exact)-1)]
-		if e.row == nil {
+		if e.route == nil {
 			break
 		}
-		if e.hash == hash && (e.row.plain && e.row.group.Pattern == addr || !e.row.plain && e.row.c.pattern.Fits(addr)) {
-			dst = append(dst, e.row)
+		if e.hash == hash && (e.route.plain && e.route.group.Pattern == addr || !e.route.plain && e.route.c.pattern.Fits(addr)) {
+			dst = append(dst, e.route)
 		}
 	}
 	if len(c.wild) == 0 {
 		return dst
 	}
-	set := rowSet(1)<<len(c.wild) - 1
+	set := routeSet(1)<<len(c.wild) - 1
 	if len(c.wild) > compactTried {
 		set = c.candidates(addr)
 	}
@@ -194,39 +194,39 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	return dst
 }
 
-// candidates are the wildcard rows that may fit addr.
-func (c *compact) candidates(addr string) rowSet {
+// candidates are the wildcard routes that may fit addr.
+func (c *compact) candidates(addr string) routeSet {
 	b := unsafe.Slice(unsafe.StringData(addr), len(addr))
-	set := ^rowSet(0)
+	set := ^routeSet(0)
 	n, last, from := 0, 0, 0 // the segments that ended, where the last of them began, and where the one under way did
 	for at := 0; at < len(b); at += 8 {
 		for m := slashesIn(wordAt(b, at)); m != 0; m &= m - 1 {
 			to := at + bits.TrailingZeros64(m)>>3
 			if n < compactLevels {
-				set &= c.open[n] | c.taking(hashAt(b, from, to, n))
+				set &= c.open[n] | c.accepting(hashAt(b, from, to, n))
 			}
 			n, last, from = n+1, from, to+1
 		}
 	}
 	if n < compactLevels {
-		set &= c.open[n] | c.taking(hashAt(b, from, len(b), n))
+		set &= c.open[n] | c.accepting(hashAt(b, from, len(b), n))
 	}
 	if set &= c.sized[min(n+1, len(c.sized)-1)]; set&c.ends == 0 {
 		return set
 	}
-	set &= c.openEnd[0] | c.taking(hashAt(b, from, len(b), -1))
+	set &= c.openEnd[0] | c.accepting(hashAt(b, from, len(b), -1))
 	if n > 0 {
-		set &= c.openEnd[1] | c.taking(hashAt(b, last, from-1, -2))
+		set &= c.openEnd[1] | c.accepting(hashAt(b, last, from-1, -2))
 	}
 	return set
 }
 
-// taking are the rows that take the segment of a hash.
-func (c *compact) taking(hash uint64) rowSet {
+// accepting are the routes that take the segment of a hash.
+func (c *compact) accepting(hash uint64) routeSet {
 	for at := hash; ; at++ {
 		e := &c.segments[at&uint64(len(c.segments)-1)]
-		if e.hash == hash || e.rows == 0 {
-			return e.rows
+		if e.hash == hash || e.routes == 0 {
+			return e.routes
 		}
 	}
 }

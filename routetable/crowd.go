@@ -298,7 +298,7 @@ func (m *member) compile(rec record) {
 	}
 	var r Route
 	var c compiled
-	if slices.Clone(rec).row(&r) && c.compile(&r, nil) == nil { // The copy lets go of the chunk.
+	if slices.Clone(rec).decode(&r) && c.compile(&r, nil) == nil { // The copy lets go of the chunk.
 		m.when, m.selective = c.when, r.selective()
 	}
 }

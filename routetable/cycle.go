@@ -7,24 +7,24 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
-// cycleError is a refusal of names that lead back, with the row of the edit that they lead through.
+// cycleError is a refusal of names that lead back, with the route of the edit that they lead through.
 type cycleError struct {
 	error
-	row *Route
+	route *Route
 }
 
 func (e *cycleError) Unwrap() error { return e.error }
 
-// byOp names, in a batch, the op that wrote the row of a cycle: the last that could have.
+// byOp names, in a batch, the op that wrote the route of a cycle: the last that could have.
 func (e *cycleError) byOp(ops []Op) error {
 	for i, op := range slices.Backward(ops) {
 		switch op.Verb {
 		case VerbAdd, VerbInsert, VerbReplace, VerbReplaceAll:
-			if op.Route.Pattern != e.row.Pattern || op.Verb != VerbReplaceAll && key(op.Route.Address) != e.row.c.key {
+			if op.Route.Pattern != e.route.Pattern || op.Verb != VerbReplaceAll && key(op.Route.Address) != e.route.c.key {
 				continue
 			}
 		case VerbLoad:
-			if origin := op.Origin; e.row.line == 0 || origin != e.row.Origin && !(origin == "" && e.row.Origin == OriginOperator) {
+			if origin := op.Origin; e.route.line == 0 || origin != e.route.Origin && !(origin == "" && e.route.Origin == OriginOperator) {
 				continue
 			}
 		default:
@@ -35,7 +35,7 @@ func (e *cycleError) byOp(ops []Op) error {
 	return e.error
 }
 
-// checkCycles refuses names that lead back to themselves by literal rows alone. Only rows reachable from the given ones are looked at.
+// checkCycles refuses names that lead back to themselves by literal routes alone. Only routes reachable from the given ones are looked at.
 func (s *Snapshot) checkCycles(changed ChangeLists) error {
 	const (
 		open = 1
@@ -56,13 +56,13 @@ func (s *Snapshot) checkCycles(changed ChangeLists) error {
 		}
 		return false
 	}
-	for _, rows := range [...]RouteList{changed.Added, changed.Updated} {
-		for i := rows.Len() - 1; i >= 0; i-- {
-			next, ok := rows.nextName(i)
-			if !ok || rows.isWild(i) && !rows.compiled(i).c.pattern.IsLiteral() || !leadsOn(next) {
+	for _, routes := range [...]RouteList{changed.Added, changed.Updated} {
+		for i := routes.Len() - 1; i >= 0; i-- {
+			next, ok := routes.nextName(i)
+			if !ok || routes.isWild(i) && !routes.compiled(i).c.pattern.IsLiteral() || !leadsOn(next) {
 				continue
 			}
-			r := rows.compiled(i)
+			r := routes.compiled(i)
 			name := r.c.pattern.Literals[0]
 			if state[name] != 0 {
 				continue
@@ -102,7 +102,7 @@ func (s *Snapshot) checkCycles(changed ChangeLists) error {
 	return nil
 }
 
-// namesBehind lists the names that the literal rows of a name lead to.
+// namesBehind lists the names that the literal routes of a name lead to.
 func (s *Snapshot) namesBehind(name string) []string {
 	var names []string
 	for _, w := range s.index.keys.Get(uint32(hashText(kindExact, name) >> 32)) {
@@ -114,7 +114,7 @@ func (s *Snapshot) namesBehind(name string) []string {
 	return names
 }
 
-// nextName is the name that a row with a literal address leads to.
+// nextName is the name that a route with a literal address leads to.
 func nextName(r *Route) (string, bool) {
 	h := r.c.match[0].Hop
 	if h == nil || !h.IsName() {

@@ -64,7 +64,7 @@ func (e *edit) dropAll(is func(record) bool) (int, error) {
 		}
 		gone = append(gone, rec.id())
 	}
-	return len(gone), e.dropRows(gone)
+	return len(gone), e.dropRoutes(gone)
 }
 
 func (e *edit) clear(op *Op) (err error) {
@@ -108,7 +108,7 @@ func (e *edit) dropOrigin(origin string) (int, error) {
 		}
 	}
 	for _, slot := range gone {
-		e.drop(e.s.lastOf(slot))
+		e.drop(e.s.peekRoute(slot))
 	}
 	return len(gone), nil
 }

@@ -8,18 +8,18 @@ import (
 	"sort"
 )
 
-// Difference is a configured row that two tables do not have in common, or have with other columns, origin or place.
+// Difference is a configured route that two tables do not have in common, or have with other columns, origin or place.
 //
-// Rows are told apart by pattern and address: a row that got another address is one row gone and one more.
+// Routes are told apart by pattern and address: a route that got another address is one route gone and one more.
 type Difference struct {
-	Before *Route // nil: the row is only in the second table
-	After  *Route // nil: the row is only in the first
+	Before *Route // nil: the route is only in the second table
+	After  *Route // nil: the route is only in the first
 	Moved  bool   // the columns are the same, the place among the others is not
 }
 
 // Diff is what leads from one table to another.
 type Diff struct {
-	Rows        []Difference // in table order of the second table; rows that are gone stand where they stood in the first
+	Rows        []Difference // in table order of the second table; routes that are gone stand where they stood in the first
 	Match       [2]MatchMode // before and after
 	MatchDiffer bool
 	Objects     []ObjectChange
@@ -28,7 +28,7 @@ type Diff struct {
 // Empty reports whether there is no difference.
 func (d *Diff) Empty() bool { return len(d.Rows)+len(d.Objects) == 0 && !d.MatchDiffer }
 
-// WriteText writes the difference for people, one line a row, with the rows in the arrow form; mask hides credentials in addresses.
+// WriteText writes the difference for people, one line a route, with the routes in the arrow form; mask hides credentials in addresses.
 //
 //	match: all -> first
 //	- PATTERN --> ADDRESS ; COLUMN=VALUE    gone, or as it was
@@ -75,7 +75,7 @@ func (d *Diff) WriteText(w io.Writer, mask bool) error {
 	return b.Flush()
 }
 
-// Diff compares the configured rows and the objects of two revisions that the history still reaches. The revision now is always reached, and a may be
+// Diff compares the configured routes and the objects of two revisions that the history still reaches. The revision now is always reached, and a may be
 // later than b. A revision that is not reached is a RefusedError, which says how far the history goes.
 func (t *Table) Diff(a, b uint64) (*Diff, error) {
 	t.mu.Lock()
@@ -92,29 +92,29 @@ func (t *Table) Diff(a, b uint64) (*Diff, error) {
 	return s.between(s.before(toA), s.before(toB)), nil
 }
 
-// DiffFile compares the configured rows of the table with those of a file: what loading the file in replace mode would change. The rows
-// of the cluster are not meant. A file that a load would refuse for one of its rows is refused.
+// DiffFile compares the configured routes of the table with those of a file: what loading the file in replace mode would change. The routes
+// of the cluster are not meant. A file that a load would refuse for one of its routes is refused.
 func (s *Snapshot) DiffFile(f *File) (*Diff, error) {
 	e := newEdit(new(Table), s)
 	c := comparison{match: [2]MatchMode{s.match, f.Match}}
-	rows := RouteList{records: f.distinct}
+	routes := RouteList{records: f.distinct}
 	if f.distinct == nil {
 		var err error
-		if rows, err = e.distinctRows(f.Routes); err != nil {
+		if routes, err = e.distinctRoutes(f.Routes); err != nil {
 			return nil, err
 		}
 	}
-	// inFile is the index of each slot's row in the file, plus 1.
+	// inFile is the index of each slot's route in the file, plus 1.
 	inFile := make([]int32, s.slots.Len())
-	c.pairs = make([]pair, 0, rows.Len())
+	c.pairs = make([]pair, 0, routes.Len())
 	var a, b Route
 	after := func(i int, origin string) *Route {
-		r := *rows.at(i, &b)
+		r := *routes.at(i, &b)
 		r.pos, r.Origin = int64(i), origin
 		return &r
 	}
-	for i := range rows.Len() {
-		if rec := rows.findIn(&e.finder, i, OriginOperator); rec != nil {
+	for i := range routes.Len() {
+		if rec := routes.findIn(&e.finder, i, OriginOperator); rec != nil {
 			inFile[rec.slot()] = int32(i + 1)
 		} else {
 			c.add(nil, after(i, OriginOperator))
@@ -126,10 +126,10 @@ func (s *Snapshot) DiffFile(f *File) (*Diff, error) {
 		if origin := rec.origin(); !Configured(origin) || origin == OriginCluster {
 			continue
 		}
-		rec.row(&a)
+		rec.decode(&a)
 		i := int(inFile[rec.slot()]) - 1
 		if i >= 0 {
-			if r := rows.at(i, &b); r.Address == a.Address && sameColumns(&a, r) {
+			if r := routes.at(i, &b); r.Address == a.Address && sameColumns(&a, r) {
 				c.pairs = append(c.pairs, pair{a: spotOf(&a), b: spot{a.Order, int64(i)}, index: index})
 				continue
 			}
@@ -144,40 +144,40 @@ func (s *Snapshot) DiffFile(f *File) (*Diff, error) {
 	return c.diff(s), nil
 }
 
-// distinctRows compiles routes. Of those with the same pattern and address it keeps the first.
-func (e *edit) distinctRows(routes []Route) (RouteList, error) {
-	var rows []*Route
-	seen := map[rowKey]bool{}
+// distinctRoutes compiles routes. Of those with the same pattern and address it keeps the first.
+func (e *edit) distinctRoutes(routes []Route) (RouteList, error) {
+	var distinct []*Route
+	seen := map[routeKey]bool{}
 	for i := range routes {
 		r := new(Route)
-		if err := e.loadRow(r, &routes[i], OriginOperator, nil); err != nil {
+		if err := e.loadRoute(r, &routes[i], OriginOperator, nil); err != nil {
 			return RouteList{}, err
 		}
-		if k := (rowKey{r.Pattern, r.c.key}); !seen[k] {
-			seen[k], rows = true, append(rows, r)
+		if k := (routeKey{r.Pattern, r.c.key}); !seen[k] {
+			seen[k], distinct = true, append(distinct, r)
 		}
 	}
-	return RouteList{routes: rows}, nil
+	return RouteList{routes: distinct}, nil
 }
 
-// sameRow reports whether two rows of one identity are the same but for their places.
-func sameRow(a, b *Route) bool {
+// sameRoute reports whether two routes of one identity are the same but for their places.
+func sameRoute(a, b *Route) bool {
 	return a.Address == b.Address && a.Origin == b.Origin && sameColumns(a, b)
 }
 
 // between compares two pasts of the snapshot.
 func (s *Snapshot) between(a, b *past) *Diff {
 	c := comparison{match: [2]MatchMode{a.match, b.match}, oneNumbering: len(a.shifts) == len(b.shifts)}
-	known, f := map[rowKey]bool{}, newFinder(s)
+	known, f := map[routeKey]bool{}, newFinder(s)
 	moved := !c.oneNumbering
-	for _, rows := range [...]map[rowKey]pastRow{a.rows, b.rows} {
-		for k := range rows {
+	for _, routes := range [...]map[routeKey]pastRoute{a.routes, b.routes} {
+		for k := range routes {
 			if known[k] {
 				continue
 			}
 			known[k] = true
 			present := f.find(k.pattern, k.key, OriginOperator)
-			was, is := a.row(k, present), b.row(k, present)
+			was, is := a.route(k, present), b.route(k, present)
 			if was != nil || is != nil {
 				c.add(was, is)
 				moved = moved || was != nil && is != nil && was.pos != is.pos
@@ -186,13 +186,13 @@ func (s *Snapshot) between(a, b *past) *Diff {
 	}
 	objects := s.objectsBetween(a, b)
 	if !moved || len(c.pairs) == 0 {
-		d := c.diff(nil) // no row passed another one
+		d := c.diff(nil) // no route passed another one
 		d.Objects = objects
 		return d
 	}
 	i := 0
 	for r := range s.Routes() {
-		if Configured(r.Origin) && !known[rowKey{r.Pattern, r.c.key}] {
+		if Configured(r.Origin) && !known[routeKey{r.Pattern, r.c.key}] {
 			c.pairs = append(c.pairs, pair{a: spot{r.Order, a.pos(r.Order, r.pos, 0)}, b: spot{r.Order, b.pos(r.Order, r.pos, 0)}, index: i})
 		}
 		i++
@@ -217,14 +217,14 @@ func (s spot) compare(o spot) int {
 	return cmp.Compare(s.pos, o.pos)
 }
 
-// pair is a row in two tables. One that is in both with the same columns may be there by its index among the rows of a snapshot alone.
+// pair is a route in two tables. One that is in both with the same columns may be there by its index among the routes of a snapshot alone.
 type pair struct {
 	before, after *Route
 	a, b          spot
 	index         int
 
-	kept int  // rows that kept their places before this one
-	stay bool // the row is in both and kept its place
+	kept int  // routes that kept their places before this one
+	stay bool // the route is in both and kept its place
 }
 
 func (p *pair) inBoth() bool { return (p.before == nil) == (p.after == nil) }
@@ -247,14 +247,14 @@ func (c *comparison) add(before, after *Route) {
 	c.pairs = append(c.pairs, p)
 }
 
-// diff finds the fewest rows that have to move, and puts the differences in order. s has the rows that are there by index.
+// diff finds the fewest routes that have to move, and puts the differences in order. s has the routes that are there by index.
 func (c *comparison) diff(s *Snapshot) *Diff {
 	d := &Diff{Match: c.match, MatchDiffer: c.match[0] != c.match[1]}
-	// The rows that are the same, in order of the first table. Those of a longest run that the second has in the same order stay.
+	// The routes that are the same, in order of the first table. Those of a longest run that the second has in the same order stay.
 	same := make([]*pair, 0, len(c.pairs))
 	for i := range c.pairs {
 		p := &c.pairs[i]
-		if p.inBoth() && (p.before == nil || sameRow(p.before, p.after)) {
+		if p.inBoth() && (p.before == nil || sameRoute(p.before, p.after)) {
 			same = append(same, p)
 		}
 	}
@@ -264,7 +264,7 @@ func (c *comparison) diff(s *Snapshot) *Diff {
 		p.stay = true
 	}
 	missing := map[int]*pair{}
-	var rows []*pair
+	var routes []*pair
 	for i := range c.pairs {
 		p := &c.pairs[i]
 		if p.stay {
@@ -280,7 +280,7 @@ func (c *comparison) diff(s *Snapshot) *Diff {
 			}
 			return stay[i].b.compare(p.b) > 0
 		})
-		rows = append(rows, p)
+		routes = append(routes, p)
 	}
 	if len(missing) > 0 {
 		i := 0
@@ -292,15 +292,15 @@ func (c *comparison) diff(s *Snapshot) *Diff {
 			i++
 		}
 	}
-	slices.SortFunc(rows, c.order)
-	for _, p := range rows {
-		moved := p.before != nil && p.after != nil && sameRow(p.before, p.after)
+	slices.SortFunc(routes, c.order)
+	for _, p := range routes {
+		moved := p.before != nil && p.after != nil && sameRoute(p.before, p.after)
 		d.Rows = append(d.Rows, Difference{p.before, p.after, moved})
 	}
 	return d
 }
 
-// order is that of differences: between the same rows that stay, gone ones stand where they stood.
+// order is that of differences: between the same routes that stay, gone ones stand where they stood.
 func (c *comparison) order(x, y *pair) int {
 	if x.kept != y.kept {
 		return cmp.Compare(int64(x.kept), int64(y.kept))

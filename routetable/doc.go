@@ -1,6 +1,6 @@
 // Package routetable is the live, ordered table of routes. A route maps a pattern to an address and
 // belongs to an origin: an operator, a table file, or the connection that subscribed. Columns such
-// as pick and timeout say how the route is used. Much of the API calls a route a row.
+// as pick and timeout say how the route is used. Some exported names and error texts call a route a row.
 //
 // Read [Snapshot.LookupInto] first, then [Table.Plan], which every edit goes through. The package
 // uses no network. A Route, Group or Match that the table returns is shared and must not be changed.
@@ -45,9 +45,9 @@
 // Matcher.testPredicates then tests the routes that fit. [Matcher.Match] stops there, and returns keys
 // that identify the routes. The others go on:
 //
-//  4. Matcher.routes decodes the routes that apply, and sorts them in table order (order, then
+//  4. Matcher.sortedRoutes decodes the routes that apply, and sorts them in table order (order, then
 //     position). Decoded routes are shared through the route cache.
-//  5. Matcher.compute applies fallback and the match mode, expands addresses, and returns groups.
+//  5. Matcher.appendGroups applies fallback and the match mode, expands addresses, and returns groups.
 //
 // [Snapshot.LookupInto] first asks the match cache, which has results by address. An entry stays valid
 // until a change touches its address (recentChanges.touches). Callers with caches of their own use
@@ -55,8 +55,8 @@
 //
 // # An edit
 //
-//  1. [Table.Plan] queues the request. One caller at a time holds Table.turn and runs all queued
-//     requests as a batch (Table.do).
+//  1. [Table.Plan] queues the request. One caller at a time holds Table.editMu and runs all queued
+//     requests as a batch (Table.applyRequest).
 //  2. edit.do applies each op to a copy of the newest snapshot. A page is copied at its first write,
 //     so published snapshots do not change. edit.finish lists the changes.
 //  3. With a state directory, Table.commit writes the batch to the journal and syncs once. If that
@@ -87,7 +87,7 @@
 //  2. In columns.go add a Col constant at the end, and an entry to columns. Table files, JSON, diffs,
 //     the history and the verbs then know the column. If the field can hold an invalid value, refuse
 //     that in checkColumns. A With function in op.go is optional.
-//  3. In record.go add a tag at the end, write it in appendRecord and read it in record.row. Older
+//  3. In record.go add a tag at the end, write it in appendRecord and read it in record.decode. Older
 //     routers refuse the tag, so it needs a new format version and fixtures: add it to Route.format
 //     (format.go), and raise latestFormatVersion and the journal's lastVersion. Backups then carry the
 //     version, and a cluster refuses the column until all its members know it.

@@ -37,9 +37,9 @@ type edit struct {
 	marked     bool            // the marks are not those of base
 	objects    map[string]bool // names of those that were set; nil: those of s are those of base
 	written    []uint64        // refs of records written
-	dropped    []uint64        // refs of records of base that are in no row any more
-	stayed     []stayed        // set by finish: configured rows touched that are as they were, but for their positions
-	renumbered bool            // all rows have new positions
+	dropped    []uint64        // refs of records of base that are in no route any more
+	stayed     []stayed        // set by finish: configured routes touched that are as they were, but for their positions
+	renumbered bool            // all routes have new positions
 	buffer     []byte
 	notes      []string
 	warn       []Warning
@@ -54,9 +54,9 @@ type touch struct {
 // versions is a touched route as it was and as it is. was is nil for a new route, and now for a removed one.
 type versions struct{ was, now *Route }
 
-// idSource gives ids: a slot, and a serial number that tells apart the rows that have a slot one after the other.
+// idSource gives ids: a slot, and a serial number that tells apart the routes that have a slot one after the other.
 type idSource struct {
-	free   []uint32 // slots of rows that are gone
+	free   []uint32 // slots of routes that are gone
 	slots  uint32   // slots ever used
 	serial uint32   // the last serial given
 }
@@ -69,7 +69,7 @@ func (d *idSource) next() uint64 {
 	} else {
 		d.slots++
 	}
-	if d.serial++; d.serial == 0 { // no row has it
+	if d.serial++; d.serial == 0 { // no route has it
 		d.serial = 1
 	}
 	return uint64(d.serial)<<32 | uint64(slot)
@@ -77,8 +77,8 @@ func (d *idSource) next() uint64 {
 
 // newEdit begins an edit of base, after the one before it was forgotten.
 func newEdit(t *Table, base *Snapshot) *edit {
-	e, s := t.idle, t.scratch
-	t.idle, t.scratch = nil, nil
+	e, s := t.spareEdit, t.scratch
+	t.spareEdit, t.scratch = nil, nil
 	if e == nil {
 		e = &edit{}
 	}
@@ -106,7 +106,7 @@ func newEdit(t *Table, base *Snapshot) *edit {
 // published and is not the newest, or what it gave up. What finish gave stays as it is.
 func (e *edit) forget() {
 	t := e.t
-	if cap(e.touched) > keepRoom || cap(e.buffer) > MaxTextBytes {
+	if cap(e.touched) > maxSpareRequests || cap(e.buffer) > MaxTextBytes {
 		return
 	}
 	if e.shared && t.head == e.s {
@@ -116,7 +116,7 @@ func (e *edit) forget() {
 	}
 	clear(e.versions)
 	e.base, e.s = nil, nil
-	t.idle = e
+	t.spareEdit = e
 }
 
 // touch notes that a route changes from was to now, before its slot does. Either may be nil, and a
@@ -176,7 +176,7 @@ func (e *edit) compileInto(c *compiled, r *Route, p *pattern.Pattern) error {
 	return nil
 }
 
-// compile makes what the table keeps of a row's texts. It refuses a bad predicate and a bad literal address.
+// compile makes what the table keeps of a route's texts. It refuses a bad predicate and a bad literal address.
 func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 	c.pattern = p
 	if len(r.Address) > MaxTextBytes {
@@ -222,14 +222,14 @@ func (c *compiled) holds(r *Route) bool {
 	return c.template.text == r.Address
 }
 
-// of is a copy of c for row r.
+// of is a copy of c for route r.
 func (c *compiled) of(r *Route) *compiled {
 	fresh := *c
 	fresh.become(r)
 	return &fresh
 }
 
-// become makes a copy that of row r.
+// become makes a copy that of route r.
 func (c *compiled) become(r *Route) {
 	c.match[0].Route = r
 	if c.match[0].Hop != nil {
@@ -251,18 +251,18 @@ func templateKey(text string) string {
 	return "$" + text
 }
 
-// put adds a new row at r.pos.
+// put adds a new route at r.pos.
 func (e *edit) put(r *Route) {
 	if r.pos != e.appended {
 		e.makePlace(r)
 	}
 	r.ID = e.ids.next()
 	e.touchNew(r.ID, r)
-	e.insertRow(r)
+	e.insertRoute(r)
 }
 
-// insertRow puts the row, which has its id, into the snapshot under way.
-func (e *edit) insertRow(r *Route) {
+// insertRoute puts the route, which has its id, into the snapshot under way.
+func (e *edit) insertRoute(r *Route) {
 	e.write(r)
 	e.s.order.Add(r.orderKey(), e.owner)
 	e.s.index.add(r, e.owner)
@@ -271,7 +271,7 @@ func (e *edit) insertRow(r *Route) {
 	}
 }
 
-// write writes the row's record in the place of the one that its slot has.
+// write writes the route's record in the place of the one that its slot has.
 func (e *edit) write(r *Route) {
 	e.buffer = appendRecord(e.buffer[:0], r)
 	e.writeRecord(e.buffer)
@@ -330,11 +330,11 @@ func (e *edit) change(old, r *Route) {
 	}
 }
 
-// restore puts back a row that was dropped, as r, whose id is set.
+// restore puts back a route that was dropped, as r, whose id is set.
 func (e *edit) restore(r *Route) {
 	e.makePlace(r)
 	e.touch(r.ID, nil, r)
-	e.insertRow(r)
+	e.insertRoute(r)
 }
 
 func (e *edit) drop(r *Route) {
@@ -347,7 +347,7 @@ func (e *edit) drop(r *Route) {
 	}
 }
 
-// gap is the distance between the positions of rows that are appended: room for 19 inserts at one place before rows beside it are moved, and
+// gap is the distance between the positions of routes that are appended: room for 19 inserts at one place before routes beside it are moved, and
 // for 2^43 appends before positions run out.
 const gap = 1 << 20
 
@@ -357,7 +357,7 @@ func (e *edit) lastPos() int64 {
 	return e.nextPos
 }
 
-// posBeside returns a free position just before or after anchor, among the rows of its order.
+// posBeside returns a free position just before or after anchor, among the routes of its order.
 func (e *edit) posBeside(anchor *Route, before bool) int64 {
 	e.appended = math.MinInt64
 	for {
@@ -385,7 +385,7 @@ func (e *edit) posBeside(anchor *Route, before bool) int64 {
 	}
 }
 
-// makePlace moves r just behind a row that has its place already: positions tell rows of one order apart, not those of two.
+// makePlace moves r just behind a route that has its place already: positions tell routes of one order apart, not those of two.
 func (e *edit) makePlace(r *Route) {
 	k := r.orderKey()
 	k.Slot = 0
@@ -397,7 +397,7 @@ func (e *edit) makePlace(r *Route) {
 	})
 }
 
-// spread gives the rows about a place new positions, with room between them: so many rows that there is.
+// spread gives the routes about a place new positions, with room between them: so many routes that there is.
 func (e *edit) spread(k persistent.OrderKey) {
 	const room = 1 << 10
 	at := e.s.order.Rank(k)
@@ -425,11 +425,11 @@ func (e *edit) spread(k persistent.OrderKey) {
 			step = gap
 			hi = lo + step*int64(len(keys)+1)
 		}
-		rows := make([]*Route, len(keys))
+		routes := make([]*Route, len(keys))
 		for i, o := range keys {
-			rows[i] = e.s.routeOf(o.Slot)
+			routes[i] = e.s.routeOf(o.Slot)
 		}
-		for i, old := range rows {
+		for i, old := range routes {
 			r := *old
 			r.pos = lo + step*int64(i+1)
 			e.change(old, &r)
@@ -498,7 +498,7 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 	return s, c, nil
 }
 
-// listTouched fills the lists of c, and reports whether a configured row is in them.
+// listTouched fills the lists of c, and reports whether a configured route is in them.
 func (e *edit) listTouched(c *Change) (configured bool) {
 	if e.packed {
 		return e.listPacked(c)
@@ -544,8 +544,8 @@ func (e *edit) patterns(c *Change) []*pattern.Pattern {
 		return nil
 	}
 	list := make([]*pattern.Pattern, 0, 4)
-	for _, rows := range [...][]*Route{c.Added, c.Removed, c.Updated} {
-		for _, r := range rows {
+	for _, routes := range [...][]*Route{c.Added, c.Removed, c.Updated} {
+		for _, r := range routes {
 			if !slices.ContainsFunc(list, func(p *pattern.Pattern) bool { return p.Text == r.Pattern }) {
 				list = append(list, r.c.pattern)
 			}
@@ -629,7 +629,7 @@ func (e *edit) abandon() *Snapshot {
 	}
 	for _, x := range touched {
 		if x.ref != 0 {
-			e.insertRow(decodeRecord(e.recordOf(x.ref), 0))
+			e.insertRoute(decodeRecord(e.recordOf(x.ref), 0))
 		}
 	}
 	for _, ref := range e.dropped {

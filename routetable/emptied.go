@@ -8,20 +8,20 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// Bounds of what is remembered of patterns without rows. What is oldest goes first.
+// Bounds of what is remembered of patterns without routes. What is oldest goes first.
 const (
 	maxEmptied     = 10_000
 	maxEmptiedWild = 256 // of them, those with wildcards: each is tried
 )
 
-// Emptied is a pattern that had rows and has none any more.
+// Emptied is a pattern that had routes and has none any more.
 type Emptied struct {
 	Pattern  string    `json:"pattern"`
 	Revision uint64    `json:"revision"` // of the table when the last was gone
 	At       time.Time `json:"at"`
 }
 
-// emptied is what the table remembers of patterns whose last row is gone, shared by its snapshots: it tells apart, where an address finds
+// emptied is what the table remembers of patterns whose last route is gone, shared by its snapshots: it tells apart, where an address finds
 // nothing, one that was never wired from one whose handler is gone. It does not outlive the process. Lookups do not touch it.
 type emptied struct {
 	mu    sync.Mutex // a leaf
@@ -35,7 +35,7 @@ type wildEmptied struct {
 	p *pattern.Pattern
 }
 
-// Emptied reports whether addr, which finds nothing, found rows once: the last pattern that fits it and whose rows are all gone.
+// Emptied reports whether addr, which finds nothing, found routes once: the last pattern that fits it and whose routes are all gone.
 // Optional routes and patterns that fit everything are not remembered.
 func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 	m := s.emptied
@@ -54,7 +54,7 @@ func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 	return e, ok
 }
 
-// note takes over what a change, which s holds, left without rows, and what has rows again.
+// note takes over what a change, which s holds, left without routes, and what has routes again.
 func (m *emptied) note(s *Snapshot, c *Change) {
 	l := c.Lists()
 	if l.Removed.Len()+l.Added.Len() == 0 {

@@ -21,7 +21,7 @@ func TestEmptiedPatternsAreRemembered(t *testing.T) {
 	}
 	want("A", "", 0)
 	do(table.Delete("A", "h1"))
-	want("A", "", 0) // a row is left
+	want("A", "", 0) // a route is left
 	do(table.Withdraw("link:1"))
 	want("A", "A", 3)
 	want("B", "", 0)
@@ -33,7 +33,7 @@ func TestEmptiedPatternsAreRemembered(t *testing.T) {
 	do(table.Withdraw("link:2"))
 	want("$reply/1", "", 0)
 	do(table.Add("A", "h2"))
-	want("A", "", 0) // it has rows again
+	want("A", "", 0) // it has routes again
 	do(table.Add("x/*", "h2"))
 	want("x/1", "", 0)
 	do(table.Clear())

@@ -11,9 +11,9 @@ import (
 // file it therefore works on an excerpt: the text in which each long run of untouched routes is
 // replaced by a comment. The runs are put back when the result is written.
 
-// contextRows is how many routes on either side of a change stay in the excerpt. They give a new
+// contextRoutes is how many routes on either side of a change stay in the excerpt. They give a new
 // route its place and its style.
-const contextRows = 4
+const contextRoutes = 4
 
 // excerpt compares a packed file with the table that it is to hold.
 type excerpt struct {
@@ -111,7 +111,7 @@ func (x *excerpt) findUnchanged() {
 		case now != nil && x.indexes[now.slot()] != 0: // The file has the route twice.
 			x.show(int(x.indexes[now.slot()]) - 1)
 			x.show(i)
-		case now == nil || !rec.row(&a) || !now.row(&b) || !sameRow(&a, &b):
+		case now == nil || !rec.decode(&a) || !now.decode(&b) || !sameRoute(&a, &b):
 			x.show(i)
 		default:
 			x.slots[i], x.indexes[now.slot()] = now.slot(), int32(i+1)
@@ -142,7 +142,7 @@ func (x *excerpt) showChanges(table []record) {
 
 // show puts route i of the old file and its context into the excerpt. It ignores -1.
 func (x *excerpt) show(i int) {
-	for j := max(0, i-contextRows); i >= 0 && j < min(len(x.shown), i+contextRows+1); j++ {
+	for j := max(0, i-contextRoutes); i >= 0 && j < min(len(x.shown), i+contextRoutes+1); j++ {
 		x.shown[j] = true
 	}
 }
@@ -198,11 +198,11 @@ func (x *excerpt) restore(text string) (parts []string, ok bool) {
 		pos, begun := last[rec.order()]
 		ok, last[rec.order()] = ok && (!begun || pos < rec.pos()), rec.pos()
 	}
-	rows, line := edited.Routes, 1
+	routes, line := edited.Routes, 1
 	// followUpTo follows the routes of the excerpt before a line.
 	followUpTo := func(line int) {
-		for ; len(rows) > 0 && rows[0].line < line; rows = rows[1:] {
-			r := &rows[0]
+		for ; len(routes) > 0 && routes[0].line < line; routes = routes[1:] {
+			r := &routes[0]
 			if rec := x.table.findRecord(r.Pattern, r.Address, keyHash32(key(r.Address)), OriginOperator); rec == nil {
 				ok = false
 			} else if !seen[rec.slot()] {

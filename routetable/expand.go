@@ -7,7 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
-// template is a row's address, taken apart once.
+// template is a route's address, taken apart once.
 type template struct {
 	text    string
 	parts   []part

@@ -22,7 +22,7 @@ type ExpectFailure struct {
 }
 
 // CheckExpect explains every address and compares the hops as sets of canonical text. An empty list, null and "null" all mean discarded,
-// and the empty list unrouted too; "null" for an address that no row matches is a failure.
+// and the empty list unrouted too; "null" for an address that no route matches is a failure.
 func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 	var failures []ExpectFailure
 	for _, e := range expects {

@@ -17,7 +17,7 @@ type Explanation struct {
 	Matches  []Explained `json:"matches"`
 	Hops     []string    `json:"hops"`              // canonical text of every candidate that the table allows, each once
 	Routed   string      `json:"routed,omitempty"`  // the routing address, where it is not Address
-	Emptied  *Emptied    `json:"emptied,omitempty"` // where no row matches: the pattern that did, and has no row any more
+	Emptied  *Emptied    `json:"emptied,omitempty"` // where no route matches: the pattern that did, and has no route any more
 	Near     []string    `json:"near,omitempty"`    // patterns that nearly fit, and why they do not: at most maxNear
 
 	// Next lists the hops that the next such message must reach, where it gets there through other
@@ -38,7 +38,7 @@ func (x *Explanation) Lookup() (*Snapshot, []Group, func(string) (string, bool))
 	return x.table, x.groups, x.property
 }
 
-// Explained is one row whose pattern fits the address.
+// Explained is one route whose pattern fits the address.
 type Explained struct {
 	Pattern      string     `json:"pattern"`
 	Address      string     `json:"address"`
@@ -63,17 +63,17 @@ type Explained struct {
 	Route        *Route     `json:"-"`
 }
 
-// Explain says which rows fit addr, what they make of it, and where it would go. addr is a message's to; target is the target of its
-// link, empty for none: where addr matches no row, its rows are the ones explained (see Snapshot.Route). property is as for LookupInto.
+// Explain says which routes fit addr, what they make of it, and where it would go. addr is a message's to; target is the target of its
+// link, empty for none: where addr matches no route, its routes are the ones explained (see Snapshot.Route). property is as for LookupInto.
 //
-// Rows are in table order, used ones and others. The lists are never nil. Hops holds "null" only where nothing else is left.
+// Routes are in table order, used ones and others. The lists are never nil. Hops holds "null" only where nothing else is left.
 func (s *Snapshot) Explain(addr, target string, property func(string) (string, bool)) *Explanation {
 	x := &Explanation{Address: addr, Revision: s.revision, Matches: []Explained{}, Hops: []string{}}
 	property = withTo(property, addr)
 	groups, routed, ok := s.Route(nil, addr, true, target, target != "", property)
 	if !ok && len(groups) == 0 {
 		routed = addr
-		// Rows that have a problem are used all the same, and lead nowhere.
+		// Routes that have a problem are used all the same, and lead nowhere.
 		groups = s.LookupInto(nil, addr, property)
 	}
 	if routed != addr {
@@ -86,7 +86,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 			used[m.Route.ID] = groups[i].Number
 		}
 	}
-	x.Matches = s.explainRows(x.Matches, routed, used, len(groups), property)
+	x.Matches = s.explainRoutes(x.Matches, routed, used, len(groups), property)
 	s.explainUnused(x.Matches, routed, property)
 	if len(x.Matches) == 0 {
 		if e, ok := s.Emptied(routed); ok {
@@ -99,12 +99,12 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 	return x
 }
 
-// explainRows appends every row whose pattern fits addr. Groups that are not used get the numbers after n.
-func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int, n int, property func(string) (string, bool)) []Explained {
-	rows := s.rowsFor(addr)
-	cands := groupRows(make([]cand, 0, len(rows)), rows, func(*Route) bool { return true })
-	for i := range cands {
-		c := &cands[i]
+// explainRoutes appends every route whose pattern fits addr. Groups that are not used get the numbers after n.
+func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]int, n int, property func(string) (string, bool)) []Explained {
+	routes := s.routesFor(addr)
+	drafts := groupRoutes(make([]draftGroup, 0, len(routes)), routes, func(*Route) bool { return true })
+	for i := range drafts {
+		c := &drafts[i]
 		ends := c.pattern.Capture(nil, addr)
 		captures := make([]string, 0, len(ends)/2)
 		for i := 0; i < len(ends); i += 2 {
@@ -138,31 +138,31 @@ func (s *Snapshot) explainRows(dst []Explained, addr string, used map[uint64]int
 	return dst
 }
 
-// explainUnused says of each row that is not used why not.
-func (s *Snapshot) explainUnused(rows []Explained, addr string, property func(string) (string, bool)) {
-	var winner *Route // the first row that counts
-	for i := range rows {
-		if x := &rows[i]; x.Used && !x.Optional && (winner == nil || x.Problem == "" && winner.Fallback && !x.Fallback) {
+// explainUnused says of each route that is not used why not.
+func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(string) (string, bool)) {
+	var winner *Route // the first route that counts
+	for i := range routes {
+		if x := &routes[i]; x.Used && !x.Optional && (winner == nil || x.Problem == "" && winner.Fallback && !x.Fallback) {
 			winner = x.Route
 		}
 	}
 	first := "" // made once: it may take a while
-	for i := range rows {
-		if x := &rows[i]; !x.Used {
+	for i := range routes {
+		if x := &routes[i]; !x.Used {
 			if first == "" && winner != nil {
-				first = rowText(winner) + fmt.Sprintf(" at position %d", s.Position(winner)+1)
+				first = routeText(winner) + fmt.Sprintf(" at position %d", s.Position(winner)+1)
 			}
 			x.Why = s.whyNot(x.Route, addr, winner, first, property)
 		}
 	}
 }
 
-// explainNames says of each row that is used and names a name how deep that goes, and where it leads to no hop why. A topic without a subscriber
+// explainNames says of each route that is used and names a name how deep that goes, and where it leads to no hop why. A topic without a subscriber
 // is not nowhere: what is sent to it is accepted.
-func (s *Snapshot) explainNames(rows []Explained, groups []Group, property func(string) (string, bool)) {
+func (s *Snapshot) explainNames(routes []Explained, groups []Group, property func(string) (string, bool)) {
 	at := map[uint64]*Explained{}
-	for i := range rows {
-		at[rows[i].Route.ID] = &rows[i]
+	for i := range routes {
+		at[routes[i].Route.ID] = &routes[i]
 	}
 	for _, g := range groups {
 		for i := range g.Matches {
@@ -181,7 +181,7 @@ func (s *Snapshot) explainNames(rows []Explained, groups []Group, property func(
 	}
 }
 
-// nowhere says why none of the candidates is a hop; "" where one is. Those that are optional count only for a row that is optional itself.
+// nowhere says why none of the candidates is a hop; "" where one is. Those that are optional count only for a route that is optional itself.
 func nowhere(candidates []Candidate, optional bool) string {
 	const most = 5
 	var why []string
@@ -191,13 +191,13 @@ func nowhere(candidates []Candidate, optional bool) string {
 		case leads && (optional || !c.Optional):
 			return ""
 		case leads:
-			text = rowText(c.Route) + " is optional"
+			text = routeText(c.Route) + " is optional"
 		case c.End == EndEmpty:
 			text = "no row matches the name " + short(arrowField(c.Name))
 		case c.End == EndTooDeep:
 			text = "the name leads back or too deep: " + short(arrowField(c.Name))
 		case c.End == EndProblem:
-			text = rowText(c.Route) + ": " + short(c.Problem)
+			text = routeText(c.Route) + ": " + short(c.Problem)
 		}
 		if len(why) == most {
 			text = "and more"
@@ -209,7 +209,7 @@ func nowhere(candidates []Candidate, optional bool) string {
 	return strings.Join(why, "; ")
 }
 
-// whyNot says why a row whose pattern fits is not used. first describes winner, the first row that counts; there may be none.
+// whyNot says why a route whose pattern fits is not used. first describes winner, the first route that counts; there may be none.
 func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, property func(string) (string, bool)) string {
 	if w := r.c.when; w != nil && (property == nil || !w.Match(property)) {
 		return whyDeclined(r, property)
@@ -226,7 +226,7 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 	}
 	mode := s.mode(addr)
 	if !r.c.pattern.Match(addr) {
-		mode = s.mode("") // The row fits the address as a plain name.
+		mode = s.mode("") // The route fits the address as a plain name.
 	}
 	switch mode {
 	case address.FirstPattern:
@@ -249,8 +249,8 @@ func whyDeclined(r *Route, property func(string) (string, bool)) string {
 	return "its selector does not hold: " + short(r.Selector)
 }
 
-// rowText is a row as people write it, with credentials masked.
-func rowText(r *Route) string {
+// routeText is a route as people write it, with credentials masked.
+func routeText(r *Route) string {
 	return short(arrowField(r.Pattern)) + " --> " + short(arrowField(MaskUserinfo(r.Address)))
 }
 

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestExplainSaysWhyARowIsNotUsed(t *testing.T) {
+func TestExplainSaysWhyARouteIsNotUsed(t *testing.T) {
 	for _, c := range []struct {
 		name, table, addr string
-		want              []string // of the rows that are not used
+		want              []string // of the routes that are not used
 	}{
 		{"a predicate", "A --> null ; when=\"Property(`k`, `v`)\"\nA --> amqp://a\n", "A",
 			[]string{"its when does not hold: Property(`k`, `v`)"}},
@@ -78,7 +78,7 @@ func TestExplainNamesPatternsThatNearlyFit(t *testing.T) {
 	}
 }
 
-func TestLintFindsRowsThatLeadToOneHopTwice(t *testing.T) {
+func TestLintFindsRoutesThatLeadToOneHopTwice(t *testing.T) {
 	for _, c := range []struct {
 		name, table string
 		want        []string

@@ -33,9 +33,9 @@ func (t *Table) Export() func(io.Writer) error { return t.export(nil) }
 
 // export is Export. amend, unless nil, may change the copy of the snapshot, and returns its history.
 func (t *Table) export(amend func(*Snapshot, []*historyEntry) []*historyEntry) func(io.Writer) error {
-	t.turn.Lock()
+	t.editMu.Lock()
 	s, ids, nextPos, entries := *t.snapshot.Load(), idSource{serial: t.ids.serial}, t.nextPos, slices.Clone(t.history.entries)
-	t.turn.Unlock()
+	t.editMu.Unlock()
 	if s.marks = nil; amend != nil {
 		entries = amend(&s, entries)
 	}
@@ -50,7 +50,7 @@ func (t *Table) export(amend func(*Snapshot, []*historyEntry) []*historyEntry) f
 
 // sharedPart returns the entry with an undo that brings back only shared routes.
 func (x *historyEntry) sharedPart() *historyEntry {
-	isLocal := func(it undoItem) bool { return it.row != nil && !Shared(it.row.origin()) }
+	isLocal := func(it undoItem) bool { return it.route != nil && !Shared(it.route.origin()) }
 	var shifts []shift
 	var match MatchMode
 	found := false
@@ -63,12 +63,12 @@ func (x *historyEntry) sharedPart() *historyEntry {
 		switch {
 		case it.object != "":
 			u = appendText(appendText(append(u, itemObject), it.object), it.text)
-		case it.row == nil:
+		case it.route == nil:
 			u = appendText(appendText(append(u, itemAbsent), it.pattern), it.key)
 		case isLocal(it):
-			u = appendText(appendText(append(u, itemAbsent), it.pattern), key(it.row.address()))
+			u = appendText(appendText(append(u, itemAbsent), it.pattern), key(it.route.address()))
 		default:
-			u = append(append(u, itemRow), it.row...)
+			u = append(append(u, itemRoute), it.route...)
 		}
 	})
 	part := *x
@@ -100,8 +100,8 @@ func readExport(data []byte) (*replay, error) {
 // become finishes a replay, and replaces all that the table has by its result.
 func (t *Table) become(r *replay) error {
 	n := r.t
-	t.turn.Lock()
-	defer t.turn.Unlock()
+	t.editMu.Lock()
+	defer t.editMu.Unlock()
 	if t.closed {
 		return errClosed
 	}
@@ -143,7 +143,7 @@ func (s *Snapshot) Checksum() string {
 		if !Shared(rec.origin()) {
 			continue
 		}
-		rec.row(&r)
+		rec.decode(&r)
 		r.ID, r.pos, r.line, r.column = 0, 0, 0, 0
 		if b = appendHashedRecord(b, &r, 0, false); len(b) > 64<<10 {
 			sum.Write(b)

@@ -157,7 +157,7 @@ func isOddAddress(address string) bool {
 	return err != nil || read != address
 }
 
-// readField applies the rules to the unquoted field of that name, in the row that is being read.
+// readField applies the rules to the unquoted field of that name, in the route that is being read.
 // In a file that release 0.1.0 stored, the field stays as it is and gets a notice instead.
 func (f *File) readField(name, text string, at place) (string, error) {
 	read, err := text, error(nil)
@@ -197,8 +197,8 @@ func (f *File) keepField(name string, err error) {
 	f.pending = append(f.pending, fmt.Sprintf("the %s is kept as it was stored, but: %v", name, err))
 }
 
-// noteRow turns what is pending into notices about the row that was read last.
-func (f *File) noteRow() {
+// noteRoute turns what is pending into notices about the route that was read last.
+func (f *File) noteRoute() {
 	for _, what := range f.pending {
 		f.notices = append(f.notices, warning(&f.Routes[len(f.Routes)-1], what))
 	}

@@ -34,7 +34,7 @@ type File struct {
 	Warnings []Warning // of ParseFile
 
 	compiled []*compiled // of Routes, as they were read
-	later    *later      // while many rows are read; nil: each is compiled when it is read
+	later    *later      // while many routes are read; nil: each is compiled when it is read
 	once     bool        // none of Routes is there twice, as they were read
 
 	// Of a packed file, whose Routes are empty: see packedfile.go.
@@ -42,11 +42,11 @@ type File struct {
 	distinct []record    // records without those that are there twice
 	chunks   *fileChunks // the memory of records, if the file was read
 	snapshot *Snapshot   // of PackedFile: the table that holds records
-	packer   *packer     // while the file is read; Routes then holds the last two rows
-	row      fileRow     // the row of the arrow form that is being read
+	packer   *packer     // while the file is read; Routes then holds the last two routes
+	route    fileRoute   // the route of the arrow form that is being read
 	masked   bool        // see Mask
 
-	live     []Route // rows of live connections, written as comments
+	live     []Route // routes of live connections, written as comments
 	comments comments
 
 	text string     // of ParseFile: what was read, decoded
@@ -56,29 +56,29 @@ type File struct {
 	old  *File      // of Keep: the file whose text is kept
 
 	order     byteOrder // of a file in UTF-16, else nil
-	hasRoutes bool      // it has a YAML list of rows, which may be empty
+	hasRoutes bool      // it has a YAML list of routes, which may be empty
 	listing   bool      // that list is the whole document
 
 	verbatim bool      // unquoted fields are taken as they stand: see released.go
 	doubted  bool      // verbatim makes a difference to some field
-	pending  []string  // notices about the row that is being read
+	pending  []string  // notices about the route that is being read
 	notices  []Warning // see Notices
 }
 
 // comments are the comments of a file, without "#" signs taken off: lines begin with "#", or are empty.
 type comments struct {
-	head   []string            // before everything
-	tail   []string            // after everything
-	routes []string            // before the routes, in YAML
-	expect []string            // before the expect list
-	before map[rowKey][]string // lines before a row
-	after  map[rowKey]string   // behind a row, on its line
+	head   []string              // before everything
+	tail   []string              // after everything
+	routes []string              // before the routes, in YAML
+	expect []string              // before the expect list
+	before map[routeKey][]string // lines before a route
+	after  map[routeKey]string   // behind a route, on its line
 }
 
-// rowKey tells rows apart as the table does.
-type rowKey struct{ pattern, key string }
+// routeKey tells routes apart as the table does.
+type routeKey struct{ pattern, key string }
 
-func keyOf(r *Route) rowKey { return rowKey{r.Pattern, key(r.Address)} }
+func keyOf(r *Route) routeKey { return routeKey{r.Pattern, key(r.Address)} }
 
 // FileError says where in a file something is wrong.
 type FileError struct {
@@ -188,7 +188,7 @@ func parseFile(name, data string, pack bool) (*File, error) {
 	return f, nil
 }
 
-// parseText reads the rows of a decoded file. It returns a File even with an error.
+// parseText reads the routes of a decoded file. It returns a File even with an error.
 func parseText(whole string, verbatim, pack bool) (*File, error) {
 	f := newFile(whole, verbatim)
 	text := strings.TrimPrefix(whole, bom)
@@ -209,7 +209,7 @@ func parseText(whole string, verbatim, pack bool) (*File, error) {
 	}
 	err := f.parseArrow(text)
 	if f.later != nil && (!f.compileLater() || err != nil) {
-		// Row by row, so that the first error is told, and where.
+		// Route by route, so that the first error is told, and where.
 		f = newFile(whole, verbatim)
 		err = f.parseArrow(text)
 	}
@@ -227,11 +227,11 @@ func inFile(name string, err error) error {
 }
 
 func newFile(text string, verbatim bool) *File {
-	return &File{text: text, verbatim: verbatim, comments: comments{before: map[rowKey][]string{}, after: map[rowKey]string{}}}
+	return &File{text: text, verbatim: verbatim, comments: comments{before: map[routeKey][]string{}, after: map[routeKey]string{}}}
 }
 
-// fileRow is a row while it is read, with the place of its parts.
-type fileRow struct {
+// fileRoute is a route while it is read, with the place of its parts.
+type fileRoute struct {
 	op                     Op
 	pattern, address       place
 	hasPattern, hasAddress bool
@@ -244,8 +244,8 @@ func (p place) errorf(format string, args ...any) error {
 	return &FileError{Line: p.line, Column: p.column, Msg: fmt.Sprintf(format, args...)}
 }
 
-// column sets a column of the row.
-func (r *fileRow) column(name, value string, at place) error {
+// column sets a column of the route.
+func (r *fileRoute) column(name, value string, at place) error {
 	if c := findColumn(name); c != nil && r.op.Columns&c.set != 0 {
 		return at.errorf("%s is there twice", name)
 	}
@@ -258,8 +258,8 @@ func (r *fileRow) column(name, value string, at place) error {
 	return nil
 }
 
-// addRow appends a row that was read, begun at place at.
-func (f *File) addRow(r *fileRow, at place) error {
+// addRoute appends a route that was read, begun at place at.
+func (f *File) addRoute(r *fileRoute, at place) error {
 	if !r.hasPattern {
 		return at.errorf("the row has no pattern")
 	}
@@ -273,8 +273,8 @@ func (f *File) addRow(r *fileRow, at place) error {
 	}
 	if f.later != nil {
 		f.Routes = append(f.Routes, *route)
-		f.noteRow()
-		f.compileMore(laterRows)
+		f.noteRoute()
+		f.compileMore(laterRoutes)
 		return nil
 	}
 	if k := f.packer; k != nil {
@@ -291,12 +291,12 @@ func (f *File) addRow(r *fileRow, at place) error {
 		}
 		f.Routes, f.compiled = append(f.Routes, *route), append(f.compiled, c)
 	}
-	f.noteRow()
+	f.noteRoute()
 	return nil
 }
 
-// compile checks the row, which begins at place at, and compiles it into c.
-func (r *fileRow) compile(c *compiled, compilePattern func(string) (*pattern.Pattern, error), at place) error {
+// compile checks the route, which begins at place at, and compiles it into c.
+func (r *fileRoute) compile(c *compiled, compilePattern func(string) (*pattern.Pattern, error), at place) error {
 	p, err := compilePattern(r.op.Route.Pattern)
 	if err != nil {
 		return r.pattern.errorf("%s", err)
@@ -310,51 +310,51 @@ func (r *fileRow) compile(c *compiled, compilePattern func(string) (*pattern.Pat
 	return nil
 }
 
-// laterRows is how many rows are compiled together.
-const laterRows = 1 << 12
+// laterRoutes is how many routes are compiled together.
+const laterRoutes = 1 << 12
 
-// later is rows of a file that are compiled while others are read.
+// later is routes of a file that are compiled while others are read.
 type later struct {
-	begun int // rows
-	parts [][]compiledRow
+	begun int // routes
+	parts [][]compiledRoute
 	bad   atomic.Bool
 	wg    sync.WaitGroup
 }
 
-// compiledRow is what is made of a row of a file, and the hash that tells it apart from others.
-type compiledRow struct {
+// compiledRoute is what is made of a route of a file, and the hash that tells it apart from others.
+type compiledRoute struct {
 	c    *compiled
 	hash uint64
 }
 
-// compileMore begins with the rows that were read since it was called last, where they are least or more.
+// compileMore begins with the routes that were read since it was called last, where they are least or more.
 func (f *File) compileMore(least int) {
 	l := f.later
-	rows := f.Routes[l.begun:]
-	if len(rows) < least {
+	routes := f.Routes[l.begun:]
+	if len(routes) < least {
 		return
 	}
-	part := make([]compiledRow, len(rows))
+	part := make([]compiledRoute, len(routes))
 	l.begun, l.parts = len(f.Routes), append(l.parts, part)
 	l.wg.Go(func() {
-		if !l.bad.Load() && !compileRows(part, rows) {
+		if !l.bad.Load() && !compileRoutes(part, routes) {
 			l.bad.Store(true)
 		}
 	})
 }
 
-// compileRows reports whether there is nothing wrong with any of the rows.
-func compileRows(part []compiledRow, rows []Route) (ok bool) {
-	type plainRow struct {
+// compileRoutes reports whether there is nothing wrong with any of the routes.
+func compileRoutes(part []compiledRoute, routes []Route) (ok bool) {
+	type plainRoute struct {
 		compiled
 		pattern pattern.Pattern
 		literal pattern.PlainStorage
 	}
-	var room []plainRow
-	for i := range rows {
-		r := &rows[i]
+	var room []plainRoute
+	for i := range routes {
+		r := &routes[i]
 		if len(room) == 0 {
-			room = make([]plainRow, min(len(rows)-i, 64)) // not more: who keeps one row keeps all of them
+			room = make([]plainRoute, min(len(routes)-i, 64)) // not more: who keeps one route keeps all of them
 		}
 		w := &room[0]
 		room = room[1:]
@@ -370,12 +370,12 @@ func compileRows(part []compiledRow, rows []Route) (ok bool) {
 		if w.compile(r, p) != nil || checkColumns(r) != nil {
 			return false
 		}
-		part[i] = compiledRow{&w.compiled, rowHash(r.Pattern, w.key)}
+		part[i] = compiledRoute{&w.compiled, routeHash(r.Pattern, w.key)}
 	}
 	return true
 }
 
-// compileLater ends what compileMore began, and reports whether there is nothing wrong with any row.
+// compileLater ends what compileMore began, and reports whether there is nothing wrong with any route.
 func (f *File) compileLater() (ok bool) {
 	l := f.later
 	f.compileMore(1)
@@ -392,11 +392,11 @@ func (f *File) compileLater() (ok bool) {
 	return true
 }
 
-// manyFileBytes is the size from which the rows of a file are compiled together.
+// manyFileBytes is the size from which the routes of a file are compiled together.
 const manyFileBytes = 1 << 20
 
-// manyFileRows is where a check puts only those rows into a table that can lead back to each other, and says less of what is probably not meant.
-const manyFileRows = 10_000
+// manyFileRoutes is where a check puts only those routes into a table that can lead back to each other, and says less of what is probably not meant.
+const manyFileRoutes = 10_000
 
 // check loads the file into a table of its own, for what shows only in the whole.
 func (f *File) check() error {
@@ -407,16 +407,16 @@ func (f *File) check() error {
 	if f.packer != nil {
 		op.Routes = nil
 		op.records, err = f.checkPacked(e)
-	} else if len(f.Routes) > manyFileRows {
+	} else if len(f.Routes) > manyFileRoutes {
 		op.Routes, op.compiled, err = e.namesOf(f)
 	}
-	var rows RouteList
+	var routes RouteList
 	if err == nil {
-		rows, err = e.loadList(&op)
+		routes, err = e.loadList(&op)
 	}
 	var s *Snapshot
 	if err == nil {
-		err = e.newLoading(rows, OriginOperator).replace()
+		err = e.newLoading(routes, OriginOperator).replace()
 	}
 	if err == nil {
 		s, _, err = e.finish()
@@ -432,7 +432,7 @@ func (f *File) check() error {
 		return at.errorf("%s", err)
 	}
 	f.Warnings = append(e.warn, f.notices...)
-	loose := f.looseRows()
+	unindexed := f.unindexedRoutes()
 	var mu sync.Mutex
 	inParts(len(f.Routes), func(from, to int) {
 		var list []Warning
@@ -440,9 +440,9 @@ func (f *File) check() error {
 		for i := from; i < to; i++ {
 			r = f.Routes[i]
 			r.c = f.compiled[i]
-			list = s.warnRow(list, &r)
-			if loose > manyLoose {
-				list = warnLoose(list, &r)
+			list = s.warnRoute(list, &r)
+			if unindexed > manyUnindexed {
+				list = warnUnindexed(list, &r)
 			}
 		}
 		mu.Lock()
@@ -453,18 +453,18 @@ func (f *File) check() error {
 	return nil
 }
 
-// looseRows counts the rows whose pattern is looked at for every address.
-func (f *File) looseRows() int {
+// unindexedRoutes counts the routes whose pattern is looked at for every address.
+func (f *File) unindexedRoutes() int {
 	n := 0
 	for _, c := range f.compiled {
-		if !c.pattern.IsPlain() && loose(c.pattern) {
+		if !c.pattern.IsPlain() && isUnindexed(c.pattern) {
 			n++
 		}
 	}
 	return n
 }
 
-// namesOf checks that no row of the file is there twice with other columns, and returns the rows that lead to names.
+// namesOf checks that no route of the file is there twice with other columns, and returns the routes that lead to names.
 func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error) {
 	seen := newSeen(len(f.Routes))
 	f.once = true
@@ -473,7 +473,7 @@ func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error)
 		r := &f.Routes[i]
 		var hash uint64
 		if f.later == nil {
-			hash = rowHash(r.Pattern, f.compiled[i].key)
+			hash = routeHash(r.Pattern, f.compiled[i].key)
 		} else {
 			if len(f.later.parts[0]) == part {
 				f.later.parts, part = f.later.parts[1:], 0
@@ -496,9 +496,9 @@ func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error)
 }
 
 // Keep takes over from old what a table does not hold: the expect list, and the text. Where f is written in the form that old was read
-// in, lines of rows that are the same in both, comments and all else are written as they stood; a row that changed keeps its place, its
+// in, lines of routes that are the same in both, comments and all else are written as they stood; a route that changed keeps its place, its
 // comments, and what is the same of it as written. In another form, or where the text cannot be kept, the expect list and the comments of
-// rows that are still there are. old must not change any more.
+// routes that are still there are. old must not change any more.
 func (f *File) Keep(old *File) {
 	f.Expect = old.Expect
 	f.comments = old.comments
@@ -507,7 +507,7 @@ func (f *File) Keep(old *File) {
 	}
 }
 
-// InYAML reports whether the file was read in the YAML form. A file that has neither rows nor a list of them may be in either: otherwise.
+// InYAML reports whether the file was read in the YAML form. A file that has neither routes nor a list of them may be in either: otherwise.
 func (f *File) InYAML(otherwise bool) bool {
 	if f.yaml && !f.list {
 		return otherwise
@@ -515,7 +515,7 @@ func (f *File) InYAML(otherwise bool) bool {
 	return f.yaml
 }
 
-// File is the table as a file: what a store writes. It holds the configured rows and the named learned ones; rows bound to a live
+// File is the table as a file: what a store writes. It holds the configured routes and the named learned ones; routes bound to a live
 // connection only with all, and then as comments.
 func (s *Snapshot) File(all bool) *File {
 	f := &File{Match: s.match, HasMatch: true}
@@ -533,18 +533,18 @@ func (s *Snapshot) File(all bool) *File {
 	return f
 }
 
-// plain is the row of a record without what the table knows of it.
+// plain is the route of a record without what the table knows of it.
 func plain(rec record) Route {
 	var r Route
-	append(record(nil), rec...).row(&r)
+	append(record(nil), rec...).decode(&r)
 	r.ID, r.pos = 0, 0
 	return r
 }
 
-// fromPrefix begins the comment that says whose a row is. It is made anew by each store.
+// fromPrefix begins the comment that says whose a route is. It is made anew by each store.
 const fromPrefix = "# from "
 
-// trailing is the comment behind a row.
+// trailing is the comment behind a route.
 func (f *File) trailing(r *Route) string {
 	if r.Origin != "" && r.Origin != OriginOperator {
 		return clean(fromPrefix + r.Origin)
@@ -555,7 +555,7 @@ func (f *File) trailing(r *Route) string {
 	return f.comments.after[keyOf(r)]
 }
 
-// leading is the comment lines before a row.
+// leading is the comment lines before a route.
 func (f *File) leading(r *Route) []string {
 	if len(f.comments.before) == 0 {
 		return nil

@@ -139,7 +139,7 @@ func TestCommentsSurvive(t *testing.T) {
 	}
 }
 
-func TestStoredRows(t *testing.T) {
+func TestStoredRoutes(t *testing.T) {
 	do, table := must(t), New()
 	do(table.Add("A", "h", WithOrigin("file:a")))
 	do(table.Add("topic:x", "peer:B", WithOrigin("peer:B/3/s1")))
@@ -172,7 +172,7 @@ func drawFile(t *rapid.T) *File {
 		rapid.SampledFrom([]string{"null", "~", "true", "0x10", "- a", "match: first", "routes:", "expect: a", "\xff\xfe", "", "no", "<<", "%YAML", "---", "glob:{a,b}*", "topic:a/*", "a # b", "#x", "!!binary"}),
 	)
 	f := &File{Match: MatchMode(rapid.IntRange(0, 1).Draw(t, "match")), HasMatch: true}
-	seen := map[rowKey]bool{}
+	seen := map[routeKey]bool{}
 	for range rapid.IntRange(0, 6).Draw(t, "rows") {
 		r := NewRoute(text.Draw(t, "pattern"), rapid.SampledFrom([]string{"h", "null", "amqp://u:p@h/q?x#y", "route:a b", "h/$1", "x://h", "h/#", "h/a;b"}).Draw(t, "address"))
 		r.Pick = Pick(rapid.IntRange(0, 2).Draw(t, "pick"))
@@ -233,8 +233,8 @@ func TestFilesRoundTrip(t *testing.T) {
 	})
 }
 
-// The line of what WriteRows writes leads back to the row of the file, whatever else is in the file.
-func TestRowAt(t *testing.T) {
+// The line of what WriteRows writes leads back to the route of the file, whatever else is in the file.
+func TestRouteAt(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := drawFile(t)
 		var text strings.Builder
@@ -249,15 +249,15 @@ func TestRowAt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var rows strings.Builder
-		if err := f.WriteRows(&rows); err != nil {
+		var routes strings.Builder
+		if err := f.WriteRows(&routes); err != nil {
 			t.Fatal(err)
 		}
-		sent, err := ParseFile("sent", []byte(rows.String()))
+		sent, err := ParseFile("sent", []byte(routes.String()))
 		if err != nil {
-			t.Fatalf("%v in\n%s", err, rows.String())
+			t.Fatalf("%v in\n%s", err, routes.String())
 		}
-		sameFile(t, sent, &File{Match: f.Match, Routes: f.Routes}, rows.String())
+		sameFile(t, sent, &File{Match: f.Match, Routes: f.Routes}, routes.String())
 		for i, r := range sent.Routes {
 			want := f.Routes[i]
 			if line, column, ok := f.RowAt(r.line); !ok || line != want.line || column != want.column {

@@ -67,7 +67,7 @@ func (c *patternIndex) remove(rec record) {
 func (f *finder) replace(old, rec record) {
 	if old != nil {
 		if c := f.indexes[old.pattern()]; c != nil {
-			if c.remove(old); c.byKey.Len() < manyRows/2 {
+			if c.remove(old); c.byKey.Len() < manyRoutes/2 {
 				delete(f.indexes, old.pattern())
 			}
 		}
@@ -89,7 +89,7 @@ func textKind(text string) int {
 
 // indexOf returns the index of a pattern, or nil if the pattern has few routes.
 func (f *finder) indexOf(text string, kind int) *patternIndex {
-	if c := f.indexes[text]; c != nil || f.s.index.keys.Count(uint32(hashText(kind, text)>>32)) <= manyRows {
+	if c := f.indexes[text]; c != nil || f.s.index.keys.Count(uint32(hashText(kind, text)>>32)) <= manyRoutes {
 		return c
 	}
 	c := &patternIndex{}
@@ -122,7 +122,7 @@ func (s *Snapshot) reaches(origin, other string) bool {
 
 // find is Snapshot.find.
 func (f *finder) find(text, normal, origin string) *Route {
-	if Learned(origin) && f.s.index.keys.Count(uint32(hashText(kindOrigin, origin)>>32)) <= manyRows {
+	if Learned(origin) && f.s.index.keys.Count(uint32(hashText(kindOrigin, origin)>>32)) <= manyRoutes {
 		return f.s.find(text, normal, origin)
 	}
 	if rec := f.findNormal(text, normal, origin); rec != nil {
@@ -204,12 +204,12 @@ func (f *finder) groupFirst(r *Route) (first *Route) {
 func (f *finder) routesOf(text string, configured bool) (routes []*Route) {
 	if c := f.indexOf(text, textKind(text)); c != nil {
 		c.ofKind(configured).Each(0, func(k persistent.OrderKey) bool {
-			routes = append(routes, f.s.lastOf(k.Slot))
+			routes = append(routes, f.s.peekRoute(k.Slot))
 			return true
 		})
 		return routes
 	}
-	for _, r := range f.s.rowsOf(text) {
+	for _, r := range f.s.routesOf(text) {
 		if Configured(r.Origin) == configured {
 			routes = append(routes, r)
 		}

@@ -22,7 +22,7 @@ func looksYAML(text string) bool {
 		switch {
 		case line == "" || line[0] == '#' || line == "---" || isFence(line):
 			continue
-		case beginsRow(line) || arrowLen(line) > 0:
+		case beginsRoute(line) || arrowLen(line) > 0:
 			return false
 		case isRule(line) || isTitle(line, text):
 			titled = true
@@ -31,7 +31,7 @@ func looksYAML(text string) bool {
 		if word, ok := cutMatch(line); ok && word != "" {
 			continue
 		}
-		if strings.HasPrefix(line, "expect:") && beginsRow(trimBlanks(line[len("expect:"):])) {
+		if strings.HasPrefix(line, "expect:") && beginsRoute(trimBlanks(line[len("expect:"):])) {
 			return false
 		}
 		if strings.HasPrefix(line, "%YAML") || strings.IndexByte("-[{&!", line[0]) >= 0 {
@@ -44,8 +44,8 @@ func looksYAML(text string) bool {
 	return !titled
 }
 
-// beginsRow reports whether a line begins with a pattern and an arrow.
-func beginsRow(line string) bool {
+// beginsRoute reports whether a line begins with a pattern and an arrow.
+func beginsRoute(line string) bool {
 	l := &arrowLine{text: line}
 	_, err := l.pattern()
 	return err == nil && l.arrow() == nil
@@ -58,7 +58,7 @@ func cutMatch(line string) (rest string, ok bool) {
 		return "", false
 	}
 	rest, ok = strings.CutPrefix(trimBlanks(line[len(key):]), ":")
-	return trimBlanks(rest), ok && !beginsRow(line)
+	return trimBlanks(rest), ok && !beginsRoute(line)
 }
 
 // isExpect reports whether a line of the arrow form is an expectation.
@@ -74,7 +74,7 @@ func isExpect(line string) bool {
 // isDash reports whether c is a hyphen, or what a word processor makes of one or two.
 func isDash(c rune) bool { return c == '−' || c == '─' || unicode.Is(unicode.Pd, c) }
 
-// isRule reports whether a line is a row of dashes or the like, as under a title.
+// isRule reports whether a line is a route of dashes or the like, as under a title.
 func isRule(line string) bool {
 	line = trimBlanks(line)
 	return len(line) >= 3 && strings.TrimLeftFunc(line, func(c rune) bool { return isDash(c) || strings.ContainsRune("=_~═", c) }) == ""
@@ -87,7 +87,7 @@ func isFence(line string) bool {
 }
 
 // isTitle reports whether a line is a title, given the text that follows it. A title is underlined.
-// A line that may be a mistyped row or the start of YAML is none, so that it is not dropped.
+// A line that may be a mistyped route or the start of YAML is none, so that it is not dropped.
 func isTitle(line, following string) bool {
 	next, _, _ := strings.Cut(following, "\n")
 	if !isRule(next) || strings.ContainsAny(line, ">"+arrowSigns) || strings.IndexByte("-[{%", line[0]) >= 0 {
@@ -101,7 +101,7 @@ func isTitle(line, following string) bool {
 		return false
 	}
 	for i, word := range words {
-		// In a row the address is the second word, or follows what was meant as the arrow.
+		// In a route the address is the second word, or follows what was meant as the arrow.
 		if looksAddress(word) && (i <= 1 || !strings.ContainsFunc(words[i-1], unicode.IsLetter)) {
 			return false
 		}
@@ -134,10 +134,10 @@ func CheckFileSize(name string, head []byte, size int64) error {
 	return nil
 }
 
-// Empty reports whether the file holds no table at all. A table without rows says so, by
+// Empty reports whether the file holds no table at all. A table without routes says so, by
 // "routes: []" or a match line; a file that has neither was more likely cut short.
 func (f *File) Empty() bool { return f.Len() == 0 && !f.HasMatch && !f.hasRoutes }
 
-// Listing reports whether the file is a bare list of rows, as routectl list prints it in JSON or
+// Listing reports whether the file is a bare list of routes, as routectl list prints it in JSON or
 // YAML. Such a file cannot say a match mode.
 func (f *File) Listing() bool { return f.listing }

@@ -45,7 +45,7 @@ func (f *Format) include(r *Route) {
 // includeRecord is include for a record, which may be nil. It skips an origin that keeps refuses.
 func (f *Format) includeRecord(rec record, keeps func(origin string) bool) {
 	var r Route
-	if rec != nil && keeps(rec.origin()) && rec.row(&r) {
+	if rec != nil && keeps(rec.origin()) && rec.decode(&r) {
 		f.include(&r)
 	}
 }
@@ -68,9 +68,9 @@ func FormatOf(ops []Op) Format {
 
 // Format returns the format that the stored routes and the history need. It reads all of them.
 func (t *Table) Format() Format {
-	t.turn.Lock()
+	t.editMu.Lock()
 	s, entries := t.snapshot.Load(), slices.Clone(t.history.entries)
-	t.turn.Unlock()
+	t.editMu.Unlock()
 	return formatOfState(s, durable, entries)
 }
 
@@ -81,7 +81,7 @@ func formatOfState(s *Snapshot, keeps func(origin string) bool, entries []*histo
 		f.includeRecord(rec, keeps)
 	}
 	for _, x := range entries {
-		x.undo.read(func(MatchMode) {}, func([]shift) {}, func(it undoItem) { f.includeRecord(it.row, keeps) })
+		x.undo.read(func(MatchMode) {}, func([]shift) {}, func(it undoItem) { f.includeRecord(it.route, keeps) })
 	}
 	return f
 }

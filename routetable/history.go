@@ -23,7 +23,7 @@ type Author struct {
 	Command string    // the command as a person would type it, credentials masked: "add COLOSSUS amqp://5.6.7.8:1234"; empty is made from the ops
 	At      time.Time // zero is now
 
-	// Marks are small values that the table keeps with the rows, in the same step: what has to agree with them, such as the content that a
+	// Marks are small values that the table keeps with the routes, in the same step: what has to agree with them, such as the content that a
 	// file had when it was loaded. An empty value forgets the name. See Snapshot.Mark.
 	Marks map[string]string
 }
@@ -52,7 +52,7 @@ type history struct {
 	bytes    int // of the undos held
 }
 
-// historyEntry is one change. A change that moved no revision has an entry only where it renumbered configured rows; it is not listed.
+// historyEntry is one change. A change that moved no revision has an entry only where it renumbered configured routes; it is not listed.
 type historyEntry struct {
 	Revision
 	unlisted bool

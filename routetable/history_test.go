@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// configuredText is the configured rows and the match mode as a table file, and the objects.
+// configuredText is the configured routes and the match mode as a table file, and the objects.
 func configuredText(s *Snapshot) string {
 	f := s.File(false)
 	f.Routes = slices.DeleteFunc(f.Routes, func(r Route) bool { return !Configured(r.Origin) })
@@ -305,7 +305,7 @@ func (m *historyModel) edit(t *rapid.T) {
 			ops = append(ops, op)
 		}
 		m.table.Apply(ops...)
-	case kind < 22: // use up the room at one place, so that rows are numbered anew
+	case kind < 22: // use up the room at one place, so that routes are numbered anew
 		anchor, origin := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "anchor"), rapid.SampledFrom([]string{"", "link:2"}).Draw(t, "origin")
 		var ops []Op
 		for i := range 33 {
@@ -326,14 +326,14 @@ func (m *historyModel) revision(t *rapid.T) uint64 {
 	return rapid.Uint64Range(0, m.table.Revision()).Draw(t, "revision")
 }
 
-// learnedTexts are the rows that no rollback touches, in table order.
-func learnedTexts(s *Snapshot) (rows []string) {
+// learnedTexts are the routes that no rollback touches, in table order.
+func learnedTexts(s *Snapshot) (routes []string) {
 	for r := range s.Routes() {
 		if !Configured(r.Origin) {
-			rows = append(rows, fmt.Sprint(r.ID, " ", arrowText(r, 0), " of ", r.Origin))
+			routes = append(routes, fmt.Sprint(r.ID, " ", arrowText(r, 0), " of ", r.Origin))
 		}
 	}
-	return rows
+	return routes
 }
 
 func (m *historyModel) rollback(t *rapid.T) {
@@ -355,11 +355,11 @@ func (m *historyModel) rollback(t *rapid.T) {
 	}
 }
 
-// checkDiff holds a diff to the two lists of rows that it is of: without its rows they are the same, and no smaller diff does that.
+// checkDiff holds a diff to the two lists of routes that it is of: without its routes they are the same, and no smaller diff does that.
 func checkDiff(t *rapid.T, d *Diff, a, b []*Route) {
 	text := func(r *Route) string { return arrowText(r, 0) + " of " + r.Origin }
-	texts := func(rows []*Route) (list []string) {
-		for _, r := range rows {
+	texts := func(routes []*Route) (list []string) {
+		for _, r := range routes {
 			list = append(list, text(r))
 		}
 		return list
@@ -376,8 +376,8 @@ func checkDiff(t *rapid.T, d *Diff, a, b []*Route) {
 			t.Fatalf("moved is %v of %+v and %+v", r.Moved, r.Before, r.After)
 		}
 	}
-	take := func(rows, gone []string) (kept, taken []string) {
-		for _, r := range rows {
+	take := func(routes, gone []string) (kept, taken []string) {
+		for _, r := range routes {
 			if slices.Contains(gone, r) {
 				taken = append(taken, r)
 			} else {
@@ -406,25 +406,25 @@ func checkDiff(t *rapid.T, d *Diff, a, b []*Route) {
 func commonRun(a, b []string) int {
 	last := make([]int, len(b)+1)
 	for _, x := range a {
-		row := make([]int, len(b)+1)
+		route := make([]int, len(b)+1)
 		for j, y := range b {
-			row[j+1] = max(last[j+1], row[j])
+			route[j+1] = max(last[j+1], route[j])
 			if x == y {
-				row[j+1] = last[j] + 1
+				route[j+1] = last[j] + 1
 			}
 		}
-		last = row
+		last = route
 	}
 	return last[len(b)]
 }
 
-func configuredRows(s *Snapshot) (rows []*Route) {
+func configuredRoutes(s *Snapshot) (routes []*Route) {
 	for r := range s.Routes() {
 		if Configured(r.Origin) {
-			rows = append(rows, r)
+			routes = append(routes, r)
 		}
 	}
-	return rows
+	return routes
 }
 
 // TestHistoryAgainstModel does random edits, and holds diffs and rollbacks to what the table was.
@@ -448,7 +448,7 @@ func TestHistoryAgainstModel(t *testing.T) {
 			if d.Match != [2]MatchMode{m.snaps[a].Match(), m.snaps[b].Match()} {
 				t.Fatalf("got match %v", d.Match)
 			}
-			checkDiff(t, d, configuredRows(m.snaps[a]), configuredRows(m.snaps[b]))
+			checkDiff(t, d, configuredRoutes(m.snaps[a]), configuredRoutes(m.snaps[b]))
 		}
 		// A table that has the history from bytes undoes the same.
 		copied := New()
@@ -478,11 +478,11 @@ func TestDiffFileAgainstLoad(t *testing.T) {
 		}
 		before := m.table.Snapshot()
 		var f *File
-		if rapid.Bool().Draw(t, "own") { // the table's rows in an order that is nearly theirs
+		if rapid.Bool().Draw(t, "own") { // the table's routes in an order that is nearly theirs
 			f = before.File(false)
-			rows := f.Routes
+			routes := f.Routes
 			f.Routes = nil
-			for _, r := range rows {
+			for _, r := range routes {
 				if !slices.ContainsFunc(f.Routes, func(o Route) bool { return keyOf(&o) == keyOf(&r) }) {
 					f.Routes = append(f.Routes, r)
 				}
@@ -508,7 +508,7 @@ func TestDiffFileAgainstLoad(t *testing.T) {
 		}
 		after := m.table.Snapshot()
 		cluster := func(r *Route) bool { return r.Origin == OriginCluster }
-		a, b := slices.DeleteFunc(configuredRows(before), cluster), slices.DeleteFunc(configuredRows(after), cluster)
+		a, b := slices.DeleteFunc(configuredRoutes(before), cluster), slices.DeleteFunc(configuredRoutes(after), cluster)
 		checkDiff(t, d, a, b)
 		if d.Match != [2]MatchMode{before.Match(), after.Match()} {
 			t.Fatalf("got match %v", d.Match)

@@ -13,29 +13,29 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// index finds the rows whose pattern may fit an address. It is a value: a copy is a snapshot, edits of one copy do not show in another.
+// index finds the routes whose pattern may fit an address. It is a value: a copy is a snapshot, edits of one copy do not show in another.
 //
-// There is one multimap from hashes to rows (keys), and a row is filed in it under hashes of several kinds:
+// There is one multimap from hashes to routes (keys), and a route is filed in it under hashes of several kinds:
 //
-//   - its pattern's text, so that edits find the rows of a pattern;
+//   - its pattern's text, so that edits find the routes of a pattern;
 //   - each whole address that the pattern is a literal of;
 //   - for each wildcard form one key, the rarest of: its literal segments, its literal prefix cut to one of a few lengths, or a gram of
 //     8, 6 or 4 bytes of its literals; a form with nothing literal is filed under one key for all such, and so are those that would be
 //     filed under a gram, while they are few;
-//   - the origin of a learned row and every prefix of it, so that a withdraw finds them.
+//   - the origin of a learned route and every prefix of it, so that a withdraw finds them.
 //
 // The segments of topics are found by outline: which segments are wild, and whether any number of them may stand at one place. Tables have
-// few, and for each one an address has one key, made of the segments that the outline leaves (outline.go). Most keys of an address have no rows, which a filter of
-// bits tells. A false yes costs a probe, no more: whoever asks matches the row that was found. Grams have a filter of their own: an
+// few, and for each one an address has one key, made of the segments that the outline leaves (outline.go). Most keys of an address have no routes, which a filter of
+// bits tells. A false yes costs a probe, no more: whoever asks matches the route that was found. Grams have a filter of their own: an
 // address has one for each byte, and few forms are filed under grams, so what is asked most is small.
 type index struct {
-	keys     persistent.Multimap
-	outlines []outline    // of forms by segments: never changed, and none is taken out but when the filters are made anew
-	paths    *filter      // keys of segments; nil where there are no wildcard forms
-	grams    *filter      // cuts and grams
-	filed    [kinds]int32 // wildcard forms by kind of key
-	others   int32        // those under cuts and grams
-	few      bool         // forms that have grams may be filed under kindRest
+	keys           persistent.Multimap
+	outlines       []outline    // of forms by segments: never changed, and none is taken out but when the filters are made anew
+	paths          *filter      // keys of segments; nil where there are no wildcard forms
+	grams          *filter      // cuts and grams
+	formCounts     [kinds]int32 // wildcard forms by kind of key
+	substringForms int32        // those under cuts and grams
+	gramsDeferred  bool         // forms that have grams may be filed under kindCatchAll
 }
 
 // The kinds of keys. Cuts and grams are a kind for each length.
@@ -43,23 +43,23 @@ const (
 	kindText = iota
 	kindExact
 	kindOrigin
-	kindRest
+	kindCatchAll
 	kindPath // literal segments of a form
-	kindCut
-	kindGram = kindCut + len(prefixCuts)
+	kindPrefix
+	kindGram = kindPrefix + len(prefixLengths)
 	kinds    = kindGram + len(gramSizes)
 )
 
-// prefixCuts are the lengths that prefixes are cut to.
-var prefixCuts = [...]int{1, 2, 3, 4, 6, 8, 10, 12, 16, 20, 24, 32}
+// prefixLengths are the lengths that prefixes are cut to.
+var prefixLengths = [...]int{1, 2, 3, 4, 6, 8, 10, 12, 16, 20, 24, 32}
 
 // gramSizes are the lengths of grams.
 var gramSizes = [...]int{8, 6, 4}
 
 // Bounds of the segments and grams that one form is filed by.
 const (
-	maxGrams  = 16
-	maxPlaces = 256 // where grams are looked for in one form
+	maxGrams       = 16
+	maxGramOffsets = 256 // where grams are looked for in one form
 )
 
 // maxOutlines bounds what a lookup of segments costs; a form of one outline more is filed by its prefix or a gram.
@@ -99,13 +99,13 @@ func gramAt(s string, i, n, kind int) uint64 {
 }
 
 var (
-	gramSeed = maphash.String(seed, "gram")
-	restKey  = hashText(kindRest, "")
+	gramSeed    = maphash.String(seed, "gram")
+	catchAllKey = hashText(kindCatchAll, "")
 )
 
-// wildKey is a key that a form can be filed under. Of two with as many rows, the one with the lower cost is taken: digits tell names apart
+// formKey is a key that a form can be filed under. Of two with as many routes, the one with the lower cost is taken: digits tell names apart
 // better than the words that many have.
-type wildKey struct {
+type formKey struct {
 	kind    int
 	hash    uint64
 	cost    int
@@ -113,7 +113,7 @@ type wildKey struct {
 }
 
 // pathKey returns the key of the literal segments of a form, if it has any.
-func pathKey(f *pattern.Form) (k wildKey, ok bool) {
+func pathKey(f *pattern.Form) (k formKey, ok bool) {
 	var path segments
 	if path.read(f); path.literals == 0 {
 		return k, false
@@ -125,14 +125,14 @@ func pathKey(f *pattern.Form) (k wildKey, ok bool) {
 	return k, true
 }
 
-// keysOf appends the keys that a form can be filed under, the first to be tried first.
-func keysOf(dst []wildKey, f *pattern.Form) []wildKey {
+// appendFormKeys appends the keys that a form can be filed under, the first to be tried first.
+func appendFormKeys(dst []formKey, f *pattern.Form) []formKey {
 	if k, ok := pathKey(f); ok {
 		dst = append(dst, k)
 	}
-	for i := len(prefixCuts) - 1; i >= 0; i-- {
-		if cut := prefixCuts[i]; cut <= len(f.Prefix) {
-			dst = append(dst, wildKey{kind: kindCut + i, hash: hashText(kindCut+i, f.Prefix[:cut]), cost: gramSizes[0]})
+	for i := len(prefixLengths) - 1; i >= 0; i-- {
+		if cut := prefixLengths[i]; cut <= len(f.Prefix) {
+			dst = append(dst, formKey{kind: kindPrefix + i, hash: hashText(kindPrefix+i, f.Prefix[:cut]), cost: gramSizes[0]})
 			break
 		}
 	}
@@ -142,23 +142,23 @@ func keysOf(dst []wildKey, f *pattern.Form) []wildKey {
 			break
 		}
 	}
-	return append(dst, wildKey{kind: kindRest, hash: restKey})
+	return append(dst, formKey{kind: kindCatchAll, hash: catchAllKey})
 }
 
-// loose reports whether a form of the pattern can be filed under nothing that is in it, though it asks for some text: the index has it looked
+// isUnindexed reports whether a form of the pattern can be filed under nothing that is in it, though it asks for some text: the index has it looked
 // at for every address. One that takes all, such as "*" or "%/%", does not count: nothing else could be written for it.
-func loose(p *pattern.Pattern) bool {
+func isUnindexed(p *pattern.Pattern) bool {
 	for i := range p.Forms {
 		f := &p.Forms[i]
-		asks, longest := false, 0
+		hasText, longest := false, 0
 		for lit := range f.Literals {
-			asks, longest = asks || strings.Trim(lit, "/") != "", max(longest, len(lit))
+			hasText, longest = hasText || strings.Trim(lit, "/") != "", max(longest, len(lit))
 		}
-		if !asks || f.Prefix != "" || longest >= gramSizes[len(gramSizes)-1] {
+		if !hasText || f.Prefix != "" || longest >= gramSizes[len(gramSizes)-1] {
 			continue
 		}
-		var room [maxGrams + 4]wildKey
-		if keysOf(room[:0], f)[0].kind == kindRest {
+		var buffer [maxGrams + 4]formKey
+		if appendFormKeys(buffer[:0], f)[0].kind == kindCatchAll {
 			return true
 		}
 	}
@@ -166,11 +166,11 @@ func loose(p *pattern.Pattern) bool {
 }
 
 // appendGrams appends the grams of a size that tell most, at most maxGrams of them.
-func appendGrams(dst []wildKey, f *pattern.Form, kind, size int) []wildKey {
+func appendGrams(dst []formKey, f *pattern.Form, kind, size int) []formKey {
 	base, looked := len(dst), 0
 	most := -1 // the first of the grams with the highest cost; -1 if it is not known
 	for lit := range f.Literals {
-		for at := 0; at+size <= len(lit) && looked < maxPlaces; at++ {
+		for at := 0; at+size <= len(lit) && looked < maxGramOffsets; at++ {
 			looked++
 			cost := size
 			for _, c := range []byte(lit[at : at+size]) {
@@ -180,7 +180,7 @@ func appendGrams(dst []wildKey, f *pattern.Form, kind, size int) []wildKey {
 			}
 			to := len(dst)
 			if to-base < maxGrams {
-				dst = append(dst, wildKey{})
+				dst = append(dst, formKey{})
 			} else {
 				if most < 0 {
 					most = base + costliest(dst[base:])
@@ -190,14 +190,14 @@ func appendGrams(dst []wildKey, f *pattern.Form, kind, size int) []wildKey {
 				}
 				to, most = most, -1
 			}
-			dst[to] = wildKey{kind: kindGram + kind, hash: gramAt(lit, at, size, kindGram+kind), cost: cost}
+			dst[to] = formKey{kind: kindGram + kind, hash: gramAt(lit, at, size, kindGram+kind), cost: cost}
 		}
 	}
 	return dst
 }
 
 // costliest returns the index of the first key with the highest cost.
-func costliest(keys []wildKey) (most int) {
+func costliest(keys []formKey) (most int) {
 	for i := range keys {
 		if keys[i].cost > keys[most].cost {
 			most = i
@@ -206,109 +206,109 @@ func costliest(keys []wildKey) (most int) {
 	return most
 }
 
-// add files a row, which has its slot.
+// add files a route, which has its slot.
 func (x *index) add(r *Route, o persistent.Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
-	file := func(h uint64) { x.keys.Add(uint32(h>>32), slot, o) }
+	addKey := func(h uint64) { x.keys.Add(uint32(h>>32), slot, o) }
 	var text uint64
 	if !p.IsPlain() {
 		text = hashText(kindText, p.Text)
-		file(text)
+		addKey(text)
 	}
 	for _, lit := range p.Literals {
-		file(hashText(kindExact, lit))
+		addKey(hashText(kindExact, lit))
 	}
 	for i := range p.Forms {
-		var room [maxGrams + 4]wildKey
-		x.mark(x.fileForm(keysOf(room[:0], &p.Forms[i]), uint32(text>>32), slot, o))
+		var buffer [maxGrams + 4]formKey
+		x.addToFilter(x.addForm(appendFormKeys(buffer[:0], &p.Forms[i]), uint32(text>>32), slot, o))
 	}
 	for h := range originKeys(r.Origin) {
-		file(h)
+		addKey(h)
 	}
 }
 
-// fileForm files a form under one of its keys, which it returns. text is the key of its pattern's text.
-func (x *index) fileForm(keys []wildKey, text, slot uint32, o persistent.Owner) wildKey {
+// addForm files a form under one of its keys, which it returns. text is the key of its pattern's text.
+func (x *index) addForm(keys []formKey, text, slot uint32, o persistent.Owner) formKey {
 	key, ok := x.sharedKey(keys, text, slot)
 	if !ok {
 		key = x.rarestKey(keys)
 	}
 	if x.keys.Add(uint32(key.hash>>32), slot, o) {
-		x.count(key.kind, 1)
+		x.countForms(key.kind, 1)
 	}
 	return key
 }
 
-// settlesOn reports whether fileForm would choose k, the first key of a form, whatever the others are.
-func (x *index) settlesOn(k wildKey, text uint32) bool {
+// acceptsFirstKey reports whether addForm would choose k, the first key of a form, whatever the others are.
+func (x *index) acceptsFirstKey(k formKey, text uint32) bool {
 	return x.keys.Count(text) == 1 && x.keys.Count(uint32(k.hash>>32)) < fewPaths && (len(x.outlines) < maxOutlines || x.hasOutline(k.outline))
 }
 
 // sharedKey returns the key that another route of the same pattern is filed under, unless that is the
 // key of last resort. The routes of a pattern then form one crowd.
-func (x *index) sharedKey(keys []wildKey, text, slot uint32) (wildKey, bool) {
+func (x *index) sharedKey(keys []formKey, text, slot uint32) (formKey, bool) {
 	if other, ok := x.keys.Other(text, slot); ok {
 		for _, k := range keys {
-			if k.kind != kindRest && x.isFiled(k, other) {
+			if k.kind != kindCatchAll && x.hasSlot(k, other) {
 				return k, true
 			}
 		}
 	}
-	return wildKey{}, false
+	return formKey{}, false
 }
 
-// isFiled reports whether a slot is filed under k.
-func (x *index) isFiled(k wildKey, slot uint32) bool { return x.keys.Has(uint32(k.hash>>32), slot) }
+// hasSlot reports whether a slot is filed under k.
+func (x *index) hasSlot(k formKey, slot uint32) bool { return x.keys.Has(uint32(k.hash>>32), slot) }
 
-// rarestKey returns the one of a form's keys that has the fewest rows.
-func (x *index) rarestKey(keys []wildKey) wildKey {
+// rarestKey returns the one of a form's keys that has the fewest routes.
+func (x *index) rarestKey(keys []formKey) formKey {
 	best, least := keys[len(keys)-1], -1
-	open, few := best, false // what there is instead of a gram; whether it leads to few rows
+	nonGram, nonGramIsRare := best, false // what there is instead of a gram; whether it leads to few routes
 	for _, k := range keys {
-		if k.kind == kindRest && least >= 0 || k.kind == kindPath && !x.hasOutline(k.outline) && len(x.outlines) >= maxOutlines {
+		if k.kind == kindCatchAll && least >= 0 || k.kind == kindPath && !x.hasOutline(k.outline) && len(x.outlines) >= maxOutlines {
 			continue
 		}
 		n := x.keys.Count(uint32(k.hash >> 32))
 		if cost := 3*n + k.cost; least < 0 || cost < least {
 			best, least = k, cost
 		}
-		if k.kind < kindGram && !few && n < fewGrams {
-			open, few = k, true
+		if k.kind < kindGram && !nonGramIsRare && n < fewGrams {
+			nonGram, nonGramIsRare = k, true
 		}
 		if k.kind == kindPath && k.cost == 0 && n < fewPaths {
 			break
 		}
 	}
-	if best.kind >= kindGram && x.filed[kindRest] < fewGrams && !x.hasGrams() {
-		best = open
-		x.few = x.few || best.kind == kindRest
+	if best.kind >= kindGram && x.formCounts[kindCatchAll] < fewGrams && !x.hasGrams() {
+		best = nonGram
+		x.gramsDeferred = x.gramsDeferred || best.kind == kindCatchAll
 	}
 	return best
 }
 
-func (x *index) count(kind int, n int32) {
-	x.filed[kind] += n
-	if kind >= kindCut {
-		x.others += n
+func (x *index) countForms(kind int, n int32) {
+	x.formCounts[kind] += n
+	if kind >= kindPrefix {
+		x.substringForms += n
 	}
 }
 
 // hasGrams reports whether a form is filed under a gram.
 func (x *index) hasGrams() bool {
-	return x.filed[kindGram]|x.filed[kindGram+1]|x.filed[kindGram+2] != 0
+	return x.formCounts[kindGram]|x.formCounts[kindGram+1]|x.formCounts[kindGram+2] != 0
 }
 
-// spread files the first few forms with grams under them, where others are. s holds x.
-func (x *index) spread(s *Snapshot, o persistent.Owner) {
-	if !x.few || !x.hasGrams() {
+// reindexDeferred files the first few forms with grams under them, where others are. s holds x.
+func (x *index) reindexDeferred(s *Snapshot, o persistent.Owner) {
+	if !x.gramsDeferred || !x.hasGrams() {
 		return
 	}
-	x.few = false
-	for _, w := range slices.Clone(x.keys.Get(uint32(restKey >> 32))) {
+	x.gramsDeferred = false
+	for _, w := range slices.Clone(x.keys.Get(uint32(catchAllKey >> 32))) {
 		r := s.routeOf(uint32(w))
 		for i := range r.c.pattern.Forms {
-			var room [maxGrams + 4]wildKey
-			if keysOf(room[:0], &r.c.pattern.Forms[i])[0].kind != kindRest {
+			var buffer [maxGrams + 4]formKey
+			if appendFormKeys(buffer[:0], &r.c.pattern.Forms[i])[0].kind != kindCatchAll {
 				x.remove(r, o)
 				x.add(r, o)
 				break
@@ -326,13 +326,13 @@ func (x *index) hasOutline(want outline) bool {
 	return false
 }
 
-// mark notes that forms are filed under k.
-func (x *index) mark(k wildKey) {
+// addToFilter notes that forms are filed under k.
+func (x *index) addToFilter(k formKey) {
 	if x.paths == nil {
 		x.paths, x.grams = newFilter(0), newFilter(0)
 	}
 	switch k.kind {
-	case kindRest:
+	case kindCatchAll:
 	case kindPath:
 		if !x.hasOutline(k.outline) {
 			x.outlines = append(x.outlines[:len(x.outlines):len(x.outlines)], k.outline)
@@ -343,23 +343,23 @@ func (x *index) mark(k wildKey) {
 	}
 }
 
-// remove takes a row out.
+// remove takes a route out.
 func (x *index) remove(r *Route, o persistent.Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
-	unfile := func(h uint64) bool { return x.keys.Remove(uint32(h>>32), slot, o) }
+	removeKey := func(h uint64) bool { return x.keys.Remove(uint32(h>>32), slot, o) }
 	if !p.IsPlain() {
-		unfile(hashText(kindText, p.Text))
+		removeKey(hashText(kindText, p.Text))
 	}
 	for _, lit := range p.Literals {
-		unfile(hashText(kindExact, lit))
+		removeKey(hashText(kindExact, lit))
 	}
 	for i := range p.Forms {
-		var room [maxGrams + 4]wildKey
-		for _, k := range keysOf(room[:0], &p.Forms[i]) {
-			if unfile(k.hash) {
-				x.count(k.kind, -1)
+		var buffer [maxGrams + 4]formKey
+		for _, k := range appendFormKeys(buffer[:0], &p.Forms[i]) {
+			if removeKey(k.hash) {
+				x.countForms(k.kind, -1)
 				switch {
-				case x.paths == nil || k.kind == kindRest:
+				case x.paths == nil || k.kind == kindCatchAll:
 				case k.kind == kindPath:
 					x.paths.stale++
 				default:
@@ -369,44 +369,44 @@ func (x *index) remove(r *Route, o persistent.Owner) {
 		}
 	}
 	for h := range originKeys(r.Origin) {
-		unfile(h)
+		removeKey(h)
 	}
 }
 
 // refresh is done after an edit: it puts right what has grown out of its place. s holds x.
 func (x *index) refresh(s *Snapshot, o persistent.Owner) {
-	x.spread(s, o)
+	x.reindexDeferred(s, o)
 	x.keys.Settle(o)
-	if x.paths != nil && (x.paths.worn() || x.grams.worn()) {
-		x.renew(s, 0)
+	if x.paths != nil && (x.paths.needsRebuild() || x.grams.needsRebuild()) {
+		x.rebuildFilters(s, 0)
 	}
 }
 
 // reserve makes the filters large enough for more wildcard forms.
 func (x *index) reserve(s *Snapshot, more int) {
-	if more > 64 && (x.paths == nil || x.paths.full(more) || x.grams.full(more/8)) {
-		x.renew(s, more)
+	if more > 64 && (x.paths == nil || x.paths.isTooSmall(more) || x.grams.isTooSmall(more/8)) {
+		x.rebuildFilters(s, more)
 	}
 }
 
-// renew makes the filters anew, with room for more wildcard forms.
-func (x *index) renew(s *Snapshot, more int) {
-	paths, others := int(x.filed[kindPath]), int(x.others)
-	x.paths, x.grams, x.outlines = newFilter(paths+more), newFilter(2*others+more/8), nil
-	if paths+others+int(x.filed[kindRest]) == 0 {
+// rebuildFilters makes the filters anew, with room for more wildcard forms.
+func (x *index) rebuildFilters(s *Snapshot, more int) {
+	paths, substrings := int(x.formCounts[kindPath]), int(x.substringForms)
+	x.paths, x.grams, x.outlines = newFilter(paths+more), newFilter(2*substrings+more/8), nil
+	if paths+substrings+int(x.formCounts[kindCatchAll]) == 0 {
 		return
 	}
-	var scratch rowScratch
+	var scratch routeScratch
 	s.records(func(rec record) bool {
 		if rec.flags()&recWild == 0 || scratch.recompilePattern(rec) != nil {
 			return true
 		}
 		forms := scratch.pattern.Forms
 		for i := range forms {
-			var room [maxGrams + 4]wildKey
-			for _, k := range keysOf(room[:0], &forms[i]) {
-				if x.isFiled(k, rec.slot()) {
-					x.mark(k)
+			var buffer [maxGrams + 4]formKey
+			for _, k := range appendFormKeys(buffer[:0], &forms[i]) {
+				if x.hasSlot(k, rec.slot()) {
+					x.addToFilter(k)
 				}
 			}
 		}
@@ -414,7 +414,7 @@ func (x *index) renew(s *Snapshot, more int) {
 	})
 }
 
-// originKeys gives the keys of a learned row's origin: the whole, and every prefix that ends with a slash.
+// originKeys gives the keys of a learned route's origin: the whole, and every prefix that ends with a slash.
 func originKeys(origin string) func(yield func(uint64) bool) {
 	return func(yield func(uint64) bool) {
 		if !Learned(origin) {
@@ -431,7 +431,7 @@ func originKeys(origin string) func(yield func(uint64) bool) {
 	}
 }
 
-// probes are the keys under which a lookup looks for rows, and the slots that it finds: first all keys are gathered, then what they lead to
+// probes are the keys under which a lookup looks for routes, and the slots that it finds: first all keys are gathered, then what they lead to
 // is read side by side, so that the processor waits for the memory of all of them at once.
 type probes struct {
 	keys    [8]uint32
@@ -453,51 +453,51 @@ func (p *probes) expand(x *index) []uint32 {
 	return p.slots
 }
 
-// find looks for the slots of rows that may fit addr, whose hash is given.
+// find looks for the slots of routes that may fit addr, whose hash is given.
 //
 // Cost: a step for each segment of the address, for each outline and, where forms are filed under grams, for each byte, and a probe of the
-// multimap for each key that may have rows.
+// multimap for each key that may have routes.
 func (x *index) find(p *probes, addr string, hash uint64) {
 	p.slots, p.crowded = p.slots[:0], p.crowded[:0]
 	if p.grams != nil {
 		clear(p.grams)
 	}
 	p.add(x, mix(hash, kindExact+1))
-	if x.filed[kindRest] > 0 {
-		p.add(x, restKey)
+	if x.formCounts[kindCatchAll] > 0 {
+		p.add(x, catchAllKey)
 	}
-	if x.filed[kindPath] > 0 {
+	if x.formCounts[kindPath] > 0 {
 		x.findPaths(p, addr)
 	}
-	if x.others > 0 {
-		x.findOthers(p, addr)
+	if x.substringForms > 0 {
+		x.findSubstrings(p, addr)
 	}
 	if p.n > 0 {
 		p.flush(x)
 	}
 }
 
-// findOthers adds the cuts and the grams of addr that forms are filed under.
-func (x *index) findOthers(p *probes, addr string) {
-	for i, cut := range prefixCuts {
+// findSubstrings adds the cuts and the grams of addr that forms are filed under.
+func (x *index) findSubstrings(p *probes, addr string) {
+	for i, cut := range prefixLengths {
 		if cut > len(addr) {
 			break
 		}
-		if x.filed[kindCut+i] > 0 {
-			if h := hashText(kindCut+i, addr[:cut]); x.grams.has(h) {
+		if x.formCounts[kindPrefix+i] > 0 {
+			if h := hashText(kindPrefix+i, addr[:cut]); x.grams.has(h) {
 				p.add(x, h)
 			}
 		}
 	}
 	for i, size := range gramSizes {
-		if x.filed[kindGram+i] > 0 {
+		if x.formCounts[kindGram+i] > 0 {
 			x.findGrams(p, addr, kindGram+i, size)
 		}
 	}
 }
 
 func (p *probes) add(x *index, h uint64) {
-	if x.keys.Len() <= fewWords {
+	if x.keys.Len() <= smallMultimap {
 		if x.keys.Len() > 0 {
 			p.take(x.keys.Bucket(uint32(h>>32)), uint32(h>>32))
 		}
@@ -510,8 +510,8 @@ func (p *probes) add(x *index, h uint64) {
 	p.n++
 }
 
-// fewWords is how large a multimap may be that stays in the processor's caches: each key is looked for at once.
-const fewWords = 1 << 12
+// smallMultimap is how large a multimap may be that stays in the processor's caches: each key is looked for at once.
+const smallMultimap = 1 << 12
 
 // flush takes the slots of all keys. Each loop reads what no step of it depends on another for.
 func (p *probes) flush(x *index) {
@@ -542,7 +542,7 @@ func (p *probes) take(words []uint64, key uint32) {
 	}
 }
 
-// findGrams adds each gram of addr that may have rows once, however often it is there: a sender may repeat one thousands of times.
+// findGrams adds each gram of addr that may have routes once, however often it is there: a sender may repeat one thousands of times.
 func (x *index) findGrams(p *probes, addr string, kind, size int) {
 	bits := x.grams.bits
 	salt := uint64(kind) + 1
@@ -616,10 +616,10 @@ func (f *filter) add(h uint64) {
 	}
 }
 
-// worn reports whether the filter says yes too often: it is too full, or too much of it is stale.
-func (f *filter) worn() bool {
+// needsRebuild reports whether the filter says yes too often: it is too full, or too much of it is stale.
+func (f *filter) needsRebuild() bool {
 	return f.added*filterBits > len(f.bits)*64*2 || f.stale > 1024 && f.stale > f.added/2
 }
 
-// full reports whether the filter is too small for more hashes.
-func (f *filter) full(more int) bool { return (f.added+more)*filterBits > len(f.bits)*64 }
+// isTooSmall reports whether the filter is too small for more hashes.
+func (f *filter) isTooSmall(more int) bool { return (f.added+more)*filterBits > len(f.bits)*64 }

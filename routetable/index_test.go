@@ -40,7 +40,7 @@ func drawAddress(t *rapid.T) string {
 	return prefix + strings.Join(rapid.SliceOfN(segment, 1, 6).Draw(t, "segments"), "/")
 }
 
-// TestIndexAgainstScan holds lookups, with and without the cache, to a scan of all rows, while rows come and go.
+// TestIndexAgainstScan holds lookups, with and without the cache, to a scan of all routes, while routes come and go.
 func TestIndexAgainstScan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		table := New()
@@ -73,13 +73,13 @@ func TestIndexAgainstScan(t *testing.T) {
 			for _, addr := range addrs {
 				want := naiveMatches(s, addr, nil)
 				for range 3 { // the third one comes from the cache
-					if got := idsOf(s.LookupInto(nil, addr, nil)); !sameRows(got, want) {
-						t.Fatalf("%q: got %s, want %s in\n%s", addr, texts(got), texts(want), strings.Join(rowTexts(s), "\n"))
+					if got := idsOf(s.LookupInto(nil, addr, nil)); !sameRoutes(got, want) {
+						t.Fatalf("%q: got %s, want %s in\n%s", addr, texts(got), texts(want), strings.Join(routeTexts(s), "\n"))
 					}
 				}
 				for way := range waysOf(s) {
-					if got := idsOf(s.LookupUncached(nil, addr, nil)); !sameRows(got, want) {
-						t.Fatalf("%q %s: got %s, want %s in\n%s", addr, way, texts(got), texts(want), strings.Join(rowTexts(s), "\n"))
+					if got := idsOf(s.LookupUncached(nil, addr, nil)); !sameRoutes(got, want) {
+						t.Fatalf("%q %s: got %s, want %s in\n%s", addr, way, texts(got), texts(want), strings.Join(routeTexts(s), "\n"))
 					}
 				}
 			}
@@ -87,13 +87,13 @@ func TestIndexAgainstScan(t *testing.T) {
 	})
 }
 
-// waysOf gives the ways to find rows that the snapshot has, while lookups go each of them.
+// waysOf gives the ways to find routes that the snapshot has, while lookups go each of them.
 func waysOf(s *Snapshot) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		none, c := &compact{generation: s.generation}, &compact{generation: s.generation}
-		c.fill(s)
+		c.build(s)
 		for _, one := range []*compact{none, c} {
-			one.made.Store(true)
+			one.built.Store(true)
 			s.caches.compact.Store(one)
 			if !yield(map[bool]string{false: "by the index", true: "by the compact index"}[one.exact != nil]) {
 				return
@@ -123,7 +123,7 @@ func TestMayFitIsNecessary(t *testing.T) {
 	})
 }
 
-// TestRepeatedGramsCostLittle looks up an address that holds the literal of many rows thousands of times: each row is matched once.
+// TestRepeatedGramsCostLittle looks up an address that holds the literal of many routes thousands of times: each route is matched once.
 func TestRepeatedGramsCostLittle(t *testing.T) {
 	do, table := must(t), New()
 	for i := range 40 {
@@ -144,15 +144,15 @@ func TestRepeatedGramsCostLittle(t *testing.T) {
 	}
 }
 
-func idsOf(groups []Group) (rows [][]*Route) {
+func idsOf(groups []Group) (routes [][]*Route) {
 	for _, g := range groups {
 		var list []*Route
 		for _, m := range g.Matches {
 			list = append(list, m.Route)
 		}
-		rows = append(rows, list)
+		routes = append(routes, list)
 	}
-	return rows
+	return routes
 }
 
 func texts(groups [][]*Route) string {
@@ -166,7 +166,7 @@ func texts(groups [][]*Route) string {
 	return b.String()
 }
 
-// TestReadersSeeOneGeneration lets readers look up names whose rows one change always moves together: whatever a reader sees must be of
+// TestReadersSeeOneGeneration lets readers look up names whose routes one change always moves together: whatever a reader sees must be of
 // one generation, be it from the cache or not, with a snapshot that it kept or the one now.
 func TestReadersSeeOneGeneration(t *testing.T) {
 	table := New()
@@ -274,13 +274,13 @@ func TestChurnReusesMemory(t *testing.T) {
 	}
 }
 
-// TestInsertsAtOnePlace puts rows at one place until positions run out, many times over.
+// TestInsertsAtOnePlace puts routes at one place until positions run out, many times over.
 func TestInsertsAtOnePlace(t *testing.T) {
 	table, do := New(), must(t)
 	for i := range 300 {
 		do(table.Add(fmt.Sprintf("row-%03d", i), "h1"))
 	}
-	want := rowTexts(table.Snapshot())
+	want := routeTexts(table.Snapshot())
 	at := slices.Index(want, "row-150 --> h1")
 	for i := range 500 {
 		p := fmt.Sprintf("new-%03d", i)
@@ -293,13 +293,13 @@ func TestInsertsAtOnePlace(t *testing.T) {
 			want = slices.Insert(want, at+1, p+" --> h2")
 		}
 	}
-	if got := rowTexts(table.Snapshot()); !slices.Equal(got, want) {
+	if got := routeTexts(table.Snapshot()); !slices.Equal(got, want) {
 		t.Errorf("got %v", got)
 	}
 	checkTable(t, table.Snapshot())
 }
 
-// TestManyOutlines fills a table with rows of more outlines than the index files rows under, and takes half of them out again.
+// TestManyOutlines fills a table with routes of more outlines than the index files routes under, and takes half of them out again.
 func TestManyOutlines(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	words := []string{"a", "bb", "ccc", "north", "device-0001", "temperature-of-the-outer-wall"}
@@ -413,7 +413,7 @@ func TestLongPaths(t *testing.T) {
 			}
 			for way := range waysOf(s) {
 				if got := len(s.LookupUncached(nil, a, nil)); got != want {
-					t.Fatalf("%s: %q finds %d rows, want %d among\n%s", way, a, got, want, strings.Join(rowTexts(s), "\n"))
+					t.Fatalf("%s: %q finds %d rows, want %d among\n%s", way, a, got, want, strings.Join(routeTexts(s), "\n"))
 				}
 			}
 			found += want

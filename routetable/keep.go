@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// sheet is the text of a table file taken apart at its rows, so that an edit of one row leaves every other byte as it is.
+// sheet is the text of a table file taken apart at its routes, so that an edit of one route leaves every other byte as it is.
 type sheet struct {
 	pieces []piece // in text order; together they are the text
 	eol    string  // "\n" or "\r\n"
@@ -19,21 +19,21 @@ type sheet struct {
 	inline            bool
 	seps              []string
 
-	hole      int    // the piece before which rows go where there are none
-	holeStyle *piece // the style of a row there
+	hole      int    // the piece before which routes go where there are none
+	holeStyle *piece // the style of a route there
 
 	match *match // nil: the text has none
 	first int    // the piece before which a match goes, -1 for none
 
-	routes int // of a list with dashes: where its key ends with ":", in the text before the first row; else 0
+	routes int // of a list with dashes: where its key ends with ":", in the text before the first route; else 0
 }
 
-// piece is a row, or what stands between rows.
+// piece is a route, or what stands between routes.
 type piece struct {
-	text string // of what is no row: whole lines
-	row  *Route // as read; nil for no row
+	text  string // of what is no route: whole lines
+	route *Route // as read; nil for no route
 
-	// Of a row; together its lines.
+	// Of a route; together its lines.
 	lead string // the lines of a comment about it
 	pre  string // to its beginning
 	item string
@@ -44,13 +44,13 @@ type piece struct {
 	open, close int     // a flow mapping in item: behind "{", before "}"
 }
 
-// shape is how a row is written.
+// shape is how a route is written.
 type shape uint8
 
 const (
-	arrowRow shape = iota
-	flowRow        // {pattern: a, address: h}
-	blockRow       // a line a key
+	arrowRoute shape = iota
+	flowRoute        // {pattern: a, address: h}
+	blockRoute       // a line a key
 )
 
 // field is the pattern, the address or a column in the item of a piece: offsets.
@@ -59,17 +59,17 @@ type field struct {
 	from             int // where the field before ends
 	key, keyEnd      int
 	value, end       int // the same where there is no value
-	lineFrom, lineTo int // of a block row: its lines
+	lineFrom, lineTo int // of a block route: its lines
 }
 
 // match is the word of "match: all" in a piece.
 type match struct{ piece, from, to int }
 
-// slot is a row of the result: one of the sheet's or a new one.
+// slot is a route of the result: one of the sheet's or a new one.
 type slot struct {
-	row  *Route
-	was  int  // the piece, -1 for a new row
-	stay bool // it stands where it stood
+	route *Route
+	was   int  // the piece, -1 for a new route
+	stay  bool // it stands where it stood
 }
 
 // edited is the text of the file that f was kept from (Keep), changed where f is another table. It is not ok where the text cannot be
@@ -127,47 +127,47 @@ func sameExpects(a, b []Expect) bool {
 	})
 }
 
-// sameText reports whether two rows are the same to a reader of the file.
+// sameText reports whether two routes are the same to a reader of the file.
 func sameText(a, b *Route) bool {
 	return a.Pattern == b.Pattern && a.Address == b.Address && sameColumns(a, b)
 }
 
-// sameTables reports whether two lists of rows make the same table.
+// sameTables reports whether two lists of routes make the same table.
 func sameTables(a, b []Route) bool {
 	return slices.EqualFunc(tableOrder(a), tableOrder(b), sameText)
 }
 
-// tableOrder is the rows that a table makes of a list, in its order.
-func tableOrder(rows []Route) []*Route {
-	list := make([]*Route, 0, len(rows))
-	seen := make(map[rowKey]bool, len(rows))
-	for i := range rows {
-		if k := keyOf(&rows[i]); !seen[k] {
+// tableOrder is the routes that a table makes of a list, in its order.
+func tableOrder(routes []Route) []*Route {
+	list := make([]*Route, 0, len(routes))
+	seen := make(map[routeKey]bool, len(routes))
+	for i := range routes {
+		if k := keyOf(&routes[i]); !seen[k] {
 			seen[k] = true
-			list = append(list, &rows[i])
+			list = append(list, &routes[i])
 		}
 	}
 	slices.SortStableFunc(list, func(a, b *Route) int { return cmp.Compare(a.Order, b.Order) })
 	return list
 }
 
-// plan says which row of the sheet each wanted row is, and which of them stay in place: of each order as many as can. The others stand
-// behind the row that they follow in the table.
-func (s *sheet) plan(rows []Route) []slot {
-	wanted := tableOrder(rows)
-	pieceOf := make(map[rowKey]int, len(s.pieces))
+// plan says which route of the sheet each wanted route is, and which of them stay in place: of each order as many as can. The others stand
+// behind the route that they follow in the table.
+func (s *sheet) plan(routes []Route) []slot {
+	wanted := tableOrder(routes)
+	pieceOf := make(map[routeKey]int, len(s.pieces))
 	for i := range s.pieces {
-		if r := s.pieces[i].row; r != nil {
+		if r := s.pieces[i].route; r != nil {
 			if _, twice := pieceOf[keyOf(r)]; !twice {
 				pieceOf[keyOf(r)] = i
 			}
 		}
 	}
 	slots := make([]slot, len(wanted))
-	left := map[string][]int{} // pieces of rows that are gone, by pattern
+	left := map[string][]int{} // pieces of routes that are gone, by pattern
 	taken := make(map[int]bool, len(wanted))
 	for j, r := range wanted {
-		slots[j] = slot{row: r, was: -1}
+		slots[j] = slot{route: r, was: -1}
 		if i, ok := pieceOf[keyOf(r)]; ok {
 			slots[j].was = i
 			taken[i] = true
@@ -175,21 +175,21 @@ func (s *sheet) plan(rows []Route) []slot {
 	}
 	for _, i := range sortedValues(pieceOf) {
 		if !taken[i] {
-			p := s.pieces[i].row.Pattern
+			p := s.pieces[i].route.Pattern
 			left[p] = append(left[p], i)
 		}
 	}
-	// A row whose address changed is another one to the table, and the same to who reads the file.
+	// A route whose address changed is another one to the table, and the same to who reads the file.
 	replaced := map[int]bool{}
 	for j := range slots {
-		if p := slots[j].row.Pattern; slots[j].was < 0 && len(left[p]) > 0 {
+		if p := slots[j].route.Pattern; slots[j].was < 0 && len(left[p]) > 0 {
 			slots[j].was, left[p] = left[p][0], left[p][1:]
 			replaced[j] = true
 		}
 	}
 	for at := 0; at < len(slots); {
 		end := at
-		for end < len(slots) && slots[end].row.Order == slots[at].row.Order {
+		for end < len(slots) && slots[end].route.Order == slots[at].route.Order {
 			end++
 		}
 		stayers(slots[at:end])
@@ -203,17 +203,17 @@ func (s *sheet) plan(rows []Route) []slot {
 	return s.repeated(ordered(slots), pieceOf)
 }
 
-// repeated puts the rows back that the table did not take, since the file has them before. They stay as long as the first one is as it was.
-func (s *sheet) repeated(slots []slot, pieceOf map[rowKey]int) []slot {
+// repeated puts the routes back that the table did not take, since the file has them before. They stay as long as the first one is as it was.
+func (s *sheet) repeated(slots []slot, pieceOf map[routeKey]int) []slot {
 	same := map[int]bool{}
 	for _, sl := range slots {
-		if sl.stay && sameText(s.pieces[sl.was].row, sl.row) {
+		if sl.stay && sameText(s.pieces[sl.was].route, sl.route) {
 			same[sl.was] = true
 		}
 	}
 	var again []int
 	for i := range s.pieces {
-		if r := s.pieces[i].row; r != nil {
+		if r := s.pieces[i].route; r != nil {
 			if first := pieceOf[keyOf(r)]; first != i && same[first] {
 				again = append(again, i)
 			}
@@ -225,18 +225,18 @@ func (s *sheet) repeated(slots []slot, pieceOf map[rowKey]int) []slot {
 	list := make([]slot, 0, len(slots)+len(again))
 	for _, sl := range slots {
 		for sl.stay && len(again) > 0 && again[0] < sl.was {
-			list = append(list, slot{row: s.pieces[again[0]].row, was: again[0], stay: true})
+			list = append(list, slot{route: s.pieces[again[0]].route, was: again[0], stay: true})
 			again = again[1:]
 		}
 		list = append(list, sl)
 	}
 	for _, i := range again {
-		list = append(list, slot{row: s.pieces[i].row, was: i, stay: true})
+		list = append(list, slot{route: s.pieces[i].route, was: i, stay: true})
 	}
 	return list
 }
 
-func sortedValues(m map[rowKey]int) []int {
+func sortedValues(m map[routeKey]int) []int {
 	list := make([]int, 0, len(m))
 	for _, i := range m {
 		list = append(list, i)
@@ -295,7 +295,7 @@ func ordered(slots []slot) []slot {
 	// The next slot of the same order that stays.
 	following := make([]int, len(slots))
 	for j, f := len(slots)-1, -1; j >= 0; j-- {
-		if j+1 < len(slots) && slots[j+1].row.Order != slots[j].row.Order {
+		if j+1 < len(slots) && slots[j+1].route.Order != slots[j].route.Order {
 			f = -1
 		}
 		if following[j] = f; slots[j].stay {
@@ -305,7 +305,7 @@ func ordered(slots []slot) []slot {
 	for j := range slots {
 		switch {
 		case slots[j].stay:
-		case j > 0 && slots[j-1].row.Order == slots[j].row.Order:
+		case j > 0 && slots[j-1].route.Order == slots[j].route.Order:
 			link(j, j-1)
 		case following[j] >= 0:
 			link(j, prev[following[j]])
@@ -330,9 +330,9 @@ func (s *sheet) place(slots []slot) ([]piece, bool) {
 		if sl.was >= 0 {
 			near = sl.was
 			p := s.pieces[sl.was]
-			if !sameText(p.row, sl.row) {
+			if !sameText(p.route, sl.route) {
 				var ok bool
-				if p, ok = p.changed(sl.row, s.eol); !ok {
+				if p, ok = p.changed(sl.route, s.eol); !ok {
 					return nil, false
 				}
 			}
@@ -345,7 +345,7 @@ func (s *sheet) place(slots []slot) ([]piece, bool) {
 				near = slots[k].was
 			}
 			for i := 0; i < len(s.pieces) && near < 0; i++ {
-				if s.pieces[i].row != nil {
+				if s.pieces[i].route != nil {
 					near = i
 				}
 			}
@@ -356,7 +356,7 @@ func (s *sheet) place(slots []slot) ([]piece, bool) {
 		if column < 0 {
 			column = s.addressColumn()
 		}
-		list[j] = style.fresh(sl.row, column, s.eol)
+		list[j] = style.fresh(sl.route, column, s.eol)
 	}
 	return list, true
 }
@@ -388,7 +388,7 @@ func (s *sheet) findWord(from, to int) {
 	begin := 0
 	for i := range s.pieces {
 		end := begin + s.pieces[i].size()
-		if begin <= from && to <= end && s.pieces[i].row == nil {
+		if begin <= from && to <= end && s.pieces[i].route == nil {
 			s.match = &match{i, from - begin, to - begin}
 			return
 		}
@@ -396,14 +396,14 @@ func (s *sheet) findWord(from, to int) {
 	}
 }
 
-// insert writes text at an offset that is in no row.
+// insert writes text at an offset that is in no route.
 func (s *sheet) insert(at int, text string) {
 	begin := 0
 	for i := range s.pieces {
 		p := &s.pieces[i]
 		end := begin + p.size()
 		if at <= end {
-			if p.row == nil {
+			if p.route == nil {
 				p.text = p.text[:at-begin] + text + p.text[at-begin:]
 			}
 			return
@@ -412,7 +412,7 @@ func (s *sheet) insert(at int, text string) {
 	}
 }
 
-// splitAt makes an offset that is in no row the place where a match mode goes.
+// splitAt makes an offset that is in no route the place where a match mode goes.
 func (s *sheet) splitAt(at int) {
 	begin := 0
 	for i := range s.pieces {
@@ -422,7 +422,7 @@ func (s *sheet) splitAt(at int) {
 		case at == begin:
 			s.first = i
 			return
-		case at < end && p.row == nil:
+		case at < end && p.route == nil:
 			text := p.text
 			p.text = text[:at-begin]
 			s.pieces = slices.Insert(s.pieces, i+1, piece{text: text[at-begin:]})

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// commentTexts are the comments that an edit of other rows must not lose, by a reading of lines that knows nothing of
+// commentTexts are the comments that an edit of other routes must not lose, by a reading of lines that knows nothing of
 // YAML: each line that is a comment.
 func commentTexts(text string) []string {
 	var list []string
@@ -19,9 +19,9 @@ func commentTexts(text string) []string {
 	return list
 }
 
-// keptText is old with other rows, and whether its text was kept.
-func keptText(t *testing.T, old *File, rows []Route, yaml bool) (text string, kept bool) {
-	f := &File{Match: old.Match, HasMatch: true, Routes: rows}
+// keptText is old with other routes, and whether its text was kept.
+func keptText(t *testing.T, old *File, routes []Route, yaml bool) (text string, kept bool) {
+	f := &File{Match: old.Match, HasMatch: true, Routes: routes}
 	f.Keep(old)
 	_, kept = f.edited(yaml)
 	var b strings.Builder
@@ -36,8 +36,8 @@ func keptText(t *testing.T, old *File, rows []Route, yaml bool) (text string, ke
 	return b.String(), kept
 }
 
-// FuzzEditKeeps makes one row of a file go, changes one and adds one. What is written must be the wanted table, and where it was kept, the
-// comments of all other rows must be there and, without a change, every byte.
+// FuzzEditKeeps makes one route of a file go, changes one and adds one. What is written must be the wanted table, and where it was kept, the
+// comments of all other routes must be there and, without a change, every byte.
 func FuzzEditKeeps(f *testing.F) {
 	for _, s := range []string{
 		"match: first\n# A\nA --> h ; pick=any # c\n\n# B\nB-->h;note=`x`\r\nexpect: A --> h\n# end",
@@ -59,13 +59,13 @@ func FuzzEditKeeps(f *testing.F) {
 			t.Fatalf("nothing changed, and the text is\n%q\nnot\n%q", same, text)
 		}
 		var lists [][]Route
-		rows := make([]Route, 0, len(old.Routes)+1)
+		routes := make([]Route, 0, len(old.Routes)+1)
 		for _, r := range tableOrder(old.Routes) {
-			rows = append(rows, *r)
+			routes = append(routes, *r)
 		}
-		if n := len(rows); n > 0 {
+		if n := len(routes); n > 0 {
 			i := int(which) % n
-			changed := slices.Clone(rows)
+			changed := slices.Clone(routes)
 			r := &changed[i]
 			switch change % 5 {
 			case 0:
@@ -79,13 +79,13 @@ func FuzzEditKeeps(f *testing.F) {
 			case 4:
 				r.Address, r.Optional = "amqp://replaced", true
 			}
-			lists = append(lists, slices.Delete(slices.Clone(rows), i, i+1), changed)
-			lists = append(lists, slices.Insert(slices.Clone(rows), i, NewRoute("inserted row", "amqp://new/x")))
-			moved := slices.Clone(rows)
+			lists = append(lists, slices.Delete(slices.Clone(routes), i, i+1), changed)
+			lists = append(lists, slices.Insert(slices.Clone(routes), i, NewRoute("inserted row", "amqp://new/x")))
+			moved := slices.Clone(routes)
 			slices.Reverse(moved)
 			lists = append(lists, moved)
 		}
-		lists = append(lists, append(slices.Clone(rows), NewRoute("new", "amqp://new")))
+		lists = append(lists, append(slices.Clone(routes), NewRoute("new", "amqp://new")))
 		for n, want := range lists {
 			if _, err := New().LoadFile(&File{Routes: want, Match: old.Match}, LoadReplace); err != nil {
 				continue // the change makes a table that is refused
@@ -99,7 +99,7 @@ func FuzzEditKeeps(f *testing.F) {
 				t.Fatalf("edit %d: another table in\n%q", n, got)
 			}
 			if !kept || n == 0 && len(lists) > 1 {
-				continue // the row that went takes comments
+				continue // the route that went takes comments
 			}
 			have := commentTexts(got)
 			for _, c := range commentTexts(text) {

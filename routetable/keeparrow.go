@@ -7,7 +7,7 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 	s := newSheet(text)
 	y := sourceOf(s.pieces[0].text)
 	s.pieces = nil
-	rows := 0
+	routes := 0
 	at := 0 // the first line that is in no piece yet
 	matchFrom, matchTo, begin := -1, -1, -1
 	for n := range len(y.lines) - 1 {
@@ -28,28 +28,28 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 		if begin < 0 {
 			begin = y.lines[n]
 		}
-		if rows == len(f.Routes) || f.Routes[rows].line != l.line {
+		if routes == len(f.Routes) || f.Routes[routes].line != l.line {
 			continue // An expectation, a title or a rule.
 		}
 		p, ok := arrowPiece(l)
 		if !ok {
 			return nil, false
 		}
-		p.row = &f.Routes[rows]
-		rows++
-		lead := y.aboutRow(n, at)
+		p.route = &f.Routes[routes]
+		routes++
+		lead := y.aboutRoute(n, at)
 		s.between(y, at, lead)
 		p.lead = y.text[y.lines[lead]:y.lines[n]]
 		p.post += line[len(l.text):]
 		s.pieces = append(s.pieces, p)
 		at = n + 1
 	}
-	if rows != len(f.Routes) {
+	if routes != len(f.Routes) {
 		return nil, false
 	}
 	s.between(y, at, len(y.lines)-1)
-	if rows == 0 {
-		s.holeStyle = &piece{shape: arrowRow}
+	if routes == 0 {
+		s.holeStyle = &piece{shape: arrowRoute}
 		s.hole = len(s.pieces) // behind all
 	}
 	switch {
@@ -57,11 +57,11 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 		s.findWord(matchFrom, matchTo)
 	case begin < 0:
 		s.first = len(s.pieces)
-	case rows == 0:
+	case routes == 0:
 		s.splitAt(begin)
 	default:
 		for i := range s.pieces {
-			if s.pieces[i].row != nil || strings.Contains(s.pieces[i].text, "expect:") {
+			if s.pieces[i].route != nil || strings.Contains(s.pieces[i].text, "expect:") {
 				s.first = i
 				break
 			}
@@ -70,7 +70,7 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 	return s, true
 }
 
-// arrowPiece takes a line apart that holds a row.
+// arrowPiece takes a line apart that holds a route.
 func arrowPiece(l *arrowLine) (p piece, ok bool) {
 	begin := l.at
 	p.pre = l.text[:begin]

@@ -30,7 +30,7 @@ func replaced(item string, splices []splice) (text string, ok bool) {
 	return b.String(), true
 }
 
-// rank orders the fields of a row as the writers do.
+// rank orders the fields of a route as the writers do.
 func rank(name string) int {
 	switch name {
 	case "pattern":
@@ -41,7 +41,7 @@ func rank(name string) int {
 	return slices.IndexFunc(columns, func(c column) bool { return c.name == name })
 }
 
-// textOf is the text of a field of a row. The default of a column has one too.
+// textOf is the text of a field of a route. The default of a column has one too.
 func textOf(r *Route, name string) string {
 	switch name {
 	case "pattern":
@@ -65,21 +65,21 @@ func (p *piece) field(name string) *field {
 	return nil
 }
 
-// changed is the piece with the row in the place of its own. What is the same in both stays as written. A column whose value is now the
+// changed is the piece with the route in the place of its own. What is the same in both stays as written. A column whose value is now the
 // default goes, unless there is a comment at it.
 func (p *piece) changed(r *Route, eol string) (piece, bool) {
 	q := *p
-	q.row = r
+	q.route = r
 	set, gone := map[string]bool{}, map[string]bool{}
-	if p.row.Pattern != r.Pattern {
+	if p.route.Pattern != r.Pattern {
 		set["pattern"] = true
 	}
-	if p.row.Address != r.Address {
+	if p.route.Address != r.Address {
 		set["address"] = true
 	}
 	for i := range columns {
 		c := &columns[i]
-		if differingColumn(p.row, r, c.set) == "" {
+		if differingColumn(p.route, r, c.set) == "" {
 			continue
 		}
 		f := p.field(c.name)
@@ -105,7 +105,7 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 			}
 		case only && i+1 < len(p.fields):
 			splices = append(splices, splice{f.key, p.fields[i+1].key, ""})
-		case p.shape == blockRow:
+		case p.shape == blockRoute:
 			splices = append(splices, splice{f.lineFrom, f.lineTo, ""})
 		default:
 			splices = append(splices, splice{f.from, f.end, ""})
@@ -128,7 +128,7 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 		f := &p.fields[behind]
 		text := p.added(name, r, eol)
 		at := f.end
-		if p.shape == blockRow {
+		if p.shape == blockRoute {
 			at = f.lineTo
 		}
 		splices = append(splices, splice{at, at, text})
@@ -142,7 +142,7 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 	return q, true
 }
 
-// align keeps the place of a comment that is behind the row on its line.
+// align keeps the place of a comment that is behind the route on its line.
 func (p *piece) align(was string) {
 	rest := strings.TrimPrefix(p.post, ",")
 	blanks := len(rest) - len(strings.TrimLeft(rest, " "))
@@ -156,13 +156,13 @@ func (p *piece) align(was string) {
 // commented reports whether a field would take a comment with it if it went.
 func (p *piece) commented(f *field) bool {
 	switch p.shape {
-	case flowRow:
+	case flowRoute:
 		end := f.end
 		if f.from == p.open { // the first
 			end = p.fields[min(1, len(p.fields)-1)].key
 		}
 		return strings.Contains(p.item[f.from:f.value], "#") || strings.Contains(p.item[f.end:max(end, f.end)], "#")
-	case blockRow:
+	case blockRoute:
 		end := f.lineTo
 		if f.from == 0 {
 			end = p.fields[1].key
@@ -184,7 +184,7 @@ func (p *piece) commented(f *field) bool {
 func (p *piece) value(f *field, r *Route) string {
 	text := textOf(r, f.name)
 	old := p.item[f.value:f.end]
-	if p.shape == arrowRow {
+	if p.shape == arrowRoute {
 		switch {
 		case f.name == "pattern":
 			return arrowPattern(text)
@@ -208,7 +208,7 @@ func (p *piece) value(f *field, r *Route) string {
 func (p *piece) added(name string, r *Route, eol string) string {
 	text := textOf(r, name)
 	switch p.shape {
-	case arrowRow:
+	case arrowRoute:
 		sep := " ; "
 		for i, f := range p.fields[min(2, len(p.fields)):] {
 			if s := p.item[f.from:f.key]; i == 0 || len(s) < len(sep) {
@@ -219,7 +219,7 @@ func (p *piece) added(name string, r *Route, eol string) string {
 			return sep + name
 		}
 		return sep + name + "=" + arrowField(text)
-	case flowRow:
+	case flowRoute:
 		key, like := p.keyLike(name)
 		return p.separator() + key + ": " + yamlValue(name, text, like)
 	}
@@ -243,7 +243,7 @@ func (p *piece) separator() string {
 	return ", "
 }
 
-// keyLike is a key as the row writes its keys, and a value to take the quotes of, empty for the writers' own.
+// keyLike is a key as the route writes its keys, and a value to take the quotes of, empty for the writers' own.
 func (p *piece) keyLike(name string) (key, like string) {
 	for _, f := range p.fields {
 		if p.item[f.key] != '"' {
@@ -256,14 +256,14 @@ func (p *piece) keyLike(name string) (key, like string) {
 	return `"` + name + `"`, like
 }
 
-// likeOf is keyLike for a new row in the style of p. Quotes that the value in p needs say nothing of one that does not.
+// likeOf is keyLike for a new route in the style of p. Quotes that the value in p needs say nothing of one that does not.
 func (p *piece) likeOf(name, text string) (key, like string) {
 	key, like = p.keyLike(name)
 	f := p.field(name)
 	if like != "" || f == nil {
 		return key, like
 	}
-	value := textOf(p.row, name)
+	value := textOf(p.route, name)
 	if isQuoted(p.item[f.value:f.end]) && isQuoted(yamlScalar(value)) && !isQuoted(yamlScalar(text)) {
 		return key, ""
 	}
@@ -272,35 +272,35 @@ func (p *piece) likeOf(name, text string) (key, like string) {
 
 func isQuoted(scalar string) bool { return scalar != "" && (scalar[0] == '"' || scalar[0] == '\'') }
 
-// addressColumn is where the address begins in every one of at least two rows on one line, counted from the brace, if the hand put blanks
+// addressColumn is where the address begins in every one of at least two routes on one line, counted from the brace, if the hand put blanks
 // there for it; else 0.
 func (s *sheet) addressColumn() int {
-	column, padded, rows := 0, false, 0
+	column, padded, routes := 0, false, 0
 	for i := range s.pieces {
 		p := &s.pieces[i]
-		if p.row == nil {
+		if p.route == nil {
 			continue
 		}
-		if p.shape != flowRow || p.fields[0].name != "pattern" || p.fields[1].name != "address" {
+		if p.shape != flowRoute || p.fields[0].name != "pattern" || p.fields[1].name != "address" {
 			return 0
 		}
 		f := &p.fields[1]
 		gap := p.item[f.from:f.key]
 		n := utf8.RuneCountInString(p.item[:f.key])
-		if strings.TrimRight(gap, " ") != "," || rows > 0 && n != column {
+		if strings.TrimRight(gap, " ") != "," || routes > 0 && n != column {
 			return 0
 		}
-		column, padded, rows = n, padded || len(gap) > 2, rows+1
+		column, padded, routes = n, padded || len(gap) > 2, routes+1
 	}
-	if rows < 2 || !padded {
+	if routes < 2 || !padded {
 		return 0
 	}
 	return column
 }
 
-// fresh is a new row in the style of p.
+// fresh is a new route in the style of p.
 func (p *piece) fresh(r *Route, column int, eol string) piece {
-	q := piece{row: r, pre: p.pre, post: eol, shape: p.shape}
+	q := piece{route: r, pre: p.pre, post: eol, shape: p.shape}
 	if strings.Trim(q.pre, " \t-") != "" { // a comment, an anchor, a line break
 		indent := q.pre[:len(q.pre)-len(strings.TrimLeft(q.pre, " "))]
 		if q.pre = indent; strings.HasPrefix(p.pre[len(indent):], "-") {
@@ -308,9 +308,9 @@ func (p *piece) fresh(r *Route, column int, eol string) piece {
 		}
 	}
 	switch p.shape {
-	case arrowRow:
+	case arrowRoute:
 		q.item = p.freshArrow(r)
-	case flowRow:
+	case flowRoute:
 		q.item = p.freshFlow(r, column)
 	default:
 		q.item, q.post = p.freshBlock(r, strings.Repeat(" ", utf8.RuneCountInString(q.pre)), eol), ""

@@ -7,20 +7,20 @@ import (
 
 // write puts the text together.
 func (s *sheet) write(slots []slot) (string, bool) {
-	rows, ok := s.place(slots)
+	routes, ok := s.place(slots)
 	if !ok {
 		return "", false
 	}
 	if s.inline {
-		text := s.writeInline(slots, rows)
+		text := s.writeInline(slots, routes)
 		if s.cut {
 			text = strings.TrimSuffix(text, s.eol)
 		}
 		return text, true
 	}
 	if s.commas {
-		for j := range rows {
-			rows[j].setComma(j < len(rows)-1 || s.lastComma)
+		for j := range routes {
+			routes[j].setComma(j < len(routes)-1 || s.lastComma)
 		}
 	}
 	kept := make(map[int]bool)
@@ -34,19 +34,19 @@ func (s *sheet) write(slots []slot) (string, bool) {
 	// others writes the slots up to the next that stays.
 	others := func() {
 		for ; j < len(slots) && !slots[j].stay; j++ {
-			w.row(&rows[j], true)
+			w.route(&routes[j], true)
 		}
 	}
 	last := -1
 	for i := range s.pieces {
-		if s.pieces[i].row != nil {
+		if s.pieces[i].route != nil {
 			last = i
 		}
 	}
 	begun := false
 	for i := range s.pieces {
 		p := &s.pieces[i]
-		if p.row == nil {
+		if p.route == nil {
 			if last < 0 && i == s.hole {
 				others()
 			}
@@ -61,7 +61,7 @@ func (s *sheet) write(slots []slot) (string, bool) {
 			w.gone()
 			continue
 		}
-		w.row(&rows[j], false)
+		w.route(&routes[j], false)
 		j++
 		others()
 	}
@@ -75,13 +75,13 @@ func (s *sheet) write(slots []slot) (string, bool) {
 	return text, j == len(slots)
 }
 
-// spaced reports whether there is a blank line between any two rows, of at least three.
+// spaced reports whether there is a blank line between any two routes, of at least three.
 func (s *sheet) spaced() bool {
 	pairs := 0
 	blank, begun := false, false
 	for i := range s.pieces {
 		p := &s.pieces[i]
-		if p.row == nil {
+		if p.route == nil {
 			blank = blank || startsBlank(p.text) || endsBlank(p.text)
 			continue
 		}
@@ -96,14 +96,14 @@ func (s *sheet) spaced() bool {
 	return pairs > 1
 }
 
-// lineWriter joins pieces of whole lines. Where a row goes, one of the blank lines around it goes too.
+// lineWriter joins pieces of whole lines. Where a route goes, one of the blank lines around it goes too.
 type lineWriter struct {
 	b      strings.Builder
 	spaced bool
 	eol    string
-	rows   int
+	routes int
 	hold   string // what is written, its blank lines at the end held back
-	went   bool   // a row went just before
+	went   bool   // a route went just before
 }
 
 func (w *lineWriter) put(text string) {
@@ -129,23 +129,23 @@ func lineStart(text string, n int) int {
 	return strings.LastIndexByte(text[:max(0, n-1)], '\n') + 1
 }
 
-func (w *lineWriter) row(p *piece, isNew bool) {
-	if isNew && w.spaced && w.rows > 0 && w.hold == "" {
+func (w *lineWriter) route(p *piece, isNew bool) {
+	if isNew && w.spaced && w.routes > 0 && w.hold == "" {
 		w.put(w.eol)
 	}
 	w.went = false
-	w.rows++
+	w.routes++
 	w.put(p.lead + p.pre + p.item + p.post)
-	if isNew && w.spaced && w.rows == 1 {
+	if isNew && w.spaced && w.routes == 1 {
 		w.put(w.eol)
 	}
 }
 
 func (w *lineWriter) gone() { w.went = true }
 
-// between writes what stands between rows, or after them; more is whether a row follows.
+// between writes what stands between routes, or after them; more is whether a route follows.
 func (w *lineWriter) between(text string, more bool) {
-	if w.went && startsBlank(text) && (w.hold != "" || more && w.rows == 0) {
+	if w.went && startsBlank(text) && (w.hold != "" || more && w.routes == 0) {
 		for startsBlank(text) {
 			_, text, _ = strings.Cut(text, "\n")
 		}
@@ -171,7 +171,7 @@ func endsBlank(text string) bool {
 }
 
 // writeInline joins the items of a list in brackets that stand beside each other.
-func (s *sheet) writeInline(slots []slot, rows []piece) string {
+func (s *sheet) writeInline(slots []slot, routes []piece) string {
 	n := len(s.pieces) - 2 // items; the pieces are the text before, the items, the text after
 	clean := ", "
 	for _, sep := range s.seps {
@@ -183,17 +183,17 @@ func (s *sheet) writeInline(slots []slot, rows []piece) string {
 	var b strings.Builder
 	b.WriteString(s.pieces[0].text)
 	tail := s.pieces[n+1].text
-	for j := range rows {
-		b.WriteString(rows[j].item)
+	for j := range routes {
+		b.WriteString(routes[j].item)
 		was := -1
 		if slots[j].stay {
 			was = slots[j].was - 1
 		}
-		behind := "" // with a comment that is behind the row
+		behind := "" // with a comment that is behind the route
 		if was >= 0 && was < n-1 && strings.Contains(s.seps[was], "#") {
 			behind = s.seps[was]
 		}
-		if j == len(rows)-1 {
+		if j == len(routes)-1 {
 			if behind != "" {
 				b.WriteString(behind)
 				if before, after, ok := strings.Cut(tail, ","); ok && strings.Trim(before, " \t\r\n") == "" {
@@ -233,7 +233,7 @@ func (p *piece) setComma(comma bool) {
 	}
 }
 
-// setMatch changes the match mode, or writes one before the rows.
+// setMatch changes the match mode, or writes one before the routes.
 func (s *sheet) setMatch(m MatchMode) bool {
 	if s.match != nil {
 		p := &s.pieces[s.match.piece]

@@ -189,8 +189,8 @@ func (y *yamlSource) blockScalar(at, indent int) int {
 	return end
 }
 
-// row takes a row apart. item is where the row itself begins and end where it ends; the offsets of the fields count from item.
-func (y *yamlSource) row(n *yaml.Node) (p piece, item, end int, ok bool) {
+// route takes a route apart. item is where the route itself begins and end where it ends; the offsets of the fields count from item.
+func (y *yamlSource) route(n *yaml.Node) (p piece, item, end int, ok bool) {
 	item = y.offset(n)
 	flow := n.Style&yaml.FlowStyle != 0
 	at := item
@@ -198,14 +198,14 @@ func (y *yamlSource) row(n *yaml.Node) (p piece, item, end int, ok bool) {
 		return p, 0, 0, false
 	}
 	if flow {
-		p.shape = flowRow
+		p.shape = flowRoute
 		if at = y.properties(item); at >= len(y.text) || y.text[at] != '{' {
 			return p, 0, 0, false
 		}
 		at++
 		p.open = at - item
 	} else {
-		p.shape = blockRow
+		p.shape = blockRoute
 		if item = y.offset(n.Content[0]); item < 0 {
 			return p, 0, 0, false
 		}
@@ -267,7 +267,7 @@ func (y *yamlSource) row(n *yaml.Node) (p piece, item, end int, ok bool) {
 	return p, item, end, true
 }
 
-// yamlSheet takes the text that f was read from apart. more is whether there will be rows.
+// yamlSheet takes the text that f was read from apart. more is whether there will be routes.
 func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 	if !f.yaml || strings.ContainsAny(text, "\x00\u0085\u2028\u2029") || strings.Count(text, "\r") != strings.Count(text, "\r\n") || !utf8.ValidString(text) {
 		return nil, false
@@ -303,7 +303,7 @@ func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 			y := sourceOf(text)
 			open := y.offset(routes) + 1
 			s.inline, s.first = true, -1
-			s.holeStyle = &piece{shape: flowRow}
+			s.holeStyle = &piece{shape: flowRoute}
 			s.pieces = []piece{{text: text[:open]}, {text: text[open:]}}
 			return s, f.findMatch(s, y, root)
 		}
@@ -311,7 +311,7 @@ func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 		if root != nil && len(root.Content) > 0 {
 			indent += strings.Repeat(" ", root.Content[0].Column-1)
 		}
-		s.holeStyle = &piece{shape: flowRow, pre: indent + "- "}
+		s.holeStyle = &piece{shape: flowRoute, pre: indent + "- "}
 		s.pieces = []piece{{text: text[:at]}, {text: text[at:]}}
 		s.hole = 1
 		y := sourceOf(text)
@@ -326,29 +326,29 @@ func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 	if len(routes.Content) != len(f.Routes) {
 		return nil, false
 	}
-	rows := make([]piece, len(f.Routes))
-	items, ends := make([]int, len(rows)), make([]int, len(rows))
+	pieces := make([]piece, len(f.Routes))
+	items, ends := make([]int, len(pieces)), make([]int, len(pieces))
 	for i, n := range routes.Content {
 		var ok bool
-		if rows[i], items[i], ends[i], ok = y.row(n); !ok || i > 0 && items[i] < ends[i-1] {
+		if pieces[i], items[i], ends[i], ok = y.route(n); !ok || i > 0 && items[i] < ends[i-1] {
 			return nil, false
 		}
-		rows[i].row = &f.Routes[i]
+		pieces[i].route = &f.Routes[i]
 	}
 	var ok bool
 	switch {
 	case routes.Style&yaml.FlowStyle == 0:
-		ok = s.dashLines(y, rows, items, ends, routes.Column-1)
+		ok = s.dashLines(y, pieces, items, ends, routes.Column-1)
 		s.routes = y.scalar(y.offset(routesKey), routesKey, 0) + 1
-	case s.commaLines(y, rows, items, ends):
+	case s.commaLines(y, pieces, items, ends):
 		ok = true
 	default:
-		ok = s.beside(y, rows, items, ends)
+		ok = s.beside(y, pieces, items, ends)
 	}
 	return s, ok && f.findMatch(s, y, root)
 }
 
-// makeRoom writes the key "routes" where there is none, and takes the empty value away where it has one. at is where rows go, -1 between
+// makeRoom writes the key "routes" where there is none, and takes the empty value away where it has one. at is where routes go, -1 between
 // the brackets of the list.
 func (f *File) makeRoom(text string, root, routesKey, routes, expectKey *yaml.Node) (changed string, at int, ok bool) {
 	y := sourceOf(text)
@@ -403,9 +403,9 @@ func (f *File) makeRoom(text string, root, routesKey, routes, expectKey *yaml.No
 
 func isComment(line string) bool { return strings.HasPrefix(strings.TrimLeft(line, " \t"), "#") }
 
-// aboutRow is the number of the first line of the comment that stands directly before line n and is about the row there. What heads the
-// file is not about its first row, and rows that were made comments stand for themselves.
-func (y *yamlSource) aboutRow(n, low int) int {
+// aboutRoute is the number of the first line of the comment that stands directly before line n and is about the route there. What heads the
+// file is not about its first route, and routes that were made comments stand for themselves.
+func (y *yamlSource) aboutRoute(n, low int) int {
 	first := n
 	for first > low && isComment(y.lineText(first-1)) {
 		text := strings.TrimLeft(strings.TrimLeft(y.lineText(first-1), " \t"), "# \t")
@@ -420,7 +420,7 @@ func (y *yamlSource) aboutRow(n, low int) int {
 	return first
 }
 
-// between appends the lines from one number to another as text that is no row.
+// between appends the lines from one number to another as text that is no route.
 func (s *sheet) between(y *yamlSource, from, to int) {
 	if from < to {
 		s.pieces = append(s.pieces, piece{text: y.text[y.lines[from]:y.lines[to]]})
@@ -428,10 +428,10 @@ func (s *sheet) between(y *yamlSource, from, to int) {
 }
 
 // dashLines takes a block list apart, whose dashes stand at column dash.
-func (s *sheet) dashLines(y *yamlSource, rows []piece, items, ends []int, dash int) bool {
+func (s *sheet) dashLines(y *yamlSource, routes []piece, items, ends []int, dash int) bool {
 	at := 0 // the line
-	for i := range rows {
-		p := &rows[i]
+	for i := range routes {
+		p := &routes[i]
 		first := y.line(items[i])
 		for {
 			line := y.lineText(first)
@@ -447,7 +447,7 @@ func (s *sheet) dashLines(y *yamlSource, rows []piece, items, ends []int, dash i
 		if first < at || !y.onlyComments(at, first, i > 0) {
 			return false
 		}
-		lead := y.aboutRow(first, at)
+		lead := y.aboutRoute(first, at)
 		s.between(y, at, lead)
 		p.lead = y.text[y.lines[lead]:y.lines[first]]
 		p.pre = y.text[y.lines[first]:items[i]]
@@ -455,7 +455,7 @@ func (s *sheet) dashLines(y *yamlSource, rows []piece, items, ends []int, dash i
 		if rest := strings.TrimLeft(tail, " \t\r\n"); rest != "" && rest[0] != '#' {
 			return false
 		}
-		if p.shape == blockRow {
+		if p.shape == blockRoute {
 			p.item += tail
 		} else {
 			p.post = tail
@@ -477,11 +477,11 @@ func (y *yamlSource) onlyComments(from, to int, check bool) bool {
 }
 
 // commaLines takes a list in brackets apart whose items have lines of their own.
-func (s *sheet) commaLines(y *yamlSource, rows []piece, items, ends []int) bool {
+func (s *sheet) commaLines(y *yamlSource, routes []piece, items, ends []int) bool {
 	at := 0
 	var pieces []piece
-	for i := range rows {
-		p := rows[i]
+	for i := range routes {
+		p := routes[i]
 		first, last := y.line(items[i]), y.line(ends[i]-1)
 		p.pre = y.text[y.lines[first]:items[i]]
 		p.post = y.text[ends[i]:y.lines[last+1]]
@@ -491,10 +491,10 @@ func (s *sheet) commaLines(y *yamlSource, rows []piece, items, ends []int) bool 
 			rest = strings.TrimLeft(rest[1:], " \t")
 		}
 		rest = strings.TrimRight(rest, "\r\n")
-		if first < at || strings.Trim(p.pre, " \t") != "" || rest != "" && rest[0] != '#' || !comma && i < len(rows)-1 || !y.onlyComments(at, first, i > 0) {
+		if first < at || strings.Trim(p.pre, " \t") != "" || rest != "" && rest[0] != '#' || !comma && i < len(routes)-1 || !y.onlyComments(at, first, i > 0) {
 			return false
 		}
-		lead := y.aboutRow(first, at)
+		lead := y.aboutRoute(first, at)
 		if at < lead {
 			pieces = append(pieces, piece{text: y.text[y.lines[at]:y.lines[lead]]})
 		}
@@ -510,10 +510,10 @@ func (s *sheet) commaLines(y *yamlSource, rows []piece, items, ends []int) bool 
 }
 
 // beside takes a list in brackets apart whose items stand beside each other.
-func (s *sheet) beside(y *yamlSource, rows []piece, items, ends []int) bool {
+func (s *sheet) beside(y *yamlSource, routes []piece, items, ends []int) bool {
 	s.inline, s.first = true, -1
 	s.pieces = append(s.pieces, piece{text: y.text[:items[0]]})
-	for i := range rows {
+	for i := range routes {
 		if i > 0 {
 			sep := y.text[ends[i-1]:items[i]]
 			if at := y.space(ends[i-1]); at >= items[i] || y.text[at] != ',' {
@@ -521,7 +521,7 @@ func (s *sheet) beside(y *yamlSource, rows []piece, items, ends []int) bool {
 			}
 			s.seps = append(s.seps, sep)
 		}
-		s.pieces = append(s.pieces, rows[i])
+		s.pieces = append(s.pieces, routes[i])
 	}
 	s.pieces = append(s.pieces, piece{text: y.text[ends[len(ends)-1]:]})
 	return true
@@ -539,7 +539,7 @@ func (f *File) findMatch(s *sheet, y *yamlSource, root *yaml.Node) bool {
 			continue
 		}
 		at := y.offset(v)
-		// Room was made for rows behind the match mode, or before it.
+		// Room was made for routes behind the match mode, or before it.
 		if at < 0 || root.Style&yaml.FlowStyle == 0 && len(y.text) < at {
 			return true
 		}

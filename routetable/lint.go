@@ -9,15 +9,15 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// Lint says what in the table is allowed and probably not meant: what an add warns about, rows that can never be used, names that lead
-// back by way of wildcards, groups that do not agree. Cost: some microseconds for each row.
+// Lint says what in the table is allowed and probably not meant: what an add warns about, routes that can never be used, names that lead
+// back by way of wildcards, groups that do not agree. Cost: some microseconds for each route.
 func (s *Snapshot) Lint() []Warning {
 	l := newLinter(s)
 	var warnings []Warning
 	for r := range s.Routes() {
 		same := l.routesOf(r.Pattern)
-		warnings = s.warnRow(warnings, r)
-		warnings = warnLoose(warnings, r)
+		warnings = s.warnRoute(warnings, r)
+		warnings = warnUnindexed(warnings, r)
 		warnings = warnGroup(warnings, r, same)
 		warnings = l.warnShadowed(warnings, r)
 		warnings = s.warnDuplicates(warnings, r, same)
@@ -26,21 +26,21 @@ func (s *Snapshot) Lint() []Warning {
 	return warnings
 }
 
-// linter is what rows are compared with, so that it is looked for once.
+// linter is what routes are compared with, so that it is looked for once.
 type linter struct {
 	s     *Snapshot
-	stars map[string][]*Route // rows of a "prefix*" that always count, by prefix: the first, and the first of another pattern, fallbacks by themselves
+	stars map[string][]*Route // routes of a "prefix*" that always count, by prefix: the first, and the first of another pattern, fallbacks by themselves
 	sizes []int               // of the prefixes, ascending
 	last  *patternRoutes
-	many  map[string]*patternRoutes // of patterns with many rows
+	many  map[string]*patternRoutes // of patterns with many routes
 	names map[string]string         // what is wrong with a name, by its canonical text; empty if nothing is
 }
 
 // patternRoutes holds the routes of one pattern in table order, and their groups if there are several.
 type patternRoutes struct {
 	pattern string
-	rows    []*Route
-	groups  []cand
+	routes  []*Route
+	groups  []draftGroup
 	rivals  []*Route // see linter.rivals; nil until it is asked
 }
 
@@ -73,16 +73,16 @@ func newLinter(s *Snapshot) *linter {
 }
 
 func (l *linter) routesOf(pattern string) *patternRoutes {
-	if l.last.pattern == pattern && l.last.rows != nil {
+	if l.last.pattern == pattern && l.last.routes != nil {
 		return l.last
 	}
 	k := l.many[pattern]
 	if k == nil {
-		k = &patternRoutes{pattern: pattern, rows: l.s.rowsOf(pattern)}
-		if len(k.rows) > 1 {
-			k.groups = groupRows(nil, k.rows, func(*Route) bool { return true })
+		k = &patternRoutes{pattern: pattern, routes: l.s.routesOf(pattern)}
+		if len(k.routes) > 1 {
+			k.groups = groupRoutes(nil, k.routes, func(*Route) bool { return true })
 		}
-		if len(k.rows) > manyRows {
+		if len(k.routes) > manyRoutes {
 			l.many[pattern] = k
 		}
 	}
@@ -90,7 +90,7 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 	return k
 }
 
-// alwaysCounts reports whether the row is used for whatever its pattern matches.
+// alwaysCounts reports whether the route is used for whatever its pattern matches.
 func (r *Route) alwaysCounts() bool {
 	return !r.Optional && r.c.when == nil && r.c.match[0].Problem == ""
 }
@@ -99,8 +99,8 @@ func warning(r *Route, what string) Warning {
 	return Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: what}
 }
 
-// warnRow appends what is to be said of the row by itself.
-func (s *Snapshot) warnRow(dst []Warning, r *Route) []Warning {
+// warnRoute appends what is to be said of the route by itself.
+func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	say := func(what string) { dst = append(dst, warning(r, what)) }
 	t, p := r.c.template, r.c.pattern
 	if r.Pattern == "" {
@@ -170,25 +170,25 @@ func foreignWildcard(pattern string) (sign, system string) {
 	return "", ""
 }
 
-// manyLoose is the number of loose patterns that an edit and the reader of a file bear without a word. Each costs a lookup that the cache does
+// manyUnindexed is the number of loose patterns that an edit and the reader of a file bear without a word. Each costs a lookup that the cache does
 // not answer some tens of nanoseconds.
-const manyLoose = 64
+const manyUnindexed = 64
 
-// warnLoose appends that the index cannot file the row's pattern by anything in it.
-func warnLoose(dst []Warning, r *Route) []Warning {
-	if !loose(r.c.pattern) {
+// warnUnindexed appends that the index cannot file the route's pattern by anything in it.
+func warnUnindexed(dst []Warning, r *Route) []Warning {
+	if !isUnindexed(r.c.pattern) {
 		return dst
 	}
 	return append(dst, warning(r, "the pattern is looked at for every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
 }
 
-// warnManyLoose is warnLoose for rows that join a table, where it has many like them.
-func (s *Snapshot) warnManyLoose(dst []Warning, rows []*Route) []Warning {
-	if s.index.filed[kindRest] <= manyLoose {
+// warnManyUnindexed is warnUnindexed for routes that join a table, where it has many like them.
+func (s *Snapshot) warnManyUnindexed(dst []Warning, routes []*Route) []Warning {
+	if s.index.formCounts[kindCatchAll] <= manyUnindexed {
 		return dst
 	}
-	for _, r := range rows {
-		dst = warnLoose(dst, r)
+	for _, r := range routes {
+		dst = warnUnindexed(dst, r)
 	}
 	return dst
 }
@@ -214,7 +214,7 @@ func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 // bare reports whether an address is a single word, a host.
 func bare(text string) bool { return !strings.ContainsAny(text, ":/@[") }
 
-// warnGroup says where a row of an any group does not agree with the first.
+// warnGroup says where a route of an any group does not agree with the first.
 func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	if r.Pick != PickAny {
 		return dst
@@ -230,7 +230,7 @@ func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	return dst
 }
 
-// warnDuplicates says, for the first row of a group, which rows of the group lead to the hop of one before by another text.
+// warnDuplicates says, for the first route of a group, which routes of the group lead to the hop of one before by another text.
 func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	for i := range k.groups {
 		g := &k.groups[i]
@@ -249,14 +249,14 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []W
 			if first := seen[m.Hop.Key]; first == nil {
 				seen[m.Hop.Key] = m.Route
 			} else if first.Address != m.Route.Address {
-				dst = append(dst, warning(m.Route, "leads to the same hop as "+rowText(first)+": it gets one copy, and one of the rows will do"))
+				dst = append(dst, warning(m.Route, "leads to the same hop as "+routeText(first)+": it gets one copy, and one of the rows will do"))
 			}
 		}
 	}
 	return dst
 }
 
-// warnShadowed says where a row is never used because of the rows of another pattern.
+// warnShadowed says where a route is never used because of the routes of another pattern.
 func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 	if r.Fallback {
 		if o := l.covering(r, func(o *Route) bool { return !o.Fallback }); o != nil {
@@ -273,12 +273,12 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 	return dst
 }
 
-// covering finds the first row that always counts, for which is holds, and whose pattern surely matches all that r's does. It knows the simple
+// covering finds the first route that always counts, for which is holds, and whose pattern surely matches all that r's does. It knows the simple
 // cases: a literal, the same pattern, and a "prefix*".
 func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 	var first *Route
-	look := func(rows []*Route) {
-		for _, o := range rows {
+	look := func(routes []*Route) {
+		for _, o := range routes {
 			if o.alwaysCounts() && is(o) && (first == nil || o.before(first)) {
 				first = o
 			}
@@ -293,8 +293,8 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 		if n > len(common) {
 			break
 		}
-		if rows := l.stars[common[:n]]; len(rows) > 0 && rows[0].c.pattern.Covers(p) {
-			look(rows)
+		if routes := l.stars[common[:n]]; len(routes) > 0 && routes[0].c.pattern.Covers(p) {
+			look(routes)
 		}
 	}
 	return first
@@ -307,12 +307,12 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 	if k.rivals != nil {
 		return k.rivals
 	}
-	rows := k.rows
+	routes := k.routes
 	if p.IsLiteral() {
-		rows = withoutPlainRoutes(l.s.rowsFor(p.Literals[0]), p.Literals[0])
+		routes = withoutPlainRoutes(l.s.routesFor(p.Literals[0]), p.Literals[0])
 	}
 	k.rivals = []*Route{}
-	for _, r := range rows {
+	for _, r := range routes {
 		sameKind := func(o *Route) bool {
 			return o.Fallback == r.Fallback && (o.Pattern == p.Text) == (r.Pattern == p.Text)
 		}
@@ -323,7 +323,7 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 	return k.rivals
 }
 
-// warnNames says where a literal name leads nowhere, or back to the row.
+// warnNames says where a literal name leads nowhere, or back to the route.
 func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 	if _, ok := nextName(r); !ok {
 		return dst
@@ -343,7 +343,7 @@ func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 // checkName says what is wrong with a hop that is a name, or returns "".
 func (s *Snapshot) checkName(hop *Hop) string {
 	name := hop.LookupName()
-	if hop.Scheme == "route" && !s.hasRowFor(name) {
+	if hop.Scheme == "route" && !s.hasRouteFor(name) {
 		return "no row matches the name " + arrowField(name)
 	}
 	any := func(string) (string, bool) { return "", false }

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestLintFindsWhatCoversARow holds the tables of the linter to a scan of all rows.
-func TestLintFindsWhatCoversARow(t *testing.T) {
+// TestLintFindsWhatCoversARoute holds the tables of the linter to a scan of all routes.
+func TestLintFindsWhatCoversARoute(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tb := New()
 		if rapid.Bool().Draw(t, "first") {
@@ -47,11 +47,11 @@ func TestLintFindsWhatCoversARow(t *testing.T) {
 
 func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
 	p := r.c.pattern
-	rows := slices.Collect(s.Routes())
+	routes := slices.Collect(s.Routes())
 	if p.IsLiteral() {
-		rows = s.rowsFor(p.Literals[0])
+		routes = s.routesFor(p.Literals[0])
 	}
-	for _, o := range rows {
+	for _, o := range routes {
 		if !o.alwaysCounts() || !is(o) {
 			continue
 		}
@@ -63,12 +63,12 @@ func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
 	return nil
 }
 
-// BenchmarkLint is the cost of a row, in tables on which a look at pairs of rows would not end.
+// BenchmarkLint is the cost of a route, in tables on which a look at pairs of routes would not end.
 func BenchmarkLint(b *testing.B) {
 	const n = 20_000
 	for _, c := range []struct {
-		name string
-		row  func(i string) Route
+		name  string
+		route func(i string) Route
 	}{
 		{"one pattern", func(i string) Route { return NewRoute("a", "h/"+i) }},
 		{"patterns", func(i string) Route { return NewRoute("web:a/"+i+"/*", "h") }},
@@ -77,7 +77,7 @@ func BenchmarkLint(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			op := Op{Verb: VerbLoad}
 			for i := range n {
-				op.Routes = append(op.Routes, c.row(strconv.Itoa(i)))
+				op.Routes = append(op.Routes, c.route(strconv.Itoa(i)))
 			}
 			tb := New()
 			if _, err := tb.Apply(op); err != nil {

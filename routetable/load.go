@@ -22,11 +22,11 @@ func (e *edit) load(op *Op) error {
 		e.s.match = op.Match
 		e.note("match is %s now", op.Match)
 	}
-	rows, err := e.loadList(op)
+	routes, err := e.loadList(op)
 	if err != nil {
 		return err
 	}
-	l := e.newLoading(rows, origin)
+	l := e.newLoading(routes, origin)
 	l.chunks = op.chunks
 	if op.Mode == LoadReplace {
 		return l.replace()
@@ -40,19 +40,19 @@ func (e *edit) loadList(op *Op) (RouteList, error) {
 		e.packed = true
 		return RouteList{records: op.records}, nil
 	}
-	rows, err := e.compileList(op)
-	return RouteList{routes: rows}, err
+	routes, err := e.compileList(op)
+	return RouteList{routes: routes}, err
 }
 
 // compileList compiles the Routes of a load, and leaves out those that it has twice.
 func (e *edit) compileList(op *Op) ([]*Route, error) {
-	rows := make([]*Route, len(op.Routes))
+	routes := make([]*Route, len(op.Routes))
 	list := make([]*compiled, len(op.Routes))
 	var mu sync.Mutex
 	var failed error
-	first, changed := len(rows), len(op.compiled) < len(rows)
-	inParts(len(rows), func(from, to int) {
-		err := e.loadRows(op, rows, list, from, to)
+	first, changed := len(routes), len(op.compiled) < len(routes)
+	inParts(len(routes), func(from, to int) {
+		err := e.loadRoutes(op, routes, list, from, to)
 		mu.Lock()
 		defer mu.Unlock()
 		for i := from; i < to && !changed && err == nil; i++ {
@@ -66,24 +66,24 @@ func (e *edit) compileList(op *Op) ([]*Route, error) {
 		return nil, failed
 	}
 	if op.once && !changed {
-		return rows, nil
+		return routes, nil
 	}
-	seen, n := newSeen(len(rows)), 0
-	for i, r := range rows {
-		if o := seen.putRoute(op.Routes, list, i, rowHash(r.Pattern, r.c.key)); o >= 0 {
+	seen, n := newSeen(len(routes)), 0
+	for i, r := range routes {
+		if o := seen.putRoute(op.Routes, list, i, routeHash(r.Pattern, r.c.key)); o >= 0 {
 			if err := e.twice(&op.Routes[o], r); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		rows[n] = r
+		routes[n] = r
 		n++
 	}
-	return rows[:n], nil
+	return routes[:n], nil
 }
 
-// loadRows compiles the routes of a load from one index to another.
-func (e *edit) loadRows(op *Op, rows []*Route, list []*compiled, from, to int) error {
+// loadRoutes compiles the routes of a load from one index to another.
+func (e *edit) loadRoutes(op *Op, routes []*Route, list []*compiled, from, to int) error {
 	origin := op.Origin
 	if origin == "" {
 		origin = OriginOperator
@@ -93,15 +93,15 @@ func (e *edit) loadRows(op *Op, rows []*Route, list []*compiled, from, to int) e
 		if len(block) == 0 {
 			block = make([]Route, min(to-i, 64))
 		}
-		rows[i], block = &block[0], block[1:]
+		routes[i], block = &block[0], block[1:]
 		var c *compiled
 		if i < len(op.compiled) {
 			c = op.compiled[i]
 		}
-		if err := e.loadRow(rows[i], &op.Routes[i], origin, c); err != nil {
+		if err := e.loadRoute(routes[i], &op.Routes[i], origin, c); err != nil {
 			return err
 		}
-		list[i] = rows[i].c
+		list[i] = routes[i].c
 	}
 	return nil
 }
@@ -110,8 +110,8 @@ func (e *edit) loadRows(op *Op, rows []*Route, list []*compiled, from, to int) e
 // single routes; ParseFile and Lint do that.
 const bulk = 1000
 
-// loadRow makes r a compiled copy of from, for a load. c is what the file compiled from it, or nil.
-func (e *edit) loadRow(r, from *Route, origin string, c *compiled) error {
+// loadRoute makes r a compiled copy of from, for a load. c is what the file compiled from it, or nil.
+func (e *edit) loadRoute(r, from *Route, origin string, c *compiled) error {
 	*r = *from
 	if r.Retry < 0 {
 		r.Retry = -1

@@ -6,13 +6,13 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// loading is a load under way. rows are the routes of the file; old, pos, keeps and adopted have an
+// loading is a load under way. routes are the routes of the file; old, pos, keeps and adopted have an
 // element for each.
 type loading struct {
 	e       *edit
 	origin  string
-	rows    RouteList
-	chunks  *fileChunks // the memory of packed rows, or nil
+	routes  RouteList
+	chunks  *fileChunks // the memory of packed routes, or nil
 	merging bool        // routes that the table has keep their position, and their address as written
 	scratch [2]Route
 	old     []uint64                    // the ref of the record that the table had, or 0
@@ -23,13 +23,13 @@ type loading struct {
 }
 
 // newLoading finds the routes of the file that the table has already.
-func (e *edit) newLoading(rows RouteList, origin string) *loading {
-	l := &loading{e: e, origin: origin, rows: rows, old: make([]uint64, rows.Len()), pos: make([]int64, rows.Len())}
-	if e.s.Len() < min(bulk, rows.Len()) && !e.s.hasReached(origin) { // Even a new router has system routes.
+func (e *edit) newLoading(routes RouteList, origin string) *loading {
+	l := &loading{e: e, origin: origin, routes: routes, old: make([]uint64, routes.Len()), pos: make([]int64, routes.Len())}
+	if e.s.Len() < min(bulk, routes.Len()) && !e.s.hasReached(origin) { // Even a new router has system routes.
 		return l
 	}
 	for i := range l.old {
-		if rec := rows.findIn(&e.finder, i, origin); rec != nil {
+		if rec := routes.findIn(&e.finder, i, origin); rec != nil {
 			l.old[i] = *e.s.slots.At(int(rec.slot()))
 		}
 	}
@@ -46,17 +46,17 @@ func (s *Snapshot) hasReached(origin string) bool {
 	return false
 }
 
-// route returns row i, compiled and with its origin and position.
+// route returns route i, compiled and with its origin and position.
 func (l *loading) route(i int) *Route {
-	r := l.rows.compiled(i)
+	r := l.routes.compiled(i)
 	r.Origin, r.pos = l.origin, l.pos[i]
 	return r
 }
 
-// differs reports whether row i has other columns than a record.
+// differs reports whether route i has other columns than a record.
 func (l *loading) differs(i int, rec record) bool {
-	rec.row(&l.scratch[0])
-	return !sameColumns(&l.scratch[0], l.rows.at(i, &l.scratch[1]))
+	rec.decode(&l.scratch[0])
+	return !sameColumns(&l.scratch[0], l.routes.at(i, &l.scratch[1]))
 }
 
 // merge appends the new routes, and gives the others the columns of the file.
@@ -88,7 +88,7 @@ func (l *loading) write(changed []int32) error {
 		l.change(int(i))
 	}
 	l.moveUnchanged()
-	if l.rows.records != nil && e.isMany(len(absent)) {
+	if l.routes.records != nil && e.isMany(len(absent)) {
 		if done, err := l.putPacked(absent); done {
 			return err
 		}
@@ -100,7 +100,7 @@ func (l *loading) write(changed []int32) error {
 			r.ID, r.Origin = was.id(), strings.Clone(was.origin())
 			e.move(r.ID)
 			e.restore(r)
-		} else if fresh = append(fresh, r); l.rows.isWild(int(i)) {
+		} else if fresh = append(fresh, r); l.routes.isWild(int(i)) {
 			wild++
 		}
 	}
@@ -108,7 +108,7 @@ func (l *loading) write(changed []int32) error {
 	return e.putAll(fresh)
 }
 
-// current returns the record that the table has now for row i, or nil.
+// current returns the record that the table has now for route i, or nil.
 func (l *loading) current(i int) record {
 	if was := l.e.recordOf(l.old[i]); was != nil {
 		return l.e.s.record(was.slot())
@@ -116,17 +116,17 @@ func (l *loading) current(i int) record {
 	return nil
 }
 
-// change gives a route of the table the columns of row i.
+// change gives a route of the table the columns of route i.
 func (l *loading) change(i int) {
 	now := l.current(i)
 	if l.merging {
 		l.pos[i] = now.pos()
 	}
-	if l.rows.records != nil {
+	if l.routes.records != nil {
 		l.changePacked(i, now)
 		return
 	}
-	old, r := l.e.s.lastOf(now.slot()), l.route(i)
+	old, r := l.e.s.peekRoute(now.slot()), l.route(i)
 	if r.Origin = old.Origin; l.merging {
 		r.Address = old.Address
 	}
@@ -141,7 +141,7 @@ func (l *loading) ours(origin string) bool {
 	return origin == l.origin
 }
 
-// replace makes the rows the only routes that the load answers for. Routes that the table has keep
+// replace makes the routes the only routes that the load answers for. Routes that the table has keep
 // their ids, and their positions if these are in the order of the file. A new route goes between its
 // neighbours in the file. The routes of a table file's origin go where that origin's routes stood,
 // even if none of those is left.
@@ -157,7 +157,7 @@ func (l *loading) replace() error {
 			continue
 		}
 		keep[o.slot()] = true
-		if l.keeps[i] = l.ours(o.origin()) && l.rows.order(i) == o.order(); l.keeps[i] {
+		if l.keeps[i] = l.ours(o.origin()) && l.routes.order(i) == o.order(); l.keeps[i] {
 			before, any := last[o.order()]
 			inOrder = inOrder && (!any || o.pos() > before)
 			last[o.order()] = o.pos()
@@ -191,10 +191,10 @@ func (l *loading) takeOut() error {
 			ids = append(ids, o.id())
 		}
 	}
-	return l.e.dropRows(ids)
+	return l.e.dropRoutes(ids)
 }
 
-// changed returns the indexes of the rows that the table has with another address text, position or
+// changed returns the indexes of the routes that the table has with another address text, position or
 // column. It warns of those that belong to another configured origin, which keeps them.
 func (l *loading) changed() (list []int32) {
 	for i := range l.old {
@@ -202,8 +202,8 @@ func (l *loading) changed() (list []int32) {
 		if now == nil {
 			continue
 		}
-		if _, address := l.rows.texts(i); !l.ours(now.origin()) {
-			l.e.warn = append(l.e.warn, warning(l.rows.at(i, &l.scratch[1]), "the row is there already, of "+now.origin()))
+		if _, address := l.routes.texts(i); !l.ours(now.origin()) {
+			l.e.warn = append(l.e.warn, warning(l.routes.at(i, &l.scratch[1]), "the row is there already, of "+now.origin()))
 		} else if address != now.address() || l.pos[i] != now.pos() || l.differs(i, now) {
 			list = append(list, int32(i))
 		}

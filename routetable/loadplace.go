@@ -11,7 +11,7 @@ import (
 // atEnd stands in loading.pos for a position after all others, until those are known.
 const atEnd = math.MinInt64
 
-// place gives a position to every row that does not keep its own. If there is no space between two
+// place gives a position to every route that does not keep its own. If there is no space between two
 // routes, it spreads their neighbours and starts again.
 func (l *loading) place() {
 	for tries := 0; !l.tryPlace(tries == 3); tries++ {
@@ -26,7 +26,7 @@ func (l *loading) tryPlace(last bool) (done bool) {
 		} else if o != nil && !l.ours(o.origin()) {
 			continue // stays another origin's
 		}
-		if order := l.rows.order(i); order == 0 {
+		if order := l.routes.order(i); order == 0 {
 			usual = append(usual, int32(i))
 		} else {
 			byOrder[order] = append(byOrder[order], int32(i))
@@ -50,7 +50,7 @@ func (l *loading) tryPlace(last bool) (done bool) {
 			from = to
 		}
 	}
-	for i, pos := range l.pos { // in the order of the file, whatever the rows' orders
+	for i, pos := range l.pos { // in the order of the file, whatever the routes' orders
 		if pos == atEnd {
 			l.pos[i] = l.e.lastPos()
 		}
@@ -58,8 +58,8 @@ func (l *loading) tryPlace(last bool) (done bool) {
 	return true
 }
 
-// placeRun gives positions to the rows list[from:to], which lie between rows that keep theirs. It
-// returns false if it had to spread routes first. In the last try it appends the rows instead.
+// placeRun gives positions to the routes list[from:to], which lie between routes that keep theirs. It
+// returns false if it had to spread routes first. In the last try it appends the routes instead.
 func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (done bool) {
 	e, n := l.e, int64(to-from)
 	span := gap * (n + 1)
@@ -67,7 +67,7 @@ func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (do
 	var k persistent.OrderKey
 	first, stood := l.first[order]
 	switch {
-	case to < len(list): // before the row that follows
+	case to < len(list): // before the route that follows
 		k = persistent.OrderKey{Pos: l.pos[list[to]], Order: int32(order)}
 		prev, _, has, _ := e.s.order.Around(k)
 		if lo, hi = k.Pos-span, k.Pos; has && prev.Order == k.Order {

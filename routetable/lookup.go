@@ -16,28 +16,28 @@ func (s *Snapshot) mode(addr string) address.Mode {
 	return address.AllRoutes
 }
 
-// LookupInto appends to dst the groups of rows whose pattern fits addr, in table order, fallback groups only where no other row was
+// LookupInto appends to dst the groups of routes whose pattern fits addr, in table order, fallback groups only where no other route was
 // found and then behind the rest.
 //
 // The address is matched as written: no case folding, no default port. property returns a message property by name; where it is nil,
-// rows with a When are left out. Rows carry their address with captures substituted, and what is wrong with it where it is not a
-// usable hop. No fitting row is an empty result, not an error. It allocates nothing while dst has room, if addr was looked up before
+// routes with a When are left out. Routes carry their address with captures substituted, and what is wrong with it where it is not a
+// usable hop. No fitting route is an empty result, not an error. It allocates nothing while dst has room, if addr was looked up before
 // and either meets no predicate or finds one route with a literal address for each pattern.
 //
 // How patterns compete depends on the name space of addr:
 //
-//   - plain names: every row, or in match mode first the rows of the pattern whose first row is first in the table
-//   - topic: and event: every row
+//   - plain names: every route, or in match mode first the routes of the pattern whose first route is first in the table
+//   - topic: and event: every route
 //   - relay:, rpc:, comp: and node: the first group
-//   - web: the first row
+//   - web: the first route
 //
-// Optional rows never decide this: they are found as far as the search goes, which is to the row that ends it.
+// Optional routes never decide this: they are found as far as the search goes, which is to the route that ends it.
 //
 // Cost: tens of nanoseconds where addr was looked up before and no change has touched it, else a probe of each index that the table has
-// rows in: some hundred nanoseconds, and microseconds where the rows are not in the processor's caches. The predicates of
+// routes in: some hundred nanoseconds, and microseconds where the routes are not in the processor's caches. The predicates of
 // one pattern that test a property for equality cost one probe together.
 func (s *Snapshot) LookupInto(dst []Group, addr string, property func(string) (string, bool)) []Group {
-	dst, _, _ = s.look(dst, addr, property)
+	dst, _, _ = s.lookup(dst, addr, property)
 	return dst
 }
 
@@ -48,15 +48,15 @@ func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string
 	return dst
 }
 
-// look appends the groups for addr, and reports whether a row counts (is not optional and has no problem) in the first pass, and at all.
-func (s *Snapshot) look(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
+// lookup appends the groups for addr, and reports whether a route counts (is not optional and has no problem) in the first pass, and at all.
+func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
 	hash := hashAddress(addr)
-	if e := s.cached(addr, hash); e != nil {
+	if e := s.cachedResult(addr, hash); e != nil {
 		return append(dst, e.groups...), e.first, e.found
 	}
 	out, first, found, tested := s.search(dst, addr, hash, property)
 	if !tested && s.isPublished() {
-		s.keep(addr, hash, out[len(dst):], first, found)
+		s.cacheResult(addr, hash, out[len(dst):], first, found)
 	}
 	return out, first, found
 }
@@ -65,7 +65,7 @@ func (s *Snapshot) look(dst []Group, addr string, property func(string) (string,
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
-	out, first, found = m.compute(dst, s, addr, m.routes(s))
+	out, first, found = m.appendGroups(dst, s, addr, m.sortedRoutes(s))
 	tested = m.matched.Tested
 	s.caches.putMatcher(m)
 	return out, first, found, tested
@@ -88,23 +88,23 @@ func newMatcher() *Matcher {
 		holding          [16]int32
 		hits             [16]hit
 		always, families [8]*family
-		rows, tested     [16]*Route
-		cands            [8]cand
+		routes, tested   [16]*Route
+		drafts           [8]draftGroup
 	}{}
 	m := &x.Matcher
 	m.probes.slots, m.probes.crowded, m.holding = x.slots[:0], x.crowded[:0], x.holding[:0]
-	m.hits, m.always, m.rows, m.cands = x.hits[:0], x.always[:0], x.rows[:0], x.cands[:0]
+	m.hits, m.always, m.found, m.drafts = x.hits[:0], x.always[:0], x.routes[:0], x.drafts[:0]
 	m.fitting.routes, m.fitting.families = x.tested[:0], x.families[:0]
 	return m
 }
 
-// compute appends the groups of the routes that apply to addr, and reports what look does.
-func (m *Matcher) compute(dst []Group, s *Snapshot, addr string, rows []*Route) (out []Group, first, found bool) {
-	if rows = withoutPlainRoutes(rows, addr); len(rows) == 0 {
+// appendGroups appends the groups of the routes that apply to addr, and reports what look does.
+func (m *Matcher) appendGroups(dst []Group, s *Snapshot, addr string, routes []*Route) (out []Group, first, found bool) {
+	if routes = withoutPlainRoutes(routes, addr); len(routes) == 0 {
 		return dst, false, false
 	}
-	if len(rows) <= fewRows && s.apart(addr, rows) {
-		for i, r := range rows {
+	if len(routes) <= fewRoutes && s.areSeparateGroups(addr, routes) {
+		for i, r := range routes {
 			dst = append(dst, *r.group)
 			dst[len(dst)-1].Number = i + 1
 		}
@@ -112,44 +112,44 @@ func (m *Matcher) compute(dst []Group, s *Snapshot, addr string, rows []*Route) 
 	}
 	base := len(dst)
 	for _, fallback := range [...]bool{false, true} {
-		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback })
-		if dst, found = s.pass(dst, base, addr, m.cands); found {
+		m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Fallback == fallback })
+		if dst, found = s.appendDrafts(dst, base, addr, m.drafts); found {
 			return dst, !fallback, true
 		}
 	}
 	return dst, false, false
 }
 
-// fewRows is up to how many rows the common case is looked for.
-const fewRows = 6
+// fewRoutes is up to how many routes the common case is looked for.
+const fewRoutes = 6
 
-// apart reports whether each of the rows is a group of its own and nothing competes: the common case.
-func (s *Snapshot) apart(addr string, rows []*Route) bool {
-	for i, r := range rows {
+// areSeparateGroups reports whether each of the routes is a group of its own and nothing competes: the common case.
+func (s *Snapshot) areSeparateGroups(addr string, routes []*Route) bool {
+	for i, r := range routes {
 		if !r.simple {
 			return false
 		}
-		for _, o := range rows[:i] {
+		for _, o := range routes[:i] {
 			if o.group.Pattern == r.group.Pattern {
 				return false
 			}
 		}
 	}
-	return s.match == MatchAll || len(rows) == 1 || s.mode(addr) == address.AllRoutes
+	return s.match == MatchAll || len(routes) == 1 || s.mode(addr) == address.AllRoutes
 }
 
-// cand is a group on its way to the result: rows of one pattern with one pick.
-type cand struct {
+// draftGroup is a group on its way to the result: routes of one pattern with one pick.
+type draftGroup struct {
 	pattern  *pattern.Pattern
 	matches  []Match // addresses not yet expanded
-	template bool    // a row's address is a template
+	template bool    // a route's address is a template
 }
 
-// groupRows appends the groups of the rows for which holds is true, in table order of their first rows.
-func groupRows(cands []cand, rows []*Route, holds func(*Route) bool) []cand {
-	base := len(cands)
+// groupRoutes appends the groups of the routes for which holds is true, in table order of their first routes.
+func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) []draftGroup {
+	base := len(drafts)
 	var at map[groupKey]int
-	for _, r := range rows {
+	for _, r := range routes {
 		if !holds(r) {
 			continue
 		}
@@ -159,37 +159,37 @@ func groupRows(cands []cand, rows []*Route, holds func(*Route) bool) []cand {
 				i = n
 			}
 		} else {
-			for n := base; n < len(cands); n++ {
-				if o := cands[n].matches[0].Route; o.Pick == r.Pick && o.Fallback == r.Fallback && o.Pattern == r.Pattern {
+			for n := base; n < len(drafts); n++ {
+				if o := drafts[n].matches[0].Route; o.Pick == r.Pick && o.Fallback == r.Fallback && o.Pattern == r.Pattern {
 					i = n
 					break
 				}
 			}
 		}
 		if i < 0 {
-			i = len(cands)
-			cands = append(cands, cand{pattern: r.c.pattern, matches: r.c.match[:], template: !r.c.template.literal})
-			if at == nil && i-base == manyRows {
+			i = len(drafts)
+			drafts = append(drafts, draftGroup{pattern: r.c.pattern, matches: r.c.match[:], template: !r.c.template.literal})
+			if at == nil && i-base == manyRoutes {
 				at = map[groupKey]int{}
 			}
 			for n := base + len(at); at != nil && n <= i; n++ {
-				o := cands[n].first()
+				o := drafts[n].first()
 				at[groupKey{o.Pattern, o.Pick, o.Fallback}] = n
 			}
 			continue
 		}
-		c := &cands[i]
+		c := &drafts[i]
 		if n := len(c.matches); n == cap(c.matches) {
-			c.matches = append(make([]Match, 0, min(2*n, len(rows))), c.matches...)
+			c.matches = append(make([]Match, 0, min(2*n, len(routes))), c.matches...)
 		}
 		c.matches = append(c.matches, r.c.match[0])
 		c.template = c.template || !r.c.template.literal
 	}
-	return cands
+	return drafts
 }
 
-// manyRows is where groups are found by a map.
-const manyRows = 32
+// manyRoutes is where groups are found by a map.
+const manyRoutes = 32
 
 type groupKey struct {
 	pattern  string
@@ -197,18 +197,18 @@ type groupKey struct {
 	fallback bool
 }
 
-// pass appends the groups of the first pass, or of the fallback rows, and reports whether a row counts as found: not optional, no
+// appendDrafts appends the groups of the first pass, or of the fallback routes, and reports whether a route counts as found: not optional, no
 // problem. Groups get the numbers that follow base.
-func (s *Snapshot) pass(dst []Group, base int, addr string, cands []cand) ([]Group, bool) {
-	if len(cands) == 0 {
+func (s *Snapshot) appendDrafts(dst []Group, base int, addr string, drafts []draftGroup) ([]Group, bool) {
+	if len(drafts) == 0 {
 		return dst, false
 	}
 	if mode := s.mode(addr); mode != address.AllRoutes {
-		cands = restrict(cands, mode)
+		drafts = restrict(drafts, mode)
 	}
 	found := false
-	for i := range cands {
-		c := &cands[i]
+	for i := range drafts {
+		c := &drafts[i]
 		r := c.first()
 		g := Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: len(dst) - base + 1, Matches: c.matches}
 		if c.template {
@@ -233,10 +233,10 @@ func hashKey(r *Route) string {
 	return r.HashKey
 }
 
-func (c *cand) first() *Route { return c.matches[0].Route }
+func (c *draftGroup) first() *Route { return c.matches[0].Route }
 
-// firstCounting is the first row that is not optional, or nil.
-func (c *cand) firstCounting() *Route {
+// firstCounting is the first route that is not optional, or nil.
+func (c *draftGroup) firstCounting() *Route {
 	for i := range c.matches {
 		if r := c.matches[i].Route; !r.Optional {
 			return r
@@ -245,21 +245,21 @@ func (c *cand) firstCounting() *Route {
 	return nil
 }
 
-// restrict keeps the rows of the pattern, the group or the row that is first, and the optional rows before it. Where every row is
+// restrict keeps the routes of the pattern, the group or the route that is first, and the optional routes before it. Where every route is
 // optional it keeps all.
-func restrict(cands []cand, mode address.Mode) []cand {
+func restrict(drafts []draftGroup, mode address.Mode) []draftGroup {
 	winner := -1
 	var end *Route
-	for i := range cands {
-		if r := cands[i].firstCounting(); r != nil && (end == nil || r.before(end)) {
+	for i := range drafts {
+		if r := drafts[i].firstCounting(); r != nil && (end == nil || r.before(end)) {
 			winner, end = i, r
 		}
 	}
 	if end == nil {
-		return cands
+		return drafts
 	}
-	out := cands[:0]
-	for i, c := range cands {
+	out := drafts[:0]
+	for i, c := range drafts {
 		if mode == address.FirstPattern && c.first().Pattern == end.Pattern || mode == address.FirstGroup && i == winner {
 			out = append(out, c)
 			continue
@@ -291,9 +291,9 @@ func restrict(cands []cand, mode address.Mode) []cand {
 }
 
 // expandAll returns the matches of c with the templates among them expanded.
-func (s *Snapshot) expandAll(c *cand, addr string) []Match {
-	var room [32]int
-	ends := c.pattern.Capture(room[:0], addr)
+func (s *Snapshot) expandAll(c *draftGroup, addr string) []Match {
+	var buffer [32]int
+	ends := c.pattern.Capture(buffer[:0], addr)
 	out := append(make([]Match, 0, len(c.matches)), c.matches...)
 	for i := range out {
 		m := &out[i]
@@ -309,8 +309,8 @@ func (s *Snapshot) expandAll(c *cand, addr string) []Match {
 }
 
 // Route finds the groups for a message by its routing address: the first of its to as written, the name part of a to that is an amqp
-// URL, and the link's target, that matches a row; fallback rows count only after all three. routed is the address that matched. Where
-// ok is false the message is unrouted, and groups holds at most its optional rows. An address such as topic://news for which no row
+// URL, and the link's target, that matches a route; fallback routes count only after all three. routed is the address that matched. Where
+// ok is false the message is unrouted, and groups holds at most its optional routes. An address such as topic://news for which no route
 // counts is looked up again as a plain name.
 func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasTarget bool, property func(string) (string, bool)) (groups []Group, routed string, ok bool) {
 	var names [3]string
@@ -327,13 +327,13 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 		names[n] = target
 		n++
 	}
-	// The rows of an address that does not count, optional ones or such with a problem, are kept only where no address counts.
+	// The routes of an address that does not count, optional ones or such with a problem, are kept only where no address counts.
 	rest := -1
 	base := len(dst)
 	anyFallback := false
 	for i, name := range names[:n] {
 		var first, found bool
-		dst, first, found = s.lookForMessage(dst[:base], name, property)
+		dst, first, found = s.lookupForMessage(dst[:base], name, property)
 		if first {
 			return dst, name, true
 		}
@@ -350,10 +350,10 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 			break
 		}
 		var found bool
-		if dst, _, found = s.lookForMessage(dst[:base], name, property); found {
+		if dst, _, found = s.lookupForMessage(dst[:base], name, property); found {
 			return dst, name, true
 		}
 	}
-	dst, _, _ = s.lookForMessage(dst[:base], names[rest], property)
+	dst, _, _ = s.lookupForMessage(dst[:base], names[rest], property)
 	return dst, names[rest], false
 }

@@ -90,13 +90,13 @@ func TestExplainAsJSON(t *testing.T) {
 	}
 }
 
-func TestRowAsJSON(t *testing.T) {
+func TestRouteAsJSON(t *testing.T) {
 	table := tableOf(t, "A --> null\nB --> h ; pick=any ; balance=hash ; hash-key=k ; retry=0 ; timeout=5s ; note=n ; optional")
-	var rows []*Route
+	var routes []*Route
 	for r := range table.Snapshot().Routes() {
-		rows = append(rows, r)
+		routes = append(routes, r)
 	}
-	got, _ := json.Marshal(rows)
+	got, _ := json.Marshal(routes)
 	want := `[{"pattern":"A","address":"null","pick":"all","order":0,"fallback":false,"optional":false,"origin":"operator"},` +
 		`{"pattern":"B","address":"h","pick":"any","balance":"hash","hash-key":"k","order":0,"fallback":false,"optional":true,"timeout":"5s",` +
 		`"retry":0,"origin":"operator","note":"n"}]`
@@ -230,7 +230,7 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// benchTable has a mix of rows: 4 in 5 literals, the others patterns with literal prefixes, topics, suffix patterns and globs.
+// benchTable has a mix of routes: 4 in 5 literals, the others patterns with literal prefixes, topics, suffix patterns and globs.
 func benchTable(b *testing.B, n int) *Table {
 	ops := make([]Op, n)
 	for i := range ops {
@@ -340,7 +340,7 @@ func TestManyLoosePatternsAreWarnedAbout(t *testing.T) {
 		}
 		return n
 	}
-	rows := func(n int) string {
+	routes := func(n int) string {
 		var b strings.Builder
 		for i := range n {
 			fmt.Fprintf(&b, "*.%c%c --> h\n", 'a'+i%26, 'a'+i/26)
@@ -368,11 +368,11 @@ func TestManyLoosePatternsAreWarnedAbout(t *testing.T) {
 		if got := count(tb.Snapshot().Lint()); got != c.want {
 			t.Errorf("%s: lint warns %d times, want %d", c.name, got, c.want)
 		}
-		f, err := ParseFile("", []byte(rows(64)))
+		f, err := ParseFile("", []byte(routes(64)))
 		if err != nil || count(f.Warnings) != 0 {
 			t.Fatalf("a file of 64: %v, warns %v", err, f.Warnings)
 		}
-		tb = tableOf(t, rows(64))
+		tb = tableOf(t, routes(64))
 		ch, err := tb.Add(c.pattern, "h")
 		if err != nil || count(ch.Warnings) != c.want {
 			t.Errorf("%s: add to 64: %v, warns %v, want %d", c.name, err, ch.Warnings, c.want)
@@ -382,7 +382,7 @@ func TestManyLoosePatternsAreWarnedAbout(t *testing.T) {
 			t.Errorf("%s: set: %v, warns %v again", c.name, err, ch.Warnings)
 		}
 	}
-	f, err := ParseFile("", []byte(rows(65)))
+	f, err := ParseFile("", []byte(routes(65)))
 	if err != nil || count(f.Warnings) != 65 {
 		t.Errorf("a file of 65: %v, warns %d times", err, count(f.Warnings))
 	}

@@ -26,8 +26,8 @@ type Matcher struct {
 	touch   uint32 // the sum of loads that only prefetch
 
 	// Buffers of the result.
-	rows   []*Route
-	cands  []cand
+	found  []*Route
+	drafts []draftGroup
 	groups []Group
 }
 
@@ -163,8 +163,8 @@ func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 		return
 	}
 	if c := s.compact(); c != nil {
-		m.rows = c.find(m.rows[:0], addr, hash)
-		for _, r := range m.rows {
+		m.found = c.find(m.found[:0], addr, hash)
+		for _, r := range m.found {
 			m.noteRoute(r)
 		}
 		return
@@ -225,20 +225,20 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 			refs[i] = *s.slots.At(int(slot))
 		}
 	}
-	var rows [sideBySide]*Route
-	cache := s.caches.rows.Load()
+	var routes [sideBySide]*Route
+	cache := s.caches.routes.Load()
 	for i, slot := range slots {
 		if refs[i] == 0 {
 			continue
 		}
-		if rows[i] = cache.get(slot, recordKey(s.chunks, refs[i])); rows[i] == nil {
+		if routes[i] = cache.get(slot, recordKey(s.chunks, refs[i])); routes[i] == nil {
 			m.touch += prefetchRecord(s.chunks, refs[i])
 		}
 	}
 	for i, slot := range slots {
-		r := rows[i]
+		r := routes[i]
 		if r == nil && refs[i] != 0 && !m.tryRecord(recordAt(s.chunks, refs[i]), recordKey(s.chunks, refs[i]), addr) {
-			r = s.route(slot, refs[i])
+			r = s.loadRoute(slot, refs[i])
 		}
 		if r != nil && (r.plain && r.group.Pattern == addr || !r.plain && r.c.pattern.Fits(addr)) {
 			m.noteRoute(r)
@@ -320,24 +320,24 @@ func (m *Matcher) takeHolding(set *predicateSet, gone []bool, property func(stri
 	}
 }
 
-// routes returns the routes that apply, in table order. It decodes those that are not in the route cache.
-func (m *Matcher) routes(s *Snapshot) []*Route {
+// sortedRoutes returns the routes that apply, in table order. It decodes those that are not in the route cache.
+func (m *Matcher) sortedRoutes(s *Snapshot) []*Route {
 	for _, f := range m.always {
 		for i := range f.always {
 			m.hits = append(m.hits, hit{key: f.always[i].key, slot: f.always[i].slot})
 		}
 	}
-	rows := m.rows[:0]
+	routes := m.found[:0]
 	for _, h := range m.hits {
 		switch {
 		case h.route != nil:
-			rows = append(rows, h.route)
+			routes = append(routes, h.route)
 		case h.member != nil:
-			rows = append(rows, s.routeOf(h.member.slot))
+			routes = append(routes, s.routeOf(h.member.slot))
 		default:
-			rows = append(rows, s.routeOf(h.slot))
+			routes = append(routes, s.routeOf(h.slot))
 		}
 	}
-	m.rows = rows
-	return rows[:sortRoutes(rows)]
+	m.found = routes
+	return routes[:sortRoutes(routes)]
 }

@@ -50,29 +50,29 @@ func (g scenario) property() func(string) (string, bool) {
 
 // edit makes one change. The table may refuse it.
 func (g scenario) edit(table *Table) {
-	rows := slices.Collect(table.Snapshot().Routes())
+	routes := slices.Collect(table.Snapshot().Routes())
 	add := func(pattern string) Op {
 		r := g.route(pattern)
 		return Op{Verb: VerbAdd, Route: r, Origin: r.Origin}
 	}
 	ops := []Op{add(g.pattern())}
 	switch kind := g.IntN(20); {
-	case len(rows) == 0 || kind < 2:
+	case len(routes) == 0 || kind < 2:
 		for range g.IntN(20) {
 			ops = append(ops, add(ops[0].Route.Pattern))
 		}
 	case kind < 4:
 		ops = []Op{{Verb: VerbWithdraw, Origin: fmt.Sprint("link:", g.IntN(20))}}
 	case kind < 8: // The next route takes the slot of this one.
-		r := rows[g.IntN(len(rows))]
+		r := routes[g.IntN(len(routes))]
 		table.Apply(Op{Verb: VerbDelete, Route: NewRoute(r.Pattern, r.Address), Origin: r.Origin})
 	case kind < 12:
-		r := rows[g.IntN(len(rows))]
+		r := routes[g.IntN(len(routes))]
 		ops = []Op{{Verb: VerbReplace, Route: g.route(r.Pattern)}}
 		ops[0].Route.Address, ops[0].Route.Origin = r.Address, ""
 	case kind < 13: // The same routes get other positions, and two change places.
 		load := Op{Verb: VerbLoad}
-		for _, r := range rows {
+		for _, r := range routes {
 			if Configured(r.Origin) {
 				load.Routes = append(load.Routes, *r)
 			}
@@ -96,10 +96,10 @@ type observer struct {
 	meaning map[string]string
 }
 
-func (o *observer) check(s *Snapshot, rows []*Route, name string, property func(string) (string, bool)) {
+func (o *observer) check(s *Snapshot, routes []*Route, name string, property func(string) (string, bool)) {
 	var want Matched
 	var applying strings.Builder
-	for _, r := range rows {
+	for _, r := range routes {
 		if !r.c.pattern.Match(name) {
 			continue
 		}
@@ -133,10 +133,10 @@ func (o *observer) check(s *Snapshot, rows []*Route, name string, property func(
 	}
 	o.meaning[key] = meaning
 
-	groups := naiveAmong(s, slices.Values(rows), name, property)
+	groups := naiveAmong(s, slices.Values(routes), name, property)
 	shared := s.LookupInto(nil, name, property)
 	for way, got := range map[string][]Group{"LookupInto": shared, "Lookup": o.matcher.Lookup(s, name, property)} {
-		if !sameRows(idsOf(got), groups) {
+		if !sameRoutes(idsOf(got), groups) {
 			o.t.Errorf("generation %d, %s(%q): got %s, want %s", s.generation, way, name, texts(idsOf(got)), texts(groups))
 		}
 	}
@@ -170,9 +170,9 @@ func TestMatcherAgreesWithAScan(t *testing.T) {
 			if g.IntN(5) == 0 {
 				s = snapshots[g.IntN(len(snapshots))]
 			}
-			rows := slices.Collect(s.Routes())
+			routes := slices.Collect(s.Routes())
 			for range 8 {
-				if o.check(s, rows, g.name(), g.property()); t.Failed() {
+				if o.check(s, routes, g.name(), g.property()); t.Failed() {
 					t.Fatalf("seed %d", seed)
 				}
 			}
@@ -193,9 +193,9 @@ func TestMatcherAgreesWithAScanDuringEdits(t *testing.T) {
 			g, o := scenario{rand.New(rand.NewPCG(i, 1))}, observer{t: t, meaning: map[string]string{}}
 			for range tick {
 				s := table.Snapshot()
-				rows := slices.Collect(s.Routes())
+				routes := slices.Collect(s.Routes())
 				for range 4 {
-					o.check(s, rows, g.name(), g.property())
+					o.check(s, routes, g.name(), g.property())
 				}
 			}
 		})
@@ -267,9 +267,9 @@ func TestAnEditOfALargeFamilyIndexesOnlyTheChanges(t *testing.T) {
 			last, rebuilt = base, rebuilt+1
 		}
 		if i%6 == 0 {
-			rows := slices.Collect(s.Routes())
-			o.check(s, rows, "a", propertyIs(fmt.Sprint(3*i%50)))
-			o.check(s, rows, "a", propertyIs(fmt.Sprint((n+i)%50)))
+			routes := slices.Collect(s.Routes())
+			o.check(s, routes, "a", propertyIs(fmt.Sprint(3*i%50)))
+			o.check(s, routes, "a", propertyIs(fmt.Sprint((n+i)%50)))
 		}
 	}
 	if rebuilt != 1 {
@@ -334,7 +334,7 @@ func TestASnapshotThatIsGivenUpLeavesNothingInTheCaches(t *testing.T) {
 					t.Error("a plan does not see the edit before it")
 				}
 			}
-			if s.caches.crowds.count.Load() != 0 || s.cached("b", hashAddress("b")) != nil {
+			if s.caches.crowds.count.Load() != 0 || s.cachedResult("b", hashAddress("b")) != nil {
 				t.Error("a snapshot that is not published has filled a cache")
 			}
 			return nil, nil

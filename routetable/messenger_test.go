@@ -55,7 +55,7 @@ func unhex(s string) string {
 	return s
 }
 
-// TestMessengerTranslate runs what Messenger was seen to do. Rows whose literal address a table refuses are compared by the engine that
+// TestMessengerTranslate runs what Messenger was seen to do. Routes whose literal address a table refuses are compared by the engine that
 // Explain uses.
 func TestMessengerTranslate(t *testing.T) {
 	for _, v := range loadVectors(t).Translate {
@@ -89,11 +89,11 @@ func TestMessengerTranslate(t *testing.T) {
 			if len(used) != 1 {
 				t.Fatalf("got %d rows, want 1", len(used))
 			}
-			row := v.Routes[*v.Rule]
-			if used[0].Pattern != unhex(*row[0]) {
-				t.Errorf("got the row of %q, want %q", used[0].Pattern, *row[0])
+			route := v.Routes[*v.Rule]
+			if used[0].Pattern != unhex(*route[0]) {
+				t.Errorf("got the row of %q, want %q", used[0].Pattern, *route[0])
 			}
-			if row[1] != nil && used[0].Result != unhex(v.Translated) {
+			if route[1] != nil && used[0].Result != unhex(v.Translated) {
 				t.Errorf("got %q, want %q", used[0].Result, unhex(v.Translated))
 			}
 		})

@@ -8,8 +8,8 @@ import (
 
 // ObjectChange is an object that a change made another: the empty text is one that is not there.
 //
-// An object is a named text that the table keeps beside its rows: what an adapter makes rows of, such as the deployment of components. Objects
-// are part of a revision, as configured rows are: in the journal, the history, a rollback, a diff.
+// An object is a named text that the table keeps beside its routes: what an adapter makes routes of, such as the deployment of components. Objects
+// are part of a revision, as configured routes are: in the journal, the history, a rollback, a diff.
 type ObjectChange struct {
 	Name          string
 	Before, After string

@@ -38,22 +38,22 @@ func (v Verb) String() string {
 	return fmt.Sprintf("verb(%d)", uint8(v))
 }
 
-// LoadMode says what a load does with the rows that are there.
+// LoadMode says what a load does with the routes that are there.
 type LoadMode uint8
 
 // The load modes.
 const (
-	LoadReplace LoadMode = iota // drop the rows of the same kind, then add
-	LoadMerge                   // keep them; a row that exists takes the file's columns
+	LoadReplace LoadMode = iota // drop the routes of the same kind, then add
+	LoadMerge                   // keep them; a route that exists takes the file's columns
 )
 
 // MatchMode says how patterns compete in the plain name space.
 type MatchMode uint8
 
-// The match modes. The zero value is every matching row.
+// The match modes. The zero value is every matching route.
 const (
-	MatchAll   MatchMode = iota // every matching row
-	MatchFirst                  // the rows of the first matching pattern, as in Messenger
+	MatchAll   MatchMode = iota // every matching route
+	MatchFirst                  // the routes of the first matching pattern, as in Messenger
 )
 
 func (m MatchMode) String() string {
@@ -85,24 +85,24 @@ type Op struct {
 
 	Before        bool   // insert: before the anchor, else after it
 	Anchor        string // insert: the anchor's pattern
-	AnchorAddress string // insert: the anchor's address; empty is the first row of the pattern for Before, else the last
+	AnchorAddress string // insert: the anchor's address; empty is the first route of the pattern for Before, else the last
 
 	Addresses []string // replace-all
 
-	// Origin: delete, delete-pattern, clear and set reach learned rows of exactly this origin; withdraw takes an origin,
-	// or a prefix of origins if it ends with "/"; load makes rows of it (empty is operator).
+	// Origin: delete, delete-pattern, clear and set reach learned routes of exactly this origin; withdraw takes an origin,
+	// or a prefix of origins if it ends with "/"; load makes routes of it (empty is operator).
 	Origin string
 
 	Routes   []Route     // load
 	compiled []*compiled // load: of Routes, where they come from a file; used where they are still true
-	once     bool        // load: no row is there twice, as long as compiled is true of all
+	once     bool        // load: no route is there twice, as long as compiled is true of all
 	records  []record    // load: instead of Routes, of a packed file; each is checked and there once
 	chunks   *fileChunks // load: the memory of records, or nil
 	Mode     LoadMode    // load
 	Match    MatchMode   // match; load where SetMatch
 	SetMatch bool        // load: also set the match mode
 
-	To uint64 // rollback: the revision whose rows come back
+	To uint64 // rollback: the revision whose routes come back
 
 	Object, Text string // object: its name, and the text that it is to have; an empty text takes it away
 
@@ -123,7 +123,7 @@ type Change struct {
 	Added      []*Route
 	Removed    []*Route
 	Updated    []*Route       // as they are now
-	Before     []*Route       // as the rows of Updated were, in the same order
+	Before     []*Route       // as the routes of Updated were, in the same order
 	Objects    []ObjectChange // in the order of their names
 	MatchSet   bool           // the match mode changed
 	Note       string         // why nothing was done, or what else was ("already there", "nothing to delete")
@@ -139,7 +139,7 @@ func (c Change) Changed() bool {
 	return len(c.Added)+len(c.Removed)+len(c.Updated)+len(c.Objects) > 0 || c.MatchSet || c.packed != nil
 }
 
-// ErrNotFound says that the row that was to be set, or the anchor of an insert, is not there: list the table.
+// ErrNotFound says that the route that was to be set, or the anchor of an insert, is not there: list the table.
 var ErrNotFound = errors.New("no such row")
 
 // RefusedError reports an edit that asks for something no table may hold. The table is unchanged.
@@ -147,7 +147,7 @@ var ErrNotFound = errors.New("no such row")
 // (what to do); the last two may be empty. *RefusedError implements error.
 type RefusedError = refusal.Error
 
-// ConflictError says that the edit would be fine on another table: the row exists with other columns, or the revision
+// ConflictError says that the edit would be fine on another table: the route exists with other columns, or the revision
 // that the caller saw has passed. Read the table again.
 type ConflictError struct {
 	What     string
@@ -227,12 +227,12 @@ func WithHashKey(k string) Column {
 // WithOrder sets the order.
 func WithOrder(n int) Column { return func(o *Op) { o.Route.Order = n; o.Columns |= ColOrder } }
 
-// WithFallback sets whether the row is a fallback.
+// WithFallback sets whether the route is a fallback.
 func WithFallback(b bool) Column {
 	return func(o *Op) { o.Route.Fallback = b; o.Columns |= ColFallback }
 }
 
-// WithOptional sets whether the row is optional.
+// WithOptional sets whether the route is optional.
 func WithOptional(b bool) Column {
 	return func(o *Op) { o.Route.Optional = b; o.Columns |= ColOptional }
 }
@@ -258,7 +258,7 @@ func WithTimeout(d time.Duration) Column {
 // WithRetry sets the number of retries; -1 is none set.
 func WithRetry(n int) Column { return func(o *Op) { o.Route.Retry = n; o.Columns |= ColRetry } }
 
-// WithDynamicHost lets the row take its host from the message.
+// WithDynamicHost lets the route take its host from the message.
 func WithDynamicHost(b bool) Column {
 	return func(o *Op) { o.Route.DynamicHost = b; o.Columns |= ColDynamicHost }
 }
@@ -285,8 +285,8 @@ func WithDurability(d Durability) Column {
 // WithNote sets the note.
 func WithNote(s string) Column { return func(o *Op) { o.Route.Note = s; o.Columns |= ColNote } }
 
-// WithOrigin sets who asserts the row: for add, insert and replace the row's origin, for the other verbs the origin of
-// the learned rows that are meant.
+// WithOrigin sets who asserts the route: for add, insert and replace the route's origin, for the other verbs the origin of
+// the learned routes that are meant.
 func WithOrigin(origin string) Column {
 	return func(o *Op) { o.Route.Origin = origin; o.Origin = origin }
 }

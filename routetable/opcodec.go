@@ -140,13 +140,13 @@ func (r *reader) op() (op Op) {
 	return op
 }
 
-// route reads a record into row.
-func (r *reader) route(row *Route) record {
+// route reads a record into route.
+func (r *reader) route(route *Route) record {
 	rec, rest, ok := readRecord(r.b)
-	if !ok || !rec.row(row) {
+	if !ok || !rec.decode(route) {
 		r.b, r.bad = nil, true
 		return nil
 	}
-	r.b, row.ID, row.pos = rest, 0, 0
+	r.b, route.ID, route.pos = rest, 0, 0
 	return rec
 }

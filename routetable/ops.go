@@ -59,13 +59,13 @@ func (e *edit) do(op *Op) error {
 	return &RefusedError{What: fmt.Sprintf("unknown verb %d", op.Verb)}
 }
 
-// rowOf returns the route that an op asks for, and the columns that it names.
-func rowOf(op *Op) (*Route, ColumnSet) {
+// routeOf returns the route that an op asks for, and the columns that it names.
+func routeOf(op *Op) (*Route, ColumnSet) {
 	r := new(Route)
 	return r, r.fill(op)
 }
 
-// fill is rowOf into r, which is empty.
+// fill is routeOf into r, which is empty.
 func (r *Route) fill(op *Op) ColumnSet {
 	named := namedColumns(op)
 	r.Pattern, r.Address, r.Retry = op.Route.Pattern, op.Route.Address, -1

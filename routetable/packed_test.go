@@ -236,7 +236,7 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 		}
 		checkAccounts(t, step.name, packed)
 		for _, address := range []string{"a/8", "b/1101/x", "c/2202/y", "shared"} {
-			if a, b := len(packed.Snapshot().rowsFor(address)), len(plain.Snapshot().rowsFor(address)); a != b {
+			if a, b := len(packed.Snapshot().routesFor(address)), len(plain.Snapshot().routesFor(address)); a != b {
 				t.Errorf("%s: %s finds %d routes, want %d", step.name, address, a, b)
 			}
 		}
@@ -259,9 +259,9 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 
 func TestPackedFilesAreRefusedAsOthersAre(t *testing.T) {
 	t.Parallel()
-	routes := generatedRoutes(rand.New(rand.NewPCG(3, 4)), 0, pieceRows+20)
+	routes := generatedRoutes(rand.New(rand.NewPCG(3, 4)), 0, pieceRoutes+20)
 	arrows, yaml := textOfRoutes(routes, false), textOfRoutes(routes, true)
-	inFirstPiece := func(row string) string { return strings.Replace(yaml, "  # about 700\n", row, 1) }
+	inFirstPiece := func(route string) string { return strings.Replace(yaml, "  # about 700\n", route, 1) }
 	for name, text := range map[string]string{
 		"a bad address":         arrows + "x --> amqp://h:port\n",
 		"a bad pattern":         arrows + "glob:[ --> null\n",
@@ -283,11 +283,11 @@ func TestPackedFilesAreRefusedAsOthersAre(t *testing.T) {
 func TestAPieceOfYAMLDoesNotEndInsideAQuotedText(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
-	for i := range pieceRows - 1 {
+	for i := range pieceRoutes - 1 {
 		fmt.Fprintf(&b, "- {pattern: p%d, address: null}\n", i)
 	}
 	files := parseBoth(t, "routes:\n"+b.String()+"- {pattern: x, address: null, note: \"a\n- b\"}\nmatch: first\n")
-	if got, want := describeRoutes(files[1].All()), describeRoutes(files[0].All()); len(got) != pieceRows || files[1].Match != MatchFirst || !strings.Contains(got[len(got)-1], `"a - b"`) {
+	if got, want := describeRoutes(files[1].All()), describeRoutes(files[0].All()); len(got) != pieceRoutes || files[1].Match != MatchFirst || !strings.Contains(got[len(got)-1], `"a - b"`) {
 		t.Errorf("got %q, want %q", got[len(got)-1], want[len(want)-1])
 	}
 }

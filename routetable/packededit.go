@@ -30,7 +30,7 @@ func (e *edit) listPacked(c *Change) (configured bool) {
 			added, was = append(added, now), now
 		case now == nil:
 			removed = append(removed, was)
-		case !e.isMoved(x.id) && was.row(&a) && now.row(&b) && sameRow(&a, &b):
+		case !e.isMoved(x.id) && was.decode(&a) && now.decode(&b) && sameRoute(&a, &b):
 			e.noteStayed(c, was, now)
 			continue
 		default:
@@ -90,40 +90,40 @@ func (e *edit) writeCopy(rec record, id uint64, pos int64) {
 	e.writeRecord(e.buffer)
 }
 
-// putPacked is putRecords for the rows of a packed load that have the given indexes.
-func (l *loading) putPacked(rows []int32) (done bool, err error) {
+// putPacked is putRecords for the routes of a packed load that have the given indexes.
+func (l *loading) putPacked(routes []int32) (done bool, err error) {
 	e := l.e
-	return e.putRecords(len(rows), func(n int) arrival {
-		i := int(rows[n])
-		x := arrival{spot: spot{l.rows.order(i), l.pos[i]}}
+	return e.putRecords(len(routes), func(n int) arrival {
+		i := int(routes[n])
+		x := arrival{spot: spot{l.routes.order(i), l.pos[i]}}
 		if was := e.recordOf(l.old[i]); was != nil {
 			x.id = was.id()
 		}
 		return x
 	}, func(n int, id uint64) {
-		i, origin := int(rows[n]), l.origin
+		i, origin := int(routes[n]), l.origin
 		if was := e.recordOf(l.old[i]); was != nil {
 			origin = was.origin()
 			e.move(id)
 		}
-		l.writeRow(i, id, origin, l.rows.records[i].address())
+		l.writeRoute(i, id, origin, l.routes.records[i].address())
 	})
 }
 
-// changePacked is edit.change for row i of a packed load, whose record in the table is old.
+// changePacked is edit.change for route i of a packed load, whose record in the table is old.
 func (l *loading) changePacked(i int, old record) {
-	e, address := l.e, l.rows.records[i].address()
+	e, address := l.e, l.routes.records[i].address()
 	if l.merging {
 		address = old.address()
 	}
-	if order := l.rows.order(i); order != old.order() {
+	if order := l.routes.order(i); order != old.order() {
 		r := &l.scratch[0]
 		r.ID, r.Order, r.pos = old.id(), order, l.pos[i]
 		e.makePlace(r)
 		l.pos[i] = r.pos
 	}
 	e.touch(old.id(), nil, nil)
-	l.writeRow(i, old.id(), old.origin(), address)
+	l.writeRoute(i, old.id(), old.origin(), address)
 	rec := e.s.record(old.slot())
 	if rec.orderKey() != old.orderKey() {
 		e.s.order.Remove(old.orderKey(), e.owner)
@@ -132,13 +132,13 @@ func (l *loading) changePacked(i int, old record) {
 	e.s.whens += rec.predicates() - old.predicates()
 }
 
-// writeRow gives the slot of an id the record of row i, with its position and the two texts.
-func (l *loading) writeRow(i int, id uint64, origin, address string) {
-	e, rec := l.e, l.rows.records[i]
+// writeRoute gives the slot of an id the record of route i, with its position and the two texts.
+func (l *loading) writeRoute(i int, id uint64, origin, address string) {
+	e, rec := l.e, l.routes.records[i]
 	switch {
 	case origin != rec.origin() || address != rec.address():
 		r := &l.scratch[0]
-		rec.row(r)
+		rec.decode(r)
 		r.ID, r.pos, r.Origin, r.Address = id, l.pos[i], origin, address
 		e.buffer = appendHashedRecord(e.buffer[:0], r, rec.keyHash(), rec.flags()&recWild != 0)
 		e.writeRecord(e.buffer)
@@ -161,7 +161,7 @@ func (l *loading) adopt(n int) {
 	if l.chunks == nil || l.chunks.list == nil || l.origin != OriginOperator || 4*n < len(l.old) {
 		return
 	}
-	e, records := l.e, l.rows.records
+	e, records := l.e, l.routes.records
 	l.adopted = make([]uint64, 0, len(records))
 	for c, first := range e.t.arena.adopt(l.chunks.list) {
 		b := l.chunks.list[c]
@@ -178,12 +178,12 @@ func (l *loading) adopt(n int) {
 	e.written = slices.Grow(e.written, len(l.old))
 }
 
-// useAdopted gives the record of row i, in the adopted memory, to its slot.
+// useAdopted gives the record of route i, in the adopted memory, to its slot.
 func (l *loading) useAdopted(i int) {
 	e, ref := l.e, l.adopted[i]
 	e.t.arena.revive(ref)
 	e.written = append(e.written, ref)
-	e.setSlot(l.rows.records[i].slot(), ref)
+	e.setSlot(l.routes.records[i].slot(), ref)
 }
 
 // moveUnchanged moves the routes that the load leaves alone into the adopted memory, each over its
@@ -191,7 +191,7 @@ func (l *loading) useAdopted(i int) {
 // them would take a third copy.
 func (l *loading) moveUnchanged() {
 	for i := range l.adopted {
-		old, twin := l.e.recordOf(l.old[i]), l.rows.records[i]
+		old, twin := l.e.recordOf(l.old[i]), l.routes.records[i]
 		if len(old) == len(twin) && *l.e.s.slots.At(int(old.slot())) == l.old[i] && old.address() == twin.address() && old.origin() == twin.origin() {
 			copy(twin, old)
 			l.useAdopted(i)

@@ -67,7 +67,7 @@ func (f *File) at(i int, r *Route) {
 	if f.records == nil {
 		*r = f.Routes[i]
 	} else {
-		f.records[i].row(r)
+		f.records[i].decode(r)
 		r.ID, r.pos = 0, 0
 	}
 	if f.masked {
@@ -79,10 +79,10 @@ func (f *File) at(i int, r *Route) {
 func (f *File) Mask() { f.masked = true }
 
 // DropText releases the text that the file was read from, and its comments. The routes stay.
-func (f *File) DropText() { f.text, f.doc, f.comments, f.row = "", nil, comments{}, fileRow{} }
+func (f *File) DropText() { f.text, f.doc, f.comments, f.route = "", nil, comments{}, fileRoute{} }
 
-// rowScratch is memory in which one route after another is compiled.
-type rowScratch struct {
+// routeScratch is memory in which one route after another is compiled.
+type routeScratch struct {
 	route   Route
 	c       compiled
 	pattern pattern.Pattern
@@ -91,7 +91,7 @@ type rowScratch struct {
 }
 
 // recompilePattern compiles the pattern of a record that was checked before.
-func (w *rowScratch) recompilePattern(rec record) error {
+func (w *routeScratch) recompilePattern(rec record) error {
 	if rec.flags()&recWild == 0 {
 		w.pattern.CompilePlain(&w.literal, rec.pattern())
 	} else if !w.wild.Compile(&w.pattern, rec.pattern()) {
@@ -107,17 +107,17 @@ func (w *rowScratch) recompilePattern(rec record) error {
 // packer turns the routes of a file into records while the file is read. It notes what File.check
 // needs of each route, because a route is compiled only once.
 type packer struct {
-	rowScratch
+	routeScratch
 	chunks  [][]byte // the memory of records; they are appended to the last
 	buffer  []byte
 	records []record
-	hashes  []uint64 // the rowHash of each record
+	hashes  []uint64 // the routeHash of each record
 
-	empty    Snapshot            // a table without routes, for warnRow
-	warnings []Warning           // of single routes
-	loose    []int               // the routes whose patterns the index cannot file
-	names    []int               // the routes with a literal pattern that lead to a name
-	targets  map[uint64]struct{} // the hashes of the names that they lead to
+	empty     Snapshot            // a table without routes, for warnRoute
+	warnings  []Warning           // of single routes
+	unindexed []int               // the routes whose patterns the index cannot file
+	names     []int               // the routes with a literal pattern that lead to a name
+	targets   map[uint64]struct{} // the hashes of the names that they lead to
 }
 
 func newPacker(text string) *packer {
@@ -152,14 +152,14 @@ func (k *packer) add(route *Route) {
 	if len(k.warnings) > cap(k.records)/16 {            // Most routes may have one, and growing step by step leaves much garbage.
 		k.warnings = slices.Grow(k.warnings, max(0, cap(k.records)-len(k.warnings)))
 	}
-	k.warnings = k.empty.warnRow(k.warnings, r)
-	if p := k.c.pattern; !p.IsPlain() && loose(p) {
-		k.loose = append(k.loose, len(k.records))
+	k.warnings = k.empty.warnRoute(k.warnings, r)
+	if p := k.c.pattern; !p.IsPlain() && isUnindexed(p) {
+		k.unindexed = append(k.unindexed, len(k.records))
 	}
 	if name, ok := nextName(r); ok && len(k.c.pattern.Literals) > 0 {
 		k.names, k.targets[hashAddress(name)] = append(k.names, len(k.records)), struct{}{}
 	}
-	k.records, k.hashes = append(k.records, rec), append(k.hashes, rowHash(r.Pattern, k.c.key))
+	k.records, k.hashes = append(k.records, rec), append(k.hashes, routeHash(r.Pattern, k.c.key))
 }
 
 // checkPacked is the part of check that a packed file does by itself. It finds the routes that are
@@ -192,9 +192,9 @@ func (f *File) checkPacked(e *edit) (names []record, err error) {
 		}
 	}
 	e.warn = slices.Insert(k.warnings, 0, e.warn...) // Every route may have one, so they are not copied.
-	if len(k.loose) > manyLoose {
-		for _, i := range k.loose {
-			e.warn = warnLoose(e.warn, decodeRecord(k.records[i], 0))
+	if len(k.unindexed) > manyUnindexed {
+		for _, i := range k.unindexed {
+			e.warn = warnUnindexed(e.warn, decodeRecord(k.records[i], 0))
 		}
 	}
 	names = []record{}

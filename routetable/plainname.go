@@ -16,23 +16,23 @@ import (
 // modeAlsoPlain is added to the table's mode in Matched.Mode for an address with two readings.
 const modeAlsoPlain = 0x80
 
-// lookForMessage is look for an address of a message.
-func (s *Snapshot) lookForMessage(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
+// lookupForMessage is look for an address of a message.
+func (s *Snapshot) lookupForMessage(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
 	base := len(dst)
-	if dst, first, found = s.look(dst, addr, property); found || !address.IsAlsoPlain(addr) {
+	if dst, first, found = s.lookup(dst, addr, property); found || !address.IsAlsoPlain(addr) {
 		return dst, first, found
 	}
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
 	m.find(s, addr, hashAddress(addr), property)
-	rows := slices.DeleteFunc(m.routes(s), func(r *Route) bool { return r.c.pattern.Match(addr) })
+	routes := slices.DeleteFunc(m.sortedRoutes(s), func(r *Route) bool { return r.c.pattern.Match(addr) })
 	out = dst // The topic's optional routes stay.
 	for _, fallback := range [...]bool{false, true} {
-		m.cands = groupRows(m.cands[:0], rows, func(r *Route) bool { return r.Fallback == fallback })
+		m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Fallback == fallback })
 		if s.match == MatchFirst {
-			m.cands = restrict(m.cands, address.FirstPattern)
+			m.drafts = restrict(m.drafts, address.FirstPattern)
 		}
-		if out, found = s.pass(out, base, addr, m.cands); found {
+		if out, found = s.appendDrafts(out, base, addr, m.drafts); found {
 			return out, !fallback, true
 		}
 	}
@@ -40,11 +40,11 @@ func (s *Snapshot) lookForMessage(dst []Group, addr string, property func(string
 }
 
 // withoutPlainRoutes removes the routes that fit an address only as a plain name.
-func withoutPlainRoutes(rows []*Route, addr string) []*Route {
+func withoutPlainRoutes(routes []*Route, addr string) []*Route {
 	if !address.IsAlsoPlain(addr) {
-		return rows
+		return routes
 	}
-	return slices.DeleteFunc(rows, func(r *Route) bool { return !r.c.pattern.Match(addr) })
+	return slices.DeleteFunc(routes, func(r *Route) bool { return !r.c.pattern.Match(addr) })
 }
 
 // matchedMode returns Matched.Mode for an address.

@@ -23,7 +23,7 @@ import (
 //	32  u32 length of the pattern
 //	36  u32 length of the address
 //	40  u32 length of the origin; 0 is operator
-//	44  pattern, address, origin, then columns that few rows have: a tag, and a number or a text behind its length
+//	44  pattern, address, origin, then columns that few routes have: a tag, and a number or a text behind its length
 type record []byte
 
 const recordHeader = 44
@@ -33,7 +33,7 @@ const (
 	recFallback = 1 << iota
 	recOptional
 	recDynamicHost
-	recWhen // the row has a predicate
+	recWhen // the route has a predicate
 	recWild // the pattern is not its one literal address
 )
 
@@ -128,7 +128,7 @@ func keyHash32(key string) uint32 {
 	return h
 }
 
-// appendRecord appends the record of a compiled row.
+// appendRecord appends the record of a compiled route.
 func appendRecord(dst []byte, r *Route) []byte {
 	return appendHashedRecord(dst, r, keyHash32(r.c.key), !r.c.pattern.IsPlain())
 }
@@ -212,8 +212,8 @@ func readRecord(b []byte) (rec record, rest []byte, ok bool) {
 	return rec[:size:size], b[size:], true
 }
 
-// row fills r with the columns of the record; nothing is compiled. It reports whether the record is well formed.
-func (b record) row(r *Route) bool {
+// decode fills r with the columns of the record; nothing is compiled. It reports whether the record is well formed.
+func (b record) decode(r *Route) bool {
 	flags := b.flags()
 	*r = Route{
 		Pattern: b.pattern(), Address: b.address(), Origin: b.origin(), Pick: Pick(b[28]), Balance: Balance(b[29]), Order: b.order(),

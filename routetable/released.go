@@ -6,7 +6,7 @@ import (
 )
 
 // Release 0.1.0 stored some fields without quotes that are refused today, or read otherwise (see
-// field.go). Its files must still give the same rows. They carry no version, so a file counts as
+// field.go). Its files must still give the same routes. They carry no version, so a file counts as
 // one of them if each of its lines is one that the release's store or edits can have written.
 
 // mayBeReleased is the cheap half of isReleased: every stored file has its match mode on a line.
@@ -25,25 +25,25 @@ func (f *File) isReleased(data string) bool {
 	if f.text != data || !strings.HasSuffix(f.text, "\n") || strings.Contains(f.text, "\r") {
 		return false
 	}
-	cutRow := cutReleasedArrow
+	cutRoute := cutReleasedArrow
 	if f.yaml {
-		cutRow = cutReleasedYAML
+		cutRoute = cutReleasedYAML
 	}
-	rows := f.Routes
+	routes := f.Routes
 	for line := range strings.SplitSeq(f.text, "\n") {
 		if line == "" || line == "match: "+f.Match.String() || f.yaml && line == "routes:" || isComment(line) {
 			continue
 		}
-		if len(rows) == 0 {
+		if len(routes) == 0 {
 			return strings.HasPrefix(line, "expect:")
 		}
-		rest, ok := cutRow(line, &rows[0])
-		if !ok || rest != "" && !strings.HasPrefix(rest, "  #") || rows[0].format() != firstFormat {
+		rest, ok := cutRoute(line, &routes[0])
+		if !ok || rest != "" && !strings.HasPrefix(rest, "  #") || routes[0].format() != firstFormat {
 			return false
 		}
-		rows = rows[1:]
+		routes = routes[1:]
 	}
-	return len(rows) == 0
+	return len(routes) == 0
 }
 
 // cutReleasedArrow cuts the route off the start of a line. An edit aligned a new line with its

@@ -13,14 +13,14 @@ func newSeen(n int) seen {
 	return make(seen, size)
 }
 
-// rowHash is the hash of the pattern and the normalised address of a route.
-func rowHash(pattern, key string) uint64 {
+// routeHash is the hash of the pattern and the normalised address of a route.
+func routeHash(pattern, key string) uint64 {
 	return mix(hashAddress(pattern)^mix(hashAddress(key), 1), 2)
 }
 
 // putRoute is put for compiled routes.
-func (s seen) putRoute(rows []Route, compiled []*compiled, i int, hash uint64) int {
-	return s.put(i, hash, func(o int) bool { return rows[o].Pattern == rows[i].Pattern && compiled[o].key == compiled[i].key })
+func (s seen) putRoute(routes []Route, compiled []*compiled, i int, hash uint64) int {
+	return s.put(i, hash, func(o int) bool { return routes[o].Pattern == routes[i].Pattern && compiled[o].key == compiled[i].key })
 }
 
 // put notes route i. It returns the index of an earlier route that is the same, or -1.

@@ -54,7 +54,7 @@ func (e *edit) replace(op *Op) error {
 	if first == nil {
 		return e.add(op, nil)
 	}
-	r, named := rowOf(op)
+	r, named := routeOf(op)
 	r.Origin, r.pos = first.Origin, first.pos
 	if named&ColNote == 0 {
 		r.Note = first.Note
@@ -107,8 +107,8 @@ func (e *edit) replaceAll(op *Op) error {
 		}
 		return nil
 	}
-	// rows are the routes as they will be, each once. Those that exist keep their id, origin and note.
-	var rows []*Route
+	// routes are the routes as they will be, each once. Those that exist keep their id, origin and note.
+	var routes []*Route
 	exists := map[string]*Route{}
 	for _, r := range old {
 		exists[r.c.key] = r
@@ -117,7 +117,7 @@ func (e *edit) replaceAll(op *Op) error {
 	for _, a := range op.Addresses {
 		with := *op
 		with.Route.Address = a
-		r, named := rowOf(&with)
+		r, named := routeOf(&with)
 		if err := e.compile(r, old[0].c.pattern); err != nil {
 			return err
 		}
@@ -136,11 +136,11 @@ func (e *edit) replaceAll(op *Op) error {
 				r.Name = o.Name
 			}
 		}
-		rows = append(rows, r)
+		routes = append(routes, r)
 	}
-	if len(rows) == len(old) {
+	if len(routes) == len(old) {
 		same := true
-		for i, r := range rows {
+		for i, r := range routes {
 			same = same && r.ID == old[i].ID && sameColumns(old[i], r)
 		}
 		if same {
@@ -152,7 +152,7 @@ func (e *edit) replaceAll(op *Op) error {
 		e.drop(o)
 	}
 	var last uint64
-	for i, r := range rows {
+	for i, r := range routes {
 		if err := e.joinGroup(r, namedColumns(op)); err != nil {
 			return err
 		}

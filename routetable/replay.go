@@ -45,21 +45,21 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 		}
 	}
 	var pos int64
-	var rows uint64
+	var routes uint64
 	if err == nil {
 		pos, err = binary.ReadVarint(b)
 	}
 	if err == nil {
-		rows, err = binary.ReadUvarint(b)
+		routes, err = binary.ReadUvarint(b)
 	}
-	if err != nil || flags&^stateFlags != 0 || numbers[2] > 1<<32-1 || numbers[3] > rows || rows > uint64(size)/recordHeader {
+	if err != nil || flags&^stateFlags != 0 || numbers[2] > 1<<32-1 || numbers[3] > routes || routes > uint64(size)/recordHeader {
 		return errSnapshot
 	}
 	s.match, s.generation, s.revision = MatchMode(flags&flagMatchFirst), numbers[0], numbers[1]
 	r.e.ids.serial, r.e.nextPos = uint32(numbers[2]), pos
 	s.index.reserve(s, int(numbers[3]))
-	s.index.keys.Reserve(int(rows+numbers[3]), r.e.owner)
-	if err := r.rows(b, size, int(rows)); err != nil {
+	s.index.keys.Reserve(int(routes+numbers[3]), r.e.owner)
+	if err := r.routes(b, size, int(routes)); err != nil {
 		return err
 	}
 	entries, err := binary.ReadUvarint(b)
@@ -85,19 +85,19 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 	return nil
 }
 
-// rows reads the records of a snapshot of at most size bytes, which are all there is.
-func (r *replay) rows(b *bufio.Reader, size int64, rows int) error {
+// routes reads the records of a snapshot of at most size bytes, which are all there is.
+func (r *replay) routes(b *bufio.Reader, size int64, routes int) error {
 	var failed error
-	keys := make([]persistent.OrderKey, 0, rows)
+	keys := make([]persistent.OrderKey, 0, routes)
 	err := inBunches(func(u *bunch) bool {
 		u.raw = u.raw[:0]
-		for u.to = 0; u.to < bunchRows && rows > 0 && failed == nil; u.to++ {
+		for u.to = 0; u.to < bunchRoutes && routes > 0 && failed == nil; u.to++ {
 			u.raw, failed = appendRead(u.raw, b, size)
-			rows--
+			routes--
 		}
 		return u.to > 0 && failed == nil
 	}, func(u *bunch) {
-		var scratch rowScratch
+		var scratch routeScratch
 		for rest := u.raw; len(rest) > 0 && u.err == nil; {
 			rest, u.err = u.addRecord(rest, &scratch)
 		}
@@ -112,7 +112,7 @@ func (r *replay) rows(b *bufio.Reader, size int64, rows int) error {
 		return err
 	}
 	all, ok := r.e.s.order.Merge(keys)
-	if !ok { // one of an older version, where rows of one order could share a position
+	if !ok { // one of an older version, where routes of one order could share a position
 		for _, k := range keys {
 			r.e.s.order.Add(k, r.e.owner)
 		}
@@ -140,8 +140,8 @@ func appendRead(dst []byte, b *bufio.Reader, size int64) ([]byte, error) {
 	return dst, nil
 }
 
-// addRecord notes the row of the record at the start of b, and cuts it off.
-func (u *bunch) addRecord(b []byte, scratch *rowScratch) (rest []byte, err error) {
+// addRecord notes the route of the record at the start of b, and cuts it off.
+func (u *bunch) addRecord(b []byte, scratch *routeScratch) (rest []byte, err error) {
 	rec, rest, ok := readRecord(b)
 	if !ok || !validRecord(rec, &scratch.route) {
 		return nil, errChange
@@ -154,9 +154,9 @@ func (u *bunch) addRecord(b []byte, scratch *rowScratch) (rest []byte, err error
 	return rest, nil
 }
 
-// validRecord fills row with what a record from disk says, and reports whether it can be one of a table.
-func validRecord(rec record, row *Route) bool {
-	return rec.slot() < maxSlots && rec.id()>>32 != 0 && rec.row(row) && checkColumns(row) == nil
+// validRecord fills route with what a record from disk says, and reports whether it can be one of a table.
+func validRecord(rec record, route *Route) bool {
+	return rec.slot() < maxSlots && rec.id()>>32 != 0 && rec.decode(route) && checkColumns(route) == nil
 }
 
 // head reads the marks and objects that the flags tell of; there are at most size bytes.
@@ -237,11 +237,11 @@ func (r *replay) change(generation uint64, payload []byte) error {
 		}
 		r.remove(old)
 	}
-	rows := b.number()
-	if b.bad || rows > uint64(len(b.b))/recordHeader {
+	routes := b.number()
+	if b.bad || routes > uint64(len(b.b))/recordHeader {
 		return errChange
 	}
-	for range rows {
+	for range routes {
 		rec, rest, ok := readRecord(b.b)
 		if !ok {
 			return errChange
@@ -261,14 +261,14 @@ func (r *replay) change(generation uint64, payload []byte) error {
 	return nil
 }
 
-// maxSlots bounds the slot that a record on disk may claim: rows that were ever there at once.
+// maxSlots bounds the slot that a record on disk may claim: routes that were ever there at once.
 const maxSlots = 1 << 28
 
-// put takes a record, in the place of the row that has its slot, if any.
+// put takes a record, in the place of the route that has its slot, if any.
 func (r *replay) put(b []byte) error {
 	rec, rest, ok := readRecord(b)
-	var row Route
-	if !ok || len(rest) > 0 || !validRecord(rec, &row) {
+	var route Route
+	if !ok || len(rest) > 0 || !validRecord(rec, &route) {
 		return errChange
 	}
 	e := r.e
@@ -278,23 +278,23 @@ func (r *replay) put(b []byte) error {
 	at := e.s.slots.Edit(int(rec.slot()), e.owner)
 	*at = e.t.arena.put(rec)
 	e.s.chunks = e.t.arena.chunks
-	e.s.order.Add(row.orderKey(), e.owner)
-	if row.hasPredicate() {
+	e.s.order.Add(route.orderKey(), e.owner)
+	if route.hasPredicate() {
 		e.s.whens++
 	}
 	if rec.flags()&recWild == 0 {
-		e.s.index.keys.Add(uint32(hashText(kindExact, row.Pattern)>>32), rec.slot(), e.owner)
-		for h := range originKeys(row.Origin) {
+		e.s.index.keys.Add(uint32(hashText(kindExact, route.Pattern)>>32), rec.slot(), e.owner)
+		for h := range originKeys(route.Origin) {
 			e.s.index.keys.Add(uint32(h>>32), rec.slot(), e.owner)
 		}
 		return nil
 	}
-	p, err := pattern.Recompile(row.Pattern)
+	p, err := pattern.Recompile(route.Pattern)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errChange, err)
 	}
-	row.c = &compiled{pattern: p}
-	e.s.index.add(&row, e.owner)
+	route.c = &compiled{pattern: p}
+	e.s.index.add(&route, e.owner)
 	return nil
 }
 

@@ -17,21 +17,21 @@ type End uint8
 // The ends.
 const (
 	EndHop     End = iota // at a hop
-	EndEmpty              // Name leads to no row: unrouted; for topic: accepted, and counted
+	EndEmpty              // Name leads to no route: unrouted; for topic: accepted, and counted
 	EndTooDeep            // MaxDepth names deep, or at a name that leads back to itself: rejected fingerpost:loop
-	EndProblem            // the row's expansion is a problem: the row counts as not there
+	EndProblem            // the route's expansion is a problem: the route counts as not there
 )
 
 // Candidate is where a lookup leads, name schemes looked up.
 type Candidate struct {
 	Hop   *Hop   // for EndHop
-	Route *Route // the row that names the hop, or the name that ended the search
-	Outer *Route // the row of the first lookup that it came by; Route itself where no name was between
+	Route *Route // the route that names the hop, or the name that ended the search
+	Outer *Route // the route of the first lookup that it came by; Route itself where no name was between
 	Name  string // the name that Route was found under, empty at the first lookup; for EndEmpty and EndTooDeep the one that was not found
 	Group int    // index in groups of the first lookup
 	Depth int    // names between Outer and here; for EndEmpty and EndTooDeep with Name
 
-	// Of Route, where an outer row on the way does not say otherwise.
+	// Of Route, where an outer route on the way does not say otherwise.
 	Optional bool
 	Timeout  time.Duration // 0 is the node's
 	Retry    int           // -1 is none set
@@ -48,9 +48,9 @@ func (s *Snapshot) Inner(dst []Group, h *Hop, property func(string) (string, boo
 // Resolve appends to dst the candidates that groups lead to, in order: hops as they are, names looked up again, up to MaxDepth deep.
 //
 // choose picks the matches of a group that are followed, at every depth; nil follows all, which gives every candidate that the table
-// allows. A row that names another name is always present, so a node picks among rows first, and a name picked is then looked up.
+// allows. A route that names another name is always present, so a node picks among routes first, and a name picked is then looked up.
 //
-// A row outside overrides those inside: an optional row makes what it leads to optional, its timeout and retry hold where it sets
+// A route outside overrides those inside: an optional route makes what it leads to optional, its timeout and retry hold where it sets
 // them. A name that was followed is not followed again with the same overrides. A fallback route is not the fallback of the names that it
 // leads to.
 func (s *Snapshot) Resolve(dst []Candidate, groups []Group, choose func(*Group) []Match, property func(string) (string, bool)) []Candidate {
@@ -75,7 +75,7 @@ type resolver struct {
 	seen     map[followed]int // at which depth
 }
 
-// followed is a name that was looked up, and what overrides its rows.
+// followed is a name that was looked up, and what overrides its routes.
 type followed struct {
 	name     string
 	optional bool
@@ -83,7 +83,7 @@ type followed struct {
 	retry    int
 }
 
-// group follows the matches of g, found under name at depth; outer is what the rows outside make of them, nil at the first lookup.
+// group follows the matches of g, found under name at depth; outer is what the routes outside make of them, nil at the first lookup.
 func (r *resolver) group(g *Group, outer *Candidate, name string, depth int) {
 	matches := g.Matches
 	if r.choose != nil {

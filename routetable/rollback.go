@@ -59,9 +59,9 @@ func (g goal) differs() bool {
 		return g.now != nil || g.then != nil
 	}
 	var now, then Route
-	g.now.row(&now)
-	g.then.row(&then)
-	return !sameRow(&now, &then)
+	g.now.decode(&now)
+	g.then.decode(&then)
+	return !sameRoute(&now, &then)
 }
 
 // arrival returns where the route is to be, and the id that it keeps.
@@ -90,7 +90,7 @@ func (e *edit) reach(goals []goal) error {
 	for i := range gone {
 		ids[i] = gone[i].id
 	}
-	if err := e.dropRows(ids); err != nil {
+	if err := e.dropRoutes(ids); err != nil {
 		return err
 	}
 	goals = slices.DeleteFunc(goals, func(g goal) bool { return g.then == nil })
@@ -117,7 +117,7 @@ func (e *edit) putGoals(goals []goal) error {
 			continue
 		}
 		r := new(Route)
-		g.then.row(r)
+		g.then.decode(r)
 		r.ID, r.pos, fresh = 0, g.pos, append(fresh, r)
 	}
 	if err := e.compileAll(fresh); err != nil {
@@ -180,10 +180,10 @@ func (e *edit) goalsInPlace(p *past) []goal {
 // differing lists the routes that had other columns or positions in a past without renumberings. The
 // list is not nil.
 func (s *Snapshot) differing(p *past) []goal {
-	goals := make([]goal, 0, len(p.rows))
+	goals := make([]goal, 0, len(p.routes))
 	f := newFinder(s)
-	for k, was := range p.rows {
-		g := goal{now: f.findNormal(k.pattern, k.key, OriginOperator), then: was.row}
+	for k, was := range p.routes {
+		g := goal{now: f.findNormal(k.pattern, k.key, OriginOperator), then: was.route}
 		if g.then != nil {
 			g.pos = g.then.pos()
 			g.moved = g.now != nil && g.now.pos() != g.pos
@@ -237,15 +237,15 @@ func (e *edit) goalsAnew(p *past, d *Diff) []goal {
 // configuredGoals returns a goal, with the past position, for each configured route of present in its
 // order, and then for each route that only the past has. d leads from the present to the past.
 func (p *past) configuredGoals(present []record, d *Diff) []goal {
-	moved, seen := map[rowKey]bool{}, map[rowKey]bool{}
+	moved, seen := map[routeKey]bool{}, map[routeKey]bool{}
 	for _, r := range d.Rows {
 		if r.Moved {
 			moved[keyOf(r.After)] = true
 		}
 	}
 	goals := make([]goal, 0, len(present))
-	add := func(now record, was pastRow, moved bool) {
-		g := goal{now: now, then: was.row, moved: moved}
+	add := func(now record, was pastRoute, moved bool) {
+		g := goal{now: now, then: was.route, moved: moved}
 		if g.then != nil {
 			g.pos = p.pos(g.then.order(), g.then.pos(), was.shifts)
 		}
@@ -255,17 +255,17 @@ func (p *past) configuredGoals(present []record, d *Diff) []goal {
 		if !Configured(rec.origin()) {
 			continue
 		}
-		k := rowKey{rec.pattern(), key(rec.address())}
-		was, differs := p.rows[k]
+		k := routeKey{rec.pattern(), key(rec.address())}
+		was, differs := p.routes[k]
 		if differs {
 			seen[k] = true
 		} else {
-			was.row = rec
+			was.route = rec
 		}
 		add(rec, was, moved[k])
 	}
-	for k, was := range p.rows {
-		if was.row != nil && !seen[k] {
+	for k, was := range p.routes {
+		if was.route != nil && !seen[k] {
 			add(nil, was, false)
 		}
 	}

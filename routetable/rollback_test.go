@@ -25,7 +25,7 @@ func TestRollback(t *testing.T) {
 		ids[r.ID] = true
 	}
 	c := ok(table.Rollback(Author{User: "alice"}, 5))
-	wantRows(t, table, "B --> h4 ; pick=first", "A --> h1 ; weight=3 ; note=one", "A --> H2:5672", "B --> h3", "L --> link:1 of link:1")
+	wantRoutes(t, table, "B --> h4 ; pick=first", "A --> h1 ; weight=3 ; note=one", "A --> H2:5672", "B --> h3", "L --> link:1 of link:1")
 	if table.Snapshot().Match() != MatchAll || c.Revision != 9 || !c.MatchSet || len(c.Added) != 3 || len(c.Removed) != 1 || len(c.Updated) != 0 {
 		t.Errorf("got %+v", c)
 	}
@@ -38,7 +38,7 @@ func TestRollback(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	ok(table.Rollback(Author{}, 8)) // undoes it
-	wantRows(t, table, "B --> h5", "B --> h3", "L --> link:1 of link:1")
+	wantRoutes(t, table, "B --> h5", "B --> h3", "L --> link:1 of link:1")
 	if table.Snapshot().Match() != MatchFirst {
 		t.Error("the match mode did not come back")
 	}
@@ -49,7 +49,7 @@ func TestRollback(t *testing.T) {
 		t.Errorf("got %+v", c)
 	}
 	ok(table.Rollback(Author{}, 0))
-	wantRows(t, table, "L --> link:1 of link:1")
+	wantRoutes(t, table, "L --> link:1 of link:1")
 }
 
 func TestRollbackRefusals(t *testing.T) {
@@ -67,7 +67,7 @@ func TestRollbackRefusals(t *testing.T) {
 	if ce := new(ConflictError); !errors.As(err, &ce) {
 		t.Errorf("got %v, want a conflict", err)
 	}
-	// Rows that came into a cycle since.
+	// Routes that came into a cycle since.
 	must(t)(table.Add("N", "route:M"))
 	must(t)(table.Delete("N", "route:M"))
 	must(t)(table.Add("M", "route:N", WithOrigin("peer:B/1/s")))
@@ -77,7 +77,7 @@ func TestRollbackRefusals(t *testing.T) {
 	}
 }
 
-// A place that another row took, and rows that were renumbered since.
+// A place that another route took, and routes that were renumbered since.
 func TestRollbackOfPlaces(t *testing.T) {
 	table := New()
 	ok := must(t)
@@ -87,7 +87,7 @@ func TestRollbackOfPlaces(t *testing.T) {
 	ok(table.Delete("B", "h"))
 	ok(table.InsertAfter("A", "L", "link:1", WithOrigin("link:1"))) // where B was
 	ok(table.Rollback(Author{}, 3))
-	wantRows(t, table, "A --> h", "L --> link:1 of link:1", "B --> h", "C --> h")
+	wantRoutes(t, table, "A --> h", "L --> link:1 of link:1", "B --> h", "C --> h")
 
 	generation := table.Generation()
 	for i := range 40 {
@@ -106,15 +106,15 @@ func TestRollbackOfPlaces(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	ok(table.Rollback(Author{}, 2))
-	wantRows(t, table, "A --> h", "L --> link:1 of link:1", "C --> h")
+	wantRoutes(t, table, "A --> h", "L --> link:1 of link:1", "C --> h")
 	ok(table.Rollback(Author{}, 6))
-	wantRows(t, table, "A --> h", "L --> link:1 of link:1", "B --> h", "C --> h2", "C --> h")
+	wantRoutes(t, table, "A --> h", "L --> link:1 of link:1", "B --> h", "C --> h2", "C --> h")
 	if table.Generation() == generation {
 		t.Error("the generation stood still")
 	}
 }
 
-// A renumbering that no configured row lived through lets positions begin again: those that come back must not be given twice.
+// A renumbering that no configured route lived through lets positions begin again: those that come back must not be given twice.
 func TestRollbackPastANewBeginning(t *testing.T) {
 	table := New()
 	ok := must(t)
@@ -129,8 +129,8 @@ func TestRollbackPastANewBeginning(t *testing.T) {
 	ok(table.Withdraw("link:1"))
 	ok(table.Rollback(Author{}, 60))
 	ok(table.Add("B", "h"))
-	if rows := rowTexts(table.Snapshot()); rows[60] != "B --> h" || rows[59] != "A --> h59" {
-		t.Errorf("the new row is not the last: %s", strings.Join(rows, "\n"))
+	if routes := routeTexts(table.Snapshot()); routes[60] != "B --> h" || routes[59] != "A --> h59" {
+		t.Errorf("the new row is not the last: %s", strings.Join(routes, "\n"))
 	}
 	checkTable(t, table.Snapshot())
 }
@@ -189,7 +189,7 @@ func TestDiffFileOrigins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := diffText(t, d), ""; got != want { // an edit keeps a row's origin
+	if got, want := diffText(t, d), ""; got != want { // an edit keeps a route's origin
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	_, err = table.Snapshot().DiffFile(&File{Routes: []Route{NewRoute("C", "h:x")}})

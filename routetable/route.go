@@ -9,10 +9,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// Pick says how the rows of a group are used.
+// Pick says how the routes of a group are used.
 type Pick uint8
 
-// The picks. The zero value is a copy to each row.
+// The picks. The zero value is a copy to each route.
 const (
 	PickAll   Pick = iota // a copy to each
 	PickAny               // one of the group
@@ -22,7 +22,7 @@ const (
 // Balance says how an any group chooses.
 type Balance uint8
 
-// The balances of an any group; its first row decides.
+// The balances of an any group; its first route decides.
 const (
 	LeastBusy Balance = iota
 	RoundRobin
@@ -30,7 +30,7 @@ const (
 	Hash
 )
 
-// The origins that have no name inside. Rows of files have "file:NAME", learned ones "link:7", "peer:NAME/3/s2" and so on.
+// The origins that have no name inside. Routes of files have "file:NAME", learned ones "link:7", "peer:NAME/3/s2" and so on.
 const (
 	OriginOperator = "operator" // people and management clients
 	OriginCluster  = "cluster"
@@ -40,7 +40,7 @@ const (
 // OriginMember begins the origins of the routes to receivers at other members of a cluster: "member:b/7".
 const OriginMember = "member:"
 
-// Route is one row of the table: pattern → address, asserted by an origin. A Route that a table returned is immutable and shared.
+// Route is one route of the table: pattern → address, asserted by an origin. A Route that a table returned is immutable and shared.
 type Route struct {
 	Pattern string
 	Address string // as first written; NullAddress discards
@@ -67,48 +67,48 @@ type Route struct {
 	Note         string
 	Name         string // the operator's own name for management, mostly empty
 
-	ID uint64 // set by the table, stable for the life of the row; 0 in a Route that is not in a table
+	ID uint64 // set by the table, stable for the life of the route; 0 in a Route that is not in a table
 
-	// Set by ParseFile: where the row was read.
+	// Set by ParseFile: where the route was read.
 	line, column int
 
 	// Set by the table.
 	pos int64     // the position; table order is (Order, pos)
 	c   *compiled // of the texts above
-	key uint64    // of the record that the row was made of, 0 for another
+	key uint64    // of the record that the route was made of, 0 for another
 
-	// Of a row that lookups find. They stand together, and the group behind them (wholeRow): that is all that most lookups read of a row.
-	group  *Group // of the row alone
+	// Of a route that lookups find. They stand together, and the group behind them (decodedRoute): that is all that most lookups read of a route.
+	group  *Group // of the route alone
 	plain  bool   // its pattern is its own text as a literal address
-	simple bool   // the group is what the row gives if it applies: a literal address without a problem, not optional, no fallback, and no name space where groups or rows compete
+	simple bool   // the group is what the route gives if it applies: a literal address without a problem, not optional, no fallback, and no name space where groups or routes compete
 }
 
-// compiled is what the table makes of a row's texts, once.
+// compiled is what the table makes of a route's texts, once.
 type compiled struct {
 	pattern  *pattern.Pattern
 	template *template
 	when     *When    // nil is always
-	key      string   // the address in normalised form: rows are told apart by it
+	key      string   // the address in normalised form: routes are told apart by it
 	match    [1]Match // of a literal address: Result, Hop and Problem
 	hop      Hop      // of a literal address; Hop of the match points here
 	warning  string   // what is probably not meant in a literal address
 }
 
-// NewRoute returns a row with every column at its default.
+// NewRoute returns a route with every column at its default.
 func NewRoute(pattern, address string) Route {
 	return Route{Pattern: pattern, Address: address, Retry: -1}
 }
 
-// Configured reports whether rows of the origin are configured ones, which revisions count and verbs act on: operator (also empty),
+// Configured reports whether routes of the origin are configured ones, which revisions count and verbs act on: operator (also empty),
 // file:…, cluster.
 func Configured(origin string) bool {
 	return origin == "" || origin == OriginOperator || origin == OriginCluster || strings.HasPrefix(origin, "file:")
 }
 
-// Learned reports whether rows of the origin come from adapters: every origin that is neither configured nor system.
+// Learned reports whether routes of the origin come from adapters: every origin that is neither configured nor system.
 func Learned(origin string) bool { return !Configured(origin) && origin != OriginSystem }
 
-// Live reports whether rows of the origin are bound to a live connection, so that a stored table does not hold them. Named learned rows
+// Live reports whether routes of the origin are bound to a live connection, so that a stored table does not hold them. Named learned routes
 // (peer:NAME/…, component:…) are not: they outlive a connection. An anonymous peer's name is a random UUID.
 func Live(origin string) bool {
 	if !Learned(origin) {

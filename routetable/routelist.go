@@ -50,7 +50,7 @@ func (l RouteList) at(i int, scratch *Route) *Route {
 	if l.records == nil {
 		return l.routes[i]
 	}
-	l.records[i].row(scratch)
+	l.records[i].decode(scratch)
 	return scratch
 }
 

@@ -16,8 +16,8 @@ func parse(t *testing.T, text string) *File {
 	return f
 }
 
-// rowsText is the match mode and the rows of a file, in one spelling.
-func rowsText(f *File) string {
+// routesText is the match mode and the routes of a file, in one spelling.
+func routesText(f *File) string {
 	var b strings.Builder
 	f.WriteRows(&b)
 	return b.String()
@@ -36,47 +36,47 @@ func readText(t *testing.T, name string) string {
 	return string(data)
 }
 
-const twoRows = "orders --> 127.0.0.1:7001\naudit --> null\n"
+const twoRoutes = "orders --> 127.0.0.1:7001\naudit --> null\n"
 
 func TestSavedFilesGiveTheCleanTable(t *testing.T) {
 	t.Parallel()
 	saved := func(name string) string { return readText(t, "saved-files/"+name) }
 	cases := []struct{ text, want string }{
-		{saved("null-capitals.routes"), twoRows},
-		{saved("no-break-spaces.routes"), twoRows},
-		{saved("two-files-joined.routes"), twoRows},
-		{saved("utf-16.yaml"), twoRows},
-		{saved("title-and-dashes.routes"), twoRows},
-		{saved("word-processor-arrows.routes"), twoRows},
-		{saved("capital-match.routes"), "match: first\n" + twoRows},
+		{saved("null-capitals.routes"), twoRoutes},
+		{saved("no-break-spaces.routes"), twoRoutes},
+		{saved("two-files-joined.routes"), twoRoutes},
+		{saved("utf-16.yaml"), twoRoutes},
+		{saved("title-and-dashes.routes"), twoRoutes},
+		{saved("word-processor-arrows.routes"), twoRoutes},
+		{saved("capital-match.routes"), "match: first\n" + twoRoutes},
 		{saved("messenger-sender.routes"), "COLOSSUS --> 1.2.3.4:6666\nGUARDIAN --> 1.2.3.4:6666\nHAL9000 --> 1.2.3.4:6666\nSKYNET --> 1.2.3.4:6666\n"},
 		{saved("messenger-router.routes"), "COLOSSUS --> 5.6.7.8:1234\nCOLOSSUS --> 5.6.7.9:1234\nGUARDIAN --> 5.6.7.23:3456\nHAL9000 --> null\nSKYNET --> 5.6.7.99:6969\n"},
 		{inUTF16(binary.BigEndian, "🦊 --> null\r\n"), "🦊 --> null\n"},
-		{inUTF16(binary.LittleEndian, "orders --> 127.0.0.1:7001\n") + inUTF16(binary.LittleEndian, "audit --> null"), twoRows},
-		{"# old Mac\rorders --> 127.0.0.1:7001\raudit --> null\r", twoRows},
-		{"# B\xfcro\n" + twoRows, twoRows},
-		{"Routes: production\n===\norders --> 127.0.0.1:7001\n---\n\nThose of 1.2.3.4:6666\n———\naudit --> nUll\n", twoRows},
+		{inUTF16(binary.LittleEndian, "orders --> 127.0.0.1:7001\n") + inUTF16(binary.LittleEndian, "audit --> null"), twoRoutes},
+		{"# old Mac\rorders --> 127.0.0.1:7001\raudit --> null\r", twoRoutes},
+		{"# B\xfcro\n" + twoRoutes, twoRoutes},
+		{"Routes: production\n===\norders --> 127.0.0.1:7001\n---\n\nThose of 1.2.3.4:6666\n———\naudit --> nUll\n", twoRoutes},
 		{"Routes\n------\nroutes:\n- {pattern: a, address: h}\n", "a --> h\n"},
-		{"MATCH : First\u00a0# why\n" + twoRows, "match: first\n" + twoRows},
+		{"MATCH : First\u00a0# why\n" + twoRoutes, "match: first\n" + twoRoutes},
 		{"Match: first\nroutes:\n- {pattern: a, address: \"NULL\"}\n", "match: first\na --> null\n"},
-		{"match: all\norders --> 127.0.0.1:7001\naudit -->  NULL\n", "match: all\n" + twoRows},
+		{"match: all\norders --> 127.0.0.1:7001\naudit -->  NULL\n", "match: all\n" + twoRoutes},
 		{"match: all\na --> NULL ; selector=x\n", "match: all\na --> null ; selector=x\n"}, // which had no selectors
 		{"routes:\n\u00a0\u00a0-\u00a0pattern:\u00a0a\u00a0\n\u00a0 \u00a0 address:\u202fh\u00a0# c\n  - {pattern: \"b\u00a0c\",\u00a0address: h\u00a0}\n", "a --> h\n\"b\\u00a0c\" --> h\n"},
 		{`[{"pattern": "a-->b", "address": "null", "origin": "file:x", "matched": 3}, {"pattern": "q", "address": "link:7", "origin": "link:7"}]`, "\"a-->b\" --> null\n"},
 		{"a->b --> h\nc=>d -> h\ne->\"h\"\n", "a->b --> h\nc=>d --> h\ne --> h\n"},
 		{"it’s --> amqp://u:p,w@h/a,b\n❤️ --> topic:a,b\n", "it’s --> amqp://u:p,w@h/a,b\n❤️ --> topic:a,b\n"},
-		{"```\n" + twoRows + "```\n", twoRows},
+		{"```\n" + twoRoutes + "```\n", twoRoutes},
 		{"```yaml\nroutes:\n- {pattern: a, address: h, pick: ANY, optional: TRUE, note: null}\n```\n", "a --> h ; pick=any ; optional\n"},
 		{`{"routes": [{"pattern": "\ud83e\udd8a", "address": "h", "note": "\\ud83e\\udd8a"}]}`, `🦊 --> h ; note="\\ud83e\\udd8a"` + "\n"},
 		{"a ---> h\n", "a --> h\n"},
 		{`"“a”" --> "NULL"`, "\"“a”\" --> \"NULL\"\n"},
 	}
 	for _, a := range []string{"->", "=>", "==>", "→", "⇒", "–>", "—>", "−>", "-–>", "\uf0e0"} {
-		cases = append(cases, struct{ text, want string }{"orders " + a + " 127.0.0.1:7001\naudit" + a + "null\nexpect: audit " + a + " NULL\n", twoRows})
+		cases = append(cases, struct{ text, want string }{"orders " + a + " 127.0.0.1:7001\naudit" + a + "null\nexpect: audit " + a + " NULL\n", twoRoutes})
 	}
 	for _, c := range cases {
-		if f := parse(t, c.text); rowsText(f) != c.want || len(f.Notices()) > 0 {
-			t.Errorf("%q: got\n%s%v\nwant\n%s", c.text, rowsText(f), f.Notices(), c.want)
+		if f := parse(t, c.text); routesText(f) != c.want || len(f.Notices()) > 0 {
+			t.Errorf("%q: got\n%s%v\nwant\n%s", c.text, routesText(f), f.Notices(), c.want)
 		}
 	}
 }
@@ -170,16 +170,16 @@ func TestOddFieldsOfTheReleaseOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer table.Close()
-	want := rowsText(table.Snapshot().File(false))
-	for _, row := range []string{`"“eu/*”" -->`, `"b\xfcro" -->`, `two --> "127.0.0.1:7001,127.0.0.1:7002"`, `audit --> "NULL"`, "audit --> null"} {
-		if !strings.Contains(want, "\n"+row) || table.Snapshot().Len() != 20 {
-			t.Fatalf("the state lacks %s, or another row:\n%s", row, want)
+	want := routesText(table.Snapshot().File(false))
+	for _, route := range []string{`"“eu/*”" -->`, `"b\xfcro" -->`, `two --> "127.0.0.1:7001,127.0.0.1:7002"`, `audit --> "NULL"`, "audit --> null"} {
+		if !strings.Contains(want, "\n"+route) || table.Snapshot().Len() != 20 {
+			t.Fatalf("the state lacks %s, or another row:\n%s", route, want)
 		}
 	}
 	for name, notices := range map[string]int{"stored.routes": 10, "stored-all.routes": 10, "stored.yaml": 4} {
 		text := readText(t, dir+name)
 		f := parse(t, text)
-		if got := rowsText(f); got != want || len(f.Notices()) != notices {
+		if got := routesText(f); got != want || len(f.Notices()) != notices {
 			t.Errorf("%s: got\n%s%v\nwant %d notices and\n%s", name, got, f.Notices(), notices, want)
 		}
 		if _, err := ParseFile(name, []byte(strings.Replace(text, " null", "  null", 1))); err == nil {
@@ -193,7 +193,7 @@ func TestOddFieldsOfTheReleaseOpen(t *testing.T) {
 		} {
 			var b strings.Builder
 			write(&b)
-			if back := parse(t, b.String()); rowsText(back) != want || back.verbatim {
+			if back := parse(t, b.String()); routesText(back) != want || back.verbatim {
 				t.Errorf("%s, stored again, is\n%s", name, b.String())
 			}
 		}

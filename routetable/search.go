@@ -61,7 +61,7 @@ func (q *Search) occursIn(rec record, has func(text string) bool) bool {
 		return false
 	}
 	var r Route
-	rec.row(&r)
+	rec.decode(&r)
 	return has(r.Note) || has(r.Name) || has(r.When) || has(r.Selector) || has(r.DeadLetter)
 }
 

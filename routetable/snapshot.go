@@ -17,14 +17,14 @@ type Snapshot struct {
 	generation   uint64
 	revision     uint64
 	match        MatchMode
-	dynamicHosts bool // captures may supply whole hosts in every row
+	dynamicHosts bool // captures may supply whole hosts in every route
 	follows      bool // the table is a mirror; see mirror.go
 
 	chunks  []chunk              // records
 	slots   persistent.RefArray  // ref of the record of each slot, 0 is none
-	order   persistent.OrderTree // rows in table order
-	index   index                // rows by pattern
-	whens   int                  // rows with a predicate
+	order   persistent.OrderTree // routes in table order
+	index   index                // routes by pattern
+	whens   int                  // routes with a predicate
 	marks   map[string]string
 	objects map[string]string // by name
 	recent  recentChanges
@@ -38,16 +38,16 @@ type Snapshot struct {
 // Generation counts all changes.
 func (s *Snapshot) Generation() uint64 { return s.generation }
 
-// Revision counts the changes of configured rows, of objects and of the match mode.
+// Revision counts the changes of configured routes, of objects and of the match mode.
 func (s *Snapshot) Revision() uint64 { return s.revision }
 
 // Match is the match mode of the plain name space.
 func (s *Snapshot) Match() MatchMode { return s.match }
 
-// Len is the number of rows.
+// Len is the number of routes.
 func (s *Snapshot) Len() int { return s.order.Len() }
 
-// HasWhen reports whether any row has a predicate, so that a lookup needs the message's properties.
+// HasWhen reports whether any route has a predicate, so that a lookup needs the message's properties.
 func (s *Snapshot) HasWhen() bool { return s.whens > 0 }
 
 // Mark returns what an Author.Marks said of a name last.
@@ -56,7 +56,7 @@ func (s *Snapshot) Mark(name string) (value string, ok bool) {
 	return value, ok
 }
 
-// Origins counts the rows by their origins.
+// Origins counts the routes by their origins.
 func (s *Snapshot) Origins() map[string]int {
 	n := map[string]int{}
 	origin, run := "", 0 // Neighbours mostly have one origin, and are counted together.
@@ -77,18 +77,18 @@ func (s *Snapshot) Origins() map[string]int {
 	return n
 }
 
-// Routes gives the rows in table order. Rows are made as they are asked for: about a microsecond each.
+// Routes gives the routes in table order. Routes are made as they are asked for: about a microsecond each.
 func (s *Snapshot) Routes() iter.Seq[*Route] { return s.RoutesFrom(0) }
 
-// RoutesFrom gives the rows in table order, from the one at position n (the first is 0) on.
+// RoutesFrom gives the routes in table order, from the one at position n (the first is 0) on.
 func (s *Snapshot) RoutesFrom(n int) iter.Seq[*Route] {
 	return func(yield func(*Route) bool) {
 		s.order.Each(n, func(k persistent.OrderKey) bool { return yield(decodeRecord(s.record(k.Slot), 0)) })
 	}
 }
 
-// Where gives the rows whose pattern and origin are taken: how many they are, and those from the one at place i among them on, in table order. It
-// looks at every row, for some 50 ns each, and makes only those that are asked for.
+// Where gives the routes whose pattern and origin are taken: how many they are, and those from the one at place i among them on, in table order. It
+// looks at every route, for some 50 ns each, and makes only those that are asked for.
 func (s *Snapshot) Where(takes func(pattern, origin string) bool) (n int, from func(i int) iter.Seq[*Route]) {
 	s.records(func(rec record) bool {
 		if takes(rec.pattern(), rec.origin()) {
@@ -117,7 +117,7 @@ func (s *Snapshot) records(yield func(record) bool) {
 	s.order.Each(0, func(k persistent.OrderKey) bool { return yield(s.record(k.Slot)) })
 }
 
-// Row returns the row with the id, or nil.
+// Row returns the route with the id, or nil.
 func (s *Snapshot) Row(id uint64) *Route {
 	if rec := s.record(uint32(id)); rec != nil && rec.id() == id {
 		return s.routeOf(uint32(id))
@@ -125,16 +125,16 @@ func (s *Snapshot) Row(id uint64) *Route {
 	return nil
 }
 
-// Position is the place of a row in the table, from 0.
+// Position is the place of a route in the table, from 0.
 func (s *Snapshot) Position(r *Route) int { return s.order.Rank(r.orderKey()) }
 
-// Find returns the row of a pattern and an address that an edit of the origin means, or nil: among configured rows pattern and address alone
+// Find returns the route of a pattern and an address that an edit of the origin means, or nil: among configured routes pattern and address alone
 // decide. Addresses are compared by their normalised form.
 func (s *Snapshot) Find(pattern, address, origin string) *Route {
 	return s.find(pattern, key(address), origin)
 }
 
-// Named returns the first row with the operator's own name for it, or nil. It looks at every row: some 50 ns each.
+// Named returns the first route with the operator's own name for it, or nil. It looks at every route: some 50 ns each.
 func (s *Snapshot) Named(name string) *Route {
 	var found *Route
 	s.records(func(rec record) bool {
@@ -160,7 +160,7 @@ func (s *Snapshot) record(slot uint32) record {
 	return recordAt(s.chunks, ref)
 }
 
-// recordsOf calls yield with the records of the rows of a pattern, in no order.
+// recordsOf calls yield with the records of the routes of a pattern, in no order.
 func (s *Snapshot) recordsOf(text string, yield func(record) bool) {
 	if s.recordsOfKind(kindExact, text, yield) {
 		s.recordsOfKind(kindText, text, yield)
@@ -174,7 +174,7 @@ func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool)
 			s.scanned.Add(1)
 		}
 		rec := s.record(uint32(w))
-		// A row whose literal happens to be this text is filed under kindExact too: its own text decides. A row filed under both
+		// A route whose literal happens to be this text is filed under kindExact too: its own text decides. A route filed under both
 		// kinds has two texts.
 		if rec != nil && rec.pattern() == text && (rec.flags()&recWild != 0) == (kind == kindText) && !yield(rec) {
 			return false
@@ -183,10 +183,10 @@ func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool)
 	return true
 }
 
-// recordsOfOrigin is recordsOf for the rows of one learned origin.
+// recordsOfOrigin is recordsOf for the routes of one learned origin.
 func (s *Snapshot) recordsOfOrigin(origin, text string, yield func(record) bool) {
 	words := s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32))
-	if len(words) > manyRows {
+	if len(words) > manyRoutes {
 		s.recordsOf(text, yield)
 		return
 	}
@@ -197,31 +197,31 @@ func (s *Snapshot) recordsOfOrigin(origin, text string, yield func(record) bool)
 	}
 }
 
-// hasPattern reports whether any row has the pattern.
+// hasPattern reports whether any route has the pattern.
 func (s *Snapshot) hasPattern(text string) bool {
 	has := false
 	s.recordsOf(text, func(record) bool { has = true; return false })
 	return has
 }
 
-// RowsOf returns the rows of a pattern, in table order; ok is false where there are more than most of them. It looks at no other row.
-func (s *Snapshot) RowsOf(pattern string, most int) (rows []*Route, ok bool) {
+// RowsOf returns the routes of a pattern, in table order; ok is false where there are more than most of them. It looks at no other route.
+func (s *Snapshot) RowsOf(pattern string, most int) (routes []*Route, ok bool) {
 	n := 0
 	if s.recordsOf(pattern, func(record) bool { n++; return n <= most }); n > most {
 		return nil, false
 	}
-	return s.rowsOf(pattern), true
+	return s.routesOf(pattern), true
 }
 
-// rowsOf returns the rows of a pattern, in table order.
-func (s *Snapshot) rowsOf(text string) []*Route {
-	var rows []*Route
-	s.recordsOf(text, func(rec record) bool { rows = append(rows, s.routeOf(rec.slot())); return true })
-	slices.SortFunc(rows, compareRoutes)
-	return rows
+// routesOf returns the routes of a pattern, in table order.
+func (s *Snapshot) routesOf(text string) []*Route {
+	var routes []*Route
+	s.recordsOf(text, func(rec record) bool { routes = append(routes, s.routeOf(rec.slot())); return true })
+	slices.SortFunc(routes, compareRoutes)
+	return routes
 }
 
-// firstOf returns the row of a pattern that is first in the table, of those for which is holds; nil where there is none.
+// firstOf returns the route of a pattern that is first in the table, of those for which is holds; nil where there is none.
 func (s *Snapshot) firstOf(text string, is func(record) bool) *Route {
 	var first record
 	s.recordsOf(text, func(rec record) bool {
@@ -238,7 +238,7 @@ func (s *Snapshot) firstOf(text string, is func(record) bool) *Route {
 	return s.routeOf(first.slot())
 }
 
-// find returns the row of a pattern that an op on (key, origin) means: among configured rows the key alone decides. The rows of a learned
+// find returns the route of a pattern that an op on (key, origin) means: among configured routes the key alone decides. The routes of a learned
 // origin are mostly few, where a pattern may have thousands.
 func (s *Snapshot) find(text, key, origin string) *Route {
 	if found := s.findKind(kindExact, text, key, origin); found != nil {
@@ -250,11 +250,11 @@ func (s *Snapshot) find(text, key, origin string) *Route {
 func (s *Snapshot) findKind(kind int, text, key, origin string) *Route {
 	var found *Route
 	hash := keyHash32(key)
-	rows := func(yield func(record) bool) { s.recordsOfKind(kind, text, yield) }
+	routes := func(yield func(record) bool) { s.recordsOfKind(kind, text, yield) }
 	if Learned(origin) {
-		rows = func(yield func(record) bool) { s.recordsOfOrigin(origin, text, yield) }
+		routes = func(yield func(record) bool) { s.recordsOfOrigin(origin, text, yield) }
 	}
-	rows(func(rec record) bool {
+	routes(func(rec record) bool {
 		if rec.keyHash() != hash {
 			return true
 		}
@@ -289,43 +289,43 @@ func (s *Snapshot) fitting(addr string) iter.Seq[*Route] {
 	}
 }
 
-// rowsFor returns the routes whose pattern fits addr, in table order.
-func (s *Snapshot) rowsFor(addr string) []*Route {
-	rows := slices.Collect(s.fitting(addr))
-	return rows[:sortRoutes(rows)]
+// routesFor returns the routes whose pattern fits addr, in table order.
+func (s *Snapshot) routesFor(addr string) []*Route {
+	routes := slices.Collect(s.fitting(addr))
+	return routes[:sortRoutes(routes)]
 }
 
-// hasRowFor reports whether the pattern of any route fits addr.
-func (s *Snapshot) hasRowFor(addr string) bool {
+// hasRouteFor reports whether the pattern of any route fits addr.
+func (s *Snapshot) hasRouteFor(addr string) bool {
 	for range s.fitting(addr) {
 		return true
 	}
 	return false
 }
 
-// sortRoutes puts rows in table order, each once, and returns how many they are: a row is found once for each of its forms that fits, and a false
-// yes of a filter finds a row again.
-func sortRoutes(rows []*Route) int {
-	if len(rows) < 2 {
-		return len(rows)
+// sortRoutes puts routes in table order, each once, and returns how many they are: a route is found once for each of its forms that fits, and a false
+// yes of a filter finds a route again.
+func sortRoutes(routes []*Route) int {
+	if len(routes) < 2 {
+		return len(routes)
 	}
-	if len(rows) > 16 {
-		slices.SortFunc(rows, compareRoutes)
-		return len(slices.CompactFunc(rows, func(a, b *Route) bool { return a.ID == b.ID }))
+	if len(routes) > 16 {
+		slices.SortFunc(routes, compareRoutes)
+		return len(slices.CompactFunc(routes, func(a, b *Route) bool { return a.ID == b.ID }))
 	}
 	n := 0
-	for _, r := range rows {
+	for _, r := range routes {
 		at := n
-		for at > 0 && r.before(rows[at-1]) {
+		for at > 0 && r.before(routes[at-1]) {
 			at--
 		}
-		if at > 0 && r.ID == rows[at-1].ID {
+		if at > 0 && r.ID == routes[at-1].ID {
 			continue
 		}
 		for i := n; i > at; i-- {
-			rows[i] = rows[i-1]
+			routes[i] = routes[i-1]
 		}
-		rows[at] = r
+		routes[at] = r
 		n++
 	}
 	return n
@@ -339,20 +339,20 @@ func (s *Snapshot) ChangedSince(generation uint64, addr string) bool {
 	return generation != s.generation && s.recent.touches(generation, s.generation, addr, hashAddress(addr))
 }
 
-// OfOrigin gives the rows of a learned origin, or of all learned origins that begin with it where it ends with a slash, in table order.
+// OfOrigin gives the routes of a learned origin, or of all learned origins that begin with it where it ends with a slash, in table order.
 func (s *Snapshot) OfOrigin(origin string) []*Route {
-	var rows []*Route
+	var routes []*Route
 	for _, w := range s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32)) {
 		rec := s.record(uint32(w))
 		if rec == nil {
 			continue
 		}
 		if o := rec.origin(); o == origin || strings.HasSuffix(origin, "/") && strings.HasPrefix(o, origin) {
-			rows = append(rows, s.routeOf(rec.slot()))
+			routes = append(routes, s.routeOf(rec.slot()))
 		}
 	}
-	slices.SortFunc(rows, compareRoutes)
-	return rows
+	slices.SortFunc(routes, compareRoutes)
+	return routes
 }
 
 // mayFit reports whether a record may fit addr.

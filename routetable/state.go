@@ -13,7 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/store/journal"
 )
 
-// state is where a table is kept: a journal of its changes, and a snapshot of the whole now and then. What is in it are the rows that
+// state is where a table is kept: a journal of its changes, and a snapshot of the whole now and then. What is in it are the routes that
 // outlive the process: configured ones, and learned ones with a name.
 type state struct {
 	journal *journal.Journal
@@ -47,7 +47,7 @@ func (e *StateError) Unwrap() error { return e.Err }
 // The directory is this process's alone until Close. Errors are those of the journal package: journal.ErrInUse, *journal.DamageError,
 // *journal.VersionError, and those of the file system.
 //
-// Cost: about a microsecond a row.
+// Cost: about a microsecond a route.
 func Open(dir string, log *slog.Logger, opts ...Option) (*Table, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -69,13 +69,13 @@ func Open(dir string, log *slog.Logger, opts ...Option) (*Table, error) {
 
 // Close waits for changes under way and gives the directory free. Later changes are refused.
 func (t *Table) Close() error {
-	t.turn.Lock()
+	t.editMu.Lock()
 	var err error
 	if t.state != nil && len(t.state.deferred) > 0 && !t.closed {
 		err = t.state.commit(&batch{})
 	}
 	t.closed = true
-	t.turn.Unlock()
+	t.editMu.Unlock()
 	if t.state == nil {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (t *Table) WriteValue(name string, value []byte) error {
 	return t.state.journal.WriteValue(name, value)
 }
 
-// durable reports whether rows of an origin outlive the process.
+// durable reports whether routes of an origin outlive the process.
 func durable(origin string) bool { return origin != OriginSystem && !Live(origin) }
 
 // The flags of a change and of a snapshot.
@@ -150,11 +150,11 @@ func appendTexts(dst []byte, texts map[string]string) []byte {
 func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int64, marked bool, x *historyEntry) (_ []byte, tail iter.Seq[[]byte], kept bool) {
 	l := c.Lists()
 	lists := [...]RouteList{l.Added, l.Updated, {records: c.moved}}
-	gone, rows := l.Removed.count(durable), 0
+	gone, routes := l.Removed.count(durable), 0
 	for _, list := range lists {
-		rows += list.count(durable)
+		routes += list.count(durable)
 	}
-	if gone+rows == 0 && x == nil && !c.MatchSet && !marked {
+	if gone+routes == 0 && x == nil && !c.MatchSet && !marked {
 		return dst, nil, false
 	}
 	objects := make(map[string]string, len(c.Objects))
@@ -170,9 +170,9 @@ func appendChange(dst []byte, s *Snapshot, c *Change, ids *idSource, nextPos int
 			dst = binary.LittleEndian.AppendUint64(dst, l.Removed.id(i))
 		}
 	}
-	dst = appendNumbers(dst, uint64(rows))
+	dst = appendNumbers(dst, uint64(routes))
 	if c.packed != nil {
-		return dst, changeTail(lists, rows == l.Added.Len()+l.Updated.Len()+len(c.moved), x), true
+		return dst, changeTail(lists, routes == l.Added.Len()+l.Updated.Len()+len(c.moved), x), true
 	}
 	for _, list := range lists {
 		for i := range list.Len() {
@@ -208,7 +208,7 @@ func changeTail(lists [3]RouteList, all bool, x *historyEntry) iter.Seq[[]byte] 
 //
 //	snapshot = flags [ marks ] [ objects ] generation revision serial wild position count { record } count { length entry }
 //
-// wild is how many of the rows are not the one address that their pattern is.
+// wild is how many of the routes are not the one address that their pattern is.
 func writeState(w io.Writer, s *Snapshot, keeps func(origin string) bool, ids idSource, nextPos int64, entries []*historyEntry) error {
 	var b []byte
 	flush := func(least int) error {
@@ -259,8 +259,8 @@ func writeState(w io.Writer, s *Snapshot, keeps func(origin string) bool, ids id
 // leastJournal is how long a journal grows before a snapshot takes its place, however small the table is.
 const leastJournal = 8 << 20
 
-// compact begins a snapshot where the journal has grown longer than the table. It is called by whoever commits, with nothing buffered.
-func (t *Table) compact() {
+// compactJournal begins a snapshot where the journal has grown longer than the table. It is called by whoever commits, with nothing buffered.
+func (t *Table) compactJournal() {
 	st := t.state
 	t.mu.Lock()
 	s, live := t.snapshot.Load(), int64(t.arena.live)
@@ -303,8 +303,8 @@ func (t *Table) snapshotDone(size int64, err error) {
 	}
 }
 
-// tell tells the log when the disk begins to refuse changes, and when it takes them again.
-func (s *state) tell(err error) {
+// logWriteResult tells the log when the disk begins to refuse changes, and when it takes them again.
+func (s *state) logWriteResult(err error) {
 	switch {
 	case err == nil && s.refused != "":
 		s.refused = ""
@@ -315,8 +315,8 @@ func (s *state) tell(err error) {
 	}
 }
 
-// mend gives a broken journal up for a new one that begins with the table as it is.
-func (t *Table) mend() error {
+// replaceJournal gives a broken journal up for a new one that begins with the table as it is.
+func (t *Table) replaceJournal() error {
 	st := t.state
 	t.mu.Lock()
 	s, ids, nextPos, entries := t.snapshot.Load(), t.ids, t.nextPos, slices.Clone(t.history.entries)

@@ -39,7 +39,7 @@ func kept(s *Snapshot) string {
 	return b.String() + objectsText(s)
 }
 
-// TestTableOutlivesItsProcess edits a table at random, closes and opens it, and finds its durable rows, its revision and its history.
+// TestTableOutlivesItsProcess edits a table at random, closes and opens it, and finds its durable routes, its revision and its history.
 func TestTableOutlivesItsProcess(t *testing.T) {
 	root := t.TempDir()
 	n := 0
@@ -59,11 +59,11 @@ func TestTableOutlivesItsProcess(t *testing.T) {
 			m.note(t)
 			want, history := kept(m.table.Snapshot()), m.table.History(0, 0)
 			if rapid.Bool().Draw(t, "compact") {
-				m.table.turn.Lock()
-				if err := m.table.mend(); err != nil {
+				m.table.editMu.Lock()
+				if err := m.table.replaceJournal(); err != nil {
 					t.Fatal(err)
 				}
-				m.table.turn.Unlock()
+				m.table.editMu.Unlock()
 			}
 			if err := m.table.Close(); err != nil {
 				t.Fatal(err)
@@ -128,7 +128,7 @@ func TestWaitingEditsShareASync(t *testing.T) {
 	}
 }
 
-// TestDiskFails takes the journal away beneath a table: edits are refused and change nothing, lookups and rows of live connections go on,
+// TestDiskFails takes the journal away beneath a table: edits are refused and change nothing, lookups and routes of live connections go on,
 // and once the disk is back so are edits.
 func TestDiskFails(t *testing.T) {
 	dir := t.TempDir()
@@ -174,9 +174,9 @@ func TestDiskFails(t *testing.T) {
 // inLine runs f, which edits the table, and returns when its edit is in line behind the others. Somebody else has the turn.
 func inLine(table *Table, wg *sync.WaitGroup, f func()) {
 	waiting := func() int {
-		table.asking.Lock()
-		defer table.asking.Unlock()
-		return len(table.asked)
+		table.queueMu.Lock()
+		defer table.queueMu.Unlock()
+		return len(table.queued)
 	}
 	before := waiting()
 	wg.Go(f)
@@ -185,9 +185,9 @@ func inLine(table *Table, wg *sync.WaitGroup, f func()) {
 	}
 }
 
-// TestLiveRowsDoNotWaitForAFullDisk has rows of live connections come and go while edits before them wait for a disk that then refuses: the
-// edits are given up, the rows are as their connections say.
-func TestLiveRowsDoNotWaitForAFullDisk(t *testing.T) {
+// TestLiveRoutesDoNotWaitForAFullDisk has routes of live connections come and go while edits before them wait for a disk that then refuses: the
+// edits are given up, the routes are as their connections say.
+func TestLiveRoutesDoNotWaitForAFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	do, table := must(t), openTable(t, dir)
 	do(table.Add("A", "h1"))
@@ -205,7 +205,7 @@ func TestLiveRowsDoNotWaitForAFullDisk(t *testing.T) {
 	if err := table.state.journal.Close(); err != nil {
 		t.Fatal(err)
 	}
-	table.turn.Lock() // the disk is slow
+	table.editMu.Lock() // the disk is slow
 	var wg sync.WaitGroup
 	in := func(f func()) { inLine(table, &wg, f) }
 	refused := func() {
@@ -218,7 +218,7 @@ func TestLiveRowsDoNotWaitForAFullDisk(t *testing.T) {
 	in(func() { do(table.Withdraw("link:1")) })
 	in(refused)
 	in(func() { do(table.Add("A", "link:2", WithOrigin("link:2"))) })
-	table.turn.Unlock()
+	table.editMu.Unlock()
 	wg.Wait()
 	s := table.Snapshot()
 	if got := kept(s); got != before {
@@ -303,8 +303,8 @@ func FuzzReplay(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	for _, row := range [][2]string{{"A", "h1"}, {"a/*", "amqp://h/$1"}, {"glob:{a,b}", "null"}, {"A", "h2"}} {
-		if _, err := table.Add(row[0], row[1], WithNote("n")); err != nil {
+	for _, route := range [][2]string{{"A", "h1"}, {"a/*", "amqp://h/$1"}, {"glob:{a,b}", "null"}, {"A", "h2"}} {
+		if _, err := table.Add(route[0], route[1], WithNote("n")); err != nil {
 			f.Fatal(err)
 		}
 	}
@@ -402,7 +402,7 @@ func TestEditsOfOneBatch(t *testing.T) {
 		}
 		for range rapid.IntRange(1, 3).Draw(t, "batches") {
 			var waiting sync.WaitGroup
-			table.turn.Lock()
+			table.editMu.Lock()
 			for range rapid.IntRange(1, 12).Draw(t, "edits") {
 				ops := draw()
 				c, err := plain.Apply(ops...)
@@ -413,11 +413,11 @@ func TestEditsOfOneBatch(t *testing.T) {
 					}
 				})
 			}
-			table.turn.Unlock()
+			table.editMu.Unlock()
 			waiting.Wait()
 			s := table.Snapshot()
 			checkTable(t, s)
-			if got, want := strings.Join(rowTexts(s), "\n"), strings.Join(rowTexts(plain.Snapshot()), "\n"); got != want {
+			if got, want := strings.Join(routeTexts(s), "\n"), strings.Join(routeTexts(plain.Snapshot()), "\n"); got != want {
 				t.Fatalf("got\n%s\nwant\n%s", got, want)
 			}
 			if s.Generation() != plain.Generation() || s.Revision() != plain.Revision() || s.Match() != plain.Snapshot().Match() {

@@ -16,25 +16,25 @@ type Table struct {
 	snapshot atomic.Pointer[Snapshot]
 	claimed  atomic.Bool
 
-	asking  sync.Mutex // guards asked; a leaf
-	asked   []*Request // in line; whoever finds it empty works it off
+	queueMu sync.Mutex // guards asked; a leaf
+	queued  []*Request // in line; whoever finds it empty works it off
 	callers sync.Pool  // of *caller
 
-	turn    sync.Mutex // held while edits are done and committed; guards what follows
-	head    *Snapshot  // the newest, maybe not yet to be seen
-	batch   batch      // what was done and is not to be seen yet
-	idle    *edit      // room of the last edit, or nil
-	scratch *Snapshot  // one that nobody has, or nil
-	line    []*Request // is worked off
-	rest    []*Request // of line, while the turn is handed over
-	spare   []*Request // room for the next line
-	arena   arena
-	ids     idSource
-	indexes map[string]*patternIndex // of head; see finder
-	owner   persistent.Owner         // the last edit's
-	nextPos int64                    // the last position given
-	queue   []Change                 // to be seen and not yet told to the watchers
-	closed  bool
+	editMu      sync.Mutex // held while edits are done and committed; guards what follows
+	head        *Snapshot  // the newest, maybe not yet to be seen
+	batch       batch      // what was done and is not to be seen yet
+	spareEdit   *edit      // room of the last edit, or nil
+	scratch     *Snapshot  // one that nobody has, or nil
+	taken       []*Request // is worked off
+	remaining   []*Request // of line, while the turn is handed over
+	spare       []*Request // room for the next line
+	arena       arena
+	ids         idSource
+	indexes     map[string]*patternIndex // of head; see finder
+	owner       persistent.Owner         // the last edit's
+	nextPos     int64                    // the last position given
+	unannounced []Change                 // to be seen and not yet told to the watchers
+	closed      bool
 
 	leads   bool   // another table mirrors this one; set before the table is used
 	state   *state // set before the table is used; nil is none
@@ -53,7 +53,7 @@ type watcher struct {
 // Option sets up a table.
 type Option func(*Table)
 
-// DynamicHosts lets captures supply whole hosts in every row, as if each had dynamic-host set: for a client's own table.
+// DynamicHosts lets captures supply whole hosts in every route, as if each had dynamic-host set: for a client's own table.
 func DynamicHosts() Option {
 	return func(t *Table) { t.snapshot.Load().dynamicHosts = true }
 }
@@ -69,7 +69,7 @@ func New(opts ...Option) *Table {
 	return t
 }
 
-// Load reads a table from either file form. The rows are the operator's.
+// Load reads a table from either file form. The routes are the operator's.
 func Load(r io.Reader, opts ...Option) (*Table, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
@@ -92,7 +92,7 @@ func (t *Table) Snapshot() *Snapshot { return t.snapshot.Load() }
 // Generation counts all changes.
 func (t *Table) Generation() uint64 { return t.Snapshot().generation }
 
-// Revision counts the changes of configured rows.
+// Revision counts the changes of configured routes.
 func (t *Table) Revision() uint64 { return t.Snapshot().revision }
 
 // Lookup returns the groups for addr, for a message without properties. See Snapshot.LookupInto.
@@ -107,17 +107,17 @@ func (t *Table) LookupInto(dst []Group, addr string, property func(string) (stri
 // which op failed where there are several. A change that does nothing moves no counter and tells no watcher.
 //
 // With a state directory it returns when the change is on disk, and a *StateError where it cannot be.
-func (t *Table) Apply(ops ...Op) (Change, error) { return t.request(&Author{}, ops, nil) }
+func (t *Table) Apply(ops ...Op) (Change, error) { return t.submit(&Author{}, ops, nil) }
 
 // ApplyAs is Apply with an author for the history.
 func (t *Table) ApplyAs(a Author, ops ...Op) (Change, error) {
-	return t.request(&a, ops, nil)
+	return t.submit(&a, ops, nil)
 }
 
 // Plan is ApplyAs with ops that are made of the table as it is: no other edit comes between plan and its ops. plan may not edit the table,
 // and may be called again where the edit has to be done again. It may run on the goroutine of another writer. No ops change nothing.
 func (t *Table) Plan(a Author, plan func(*Snapshot) ([]Op, error)) (Change, error) {
-	return t.request(&a, nil, plan)
+	return t.submit(&a, nil, plan)
 }
 
 // resume makes the table that of a snapshot: one read from disk, or an older one where newer ones were given up.
@@ -162,12 +162,12 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	}
 	if len(c.Added)+len(c.Updated) <= bulk {
 		for _, r := range c.Added {
-			c.Warnings = s.warnRow(c.Warnings, r)
+			c.Warnings = s.warnRoute(c.Warnings, r)
 		}
 		for _, r := range c.Updated {
-			c.Warnings = s.warnRow(c.Warnings, r)
+			c.Warnings = s.warnRoute(c.Warnings, r)
 		}
-		c.Warnings = s.warnManyLoose(c.Warnings, c.Added)
+		c.Warnings = s.warnManyUnindexed(c.Warnings, c.Added)
 	}
 	s.index.refresh(s, e.owner)
 	return s, c, nil
@@ -203,15 +203,15 @@ func (t *Table) Claim() (release func(), ok bool) {
 	return func() { t.claimed.Store(false) }, true
 }
 
-// tellWatchers is called by whoever has the turn.
-func (t *Table) tellWatchers() {
-	if len(t.queue) == 0 {
+// notifyWatchers is called by whoever has the turn.
+func (t *Table) notifyWatchers() {
+	if len(t.unannounced) == 0 {
 		return
 	}
 	t.mu.Lock()
 	watchers := t.watchers
 	t.mu.Unlock()
-	for _, c := range t.queue {
+	for _, c := range t.unannounced {
 		for _, w := range watchers {
 			if !w.packed {
 				c = c.Unpack()
@@ -219,8 +219,8 @@ func (t *Table) tellWatchers() {
 			w.f(c)
 		}
 	}
-	clear(t.queue)
-	if t.queue = t.queue[:0]; cap(t.queue) > keepRoom {
-		t.queue = nil
+	clear(t.unannounced)
+	if t.unannounced = t.unannounced[:0]; cap(t.unannounced) > maxSpareRequests {
+		t.unannounced = nil
 	}
 }

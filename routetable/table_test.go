@@ -17,22 +17,22 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
-// rowTexts lists the rows of a table, columns included.
-func rowTexts(s *Snapshot) []string {
-	var rows []string
+// routeTexts lists the routes of a table, columns included.
+func routeTexts(s *Snapshot) []string {
+	var routes []string
 	for r := range s.Routes() {
 		text := arrowText(r, 0)
 		if r.Origin != OriginOperator {
 			text += " of " + r.Origin
 		}
-		rows = append(rows, text)
+		routes = append(routes, text)
 	}
-	return rows
+	return routes
 }
 
-func wantRows(t *testing.T, table *Table, want ...string) {
+func wantRoutes(t *testing.T, table *Table, want ...string) {
 	t.Helper()
-	if got := rowTexts(table.Snapshot()); !slices.Equal(got, want) {
+	if got := routeTexts(table.Snapshot()); !slices.Equal(got, want) {
 		t.Errorf("got rows\n  %s\nwant\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
 }
@@ -48,7 +48,7 @@ func must(t *testing.T) func(Change, error) Change {
 	}
 }
 
-func TestAddOfARowThatIsThere(t *testing.T) {
+func TestAddOfARouteThatIsThere(t *testing.T) {
 	do, table := must(t), New()
 	do(table.Add("COLOSSUS", "5.6.7.8:1234", WithPick(PickAny)))
 	c := do(table.Add("COLOSSUS", "AMQP://5.6.7.8:1234"))
@@ -60,7 +60,7 @@ func TestAddOfARowThatIsThere(t *testing.T) {
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), "set") {
 		t.Errorf("got %v", err)
 	}
-	// An absent name is not an empty one, and a learned row is another row.
+	// An absent name is not an empty one, and a learned route is another route.
 	do(table.Add("COLOSSUS", "5.6.7.8:1234/"))
 	do(table.Add("COLOSSUS", "5.6.7.8:1234", WithOrigin("link:7")))
 	do(table.Add("COLOSSUS", "5.6.7.8:1234", WithOrigin("link:8")))
@@ -140,7 +140,7 @@ func TestVerbs(t *testing.T) {
 			for i := range c.want {
 				c.want[i] = strings.TrimSuffix(c.want[i], " ; order=0")
 			}
-			wantRows(t, table, c.want...)
+			wantRoutes(t, table, c.want...)
 			if change.Note != c.note {
 				t.Errorf("got note %q, want %q", change.Note, c.note)
 			}
@@ -155,9 +155,9 @@ func TestVerbs(t *testing.T) {
 func TestReplaceKeepsTheNote(t *testing.T) {
 	do, table := must(t), New()
 	do(table.Add("A", "h1", WithNote("main"), WithPick(PickAny), WithOrder(3), WithOrigin("file:x")))
-	id := rowAt(table, 0).ID
+	id := routeAt(table, 0).ID
 	c := do(table.Replace("A", "h2"))
-	wantRows(t, table, "A --> h2 ; note=main of file:x")
+	wantRoutes(t, table, "A --> h2 ; note=main of file:x")
 	if len(c.Updated) != 1 || c.Updated[0].ID != id || c.Before[0].Address != "h1" {
 		t.Errorf("got %+v", c)
 	}
@@ -172,11 +172,11 @@ func TestInsertHasRoom(t *testing.T) {
 		do(table.InsertBefore("B", fmt.Sprint("X", i), "h"))
 		want = append(want, fmt.Sprintf("X%d --> h", i))
 	}
-	wantRows(t, table, append(append([]string{"A --> h"}, want...), "B --> h")...)
+	wantRoutes(t, table, append(append([]string{"A --> h"}, want...), "B --> h")...)
 	checkTable(t, table.Snapshot())
 }
 
-func TestLearnedRows(t *testing.T) {
+func TestLearnedRoutes(t *testing.T) {
 	do, table := must(t), New()
 	do(table.Add("A", "link:7", WithOrigin("link:7")))
 	do(table.Add("topic:a", "peer:B", WithOrigin("peer:B/3/s1")))
@@ -198,12 +198,12 @@ func TestLearnedRows(t *testing.T) {
 	}
 	do(table.Set("A", "link:7", WithOrigin("link:7"), WithOrder(2), WithWeight(5)))
 	do(table.Withdraw("peer:B/3/"))
-	wantRows(t, table, "topic:b --> peer:B of peer:B/4/s2", "topic:b --> peer:BB of peer:BB/4/s2",
+	wantRoutes(t, table, "topic:b --> peer:B of peer:B/4/s2", "topic:b --> peer:BB of peer:BB/4/s2",
 		"event:* --> replay:ring ; optional of system", "A --> link:7 ; weight=5 ; order=2 of link:7")
 	do(table.Withdraw("peer:B/4/s2"))
 	do(table.DeletePattern("A", WithOrigin("link:7")))
 	do(table.Clear(WithOrigin("peer:BB/4/s2")))
-	wantRows(t, table, "event:* --> replay:ring ; optional of system")
+	wantRoutes(t, table, "event:* --> replay:ring ; optional of system")
 	if _, err := table.Withdraw(""); err == nil {
 		t.Error("a withdraw without an origin was done")
 	}
@@ -301,16 +301,16 @@ func TestLoadModes(t *testing.T) {
 	do(table.Add("C", "h3", WithOrigin("file:x")))
 	do(table.Add("D", "h4", WithOrigin(OriginCluster)))
 	do(table.Add("E", "link:1", WithOrigin("link:1")))
-	id := rowAt(table, 1).ID
+	id := routeAt(table, 1).ID
 	c := do(table.LoadFile(parse("match: first\nN --> h9\nB --> h2\nA --> h1 ; pick=any\nZ --> h8\n"), LoadReplace))
-	wantRows(t, table, "D --> h4 of cluster", "E --> link:1 of link:1", "N --> h9", "B --> h2", "A --> h1 ; pick=any", "Z --> h8")
+	wantRoutes(t, table, "D --> h4 of cluster", "E --> link:1 of link:1", "N --> h9", "B --> h2", "A --> h1 ; pick=any", "Z --> h8")
 	if table.Snapshot().Match() != MatchFirst || !c.MatchSet {
 		t.Error("the match mode is not loaded")
 	}
-	if rowAt(table, 3).ID != id {
+	if routeAt(table, 3).ID != id {
 		t.Error("a row that is in the file too got another id")
 	}
-	// A second load of the same changes nothing; one with a new row in the middle moves no other.
+	// A second load of the same changes nothing; one with a new route in the middle moves no other.
 	if c := do(table.LoadFile(parse("match: first\nN --> h9\nB --> h2\nA --> h1 ; pick=any\nZ --> h8\n"), LoadReplace)); c.Changed() {
 		t.Errorf("got %+v", c)
 	}
@@ -318,7 +318,7 @@ func TestLoadModes(t *testing.T) {
 	if len(c.Added) != 1 || len(c.Updated)+len(c.Removed) != 0 {
 		t.Errorf("got %d added, %d updated, %d removed", len(c.Added), len(c.Updated), len(c.Removed))
 	}
-	// Rows of two orders stand apart: which of them was made first is no difference.
+	// Routes of two orders stand apart: which of them was made first is no difference.
 	late := New()
 	do(late.Add("A", "h1", WithOrder(2)))
 	do(late.Add("B", "h2"))
@@ -327,20 +327,20 @@ func TestLoadModes(t *testing.T) {
 		t.Errorf("a load of the rows that are there: got %+v", c)
 	}
 	c = do(late.LoadFile(parse("A --> h1 ; order=1\nC --> h3 ; order=2\nB --> h2 ; order=3\nD --> h4\n"), LoadReplace))
-	wantRows(t, late, "D --> h4", "A --> h1 ; order=1", "C --> h3 ; order=2", "B --> h2 ; order=3")
+	wantRoutes(t, late, "D --> h4", "A --> h1 ; order=1", "C --> h3 ; order=2", "B --> h2 ; order=3")
 	if len(c.Added) != 1 || len(c.Updated) != 2 || len(c.Removed) != 0 {
 		t.Errorf("got %d added, %d updated, %d removed", len(c.Added), len(c.Updated), len(c.Removed))
 	}
 	checkTable(t, late.Snapshot())
 	do(table.LoadFile(parse("N --> h9 ; note=n\nO --> h6\n"), LoadMerge))
-	wantRows(t, table, "D --> h4 of cluster", "E --> link:1 of link:1", "N --> h9 ; note=n", "M --> h7", "B --> h2", "A --> h1 ; pick=any",
+	wantRoutes(t, table, "D --> h4 of cluster", "E --> link:1 of link:1", "N --> h9 ; note=n", "M --> h7", "B --> h2", "A --> h1 ; pick=any",
 		"Z --> h8", "O --> h6")
 	if table.Snapshot().Match() != MatchFirst {
 		t.Error("a merge without a match mode set it")
 	}
 	do(table.LoadFile(parse("F1 --> h1\nF2 --> h2\n"), LoadReplace, WithOrigin("file:f")))
 	do(table.LoadFile(parse("F2 --> h2\nO --> h6\n"), LoadReplace, WithOrigin("file:f")))
-	wantRows(t, table, "D --> h4 of cluster", "E --> link:1 of link:1", "N --> h9 ; note=n", "M --> h7", "B --> h2", "A --> h1 ; pick=any",
+	wantRoutes(t, table, "D --> h4 of cluster", "E --> link:1 of link:1", "N --> h9 ; note=n", "M --> h7", "B --> h2", "A --> h1 ; pick=any",
 		"Z --> h8", "O --> h6", "F2 --> h2 of file:f")
 	checkTable(t, table.Snapshot())
 	// All or nothing, with the line.
@@ -351,7 +351,7 @@ func TestLoadModes(t *testing.T) {
 	}
 }
 
-func TestLoadBesideRowsOfOtherOrigins(t *testing.T) {
+func TestLoadBesideRoutesOfOtherOrigins(t *testing.T) {
 	table := New()
 	must(t)(table.Add("A", "h", WithOrigin(OriginCluster)))
 	must(t)(table.Add("D", "h"))
@@ -363,10 +363,10 @@ func TestLoadBesideRowsOfOtherOrigins(t *testing.T) {
 		must(t)(table.LoadFile(&f, LoadReplace))
 	}
 	load("D", "B", "A", "C", "A")
-	wantRows(t, table, "A --> h of cluster", "D --> h", "B --> h", "C --> h")
+	wantRoutes(t, table, "A --> h of cluster", "D --> h", "B --> h", "C --> h")
 	load("B", "A")
 	load("E", "A")
-	wantRows(t, table, "A --> h of cluster", "E --> h")
+	wantRoutes(t, table, "A --> h of cluster", "E --> h")
 }
 
 func TestWatchersAreToldInOrder(t *testing.T) {
@@ -401,7 +401,7 @@ func TestWatchersAreToldInOrder(t *testing.T) {
 	}
 }
 
-// TestReadersSeeWholeBatches has one writer move a pair of rows about while readers look.
+// TestReadersSeeWholeBatches has one writer move a pair of routes about while readers look.
 func TestReadersSeeWholeBatches(t *testing.T) {
 	table := New()
 	do := must(t)
@@ -476,21 +476,21 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	if used != len(ids) || s.Len() != len(ids) {
 		t.Errorf("%d slots are used, the order has %d rows, counted %d", used, s.Len(), len(ids))
 	}
-	for text, rows := range byPattern {
-		if got, _ := s.RowsOf(text, len(rows)); !slices.EqualFunc(got, rows, func(a, b *Route) bool { return a.ID == b.ID }) {
+	for text, routes := range byPattern {
+		if got, _ := s.RowsOf(text, len(routes)); !slices.EqualFunc(got, routes, func(a, b *Route) bool { return a.ID == b.ID }) {
 			t.Errorf("the rows of %q are not found", text)
 		}
-		for _, r := range rows {
+		for _, r := range routes {
 			if got := s.find(text, r.c.key, r.Origin); got == nil || got.Pattern != text || got.c.key != r.c.key || got.Origin != r.Origin && !(Configured(got.Origin) && Configured(r.Origin)) {
 				t.Errorf("the row %q --> %q of %s is not found", text, r.Address, r.Origin)
 			}
 		}
-		if got := s.firstOf(text, func(record) bool { return true }); got == nil || got.ID != rows[0].ID {
+		if got := s.firstOf(text, func(record) bool { return true }); got == nil || got.ID != routes[0].ID {
 			t.Errorf("the first row of %q is not found", text)
 		}
 	}
 	total := 0
-	for _, n := range s.index.filed {
+	for _, n := range s.index.formCounts {
 		total += int(n)
 	}
 	if total != forms || s.index.keys.Len() != words {
@@ -498,7 +498,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	}
 }
 
-// checkFiled looks up what a row must be filed under, and returns how many words and forms that is.
+// checkFiled looks up what a route must be filed under, and returns how many words and forms that is.
 func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (words, forms int) {
 	p, seen := r.c.pattern, map[uint32]bool{}
 	must := func(h uint64) {
@@ -519,11 +519,11 @@ func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (w
 	filed := map[uint32]bool{}
 	for i := range p.Forms {
 		found := false
-		for _, k := range keysOf(nil, &p.Forms[i]) {
+		for _, k := range appendFormKeys(nil, &p.Forms[i]) {
 			if slices.Contains(s.index.keys.Get(uint32(k.hash>>32)), k.hash>>32<<32|uint64(uint32(r.ID))) {
 				found = true
 				filed[uint32(k.hash>>32)] = true
-				if k.kind != kindRest && !s.index.paths.has(k.hash) && !s.index.grams.has(k.hash) {
+				if k.kind != kindCatchAll && !s.index.paths.has(k.hash) && !s.index.grams.has(k.hash) {
 					t.Errorf("the filter does not know a key of %q", r.Pattern)
 				}
 			}
@@ -535,7 +535,7 @@ func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (w
 	return len(seen) + len(filed), len(filed)
 }
 
-// naiveMatches is the documented meaning of a lookup, row by row.
+// naiveMatches is the documented meaning of a lookup, route by route.
 func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)) [][]*Route {
 	return naiveAmong(s, s.Routes(), addr, property)
 }
@@ -544,19 +544,19 @@ func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)
 func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(string) (string, bool)) (groups [][]*Route) {
 	mode := s.mode(addr)
 	for _, fallback := range []bool{false, true} {
-		var rows []*Route
+		var routes []*Route
 		var end *Route
 		for r := range all {
 			if r.Fallback != fallback || !r.c.pattern.Match(addr) || r.c.when != nil && (property == nil || !r.c.when.Match(property)) {
 				continue
 			}
-			rows = append(rows, r)
+			routes = append(routes, r)
 			if !r.Optional && end == nil {
 				end = r
 			}
 		}
 		if end != nil {
-			rows = slices.DeleteFunc(rows, func(r *Route) bool {
+			routes = slices.DeleteFunc(routes, func(r *Route) bool {
 				tap := r.Optional && r.before(end)
 				switch mode {
 				case address.FirstPattern:
@@ -571,7 +571,7 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 		}
 		found := false
 		at := map[string]int{}
-		for _, r := range rows {
+		for _, r := range routes {
 			id := fmt.Sprint(r.Pattern, r.Pick)
 			i, ok := at[id]
 			if !ok {
@@ -595,7 +595,7 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 	return groups
 }
 
-// TestTableAgainstModel does random edits and holds every lookup to the naive one, and the rows of configured edits to a plain list.
+// TestTableAgainstModel does random edits and holds every lookup to the naive one, and the routes of configured edits to a plain list.
 func TestTableAgainstModel(t *testing.T) {
 	patterns := []string{"a", "b", "a/b", "*", "a/*", "%", "%/b", `a\*`, "glob:{a,b}/*", "glob:**", "topic:a", "topic:a/*", "topic:**", "web:x/*", "rpc:a", "rpc:*", "$r/*", "relay:d/%"}
 	addresses := []string{"h1", "amqp://h2/q", "H1:5672", "null", "amqp://h/$1", "amqp://$1", "peer:p", "x://y"}
@@ -623,15 +623,15 @@ func TestTableAgainstModel(t *testing.T) {
 			op.Anchor, op.Before = rapid.SampledFrom(patterns).Draw(t, "anchor"), rapid.Bool().Draw(t, "before")
 			op.Addresses = []string{address, rapid.SampledFrom(addresses).Draw(t, "second")}
 			before := table.Snapshot()
-			rows := rowTexts(before)
+			routes := routeTexts(before)
 			c, err := table.Apply(op)
 			if err != nil && table.Snapshot() != before {
 				t.Fatalf("%s failed and changed the table: %v", op.Verb, err)
 			}
-			if !slices.Equal(rows, rowTexts(before)) {
+			if !slices.Equal(routes, routeTexts(before)) {
 				t.Fatalf("%s changed an old snapshot", op.Verb)
 			}
-			if err == nil && c.Changed() == slices.Equal(rows, rowTexts(table.Snapshot())) && len(c.Updated) == 0 {
+			if err == nil && c.Changed() == slices.Equal(routes, routeTexts(table.Snapshot())) && len(c.Updated) == 0 {
 				t.Fatalf("%s says changed is %v", op.Verb, c.Changed())
 			}
 		}
@@ -645,44 +645,44 @@ func TestTableAgainstModel(t *testing.T) {
 				}
 				var got [][]*Route
 				for i, g := range s.LookupInto(nil, addr, property) {
-					var rows []*Route
+					var routes []*Route
 					for _, m := range g.Matches {
 						if (m.Hop == nil) == (m.Problem == "") || m.Route.Pattern != g.Pattern || m.Route.Pick != g.Pick {
 							t.Fatalf("a bad match of %q: %+v", addr, m)
 						}
-						rows = append(rows, m.Route)
+						routes = append(routes, m.Route)
 					}
 					if g.Number != i+1 {
 						t.Fatalf("group %d has number %d", i, g.Number)
 					}
-					got = append(got, rows)
+					got = append(got, routes)
 				}
-				if want := naiveMatches(s, addr, property); !sameRows(got, want) {
-					t.Fatalf("%q with %q: got %v, want %v in\n%s", addr, k, got, want, strings.Join(rowTexts(s), "\n"))
+				if want := naiveMatches(s, addr, property); !sameRoutes(got, want) {
+					t.Fatalf("%q with %q: got %v, want %v in\n%s", addr, k, got, want, strings.Join(routeTexts(s), "\n"))
 				}
 			}
 		}
 	})
 }
 
-// sameRows compares groups by the ids of their rows.
-func sameRows(a, b [][]*Route) bool {
+// sameRoutes compares groups by the ids of their routes.
+func sameRoutes(a, b [][]*Route) bool {
 	return slices.EqualFunc(a, b, func(a, b []*Route) bool {
 		return slices.EqualFunc(a, b, func(a, b *Route) bool { return a.ID == b.ID })
 	})
 }
 
-// rowAt is the nth row of a table.
-func rowAt(t *Table, n int) *Route {
+// routeAt is the nth route of a table.
+func routeAt(t *Table, n int) *Route {
 	for r := range t.Snapshot().RoutesFrom(n) {
 		return r
 	}
 	return nil
 }
 
-// TestRowsComeAndGoInFullChunks edits rows with long notes until memory was given up many times: with rows of the chunk that is given up among
+// TestRoutesComeAndGoInFullChunks edits routes with long notes until memory was given up many times: with routes of the chunk that is given up among
 // those that the edit drops.
-func TestRowsComeAndGoInFullChunks(t *testing.T) {
+func TestRoutesComeAndGoInFullChunks(t *testing.T) {
 	table := New()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want := map[string]string{}
@@ -690,14 +690,14 @@ func TestRowsComeAndGoInFullChunks(t *testing.T) {
 		var ops []Op
 		for range 1 + rnd.IntN(4) {
 			pattern := fmt.Sprintf("row/%d", rnd.IntN(40))
-			row := NewRoute(pattern, "h1")
-			row.Note = fmt.Sprintf("%d-%s", n, strings.Repeat("n", rnd.IntN(60_000)))
+			route := NewRoute(pattern, "h1")
+			route.Note = fmt.Sprintf("%d-%s", n, strings.Repeat("n", rnd.IntN(60_000)))
 			if rnd.IntN(3) == 0 {
-				ops = append(ops, Op{Verb: VerbDeletePattern, Route: row})
+				ops = append(ops, Op{Verb: VerbDeletePattern, Route: route})
 				delete(want, pattern)
 			} else {
-				ops = append(ops, Op{Verb: VerbReplace, Route: row, Columns: ColNote})
-				want[pattern] = row.Note
+				ops = append(ops, Op{Verb: VerbReplace, Route: route, Columns: ColNote})
+				want[pattern] = route.Note
 			}
 		}
 		if _, err := table.Apply(ops...); err != nil {
@@ -723,7 +723,7 @@ func TestRowsComeAndGoInFullChunks(t *testing.T) {
 	checkTable(t, table.Snapshot())
 }
 
-// TestAFileKeepsItsPlace changes rows of a file that another file's rows stand behind.
+// TestAFileKeepsItsPlace changes routes of a file that another file's routes stand behind.
 func TestAFileKeepsItsPlace(t *testing.T) {
 	do, table := must(t), New()
 	load := func(origin, text string) {
@@ -740,7 +740,7 @@ func TestAFileKeepsItsPlace(t *testing.T) {
 	load("file:2", "* --> h2\n")
 	for _, c := range []struct{ text, want string }{
 		{"X --> h3\nY --> h1\n", "X Y M *"},
-		{"X --> h4\nY --> h4\n", "X Y M *"}, // none of the rows is left
+		{"X --> h4\nY --> h4\n", "X Y M *"}, // none of the routes is left
 		{"Y --> h4\nX --> h4\n", "Y X M *"}, // in another order
 		{"Y --> h4\nX --> h4\nZ --> h1\nZ --> h2\n", "Y X Z Z M *"},
 		{"A --> h\nB --> h\nY --> h4\nC --> h\nX --> h4\n", "A B Y C X M *"},
@@ -755,16 +755,16 @@ func TestAFileKeepsItsPlace(t *testing.T) {
 			t.Errorf("%q: got %s, want %s", c.text, text, c.want)
 		}
 	}
-	// Room between two rows runs out, over and over.
+	// Room between two routes runs out, over and over.
 	for i := range 120 {
 		load("file:1", fmt.Sprintf("B --> h\nN%d --> h\nNEW --> h\n", i))
 	}
-	wantRows(t, table, "B --> h of file:1", "N119 --> h of file:1", "NEW --> h of file:1", "M --> h", "* --> h2 of file:2")
+	wantRoutes(t, table, "B --> h of file:1", "N119 --> h of file:1", "NEW --> h of file:1", "M --> h", "* --> h2 of file:2")
 	for i := range 60 {
 		do(table.InsertBefore("NEW", fmt.Sprint("I", i), "h"))
 	}
 	load("file:1", "B --> h\nP --> h\nQ --> h\nNEW --> h\n")
-	if got := rowTexts(table.Snapshot()); got[0] != "B --> h of file:1" || got[len(got)-3] != "NEW --> h of file:1" || got[len(got)-4] != "Q --> h of file:1" {
+	if got := routeTexts(table.Snapshot()); got[0] != "B --> h of file:1" || got[len(got)-3] != "NEW --> h of file:1" || got[len(got)-4] != "Q --> h of file:1" {
 		t.Errorf("got %v", got)
 	}
 }

@@ -138,7 +138,7 @@ func TestTheStateGetsVersion2WithTheFirstRouteThatNeedsIt(t *testing.T) {
 			// A snapshot without the route still has it in the history.
 			revision, want := table.Revision(), table.Snapshot().File(false).Routes
 			do(table.Apply(Op{Verb: VerbClear}))
-			do(Change{}, table.mend())
+			do(Change{}, table.replaceJournal())
 			reopen(2, 2)
 			do(table.Apply(Op{Verb: VerbRollback, To: revision}))
 			if got := table.Snapshot().File(false).Routes; !sameTables(got, want) {

@@ -23,18 +23,18 @@ type Request struct {
 	Change Change
 	Err    error
 
-	caller   *caller
-	passing  bool // it has nothing for the disk, and may wait behind those that have
-	panicked any  // what it panicked with
+	caller     *caller
+	memoryOnly bool // it has nothing for the disk, and may wait behind those that have
+	panicked   any  // what it panicked with
 }
 
 // caller waits for its requests.
 type caller struct {
-	left      int           // requests without an answer; owned by whoever has the turn
-	takesOver bool          // the turn is handed to it, with a batch to be committed
-	done      chan struct{} // one signal where left gets 0, or where it takes over
-	one       Request
-	list      [1]*Request
+	unanswered int           // requests without an answer; owned by whoever has the turn
+	takesOver  bool          // the turn is handed to it, with a batch to be committed
+	done       chan struct{} // one signal where left gets 0, or where it takes over
+	one        Request
+	list       [1]*Request
 }
 
 // batch is edits that are shown together.
@@ -46,7 +46,7 @@ type batch struct {
 	frames   []frame    // for the journal
 	payloads []byte     // of frames
 	ready    []*Request // answered whatever becomes of the batch
-	waits    []*Request // answered when it is shown
+	waiting  []*Request // answered when it is shown
 }
 
 type frame struct {
@@ -58,13 +58,13 @@ type frame struct {
 
 // Bounds of a batch, and of the room that is kept for the next.
 const (
-	maxBatchBytes = 4 << 20
-	keepRoom      = 1 << 14 // requests
+	maxBatchBytes    = 4 << 20
+	maxSpareRequests = 1 << 14 // requests
 )
 
-// clear makes room for the next batch.
-func (b *batch) clear() {
-	if cap(b.changes) > keepRoom || cap(b.waits) > keepRoom || cap(b.ready) > keepRoom || cap(b.payloads) > 2*maxBatchBytes {
+// reset makes room for the next batch.
+func (b *batch) reset() {
+	if cap(b.changes) > maxSpareRequests || cap(b.waiting) > maxSpareRequests || cap(b.ready) > maxSpareRequests || cap(b.payloads) > 2*maxBatchBytes {
 		*b = batch{}
 		return
 	}
@@ -73,8 +73,8 @@ func (b *batch) clear() {
 	clear(b.entries)
 	clear(b.frames)
 	clear(b.ready)
-	clear(b.waits)
-	b.changes, b.entries, b.frames, b.payloads, b.ready, b.waits = b.changes[:0], b.entries[:0], b.frames[:0], b.payloads[:0], b.ready[:0], b.waits[:0]
+	clear(b.waiting)
+	b.changes, b.entries, b.frames, b.payloads, b.ready, b.waiting = b.changes[:0], b.entries[:0], b.frames[:0], b.payloads[:0], b.ready[:0], b.waiting[:0]
 }
 
 // PlanAll does edits in their order, each as Plan does and each a change of its own, and returns when all are answered. One that fails does
@@ -83,12 +83,12 @@ func (t *Table) PlanAll(list []*Request) {
 	if len(list) == 0 {
 		return
 	}
-	c := t.caller()
-	c.left = len(list)
+	c := t.newCaller()
+	c.unanswered = len(list)
 	for _, x := range list {
 		*x = Request{Author: x.Author, Plan: x.Plan, Ops: x.Ops, caller: c}
 	}
-	t.ask(c, list)
+	t.enqueue(c, list)
 	t.callers.Put(c)
 	for _, x := range list {
 		if x.caller = nil; x.panicked != nil {
@@ -97,20 +97,20 @@ func (t *Table) PlanAll(list []*Request) {
 	}
 }
 
-func (t *Table) caller() *caller {
+func (t *Table) newCaller() *caller {
 	if c, ok := t.callers.Get().(*caller); ok {
 		return c
 	}
 	return &caller{done: make(chan struct{}, 1)}
 }
 
-// request is PlanAll of one.
-func (t *Table) request(a *Author, ops []Op, plan func(*Snapshot) ([]Op, error)) (Change, error) {
-	c := t.caller()
-	c.left = 1
+// submit is PlanAll of one.
+func (t *Table) submit(a *Author, ops []Op, plan func(*Snapshot) ([]Op, error)) (Change, error) {
+	c := t.newCaller()
+	c.unanswered = 1
 	c.one.Author, c.one.Ops, c.one.Plan, c.one.caller = *a, ops, plan, c
 	c.list[0] = &c.one
-	t.ask(c, c.list[:])
+	t.enqueue(c, c.list[:])
 	change, err, panicked := c.one.Change, c.one.Err, c.one.panicked
 	c.one = Request{}
 	t.callers.Put(c)
@@ -120,76 +120,76 @@ func (t *Table) request(a *Author, ops []Op, plan func(*Snapshot) ([]Op, error))
 	return change, err
 }
 
-// ask puts requests in line and returns when they are answered.
-func (t *Table) ask(c *caller, list []*Request) {
-	t.asking.Lock()
-	first := len(t.asked) == 0
-	t.asked = append(t.asked, list...)
-	t.asking.Unlock()
+// enqueue puts requests in line and returns when they are answered.
+func (t *Table) enqueue(c *caller, list []*Request) {
+	t.queueMu.Lock()
+	first := len(t.queued) == 0
+	t.queued = append(t.queued, list...)
+	t.queueMu.Unlock()
 	if first {
-		t.turn.Lock()
-		t.asking.Lock()
-		t.line, t.asked, t.spare = t.asked, t.spare, nil
-		t.asking.Unlock()
-		t.work(c, t.line)
+		t.editMu.Lock()
+		t.queueMu.Lock()
+		t.taken, t.queued, t.spare = t.queued, t.spare, nil
+		t.queueMu.Unlock()
+		t.runRequests(c, t.taken)
 	}
 	for <-c.done; c.takesOver; <-c.done {
 		c.takesOver = false
 		t.commit()
-		t.work(c, t.rest)
+		t.runRequests(c, t.remaining)
 	}
 }
 
-// work does the requests of list, what is left of the line, and gives up the turn. Where c is answered and others have to wait for the disk,
+// runRequests does the requests of list, what is left of the line, and gives up the turn. Where c is answered and others have to wait for the disk,
 // one of these takes over.
-func (t *Table) work(c *caller, list []*Request) {
+func (t *Table) runRequests(c *caller, list []*Request) {
 	b := &t.batch
 	for len(list) > 0 {
-		list = list[t.gather(list):]
+		list = list[t.fillBatch(list):]
 		if len(b.frames) == 0 {
-			t.show()
+			t.finishBatch()
 			continue
 		}
-		t.tellWatchers()
+		t.notifyWatchers()
 		t.answer(b.ready)
 		b.ready = b.ready[:0]
-		if c.left == 0 {
-			t.rest = list
-			next := b.waits[0].caller
+		if c.unanswered == 0 {
+			t.remaining = list
+			next := b.waiting[0].caller
 			next.takesOver = true
 			next.done <- struct{}{}
 			return
 		}
 		t.commit()
 	}
-	clear(t.line)
-	if t.spare = t.line[:0]; cap(t.spare) > keepRoom {
+	clear(t.taken)
+	if t.spare = t.taken[:0]; cap(t.spare) > maxSpareRequests {
 		t.spare = nil
 	}
-	t.line, t.rest = nil, nil
-	t.turn.Unlock()
+	t.taken, t.remaining = nil, nil
+	t.editMu.Unlock()
 }
 
-// gather does the first of the requests, as many as can be one batch, and says how many they are.
-func (t *Table) gather(list []*Request) int {
+// fillBatch does the first of the requests, as many as can be one batch, and says how many they are.
+func (t *Table) fillBatch(list []*Request) int {
 	for i, x := range list {
-		if len(t.batch.payloads) > maxBatchBytes || !t.try(x) {
+		if len(t.batch.payloads) > maxBatchBytes || !t.tryRequest(x) {
 			return i
 		}
 	}
 	return len(list)
 }
 
-// try does a request, and reports false where it has to wait for those of the batch.
-func (t *Table) try(x *Request) (done bool) {
+// tryRequest does a request, and reports false where it has to wait for those of the batch.
+func (t *Table) tryRequest(x *Request) (done bool) {
 	defer func() {
 		if p := recover(); p != nil { // in plan, or in here: what of it may have been done in place is given up
 			x.panicked, done = p, true
-			t.takeBack(errPanicked)
+			t.abortBatch(errPanicked)
 			t.batch.ready = append(t.batch.ready, x)
 		}
 	}()
-	return t.do(x)
+	return t.applyRequest(x)
 }
 
 var (
@@ -197,26 +197,26 @@ var (
 	errClosed   = errors.New("the table is closed")
 )
 
-// opsOf plans a request.
-func (x *Request) opsOf(s *Snapshot) ([]Op, error) {
+// planOps plans a request.
+func (x *Request) planOps(s *Snapshot) ([]Op, error) {
 	if x.Plan == nil {
 		return x.Ops, nil
 	}
 	return x.Plan(s)
 }
 
-// do does a request on head, and files it in the batch.
-func (t *Table) do(x *Request) (done bool) {
+// applyRequest does a request on head, and files it in the batch.
+func (t *Table) applyRequest(x *Request) (done bool) {
 	b := &t.batch
 	pending := b.snapshot != nil
 	if t.closed {
 		x.Err, b.ready = errClosed, append(b.ready, x)
 		return true
 	}
-	ops, err := x.opsOf(t.head)
+	ops, err := x.planOps(t.head)
 	if pending && t.state != nil && len(b.frames) == 0 && (len(x.Author.Marks) > 0 || !allLive(ops)) {
 		t.publish()
-		b.ready, b.waits = append(b.ready, b.waits...), b.waits[:0]
+		b.ready, b.waiting = append(b.ready, b.waiting...), b.waiting[:0]
 		pending = false
 	}
 	if err == nil && slices.ContainsFunc(ops, func(op Op) bool { return op.Verb == VerbRollback }) {
@@ -240,7 +240,7 @@ func (t *Table) do(x *Request) (done bool) {
 			b.snapshot = t.head
 		}
 		if err == nil && pending { // "already there" is true when what is there is to be seen
-			b.waits = append(b.waits, x)
+			b.waiting = append(b.waiting, x)
 		} else {
 			b.ready = append(b.ready, x)
 		}
@@ -253,12 +253,12 @@ func (t *Table) do(x *Request) (done bool) {
 	e.commit()
 	e.tidy() // behind commit, which counts what the edit dropped as dead
 	t.head = s
-	t.file(x, e, s, newEntry(x.Author, ops, e, &x.Change))
+	t.addToBatch(x, e, s, newEntry(x.Author, ops, e, &x.Change))
 	e.forget()
 	return true
 }
 
-// allLive reports whether ops change nothing but rows that are bound to a live connection. Those that follow each other are shown together;
+// allLive reports whether ops change nothing but routes that are bound to a live connection. Those that follow each other are shown together;
 // what comes behind them may be for the disk, for which they do not wait.
 func allLive(ops []Op) bool {
 	for i := range ops {
@@ -272,20 +272,20 @@ func allLive(ops []Op) bool {
 	return true
 }
 
-// file puts what a request did into the batch.
-func (t *Table) file(x *Request, e *edit, s *Snapshot, entry *historyEntry) {
+// addToBatch puts what a request did into the batch.
+func (t *Table) addToBatch(x *Request, e *edit, s *Snapshot, entry *historyEntry) {
 	b := &t.batch
 	b.owner, b.snapshot = e.owner, s
-	b.changes, b.entries, b.waits = append(b.changes, x.Change), append(b.entries, entry), append(b.waits, x)
+	b.changes, b.entries, b.waiting = append(b.changes, x.Change), append(b.entries, entry), append(b.waiting, x)
 	if t.state == nil {
 		return
 	}
-	payloads, tail, kept := appendChange(b.payloads, s, &x.Change, &t.ids, t.nextPos, e.marked, entry)
-	if b.payloads = payloads; kept {
+	payloads, tail, persisted := appendChange(b.payloads, s, &x.Change, &t.ids, t.nextPos, e.marked, entry)
+	if b.payloads = payloads; persisted {
 		// The first mirrored change is synced. After a crash the table would otherwise pass for one of its own.
 		b.frames = append(b.frames, frame{s.generation, len(b.payloads), tail, e.mirrored && e.base.IsMirror()})
 	} else {
-		x.passing = true
+		x.memoryOnly = true
 	}
 }
 
@@ -307,7 +307,7 @@ func (t *Table) publish() {
 	for i, c := range b.changes {
 		b.snapshot.emptied.note(b.snapshot, &b.changes[i])
 		if c.Changed() {
-			t.queue = append(t.queue, c)
+			t.unannounced = append(t.unannounced, c)
 		}
 	}
 	clear(b.changes)
@@ -315,19 +315,19 @@ func (t *Table) publish() {
 	b.snapshot, b.changes, b.entries = nil, b.changes[:0], b.entries[:0]
 }
 
-// show publishes the batch and answers its requests.
-func (t *Table) show() {
+// finishBatch publishes the batch and answers its requests.
+func (t *Table) finishBatch() {
 	t.publish()
-	t.tellWatchers()
+	t.notifyWatchers()
 	t.answer(t.batch.ready)
-	t.answer(t.batch.waits)
-	t.batch.clear()
+	t.answer(t.batch.waiting)
+	t.batch.reset()
 }
 
 // answer tells those who wait for the requests.
 func (t *Table) answer(list []*Request) {
 	for _, x := range list {
-		if x.caller.left--; x.caller.left == 0 {
+		if x.caller.unanswered--; x.caller.unanswered == 0 {
 			x.caller.done <- struct{}{}
 		}
 	}
@@ -335,21 +335,21 @@ func (t *Table) answer(list []*Request) {
 
 // commit brings the batch to disk and shows it, or takes the table back to what is on disk.
 func (t *Table) commit() {
-	err := t.write()
+	err := t.writeBatch()
 	if err != nil {
-		t.takeBack(&StateError{err})
+		t.abortBatch(&StateError{err})
 	}
-	t.show()
-	if t.state.tell(err); err == nil {
-		t.compact()
+	t.finishBatch()
+	if t.state.logWriteResult(err); err == nil {
+		t.compactJournal()
 	}
 }
 
-// write writes the batch.
-func (t *Table) write() error {
+// writeBatch writes the batch.
+func (t *Table) writeBatch() error {
 	j, b := t.state.journal, &t.batch
 	if j.Broken() != nil {
-		if err := t.mend(); err != nil {
+		if err := t.replaceJournal(); err != nil {
 			return err
 		}
 	}
@@ -365,28 +365,28 @@ func (t *Table) write() error {
 	return t.state.commit(b)
 }
 
-// takeBack gives up the edits of the batch, of which each gets the error, but those that need no disk are done again without the others.
-func (t *Table) takeBack(err error) {
+// abortBatch gives up the edits of the batch, of which each gets the error, but those that need no disk are done again without the others.
+func (t *Table) abortBatch(err error) {
 	b := &t.batch
-	waits := slices.Clone(b.waits)
+	waits := slices.Clone(b.waiting)
 	ready := slices.Clone(b.ready)
-	b.clear()
+	b.reset()
 	t.resume(t.snapshot.Load())
 	t.head = t.snapshot.Load()
 	b.ready = ready
 	for _, x := range waits {
 		x.Change, x.Err = Change{}, err
-		if x.passing {
-			x.passing = false
-			x.Change, x.Err = t.again(x, err)
+		if x.memoryOnly {
+			x.memoryOnly = false
+			x.Change, x.Err = t.reapply(x, err)
 		}
 		b.ready = append(b.ready, x)
 	}
 }
 
-// again does a request once more, where those before it could not be kept.
-func (t *Table) again(x *Request, refused error) (Change, error) {
-	ops, err := x.opsOf(t.head)
+// reapply does a request once more, where those before it could not be kept.
+func (t *Table) reapply(x *Request, refused error) (Change, error) {
+	ops, err := x.planOps(t.head)
 	if err != nil {
 		return Change{}, err
 	}
@@ -397,7 +397,7 @@ func (t *Table) again(x *Request, refused error) (Change, error) {
 		return c, err
 	}
 	entry := newEntry(x.Author, ops, e, &c)
-	if _, _, kept := appendChange(nil, s, &c, &e.ids, e.nextPos, false, entry); kept { // without those before it, it is another edit
+	if _, _, persisted := appendChange(nil, s, &c, &e.ids, e.nextPos, false, entry); persisted { // without those before it, it is another edit
 		e.abandon()
 		return Change{}, refused
 	}

@@ -50,7 +50,7 @@ func TestPlanAll(t *testing.T) {
 		if fmt.Sprint(got) != `[1 "" false 1 "already there" false 0 "" true 1 "" false 0 "" true 2 "" false 3 "" false]` {
 			t.Fatalf("got %v", got)
 		}
-		wantRows(t, table, "B --> link:7 of link:7", "C --> h2")
+		wantRoutes(t, table, "B --> link:7 of link:7", "C --> h2")
 		checkTable(t, table.Snapshot())
 		if seen != 2 || fmt.Sprint(told) != "[1 1 2 3]" {
 			t.Errorf("a plan saw %d rows, the watchers were told of %v", seen, told)
@@ -62,7 +62,7 @@ func TestPlanAll(t *testing.T) {
 func TestAPanicIsItsCallersOwn(t *testing.T) {
 	eachKind(t, func(t *testing.T, table *Table) {
 		must(t)(table.Add("A", "h1"))
-		table.turn.Lock()
+		table.editMu.Lock()
 		var wg sync.WaitGroup
 		var got any
 		inLine(table, &wg, func() {
@@ -73,20 +73,20 @@ func TestAPanicIsItsCallersOwn(t *testing.T) {
 			table.Plan(Author{}, func(*Snapshot) ([]Op, error) { panic("alice") })
 		})
 		inLine(table, &wg, func() { must(t)(table.Add("B", "h2")) })
-		table.turn.Unlock()
+		table.editMu.Unlock()
 		wg.Wait()
 		if got != "alice" {
 			t.Errorf("got %v", got)
 		}
 		must(t)(table.Add("C", "h3"))
-		wantRows(t, table, "A --> h1", "B --> h2", "C --> h3")
+		wantRoutes(t, table, "A --> h1", "B --> h2", "C --> h3")
 		checkTable(t, table.Snapshot())
 	})
 }
 
-// TestALiveRowThatLeadsDoesNotWait has a row of a live connection first in line, and behind it an edit whose commit ends only when the first
+// TestALiveRouteThatLeadsDoesNotWait has a route of a live connection first in line, and behind it an edit whose commit ends only when the first
 // is answered.
-func TestALiveRowThatLeadsDoesNotWait(t *testing.T) {
+func TestALiveRouteThatLeadsDoesNotWait(t *testing.T) {
 	table := openTable(t, t.TempDir())
 	defer table.Close()
 	answered := make(chan struct{})
@@ -100,7 +100,7 @@ func TestALiveRowThatLeadsDoesNotWait(t *testing.T) {
 			t.Error("the row of a live connection waits for the disk")
 		}
 	})
-	table.turn.Lock()
+	table.editMu.Lock()
 	var wg sync.WaitGroup
 	inLine(table, &wg, func() {
 		must(t)(table.Add("A", "link:1", WithOrigin("link:1")))
@@ -109,18 +109,18 @@ func TestALiveRowThatLeadsDoesNotWait(t *testing.T) {
 	inLine(table, &wg, func() { must(t)(table.Add("B", "h1")) })
 	inLine(table, &wg, func() { must(t)(table.Add("C", "link:2", WithOrigin("link:2"))) })
 	inLine(table, &wg, func() { must(t)(table.Rollback(Author{}, 0)) })
-	table.turn.Unlock()
+	table.editMu.Unlock()
 	wg.Wait()
-	wantRows(t, table, "A --> link:1 of link:1", "C --> link:2 of link:2")
+	wantRoutes(t, table, "A --> link:1 of link:1", "C --> link:2 of link:2")
 }
 
-// TestLiveRowsAreShownTogether does edits of rows of live connections at once: readers see them in one step, but all that come before an edit
+// TestLiveRoutesAreShownTogether does edits of routes of live connections at once: readers see them in one step, but all that come before an edit
 // for the disk before that one begins.
-func TestLiveRowsAreShownTogether(t *testing.T) {
+func TestLiveRoutesAreShownTogether(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		list []string // origins of rows; "withdraw ORIGIN", "look"
-		seen string   // rows that readers see when it is asked
+		list []string // origins of routes; "withdraw ORIGIN", "look"
+		seen string   // routes that readers see when it is asked
 	}{
 		{"live rows alone", []string{"link:1", "link:2", "look", "withdraw link:1", "look"}, "[0 0]"},
 		{"a row for the disk behind them", []string{"link:1", "link:2", "look", "operator", "look", "link:3", "look"}, "[0 2 2]"},

@@ -9,24 +9,24 @@ import (
 	"strings"
 )
 
-// undo is what leads from the configured rows after a change back to those before it, and the match mode. It holds rows as records, so
+// undo is what leads from the configured routes after a change back to those before it, and the match mode. It holds routes as records, so
 // that it keeps nothing else of the table in memory.
 //
 //	undo  = match count { shift } { item }       match is one byte, count a uvarint
 //	shift = order low high delta                 varints; see shift
-//	item  = 0 text text    the pattern and normalised address of a row that was not there
-//	      | 1 record       a row as it was; it counts more than a 0 before it
+//	item  = 0 text text    the pattern and normalised address of a route that was not there
+//	      | 1 record       a route as it was; it counts more than a 0 before it
 //	      | 2 text text    the name of an object, and its text as it was
 type undo []byte
 
 // The kinds of items.
 const (
 	itemAbsent = iota
-	itemRow
+	itemRoute
 	itemObject
 )
 
-// shift says where rows of one order stood that a renumbering gave other positions: those now from low to high stood delta further on. Rows that have an
+// shift says where routes of one order stood that a renumbering gave other positions: those now from low to high stood delta further on. Routes that have an
 // item are not meant.
 type shift struct {
 	order            int
@@ -48,9 +48,9 @@ type stayed struct {
 func undoOf(e *edit, c *Change) undo {
 	l := c.Lists()
 	least := 16
-	for _, rows := range [...]RouteList{l.Removed, l.Before} {
-		for i := range rows.Len() {
-			text, address := rows.texts(i)
+	for _, routes := range [...]RouteList{l.Removed, l.Before} {
+		for i := range routes.Len() {
+			text, address := routes.texts(i)
 			least += recordHeader + len(text) + len(address) + 32
 		}
 	}
@@ -64,7 +64,7 @@ func undoOf(e *edit, c *Change) undo {
 	}
 	u := append(make(undo, 0, min(least+least/8, historyUndoBytes)), byte(e.base.match))
 	u = appendShifts(u, e.stayed, e.renumbered)
-	// Rows that were not there come first: where a row took the address of one that went in the same edit, that one counts.
+	// Routes that were not there come first: where a route took the address of one that went in the same edit, that one counts.
 	now, was := l.Updated.newScratch(), l.Before.newScratch()
 	for i := range l.Updated.Len() {
 		if r := l.Updated.at(i, now); r.normalAddress() != l.Before.at(i, was).normalAddress() {
@@ -74,12 +74,12 @@ func undoOf(e *edit, c *Change) undo {
 	for r := range l.Added.All() {
 		u = u.absent(r)
 	}
-	for _, rows := range [...]RouteList{l.Removed, l.Before} {
-		for i := range rows.Len() {
-			if !Configured(rows.origin(i)) {
+	for _, routes := range [...]RouteList{l.Removed, l.Before} {
+		for i := range routes.Len() {
+			if !Configured(routes.origin(i)) {
 				continue
 			}
-			if u = rows.appendRecord(append(u, itemRow), i); len(u) > historyUndoBytes {
+			if u = routes.appendRecord(append(u, itemRoute), i); len(u) > historyUndoBytes {
 				return nil
 			}
 		}
@@ -93,7 +93,7 @@ func undoOf(e *edit, c *Change) undo {
 	return slices.Clip(u)
 }
 
-// absent appends that the row was not there.
+// absent appends that the route was not there.
 func (u undo) absent(r *Route) undo {
 	if !Configured(r.Origin) || len(u) > historyUndoBytes {
 		return u
@@ -125,13 +125,13 @@ func (u undo) withShifts(shifts []shift) undo {
 	return u
 }
 
-// undoItem is an item as it is read: the row as it was, or for one that was not there its identity alone, or an object.
+// undoItem is an item as it is read: the route as it was, or for one that was not there its identity alone, or an object.
 type undoItem struct {
 	object, text string
 
 	pattern string
 	key     string // of one that was not there
-	row     record
+	route   record
 }
 
 // read takes the undo apart, in order. It reports whether the bytes are well formed.
@@ -161,13 +161,13 @@ func (u undo) read(match func(MatchMode), shifts func([]shift), item func(undoIt
 				return false
 			}
 			item(it)
-		case itemRow:
+		case itemRoute:
 			rec, rest, ok := readRecord(r.b)
 			if !ok {
 				return false
 			}
 			r.b = rest
-			item(undoItem{pattern: rec.pattern(), row: rec})
+			item(undoItem{pattern: rec.pattern(), route: rec})
 		case itemObject:
 			it := undoItem{object: r.text(), text: r.text()}
 			if r.bad || it.object == "" {
@@ -181,32 +181,32 @@ func (u undo) read(match func(MatchMode), shifts func([]shift), item func(undoIt
 	return !r.bad
 }
 
-// valid reports whether the bytes, which may be anything, are an undo whose rows can be read.
+// valid reports whether the bytes, which may be anything, are an undo whose routes can be read.
 func (u undo) valid() bool {
-	rows := true
+	routes := true
 	return u.read(func(MatchMode) {}, func([]shift) {}, func(it undoItem) {
 		var r Route
-		rows = rows && (it.row == nil || it.row.row(&r) && Configured(r.Origin) && checkColumns(&r) == nil)
-	}) && rows
+		routes = routes && (it.route == nil || it.route.decode(&r) && Configured(r.Origin) && checkColumns(&r) == nil)
+	}) && routes
 }
 
-// past is the configured rows, the objects and the match mode at an earlier revision, as what differs from a later snapshot.
+// past is the configured routes, the objects and the match mode at an earlier revision, as what differs from a later snapshot.
 type past struct {
 	match   MatchMode
-	rows    map[rowKey]pastRow // rows that differ; others are those of the snapshot
-	shifts  [][]shift          // renumberings since, newest first
-	objects map[string]string  // that differ; those that were not there have no text
+	routes  map[routeKey]pastRoute // routes that differ; others are those of the snapshot
+	shifts  [][]shift              // renumberings since, newest first
+	objects map[string]string      // that differ; those that were not there have no text
 }
 
-// pastRow is a row as it was.
-type pastRow struct {
-	row    record // nil: it was not there
+// pastRoute is a route as it was.
+type pastRoute struct {
+	route  record // nil: it was not there
 	shifts int    // that many of the renumberings are in its position already
 }
 
 // before undoes the entries, oldest first, on the snapshot that they lead to.
 func (s *Snapshot) before(entries []*historyEntry) *past {
-	p := &past{match: s.match, rows: map[rowKey]pastRow{}, objects: map[string]string{}}
+	p := &past{match: s.match, routes: map[routeKey]pastRoute{}, objects: map[string]string{}}
 	for _, x := range slices.Backward(entries) {
 		x.undo.read(
 			func(m MatchMode) { p.match = m },
@@ -216,17 +216,17 @@ func (s *Snapshot) before(entries []*historyEntry) *past {
 					p.objects[strings.Clone(it.object)] = strings.Clone(it.text)
 					return
 				}
-				k := rowKey{it.pattern, it.key}
-				if it.row != nil {
-					k.key = key(it.row.address())
+				k := routeKey{it.pattern, it.key}
+				if it.route != nil {
+					k.key = key(it.route.address())
 				}
-				p.rows[k] = pastRow{it.row, len(p.shifts)}
+				p.routes[k] = pastRoute{it.route, len(p.shifts)}
 			})
 	}
 	return p
 }
 
-// pos is where a row stood that has the position now, of which the first done renumberings are undone already.
+// pos is where a route stood that has the position now, of which the first done renumberings are undone already.
 func (p *past) pos(order int, now int64, done int) int64 {
 	for _, list := range p.shifts[done:] {
 		i := sort.Search(len(list), func(i int) bool { return list[i].compare(order, now) > 0 }) - 1
@@ -237,15 +237,15 @@ func (p *past) pos(order int, now int64, done int) int64 {
 	return now
 }
 
-// row is the row as it was, not compiled; nil where it was not there. present is the row of the snapshot, if any.
-func (p *past) row(k rowKey, present *Route) *Route {
-	was, ok := p.rows[k]
+// route is the route as it was, not compiled; nil where it was not there. present is the route of the snapshot, if any.
+func (p *past) route(k routeKey, present *Route) *Route {
+	was, ok := p.routes[k]
 	switch {
-	case ok && was.row == nil, !ok && present == nil:
+	case ok && was.route == nil, !ok && present == nil:
 		return nil
 	case ok:
 		r := new(Route)
-		if !was.row.row(r) {
+		if !was.route.decode(r) {
 			return nil
 		}
 		r.pos = p.pos(r.Order, r.pos, was.shifts)

@@ -75,7 +75,7 @@ func (f *File) parseYAML(text string, inPieces bool) (err error) {
 	}
 	if root.Kind == yaml.SequenceNode {
 		f.list, f.hasRoutes, f.listing = true, true, true
-		return eachItem(root, "the table", MaxYAMLRows, tooManyRows, f.yamlRow)
+		return eachItem(root, "the table", MaxYAMLRows, tooManyRoutes, f.yamlRoute)
 	}
 	return f.yamlRoot(root, pieces)
 }
@@ -103,10 +103,10 @@ func (f *File) yamlRoot(root *yaml.Node, pieces yamlPieces) error {
 		case "routes":
 			f.list, f.hasRoutes = true, v.Kind == yaml.SequenceNode // a bare key is a file cut short
 			f.comments.routes = head
-			if err := pieces.eachRow(f.yamlRow); err != nil {
+			if err := pieces.eachRoute(f.yamlRoute); err != nil {
 				return err
 			}
-			return eachItem(v, "routes", MaxYAMLRows, tooManyRows, f.yamlRow)
+			return eachItem(v, "routes", MaxYAMLRows, tooManyRoutes, f.yamlRoute)
 		case "expect":
 			f.list = true
 			f.comments.expect = head
@@ -118,8 +118,8 @@ func (f *File) yamlRoot(root *yaml.Node, pieces yamlPieces) error {
 	})
 }
 
-func (f *File) yamlRow(n *yaml.Node) error {
-	r := &fileRow{op: Op{Route: NewRoute("", "")}}
+func (f *File) yamlRoute(n *yaml.Node) error {
+	r := &fileRoute{op: Op{Route: NewRoute("", "")}}
 	before := commentLines(n.HeadComment)
 	after := ""
 	origin, listed := listedOrigin(n)
@@ -184,7 +184,7 @@ func (f *File) yamlRow(n *yaml.Node) error {
 	if err != nil {
 		return err
 	}
-	if err := f.addRow(r, placeOf(n)); err != nil {
+	if err := f.addRoute(r, placeOf(n)); err != nil {
 		return err
 	}
 	if n.LineComment != "" {
@@ -198,10 +198,10 @@ func (f *File) yamlRow(n *yaml.Node) error {
 	return nil
 }
 
-// listedKeys are what routectl list prints of a row beside its columns.
+// listedKeys are what routectl list prints of a route beside its columns.
 var listedKeys = []string{"origin", "matched", "copied", "delivered", "released", "dropped", "lastUsed"}
 
-// listedOrigin returns the origin of a row that routectl list printed. Only such a row has one.
+// listedOrigin returns the origin of a route that routectl list printed. Only such a route has one.
 func listedOrigin(n *yaml.Node) (origin string, listed bool) {
 	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == "origin" {
@@ -215,7 +215,7 @@ func listedOrigin(n *yaml.Node) (origin string, listed bool) {
 // where people quote most addresses.
 const verbatimTag = "!!str "
 
-// yamlField returns the text of a scalar under the rules of field.go. A listed row was in a table
+// yamlField returns the text of a scalar under the rules of field.go. A listed route was in a table
 // already, so its address is kept whatever it is.
 func (f *File) yamlField(name string, v *yaml.Node, listed bool) (string, error) {
 	text, err := scalar(v, name)

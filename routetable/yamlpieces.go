@@ -10,8 +10,8 @@ import (
 // The YAML parser builds the tree of a whole document, at some 4 KiB for each route. A packed file
 // therefore gives it the list under "routes:" a piece at a time, if that list is written with dashes.
 
-// pieceRows is the number of routes in a piece.
-const pieceRows = 1000
+// pieceRoutes is the number of routes in a piece.
+const pieceRoutes = 1000
 
 // errPieces says that a text could not be parsed in pieces: it has a syntax error, or a piece ended
 // inside a quoted scalar. Parsing the whole text tells which.
@@ -26,8 +26,8 @@ type yamlPieces struct {
 // cutPieces returns the document with blank lines in place of all but the last piece of its routes.
 func cutPieces(text string) (document string, p yamlPieces) {
 	at, number := 0, 0
-	first, begin, comments, rows := 0, 0, -1, 0 // offsets of the list, of the piece, and of the comments before the line
-	dash := -1                                  // the indentation of the list
+	first, begin, comments, routes := 0, 0, -1, 0 // offsets of the list, of the piece, and of the comments before the line
+	dash := -1                                    // the indentation of the list
 	for line := range strings.Lines(text) {
 		here := at
 		at, number = at+len(line), number+1
@@ -56,13 +56,13 @@ func cutPieces(text string) (document string, p yamlPieces) {
 			break
 		}
 		if indent == dash {
-			if rows > 0 && rows%pieceRows == 0 {
+			if routes > 0 && routes%pieceRoutes == 0 {
 				if comments >= 0 {
 					here = comments
 				}
 				p.texts, begin = append(p.texts, text[begin:here]), here
 			}
-			rows++
+			routes++
 		}
 		comments = -1
 	}
@@ -75,8 +75,8 @@ func cutPieces(text string) (document string, p yamlPieces) {
 // isKey reports whether a node is the key under which the pieces stood.
 func (p yamlPieces) isKey(n *yaml.Node) bool { return n.Line == p.keyLine && n.Value == "routes" }
 
-// eachRow parses the pieces and calls do for each route.
-func (p yamlPieces) eachRow(do func(*yaml.Node) error) error {
+// eachRoute parses the pieces and calls do for each route.
+func (p yamlPieces) eachRoute(do func(*yaml.Node) error) error {
 	lines := p.keyLine
 	for _, text := range p.texts {
 		var doc yaml.Node

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// WriteYAML writes the YAML form, a row a line. It may write more than ParseFile reads: MaxYAMLRows.
+// WriteYAML writes the YAML form, a route a line. It may write more than ParseFile reads: MaxYAMLRows.
 func (f *File) WriteYAML(w io.Writer) error {
 	if parts, ok := f.editedParts(true); ok {
 		return writeParts(w, parts)
@@ -57,7 +57,7 @@ func (f *File) WriteYAML(w io.Writer) error {
 	return b.Flush()
 }
 
-// yamlText is a row as a flow mapping.
+// yamlText is a route as a flow mapping.
 func yamlText(r *Route) string {
 	line := "{pattern: " + yamlScalar(r.Pattern) + ", address: " + yamlAddress(r.Address)
 	for _, kv := range FormatColumns(r) {
@@ -148,7 +148,7 @@ func yamlQuoted(s string) string {
 // looseScalar is text that is one plain scalar wherever it stands, though other readers may not take it for text.
 var looseScalar = regexp.MustCompile(`^[A-Za-z0-9_/$][A-Za-z0-9_./@+$%:-]*[A-Za-z0-9_/$]$`)
 
-// yamlValue is the value of a key of a row, quoted as the value like is. An empty like is the writers' own way.
+// yamlValue is the value of a key of a route, quoted as the value like is. An empty like is the writers' own way.
 func yamlValue(name, text, like string) string {
 	own := kindOfKey(name) == textColumn
 	switch {
