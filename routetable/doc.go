@@ -8,11 +8,13 @@
 // # Files
 //
 //	routes     route.go, columns.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses, and encode.go encodes it
-//	lookups    matcher.go and fitting.go find routes, lookup.go groups them; group.go, snapshot.go, cache.go;
+//	lookups    matcher.go and fitting.go find routes, lookup.go groups them; group.go, snapshot.go;
 //	           resolve.go follows names that lead to names
-//	indexes    index.go, outline.go; compact.go for small tables; crowd.go for many routes of a pattern
+//	caches     cache.go, routecache.go, matchcache.go; recentchanges.go says which entries are still valid
+//	indexes    index.go (adding), probes.go (searching), outline.go, filter.go;
+//	           compact.go for small tables; crowd.go for many routes of a pattern
 //	memory     record.go encodes a route as bytes; arena.go holds the records
-//	edits      op.go and verbs.go (the API), table.go, turn.go (queue and commit), ops.go (dispatch);
+//	edits      op.go and verbs.go (the API), table.go, groupcommit.go (queue and commit), ops.go (dispatch);
 //	           add.go, replace.go and delete.go (the verbs); load.go, loading.go, loadplace.go and repeated.go (a load);
 //	           edit.go, bulk.go, slotmap.go, cycle.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
 //	disk       state.go writes, replay.go reads; format.go says which version routes need

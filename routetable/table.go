@@ -11,7 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// Table is the live table: one snapshot behind an atomic pointer. Lookups take no lock; edits follow each other in a line (turn.go).
+// Table is the live table: one snapshot behind an atomic pointer. Lookups take no lock; edits follow each other in a line (groupcommit.go).
 type Table struct {
 	snapshot atomic.Pointer[Snapshot]
 	claimed  atomic.Bool

@@ -1,0 +1,90 @@
+package routetable
+
+import "github.com/fingerpost/fingerpost/routetable/internal/pattern"
+
+// recentChanges are the patterns that the last changes touched. It is append-only: snapshots share it, each up to its own end.
+type recentChanges struct {
+	list  []recentChange // ascending by generation
+	start uint64         // changes after this generation are all in list
+}
+
+type recentChange struct {
+	generation uint64
+	hash       uint64           // of the one address that the pattern fits, or
+	pattern    *pattern.Pattern // of what it fits
+}
+
+// Bounds: a change of more patterns than maxRecentPatterns counts as one of all; the list is cut to keepRecent when it is full.
+const (
+	maxRecent         = 2048
+	keepRecent        = 1024
+	maxReplay         = 512
+	maxRecentPatterns = 64
+)
+
+// since returns the changes after a generation. known is false if they are too many or too old.
+func (c *recentChanges) since(generation uint64) (changes []recentChange, known bool) {
+	if generation < c.start {
+		return nil, false
+	}
+	i := len(c.list)
+	for i > 0 && c.list[i-1].generation > generation {
+		if i--; len(c.list)-i > maxReplay {
+			return nil, false
+		}
+	}
+	return c.list[i:], true
+}
+
+// touches reports whether a change after from and up to to may have changed what addr finds.
+func (c *recentChanges) touches(from, to uint64, addr string, hash uint64) bool {
+	changes, known := c.since(from)
+	if !known || to < from {
+		return true
+	}
+	for i := range changes {
+		if ch := &changes[i]; ch.pattern == nil && ch.hash == hash || ch.pattern != nil && ch.pattern.Fits(addr) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasPattern reports whether one of the changes may be of a route with the pattern p.
+func hasPattern(changes []recentChange, p *pattern.Pattern) bool {
+	want := changeOf(p)
+	for i := range changes {
+		if ch := &changes[i]; ch.hash == want.hash && (ch.pattern == nil || ch.pattern.Text == p.Text) {
+			return true
+		}
+	}
+	return false
+}
+
+// changeOf returns the note of a change of a pattern, without its generation.
+func changeOf(p *pattern.Pattern) recentChange {
+	if p.IsLiteral() {
+		return recentChange{hash: hashAddress(p.Literals[0])}
+	}
+	return recentChange{pattern: p}
+}
+
+// with returns the changes with those of one more generation. patterns nil is a change of everything.
+func (c recentChanges) with(generation uint64, patterns []*pattern.Pattern) recentChanges {
+	if patterns == nil {
+		return recentChanges{start: generation}
+	}
+	if len(c.list)+len(patterns) > maxRecent {
+		cut := len(c.list) - keepRecent
+		if cut > 0 {
+			c.start = c.list[cut-1].generation
+			c.list = append(make([]recentChange, 0, maxRecent), c.list[cut:]...)
+		}
+	}
+	for _, p := range patterns {
+		ch := changeOf(p)
+		ch.generation = generation
+		c.list = append(c.list, ch)
+	}
+	return c
+}

@@ -1,0 +1,154 @@
+package routetable
+
+import (
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// routeCache is routes made of their records, at the place that their slot gives: a table that fits has a place for each. What is in a place
+// is told by the key of the record, which never changes.
+type routeCache struct {
+	tags   []atomic.Uint32 // of the keys of the routes, so that a route that is not there costs one look at a small array
+	routes []atomic.Pointer[Route]
+}
+
+func newRouteCache(n int) *routeCache {
+	return &routeCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n)}
+}
+
+// routeTag is what a place tells of the route in it.
+func routeTag(key uint64) uint32 { return uint32(key*0x9e3779b97f4a7c15>>32) | 1 }
+
+func (c *routeCache) get(slot uint32, key uint64) *Route {
+	i := int(slot) & (len(c.routes) - 1)
+	if c.tags[i].Load() != routeTag(key) {
+		return nil
+	}
+	if r := c.routes[i].Load(); r != nil && r.key == key {
+		return r
+	}
+	return nil
+}
+
+// put keeps the route, unless others are there and it is not its turn: of routes that are looked up once, most would only push others out.
+func (c *routeCache) put(slot uint32, r *Route) {
+	i := int(slot) & (len(c.routes) - 1)
+	if len(c.routes) == maxRouteCache && c.tags[i].Load() != 0 && rand.Uint32()%4 != 0 {
+		return
+	}
+	c.routes[i].Store(r)
+	c.tags[i].Store(routeTag(r.key))
+}
+
+// growRouteCache makes the route cache fit a table of n slots.
+func (c *caches) growRouteCache(n int) {
+	have := len(c.routes.Load().routes)
+	want := have
+	for want < maxRouteCache && want < n {
+		want *= 2
+	}
+	if want != have {
+		c.routes.Store(newRouteCache(want))
+	}
+}
+
+// routeOf returns the route of a slot that has one. It is shared.
+func (s *Snapshot) routeOf(slot uint32) *Route { return s.loadRoute(slot, *s.slots.At(int(slot))) }
+
+// loadRoute returns the route of a slot's ref. It is shared.
+func (s *Snapshot) loadRoute(slot uint32, ref uint64) *Route {
+	if r := s.cachedRoute(slot, ref); r != nil {
+		return r
+	}
+	r := decodeRecord(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
+	s.caches.routes.Load().put(slot, r)
+	return r
+}
+
+// peekRoute is routeOf for a route that goes: the cache does not take it up.
+func (s *Snapshot) peekRoute(slot uint32) *Route {
+	ref := *s.slots.At(int(slot))
+	if r := s.cachedRoute(slot, ref); r != nil {
+		return r
+	}
+	return decodeRecord(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
+}
+
+// cachedRoute returns the route of a slot's ref if it is in the cache.
+func (s *Snapshot) cachedRoute(slot uint32, ref uint64) *Route {
+	return s.caches.routes.Load().get(slot, recordKey(s.chunks, ref))
+}
+
+// decodedRoute is a route with all that belongs to it, in one piece.
+type decodedRoute struct {
+	Route
+	group   Group
+	c       compiled
+	pattern pattern.Pattern
+	literal pattern.PlainStorage
+	texts   [160]byte // of a usual record
+}
+
+// decodedWildRoute is a route whose pattern has wildcards.
+type decodedWildRoute struct {
+	decodedRoute
+	storage pattern.WildStorage
+}
+
+// decodedGlobRoute is a route whose pattern is a glob.
+type decodedGlobRoute struct {
+	decodedRoute
+	storage pattern.GlobStorage
+}
+
+// decodeRecord makes the route of a record. The route has its own copy of the texts, so that it does not keep a chunk alive.
+func decodeRecord(rec record, key uint64) *Route {
+	switch {
+	case rec.flags()&recWild == 0:
+		w := &decodedRoute{}
+		ok := w.read(rec)
+		w.pattern.CompilePlain(&w.literal, w.Pattern)
+		return w.finish(key, ok)
+	case strings.HasPrefix(rec.pattern(), pattern.GlobPrefix):
+		if pattern.IsStars(rec.pattern()) {
+			w := &decodedWildRoute{}
+			if ok := w.read(rec); w.pattern.CompileStars(&w.storage, w.Pattern) {
+				return w.finish(key, ok)
+			}
+		}
+		w := &decodedGlobRoute{}
+		ok := w.read(rec) && w.pattern.CompileGlob(&w.storage, w.Pattern) == nil
+		return w.finish(key, ok)
+	}
+	w := &decodedWildRoute{}
+	ok := w.read(rec)
+	w.pattern.CompileWild(&w.storage, w.Pattern)
+	return w.finish(key, ok)
+}
+
+// read fills the columns of the route from a copy of the record.
+func (w *decodedRoute) read(rec record) (ok bool) {
+	return append(record(w.texts[:0]), rec...).decode(&w.Route)
+}
+
+// finish compiles what is left, and returns the route. The pattern is there; ok tells whether all was well until now.
+func (w *decodedRoute) finish(key uint64, ok bool) *Route {
+	r, c := &w.Route, &w.c
+	if !ok {
+		w.pattern.Text = r.Pattern
+	}
+	if err := c.compile(r, &w.pattern); err != nil || !ok {
+		// Only a record that was damaged in a way that its checksum does not tell: the route is there and leads nowhere.
+		c.match[0], c.template, c.when = Match{Result: r.Address, Problem: "the row's record is damaged"}, &literalTemplate, nil
+	}
+	r.c = c
+	r.key = key
+	c.match[0].Route = r
+	w.group = Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: 1, Matches: c.match[:]}
+	r.group, r.plain = &w.group, w.pattern.IsPlain()
+	r.simple = c.template.literal && c.match[0].Problem == "" && !r.Optional && !r.Fallback && !w.pattern.Competes()
+	return r
+}
