@@ -77,8 +77,8 @@ func BenchmarkUniformLookup(b *testing.B) {
 	})
 }
 
-// BenchmarkRowEdit does one of four edits on a route that was not there before: add, set, set, delete.
-func BenchmarkRowEdit(b *testing.B) {
+// BenchmarkRouteEdit does one of four edits on a route that was not there before: add, set, set, delete.
+func BenchmarkRouteEdit(b *testing.B) {
 	eachSize(b, func(b *testing.B, n int) {
 		t := mixTables[n]()
 		rows := make([]mix.Row, 1024)

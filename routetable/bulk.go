@@ -62,7 +62,7 @@ func (b *bunch) file(rec record, p *pattern.Pattern) {
 		b.hashes = append(b.hashes, uint32(h>>32))
 	}
 	for i := range p.Forms {
-		// Most forms are filed by their segments. Grams cost more than all else, so they wait until they are needed.
+		// Most forms are indexed by their segments. Grams are expensive, so they are computed on demand.
 		if k, ok := pathKey(&p.Forms[i]); ok && k.cost == 0 {
 			b.keys = append(b.keys, k)
 		} else {

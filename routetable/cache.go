@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// caches are what lookups keep between them, shared by all snapshots of a table. They only save work: an entry is used where it is known
-// to be what the snapshot says.
+// caches holds the caches that all snapshots of a table share. They never change a result: an entry
+// is used only if it is known to be valid for the reader's snapshot.
 type caches struct {
 	routes  atomic.Pointer[routeCache]
 	matches atomic.Pointer[matchCache]
@@ -17,8 +17,8 @@ type caches struct {
 	matchers  sync.Pool     // of *Matcher, for the lookups of Snapshot
 }
 
-// isPublished reports whether readers have s. A snapshot that only an edit has seen may still change
-// or be given up, so what is cached by generation must not come from it.
+// isPublished reports whether readers can have s. An unpublished snapshot may still change or be
+// aborted, so it must not fill a cache that is keyed by generation.
 func (s *Snapshot) isPublished() bool { return s.generation <= s.caches.published.Load() }
 
 // prepareCaches is called just before s is published.

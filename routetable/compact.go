@@ -10,52 +10,52 @@ import (
 )
 
 // compact is a second index, for small tables. For each segment position it has the set of wildcard
-// routes that accept a given segment there, as a bit mask. The intersection of the sets of an
-// address holds the candidates. With 30 to 250 routes it makes an uncached lookup 16 to 31 %
-// cheaper.
+// routes that accept a given segment there, as a bit mask. The intersection of the sets of an address
+// holds the candidates. Without it, a router runs 11 to 14 % more instructions for a message that
+// takes a wildcard route.
 //
 // It is built from a whole snapshot, after compactAfter lookups. A snapshot with more than 64
 // wildcard routes has none, and neither has one with a crowd.
 type compact struct {
 	generation uint64
-	lookups    atomic.Int32 // lookups before it was made
+	lookups    atomic.Int32 // counted until the index is built
 	built      atomic.Bool
 
-	exact    []exactRoute                // by the hash of a literal address, open addressing: a power of two, half of them free
+	exact    []exactRoute                // by address hash; open addressing, a power of two in size, half empty
 	wild     []*Route                    // by bit, in table order
 	sized    [compactLevels + 2]routeSet // by the number of segments; the last is for more
-	open     [compactLevels]routeSet     // at each segment from the start: those that take anything there
-	openEnd  [compactEnds]routeSet       // from the end
-	ends     routeSet                    // those not open from the end everywhere
+	open     [compactLevels]routeSet     // by position from the start: the routes that accept any segment there
+	openEnd  [compactEnds]routeSet       // the same by position from the end
+	ends     routeSet                    // the routes that require a segment at a position from the end
 	segments []segmentRoutes             // open addressing, as exact
 }
 
 // routeSet has a bit for each wildcard route.
 type routeSet uint64
 
-// exactRoute is a route that has a literal address of that hash.
+// exactRoute is a route with the hash of an address that its pattern matches literally.
 type exactRoute struct {
 	hash  uint64
-	route *Route // nil is free
+	route *Route // nil in an empty entry
 }
 
-// segmentRoutes are the routes that take a segment at a place, as hashAt gives it. Those of two segments with one hash are together: a route too many
-// is told by its pattern.
+// segmentRoutes holds the routes that require one segment at one position, by its hashAt. Segments
+// whose hashes collide share an entry, which is safe because every candidate is matched.
 type segmentRoutes struct {
 	hash   uint64
-	routes routeSet // none is free
+	routes routeSet // 0 in an empty entry
 }
 
-// What a table of few routes is.
+// The limits of the compact index.
 const (
-	compactMaxRoutes = 256 // what a change makes anew
-	compactLevels    = 8   // segments from the start that are looked at
-	compactEnds      = 2   // and from the end, where any number of them may be before
-	compactTried     = 4   // wildcard routes that cost less to try than to choose among
-	compactAfter     = 16  // lookups that do without: routes that change all the time are not worth the making
+	compactMaxRoutes = 256 // every edit discards the index, so building it must be cheap
+	compactLevels    = 8   // indexed segments from the start
+	compactEnds      = 2   // indexed segments from the end, after a wildcard that matches slashes
+	compactTried     = 4   // so few wildcard routes are cheaper to try than to select
+	compactAfter     = 16  // lookups before it is built, which spares a table that changes constantly
 )
 
-// compact returns the index of a table of few routes; nil if it is not one, or was not asked for often enough.
+// compact returns the compact index of s, or nil if s is not suitable or has had too few lookups.
 func (s *Snapshot) compact() *compact {
 	if s.order.Len() > compactMaxRoutes || !s.isPublished() {
 		return nil
@@ -81,7 +81,8 @@ func (s *Snapshot) compact() *compact {
 	return c
 }
 
-// build makes the index, unless there are too many wildcard routes or too many routes of one pattern.
+// build builds the index, unless there are too many wildcard routes or too many routes of one
+// pattern.
 func (c *compact) build(s *Snapshot) {
 	var literals []exactRoute
 	var segs []segmentRoutes
@@ -128,7 +129,8 @@ func (c *compact) build(s *Snapshot) {
 	}
 }
 
-// addForm puts a form of the route of a bit into the sets, and appends the segments that it asks for.
+// addForm adds a form of the route that has bit to the sets, and appends the segments that the form
+// requires.
 func (c *compact) addForm(segs []segmentRoutes, form *pattern.Form, bit routeSet) []segmentRoutes {
 	var path segments
 	path.read(form)
@@ -162,12 +164,12 @@ func (c *compact) addForm(segs []segmentRoutes, form *pattern.Form, bit routeSet
 	return segs
 }
 
-// hashOf is hashAt of a segment that stands alone.
+// hashOf is hashAt for a segment that is not part of an address.
 func hashOf(segment string, place int) uint64 {
 	return hashAt([]byte(segment), 0, len(segment), place)
 }
 
-// find appends the routes that fit addr, in no order. One can be there more than once.
+// find appends the routes that fit addr, in no order and possibly more than once.
 func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	for at := int(hash); ; at++ {
 		e := &c.exact[at&(len(c.exact)-1)]
@@ -194,11 +196,11 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	return dst
 }
 
-// candidates are the wildcard routes that may fit addr.
+// candidates returns the wildcard routes that may fit addr.
 func (c *compact) candidates(addr string) routeSet {
 	b := unsafe.Slice(unsafe.StringData(addr), len(addr))
 	set := ^routeSet(0)
-	n, last, from := 0, 0, 0 // the segments that ended, where the last of them began, and where the one under way did
+	n, last, from := 0, 0, 0 // complete segments; the start of the last one; the start of the current one
 	for at := 0; at < len(b); at += 8 {
 		for m := slashesIn(wordAt(b, at)); m != 0; m &= m - 1 {
 			to := at + bits.TrailingZeros64(m)>>3
@@ -221,7 +223,7 @@ func (c *compact) candidates(addr string) routeSet {
 	return set
 }
 
-// accepting are the routes that take the segment of a hash.
+// accepting returns the routes that require the segment with a hash.
 func (c *compact) accepting(hash uint64) routeSet {
 	for at := hash; ; at++ {
 		e := &c.segments[at&uint64(len(c.segments)-1)]
@@ -231,7 +233,8 @@ func (c *compact) accepting(hash uint64) routeSet {
 	}
 }
 
-// hashAt is the hash of the segment b[from:to] at a place: i from the start, -1-i from the end. Of a long segment it takes the ends.
+// hashAt returns the hash of the segment b[from:to] at a position, which is i from the start or -1-i
+// from the end. Of a long segment it reads only the first and the last eight bytes.
 func hashAt(b []byte, from, to, place int) uint64 {
 	var head, tail uint64
 	switch n := uint(to - from); {
@@ -248,12 +251,12 @@ func hashAt(b []byte, from, to, place int) uint64 {
 	return hi ^ lo
 }
 
-// eightAt is the eight bytes at b[at:], which are there: whoever asks has made sure of it.
+// eightAt returns the eight bytes at b[at:]. The caller has checked the bounds.
 func eightAt(b []byte, at int) uint64 {
 	return binary.LittleEndian.Uint64((*[8]byte)(unsafe.Add(unsafe.Pointer(unsafe.SliceData(b)), at))[:])
 }
 
-// wordAt is the eight bytes at b[at:], zeroes behind the end.
+// wordAt returns the eight bytes at b[at:], with zeros past the end of b.
 func wordAt(b []byte, at int) uint64 {
 	switch {
 	case at+8 <= len(b):
@@ -268,7 +271,7 @@ func wordAt(b []byte, at int) uint64 {
 	return w
 }
 
-// slashesIn has the high bit of each byte of w that is a slash.
+// slashesIn returns a word with the high bit set in each byte where w has a slash.
 func slashesIn(w uint64) uint64 {
 	const low = 0x7f7f7f7f7f7f7f7f
 	w ^= 0x2f2f2f2f2f2f2f2f

@@ -17,7 +17,7 @@ type Explanation struct {
 	Matches  []Explained `json:"matches"`
 	Hops     []string    `json:"hops"`              // canonical text of every candidate that the table allows, each once
 	Routed   string      `json:"routed,omitempty"`  // the routing address, where it is not Address
-	Emptied  *Emptied    `json:"emptied,omitempty"` // where no route matches: the pattern that did, and has no route any more
+	Emptied  *Emptied    `json:"emptied,omitempty"` // if no route matches: a pattern that did, and has lost its routes
 	Near     []string    `json:"near,omitempty"`    // patterns that nearly fit, and why they do not: at most maxNear
 
 	// Next lists the hops that the next such message must reach, where it gets there through other
@@ -44,8 +44,8 @@ type Explained struct {
 	Address      string     `json:"address"`
 	Captures     []string   `json:"captures"`
 	Result       string     `json:"result"`
-	Hop          string     `json:"hop,omitempty"`     // where the result is usable
-	Problem      string     `json:"problem,omitempty"` // where it is not
+	Hop          string     `json:"hop,omitempty"`     // set if the result is usable
+	Problem      string     `json:"problem,omitempty"` // why the result is not usable
 	Pick         Pick       `json:"pick"`
 	Group        int        `json:"group"` // from 1
 	Fallback     bool       `json:"fallback"`
@@ -56,17 +56,19 @@ type Explained struct {
 	Durability   Durability `json:"durability,omitempty"`
 	Encode       Encoding   `json:"encode,omitempty"`
 	Used         bool       `json:"used"`
-	Why          string     `json:"why,omitempty"`     // where it is not used: in a person's words, without credentials
-	Nowhere      string     `json:"nowhere,omitempty"` // where it is used and names what leads to no hop: why, in the same words
-	Depth        int        `json:"depth,omitempty"`   // where it is used and names another name: how many names deep that goes, MaxDepth at most, one more where it is too deep
+	Why          string     `json:"why,omitempty"`     // why it is not used, in plain words and without credentials
+	Nowhere      string     `json:"nowhere,omitempty"` // why the name of a used route leads to no hop
+	Depth        int        `json:"depth,omitempty"`   // how many names deep a used route leads; MaxDepth+1 if too deep
 	Chosen       *bool      `json:"chosen,omitempty"`  // a running router fills it
 	Route        *Route     `json:"-"`
 }
 
-// Explain says which routes fit addr, what they make of it, and where it would go. addr is a message's to; target is the target of its
-// link, empty for none: where addr matches no route, its routes are the ones explained (see Snapshot.Route). property is as for LookupInto.
+// Explain says which routes fit addr, what they expand it to, and where the message would go. addr is
+// a message's to, and target is its link's target or empty. If addr matches no route, the routes of
+// target are explained (see [Snapshot.Route]). property is as for LookupInto.
 //
-// Routes are in table order, used ones and others. The lists are never nil. Hops holds "null" only where nothing else is left.
+// The routes are in table order, whether they are used or not. The lists are never nil. Hops holds
+// "null" only if it would otherwise be empty.
 func (s *Snapshot) Explain(addr, target string, property func(string) (string, bool)) *Explanation {
 	x := &Explanation{Address: addr, Revision: s.revision, Matches: []Explained{}, Hops: []string{}}
 	property = withTo(property, addr)
@@ -138,7 +140,7 @@ func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]i
 	return dst
 }
 
-// explainUnused says of each route that is not used why not.
+// explainUnused sets Why for each route that is not used.
 func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(string) (string, bool)) {
 	var winner *Route // the first route that counts
 	for i := range routes {
@@ -146,7 +148,7 @@ func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(
 			winner = x.Route
 		}
 	}
-	first := "" // made once: it may take a while
+	first := "" // computed once, because Position is slow
 	for i := range routes {
 		if x := &routes[i]; !x.Used {
 			if first == "" && winner != nil {
@@ -157,8 +159,8 @@ func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(
 	}
 }
 
-// explainNames says of each route that is used and names a name how deep that goes, and where it leads to no hop why. A topic without a subscriber
-// is not nowhere: what is sent to it is accepted.
+// explainNames sets Depth and Nowhere for each used route that leads to a name. A topic without
+// subscribers is not nowhere, because a message to it is accepted.
 func (s *Snapshot) explainNames(routes []Explained, groups []Group, property func(string) (string, bool)) {
 	at := map[uint64]*Explained{}
 	for i := range routes {
@@ -181,7 +183,8 @@ func (s *Snapshot) explainNames(routes []Explained, groups []Group, property fun
 	}
 }
 
-// nowhere says why none of the candidates is a hop; "" where one is. Those that are optional count only for a route that is optional itself.
+// nowhere says why none of the candidates is a hop, or returns "" if one is. Optional candidates
+// count only for an optional route.
 func nowhere(candidates []Candidate, optional bool) string {
 	const most = 5
 	var why []string
@@ -209,7 +212,8 @@ func nowhere(candidates []Candidate, optional bool) string {
 	return strings.Join(why, "; ")
 }
 
-// whyNot says why a route whose pattern fits is not used. first describes winner, the first route that counts; there may be none.
+// whyNot says why a route whose pattern fits is not used. winner is the first route that counts, or
+// nil, and first describes it.
 func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, property func(string) (string, bool)) string {
 	if w := r.c.when; w != nil && (property == nil || !w.Match(property)) {
 		return whyDeclined(r, property)
@@ -249,12 +253,12 @@ func whyDeclined(r *Route, property func(string) (string, bool)) string {
 	return "its selector does not hold: " + short(r.Selector)
 }
 
-// routeText is a route as people write it, with credentials masked.
+// routeText returns a route in the arrow form, with credentials masked.
 func routeText(r *Route) string {
 	return short(arrowField(r.Pattern)) + " --> " + short(arrowField(MaskUserinfo(r.Address)))
 }
 
-// short bounds a text that stands in another.
+// short truncates a text that is quoted in a message.
 func short(text string) string {
 	const most = 200
 	if len(text) <= most {
@@ -293,7 +297,7 @@ func (s *Snapshot) near(addr string) []string {
 	return near
 }
 
-// unguarded gives at most maxNear patterns that addr fits but for pattern.MinPrefix.
+// unguarded returns at most maxNear patterns that would fit addr without pattern.MinPrefix.
 func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
 	var found []*pattern.Pattern
 	var p probes

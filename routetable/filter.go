@@ -2,15 +2,15 @@ package routetable
 
 import "sync/atomic"
 
-// filter is a set of hashes that errs to yes. Readers use it while the writer adds to it: a bit that is there too early is a false yes.
-// A hash is two bits of one word.
+// filter is a Bloom filter that sets two bits of one word for each hash. Readers use it while the
+// writer adds to it: a bit that is set too early is only a false positive.
 type filter struct {
-	bits  []atomic.Uint64 // a power of two of them
+	bits  []atomic.Uint64 // the length is a power of two
 	added int
-	stale int // taken out of the index since; their bits stay
+	stale int // hashes that have left the index; their bits stay set
 }
 
-// filterBits is how many bits a filter has for each hash that is expected, at least.
+// filterBits is the least number of bits for each expected hash.
 const filterBits = 16
 
 func newFilter(expect int) *filter {
@@ -21,7 +21,8 @@ func newFilter(expect int) *filter {
 	return &filter{bits: make([]atomic.Uint64, n)}
 }
 
-// filterMask is the two bits of a hash. Its high half is its key in the multimap, and the low bits choose the word.
+// filterMask returns the two bits of a hash. The hash's low bits choose the word, and its high half
+// is its key in the multimap.
 func filterMask(h uint64) uint64 { return 1<<(h>>26&63) | 1<<(h>>32&63) }
 
 func hasBits(bits []atomic.Uint64, h uint64) bool {
@@ -39,10 +40,11 @@ func (f *filter) add(h uint64) {
 	}
 }
 
-// needsRebuild reports whether the filter says yes too often: it is too full, or too much of it is stale.
+// needsRebuild reports whether the filter has too many false positives, because it is too full or too
+// stale.
 func (f *filter) needsRebuild() bool {
 	return f.added*filterBits > len(f.bits)*64*2 || f.stale > 1024 && f.stale > f.added/2
 }
 
-// isTooSmall reports whether the filter is too small for more hashes.
+// isTooSmall reports whether the filter lacks the capacity for more hashes.
 func (f *filter) isTooSmall(more int) bool { return (f.added+more)*filterBits > len(f.bits)*64 }

@@ -9,44 +9,45 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// Edits are asked for in a line. Whoever finds the line empty waits for the turn, takes all that is in line by then, and does it in order:
-// so one goroutine does the edits of many, on pages that it copied once, and one sync of the disk is shared by all that came during the
-// last one. The others sleep until they are answered. What was done is a batch: nobody sees it before all of it may be seen.
+// Edits use group commit. The caller that finds the queue empty locks Table.editMu, takes all
+// requests that are queued by then, and applies them in order. The other callers sleep until their
+// requests are answered. The edits of a batch copy each page once, share one fsync, and become
+// visible together.
 
-// Request is an edit that is asked for, and what came of it. See Table.PlanAll.
+// Request is an edit and its result. See [Table.PlanAll].
 type Request struct {
 	Author Author
 	Plan   func(*Snapshot) ([]Op, error) // as in Table.Plan
-	Ops    []Op                          // where Plan is nil: as in Table.Apply. They stay the caller's
+	Ops    []Op                          // used if Plan is nil, as in Table.Apply; the caller still owns them
 
-	// The answer, as that of Table.Plan.
+	// Change and Err are the results, as Table.Plan returns them.
 	Change Change
 	Err    error
 
 	caller     *caller
-	memoryOnly bool // it has nothing for the disk, and may wait behind those that have
-	panicked   any  // what it panicked with
+	memoryOnly bool // the edit is not persisted, so it is applied again if its batch fails
+	panicked   any  // the value of a panic, which is raised again on the caller's goroutine
 }
 
-// caller waits for its requests.
+// caller is a goroutine that waits for its requests.
 type caller struct {
-	unanswered int           // requests without an answer; owned by whoever has the turn
-	takesOver  bool          // the turn is handed to it, with a batch to be committed
-	done       chan struct{} // one signal where left gets 0, or where it takes over
+	unanswered int           // owned by the holder of Table.editMu
+	takesOver  bool          // the caller inherits Table.editMu and a batch to commit
+	done       chan struct{} // signalled when unanswered reaches 0, and when the caller takes over
 	one        Request
 	list       [1]*Request
 }
 
-// batch is edits that are shown together.
+// batch holds edits that are committed and published together.
 type batch struct {
 	owner    persistent.Owner // of the pages that its edits made
-	snapshot *Snapshot        // after the last; nil: nothing has changed
+	snapshot *Snapshot        // the table after the last edit; nil if nothing has changed
 	changes  []Change
 	entries  []*historyEntry
 	frames   []frame    // for the journal
 	payloads []byte     // of frames
-	ready    []*Request // answered whatever becomes of the batch
-	waiting  []*Request // answered when it is shown
+	ready    []*Request // their result does not depend on the commit
+	waiting  []*Request // answered when the batch is published
 }
 
 type frame struct {
@@ -56,13 +57,14 @@ type frame struct {
 	mirrored   bool
 }
 
-// Bounds of a batch, and of the room that is kept for the next.
+// maxBatchBytes bounds the journal payload of a batch. Buffers beyond these bounds are not reused, so
+// that one burst does not hold memory for good.
 const (
 	maxBatchBytes    = 4 << 20
 	maxSpareRequests = 1 << 14 // requests
 )
 
-// reset makes room for the next batch.
+// reset empties b for the next batch.
 func (b *batch) reset() {
 	if cap(b.changes) > maxSpareRequests || cap(b.waiting) > maxSpareRequests || cap(b.ready) > maxSpareRequests || cap(b.payloads) > 2*maxBatchBytes {
 		*b = batch{}
@@ -77,8 +79,9 @@ func (b *batch) reset() {
 	b.changes, b.entries, b.frames, b.payloads, b.ready, b.waiting = b.changes[:0], b.entries[:0], b.frames[:0], b.payloads[:0], b.ready[:0], b.waiting[:0]
 }
 
-// PlanAll does edits in their order, each as Plan does and each a change of its own, and returns when all are answered. One that fails does
-// not keep the others from being done. It costs less than one Plan after the other: those for the disk share its sync.
+// PlanAll applies the requests in order and returns when all have their results. Each is a change of
+// its own, as with [Table.Plan], and one that fails does not stop the others. It costs less than
+// successive calls of Plan, because persisted edits share an fsync.
 func (t *Table) PlanAll(list []*Request) {
 	if len(list) == 0 {
 		return
@@ -104,7 +107,7 @@ func (t *Table) newCaller() *caller {
 	return &caller{done: make(chan struct{}, 1)}
 }
 
-// submit is PlanAll of one.
+// submit is PlanAll for one request, which it does not have to allocate.
 func (t *Table) submit(a *Author, ops []Op, plan func(*Snapshot) ([]Op, error)) (Change, error) {
 	c := t.newCaller()
 	c.unanswered = 1
@@ -120,7 +123,7 @@ func (t *Table) submit(a *Author, ops []Op, plan func(*Snapshot) ([]Op, error)) 
 	return change, err
 }
 
-// enqueue puts requests in line and returns when they are answered.
+// enqueue queues requests and returns when they are answered.
 func (t *Table) enqueue(c *caller, list []*Request) {
 	t.queueMu.Lock()
 	first := len(t.queued) == 0
@@ -140,8 +143,9 @@ func (t *Table) enqueue(c *caller, list []*Request) {
 	}
 }
 
-// runRequests does the requests of list, what is left of the line, and gives up the turn. Where c is answered and others have to wait for the disk,
-// one of these takes over.
+// runRequests applies the requests in list and unlocks t.editMu. If c has all its answers while
+// others must still wait for the disk, it hands the lock and the remaining requests to one of those.
+// An edit that is not persisted then does not wait for another caller's fsync.
 func (t *Table) runRequests(c *caller, list []*Request) {
 	b := &t.batch
 	for len(list) > 0 {
@@ -170,7 +174,7 @@ func (t *Table) runRequests(c *caller, list []*Request) {
 	t.editMu.Unlock()
 }
 
-// fillBatch does the first of the requests, as many as can be one batch, and says how many they are.
+// fillBatch applies as many leading requests as fit in one batch, and returns their number.
 func (t *Table) fillBatch(list []*Request) int {
 	for i, x := range list {
 		if len(t.batch.payloads) > maxBatchBytes || !t.tryRequest(x) {
@@ -180,10 +184,10 @@ func (t *Table) fillBatch(list []*Request) int {
 	return len(list)
 }
 
-// tryRequest does a request, and reports false where it has to wait for those of the batch.
+// tryRequest is applyRequest with recovery from a panic.
 func (t *Table) tryRequest(x *Request) (done bool) {
 	defer func() {
-		if p := recover(); p != nil { // in plan, or in here: what of it may have been done in place is given up
+		if p := recover(); p != nil { // The batch's pages may be half changed, so it is aborted.
 			x.panicked, done = p, true
 			t.abortBatch(errPanicked)
 			t.batch.ready = append(t.batch.ready, x)
@@ -197,7 +201,7 @@ var (
 	errClosed   = errors.New("the table is closed")
 )
 
-// planOps plans a request.
+// planOps returns the ops of the request for the table s.
 func (x *Request) planOps(s *Snapshot) ([]Op, error) {
 	if x.Plan == nil {
 		return x.Ops, nil
@@ -205,7 +209,8 @@ func (x *Request) planOps(s *Snapshot) ([]Op, error) {
 	return x.Plan(s)
 }
 
-// applyRequest does a request on head, and files it in the batch.
+// applyRequest applies a request to t.head and adds it to the batch. It reports false if the batch
+// must be committed first.
 func (t *Table) applyRequest(x *Request) (done bool) {
 	b := &t.batch
 	pending := b.snapshot != nil
@@ -222,7 +227,7 @@ func (t *Table) applyRequest(x *Request) (done bool) {
 	if err == nil && slices.ContainsFunc(ops, func(op Op) bool { return op.Verb == VerbRollback }) {
 		if len(ops) > 1 {
 			err = &RefusedError{What: "a rollback cannot be part of a batch", Hint: "apply it alone"}
-		} else if pending { // the history ends at what is to be seen
+		} else if pending { // A rollback reads the history, which has only published edits.
 			return false
 		}
 	}
@@ -239,7 +244,7 @@ func (t *Table) applyRequest(x *Request) (done bool) {
 		if e.shared {
 			b.snapshot = t.head
 		}
-		if err == nil && pending { // "already there" is true when what is there is to be seen
+		if err == nil && pending { // "No change" holds only if the earlier edits are committed.
 			b.waiting = append(b.waiting, x)
 		} else {
 			b.ready = append(b.ready, x)
@@ -251,15 +256,15 @@ func (t *Table) applyRequest(x *Request) (done bool) {
 		x.Change.delta = e.deltaOf(&c)
 	}
 	e.commit()
-	e.tidy() // behind commit, which counts what the edit dropped as dead
+	e.tidy() // must follow commit, which counts the dropped records as dead
 	t.head = s
 	t.addToBatch(x, e, s, newEntry(x.Author, ops, e, &x.Change))
 	e.forget()
 	return true
 }
 
-// allLive reports whether ops change nothing but routes that are bound to a live connection. Those that follow each other are shown together;
-// what comes behind them may be for the disk, for which they do not wait.
+// allLive reports whether ops change only routes of live connections. Consecutive edits of that kind
+// are published together, and before any other edit, whose fsync they need not wait for.
 func allLive(ops []Op) bool {
 	for i := range ops {
 		switch op := &ops[i]; {
@@ -272,7 +277,7 @@ func allLive(ops []Op) bool {
 	return true
 }
 
-// addToBatch puts what a request did into the batch.
+// addToBatch adds an applied request to the batch, with a journal frame if it is persisted.
 func (t *Table) addToBatch(x *Request, e *edit, s *Snapshot, entry *historyEntry) {
 	b := &t.batch
 	b.owner, b.snapshot = e.owner, s
@@ -282,14 +287,14 @@ func (t *Table) addToBatch(x *Request, e *edit, s *Snapshot, entry *historyEntry
 	}
 	payloads, tail, persisted := appendChange(b.payloads, s, &x.Change, &t.ids, t.nextPos, e.marked, entry)
 	if b.payloads = payloads; persisted {
-		// The first mirrored change is synced. After a crash the table would otherwise pass for one of its own.
+		// The first mirrored change is synced, or the table would not be known as a mirror after a crash.
 		b.frames = append(b.frames, frame{s.generation, len(b.payloads), tail, e.mirrored && e.base.IsMirror()})
 	} else {
 		x.memoryOnly = true
 	}
 }
 
-// publish shows the edits of the batch to readers.
+// publish makes the edits of the batch visible to readers.
 func (t *Table) publish() {
 	b := &t.batch
 	if b.snapshot == nil {
@@ -324,7 +329,7 @@ func (t *Table) finishBatch() {
 	t.batch.reset()
 }
 
-// answer tells those who wait for the requests.
+// answer marks requests as answered, and wakes each caller that has all its answers.
 func (t *Table) answer(list []*Request) {
 	for _, x := range list {
 		if x.caller.unanswered--; x.caller.unanswered == 0 {
@@ -333,7 +338,7 @@ func (t *Table) answer(list []*Request) {
 	}
 }
 
-// commit brings the batch to disk and shows it, or takes the table back to what is on disk.
+// commit persists and publishes the batch. If the write fails, it aborts the batch.
 func (t *Table) commit() {
 	err := t.writeBatch()
 	if err != nil {
@@ -345,7 +350,7 @@ func (t *Table) commit() {
 	}
 }
 
-// writeBatch writes the batch.
+// writeBatch writes the batch to the journal, which it first replaces or upgrades if necessary.
 func (t *Table) writeBatch() error {
 	j, b := t.state.journal, &t.batch
 	if j.Broken() != nil {
@@ -365,7 +370,8 @@ func (t *Table) writeBatch() error {
 	return t.state.commit(b)
 }
 
-// abortBatch gives up the edits of the batch, of which each gets the error, but those that need no disk are done again without the others.
+// abortBatch returns the table to the published snapshot and fails the batch's edits with err. Edits
+// that need no disk are applied again without the others.
 func (t *Table) abortBatch(err error) {
 	b := &t.batch
 	waits := slices.Clone(b.waiting)
@@ -384,7 +390,8 @@ func (t *Table) abortBatch(err error) {
 	}
 }
 
-// reapply does a request once more, where those before it could not be kept.
+// reapply applies and publishes a request of an aborted batch. It returns refused if the request now
+// needs the disk.
 func (t *Table) reapply(x *Request, refused error) (Change, error) {
 	ops, err := x.planOps(t.head)
 	if err != nil {
@@ -397,7 +404,7 @@ func (t *Table) reapply(x *Request, refused error) (Change, error) {
 		return c, err
 	}
 	entry := newEntry(x.Author, ops, e, &c)
-	if _, _, persisted := appendChange(nil, s, &c, &e.ids, e.nextPos, false, entry); persisted { // without those before it, it is another edit
+	if _, _, persisted := appendChange(nil, s, &c, &e.ids, e.nextPos, false, entry); persisted { // Without the earlier edits, it changes persisted routes.
 		e.abandon()
 		return Change{}, refused
 	}

@@ -12,32 +12,36 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// index finds the routes whose pattern may fit an address. It is a value: a copy is a snapshot, edits of one copy do not show in another.
+// index finds the routes whose pattern may fit an address. It is copy-on-write: edits of one copy do
+// not show in another.
 //
-// There is one multimap from hashes to routes (keys), and a route is filed in it under hashes of several kinds:
+// One multimap, keys, leads from hashes to slots. A route is indexed under:
 //
-//   - its pattern's text, so that edits find the routes of a pattern;
-//   - each whole address that the pattern is a literal of;
-//   - for each wildcard form one key, the rarest of: its literal segments, its literal prefix cut to one of a few lengths, or a gram of
-//     8, 6 or 4 bytes of its literals; a form with nothing literal is filed under one key for all such, and so are those that would be
-//     filed under a gram, while they are few;
-//   - the origin of a learned route and every prefix of it, so that a withdraw finds them.
+//   - the text of its pattern, so that an edit finds the routes of a pattern;
+//   - each address that the pattern matches literally;
+//   - one key for each wildcard form (alternative) of the pattern;
+//   - the origin of a learned route and its prefixes, so that a withdraw finds the route.
 //
-// The segments of topics are found by outline: which segments are wild, and whether any number of them may stand at one place. Tables have
-// few, and for each one an address has one key, made of the segments that the outline leaves (outline.go). Most keys of an address have no routes, which a filter of
-// bits tells. A false yes costs a probe, no more: whoever asks matches the route that was found. Grams have a filter of their own: an
-// address has one for each byte, and few forms are filed under grams, so what is asked most is small.
+// A form gets the rarest of these keys: its literal segments, its literal prefix cut to one of a few
+// lengths, or a gram (a substring of 8, 6 or 4 bytes) of its literals. A form without any of them
+// gets the catch-all key, which every lookup probes. So do the first few forms that would need a
+// gram, because trying them costs less than hashing every gram of an address.
+//
+// An outline says which segments of a form are wildcards (outline.go). A table has few outlines, and
+// an address has one key for each. Most of those keys have no routes, and a Bloom filter skips them.
+// A false positive costs only a probe, because the caller matches every candidate. Prefixes and grams
+// have a filter of their own: it is read for every byte of an address, so it should be small.
 type index struct {
 	keys           persistent.Multimap
-	outlines       []outline    // of forms by segments: never changed, and none is taken out but when the filters are made anew
-	paths          *filter      // keys of segments; nil where there are no wildcard forms
-	grams          *filter      // cuts and grams
+	outlines       []outline    // append-only until the filters are rebuilt
+	paths          *filter      // the keys of segments; nil if there are no wildcard forms
+	grams          *filter      // the keys of prefixes and grams
 	formCounts     [kinds]int32 // wildcard forms by kind of key
-	substringForms int32        // those under cuts and grams
-	gramsDeferred  bool         // forms that have grams may be filed under kindCatchAll
+	substringForms int32        // wildcard forms that are indexed by a prefix or a gram
+	gramsDeferred  bool         // forms that have grams may be under the catch-all key
 }
 
-// The kinds of keys. Cuts and grams are a kind for each length.
+// The kinds of keys. Each length of a prefix or a gram is a kind of its own.
 const (
 	kindText = iota
 	kindExact
@@ -55,25 +59,27 @@ var prefixLengths = [...]int{1, 2, 3, 4, 6, 8, 10, 12, 16, 20, 24, 32}
 // gramSizes are the lengths of grams.
 var gramSizes = [...]int{8, 6, 4}
 
-// Bounds of the segments and grams that one form is filed by.
+// These bound the work of choosing a gram for one form: the candidates, and the offsets that are
+// examined.
 const (
 	maxGrams       = 16
-	maxGramOffsets = 256 // where grams are looked for in one form
+	maxGramOffsets = 256 // in all literals of the form
 )
 
-// maxOutlines bounds what a lookup of segments costs; a form of one outline more is filed by its prefix or a gram.
+// maxOutlines bounds the cost of a lookup by segments. A form that would need one more outline is
+// indexed by its prefix or a gram.
 const maxOutlines = 256
 
 // fewPaths is how many forms may share a key of segments before other keys are considered.
 const fewPaths = 4
 
-// fewGrams is how many forms are looked at for every address, before grams of addresses are.
+// fewGrams is how many forms a lookup tries one by one, before the index starts to use grams.
 const fewGrams = 6
 
 // seed is the hash seed of the process, so that a peer cannot choose colliding names.
 var seed = maphash.MakeSeed()
 
-// mix spreads a hash, one way for each salt: the folded product with an odd constant. (After wyhash.)
+// mix derives a hash from h and a salt, by the folded multiplication of wyhash.
 func mix(h, salt uint64) uint64 { return fold(h ^ salt*0x9e3779b97f4a7c15 ^ 0xe7037ed1a0b428db) }
 
 func fold(h uint64) uint64 {
@@ -83,7 +89,7 @@ func fold(h uint64) uint64 {
 
 func hashText(kind int, text string) uint64 { return mix(maphash.String(seed, text), uint64(kind)+1) }
 
-// gramAt is the hash of the n bytes at s[i:], n from 4 to 8.
+// gramAt returns the hash of the n bytes at s[i:]. n is from 4 to 8.
 func gramAt(s string, i, n, kind int) uint64 {
 	var w uint64
 	if i+8 <= len(s) {
@@ -102,8 +108,9 @@ var (
 	catchAllKey = hashText(kindCatchAll, "")
 )
 
-// formKey is a key that a form can be filed under. Of two with as many routes, the one with the lower cost is taken: digits tell names apart
-// better than the words that many have.
+// formKey is a key under which a form can be indexed. Of two keys with equally many routes, the one
+// with the lower cost is chosen. Digits cost less, because they distinguish names better than words
+// do.
 type formKey struct {
 	kind    int
 	hash    uint64
@@ -124,7 +131,7 @@ func pathKey(f *pattern.Form) (k formKey, ok bool) {
 	return k, true
 }
 
-// appendFormKeys appends the keys that a form can be filed under, the first to be tried first.
+// appendFormKeys appends the keys under which a form can be indexed, in order of preference.
 func appendFormKeys(dst []formKey, f *pattern.Form) []formKey {
 	if k, ok := pathKey(f); ok {
 		dst = append(dst, k)
@@ -144,8 +151,9 @@ func appendFormKeys(dst []formKey, f *pattern.Form) []formKey {
 	return append(dst, formKey{kind: kindCatchAll, hash: catchAllKey})
 }
 
-// isUnindexed reports whether a form of the pattern can be filed under nothing that is in it, though it asks for some text: the index has it looked
-// at for every address. One that takes all, such as "*" or "%/%", does not count: nothing else could be written for it.
+// isUnindexed reports whether a form of p has literal text but only the catch-all key, so that every
+// lookup must try it. Patterns without literal text, such as "*" and "%/%", do not count: they cannot
+// be written in a better way.
 func isUnindexed(p *pattern.Pattern) bool {
 	for i := range p.Forms {
 		f := &p.Forms[i]
@@ -164,7 +172,7 @@ func isUnindexed(p *pattern.Pattern) bool {
 	return false
 }
 
-// appendGrams appends the grams of a size that tell most, at most maxGrams of them.
+// appendGrams appends the cheapest grams of one size, at most maxGrams of them.
 func appendGrams(dst []formKey, f *pattern.Form, kind, size int) []formKey {
 	base, looked := len(dst), 0
 	most := -1 // the first of the grams with the highest cost; -1 if it is not known
@@ -205,7 +213,7 @@ func costliest(keys []formKey) (most int) {
 	return most
 }
 
-// add files a route, which has its slot.
+// add indexes a route that already has its slot.
 func (x *index) add(r *Route, o persistent.Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
 	addKey := func(h uint64) { x.keys.Add(uint32(h>>32), slot, o) }
@@ -226,7 +234,8 @@ func (x *index) add(r *Route, o persistent.Owner) {
 	}
 }
 
-// addForm files a form under one of its keys, which it returns. text is the key of its pattern's text.
+// addForm indexes a form under one of its keys, and returns that key. text is the key of its
+// pattern's text.
 func (x *index) addForm(keys []formKey, text, slot uint32, o persistent.Owner) formKey {
 	key, ok := x.sharedKey(keys, text, slot)
 	if !ok {
@@ -243,8 +252,8 @@ func (x *index) acceptsFirstKey(k formKey, text uint32) bool {
 	return x.keys.Count(text) == 1 && x.keys.Count(uint32(k.hash>>32)) < fewPaths && (len(x.outlines) < maxOutlines || x.hasOutline(k.outline))
 }
 
-// sharedKey returns the key that another route of the same pattern is filed under, unless that is the
-// key of last resort. The routes of a pattern then form one crowd.
+// sharedKey returns the key of another route of the same pattern, unless that is the catch-all key.
+// The routes of a pattern then form one crowd.
 func (x *index) sharedKey(keys []formKey, text, slot uint32) (formKey, bool) {
 	if other, ok := x.keys.Other(text, slot); ok {
 		for _, k := range keys {
@@ -256,13 +265,14 @@ func (x *index) sharedKey(keys []formKey, text, slot uint32) (formKey, bool) {
 	return formKey{}, false
 }
 
-// hasSlot reports whether a slot is filed under k.
+// hasSlot reports whether a slot is indexed under k.
 func (x *index) hasSlot(k formKey, slot uint32) bool { return x.keys.Has(uint32(k.hash>>32), slot) }
 
-// rarestKey returns the one of a form's keys that has the fewest routes.
+// rarestKey returns the key with the fewest routes, weighted by its cost. It avoids grams until the
+// catch-all key has fewGrams forms.
 func (x *index) rarestKey(keys []formKey) formKey {
 	best, least := keys[len(keys)-1], -1
-	nonGram, nonGramIsRare := best, false // what there is instead of a gram; whether it leads to few routes
+	nonGram, nonGramIsRare := best, false // the key to use instead of a gram
 	for _, k := range keys {
 		if k.kind == kindCatchAll && least >= 0 || k.kind == kindPath && !x.hasOutline(k.outline) && len(x.outlines) >= maxOutlines {
 			continue
@@ -292,12 +302,13 @@ func (x *index) countForms(kind int, n int32) {
 	}
 }
 
-// hasGrams reports whether a form is filed under a gram.
+// hasGrams reports whether any form is indexed by a gram.
 func (x *index) hasGrams() bool {
 	return x.formCounts[kindGram]|x.formCounts[kindGram+1]|x.formCounts[kindGram+2] != 0
 }
 
-// reindexDeferred files the first few forms with grams under them, where others are. s holds x.
+// reindexDeferred moves the forms that have grams away from the catch-all key, once lookups hash
+// grams anyway. x is the index of s.
 func (x *index) reindexDeferred(s *Snapshot, o persistent.Owner) {
 	if !x.gramsDeferred || !x.hasGrams() {
 		return
@@ -325,7 +336,7 @@ func (x *index) hasOutline(want outline) bool {
 	return false
 }
 
-// addToFilter notes that forms are filed under k.
+// addToFilter makes lookups probe k: it adds k to its filter, and k's outline to the list.
 func (x *index) addToFilter(k formKey) {
 	if x.paths == nil {
 		x.paths, x.grams = newFilter(0), newFilter(0)
@@ -342,7 +353,7 @@ func (x *index) addToFilter(k formKey) {
 	}
 }
 
-// remove takes a route out.
+// remove removes a route from the index.
 func (x *index) remove(r *Route, o persistent.Owner) {
 	slot, p := uint32(r.ID), r.c.pattern
 	removeKey := func(h uint64) bool { return x.keys.Remove(uint32(h>>32), slot, o) }
@@ -372,7 +383,7 @@ func (x *index) remove(r *Route, o persistent.Owner) {
 	}
 }
 
-// refresh is done after an edit: it puts right what has grown out of its place. s holds x.
+// refresh does the index's upkeep after an edit. x is the index of s.
 func (x *index) refresh(s *Snapshot, o persistent.Owner) {
 	x.reindexDeferred(s, o)
 	x.keys.Settle(o)
@@ -388,7 +399,7 @@ func (x *index) reserve(s *Snapshot, more int) {
 	}
 }
 
-// rebuildFilters makes the filters anew, with room for more wildcard forms.
+// rebuildFilters replaces the filters and the outlines, with capacity for more wildcard forms.
 func (x *index) rebuildFilters(s *Snapshot, more int) {
 	paths, substrings := int(x.formCounts[kindPath]), int(x.substringForms)
 	x.paths, x.grams, x.outlines = newFilter(paths+more), newFilter(2*substrings+more/8), nil
@@ -413,7 +424,8 @@ func (x *index) rebuildFilters(s *Snapshot, more int) {
 	})
 }
 
-// originKeys gives the keys of a learned route's origin: the whole, and every prefix that ends with a slash.
+// originKeys yields the keys of a learned origin: that of the whole text, and those of its prefixes
+// that end with a slash.
 func originKeys(origin string) func(yield func(uint64) bool) {
 	return func(yield func(uint64) bool) {
 		if !Learned(origin) {

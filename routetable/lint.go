@@ -9,8 +9,9 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// Lint says what in the table is allowed and probably not meant: what an add warns about, routes that can never be used, names that lead
-// back by way of wildcards, groups that do not agree. Cost: some microseconds for each route.
+// Lint reports what is allowed but probably not intended: the warnings of an add, routes that can
+// never be used, cycles of names through wildcards, and groups whose routes disagree. It costs some
+// microseconds for each route.
 func (s *Snapshot) Lint() []Warning {
 	l := newLinter(s)
 	var warnings []Warning
@@ -26,10 +27,10 @@ func (s *Snapshot) Lint() []Warning {
 	return warnings
 }
 
-// linter is what routes are compared with, so that it is looked for once.
+// linter caches what routes are compared with.
 type linter struct {
 	s     *Snapshot
-	stars map[string][]*Route // routes of a "prefix*" that always count, by prefix: the first, and the first of another pattern, fallbacks by themselves
+	stars map[string][]*Route // by prefix: the first two "prefix*" patterns that always count, and two fallbacks
 	sizes []int               // of the prefixes, ascending
 	last  *patternRoutes
 	many  map[string]*patternRoutes // of patterns with many routes
@@ -99,7 +100,7 @@ func warning(r *Route, what string) Warning {
 	return Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: what}
 }
 
-// warnRoute appends what is to be said of the route by itself.
+// warnRoute appends the warnings about a route's own columns.
 func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	say := func(what string) { dst = append(dst, warning(r, what)) }
 	t, p := r.c.template, r.c.pattern
@@ -170,11 +171,11 @@ func foreignWildcard(pattern string) (sign, system string) {
 	return "", ""
 }
 
-// manyUnindexed is the number of loose patterns that an edit and the reader of a file bear without a word. Each costs a lookup that the cache does
-// not answer some tens of nanoseconds.
+// manyUnindexed is the number of unindexed patterns above which edits and loads warn. Each adds some
+// tens of nanoseconds to an uncached lookup.
 const manyUnindexed = 64
 
-// warnUnindexed appends that the index cannot file the route's pattern by anything in it.
+// warnUnindexed warns if the index has only the catch-all key for the route's pattern.
 func warnUnindexed(dst []Warning, r *Route) []Warning {
 	if !isUnindexed(r.c.pattern) {
 		return dst
@@ -182,7 +183,7 @@ func warnUnindexed(dst []Warning, r *Route) []Warning {
 	return append(dst, warning(r, "the pattern is looked at for every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
 }
 
-// warnManyUnindexed is warnUnindexed for routes that join a table, where it has many like them.
+// warnManyUnindexed is warnUnindexed for new routes, if the table has many such patterns.
 func (s *Snapshot) warnManyUnindexed(dst []Warning, routes []*Route) []Warning {
 	if s.index.formCounts[kindCatchAll] <= manyUnindexed {
 		return dst
@@ -193,7 +194,7 @@ func (s *Snapshot) warnManyUnindexed(dst []Warning, routes []*Route) []Warning {
 	return dst
 }
 
-// warnLiteral appends what is to be said of a literal address.
+// warnLiteral appends the warnings about a literal address.
 func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 	value, h := r.c.template.of(r.Address), &r.c.hop
 	if problem := r.c.match[0].Problem; problem != "" {
@@ -214,7 +215,7 @@ func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 // bare reports whether an address is a single word, a host.
 func bare(text string) bool { return !strings.ContainsAny(text, ":/@[") }
 
-// warnGroup says where a route of an any group does not agree with the first.
+// warnGroup warns if a route of an any group disagrees with the group's first route.
 func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	if r.Pick != PickAny {
 		return dst
@@ -230,7 +231,8 @@ func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	return dst
 }
 
-// warnDuplicates says, for the first route of a group, which routes of the group lead to the hop of one before by another text.
+// warnDuplicates warns about routes of a group that reach the same hop by different addresses. It
+// checks a group when r is its first route.
 func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	for i := range k.groups {
 		g := &k.groups[i]
@@ -256,7 +258,7 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []W
 	return dst
 }
 
-// warnShadowed says where a route is never used because of the routes of another pattern.
+// warnShadowed warns if the routes of another pattern keep r from ever being used.
 func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 	if r.Fallback {
 		if o := l.covering(r, func(o *Route) bool { return !o.Fallback }); o != nil {
@@ -273,8 +275,8 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 	return dst
 }
 
-// covering finds the first route that always counts, for which is holds, and whose pattern surely matches all that r's does. It knows the simple
-// cases: a literal, the same pattern, and a "prefix*".
+// covering returns the first route that always counts, satisfies is, and matches every address that r
+// matches. It recognises only the simple cases: a literal, the same pattern, and "prefix*".
 func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 	var first *Route
 	look := func(routes []*Route) {
@@ -323,7 +325,7 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 	return k.rivals
 }
 
-// warnNames says where a literal name leads nowhere, or back to the route.
+// warnNames warns if a literal name leads nowhere, or back to the route.
 func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 	if _, ok := nextName(r); !ok {
 		return dst

@@ -16,26 +16,27 @@ func (s *Snapshot) mode(addr string) address.Mode {
 	return address.AllRoutes
 }
 
-// LookupInto appends to dst the groups of routes whose pattern fits addr, in table order, fallback groups only where no other route was
-// found and then behind the rest.
+// LookupInto appends to dst the groups of routes whose pattern fits addr, in table order. Fallback
+// groups come last, and only if no other route counts. If no route fits, it appends nothing.
 //
-// The address is matched as written: no case folding, no default port. property returns a message property by name; where it is nil,
-// routes with a When are left out. Routes carry their address with captures substituted, and what is wrong with it where it is not a
-// usable hop. No fitting route is an empty result, not an error. It allocates nothing while dst has room, if addr was looked up before
-// and either meets no predicate or finds one route with a literal address for each pattern.
+// The address is matched as written, without case folding or a default port. property returns a
+// message property by name; if it is nil, routes with a predicate are left out. Each match has its
+// route's address with the captures substituted, or the reason why that is not a usable hop.
 //
-// How patterns compete depends on the name space of addr:
+// The namespace of addr decides which of the fitting routes are used:
 //
-//   - plain names: every route, or in match mode first the routes of the pattern whose first route is first in the table
+//   - plain names: every route; in match mode first, the routes of the pattern that comes first
 //   - topic: and event: every route
 //   - relay:, rpc:, comp: and node: the first group
 //   - web: the first route
 //
-// Optional routes never decide this: they are found as far as the search goes, which is to the route that ends it.
+// An optional route never ends the search. It is used if it comes before the route that does.
 //
-// Cost: tens of nanoseconds where addr was looked up before and no change has touched it, else a probe of each index that the table has
-// routes in: some hundred nanoseconds, and microseconds where the routes are not in the processor's caches. The predicates of
-// one pattern that test a property for equality cost one probe together.
+// A cached address costs tens of nanoseconds. Another costs some hundred nanoseconds, or microseconds
+// if its routes are not in the CPU cache. The predicates of one pattern that test a property for
+// equality cost one probe together. LookupInto does not allocate if dst has the capacity, addr was
+// looked up before, and addr either meets no predicate or finds one route with a literal address for
+// each pattern.
 func (s *Snapshot) LookupInto(dst []Group, addr string, property func(string) (string, bool)) []Group {
 	dst, _, _ = s.lookup(dst, addr, property)
 	return dst
@@ -48,7 +49,8 @@ func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string
 	return dst
 }
 
-// lookup appends the groups for addr, and reports whether a route counts (is not optional and has no problem) in the first pass, and at all.
+// lookup appends the groups for addr. A route counts if it is not optional and has no problem. found
+// reports whether any route counts, and first whether one counts that is not a fallback.
 func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
 	hash := hashAddress(addr)
 	if e := s.cachedResult(addr, hash); e != nil {
@@ -61,7 +63,7 @@ func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (strin
 	return out, first, found
 }
 
-// search is look without the cache of addresses. tested reports whether a predicate had a say.
+// search is lookup without the match cache. tested reports whether a predicate was involved.
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
@@ -98,7 +100,7 @@ func newMatcher() *Matcher {
 	return m
 }
 
-// appendGroups appends the groups of the routes that apply to addr, and reports what look does.
+// appendGroups appends the groups of the routes that apply to addr. first and found are as in lookup.
 func (m *Matcher) appendGroups(dst []Group, s *Snapshot, addr string, routes []*Route) (out []Group, first, found bool) {
 	if routes = withoutPlainRoutes(routes, addr); len(routes) == 0 {
 		return dst, false, false
@@ -120,10 +122,11 @@ func (m *Matcher) appendGroups(dst []Group, s *Snapshot, addr string, routes []*
 	return dst, false, false
 }
 
-// fewRoutes is up to how many routes the common case is looked for.
+// fewRoutes bounds the routes for which areSeparateGroups, which is quadratic, is tried.
 const fewRoutes = 6
 
-// areSeparateGroups reports whether each of the routes is a group of its own and nothing competes: the common case.
+// areSeparateGroups reports the common case: each route is a group of its own, and none competes with
+// another.
 func (s *Snapshot) areSeparateGroups(addr string, routes []*Route) bool {
 	for i, r := range routes {
 		if !r.simple {
@@ -138,14 +141,15 @@ func (s *Snapshot) areSeparateGroups(addr string, routes []*Route) bool {
 	return s.match == MatchAll || len(routes) == 1 || s.mode(addr) == address.AllRoutes
 }
 
-// draftGroup is a group on its way to the result: routes of one pattern with one pick.
+// draftGroup holds the routes of one pattern and one pick, before the match mode is applied.
 type draftGroup struct {
 	pattern  *pattern.Pattern
 	matches  []Match // addresses not yet expanded
 	template bool    // a route's address is a template
 }
 
-// groupRoutes appends the groups of the routes for which holds is true, in table order of their first routes.
+// groupRoutes appends the groups of the routes for which holds is true, in the table order of their
+// first routes.
 func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) []draftGroup {
 	base := len(drafts)
 	var at map[groupKey]int
@@ -188,7 +192,8 @@ func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) 
 	return drafts
 }
 
-// manyRoutes is where groups are found by a map.
+// manyRoutes is the number of routes or groups above which a map or an index replaces a linear
+// search.
 const manyRoutes = 32
 
 type groupKey struct {
@@ -197,8 +202,8 @@ type groupKey struct {
 	fallback bool
 }
 
-// appendDrafts appends the groups of the first pass, or of the fallback routes, and reports whether a route counts as found: not optional, no
-// problem. Groups get the numbers that follow base.
+// appendDrafts applies the match mode to drafts, expands their addresses, and appends them as groups.
+// It reports whether a route counts. The group at dst[base] has the number 1.
 func (s *Snapshot) appendDrafts(dst []Group, base int, addr string, drafts []draftGroup) ([]Group, bool) {
 	if len(drafts) == 0 {
 		return dst, false
@@ -222,7 +227,7 @@ func (s *Snapshot) appendDrafts(dst []Group, base int, addr string, drafts []dra
 	return dst, found
 }
 
-// hashKey is the property that an any group with balance hash uses.
+// hashKey returns the property that a group with balance hash uses.
 func hashKey(r *Route) string {
 	if r.Balance != Hash {
 		return ""
@@ -235,7 +240,7 @@ func hashKey(r *Route) string {
 
 func (c *draftGroup) first() *Route { return c.matches[0].Route }
 
-// firstCounting is the first route that is not optional, or nil.
+// firstCounting returns the first route that is not optional, or nil.
 func (c *draftGroup) firstCounting() *Route {
 	for i := range c.matches {
 		if r := c.matches[i].Route; !r.Optional {
@@ -245,8 +250,8 @@ func (c *draftGroup) firstCounting() *Route {
 	return nil
 }
 
-// restrict keeps the routes of the pattern, the group or the route that is first, and the optional routes before it. Where every route is
-// optional it keeps all.
+// restrict keeps the first pattern, group or route, as mode says, and the optional routes before it.
+// If every route is optional, it keeps all.
 func restrict(drafts []draftGroup, mode address.Mode) []draftGroup {
 	winner := -1
 	var end *Route
@@ -308,10 +313,11 @@ func (s *Snapshot) expandAll(c *draftGroup, addr string) []Match {
 	return out
 }
 
-// Route finds the groups for a message by its routing address: the first of its to as written, the name part of a to that is an amqp
-// URL, and the link's target, that matches a route; fallback routes count only after all three. routed is the address that matched. Where
-// ok is false the message is unrouted, and groups holds at most its optional routes. An address such as topic://news for which no route
-// counts is looked up again as a plain name.
+// Route finds the groups for a message. It tries three addresses in order: to as written, the name in
+// to if that is an amqp URL, and the link's target. Fallback routes count only after all three have
+// failed. routed is the address that matched. If ok is false, the message is unrouted, and groups
+// holds at most its optional routes. An address such as topic://news for which no route counts is
+// looked up again as a plain name.
 func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasTarget bool, property func(string) (string, bool)) (groups []Group, routed string, ok bool) {
 	var names [3]string
 	n := 0
@@ -327,7 +333,8 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 		names[n] = target
 		n++
 	}
-	// The routes of an address that does not count, optional ones or such with a problem, are kept only where no address counts.
+	// rest is the first address that has routes of which none counts. It is used only if no other address
+	// has a route that counts.
 	rest := -1
 	base := len(dst)
 	anyFallback := false

@@ -8,33 +8,35 @@ import (
 	"unsafe"
 )
 
-// matchCache is what addresses led to, in sets of four places by the hash of the address. One that finds no place in its set is in its other set: then a few
-// addresses that are asked for all the time do not push each other out, however their hashes fall.
+// matchCache holds the results of lookups by address. It is set-associative, and an address may be in
+// either of two sets. A few frequent addresses therefore do not evict each other when their hashes
+// collide.
 type matchCache struct {
 	sets    []matchSet
-	seen    []atomic.Uint32 // tags of addresses that were missed once: an entry is made at the second time
-	evicted atomic.Int64    // entries that others took the place of
+	seen    []atomic.Uint32 // tags of addresses that missed once; the second miss makes an entry
+	evicted atomic.Int64    // counts evictions, which make the cache grow
 }
 
-// matchSet is one line of the processor's cache.
+// matchSet fills one CPU cache line.
 type matchSet struct {
-	tags    [setSize]atomic.Uint32 // of entries: a part of the hash
+	tags    [setSize]atomic.Uint32 // matchTag of each entry
 	entries [setSize]atomic.Pointer[cachedResult]
 	_       [64 - setSize*12]byte
 }
 
-// setSize is the number of places for addresses of one set.
+// setSize is the number of entries in a set.
 const setSize = 4
 
-// cachedResult is what an address led to from one generation to another, in one piece where it is not large.
+// cachedResult is the result of a lookup, valid for a range of generations. A usual address and its
+// groups are stored inline, so that an entry costs one allocation.
 type cachedResult struct {
 	hash         uint64
-	from         uint64        // the generation that it was made at
-	until        atomic.Uint64 // a later one that it still holds at
+	from         uint64        // the generation of the lookup
+	until        atomic.Uint64 // the newest generation for which it is known to be valid
 	addr         string
 	groups       []Group
-	first        bool // a route counts in the first pass
-	found        bool // a route counts, be it a fallback
+	first        bool // see Snapshot.lookup
+	found        bool // see Snapshot.lookup
 	inlineAddr   [48]byte
 	inlineGroups [2]Group
 }
@@ -43,7 +45,7 @@ func newMatchCache(n int) *matchCache {
 	return &matchCache{sets: make([]matchSet, n/setSize), seen: make([]atomic.Uint32, 4*n)}
 }
 
-// grown is a larger cache with the same entries.
+// grown returns a larger cache with the same entries.
 func (c *matchCache) grown() *matchCache {
 	next := newMatchCache(4 * setSize * len(c.sets))
 	for i := range c.sets {
@@ -60,7 +62,7 @@ func (c *matchCache) grown() *matchCache {
 	return next
 }
 
-// freeEntry is a free place for a hash, nil where there is none.
+// freeEntry returns an unused position for a hash. set is nil if there is none.
 func (c *matchCache) freeEntry(hash uint64) (set *matchSet, i int) {
 	for _, set := range [2]*matchSet{c.firstSet(hash), c.secondSet(hash)} {
 		for i := range set.entries {
@@ -77,7 +79,7 @@ func (set *matchSet) put(i int, e *cachedResult) {
 	set.tags[i].Store(matchTag(e.hash))
 }
 
-// find is the entry of an address, and where it is; nil where there is none.
+// find returns the entry of an address and its position. e is nil if there is none.
 func (c *matchCache) find(addr string, hash uint64) (e *cachedResult, set *matchSet, i int) {
 	set = c.firstSet(hash)
 	if e, i = set.find(addr, hash); e == nil {
@@ -102,15 +104,15 @@ func (set *matchSet) find(addr string, hash uint64) (e *cachedResult, i int) {
 
 func hashAddress(addr string) uint64 { return maphash.String(seed, addr) }
 
-// matchTag is the tag of a hash, which is not 0.
+// matchTag returns the tag of a hash. It is never 0, which marks an empty entry.
 func matchTag(hash uint64) uint32 { return uint32(hash>>32) | 1 }
 
-// firstSet is the set of a hash, and other the one where it is when that was full.
+// firstSet returns the preferred set of a hash. secondSet is used when that one is full.
 func (c *matchCache) firstSet(hash uint64) *matchSet { return &c.sets[hash&uint64(len(c.sets)-1)] }
 
 func (c *matchCache) secondSet(hash uint64) *matchSet { return &c.sets[hash>>16&uint64(len(c.sets)-1)] }
 
-// cachedResult returns what is known of addr and holds in s, or nil.
+// cachedResult returns the entry of addr if it is valid for s, and otherwise nil.
 func (s *Snapshot) cachedResult(addr string, hash uint64) *cachedResult {
 	e, _, _ := s.caches.matches.Load().find(addr, hash)
 	if e == nil || !s.revalidate(e) {
@@ -119,7 +121,8 @@ func (s *Snapshot) cachedResult(addr string, hash uint64) *cachedResult {
 	return e
 }
 
-// revalidate reports whether an entry is what s says.
+// revalidate reports whether an entry is valid for s. It extends the entry's range to s if no change
+// since has touched its address.
 func (s *Snapshot) revalidate(e *cachedResult) bool {
 	until := e.until.Load()
 	switch {
@@ -134,12 +137,13 @@ func (s *Snapshot) revalidate(e *cachedResult) bool {
 	return true
 }
 
-// cacheResult makes an entry for addr, where it was asked for before.
+// cacheResult caches the result for addr, usually at its second miss. Addresses that occur only once
+// then cost no allocation and evict nothing.
 func (s *Snapshot) cacheResult(addr string, hash uint64, groups []Group, first, found bool) {
 	c, tag := s.caches.matches.Load(), matchTag(hash)
 	if at := &c.seen[hash>>16&uint64(len(c.seen)-1)]; at.Load() != tag {
 		at.Store(tag)
-		if rand.Uint32()%16 != 0 { // now and then at once, so that two that share a place get in
+		if rand.Uint32()%16 != 0 { // Two addresses that overwrite each other's tag get in by chance.
 			return
 		}
 	}
@@ -154,7 +158,7 @@ func (s *Snapshot) cacheResult(addr string, hash uint64, groups []Group, first, 
 	}
 	e.until.Store(s.generation)
 	e.groups = append(e.inlineGroups[:0], groups...)
-	// The place of an older entry of the same address, or a free one, or any.
+	// Replace an older entry of the address, else use a free position, else evict.
 	old, set, at := c.find(addr, hash)
 	if old == nil {
 		set, at = c.freeEntry(hash)
@@ -169,5 +173,5 @@ func (s *Snapshot) cacheResult(addr string, hash uint64, groups []Group, first, 
 	set.put(at, e)
 }
 
-// maxCachedBytes is the longest address that the cache keeps.
+// maxCachedBytes is the length of the longest address that is cached. It bounds the cache's memory.
 const maxCachedBytes = 1 << 10

@@ -320,7 +320,8 @@ func (m *Matcher) takeHolding(set *predicateSet, gone []bool, property func(stri
 	}
 }
 
-// sortedRoutes returns the routes that apply, in table order. It decodes those that are not in the route cache.
+// sortedRoutes returns the routes that apply, in table order. It decodes those that are not in the
+// route cache.
 func (m *Matcher) sortedRoutes(s *Snapshot) []*Route {
 	for _, f := range m.always {
 		for i := range f.always {

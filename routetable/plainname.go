@@ -16,7 +16,7 @@ import (
 // modeAlsoPlain is added to the table's mode in Matched.Mode for an address with two readings.
 const modeAlsoPlain = 0x80
 
-// lookupForMessage is look for an address of a message.
+// lookupForMessage is lookup for an address of a message, which may have both readings.
 func (s *Snapshot) lookupForMessage(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
 	base := len(dst)
 	if dst, first, found = s.lookup(dst, addr, property); found || !address.IsAlsoPlain(addr) {

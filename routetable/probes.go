@@ -8,14 +8,14 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// probes are the keys under which a lookup looks for routes, and the slots that it finds: first all keys are gathered, then what they lead to
-// is read side by side, so that the processor waits for the memory of all of them at once.
+// probes holds the keys of one lookup and the slots that they lead to. Keys are collected and then
+// probed together, so that their CPU cache misses overlap.
 type probes struct {
 	keys    [8]uint32
 	n       int
-	slots   []uint32        // one can be there more than once
+	slots   []uint32        // may have duplicates
 	crowded []uint32        // the keys that have more than fewSlots slots, which are not in slots
-	grams   map[uint64]bool // those of a long address
+	grams   map[uint64]bool // the grams of a long address that were probed already
 	touch   uint64
 }
 
@@ -30,10 +30,10 @@ func (p *probes) expand(x *index) []uint32 {
 	return p.slots
 }
 
-// find looks for the slots of routes that may fit addr, whose hash is given.
+// find sets p to the slots of the routes that may fit addr, whose hash is given.
 //
-// Cost: a step for each segment of the address, for each outline and, where forms are filed under grams, for each byte, and a probe of the
-// multimap for each key that may have routes.
+// It costs a step for each segment of addr and for each outline, a step for each byte if grams are in
+// use, and a probe of the multimap for each key that passes its filter.
 func (x *index) find(p *probes, addr string, hash uint64) {
 	p.slots, p.crowded = p.slots[:0], p.crowded[:0]
 	if p.grams != nil {
@@ -54,7 +54,7 @@ func (x *index) find(p *probes, addr string, hash uint64) {
 	}
 }
 
-// findSubstrings adds the cuts and the grams of addr that forms are filed under.
+// findSubstrings probes the prefixes and grams of addr that pass the filter.
 func (x *index) findSubstrings(p *probes, addr string) {
 	for i, cut := range prefixLengths {
 		if cut > len(addr) {
@@ -87,10 +87,11 @@ func (p *probes) add(x *index, h uint64) {
 	p.n++
 }
 
-// smallMultimap is how large a multimap may be that stays in the processor's caches: each key is looked for at once.
+// smallMultimap is the size up to which a multimap stays in the CPU cache, so that collecting keys
+// would gain nothing.
 const smallMultimap = 1 << 12
 
-// flush takes the slots of all keys. Each loop reads what no step of it depends on another for.
+// flush probes the collected keys. Within each loop, no load depends on an earlier one.
 func (p *probes) flush(x *index) {
 	var lists [len(p.keys)][]uint64
 	for i, k := range p.keys[:p.n] {
@@ -119,7 +120,8 @@ func (p *probes) take(words []uint64, key uint32) {
 	}
 }
 
-// findGrams adds each gram of addr that may have routes once, however often it is there: a sender may repeat one thousands of times.
+// findGrams probes the grams of addr that pass the filter. It probes each only once, because a sender
+// may repeat a gram thousands of times.
 func (x *index) findGrams(p *probes, addr string, kind, size int) {
 	bits := x.grams.bits
 	salt := uint64(kind) + 1
@@ -138,7 +140,7 @@ func (x *index) findGrams(p *probes, addr string, kind, size int) {
 	}
 }
 
-// addGram adds the gram at a place of addr, if no place before has it.
+// addGram probes the gram at an offset of addr, unless it also occurs earlier.
 func (x *index) addGram(p *probes, addr string, at int, h uint64, size int) {
 	if len(addr) <= 1<<10 {
 		if strings.Index(addr, addr[at:at+size]) < at {

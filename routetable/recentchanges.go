@@ -2,19 +2,23 @@ package routetable
 
 import "github.com/fingerpost/fingerpost/routetable/internal/pattern"
 
-// recentChanges are the patterns that the last changes touched. It is append-only: snapshots share it, each up to its own end.
+// recentChanges lists the patterns that the latest edits changed, so that an edit invalidates only
+// the cached results that it may affect. The list is append-only: snapshots share it, and each has
+// its own length.
 type recentChanges struct {
 	list  []recentChange // ascending by generation
-	start uint64         // changes after this generation are all in list
+	start uint64         // list has all changes after this generation
 }
 
 type recentChange struct {
 	generation uint64
-	hash       uint64           // of the one address that the pattern fits, or
-	pattern    *pattern.Pattern // of what it fits
+	hash       uint64           // of the address, if the pattern is literal
+	pattern    *pattern.Pattern // nil if the pattern is literal
 }
 
-// Bounds: a change of more patterns than maxRecentPatterns counts as one of all; the list is cut to keepRecent when it is full.
+// The list is cut to keepRecent entries when it would exceed maxRecent. A result that is more than
+// maxReplay entries old is looked up again. An edit of more than maxRecentPatterns patterns
+// invalidates all results.
 const (
 	maxRecent         = 2048
 	keepRecent        = 1024
@@ -36,7 +40,7 @@ func (c *recentChanges) since(generation uint64) (changes []recentChange, known 
 	return c.list[i:], true
 }
 
-// touches reports whether a change after from and up to to may have changed what addr finds.
+// touches reports whether a change between the generations from and to may affect the lookup of addr.
 func (c *recentChanges) touches(from, to uint64, addr string, hash uint64) bool {
 	changes, known := c.since(from)
 	if !known || to < from {
@@ -61,7 +65,7 @@ func hasPattern(changes []recentChange, p *pattern.Pattern) bool {
 	return false
 }
 
-// changeOf returns the note of a change of a pattern, without its generation.
+// changeOf returns the entry for a change of p, without its generation.
 func changeOf(p *pattern.Pattern) recentChange {
 	if p.IsLiteral() {
 		return recentChange{hash: hashAddress(p.Literals[0])}
@@ -69,7 +73,8 @@ func changeOf(p *pattern.Pattern) recentChange {
 	return recentChange{pattern: p}
 }
 
-// with returns the changes with those of one more generation. patterns nil is a change of everything.
+// with returns c with the patterns that one more generation changed. Nil patterns stand for a change
+// of everything.
 func (c recentChanges) with(generation uint64, patterns []*pattern.Pattern) recentChanges {
 	if patterns == nil {
 		return recentChanges{start: generation}

@@ -40,7 +40,8 @@ const (
 // OriginMember begins the origins of the routes to receivers at other members of a cluster: "member:b/7".
 const OriginMember = "member:"
 
-// Route is one route of the table: pattern → address, asserted by an origin. A Route that a table returned is immutable and shared.
+// Route is one entry of the table: pattern → address, asserted by an origin. A Route that a table
+// returned is immutable and shared.
 type Route struct {
 	Pattern string
 	Address string // as first written; NullAddress discards
@@ -75,12 +76,12 @@ type Route struct {
 	// Set by the table.
 	pos int64     // the position; table order is (Order, pos)
 	c   *compiled // of the texts above
-	key uint64    // of the record that the route was made of, 0 for another
+	key uint64    // of the record that it was decoded from, or 0
 
-	// Of a route that lookups find. They stand together, and the group behind them (decodedRoute): that is all that most lookups read of a route.
-	group  *Group // of the route alone
-	plain  bool   // its pattern is its own text as a literal address
-	simple bool   // the group is what the route gives if it applies: a literal address without a problem, not optional, no fallback, and no name space where groups or routes compete
+	// Most lookups read only these fields and the group, which follows them in memory (decodedRoute).
+	group  *Group // has this route alone
+	plain  bool   // the pattern matches only its own text
+	simple bool   // group is the result as it stands: a usable literal address, not optional, no fallback, no competition
 }
 
 // compiled is what the table makes of a route's texts, once.

@@ -8,10 +8,11 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// routeCache is routes made of their records, at the place that their slot gives: a table that fits has a place for each. What is in a place
-// is told by the key of the record, which never changes.
+// routeCache holds decoded routes, which saves decoding a record and compiling its pattern at each
+// lookup. It is direct-mapped by slot, so a table of up to maxRouteCache slots has no collisions. An
+// entry is identified by its record's key, and a record never changes.
 type routeCache struct {
-	tags   []atomic.Uint32 // of the keys of the routes, so that a route that is not there costs one look at a small array
+	tags   []atomic.Uint32 // of the routes' keys, so that a miss reads only this small array
 	routes []atomic.Pointer[Route]
 }
 
@@ -19,7 +20,7 @@ func newRouteCache(n int) *routeCache {
 	return &routeCache{make([]atomic.Uint32, n), make([]atomic.Pointer[Route], n)}
 }
 
-// routeTag is what a place tells of the route in it.
+// routeTag returns the tag of a record's key. It is never 0, which marks an empty entry.
 func routeTag(key uint64) uint32 { return uint32(key*0x9e3779b97f4a7c15>>32) | 1 }
 
 func (c *routeCache) get(slot uint32, key uint64) *Route {
@@ -33,7 +34,8 @@ func (c *routeCache) get(slot uint32, key uint64) *Route {
 	return nil
 }
 
-// put keeps the route, unless others are there and it is not its turn: of routes that are looked up once, most would only push others out.
+// put caches a route. In a cache of the largest size it replaces an entry only one time in four, so
+// that routes which are used once rarely evict frequent ones.
 func (c *routeCache) put(slot uint32, r *Route) {
 	i := int(slot) & (len(c.routes) - 1)
 	if len(c.routes) == maxRouteCache && c.tags[i].Load() != 0 && rand.Uint32()%4 != 0 {
@@ -43,7 +45,7 @@ func (c *routeCache) put(slot uint32, r *Route) {
 	c.tags[i].Store(routeTag(r.key))
 }
 
-// growRouteCache makes the route cache fit a table of n slots.
+// growRouteCache replaces the route cache with an empty, larger one if a table of n slots needs it.
 func (c *caches) growRouteCache(n int) {
 	have := len(c.routes.Load().routes)
 	want := have
@@ -55,10 +57,11 @@ func (c *caches) growRouteCache(n int) {
 	}
 }
 
-// routeOf returns the route of a slot that has one. It is shared.
+// routeOf returns the shared route of a slot that is in use.
 func (s *Snapshot) routeOf(slot uint32) *Route { return s.loadRoute(slot, *s.slots.At(int(slot))) }
 
-// loadRoute returns the route of a slot's ref. It is shared.
+// loadRoute returns the shared route of a slot whose record is at ref. It decodes and caches the
+// route if necessary.
 func (s *Snapshot) loadRoute(slot uint32, ref uint64) *Route {
 	if r := s.cachedRoute(slot, ref); r != nil {
 		return r
@@ -68,7 +71,7 @@ func (s *Snapshot) loadRoute(slot uint32, ref uint64) *Route {
 	return r
 }
 
-// peekRoute is routeOf for a route that goes: the cache does not take it up.
+// peekRoute is routeOf without filling the cache, for a route that is about to be removed.
 func (s *Snapshot) peekRoute(slot uint32) *Route {
 	ref := *s.slots.At(int(slot))
 	if r := s.cachedRoute(slot, ref); r != nil {
@@ -77,19 +80,19 @@ func (s *Snapshot) peekRoute(slot uint32) *Route {
 	return decodeRecord(recordAt(s.chunks, ref), recordKey(s.chunks, ref))
 }
 
-// cachedRoute returns the route of a slot's ref if it is in the cache.
+// cachedRoute returns the route of a slot whose record is at ref, or nil if it is not cached.
 func (s *Snapshot) cachedRoute(slot uint32, ref uint64) *Route {
 	return s.caches.routes.Load().get(slot, recordKey(s.chunks, ref))
 }
 
-// decodedRoute is a route with all that belongs to it, in one piece.
+// decodedRoute holds a route and what it points to, so that decoding costs one allocation.
 type decodedRoute struct {
 	Route
 	group   Group
 	c       compiled
 	pattern pattern.Pattern
 	literal pattern.PlainStorage
-	texts   [160]byte // of a usual record
+	texts   [160]byte // holds the copy of a record of the usual size
 }
 
 // decodedWildRoute is a route whose pattern has wildcards.
@@ -104,7 +107,8 @@ type decodedGlobRoute struct {
 	storage pattern.GlobStorage
 }
 
-// decodeRecord makes the route of a record. The route has its own copy of the texts, so that it does not keep a chunk alive.
+// decodeRecord returns the route of a record. The route has its own copy of the texts, so that it
+// does not keep a chunk alive.
 func decodeRecord(rec record, key uint64) *Route {
 	switch {
 	case rec.flags()&recWild == 0:
@@ -134,14 +138,15 @@ func (w *decodedRoute) read(rec record) (ok bool) {
 	return append(record(w.texts[:0]), rec...).decode(&w.Route)
 }
 
-// finish compiles what is left, and returns the route. The pattern is there; ok tells whether all was well until now.
+// finish compiles the address and the predicate, and returns the route. The pattern is compiled
+// already; ok is false if that or the decoding failed.
 func (w *decodedRoute) finish(key uint64, ok bool) *Route {
 	r, c := &w.Route, &w.c
 	if !ok {
 		w.pattern.Text = r.Pattern
 	}
 	if err := c.compile(r, &w.pattern); err != nil || !ok {
-		// Only a record that was damaged in a way that its checksum does not tell: the route is there and leads nowhere.
+		// The record is damaged although its checksum was valid. The route stays, and leads nowhere.
 		c.match[0], c.template, c.when = Match{Result: r.Address, Problem: "the row's record is damaged"}, &literalTemplate, nil
 	}
 	r.c = c

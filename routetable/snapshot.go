@@ -12,7 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// Snapshot is the table at one moment, immutable. Every lookup of a message should use the same one.
+// Snapshot is an immutable view of the table. All lookups for one message should use the same one.
 type Snapshot struct {
 	generation   uint64
 	revision     uint64
@@ -21,14 +21,14 @@ type Snapshot struct {
 	follows      bool // the table is a mirror; see mirror.go
 
 	chunks  []chunk              // records
-	slots   persistent.RefArray  // ref of the record of each slot, 0 is none
+	slots   persistent.RefArray  // the ref of each slot's record; 0 if the slot is free
 	order   persistent.OrderTree // routes in table order
 	index   index                // routes by pattern
 	whens   int                  // routes with a predicate
 	marks   map[string]string
 	objects map[string]string // by name
 	recent  recentChanges
-	caches  *caches // of the table; nil in a snapshot under way
+	caches  *caches // of the table; nil while the snapshot is being built
 
 	emptied *emptied // of the table
 
@@ -50,7 +50,7 @@ func (s *Snapshot) Len() int { return s.order.Len() }
 // HasWhen reports whether any route has a predicate, so that a lookup needs the message's properties.
 func (s *Snapshot) HasWhen() bool { return s.whens > 0 }
 
-// Mark returns what an Author.Marks said of a name last.
+// Mark returns the value that Author.Marks last set for a name.
 func (s *Snapshot) Mark(name string) (value string, ok bool) {
 	value, ok = s.marks[name]
 	return value, ok
@@ -77,18 +77,20 @@ func (s *Snapshot) Origins() map[string]int {
 	return n
 }
 
-// Routes gives the routes in table order. Routes are made as they are asked for: about a microsecond each.
+// Routes yields the routes in table order. Each is decoded on demand, in about a microsecond.
 func (s *Snapshot) Routes() iter.Seq[*Route] { return s.RoutesFrom(0) }
 
-// RoutesFrom gives the routes in table order, from the one at position n (the first is 0) on.
+// RoutesFrom yields the routes in table order, starting at position n. The first route has position
+// 0.
 func (s *Snapshot) RoutesFrom(n int) iter.Seq[*Route] {
 	return func(yield func(*Route) bool) {
 		s.order.Each(n, func(k persistent.OrderKey) bool { return yield(decodeRecord(s.record(k.Slot), 0)) })
 	}
 }
 
-// Where gives the routes whose pattern and origin are taken: how many they are, and those from the one at place i among them on, in table order. It
-// looks at every route, for some 50 ns each, and makes only those that are asked for.
+// Where selects the routes whose pattern and origin satisfy takes. It returns their number, and a
+// function that yields them in table order from the i-th on. It reads every route, in about 50 ns
+// each, and decodes only those that it yields.
 func (s *Snapshot) Where(takes func(pattern, origin string) bool) (n int, from func(i int) iter.Seq[*Route]) {
 	s.records(func(rec record) bool {
 		if takes(rec.pattern(), rec.origin()) {
@@ -112,7 +114,7 @@ func (s *Snapshot) Where(takes func(pattern, origin string) bool) (n int, from f
 	}
 }
 
-// records gives the records in table order.
+// records yields the records in table order.
 func (s *Snapshot) records(yield func(record) bool) {
 	s.order.Each(0, func(k persistent.OrderKey) bool { return yield(s.record(k.Slot)) })
 }
@@ -125,16 +127,17 @@ func (s *Snapshot) Row(id uint64) *Route {
 	return nil
 }
 
-// Position is the place of a route in the table, from 0.
+// Position returns the position of a route in the table, counted from 0.
 func (s *Snapshot) Position(r *Route) int { return s.order.Rank(r.orderKey()) }
 
-// Find returns the route of a pattern and an address that an edit of the origin means, or nil: among configured routes pattern and address alone
-// decide. Addresses are compared by their normalised form.
+// Find returns the route with a pattern and an address that an edit by origin would act on, or nil.
+// Among configured routes the origin does not matter. Addresses are compared in normalised form.
 func (s *Snapshot) Find(pattern, address, origin string) *Route {
 	return s.find(pattern, key(address), origin)
 }
 
-// Named returns the first route with the operator's own name for it, or nil. It looks at every route: some 50 ns each.
+// Named returns the first route whose Name is name, or nil. It reads every route, in about 50 ns
+// each.
 func (s *Snapshot) Named(name string) *Route {
 	var found *Route
 	s.records(func(rec record) bool {
@@ -167,15 +170,16 @@ func (s *Snapshot) recordsOf(text string, yield func(record) bool) {
 	}
 }
 
-// recordsOfKind is recordsOf where the text is a plain pattern (kindExact), or is not (kindText). It reports whether yield asks for more.
+// recordsOfKind is recordsOf for a plain pattern (kindExact) or for any other (kindText). It reports
+// whether yield asks for more.
 func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool) bool {
 	for _, w := range s.index.keys.Get(uint32(hashText(kind, text) >> 32)) {
 		if s.scanned != nil {
 			s.scanned.Add(1)
 		}
 		rec := s.record(uint32(w))
-		// A route whose literal happens to be this text is filed under kindExact too: its own text decides. A route filed under both
-		// kinds has two texts.
+		// Another pattern that matches this text literally has the same kindExact key, so the record's own
+		// pattern decides.
 		if rec != nil && rec.pattern() == text && (rec.flags()&recWild != 0) == (kind == kindText) && !yield(rec) {
 			return false
 		}
@@ -204,7 +208,8 @@ func (s *Snapshot) hasPattern(text string) bool {
 	return has
 }
 
-// RowsOf returns the routes of a pattern, in table order; ok is false where there are more than most of them. It looks at no other route.
+// RowsOf returns the routes of a pattern in table order, and reads no other route. ok is false if
+// there are more than most.
 func (s *Snapshot) RowsOf(pattern string, most int) (routes []*Route, ok bool) {
 	n := 0
 	if s.recordsOf(pattern, func(record) bool { n++; return n <= most }); n > most {
@@ -221,7 +226,7 @@ func (s *Snapshot) routesOf(text string) []*Route {
 	return routes
 }
 
-// firstOf returns the route of a pattern that is first in the table, of those for which is holds; nil where there is none.
+// firstOf returns the first route of a pattern that satisfies is, or nil.
 func (s *Snapshot) firstOf(text string, is func(record) bool) *Route {
 	var first record
 	s.recordsOf(text, func(rec record) bool {
@@ -238,8 +243,8 @@ func (s *Snapshot) firstOf(text string, is func(record) bool) *Route {
 	return s.routeOf(first.slot())
 }
 
-// find returns the route of a pattern that an op on (key, origin) means: among configured routes the key alone decides. The routes of a learned
-// origin are mostly few, where a pattern may have thousands.
+// find is Find for a normalised address. For a learned origin it searches the origin's routes, which
+// are usually few, while a pattern may have thousands.
 func (s *Snapshot) find(text, key, origin string) *Route {
 	if found := s.findKind(kindExact, text, key, origin); found != nil {
 		return found
@@ -303,8 +308,8 @@ func (s *Snapshot) hasRouteFor(addr string) bool {
 	return false
 }
 
-// sortRoutes puts routes in table order, each once, and returns how many they are: a route is found once for each of its forms that fits, and a false
-// yes of a filter finds a route again.
+// sortRoutes sorts routes in table order, removes duplicates, and returns the new length. A route is
+// found once for each of its forms that fits, and again after a filter's false positive.
 func sortRoutes(routes []*Route) int {
 	if len(routes) < 2 {
 		return len(routes)
@@ -331,15 +336,17 @@ func sortRoutes(routes []*Route) int {
 	return n
 }
 
-// ChangedSince reports whether what addr finds may be another than it was at an earlier generation. A false yes is possible.
+// ChangedSince reports whether the lookup of addr may have changed since an earlier generation. False
+// positives are possible.
 //
-// A cache of what an address led to keeps the generation it was made at and asks this at each use for every name that was looked up.
-// Cost: a few nanoseconds for each change since.
+// A caller that caches results stores their generation, and asks this at each use for every name that
+// it looked up. It costs a few nanoseconds for each change since.
 func (s *Snapshot) ChangedSince(generation uint64, addr string) bool {
 	return generation != s.generation && s.recent.touches(generation, s.generation, addr, hashAddress(addr))
 }
 
-// OfOrigin gives the routes of a learned origin, or of all learned origins that begin with it where it ends with a slash, in table order.
+// OfOrigin returns the routes of a learned origin, in table order. An origin that ends with a slash
+// stands for all origins with that prefix.
 func (s *Snapshot) OfOrigin(origin string) []*Route {
 	var routes []*Route
 	for _, w := range s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32)) {

@@ -19,9 +19,9 @@ type state struct {
 	journal *journal.Journal
 	log     *slog.Logger
 
-	refused string // what the log was told of the disk; empty: it takes changes; guarded by the table's turn
+	refused string // the write error that was last logged, or empty; guarded by Table.editMu
 
-	// Mirrored changes that wait for the next sync; guarded by the table's turn.
+	// Mirrored changes that wait for the next sync; guarded by Table.editMu.
 	deferred      []deferredFrame
 	deferredBytes int
 
@@ -256,10 +256,11 @@ func writeState(w io.Writer, s *Snapshot, keeps func(origin string) bool, ids id
 	return flush(0)
 }
 
-// leastJournal is how long a journal grows before a snapshot takes its place, however small the table is.
+// leastJournal is the size that a journal may always reach before a snapshot replaces it.
 const leastJournal = 8 << 20
 
-// compactJournal begins a snapshot where the journal has grown longer than the table. It is called by whoever commits, with nothing buffered.
+// compactJournal starts writing a snapshot if the journal has outgrown the table. The caller holds
+// t.editMu, and has no write buffered.
 func (t *Table) compactJournal() {
 	st := t.state
 	t.mu.Lock()
@@ -303,7 +304,7 @@ func (t *Table) snapshotDone(size int64, err error) {
 	}
 }
 
-// logWriteResult tells the log when the disk begins to refuse changes, and when it takes them again.
+// logWriteResult logs when writes to the disk begin to fail, and when they succeed again.
 func (s *state) logWriteResult(err error) {
 	switch {
 	case err == nil && s.refused != "":
@@ -315,7 +316,7 @@ func (s *state) logWriteResult(err error) {
 	}
 }
 
-// replaceJournal gives a broken journal up for a new one that begins with the table as it is.
+// replaceJournal replaces a broken journal with one that begins with the current table.
 func (t *Table) replaceJournal() error {
 	st := t.state
 	t.mu.Lock()

@@ -11,37 +11,38 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// Table is the live table: one snapshot behind an atomic pointer. Lookups take no lock; edits follow each other in a line (groupcommit.go).
+// Table is the live routing table: one snapshot behind an atomic pointer. Lookups take no lock, and
+// edits are applied one at a time.
 type Table struct {
 	snapshot atomic.Pointer[Snapshot]
 	claimed  atomic.Bool
 
-	queueMu sync.Mutex // guards asked; a leaf
-	queued  []*Request // in line; whoever finds it empty works it off
+	queueMu sync.Mutex // guards queued; a leaf
+	queued  []*Request // the caller that finds it empty applies the requests (groupcommit.go)
 	callers sync.Pool  // of *caller
 
-	editMu      sync.Mutex // held while edits are done and committed; guards what follows
-	head        *Snapshot  // the newest, maybe not yet to be seen
-	batch       batch      // what was done and is not to be seen yet
-	spareEdit   *edit      // room of the last edit, or nil
-	scratch     *Snapshot  // one that nobody has, or nil
-	taken       []*Request // is worked off
-	remaining   []*Request // of line, while the turn is handed over
-	spare       []*Request // room for the next line
+	editMu      sync.Mutex // held while edits are applied and committed; guards the fields below
+	head        *Snapshot  // the newest snapshot, which may not be published yet
+	batch       batch      // edits that are applied but not published
+	spareEdit   *edit      // the buffers of the last edit, or nil
+	scratch     *Snapshot  // an unreferenced snapshot to reuse, or nil
+	taken       []*Request // the requests that were taken from queued
+	remaining   []*Request // the rest of taken, while editMu is handed over
+	spare       []*Request // the buffer for the next queued
 	arena       arena
 	ids         idSource
 	indexes     map[string]*patternIndex // of head; see finder
 	owner       persistent.Owner         // the last edit's
 	nextPos     int64                    // the last position given
-	unannounced []Change                 // to be seen and not yet told to the watchers
+	unannounced []Change                 // published, but not yet passed to the watchers
 	closed      bool
 
 	leads   bool   // another table mirrors this one; set before the table is used
 	state   *state // set before the table is used; nil is none
 	running sync.WaitGroup
 
-	mu       sync.Mutex // guards what follows, and that it agrees with snapshot; a leaf
-	history  history    // written by whoever has the turn, who may read it without mu
+	mu       sync.Mutex // guards the fields below, and keeps them in step with snapshot; a leaf
+	history  history    // written by the holder of editMu, who may read it without mu
 	watchers []*watcher // copied before it is changed
 }
 
@@ -53,7 +54,8 @@ type watcher struct {
 // Option sets up a table.
 type Option func(*Table)
 
-// DynamicHosts lets captures supply whole hosts in every route, as if each had dynamic-host set: for a client's own table.
+// DynamicHosts lets captures supply whole hosts in every route, as if each had dynamic-host set. It
+// is meant for a client's own table.
 func DynamicHosts() Option {
 	return func(t *Table) { t.snapshot.Load().dynamicHosts = true }
 }
@@ -86,7 +88,7 @@ func Load(r io.Reader, opts ...Option) (*Table, error) {
 	return t, nil
 }
 
-// Snapshot is the table now.
+// Snapshot returns the current table.
 func (t *Table) Snapshot() *Snapshot { return t.snapshot.Load() }
 
 // Generation counts all changes.
@@ -98,15 +100,17 @@ func (t *Table) Revision() uint64 { return t.Snapshot().revision }
 // Lookup returns the groups for addr, for a message without properties. See Snapshot.LookupInto.
 func (t *Table) Lookup(addr string) []Group { return t.LookupInto(nil, addr, nil) }
 
-// LookupInto is Snapshot.LookupInto on the table now.
+// LookupInto is [Snapshot.LookupInto] on the current table.
 func (t *Table) LookupInto(dst []Group, addr string, property func(string) (string, bool)) []Group {
 	return t.Snapshot().LookupInto(dst, addr, property)
 }
 
-// Apply does the ops in order as one change, or none of them: readers see the table before or after it, never between. The error says
-// which op failed where there are several. A change that does nothing moves no counter and tells no watcher.
+// Apply applies all ops in order as one change, or none of them. Readers see the table before or
+// after the change. If there are several ops, the error says which one failed. An edit that changes
+// nothing advances no counter and calls no watcher.
 //
-// With a state directory it returns when the change is on disk, and a *StateError where it cannot be.
+// With a state directory, Apply returns when the change is on disk, or a *StateError if it cannot be
+// written.
 func (t *Table) Apply(ops ...Op) (Change, error) { return t.submit(&Author{}, ops, nil) }
 
 // ApplyAs is Apply with an author for the history.
@@ -114,13 +118,14 @@ func (t *Table) ApplyAs(a Author, ops ...Op) (Change, error) {
 	return t.submit(&a, ops, nil)
 }
 
-// Plan is ApplyAs with ops that are made of the table as it is: no other edit comes between plan and its ops. plan may not edit the table,
-// and may be called again where the edit has to be done again. It may run on the goroutine of another writer. No ops change nothing.
+// Plan is ApplyAs with ops that plan computes from the current table. No other edit comes between
+// plan and its ops. plan must not edit the table. It may be called more than once, and on another
+// writer's goroutine. If it returns no ops, nothing changes.
 func (t *Table) Plan(a Author, plan func(*Snapshot) ([]Op, error)) (Change, error) {
 	return t.submit(&a, nil, plan)
 }
 
-// resume makes the table that of a snapshot: one read from disk, or an older one where newer ones were given up.
+// resume resets the table to a snapshot that was read from disk, or that preceded an aborted batch.
 func (t *Table) resume(s *Snapshot) {
 	t.arena.reset(s)
 	clear(t.indexes)
@@ -141,7 +146,7 @@ func (t *Table) resume(s *Snapshot) {
 	t.snapshot.Store(&next)
 }
 
-// run does the ops, in order, and finishes.
+// run applies the ops in order, and returns the new snapshot and the change.
 func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	for i := range ops {
 		if err := e.do(&ops[i]); err != nil {
@@ -173,8 +178,8 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	return s, c, nil
 }
 
-// OnChange calls f with every change from now on, in order, on the goroutine of a writer and before the Apply that made it returns. f may
-// only enqueue: it must not edit the table.
+// OnChange calls f with every later change, in order. f runs on a writer's goroutine, before the
+// Apply that made the change returns. It should only queue the change, and must not edit the table.
 func (t *Table) OnChange(f func(Change)) (cancel func()) { return t.watch(&watcher{f: f}) }
 
 // OnPackedChange is OnChange for a function that reads the routes by [Change.Lists]. A table with no
@@ -203,7 +208,7 @@ func (t *Table) Claim() (release func(), ok bool) {
 	return func() { t.claimed.Store(false) }, true
 }
 
-// notifyWatchers is called by whoever has the turn.
+// notifyWatchers passes the published changes to the watchers. The caller holds t.editMu.
 func (t *Table) notifyWatchers() {
 	if len(t.unannounced) == 0 {
 		return

@@ -498,7 +498,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	}
 }
 
-// checkFiled looks up what a route must be filed under, and returns how many words and forms that is.
+// checkFiled looks up what a route must be indexed under, and returns how many words and forms that is.
 func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (words, forms int) {
 	p, seen := r.c.pattern, map[uint32]bool{}
 	must := func(h uint64) {
