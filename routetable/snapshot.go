@@ -165,14 +165,11 @@ func (s *Snapshot) record(slot uint32) record {
 
 // recordsOf calls yield with the records of the routes of a pattern, in no order.
 func (s *Snapshot) recordsOf(text string, yield func(record) bool) {
-	if s.recordsOfKind(kindExact, text, yield) {
-		s.recordsOfKind(kindText, text, yield)
-	}
+	s.recordsOfKind(textKind(text), text, yield)
 }
 
-// recordsOfKind is recordsOf for a plain pattern (kindExact) or for any other (kindText). It reports
-// whether yield asks for more.
-func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool) bool {
+// recordsOfKind is recordsOf for a caller that knows the textKind of the pattern.
+func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool) {
 	for _, w := range s.index.keys.Get(uint32(hashText(kind, text) >> 32)) {
 		if s.scanned != nil {
 			s.scanned.Add(1)
@@ -181,10 +178,9 @@ func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool)
 		// Another pattern that matches this text literally has the same kindExact key, so the record's own
 		// pattern decides.
 		if rec != nil && rec.pattern() == text && (rec.flags()&recWild != 0) == (kind == kindText) && !yield(rec) {
-			return false
+			return
 		}
 	}
-	return true
 }
 
 // recordsOfOrigin is recordsOf for the routes of one learned origin.
@@ -246,16 +242,9 @@ func (s *Snapshot) firstOf(text string, is func(record) bool) *Route {
 // find is Find for a normalised address. For a learned origin it searches the origin's routes, which
 // are usually few, while a pattern may have thousands.
 func (s *Snapshot) find(text, key, origin string) *Route {
-	if found := s.findKind(kindExact, text, key, origin); found != nil {
-		return found
-	}
-	return s.findKind(kindText, text, key, origin)
-}
-
-func (s *Snapshot) findKind(kind int, text, key, origin string) *Route {
 	var found *Route
 	hash := keyHash32(key)
-	routes := func(yield func(record) bool) { s.recordsOfKind(kind, text, yield) }
+	routes := func(yield func(record) bool) { s.recordsOf(text, yield) }
 	if Learned(origin) {
 		routes = func(yield func(record) bool) { s.recordsOfOrigin(origin, text, yield) }
 	}
