@@ -57,7 +57,7 @@ func measureEdits(s settings) (figures []figure) {
 	for i, verb := range verbs {
 		for j, statistic := range []string{"median", "p99"} {
 			what := fmt.Sprintf("`%s` among %s routes: %s", verb, thousands(s.rows), statistic)
-			figures = append(figures, compare(what, ns, column(r[0], 2*i+j), "uncached lookup, "+statistic, column(r[1], j)))
+			figures = append(figures, compare(what, ns, column(r[0], 2*i+j), "one match, "+statistic, column(r[1], j)))
 		}
 	}
 	return figures

@@ -72,13 +72,10 @@ func mapWalk(n int, addrs []string) *walk {
 	return &walk{addrs: addrs, lookup: func(addr string) int { return keys[addr] }}
 }
 
-// uncached returns a lookup that bypasses the match cache.
+// uncached returns the lookup that the router makes for a message without a cached plan.
 func uncached(snapshot *routetable.Snapshot) func(addr string) int {
-	dst := make([]routetable.Group, 0, 64)
-	return func(addr string) int {
-		dst = snapshot.LookupUncached(dst[:0], addr, nil)
-		return len(dst)
-	}
+	var m routetable.Matcher
+	return func(addr string) int { return len(m.Match(snapshot, addr, nil).Keys) }
 }
 
 // measureHot looks up the same few addresses, with and without concurrent edits.
@@ -117,15 +114,15 @@ func manyAddresses(rows int, kinds func(mix.Kind) bool) []string {
 	return mix.Mix{Rows: rows}.Addresses(max(4096, rows/2), 3, kinds)
 }
 
-// measureUniform looks up random addresses without the match cache.
+// measureUniform matches random addresses, with no cache of addresses.
 func measureUniform(s settings) (figures []figure) {
 	for _, n := range tableSizes(s.rows) {
 		own := &walk{addrs: manyAddresses(n, mix.All), lookup: uncached(newTable(n, mix.All).Snapshot())}
 		plain := mapWalk(n, own.addrs)
 		what := thousands(n) + " routes: "
-		allocations := compare(what+"allocations per lookup", allocs, own.allocs(), mapName, plain.allocs())
+		allocations := compare(what+"allocations per match", allocs, own.allocs(), mapName, plain.allocs())
 		took := interleave(s.count, own.turn(s.turn), plain.turn(s.turn))
-		figures = append(figures, compare(what+"CPU per lookup", ns, took[0], mapName, took[1]), allocations)
+		figures = append(figures, compare(what+"CPU per match", ns, took[0], mapName, took[1]), allocations)
 	}
 	return figures
 }

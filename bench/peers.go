@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
 	"github.com/fingerpost/fingerpost/internal/testutil/mix"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // matcher is an index of the generated routes that have no glob.
@@ -20,21 +19,16 @@ type matcher struct {
 	routes    func(addr string) int // returns the number of routes that match
 }
 
-// tableMatchers are two lookups in one routing table, both without its match cache. The first is
-// Matcher.Lookup, whose result is valid until the next call. The second is Snapshot.LookupUncached,
-// whose routes the caller may keep.
-func tableMatchers(n int) []matcher {
+// tableMatcher times Matcher.Match. One of its keys may stand for several routes, so the routes are
+// counted by a full lookup.
+func tableMatcher(n int) matcher {
 	snapshot := newTable(n, mix.ExactAndTopic).Snapshot()
-	count := func(groups []routetable.Group) (routes int) {
-		for _, g := range groups {
+	return matcher{"/", uncached(snapshot), func(addr string) (routes int) {
+		for _, g := range snapshot.LookupUncached(nil, addr, nil) {
 			routes += len(g.Matches)
 		}
 		return routes
-	}
-	var m routetable.Matcher
-	borrowed := func(addr string) int { return count(m.Lookup(snapshot, addr, nil)) }
-	shared := func(addr string) int { return count(snapshot.LookupUncached(nil, addr, nil)) }
-	return []matcher{{"/", borrowed, borrowed}, {"/", uncached(snapshot), shared}}
+	}}
 }
 
 // natsMatcher is the subject list that NATS uses for the consumers of a stream.
@@ -99,14 +93,11 @@ func comparePeers(s settings, n int) []figure {
 	var matchers []matcher
 	var perRoute, perLookup [][]float64
 	var turns []func() float64
-	measureSize := func(build func() []matcher) {
+	for _, build := range []func(int) matcher{tableMatcher, natsMatcher, mqttMatcher} {
 		before := heap()
-		matchers = append(matchers, build()...)
+		matchers = append(matchers, build(n))
 		perRoute = append(perRoute, []float64{(heap() - before) / float64(routes)})
 	}
-	measureSize(func() []matcher { return tableMatchers(n) })
-	measureSize(func() []matcher { return []matcher{natsMatcher(n)} })
-	measureSize(func() []matcher { return []matcher{mqttMatcher(n)} })
 	for _, m := range matchers {
 		w := &walk{lookup: m.lookup}
 		for _, addr := range addrs { // Join copies, so every matcher reads addresses of its own.
@@ -122,18 +113,15 @@ func comparePeers(s settings, n int) []figure {
 
 	// A collection would be charged to whichever matcher is running, so the collector is off.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	report := func(what string, u unit, own []float64, others [][]float64) figure {
-		return compare(thousands(routes)+" routes: "+what, u, own, "NATS gsl", others[0])
+	report := func(what string, u unit, values [][]float64) figure {
+		return compare(thousands(routes)+" routes: "+what, u, values[0], "NATS gsl", values[1]).against("mochi-mqtt", values[2])
 	}
-	took := interleave(s.count, turns...)
 	figures := []figure{
-		report("CPU per `Matcher.Lookup`", ns, took[0], took[2:]).against("mochi-mqtt", took[3]),
-		report("allocations per `Matcher.Lookup`", allocs, perLookup[0], perLookup[2:]).against("mochi-mqtt", perLookup[3]),
-		report("CPU per `LookupUncached`", ns, took[1], took[2:]),
-		report("allocations per `LookupUncached`", allocs, perLookup[1], perLookup[2:]),
+		report("CPU per match", ns, interleave(s.count, turns...)),
+		report("allocations per match", allocs, perLookup),
 	}
 	if n >= 10_000 { // fixed costs dominate a smaller table
-		figures = append(figures, report("memory per route", memory, perRoute[0], perRoute[1:]).against("mochi-mqtt", perRoute[2]))
+		figures = append(figures, report("memory per route", memory, perRoute))
 	}
 	return figures
 }
