@@ -1,17 +1,16 @@
 package routetable
 
 import (
-	"encoding/binary"
 	"math/bits"
+	"strings"
 	"sync/atomic"
-	"unsafe"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // compact is a second index, for small tables. For each segment position it has the set of wildcard
 // routes that accept a given segment there, as a bit mask. The intersection of the sets of an address
-// holds the candidates. Without it, a router runs 11 to 14 % more instructions for a message that
+// holds the candidates. Without it, a router runs about 12 % more instructions for a message that
 // takes a wildcard route.
 //
 // It is built from a whole snapshot, after compactAfter lookups. A snapshot with more than 64
@@ -150,24 +149,22 @@ func (c *compact) addForm(segs []segmentRoutes, form *pattern.Form, bit routeSet
 		if path.long || i >= len(path.before()) || path.before()[i].wild {
 			c.open[i] |= bit
 		} else {
-			segs = append(segs, segmentRoutes{hashOf(path.before()[i].text, i), bit})
+			segs = append(segs, segmentRoutes{hashAt(path.before()[i].text, i), bit})
 		}
 	}
 	for i := range c.openEnd {
 		if last := len(path.after()) - 1 - i; path.long || last < 0 || path.after()[last].wild {
 			c.openEnd[i] |= bit
 		} else {
-			segs = append(segs, segmentRoutes{hashOf(path.after()[last].text, ^i), bit})
+			segs = append(segs, segmentRoutes{hashAt(path.after()[last].text, ^i), bit})
 			c.ends |= bit
 		}
 	}
 	return segs
 }
 
-// hashOf is hashAt for a segment that is not part of an address.
-func hashOf(segment string, place int) uint64 {
-	return hashAt([]byte(segment), 0, len(segment), place)
-}
+// hashAt returns the hash of a segment at a position, which is i from the start or -1-i from the end.
+func hashAt(segment string, position int) uint64 { return hashSegment(segment) + uint64(position) }
 
 // find appends the routes that fit addr, in no order and possibly more than once.
 func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
@@ -198,27 +195,24 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 
 // candidates returns the wildcard routes that may fit addr.
 func (c *compact) candidates(addr string) routeSet {
-	b := unsafe.Slice(unsafe.StringData(addr), len(addr))
 	set := ^routeSet(0)
-	n, last, from := 0, 0, 0 // complete segments; the start of the last one; the start of the current one
-	for at := 0; at < len(b); at += 8 {
-		for m := slashesIn(wordAt(b, at)); m != 0; m &= m - 1 {
-			to := at + bits.TrailingZeros64(m)>>3
-			if n < compactLevels {
-				set &= c.open[n] | c.accepting(hashAt(b, from, to, n))
-			}
-			n, last, from = n+1, from, to+1
+	n, previous, rest := 0, "", addr // n segments are read; previous is the last of them
+	for end := strings.IndexByte(rest, '/'); end >= 0; end = strings.IndexByte(rest, '/') {
+		previous, rest = rest[:end], rest[end+1:]
+		if n < compactLevels {
+			set &= c.open[n] | c.accepting(hashAt(previous, n))
 		}
+		n++
 	}
 	if n < compactLevels {
-		set &= c.open[n] | c.accepting(hashAt(b, from, len(b), n))
+		set &= c.open[n] | c.accepting(hashAt(rest, n))
 	}
 	if set &= c.sized[min(n+1, len(c.sized)-1)]; set&c.ends == 0 {
 		return set
 	}
-	set &= c.openEnd[0] | c.accepting(hashAt(b, from, len(b), -1))
+	set &= c.openEnd[0] | c.accepting(hashAt(rest, -1))
 	if n > 0 {
-		set &= c.openEnd[1] | c.accepting(hashAt(b, last, from-1, -2))
+		set &= c.openEnd[1] | c.accepting(hashAt(previous, -2))
 	}
 	return set
 }
@@ -231,49 +225,4 @@ func (c *compact) accepting(hash uint64) routeSet {
 			return e.routes
 		}
 	}
-}
-
-// hashAt returns the hash of the segment b[from:to] at a position, which is i from the start or -1-i
-// from the end. Of a long segment it reads only the first and the last eight bytes.
-func hashAt(b []byte, from, to, place int) uint64 {
-	var head, tail uint64
-	switch n := uint(to - from); {
-	case n >= 8:
-		head, tail = eightAt(b, from), eightAt(b, to-8)
-	case to >= 8:
-		head = eightAt(b, to-8) >> (64 - 8*n)
-	case from+8 <= len(b):
-		head = eightAt(b, from) & (1<<(8*n) - 1)
-	default:
-		head = wordAt(b[:to], from)
-	}
-	hi, lo := bits.Mul64(head^segmentSeed, tail^uint64(to-from+place<<32)*0x9e3779b97f4a7c15)
-	return hi ^ lo
-}
-
-// eightAt returns the eight bytes at b[at:]. The caller has checked the bounds.
-func eightAt(b []byte, at int) uint64 {
-	return binary.LittleEndian.Uint64((*[8]byte)(unsafe.Add(unsafe.Pointer(unsafe.SliceData(b)), at))[:])
-}
-
-// wordAt returns the eight bytes at b[at:], with zeros past the end of b.
-func wordAt(b []byte, at int) uint64 {
-	switch {
-	case at+8 <= len(b):
-		return eightAt(b, at)
-	case len(b) >= 8:
-		return eightAt(b, len(b)-8) >> (8 * uint(at+8-len(b)))
-	}
-	var w uint64
-	for i := len(b) - 1; i >= at; i-- {
-		w = w<<8 | uint64(b[i])
-	}
-	return w
-}
-
-// slashesIn returns a word with the high bit set in each byte where w has a slash.
-func slashesIn(w uint64) uint64 {
-	const low = 0x7f7f7f7f7f7f7f7f
-	w ^= 0x2f2f2f2f2f2f2f2f
-	return ^(w&low + low | w | low)
 }
