@@ -340,5 +340,5 @@ func (m *Matcher) sortedRoutes(s *Snapshot) []*Route {
 		}
 	}
 	m.found = routes
-	return routes[:sortRoutes(routes)]
+	return sortRoutes(routes)
 }

@@ -226,10 +226,8 @@ func (s *Snapshot) routesOf(text string) []*Route {
 func (s *Snapshot) firstOf(text string, is func(record) bool) *Route {
 	var first record
 	s.recordsOf(text, func(rec record) bool {
-		if first == nil || rec.order() < first.order() || rec.order() == first.order() && rec.pos() < first.pos() {
-			if is(rec) {
-				first = rec
-			}
+		if (first == nil || rec.before(first)) && is(rec) {
+			first = rec
 		}
 		return true
 	})
@@ -285,8 +283,7 @@ func (s *Snapshot) fitting(addr string) iter.Seq[*Route] {
 
 // routesFor returns the routes whose pattern fits addr, in table order.
 func (s *Snapshot) routesFor(addr string) []*Route {
-	routes := slices.Collect(s.fitting(addr))
-	return routes[:sortRoutes(routes)]
+	return sortRoutes(slices.Collect(s.fitting(addr)))
 }
 
 // hasRouteFor reports whether the pattern of any route fits addr.
@@ -297,32 +294,11 @@ func (s *Snapshot) hasRouteFor(addr string) bool {
 	return false
 }
 
-// sortRoutes sorts routes in table order, removes duplicates, and returns the new length. A route is
-// found once for each of its forms that fits, and again after a filter's false positive.
-func sortRoutes(routes []*Route) int {
-	if len(routes) < 2 {
-		return len(routes)
-	}
-	if len(routes) > 16 {
-		slices.SortFunc(routes, compareRoutes)
-		return len(slices.CompactFunc(routes, func(a, b *Route) bool { return a.ID == b.ID }))
-	}
-	n := 0
-	for _, r := range routes {
-		at := n
-		for at > 0 && r.before(routes[at-1]) {
-			at--
-		}
-		if at > 0 && r.ID == routes[at-1].ID {
-			continue
-		}
-		for i := n; i > at; i-- {
-			routes[i] = routes[i-1]
-		}
-		routes[at] = r
-		n++
-	}
-	return n
+// sortRoutes sorts routes in table order and removes duplicates, in place. A route is found once for
+// each of its forms that fits, and again after a filter's false positive.
+func sortRoutes(routes []*Route) []*Route {
+	slices.SortFunc(routes, compareRoutes)
+	return slices.CompactFunc(routes, func(a, b *Route) bool { return a.ID == b.ID })
 }
 
 // ChangedSince reports whether the lookup of addr may have changed since an earlier generation. False
