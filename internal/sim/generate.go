@@ -32,7 +32,7 @@ func Generate(seed uint64) Scenario {
 	actions := []func(){g.send, g.send, g.send}
 	for _, action := range []func(){
 		g.route, g.unroute, g.drain, g.receiver, g.sender, g.source, g.unsource,
-		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.cut, g.silence,
+		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.outage, g.cut, g.silence,
 	} {
 		if g.Float64() < g.share {
 			actions = append(actions, action)
@@ -261,6 +261,18 @@ func (g *generator) answer() {
 
 func (g *generator) stop() {
 	g.add("stop", g.node(), g.maybe("grace", "0s", "1s"), oneOf(g, "for=0s", g.lasting()))
+}
+
+// outage takes a hop away for longer than the timeouts, while it has messages.
+func (g *generator) outage() {
+	node, address := g.entrance()
+	hop, sender := oneOf(g, g.brokers...), name(&g.senders, "s")
+	g.routes = append(g.routes, g.add("route", node, address, "amqp://"+hop+"/q1", g.maybe("pick", "any", "first")))
+	g.add("sender", sender, node)
+	g.add("send", sender, "n=6 to="+address)
+	g.add("wait 1ms")
+	g.add(oneOf(g, "kill", "kill", "silence"), hop, "for=12s")
+	g.add("wait", oneOf(g, "1ms", "12s"))
 }
 
 // restarts stops one node in order, again and again.

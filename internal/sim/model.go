@@ -36,14 +36,20 @@ var (
 // or is the fate of a message that goes one way or the other.
 func (a fate) or(b fate) fate {
 	larger := func(x, y int) int { return max(x, y) }
-	return fate{a.done || b.done, a.void || b.void, a.mayFail || b.mayFail, a.remote || b.remote, merge(a.copies, b.copies, larger), merge(a.optional, b.optional, larger)}
+	return fate{
+		done: a.done || b.done, void: a.void || b.void, mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote,
+		copies: merge(a.copies, b.copies, larger), optional: merge(a.optional, b.optional, larger),
+	}
 }
 
 // and is the fate of a message that goes both ways.
 func (a fate) and(b fate) fate {
 	sum := func(x, y int) int { return x + y }
-	done := a.done && (b.done || b.void) || a.void && b.done
-	return fate{done, a.void && b.void, a.mayFail || b.mayFail, a.remote || b.remote, merge(a.copies, b.copies, sum), merge(a.optional, b.optional, sum)}
+	return fate{
+		done: a.done && (b.done || b.void) || a.void && b.done, void: a.void && b.void,
+		mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote,
+		copies: merge(a.copies, b.copies, sum), optional: merge(a.optional, b.optional, sum),
+	}
 }
 
 // aside is the fate of a copy that does not count for the outcome.
