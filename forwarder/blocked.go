@@ -6,34 +6,23 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
 // A broker under a resource alarm keeps its connections, and takes nothing. It closes its session
 // window, gives no credit, or stops reading. A link that has held copies up in one of these ways for
-// blockedAfter is blocked: its route counts as down, so groups pick their other routes. It stays
+// BlockedAfter is blocked: its route counts as down, so groups pick their other routes. It stays
 // blocked until the hop would take a copy, so no message has to try it. A hop is blocked if one of
-// its links is, and none has taken anything for blockedAfter.
+// its links is, and none has taken anything for BlockedAfter.
 //
 // The clock stores times, and the states are functions of them. The
 // peer's lock guards everything here that is not atomic.
 
-const (
-	// blockedAfter is longer than a healthy broker pauses, and well within the delivery timeout.
-	blockedAfter = 5 * time.Second
-
-	// alsoBlockedAfter applies to the other links of a hop that is blocked. It leaves a new link time
-	// to get its credit.
-	alsoBlockedAfter = 200 * time.Millisecond
-)
-
 // linkIntake is what the clock has seen of how an outbound link takes copies.
 type linkIntake struct {
-	sent        uint64 // sendQueue.sent at the latest tick
-	unsettled   int    // the copies in flight at the latest tick
-	heldUpSince int64  // since when the hop has held copies up without a break, or 0
-
-	blocked atomic.Bool // publishes linkIsBlocked to other connections
+	sent      uint64 // sendQueue.sent at the latest tick
+	unsettled int    // the copies in flight at the latest tick
 }
 
 // hopIntake is the same for all links of a peer.
@@ -79,23 +68,19 @@ func (q *sendQueue) observeIntake(at int64) {
 	took := q.sent != x.sent || isSlow
 	x.sent, x.unsettled = q.sent, unsettled
 	if took {
-		q.peer.intake.tookAt, x.heldUpSince = at, 0
+		q.peer.intake.tookAt, q.facts.HeldUpSince = at, 0
 	}
 	switch {
 	case obstacle == engine.NoObstacle:
-		x.heldUpSince = 0
-	case x.heldUpSince == 0 && (q.waiting.n > 0 || q.l != nil && q.l.IsSending()):
-		x.heldUpSince = at
+		q.facts.HeldUpSince = 0
+	case q.facts.HeldUpSince == 0 && (q.waiting.n > 0 || q.l != nil && q.l.IsSending()):
+		q.facts.HeldUpSince = at
 	}
 }
 
 // linkIsBlocked reports whether the hop has held the queue's copies up for too long.
 func (q *sendQueue) linkIsBlocked(at int64) bool {
-	since, hopSince := q.intake.heldUpSince, q.peer.intake.blockedAt
-	if since == 0 {
-		return false
-	}
-	return at-since >= int64(blockedAfter) || hopSince != 0 && at-since >= int64(alsoBlockedAfter)
+	return health.Of(q.factsNow(), at).Is(health.Blocked)
 }
 
 // checkBlocked updates the times of the peer and of its queues at a tick, and publishes and logs what
@@ -107,7 +92,7 @@ func (p *peer) checkBlocked(queues []*sendQueue, at int64) (blocked []*sendQueue
 	x := &p.intake
 	wasBlocked := x.blockedAt != 0
 	first := slices.IndexFunc(queues, func(q *sendQueue) bool { return q.linkIsBlocked(at) })
-	isBlocked := first >= 0 && at-x.tookAt >= int64(blockedAfter)
+	isBlocked := first >= 0 && at-x.tookAt >= int64(health.BlockedAfter)
 	switch {
 	case isBlocked && !wasBlocked:
 		x.blockedAt = at
@@ -119,10 +104,15 @@ func (p *peer) checkBlocked(queues []*sendQueue, at int64) (blocked []*sendQueue
 	shut := isBlocked && p.sharedObstacle() != engine.NoObstacle
 	x.shut.Store(shut)
 	for _, q := range queues {
-		is := shut && !q.retired || q.linkIsBlocked(at)
-		if was := q.intake.blocked.Swap(is); was != is && !isBlocked && !wasBlocked {
+		state := health.Of(q.factsNow(), at)
+		if shut && !q.retired {
+			state |= health.Blocked
+		}
+		is := state.Is(health.Blocked)
+		if is != q.is(health.Blocked) && !isBlocked && !wasBlocked {
 			q.logBlockage(is, at)
 		}
+		q.setState(health.Blocked, state)
 		if is && q.waiting.n > 0 {
 			blocked = append(blocked, q)
 		}
@@ -148,7 +138,7 @@ func (q *sendQueue) describeBlockage(at int64) string {
 	case engine.OutputFull:
 		how = "does not read its socket"
 	}
-	return fmt.Sprintf("%s has taken nothing for %v: the hop %s", q.describe(), roundedSince(q.intake.heldUpSince, at), how)
+	return fmt.Sprintf("%s has taken nothing for %v: the hop %s", q.describe(), roundedSince(q.facts.HeldUpSince, at), how)
 }
 
 func roundedSince(since, at int64) time.Duration { return time.Duration(at - since).Round(time.Second) }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 )
 
 // A link with a target gets no more credit than the send queues of that target have capacity for. A
@@ -95,7 +97,7 @@ func (p *plan) tierCapacity(g *planGroup, size int, pastSlow bool) int {
 func (p *plan) targetCapacity(t *planTarget, size int, pastSlow bool) int {
 	switch {
 	case t.queue != nil:
-		if pastSlow && t.queue.slow.Load() {
+		if pastSlow && t.queue.is(health.Slow) {
 			return unlimited
 		}
 		return t.queue.level.capacity(&t.queue.n.options, size)
@@ -143,7 +145,7 @@ func (q *sendQueue) publishCapacity() (wake []*inboundLink) {
 	return nil
 }
 
-// publish updates level and the slow mark, and returns the links to wake. The caller holds the lock.
+// publish updates level and the facts of health, and returns the links to wake. The caller holds the lock.
 func (q *sendQueue) publish() (wake []*inboundLink) {
 	o := &q.n.options
 	if p := q.peer; p != nil {
@@ -156,19 +158,18 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 	q.published = int32(q.waiting.n)
 	q.level.copies.Store(int32(q.waiting.n))
 	q.level.bytes.Store(int64(q.bytes))
-	switch {
+	switch f := &q.facts; {
 	case q.waiting.n >= o.SoftQueue || q.bytes >= o.SoftQueueBytes:
-		if q.stall.fullSince == 0 {
-			q.stall.fullSince = now()
-			q.n.alarms.set(q, q.stall.fullSince+int64(slowAfter))
+		if f.FullSince == 0 {
+			f.FullSince = now()
+			q.n.alarms.set(q, f.FullSince+int64(health.SlowAfter))
 		}
-	case q.waiting.n == 0:
-		q.stall.fullSince = 0
-		if q.slow.Load() {
-			q.slow.Store(false)
+	case q.waiting.n == 0: // The clock may not look at this queue again.
+		if f.FullSince, f.WaitingSince = 0, 0; !q.state().KeepsUp() {
+			q.updateHealth(now())
 		}
-	case q.waiting.n <= o.SoftQueue/2 && q.bytes <= o.SoftQueueBytes/2:
-		q.stall.fullSince = 0
+	case q.waiting.n <= o.SoftQueue/2 && q.bytes <= o.SoftQueueBytes/2 && !q.is(health.Slow):
+		f.FullSince = 0
 	}
 	return q.takeBlocked()
 }

@@ -10,7 +10,7 @@ import (
 
 // A drained hop gets no new copies. It counts as down, so groups pick their other routes, and a copy
 // that can go nowhere else is held in the hop's send queue until its timeout. Copies that the queue
-// had before the drain are still sent.
+// had before the drain are still sent, unless the hop is stuck and another route can take them.
 //
 // A drain is an object of the table. The node follows the objects and not the commands, so a restart
 // and a rollback need no code of their own.
@@ -148,21 +148,6 @@ func (q *sendQueue) hold(copies, back []*Copy) []*Copy {
 func (q *sendQueue) holds(cp *Copy) bool {
 	by := cp.extras().heldBy
 	return by != 0 && q.outboundLink != nil && by == q.drain.Load()
-}
-
-// leaveDrained moves to over the waiting copies that another route can take now: those that are
-// held, and the others too if the hop takes nothing. The caller holds the lock.
-func (q *sendQueue) leaveDrained(over []*Copy) []*Copy {
-	if !q.isDrained() {
-		return over
-	}
-	return q.removeIf(over, func(cp *Copy) bool {
-		if !q.holds(cp) && (q.stall.stuckAt == 0 || cp.inDoubt) || !cp.hasAlternative() {
-			return false
-		}
-		cp.end(cause.Returned, nil)
-		return true
-	})
 }
 
 // sendHeld sends what waited for the end of a drain. The caller holds no lock.

@@ -86,8 +86,8 @@ func (c *conn) Flow(l *engine.Link) {
 	case *inboundLink:
 		x.scheduleCredit()
 	case *receiver:
-		if x.idle.Load() && l.Credit() > 0 {
-			x.idle.Store(false)
+		if l.Credit() > 0 {
+			x.noteCredit()
 		}
 		x.sendWaiting()
 		x.publishCredit()

@@ -1,39 +1,32 @@
 package forwarder
 
 import (
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 )
 
 // The hard limit has one rule: it bounds the copies at a hop that no sender's credit covers. These
 // are optional copies, pre-settled ones from inlets or beside quicker hops, and those whose sender
 // has gone. All other copies wait, since credit holds their senders back.
-
-// allowance is a number of copies and of bytes.
-type allowance struct{ copies, bytes int }
-
-// take counts a copy, and reports whether anything was left for it.
-func (a *allowance) take(cp *Copy) bool {
-	ok := a.copies > 0 && a.bytes > 0
-	a.copies, a.bytes = a.copies-1, a.bytes-len(cp.in.Payload)
-	return ok
-}
+//
+// The rule applies to a copy when it arrives, and again at each tick, as senders leave and the limit
+// falls. Sent copies and queued copies each have the limit.
 
 // hardLimit returns the hop's hard limit. Under memory pressure it is a share of the budget: the
 // fair share for a hop that does not keep up, and the largest for the others.
-func (q *sendQueue) hardLimit() allowance {
+func (q *sendQueue) hardLimit() health.Allowance {
 	n := q.n
-	limit := allowance{n.options.HardQueue, n.options.HardQueueBytes}
+	limit := health.Allowance{Copies: n.options.HardQueue, Bytes: n.options.HardQueueBytes}
 	switch level := pressureOf(n.budget); {
 	case level >= tight && q.isLagging():
-		limit.bytes = min(limit.bytes, int(n.fairShare()))
+		limit.Bytes = min(limit.Bytes, int(n.fairShare()))
 	case level >= full:
-		limit.bytes = min(limit.bytes, int(n.budget.Limit()/largestShare))
+		limit.Bytes = min(limit.Bytes, int(n.budget.Limit()/largestShare))
 	}
 	return limit
 }
 
 // isLagging reports whether the queue's receiver does not keep up.
-func (q *sendQueue) isLagging() bool { return q.l == nil || q.stall.stuckAt != 0 || q.slow.Load() }
+func (q *sendQueue) isLagging() bool { return q.l == nil || !q.state().KeepsUp() }
 
 // peerQueues is how many times the hard limit may wait for all targets of a peer.
 const peerQueues = 4
@@ -52,13 +45,13 @@ func (q *sendQueue) isFull() bool {
 		}
 	}
 	limit := q.hardLimit()
-	return copies >= limit.copies || bytes >= limit.bytes
+	return copies >= limit.Copies || bytes >= limit.Bytes
 }
 
 // admits reports whether the queue takes a copy. At the hard limit, one that credit covers still
 // goes to another route of its group if there is one.
 func (q *sendQueue) admits(cp *Copy) bool {
-	if q.stall.stuckAt != 0 && cp.extras().due == 0 && !q.stall.hasShare(cp) || q.behind && cp.isOrdered() {
+	if q.shares != nil && cp.extras().due == 0 && cp.isOverShare(q.shares) || q.behind && cp.isOrdered() {
 		return false
 	}
 	return !q.isFull() || !cp.droppable && !cp.hasAlternative()
@@ -69,33 +62,3 @@ func (d *delivery) senderIsGone() bool { return d.link != nil && d.link.gone.Loa
 
 // isUncovered reports whether no sender's credit covers the copy, and its hop may miss it unnoticed.
 func (c *Copy) isUncovered() bool { return (c.droppable || c.in.senderIsGone()) && !c.mayNotMiss() }
-
-// checkHardLimit applies the rule to what the hop already has, as senders leave and the limit falls.
-// Sent copies and queued copies each have the limit. Those taken out of the queue are added to over.
-// The caller holds the lock.
-func (q *sendQueue) checkHardLimit(over []*Copy) []*Copy {
-	limit := q.hardLimit()
-	if q.l != nil {
-		var beyond []*Copy
-		left := limit
-		q.l.Unsettled(func(d *engine.OutDelivery) {
-			cp, ok := d.Context.(*Copy)
-			if ok && cp.isUncovered() && q.l.Whole(d) && !left.take(cp) {
-				beyond = append(beyond, cp)
-			}
-		})
-		q.abandon(beyond)
-	}
-	if !q.isLagging() || q.waiting.n <= limit.copies && q.bytes <= limit.bytes {
-		return over
-	}
-	return q.removeIf(over, func(cp *Copy) bool {
-		// A sender that sends pre-settled and leaves loses nothing while the hop takes any.
-		spared := !cp.droppable && cp.in.wantsNoOutcome() && q.stall.stuckAt == 0
-		if !cp.isUncovered() || spared || limit.take(cp) {
-			return false
-		}
-		cp.markRefused(ErrBusy)
-		return true
-	})
-}

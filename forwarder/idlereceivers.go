@@ -1,29 +1,16 @@
 package forwarder
 
 import (
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 )
 
 // A receiver that takes or answers nothing must not keep work from competing consumers, nor hold the
 // credit that an anonymous link needs for other addresses.
 
-// yield moves up to half of a stuck receiver's queue to out, for idle competing consumers. The caller
-// holds the lock.
-func (q *sendQueue) yield(out []*Copy) []*Copy {
-	if q.stall.stuckAt == 0 || !q.isClientReceiver() {
-		return out
-	}
-	q.idle.Store(true)
-	left, elsewhere := (q.waiting.n+1)/2, q.hasRivalElsewhere()
-	return q.removeIf(out, func(cp *Copy) bool {
-		if left == 0 || cp.in.stream != nil || cp.isOrdered() || cp.idleRival() == cp.target && !(elsewhere && cp.mayHandBack()) {
-			return false
-		}
-		left--
-		cp.end(cause.Yielded, nil)
-		return true
-	})
+// canYield reports whether a waiting copy can go to an idle competing consumer, here or, if there is
+// one elsewhere, at another member.
+func (c *Copy) canYield(elsewhere bool) bool {
+	return c.in.stream == nil && !c.isOrdered() && (c.idleRival() != c.target || elsewhere && c.mayHandBack())
 }
 
 // idleRival returns an idle target that competes with the copy's by load and has not released it. If
@@ -45,7 +32,9 @@ func (c *Copy) idleRival() int32 {
 
 // isIdle reports whether the queue is empty, and not merely because it has yielded everything. Any
 // goroutine may call it.
-func (q *sendQueue) isIdle() bool { return q.Present() && q.level.copies.Load() == 0 && !q.idle.Load() }
+func (q *sendQueue) isIdle() bool {
+	return q.Present() && q.level.copies.Load() == 0 && !q.is(health.Dormant)
+}
 
 // moveToRival moves a yielded copy to an idle rival. It returns to its own queue if the rival has
 // become busy or has a copy already. The caller holds the lock of d.conn.
@@ -57,23 +46,9 @@ func (d *delivery) moveToRival(c *Copy) {
 	d.move(c, to, c.extras().tried)
 }
 
-// unanswered returns the sent copies that arrived more than stuckAfter ago on links that send
-// by message to several hops. It also sets stall.slowToSettle. The caller holds the lock.
-func (q *sendQueue) unanswered(at int64) (refs []copyRef) {
-	owing := false
-	defer func() { q.stall.slowToSettle.Store(owing) }()
-	if q.l == nil {
-		return nil
-	}
-	q.l.Unsettled(func(out *engine.OutDelivery) {
-		cp, ok := out.Context.(*Copy)
-		owing = owing || ok && at-cp.in.receivedAt >= int64(slowAfter)
-		if !ok || at-cp.in.receivedAt < int64(stuckAfter) {
-			return
-		}
-		if l := cp.in.link; l != nil && l.sendsByMessage() && l.kind != inletLink && l.recent.areSeveral(at) {
-			refs = append(refs, refTo(cp))
-		}
-	})
-	return refs
+// holdsSharedCredit reports whether a sent copy has been unanswered for StuckAfter, and its link needs
+// the credit for other hops.
+func (c *Copy) holdsSharedCredit(at int64) bool {
+	l := c.in.link
+	return at-c.in.receivedAt >= int64(health.StuckAfter) && l != nil && l.sendsByMessage() && l.kind != inletLink && l.recent.areSeveral(at)
 }

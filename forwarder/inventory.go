@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -158,9 +159,9 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	if q.backlog == nil {
 		return b
 	}
-	b = Backlog{Depth: q.waiting.n + len(q.delayed), Bytes: q.bytes, Slow: q.slow.Load()}
-	if q.stall.waitingSince != 0 && q.sent == q.stall.sentAtTick {
-		b.Stalled = time.Duration(now() - q.stall.waitingSince)
+	b = Backlog{Depth: q.waiting.n + len(q.delayed), Bytes: q.bytes, Slow: q.is(health.Slow)}
+	if since := q.factsNow().WaitingSince; since != 0 {
+		b.Stalled = time.Duration(now() - since)
 	}
 	return b
 }

@@ -26,7 +26,7 @@ import (
 const receiversKey = "x-opt-fingerpost-receivers"
 
 // flagSeveralHops is the sender flag of a link that sends other messages to other hops. A receiver that
-// is stuck may hold only a share of its credit: see stallState.hasShare.
+// is stuck may hold only a share of its credit: see Copy.isOverShare.
 const flagSeveralHops = 1
 
 // receiversEntry is one interest in the annotation, with the columns of the routes that led to it. It is

@@ -185,13 +185,7 @@ func (q *sendQueue) requeue(copies []*Copy) {
 			t.setQueue(q)
 		}
 		q.waiting.pushFront(cp)
-		q.bytes += len(cp.in.Payload)
-		if q.waiting.n == 1 || cp.expires < q.earliest {
-			q.earliest = cp.expires
-		}
-		if q.stall.shares != nil {
-			q.stall.shares[cp.in.link]++
-		}
+		q.noteAdded(cp)
 	}
 }
 

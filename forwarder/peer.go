@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -146,7 +147,9 @@ func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	q := p.queues[k]
 	if q == nil && !p.removed {
 		q = &sendQueue{n: p.n, peer: p, mu: &p.mu, backlog: &backlog{}, outboundLink: &outboundLink{hop: hop, queueKey: k}}
-		q.intake.blocked.Store(p.intake.shut.Load())
+		if p.intake.shut.Load() {
+			q.health.Store(uint32(health.Blocked))
+		}
 		p.queues[k] = q
 		p.n.addQueue(q)
 	}
@@ -167,8 +170,8 @@ func (p *peer) retire(q *sendQueue) {
 	q.retired = true
 	p.retireMerged(q)
 	q.refused.Store(false)
-	q.intake.heldUpSince = 0
-	q.intake.blocked.Store(false)
+	q.facts.HeldUpSince = 0
+	q.setState(health.Blocked, 0)
 	if q.l != nil {
 		q.l.Detach(nil)
 	}
@@ -472,7 +475,7 @@ func (p *peer) tickQueues(queues []*sendQueue, at int64) {
 // idleLimit returns how long the queue is kept without traffic. One whose link is held up gets none,
 // and is kept as long as a connection, since a new link would make copies wait again.
 func (q *sendQueue) idleLimit() time.Duration {
-	if q.intake.heldUpSince != 0 {
+	if q.facts.HeldUpSince != 0 {
 		return max(q.n.options.IdleLink, idlePeer)
 	}
 	return q.n.options.IdleLink

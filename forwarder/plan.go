@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -262,5 +263,5 @@ func (p *plan) hasQueue(f func(*planTarget) bool) bool {
 
 // hasFastHop reports whether some hop that counts is not slow.
 func (p *plan) hasFastHop() bool {
-	return p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.slow.Load() })
+	return p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.is(health.Slow) })
 }

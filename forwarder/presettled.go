@@ -69,7 +69,7 @@ func (q *sendQueue) settlesEarly(cp *Copy) bool {
 		if !cp.timed || from == nil || from.kind == inletLink || q.busy.Load()+q.arriving <= from.credit.window.Load()/4 {
 			return false
 		}
-		if q.l.ReceiverMode() == engine.ReceiverSecond { // The receiver must answer first. checkHardLimit bounds what it holds.
+		if q.l.ReceiverMode() == engine.ReceiverSecond { // The receiver must answer first. The hard limit bounds what it holds.
 			cp.droppable = true
 			w := q.c.deferred()
 			w.demoted = append(w.demoted, refTo(cp))

@@ -349,32 +349,21 @@ func (q *sendQueue) checkSuspects(at int64, over []*Copy) []*Copy {
 	if q.peer == nil {
 		return over
 	}
-	end := func(cp *Copy) {
-		q.decBusy()
-		cp.timeOut(at)
-		over = append(over, cp)
-	}
 	for _, s := range q.suspects {
-		ends := func(cp *Copy) bool {
-			outlived := cp.in.isExpired(at)
-			if cp.expires > at || !outlived && at-s.movedAt < int64(cp.plannedTarget().timeout) {
+		s.list = slices.DeleteFunc(s.list, func(x *suspect) bool {
+			_, lost := x.cp.probeState()
+			if !lost && (x == s.probing || !x.cp.isLate(at, s.movedAt)) {
 				return false
 			}
-			end(cp)
-			return true
-		}
-		s.list = slices.DeleteFunc(s.list, func(x *suspect) bool {
-			if _, lost := x.cp.probeState(); lost {
-				end(x.cp)
-				return true
-			}
-			ended := x != s.probing && ends(x.cp)
-			if ended && x.errors > 0 {
+			if !lost && x.errors > 0 {
 				q.peer.recovery.unexplained = x.condition
 			}
-			return ended
+			q.decBusy()
+			x.cp.timeOut(at)
+			over = append(over, x.cp)
+			return true
 		})
-		s.parked = slices.DeleteFunc(s.parked, ends)
+		s.parked, over = q.expire(s.parked, at, s.movedAt, over)
 		s.tidy()
 	}
 	return over

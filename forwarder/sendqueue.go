@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
@@ -25,15 +26,14 @@ type sendQueue struct {
 
 	cursor   *cursor // the position of a receiver of events: see Replayer
 	gone     atomic.Bool
-	slow     atomic.Bool // the queue was over its soft limit for slowAfter, and has not been empty since
-	toRouter bool        // the receiver is another router
-	toSource bool        // the receiver is another router's source, which needs the annotations against loops
-	competes bool        // the receiver is a competing consumer
-	behind   bool        // the queue refused an event, so its link is to be detached
-	active   atomic.Bool // the queue is a receiver's and is in Node.active
+	health   atomic.Uint32 // a health.State: see hophealth.go
+	toRouter bool          // the receiver is another router
+	toSource bool          // the receiver is another router's source, which needs the annotations against loops
+	competes bool          // the receiver is a competing consumer
+	behind   bool          // the queue refused an event, so its link is to be detached
+	active   atomic.Bool   // the queue is a receiver's and is in Node.active
 
 	busy          atomic.Int32 // copies that are queued, or sent and unsettled
-	idle          atomic.Bool  // the receiver was stuck and has not given credit since
 	spareCredit   atomic.Int32 // of a receiver: see publishCredit
 	isPulledFor   atomic.Bool  // a source reads spareCredit
 	*outboundLink              // nil for a receiver
@@ -50,12 +50,11 @@ type sendQueue struct {
 // backlog is the state of a send queue that only matters once copies have to wait. Times are Unix
 // nanoseconds.
 type backlog struct {
-	bytes     int     // the size of the waiting copies
-	earliest  int64   // no waiting copy expires before this
-	overdueAt int64   // no sent copy is overdue before this; 0 if none can be
-	delayed   []*Copy // released copies that will be sent again, sorted by when they are due
-	toSettle  int     // counts copies whose senders have settled since passSettled
-	scratch   []byte  // for rewritten headers and replayed messages
+	bytes    int     // the size of the waiting copies
+	earliest int64   // no waiting copy expires before this
+	delayed  []*Copy // released copies that will be sent again, sorted by when they are due
+	toSettle int     // counts copies whose senders have settled since passSettled
+	scratch  []byte  // for rewritten headers and replayed messages
 
 	replay       Replay // past events, which go before the waiting copies; may be nil
 	lastReplayed *replayed
@@ -63,7 +62,10 @@ type backlog struct {
 	sending       *streamReader // the large message that occupies the link, or nil
 	streamEndedAt int64         // when the last one had left
 
-	stall stallState
+	facts      health.Facts         // read them through factsNow
+	sentAtTick uint64               // sendQueue.sent at the latest tick
+	shares     map[*inboundLink]int // the waiting copies by their inbound link; nil unless the hop is stuck
+
 	alarm alarmSlot
 }
 
@@ -74,12 +76,12 @@ func (q *sendQueue) Present() bool {
 		return false
 	case p == nil:
 		return true
-	case q.isDrained():
+	case q.isDrained(), q.is(health.Blocked):
 		return false
 	case q.isShard():
-		return !p.down.Load() && !p.refusesShards() && !q.intake.blocked.Load()
+		return !p.down.Load() && !p.refusesShards()
 	default:
-		return !p.down.Load() && !q.refused.Load() && !q.intake.blocked.Load()
+		return !p.down.Load() && !q.refused.Load()
 	}
 }
 
@@ -192,9 +194,6 @@ func (q *sendQueue) unlock() {
 
 // enqueue queues a copy. One that the queue does not admit is added to back, with its outcome.
 func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
-	if q.waiting.n == 0 { // It is not stuck, but the clock checks only the queues that have copies.
-		q.stall.waitingSince, q.stall.stuckAt, q.stall.shares = 0, 0, nil
-	}
 	if !q.admits(cp) {
 		if q.isClientReceiver() && cp.mayNotMiss() && !cp.hasAlternative() {
 			q.fallBehind()
@@ -226,20 +225,25 @@ func (q *sendQueue) push(cp *Copy) {
 	} else {
 		q.waiting.pushByPriority(cp, q.n.options.HardQueue)
 	}
+	q.noteAdded(cp)
+}
+
+// noteAdded updates the counts for a copy that was added to waiting.
+func (q *sendQueue) noteAdded(cp *Copy) {
 	q.bytes += len(cp.in.Payload)
 	if q.waiting.n == 1 || cp.expires < q.earliest {
 		q.earliest = cp.expires
 	}
-	if q.stall.shares != nil {
-		q.stall.shares[cp.in.link]++
+	if q.shares != nil {
+		q.shares[cp.in.link]++
 	}
 }
 
 // noteRemoved updates the counts for a copy that was removed from waiting.
 func (q *sendQueue) noteRemoved(cp *Copy) {
 	q.bytes -= len(cp.in.Payload)
-	if q.stall.shares != nil {
-		q.stall.shares[cp.in.link]--
+	if q.shares != nil {
+		q.shares[cp.in.link]--
 	}
 }
 
@@ -268,7 +272,6 @@ func (q *sendQueue) close() {
 		q.deferWake(q.takeBlocked())
 		return
 	}
-	q.stall.shares = nil
 	for q.waiting.n > 0 {
 		q.finish(q.waiting.pop(), cause.Gone, nil)
 	}

@@ -4,18 +4,13 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 )
 
-// A hop is slow when its queue has been over the soft limit for slowAfter. One that takes 8000
-// messages a second is below half of the limit by then. A pre-settled copy for a slow hop is demoted:
-// it stops counting, so that it does not hold back a sender that has faster hops.
-//
-// A hop is stuck when it has taken nothing for stuckAfter. It may then hold only a share of the
-// credit of a link that sends other messages to other hops.
-const (
-	slowAfter  = 100 * time.Millisecond
-	stuckAfter = time.Second
-)
+// A pre-settled copy for a slow hop is demoted: it stops counting, so that it does not hold back a
+// sender that has faster hops. A stuck hop may hold only a share of the credit of a link that sends
+// other messages to other hops.
 
 // multiHopFor is how long a link counts as serving several hops. It is longer than a stuck hop can
 // stop the link.
@@ -60,36 +55,12 @@ func (l *inboundLink) sendsByMessage() bool {
 
 // hasFaster reports whether the link has just sent to another queue that is still there and not slow.
 func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {
-	return r.fast != nil && r.fast != q && !r.fast.slow.Load() && !r.fast.gone.Load() && at-r.fastAt < int64(stuckAfter)
+	return r.fast != nil && r.fast != q && !r.fast.is(health.Slow) && !r.fast.gone.Load() && at-r.fastAt < int64(health.StuckAfter)
 }
 
-// stallState tracks whether a send queue's hop keeps up. A time of 0 means
-// that the condition does not hold.
-type stallState struct {
-	fullSince    int64  // since when the queue is over its soft limit
-	waitingSince int64  // the tick since which copies wait and none was sent
-	stuckAt      int64  // the latest tick at which that had lasted for stuckAfter
-	sentAtTick   uint64 // sendQueue.sent at the latest tick
-
-	// shares counts the queued copies by their inbound link while the hop is stuck.
-	shares map[*inboundLink]int
-
-	// slowToSettle is set if, at the latest tick, the receiver had left a copy unsettled for
-	// slowAfter. It may be read without the lock while the queue is busy.
-	slowToSettle atomic.Bool
-}
-
-// checkSlow marks the hop slow if it is, and then returns the queued copies that may be demoted.
-func (q *sendQueue) checkSlow(at int64) (refs []copyRef) {
-	if q.stall.fullSince == 0 || q.slow.Load() {
-		return nil
-	}
-	if due := q.stall.fullSince + int64(slowAfter); due > at {
-		q.n.alarms.set(q, due)
-		return nil
-	}
-	q.slow.Store(true)
-	if q.waiting.n > 0 && q.waiting.front().isOrdered() {
+// becomeSlow returns the queued copies that may be demoted, now that their hop is slow.
+func (q *sendQueue) becomeSlow() (refs []copyRef) {
+	if q.waiting.front().isOrdered() {
 		q.n.log.Warn("a hop of events is slow", "hop", q.name(), "events", q.waiting.n, "bytes", q.bytes)
 	}
 	for i := range q.waiting.n {
@@ -107,7 +78,7 @@ func (d *delivery) demoteIfSlow(c *Copy, q *sendQueue, at int64) {
 	if l == nil {
 		return
 	}
-	if !q.slow.Load() {
+	if !q.is(health.Slow) {
 		l.recent.fast, l.recent.fastAt = q, at
 		return
 	}
@@ -123,7 +94,7 @@ func (d *delivery) demoteSlowCopies() {
 	for i := range d.copies {
 		c := &d.copies[i]
 		q := c.queue
-		if !c.counts() || q == nil || !q.slow.Load() {
+		if !c.counts() || q == nil || !q.is(health.Slow) {
 			continue
 		}
 		slow++
@@ -137,7 +108,7 @@ func (d *delivery) demoteSlowCopies() {
 	all := slow == int(d.counting)
 	for i := range d.copies {
 		c := &d.copies[i]
-		if q := c.queue; !c.counts() || q == nil || !q.slow.Load() || all && i == best {
+		if q := c.queue; !c.counts() || q == nil || !q.is(health.Slow) || all && i == best {
 			continue
 		}
 		d.setRole(c, roleDemoted)
@@ -158,41 +129,13 @@ func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	}
 }
 
-// checkStuck updates stall at a tick. When the hop becomes stuck, the copies of anonymous links
-// beyond their share are added to over.
-func (q *sendQueue) checkStuck(at int64, over []*Copy) []*Copy {
-	switch {
-	case q.sent != q.stall.sentAtTick || q.waiting.n == 0:
-		q.stall.sentAtTick, q.stall.waitingSince, q.stall.stuckAt, q.stall.shares = q.sent, 0, 0, nil
-		return over
-	case q.stall.waitingSince == 0:
-		q.stall.waitingSince = at
+// isOverShare reports whether the copy's link has its share at a stuck hop already, given the queued
+// copies by link. A link that sends other messages to other hops may spend a quarter of its credit
+// there. Events hold no such credit.
+func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
+	l := c.in.link
+	if shares == nil || l == nil || !l.sendsByMessage() || l.inlet.inside != "" || c.inDoubt {
+		return false
 	}
-	if at-q.stall.waitingSince < int64(stuckAfter) {
-		return over
-	}
-	q.stall.stuckAt = at
-	if q.stall.shares != nil {
-		return over
-	}
-	q.stall.shares = map[*inboundLink]int{}
-	return q.removeIf(over, func(cp *Copy) bool {
-		if q.stall.hasShare(cp) {
-			q.stall.shares[cp.in.link]++
-			return false
-		}
-		q.stall.shares[cp.in.link]++ // removeIf subtracts it again.
-		cp.markRefused(ErrBusy)
-		return true
-	})
-}
-
-// hasShare reports whether one more copy may wait for a hop that is stuck. A link that sends
-// other messages to other hops may spend a quarter of its credit on it. Events hold no such credit.
-func (s *stallState) hasShare(cp *Copy) bool {
-	l := cp.in.link
-	if s.shares == nil || l == nil || !l.sendsByMessage() || l.inlet.inside != "" || cp.inDoubt || !l.recent.areSeveral(s.stuckAt) {
-		return true
-	}
-	return s.shares[l] < max(int(l.credit.window.Load())/4, 1)
+	return shares[l] >= max(int(l.credit.window.Load())/4, 1) && l.recent.areSeveral(now())
 }

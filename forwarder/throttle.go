@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -268,7 +269,7 @@ func (n *Node) throttleAll(at int64) {
 // wouldQueue reports whether a message that goes where the link's last one did would wait behind others.
 func (l *inboundLink) wouldQueue() bool {
 	return l.plans.last != nil && l.plans.last.hasQueue(func(t *planTarget) bool {
-		return !t.optional && (t.queue.level.copies.Load() > 0 || t.queue.Busy() > 0 && t.queue.stall.slowToSettle.Load())
+		return !t.optional && (t.queue.level.copies.Load() > 0 || t.queue.Busy() > 0 && t.queue.is(health.SlowToSettle))
 	})
 }
 

@@ -20,8 +20,8 @@ func (q *sendQueue) sendWaiting() {
 		}
 		q.waiting.pop()
 		q.bytes -= size
-		if q.stall.shares != nil {
-			q.stall.shares[link]--
+		if q.shares != nil {
+			q.shares[link]--
 		}
 	}
 	q.publishCapacity()
@@ -153,9 +153,6 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 	q.countCopy(cp)
 	if cp.timed && !settled {
 		cp.answerBy = q.c.clock() + int64(q.n.options.FanOutTimeout)
-		if q.overdueAt == 0 {
-			q.overdueAt = cp.answerBy
-		}
 	}
 }
 

@@ -1,0 +1,73 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+)
+
+// A send queue stores facts about its hop, and package health says what they mean. The queue publishes
+// the result in one atomic, which other connections read without its lock.
+
+// state returns the hop's state as last published. Any goroutine may call it.
+func (q *sendQueue) state() health.State { return health.State(q.health.Load()) }
+
+// is reports whether the published state has any of the given ones.
+func (q *sendQueue) is(some health.State) bool { return q.state().Is(some) }
+
+// setState publishes one part of the state. The caller holds the lock.
+func (q *sendQueue) setState(part, to health.State) {
+	if was := q.state(); was&part != to&part { // Other cores share this cache line.
+		q.health.Store(uint32(was&^part | to&part))
+	}
+}
+
+// factsNow returns the stored facts, completed by the queue's counts. The caller holds the lock.
+func (q *sendQueue) factsNow() health.Facts {
+	f := q.facts
+	if f.Queued = q.waiting.n; q.sent != q.sentAtTick {
+		f.WaitingSince = 0
+	}
+	if q.peer != nil {
+		f.HopBlockedAt = q.peer.intake.blockedAt
+	}
+	return f
+}
+
+// observeProgress notes at a tick whether copies have waited with none sent. The clock does this, so
+// that sending a copy costs no reading of the time.
+func (q *sendQueue) observeProgress(at int64) {
+	if q.sent != q.sentAtTick || q.waiting.n == 0 {
+		q.sentAtTick, q.facts.WaitingSince = q.sent, 0
+	} else if q.facts.WaitingSince == 0 {
+		q.facts.WaitingSince = at
+	}
+}
+
+// updateHealth publishes the state that follows from the facts, except for Blocked, which
+// peer.checkBlocked decides for all links together. If the hop has just become slow, it returns the
+// queued copies that may be demoted. The caller holds the lock.
+func (q *sendQueue) updateHealth(at int64) (demote []copyRef) {
+	was, is := q.state(), health.Of(q.factsNow(), at)
+	if !is.Is(health.Stuck) {
+		q.shares = nil
+	} else if q.isClientReceiver() {
+		q.facts.StuckAt = at
+		is |= health.Dormant
+	}
+	q.setState(^health.Blocked, is)
+	switch {
+	case was.Is(health.Slow):
+	case is.Is(health.Slow):
+		return q.becomeSlow()
+	case q.facts.FullSince != 0 && q.waiting.n > 0:
+		q.n.alarms.set(q, q.facts.FullSince+int64(health.SlowAfter))
+	}
+	return nil
+}
+
+// noteCredit records that a receiver has credit. The caller holds the lock.
+func (q *sendQueue) noteCredit() {
+	if q.is(health.Dormant) {
+		q.facts.StuckAt = 0
+		q.setState(health.Dormant, 0)
+	}
+}

@@ -1,0 +1,86 @@
+package health
+
+import "time"
+
+const (
+	// SlowAfter is long enough for a hop that takes 8000 messages a second to get from the soft limit
+	// to below half of it.
+	SlowAfter = 100 * time.Millisecond
+
+	// StuckAfter is how long a hop may take nothing before it stops holding up other hops' messages.
+	StuckAfter = time.Second
+
+	// BlockedAfter is longer than a healthy broker pauses, and well within the delivery timeout.
+	BlockedAfter = 5 * time.Second
+
+	// alsoBlockedAfter applies to the other links of a hop that is blocked. It leaves a new link time
+	// to get its credit.
+	alsoBlockedAfter = 200 * time.Millisecond
+)
+
+// Facts is what a send queue has seen of its hop. A time is 0 while its condition does not hold.
+type Facts struct {
+	Queued int // the copies that wait
+
+	// FullSince is when the queue reached its soft limit. It lasts until the queue is down to half of
+	// that or, once the hop is slow, until the queue is empty.
+	FullSince int64
+
+	WaitingSince int64 // since when copies wait and none was sent
+	StuckAt      int64 // when a client's receiver was last stuck, if it has given no credit since
+	UnsettledFor int64 // the age of the oldest unsettled copy, when the queue last looked
+
+	HeldUpSince  int64 // since when a dialled hop refuses to take copies on this link
+	HopBlockedAt int64 // since when that hop is blocked as a whole
+}
+
+// State is a set of the ways in which a hop falls short. They are independent: a hop with a short
+// queue can be stuck, and one that takes copies steadily can be slow.
+type State uint32
+
+const (
+	// Slow means that the queue has been full for SlowAfter. Pre-settled copies stop holding back a
+	// sender that has faster hops.
+	Slow State = 1 << iota
+
+	// Stuck means that the hop has taken nothing for StuckAfter. It may hold only a share of the
+	// credit of a link that also serves other hops, and it yields copies to idle competitors.
+	Stuck
+
+	// Dormant means that a receiver was stuck and has given no credit since. Its queue may be empty
+	// merely because it has yielded everything, so nothing is yielded to it.
+	Dormant
+
+	// SlowToSettle means that a copy has been unsettled for SlowAfter. A new message would wait too.
+	SlowToSettle
+
+	// Blocked means that a dialled hop has held the link up for BlockedAfter. Its route counts as down.
+	Blocked
+)
+
+// Is reports whether the state has any of the given ones.
+func (s State) Is(some State) bool { return s&some != 0 }
+
+// KeepsUp reports whether the hop is neither slow nor stuck.
+func (s State) KeepsUp() bool { return !s.Is(Slow | Stuck) }
+
+// Of returns the state of a hop at a time. An empty queue always keeps up.
+func Of(f Facts, now int64) (s State) {
+	lasted := func(since int64, d time.Duration) bool { return since != 0 && now-since >= int64(d) }
+	if f.Queued > 0 && lasted(f.FullSince, SlowAfter) {
+		s |= Slow
+	}
+	if f.Queued > 0 && lasted(f.WaitingSince, StuckAfter) {
+		s |= Stuck
+	}
+	if f.StuckAt != 0 {
+		s |= Dormant
+	}
+	if f.UnsettledFor >= int64(SlowAfter) {
+		s |= SlowToSettle
+	}
+	if lasted(f.HeldUpSince, BlockedAfter) || f.HopBlockedAt != 0 && lasted(f.HeldUpSince, alsoBlockedAfter) {
+		s |= Blocked
+	}
+	return s
+}

@@ -1,0 +1,53 @@
+package health
+
+// Copy is what the verdict on a waiting copy depends on.
+type Copy struct {
+	Size      int
+	Late      bool // its timeout has passed
+	OverShare bool // its link already has its share of credit at this hop
+	Uncovered bool // no sender's credit covers it, so the hard limit applies
+	Entrusted bool // its sender sent it pre-settled, under credit, and may have left since
+	HasRival  bool // an idle competing consumer can take it
+	CanLeave  bool // the hop is drained, and another route can take it
+	Held      bool // it came after the drain began
+	InDoubt   bool // the hop may have it already
+}
+
+// Verdict is what becomes of a waiting copy.
+type Verdict uint8
+
+const (
+	Stay    Verdict = iota
+	TimeOut         // it ends as late
+	Refuse          // it ends because the hop is busy
+	Yield           // it goes to a competing consumer
+	Reroute         // it goes to another route of its group
+)
+
+// Allowance is a number of copies and of bytes.
+type Allowance struct{ Copies, Bytes int }
+
+// Take counts a copy of a size, and reports whether anything was left for it.
+func (a *Allowance) Take(size int) bool {
+	ok := a.Copies > 0 && a.Bytes > 0
+	a.Copies, a.Bytes = a.Copies-1, a.Bytes-size
+	return ok
+}
+
+// Judge returns the verdict on a copy. The caller presents the copies of a queue from its front, and
+// Judge charges the uncovered ones to what is left of the hard limit.
+func Judge(s State, c Copy, left *Allowance) Verdict {
+	stuck := s.Is(Stuck)
+	spared := c.Entrusted && !stuck // A sender that leaves loses nothing while the hop takes any.
+	switch {
+	case c.Late:
+		return TimeOut
+	case stuck && c.OverShare, c.Uncovered && !spared && !left.Take(c.Size):
+		return Refuse
+	case stuck && c.HasRival:
+		return Yield
+	case c.CanLeave && (c.Held || stuck && !c.InDoubt):
+		return Reroute
+	}
+	return Stay
+}

@@ -1,0 +1,125 @@
+package forwarder
+
+import (
+	"maps"
+	"math"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// check applies the timeouts and limits of a send queue at a tick of the clock. It walks the sent
+// copies once, and the waiting ones at most once. The caller holds no lock.
+func (q *sendQueue) check(at int64) {
+	q.mu.Lock()
+	q.passSettled()
+	var over []*Copy
+	q.delayed, over = q.expire(q.delayed, at, 0, over)
+	over = q.checkSuspects(at, over)
+	q.observeProgress(at)
+	demote := q.updateHealth(at)
+	over = q.sweepWaiting(at, over)
+	unanswered := q.sweepSent(at)
+	q.forgetGone()
+	over = q.mergeShard(over)
+	refused := q.peer != nil && q.refused.Load()
+	if refused {
+		q.retryRefused(at)
+	}
+	q.unlock()
+	q.n.settle(over)
+	q.n.demoteQueued(demote, q, at)
+	releaseCredit(unanswered)
+	if refused {
+		q.failOver(false)
+	}
+}
+
+// sweepWaiting has each waiting copy judged, and moves those that end to over.
+func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
+	state, drained, left := q.state(), q.isDrained(), q.hardLimit()
+	stuck := state.Is(health.Stuck)
+	overLimit := q.isLagging() && (q.waiting.n > left.Copies || q.bytes > left.Bytes)
+	if q.waiting.n == 0 || at < q.earliest && !stuck && !overLimit && !drained {
+		return over
+	}
+	var shares map[*inboundLink]int // counted when the hop becomes stuck; from then on admits applies them
+	if stuck && q.shares == nil {
+		shares = map[*inboundLink]int{}
+		defer func() { q.shares = shares }()
+	}
+	toYield, elsewhere := 0, false
+	if stuck && q.isClientReceiver() {
+		toYield, elsewhere = (q.waiting.n+1)/2, q.hasRivalElsewhere()
+	}
+	freeSince := q.streamEndedAt // A copy's timeout begins when the large message before it has left.
+	if q.sending != nil {
+		freeSince = math.MaxInt64
+	}
+	return q.removeIf(over, func(cp *Copy) bool {
+		switch health.Judge(state, health.Copy{
+			Size:      len(cp.in.Payload),
+			Late:      cp.isLate(at, freeSince),
+			OverShare: cp.isOverShare(shares),
+			Uncovered: overLimit && cp.isUncovered(),
+			Entrusted: !cp.droppable && cp.in.wantsNoOutcome(),
+			HasRival:  toYield > 0 && cp.canYield(elsewhere),
+			CanLeave:  drained && cp.hasAlternative(),
+			Held:      q.holds(cp),
+			InDoubt:   cp.inDoubt,
+		}, &left) {
+		case health.Stay:
+			if shares != nil {
+				shares[cp.in.link]++
+			}
+			return false
+		case health.TimeOut:
+			cp.timeOut(at)
+		case health.Refuse:
+			cp.markRefused(ErrBusy)
+		case health.Yield:
+			toYield--
+			cp.end(cause.Yielded, nil)
+		case health.Reroute:
+			cp.end(cause.Returned, nil)
+		}
+		return true
+	})
+}
+
+// sweepSent settles, without their receiver's answer, the sent copies that are overdue or beyond the
+// hard limit. Of the others it returns those that have held a link's shared credit for too long.
+func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
+	var abandoned []*Copy
+	left, oldest := q.hardLimit(), at
+	if q.l != nil {
+		q.l.Unsettled(func(d *engine.OutDelivery) {
+			cp, ok := d.Context.(*Copy)
+			if !ok {
+				return
+			}
+			if cp.isUncovered() && q.l.Whole(d) && !left.Take(len(cp.in.Payload)) || cp.isOverdue(at) {
+				abandoned = append(abandoned, cp)
+				return
+			}
+			if oldest = min(oldest, cp.in.receivedAt); cp.holdsSharedCredit(at) {
+				unanswered = append(unanswered, refTo(cp))
+			}
+		})
+	}
+	q.abandon(abandoned)
+	q.facts.UnsettledFor = at - oldest
+	q.setState(health.SlowToSettle, health.Of(q.facts, at))
+	return unanswered
+}
+
+// forgetGone drops references to links that are gone, since a queue may stay full indefinitely.
+func (q *sendQueue) forgetGone() {
+	maps.DeleteFunc(q.shares, func(_ *inboundLink, copies int) bool { return copies == 0 })
+	if q.level.hasBlocked.Load() {
+		q.level.mu.Lock()
+		defer q.level.mu.Unlock()
+		maps.DeleteFunc(q.level.blocked, func(l *inboundLink, _ struct{}) bool { return l.gone.Load() })
+	}
+}
