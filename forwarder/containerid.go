@@ -49,21 +49,15 @@ func (x *containerIDs) release(id string) {
 	delete(x.inUse, id)
 }
 
-// acquireContainerID returns the id for the peer's next connection, and what to call when that has
-// ended. A hop keeps its id until it is removed, so that a broker in which the newer connection wins
-// drops the hop's dead connection and no other.
-func (p *peer) acquireContainerID() (id string, release func()) {
-	ids := &p.n.containerIDs
-	if p.source != nil {
-		id = ids.acquire(p.n.name + "/source/" + p.source.config.Name)
-		return id, func() { ids.release(id) }
-	}
+// ownContainerID returns the id of a hop's connections. A hop keeps its id until it is removed, so that
+// a broker in which the newer connection wins drops the hop's dead connection and no other.
+func (p *peer) ownContainerID() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.containerID == "" {
-		p.containerID = ids.acquire(p.n.name)
+		p.containerID = p.n.containerIDs.acquire(p.n.name)
 	}
-	return p.containerID, func() {}
+	return p.containerID
 }
 
 // asProbe returns the options for a brief extra connection. Its id is never used again, since the

@@ -136,9 +136,6 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		}
 		return false, err
 	}
-	if p.source == nil { // A source logs when it has attached.
-		p.n.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.RemoteAddr().String()))
-	}
 	var checkPrimary <-chan time.Time
 	if i > 0 {
 		t := time.NewTicker(p.n.options.ReturnEvery)
@@ -150,7 +147,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		case <-c.Done():
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:
-			if p.quiet() && reachable(ctx, p.n.asProbe(addresses[0]), c.Done()) && p.quiet() {
+			if p.owner.isQuiet() && reachable(ctx, p.n.asProbe(addresses[0]), c.Done()) && p.owner.isQuiet() {
 				c.Close(nil)
 				<-c.Done()
 				return true, errPrimaryBack
@@ -169,19 +166,6 @@ func (p *peer) wasServed() (served bool) {
 	defer p.mu.Unlock()
 	served, p.served = p.served, false
 	return served
-}
-
-// quiet reports whether no copy is queued or unsettled. Only then may the connection be replaced.
-func (p *peer) quiet() bool {
-	if p.source != nil {
-		return p.source.isQuiet()
-	}
-	for _, q := range p.allQueues() {
-		if q.busy.Load() > 0 {
-			return false
-		}
-	}
-	return true
 }
 
 var errPrimaryBack = errors.New("its primary address is reachable again")

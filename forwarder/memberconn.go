@@ -49,15 +49,15 @@ func (m *member) run() {
 	n := m.n
 	defer n.running.Done()
 	defer m.joined()
-	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
-	for warned := ""; ; {
-		all, hops := m.membership(), n.hops.Load()
+	warned := ""
+	n.redial(n.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {
+		all := m.membership()
 		if all == nil {
-			return
+			return false
 		}
 		wasUp, err := m.connect(all)
 		if m.joined(); n.ctx.Err() != nil {
-			return
+			return false
 		}
 		if wasUp {
 			retry.Reset()
@@ -67,14 +67,8 @@ func (m *member) run() {
 			level, warned = slog.LevelWarn, reason
 		}
 		n.log.Log(n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].hop.Text, "reason", reason)
-		select {
-		case <-time.After(retry.Next()):
-		case <-m.changed:
-		case <-hops.changed:
-		case <-n.ctx.Done():
-			return
-		}
-	}
+		return true
+	})
 }
 
 func reasonOfMember(err error) string {
@@ -180,16 +174,19 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 func (m *member) newConn() *memberConn {
 	x := &memberConn{member: m, received: make(chan []byte, 1), interests: map[uint64]*remoteInterest{}}
 	x.peer = &peer{
-		n: m.n, member: x, key: fmt.Sprintf("member %d", m.n.nextID.Add(1)), queues: map[queueKey]*sendQueue{}, running: true,
+		n: m.n, owner: x, member: x, key: fmt.Sprintf("member %d", m.n.nextID.Add(1)), queues: map[queueKey]*sendQueue{}, running: true,
 		endpoint: routetable.Hop{Scheme: "link", Name: m.name, Text: memberOrigin(m.name)},
 		account:  &admin.Account{Name: memberOrigin(m.name), Send: nobody(), Receive: nobody()},
 	}
 	return x
 }
 
-// opened lists the peer, and asks for announcements. The caller holds the lock.
-func (x *memberConn) opened(c *conn) {
+func (x *memberConn) isQuiet() bool { return x.peer.isQuiet() }
+
+// attach lists the peer, and asks for announcements. The caller holds the lock.
+func (x *memberConn) attach(c *conn) {
 	n, p := x.n, x.peer
+	p.attach(c)
 	n.mu.Lock()
 	p.count = n.hopCountFor(p.endpoint.Text)
 	n.peers[p.key] = p

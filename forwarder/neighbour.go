@@ -46,7 +46,7 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 	}
 	n.mu.Lock()
 	p.count = n.hopCountFor(endpointText(&hop))
-	n.peers[p.key] = p
+	p.owner, n.peers[p.key] = p, p
 	n.mu.Unlock()
 	p.mu.Lock()
 	p.ensureConnected()
@@ -87,10 +87,7 @@ func (p *peer) serve(nc net.Conn) {
 	p.mu.Lock()
 	p.taken = false
 	p.mu.Unlock()
-	p.down.Store(true)
-	for _, q := range p.allQueues() {
-		q.failOver(false)
-	}
+	p.markDown(false)
 }
 
 // Leave ends a neighbour. Unsent copies are released. Sent ones have the delivery timeout to get

@@ -1,9 +1,11 @@
 package forwarder
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,9 +36,9 @@ type peer struct {
 	busyShards   atomic.Int32              // the sum of sendQueue.busy over its shards
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and shares none
 
+	owner     peerOwner
 	neighbour *NeighbourOptions // nil unless the peer is a mesh neighbour
 	member    *memberConn       // nil unless the peer is a member of the cluster
-	source    *source           // nil unless the peer is the private one of a source
 	account   *admin.Account    // what its connections may do; if nil, grants decides
 
 	queuesMu sync.Mutex // guards what follows; Node.mu may be taken under it
@@ -51,7 +53,7 @@ type peer struct {
 	served         bool // it began a session on the last connection; even a refusal sends an open
 	nodeID         string
 	containerID    string      // of its connections; empty until it is first dialled
-	running        bool        // the goroutine of run exists
+	running        bool        // the goroutine that dials it exists
 	failure        refusal     // why the last dial failed or the connection broke, or zero
 	relayed        bool        // an anonymous link has carried messages
 	quarantine     *quarantine // nil unless copies are in quarantine
@@ -64,7 +66,17 @@ type peer struct {
 
 	queued, queuedBytes     int // in all queues, as last published
 	inShards, inShardsBytes int // in all shards, as last published
+}
 
+// peerOwner is what a peer's connections are for: a source, a member, or the peer itself if it is a
+// hop or a mesh neighbour.
+type peerOwner interface {
+	// attach attaches the links of a connection that has opened. The caller holds the lock.
+	attach(c *conn)
+
+	// isQuiet reports whether the connection can end without a message being sent twice. The caller
+	// holds no lock.
+	isQuiet() bool
 }
 
 // peerRecovery is what a peer has yet to do or to decide after a link was lost.
@@ -87,9 +99,6 @@ type queueKey struct {
 
 // idlePeer is how long a connection to a peer is kept without traffic.
 const idlePeer = 5 * time.Minute
-
-// stableAfter is how long a connection must last to reset the back-off.
-const stableAfter = 5 * time.Second
 
 func peerKey(hop *routetable.Hop) string {
 	return fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
@@ -126,7 +135,7 @@ func (n *Node) peerFor(hop *routetable.Hop) *peer {
 	p := n.peers[key]
 	if p == nil {
 		p = &peer{n: n, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: n.hopCountFor(endpointText(hop))}
-		n.peers[key] = p
+		p.owner, n.peers[key] = p, p
 	}
 	return p
 }
@@ -239,76 +248,71 @@ func (p *peer) allQueues() []*sendQueue {
 	return queues
 }
 
-// ensureConnected starts run, unless it is running or the other end dials. The caller holds the lock.
+// ensureConnected keeps the peer connected while it is needed, unless the other end dials. The caller
+// holds the lock.
 func (p *peer) ensureConnected() {
 	if p.running || p.neighbour != nil && (p.neighbour.Dial == nil || p.leaving != 0) || !p.n.start() {
 		return
 	}
 	p.lastUse = now()
 	p.running = true
-	go p.run()
+	go func() {
+		defer p.n.running.Done()
+		p.n.redial(p.n.ctx, 5*time.Second, nil, p.serveOnce)
+	}()
 }
 
-// run keeps the peer connected while it is needed.
-func (p *peer) run() {
-	defer p.n.running.Done()
-	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
-	for {
-		started := time.Now()
-		opened, err := p.connect(p.n.ctx)
-		if p.takeRedial() || time.Since(started) > stableAfter {
-			retry.Reset()
-		}
-		wasDown := p.down.Swap(true)
-		inDoubtToo := isSilence(err) && p.settings().IdleTimeout > 0
-		for _, q := range p.allQueues() {
-			q.failOver(inDoubtToo)
-		}
-		if p.stopped(err) {
-			return
-		}
-		level := slog.LevelDebug // An outage gets only one warning.
-		if opened && !retry.Failing() || !wasDown {
-			level = slog.LevelWarn
-		}
-		p.n.log.Log(p.n.ctx, level, "hop away", "hop", p.endpoint.Text, "reason", reasonOf(err))
-		select {
-		case <-time.After(retry.Next()):
-		case <-p.n.hops.Load().changed:
-		case <-p.n.ctx.Done():
-		}
+// serveOnce dials the peer, and returns when the connection has ended. It reports whether the peer is
+// still needed.
+func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
+	started := time.Now()
+	var opened bool
+	var err error
+	if p.neighbour != nil {
+		opened, err = p.connectBy(p.n.ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
+	} else {
+		opened, err = p.connect(p.n.ctx, p.ownContainerID())
 	}
-}
+	wasDown := p.markDown(isSilence(err) && p.settings().IdleTimeout > 0)
 
-// takeRedial returns recovery.redial and clears it.
-func (p *peer) takeRedial() (redial bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	redial, p.recovery.redial = p.recovery.redial, false
-	return redial
-}
-
-// stopped records how the connection ended, and reports whether run ends as nothing needs the peer.
-func (p *peer) stopped(err error) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.failure = refusalOf(err)
-	if p.n.ctx.Err() == nil {
-		for _, q := range p.allQueues() {
-			if q.busy.Load() > 0 {
-				return false
-			}
-		}
-		if p.neighbour != nil && p.leaving == 0 {
-			return false
-		}
-		if p.leaving == 0 && now()-p.lastUse < int64(p.n.options.DeliveryTimeout) {
-			return false
-		}
+	if p.recovery.redial || time.Since(started) > stableAfter {
+		retry.Reset()
 	}
-	p.running = false
-	p.down.Store(false) // The next copy has it dialled again.
+	p.failure, p.recovery.redial = refusalOf(err), false
+	if !p.isNeeded() {
+		p.running = false
+		p.down.Store(false) // The next copy has it dialled again.
+		return false
+	}
+	level := slog.LevelDebug // An outage gets only one warning.
+	if opened && !retry.Failing() || !wasDown {
+		level = slog.LevelWarn
+	}
+	p.n.log.Log(p.n.ctx, level, "hop away", "hop", p.endpoint.Text, "reason", reasonOf(err))
 	return true
+}
+
+// markDown has the peer count as down, and its copies go to other routes where they can. The caller
+// holds no lock.
+func (p *peer) markDown(inDoubtToo bool) (wasDown bool) {
+	wasDown = p.down.Swap(true)
+	for _, q := range p.allQueues() {
+		q.failOver(inDoubtToo)
+	}
+	return wasDown
+}
+
+// isNeeded reports whether the peer is to be dialled again. The caller holds the lock.
+func (p *peer) isNeeded() bool {
+	isWanted := p.neighbour != nil || now()-p.lastUse < int64(p.n.options.DeliveryTimeout)
+	return p.n.ctx.Err() == nil && (isWanted && p.leaving == 0 || !p.isQuiet())
+}
+
+// isQuiet reports whether no copy is queued or unsettled. The caller may hold the lock.
+func (p *peer) isQuiet() bool {
+	return !slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool { return q.Busy() > 0 })
 }
 
 func reasonOf(err error) string {
@@ -318,15 +322,10 @@ func reasonOf(err error) string {
 	return refusalOf(err).reason
 }
 
-// connect dials the hop's own address, then its failover addresses, and returns when the connection
-// or ctx has ended. It reports whether one was opened.
-func (p *peer) connect(ctx context.Context) (opened bool, err error) {
-	if p.neighbour != nil {
-		return p.connectBy(ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
-	}
+// connect dials the hop's own address, then its failover addresses, with a container id. It returns
+// when the connection or ctx has ended, and reports whether one was opened.
+func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) {
 	addresses, err := p.n.dialOptions(&p.endpoint)
-	id, release := p.acquireContainerID()
-	defer release()
 	for i := 0; i < len(addresses) && !opened && ctx.Err() == nil; i++ {
 		addresses[i] = p.n.withContainerID(addresses[i], id)
 		opened, err = p.connectBy(ctx, addresses, i)
@@ -349,15 +348,16 @@ func (p *peer) opened(c *conn) {
 	p.up.Store(true)
 	c.account = p.grants()
 	p.down.Store(false)
-	if p.source != nil {
-		p.source.attach(c)
-		return
+	p.owner.attach(c)
+}
+
+// attach attaches the link for replies, and those of the send queues.
+func (p *peer) attach(c *conn) {
+	if o := c.dialledBy; o != nil {
+		p.n.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.c.RemoteAddr().String()))
 	}
 	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // It must precede the first request.
-	if p.member != nil {
-		p.member.opened(c)
-	}
 	for _, q := range p.allQueues() {
 		q.attach()
 	}
@@ -396,12 +396,12 @@ func (p *peer) tick(at int64) {
 		return
 	}
 	p.attachReplyLink(at)
-	c := p.c.c
+	c, isIdle := p.c.c, at-p.lastUse > int64(idlePeer)
 	c.Release()
 	for _, q := range blocked {
 		q.failOver(false)
 	}
-	if at-p.idleSince() > int64(idlePeer) {
+	if isIdle {
 		c.Close(nil)
 	}
 }
@@ -479,10 +479,4 @@ func (q *sendQueue) idleLimit() time.Duration {
 		return max(q.n.options.IdleLink, idlePeer)
 	}
 	return q.n.options.IdleLink
-}
-
-func (p *peer) idleSince() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.lastUse
 }

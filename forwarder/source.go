@@ -76,7 +76,7 @@ func newSource(n *Node, config Source) *source {
 		account.Send = admin.GrantsOfSchemes(scheme) // An operator has chosen the name.
 	}
 	hop, _ := config.hop()
-	s.peer = &peer{n: n, endpoint: *hop, source: s, account: account, count: &n.otherHops}
+	s.peer = &peer{n: n, endpoint: *hop, owner: s, account: account, count: &n.otherHops}
 	return s
 }
 
@@ -92,28 +92,24 @@ func (s *source) lock() (release func()) {
 // run keeps the source connected until its context ends. A link that ends takes its connection with
 // it, so the next attempt has the current login and tries the failover addresses.
 func (s *source) run() {
-	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
-	for {
-		hopsChanged, started := s.n.hops.Load().changed, time.Now()
+	s.n.redial(s.ctx, 5*time.Second, nil, func(retry *backoff.Backoff) bool {
+		started := time.Now()
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
 		s.hangUp, s.linkErr = hangUp, nil
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
-		_, err := s.peer.connect(ctx)
+		id := s.n.containerIDs.acquire(s.n.name + "/source/" + s.config.Name)
+		_, err := s.peer.connect(ctx, id)
+		s.n.containerIDs.release(id)
 		if hangUp(); s.ctx.Err() != nil {
-			return
+			return false
 		}
 		if served := s.noteDisconnect(err, accepted); served || time.Since(started) > stableAfter {
 			retry.Reset()
 		}
-		select {
-		case <-time.After(retry.Next()):
-		case <-hopsChanged:
-		case <-s.ctx.Done():
-			return
-		}
-	}
+		return true
+	})
 }
 
 // errReattach ends a link that the node replaces on purpose.
