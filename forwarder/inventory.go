@@ -214,16 +214,16 @@ func (p *peer) state() HopState {
 	x := HopState{Hop: endpointText(&p.endpoint), State: "idle", Copies: p.count.copies.Load()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x.NodeID, x.Reason, x.Condition = p.nodeID, p.failure.reason, string(p.failure.condition)
+	x.NodeID, x.Reason, x.Condition = p.nodeID, p.failure.Reason, string(p.failure.Condition)
 	switch {
 	case p.c != nil:
 		x.State, x.Blocked = "connected", p.intake.blockedAt != 0
-		if qu := p.quarantine; qu != nil && qu.last.byFrame {
-			x.Reason, x.Condition = "messages in doubt are sent one at a time: "+qu.last.reason, string(qu.last.condition)
+		if qu := p.quarantine; qu != nil && qu.last.ByFrame {
+			x.Reason, x.Condition = "messages in doubt are sent one at a time: "+qu.last.Reason, string(qu.last.Condition)
 		}
 	case p.running:
 		x.State = "away"
-	case p.failure.reason != "":
+	case p.failure.Reason != "":
 		x.State = "failed"
 	}
 	var refused, blocked *sendQueue // of each kind, the one with the first target
@@ -252,7 +252,7 @@ func (p *peer) state() HopState {
 		x.Reason, x.Condition = blocked.describeBlockage(at), ""
 	case refused != nil:
 		why := refused.attachment.refusal
-		x.Reason, x.Condition = refused.describe()+": "+why.reason, string(why.condition)
+		x.Reason, x.Condition = refused.describe()+": "+why.Reason, string(why.Condition)
 	}
 	return x
 }

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
@@ -13,8 +14,8 @@ import (
 
 // refusesAsMalformed reports whether the end of a link that carried nothing is the hop's verdict on
 // its target. The end of a session that other links share may be about any of them.
-func (q *sendQueue) refusesAsMalformed(why refusal, session *engine.Session) bool {
-	return why.isMalformed() && !q.anonymous && (!session.Ended() || session == q.session)
+func (q *sendQueue) refusesAsMalformed(why quarantine.Refusal, session *engine.Session) bool {
+	return why.IsMalformed() && !q.anonymous && (!session.Ended() || session == q.session)
 }
 
 // isMalformed reports whether the hop's latest answer is that the target is malformed.
@@ -31,7 +32,7 @@ func (q *sendQueue) endMalformed(over []*Copy) []*Copy {
 	why := q.attachment.refusal
 	return q.removeIf(over, func(cp *Copy) bool {
 		if cp.end(cause.Returned, nil); !cp.hasAlternative() {
-			cp.end(cause.Rejected, cause.Rejection(why.condition, why.text))
+			cp.end(cause.Rejected, cause.Rejection(why.Condition, why.Text))
 		}
 		return true
 	})

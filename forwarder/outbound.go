@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -92,7 +93,7 @@ func (q *sendQueue) attach() {
 	if err != nil {
 		q.n.log.Warn("link to hop cannot be attached", "hop", fmt.Sprintf("%.200s", q.hop.Text), "error", err)
 		q.refused.Store(true)
-		q.attachment.refusal, q.attachment.retryAt = refusalOf(err), now()+int64(reattachAfter)
+		q.attachment.refusal, q.attachment.retryAt = quarantine.RefusalOf(err), now()+int64(reattachAfter)
 		return
 	}
 	if c.peerID == "" { // Only Fingerpost routers are known to honour the aborted flag.
@@ -205,7 +206,7 @@ func (q *sendQueue) handleDetached(err error) {
 	}
 	suspected := !spoiled && !q.retired && q.suspectsMessage(session, err)
 	if lost := slices.Concat(q.resend, q.takeReleased(suspected)); suspected {
-		q.isolate(lost, refusalOf(err))
+		q.isolate(lost, quarantine.RefusalOf(err))
 	} else {
 		q.requeue(lost)
 	}
@@ -214,9 +215,9 @@ func (q *sendQueue) handleDetached(err error) {
 
 	q.attachment.retryAt = at + int64(reattachAfter)
 	open := q.c.c.Engine.IsOpen()
-	switch why := refusalOf(err); {
+	switch why := quarantine.RefusalOf(err); {
 	case q.retired:
-	case spoiled, why.condition == wire.CondUnattachedHandle: // Frames crossed a detach.
+	case spoiled, why.Condition == wire.CondUnattachedHandle: // Frames crossed a detach.
 		q.attachment.retryAt, p.recovery.attachDue = 0, true
 	case !carried && q.lacksRelay(err, unanswered):
 		p.giveUpRelay()
@@ -224,9 +225,9 @@ func (q *sendQueue) handleDetached(err error) {
 		q.markRefused(why)
 		q.attachment.malformed = true
 		q.n.alarms.set(q, at)
-	case open && !carried && why.isMalformed() && p.isFirstSharedSession(session):
+	case open && !carried && why.IsMalformed() && p.isFirstSharedSession(session):
 		q.attachment.retryAt, p.recovery.attachDue = 0, true // It asks again on a session of its own.
-	case carried && (why.mayBeMessage() || open && q.suspects != nil):
+	case carried && (why.MayBeMessage() || open && q.suspects != nil):
 		q.noteBreak(why, at)
 	case open && (err != nil || unanswered):
 		q.markRefused(why)
@@ -243,13 +244,13 @@ func (p *peer) isFirstSharedSession(s *engine.Session) bool {
 }
 
 // endedForLink reports whether the peer ended a session to refuse a link. The caller holds the lock.
-func (p *peer) endedForLink(s *engine.Session, why refusal) bool {
-	return why.mayRefuseLink() && s.Ended() && slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool { return q.attachment.askedIn == s })
+func (p *peer) endedForLink(s *engine.Session, why quarantine.Refusal) bool {
+	return why.MayRefuseLink() && s.Ended() && slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool { return q.attachment.askedIn == s })
 }
 
 // noteBreak has a link that a message may have broken replaced at once, so that other messages do not
 // wait. A link that keeps breaking counts as refused in between. The caller holds the lock.
-func (q *sendQueue) noteBreak(why refusal, at int64) {
+func (q *sendQueue) noteBreak(why quarantine.Refusal, at int64) {
 	again := at-q.attachment.brokeAt < int64(reattachAfter)
 	q.attachment.brokeAt = at
 	switch {
@@ -259,21 +260,21 @@ func (q *sendQueue) noteBreak(why refusal, at int64) {
 		q.markRefused(why)
 		q.attachment.retryAt = at + int64(reattachAfter/2)
 	default:
-		q.n.log.Warn("link to hop closed", "hop", q.hop.Text, "error", why.reason)
+		q.n.log.Warn("link to hop closed", "hop", q.hop.Text, "error", why.Reason)
 		q.attachment.retryAt, q.peer.recovery.attachDue = 0, true
 	}
 }
 
 // markRefused marks the link refused until the peer gives credit on a new one. The caller holds the
 // lock.
-func (q *sendQueue) markRefused(why refusal) {
-	if why.reason == "" {
-		why.reason = "link detached by peer, without an error"
+func (q *sendQueue) markRefused(why quarantine.Refusal) {
+	if why.Reason == "" {
+		why.Reason = "link detached by peer, without an error"
 	}
 	q.attachment.refusal = why
 	q.refused.Store(true)
 	q.noteRefusal()
-	q.n.log.Warn("link to hop refused or closed", "hop", q.hop.Text, "error", why.reason)
+	q.n.log.Warn("link to hop refused or closed", "hop", q.hop.Text, "error", why.Reason)
 }
 
 // describe names the link for an operator.
@@ -335,11 +336,11 @@ type outboundLink struct {
 // attachment is what became of the latest attempt to attach an outbound link. Times are Unix
 // nanoseconds.
 type attachment struct {
-	askedIn    *engine.Session // where the attach went, until the peer takes or refuses that link alone
-	sentBefore uint64          // sendQueue.sent at that time
-	refusal    refusal         // what the peer said, while outboundLink.refused is set
-	overLimit  bool            // the link is missing because the peer has too many
-	malformed  bool            // the link is missing because the peer cannot parse its target
+	askedIn    *engine.Session    // where the attach went, until the peer takes or refuses that link alone
+	sentBefore uint64             // sendQueue.sent at that time
+	refusal    quarantine.Refusal // what the peer said, while outboundLink.refused is set
+	overLimit  bool               // the link is missing because the peer has too many
+	malformed  bool               // the link is missing because the peer cannot parse its target
 
 	retryAt   int64 // no attach is sent before this
 	brokeAt   int64 // when the peer last ended a link that had carried messages

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -52,13 +53,13 @@ type peer struct {
 	sessionPerLink bool // each queue has its own session
 	served         bool // it began a session on the last connection; even a refusal sends an open
 	nodeID         string
-	containerID    string      // of its connections; empty until it is first dialled
-	running        bool        // the goroutine that dials it exists
-	failure        refusal     // why the last dial failed or the connection broke, or zero
-	relayed        bool        // an anonymous link has carried messages
-	quarantine     *quarantine // nil unless copies are in quarantine
-	taken          bool        // a neighbour has opened a connection to this node
-	leaving        int64       // the deadline of a neighbour that is leaving, or 0
+	containerID    string             // of its connections; empty until it is first dialled
+	running        bool               // the goroutine that dials it exists
+	failure        quarantine.Refusal // why the last dial failed or the connection broke, or zero
+	relayed        bool               // an anonymous link has carried messages
+	quarantine     *peerQuarantine    // nil unless copies are in quarantine
+	taken          bool               // a neighbour has opened a connection to this node
+	leaving        int64              // the deadline of a neighbour that is leaving, or 0
 	recovery       peerRecovery
 	replies        peerReplies
 	intake         hopIntake
@@ -273,14 +274,14 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	} else {
 		opened, err = p.connect(p.n.ctx, p.ownContainerID())
 	}
-	wasDown := p.markDown(isSilence(err) && p.settings().IdleTimeout > 0)
+	wasDown := p.markDown(quarantine.IsSilence(err) && p.settings().IdleTimeout > 0)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.recovery.redial || time.Since(started) > stableAfter {
 		retry.Reset()
 	}
-	p.failure, p.recovery.redial = refusalOf(err), false
+	p.failure, p.recovery.redial = quarantine.RefusalOf(err), false
 	if !p.isNeeded() {
 		p.running = false
 		p.down.Store(false) // The next copy has it dialled again.
@@ -319,7 +320,7 @@ func reasonOf(err error) string {
 	if err == nil {
 		return "closed by the peer"
 	}
-	return refusalOf(err).reason
+	return quarantine.RefusalOf(err).Reason
 }
 
 // connect dials the hop's own address, then its failover addresses, with a container id. It returns
@@ -341,7 +342,7 @@ func (p *peer) opened(c *conn) {
 	}
 	p.c, p.s, p.nodeID = c, s, c.peerID
 	p.isRouter.Store(c.peerID != "")
-	p.failure = refusal{}
+	p.failure = quarantine.Refusal{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
 		p.n.pruned.Add(1)
 	}

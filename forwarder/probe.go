@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -21,7 +22,7 @@ const (
 // prober is a goroutine that sends the copies of a quarantine one at a time. sendQueue.isolate starts
 // it, and Node.Stop waits for it.
 type prober struct {
-	q    *quarantine
+	q    *peerQuarantine
 	conn *probeConn // nil if none is open
 }
 
@@ -38,8 +39,8 @@ type probe struct {
 type probeResult struct {
 	sent    bool // the hop gave a link and credit
 	cause   cause.Cause
-	outcome Outcome // zero if the hop gave none
-	refusal refusal // why the link ended, if it did
+	outcome Outcome            // zero if the hop gave none
+	refusal quarantine.Refusal // why the link ended, if it did
 }
 
 func (w *prober) run() {
@@ -74,7 +75,7 @@ func (w *prober) run() {
 }
 
 // prepare encodes the copy that a group probes next. The caller holds the peer's lock.
-func (qu *quarantine) prepare(s *suspects) probe {
+func (qu *peerQuarantine) prepare(s *suspects) probe {
 	cp := s.probing.cp
 	m := &cp.in.Message
 	pr := probe{dial: qu.dial, link: s.queue.attachOptions(), format: m.Format, body: cp.bareMessage(), timeout: cp.plannedTarget().timeout}
@@ -157,7 +158,7 @@ func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
 	if r.sent {
 		pc.await(ctx, pr.timeout, func() bool { return pc.outcome.Kind != wire.StateNone })
 		pc.await(ctx, releaseGrace, func() bool { return pc.outcome.Kind != wire.Released }) // An error may follow.
-		pc.c.Do(func() { r.cause, r.outcome, r.refusal = pc.cause, pc.outcome, refusalOf(pc.ended) })
+		pc.c.Do(func() { r.cause, r.outcome, r.refusal = pc.cause, pc.outcome, quarantine.RefusalOf(pc.ended) })
 	}
 	return r
 }

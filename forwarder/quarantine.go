@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -37,14 +38,14 @@ const (
 	outageFrom = 4
 )
 
-// quarantine is a peer's copies in doubt. It exists while there are any.
-type quarantine struct {
+// peerQuarantine is a peer's copies in doubt. It exists while there are any.
+type peerQuarantine struct {
 	p       *peer
 	dial    amqp.DialOptions
 	groups  []*suspects // in the order of their turns
 	targets map[string]*targetRecord
 	probers int
-	last    refusal // the hop's latest error, for operators
+	last    quarantine.Refusal // the hop's latest error, for operators
 }
 
 // targetRecord is what has lately become of the messages for one target.
@@ -93,18 +94,18 @@ func (q *sendQueue) suspectsMessage(session *engine.Session, err error) bool {
 		return false
 	}
 	lostTwice := slices.ContainsFunc(q.resend, func(cp *Copy) bool { return cp.extras().attempts > 1 })
-	why, wordless := refusalOf(err), err == nil && c.c.Engine.IsOpen()
-	return lostTwice || wordless || why.mayBeMessage() && !p.endedForLink(session, why)
+	why, wordless := quarantine.RefusalOf(err), err == nil && c.c.Engine.IsOpen()
+	return lostTwice || wordless || why.MayBeMessage() && !p.endedForLink(session, why)
 }
 
 // isolate takes the copies of a link that has ended into quarantine.
-func (q *sendQueue) isolate(copies []*Copy, why refusal) {
+func (q *sendQueue) isolate(copies []*Copy, why quarantine.Refusal) {
 	p, c := q.peer, q.c
 	if len(copies) == 0 {
 		return
 	}
 	if p.quarantine == nil {
-		p.quarantine = &quarantine{p: p, targets: map[string]*targetRecord{}}
+		p.quarantine = &peerQuarantine{p: p, targets: map[string]*targetRecord{}}
 	}
 	qu := p.quarantine
 	qu.dial, qu.last = *c.dialledBy, why
@@ -119,14 +120,14 @@ func (q *sendQueue) isolate(copies []*Copy, why refusal) {
 	}
 }
 
-func (qu *quarantine) record(q *sendQueue) *targetRecord {
+func (qu *peerQuarantine) record(q *sendQueue) *targetRecord {
 	if qu.targets[q.target] == nil {
 		qu.targets[q.target] = &targetRecord{}
 	}
 	return qu.targets[q.target]
 }
 
-func (qu *quarantine) groupOf(q *sendQueue, from *inboundLink) *suspects {
+func (qu *peerQuarantine) groupOf(q *sendQueue, from *inboundLink) *suspects {
 	s := q.suspects[from]
 	if s == nil {
 		s = &suspects{queue: q, from: from, target: qu.record(q)}
@@ -204,7 +205,7 @@ func (s *suspects) tidy() {
 
 // next returns the group whose turn it is, with the copy to probe in its field probing. It returns
 // nil if no copy is due.
-func (qu *quarantine) next(at int64) *suspects {
+func (qu *peerQuarantine) next(at int64) *suspects {
 	for i, s := range qu.groups {
 		if s.probing != nil || at < s.target.probeAt {
 			continue
@@ -236,7 +237,7 @@ func (s *suspects) due(at int64) (retest *suspect) {
 }
 
 // judge takes the result of a probe. It returns the copy if that has its outcome now.
-func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) {
+func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) {
 	x, t := s.probing, s.target
 	s.probing = nil
 	defer s.tidy()
@@ -249,7 +250,7 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 	case wire.StateNone:
 		x.cp.inDoubt = true
 	case wire.Released:
-		if !r.refusal.byFrame {
+		if !r.refusal.ByFrame {
 			return s.end(x, r.cause, r.outcome.State)
 		}
 	case wire.Accepted:
@@ -260,7 +261,7 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 		return s.end(x, r.cause, r.outcome.State)
 	}
 	qu.last = r.refusal
-	if r.refusal.condition == wire.CondUnauthorizedAccess && x.cp.in.claimsOtherUser(qu.dial.User) {
+	if r.refusal.Condition == wire.CondUnauthorizedAccess && x.cp.in.claimsOtherUser(qu.dial.User) {
 		s.movedAt = at
 		return s.reject(x, r.refusal)
 	}
@@ -279,9 +280,9 @@ func (qu *quarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy)
 }
 
 // reject ends a copy that is to blame for the hop's error.
-func (s *suspects) reject(x *suspect, why refusal) []*Copy {
-	s.queue.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.queue.hop.Text, "error", why.reason)
-	return s.end(x, cause.Rejected, cause.Rejection(why.condition, why.text))
+func (s *suspects) reject(x *suspect, why quarantine.Refusal) []*Copy {
+	s.queue.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.queue.hop.Text, "error", why.Reason)
+	return s.end(x, cause.Rejected, cause.Rejection(why.Condition, why.Text))
 }
 
 // claimsOtherUser reports whether the message has a user-id that is not the given login. If a broker
@@ -296,9 +297,9 @@ func (m *Message) claimsOtherUser(login string) bool {
 	return len(user) > 0 && string(user) != login
 }
 
-func (x *suspect) noteFailure(why refusal, t *targetRecord, at int64) {
-	x.failedAt, x.accepted, x.condition = at, t.accepted, why.condition
-	if !why.mayBlame() {
+func (x *suspect) noteFailure(why quarantine.Refusal, t *targetRecord, at int64) {
+	x.failedAt, x.accepted, x.condition = at, t.accepted, why.Condition
+	if !why.MayBlame() {
 		x.errors = 0
 	} else if x.errors++; x.errors == 1 {
 		x.firstAt = at
@@ -308,15 +309,15 @@ func (x *suspect) noteFailure(why refusal, t *targetRecord, at int64) {
 // convictsAlone reports whether a copy is rejected although no other message shows that the hop
 // works. It must be the only copy that waits for the peer and have failed for Node.loneAfter, and
 // the message before it must not have failed alike.
-func (qu *quarantine) convictsAlone(x *suspect, why refusal, at int64) bool {
+func (qu *peerQuarantine) convictsAlone(x *suspect, why quarantine.Refusal, at int64) bool {
 	p, s := qu.p, qu.groups[0]
 	if len(qu.groups) > 1 || len(s.list) > 1 || s.queue.Busy() > 1 {
 		return false
 	}
-	if at-x.firstAt < int64(p.n.loneAfter) || p.recovery.unexplained == why.condition || why.suggestsOutage() {
+	if at-x.firstAt < int64(p.n.loneAfter) || p.recovery.unexplained == why.Condition || why.SuggestsOutage() {
 		return false
 	}
-	p.recovery.unexplained = why.condition
+	p.recovery.unexplained = why.Condition
 	return true
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -122,7 +123,7 @@ func (s *source) noteDisconnect(err error, acceptedBefore uint64) (served bool) 
 	served = s.report.Accepted > acceptedBefore
 	err, s.idleLink = cmp.Or(s.linkErr, err), nil
 	s.report.State = sourceReconnecting
-	if refusalOf(err).mayRefuseLink() {
+	if quarantine.RefusalOf(err).MayRefuseLink() {
 		s.report.State = sourceRefused
 	}
 	if err == errReattach || err == errPrimaryBack {
@@ -189,7 +190,7 @@ func (s *source) handleDetached(err error) {
 	l := s.link
 	isIdle := s.idleLink != nil
 	if s.ctx.Err() == nil && !isIdle {
-		s.noteLoss(refusalOf(err), l.credit.inFlight+s.abandoned)
+		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
 	if l.credit.inFlight > len(s.held) {
 		s.n.runOnClock(s.n.withdrawCopies)

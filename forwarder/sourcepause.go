@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -95,10 +96,10 @@ func redeliveryDelay(earlier int) time.Duration {
 
 // noteLoss pauses the source if a new link would probably end as this one did, with some messages
 // unsettled. The caller holds the lock.
-func (s *source) noteLoss(why refusal, unsettled int) {
-	if strings.Contains(why.reason, string(wire.CondMessageSizeExceeded)) {
+func (s *source) noteLoss(why quarantine.Refusal, unsettled int) {
+	if strings.Contains(why.Reason, string(wire.CondMessageSizeExceeded)) {
 		s.pause = nil
-		s.pauseFor(nil, "a message is too large ("+why.reason+"): raise limits.maxMessage, or remove the message and run routectl source resume").manual = true
+		s.pauseFor(nil, "a message is too large ("+why.Reason+"): raise limits.maxMessage, or remove the message and run routectl source resume").manual = true
 		return
 	}
 	if unsettled == 0 {

@@ -1,0 +1,85 @@
+package quarantine
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Refusal is why a link, a session or a connection to a hop ended. The zero value is an orderly end.
+type Refusal struct {
+	Reason    string      // all of it on one line, for an operator
+	Condition wire.Symbol // of the hop's error frame; empty where it sent none
+	Text      string      // the description in that frame
+	ByFrame   bool        // the hop sent a detach, end or close with an error
+}
+
+// RefusalOf reads the error that a link or a connection ended with.
+func RefusalOf(err error) (r Refusal) {
+	if err == nil {
+		return r
+	}
+	r.Reason = fmt.Sprintf("%.300s", strings.Join(strings.Fields(err.Error()), " ")) // RabbitMQ sends stack traces
+	if e, ok := errors.AsType[*engine.LinkError](err); ok && e.Remote {
+		r.Condition, r.Text = e.Condition, e.Text
+	}
+	if e, ok := errors.AsType[*engine.ConnectionError](err); ok && e.Remote {
+		r.Condition, r.Text = e.Condition, e.Text
+	}
+	r.ByFrame = r.Condition != ""
+	if _, ok := errors.AsType[*engine.LoginError](err); ok { // SASL has codes, not conditions
+		r.Condition = wire.CondUnauthorizedAccess
+		r.Reason = string(r.Condition) + ": " + r.Reason
+	}
+	return r
+}
+
+// IsSilence reports whether a connection ended by its idle time-out.
+func IsSilence(err error) bool {
+	e, ok := errors.AsType[*engine.ConnectionError](err)
+	return ok && e.Silent
+}
+
+// isShutdown reports whether an operator or a restart closed the connection. RabbitMQ says so only
+// in the text of an amqp:internal-error.
+func (r Refusal) isShutdown() bool {
+	return r.Condition == wire.CondConnectionForced || strings.HasPrefix(r.Text, "Connection forced")
+}
+
+// MayBeMessage reports whether one of the messages in flight may have caused the error.
+func (r Refusal) MayBeMessage() bool {
+	return r.ByFrame && !r.isShutdown() && r.Condition != wire.CondResourceDeleted
+}
+
+// MayBlame reports whether a message may be rejected for the error. These conditions describe the
+// state of the hop or of our login, which an operator can mend; a rejection would be final.
+func (r Refusal) MayBlame() bool {
+	switch r.Condition {
+	case wire.CondUnauthorizedAccess, wire.CondResourceLimitExceeded, wire.CondTransferLimitExceeded,
+		wire.CondWindowViolation, wire.CondUnattachedHandle, "amqp:resource-locked",
+		"amqp:connection:redirect", "amqp:link:redirect", "com.microsoft:server-busy", "com.microsoft:timeout":
+		return false
+	}
+	return r.MayBeMessage()
+}
+
+// SuggestsOutage reports whether the condition is more often an operator's doing than a message's.
+// A message is rejected for it only if others succeed beside it.
+func (r Refusal) SuggestsOutage() bool {
+	return r.Condition == wire.CondDetachForced || r.Condition == wire.CondStolen || r.Condition == wire.CondNotFound
+}
+
+// IsMalformed reports whether the hop could not make sense of a field that it was sent.
+func (r Refusal) IsMalformed() bool { return r.Condition == wire.CondInvalidField }
+
+// MayRefuseLink reports whether the condition is one that brokers answer an attach with.
+func (r Refusal) MayRefuseLink() bool {
+	switch r.Condition {
+	case wire.CondNotFound, wire.CondUnauthorizedAccess, wire.CondNotAllowed, wire.CondPreconditionFailed, wire.CondInvalidField:
+		return true
+	}
+	return false
+}
