@@ -202,7 +202,7 @@ func (q *sendQueue) handleDetached(err error) {
 	q.l, q.attachment.spoiledAt, q.attachment.overLimit = nil, 0, isLimit(err) && !carried
 	p.relayed = p.relayed || q.anonymous && carried
 	if qu := p.quarantine; qu != nil && !spoiled && len(q.resend)+len(q.released) > 0 {
-		qu.record(q).failures++
+		qu.record(q).NoteFailure()
 	}
 	suspected := !spoiled && !q.retired && q.suspectsMessage(session, err)
 	if lost := slices.Concat(q.resend, q.takeReleased(suspected)); suspected {

@@ -76,7 +76,7 @@ func (w *prober) run() {
 
 // prepare encodes the copy that a group probes next. The caller holds the peer's lock.
 func (qu *peerQuarantine) prepare(s *suspects) probe {
-	cp := s.probing.cp
+	cp := s.Probing.Copy
 	m := &cp.in.Message
 	pr := probe{dial: qu.dial, link: s.queue.attachOptions(), format: m.Format, body: cp.bareMessage(), timeout: cp.plannedTarget().timeout}
 	if m.Format == 0 {

@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
@@ -16,70 +15,33 @@ import (
 // the good ones once more each time. So they go into quarantine: probers (probe.go) send them one at
 // a time on connections of their own, while other senders go on by the usual link.
 //
-// An outage looks like a bad message, and must not become a rejection. A copy is therefore rejected
-// only if, alone in flight, it draws an error twice, and the target accepted another message right
-// before the second time. Where there is no other message to compare with, time stands in for it.
-// A user-id that the hop denies needs no comparison.
+// Package quarantine chooses the copy to probe, and gives the verdict.
 //
 // The peer's lock guards everything here.
 
-const (
-	// maxProbers bounds the extra connections to one peer.
-	maxProbers = 4
-
-	// retestAfter is when a copy that failed is sent again, unless another message succeeds sooner.
-	retestAfter = 2 * time.Second
-
-	// loneAfter is how long the only copy in doubt has to keep failing to be rejected. It is
-	// longer than a short outage, and within the patience of a sender that waits for each outcome.
-	loneAfter = 8 * time.Second
-
-	// outageFrom is the number of failures in a row from which a target is taken to be out of order.
-	outageFrom = 4
-)
+// maxProbers bounds the extra connections to one peer.
+const maxProbers = 4
 
 // peerQuarantine is a peer's copies in doubt. It exists while there are any.
 type peerQuarantine struct {
 	p       *peer
 	dial    amqp.DialOptions
 	groups  []*suspects // in the order of their turns
-	targets map[string]*targetRecord
+	targets map[string]*quarantine.Target
 	probers int
 	last    quarantine.Refusal // the hop's latest error, for operators
-}
-
-// targetRecord is what has lately become of the messages for one target.
-type targetRecord struct {
-	accepted int   // messages
-	failures int   // since the last accepted message
-	probeAt  int64 // no probe begins before this time
 }
 
 // suspects are the copies in doubt that came by one link and go to one send queue. They still count
 // as making that queue busy.
 type suspects struct {
+	quarantine.Group[*Copy]
 	queue  *sendQueue
 	from   *inboundLink
-	target *targetRecord
-
-	list   []*suspect // in order of arrival
-	parked []*Copy    // later copies from the link, which wait so that the order holds
-
-	probing     *suspect // the one that a prober has, or nil
-	unreachable int      // probes in a row that got no link
-	movedAt     int64    // when the hop last answered one; the others time out from then
+	parked []*Copy // later copies from the link, which wait so that the order holds
 }
 
-// suspect is one copy in doubt.
-type suspect struct {
-	cp        *Copy
-	failedAt  int64       // when it last failed alone, or 0
-	accepted  int         // targetRecord.accepted at that time
-	condition wire.Symbol // of that failure
-	errors    int         // failures in a row that a message may be blamed for
-	firstAt   int64       // when the first of these was
-	compared  bool        // the target accepted another message between its last failure and this probe
-}
+type suspect = quarantine.Suspect[*Copy]
 
 // leadsToBroker reports whether the node dialled the connection, and not to a Fingerpost router, which
 // rejects a bad message instead of ending its link.
@@ -105,14 +67,14 @@ func (q *sendQueue) isolate(copies []*Copy, why quarantine.Refusal) {
 		return
 	}
 	if p.quarantine == nil {
-		p.quarantine = &peerQuarantine{p: p, targets: map[string]*targetRecord{}}
+		p.quarantine = &peerQuarantine{p: p, targets: map[string]*quarantine.Target{}}
 	}
 	qu := p.quarantine
 	qu.dial, qu.last = *c.dialledBy, why
 	for _, cp := range copies {
 		cp.noteQuarantined()
 		s := qu.groupOf(q, cp.in.link)
-		s.list = append(s.list, &suspect{cp: cp})
+		s.List = append(s.List, &suspect{Copy: cp})
 	}
 	for qu.probers < min(len(qu.groups), maxProbers) && p.n.start() {
 		qu.probers++
@@ -120,9 +82,9 @@ func (q *sendQueue) isolate(copies []*Copy, why quarantine.Refusal) {
 	}
 }
 
-func (qu *peerQuarantine) record(q *sendQueue) *targetRecord {
+func (qu *peerQuarantine) record(q *sendQueue) *quarantine.Target {
 	if qu.targets[q.target] == nil {
-		qu.targets[q.target] = &targetRecord{}
+		qu.targets[q.target] = &quarantine.Target{}
 	}
 	return qu.targets[q.target]
 }
@@ -130,7 +92,7 @@ func (qu *peerQuarantine) record(q *sendQueue) *targetRecord {
 func (qu *peerQuarantine) groupOf(q *sendQueue, from *inboundLink) *suspects {
 	s := q.suspects[from]
 	if s == nil {
-		s = &suspects{queue: q, from: from, target: qu.record(q)}
+		s = &suspects{queue: q, from: from, Group: quarantine.Group[*Copy]{Target: qu.record(q)}}
 		if q.suspects == nil {
 			q.suspects = map[*inboundLink]*suspects{}
 		}
@@ -149,7 +111,7 @@ func (p *peer) noteAccepted(q *sendQueue) {
 		return
 	}
 	if t := p.quarantine.targets[q.target]; t != nil {
-		*t = targetRecord{accepted: t.accepted + 1}
+		t.NoteAccepted()
 	}
 }
 
@@ -157,19 +119,16 @@ func (p *peer) noteAccepted(q *sendQueue) {
 // suspect has failed, as it takes their outcomes to judge those, nor during an outage, as they may
 // have a standby to go to. A copy that the hop has released has lost its place anyway.
 func (s *suspects) keepsOrder() bool {
-	return !s.isOutage() && slices.ContainsFunc(s.list, func(x *suspect) bool { return x.failedAt == 0 && x.cp.inDoubt })
+	return !s.IsOutage() && slices.ContainsFunc(s.List, func(x *suspect) bool { return !x.HasFailed() && x.Copy.inDoubt })
 }
-
-// isOutage reports whether the target seems to be out of order.
-func (s *suspects) isOutage() bool { return s.unreachable > 0 || s.target.failures >= outageFrom }
 
 // failOver ends, during an outage, the copies that the hop has released and another route can take.
 func (s *suspects) failOver(over []*Copy) []*Copy {
-	if !s.isOutage() {
+	if !s.IsOutage() {
 		return over
 	}
-	for _, x := range slices.Clone(s.list) {
-		if x != s.probing && !x.cp.inDoubt && x.cp.hasAlternative() {
+	for _, x := range slices.Clone(s.List) {
+		if x != s.Probing && !x.Copy.inDoubt && x.Copy.hasAlternative() {
 			over = append(over, s.end(x, cause.Released, nil)...)
 		}
 	}
@@ -188,7 +147,7 @@ func (s *suspects) park(cp *Copy) {
 // tidy lets parked copies go on when they may, and forgets a group that is empty.
 func (s *suspects) tidy() {
 	q := s.queue
-	if len(s.list) == 0 {
+	if len(s.List) == 0 {
 		if delete(q.suspects, s.from); len(q.suspects) == 0 {
 			q.suspects = nil
 		}
@@ -203,14 +162,11 @@ func (s *suspects) tidy() {
 	}
 }
 
-// next returns the group whose turn it is, with the copy to probe in its field probing. It returns
+// next returns the group whose turn it is, with the copy to probe in its field Probing. It returns
 // nil if no copy is due.
 func (qu *peerQuarantine) next(at int64) *suspects {
 	for i, s := range qu.groups {
-		if s.probing != nil || at < s.target.probeAt {
-			continue
-		}
-		if s.probing = s.due(at); s.probing != nil {
+		if s.Pick(at, func(cp *Copy) bool { ready, _ := cp.probeState(); return ready }) {
 			qu.groups = append(slices.Delete(qu.groups, i, i+1), s)
 			return s
 		}
@@ -218,75 +174,45 @@ func (qu *peerQuarantine) next(at int64) *suspects {
 	return nil
 }
 
-// due returns the first copy that is untried or can be compared with a success, else the first
-// whose pause is over.
-func (s *suspects) due(at int64) (retest *suspect) {
-	for _, x := range s.list {
-		if ready, _ := x.cp.probeState(); !ready {
-			continue
-		}
-		x.compared = x.errors > 0 && s.target.failures == 0 && s.target.accepted > x.accepted
-		if x.failedAt == 0 || x.compared {
-			return x
-		}
-		if retest == nil && at-x.failedAt >= int64(retestAfter) {
-			retest = x
-		}
-	}
-	return retest
-}
-
-// judge takes the result of a probe. It returns the copy if that has its outcome now.
+// judge takes the result of a probe. It returns the copies that have their outcome now.
 func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) {
-	x, t := s.probing, s.target
-	s.probing = nil
+	p, q, x := qu.p, s.queue, s.Probing
 	defer s.tidy()
-	if !r.sent {
-		s.noteUnreachable(at)
-		return s.failOver(nil)
+	if r.sent && r.outcome.Kind == wire.StateNone {
+		x.Copy.inDoubt = true
 	}
-	s.unreachable = 0
-	switch r.outcome.Kind {
-	case wire.StateNone:
-		x.cp.inDoubt = true
-	case wire.Released:
-		if !r.refusal.ByFrame {
-			return s.end(x, r.cause, r.outcome.State)
+	verdict := s.Judge(quarantine.Probe{
+		Sent: r.sent, Outcome: r.outcome.Kind, Refusal: r.refusal,
+		OtherUser:   x.Copy.in.claimsOtherUser(qu.dial.User),
+		LastAttempt: !x.Copy.hasAttemptLeft(),
+		Alone:       len(qu.groups) == 1 && len(s.List) == 1 && q.Busy() <= 1,
+		LoneAfter:   p.n.loneAfter,
+	}, &p.recovery.unexplained, at)
+	if r.sent && verdict != quarantine.Answered {
+		qu.last = r.refusal
+	}
+	switch verdict {
+	case quarantine.Answered:
+		if r.outcome.Kind == wire.Accepted {
+			p.noteAccepted(q)
 		}
-	case wire.Accepted:
-		qu.p.noteAccepted(s.queue)
-		fallthrough
-	default:
-		s.movedAt = at
 		return s.end(x, r.cause, r.outcome.State)
-	}
-	qu.last = r.refusal
-	if r.refusal.Condition == wire.CondUnauthorizedAccess && x.cp.in.claimsOtherUser(qu.dial.User) {
-		s.movedAt = at
-		return s.reject(x, r.refusal)
-	}
-	t.failures++
-	t.probeAt = at + int64(min(time.Duration(t.failures-1)*100*time.Millisecond, time.Second))
-	x.noteFailure(r.refusal, t, at)
-	if x.errors >= 2 && (x.compared || qu.convictsAlone(x, r.refusal, at)) {
-		return s.reject(x, r.refusal)
-	}
-	if !x.cp.hasAttemptLeft() {
-		qu.p.recovery.unexplained = x.condition
+	case quarantine.Guilty:
+		p.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", q.hop.Text, "error", r.refusal.Reason)
+		return s.end(x, cause.Rejected, cause.Rejection(r.refusal.Condition, r.refusal.Text))
+	case quarantine.GiveUp:
 		return s.end(x, cause.InDoubt, nil)
+	case quarantine.Retry:
+		x.Copy.ensureExtras().attempts++
+	case quarantine.Unsent, quarantine.Unreachable:
+		if q.attach(); verdict == quarantine.Unreachable && q.l != nil && q.l.Credit() > 0 {
+			s.useUsualLink()
+		}
 	}
-	x.cp.ensureExtras().attempts++
 	return s.failOver(nil)
 }
 
-// reject ends a copy that is to blame for the hop's error.
-func (s *suspects) reject(x *suspect, why quarantine.Refusal) []*Copy {
-	s.queue.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", s.queue.hop.Text, "error", why.Reason)
-	return s.end(x, cause.Rejected, cause.Rejection(why.Condition, why.Text))
-}
-
-// claimsOtherUser reports whether the message has a user-id that is not the given login. If a broker
-// grants the link and then denies access to such a message, the login works and the message is wrong.
+// claimsOtherUser reports whether the message has a user-id that is not the given login.
 func (m *Message) claimsOtherUser(login string) bool {
 	raw, ok, err := wire.LookupProperty(m.scan.Properties.Of(m.Payload), "user-id")
 	if !ok || err != nil {
@@ -297,52 +223,22 @@ func (m *Message) claimsOtherUser(login string) bool {
 	return len(user) > 0 && string(user) != login
 }
 
-func (x *suspect) noteFailure(why quarantine.Refusal, t *targetRecord, at int64) {
-	x.failedAt, x.accepted, x.condition = at, t.accepted, why.Condition
-	if !why.MayBlame() {
-		x.errors = 0
-	} else if x.errors++; x.errors == 1 {
-		x.firstAt = at
-	}
-}
-
-// convictsAlone reports whether a copy is rejected although no other message shows that the hop
-// works. It must be the only copy that waits for the peer and have failed for Node.loneAfter, and
-// the message before it must not have failed alike.
-func (qu *peerQuarantine) convictsAlone(x *suspect, why quarantine.Refusal, at int64) bool {
-	p, s := qu.p, qu.groups[0]
-	if len(qu.groups) > 1 || len(s.list) > 1 || s.queue.Busy() > 1 {
-		return false
-	}
-	if at-x.firstAt < int64(p.n.loneAfter) || p.recovery.unexplained == why.Condition || why.SuggestsOutage() {
-		return false
-	}
-	p.recovery.unexplained = why.Condition
-	return true
-}
-
-// noteUnreachable takes a probe that got no link. A peer that keeps refusing the second connection
-// while the first one works gets the copies by that one.
-func (s *suspects) noteUnreachable(at int64) {
-	s.unreachable++
-	s.target.probeAt = at + int64(min(time.Duration(s.unreachable)*250*time.Millisecond, time.Second))
-	q := s.queue
-	if q.attach(); s.unreachable < 3 || q.l == nil || q.l.Credit() == 0 {
-		return
-	}
+// useUsualLink parks the suspects, so that tidy queues them again. It is for a peer that keeps refusing
+// the second connection while the first one works.
+func (s *suspects) useUsualLink() {
 	var copies []*Copy
-	for _, x := range s.list {
-		copies = append(copies, x.cp)
+	for _, x := range s.List {
+		copies = append(copies, x.Copy)
 	}
-	s.list, s.parked = nil, append(copies, s.parked...)
+	s.List, s.parked = nil, append(copies, s.parked...)
 }
 
 // end takes a copy out of quarantine with its outcome.
 func (s *suspects) end(x *suspect, why cause.Cause, state *wire.State) []*Copy {
-	s.list = slices.DeleteFunc(s.list, func(y *suspect) bool { return y == x })
+	s.List = slices.DeleteFunc(s.List, func(y *suspect) bool { return y == x })
 	s.queue.decBusy()
-	x.cp.end(why, state)
-	return []*Copy{x.cp}
+	x.Copy.end(why, state)
+	return []*Copy{x.Copy}
 }
 
 // checkSuspects ends the copies in quarantine whose time is over, and adds them to over.
@@ -351,20 +247,20 @@ func (q *sendQueue) checkSuspects(at int64, over []*Copy) []*Copy {
 		return over
 	}
 	for _, s := range q.suspects {
-		s.list = slices.DeleteFunc(s.list, func(x *suspect) bool {
-			_, lost := x.cp.probeState()
-			if !lost && (x == s.probing || !x.cp.isLate(at, s.movedAt)) {
+		s.List = slices.DeleteFunc(s.List, func(x *suspect) bool {
+			_, lost := x.Copy.probeState()
+			if x == s.Probing || !lost && !x.Copy.isLate(at, s.MovedAt) {
 				return false
 			}
-			if !lost && x.errors > 0 {
-				q.peer.recovery.unexplained = x.condition
+			if condition, ok := x.Accusation(); ok && !lost {
+				q.peer.recovery.unexplained = condition
 			}
 			q.decBusy()
-			x.cp.timeOut(at)
-			over = append(over, x.cp)
+			x.Copy.timeOut(at)
+			over = append(over, x.Copy)
 			return true
 		})
-		s.parked, over = q.expire(s.parked, at, s.movedAt, over)
+		s.parked, over = q.expire(s.parked, at, s.MovedAt, over)
 		s.tidy()
 	}
 	return over

@@ -2,5 +2,13 @@
 //
 // Some brokers answer one bad message by ending the link, the session or the connection. All copies
 // in flight are then in doubt, and the forwarder sends them again one at a time, as probes.
-// [RefusalOf] reads a broker's error.
+// [RefusalOf] reads a broker's error, [Group.Pick] chooses the copy to probe, and [Group.Judge] gives
+// the verdict. Read Judge first.
+//
+// An outage looks like a bad message, and must not become a rejection. A copy is therefore rejected
+// only if, alone in flight, it draws an error twice, and the target accepted another message right
+// before the second time. Where there is no other message to compare with, time stands in for it.
+// A user-id that the hop denies needs no comparison.
+//
+// The package is pure. Times are nanoseconds of the caller's clock, and 0 means never.
 package quarantine

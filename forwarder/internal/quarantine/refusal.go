@@ -54,9 +54,9 @@ func (r Refusal) MayBeMessage() bool {
 	return r.ByFrame && !r.isShutdown() && r.Condition != wire.CondResourceDeleted
 }
 
-// MayBlame reports whether a message may be rejected for the error. These conditions describe the
+// mayBlame reports whether a message may be rejected for the error. These conditions describe the
 // state of the hop or of our login, which an operator can mend; a rejection would be final.
-func (r Refusal) MayBlame() bool {
+func (r Refusal) mayBlame() bool {
 	switch r.Condition {
 	case wire.CondUnauthorizedAccess, wire.CondResourceLimitExceeded, wire.CondTransferLimitExceeded,
 		wire.CondWindowViolation, wire.CondUnattachedHandle, "amqp:resource-locked",
@@ -66,9 +66,9 @@ func (r Refusal) MayBlame() bool {
 	return r.MayBeMessage()
 }
 
-// SuggestsOutage reports whether the condition is more often an operator's doing than a message's.
+// suggestsOutage reports whether the condition is more often an operator's doing than a message's.
 // A message is rejected for it only if others succeed beside it.
-func (r Refusal) SuggestsOutage() bool {
+func (r Refusal) suggestsOutage() bool {
 	return r.Condition == wire.CondDetachForced || r.Condition == wire.CondStolen || r.Condition == wire.CondNotFound
 }
 

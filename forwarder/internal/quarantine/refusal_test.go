@@ -28,8 +28,8 @@ func TestWhatABrokersErrorSaysOfAMessage(t *testing.T) {
 		"a denial":            {err: detach(wire.CondUnauthorizedAccess), suspect: true, linkAlone: true},
 	} {
 		r := RefusalOf(c.err)
-		if r.MayBeMessage() != c.suspect || r.MayBlame() != c.blame || r.MayRefuseLink() != c.linkAlone {
-			t.Errorf("%s: %+v may be a message: %v, blame one: %v, refuse a link: %v", name, r, r.MayBeMessage(), r.MayBlame(), r.MayRefuseLink())
+		if r.MayBeMessage() != c.suspect || r.mayBlame() != c.blame || r.MayRefuseLink() != c.linkAlone {
+			t.Errorf("%s: %+v may be a message: %v, blame one: %v, refuse a link: %v", name, r, r.MayBeMessage(), r.mayBlame(), r.MayRefuseLink())
 		}
 	}
 }

@@ -1,0 +1,82 @@
+package quarantine
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+const (
+	// retestAfter is when a copy that failed is sent again, unless another message succeeds sooner.
+	retestAfter = 2 * time.Second
+
+	// outageFrom is the number of failures in a row from which a target is taken to be out of order.
+	outageFrom = 4
+)
+
+// Target is what has lately become of the messages for one target.
+type Target struct {
+	accepted int   // messages
+	failures int   // since the last accepted message
+	probeAt  int64 // no probe begins before this time
+}
+
+// NoteAccepted records that the target has accepted a message.
+func (t *Target) NoteAccepted() { *t = Target{accepted: t.accepted + 1} }
+
+// NoteFailure records that a link to the target ended with messages in flight.
+func (t *Target) NoteFailure() { t.failures++ }
+
+// Suspect is one copy in doubt, of the caller's type C, with the history of its probes.
+type Suspect[C any] struct {
+	Copy C
+
+	failedAt  int64       // when it last failed alone
+	accepted  int         // Target.accepted at that time
+	condition wire.Symbol // of that failure
+	errors    int         // failures in a row that a message may be blamed for
+	firstAt   int64       // when the first of these was
+	compared  bool        // the target accepted another message between its last failure and this probe
+}
+
+// HasFailed reports whether the copy has failed alone.
+func (x *Suspect[C]) HasFailed() bool { return x.failedAt != 0 }
+
+// Accusation returns the condition of the copy's last failure if a message may be blamed for that.
+func (x *Suspect[C]) Accusation() (_ wire.Symbol, ok bool) { return x.condition, x.errors > 0 }
+
+// Group is the copies in doubt that came by one link and go to one target.
+type Group[C any] struct {
+	Target  *Target       // shared by the groups of one target
+	List    []*Suspect[C] // in order of arrival; the caller adds and removes them
+	Probing *Suspect[C]   // the one that is between Pick and Judge, or nil
+	MovedAt int64         // when the hop last answered one; the others time out from then
+
+	unreachable int // probes in a row that got no link
+}
+
+// IsOutage reports whether the target seems to be out of order.
+func (g *Group[C]) IsOutage() bool { return g.unreachable > 0 || g.Target.failures >= outageFrom }
+
+// Pick sets Probing to a copy that is ready and due, and reports whether it did. It prefers the first
+// that is untried or can be compared with a success, and else takes the first whose pause is over.
+func (g *Group[C]) Pick(at int64, isReady func(C) bool) bool {
+	t := g.Target
+	if g.Probing != nil || at < t.probeAt {
+		return false
+	}
+	for _, x := range g.List {
+		if !isReady(x.Copy) {
+			continue
+		}
+		x.compared = x.errors > 0 && t.failures == 0 && t.accepted > x.accepted
+		if !x.HasFailed() || x.compared {
+			g.Probing = x
+			break
+		}
+		if g.Probing == nil && at-x.failedAt >= int64(retestAfter) {
+			g.Probing = x
+		}
+	}
+	return g.Probing != nil
+}
