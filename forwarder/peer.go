@@ -384,41 +384,28 @@ func (p *peer) tick(at int64) {
 	p.mu.Lock()
 	queues := p.allQueues()
 	p.tickQueues(queues, at)
-	if p.neighbour != nil || p.member != nil {
-		p.tickNeighbour(at)
-		return
+	isHop := p.neighbour == nil && p.member == nil // The others stay until they leave.
+	var blocked []*sendQueue
+	if isHop {
+		blocked = p.checkBlocked(queues, at)
 	}
-	blocked := p.checkBlocked(queues, at)
-	if p.c == nil {
-		if !p.running {
+	c, isLeaving, isIdle := p.c, p.leaving != 0, isHop && at-p.lastUse > int64(idlePeer)
+	if c != nil {
+		p.attachReplyLink(at)
+		c.release()
+	} else {
+		if isHop && !p.running {
 			p.removeIfUnused()
 		}
 		p.mu.Unlock()
-		return
 	}
-	p.attachReplyLink(at)
-	c, isIdle := p.c.c, at-p.lastUse > int64(idlePeer)
-	c.Release()
 	for _, q := range blocked {
 		q.failOver(false)
 	}
-	if isIdle {
-		c.Close(nil)
-	}
-}
-
-// tickNeighbour keeps a neighbour's reply link attached, and continues its leaving. The caller holds
-// the lock, and tickNeighbour releases it.
-func (p *peer) tickNeighbour(at int64) {
-	leaving := p.leaving
-	if p.c == nil {
-		p.mu.Unlock()
-	} else {
-		p.attachReplyLink(at)
-		p.c.c.Release()
-	}
-	if leaving != 0 {
+	if isLeaving {
 		p.leave(at)
+	} else if isIdle && c != nil {
+		c.c.Close(nil)
 	}
 }
 
