@@ -162,7 +162,7 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 	case q.waiting.n >= o.SoftQueue || q.bytes >= o.SoftQueueBytes:
 		if f.FullSince == 0 {
 			f.FullSince = now()
-			q.n.alarms.set(q, f.FullSince+int64(health.SlowAfter))
+			q.setAlarm(f.FullSince + int64(health.SlowAfter))
 		}
 	case q.waiting.n == 0: // The clock may not look at this queue again.
 		if f.FullSince, f.WaitingSince = 0, 0; !q.state().KeepsUp() {

@@ -13,18 +13,10 @@ func (n *Node) loop() {
 	coolDown := time.NewTimer(0)
 	defer coolDown.Stop()
 	changed := n.changed
-	alarm := time.NewTimer(time.Hour)
-	defer alarm.Stop()
 	for {
 		select {
 		case <-n.ctx.Done():
 			return
-		case <-n.alarms.sooner:
-			n.fireAlarms(alarm)
-			continue
-		case <-alarm.C:
-			n.fireAlarms(alarm)
-			continue
 		case <-n.tasksReady:
 			n.runTasks()
 			continue
@@ -81,17 +73,6 @@ func (n *Node) busyQueues() []*sendQueue {
 	defer n.mu.Unlock()
 	queues := make([]*sendQueue, 0, len(n.queues)+len(n.active))
 	return append(slices.AppendSeq(queues, maps.Keys(n.queues)), n.active...)
-}
-
-// fireAlarms calls the queues whose alarm is due, and sets the timer to the next alarm.
-func (n *Node) fireAlarms(t *time.Timer) {
-	at := now()
-	for _, q := range n.alarms.due(at) {
-		q.handleAlarm(at)
-	}
-	if next := n.alarms.next(); next != 0 {
-		t.Reset(time.Duration(max(next-now(), 0)))
-	}
 }
 
 // scheduleRecheck has the clock recheck the messages that wait for a route.

@@ -21,7 +21,7 @@
 // A goroutine holds at most one such lock. What it has to do on other connections goes into a
 // deferredWork, which runs after the release.
 //
-// The table and the leaf locks (Node.mu, alarms.mu, queueLevel.mu, stream.mu) may be taken under a
+// The table and the leaf locks (Node.mu, queueLevel.mu, stream.mu) may be taken under a
 // connection's lock, never the reverse. sourceSet.mu comes before a connection's lock. cluster.mu and
 // localInterests.mu come after it, and before Node.mu.
 // Deliveries are reused, so a pointer to a copy that outlives the lock of its send queue must be a

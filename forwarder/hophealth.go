@@ -59,7 +59,7 @@ func (q *sendQueue) updateHealth(at int64) (demote []copyRef) {
 	case is.Is(health.Slow):
 		return q.becomeSlow()
 	case q.facts.FullSince != 0 && q.waiting.n > 0:
-		q.n.alarms.set(q, q.facts.FullSince+int64(health.SlowAfter))
+		q.setAlarm(q.facts.FullSince + int64(health.SlowAfter))
 	}
 	return nil
 }

@@ -58,7 +58,6 @@ type Node struct {
 	deadLetter    atomic.Pointer[string] // Options.DeadLetter as it is now
 	unsentLetters atomic.Int64           // counts the batches of dead letters that the clock has yet to deliver
 
-	alarms  alarms
 	spool   spool.Store
 	replies replyRoutes
 	sources sourceSet
@@ -137,7 +136,6 @@ func New(core *admin.Core, o Options) *Node {
 	n.hops.Store(newHops(o.Hops))
 	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.alarms.sooner = make(chan struct{}, 1)
 	n.self = &conn{n: n}
 	n.management = newManagementEndpoint(n)
 	n.managementPlan = newManagementPlan(n.management)

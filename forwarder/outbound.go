@@ -67,7 +67,7 @@ func (q *sendQueue) attach() {
 	}
 	if at := now(); q.attachment.retryAt > at {
 		if q.isMalformed() {
-			q.n.alarms.set(q, at) // The alarm rejects what the caller is about to queue.
+			q.setAlarm(at) // The alarm rejects what the caller is about to queue.
 		}
 		return
 	}
@@ -224,7 +224,7 @@ func (q *sendQueue) handleDetached(err error) {
 	case open && !carried && q.refusesAsMalformed(why, session):
 		q.markRefused(why)
 		q.attachment.malformed = true
-		q.n.alarms.set(q, at)
+		q.setAlarm(at)
 	case open && !carried && why.IsMalformed() && p.isFirstSharedSession(session):
 		q.attachment.retryAt, p.recovery.attachDue = 0, true // It asks again on a session of its own.
 	case carried && (why.MayBeMessage() || open && q.suspects != nil):

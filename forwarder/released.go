@@ -43,7 +43,7 @@ func (q *sendQueue) holdReleased(cp *Copy) bool {
 		due = q.c.clock() + int64(briefReleaseGrace)
 	}
 	q.released = append(q.released, releasedCopy{cp, due})
-	q.n.alarms.set(q, due)
+	q.setAlarm(due)
 	return true
 }
 
@@ -51,7 +51,7 @@ func (q *sendQueue) holdReleased(cp *Copy) bool {
 func (q *sendQueue) passReleased(at int64) {
 	q.released = slices.DeleteFunc(q.released, func(r releasedCopy) bool {
 		if r.due > at {
-			q.n.alarms.set(q, r.due)
+			q.setAlarm(r.due)
 			return false
 		}
 		q.finish(r.cp, cause.Released, nil)

@@ -239,7 +239,7 @@ func (q *sendQueue) mustWait(cp *Copy) bool {
 func (q *sendQueue) fallBehind() {
 	if !q.behind {
 		q.behind = true
-		q.n.alarms.set(q, now())
+		q.setAlarm(now())
 	}
 }
 

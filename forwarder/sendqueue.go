@@ -66,7 +66,7 @@ type backlog struct {
 	sentAtTick uint64               // sendQueue.sent at the latest tick
 	shares     map[*inboundLink]int // the waiting copies by their inbound link; nil unless the hop is stuck
 
-	alarm alarmSlot
+	alarm alarm
 }
 
 // Present reports whether the hop can be expected to take copies.

@@ -41,38 +41,7 @@ func (q *sendQueue) delay(cp *Copy) {
 		return 1
 	})
 	q.delayed = slices.Insert(q.delayed, i, cp)
-	q.n.alarms.set(q, q.delayed[0].extras().due)
-}
-
-// handleAlarm queues the delayed copies that are due, ends those that a hop has released or cannot
-// take, and checks whether the hop is slow.
-func (q *sendQueue) handleAlarm(at int64) {
-	q.mu.Lock()
-	if q.behind && q.l != nil {
-		q.detachBehind()
-	}
-	i := 0
-	for ; i < len(q.delayed) && q.delayed[i].extras().due <= at; i++ {
-		cp := q.delayed[i]
-		cp.clearDelay()
-		q.push(cp)
-	}
-	q.delayed = slices.Delete(q.delayed, 0, i)
-	if len(q.delayed) > 0 {
-		q.n.alarms.set(q, q.delayed[0].extras().due)
-	}
-	var over []*Copy
-	if q.peer != nil {
-		q.passReleased(at)
-		over = q.endMalformed(nil)
-	}
-	refs := q.updateHealth(at)
-	if q.l != nil {
-		q.sendWaiting()
-	}
-	q.unlock()
-	q.n.settle(over)
-	q.n.demoteQueued(refs, q, at)
+	q.setAlarm(q.delayed[0].extras().due)
 }
 
 // abandon settles copies without their receiver's answer. The caller holds the lock.
