@@ -28,7 +28,7 @@ func (n *Node) loop() {
 			n.tick(now())
 		}
 		began := now()
-		if n.recheckLimited(began)+n.sources.recheck(began) == 0 {
+		if n.sources.recheck(began)+n.recheckWatched(began) == 0 {
 			continue
 		}
 		// The pause keeps rechecking to a fifth of the time, however fast the table changes.
@@ -54,7 +54,7 @@ func (n *Node) tick(at int64) {
 	n.checkStreams(at)
 	n.throttleAll(at)
 	n.recheckBlocked()
-	n.replies.sweep(at)
+	n.replies.sweep(n.self, at)
 	n.cluster.local.announceCredit()
 	for _, p := range peers {
 		p.tick(at)

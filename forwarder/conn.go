@@ -32,6 +32,8 @@ type conn struct {
 	since     int64 // when the connection opened
 	links     int   // how many links the other end has attached
 
+	editsBegun, editsDone int64 // count the connection's edits of the table: see edits.go
+
 	reassembly  connReassembly
 	memory      connMemory
 	replies     connReplies
@@ -39,12 +41,11 @@ type conn struct {
 	deadLetters connDeadLetters
 
 	// These collect what happens during one hold of the lock. BeforeFlush or TakeWork empties them.
-	at            int64       // caches the time: see clock
-	free          *delivery   // a chain of deliveries for reuse
-	inquiry       *inquiry    // buffers for finding plans
-	pendingRoutes []*receiver // the receivers whose routes are to be added or withdrawn, in order
-	needCredit    []*inboundLink
-	work          *deferredWork
+	at         int64     // caches the time: see clock
+	free       *delivery // a chain of deliveries for reuse
+	inquiry    *inquiry  // buffers for finding plans
+	needCredit []*inboundLink
+	work       *deferredWork
 
 	reader connReader
 }
@@ -138,8 +139,8 @@ func (c *conn) clock() int64 {
 	return c.at
 }
 
-// BeforeFlush does the work that was put off until the connection writes: it commits the routes of
-// receivers, adds up the counters, and grants credit.
+// BeforeFlush does the work that was put off until the connection writes: it adds up the counters,
+// and grants credit.
 func (c *conn) BeforeFlush() {
 	c.copyBorrowed()
 	if len(c.c.Engine.Spoiled()) > 0 {
@@ -147,9 +148,6 @@ func (c *conn) BeforeFlush() {
 	}
 	if p := c.dialled; p != nil && p.recovery.attachDue {
 		p.attachLost(c)
-	}
-	if len(c.pendingRoutes) > 0 {
-		c.commitRoutes()
 	}
 	c.flushCounters()
 	c.throttle()
@@ -166,7 +164,6 @@ func (c *conn) BeforeFlush() {
 
 // Closed unregisters the connection. Its links were reported detached before.
 func (c *conn) Closed(err error) {
-	c.commitRoutes()
 	c.flushCounters()
 	c.n.leave(c)
 	c.n.core.Disconnected(c.caller)

@@ -111,7 +111,7 @@ func (l *inboundLink) countMessages(n int) {
 	l.messages += uint64(n)
 	l.c.counters.received += uint64(n)
 	l.c.counters.pending.received[l.class()] += uint32(n)
-	if l.kind == managementLink {
+	if !l.rules().isTraffic {
 		l.c.n.count.management.Add(uint64(n))
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -99,22 +98,16 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 		Target:     &wire.Target{Address: name, HasAddress: hasName},
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst, Context: r,
 	})
-	if err == nil {
-		r.l = l
-		c.links++
-		c.n.count.by.links[linkReceiver].Add(1)
-		x.of[address] = x.recent.PushFront(r)
-		pattern, _ := routetable.QuotePattern(address)
-		if _, err = c.n.core.Do(c.caller, admin.Subscribe{Origin: r.origin(), Pattern: pattern, Address: r.origin()}); err != nil {
-			l.Detach(nil)
-			return err
-		}
-		r.routeState = routeAdded
-		return nil
+	if err != nil {
+		c.n.replies.releaseContainerRoute()
+		return err
 	}
-	c.n.removeReceiver(r)
-	c.n.replies.releaseContainerRoute()
-	return err
+	r.l = l
+	c.links++
+	c.n.count.by.links[linkReceiver].Add(1)
+	x.of[address] = x.recent.PushFront(r)
+	r.addRoute(r.subscription(), nil)
+	return nil
 }
 
 // containerLinkEnded forgets a link that attachContainerLink made. The caller holds the lock.

@@ -42,7 +42,7 @@ func (l *inboundLink) grantCredit() {
 	if l.l == nil || l.l.Gone() || l.c.n.draining.Load() {
 		return
 	}
-	if (l.kind == senderLink || l.kind == sourceLink) && l.c.n.cluster.joining.Load() > 0 {
+	if l.rules().entersCluster && l.c.n.cluster.joining.Load() > 0 {
 		l.c.n.blockLink(l)
 		return
 	}
@@ -55,16 +55,26 @@ func (l *inboundLink) grantCredit() {
 	if want <= 0 && l.c.memory.throttled {
 		l.c.n.blockLink(l) // Its share of memory may grow although none of its messages ends.
 	}
-	if l.source != nil {
-		l.source.grantCredit(have, want)
-		return
+	if l.owner != nil {
+		want = l.owner.limitCredit(have, want)
+	} else {
+		want = l.creditForSender(have, want)
 	}
-	if credit.isWorthFlow(have, want) && l.hasTarget && !credit.limited && l.kind != managementLink {
-		want = l.limitToCapacity(want, have)
-	}
-	if credit.isWorthFlow(have, want) {
+	if want != have {
 		l.l.Grant(uint32(want))
 	}
+}
+
+// creditForSender is linkOwner.limitCredit for a link whose other end decides what to send. It takes no
+// credit back.
+func (l *inboundLink) creditForSender(have, free int) int {
+	if l.credit.isWorthFlow(have, free) && l.hasTarget && !l.credit.limited && l.rules().isTraffic {
+		free = l.limitToCapacity(free, have)
+	}
+	if l.credit.isWorthFlow(have, free) {
+		return free
+	}
+	return have
 }
 
 // firstCredit is what a link gets at most before it is known how large its messages are.
@@ -155,7 +165,7 @@ func (l *inboundLink) scheduleCredit() {
 // limitCredit shrinks the link's window to one message, because its target has no route.
 func (l *inboundLink) limitCredit() {
 	l.credit.limited = true // Messages sent on earlier credit are still taken, and wait too.
-	l.c.n.watchLimited(l)
+	l.watch()
 }
 
 // restoreCredit gives the link its full window again after a message was routed.
@@ -214,12 +224,19 @@ func releaseCredit(refs []copyRef) {
 		c := refs[0].conn
 		c.lock()
 		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
-			if d := refs[0].d; d.serial.Load() == refs[0].serial && !d.answered && !d.uncredited && d.link.credit.uncredited < maxUncredited*d.link.maxInFlight() {
-				d.uncredited = true
-				d.link.credit.uncredited++
-				d.link.scheduleCredit()
+			if d := refs[0].d; d.serial.Load() == refs[0].serial && !d.answered {
+				d.releaseCredit()
 			}
 		}
 		c.release()
+	}
+}
+
+// releaseCredit frees the credit of one such message. The caller holds the lock.
+func (d *delivery) releaseCredit() {
+	if l := d.link; !d.uncredited && l.credit.uncredited < maxUncredited*l.maxInFlight() {
+		d.uncredited = true
+		l.credit.uncredited++
+		l.scheduleCredit()
 	}
 }

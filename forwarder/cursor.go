@@ -126,7 +126,7 @@ func (f *cursor) end(b *pendingReplay) bool {
 // the lock.
 func (f *cursor) leave() {
 	from := int64(0)
-	if f.r.routeState == routeAdded && f.key != "" {
+	if f.r.hasRoute && f.key != "" {
 		from = f.resumePoint()
 	}
 	f.r.n.runOnClock(func() { f.left(from) })

@@ -107,7 +107,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 	letter.extra.onOutcome = func(o Outcome) {
 		if x.accepted = o.Kind == wire.Accepted; x.accepted {
 			count.deadLetters[x.cause.Rule().Letter].Add(1)
-			if s := d.link.source; s != nil {
+			if s := d.link.source(); s != nil {
 				s.noteDeadLetter(x)
 			}
 		} else {

@@ -13,11 +13,11 @@ import (
 func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 	c, l, rule := d.conn, d.link, why.Rule()
 	switch {
-	case l == nil || l.kind == managementLink || l.kind == inletLink || l.kind == memberLink: // An adapter or a member has its own answer.
+	case l == nil || !l.rules().hasLetters:
 		return nil
 	case rule.Letter == cause.NoLetter, d.isDeadLetter():
 		return nil
-	case why.IsLoop() && l.isPushedByRouter(): // Only the first router knows whether another copy makes the loop harmless.
+	case why.IsLoop() && c.peerID != "" && l.rules().isPushed: // Only the first router knows whether another copy makes the loop harmless.
 		return nil
 	}
 	p := d.plan
@@ -39,11 +39,6 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 	return x
 }
 
-// isPushedByRouter reports whether another router sends on the link because of its routes.
-func (l *inboundLink) isPushedByRouter() bool {
-	return l.c.peerID != "" && (l.kind == senderLink || l.kind == replyLink || l.kind == neighbourLink)
-}
-
 // letterForCopy returns the dead letter of a copy that was not accepted and is not sent again, or nil
 // if it has none. The caller holds the lock of d.conn.
 func (d *delivery) letterForCopy(c *Copy) *deadLetter {
@@ -53,9 +48,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 		name = d.conn.n.deadLetterName(name)
 	}
 	switch {
-	case name == "", l == nil, l.kind == managementLink, l.kind == memberLink && !d.Settled: // The member is told, and has the routes.
-		return nil
-	case l.kind == inletLink && (!d.Settled || l.inlet.quiet): // The caller of a request needs the failure.
+	case name == "", l == nil, !l.rules().isTraffic, l.inlet.quiet, !l.rules().hasLetters && !d.Settled:
 		return nil
 	case l.kind == sourceLink && !d.Settled && c.counts() && c.isOutage(): // The source or its broker keeps the message.
 		return nil

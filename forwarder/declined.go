@@ -47,7 +47,7 @@ func (d *delivery) declinedOutcome(p *plan) (cause.Cause, *wire.State) {
 	switch {
 	case d.isUnreadableFor(p): // Nobody has declined it.
 		return cause.Unroutable, d.unreadableOutcome()
-	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphaned:
+	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphanedAt != 0:
 		return cause.Unselected, nil
 	case d.isRoutedAsDeadLetter(): // Its sender must learn that nobody got it.
 		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)

@@ -96,7 +96,7 @@ func (d *delivery) classifyFanOut(at int64) {
 
 // isUnthrottled reports whether the sender is held back neither by an outcome nor by credit.
 func (d *delivery) isUnthrottled() bool {
-	return d.Settled && d.link != nil && d.link.kind == inletLink
+	return d.Settled && d.link != nil && !d.link.rules().hasCredit
 }
 
 // copyToGroup makes the copies of a group: one for each target, or one for the target that it picks.

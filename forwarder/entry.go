@@ -413,7 +413,6 @@ func (n *Node) SetAccess(a Access) {
 		c.c.Do(func() {
 			if c.client.accepted && c.member == nil && c.c.Engine.IsOpen() {
 				c.updateAccount(now)
-				c.commitRoutes()
 			}
 		})
 	}

@@ -116,7 +116,10 @@ func (n *Node) ConsistencyCheck() error {
 }
 
 // SweepReplies does what the clock does with the ways back for replies, as if it were that much later.
-func (n *Node) SweepReplies(later time.Duration) { n.replies.sweep(now() + int64(later)) }
+func (n *Node) SweepReplies(later time.Duration) {
+	n.replies.sweep(n.self, now()+int64(later))
+	n.awaitEdits()
+}
 
 // CutPeers breaks the connections to dialled peers.
 func (n *Node) CutPeers() {
@@ -193,7 +196,7 @@ func (n *Node) Kept() map[string]int {
 	n.replies.mu.Unlock()
 	n.mu.Lock()
 	kept["connections"], kept["receivers"], kept["followers"] = len(n.conns), len(n.receivers), len(n.cursors)
-	kept["limited"], kept["held"], kept["streams"] = len(n.limited), len(n.blocked), len(n.streams)
+	kept["limited"], kept["held"], kept["streams"] = len(n.watched), len(n.blocked), len(n.streams)
 	n.mu.Unlock()
 	maps.DeleteFunc(kept, func(_ string, count int) bool { return count == 0 })
 	return kept

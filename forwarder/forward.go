@@ -10,49 +10,70 @@ import (
 // the connection's lock, and hands the batch to the outlets after releasing it. Each outlet later
 // reports its copy's outcome, and delivery.finish then answers the sender.
 func (c *conn) forward(l *inboundLink, d *delivery) {
-	if l.kind == sourceLink { // It holds what has no route, instead of failing it.
-		l.source.forward(d, &c.reader.batch)
-		return
-	}
-	if l.kind == memberLink {
-		c.forwardFromMember(l, d)
-		return
-	}
-	if !l.screen(d) { // It has expired, is in a loop, or is a duplicate.
+	if l.kind != sourceLink && !l.screen(d) { // A source screens each attempt, once the message has its name.
 		return
 	}
 	d.retainIfUnsettled() // It may have to be sent again.
-	if l.kind == managementLink {
-		c.handleRequest(d)
+	if c.editsDone != c.editsBegun {
+		l.hold(heldMessage{d: d, why: heldForEdit, due: c.editsBegun})
 		return
 	}
-	if l.wait.isActive() { // It must not overtake messages that wait for a route.
-		l.waitForRoute(d)
-		return
+	l.route(d, &c.reader.batch)
+}
+
+// route decides what becomes of a message that is new or was held: it gets copies, is held, or fails. It
+// reports whether it added copies to b. The caller holds the lock.
+func (l *inboundLink) route(d *delivery, b *batch) bool {
+	c := l.c
+	if l.owner != nil && !l.owner.admit(d) {
+		return false
+	}
+	isExpired := d.expiresAt != 0 && d.isExpired(c.clock())
+	switch {
+	case l.held.blocks && !isExpired && l.mayHold(d): // This saves the lookup.
+		l.hold(heldMessage{d: d})
+		return false
+	case l.kind == managementLink:
+		c.handleRequest(d)
+		return false
+	case l.kind == memberLink:
+		return l.routeFromMember(d, b)
 	}
 	p := c.n.findPlan(l, &d.Message)
 	l.sampleAddress(d, p)
 	switch {
+	case isExpired:
+		if !p.found && l.owner == nil {
+			c.n.countNotFound(l, d, p) // That is why it expired.
+		}
+		d.fail(cause.Expired, nil)
+	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
+		l.hold(heldMessage{d: d})
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, nil)
-	case l.mustWaitAsReply(d, p):
-		l.waitForConsumer(d)
-	case p.declined != 0 && !l.inlet.quiet:
-		c.decline(l, d, p, &c.reader.batch)
-	case !l.isRouted(p):
-		c.handleUnrouted(l, d, p)
-	default:
-		c.dispatch(l, d, p, &c.reader.batch)
+	case l.owner != nil && l.owner.holds(d, p):
+	case p.hasReceiver():
+		return c.dispatch(l, d, p, b)
+	case !l.waitsForReceiver(d, p):
+		return c.endWithoutReceiver(l, d, p, b)
 	}
+	return false
 }
+
+// mayHold reports whether a message can wait in the link's held list. A source's stream cannot: it would
+// block its session, and so the outcomes that the messages before it wait for.
+func (l *inboundLink) mayHold(d *delivery) bool { return d.stream == nil || l.kind != sourceLink }
 
 // screen makes the checks that need no lookup, by the kind of link, and reports whether the message
 // goes on. If it does not, it has its outcome. Every message passes here first, so its trace begins here.
 func (l *inboundLink) screen(d *delivery) bool {
+	if l.kind == memberLink {
+		return d.extras().receivers.Present() || l.screenFromMember(d) // A deferred stream comes here twice.
+	}
 	if l.c.n.traces.Any() {
 		l.beginTrace(d)
 	}
-	if l.kind != replyLink && l.kind != neighbourLink && d.isPlain() {
+	if d.isPlain() && !l.rules().screensAll {
 		return true
 	}
 	c := l.c
@@ -66,7 +87,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false
 	}
-	if d.annotated && l.kind != inletLink && !c.checkReturn(l, d) {
+	if d.annotated && l.rules().checksLoops && !c.checkReturn(l, d) {
 		return false
 	}
 	if l.kind == neighbourLink {
@@ -109,9 +130,6 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		c.countLookup(p)
 		c.n.noteUnrouted(l, d, p.problem.text)
 		d.reject(cause.Unroutable, p.problem.condition, p.problem.text)
-	case p.quiet && d.needsReceiver():
-		c.n.count.unrouted.Add(1)
-		c.endUnrouted(l, d, p)
 	case p.discarded:
 		c.countDiscarded(l, d, p)
 		d.accept()
@@ -139,34 +157,43 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	return false
 }
 
-// handleUnrouted deals with a message for which no route counts. An unsettled message on a link with
-// a target waits for a route (routewait.go); most others fail.
-func (c *conn) handleUnrouted(l *inboundLink, d *delivery, p *plan) {
-	if p.tapsOnly && d.Settled {
-		c.dispatch(l, d, p, &c.reader.batch)
+// endWithoutReceiver ends a message that no required receiver would get, and that does not wait for one.
+// It reports whether it added copies for taps to b.
+func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	if l.hasTarget && !l.isRouted(p) && p.declined == 0 && !l.needsNoReceiver(d) {
 		l.limitCredit()
-		return
 	}
-	if l.inlet.quiet && !p.found {
-		d.fail(cause.Unwanted, nil)
-		return
-	}
-	c.n.count.unrouted.Add(1)
 	switch {
-	case !p.found && l.allowsNoSubscriber(d) && !d.needsReceiver():
-		c.countLookup(p)
-		c.n.countNotFound(l, d, p)
-		d.accept()
-	case l.hasTarget && !d.Settled && !c.n.isDead(l.addressOf(d)):
-		if l.waitForRoute(d); !l.mayWait(d) {
-			c.n.scheduleRecheck()
-		}
-	default:
-		if l.hasTarget {
-			l.limitCredit()
-		}
-		c.endUnrouted(l, d, p)
+	case p.declined != 0 && !l.inlet.quiet:
+		return c.decline(l, d, p, b)
+	case p.quiet && !d.needsReceiver(), p.tapsOnly && (d.Settled || !l.hasTarget || !l.isOrphaned(d)):
+		return c.dispatch(l, d, p, b)
+	case l.inlet.quiet && !p.found:
+		d.fail(cause.Unwanted, nil)
+		return false
 	}
+	d.countUnrouted()
+	if c.countLookup(p); d.traced {
+		d.traceRoutes(p)
+	}
+	c.n.countNotFound(l, d, p)
+	switch {
+	case l.needsNoReceiver(d):
+		d.accept()
+	case !d.Settled && l.isOrphaned(d):
+		l.wait.timedOut = true
+		d.fail(cause.Unselected, nil)
+	case len(l.wholeAddress(d)) > routetable.MaxTextBytes:
+		d.reject(cause.Unroutable, wire.CondNotFound, l.noRouteText(d, p))
+	default:
+		d.reject(cause.NoRoute, wire.CondNotFound, l.noRouteText(d, p))
+	}
+	return false
+}
+
+// needsNoReceiver reports whether a message is accepted although nobody gets it.
+func (l *inboundLink) needsNoReceiver(d *delivery) bool {
+	return l != nil && !d.needsReceiver() && l.allowsNoSubscriber(d)
 }
 
 // allowsNoSubscriber reports whether the message goes to a name that may lack subscribers.

@@ -39,13 +39,7 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.isAnswered = true
 		x.sendWaiting()
 	case *inboundLink:
-		if x.kind == sourceLink {
-			x.source.handleAttached(l)
-			return
-		}
-		c.dialled.replies.warned = false
-		c.dialled.attachHeld()
-		x.scheduleCredit()
+		x.owner.handleAttached(l)
 	}
 }
 
@@ -54,16 +48,13 @@ func (c *conn) Detached(l *engine.Link, err error) {
 	c.n.count.linkEnded(err)
 	switch x := l.Context.(type) {
 	case *inboundLink:
-		x.close()
-		if x.kind == replyLink { // This link is our own and is not counted.
-			c.dialled.repliesEnded(x, err)
-			return
+		if x.owner != nil {
+			x.owner.handleDetached(err)
 		}
-		if x.kind == sourceLink {
-			x.source.handleDetached(err)
+		if x.close(); x.kind != replyLink { // That one is not counted.
+			c.links--
+			c.n.count.by.links[x.class()].Add(-1)
 		}
-		c.links--
-		c.n.count.by.links[x.class()].Add(-1)
 	case *receiver:
 		c.links--
 		c.n.count.by.links[linkReceiver].Add(-1)

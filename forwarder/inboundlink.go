@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
@@ -20,7 +19,7 @@ type inboundLink struct {
 	target    string
 	gone      atomic.Bool // set by the detach
 
-	source   *source         // nil unless kind is sourceLink
+	owner    linkOwner       // nil if the other end has attached the link
 	session  *inboundSession // nil for an inlet
 	seq      uint64          // the number of the latest message
 	messages uint64          // counts the messages, for operators
@@ -30,37 +29,12 @@ type inboundLink struct {
 	sampler    addressSampler
 	recent     recentHops
 	reassembly linkReassembly
+	held       heldList
 	wait       routeWait
 	inlet      inletTraits
 
 	shard       uint16 // toward hops without a name; 0 until it needs one
 	shardQueues *shardCache
-}
-
-// linkKind says who sends on an inbound link, and so which checks its messages get (see screen).
-type linkKind uint8
-
-const (
-	senderLink     linkKind = iota // a client, a broker, or a router that dialled this one
-	managementLink                 // a client that sends requests to $management
-	replyLink                      // a router that this one dialled, which returns replies
-	neighbourLink                  // a router of the mesh
-	memberLink                     // a member of the cluster, which has routed the message
-	sourceLink                     // a broker that this node pulls from
-	inletLink                      // an adapter of another protocol; it has no AMQP link and no credit
-)
-
-// kindOfSender returns the kind of a link that the other end attaches to a target.
-func (c *conn) kindOfSender(target string) linkKind {
-	switch {
-	case c.member != nil:
-		return memberLink
-	case target == managementAddress:
-		return managementLink
-	case c.dialled != nil && c.dialled.neighbour != nil:
-		return neighbourLink
-	}
-	return senderLink
 }
 
 // handleSenderAttach answers a peer that wants to send.
@@ -84,18 +58,17 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 		l.Refuse(err)
 		return
 	}
-	c.commitRoutes()
 	l.Context = in
 	in.joinSession()
 	if t.Dynamic {
 		answer.Capabilities = temporaryCapability(t.Capabilities)
 		c.n.addDynamicTarget(in, answer.Capabilities)
 	}
-	in.credit.limited = in.hasTarget && in.kind != managementLink && !in.targetHasRoute()
+	in.credit.limited = in.hasTarget && in.rules().isTraffic && !in.targetHasRoute()
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
 	c.n.count.by.links[in.class()].Add(1)
 	if in.credit.limited {
-		c.n.watchLimited(in)
+		in.watch()
 	}
 	if len(c.reassembly.streams) > 0 {
 		c.updateWindow(l.Session())
@@ -106,9 +79,6 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 // handleMessage makes a delivery of a whole message, or of the first part of a stream, and forwards
 // it. Unless owned is set, the payload is in the reader's buffer.
 func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []byte, owned bool, s *stream) {
-	if len(c.pendingRoutes) > 0 {
-		c.commitRoutes()
-	}
 	d := newDelivery(c, l, in)
 	if s != nil {
 		d.stream, s.d = s, d
@@ -167,8 +137,7 @@ func (l *inboundLink) take(d *delivery) {
 	d.charge(deliveryBytes + d.bufferBytes())
 }
 
-// close ends a link that is gone. Messages that wait for a route end with it; their sender was not
-// told that they were taken.
+// close ends a link that is gone.
 func (l *inboundLink) close() {
 	l.dropPlans()
 	l.c.n.removeDynamicTarget(l)
@@ -180,11 +149,5 @@ func (l *inboundLink) close() {
 	if l.reassembly.stream != nil {
 		l.reassembly.stream.abort()
 	}
-	for _, d := range slices.Concat(l.wait.messages, l.wait.replies) {
-		d.in = nil
-		d.fail(cause.SenderGone, nil)
-	}
-	if l.wait.messages, l.wait.replies = nil, nil; l.wait.watched { // Otherwise links that come and go would accumulate.
-		l.c.n.unwatch(l)
-	}
+	l.dropHeld()
 }

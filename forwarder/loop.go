@@ -69,7 +69,7 @@ func (l *inboundLink) wasRouted(m *Message, address string) bool {
 // cluster. Replies and the mesh lead to one router, and may pass several members on the way.
 func (l *inboundLink) otherMembers() []string {
 	m := l.c.n.cluster.membership.Load()
-	if m == nil || l.kind != senderLink && l.kind != sourceLink || slices.Contains(m.nodeIDs, l.c.peerID) {
+	if m == nil || !l.rules().entersCluster || slices.Contains(m.nodeIDs, l.c.peerID) {
 		return nil
 	}
 	return m.nodeIDs
@@ -108,7 +108,7 @@ func (q *sendQueue) wouldLoop(m *Message) bool {
 // checkReturn notes whether a message has been here before, and rejects it if that was too often. It
 // reports whether the message goes on. The caller holds the lock.
 func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
-	if l.source != nil && l.source.wasPulledBeforeChange(&d.Message) {
+	if s := l.source(); s != nil && s.wasPulledBeforeChange(&d.Message) {
 		d.ensureExtras().forgetsPasses = true
 	}
 	// Ids have a fixed length and are random, so one that is in the list's bytes is in the list.

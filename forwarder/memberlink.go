@@ -40,12 +40,9 @@ func (p *memberPlan) isCurrent() bool {
 	return true
 }
 
-// forwardFromMember is conn.forward for a message on a member's link.
-func (c *conn) forwardFromMember(l *inboundLink, d *delivery) {
-	if !d.extras().receivers.Present() && !l.screenFromMember(d) { // A deferred stream comes here twice.
-		return
-	}
-	d.retainIfUnsettled()
+// routeFromMember is the part of route that a member's link has in place of the lookup.
+func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
+	c := l.c
 	p := c.planFromMember(l, d.extra.receivers.Of(d.Payload)[1:])
 	if p != nil && c.n.traces.Any() && !d.traced {
 		d.traceFromMember(p)
@@ -56,8 +53,9 @@ func (c *conn) forwardFromMember(l *inboundLink, d *delivery) {
 	case !p.found:
 		d.fail(cause.NoReceiver, nil)
 	default:
-		c.dispatch(l, d, p, &c.reader.batch)
+		return c.dispatch(l, d, p, b)
 	}
+	return false
 }
 
 // traceFromMember gives a message a record if a trace selects its own address, or that of its receivers.

@@ -73,8 +73,9 @@ type messageExtras struct {
 	trace *messageTrace // nil unless a trace has selected it
 
 	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
-	orphaned  bool          // it was queued for a receiver that left
-	waitUntil int64         // the end of its wait for a route
+
+	orphanedAt  int64 // when a receiver left for which it was queued, or 0
+	wasUnrouted bool  // it is counted as unrouted
 }
 
 var noMessageExtras messageExtras // never written

@@ -58,6 +58,7 @@ type Node struct {
 	deadLetter    atomic.Pointer[string] // Options.DeadLetter as it is now
 	unsentLetters atomic.Int64           // counts the batches of dead letters that the clock has yet to deliver
 
+	edits   editQueue
 	spool   spool.Store
 	replies replyRoutes
 	sources sourceSet
@@ -99,7 +100,7 @@ type Node struct {
 	active    []*sendQueue            // the receivers' queues that have copies, or lately had
 	queues    map[*sendQueue]struct{} // the queues of dialled hops
 	drains    drainSet
-	limited   map[*inboundLink]struct{}
+	watched   map[*inboundLink]struct{} // links that hold messages, or whose target has no route
 	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
 	listeners []*amqp.Listener
 	streams   map[*stream]struct{}
@@ -120,7 +121,7 @@ func New(core *admin.Core, o Options) *Node {
 		options: o, name: o.Name, id: o.ID, log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
 		changed: make(chan struct{}, 1), tasksReady: make(chan struct{}, 1), schemes: map[string]Scheme{},
 		receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{}, peers: map[string]*peer{}, queues: map[*sendQueue]struct{}{},
-		limited: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
+		watched: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
 		routeCounts: routeCounts{of: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince, loneAfter: quarantine.LoneAfter,
 	}
@@ -222,6 +223,7 @@ func (n *Node) Stop(ctx context.Context) {
 	closed.Wait()
 	n.cancel()
 	n.running.Wait()
+	n.awaitEdits()
 	if n.releaseTable != nil {
 		n.releaseTable()
 	}

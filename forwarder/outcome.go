@@ -59,6 +59,8 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	switch p := d.plan; {
 	case p.declined != 0:
 		return d.declinedOutcome(p)
+	case p.tapsOnly && d.link.needsNoReceiver(d):
+		return cause.Accepted, nil
 	case p.tapsOnly && !isRead:
 		return cause.NoRoute, nil
 	case p.tapsOnly:

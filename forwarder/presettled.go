@@ -66,7 +66,7 @@ func (q *sendQueue) passSettled() {
 // would slow the others. The caller holds the lock.
 func (q *sendQueue) settlesEarly(cp *Copy) bool {
 	if from := cp.in.link; cp.in.Settled {
-		if !cp.timed || from == nil || from.kind == inletLink || q.busy.Load()+q.arriving <= from.credit.window.Load()/4 {
+		if !cp.timed || from == nil || !from.rules().hasCredit || q.busy.Load()+q.arriving <= from.credit.window.Load()/4 {
 			return false
 		}
 		if q.l.ReceiverMode() == engine.ReceiverSecond { // The receiver must answer first. The hard limit bounds what it holds.

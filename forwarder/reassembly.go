@@ -107,7 +107,7 @@ func (l *inboundLink) setParts(parts []byte) {
 	grown := cap(parts) - cap(l.reassembly.parts)
 	l.c.reassembly.bytes += grown
 	l.c.memory.uncounted += int64(grown)
-	if l.kind != managementLink {
+	if l.rules().isTraffic {
 		l.session.partialBytes += int64(grown)
 		if grown > 0 {
 			l.session.lastPartial = l

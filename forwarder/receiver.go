@@ -25,21 +25,12 @@ type receiver struct {
 	isTap            bool // it only watches, so its route is optional
 	pick             routetable.Pick
 	selector         string
-	isAnswered       bool // the client accepted a link that the node attached
-	isContainerReply bool // the node attached it: see containerreplies.go
-	routeState       routeState
+	isAnswered       bool        // the client accepted a link that the node attached
+	isContainerReply bool        // the node attached it: see containerreplies.go
+	hasRoute         bool        // addRoute was called
 	defaultState     *wire.State // the source's default outcome, or nil
 	paths            *list.List  // the *replyPath that lead over it; guarded by replyRoutes.mu
 }
-
-// routeState says whether a receiver's route is in the table.
-type routeState uint8
-
-const (
-	routePending routeState = iota // it is in conn.pendingRoutes
-	routeAdded
-	routeRemoved // it is not to be added, or is to be withdrawn
-)
 
 func (r *receiver) origin() string { return "link:" + strconv.FormatUint(r.id, 10) }
 
@@ -117,7 +108,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	if scheme, name := c.n.replayer(address); scheme != nil {
 		refusal = checkOrdered(address, scheme, name)
 		if refusal == nil {
-			begins, refusal = c.replayAsked(l, scheme, name, address, &filters)
+			begins, refusal = c.replayAsked(l, scheme, name, &filters)
 		}
 		if refusal != nil {
 			l.Refuse(refusal)
@@ -129,12 +120,6 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	r.warnIfDurable(src)
 	l.Context = r
 	c.n.count.by.links[linkReceiver].Add(1)
-	if begins != nil {
-		begins.r = r
-		c.n.runOnClock(begins.begin)
-		return
-	}
-	c.pendingRoutes = append(c.pendingRoutes, r)
 	answer := answerTo(src, address, filters.applied)
 	if r.isPattern {
 		answer.Capabilities = append(answer.Capabilities, capPattern)
@@ -146,7 +131,14 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	if r.isTap {
 		answer.Capabilities, options.Properties = append(answer.Capabilities, capTap), wire.Map{{Key: capTap, Value: true}}
 	}
-	l.Accept(answer, l.Remote().Target, 0, options) // The next flush adds the route, then sends this.
+	target := l.Remote().Target
+	accept := func() { l.Accept(answer, target, 0, options) }
+	if begins != nil {
+		begins.r, begins.accept = r, accept
+		c.n.runOnClock(begins.begin)
+		return
+	}
+	r.addRoute(r.subscription(), accept)
 }
 
 // answerTo returns the source that the node provides, whatever was asked for (AMQP 1.0 part 3,
@@ -225,78 +217,33 @@ func (r *receiver) pattern() string {
 	return pattern
 }
 
-// commitRoutes adds the routes of new receivers and withdraws those of detached ones, in one batch.
-// It is called before anything can depend on them: before the attaches are answered, and before a
-// message or a target is looked up. The caller holds the lock.
-func (c *conn) commitRoutes() {
-	for len(c.pendingRoutes) > 0 { // A receiver whose route is refused is detached, and listed again.
-		list := c.pendingRoutes
-		c.pendingRoutes = nil
-		commands := c.n.commandsOf(list)
-		c.n.core.DoAll(c.caller, commands, func(i int, err error) {
-			if _, isGone := commands[i].(admin.Withdraw); isGone { // Only now, so that no current route lacks its receiver.
-				c.n.removeReceiver(list[i])
-			}
-			if err != nil {
-				list[i].handleCommitError(err)
-			}
-		})
-		if c.pendingRoutes == nil {
-			clear(list)
-			if c.pendingRoutes = list[:0]; cap(list) > maxKeptRoutes {
-				c.pendingRoutes = nil
-			}
-			return
-		}
-	}
+// subscription returns the command that adds the receiver's route.
+func (r *receiver) subscription() admin.Subscribe {
+	return admin.Subscribe{Origin: r.origin(), Pattern: r.pattern(), Address: r.origin(), Pick: r.pick, Optional: r.isTap, Selector: r.selector}
 }
 
-// handleCommitError detaches a receiver whose route the table refused.
-func (r *receiver) handleCommitError(err error) {
-	r.n.log.Error("the route of a receiver could not be written", "origin", r.origin(), "error", err)
-	if r.routeState == routeAdded && r.l != nil {
-		r.l.Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
-	}
-}
-
-// maxKeptRoutes bounds the capacity of conn.pendingRoutes that is kept for reuse.
-const maxKeptRoutes = 64
-
-// commandsOf returns the table command for each receiver, and adds the new ones to Node.receivers.
-func (n *Node) commandsOf(list []*receiver) []admin.Command {
-	commands := make([]admin.Command, len(list))
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for i, r := range list {
-		if r.routeState == routeRemoved {
-			commands[i] = admin.Withdraw{Origin: r.origin()}
-			continue
+// addRoute lists the receiver and has its route added. Then accept, which may be nil, answers the attach,
+// or the link is refused. The caller holds the lock.
+func (r *receiver) addRoute(command admin.Subscribe, accept func()) {
+	r.hasRoute = true
+	r.n.mu.Lock()
+	r.n.receivers[r.id] = r
+	r.n.mu.Unlock()
+	r.c.editTable(command, func(err error) {
+		switch {
+		case r.l == nil:
+		case err != nil:
+			r.l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
+		case accept != nil:
+			accept()
+			r.l.Resume()
 		}
-		r.routeState = routeAdded
-		n.receivers[r.id] = r
-		origin := r.origin()
-		commands[i] = admin.Subscribe{Origin: origin, Pattern: r.pattern(), Address: origin, Pick: r.pick, Optional: r.isTap, Selector: r.selector}
-	}
-	return commands
+	})
 }
 
 // newReceiver makes the outlet of a link for replies. The caller holds the lock, and adds the route.
 func (c *conn) newReceiver(l *engine.Link, address string) *receiver {
-	r := &receiver{id: c.n.nextID.Add(1), address: address, private: true, routeState: routeRemoved}
-	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}
-	if l != nil {
-		l.Context = r
-	}
-	c.n.mu.Lock()
-	c.n.receivers[r.id] = r
-	c.n.mu.Unlock()
-	return r
-}
-
-func (n *Node) removeReceiver(r *receiver) {
-	n.mu.Lock()
-	delete(n.receivers, r.id)
-	n.mu.Unlock()
+	return &receiver{id: c.n.nextID.Add(1), address: address, private: true, sendQueue: sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}}
 }
 
 // pickOf returns how a receiver shares its address: it gets every message unless it asks for a queue.
@@ -320,19 +267,13 @@ func (r *receiver) close() {
 	r.sendQueue.close()
 	switch {
 	case r.toRouter:
-		r.n.removeReceiver(r)
 		r.n.replies.release(r)
-		return
 	case r.isContainerReply:
 		r.c.containerLinkEnded(r)
-		if r.routeState != routeAdded {
-			r.n.removeReceiver(r)
-		}
 	}
-	if r.routeState == routeAdded {
-		r.c.pendingRoutes = append(r.c.pendingRoutes, r)
-	} else if i := slices.Index(r.c.pendingRoutes, r); i >= 0 { // The route was never added.
-		r.c.pendingRoutes = slices.Delete(r.c.pendingRoutes, i, i+1)
-	}
-	r.routeState = routeRemoved
+	r.c.editTable(admin.Withdraw{Origin: r.origin()}, func(error) { // Only then, so that no current route lacks its receiver.
+		r.n.mu.Lock()
+		delete(r.n.receivers, r.id)
+		r.n.mu.Unlock()
+	})
 }

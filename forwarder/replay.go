@@ -81,12 +81,11 @@ func checkOrdered(address string, scheme Replayer, name string) *engine.LinkErro
 type pendingReplay struct {
 	r          *receiver
 	name, from string
-	answer     *wire.Source
-	target     *wire.Target
+	accept     func() // answers its attach
 }
 
 // replayAsked returns the replay that a receiver asks for, or nil.
-func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string, f *filters) (*pendingReplay, *engine.LinkError) {
+func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name string, f *filters) (*pendingReplay, *engine.LinkError) {
 	src := l.Remote().Source
 	v, asked := f.apply(fromTime)
 	if !asked {
@@ -108,7 +107,7 @@ func (c *conn) replayAsked(l *engine.Link, scheme Replayer, name, address string
 		return nil, &engine.LinkError{Condition: wire.CondNotAllowed,
 			Text: "from_time: past events have lost their application properties, so a selector cannot test them: attach without from_time, or without the selector"}
 	}
-	return &pendingReplay{name: name, from: from, answer: answerTo(src, address, f.applied), target: l.Remote().Target}, nil
+	return &pendingReplay{name: name, from: from}, nil
 }
 
 // These are the first and the last time that RFC 3339 can express.
@@ -145,9 +144,10 @@ func (b *pendingReplay) begin() {
 	f.previous = nil
 	f.scheme.Replay(b.name, f.key, b.from, func(p Replay) {
 		c := r.c
+		defer c.n.awaitEdits() // The scheme forwards nothing until the route is there.
 		c.lock()
 		defer c.release()
-		if r.checkGrant(); r.routeState == routeRemoved || r.l == nil { // It was detached meanwhile.
+		if r.checkGrant(); r.l == nil { // It was detached meanwhile.
 			return
 		}
 		if p != nil {
@@ -156,9 +156,7 @@ func (b *pendingReplay) begin() {
 		} else {
 			f.next = f.scheme.Now()
 		}
-		c.pendingRoutes = append(c.pendingRoutes, r)
-		r.l.Accept(b.answer, b.target, 0, engine.AttachOptions{})
-		r.l.Resume()
+		r.addRoute(r.subscription(), b.accept)
 	})
 }
 

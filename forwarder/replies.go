@@ -76,7 +76,7 @@ func replyPattern(id string) string { return replyPrefix + id + "/*" }
 type replyRoutes struct {
 	secret [32]byte // new for each process: see key
 
-	mu     sync.Mutex // guards what follows; taken under a connection's lock, held while writing the table
+	mu     sync.Mutex // guards what follows; taken under a connection's lock, and held to queue edits
 	nodes  map[string]*replyHolder
 	recent list.List // of *replyPath, most recently used first
 
@@ -93,7 +93,7 @@ type connReplies struct {
 	warned    bool              // the log has said that another client has that id
 }
 
-// peerReplies is the link on which a dialled router returns replies. The peer's lock guards it.
+// peerReplies owns the link on which a dialled router returns replies. The peer's lock guards it.
 type peerReplies struct {
 	link    *inboundLink
 	retryAt int64 // no attach is sent before this time
@@ -148,7 +148,7 @@ func (p *peer) attachReplyLink(at int64) {
 		p.s = s
 	}
 	address := replyPattern(p.n.id)
-	in := &inboundLink{c: c, kind: replyLink}
+	in := &inboundLink{c: c, kind: replyLink, owner: &p.replies}
 	if p.member != nil {
 		in.inlet.own = fromMemberScheme
 	}
@@ -171,20 +171,29 @@ func (p *peer) attachReplyLink(at int64) {
 // capPattern is the source capability of a receiver whose address is a pattern.
 const capPattern = wire.Symbol("fingerpost:pattern")
 
-// repliesEnded schedules a new attach after the reply link was lost. The caller holds the lock.
-func (p *peer) repliesEnded(in *inboundLink, err error) {
-	if p.replies.link != in {
-		return
-	}
-	p.replies.link, p.replies.retryAt = nil, now()+int64(time.Second)
-	if err != nil && p.c != nil && p.c.c.Engine.IsOpen() {
-		p.replies.retryAt += int64(4 * time.Second)
-		if !p.replies.warned {
-			p.n.log.Warn("hop sends no replies", "hop", p.endpoint.Text, "error", err)
+func (x *peerReplies) handleAttached(*engine.Link) {
+	x.warned = false
+	x.link.c.dialled.attachHeld()
+	x.link.scheduleCredit()
+}
+
+// handleDetached schedules a new attach.
+func (x *peerReplies) handleDetached(err error) {
+	c := x.link.c
+	x.link, x.retryAt = nil, now()+int64(time.Second)
+	if err != nil && c.c.Engine.IsOpen() {
+		x.retryAt += int64(4 * time.Second)
+		if !x.warned {
+			c.n.log.Warn("hop sends no replies", "hop", c.dialled.endpoint.Text, "error", err)
 		}
-		p.replies.warned = true
+		x.warned = true
 	}
 }
+
+func (x *peerReplies) limitCredit(have, free int) int { return x.link.creditForSender(have, free) }
+func (*peerReplies) admit(*delivery) bool             { return true }
+func (*peerReplies) holds(*delivery, *plan) bool      { return false }
+func (*peerReplies) handleOutcome(*delivery, Outcome) {}
 
 // checkReply finds the address of a message on a reply link. It rejects the message and returns false
 // unless that is a reply address.
@@ -283,18 +292,14 @@ func (x *replyRoutes) addPath(id string, r *receiver, usedAt int64) {
 	p := &replyPath{id: id, to: r, movedAt: usedAt}
 	p.usedAt.Store(usedAt)
 	if r.paths.Len() >= maxPathsOfConn {
-		x.drop(x.oldest(r.paths))
+		x.drop(c, x.oldest(r.paths))
 	}
 	if x.recent.Len() >= maxPaths && x.nodes[id] == nil {
-		x.drop(x.oldest(&x.recent))
+		x.drop(c, x.oldest(&x.recent))
 	}
-	_, err := c.n.core.Do(c.caller, admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny})
-	if err != nil {
-		c.n.log.Warn("no way back for replies", "node", id, "error", err)
-		return
-	}
+	c.editTable(admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny}, nil)
 	if h := x.nodes[id]; h != nil {
-		x.drop(h.path)
+		x.drop(c, h.path)
 	}
 	x.nodes[p.id] = &replyHolder{path: p}
 	p.all, p.own = x.recent.PushFront(p), r.paths.PushFront(p)
@@ -330,15 +335,11 @@ func (x *replyRoutes) oldest(l *list.List) *replyPath {
 	return nil
 }
 
-// drop removes a path and its route. The caller holds x.mu.
-func (x *replyRoutes) drop(p *replyPath) {
-	if p == nil || p.gone.Load() {
-		return
-	}
-	x.forget(p)
-	n := p.to.n
-	if _, err := n.core.Do(admin.Caller{}, admin.Withdraw{Origin: p.origin()}); err != nil {
-		n.log.Error("withdraw failed", "origin", p.origin(), "error", err)
+// drop removes a path and its route. The caller holds x.mu and the lock of c.
+func (x *replyRoutes) drop(c *conn, p *replyPath) {
+	if p != nil && !p.gone.Load() {
+		x.forget(p)
+		c.withdraw(p.origin())
 	}
 }
 
@@ -351,11 +352,13 @@ func (x *replyRoutes) forget(p *replyPath) {
 }
 
 // sweep removes the paths that have had no request for pathLife.
-func (x *replyRoutes) sweep(at int64) {
+func (x *replyRoutes) sweep(self *conn, at int64) {
+	self.lock()
+	defer self.release()
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for p := x.oldest(&x.recent); p != nil && at-p.movedAt >= int64(pathLife); p = x.oldest(&x.recent) {
-		x.drop(p)
+		x.drop(self, p)
 	}
 }
 
@@ -380,15 +383,13 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 	}
 	r := c.newReceiver(l, replyPattern(c.peerID))
 	r.toRouter, r.paths = true, list.New()
-	if err := c.n.replies.claim(r, text); err != nil {
-		c.n.removeReceiver(r)
-		l.Context = nil
+	source, target := l.Remote().Source, l.Remote().Target
+	if err := c.n.replies.claim(r, text, func() { l.Accept(source, target, 0, engine.AttachOptions{}) }); err != nil {
 		l.Refuse(err)
 		return
 	}
-	c.replies.link = r
+	l.Context, c.replies.link = r, r
 	c.n.count.by.links[linkReceiver].Add(1)
-	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 }
 
 // isRouter reports whether a peer that claims a node id is treated as a router. If there are users,
@@ -398,8 +399,9 @@ func (c *conn) isRouter() bool {
 	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || a.Users == nil || a.trust.Local(c.arrival()))
 }
 
-// claim routes a node's replies to its own link, along with the paths over its older links.
-func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
+// claim routes a node's replies to its own link, along with the paths over its older links. accept
+// answers the attach.
+func (x *replyRoutes) claim(r *receiver, key string, accept func()) *engine.LinkError {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.nodes[r.c.peerID]
@@ -407,18 +409,19 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 		if r.c.member == nil {
 			return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this node go to another connection, which shows another key"}
 		}
-		h.evict(key) // A member has proven its id.
+		for old := range h.own { // A member has proven its id.
+			r.c.withdraw(old.origin())
+		}
+		clear(h.own)
+		h.key = key
 	}
 	if h != nil {
-		x.drop(h.path)
+		x.drop(r.c, h.path)
 	}
 	if h == nil || h.path != nil {
 		h = &replyHolder{key: key, own: map[*receiver]struct{}{}}
 	}
-	_, err := r.n.core.Do(r.c.caller, admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order})
-	if err != nil {
-		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()}
-	}
+	r.addRoute(admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order}, accept)
 	for old := range h.own {
 		for n := old.paths.Len(); n > 0 && old.paths.Len() > 0; n-- {
 			p := old.paths.Back().Value.(*replyPath)
@@ -431,19 +434,7 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	return nil
 }
 
-// evict takes a node's replies from the links that have them, for one with another key. The caller
-// holds replyRoutes.mu.
-func (h *replyHolder) evict(key string) {
-	for old := range h.own {
-		if _, err := old.n.core.Do(admin.Caller{}, admin.Withdraw{Origin: old.origin()}); err != nil {
-			old.n.log.Error("withdraw failed", "origin", old.origin(), "error", err)
-		}
-	}
-	clear(h.own)
-	h.key = key
-}
-
-// release removes the routes to a detached reply link. The caller holds the connection's lock.
+// release removes the paths over a detached reply link. The caller holds the connection's lock.
 func (x *replyRoutes) release(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -458,9 +449,5 @@ func (x *replyRoutes) release(r *receiver) {
 	if r.c.replies.link == r {
 		r.c.replies.link, r.c.replies.paths = nil, nil
 	}
-	for _, origin := range []string{r.origin(), r.origin() + "/"} {
-		if _, err := r.n.core.Do(r.c.caller, admin.Withdraw{Origin: origin}); err != nil {
-			r.n.log.Error("withdraw failed", "origin", origin, "error", err)
-		}
-	}
+	r.c.withdraw(r.origin() + "/")
 }

@@ -52,8 +52,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if step != retryEnded {
 		return step
 	}
-	if c.cause == cause.Released && c.counts() && d.link != nil && d.link.source != nil {
-		d.link.source.setAside(d)
+	if s := d.link.source(); s != nil && c.cause == cause.Released && c.counts() {
+		s.setAside(d)
 	}
 	if !picked && c.cause == cause.Released && d.retry(c) {
 		return retryResend
@@ -270,7 +270,8 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	if q == nil || q.peer != nil && q.peer.member == nil { // Any other hop that is gone might be found gone again, without end.
 		return false
 	}
-	if l == nil || d.in == nil || !l.hasTarget || l.kind == managementLink || l.kind == sourceLink || l.l == nil || l.l.Gone() || d.answered || len(d.copies) != 1 || c.inDoubt {
+	isAwaited := d.in != nil && !d.answered && l.l != nil && !l.l.Gone()
+	if !isAwaited || len(d.copies) != 1 || c.inDoubt || !l.rules().waitsAgain || !l.hasTarget && !l.isForTemporaryQueue(d) {
 		return false
 	}
 	d.conn.countEnded(c)
@@ -280,7 +281,8 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	d.releaseCopy(c.role)
 	clear(d.copies)
 	d.copies = d.copies[:0]
-	l.waitForRouteInOrder(d)
+	d.ensureExtras().orphanedAt = now()
+	l.hold(heldMessage{d: d})
 	return true
 }
 

@@ -28,7 +28,7 @@ func (l *inboundLink) giveName(d *delivery, name string) {
 // readGivenName applies the name that the router at the other end has given a message, if any.
 func (l *inboundLink) readGivenName(d *delivery) {
 	section := d.scan.DeliveryAnnotations.Of(d.Payload)
-	if len(section) == 0 || l.c.peerID == "" || l.kind == replyLink || d.extras().givenName != "" {
+	if len(section) == 0 || l.c.peerID == "" || !l.rules().takesNames || d.extras().givenName != "" {
 		return
 	}
 	raw, ok, err := wire.LookupAnnotation(section, routeByKey)

@@ -161,8 +161,8 @@ func (d *delivery) settle(o Outcome) {
 	if d.stream != nil && d.stream.delayOutcome(o) {
 		return
 	}
-	if d.in != nil && d.link.source != nil {
-		d.link.source.handleOutcome(d, o)
+	if d.in != nil && d.link.owner != nil {
+		d.link.owner.handleOutcome(d, o)
 	}
 	if d.traced {
 		d.traceOutcome(o)

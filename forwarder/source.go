@@ -53,7 +53,7 @@ type source struct {
 	blank  Message     // finds the plan of the link's target
 	marks  sourceMarks
 
-	heldMessages
+	sourceFailures
 	window pullWindow
 	owed   owedMessages
 	pause  *sourcePause // nil unless the source is paused
@@ -145,7 +145,7 @@ func (s *source) noteError(text string) {
 // holds the lock.
 func (s *source) attach(c *conn) {
 	s.idleLink = nil
-	in := &inboundLink{c: c, kind: sourceLink, source: s, target: s.config.To, hasTarget: s.config.To != ""}
+	in := &inboundLink{c: c, kind: sourceLink, owner: s, target: s.config.To, hasTarget: s.config.To != ""}
 	from := &wire.Source{Address: s.peer.endpoint.Name, HasAddress: true}
 	for _, name := range s.config.Capabilities {
 		from.Capabilities = append(from.Capabilities, wire.Symbol(name))
@@ -185,19 +185,19 @@ func (s *source) handleAttached(l *engine.Link) {
 	s.link.scheduleCredit()
 }
 
-// handleDetached forgets the link and what it held, which the broker now has back.
+// handleDetached forgets the link. The broker has its messages back.
 func (s *source) handleDetached(err error) {
 	l := s.link
 	isIdle := s.idleLink != nil
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
-	if l.credit.inFlight > len(s.held) {
+	if l.gone.Store(true); l.credit.inFlight > len(s.held()) {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}
 	s.report.Received += l.messages
 	s.link, s.attached, s.window = nil, false, pullWindow{}
-	s.dropHeld()
+	s.abandoned, s.missingAtHops = 0, nil
 	if l.c.c.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))
 	}
@@ -223,7 +223,7 @@ const retireGrace = 5 * time.Second
 // caller holds the lock.
 func (s *source) checkLink(at int64) {
 	switch {
-	case s.isRetired() && (s.link == nil || s.link.credit.inFlight == len(s.held) || at-s.retiredAt.Load() > int64(retireGrace)):
+	case s.isRetired() && (s.link == nil || s.link.credit.inFlight == len(s.held()) || at-s.retiredAt.Load() > int64(retireGrace)):
 		s.cancel()
 	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
 		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
@@ -246,7 +246,7 @@ func (s *source) isQuiet() bool {
 // streamFrom returns the size in bytes beyond which a message of the link is streamed. A source keeps
 // larger messages whole than other links, because it can retry only those.
 func (l *inboundLink) streamFrom() int {
-	if l.source == nil {
+	if l.kind != sourceLink {
 		return streamThreshold
 	}
 	return int(max(min(maxWhole, l.c.n.budget.Limit()/16), streamThreshold))

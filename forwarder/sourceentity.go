@@ -47,7 +47,7 @@ const (
 func (s *source) describe() SourceState {
 	defer s.lock()()
 	x := s.report
-	x.Source, x.Origin, x.Held, x.Warning = s.config, s.origin, len(s.held), s.warning()
+	x.Source, x.Origin, x.Held, x.Warning = s.config, s.origin, len(s.held()), s.warning()
 	l := s.link
 	if s.idleLink != nil {
 		x.State, x.WaitingFor = sourceWaiting, cmp.Or(s.missingForTarget(), "its link")+" (detached)"
@@ -56,7 +56,7 @@ func (s *source) describe() SourceState {
 		return x
 	}
 	x.Received += l.messages
-	x.InFlight = l.credit.inFlight - len(s.held)
+	x.InFlight = l.credit.inFlight - len(s.held())
 	x.State = sourceRunning
 	if p := s.pause; p != nil {
 		x.State, x.LastError = sourcePaused, p.reason

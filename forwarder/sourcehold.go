@@ -1,8 +1,6 @@
 package forwarder
 
 import (
-	"cmp"
-	"slices"
 	"strconv"
 	"time"
 
@@ -15,10 +13,9 @@ import (
 // message that cannot be delivered gets no outcome. The source holds it, unsettled, and routes it again
 // until it is accepted.
 
-// heldMessages are the messages that a source holds. The source's lock guards them.
-type heldMessages struct {
-	held      []heldMessage // in the order of their arrival
-	abandoned int           // streamed messages that failed; only the broker can send these again
+// sourceFailures is what a source knows of the messages that have failed. The source's lock guards it.
+type sourceFailures struct {
+	abandoned int // streamed messages that failed; only the broker can send these again
 
 	// missingAtHops says, by delivery.seq, what the messages lack whose latest attempt failed at a dialled
 	// hop. They are held, or in flight again.
@@ -29,31 +26,15 @@ type heldMessages struct {
 		until int64
 		delay time.Duration // doubles until a message is accepted
 	}
-
-	// A new message must not overtake held ones that are about to go.
-	resuming   bool   // held messages are on their way to their outlets
-	recheckDue bool   // a held message is due now
-	generation uint64 // of the table at the latest recheck
 }
 
-type heldMessage struct {
-	d   *delivery // has no copies
-	why holdReason
-	due int64 // when it is routed again
-
-	// plan is that of the attempt that failed, or nil. The message is due once the plan is invalid, so
-	// that it keeps its place when its receiver is replaced.
-	plan *plan
+// held returns the messages that the source holds. The caller holds the lock.
+func (s *source) held() []heldMessage {
+	if s.link == nil {
+		return nil
+	}
+	return s.link.held.messages
 }
-
-type holdReason uint8
-
-const (
-	heldForRoute holdReason = iota // it is also due when the table changes
-	heldForRetry
-	heldForCapacity // it is due at heldMessages.pushBack.until, as far as the pace allows
-	heldRefused     // it is due when the source's pause ends
-)
 
 // lastRetryDelay bounds the delay before a failed message is routed again.
 const lastRetryDelay = 5 * time.Second
@@ -108,16 +89,18 @@ func (p *plan) missingTarget(groups []int32) *planTarget {
 	return nil
 }
 
-// forward is conn.forward for a message that is new or was held. It reports whether it added copies to
-// b. The caller holds the lock.
-func (s *source) forward(d *delivery, b *batch) bool {
+// admit begins an attempt to deliver a message.
+func (s *source) admit(d *delivery) bool {
 	l, c := d.link, d.conn
-	if s.isRetired() {
-		s.hold(heldMessage{d: d, why: heldRefused})
+	if d.extras().pulled != nil && !c.scanHead(d) { // handOver has copied it.
 		return false
 	}
 	if s.selects && !s.selector.Match(c.inquire(s.n.table.Snapshot(), &d.Message).property) {
 		s.pauseFor(nil, "the broker does not apply the selector, and has sent a message that does not match: use a source without a selector")
+		s.hold(heldMessage{d: d, why: heldRefused})
+		return false
+	}
+	if s.isRetired() || s.n.draining.Load() && d.extras().pulled != nil { // The end of the link gives it back.
 		s.hold(heldMessage{d: d, why: heldRefused})
 		return false
 	}
@@ -127,44 +110,31 @@ func (s *source) forward(d *delivery, b *batch) bool {
 	if s.beginAttempt(d); !l.screen(d) {
 		return false
 	}
-	if b == &c.reader.batch {
-		s.noteWarnings(d)
-	}
-	if d.expiresAt != 0 && d.isExpired(now()) { // screen goes by the time of arrival.
-		d.fail(cause.Expired, nil)
-		return false
-	}
-	d.retainIfUnsettled()
+	s.noteWarnings(d)
 	if to, _ := d.ownAddress(); len(to) == 0 {
-		s.n.count.unrouted.Add(1)
+		d.countUnrouted()
 		d.reject(cause.Unroutable, wire.CondNotFound, "the message has no to, and neither has the source")
 		return false
 	}
-	p := s.n.findPlan(l, &d.Message)
-	l.sampleAddress(d, p)
-	switch {
-	case d.stream == nil && s.wouldOvertake(b):
-		s.hold(heldMessage{d: d, why: heldForRetry})
-	case !c.mayUse(l, d, p):
-		d.fail(cause.Unauthorized, nil)
-	case p.declined != 0 && !s.holdsDeclined(d, p):
-		return c.decline(l, d, p, b)
-	case p.hasReceiver():
-		if !p.discarded && !p.refuses {
-			s.window.noteDestination(p, c.clock())
-		}
-		return c.dispatch(l, d, p, b)
-	default:
-		if b == &c.reader.batch { // It counts once, when it arrives.
-			s.n.count.unrouted.Add(1)
-			s.n.countNotFound(l, d, p)
-		}
-		if s.onlyPlan() == nil {
-			s.setAside(d)
-		}
-		s.hold(heldMessage{d: d, why: heldForRoute, due: c.clock() + int64(lastBackOff)})
+	return true
+}
+
+// holds keeps a message that has no receiver until it has one.
+func (s *source) holds(d *delivery, p *plan) bool {
+	if p.hasReceiver() && !p.discarded && !p.refuses {
+		s.window.noteDestination(p, d.conn.clock())
 	}
-	return false
+	if p.hasReceiver() || p.declined != 0 && !s.holdsDeclined(d, p) {
+		return false
+	}
+	if d.countUnrouted() {
+		s.n.countNotFound(d.link, d, p)
+	}
+	if s.onlyPlan() == nil {
+		s.setAside(d)
+	}
+	s.hold(heldMessage{d: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
+	return true
 }
 
 // holdsDeclined reports whether a message that no selector takes waits for a receiver that does. One
@@ -174,36 +144,14 @@ func (s *source) holdsDeclined(d *delivery, p *plan) bool {
 	return why == cause.Unselected && (p.declined&routetable.SelectiveCompeting == 0 || s.n.deadLetterName(p.deadLetter) == "")
 }
 
-// wouldOvertake reports whether a message that was just looked up has to wait behind held ones. Those may
-// be due, be on their way in another batch than b, or have been looked up in an older table.
-func (s *source) wouldOvertake(b *batch) bool {
-	isNew := b == &s.link.c.reader.batch
-	return isNew && s.resuming || len(s.held) > 0 && (isNew && s.recheckDue || s.link.plans.generation != s.generation)
-}
-
-// hold adds a message to those that are held. The caller holds the lock.
+// hold adds a message to those that are held. Only the broker can send a streamed one again.
 func (s *source) hold(h heldMessage) {
-	if h.d.stream != nil {
+	if l := h.d.link; l.mayHold(h.d) {
+		l.hold(h)
+		l.scheduleCredit()
+	} else {
 		h.d.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil)) // handleOutcome keeps this from the broker.
-		return
 	}
-	h.d.retainPayload()
-	i, _ := slices.BinarySearchFunc(s.held, h.d.seq, func(x heldMessage, seq uint64) int { return cmp.Compare(x.d.seq, seq) })
-	s.held = slices.Insert(s.held, i, h)
-	if h.why == heldForRetry && h.due == 0 {
-		s.recheckDue = true
-		s.n.scheduleRecheck()
-	}
-	h.d.link.scheduleCredit()
-}
-
-// dropHeld ends the held messages of a link that is gone. The caller holds the lock.
-func (s *source) dropHeld() {
-	for _, h := range s.held {
-		h.d.in = nil
-		h.d.fail(cause.SenderGone, nil)
-	}
-	s.held, s.abandoned, s.missingAtHops = nil, 0, nil
 }
 
 // handleOutcome decides whether the broker gets the outcome of a message. If it does not, d.in is nil
@@ -231,7 +179,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		return
 	}
 	s.noteMissingAtHop(d)
-	h := heldMessage{d: d.handOver(o, history), why: heldForRetry, plan: d.plan}
+	h := heldMessage{d: d.handOver(o, history), plan: d.plan}
 	if why == cause.Modified {
 		s.setAside(h.d)
 	} else if _, isAside := s.window.aside[d.seq]; !isAside {
@@ -245,7 +193,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		h.why = heldForCapacity
 		s.backOff()
 	case failures > 1:
-		h.due = now() + int64(min(firstBackOff<<min(failures-2, 10), lastRetryDelay))
+		h.why, h.due = heldForRetry, now()+int64(min(firstBackOff<<min(failures-2, 10), lastRetryDelay))
 	}
 	s.hold(h)
 }
@@ -258,6 +206,11 @@ func (s *source) backOff() {
 	}
 }
 
+// mayRetry reports whether a message that met back-pressure may go, beside some that are in flight.
+func (s *source) mayRetry(at int64, inFlight int) bool {
+	return at >= s.pushBack.until && inFlight < s.window.pace.width+lookahead
+}
+
 // noteAccepted widens the source's window, and lets the next held message take the place of this one.
 // The caller holds the lock.
 func (s *source) noteAccepted(d *delivery) {
@@ -265,7 +218,7 @@ func (s *source) noteAccepted(d *delivery) {
 	if p, x := d.plan, &d.extras().attempt; p != nil && (p.hops.dialled || p.hops.member || p.hops.foreign) {
 		s.window.pace.noteAccepted(time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
 	}
-	if len(s.held) > 0 && s.held[0].why == heldForCapacity {
+	if len(s.held()) > 0 && s.held()[0].why == heldForCapacity {
 		s.n.scheduleRecheck()
 	}
 }
@@ -287,54 +240,6 @@ func (d *delivery) handOver(o Outcome, history *pullHistory) *delivery {
 	next.link.credit.inFlight++
 	next.charge(deliveryBytes + next.bufferBytes())
 	x := next.ensureExtras()
-	x.pulled, x.forgetsPasses = history, d.extras().forgetsPasses
+	x.pulled, x.forgetsPasses, x.wasUnrouted = history, d.extra.forgetsPasses, true
 	return next
-}
-
-// recheck routes the held messages that are due, and revises the link's credit. The clock calls it
-// without a lock.
-func (s *source) recheck(at int64) {
-	var b batch
-	for {
-		release := s.lock()
-		s.checkPause(at)
-		sent := s.routeHeld(&b, at)
-		s.resuming = sent
-		s.checkLink(at)
-		release()
-		if !sent {
-			return
-		}
-		b.deliver(s.n, false)
-	}
-}
-
-// routeHeld adds the copies of the held messages that are due to b, and reports whether there were
-// any. The caller holds the lock.
-func (s *source) routeHeld(b *batch, at int64) (sent bool) {
-	if len(s.held) == 0 || s.isRetired() || s.n.draining.Load() {
-		return false
-	}
-	table := s.n.table.Snapshot()
-	all, tableChanged := s.held, table.Generation() != s.generation
-	capacity := s.window.pace.width + lookahead - (s.link.credit.inFlight - len(all))
-	s.held, s.generation, s.recheckDue = nil, table.Generation(), false
-	for _, h := range all {
-		isDue := h.d.isExpired(at) || tableChanged && (h.plan == nil || !h.plan.isValid(s.n, table))
-		switch h.why {
-		case heldRefused:
-			isDue = false
-		case heldForCapacity:
-			isDue = isDue || at >= s.pushBack.until && capacity > 0
-			capacity--
-		default:
-			isDue = isDue || h.due <= at
-		}
-		if isDue {
-			sent = h.d.conn.scanHead(h.d) && s.forward(h.d, b) || sent
-		} else {
-			s.hold(h)
-		}
-	}
-	return sent
 }

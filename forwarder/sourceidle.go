@@ -30,8 +30,8 @@ func (s *source) checkIdle(at int64) {
 		s.idleSince = at
 	}
 	idle := time.Duration(at - s.idleSince)
-	if l := s.link; l != nil && l.credit.inFlight == len(s.held) && (idle >= detachHoldingAfter || idle >= detachAfter && len(s.held) == 0) {
-		s.n.log.Info("source detached until it has a receiver", "source", s.config.Name, "held", len(s.held))
+	if l := s.link; l != nil && l.credit.inFlight == len(s.held()) && (idle >= detachHoldingAfter || idle >= detachAfter && len(s.held()) == 0) {
+		s.n.log.Info("source detached until it has a receiver", "source", s.config.Name, "held", len(s.held()))
 		s.idleLink = l
 		l.l.Detach(nil)
 	}

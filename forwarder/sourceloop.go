@@ -33,11 +33,12 @@ type sourceMarks struct {
 // by an address. For a pulled message that includes its queue: the message may have entered the
 // queue by the same address, and loops only if it comes out of there again. l may be nil.
 func (l *inboundLink) passName(address string) string {
-	if l == nil || l.source == nil {
+	s := l.source()
+	if s == nil {
 		return address
 	}
-	x := &l.source.marks
-	if queue := l.source.peer.endpoint.Text; x.passName == "" || x.passName[len(queue)+1:] != address {
+	x := &s.marks
+	if queue := s.peer.endpoint.Text; x.passName == "" || x.passName[len(queue)+1:] != address {
 		x.passName = queue + " " + address
 	}
 	return x.passName

@@ -57,7 +57,7 @@ const retryDeadLetterAfter = 10 * time.Second
 
 // watchPlans has the pause end when a refused message, or its dead letter, would go elsewhere.
 func (p *sourcePause) watchPlans(d *delivery) {
-	c, s := d.conn, d.link.source
+	c, s := d.conn, d.link.source()
 	watch := func(x *plan) {
 		if x != nil && !slices.Contains(p.plans, x) {
 			p.plans = append(p.plans, x)
@@ -128,7 +128,7 @@ func (s *source) checkPause(at int64) {
 		s.endPause(true)
 	case p.retryAt != 0 && at >= p.retryAt, p.deadLetter != s.n.deadLetterName(""),
 		p.declinedIn != 0 && p.declinedIn != table.Generation(),
-		slices.ContainsFunc(s.held, func(h heldMessage) bool { return h.why == heldRefused && h.d.isExpired(at) }),
+		slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.why == heldRefused && h.d.isExpired(at) }),
 		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.isValid(s.n, table) }):
 		s.endPause(false)
 	}
@@ -136,7 +136,7 @@ func (s *source) checkPause(at int64) {
 
 // awaitsRoute reports whether a message is held for a route.
 func (s *source) awaitsRoute(d *delivery) bool {
-	return slices.ContainsFunc(s.held, func(h heldMessage) bool { return h.d == d && h.why == heldForRoute })
+	return slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.d == d && h.why == heldForReceiver })
 }
 
 // resumeByOperator ends the pause, and reports whether there was one. The caller holds no lock.
@@ -161,12 +161,12 @@ func (s *source) endPause(mended bool) {
 		s.disconnect(errReattach)
 		return
 	}
-	for i := range s.held {
-		h := &s.held[i]
+	for i := range s.held() {
+		h := &s.held()[i]
 		if h.why != heldRefused {
 			continue
 		}
-		h.why, s.recheckDue = heldForRetry, true
+		h.why, s.link.held.blocks = heldInOrder, true
 		p.trial = append(p.trial, copyRef{d: h.d, serial: h.d.serial.Load()})
 		if mended {
 			h.d.forgetObstacles()

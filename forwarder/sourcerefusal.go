@@ -38,7 +38,7 @@ func (d *delivery) reviseOutcome(c *Copy, more *[]*Copy) retryStep {
 // deliverElsewhere moves a copy whose receiver has answered undeliverable-here (AMQP 1.0 part 3, 3.4.5)
 // to another route of its group. If there is none, the copy is rejected.
 func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
-	source := d.link.source
+	source := d.link.source()
 	if source != nil && !c.isBarred() {
 		d.ensureHistory().barred = append(d.ensureHistory().barred, c.outlet())
 	}
@@ -63,8 +63,8 @@ func (c *Copy) isBarred() bool {
 // isWithdrawn reports whether the broker has the copy's message back, or is about to. To send the copy
 // would deliver the message twice. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
-	l := c.in.link
-	return l != nil && l.source != nil && !c.droppable && !c.in.wantsNoOutcome() && (l.gone.Load() || l.source.isRetired())
+	s := c.in.link.source()
+	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.gone.Load() || s.isRetired())
 }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.

@@ -20,8 +20,8 @@ func (s *source) waitingFor() string {
 	if missing := s.missingForTarget(); missing != "" {
 		return missing
 	}
-	if i := slices.IndexFunc(s.held, func(h heldMessage) bool { return h.why == heldForRoute }); i >= 0 {
-		d := s.held[i].d
+	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.why == heldForReceiver }); i >= 0 {
+		d := s.held()[i].d
 		if s.n.findPlan(s.link, &d.Message).declined != 0 {
 			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
 		}
@@ -34,7 +34,7 @@ func (s *source) waitingFor() string {
 			oldest, missing = seq, text
 		}
 	}
-	if missing == "" && (len(s.held) >= maxHeld || slices.ContainsFunc(s.held, func(h heldMessage) bool { return h.due != 0 })) {
+	if missing == "" && (len(s.held()) >= maxHeld || slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.due != 0 })) {
 		return "receivers that accept the held messages"
 	}
 	return missing

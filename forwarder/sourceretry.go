@@ -56,7 +56,7 @@ func (m *Message) fingerprint() uint64 {
 // beginAttempt gives a message what it takes along from its source. The caller holds the lock.
 func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
-	x.attempt = pullAttempt{beganAt: d.conn.clock(), inFlight: d.link.credit.inFlight - len(s.held), pullMark: s.pullMark()}
+	x.attempt = pullAttempt{beganAt: d.conn.clock(), inFlight: d.link.credit.inFlight - len(s.held()), pullMark: s.pullMark()}
 	if x.pulled != nil {
 		x.attempt.barred = x.pulled.barred
 	}

@@ -162,7 +162,10 @@ func (x *sourceSet) recheck(at int64) int {
 	}
 	all := x.all()
 	for _, s := range all {
-		s.recheck(at)
+		release := s.lock()
+		s.checkPause(at)
+		s.checkLink(at)
+		release()
 	}
 	return len(all)
 }

@@ -39,17 +39,15 @@ type pullWindow struct {
 // demand is how many messages a hop can have at once, and how many of these it lacks.
 type demand struct{ total, spare int }
 
-// grantCredit gives the broker credit, or takes some back. have is the broker's credit, and free is
-// what the link's own window allows. The caller holds the lock.
-func (s *source) grantCredit(have, free int) {
+// limitCredit returns the credit that the broker should have. It may be less than it has.
+func (s *source) limitCredit(have, free int) int {
 	l := s.link
 	if !s.attached || s.isRetired() || s.pause != nil || s.missingForTarget() != "" {
 		s.window.pace, s.window.fullSince = pace{}, 0
-		l.l.Grant(0)
-		return
+		return 0
 	}
-	if s.resuming {
-		return
+	if l.held.resuming {
+		return have
 	}
 	want, most := s.wantedCredit()
 	if want <= 0 && have == 0 {
@@ -61,10 +59,11 @@ func (s *source) grantCredit(have, free int) {
 	}
 	switch {
 	case have > most:
-		l.l.Grant(uint32(max(want, 0)))
+		return max(want, 0)
 	case want > have+have/3: // Less is not worth a flow frame.
-		l.l.Grant(uint32(want))
+		return want
 	}
+	return have
 }
 
 // wantedCredit returns the credit that the broker should have, and the most that it may keep. The two
@@ -82,7 +81,7 @@ func (s *source) wantedCredit() (want, most int) {
 		want, most = others, max(most, others)
 	}
 	bound := unlimited
-	if held := max(len(s.held), len(w.aside)); held > 0 {
+	if held := max(len(s.held()), len(w.aside)); held > 0 {
 		bound = maxHeld - held
 	}
 	if s.config.Prefetch > 0 {

@@ -75,7 +75,7 @@ var chunks = sync.Pool{New: func() any { return new(chunk) }}
 // startStream turns the link's partial message into a stream, if it is large enough and its
 // properties are complete. The caller holds the lock.
 func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
-	if l.kind == managementLink || len(l.reassembly.parts) <= l.streamFrom() {
+	if !l.rules().isTraffic || len(l.reassembly.parts) <= l.streamFrom() {
 		return false
 	}
 	var scan wire.Sections
@@ -357,7 +357,7 @@ func (s *stream) abort() {
 	s.c.n.count.aborted.Add(1)
 	d.in = nil
 	s.cancel()
-	l.wait.remove(d)
+	l.unhold(d)
 	if d.counting == 0 && !d.answered {
 		d.fail(cause.Incomplete, nil)
 	}
@@ -428,7 +428,7 @@ func (s *stream) giveUp() {
 	if d == nil || s.arrived {
 		return
 	}
-	s.l.wait.remove(d)
+	s.l.unhold(d)
 	s.cancel()
 	if o == nil || o.Kind == wire.Accepted {
 		s.c.n.count.aborted.Add(1)

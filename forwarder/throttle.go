@@ -75,7 +75,7 @@ func (l *inboundLink) leaveSession() {
 
 // isOverdrawn reports whether the link holds much more than its share and may still send more.
 func (l *inboundLink) isOverdrawn() bool {
-	return l.l != nil && l.kind != managementLink && l.l.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.c.n.fairShare()
+	return l.l != nil && l.rules().isTraffic && l.l.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.c.n.fairShare()
 }
 
 // noteComplete notes that a whole message has arrived, or the first part of a stream, before it is
@@ -278,7 +278,7 @@ func (l *inboundLink) wouldQueue() bool {
 func (c *conn) endUnfinished(f *inboundSession) {
 	f.finishBy = 0
 	c.c.Engine.Links(func(l *engine.Link) {
-		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.reassembly.parts != nil && in.kind != managementLink {
+		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.reassembly.parts != nil && in.rules().isTraffic {
 			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message was begun and not finished while the router is short of memory"})
 		}
 	})

@@ -25,7 +25,7 @@ const maxTraced = 1000
 
 // beginTrace gives a message a record if a trace selects it, by its own address or its link's target.
 func (l *inboundLink) beginTrace(d *delivery) {
-	if d.traced || l.kind == managementLink {
+	if d.traced || !l.rules().isTraffic {
 		return
 	}
 	if d.findRouterAnnotations(); d.annotated {
@@ -64,8 +64,8 @@ func (d *delivery) senderName() string {
 	switch c, l := d.conn, d.link; {
 	case d.extras().isLetter:
 		return "dead letter"
-	case l.source != nil:
-		return "source " + l.source.config.Name
+	case l.source() != nil:
+		return "source " + l.source().config.Name
 	case l.kind == inletLink:
 		return cmp.Or(c.account.Name, "adapter")
 	default:
@@ -108,7 +108,7 @@ func (d *delivery) traceOutcome(o Outcome) {
 	case o.Kind == wire.Accepted:
 	case d.Settled:
 		x.Outcome = "dropped"
-	case d.link.source != nil && d.in == nil && !d.extra.isLetter:
+	case d.link.source() != nil && d.in == nil && !d.extra.isLetter:
 		x.Outcome = "held"
 	}
 }

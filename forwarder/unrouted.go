@@ -115,6 +115,17 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
 }
 
+// countUnrouted counts a message that finds no receiver, once however often it is routed, and reports
+// whether this was the first time.
+func (d *delivery) countUnrouted() (isFirst bool) {
+	x := d.ensureExtras()
+	if isFirst = !x.wasUnrouted; isFirst {
+		x.wasUnrouted = true
+		d.conn.n.count.unrouted.Add(1)
+	}
+	return isFirst
+}
+
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
 func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
 	reason := reasonNotWired

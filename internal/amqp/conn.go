@@ -66,6 +66,7 @@ type Conn struct {
 	holder   any   // who waits a moment with a flush, for others that have something for the peer; nil: nobody
 	company  uint8 // how many flushes more wait: others came lately
 	turn     uint8 // of the flushes that do not
+	mute     bool  // nothing is written until the owner has finished its work
 	opened   bool
 	closing  bool // Close was called
 	over     bool // the socket is gone: nothing is written any more
@@ -111,6 +112,21 @@ func (h handler) Received(d *engine.OutDelivery, state []byte) {
 	}
 }
 
+// Defer asks the owner, if that has such work.
+func (h handler) Defer(f func()) bool {
+	d, ok := h.Owner.(engine.Deferrer)
+	return ok && d.Defer(f)
+}
+
+// awaitOwner returns when the owner has finished its work. It is called under the lock, and releases that meanwhile.
+func (c *Conn) awaitOwner() {
+	if done := make(chan struct{}); (handler{c.owner, c}).Defer(func() { close(done) }) {
+		c.Pause()
+		<-done
+		c.mu.Lock()
+	}
+}
+
 // Ready is closed when the peer has opened; Done when the connection is over.
 func (c *Conn) Ready() <-chan struct{} { return c.ready }
 func (c *Conn) Done() <-chan struct{}  { return c.done }
@@ -147,6 +163,8 @@ func (c *Conn) Serve() error {
 	err := c.readLoop()
 
 	c.mu.Lock()
+	c.awaitOwner()
+	c.mute = false
 	c.flush() // the close, or the header that tells what we speak
 	c.over = true
 	c.w.Stop() // no further writer is started: those that are there are waited for
@@ -159,11 +177,8 @@ func (c *Conn) Serve() error {
 	c.mu.Lock()
 	c.cause = err
 	c.Engine.Terminate(err)
-	work := c.owner.TakeWork()
-	c.mu.Unlock()
-	if work != nil {
-		work.Run()
-	}
+	c.awaitOwner()
+	c.Pause()
 	c.in.Free()
 	close(c.done)
 	return err
@@ -222,7 +237,8 @@ func (c *Conn) input(p []byte) (used int, err error) {
 			c.guard.Failed(c.nc.RemoteAddr(), time.Now())
 		}
 		if err != nil && !c.Engine.Client() {
-			c.Engine.DropSessions() // The client's routes must be gone before its close is answered.
+			c.Engine.DropSessions()
+			c.mute = true // The client's routes must be gone before its close is answered.
 		}
 		c.flush()
 		work := c.owner.TakeWork()

@@ -82,6 +82,9 @@ func (c *Conn) flush() {
 type source struct{ c *Conn }
 
 func (s source) Output(spare []byte) []byte {
+	if s.c.mute {
+		return nil
+	}
 	if !s.c.flushing { // the writer goroutine's
 		s.c.owner.BeforeFlush()
 	}

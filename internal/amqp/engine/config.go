@@ -105,6 +105,12 @@ type Progress interface {
 	Received(d *OutDelivery, state []byte)
 }
 
+// Deferrer is a handler that may have work to finish before the peer learns that its link or session has ended.
+type Deferrer interface {
+	// Defer has f called under the connection's lock when that work is done. If there is none, it returns false and does not call f.
+	Defer(f func()) bool
+}
+
 // NoHandler is a Handler of connections that nothing happens on. Links that the peer asks for are refused.
 type NoHandler struct{}
 

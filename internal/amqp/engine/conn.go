@@ -61,6 +61,7 @@ type Conn struct {
 	lastHeard    time.Time
 	lastSpoke    time.Time
 	terminated   bool
+	owed         owedAnswers
 	closeErr     error
 }
 
@@ -372,6 +373,7 @@ func (c *Conn) Close(e *wire.Error) {
 }
 
 func (c *Conn) sendClose(e *wire.Error) {
+	c.owed.giveAll()
 	if c.phase < phaseOpen && !c.openSent {
 		return // no AMQP frame may come before the header and the open
 	}
@@ -407,6 +409,7 @@ func (c *Conn) DropSessions() {
 		s.drop(c.closeErr)
 	}
 	c.out.buf = c.out.buf[:encoded] // No frame may follow the close, whatever the handler did.
+	c.owed.waiting = nil
 	clear(c.byLocal)
 	clear(c.byRemote)
 	c.last = nil

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"math"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -78,7 +79,7 @@ func (l *Link) running() *linkRun {
 func (l *Link) Name() string         { return l.name }
 func (l *Link) IsSender() bool       { return l.role == RoleSender }
 func (l *Link) Local() bool          { return l.isLocal }
-func (l *Link) Remote() *wire.Attach { return l.peer } // valid inside Attached
+func (l *Link) Remote() *wire.Attach { return l.peer } // valid inside Attached, and until the answer
 func (l *Link) Credit() uint32       { return l.credit }
 func (l *Link) Gone() bool           { return l.gone }
 func (l *Link) SenderMode() uint8    { return l.sndMode }
@@ -167,7 +168,7 @@ func (s *Session) Attach(o AttachOptions) (*Link, error) {
 
 func (c *Conn) handleAttach(ch uint16, body []byte) error {
 	a := &wire.Attach{}
-	if _, err := a.Parse(body); err != nil {
+	if _, err := a.Parse(bytes.Clone(body)); err != nil { // The answer may come after the buffer is reused.
 		return decodeErr("attach", err)
 	}
 	s, err := c.known(ch, "attach")
@@ -347,19 +348,31 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 			l.sendAttach(nil, nil, AttachOptions{})
 		}
 		l.drop(why)
-		// We keep no state of a link that its peer does not close: answering closed says so (2.6.6).
-		reply := wire.Detach{Handle: l.handle, Closed: true}
-		c.sendPerformative(s.local, reply.Append)
 	}
 	l.forgetName()
 	s.byHandle.remove(d.Handle)
-	s.links[l.handle] = nil
-	s.held--
 	if l.role == RoleReceiver {
 		s.receivers--
 	}
-	s.freeHandles = append(s.freeHandles, l.handle)
+	if l.closing {
+		s.freeHandle(l)
+		return nil
+	}
+	c.answer(func() {
+		// We keep no state of a link that its peer does not close: answering closed says so (2.6.6).
+		reply := wire.Detach{Handle: l.handle, Closed: true}
+		c.sendPerformative(s.local, reply.Append)
+		s.freeHandle(l)
+	})
 	return nil
+}
+
+func (s *Session) freeHandle(l *Link) {
+	if !s.ended {
+		s.links[l.handle] = nil
+		s.held--
+		s.freeHandles = append(s.freeHandles, l.handle)
+	}
 }
 
 func (l *Link) forgetName() {

@@ -217,6 +217,7 @@ func (s *Session) End(err *SessionError) {
 		return
 	}
 	s.flush()
+	s.c.owed.giveAll()
 	s.ended = true
 	e := wire.End{}
 	var why error
@@ -245,11 +246,14 @@ func (c *Conn) handleEnd(ch uint16, body []byte) error {
 		}
 		s.ended = true
 		s.drop(why)
-		end := wire.End{}
-		c.sendPerformative(s.local, end.Append)
+		c.answer(func() {
+			c.sendPerformative(s.local, (&wire.End{}).Append)
+			delete(c.byLocal, s.local)
+		})
+	} else {
+		delete(c.byLocal, s.local)
 	}
 	delete(c.byRemote, ch)
-	delete(c.byLocal, s.local)
 	c.last = nil
 	return nil
 }

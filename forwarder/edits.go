@@ -1,0 +1,112 @@
+package forwarder
+
+import (
+	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// An edit of the table may wait for seconds behind a large load, so none is made under a connection's
+// lock. One goroutine commits the routes of receivers and of replies, in the order in which they were
+// asked for. What depends on a connection's edit waits for it: the answer to its attach, detach, end or
+// close, and its later messages (see heldForEdit). Its outcomes and outgoing copies go on.
+
+// editQueue has the edits that are yet to be committed. Its goroutine runs while there are any.
+type editQueue struct {
+	mu      sync.Mutex // guards what follows; a leaf
+	waiting []tableEdit
+	running bool
+}
+
+type tableEdit struct {
+	c       *conn
+	caller  admin.Caller
+	command admin.Command   // nil for an edit that only waits for those before it
+	done    func(err error) // called under the lock of c; may be nil
+}
+
+// editTable has a command committed. The caller holds the lock.
+func (c *conn) editTable(command admin.Command, done func(err error)) {
+	c.editsBegun++
+	x := &c.n.edits
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.waiting = append(x.waiting, tableEdit{c, c.caller, command, done})
+	if !x.running {
+		x.running = true
+		go c.n.commitEdits()
+	}
+}
+
+// withdraw has the routes of an origin removed. The caller holds the lock.
+func (c *conn) withdraw(origin string) { c.editTable(admin.Withdraw{Origin: origin}, nil) }
+
+// Defer has f called under the lock once the connection's edits are committed. It returns false, and does
+// nothing, if they are. The caller holds the lock.
+func (c *conn) Defer(f func()) bool {
+	if c.editsDone == c.editsBegun {
+		return false
+	}
+	c.editTable(nil, func(error) { f() })
+	return true
+}
+
+// awaitEdits returns when the edits that were asked for so far are committed. The caller holds no lock.
+func (n *Node) awaitEdits() {
+	done := make(chan struct{})
+	n.self.lock()
+	n.self.editTable(nil, func(error) { close(done) })
+	n.self.release()
+	<-done
+}
+
+// commitEdits empties the queue. Consecutive edits of one connection share a commit.
+func (n *Node) commitEdits() {
+	x := &n.edits
+	for {
+		x.mu.Lock()
+		all := x.waiting
+		x.waiting, x.running = nil, len(all) > 0
+		x.mu.Unlock()
+		if len(all) == 0 {
+			return
+		}
+		for len(all) > 0 {
+			k := 1
+			for k < len(all) && all[k].c == all[0].c {
+				k++
+			}
+			n.commitRun(all[:k])
+			all = all[k:]
+		}
+	}
+}
+
+// commitRun commits edits of one connection, and then tells it.
+func (n *Node) commitRun(edits []tableEdit) {
+	var commands []admin.Command
+	for _, e := range edits {
+		if e.command != nil {
+			commands = append(commands, e.command)
+		}
+	}
+	errs := make([]error, len(commands))
+	n.core.DoAll(edits[0].caller, commands, func(i int, err error) {
+		if errs[i] = err; err != nil {
+			n.log.Error("the route of a link could not be written", "from", edits[0].caller.Remote, "error", err)
+		}
+	})
+	c := edits[0].c
+	c.lock()
+	for _, e := range edits {
+		var err error
+		if e.command != nil {
+			err, errs = errs[0], errs[1:]
+		}
+		if c.editsDone++; e.done != nil {
+			e.done(err)
+		}
+	}
+	c.release()
+	n.scheduleRecheck()
+}

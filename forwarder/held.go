@@ -1,0 +1,167 @@
+package forwarder
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+)
+
+// heldList has the messages of a link that cannot be routed yet. They have no copies. The clock routes
+// each again when it is due, and a newer message does not overtake one that is about to go. The lock of
+// the link's connection guards the list.
+type heldList struct {
+	messages []heldMessage // in the order of their arrival
+
+	blocks     bool   // one of them holds up all that follow
+	resuming   bool   // some are on their way to their outlets
+	watched    bool   // the link is in Node.watched
+	generation uint64 // of the table at the latest recheck
+}
+
+type heldMessage struct {
+	d   *delivery
+	why holdReason
+	due int64 // when it is routed again; for heldForEdit, the value of conn.editsDone
+
+	// plan is that of an attempt that failed, or nil. The message is due early once the plan is invalid,
+	// or without one, once the table changes.
+	plan *plan
+}
+
+// holdReason says what a message waits for. The first three hold up later messages.
+type holdReason uint8
+
+const (
+	heldInOrder     holdReason = iota // the messages before it
+	heldForEdit                       // the routes that its connection has asked for: see edits.go
+	heldForRoute                      // see routewait.go
+	heldForReceiver                   // of a temporary queue, or of a source's message
+	heldForRetry                      // the rest are a source's: see sourcehold.go
+	heldForCapacity
+	heldRefused
+)
+
+// hold adds a message to those that are held.
+func (l *inboundLink) hold(h heldMessage) {
+	x := &l.held
+	h.d.retainPayload()
+	i, _ := slices.BinarySearchFunc(x.messages, h.d.seq, func(y heldMessage, seq uint64) int { return cmp.Compare(y.d.seq, seq) })
+	x.messages = slices.Insert(x.messages, i, h)
+	if h.why == heldInOrder && (!x.blocks || i == 0) {
+		l.c.n.scheduleRecheck()
+	}
+	x.blocks = x.blocks || h.why <= heldForRoute
+	l.watch()
+}
+
+// unhold removes a message, if it is held.
+func (l *inboundLink) unhold(d *delivery) {
+	l.held.messages = slices.DeleteFunc(l.held.messages, func(h heldMessage) bool { return h.d == d })
+}
+
+// wouldOvertake reports whether a message that was just looked up has to wait behind held ones. Those may
+// be on their way in another batch than b, or have been looked up in an older table.
+func (l *inboundLink) wouldOvertake(b *batch) bool {
+	x := &l.held
+	return x.blocks || x.resuming && b == &l.c.reader.batch || len(x.messages) > 0 && l.plans.generation != x.generation
+}
+
+// dropHeld ends the held messages of a link that is gone; their sender was not told that they were taken.
+// Those that only wait for their turn go on, as they would have without that wait.
+func (l *inboundLink) dropHeld() {
+	all, isStuck := l.held.messages, l.source() != nil
+	l.held.messages = nil
+	for _, h := range all {
+		if isStuck = isStuck || h.why == heldForRoute; !isStuck && h.why < heldForRoute {
+			l.held.messages = append(l.held.messages, h)
+			continue
+		}
+		h.d.in = nil
+		h.d.fail(cause.SenderGone, nil)
+	}
+	l.unwatchIfIdle() // Otherwise links that come and go would accumulate.
+}
+
+// recheck routes the held messages that are due. The clock calls it without a lock.
+func (l *inboundLink) recheck(at int64) {
+	c := l.c
+	var b batch
+	for {
+		c.lock()
+		if c.reader.delivering.Load() { // Earlier copies are still on their way. AfterInput asks again.
+			c.reader.recheckWanted.Store(true)
+			c.release()
+			return
+		}
+		c.at = at
+		sent := l.routeHeld(&b, at)
+		l.held.resuming = sent
+		l.recheckTarget()
+		l.unwatchIfIdle()
+		l.scheduleCredit()
+		c.release()
+		if !sent {
+			return
+		}
+		b.deliver(c.n, false)
+	}
+}
+
+// routeHeld adds the copies of the held messages that are due to b, and reports whether there were any.
+func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
+	x, table, s := &l.held, l.c.n.table.Snapshot(), l.source()
+	all, tableChanged := x.messages, table.Generation() != x.generation
+	x.messages, x.generation, x.blocks = nil, table.Generation(), false
+	for i, h := range all {
+		isDue := h.d.isExpired(at) || tableChanged && (h.plan == nil || !h.plan.isValid(l.c.n, table))
+		switch h.why {
+		case heldRefused:
+			isDue = false
+		case heldForEdit:
+			isDue = h.due <= l.c.editsDone
+		case heldForCapacity:
+			isDue = isDue || s.mayRetry(at, l.credit.inFlight-len(x.messages)-len(all[i:]))
+		default:
+			isDue = isDue || h.due <= at
+		}
+		if !isDue {
+			l.hold(h)
+		} else if l.route(h.d, b) {
+			sent = true
+		}
+	}
+	return sent
+}
+
+// watch has the clock recheck the link at each tick, and when the table changes.
+func (l *inboundLink) watch() {
+	if n := l.c.n; !l.held.watched {
+		l.held.watched = true
+		n.mu.Lock()
+		n.watched[l] = struct{}{}
+		n.mu.Unlock()
+	}
+}
+
+// unwatchIfIdle undoes watch if the link waits for nothing.
+func (l *inboundLink) unwatchIfIdle() {
+	if n, x := l.c.n, &l.held; x.watched && len(x.messages) == 0 && !x.resuming && (!l.credit.limited || l.l == nil) {
+		x.watched, x.blocks = false, false
+		n.mu.Lock()
+		delete(n.watched, l)
+		n.mu.Unlock()
+	}
+}
+
+// recheckWatched rechecks all watched links, and returns their number.
+func (n *Node) recheckWatched(at int64) int {
+	n.mu.Lock()
+	links := slices.Collect(maps.Keys(n.watched))
+	n.mu.Unlock()
+	for _, l := range links {
+		l.recheck(at)
+	}
+	return len(links)
+}

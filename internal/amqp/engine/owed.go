@@ -1,0 +1,29 @@
+package engine
+
+// owedAnswers are the answers to detach and end frames that wait for a Deferrer, in order.
+type owedAnswers struct {
+	waiting []func()
+	given   int // counts the answers that have left waiting
+}
+
+// answer sends an answer now, or when the handler has finished its work.
+func (c *Conn) answer(send func()) {
+	x := &c.owed
+	x.waiting = append(x.waiting, send)
+	upTo := x.given + len(x.waiting)
+	if h, ok := c.h.(Deferrer); !ok || !h.Defer(func() { x.give(upTo - x.given) }) {
+		x.giveAll()
+	}
+}
+
+// give sends the first n answers.
+func (x *owedAnswers) give(n int) {
+	for ; n > 0 && len(x.waiting) > 0; n-- {
+		send := x.waiting[0]
+		x.waiting, x.given = x.waiting[1:], x.given+1
+		send()
+	}
+}
+
+// giveAll sends the answers that an end or a close of ours must not overtake.
+func (x *owedAnswers) giveAll() { x.give(len(x.waiting)) }
