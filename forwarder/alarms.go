@@ -53,6 +53,9 @@ func (q *sendQueue) handleAlarm() {
 	if q.l != nil {
 		q.sendWaiting()
 	}
+	if q.drainUntil != 0 {
+		q.resume()
+	}
 	q.unlock()
 	q.n.settle(over)
 	q.n.demoteQueued(refs, q, at)

@@ -182,7 +182,7 @@ func (q *sendQueue) publishCredit() {
 		return
 	}
 	spare := int32(min(q.l.Credit(), unlimited/2))
-	if q.waiting.n > 0 || q.l.Draining() {
+	if q.waiting.n > 0 || q.l.Draining() && (q.backlog == nil || q.drainUntil == 0) {
 		spare = int32(-q.waiting.n)
 	}
 	if q.backlog != nil {

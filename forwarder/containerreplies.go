@@ -106,7 +106,7 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	c.links++
 	c.n.count.by.links[linkReceiver].Add(1)
 	x.of[address] = x.recent.PushFront(r)
-	r.addRoute(r.subscription(), nil)
+	r.addRoute(r.subscription())
 	return nil
 }
 

@@ -43,6 +43,7 @@ type Copy struct {
 type copyExtras struct {
 	reader      *streamReader // the copy's position in a stream
 	due         int64         // when a released copy is sent again; 0 is now
+	isReported  bool          // see reportTaken
 	heldBy      uint64        // the drain during which it was last queued: see outboundLink.drain
 	releases    uint32        // how often it was sent again after a release
 	attempts    uint32        // how often it was in flight on a link that broke

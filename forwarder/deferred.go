@@ -87,7 +87,11 @@ func (w *deferredWork) forwardUpdates() {
 	for _, p := range w.progress {
 		p.conn.lock()
 		if p.d.serial.Load() == p.serial && !p.copy.ended && p.d.in != nil {
-			p.d.in.Progress(p.state)
+			if s := p.d.link.source(); s != nil {
+				s.noteTaken(p.d)
+			} else {
+				p.d.in.Progress(p.state)
+			}
 		}
 		p.conn.release()
 	}

@@ -8,8 +8,8 @@ import (
 
 // An edit of the table may wait for seconds behind a large load, so none is made under a connection's
 // lock. One goroutine commits the routes of receivers and of replies, in the order in which they were
-// asked for. What depends on a connection's edit waits for it: the answer to its attach, detach, end or
-// close, and its later messages (see heldForEdit). Its outcomes and outgoing copies go on.
+// asked for. What depends on a connection's edit waits for it: its attach, detach, end and close frames,
+// and its later messages (see heldForEdit). Its outcomes and outgoing copies go on.
 
 // editQueue has the edits that are yet to be committed. Its goroutine runs while there are any.
 type editQueue struct {

@@ -417,6 +417,7 @@ func (n *Node) SetAccess(a Access) {
 		})
 	}
 	n.detachForbidden() // This comes last, as receivers could attach under the old grants until now.
+	n.awaitEdits()
 }
 
 func (n *Node) detachForbidden() {

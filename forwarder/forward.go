@@ -34,8 +34,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		l.hold(heldMessage{d: d})
 		return false
 	case l.kind == managementLink:
-		c.handleRequest(d)
-		return false
+		return c.handleRequest(d, b)
 	case l.kind == memberLink:
 		return l.routeFromMember(d, b)
 	}

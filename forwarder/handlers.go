@@ -81,6 +81,7 @@ func (c *conn) Flow(l *engine.Link) {
 			x.noteCredit()
 		}
 		x.sendWaiting()
+		x.awaitPulled()
 		x.publishCredit()
 	case *announcer:
 		signal(x.wake)
@@ -174,7 +175,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 
 // Received passes a receiver's progress on to the sender, if that copy is the only one that counts.
 func (c *conn) Received(out *engine.OutDelivery, state []byte) {
-	if cp, ok := out.Context.(*Copy); ok && !cp.timed {
+	if cp, ok := out.Context.(*Copy); ok && (!cp.timed || cp.in.isPulled()) {
 		w := c.deferred()
 		w.progress = append(w.progress, progress{refTo(cp), append([]byte(nil), state...)})
 	}

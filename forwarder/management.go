@@ -157,15 +157,16 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 // handleRequest passes a request to the management endpoint. The answer will be the node's own
 // message, so the reply address is checked against the client's permissions here. The reader calls it
 // under the lock.
-func (c *conn) handleRequest(d *delivery) {
+func (c *conn) handleRequest(d *delivery, b *batch) (sent bool) {
 	switch to := string(d.replyTo()); {
 	case d.Format != 0:
 		d.reject(cause.Refused, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
 	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.replies.container != nil && c.replies.container.of[to] != nil:
-		c.n.makeCopies(d, c.n.managementPlan, &c.reader.batch)
+		return c.n.makeCopies(d, c.n.managementPlan, b) > 0
 	default:
 		d.reject(cause.Unauthorized, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
 	}
+	return false
 }
 
 // currentCaller returns who is at the other end. It takes the lock.

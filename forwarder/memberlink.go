@@ -79,7 +79,11 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	}
 	l.c.learnReplyRoute(d)
 
-	several := d.extra.receivers.Of(d.Payload)[0]&flagSeveralHops != 0
+	flags := d.extra.receivers.Of(d.Payload)[0]
+	if flags&flagPulled != 0 {
+		d.extra.need = needReceiver
+	}
+	several := flags&flagSeveralHops != 0
 	if l.plans.selective.Load() != several {
 		l.plans.selective.Store(several)
 	}

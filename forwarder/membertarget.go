@@ -29,6 +29,9 @@ const receiversKey = "x-opt-fingerpost-receivers"
 // is stuck may hold only a share of its credit: see Copy.isOverShare.
 const flagSeveralHops = 1
 
+// flagPulled is the sender flag of a message that a source has unsettled.
+const flagPulled = 2
+
 // receiversEntry is one interest in the annotation, with the columns of the routes that led to it. It is
 // encoded as four unsigned varints: id, flags, timeout in milliseconds, and retry + 1.
 type receiversEntry struct {
@@ -201,6 +204,9 @@ func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
 	var flags byte
 	if l := cp.in.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
 		flags = flagSeveralHops
+	}
+	if m.isPulled() {
+		flags |= flagPulled
 	}
 	x := q.peer.member
 	if size := 1 + len(entries); size < 256 {

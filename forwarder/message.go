@@ -64,6 +64,7 @@ type messageExtras struct {
 
 	forgetsPasses bool // its earlier passes do not count, and are not passed on: see source.pullMark
 
+	isTaken    bool         // see source.noteTaken
 	attempt    pullAttempt  // zero unless a source routes it
 	pulled     *pullHistory // nil unless a source has held it after a failure
 	deadLetter *deadLetter  // nil unless it has failed as a whole and has one

@@ -34,6 +34,10 @@ type queueState struct {
 	whenFull *wire.State // its answer to a message that does not fit
 	refused  int
 
+	confirmsLater bool // it answers a message only in confirm
+	unconfirmed   []*engine.InDelivery
+	producer      *amqp.Conn
+
 	missing       bool // an attach is refused
 	echoesFilters bool
 	attaches      int
@@ -156,7 +160,21 @@ func (c *queueConn) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 		return
 	}
 	c.b.ready = append(c.b.ready, &queued{payload: slices.Clone(payload)})
-	d.SettleAs(wire.Accepted)
+	if c.b.confirmsLater {
+		c.b.unconfirmed, c.b.producer = append(c.b.unconfirmed, d), c.c
+	} else {
+		d.SettleAs(wire.Accepted)
+	}
+}
+
+// confirm accepts the messages that have come so far.
+func (b *queueBroker) confirm() {
+	b.state().producer.Do(func() {
+		for _, d := range b.unconfirmed {
+			d.SettleAs(wire.Accepted)
+		}
+		b.unconfirmed = nil
+	})
 }
 
 func (c *queueConn) Flow(*engine.Link)        { c.pump() }

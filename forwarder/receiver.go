@@ -138,7 +138,8 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 		c.n.runOnClock(begins.begin)
 		return
 	}
-	r.addRoute(r.subscription(), accept)
+	r.addRoute(r.subscription())
+	accept()
 }
 
 // answerTo returns the source that the node provides, whatever was asked for (AMQP 1.0 part 3,
@@ -222,21 +223,16 @@ func (r *receiver) subscription() admin.Subscribe {
 	return admin.Subscribe{Origin: r.origin(), Pattern: r.pattern(), Address: r.origin(), Pick: r.pick, Optional: r.isTap, Selector: r.selector}
 }
 
-// addRoute lists the receiver and has its route added. Then accept, which may be nil, answers the attach,
-// or the link is refused. The caller holds the lock.
-func (r *receiver) addRoute(command admin.Subscribe, accept func()) {
+// addRoute lists the receiver and has its route added. An answer to its attach leaves only after that: see
+// conn.Defer. The caller holds the lock.
+func (r *receiver) addRoute(command admin.Subscribe) {
 	r.hasRoute = true
 	r.n.mu.Lock()
 	r.n.receivers[r.id] = r
 	r.n.mu.Unlock()
 	r.c.editTable(command, func(err error) {
-		switch {
-		case r.l == nil:
-		case err != nil:
-			r.l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
-		case accept != nil:
-			accept()
-			r.l.Resume()
+		if err != nil && r.l != nil {
+			r.l.Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 		}
 	})
 }

@@ -156,7 +156,8 @@ func (b *pendingReplay) begin() {
 		} else {
 			f.next = f.scheme.Now()
 		}
-		r.addRoute(r.subscription(), b.accept)
+		r.addRoute(r.subscription())
+		b.accept()
 	})
 }
 

@@ -383,13 +383,13 @@ func (c *conn) handleReplyAttach(l *engine.Link) {
 	}
 	r := c.newReceiver(l, replyPattern(c.peerID))
 	r.toRouter, r.paths = true, list.New()
-	source, target := l.Remote().Source, l.Remote().Target
-	if err := c.n.replies.claim(r, text, func() { l.Accept(source, target, 0, engine.AttachOptions{}) }); err != nil {
+	if err := c.n.replies.claim(r, text); err != nil {
 		l.Refuse(err)
 		return
 	}
 	l.Context, c.replies.link = r, r
 	c.n.count.by.links[linkReceiver].Add(1)
+	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 }
 
 // isRouter reports whether a peer that claims a node id is treated as a router. If there are users,
@@ -399,9 +399,8 @@ func (c *conn) isRouter() bool {
 	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || a.Users == nil || a.trust.Local(c.arrival()))
 }
 
-// claim routes a node's replies to its own link, along with the paths over its older links. accept
-// answers the attach.
-func (x *replyRoutes) claim(r *receiver, key string, accept func()) *engine.LinkError {
+// claim routes a node's replies to its own link, along with the paths over its older links.
+func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.nodes[r.c.peerID]
@@ -421,7 +420,7 @@ func (x *replyRoutes) claim(r *receiver, key string, accept func()) *engine.Link
 	if h == nil || h.path != nil {
 		h = &replyHolder{key: key, own: map[*receiver]struct{}{}}
 	}
-	r.addRoute(admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order}, accept)
+	r.addRoute(admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order})
 	for old := range h.own {
 		for n := old.paths.Len(); n > 0 && old.paths.Len() > 0; n-- {
 			p := old.paths.Back().Value.(*replyPath)

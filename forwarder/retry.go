@@ -52,8 +52,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if step != retryEnded {
 		return step
 	}
-	if s := d.link.source(); s != nil && c.cause == cause.Released && c.counts() {
-		s.setAside(d)
+	if s := d.link.source(); s != nil && c.cause == cause.Released && c.counts() && c.leadsToRouter() {
+		s.setAside(d) // Competing consumers there may have declined it.
 	}
 	if !picked && c.cause == cause.Released && d.retry(c) {
 		return retryResend

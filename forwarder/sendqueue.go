@@ -56,6 +56,8 @@ type backlog struct {
 	toSettle int     // counts copies whose senders have settled since passSettled
 	scratch  []byte  // for rewritten headers and replayed messages
 
+	drainUntil int64 // when a receiver's drain ends, or 0: see awaitPulled
+
 	replay       Replay // past events, which go before the waiting copies; may be nil
 	lastReplayed *replayed
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -181,6 +182,9 @@ func (s *source) handleAttached(l *engine.Link) {
 		_, ok := wire.SelectorValue(filter)
 		return ok
 	})
+	if l.Remote().Source.DistributionMode == modeCopy && brokerKind(s.link.c.c.Engine) == cause.RabbitMQ { // That is a stream.
+		s.noteLog()
+	}
 	s.n.log.Info("source attached", "source", s.config.Name, "url", s.config.URL)
 	s.link.scheduleCredit()
 }

@@ -74,7 +74,7 @@ func (s *Source) Check() (key string, err error) {
 		return "capabilities", fmt.Errorf("the list is longer than %d bytes", maxSourceCapabilities)
 	}
 	if s.Prefetch < 0 || s.Prefetch > maxPrefetch {
-		return "prefetch", fmt.Errorf("%d: write a number of messages from 1 to %d, or leave it out", s.Prefetch, maxPrefetch)
+		return "prefetch", fmt.Errorf("%d: write a number of messages up to %d, or 0 for no bound", s.Prefetch, maxPrefetch)
 	}
 	if s.DetachWhenIdle && s.To == "" {
 		return "detachWhenIdle", errors.New("the source needs a to: without one, it must take a message to learn whether that has a receiver")

@@ -149,7 +149,7 @@ func readSource(operation string, a admin.Arguments) (s Source, err error) {
 		case name == "prefetch":
 			var n uint64
 			n, _, err = a.Count(name)
-			s.Prefetch = int(min(n, math.MaxInt32))
+			s.Prefetch = int(min(n, math.MaxInt))
 		case name == "detachWhenIdle":
 			s.DetachWhenIdle, err = a.Flag(name)
 		default:

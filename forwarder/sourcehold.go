@@ -55,15 +55,15 @@ func (s *source) missingForTarget() string {
 	case p.refuses:
 		return "a usable route: " + p.problem.text
 	default:
-		if t := p.missingTarget(p.roots); t != nil {
+		if t := p.missingTarget(p.roots, (*planTarget).present); t != nil {
 			return "the hop " + t.hop.Text
 		}
 	}
 	return ""
 }
 
-// missingTarget returns a target that is down and that the groups cannot do without, or nil.
-func (p *plan) missingTarget(groups []int32) *planTarget {
+// missingTarget returns a target that is not ready and that the groups cannot do without, or nil.
+func (p *plan) missingTarget(groups []int32, isReady func(*planTarget) bool) *planTarget {
 	for _, gi := range groups {
 		g := &p.groups[gi]
 		var missing *planTarget
@@ -72,8 +72,8 @@ func (p *plan) missingTarget(groups []int32) *planTarget {
 			case t.optional, t.onlyTaps && g.rule.All():
 				missing = nil
 			case t.outlet == nil && !t.onlyTaps:
-				missing = p.missingTarget(t.inner)
-			case t.present():
+				missing = p.missingTarget(t.inner, isReady)
+			case isReady(t):
 				missing = nil
 			default:
 				missing = t
@@ -130,7 +130,7 @@ func (s *source) holds(d *delivery, p *plan) bool {
 	if d.countUnrouted() {
 		s.n.countNotFound(d.link, d, p)
 	}
-	if s.onlyPlan() == nil {
+	if p.declined != 0 || s.config.To == "" && s.hasRouteBeside(nil) { // Others may flow.
 		s.setAside(d)
 	}
 	s.hold(heldMessage{d: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
@@ -157,6 +157,9 @@ func (s *source) hold(h heldMessage) {
 // handleOutcome decides whether the broker gets the outcome of a message. If it does not, d.in is nil
 // afterwards. The caller holds the lock.
 func (s *source) handleOutcome(d *delivery, o Outcome) {
+	if d.extras().isTaken {
+		s.window.taken--
+	}
 	if o.Kind == wire.Accepted {
 		s.report.Accepted++
 		s.losses = 0
@@ -180,7 +183,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	}
 	s.noteMissingAtHop(d)
 	h := heldMessage{d: d.handOver(o, history), plan: d.plan}
-	if why == cause.Modified {
+	if why == cause.Modified || why == cause.Released {
 		s.setAside(h.d)
 	} else if _, isAside := s.window.aside[d.seq]; !isAside {
 		s.window.pace = pace{}

@@ -80,12 +80,16 @@ func (q *sendQueue) stopPulledCopy(cp *Copy) bool {
 	return true
 }
 
-// withdrawCopies ends the withdrawn copies in all send queues. The caller holds no lock.
+// withdrawCopies ends the withdrawn copies in all send queues. It also has sources route again what waits for
+// a competing consumer under an old plan, which lacks the consumers that have come since. The caller holds
+// no lock.
 func (n *Node) withdrawCopies() {
+	table := n.table.Snapshot()
 	for _, q := range n.busyQueues() {
 		q.mu.Lock()
 		over := q.removeIf(nil, func(cp *Copy) bool {
-			if !cp.isWithdrawn() {
+			isStale := q.competes && cp.in.link.source() != nil && cp.in.isPulled() && cp.in.stream == nil && !cp.in.plan.isValid(n, table)
+			if !isStale && !cp.isWithdrawn() {
 				return false
 			}
 			cp.end(cause.Withdrawn, nil)

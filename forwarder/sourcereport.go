@@ -75,12 +75,19 @@ func (s *source) noteWarnings(d *delivery) {
 	annotations := d.scan.MessageAnnotations.Of(d.Payload)
 	if !s.readsLog && bytes.Contains(annotations, []byte("-offset")) &&
 		(hasAnnotation(annotations, "x-stream-offset") || hasAnnotation(annotations, "x-opt-offset")) {
-		s.readsLog = true
-		s.n.log.Warn("a source cannot deliver every message: "+logWarning, "source", s.config.Name, "url", s.config.URL)
+		s.noteLog()
 	}
 	if count := d.deliveryCount(); count > max(warnAtDeliveryCount, s.redelivered) {
 		s.redelivered = count
 		s.n.log.Warn("a source's message has a high delivery count: the broker may soon discard it", "source", s.config.Name, "deliveryCount", count)
+	}
+}
+
+// noteLog warns, once, that the source reads a log. The caller holds the lock.
+func (s *source) noteLog() {
+	if !s.readsLog {
+		s.readsLog = true
+		s.n.log.Warn("a source cannot deliver every message: "+logWarning, "source", s.config.Name, "url", s.config.URL)
 	}
 }
 

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A pulled message that waits in the router is out of the broker's hands: its lock runs out, nothing
@@ -32,8 +35,9 @@ type pullWindow struct {
 	// behind them can flow.
 	aside map[uint64]struct{}
 
+	taken      int   // counts the messages that a later router has given to a receiver: see reportTaken
 	fullSince  int64 // since when the window is full and no message was accepted, or 0
-	othersWait bool  // a receiver that is not among the destinations has credit
+	othersWait bool  // it has long been full, and a route leads to none of the destinations
 }
 
 // demand is how many messages a hop can have at once, and how many of these it lacks.
@@ -42,7 +46,7 @@ type demand struct{ total, spare int }
 // limitCredit returns the credit that the broker should have. It may be less than it has.
 func (s *source) limitCredit(have, free int) int {
 	l := s.link
-	if !s.attached || s.isRetired() || s.pause != nil || s.missingForTarget() != "" {
+	if !s.attached || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace, s.window.fullSince = pace{}, 0
 		return 0
 	}
@@ -107,9 +111,7 @@ func (s *source) surveyDestinations() (least, others, atReceivers int) {
 			least = d.total
 		}
 		atReceivers = max(atReceivers, d.total-d.spare)
-		if x.plan.missingTarget(x.plan.roots) != nil { // Its messages are as good as held.
-			others = max(others, lookahead)
-		} else if len(w.destinations) > 1 {
+		if len(w.destinations) > 1 {
 			others = max(others, d.spare)
 		}
 	}
@@ -165,12 +167,49 @@ func (w *pullWindow) demandOfTarget(p *plan, t *planTarget) demand {
 	case t.isNull:
 		return demand{unlimited, unlimited}
 	case q == nil || q.peer != nil:
-		return demand{w.pace.width, max(w.pace.width+1-t.busy(), 0)}
+		width := max(w.pace.width, 2*w.taken)
+		if !t.present() {
+			return demand{total: width}
+		}
+		return demand{width, max(width+1-t.busy(), 0)}
 	case q.gone.Load():
 		return demand{}
 	default:
 		spare := int(q.spareCredit.Load())
 		return demand{max(spare+q.Busy(), 0), max(spare, 0)}
+	}
+}
+
+// awaitsHop has a hop dialled that every message needs, and reports whether there is one. Until it is
+// connected, nobody knows whether it is down.
+func (s *source) awaitsHop() bool {
+	p := s.onlyPlan()
+	if p == nil {
+		return false
+	}
+	t := p.missingTarget(p.roots, func(t *planTarget) bool {
+		return t.present() && (t.queue == nil || t.queue.peer == nil || t.queue.peer.up.Load())
+	})
+	if t != nil {
+		p.hasQueue(func(t *planTarget) bool {
+			if q := t.queue; q.peer != nil && !q.peer.up.Load() && t.present() && !t.optional {
+				s.n.runOnClock(q.connect)
+				return true
+			}
+			return false
+		})
+	}
+	return t != nil
+}
+
+// connect has the queue's hop dialled. The caller holds no lock.
+func (q *sendQueue) connect() {
+	q.mu.Lock()
+	q = q.current()
+	defer q.unlock()
+	if !q.retired {
+		q.used = true
+		q.peer.ensureConnected()
 	}
 }
 
@@ -208,6 +247,8 @@ type destination struct {
 	plan   *plan  // the latest that led there
 	hops   uint32 // a hash of them
 	usedAt int64
+
+	isStale bool // the plan is invalid, and its copies were withdrawn from competing consumers
 }
 
 const (
@@ -217,7 +258,7 @@ const (
 	// forgetDestinationAfter is how long a destination that gets no messages keeps the source pulling.
 	forgetDestinationAfter = 10 * time.Second
 
-	// lookAroundAfter is how long a full window may keep a receiver waiting that has had no message yet.
+	// lookAroundAfter is how long a full window may keep a route waiting that has had no message yet.
 	lookAroundAfter = 5 * time.Second
 )
 
@@ -247,32 +288,42 @@ func (w *pullWindow) noteDestination(p *plan, at int64) {
 }
 
 // checkWindow forgets the destinations that are out of date. If the window has long been full, it looks
-// for a receiver whose messages may be stuck behind those that wait. The caller holds the lock.
+// for a route whose messages may be stuck behind those that wait. The caller holds the lock.
 func (s *source) checkWindow(at int64) {
 	w, table := &s.window, s.n.table.Snapshot()
+	if i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(s.n, table) }); i >= 0 {
+		w.destinations[i].isStale = true
+		s.n.runOnClock(s.n.withdrawCopies)
+	}
 	if len(w.destinations) > 1 {
 		latest := w.destinations[len(w.destinations)-1]
 		w.destinations = slices.DeleteFunc(w.destinations, func(x destination) bool {
 			isIdle := at-x.usedAt > int64(forgetDestinationAfter) && w.demandOf(x.plan, x.plan.roots).spare > 0
-			return x != latest && (isIdle || !x.plan.isValid(s.n, table))
+			return x != latest && (isIdle || x.isStale)
 		})
 	}
 	if w.fullSince != 0 && at-w.fullSince >= int64(lookAroundAfter) && s.onlyPlan() == nil {
-		w.fullSince, w.othersWait = at, s.hasOtherReceiver()
+		w.fullSince, w.othersWait = at, s.hasRouteBeside(w.destinations)
 	}
 }
 
-// hasOtherReceiver reports whether a receiver that has had none of the source's messages has credit, and
-// may be the one that a later message is for.
-func (s *source) hasOtherReceiver() bool {
-	s.n.mu.Lock()
-	defer s.n.mu.Unlock()
-	for _, r := range s.n.receivers {
-		mayMatch := !r.private && !r.isTap && (s.config.To == "" || r.isPattern || r.address == s.config.To)
-		leadsThere := func(x destination) bool {
-			return x.plan.hasQueue(func(t *planTarget) bool { return t.queue == &r.sendQueue })
+// maxRoutesAround bounds the routes that hasRouteBeside reads. A table with more is taken to have one.
+const maxRoutesAround = 1000
+
+// hasRouteBeside reports whether a later message may have a route that no message to the destinations had.
+func (s *source) hasRouteBeside(destinations []destination) bool {
+	table, read := s.n.table.Snapshot(), 0
+	routes := table.Routes()
+	if pattern, ok := routetable.QuotePattern(s.config.To); ok && s.config.To != "" {
+		own, _ := table.RowsOf(pattern, maxRoutesAround)
+		routes = slices.Values(own)
+	}
+	for r := range routes {
+		uses := func(x destination) bool {
+			return slices.ContainsFunc(x.plan.lookup.routes, func(used *routeCount) bool { return used.id == r.ID })
 		}
-		if mayMatch && r.spareCredit.Load() > 0 && !slices.ContainsFunc(s.window.destinations, leadsThere) {
+		isForMessages := !r.Optional && !isReplyPattern(r.Pattern) && r.Pattern != s.n.deadLetterName("")
+		if read++; read > maxRoutesAround || isForMessages && !slices.ContainsFunc(destinations, uses) {
 			return true
 		}
 	}
@@ -304,4 +355,48 @@ func (p *pace) noteAccepted(took time.Duration, inFlight int) {
 	case p.width < 2*inFlight: // A width that is not used is not proven.
 		p.width++
 	}
+}
+
+// A router cannot pass its receivers' credit on. Instead it says at each tick which pulled messages they
+// have and have not settled, by the state received (AMQP 1.0 part 3, 3.4.1). The source then takes twice as
+// many, so a receiver that settles in batches gets its batch.
+
+// receivedState is that state, encoded.
+var receivedState = (&wire.State{Kind: wire.Received}).Append(nil)
+
+// reportTaken tells an earlier router's source, once, that a receiver has the copy. The caller holds the lock.
+func (q *sendQueue) reportTaken(cp *Copy) {
+	if cp.in.isPulled() && q.isClientReceiver() && !cp.droppable && cp.in.link.source() == nil && !cp.extras().isReported {
+		cp.ensureExtras().isReported = true
+		w := q.c.deferred()
+		w.progress = append(w.progress, progress{refTo(cp), receivedState})
+	}
+}
+
+// noteTaken takes such a report. The caller holds the lock.
+func (s *source) noteTaken(d *delivery) {
+	if x := d.extra; !x.isTaken {
+		x.isTaken = true
+		s.window.taken++
+		d.link.scheduleCredit()
+	}
+}
+
+// drainWait is how long a drain waits for a source to fetch its messages. A client takes a drain that ends
+// with credit left for an empty queue.
+const drainWait = 100 * time.Millisecond
+
+// awaitPulled keeps a receiver's drain open for drainWait, if a source pulls for it. The caller holds the lock.
+func (q *sendQueue) awaitPulled() {
+	if !q.isPulledFor.Load() || q.backlog == nil {
+		return
+	}
+	at := q.c.clock()
+	q.drainUntil = cmp.Or(q.drainUntil, at+int64(drainWait))
+	if q.l.Draining() && q.l.Credit() > 0 && at < q.drainUntil {
+		q.setAlarm(q.drainUntil)
+	} else {
+		q.drainUntil = 0
+	}
+	q.l.HoldDrain(q.drainUntil != 0)
 }

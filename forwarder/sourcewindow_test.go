@@ -52,7 +52,10 @@ func TestASourceTakesOnlyWhatItsReceiverCanTake(t *testing.T) {
 		"by the message's to":  {"", nil},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
-			b, r := startQueueBroker(t, keyed("NAME", 1, 900)...), start(t, forwarder.Options{DeliveryTimeout: time.Second}, "ALIAS --> route:NAME")
+			b, r := startQueueBroker(t, keyed("NAME", 1, 900)...), start(t, forwarder.Options{DeliveryTimeout: time.Second})
+			if r.withDeadLetter(); c.to == "ALIAS" {
+				r.addRoute("ALIAS", "route:NAME")
+			}
 			h := r.recv("NAME", c.options...)
 			r.recv("NAME", withCapability("fingerpost:tap")).accepts()
 			r.pull(forwarder.Source{URL: b.url, To: c.to})
@@ -141,7 +144,11 @@ func TestMessagesThatWaitDoNotStopOthers(t *testing.T) {
 		"no selector":        {"NAME", "", func(*router) {}},
 		"a stalled selector": {"NAME", "", func(r *router) { r.recv("NAME", asQueue, selecting("k = 0")) }},
 		"answered modified":  {"", "BAD", func(r *router) { r.answering("BAD", isModified) }},
-		"answered released":  {"", "BAD", func(r *router) { r.answering("BAD", isReleased) }},
+		"a full queue": {"", "FULL", func(r *router) {
+			full := startQueueBroker(r.t.(*testing.T))
+			full.change(func() { full.whenFull = rejection(wire.CondResourceLimitExceeded) })
+			r.addRoute("FULL", full.url)
+		}},
 		"at the next router": {"FAR", "", func(*router) {}},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
@@ -188,16 +195,13 @@ func TestASourceWidensAsAHopAccepts(t *testing.T) {
 	for _, roundTrip := range []time.Duration{time.Millisecond, 3 * time.Second} {
 		runSimulated(t, roundTrip.String(), func(t *testing.T) {
 			b := startQueueBroker(t, numberedTexts("", 3000)...)
-			r, next := chainOf(t, 2, patient, "NAME")
-			h := next.recv("NAME")
-			h.credit(1 << 20)
+			next := startQueueBroker(t)
+			next.change(func() { next.confirmsLater = true })
+			r := start(t, patient, "NAME --> "+next.url)
 			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
-			b.wantUnsettled(roundTrip, 1, 10)
-			accepted := 0
+			b.wantUnsettled(roundTrip+time.Second, 1, 10)
 			answer := func() {
-				for n := h.arrived(); accepted < n; accepted++ {
-					h.accept(h.message(accepted))
-				}
+				next.confirm()
 				pass(roundTrip)
 			}
 			for range 8 {
@@ -318,6 +322,74 @@ func TestAnIdleSourceDetachesIfAskedTo(t *testing.T) {
 		r.awaitAccepted(b, 2)
 		if s := r.source(); s.LastError != "" || s.State != "running" || b.state().returned != 1 {
 			t.Errorf("got %+v", s)
+		}
+	})
+}
+
+func TestASourceTakesLittleWhileNothingCanFlow(t *testing.T) {
+	for name, c := range map[string]struct {
+		to      string
+		most    int
+		prepare func(*router)
+	}{
+		"no route at all":    {"", 10, func(*router) {}},
+		"a hop that is down": {"NAME", 0, func(r *router) { r.addRoute("NAME", "amqp://127.0.0.1:1/x") }},
+		"a receiver that releases": {"NAME", 10, func(r *router) {
+			h := r.recv("NAME")
+			h.conn.Do(func() { h.auto = func(a *arrival) { a.d.Settle(isReleased); h.link.Grant(1) } })
+			h.credit(1)
+		}},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			b, r := startQueueBroker(t, numberedTexts("NAME", 500)...), start(t, forwarder.Options{})
+			c.prepare(r)
+			r.pull(forwarder.Source{URL: b.url, To: c.to})
+			b.wantUnsettled(25*time.Second, 0, c.most)
+		})
+	}
+}
+
+func TestAConsumerAtAnotherRouterGetsItsBatch(t *testing.T) {
+	for _, way := range []string{"two routers", "three routers", "a cluster"} {
+		runSimulated(t, way, func(t *testing.T) {
+			b := startQueueBroker(t, numberedTexts("", 900)...)
+			r, last := chainOf(t, map[string]int{"two routers": 2, "three routers": 3}[way], patient, "NAME")
+			if way == "a cluster" {
+				c := startCluster(t, 2, patient)
+				r, last = c[0], c[1]
+			}
+			h := last.recv("NAME", asQueue)
+			h.credit(100)
+			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+			if b.wantUnsettled(3*time.Second, 100, 210); h.arrived() != 100 {
+				t.Errorf("the consumer has %d messages", h.arrived())
+			}
+		})
+	}
+}
+
+func TestANewConsumerGetsWhatWaitsForABusyOne(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b, r := startQueueBroker(t, numberedTexts("", 50)...), start(t, patient)
+		r.recv("NAME", asQueue).credit(1)
+		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+		pass(time.Second)
+		r.recv("NAME", asQueue).accepts()
+		b.wantUnsettled(5*time.Second, 1, 1)
+	})
+}
+
+func TestADrainGetsWhatTheQueueHas(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b, r := startQueueBroker(t, numberedTexts("", 25)...), start(t, patient)
+		h := r.recv("NAME")
+		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+		pass(time.Second)
+		for _, want := range []int{10, 20, 25} {
+			h.conn.Do(func() { h.link.Grant(10); h.link.Drain() })
+			if pass(time.Second); h.arrived() != want || h.credits() != 0 {
+				t.Fatalf("%d messages have come, want %d; the credit is %d", h.arrived(), want, h.credits())
+			}
 		}
 	})
 }

@@ -103,6 +103,7 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 				abandoned = append(abandoned, cp)
 				return
 			}
+			q.reportTaken(cp)
 			if oldest = min(oldest, cp.in.receivedAt); cp.holdsSharedCredit(at) {
 				unanswered = append(unanswered, refTo(cp))
 			}

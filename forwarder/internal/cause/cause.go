@@ -1,5 +1,3 @@
-// Package cause says why a message or a copy has ended, and what follows from that. Read the table
-// rules first: the forwarder names a cause, and takes everything else from its row.
 package cause
 
 import "github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -30,7 +28,7 @@ const (
 	Overdue
 	Stalled
 	Aborted
-	Withdrawn // its broker has the message back
+	Withdrawn // its source or its broker has the message back
 	TooLarge
 	Undeliverable
 
@@ -129,7 +127,7 @@ var rules = [Count]Rule{
 	},
 	Stalled:   {State: released, Reroute: true, Outage: true, Drop: DropUnfinished, Text: "the receiver stopped reading"},
 	Aborted:   {State: released, Outage: true, Text: "the message was aborted"},
-	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "the link of its source has ended"},
+	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "its source has taken it back"},
 	TooLarge: {
 		State: Rejection(wire.CondMessageSizeExceeded, "the message is larger than the receiver takes"), Drop: DropRefused,
 		Letter: LetterRejected,

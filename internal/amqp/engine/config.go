@@ -105,7 +105,7 @@ type Progress interface {
 	Received(d *OutDelivery, state []byte)
 }
 
-// Deferrer is a handler that may have work to finish before the peer learns that its link or session has ended.
+// Deferrer is a handler that may have work to finish before the peer learns that a link has begun or ended.
 type Deferrer interface {
 	// Defer has f called under the connection's lock when that work is done. If there is none, it returns false and does not call f.
 	Defer(f func()) bool

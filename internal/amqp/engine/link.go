@@ -36,6 +36,8 @@ type Link struct {
 	role      wire.Role // ours
 	isLocal   bool      // we attached first
 	answered  bool      // our attach is out
+	decided   bool      // it is out or owed
+	drainHeld bool      // see HoldDrain
 	gone      bool      // reported Detached; frames are thrown away
 	closing   bool      // our detach is out, the peer's is not in
 	hasRemote bool
@@ -155,7 +157,7 @@ func (s *Session) Attach(o AttachOptions) (*Link, error) {
 		return nil, linkErr(wire.CondFrameSizeTooSmall, "the attach, or its answer, would be larger than a frame")
 	}
 	l := s.newLink(o.Name, o.Role)
-	l.isLocal, l.answered = true, true
+	l.isLocal, l.answered, l.decided = true, true, true
 	l.sndMode, l.rcvMode, l.Context = o.SenderMode, o.ReceiverMode, o.Context
 	a.Handle = l.handle
 	s.c.sendPerformative(s.local, a.Append)
@@ -256,15 +258,29 @@ func (c *Conn) attachAnswered(s *Session, l *Link, a *wire.Attach) error {
 // Accept answers a peer's attach. source and target are what is in force; the settle modes asked for are echoed.
 // credit is the first credit where the peer is the sender.
 func (l *Link) Accept(source *wire.Source, target *wire.Target, credit uint32, o AttachOptions) {
-	if l.gone || l.answered {
+	if l.gone || l.decided {
 		return
 	}
-	l.answered = true
-	l.sendAttach(source, target, o)
-	l.peer = nil
+	l.answerAttach(source, target, o)
 	if l.role == RoleReceiver && credit > 0 {
 		l.Grant(credit)
 	}
+}
+
+// answerAttach sends our attach in its turn, and then what has waited for it.
+func (l *Link) answerAttach(source *wire.Source, target *wire.Target, o AttachOptions) {
+	l.decided, l.peer = true, nil
+	l.s.c.answer(func() {
+		l.answered = true
+		l.sendAttach(source, target, o)
+		switch {
+		case l.gone, l.credit == 0 && !l.drain:
+		case l.role == RoleReceiver:
+			l.touchFlow()
+		default:
+			l.Resume()
+		}
+	})
 }
 
 func (l *Link) sendAttach(source *wire.Source, target *wire.Target, o AttachOptions) {
@@ -279,8 +295,7 @@ func (l *Link) sendAttach(source *wire.Source, target *wire.Target, o AttachOpti
 	l.s.c.sendPerformative(l.s.local, a.Append)
 }
 
-// Resume does what the peer's flows ask for that came before Accept, where that was not called in Attached, or during a delivery
-// that has been aborted since.
+// Resume does what the peer's flows ask for that could not be done when they came.
 func (l *Link) Resume() {
 	if l.gone || l.role == RoleReceiver || l.isStalled || l.out != nil {
 		return
@@ -294,15 +309,14 @@ func (l *Link) Refuse(err *LinkError) {
 	if l.gone {
 		return
 	}
-	if !l.answered {
-		l.answered = true
+	if !l.decided {
 		source, target := l.peer.Source, l.peer.Target
 		if l.role == RoleSender {
 			source = nil
 		} else {
 			target = nil
 		}
-		l.sendAttach(source, target, AttachOptions{})
+		l.answerAttach(source, target, AttachOptions{})
 	}
 	l.Detach(err)
 }
@@ -321,7 +335,7 @@ func (l *Link) Detach(err *LinkError) {
 	}
 	l.s.flush() // outcomes given so far belong before the detach
 	l.drop(why)
-	l.s.c.sendPerformative(l.s.local, d.Append)
+	l.s.c.answer(func() { l.s.c.sendPerformative(l.s.local, d.Append) })
 }
 
 func (c *Conn) handleDetach(ch uint16, body []byte) error {
@@ -343,9 +357,8 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 		if d.Error != nil {
 			why = &LinkError{Condition: d.Error.Condition, Text: d.Error.Description, Remote: true}
 		}
-		if !l.answered { // its attach was never answered: the protocol wants an attach before a detach
-			l.answered = true
-			l.sendAttach(nil, nil, AttachOptions{})
+		if !l.decided { // its attach was never answered: the protocol wants an attach before a detach
+			l.answerAttach(nil, nil, AttachOptions{})
 		}
 		l.drop(why)
 	}
@@ -354,25 +367,17 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 	if l.role == RoleReceiver {
 		s.receivers--
 	}
-	if l.closing {
-		s.freeHandle(l)
-		return nil
-	}
 	c.answer(func() {
-		// We keep no state of a link that its peer does not close: answering closed says so (2.6.6).
-		reply := wire.Detach{Handle: l.handle, Closed: true}
-		c.sendPerformative(s.local, reply.Append)
-		s.freeHandle(l)
+		if !l.closing { // We keep no state of a link that its peer does not close: answering closed says so (2.6.6).
+			c.sendPerformative(s.local, (&wire.Detach{Handle: l.handle, Closed: true}).Append)
+		}
+		if !s.ended {
+			s.links[l.handle] = nil
+			s.held--
+			s.freeHandles = append(s.freeHandles, l.handle)
+		}
 	})
 	return nil
-}
-
-func (s *Session) freeHandle(l *Link) {
-	if !s.ended {
-		s.links[l.handle] = nil
-		s.held--
-		s.freeHandles = append(s.freeHandles, l.handle)
-	}
 }
 
 func (l *Link) forgetName() {
@@ -439,6 +444,9 @@ func (l *Link) setCredit(credit uint32) {
 // Draining reports whether the receiver has asked for the credit of a sending link to be used up.
 func (l *Link) Draining() bool { return l.drain }
 
+// HoldDrain keeps the receiver's drain from ending, because more is about to be sent. Call Resume after the hold.
+func (l *Link) HoldDrain(held bool) { l.drainHeld = held }
+
 // Drain asks the sender to use the credit up or give it back; Flow reports when it has.
 func (l *Link) Drain() {
 	if l.gone {
@@ -492,7 +500,7 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 
 // finishDrain gives back credit that the receiver wants used up and for which there is nothing to send (2.6.7). It tells whether a flow says so.
 func (l *Link) finishDrain() bool {
-	if !l.drain || l.gone || l.out != nil || l.isStalled {
+	if !l.drain || l.gone || l.out != nil || l.isStalled || l.drainHeld {
 		return false
 	}
 	l.deliveryCount += l.credit

@@ -1,6 +1,6 @@
 package engine
 
-// owedAnswers are the answers to detach and end frames that wait for a Deferrer, in order.
+// owedAnswers are the attach, detach and end frames that wait for a Deferrer, in order.
 type owedAnswers struct {
 	waiting []func()
 	given   int // counts the answers that have left waiting

@@ -287,7 +287,7 @@ func (s *Session) flush() {
 	s.asSend.flush(s, false)
 	for _, l := range s.flowLinks {
 		l.wantFlow = false
-		if !l.gone {
+		if !l.gone && l.answered {
 			s.sendFlow(l, false)
 			s.wantFlow = false
 		}
