@@ -8,18 +8,23 @@ type memberEntity struct{ m *Member }
 func (memberEntity) Type() string { return "member" }
 
 func (memberEntity) Attributes() []string {
-	return []string{"state", "revision", "checksum", "reason", "warning", "advertise", "nodeId", "self", "applied", "lag", "replicas"}
+	return []string{"state", "revision", "checksum", "reason", "warning", "advertise", "nodeId", "self", "applied", "lag", "replicas",
+		"logSurvives", "chunksSurvive"}
 }
 
 func (memberEntity) Operations() []string { return []string{"RESEED", "JOIN", "REMOVE"} }
 
 func (e memberEntity) List() (list []admin.Entity) {
 	for _, r := range e.m.Reports() {
-		list = append(list, admin.Entity{
+		member := admin.Entity{
 			"name": r.Name, "identity": "member/" + r.NodeID, "state": string(r.State), "revision": r.Revision, "checksum": r.Checksum,
 			"reason": r.Reason, "warning": r.Warning, "advertise": r.Advertise, "nodeId": r.NodeID, "self": r.Instance == e.m.instance,
 			"applied": r.Applied, "lag": r.Lag, "replicas": uint64(max(r.Replicas, 0)),
-		})
+		}
+		if r.HasSurvival {
+			member["logSurvives"], member["chunksSurvive"] = uint64(max(r.LogSurvives, 0)), uint64(max(r.ChunksSurvive, 0))
+		}
+		list = append(list, member)
 	}
 	return list
 }

@@ -89,6 +89,12 @@ type Status struct {
 	Replicas int    // servers that hold all of the log
 	Members  int
 
+	// LogSurvives and ChunksSurvive say how many more NATS servers can fail before the log, or the chunk
+	// store, has no majority. They are 0 if it has none now. They mean nothing unless HasSurvival is
+	// set, which it is not in the report of a silent member or of an older release.
+	LogSurvives, ChunksSurvive int
+	HasSurvival                bool
+
 	// Refused and Unknown count the edits that got these answers because of the state of the cluster.
 	Refused, Unknown uint64
 }
@@ -106,7 +112,7 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 	m := &Member{
 		o: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
 		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()), started: make(chan struct{}),
-		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet"},
+		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet", HasSurvival: true},
 		claims: map[string]*claim{}, revisions: map[string]uint64{}, disputes: map[string]dispute{}, pollNow: make(chan struct{}, 1),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -151,6 +157,7 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 	if failed == nil {
 		m.core.Register(memberEntity{m})
 		m.running.Go(m.run)
+		m.running.Go(m.watchCopies)
 	}
 	return failed
 }
