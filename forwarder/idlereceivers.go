@@ -20,10 +20,9 @@ func (c *Copy) idleRival() int32 {
 	if !g.rule.ByLoad() {
 		return c.target
 	}
-	own, n := c.plannedTarget(), int32(len(g.targets))
+	n := int32(len(g.targets))
 	for i := (c.target + 1) % n; i != c.target; i = (i + 1) % n {
-		t := &g.targets[i]
-		if g.rule.SameTier(int(i), int(c.target)) && t.optional == own.optional && !c.extras().tried.Has(int(i)) && t.isIdle() {
+		if g.rule.SameTier(int(i), int(c.target)) && !c.extras().tried.Has(int(i)) && g.targets[i].isIdle() {
 			return i
 		}
 	}

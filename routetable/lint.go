@@ -221,7 +221,7 @@ func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 		return dst
 	}
 	for i := range k.groups {
-		if o := k.groups[i].first(); o.Pick == r.Pick && o.Fallback == r.Fallback {
+		if o := k.groups[i].first(); groupOf(o) == groupOf(r) {
 			if o.Balance != r.Balance || hashKey(o) != hashKey(r) {
 				dst = append(dst, warning(r, "the group's first row decides: its balance is "+balanceText(o)))
 			}

@@ -141,7 +141,7 @@ func (s *Snapshot) areSeparateGroups(addr string, routes []*Route) bool {
 	return s.match == MatchAll || len(routes) == 1 || s.mode(addr) == address.AllRoutes
 }
 
-// draftGroup holds the routes of one pattern and one pick, before the match mode is applied.
+// draftGroup holds the routes of one groupKey, before the match mode is applied.
 type draftGroup struct {
 	pattern  *pattern.Pattern
 	matches  []Match // addresses not yet expanded
@@ -159,12 +159,12 @@ func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) 
 		}
 		i := -1
 		if at != nil {
-			if n, ok := at[groupKey{r.Pattern, r.Pick, r.Fallback}]; ok {
+			if n, ok := at[groupOf(r)]; ok {
 				i = n
 			}
 		} else {
 			for n := base; n < len(drafts); n++ {
-				if o := drafts[n].matches[0].Route; o.Pick == r.Pick && o.Fallback == r.Fallback && o.Pattern == r.Pattern {
+				if groupOf(drafts[n].first()) == groupOf(r) {
 					i = n
 					break
 				}
@@ -177,8 +177,7 @@ func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) 
 				at = map[groupKey]int{}
 			}
 			for n := base + len(at); at != nil && n <= i; n++ {
-				o := drafts[n].first()
-				at[groupKey{o.Pattern, o.Pick, o.Fallback}] = n
+				at[groupOf(drafts[n].first())] = n
 			}
 			continue
 		}
@@ -197,9 +196,15 @@ func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) 
 const manyRoutes = 32
 
 type groupKey struct {
-	pattern  string
-	pick     Pick
-	fallback bool
+	pick               Pick
+	fallback, optional bool
+	pattern            string
+}
+
+// groupOf returns what the routes of r's group have in common. Where a group picks one route, the
+// optional ones form a group of their own, so that they never take the copy that counts.
+func groupOf(r *Route) groupKey {
+	return groupKey{r.Pick, r.Fallback, r.Optional && r.Pick != PickAll, r.Pattern}
 }
 
 // appendDrafts applies the match mode to drafts, expands their addresses, and appends them as groups.

@@ -562,7 +562,7 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 				case address.FirstPattern:
 					return r.Pattern != end.Pattern && !tap
 				case address.FirstGroup:
-					return (r.Pattern != end.Pattern || r.Pick != end.Pick) && !tap
+					return (r.Pattern != end.Pattern || r.Pick != end.Pick || r.Optional && r.Pick != PickAll) && !tap
 				case address.FirstRoute:
 					return r.ID != end.ID && !tap
 				}
@@ -572,7 +572,7 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 		found := false
 		at := map[string]int{}
 		for _, r := range routes {
-			id := fmt.Sprint(r.Pattern, r.Pick)
+			id := fmt.Sprint(r.Pattern, r.Pick, r.Optional && r.Pick != PickAll)
 			i, ok := at[id]
 			if !ok {
 				i = len(groups)

@@ -41,6 +41,7 @@ type Resolver struct {
 	DryRun   bool // see Input.DryRun
 
 	// Single reads pick all as pick first, for a protocol in which a message has one recipient.
+	// That is an optional route only if the first lookup has found no other.
 	Single bool
 
 	// WholeTier follows every route that an any group could pick now, instead of one of them.
@@ -63,8 +64,19 @@ func (r *Resolver) Resolve(dst []routetable.Candidate, groups []routetable.Group
 	return r.Table.Resolve(dst, groups, r.Choose, r.Property)
 }
 
+func isOptional(m routetable.Match) bool { return m.Route.Optional }
+
+func hasRequired(g routetable.Group) bool {
+	return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !isOptional(m) })
+}
+
 // Choose returns the matches of one group that the message takes.
 func (r *Resolver) Choose(g *routetable.Group) []routetable.Match {
+	if r.Single && slices.ContainsFunc(g.Matches, isOptional) && slices.ContainsFunc(r.roots, hasRequired) {
+		required := *g
+		required.Matches = slices.DeleteFunc(slices.Clone(g.Matches), isOptional)
+		g = &required
+	}
 	if r.Single && All(g) {
 		g = &routetable.Group{Pick: routetable.PickFirst, Matches: g.Matches}
 	}

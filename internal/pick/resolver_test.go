@@ -145,6 +145,11 @@ func TestResolverRules(t *testing.T) {
 			resolver: pick.Resolver{Single: true},
 			want:     []string{"amqp://a"},
 		},
+		"Single passes over an optional route": {
+			routes:   []add{{"n", "amqp://a", routetable.WithOptional(true)}, {"n", "amqp://b", all}},
+			resolver: pick.Resolver{Single: true},
+			want:     []string{"amqp://b"},
+		},
 		"WholeTier takes every member of an any group": {
 			routes:   []add{{"n", "amqp://a", anyOne}, {"n", "amqp://b", anyOne}},
 			resolver: pick.Resolver{WholeTier: true},
