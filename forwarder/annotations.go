@@ -35,7 +35,9 @@ func (d *delivery) makeHead(node string) {
 	if d.plan.hops.neighbour && x.stamp == (stamp{}) {
 		x.stamp = d.conn.n.newStamp()
 	}
-	x.routed = d.link.passName(address)
+	if x.routed = address; !x.isLetter { // A dead letter is made here, and has come out of no queue.
+		x.routed = d.link.passName(address)
+	}
 	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
 	if d.hasNamedHead() {
 		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(x.named[:0], false)):]

@@ -48,13 +48,13 @@ func (q *sendQueue) isFull() bool {
 	return copies >= limit.Copies || bytes >= limit.Bytes
 }
 
-// admits reports whether the queue takes a copy. At the hard limit, one that credit covers still
-// goes to another route of its group if there is one.
+// admits reports whether the queue takes a copy. One that credit covers waits even at the hard limit:
+// on another route of its group it would arrive behind later messages.
 func (q *sendQueue) admits(cp *Copy) bool {
 	if q.shares != nil && cp.extras().due == 0 && cp.isOverShare(q.shares) || q.behind && cp.isOrdered() {
 		return false
 	}
-	return !q.isFull() || !cp.droppable && !cp.hasAlternative()
+	return !q.isFull() || !cp.droppable
 }
 
 // senderIsGone reports whether the message's link is detached. Any holder of a copy may call it.

@@ -78,14 +78,14 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 			return p
 		}
 	}
-	p, questions := n.makePlan(x, l, string(to), hasTo)
+	p, depends := n.makePlan(x, l, string(to), hasTo)
 	if p.problem.absentHop != "" && attempts > 1 && n.table.Snapshot().Generation() != s.Generation() {
 		return n.findPlanWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
 	}
 	switch {
 	case p.temporary, !p.anyName && len(to) > maxPlanName:
 	case p.isByAnswers():
-		n.keepByAnswers(x, l, view(to), hasTo, questions, p)
+		n.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
 	case !hasTo:
 		l.plans.noTo = p
 	case shares && p.found:
@@ -94,6 +94,16 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 	default:
 		l.cachePlan(p)
 	}
+	return p
+}
+
+// planOfAddress makes a plan that is invalid if any name that the message leads to has changed since a
+// generation. It is for watching, and is not cached. The caller holds the lock.
+func (n *Node) planOfAddress(l *inboundLink, m *Message, since uint64) *plan {
+	to, hasTo := m.lookupName()
+	p, depends := n.makePlan(l.c.inquire(n.table.Snapshot(), m), l, string(to), hasTo)
+	depends.bind()
+	p.generation.Store(since)
 	return p
 }
 

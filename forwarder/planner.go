@@ -12,13 +12,13 @@ import (
 )
 
 // makePlan looks an address up, follows the names that it leads to, and resolves the hops to outlets.
-// It also returns the questions, after the first, on whose answers the plan depends.
-func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, []question) {
+// It also returns what the plan depends on.
+func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, dependence) {
 	n.count.plans.Add(1)
 	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
 	p.generation.Store(x.s.Generation())
 	if n.ownedPlan(p, l, to, hasTo) {
-		return p, nil
+		return p, dependence{p: p}
 	}
 	groups, address, found := x.s.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)
 	p.address = address
@@ -39,7 +39,7 @@ func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*pla
 	b.depends.conclude()
 	clear(groups)
 	x.groups = groups[:0]
-	return p, b.depends.questions
+	return p, b.depends
 }
 
 // direct plans an unmatched address that is an amqp URL, if the client's listener dials those. The

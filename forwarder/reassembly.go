@@ -21,6 +21,9 @@ type linkReassembly struct {
 	overflows atomic.Int32
 }
 
+// unfinished counts the messages that have used their credit and are not yet deliveries.
+func (r *linkReassembly) unfinished() int { return int(bit(r.borrowed != nil || r.parts != nil)) }
+
 // connReassembly sums up the unfinished messages of a connection.
 type connReassembly struct {
 	bytes     int          // the memory of the parts of all links

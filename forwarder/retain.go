@@ -55,11 +55,12 @@ func (c *Copy) noteQuarantined() {
 	}
 }
 
-// probeState reports whether all of a quarantined copy's message has arrived, and whether it never will.
+// probeState reports whether a quarantined copy can be sent now, and whether it never can: its message
+// is withdrawn, or will not be whole.
 func (c *Copy) probeState() (ready, lost bool) {
 	t := c.extras().reader
-	if t == nil {
-		return true, false
+	if lost = c.isWithdrawn(); lost || t == nil {
+		return !lost, lost
 	}
 	s := t.s
 	s.mu.Lock()

@@ -24,10 +24,6 @@ type sourcePause struct {
 	deadLetter string  // the node's
 	plans      []*plan // of the refused messages and their dead letters
 
-	// declinedIn is the generation of the table in which no predicate took a refused message, or 0. Its
-	// plan cannot be watched: one that depends on predicates stays valid when a receiver attaches.
-	declinedIn uint64
-
 	// ending is set while the refused messages are tried again. The pause is over when all of trial
 	// have ended without starting a new one.
 	ending bool
@@ -64,8 +60,8 @@ func (p *sourcePause) watchPlans(d *delivery) {
 		}
 	}
 	watch(d.plan)
-	if d.plan != nil && d.plan.declined != 0 {
-		p.declinedIn = d.link.plans.generation
+	if d.plan != nil && d.plan.anyName { // It stays valid when the routes of this address change.
+		watch(c.n.planOfAddress(d.link, &d.Message, d.extras().attempt.generation))
 	}
 	for _, x := range d.failedLetters() {
 		if d.stream == nil {
@@ -127,7 +123,6 @@ func (s *source) checkPause(at int64) {
 	case table.Revision() != p.revision:
 		s.endPause(true)
 	case p.retryAt != 0 && at >= p.retryAt, p.deadLetter != s.n.deadLetterName(""),
-		p.declinedIn != 0 && p.declinedIn != table.Generation(),
 		slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.why == heldRefused && h.d.isExpired(at) }),
 		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.isValid(s.n, table) }):
 		s.endPause(false)

@@ -33,10 +33,11 @@ func (d *delivery) ensureHistory() *pullHistory {
 
 // pullAttempt describes one attempt. Unlike the history, it does not change while outlets have copies.
 type pullAttempt struct {
-	beganAt  int64
-	inFlight int      // how many messages of the source were on their way then, with this one
-	barred   []Outlet // of the history
-	pullMark string   // see source.pullMark
+	beganAt    int64
+	generation uint64   // of the table then
+	inFlight   int      // how many messages of the source were on their way then, with this one
+	barred     []Outlet // of the history
+	pullMark   string   // see source.pullMark
 }
 
 // owedMessages has the fingerprints of the messages that are owed. It outlives the link, and with it
@@ -56,7 +57,7 @@ func (m *Message) fingerprint() uint64 {
 // beginAttempt gives a message what it takes along from its source. The caller holds the lock.
 func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
-	x.attempt = pullAttempt{beganAt: d.conn.clock(), inFlight: d.link.credit.inFlight - len(s.held()), pullMark: s.pullMark()}
+	x.attempt = pullAttempt{beganAt: d.conn.clock(), generation: s.n.table.Snapshot().Generation(), inFlight: d.link.credit.inFlight - len(s.held()), pullMark: s.pullMark()}
 	if x.pulled != nil {
 		x.attempt.barred = x.pulled.barred
 	}
