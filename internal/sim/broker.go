@@ -177,3 +177,4 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 }
 func (c *brokerConn) RemoteSettled(d *engine.InDelivery, _ []byte) { c.b.lose(d) }
 func (c *brokerConn) InDropped(d *engine.InDelivery)               { c.b.lose(d) }
+func (c *brokerConn) Aborted(d *engine.InDelivery)                 { c.b.abort(d) }

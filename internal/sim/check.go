@@ -184,11 +184,17 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 }
 
 // isFinalForSource reports whether a source that has the answer to one copy must not have sent a later
-// one. A rejection pauses it until something changes, or for 10 s.
+// one. A rejection pauses it for 10 s, or until something changes for any message that it has.
 func (w *world) isFinalForSource(first, later *arrival, f fate) bool {
 	if first.answer == reject || first.answer == mimic {
-		since := span{first.m.attempts[0].from, later.from}
-		return !w.hasChange(since) && since.to-since.from < 10*time.Second && !first.m.expires && f.copies[inAll] == 1
+		own := first.m.attempts[0]
+		since, expires := span{own.from, later.from}, false
+		for _, a := range own.pull.attempts {
+			if a.overlaps(span{first.to, later.from}) {
+				since.from, expires = min(since.from, a.from), expires || a.m.expires
+			}
+		}
+		return !w.hasChange(since) && since.to-since.from < 10*time.Second && !expires && f.copies[inAll] == 1
 	}
 	return first.answer == accept && !f.remote
 }

@@ -148,6 +148,9 @@ func (c *consumer) take(d *engine.InDelivery, payload []byte, last bool) {
 	})
 }
 
+// abort is engine.Handler.Aborted. The copy has used a credit.
+func (c *consumer) abort(d *engine.InDelivery) { c.grantCredit(d.Link().Context.(*intake)) }
+
 // noteArrival records a whole copy. It returns nil if nobody has sent such a message.
 func (c *consumer) noteArrival(in *intake) *arrival {
 	w := c.world

@@ -18,6 +18,7 @@ type fate struct {
 	void    bool // some way leads nowhere, which does not count beside a copy that was accepted
 	mayFail bool // on some way, the message fails even if every consumer accepts it
 	remote  bool // some way leads through another node
+	inTurn  bool // some way has a link whose target has no route, on which messages wait one at a time
 
 	// copies is the most copies that each place gets on one way. The key inAll has their sum.
 	copies map[string]int
@@ -37,7 +38,7 @@ var (
 func (a fate) or(b fate) fate {
 	larger := func(x, y int) int { return max(x, y) }
 	return fate{
-		done: a.done || b.done, void: a.void || b.void, mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote,
+		done: a.done || b.done, void: a.void || b.void, mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote, inTurn: a.inTurn || b.inTurn,
 		copies: merge(a.copies, b.copies, larger), optional: merge(a.optional, b.optional, larger),
 	}
 }
@@ -47,7 +48,7 @@ func (a fate) and(b fate) fate {
 	sum := func(x, y int) int { return x + y }
 	return fate{
 		done: a.done && (b.done || b.void) || a.void && b.done, void: a.void && b.void,
-		mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote,
+		mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote, inTurn: a.inTurn || b.inTurn,
 		copies: merge(a.copies, b.copies, sum), optional: merge(a.optional, b.optional, sum),
 	}
 }
@@ -251,10 +252,13 @@ func (h *history) lifeOf(r *route) (added, removed span) {
 
 // follow is the fate of a message that some routes take. Each group gets it: all of its routes, or one.
 func (f *flight) follow(at position, name string, routes []*route) fate {
-	type group struct{ pattern, pick string }
+	type group struct {
+		pattern, pick string
+		optional      bool
+	}
 	groups := map[group]fate{}
 	for _, r := range routes {
-		g, one := group{r.pattern, r.pick}, f.hop(at, name, r)
+		g, one := group{r.pattern, r.pick, r.optional}, f.hop(at, name, r)
 		if r.optional {
 			one = one.aside()
 		}
@@ -339,7 +343,9 @@ func (f *flight) dial(at position, name, host, target string) fate {
 		first = "queue"
 	}
 	result := f.enter(position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " "})
+	isUnrouted := func(routes []*route) bool { return !slices.ContainsFunc(routes, isRequired) }
 	result.remote = true
+	result.inTurn = result.inTurn || target != "" && slices.ContainsFunc(f.tables(host, target, false), isUnrouted)
 	return result
 }
 

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -34,20 +33,9 @@ func TestMutants(t *testing.T) {
 	}
 }
 
-// mutantForm matches a mutant's file: what the fault is, and then the file, the old text and the new text.
-var mutantForm = regexp.MustCompile(`(?s)\n-- (\S+) --\n(.+)\n-- becomes --\n(.*)\n$`)
-
 // buildMutant returns this package's test binary, built with a mutant's fault.
 func buildMutant(t *testing.T, file string) string {
-	parts := mutantForm.FindStringSubmatch(string(must(os.ReadFile(file))))
-	if parts == nil {
-		t.Fatalf("%s needs a description, a line -- FILE --, the old text, a line -- becomes --, and the new text", file)
-	}
-	source, old, replacement := must(filepath.Abs(filepath.Join("..", "..", parts[1]))), parts[2], parts[3]
-	text, err := os.ReadFile(source)
-	if n := strings.Count(string(text), old); err != nil || n != 1 {
-		t.Fatalf("%s is out of date: put its fault into today's code. %s has this text %d times, and must have it once:\n%s", file, parts[1], n, old)
-	}
+	source, text := applyMutant(t, file)
 	dir := t.TempDir()
 	write := func(name string, content []byte) string {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
@@ -55,10 +43,10 @@ func buildMutant(t *testing.T, file string) string {
 		}
 		return filepath.Join(dir, name)
 	}
-	mutated := write("mutated.go", []byte(strings.Replace(string(text), old, replacement, 1)))
+	mutated := write("mutated.go", []byte(text))
 	overlay := write("overlay.json", must(json.Marshal(map[string]any{"Replace": map[string]string{source: mutated}})))
 	binary := filepath.Join(dir, "sim.test")
-	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
 		t.Fatalf("%s does not compile: %v\n%s", file, err, out)
 	}
 	return binary

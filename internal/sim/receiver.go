@@ -65,3 +65,4 @@ func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 }
 func (x *receiver) RemoteSettled(d *engine.InDelivery, _ []byte) { x.lose(d) }
 func (x *receiver) InDropped(d *engine.InDelivery)               { x.lose(d) }
+func (x *receiver) Aborted(d *engine.InDelivery)                 { x.abort(d) }

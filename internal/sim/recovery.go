@@ -90,7 +90,17 @@ func (w *world) isSafe(m message, a attempt) bool {
 			return false
 		}
 	}
-	return !f.mayFail
+	return !f.mayFail && !(f.inTurn && slices.ContainsFunc(w.pulls, func(p *pull) bool { return len(p.unsettled()) > 0 }))
+}
+
+// unsettled returns the messages that a source has, and may try again and again.
+func (p *pull) unsettled() (all []*message) {
+	for _, a := range p.attempts {
+		if a.to == never {
+			all = append(all, a.m)
+		}
+	}
+	return all
 }
 
 // checkQueuesAreEmpty checks that each source has delivered its whole queue, unless it has a reason to
@@ -100,12 +110,8 @@ func (w *world) checkQueuesAreEmpty() {
 		if p.to != never || w.outages > 5 {
 			continue
 		}
-		left := slices.Clone(w.actors[p.broker].(*broker).queues[p.queue])
-		for _, a := range p.attempts {
-			if a.to == never {
-				left = append(left, a.m)
-			}
-		}
+		left := slices.Concat(w.actors[p.broker].(*broker).queues[p.queue], p.unsettled())
+		w.checkNewReceivers(p)
 		mayStay := func(m *message) bool {
 			refused := func(x *arrival) bool { return x.answer != accept && x.answer != release && x.answer != "" }
 			if len(m.attempts) > 0 { // Nothing tells a paused source that another node would no longer reject it.
@@ -117,6 +123,30 @@ func (w *world) checkQueuesAreEmpty() {
 		}
 		if len(left) > 0 && !slices.ContainsFunc(left, mayStay) {
 			w.violate(noTrace, "source", left[0], "and %d others are still in %s/%s", len(left)-1, p.broker, p.queue)
+		}
+	}
+}
+
+// checkNewReceivers checks that a message that a source holds after a rejection is offered to the receivers
+// of copies that have attached since.
+func (w *world) checkNewReceivers(p *pull) {
+	if slices.ContainsFunc(p.attempts, func(a *attempt) bool { return a.m.isStreamed() }) || w.settings[p.node].matchFirst != never {
+		return
+	}
+	for _, m := range p.unsettled() {
+		if len(m.arrivals) == 0 {
+			continue
+		}
+		last, now := m.arrivals[len(m.arrivals)-1], attempt{span: span{from: w.now()}, node: p.node, target: p.target, pull: p}
+		now.m = &message{to: m.to, colour: m.colour, attempts: []*attempt{&now}}
+		f := w.fateOf(&now, w.now())
+		if last.answer != reject || f.mayFail || f.remote || len(f.copies)-1 != f.copies[inAll] {
+			continue
+		}
+		for _, r := range w.routes {
+			if r.receiver != "" && r.added.from > last.to && f.requires(r.address) {
+				w.violate(noTrace, "pause", m, "was never offered to %s", r.address)
+			}
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 )
@@ -58,4 +60,27 @@ func TestSeeds(t *testing.T) {
 		t.Logf("%s: %d seeds, first %v", rule, len(seeds), seeds[:min(len(seeds), 10)])
 	}
 	t.Logf("%d seeds from %d in %v", n, *firstSeed, time.Since(began).Round(time.Millisecond))
+}
+
+func TestMutantsAreUpToDate(t *testing.T) {
+	for _, file := range must(filepath.Glob("testdata/mutants/*.txt")) {
+		t.Run(filepath.Base(file), func(t *testing.T) { applyMutant(t, file) })
+	}
+}
+
+// mutantForm matches a mutant's file: what the fault is, and then the file, the old text and the new text.
+var mutantForm = regexp.MustCompile(`(?s)\n-- (\S+) --\n(.+)\n-- becomes --\n(.*)\n$`)
+
+// applyMutant returns the path of the source file that a mutant changes, and its text with the fault.
+func applyMutant(t *testing.T, file string) (source, mutated string) {
+	parts := mutantForm.FindStringSubmatch(string(must(os.ReadFile(file))))
+	if parts == nil {
+		t.Fatalf("%s needs a description, a line -- FILE --, the old text, a line -- becomes --, and the new text", file)
+	}
+	source, old := must(filepath.Abs(filepath.Join("..", "..", parts[1]))), parts[2]
+	text, err := os.ReadFile(source)
+	if n := strings.Count(string(text), old); err != nil || n != 1 {
+		t.Fatalf("%s is out of date: put its fault into today's code. %s has this text %d times, and must have it once:\n%s", file, parts[1], n, old)
+	}
+	return source, strings.Replace(string(text), old, parts[3], 1)
 }
