@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -34,7 +35,7 @@ type outlet struct {
 func (w *world) addBroker(s Step) {
 	b := &broker{consumer: newConsumer(w, s), relay: s.has("relay"), limit: s.number("limit", 20), queues: map[string][]*message{}}
 	if w.enrol(b.owner, b) {
-		b.listener = w.net.listen(b.owner)
+		b.listener, b.onAccept = w.net.listen(b.owner), b.store
 		w.brokers = append(w.brokers, b)
 	}
 }
@@ -55,6 +56,23 @@ func (b *broker) accept() {
 func (b *broker) fill(s Step) {
 	b.queues[s[2]] = append(b.queues[s[2]], b.world.newMessages(s)...)
 	b.deliver()
+}
+
+// maxForebears bounds the messages that one message causes by returning to queues.
+const maxForebears = 2
+
+// store puts a copy that was sent to a queue named in... into that queue. It becomes a new message for the
+// checker, but keeps the header and the annotations by which routers recognise it.
+func (b *broker) store(x *arrival) {
+	queue := strings.TrimPrefix(x.place, b.owner+"/")
+	if !strings.HasPrefix(queue, "in") || strings.HasSuffix(queue, asLetter) || x.m.forebears == maxForebears {
+		return
+	}
+	m := b.world.newMessage(x.m.to, x.m.colour, 10)
+	m.head, m.expires, m.forebears = x.head, x.m.expires, x.m.forebears+1
+	b.world.log("%s enters %s as %s", x.m.id, x.place, m.id)
+	b.queues[queue] = append(b.queues[queue], m)
+	b.world.after(0, b.deliver)
 }
 
 func (b *broker) deliver() {

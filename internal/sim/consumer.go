@@ -55,6 +55,8 @@ type consumer struct {
 	credit int           // for each link
 	delay  time.Duration // for each copy, one after the other
 
+	onAccept func(*arrival) // or nil
+
 	intakes   []*intake
 	busyUntil time.Duration
 	pauses    int
@@ -168,6 +170,7 @@ func (c *consumer) noteArrival(in *intake) *arrival {
 		return nil
 	}
 	x := &arrival{span: span{in.since, never}, m: m, consumer: c.owner, place: in.place(m)}
+	x.head = slices.Concat(sections.Header.Of(in.partial), sections.MessageAnnotations.Of(in.partial))
 	if _, ok := parsed.MessageAnnotations.Get("x-opt-dead-letter-reason"); ok {
 		x.place += asLetter
 	}
@@ -201,6 +204,9 @@ func (c *consumer) settle(held *heldCopy, a answer) {
 		held.answer, held.to, held.delivery = a, c.world.now(), nil
 		c.world.log("%s answers %s: %s", c.owner, held.m.id, a)
 		d.Settle(a.state())
+		if a == accept && c.onAccept != nil {
+			c.onAccept(held.arrival)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -157,7 +158,7 @@ func (g *generator) appetite() string {
 func (g *generator) receiver() {
 	at := oneOf(g, g.node(), g.nodes[len(g.nodes)-1])
 	g.attached = append(g.attached, g.add("receiver", name(&g.receivers, "r"), at, g.address(),
-		oneOf(g, g.maybe("share"), g.maybe("share"), g.maybe("tap")), g.maybe("selector", colours[:]...), g.appetite()))
+		oneOf(g, g.maybe("share"), g.maybe("share"), g.maybe("tap")), g.maybe("selector", colours[:]...), g.appetite(), g.maybe("default-released")))
 }
 
 // entrance returns a node and an address for messages. Most lead somewhere.
@@ -182,6 +183,9 @@ func (g *generator) route() {
 	}
 	if strings.ContainsAny(pattern, "*%") && g.has("encode") && g.IntN(2) == 0 {
 		address = hop + "/$1 encode=percent"
+	}
+	if g.has("globs") && !strings.Contains(address, "$1") && g.IntN(2) == 0 {
+		pattern = oneOf(g, slices.Sorted(maps.Keys(globs))...)
 	}
 	pick := g.maybe("pick", "any", "first")
 	if pick == "pick=any" {
@@ -208,6 +212,9 @@ func (g *generator) source() {
 	s := g.add("source", node, oneOf(g, g.brokers...), oneOf(g, "in1", "in2"), oneOf(g, "", "to="+address, "to="+address),
 		g.maybe("prefetch", "1", "8"), g.maybe("detachWhenIdle"))
 	g.sources = append(g.sources, s)
+	if g.has("returns") && g.IntN(2) == 0 { // Messages enter the queue through a hop.
+		g.routes = append(g.routes, g.add("route", oneOf(g, node, g.node()), g.address(), "amqp://"+s[2]+"/"+s[3]))
+	}
 	g.add("fill", s[2], s[3], g.messages(true))
 }
 
@@ -224,7 +231,7 @@ func (g *generator) send() {
 		return
 	}
 	s := oneOf(g, g.senders...)
-	g.add("send", s, g.messages(g.targets[s] == "" || g.has("to") && g.IntN(3) == 0), g.maybe("settled"))
+	g.add("send", s, g.messages(g.targets[s] == "" || g.has("to") && g.IntN(3) == 0), g.maybe("settled"), oneOf(g, "", "", g.maybe("leave")))
 }
 
 // messages returns the options for a burst of messages.

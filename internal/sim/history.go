@@ -69,6 +69,7 @@ type message struct {
 	head, bare     []byte // the header, and the bare message
 	settled        bool
 	expires        bool
+	forebears      int        // how many messages in a row have passed their annotations on to it: see broker.store
 	attempts       []*attempt // one for a sender's message, and one for each delivery from a queue
 	arrivals       []*arrival
 	discarded      bool // its queue has dropped it at the delivery limit
@@ -96,6 +97,7 @@ type pull struct {
 type arrival struct {
 	span
 	m        *message
+	head     []byte // its header and message annotations
 	consumer string
 	place    string // a receiver's link or a broker's queue, with asLetter for a dead letter
 	answer   answer // empty if there was none

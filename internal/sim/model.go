@@ -84,6 +84,7 @@ type flight struct {
 	span
 	address, colour string // the message's to and its property
 	pulled          bool
+	mayReturn       bool   // it may have passed any node before it entered its queue
 	accepted        string // ",PLACE," for each place that has accepted it by the end of the period
 }
 
@@ -105,7 +106,7 @@ type position struct {
 
 // fateOf follows an attempt from the time at which its message was first sent until the given time.
 func (h *history) fateOf(a *attempt, until time.Duration) fate {
-	f := flight{history: h, span: span{a.m.attempts[0].from, until}, address: a.m.to, colour: a.m.colour, pulled: a.pull != nil, accepted: ","}
+	f := flight{history: h, span: span{a.m.attempts[0].from, until}, address: a.m.to, colour: a.m.colour, pulled: a.pull != nil, mayReturn: a.m.forebears > 0, accepted: ","}
 	at := position{node: a.node, name: a.m.to, target: a.target}
 	if f.pulled {
 		at.name = cmp.Or(a.target, a.m.to)
@@ -128,7 +129,7 @@ func (f *flight) enter(at position) fate {
 		return nowhere
 	}
 	result = f.lookUp(at, false, at.name, at.target)
-	if strings.Contains(at.passes, at.node+"=") { // A message that returns is routed by its link's target.
+	if f.mayReturn || strings.Contains(at.passes, at.node+"=") { // A message that returns is routed by its link's target.
 		returned := at
 		returned.name = cmp.Or(at.target, at.name)
 		result = result.or(f.lookUp(returned, false, returned.name))
@@ -357,8 +358,18 @@ func (f *flight) place(at position, place string) fate {
 	return fate{done: strings.Contains(f.accepted, ","+place+","), copies: map[string]int{place: 1, inAll: 1}}
 }
 
-// captures returns $0 and $1 if a name matches a pattern, which may end in one wildcard.
+// globs has the names that each glob matches, of those that scenarios use.
+var globs = map[string][]string{"glob:eu/*": {"eu/x"}, "glob:eu/**": {"eu/x", "eu/y/z"}, "glob:{orders,j?bs}": {"orders", "jobs"}}
+
+// captures returns $0 and $1 if a name matches a pattern, which may end in one wildcard, or be
+// one of the globs.
 func captures(pattern, name string) []string {
+	if matches, ok := globs[pattern]; ok {
+		if !slices.Contains(matches, name) {
+			return nil
+		}
+		return []string{name}
+	}
 	prefix := strings.TrimRight(pattern, "*%")
 	rest, ok := strings.CutPrefix(name, prefix)
 	switch wildcard := pattern[len(prefix):]; {

@@ -16,7 +16,8 @@ type receiver struct {
 }
 
 // addReceiver connects a receiver. It gets copies, unless it is a "tap" or competes by "share". Its
-// "selector" is a colour. It keeps "credit" copies unanswered at most, and needs "delay" for each.
+// "selector" is a colour. It keeps "credit" copies unanswered at most, and needs "delay" for each. With
+// "default-released", that is the default outcome of its source.
 func (w *world) addReceiver(s Step) {
 	x := &receiver{client: client{w: w, name: s[1], node: s[2]}, consumer: newConsumer(w, s), step: s}
 	if x.role = x; w.settings[x.node] != nil && w.enrol(x.name, x) {
@@ -37,6 +38,9 @@ func (x *receiver) attachOptions() engine.AttachOptions {
 		source.Capabilities, x.route.optional = []wire.Symbol{"fingerpost:tap"}, true
 	} else if s.has("share") {
 		source.Capabilities, x.route.pick = []wire.Symbol{"queue"}, "any"
+	}
+	if s.has("default-released") {
+		source.DefaultOutcome = release.state().Append(nil)
 	}
 	if colour := s.text("selector"); colour != "" {
 		source.Filter = wire.Map{{Key: wire.Symbol("s"), Value: wire.Described{Descriptor: wire.SelectorFilter, Value: selectorFor(colour)}}}
@@ -64,5 +68,12 @@ func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	x.take(d, payload, last)
 }
 func (x *receiver) RemoteSettled(d *engine.InDelivery, _ []byte) { x.lose(d) }
-func (x *receiver) InDropped(d *engine.InDelivery)               { x.lose(d) }
 func (x *receiver) Aborted(d *engine.InDelivery)                 { x.abort(d) }
+
+// InDropped applies the default outcome.
+func (x *receiver) InDropped(d *engine.InDelivery) {
+	if held, ok := d.Context.(*heldCopy); ok && held.delivery == d && x.step.has("default-released") {
+		held.answer = release
+	}
+	x.lose(d)
+}

@@ -54,11 +54,17 @@ func (w *world) probe() {
 		s := Step{"send", x.name, fmt.Sprint("n=", probesEach*len(to)), "to=" + strings.Join(to, ",")}
 		if (first+i)%2 == 0 {
 			s = append(s, "settled")
+			if first%4 < 2 {
+				s = append(s, "leave")
+			}
 		}
 		x.send(s)
 	}
 	w.wait(6 * time.Second) // A hop may be in its pause between two attempts to connect.
 	for _, m := range w.messages[first:] {
+		if m.forebears > 0 {
+			continue
+		}
 		if len(m.attempts) == 0 {
 			w.violate(noTrace, "credit", m, "was never sent, for lack of credit")
 		} else if a := m.attempts[0]; !w.fateOf(a, w.now()).done || !m.settled && a.outcome != wire.Accepted {
@@ -138,7 +144,7 @@ func (w *world) checkNewReceivers(p *pull) {
 			continue
 		}
 		last, now := m.arrivals[len(m.arrivals)-1], attempt{span: span{from: w.now()}, node: p.node, target: p.target, pull: p}
-		now.m = &message{to: m.to, colour: m.colour, attempts: []*attempt{&now}}
+		now.m = &message{to: m.to, colour: m.colour, forebears: m.forebears, attempts: []*attempt{&now}}
 		f := w.fateOf(&now, w.now())
 		if last.answer != reject || f.mayFail || f.remote || len(f.copies)-1 != f.copies[inAll] {
 			continue

@@ -15,6 +15,7 @@ type sender struct {
 	client
 	target   string
 	attached bool
+	leaves   bool // once its backlog is empty
 	backlog  []*message
 	answered map[uint32]bool // by delivery id
 }
@@ -36,27 +37,32 @@ var colours = [...]string{"red", "blue", "green"}
 func (w *world) newMessages(s Step) []*message {
 	addresses, first := strings.Split(s.text("to"), ","), len(w.messages)
 	for i := range s.number("n", 1) {
-		m := &message{
-			serial: len(w.messages), id: fmt.Sprint("m", len(w.messages)), to: addresses[i%len(addresses)], colour: colours[i/len(addresses)%len(colours)],
-			settled: s.has("settled"), expires: s.has("ttl"),
-		}
+		m := w.newMessage(addresses[i%len(addresses)], colours[i/len(addresses)%len(colours)], s.number("size", 10))
+		m.settled, m.expires = s.has("settled"), s.has("ttl")
 		header := wire.Header{
 			Priority: uint8(s.number("priority", wire.DefaultPriority)), HasPriority: true,
 			TTL: uint32(s.duration("ttl", 0) / time.Millisecond), HasTTL: m.expires,
 		}
 		m.head = header.Append(nil)
-		m.bare = must((&wire.Message{
-			Properties:            &wire.Properties{MessageID: m.id, To: m.to, GroupID: m.colour},
-			ApplicationProperties: wire.Map{{Key: "colour", Value: m.colour}},
-			Data:                  [][]byte{bytes.Repeat([]byte(m.id), s.number("size", 10)/len(m.id))},
-		}).Append(nil))
-		w.messages = append(w.messages, m)
 	}
 	return w.messages[first:]
 }
 
-// send queues new messages, which are pre-settled with "settled".
+func (w *world) newMessage(to, colour string, size int) *message {
+	m := &message{serial: len(w.messages), id: fmt.Sprint("m", len(w.messages)), to: to, colour: colour}
+	m.bare = must((&wire.Message{
+		Properties:            &wire.Properties{MessageID: m.id, To: m.to, GroupID: m.colour},
+		ApplicationProperties: wire.Map{{Key: "colour", Value: m.colour}},
+		Data:                  [][]byte{bytes.Repeat([]byte(m.id), size/len(m.id))},
+	}).Append(nil))
+	w.messages = append(w.messages, m)
+	return m
+}
+
+// send queues new messages, which are pre-settled with "settled". With "leave", the sender detaches
+// and closes right behind the last one, without waiting for any answer.
 func (x *sender) send(s Step) {
+	x.leaves = x.leaves || s.has("leave")
 	x.backlog = append(x.backlog, x.w.newMessages(s)...)
 	x.Flow(x.link)
 }
@@ -77,7 +83,10 @@ func (x *sender) Flow(l *engine.Link) {
 		if !x.w.transfer(l, a) {
 			return
 		}
-		x.backlog = x.backlog[1:]
+		if x.backlog = x.backlog[1:]; x.leaves && len(x.backlog) == 0 && !l.IsSending() {
+			x.detach(nil)
+			x.conn.Close(nil)
+		}
 	}
 }
 

@@ -32,10 +32,10 @@ func init() {
 		"node":     {"NODE", "credit queue memory frame timeout routeWait deadLetter", (*world).addNode},
 		"broker":   {"BROKER", "credit delay limit relay", (*world).addBroker},
 		"sender":   {"CLIENT NODE", "target", (*world).addSender},
-		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay", (*world).addReceiver},
+		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay default-released", (*world).addReceiver},
 
 		// Messages.
-		"send": {"CLIENT", messageOptions + " settled", on((*sender).send)},
+		"send": {"CLIENT", messageOptions + " settled leave", on((*sender).send)},
 		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
 
 		// Edits.
