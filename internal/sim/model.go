@@ -327,16 +327,16 @@ func (f *flight) alias(at position, from, to string) fate {
 }
 
 // dial is the fate of a copy for a dialled hop. One without a name routes by the message's "to". If the
-// message has none, or is a dead letter, the link's target is the name that it was routed by.
+// message has none, or is a dead letter, the link's target is the name that it was given, or else routed by.
 func (f *flight) dial(at position, name, host, target string) fate {
 	first, _, _ := strings.Cut(at.aliases+name, " ")
 	if target == "" && (f.address == "" || at.isLetter) {
-		target = first
+		target = cmp.Or(at.name, first)
 	}
 	if f.settings[host] == nil {
 		result := f.place(at, host+"/"+cmp.Or(target, f.address))
 		if target == "" && at.name != f.address { // A broker without an anonymous link may get a source's name.
-			result = result.or(f.place(at, host+"/"+first))
+			result = result.or(f.place(at, host+"/"+at.name))
 		}
 		return result
 	}

@@ -21,7 +21,7 @@ func (w *world) endFaults() {
 		undo()
 	}
 	for _, x := range w.senders {
-		x.backlog = nil
+		x.backlog, x.leaves = nil, false
 	}
 	idleAt := w.now()
 	for _, x := range w.receivers {
