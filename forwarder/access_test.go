@@ -45,7 +45,7 @@ func people(t testing.TB, list ...users.User) *users.Directory {
 // loginAs connects as a user.
 func (r *router) loginAs(user string) *amqp.Conn {
 	r.t.Helper()
-	c, err := amqp.Dial(within(r.t), r.url, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, "s3cret")})
+	c, err := r.dial(within(r.t), &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, "s3cret")})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -226,12 +226,12 @@ func TestAConnectionTooManyIsToldSo(t *testing.T) {
 	var log journal.Journal
 	r := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Connections: 2}}, Log: slog.New(slog.NewTextHandler(&log, nil))}, "a --> null")
 	mustSender(t, r.session(), "a")
-	second, err := amqp.Dial(within(t), r.url, nil)
+	second, err := r.dial(within(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer second.Close()
-	third, err := amqp.Dial(within(t), r.url, nil)
+	third, err := r.dial(within(t), nil)
 	if err == nil {
 		select {
 		case <-third.Done():
@@ -248,7 +248,7 @@ func TestAConnectionTooManyIsToldSo(t *testing.T) {
 	}
 	second.Close()
 	r.until("there is room again", func() bool {
-		c, err := amqp.Dial(within(t), r.url, nil)
+		c, err := r.dial(within(t), nil)
 		if err != nil {
 			return false
 		}
@@ -272,7 +272,7 @@ func TestAtTheEndNobodyNewIsTaken(t *testing.T) {
 	if got := r.verdict(snd, message("", "x")); got != "Accepted" {
 		t.Errorf("who is there: %s", got)
 	}
-	if c, err := amqp.Dial(within(t), r.url, nil); err == nil {
+	if c, err := r.dial(within(t), nil); err == nil {
 		c.Close()
 		t.Error("somebody new was taken")
 	}
@@ -289,7 +289,7 @@ func mustSender(t testing.TB, s *amqp.Session, target string) *amqp.Sender {
 
 func TestALinkTooManyIsRefusedAlone(t *testing.T) {
 	r := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 2}}}, "a --> null")
-	conn, err := amqp.Dial(within(t), r.url, nil)
+	conn, err := r.dial(within(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -371,6 +371,9 @@ func TestReceiversShareByTheListener(t *testing.T) {
 }
 
 func TestAnAddressOfItsOwnIsDialledByDirectListenersOnly(t *testing.T) {
+	if rerunSimulated(t, TestAnAddressOfItsOwnIsDialledByDirectListenersOnly) {
+		return
+	}
 	last := start(t, forwarder.Options{DeliveryTimeout: 100 * time.Millisecond}, "inbox --> null")
 	r := start(t, forwarder.Options{DeliveryTimeout: time.Second}, "known --> null")
 	addr, err := r.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Direct: true})
@@ -406,6 +409,9 @@ func hopOf(t testing.TB, address string) *routetable.Hop {
 }
 
 func TestHopsLogInByTheConfigurationOnly(t *testing.T) {
+	if rerunSimulated(t, TestHopsLogInByTheConfigurationOnly) {
+		return
+	}
 	last := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "alice", Send: []string{"A", "B"}})}}, "* --> null")
 	addr, err := last.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: []string{"SCRAM-SHA-512", "PLAIN"}})
 	if err != nil {
@@ -451,6 +457,9 @@ func TestAnotherPlaceStandsIn(t *testing.T) {
 }
 
 func TestAGuesserIsToldNothingAndSlowedDown(t *testing.T) {
+	if rerunSimulated(t, TestAGuesserIsToldNothingAndSlowedDown) {
+		return
+	}
 	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "alice"})}})
 	told := map[string]bool{}
 	for i := range 12 {
@@ -459,7 +468,7 @@ func TestAGuesserIsToldNothingAndSlowedDown(t *testing.T) {
 			user = fmt.Sprintf("nobody-%d", i)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		_, err := amqp.Dial(ctx, r.url, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, "guess")})
+		_, err := r.dial(ctx, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, "guess")})
 		cancel()
 		if err == nil {
 			t.Fatal("a guess was right")
@@ -557,7 +566,10 @@ func TestListsCostAMessageNothing(t *testing.T) {
 
 // A peer that is slow to open is waited for as long as any hop.
 func TestADirectHopIsWaitedFor(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if rerunSimulated(t, TestADirectHopIsWaitedFor) {
+		return
+	}
+	ln, err := networkOf(t).Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -627,7 +639,9 @@ func TestAnotherPlaceStandsInForOneThatTurnsUsAway(t *testing.T) {
 }
 
 func TestAHopThatRefusesTheLinkIsAway(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAHopThatRefusesTheLinkIsAway) {
+		return
+	}
 	first := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "alice", Send: []string{}})}}, "q --> null")
 	second := start(t, forwarder.Options{}, "q --> null")
 	r := start(t, forwarder.Options{Hops: forwarder.Hops{TableCredentials: true}})
@@ -695,7 +709,9 @@ func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
 
 // The plan of a sender that paused has a line whose place that of a later sender has taken.
 func TestASenderThatPausedGoesBackToAHopThatRefused(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestASenderThatPausedGoesBackToAHopThatRefused) {
+		return
+	}
 	open := accessOf(t, users.User{Name: "alice"})
 	first := start(t, forwarder.Options{Access: open}, "q --> null")
 	second := start(t, forwarder.Options{}, "q --> null")

@@ -185,6 +185,9 @@ func TestHash(t *testing.T) {
 
 // A link whose target has taps alone waits for a row; its message is a tap's and then another's, or is rejected when it waited too long.
 func TestTapsAloneAreNoRoute(t *testing.T) {
+	if rerunSimulated(t, TestTapsAloneAreNoRoute) {
+		return
+	}
 	r := start(t, forwarder.Options{DeliveryTimeout: 400 * 1e6})
 	tap := r.recv("TAP")
 	tap.credit(10)

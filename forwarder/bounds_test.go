@@ -15,6 +15,9 @@ import (
 // What one client can make the node keep or do, at the cost of others.
 
 func TestATargetTooLongForAFrameBreaksNoConnection(t *testing.T) {
+	if rerunSimulated(t, TestATargetTooLongForAFrameBreaksNoConnection) {
+		return
+	}
 	r := start(t, patient, "* --> "+start(t, patient, "* --> null").url+"/$1")
 	s := r.send("")
 	s.outcome(s.put(body("short", 1), false))
@@ -26,7 +29,9 @@ func TestATargetTooLongForAFrameBreaksNoConnection(t *testing.T) {
 }
 
 func TestIdleLinksMakeRoomAtAHopThatHasFew(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestIdleLinksMakeRoomAtAHopThatHasFew) {
+		return
+	}
 	last := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 3}}}, "* --> null")
 	s := start(t, patient, "* --> "+last.url+"/$1").send("")
 	for i := range 3 {
@@ -37,7 +42,9 @@ func TestIdleLinksMakeRoomAtAHopThatHasFew(t *testing.T) {
 }
 
 func TestTheIdleLinksOfAHopAreBounded(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestTheIdleLinksOfAHopAreBounded) {
+		return
+	}
 	r := start(t, forwarder.Options{IdleLink: time.Hour}, "* --> "+start(t, patient, "* --> null").url+"/$1")
 	s := r.send("")
 	for i := range 400 {
@@ -47,6 +54,9 @@ func TestTheIdleLinksOfAHopAreBounded(t *testing.T) {
 }
 
 func TestOptionalCopiesForManyTargetsAreBounded(t *testing.T) {
+	if rerunSimulated(t, TestOptionalCopiesForManyTargetsAreBounded) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 2, HardQueue: 5}, "* --> null")
 	away := "amqp://" + ports.Reserve(t) + "/$1"
 	r.rows(row{"*", away, optional})
@@ -74,6 +84,9 @@ func TestHostsThatSendersChooseAreBounded(t *testing.T) {
 }
 
 func TestWhatSendersLeaveUnansweredIsBounded(t *testing.T) {
+	if rerunSimulated(t, TestWhatSendersLeaveUnansweredIsBounded) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 2, HardQueue: 3})
 	silent := r.recv("A")
 	silent.credit(100)
@@ -86,7 +99,7 @@ func TestWhatSendersLeaveUnansweredIsBounded(t *testing.T) {
 	stays := r.send("A")
 	x := stays.put(body("", 1), false)
 	last := silent.message(10)
-	r.node.CheckReceivers(time.Now())
+	pass(tick)
 	silent.until("those beyond the limit are settled", func() bool { return silent.settled == 7 })
 	silent.accept(last)
 	if got := stays.outcome(x); got != "accepted" {
@@ -95,25 +108,31 @@ func TestWhatSendersLeaveUnansweredIsBounded(t *testing.T) {
 }
 
 func TestAFullLineForgetsLinksThatAreGone(t *testing.T) {
+	if rerunSimulated(t, TestAFullLineForgetsLinksThatAreGone) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 1, DeliveryTimeout: time.Hour})
 	r.recv("A")
 	r.send("").put(body("A", 1), false)
-	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
+	r.until("it waits", func() bool { return r.queued() == 1 })
 	r.send("A").close()
 	r.until("it is forgotten", func() bool { return r.node.BlockedLinks() == 0 })
 }
 
 func TestPriorityOvertakesNoMoreThanTheHardLimit(t *testing.T) {
+	if rerunSimulated(t, TestPriorityOvertakesNoMoreThanTheHardLimit) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 2, HardQueue: 3})
 	to, s := r.recv("A"), r.send("")
 	for range 10 {
 		s.put(body("A", 1), false)
 	}
-	r.until("they wait", func() bool { return r.node.CheckReceivers(time.Now()) == 10 })
+	r.until("they wait", func() bool { return r.queued() == 10 })
 	urgent := body("A", 1)
 	urgent.Header = &wire.Header{Priority: 9, HasPriority: true}
 	r.send("").put(urgent, false)
-	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 11 })
+	r.until("it waits", func() bool { return r.queued() == 11 })
 	to.credit(11)
 	if to.message(7).message.Header == nil {
 		t.Error("it is not before the last three")
@@ -122,6 +141,9 @@ func TestPriorityOvertakesNoMoreThanTheHardLimit(t *testing.T) {
 
 // The clock passes it on, where the line is too long to be walked for one.
 func TestASenderThatSettlesFirstAmongManyUnanswered(t *testing.T) {
+	if rerunSimulated(t, TestASenderThatSettlesFirstAmongManyUnanswered) {
+		return
+	}
 	const many = 3000
 	r := start(t, forwarder.Options{LinkCredit: 2 * many})
 	silent, s := r.recv("A"), r.send("A")
@@ -150,6 +172,9 @@ func TestHalfSentMessagesAreBounded(t *testing.T) {
 }
 
 func TestWhatSendersLeaveInAQueueIsBounded(t *testing.T) {
+	if rerunSimulated(t, TestWhatSendersLeaveInAQueueIsBounded) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20})
 	r.recv("A")
 	for range 5 {
@@ -159,7 +184,7 @@ func TestWhatSendersLeaveInAQueueIsBounded(t *testing.T) {
 		}
 		s.close()
 	}
-	r.until("the hard limit holds", func() bool { return r.counter("received") == 50 && r.node.CheckReceivers(time.Now()) == 20 })
+	r.until("the hard limit holds", func() bool { return r.counter("received") == 50 && r.queued() == 20 })
 }
 
 func TestTheBudgetLosesNothingPreSettled(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -18,6 +19,8 @@ import (
 type broker struct {
 	t   *testing.T
 	url string
+
+	frozen atomic.Pointer[chan struct{}] // closed when the broker goes on; nil before whileFrozen
 
 	mu      sync.Mutex // also the lock of its connections
 	script  brokerScript
@@ -82,10 +85,7 @@ func endsConnection(cond wire.Symbol, text string) failure {
 }
 
 func startBroker(t *testing.T, script brokerScript) *broker {
-	ln, err := amqp.Listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := listen(t)
 	b := &broker{t: t, url: "amqp://" + ln.Addr().String(), script: script}
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -102,13 +102,43 @@ func (b *broker) take(nc net.Conn) *amqp.Conn {
 	if b.open++; b.script.connections > 0 && b.open > b.script.connections {
 		config.Refuse = &engine.ConnectionError{Condition: wire.CondResourceLimitExceeded}
 	}
-	return amqp.NewConn(nc, config, &b.mu, func(c *amqp.Conn) amqp.Owner { return &brokerConn{b: b, c: c} })
+	return amqp.NewConn(freezable{nc, b}, config, &b.mu, func(c *amqp.Conn) amqp.Owner { return &brokerConn{b: b, c: c} })
 }
 
 func (b *broker) do(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f()
+}
+
+// whileFrozen calls f while the broker neither reads nor writes its sockets.
+func (b *broker) whileFrozen(f func()) {
+	thawed := make(chan struct{})
+	defer close(thawed)
+	b.frozen.Store(&thawed)
+	f()
+}
+
+func (b *broker) awaitThaw() {
+	if thawed := b.frozen.Load(); thawed != nil {
+		<-*thawed
+	}
+}
+
+// freezable is a socket of a broker.
+type freezable struct {
+	net.Conn
+	b *broker
+}
+
+func (c freezable) Read(p []byte) (int, error) {
+	defer c.b.awaitThaw()
+	return c.Conn.Read(p)
+}
+
+func (c freezable) Write(p []byte) (int, error) {
+	c.b.awaitThaw()
+	return c.Conn.Write(p)
 }
 
 // bodies gives the bodies of what is stored, in order; that of a large message is cut short.

@@ -54,6 +54,9 @@ func TestManySendersStayWithinTheBudget(t *testing.T) {
 }
 
 func TestAPausedSessionGoesOnWhenOthersFreeMemory(t *testing.T) {
+	if rerunSimulated(t, TestAPausedSessionGoesOnWhenOthersFreeMemory) {
+		return
+	}
 	r := start(t, forwarder.Options{Memory: 256 << 20, DeliveryTimeout: time.Minute}, "free --> null")
 	r.recv("A")
 	s := r.send("")
@@ -69,6 +72,9 @@ func TestAPausedSessionGoesOnWhenOthersFreeMemory(t *testing.T) {
 }
 
 func TestPartialMessagesFinishInAFullBudget(t *testing.T) {
+	if rerunSimulated(t, TestPartialMessagesFinishInAFullBudget) {
+		return
+	}
 	r := start(t, forwarder.Options{Memory: 64 << 20}, "free --> null")
 	r.occupy(16)
 	for _, size := range []int{900_000, 3 * mib} {
@@ -83,7 +89,9 @@ func TestPartialMessagesFinishInAFullBudget(t *testing.T) {
 }
 
 func TestAPartialMessageThatNeverEndsLosesItsLinkInAFullBudget(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAPartialMessageThatNeverEndsLosesItsLinkInAFullBudget) {
+		return
+	}
 	r := start(t, forwarder.Options{Memory: 64 << 20, DeliveryTimeout: 100 * time.Millisecond}, "free --> null")
 	r.occupy(13)
 	s := r.send("free")
@@ -93,6 +101,9 @@ func TestAPartialMessageThatNeverEndsLosesItsLinkInAFullBudget(t *testing.T) {
 }
 
 func TestTheHardLimitFallsWhenMemoryIsShort(t *testing.T) {
+	if rerunSimulated(t, TestTheHardLimitFallsWhenMemoryIsShort) {
+		return
+	}
 	r := start(t, forwarder.Options{Memory: 256 << 20, DeliveryTimeout: time.Hour}, "A --> null")
 	r.rows(row{"A", "route:TAP", optional})
 	r.recv("TAP")
@@ -101,42 +112,43 @@ func TestTheHardLimitFallsWhenMemoryIsShort(t *testing.T) {
 		s.outcome(s.put(body("", 10_000), false))
 	}
 	r.occupy(10)
-	queued := r.later()
-	r.until("the tap keeps a fair share", func() bool { return queued() == 7 })
+	r.until("the tap keeps a fair share", func() bool { return r.queuedLater() == 7 })
 }
 
 func TestPreSettledMessagesWaitForAPausedReceiverBeyondTheHardLimit(t *testing.T) {
+	if rerunSimulated(t, TestPreSettledMessagesWaitForAPausedReceiverBeyondTheHardLimit) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20, DeliveryTimeout: time.Hour})
 	var senders []*hand
 	to := r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderSettled })
 	for range 5 {
 		senders = append(senders, r.send(""))
 	}
-	queued := r.later()
 	for round := 1; round <= 4; round++ {
 		for _, s := range senders {
 			for range 10 {
 				s.put(body("A", 1), true)
 			}
 		}
-		r.until("all are queued", func() bool { return queued() == 50*round })
+		r.until("all are queued", func() bool { return r.queuedLater() == 50*round })
 	}
 	to.credit(200)
 	to.message(199)
 }
 
 func TestDropsAreLoggedOnceInAWhile(t *testing.T) {
+	if rerunSimulated(t, TestDropsAreLoggedOnceInAWhile) {
+		return
+	}
 	var log journal.Journal
 	r := start(t, forwarder.Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	s := r.send("")
 	s.put(body("nowhere", 1), true)
-	r.until("the drop is logged", func() bool {
-		r.node.Tick()
-		return strings.Count(log.String(), "were dropped: they have no route") == 1
-	})
+	r.until("the drop is logged", func() bool { return strings.Count(log.String(), "were dropped: they have no route") == 1 })
 	s.put(body("nowhere", 1), true)
 	r.until("another is dropped", func() bool { return r.counter("droppedRefused") == 2 })
-	r.node.Tick()
+	pass(tick)
 	s.outcome(s.put(body("nowhere", 1), false))
 	if got := strings.Count(log.String(), "level=WARN"); got != 1 {
 		t.Errorf("%d warnings", got)
@@ -146,8 +158,7 @@ func TestDropsAreLoggedOnceInAWhile(t *testing.T) {
 func TestASenderThatTheNextRouterPausesHoldsUpNoOther(t *testing.T) {
 	const stuck, free = "A", "free9" // Their hashes lead to the same shard.
 	for name, to := range map[string][2]string{"messages without an address": {}, "messages with an address": {stuck, free}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			next := start(t, forwarder.Options{Memory: 256 << 20, DeliveryTimeout: time.Hour}, free+" --> null")
 			first := start(t, patient, "* --> "+next.url)
 			next.recv(stuck)

@@ -266,7 +266,7 @@ func TestCreditComesBack(t *testing.T) {
 			r.table.Add("A", "null")
 		}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runSimulated(t, c.name, func(t *testing.T) {
 			r := start(t, forwarder.Options{SoftQueue: 20, DeliveryTimeout: time.Minute})
 			h := r.recv("X")
 			fill := r.send("")
@@ -295,7 +295,7 @@ func TestNoHopHoldsUpOthersOnALink(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, address string }{{"it takes nothing", ""}, {"it is away", "amqp://127.0.0.1:1"}} {
 		for _, settled := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, settled %v", c.name, settled), func(t *testing.T) {
+			runSimulated(t, fmt.Sprintf("%s, settled %v", c.name, settled), func(t *testing.T) {
 				r := start(t, forwarder.Options{LinkCredit: 40})
 				if c.address == "" {
 					r.recv("STUCK")
@@ -337,7 +337,7 @@ func TestNoHopHoldsUpOthersOnALink(t *testing.T) {
 			})
 		}
 	}
-	t.Run("alone, credit stops", func(t *testing.T) {
+	runSimulated(t, "alone, credit stops", func(t *testing.T) {
 		r := start(t, forwarder.Options{LinkCredit: 40, DeliveryTimeout: time.Minute})
 		r.recv("STUCK")
 		sent := r.flood("STUCK", "", false, 1000)
@@ -368,7 +368,7 @@ func TestTheFirstCreditIsNotTheLast(t *testing.T) {
 func TestCreditForLargerMessagesComesBack(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ size, n int }{{200 << 10, 120}, {900 << 10, 110}, {20 << 20, 3}} {
-		t.Run(fmt.Sprint(c.size), func(t *testing.T) {
+		runSimulated(t, fmt.Sprint(c.size), func(t *testing.T) {
 			r := start(t, forwarder.Options{LinkCredit: 100})
 			rcv := r.recv("q")
 			got := 0
@@ -403,6 +403,9 @@ func TestLargeMessagesGoOn(t *testing.T) {
 }
 
 func TestATapThatNeverAnswersHoldsNoMoreThanTheHardLimit(t *testing.T) {
+	if rerunSimulated(t, TestATapThatNeverAnswersHoldsNoMoreThanTheHardLimit) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 5, HardQueue: 10})
 	r.quick("A")
 	tap := r.recv("TAP")
@@ -432,7 +435,9 @@ func TestAReceiverThatAsksForUnsettledHoldsUpNoPreSettledFanOut(t *testing.T) {
 }
 
 func TestNoFanOutHoldsUpAnAddressOfItsFirstHop(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestNoFanOutHoldsUpAnAddressOfItsFirstHop) {
+		return
+	}
 	r := start(t, forwarder.Options{LinkCredit: 40}, "BOTH --> route:QUICK", "BOTH --> route:STUCK")
 	r.recv("STUCK")
 	quick := r.quick("QUICK")

@@ -273,7 +273,9 @@ func TestAReplyWaitsForTheConsumerThatSelectsIt(t *testing.T) {
 }
 
 func TestAReplyWaitsNoLongerThanItsQueueOrTheLimit(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAReplyWaitsNoLongerThanItsQueueOrTheLimit) {
+		return
+	}
 	r := start(t, forwarder.Options{RouteWait: time.Millisecond})
 	r.send("").mustSend(text(r.temporary("temporary-queue").Address(), "x"), "rejected amqp:not-found")
 
@@ -365,6 +367,9 @@ func withReceivers(t *testing.T, receivers ...[]attachOption) *router {
 }
 
 func TestAPulledMessageThatASelectorCannotReadStaysInItsQueue(t *testing.T) {
+	if rerunSimulated(t, TestAPulledMessageThatASelectorCannotReadStaysInItsQueue) {
+		return
+	}
 	for _, capability := range []wire.Symbol{"topic", "queue"} {
 		b := startQueueBroker(t)
 		b.change(func() { b.ready = append(b.ready, &queued{payload: []byte("\x00\x53\x74\xc1\x05\x02\xa1\x01a\xff")}) })

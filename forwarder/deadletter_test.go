@@ -69,8 +69,7 @@ func TestWhatBecomesADeadLetter(t *testing.T) {
 			if settled && c.wasSent {
 				continue
 			}
-			t.Run(fmt.Sprint(c.name, ", settled ", settled), func(t *testing.T) {
-				t.Parallel()
+			runSimulated(t, fmt.Sprint(c.name, ", settled ", settled), func(t *testing.T) {
 				r := start(t, withDLQ)
 				c.setUp(r)
 				dlq, s := r.accepting("DLQ"), r.send("")
@@ -318,7 +317,9 @@ func TestADeadLetterNeedsMemory(t *testing.T) {
 }
 
 func TestAnAdaptersPublishHasADeadLetterButNotItsRequest(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAnAdaptersPublishHasADeadLetterButNotItsRequest) {
+		return
+	}
 	r := start(t, withDLQ)
 	r.rows(row{"SLOW", "route:Y", columns(routetable.WithTimeout(time.Millisecond))})
 	r.recv("Y")

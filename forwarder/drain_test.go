@@ -109,7 +109,9 @@ func TestADrainHoldsNewCopiesAndLetsEarlierOnesSettle(t *testing.T) {
 }
 
 func TestADrainedHopIsNotDialledAndItsCopiesTimeOut(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestADrainedHopIsNotDialledAndItsCopiesTimeOut) {
+		return
+	}
 	b := start(t, forwarder.Options{}, "* --> null")
 	r := start(t, forwarder.Options{}, "open --> "+b.url+"/open", "patient --> "+b.url+"/q")
 	if _, err := r.table.Add("q", b.url+"/q", routetable.WithTimeout(time.Millisecond)); err != nil {
@@ -132,7 +134,9 @@ func TestADrainedHopIsNotDialledAndItsCopiesTimeOut(t *testing.T) {
 }
 
 func TestAHeldCopyMovesToARouteThatBecomesUsable(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAHeldCopyMovesToARouteThatBecomesUsable) {
+		return
+	}
 	a, b := start(t, forwarder.Options{}), start(t, forwarder.Options{}, "q --> null")
 	r := start(t, forwarder.Options{})
 	for _, hop := range []string{a.url, b.url} {

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -115,12 +114,6 @@ func (n *Node) ConsistencyCheck() error {
 	return nil
 }
 
-// SweepReplies does what the clock does with the ways back for replies, as if it were that much later.
-func (n *Node) SweepReplies(later time.Duration) {
-	n.replies.sweep(n.self, now()+int64(later))
-	n.awaitEdits()
-}
-
 // CutPeers breaks the connections to dialled peers.
 func (n *Node) CutPeers() {
 	n.mu.Lock()
@@ -145,21 +138,6 @@ func (n *Node) ServeConn(nc net.Conn) {
 	c := n.take(nc, &ListenOptions{})
 	n.connEnded(c, c.Serve())
 	n.disconnected(nc, nil)
-}
-
-// CheckStreams does what the clock does with large messages, as if it were that time.
-func (n *Node) CheckStreams(at time.Time) { n.checkStreams(at.UnixNano()) }
-
-// CheckReceivers does what the clock does with the send queues of receivers, as if it were that time, and tells how many copies are still queued.
-func (n *Node) CheckReceivers(at time.Time) (queued int) {
-	n.mu.Lock()
-	queues := slices.Clone(n.active)
-	n.mu.Unlock()
-	for _, q := range queues {
-		q.check(at.UnixNano())
-		queued += int(q.level.copies.Load())
-	}
-	return queued
 }
 
 // StreamBytes is what large messages have in memory and are not going to move to the spool.
@@ -245,12 +223,6 @@ func (n *Node) FillParts(left int) {
 		c.release()
 	}
 }
-
-// HoldClock has the clock stand still until ctx ends.
-func (n *Node) HoldClock(ctx context.Context) { n.runOnClock(func() { <-ctx.Done() }) }
-
-// JudgeLoneCopiesAfter sets how long the only copy in doubt has to fail. Before any message comes.
-func (n *Node) JudgeLoneCopiesAfter(d time.Duration) { n.loneAfter = d }
 
 // HasQuarantine reports whether copies for some peer are in quarantine.
 func (n *Node) HasQuarantine() bool {

@@ -1,7 +1,6 @@
 package forwarder_test
 
 import (
-	"net"
 	"testing"
 
 	"github.com/Azure/go-amqp"
@@ -79,9 +78,11 @@ func TestAWatchEndsWithItsRoleOrItsConnection(t *testing.T) {
 
 // Else a client has the node dial a server of its own, and reads there what it may not read here.
 func TestAHopThatAClientChoseHasNoGrants(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAHopThatAClientChoseHasNoGrants) {
+		return
+	}
 	for how, want := range map[string]bool{"named/": true, "chosen/": false, "amqp://": false} {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := networkOf(t).Listen("127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}

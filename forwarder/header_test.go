@@ -38,12 +38,11 @@ func TestExpiredMessages(t *testing.T) {
 		{"ttl, in line of two hops", "", 0, withTTL("B", 100)},
 		{"ttl, at a hop that is away", "", 0, withTTL("AWAY", 100)},
 		{"ttl, waiting for a row", "LATER", 0, withTTL("", 100)},
-		{"absolute expiry, gone by when it comes", "", 100, expiringAt("A", time.Now().Add(-time.Second))},
-		{"absolute expiry, in line", "", 0, expiringAt("A", time.Now().Add(2*time.Second))},
+		{"absolute expiry, gone by when it comes", "", 100, expiringAt("A", simulatedStart.Add(-time.Second))},
+		{"absolute expiry, in line", "", 0, expiringAt("A", simulatedStart.Add(2*time.Second))},
 		{"absolute expiry before 1970", "", 100, expiringAt("A", time.Unix(-5, 0))},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, c.name, func(t *testing.T) {
 			r := start(t, forwarder.Options{}, "AWAY --> amqp://127.0.0.1:1", "B --> route:A", "B --> amqp://127.0.0.1:1")
 			h := r.recv("A")
 			h.auto = func(a *arrival) { a.d.Settle(isReleased) }
@@ -116,6 +115,9 @@ func TestSentAgainToAPeerThatCameBack(t *testing.T) {
 
 // A message that its hop breaks of is sent again until its time is over, and no longer; others of the hop get through afterwards.
 func TestAMessageThatBreaksItsHop(t *testing.T) {
+	if rerunSimulated(t, TestAMessageThatBreaksItsHop) {
+		return
+	}
 	last := start(t, forwarder.Options{})
 	r := start(t, forwarder.Options{DeliveryTimeout: time.Second}, "A --> amqp://"+last.hop)
 	h := last.recv("A")

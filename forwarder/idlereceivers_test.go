@@ -9,26 +9,34 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// later gives a function that has the clock look at the receivers, each time as if more than a second had passed.
-func (r *router) later() func() (queued int) {
-	ahead := time.Duration(0)
-	return func() int {
-		ahead += 2 * time.Second
-		return r.node.CheckReceivers(time.Now().Add(ahead))
+// queued returns how many copies wait for receivers.
+func (r *router) queued() (copies int) {
+	for _, n := range r.node.QueueLengths() {
+		copies += int(n)
 	}
+	return copies
+}
+
+// queuedLater is queued, after more time than it takes a receiver to count as stuck.
+func (r *router) queuedLater() int {
+	pass(2 * time.Second)
+	return r.queued()
 }
 
 func TestAConsumerThatTakesNothingYieldsToOneThatIsFree(t *testing.T) {
+	if rerunSimulated(t, TestAConsumerThatTakesNothingYieldsToOneThatIsFree) {
+		return
+	}
 	for _, settled := range []bool{false, true} {
 		r := start(t, forwarder.Options{DeliveryTimeout: 1000 * time.Hour})
 		r.recv("jobs", asQueue)
-		free, s, tick := r.recv("jobs", asQueue), r.send("jobs"), r.later()
+		free, s := r.recv("jobs", asQueue), r.send("jobs")
 		for i := range 10 {
 			s.put(body("", 1+i), settled)
 		}
-		r.until("all wait", func() bool { return tick() == 10 })
+		r.until("all wait", func() bool { return r.queuedLater() == 10 })
 		free.credit(100)
-		r.until("none waits", func() bool { return tick() == 0 && free.arrived() >= 10 })
+		r.until("none waits", func() bool { return r.queuedLater() == 0 && free.arrived() >= 10 })
 		seen := map[int]bool{}
 		for i := range 10 {
 			seen[free.message(i).size] = true
@@ -40,6 +48,9 @@ func TestAConsumerThatTakesNothingYieldsToOneThatIsFree(t *testing.T) {
 }
 
 func TestAReceiverThatNeverAnswersLeavesAnAnonymousLinkItsCredit(t *testing.T) {
+	if rerunSimulated(t, TestAReceiverThatNeverAnswersLeavesAnAnonymousLinkItsCredit) {
+		return
+	}
 	const window = 8
 	r := start(t, forwarder.Options{LinkCredit: window})
 	mute, other, s := r.recv("mute"), r.recv("other"), r.send("")
@@ -57,7 +68,7 @@ func TestAReceiverThatNeverAnswersLeavesAnAnonymousLinkItsCredit(t *testing.T) {
 			held = append(held, s.put(body("mute", 1), false))
 		}
 		mute.message(len(held) - 1)
-		r.later()()
+		pass(2 * time.Second)
 	}
 	s.sibling() // what the router had to say has come
 	if got := s.credits(); got != 0 {
@@ -88,6 +99,9 @@ func TestASenderThatGivesItsCreditBackGetsMore(t *testing.T) {
 }
 
 func TestAMessageExpiresBehindOneThatWaitsForARow(t *testing.T) {
+	if rerunSimulated(t, TestAMessageExpiresBehindOneThatWaitsForARow) {
+		return
+	}
 	r := start(t, forwarder.Options{DeliveryTimeout: time.Hour})
 	gone := r.recv("q")
 	s := r.send("q")
@@ -102,26 +116,29 @@ func TestAMessageExpiresBehindOneThatWaitsForARow(t *testing.T) {
 }
 
 func TestNothingIsYieldedToAConsumerThatIsStuckItself(t *testing.T) {
+	if rerunSimulated(t, TestNothingIsYieldedToAConsumerThatIsStuckItself) {
+		return
+	}
 	r := start(t, forwarder.Options{DeliveryTimeout: 1000 * time.Hour})
 	stuck := r.recv("jobs", asQueue)
-	worker, s, tick := r.recv("jobs", asQueue), r.send("jobs"), r.later()
+	worker, s := r.recv("jobs", asQueue), r.send("jobs")
 	for i := range 10 {
 		s.put(body("", 1+i), false)
 	}
-	r.until("all wait", func() bool { return tick() == 10 })
+	r.until("all wait", func() bool { return r.queuedLater() == 10 })
 	worker.credit(9)
-	r.until("the worker has nine", func() bool { return tick() == 1 && worker.arrived() == 9 })
+	r.until("the worker has nine", func() bool { return r.queuedLater() == 1 && worker.arrived() == 9 })
 	r.until("the last has come to rest", func() bool {
 		before := r.node.QueueLengths()
 		for range 6 {
-			if tick(); !maps.Equal(r.node.QueueLengths(), before) {
+			if pass(2 * time.Second); !maps.Equal(r.node.QueueLengths(), before) {
 				return false
 			}
 		}
 		return true
 	})
 	stuck.credit(1)
-	r.until("who asks again is free again", func() bool { return tick() == 0 && stuck.arrived() == 1 })
+	r.until("who asks again is free again", func() bool { return r.queuedLater() == 0 && stuck.arrived() == 1 })
 }
 
 func TestCreditThatWasTooLittleToGiveComesWhenTheRestIsUsed(t *testing.T) {

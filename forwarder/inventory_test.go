@@ -25,7 +25,7 @@ func until(t *testing.T, what string, holds func() bool) {
 func TestANodeTellsWhatIsConnected(t *testing.T) {
 	far := start(t, forwarder.Options{Name: "far"}, "B --> null")
 	r := start(t, forwarder.Options{Name: "near"}, "A --> amqp://"+far.hop+"/B", "Z --> null")
-	conn, err := amqp.Dial(within(t), r.url, &amqp.ConnOptions{ContainerID: "alice", SASLType: amqp.SASLTypeAnonymous()})
+	conn, err := r.dial(within(t), &amqp.ConnOptions{ContainerID: "alice", SASLType: amqp.SASLTypeAnonymous()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestSeriesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	conn, err := amqp.Dial(within(t), r.url, nil)
+	conn, err := r.dial(within(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,6 +179,9 @@ func TestSeriesAreBounded(t *testing.T) {
 
 // A hop that was not there is not called idle when nothing waits for it any more, until it is there.
 func TestAHopThatFailedSaysSo(t *testing.T) {
+	if rerunSimulated(t, TestAHopThatFailedSaysSo) {
+		return
+	}
 	address := ports.Reserve(t)
 	r := start(t, forwarder.Options{DeliveryTimeout: 50 * time.Millisecond}, "A --> "+address)
 	s := r.send("")

@@ -29,7 +29,7 @@ type rawClient struct {
 // dialRaw connects, and opens a session on channel 0.
 func dialRaw(t testing.TB, r *router) *rawClient {
 	t.Helper()
-	nc, err := net.Dial("tcp", r.hop)
+	nc, err := networkOf(t).Dial(within(t), r.hop)
 	if err != nil {
 		t.Fatal(err)
 	}

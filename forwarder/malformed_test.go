@@ -60,8 +60,7 @@ func TestAMalformedTargetLeavesItsMessagesToAnotherRoute(t *testing.T) {
 func TestATargetThatIsMissingOrForbiddenIsAnOutageOfItsLinkOnly(t *testing.T) {
 	t.Parallel()
 	for _, condition := range []wire.Symbol{wire.CondNotFound, wire.CondUnauthorizedAccess} {
-		t.Run(string(condition), func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, string(condition), func(t *testing.T) {
 			b := startBroker(t, brokerScript{refuses: refusesBad(condition)})
 			r := start(t, forwarder.Options{DeliveryTimeout: 500 * time.Millisecond}, "* --> "+b.url+"/$1")
 			s := r.send("")

@@ -242,8 +242,7 @@ func TestWorkThatAMemberCannotDeliverGoesToAnother(t *testing.T) {
 			h.credit(1000)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			c := startCluster(t, 3, patient)
 			first, second, copies := c[1].recv("jobs", asQueue), c[2].recv("jobs", asQueue), c[1].accepting("jobs")
 			c.agree()
@@ -267,7 +266,9 @@ func TestWorkThatAMemberCannotDeliverGoesToAnother(t *testing.T) {
 }
 
 func TestOutcomesCrossMembers(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestOutcomesCrossMembers) {
+		return
+	}
 	c := startCluster(t, 2, forwarder.Options{DeliveryTimeout: time.Minute, DeadLetter: "dead"})
 	c[0].rows(row{"brief", "route:stuck", []routetable.Column{routetable.WithTimeout(time.Millisecond)}}, row{"once", "route:released", []routetable.Column{routetable.WithRetry(1)}})
 	c[1].answering("rejected", isRejected)
@@ -309,7 +310,9 @@ func TestAMessageWaitsForTheNextReceiverAtAnyMember(t *testing.T) {
 }
 
 func TestAStuckReceiverAtAMemberHoldsUpNoOtherAddress(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAStuckReceiverAtAMemberHoldsUpNoOtherAddress) {
+		return
+	}
 	c := startCluster(t, 2, forwarder.Options{DeliveryTimeout: time.Minute, LinkCredit: 20})
 	c[1].recv("stuck")
 	c[1].accepting("free")

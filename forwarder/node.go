@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -78,8 +77,6 @@ type Node struct {
 	addressRules   atomic.Pointer[[]AddressRule]
 	dynamicTargets sync.Map // its keys are addresses: see dynamictarget.go
 
-	loneAfter time.Duration // quarantine.LoneAfter; tests shorten it
-
 	// changedSince is routetable.Snapshot.ChangedSince; tests replace it.
 	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
 
@@ -123,7 +120,7 @@ func New(core *admin.Core, o Options) *Node {
 		receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{}, peers: map[string]*peer{}, queues: map[*sendQueue]struct{}{},
 		watched: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
-		routeCounts: routeCounts{of: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince, loneAfter: quarantine.LoneAfter,
+		routeCounts: routeCounts{of: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
 	}
 	n.traces = core.Traces()
 	n.account = n.budget.Account("amqp")

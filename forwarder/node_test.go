@@ -66,11 +66,20 @@ func within(t testing.TB) context.Context {
 	return ctx
 }
 
+// dial connects a go-amqp client by the test's network.
+func (r *router) dial(ctx context.Context, o *amqp.ConnOptions) (*amqp.Conn, error) {
+	nc, err := networkOf(r.t).Dial(ctx, strings.TrimPrefix(r.url, "amqp://"))
+	if err != nil {
+		return nil, err
+	}
+	return amqp.NewConn(ctx, nc, o)
+}
+
 func (r *router) session() *amqp.Session { return r.sessionBy(nil) }
 
 func (r *router) sessionBy(o *amqp.ConnOptions) *amqp.Session {
 	r.t.Helper()
-	c, err := amqp.Dial(within(r.t), r.url, o)
+	c, err := r.dial(within(r.t), o)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -290,6 +299,9 @@ func TestAnAddressThatIsTooLongIsToldTheLimit(t *testing.T) {
 }
 
 func TestWhatASenderIsTold(t *testing.T) {
+	if rerunSimulated(t, TestWhatASenderIsTold) {
+		return
+	}
 	r := start(t, forwarder.Options{DeliveryTimeout: 200 * time.Millisecond}, "HAL9000 --> null", "LOST --> amqp://127.0.0.1:1", "$1x --> null")
 	s := r.sender("")
 	for _, c := range []struct{ to, want string }{
@@ -432,6 +444,9 @@ func TestManagementAndReplies(t *testing.T) {
 }
 
 func TestAReceiverThatGoesGivesBackWhatItHad(t *testing.T) {
+	if rerunSimulated(t, TestAReceiverThatGoesGivesBackWhatItHad) {
+		return
+	}
 	r := start(t, forwarder.Options{})
 	rcv := r.receiver("X", &amqp.ReceiverOptions{Credit: -1})
 	s := r.sender("")
@@ -472,7 +487,9 @@ func TestAHopThatIsAwayIsSkipped(t *testing.T) {
 
 // Links to targets that nobody uses any more are closed, and made again when somebody does.
 func TestIdleLinksToHopsGo(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestIdleLinksToHopsGo) {
+		return
+	}
 	last := start(t, forwarder.Options{})
 	r := start(t, forwarder.Options{IdleLink: 20 * time.Millisecond}, "z/* --> amqp://"+last.hop+"/$1")
 	last.table.Add("*", "null")
@@ -489,7 +506,9 @@ func TestIdleLinksToHopsGo(t *testing.T) {
 
 // So are lines to a hop that is away; then the hop itself is forgotten, and a message that a plan still leads there by finds it again.
 func TestIdleHopsGo(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestIdleHopsGo) {
+		return
+	}
 	r := start(t, forwarder.Options{IdleLink: 20 * time.Millisecond, DeliveryTimeout: 50 * time.Millisecond}, "A --> amqp://127.0.0.1:1")
 	s := r.sender("")
 	for range 3 {
@@ -513,6 +532,9 @@ func (r *router) until(what string, ok func() bool) {
 
 // A hop with user and password is logged in to; a wrong password is a hop that is away, and nobody sees it.
 func TestAHopWithALogin(t *testing.T) {
+	if rerunSimulated(t, TestAHopWithALogin) {
+		return
+	}
 	last := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "alice"}, users.User{Name: "bob"})}})
 	r := start(t, forwarder.Options{Hops: forwarder.Hops{TableCredentials: true}}, "A --> amqp://alice:s3cret@"+last.hop)
 	r.rows(row{"B", "amqp://alice:guess@" + last.hop, []routetable.Column{routetable.WithTimeout(300 * time.Millisecond)}})
@@ -525,12 +547,12 @@ func TestAHopWithALogin(t *testing.T) {
 		t.Errorf("wrong password: %s", got)
 	}
 	// The same users can log in as clients, and have their role at the door.
-	c, err := amqp.Dial(within(t), last.url, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("bob", "s3cret")})
+	c, err := last.dial(within(t), &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("bob", "s3cret")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Close()
-	if _, err := amqp.Dial(within(t), last.url, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("bob", "guess")}); err == nil {
+	if _, err := last.dial(within(t), &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("bob", "guess")}); err == nil {
 		t.Error("a wrong password was let in")
 	}
 }

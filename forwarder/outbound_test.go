@@ -62,13 +62,15 @@ func TestAHopGetsItsVirtualHostAndTheTerminusOfItsRoute(t *testing.T) {
 }
 
 func TestAStandbyTakesOverFromAHopThatFallsSilent(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAStandbyTakesOverFromAHopThatFallsSilent) {
+		return
+	}
 	first, standby := startBroker(t, brokerScript{}), startBroker(t, brokerScript{})
 	r := start(t, first.settings(forwarder.Hop{IdleTimeout: time.Second}))
 	r.rows(row{"JOBS", first.url + "/q", pick(routetable.PickFirst)}, row{"JOBS", standby.url + "/q", pick(routetable.PickFirst)})
 	s := r.send("JOBS")
 	s.outcome(s.put(text("", "one"), false))
-	first.do(func() { // with its lock taken it sends no heartbeat
+	first.whileFrozen(func() {
 		if got := s.outcome(s.put(text("", "two"), false)); got != "accepted" {
 			t.Errorf("got %s", got)
 		}
@@ -117,7 +119,9 @@ func TestAHopWithoutAnAnonymousTerminusGetsALinkForEachAddress(t *testing.T) {
 }
 
 func TestARefusedLinkShowsWithItsConditionAndText(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestARefusedLinkShowsWithItsConditionAndText) {
+		return
+	}
 	b := startBroker(t, brokerScript{refuses: refusesAnonymous, config: engine.Config{OfferedCapabilities: []wire.Symbol{"ANONYMOUS-RELAY"}}})
 	r := start(t, patient, "* --> "+b.url)
 	s := r.send("")
@@ -133,7 +137,9 @@ func TestARefusedLinkShowsWithItsConditionAndText(t *testing.T) {
 }
 
 func TestARefusedLoginShowsWithACondition(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestARefusedLoginShowsWithACondition) {
+		return
+	}
 	last := start(t, forwarder.Options{Access: accessOf(t)})
 	r := start(t, forwarder.Options{Hops: forwarder.Hops{By: map[string]*forwarder.Hop{
 		last.url: {User: "nobody", Password: "wrong", HasPassword: true, SASL: []string{"PLAIN"}},

@@ -70,7 +70,7 @@ func (x *tale) crosses(to *hand, m *wire.Message) {
 
 func TestAHeldStreamHoldsNoOtherLinkOfItsSession(t *testing.T) {
 	for _, attached := range []string{"before", "when the window is shut"} {
-		t.Run(attached, func(t *testing.T) {
+		runSimulated(t, attached, func(t *testing.T) {
 			r := start(t, patient, "free --> null")
 			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
 			var free *engine.Link
@@ -128,7 +128,7 @@ func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSimulated(t, name, func(t *testing.T) {
 			r := start(t, patient, "free --> null")
 			slow, s := r.recv("q"), r.send("q")
 			slow.credit(1)
@@ -146,17 +146,20 @@ func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
 
 // However long a message has waited, a copy has its time to begin from when another has.
 func TestACopyIsNotLateForTheTimeInTheSpool(t *testing.T) {
-	r := start(t, patient, "free --> null")
+	if rerunSimulated(t, TestACopyIsNotLateForTheTimeInTheSpool) {
+		return
+	}
+	r := start(t, forwarder.Options{DeliveryTimeout: time.Hour, StalledAfter: patient.StalledAfter}, "free --> null")
 	quick, slow, s, m := r.recv("q"), r.recv("q"), r.send("q"), large("", 6*mib)
 	free := s.sibling()
 	x := s.begin(m, false, 7*mib)
 	r.sentUpTo(x, len(x.payload))
 	s.passes(free)
-	before := time.Now()
+	pass(time.Second)
 	quick.conn.Do(func() { quick.auto = func(a *arrival) { a.d.SettleAs(wire.Accepted) } })
 	quick.credit(1)
 	quick.has(mib)
-	r.node.CheckStreams(before.Add(patient.StalledAfter - 1))
+	pass(patient.StalledAfter - tick)
 	if r.counter("stalled") != 0 {
 		t.Fatal("a copy was given up as soon as the other began")
 	}
@@ -186,6 +189,9 @@ func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
 }
 
 func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
+	if rerunSimulated(t, TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool) {
+		return
+	}
 	o := patient
 	var log journal.Journal
 	o.Spool, o.Log = 16*mib, slog.New(slog.NewTextHandler(&log, nil))

@@ -186,7 +186,6 @@ func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*C
 		OtherUser:   x.Copy.in.claimsOtherUser(qu.dial.User),
 		LastAttempt: !x.Copy.hasAttemptLeft(),
 		Alone:       len(qu.groups) == 1 && len(s.List) == 1 && q.Busy() <= 1,
-		LoneAfter:   p.n.loneAfter,
 	}, &p.recovery.unexplained, at)
 	if r.sent && verdict != quarantine.Answered {
 		qu.last = r.refusal

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -96,11 +97,12 @@ func TestALoneBadMessageIsJudgedByAnotherSendersSuccess(t *testing.T) {
 }
 
 func TestOfMessagesThatFailAloneOneAfterTheOtherOnlyTheFirstIsRejected(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestOfMessagesThatFailAloneOneAfterTheOtherOnlyTheFirstIsRejected) {
+		return
+	}
 	b := startBroker(t, failsOnBad(endsLink(wire.CondDecodeError)))
 	r := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q")
-	r.rows(row{"BRIEF", b.url + "/q", []routetable.Column{routetable.WithTimeout(2500 * time.Millisecond)}})
-	r.node.JudgeLoneCopiesAfter(0)
+	r.rows(row{"BRIEF", b.url + "/q", []routetable.Column{routetable.WithTimeout(2 * quarantine.LoneAfter)}})
 	s := r.send("")
 	for _, c := range []struct{ to, want string }{{"JOBS", "rejected amqp:decode-error"}, {"BRIEF", "modified failed"}} {
 		if got := s.outcome(s.put(text(c.to, "bad"), false)); got != c.want {
@@ -110,7 +112,9 @@ func TestOfMessagesThatFailAloneOneAfterTheOtherOnlyTheFirstIsRejected(t *testin
 }
 
 func TestAHopThatDetachesWithoutAnErrorStoresNothingThreeTimes(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAHopThatDetachesWithoutAnErrorStoresNothingThreeTimes) {
+		return
+	}
 	b := startBroker(t, failsOnBad(func(_ *amqp.Conn, l *engine.Link) { l.Detach(nil) }))
 	s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
 	for i, x := range s.putAll(8, 5) {
@@ -132,8 +136,7 @@ func TestNoMessageIsBlamedForTheStateOfItsHop(t *testing.T) {
 		"a permission that is gone": endsSession(wire.CondUnauthorizedAccess),
 		"a resource limit":          endsLink(wire.CondResourceLimitExceeded),
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			b := startBroker(t, failsOnBad(how))
 			s := start(t, forwarder.Options{DeliveryTimeout: time.Second}, "JOBS --> "+b.url+"/q").send("JOBS")
 			for i, x := range s.putAll(4, 1) {
@@ -146,10 +149,11 @@ func TestNoMessageIsBlamedForTheStateOfItsHop(t *testing.T) {
 }
 
 func TestAHopThatFailsEveryMessageRejectsNone(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAHopThatFailsEveryMessageRejectsNone) {
+		return
+	}
 	b := startBroker(t, failsOnBad(endsLink(wire.CondDecodeError)))
-	r := start(t, forwarder.Options{DeliveryTimeout: 3 * time.Second}, "JOBS --> "+b.url+"/q")
-	r.node.JudgeLoneCopiesAfter(0)
+	r := start(t, forwarder.Options{DeliveryTimeout: 2 * quarantine.LoneAfter}, "JOBS --> "+b.url+"/q")
 	s := r.send("JOBS")
 	for i, x := range s.putAll(3, 0, 1, 2) {
 		if got := s.outcome(x); strings.HasPrefix(got, "rejected") {
@@ -159,7 +163,9 @@ func TestAHopThatFailsEveryMessageRejectsNone(t *testing.T) {
 }
 
 func TestMessagesThatFailedInAnOutageAreAcceptedAfterIt(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestMessagesThatFailedInAnOutageAreAcceptedAfterIt) {
+		return
+	}
 	failures := 0
 	b := startBroker(t, brokerScript{fails: func(*wire.Message) failure {
 		if failures++; failures <= 4 {
@@ -176,7 +182,9 @@ func TestMessagesThatFailedInAnOutageAreAcceptedAfterIt(t *testing.T) {
 }
 
 func TestAHopThatTakesOneConnectionGetsItsCopiesAgainByThat(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAHopThatTakesOneConnectionGetsItsCopiesAgainByThat) {
+		return
+	}
 	failed := false
 	b := startBroker(t, brokerScript{connections: 1, fails: func(*wire.Message) failure {
 		if !failed {

@@ -77,7 +77,9 @@ func TestAMessageThatIsReleasedBeforeAnErrorBreaksTheSharedLinkOnce(t *testing.T
 }
 
 func TestAReleaseWithoutAnErrorIsNoReasonForQuarantine(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAReleaseWithoutAnErrorIsNoReasonForQuarantine) {
+		return
+	}
 	b := startBroker(t, releasesBad(func(*amqp.Conn, *engine.Link) {}))
 	s := start(t, forwarder.Options{DeliveryTimeout: 500 * time.Millisecond}, "JOBS --> "+b.url+"/q").send("JOBS")
 	if got := s.outcome(s.put(text("", "bad"), false)); got != "released" {
@@ -126,8 +128,7 @@ func TestAMessageThatIsDeniedAccess(t *testing.T) {
 		"is rejected for that even if it is alone": {from("mallory"), false, "rejected amqp:unauthorized-access"},
 		"is not blamed for the login's own id":     {from("carrot"), true, "modified failed"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			b := startBroker(t, failsOnBad(endsLink(wire.CondUnauthorizedAccess)))
 			o := b.settings(forwarder.Hop{User: "carrot"})
 			o.DeliveryTimeout = time.Second

@@ -194,6 +194,9 @@ func TestNobodyGetsTheRepliesOfAnother(t *testing.T) {
 
 // The first to bring a node's requests has the way back; another connection cannot take it while it is in use.
 func TestTheFirstWayBackStays(t *testing.T) {
+	if rerunSimulated(t, TestTheFirstWayBackStays) {
+		return
+	}
 	r := start(t, forwarder.Options{})
 	sink := r.receiver("NAME", nil)
 	bring := func(node, requester string) {
@@ -230,11 +233,11 @@ func TestTheFirstWayBackStays(t *testing.T) {
 		t.Errorf("got rows %q, want the node's own", rows)
 	}
 	bring("00000000000000cc", "00000000000000dd")
-	r.node.SweepReplies(29 * time.Minute)
+	pass(29 * time.Minute)
 	if rows := rowsOf(r, "$reply/00000000000000dd"); len(rows) != 1 {
 		t.Errorf("got rows %q, want one", rows)
 	}
-	r.node.SweepReplies(31 * time.Minute)
+	pass(2 * time.Minute)
 	if rows := rowsOf(r, "$reply/00000000000000dd"); len(rows) != 0 {
 		t.Errorf("got rows %q half an hour later, want none", rows)
 	}

@@ -67,8 +67,7 @@ func TestALargeMessageThatIsStillArrivingSurvivesABrokenLink(t *testing.T) {
 		"it is retained":            {8 * mib, "accepted"},
 		"it is too large to retain": {17 * mib, "modified failed"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			b := startBroker(t, brokerScript{})
 			r := start(t, patient, "JOBS --> "+b.url+"/q")
 			s, m := r.send("JOBS"), large("", c.size)
@@ -90,7 +89,9 @@ func TestALargeMessageThatIsStillArrivingSurvivesABrokenLink(t *testing.T) {
 }
 
 func TestALargeMessageThatIsAbortedInQuarantineIsNotSentAgain(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestALargeMessageThatIsAbortedInQuarantineIsNotSentAgain) {
+		return
+	}
 	b := startBroker(t, brokerScript{})
 	r := start(t, patient, "JOBS --> "+b.url+"/q")
 	s := r.send("JOBS")

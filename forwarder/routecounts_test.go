@@ -110,8 +110,7 @@ func TestRowCounters(t *testing.T) {
 			{"A", "null", "matched 10 copied 0 delivered 10 released 0 dropped 0"},
 		}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, c.name, func(t *testing.T) {
 			r := start(t, forwarder.Options{DeliveryTimeout: time.Second})
 			r.taker("TAKES", nil)
 			r.taker("RELEASES", release)
@@ -134,6 +133,7 @@ func TestRowCounters(t *testing.T) {
 				}
 			}
 			before := time.Now()
+			pass(time.Millisecond)
 			var receipts []amqp.SendReceipt
 			for range 10 {
 				m := message("A", "x")

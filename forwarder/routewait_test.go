@@ -11,8 +11,7 @@ import (
 func TestWhatTheLastReceiverLeavesIsReleased(t *testing.T) {
 	t.Parallel()
 	for name, wait := range map[string]time.Duration{"after a wait": 500 * time.Millisecond, "at once": -1} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			r := start(t, forwarder.Options{DeliveryTimeout: time.Hour, RouteWait: wait})
 			to, s, idle := r.recv("A"), r.send("A"), r.send("A")
 			sent := s.putAll(20)
@@ -39,7 +38,9 @@ func TestWhatTheLastReceiverLeavesIsReleased(t *testing.T) {
 }
 
 func TestMessagesToAnAliasOfTheLastReceiverWaitOnlyOnce(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestMessagesToAnAliasOfTheLastReceiverWaitOnlyOnce) {
+		return
+	}
 	r := start(t, forwarder.Options{RouteWait: 300 * time.Millisecond}, "ALIAS --> route:A")
 	to, s := r.recv("A"), r.send("ALIAS")
 	to.close()

@@ -74,6 +74,9 @@ func TestTheOutcomeOfSeveralCopies(t *testing.T) {
 
 // A tap whose hop is away, or takes nothing, holds nobody up.
 func TestATapThatIsAwayDelaysNobody(t *testing.T) {
+	if rerunSimulated(t, TestATapThatIsAwayDelaysNobody) {
+		return
+	}
 	r := start(t, forwarder.Options{HardQueue: 20})
 	h := r.recv("H")
 	h.auto = func(a *arrival) { a.d.Settle(isAccepted) }
@@ -96,7 +99,7 @@ func TestATapThatIsAwayDelaysNobody(t *testing.T) {
 
 // What a receiver released is tried again, behind later ones; at most as often as the row says, and until the timeout.
 func TestReleasedCopiesAreTriedAgain(t *testing.T) {
-	t.Run("behind later ones", func(t *testing.T) {
+	runSimulated(t, "behind later ones", func(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		h := r.recv("A")
 		h.credit(100)
@@ -114,7 +117,7 @@ func TestReleasedCopiesAreTriedAgain(t *testing.T) {
 			t.Errorf("got %s and %s", a, b)
 		}
 	})
-	t.Run("as often as the row says", func(t *testing.T) {
+	runSimulated(t, "as often as the row says", func(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		h := r.recv("H")
 		h.auto = func(a *arrival) { a.d.Settle(isReleased) }
@@ -125,7 +128,7 @@ func TestReleasedCopiesAreTriedAgain(t *testing.T) {
 			t.Errorf("got %s after %d times, want released after 3", got, h.arrived())
 		}
 	})
-	t.Run("until the row's timeout", func(t *testing.T) {
+	runSimulated(t, "until the row's timeout", func(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		h := r.recv("H")
 		h.auto = func(a *arrival) { a.d.Settle(isReleased) }
@@ -136,7 +139,7 @@ func TestReleasedCopiesAreTriedAgain(t *testing.T) {
 			t.Errorf("got %s after %d times", got, h.arrived())
 		}
 	})
-	t.Run("the first to have it, once", func(t *testing.T) {
+	runSimulated(t, "the first to have it, once", func(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		h := r.recv("A")
 		h.credit(10)
@@ -233,7 +236,7 @@ func TestACopyGoesOnToANameAsTheNextRow(t *testing.T) {
 func TestACopyGoesOnFromAName(t *testing.T) {
 	for _, p := range []routetable.Pick{routetable.PickAny, routetable.PickFirst} {
 		for _, name := range []string{"a receiver releases it", "the hop cannot be reached", "deeper", "all release it", "a hop comes after it"} {
-			t.Run(p.String()+", "+name, func(t *testing.T) {
+			runSimulated(t, p.String()+", "+name, func(t *testing.T) {
 				r := start(t, forwarder.Options{})
 				h, b := r.recv("REL"), r.recv("B")
 				want := "accepted"
@@ -365,7 +368,9 @@ func TestSenderLost(t *testing.T) {
 
 // In a fan-out a receiver has a message for so long and no longer; alone it has all the time.
 func TestAReceiverThatNeverAnswers(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAReceiverThatNeverAnswers) {
+		return
+	}
 	r := start(t, forwarder.Options{FanOutTimeout: 2 * time.Second}) // a has to accept within it
 	a, b := r.recv("A"), r.recv("A")
 	a.credit(1)

@@ -41,6 +41,9 @@ func TestSendersThatFollowEachOtherTakeOneLane(t *testing.T) {
 }
 
 func TestTheLanesOfAHopHaveOneHardLimit(t *testing.T) {
+	if rerunSimulated(t, TestTheLanesOfAHopHaveOneHardLimit) {
+		return
+	}
 	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20}, "* --> null")
 	away := "amqp://" + ports.Reserve(t)
 	r.rows(row{"*", away, []routetable.Column{routetable.WithOptional(true)}})
@@ -88,6 +91,9 @@ func TestNobodyInheritsALaneThatIsHeldUp(t *testing.T) {
 }
 
 func TestSendersShareTheLinksOfAHopThatHasFew(t *testing.T) {
+	if rerunSimulated(t, TestSendersShareTheLinksOfAHopThatHasFew) {
+		return
+	}
 	const senders, each = 5, 20
 	last := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 2}}}) // one is for replies
 	r := start(t, patient, "* --> "+last.url)
@@ -122,12 +128,12 @@ func TestAnOldPlanMakesNoSecondLinkToATarget(t *testing.T) {
 }
 
 func TestTheFirstMessageToANodeWaitsForNoTick(t *testing.T) {
-	r := start(t, patient, "* --> "+start(t, patient, "* --> null").url)
-	r.node.HoldClock(t.Context())
-	s := r.send("")
-	if got := s.outcome(s.put(body("A", 1), false)); got != "accepted" {
-		t.Errorf("got %s", got)
+	if rerunSimulated(t, TestTheFirstMessageToANodeWaitsForNoTick) {
+		return
 	}
+	r := start(t, patient, "* --> "+start(t, patient, "* --> null").url)
+	s := r.send("")
+	s.wantAcceptedAtOnce(s.put(body("A", 1), false))
 }
 
 func TestSendersInDifferentLanesShareAPlan(t *testing.T) {
@@ -141,6 +147,9 @@ func TestSendersInDifferentLanesShareAPlan(t *testing.T) {
 }
 
 func TestAHopThatHasFewLinksIsStillTheFirst(t *testing.T) {
+	if rerunSimulated(t, TestAHopThatHasFewLinksIsStillTheFirst) {
+		return
+	}
 	first := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Links: 2}}}, "A --> null")
 	second, r := start(t, patient, "A --> null"), start(t, patient)
 	r.rows(row{"A", first.url, pick(routetable.PickFirst)}, row{"A", second.url, pick(routetable.PickFirst)})

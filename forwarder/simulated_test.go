@@ -3,6 +3,9 @@ package forwarder_test
 import (
 	"context"
 	"net"
+	"reflect"
+	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,11 +16,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/testutil/memnet"
 )
 
+// tick is the period of a node's clock.
+const tick = 250 * time.Millisecond
+
+// simulatedStart is the time at which each simulated test begins.
+var simulatedStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // networks has the network of each simulated test.
 var networks sync.Map
 
 // simulated runs a parallel test on a simulated clock, with its routers, brokers and clients connected
-// in memory.
+// in memory. The test has to start them all itself, and must not wait while it holds a mutex that they
+// need: the clock stands still while a goroutine waits for a mutex or a real socket.
 func simulated(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -25,6 +35,23 @@ func simulated(t *testing.T, test func(*testing.T)) {
 		t.Cleanup(func() { networks.Delete(t) })
 		test(t)
 	})
+}
+
+// rerunSimulated runs the calling test again as a simulated one, and reports true. In that second run it
+// reports false. It spares a test the indentation:
+//
+//	if rerunSimulated(t, TestName) {
+//		return
+//	}
+func rerunSimulated(t *testing.T, test func(*testing.T)) bool {
+	if _, ok := networks.Load(t); ok {
+		return false
+	}
+	if name := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name(); !strings.HasSuffix(name, "."+t.Name()) {
+		t.Fatalf("it would run %s in its place", name)
+	}
+	simulated(t, test)
+	return true
 }
 
 // runSimulated is t.Run for a simulated test.

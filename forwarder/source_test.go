@@ -86,7 +86,9 @@ func TestASourceAcceptsOnlyWhatItsReceiverHasAccepted(t *testing.T) {
 }
 
 func TestASourcesToOutranksTheMessagesAtTheNextRouter(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestASourcesToOutranksTheMessagesAtTheNextRouter) {
+		return
+	}
 	b, next := startQueueBroker(t, text("OWN", "x")), start(t, patient, "OWN --> null")
 	h := next.accepting("NAME")
 	r := start(t, patient, "NAME --> "+next.url)
@@ -96,7 +98,9 @@ func TestASourcesToOutranksTheMessagesAtTheNextRouter(t *testing.T) {
 }
 
 func TestWithoutToEachMessageFindsItsOwnRoute(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestWithoutToEachMessageFindsItsOwnRoute) {
+		return
+	}
 	b, r := startQueueBroker(t, text("LATE", "1"), text("A", "2"), text("LATE", "3")), start(t, hasty)
 	a := r.accepting("A")
 	r.pull(forwarder.Source{URL: b.url})
@@ -155,8 +159,7 @@ func TestHeldMessagesKeepTheirOrderWhenTheReceiverReturns(t *testing.T) {
 func TestFailedAttemptsNeverReachTheBroker(t *testing.T) {
 	t.Parallel()
 	for name, answer := range map[string]*wire.State{"released": isReleased, "modified": isModified, "no credit": nil} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			b, r := startQueueBroker(t, text("", "x")), start(t, hasty)
 			bad := r.recv("NAME")
 			if answer != nil {
@@ -196,7 +199,9 @@ func TestARetryGoesOnlyToTheHopsThatLackTheMessage(t *testing.T) {
 }
 
 func TestASourceWaitsForAReceiverAtTheNextRouter(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestASourceWaitsForAReceiverAtTheNextRouter) {
+		return
+	}
 	b, next := startQueueBroker(t, text("", "x")), start(t, hasty)
 	r := start(t, patient, "NAME --> "+next.url+"/NAME")
 	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
@@ -263,7 +268,9 @@ func TestAnExpiredMessageDoesNotStopASource(t *testing.T) {
 }
 
 func TestASourceThatFeedsItsOwnQueueIsStopped(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestASourceThatFeedsItsOwnQueueIsStopped) {
+		return
+	}
 	b := startQueueBroker(t, text("", "x"))
 	r := start(t, patient, "NAME --> "+b.url)
 	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
@@ -280,7 +287,9 @@ func TestASourceThatFeedsItsOwnQueueIsStopped(t *testing.T) {
 }
 
 func TestALoopThroughAnotherRouterIsStopped(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestALoopThroughAnotherRouterIsStopped) {
+		return
+	}
 	other := start(t, patient)
 	r := start(t, patient, "NAME --> "+other.url+"/q")
 	r.pull(forwarder.Source{URL: other.url + "/q", To: "NAME"})
@@ -290,7 +299,9 @@ func TestALoopThroughAnotherRouterIsStopped(t *testing.T) {
 }
 
 func TestAMessageMayLeaveAQueueByTheNameThatItEnteredBy(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAMessageMayLeaveAQueueByTheNameThatItEnteredBy) {
+		return
+	}
 	old, moved := startQueueBroker(t), startQueueBroker(t)
 	r := start(t, patient, "JOBS --> "+old.url)
 	s := r.send("JOBS")
@@ -384,7 +395,9 @@ func TestLargeMessagesOfASourceAreRetried(t *testing.T) {
 }
 
 func TestASourcesSelector(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestASourcesSelector) {
+		return
+	}
 	coloured := func(colour string) *wire.Message {
 		m := text("", colour)
 		m.ApplicationProperties = wire.Map{{Key: "colour", Value: colour}}
@@ -407,7 +420,9 @@ func TestASourcesSelector(t *testing.T) {
 }
 
 func TestARemovedSourceFinishesWhatIsInFlight(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestARemovedSourceFinishesWhatIsInFlight) {
+		return
+	}
 	b, r := startQueueBroker(t, text("", "x")), start(t, patient)
 	h := r.recv("NAME")
 	h.credit(10)
@@ -462,7 +477,9 @@ func (r *router) setDeadLetter(name string) {
 }
 
 func TestAPausedSourceResumesWhenADeadLetterTakesItsMessage(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAPausedSourceResumesWhenADeadLetterTakesItsMessage) {
+		return
+	}
 	for _, last := range []string{"the setting", "its receiver"} {
 		b, r := startQueueBroker(t, text("", "bad")), start(t, patient)
 		r.answering("NAME", isRejected)
@@ -487,7 +504,9 @@ func TestAPausedSourceResumesWhenADeadLetterTakesItsMessage(t *testing.T) {
 }
 
 func TestAPulledMessageThatNoConsumerSelectsWaitsOrIsADeadLetter(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAPulledMessageThatNoConsumerSelectsWaitsOrIsADeadLetter) {
+		return
+	}
 	b, r := startQueueBroker(t, text("", "x")), start(t, patient)
 	r.recv("NAME", selecting("a = 1"), func(o *engine.AttachOptions) { o.Source.DistributionMode = "move" })
 	r.until("the receiver has a route", func() bool { return r.table.Snapshot().HasWhen() })
@@ -500,7 +519,9 @@ func TestAPulledMessageThatNoConsumerSelectsWaitsOrIsADeadLetter(t *testing.T) {
 }
 
 func TestAPulledMessageInALoopGoesToTheDeadLetter(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAPulledMessageInALoopGoesToTheDeadLetter) {
+		return
+	}
 	b := startQueueBroker(t, text("", "x"))
 	r := start(t, patient, "NAME --> "+b.url)
 	r.setDeadLetter("DEAD")
@@ -512,12 +533,11 @@ func TestAPulledMessageInALoopGoesToTheDeadLetter(t *testing.T) {
 
 func TestAnOutageSendsNoPulledMessageToTheDeadLetter(t *testing.T) {
 	t.Parallel()
-	next := start(t, hasty)
 	for name, address := range map[string]string{
-		"no credit": "route:STUCK", "a hop that is down": "amqp://127.0.0.1:1/x", "no route at the next router": next.url + "/x",
+		"no credit": "route:STUCK", "a hop that is down": "amqp://127.0.0.1:1/x", "no route at the next router": "NEXT/x",
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
+			address := strings.Replace(address, "NEXT", start(t, hasty).url, 1)
 			b, r := startQueueBroker(t, text("NAME", "x")), start(t, forwarder.Options{DeliveryTimeout: 200 * time.Millisecond}, "NAME --> "+address, "DEAD --> null")
 			r.recv("STUCK")
 			r.setDeadLetter("DEAD")

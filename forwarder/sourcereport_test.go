@@ -13,7 +13,9 @@ import (
 )
 
 func TestALoopIsReportedAlthoughADeadLetterTakesItsMessages(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestALoopIsReportedAlthoughADeadLetterTakesItsMessages) {
+		return
+	}
 	var log journal.Journal
 	o := patient
 	o.Log, o.DeadLetter = slog.New(slog.NewTextHandler(&log, nil)), "DEAD"
@@ -34,8 +36,7 @@ func TestAHeldMessageGoesWhenItExpires(t *testing.T) {
 		m.Header = &wire.Header{TTL: 300, HasTTL: true}
 		return m
 	}
-	t.Run("to the dead letter", func(t *testing.T) {
-		t.Parallel()
+	runSimulated(t, "to the dead letter", func(t *testing.T) {
 		b, r := startQueueBroker(t, shortLived()), start(t, patient)
 		dead := r.accepting("DEAD")
 		r.setDeadLetter("DEAD")
@@ -46,8 +47,7 @@ func TestAHeldMessageGoesWhenItExpires(t *testing.T) {
 		r.awaitAccepted(b, 1)
 	})
 	for name, rejects := range map[string]bool{"without a dead letter": false, "and ends its pause": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			b, r := startQueueBroker(t, shortLived()), start(t, patient)
 			if rejects {
 				r.answering("NAME", isRejected)
@@ -63,7 +63,9 @@ func TestAHeldMessageGoesWhenItExpires(t *testing.T) {
 }
 
 func TestASourceSaysWhatIsMissingAtTheNextRouter(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestASourceSaysWhatIsMissingAtTheNextRouter) {
+		return
+	}
 	for _, to := range []string{"NAME", ""} {
 		b := startQueueBroker(t, numberedTexts("NAME", 3)...)
 		r, next := chainOf(t, 2, forwarder.Options{DeliveryTimeout: time.Hour, RouteWait: 50 * time.Millisecond}, "NAME")
@@ -96,8 +98,7 @@ func TestAPauseSaysWhyNoDeadLetterTookTheMessage(t *testing.T) {
 		"too large for a dead letter":                {"DEAD", large("", mib+mib/2)},
 		"cannot become a dead letter":                {"DEAD", nil},
 	} {
-		t.Run(want, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, want, func(t *testing.T) {
 			o := patient
 			o.Memory, o.DeadLetter = 16*mib, c.deadLetter
 			b, r := startQueueBroker(t), start(t, o, "DEAD --> null")

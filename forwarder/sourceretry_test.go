@@ -43,8 +43,7 @@ func TestAPulledMessageWaitsForTheReceiverThatSelectedIt(t *testing.T) {
 	for routers := 1; routers <= 3; routers++ {
 		for _, to := range []string{"NAME", ""} {
 			for _, credit := range []uint32{0, 1} {
-				t.Run(fmt.Sprintf("%d routers, to %q, credit %d", routers, to, credit), func(t *testing.T) {
-					t.Parallel()
+				runSimulated(t, fmt.Sprintf("%d routers, to %q, credit %d", routers, to, credit), func(t *testing.T) {
 					b := startQueueBroker(t, withKey(text("NAME", "wanted"), 1), withKey(text("NAME", "unwanted"), 2))
 					r, last := chainOf(t, routers, patient, "NAME")
 					r.addRoute("DEAD", "null")
@@ -108,7 +107,9 @@ func TestAMessageThatTheBrokerSendsAgainIsStillOwed(t *testing.T) {
 }
 
 func TestAStreamedMessageIsStillOwed(t *testing.T) {
-	t.Parallel()
+	if rerunSimulated(t, TestAStreamedMessageIsStillOwed) {
+		return
+	}
 	o := patient
 	o.Memory = 16 * mib
 	b, r := startQueueBroker(t, withKey(large("", mib+mib/2), 1)), start(t, o)
@@ -129,8 +130,7 @@ func TestAPulledMessageWaitsForASubscriberOfItsTopic(t *testing.T) {
 	t.Parallel()
 	for routers := 1; routers <= 3; routers++ {
 		for _, address := range []string{"topic:u", "ALIAS", "TAPPED"} {
-			t.Run(fmt.Sprintf("%d routers, %s", routers, address), func(t *testing.T) {
-				t.Parallel()
+			runSimulated(t, fmt.Sprintf("%d routers, %s", routers, address), func(t *testing.T) {
 				b := startQueueBroker(t, text(address, "x"))
 				r, last := chainOf(t, routers, forwarder.Options{DeliveryTimeout: time.Hour, RouteWait: time.Millisecond}, address)
 				last.rows(row{"ALIAS", "topic:u", nil}, row{"TAPPED", "topic:u", nil}, row{"TAPPED", "route:TAP", []routetable.Column{routetable.WithOptional(true)}})

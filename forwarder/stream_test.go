@@ -205,7 +205,7 @@ func TestAnAbortReachesEveryCopy(t *testing.T) {
 func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"the connection", "the link", "its data"} {
-		t.Run(how, func(t *testing.T) {
+		runSimulated(t, how, func(t *testing.T) {
 			var o forwarder.Options
 			if how == "its data" {
 				o.DeliveryTimeout = 4 * time.Second
@@ -286,6 +286,9 @@ func TestACopyOfWhichNothingHasLeftGoesToAnotherRow(t *testing.T) {
 
 // While one receiver takes nothing, the others wait, but not for long; a second link of its connection goes on all the time.
 func TestAStalledCopyIsAborted(t *testing.T) {
+	if rerunSimulated(t, TestAStalledCopyIsAborted) {
+		return
+	}
 	r := start(t, forwarder.Options{StalledAfter: 4 * time.Second})
 	quick, stuck, idle := r.recv("q"), r.recv("q"), r.recv("q")
 	quick.credit(10)
@@ -375,7 +378,7 @@ func TestALargeMessageIsAnsweredBeforeItIsWhole(t *testing.T) {
 		}{
 			{isRejected, "rejected x:no"}, {isModified, "modified failed"}, {isReleased, "released"}, {isAccepted, "modified failed"},
 		} {
-			t.Run(mode+" "+c.want, func(t *testing.T) {
+			runSimulated(t, mode+" "+c.want, func(t *testing.T) {
 				r := start(t, forwarder.Options{StalledAfter: time.Second})
 				a := r.recv("q")
 				a.early = c.answer
@@ -427,6 +430,9 @@ func TestTheOutcomeComesBehindTheLastOfALargeMessage(t *testing.T) {
 }
 
 func TestWhatBecomesOfLargeMessagesWithoutReceivers(t *testing.T) {
+	if rerunSimulated(t, TestWhatBecomesOfLargeMessagesWithoutReceivers) {
+		return
+	}
 	r := start(t, forwarder.Options{DeliveryTimeout: 500 * time.Millisecond}, "HAL9000 --> null", "AWAY --> amqp://127.0.0.1:1")
 	for _, c := range []struct{ to, want string }{
 		{"HAL9000", "accepted"}, {"NOWHERE", "rejected amqp:not-found"}, {"AWAY", "released"}, {"web:secret", "rejected amqp:unauthorized-access"},
@@ -648,16 +654,18 @@ func streams(t *testing.T, script []byte) {
 
 func TestTheTimeoutOfACopyBeginsWhenALargeMessageHasLeft(t *testing.T) {
 	for _, how := range []string{"whole", "taken back"} {
-		t.Run(how, func(t *testing.T) {
-			r := start(t, patient)
+		runSimulated(t, how, func(t *testing.T) {
+			const timeout = 10 * time.Second
+			r := start(t, forwarder.Options{DeliveryTimeout: timeout, StalledAfter: time.Minute})
 			to := r.recv("q")
 			to.credit(1)
 			x := r.send("q").begin(large("", 3*mib), false, 2*mib)
 			to.has(mib)
 			r.send("q").begin(body("", 10), false, mib)
-			r.until("the small message waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
-			late := time.Now().Add(patient.DeliveryTimeout)
-			if r.node.CheckReceivers(late) != 1 {
+			r.until("the small message waits", func() bool { return r.queued() == 1 })
+			pass(timeout / 2)
+			x.tell(mib / 2) // A sender that is silent for the whole timeout is given up.
+			if pass(timeout/2 + tick); r.queued() != 1 {
 				t.Fatal("it is given up while the large one is on its way")
 			}
 			if how == "whole" {
@@ -667,10 +675,10 @@ func TestTheTimeoutOfACopyBeginsWhenALargeMessageHasLeft(t *testing.T) {
 				x.abort()
 				to.until("the abort", func() bool { return to.aborted > 0 })
 			}
-			if r.node.CheckReceivers(late) != 1 {
+			if pass(timeout - tick); r.queued() != 1 {
 				t.Fatal("it is given up as soon as the large one has left")
 			}
-			if r.node.CheckReceivers(time.Now().Add(patient.DeliveryTimeout)) != 0 {
+			if pass(2 * tick); r.queued() != 0 {
 				t.Error("it still waits a whole timeout later")
 			}
 		})
@@ -678,10 +686,13 @@ func TestTheTimeoutOfACopyBeginsWhenALargeMessageHasLeft(t *testing.T) {
 }
 
 func TestADrainEndsBehindALargeMessageThatIsTakenBack(t *testing.T) {
+	if rerunSimulated(t, TestADrainEndsBehindALargeMessageThatIsTakenBack) {
+		return
+	}
 	r := start(t, forwarder.Options{})
 	h := r.recv("q")
 	x := r.send("q").begin(large("", 4*mib), false, 2*mib)
-	r.until("it waits", func() bool { return r.node.CheckReceivers(time.Now()) == 1 })
+	r.until("it waits", func() bool { return r.queued() == 1 })
 	h.conn.Do(func() { h.link.Grant(5); h.link.Drain() })
 	h.has(2*mib - 64)
 	x.abort()

@@ -100,6 +100,9 @@ func TestAHopThatDoesNotStreamSeesNothingOfAMessageThatIsCutOff(t *testing.T) {
 }
 
 func TestAMessageThatCannotBeSpooledWholeIsRejected(t *testing.T) {
+	if rerunSimulated(t, TestAMessageThatCannotBeSpooledWholeIsRejected) {
+		return
+	}
 	r := start(t, forwarder.Options{Spool: 1})
 	r.wholeOnly().recv("A").credit(10)
 	s := r.send("A")

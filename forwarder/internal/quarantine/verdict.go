@@ -20,10 +20,9 @@ type Probe struct {
 	Outcome wire.StateKind // StateNone if the hop gave none
 	Refusal Refusal        // why the link ended, if it did
 
-	OtherUser   bool          // the message's user-id is not the login
-	LastAttempt bool          // its route allows no further attempt
-	Alone       bool          // no other copy waits for the hop
-	LoneAfter   time.Duration // normally the constant of that name
+	OtherUser   bool // the message's user-id is not the login
+	LastAttempt bool // its route allows no further attempt
+	Alone       bool // no other copy waits for the hop
 }
 
 // Verdict is what becomes of a copy after a probe.
@@ -72,7 +71,7 @@ func (g *Group[C]) Judge(p Probe, unexplained *wire.Symbol, at int64) Verdict {
 		x.firstAt = at
 	}
 	// Without a success to compare with, the message before it must not have failed alike.
-	failsAlone := p.Alone && at-x.firstAt >= int64(p.LoneAfter) && *unexplained != why.Condition && !why.suggestsOutage()
+	failsAlone := p.Alone && at-x.firstAt >= int64(LoneAfter) && *unexplained != why.Condition && !why.suggestsOutage()
 	switch {
 	case x.errors >= 2 && x.compared:
 		return Guilty

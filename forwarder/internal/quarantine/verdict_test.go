@@ -21,7 +21,7 @@ func groupOf(names ...string) *Group[string] {
 func isReady(name string) bool { return name != "arriving" }
 
 func failure(condition wire.Symbol) Probe {
-	return Probe{Sent: true, Refusal: Refusal{Condition: condition, ByFrame: true}, LoneAfter: LoneAfter}
+	return Probe{Sent: true, Refusal: Refusal{Condition: condition, ByFrame: true}}
 }
 
 func TestJudge(t *testing.T) {
