@@ -57,54 +57,48 @@ func (v *queueLevel) hasCapacity(o *Options) bool {
 	return o.SoftQueue-queued >= o.creditThreshold(0) && (queued == 0 || o.SoftQueueBytes-int(v.bytes.Load()) >= o.SoftQueueBytes/4)
 }
 
-// capacity returns the smallest capacity among the groups, in messages of a size. With pastSlow, slow
-// hops do not limit it.
-func (p *plan) capacity(groups []int32, size int, pastSlow bool) int {
-	least := unlimited
-	for _, gi := range groups {
-		least = min(least, p.groupCapacity(&p.groups[gi], size, pastSlow))
-	}
-	return least
-}
-
-func (p *plan) groupCapacity(g *planGroup, size int, pastSlow bool) int {
-	if !g.rule.All() {
-		return p.tierCapacity(g, size, pastSlow)
-	}
-	least := unlimited
-	for i := range g.targets {
-		if t := &g.targets[i]; !t.optional {
-			least = min(least, p.targetCapacity(t, size, pastSlow))
-		}
-	}
-	return least
-}
-
-// tierCapacity adds up the capacity of the targets that the group picks from now.
-func (p *plan) tierCapacity(g *planGroup, size int, pastSlow bool) int {
-	lo, hi := g.rule.ActiveTier(func(i int) bool { return g.targets[i].present() })
-	sum := 0
-	for i := lo; i < hi; i++ {
-		if t := &g.targets[i]; hi-lo == 1 || t.present() {
-			if sum += p.targetCapacity(t, size, pastSlow); sum >= unlimited {
-				return unlimited
-			}
-		}
-	}
-	return sum
-}
-
-func (p *plan) targetCapacity(t *planTarget, size int, pastSlow bool) int {
-	switch {
-	case t.queue != nil:
-		if pastSlow && t.queue.is(health.Slow) {
+// capacityOf returns how many of the link's messages the queues of a plan can take. A slow hop does not
+// limit pre-settled messages that have a faster one.
+func (l *inboundLink) capacityOf(p *plan) int {
+	pastSlow := l.credit.preSettled && p.hasFastHop()
+	return p.measure(p.roots, func(t *planTarget) int {
+		if t.queue == nil || pastSlow && t.queue.is(health.Slow) {
 			return unlimited
 		}
-		return t.queue.level.capacity(&t.queue.n.options, size)
-	case t.outlet != nil:
-		return unlimited
+		return t.queue.level.capacity(&t.queue.n.options, l.credit.meanSize)
+	})
+}
+
+// measure returns how many messages some groups can take, given that number for each hop. A message needs
+// all required targets of a group with pick=all. In another group it needs one of those that are picked from now.
+func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
+	least := unlimited
+	for _, gi := range groups {
+		g := &p.groups[gi]
+		lo, hi, sum := 0, len(g.targets), 0
+		if !g.rule.All() {
+			lo, hi = g.rule.ActiveTier(func(i int) bool { return g.targets[i].present() })
+		}
+		for i := lo; i < hi; i++ {
+			switch t := &g.targets[i]; {
+			case !g.rule.All() && (hi-lo == 1 || t.present()):
+				sum = min(sum+p.measureTarget(t, ofHop), unlimited)
+			case g.rule.All() && !t.optional:
+				least = min(least, p.measureTarget(t, ofHop))
+			}
+		}
+		if !g.rule.All() {
+			least = min(least, sum)
+		}
 	}
-	return p.capacity(t.inner, size, pastSlow)
+	return least
+}
+
+func (p *plan) measureTarget(t *planTarget, ofHop func(*planTarget) int) int {
+	if t.outlet == nil {
+		return p.measure(t.inner, ofHop)
+	}
+	return ofHop(t)
 }
 
 // block has a link's credit scheduled when the queue has capacity again.

@@ -111,7 +111,7 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 	if p.tested && l.recent.areSeveral(l.c.clock()) { // The next message may go to another hop.
 		return free
 	}
-	capacity := p.capacity(p.roots, l.credit.meanSize, l.credit.preSettled && p.hasFastHop())
+	capacity := l.capacityOf(p)
 	enough := n.options.creditThreshold(l.credit.meanSize)
 	if capacity >= min(free, enough) {
 		return min(free, capacity)
@@ -120,14 +120,12 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 		return have
 	}
 	n.blockLink(l)
-	for i := range p.groups {
-		for j := range p.groups[i].targets {
-			if q := p.groups[i].targets[j].queue; q != nil && q.level.capacity(&n.options, l.credit.meanSize) < enough {
-				q.level.block(l)
-			}
+	for _, t := range p.targets {
+		if q := t.queue; q != nil && q.level.capacity(&n.options, l.credit.meanSize) < enough {
+			q.level.block(l)
 		}
 	}
-	if capacity = p.capacity(p.roots, l.credit.meanSize, l.credit.preSettled && p.hasFastHop()); capacity >= min(free, enough) { // A queue drained meanwhile.
+	if capacity = l.capacityOf(p); capacity >= min(free, enough) { // A queue drained meanwhile.
 		return min(free, capacity)
 	}
 	return 0

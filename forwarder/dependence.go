@@ -134,10 +134,9 @@ func (d *dependence) conclude() {
 		p.address = ""
 	}
 	// No name tells when these receivers leave, and the plan would keep their connections in memory.
-	p.hasQueue(func(t *planTarget) bool {
-		if t.queue.peer == nil {
+	for _, t := range p.targets {
+		if t.queue != nil && t.queue.peer == nil {
 			p.deps.queues = append(p.deps.queues, t.queue)
 		}
-		return false
-	})
+	}
 }

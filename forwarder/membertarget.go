@@ -118,7 +118,10 @@ func (t *planTarget) join(other *planTarget) {
 
 // concludeMembers encodes the entries of the plan's targets at members.
 func (b *planner) concludeMembers() {
-	b.p.eachMemberTarget(func(g *planGroup, t *planTarget) {
+	for g, t := range b.p.targets {
+		if t.member == nil {
+			continue
+		}
 		in := t.member.first
 		if all := b.all[in.conn]; t.maybe && all != nil {
 			if e, ok := all.member.entries[in]; ok { // It gets the message anyway, and must not get it twice.
@@ -132,20 +135,11 @@ func (b *planner) concludeMembers() {
 			e.hasRivals, g.byCredit = len(g.targets) > 1, true
 			t.member.entries[in] = e
 		}
-	})
-	b.p.eachMemberTarget(func(_ *planGroup, t *planTarget) {
-		entries := slices.SortedFunc(maps.Values(t.member.entries), func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) })
-		for _, e := range entries {
-			t.member.encoded = e.append(t.member.encoded)
-		}
-	})
-}
-
-func (p *plan) eachMemberTarget(f func(*planGroup, *planTarget)) {
-	for i := range p.groups {
-		for j := range p.groups[i].targets {
-			if t := &p.groups[i].targets[j]; t.member != nil {
-				f(&p.groups[i], t)
+	}
+	for _, t := range b.p.targets {
+		if m := t.member; m != nil {
+			for _, e := range slices.SortedFunc(maps.Values(m.entries), func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) }) {
+				m.encoded = e.append(m.encoded)
 			}
 		}
 	}

@@ -249,13 +249,22 @@ func (p *plan) maxCopies() int {
 	return n
 }
 
-// hasQueue reports whether f holds for any target of the plan that has a send queue.
-func (p *plan) hasQueue(f func(*planTarget) bool) bool {
+// targets yields every target of the plan, with its group.
+func (p *plan) targets(yield func(*planGroup, *planTarget) bool) {
 	for i := range p.groups {
 		for j := range p.groups[i].targets {
-			if t := &p.groups[i].targets[j]; t.queue != nil && f(t) {
-				return true
+			if !yield(&p.groups[i], &p.groups[i].targets[j]) {
+				return
 			}
+		}
+	}
+}
+
+// hasQueue reports whether f holds for any target of the plan that has a send queue.
+func (p *plan) hasQueue(f func(*planTarget) bool) bool {
+	for _, t := range p.targets {
+		if t.queue != nil && f(t) {
+			return true
 		}
 	}
 	return false

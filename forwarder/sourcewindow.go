@@ -100,13 +100,13 @@ func (s *source) wantedCredit() (want, most int) {
 func (s *source) surveyDestinations() (least, others, atReceivers int) {
 	w := &s.window
 	if p := s.onlyPlan(); p != nil {
-		return w.demandOf(p, p.roots).total, 0, 0
+		return w.demandOf(p).total, 0, 0
 	}
 	if w.othersWait {
 		others = lookahead
 	}
 	for i, x := range w.destinations {
-		d := w.demandOf(x.plan, x.plan.roots)
+		d := w.demandOf(x.plan)
 		if i == 0 || d.total < least {
 			least = d.total
 		}
@@ -129,41 +129,16 @@ func (s *source) onlyPlan() *plan {
 	return nil
 }
 
-// demandOf returns the smallest demand among the groups of a plan.
-func (w *pullWindow) demandOf(p *plan, groups []int32) demand {
-	least := demand{unlimited, unlimited}
-	lower := func(d demand) { least = demand{min(least.total, d.total), min(least.spare, d.spare)} }
-	for _, gi := range groups {
-		g := &p.groups[gi]
-		if !g.rule.All() {
-			lower(w.demandOfTier(p, g))
-			continue
-		}
-		for i := range g.targets {
-			if t := &g.targets[i]; !t.optional {
-				lower(w.demandOfTarget(p, t))
-			}
-		}
+// demandOf returns the demand of a plan.
+func (w *pullWindow) demandOf(p *plan) demand {
+	return demand{
+		total: p.measure(p.roots, func(t *planTarget) int { return w.demandOfHop(t).total }),
+		spare: p.measure(p.roots, func(t *planTarget) int { return w.demandOfHop(t).spare }),
 	}
-	return least
 }
 
-// demandOfTier adds up the demand of the targets that a group picks from now.
-func (w *pullWindow) demandOfTier(p *plan, g *planGroup) (sum demand) {
-	lo, hi := g.rule.ActiveTier(func(i int) bool { return g.targets[i].present() })
-	for i := lo; i < hi; i++ {
-		if t := &g.targets[i]; t.present() {
-			d := w.demandOfTarget(p, t)
-			sum = demand{min(sum.total+d.total, unlimited), min(sum.spare+d.spare, unlimited)}
-		}
-	}
-	return sum
-}
-
-func (w *pullWindow) demandOfTarget(p *plan, t *planTarget) demand {
+func (w *pullWindow) demandOfHop(t *planTarget) demand {
 	switch q := t.queue; {
-	case t.outlet == nil:
-		return w.demandOf(p, t.inner)
 	case t.isNull:
 		return demand{unlimited, unlimited}
 	case q == nil || q.peer != nil:
@@ -187,19 +162,17 @@ func (s *source) awaitsHop() bool {
 	if p == nil {
 		return false
 	}
-	t := p.missingTarget(p.roots, func(t *planTarget) bool {
-		return t.present() && (t.queue == nil || t.queue.peer == nil || t.queue.peer.up.Load())
-	})
-	if t != nil {
-		p.hasQueue(func(t *planTarget) bool {
-			if q := t.queue; q.peer != nil && !q.peer.up.Load() && t.present() && !t.optional {
-				s.n.runOnClock(q.connect)
-				return true
-			}
-			return false
-		})
+	isDialling := func(t *planTarget) bool { return t.queue != nil && t.queue.peer != nil && !t.queue.peer.up.Load() }
+	if p.missingTarget(p.roots, func(t *planTarget) bool { return t.present() && !isDialling(t) }) == nil {
+		return false
 	}
-	return t != nil
+	for _, t := range p.targets {
+		if isDialling(t) && t.present() && !t.optional {
+			s.n.runOnClock(t.queue.connect)
+			break
+		}
+	}
+	return true
 }
 
 // connect has the queue's hop dialled. The caller holds no lock.
@@ -269,15 +242,12 @@ func (w *pullWindow) noteDestination(p *plan, at int64) {
 		return
 	}
 	x := destination{plan: p, usedAt: at}
-	for i := range p.groups {
-		for j := range p.groups[i].targets {
-			t := &p.groups[i].targets[j]
-			if !t.optional {
-				x.hops += t.hash
-			}
-			if q := t.queue; q != nil && q.peer == nil && !q.isPulledFor.Load() {
-				q.isPulledFor.Store(true)
-			}
+	for _, t := range p.targets {
+		if !t.optional {
+			x.hops += t.hash
+		}
+		if q := t.queue; q != nil && q.peer == nil && !q.isPulledFor.Load() {
+			q.isPulledFor.Store(true)
 		}
 	}
 	all := slices.DeleteFunc(w.destinations, func(y destination) bool { return y.hops == x.hops })
@@ -298,7 +268,7 @@ func (s *source) checkWindow(at int64) {
 	if len(w.destinations) > 1 {
 		latest := w.destinations[len(w.destinations)-1]
 		w.destinations = slices.DeleteFunc(w.destinations, func(x destination) bool {
-			isIdle := at-x.usedAt > int64(forgetDestinationAfter) && w.demandOf(x.plan, x.plan.roots).spare > 0
+			isIdle := at-x.usedAt > int64(forgetDestinationAfter) && w.demandOf(x.plan).spare > 0
 			return x != latest && (isIdle || x.isStale)
 		})
 	}

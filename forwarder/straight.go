@@ -17,16 +17,13 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 		return false
 	}
 	in.given = in.given[:0]
-	for i := range p.groups {
-		for j := range p.groups[i].targets {
-			t := &p.groups[i].targets[j]
-			taken, err := give(t.outlet)
-			in.given = append(in.given, directResult{t.route, taken})
-			if err == ErrBusy {
-				c.n.count.dropped[cause.DropBusy].Add(uint64(n - taken))
-			} else if err != nil {
-				c.n.count.dropped[cause.DropGone].Add(uint64(n - taken))
-			}
+	for _, t := range p.targets {
+		taken, err := give(t.outlet)
+		in.given = append(in.given, directResult{t.route, taken})
+		if err == ErrBusy {
+			c.n.count.dropped[cause.DropBusy].Add(uint64(n - taken))
+		} else if err != nil {
+			c.n.count.dropped[cause.DropGone].Add(uint64(n - taken))
 		}
 	}
 	c.lock()
@@ -52,12 +49,9 @@ type directResult struct {
 
 // isStraight reports whether every route of the plan gets every message and leads to one scheme.
 func (p *plan) isStraight(scheme string) bool {
-	for i := range p.groups {
-		g := &p.groups[i]
-		for j := range g.targets {
-			if !g.rule.All() || g.targets[j].hop.Scheme != scheme {
-				return false
-			}
+	for g, t := range p.targets {
+		if !g.rule.All() || t.hop.Scheme != scheme {
+			return false
 		}
 	}
 	return p.found && !p.discarded && p.problem.text == "" && p.unreachable == 0 && len(p.lookup.nulls) == 0

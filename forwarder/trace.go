@@ -91,11 +91,9 @@ func (d *delivery) traceRoutes(p *plan) {
 		}
 	}
 	add(p.lookup.routes)
-	for i := range p.groups {
-		for j := range p.groups[i].targets {
-			if inner := p.groups[i].targets[j].lookup; inner != nil {
-				add(inner.routes)
-			}
+	for _, t := range p.targets {
+		if t.lookup != nil {
+			add(t.lookup.routes)
 		}
 	}
 }
