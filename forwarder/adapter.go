@@ -86,7 +86,7 @@ func SettleAll(copies []*Copy, o Outcome) {
 	for _, c := range copies {
 		c.endByOutlet(o)
 	}
-	copies[0].in.conn.node().settle(copies)
+	copies[0].in.conn.n.settle(copies)
 }
 
 // Serial returns a number that all copies of one message share and other messages do not. An outlet

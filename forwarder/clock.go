@@ -43,10 +43,7 @@ const maxCoolDown = 100 * time.Millisecond
 func (n *Node) tick(at int64) {
 	n.mu.Lock()
 	n.active = slices.DeleteFunc(n.active, (*sendQueue).deactivate)
-	peers := make([]*peer, 0, len(n.peers))
-	for _, p := range n.peers {
-		peers = append(peers, p)
-	}
+	peers := slices.Collect(maps.Values(n.peers))
 	n.mu.Unlock()
 	for _, q := range n.busyQueues() {
 		q.check(at)
@@ -61,7 +58,7 @@ func (n *Node) tick(at int64) {
 	}
 	n.routeCounts.sweep(n.table)
 	n.core.Sweep()
-	n.logMissed()
+	n.logMissed(at)
 	n.warnOfDrops(at)
 	n.shared.sweep(n, at)
 	n.byAnswers.sweep(n, at)

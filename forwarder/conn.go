@@ -73,8 +73,6 @@ type connReader struct {
 	delivering, recheckWanted atomic.Bool
 }
 
-func (c *conn) node() *Node { return c.n }
-
 func (c *conn) lock() {
 	if c.c == nil {
 		c.mu.Lock()

@@ -87,7 +87,7 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 		}
 		x.session = s
 	}
-	if !c.n.replies.reserveContainerRoute() {
+	if c.n.replies.containerRoutes.Load() >= maxContainerRoutes {
 		return fmt.Errorf("there are too many")
 	}
 	r := c.newReceiver(nil, address)
@@ -99,11 +99,11 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst, Context: r,
 	})
 	if err != nil {
-		c.n.replies.releaseContainerRoute()
 		return err
 	}
 	r.l = l
 	c.links++
+	c.n.replies.containerRoutes.Add(1)
 	c.n.count.by.links[linkReceiver].Add(1)
 	x.of[address] = x.recent.PushFront(r)
 	r.addRoute(r.subscription())
@@ -116,7 +116,7 @@ func (c *conn) containerLinkEnded(r *receiver) {
 		c.replies.container.recent.Remove(e)
 		delete(c.replies.container.of, r.address)
 	}
-	c.n.replies.releaseContainerRoute()
+	c.n.replies.containerRoutes.Add(-1)
 }
 
 // claimContainer reports whether the connection holds a container id, which the first to claim it
@@ -148,21 +148,4 @@ func (x *replyRoutes) releaseContainer(c *conn) {
 	if id := c.c.Engine.Remote().ContainerID; x.containers[id] == c {
 		delete(x.containers, id)
 	}
-}
-
-// reserveContainerRoute counts one more route, or returns false at the limit.
-func (x *replyRoutes) reserveContainerRoute() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.containerRoutes >= maxContainerRoutes {
-		return false
-	}
-	x.containerRoutes++
-	return true
-}
-
-func (x *replyRoutes) releaseContainerRoute() {
-	x.mu.Lock()
-	x.containerRoutes--
-	x.mu.Unlock()
 }

@@ -141,7 +141,7 @@ func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 // lock.
 func (c *Copy) Settle(o Outcome) {
 	c.endByOutlet(o)
-	c.in.conn.node().settle([]*Copy{c})
+	c.in.conn.n.settle([]*Copy{c})
 }
 
 // end gives the copy its outcome: the state, or else the cause's own. Nothing else writes an outcome.
@@ -189,3 +189,18 @@ type copyRef struct {
 }
 
 func refTo(c *Copy) copyRef { return copyRef{c.in, c.in.serial.Load(), c.in.conn, c} }
+
+// eachLive calls f for the copies whose deliveries are still in use, under the lock of their senders. The
+// caller holds no lock.
+func eachLive(refs []copyRef, f func(*delivery, *Copy)) {
+	for len(refs) > 0 {
+		c := refs[0].conn
+		c.lock()
+		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
+			if r := refs[0]; r.d.serial.Load() == r.serial {
+				f(r.d, r.copy)
+			}
+		}
+		c.release()
+	}
+}

@@ -1,6 +1,10 @@
 package forwarder
 
-import "sync/atomic"
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+)
 
 // linkCredit is the flow control of an inbound link. A message holds one credit from its arrival
 // until the sender has its outcome, so a slow receiver slows the sender and nothing piles up.
@@ -190,6 +194,7 @@ func (n *Node) blockLink(l *inboundLink) {
 func (n *Node) wake(links []*inboundLink) {
 	for _, l := range links {
 		l.c.lock()
+		l.credit.blocked = false
 		l.scheduleCredit()
 		l.c.release()
 	}
@@ -198,41 +203,19 @@ func (n *Node) wake(links []*inboundLink) {
 // recheckBlocked schedules the credit of all blocked links.
 func (n *Node) recheckBlocked() {
 	n.mu.Lock()
-	links := make([]*inboundLink, 0, len(n.blocked))
-	for l := range n.blocked {
-		links = append(links, l)
-	}
+	links := slices.Collect(maps.Keys(n.blocked))
 	clear(n.blocked)
 	n.mu.Unlock()
-	for _, l := range links {
-		l.c.lock()
-		l.credit.blocked = false
-		l.scheduleCredit()
-		l.c.release()
-	}
+	n.wake(links)
 }
 
 // maxUncredited bounds linkCredit.uncredited, as a multiple of the link's window.
 const maxUncredited = 4
 
-// releaseCredit frees the credit of messages that still wait for their outcome, so that one slow
-// receiver does not stop an anonymous link. The caller holds no lock.
-func releaseCredit(refs []copyRef) {
-	for len(refs) > 0 {
-		c := refs[0].conn
-		c.lock()
-		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
-			if d := refs[0].d; d.serial.Load() == refs[0].serial && !d.answered {
-				d.releaseCredit()
-			}
-		}
-		c.release()
-	}
-}
-
-// releaseCredit frees the credit of one such message. The caller holds the lock.
+// releaseCredit frees the credit of a message that still waits for its outcome, so that one slow
+// receiver does not stop an anonymous link. The caller holds the lock.
 func (d *delivery) releaseCredit() {
-	if l := d.link; !d.uncredited && l.credit.uncredited < maxUncredited*l.maxInFlight() {
+	if l := d.link; !d.answered && !d.uncredited && l.credit.uncredited < maxUncredited*l.maxInFlight() {
 		d.uncredited = true
 		l.credit.uncredited++
 		l.scheduleCredit()

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -406,10 +405,7 @@ func nobody() *admin.Grants {
 func (n *Node) SetAccess(a Access) {
 	now := newAccess(a)
 	n.access.Store(now)
-	n.mu.Lock()
-	conns := slices.Collect(maps.Values(n.conns))
-	n.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range n.connections() {
 		c.c.Do(func() {
 			if c.client.accepted && c.member == nil && c.c.Engine.IsOpen() {
 				c.updateAccount(now)

@@ -162,7 +162,7 @@ func (n *Node) Kept() map[string]int {
 		kept["links: "+class] = int(links)
 	}
 	n.shards.mu.Lock()
-	kept["lanes"] = int(slices.Max(n.shards.links[:]))
+	kept["lanes"] = int(slices.Max(n.shards.users[:]))
 	n.shards.mu.Unlock()
 	for _, c := range n.connections() {
 		c.lock()
@@ -170,7 +170,7 @@ func (n *Node) Kept() map[string]int {
 		c.release()
 	}
 	n.replies.mu.Lock()
-	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + n.replies.containerRoutes
+	kept["ways back"] = len(n.replies.nodes) + n.replies.recent.Len() + len(n.replies.containers) + int(n.replies.containerRoutes.Load())
 	n.replies.mu.Unlock()
 	n.mu.Lock()
 	kept["connections"], kept["receivers"], kept["followers"] = len(n.conns), len(n.receivers), len(n.cursors)

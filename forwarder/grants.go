@@ -3,7 +3,6 @@ package forwarder
 import (
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -81,16 +80,9 @@ func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 // mayName returns an error if a sender may not attach to its target.
 func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	switch {
-	case !in.hasTarget:
-		return nil
-	case in.target == managementAddress:
-		if c.caller.Role == admin.RoleNone {
-			c.n.count.byCause[cause.Unauthorized].Add(1)
-			return unauthorized("this client has no role at $management: log in as a user who has one (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
-		}
-		return nil
-	case !c.account.Send.Allow(in.target) || !c.mayPass(in, in.target):
-		c.n.count.byCause[cause.Unauthorized].Add(1)
+	case in.target == managementAddress && c.caller.Role == admin.RoleNone:
+		return unauthorized("this client has no role at $management: log in as a user who has one (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
+	case in.hasTarget && in.target != managementAddress && !(c.account.Send.Allow(in.target) && c.mayPass(in, in.target)):
 		return unauthorized("this client may not send to this address")
 	}
 	return nil
@@ -108,9 +100,7 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own"}
 	case c.isGranted(r):
 		return nil
-	}
-	c.n.count.byCause[cause.Unauthorized].Add(1)
-	if r.isPattern {
+	case r.isPattern:
 		return unauthorized("a receiver on a pattern needs role operator")
 	}
 	return unauthorized("this client may not receive from this address")
@@ -138,13 +128,7 @@ func (c *conn) mayTakeReplies() bool {
 	return c.dialled != nil && c.dialled.neighbour != nil || c.account.Receive.Cover(replyPattern(c.peerID))
 }
 
-// admitLink reports whether the client may have one more link, and refuses the link if not. The
-// caller holds the lock.
-func (c *conn) admitLink(l *engine.Link) bool {
-	if c.member != nil || !c.client.accepted && (c.dialled == nil || c.dialled.neighbour == nil) || c.links < c.n.access.Load().Limits.Links {
-		return true
-	}
-	c.n.count.linksRefused.Add(1)
-	l.Refuse(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "this connection has as many links as it may have"})
-	return false
+// hasAllLinks reports whether the other end has as many links as it may have. The caller holds the lock.
+func (c *conn) hasAllLinks() bool {
+	return c.member == nil && (c.client.accepted || c.dialled != nil && c.dialled.neighbour != nil) && c.links >= c.n.access.Load().Limits.Links
 }

@@ -14,19 +14,25 @@ func (c *conn) Attached(l *engine.Link) {
 		c.handleAttachReply(l)
 		return
 	}
-	if !c.admitLink(l) {
-		return
-	}
 	if c.dialled != nil {
 		c.account = c.dialled.grants() // A route may have come to name the peer.
 	}
-	if l.IsSender() {
-		c.handleReceiverAttach(l)
-	} else {
-		c.handleSenderAttach(l)
+	var refusal *engine.LinkError
+	switch {
+	case c.hasAllLinks():
+		c.n.count.linksRefused.Add(1)
+		refusal = &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "this connection has as many links as it may have"}
+	case l.IsSender():
+		refusal = c.handleReceiverAttach(l)
+	default:
+		refusal = c.handleSenderAttach(l)
 	}
-	if l.Context != nil {
+	if refusal == nil {
 		c.links++
+		return
+	}
+	if l.Refuse(refusal); refusal.Condition == wire.CondUnauthorizedAccess {
+		c.n.count.byCause[cause.Unauthorized].Add(1)
 	}
 }
 

@@ -38,15 +38,13 @@ type inboundLink struct {
 }
 
 // handleSenderAttach answers a peer that wants to send.
-func (c *conn) handleSenderAttach(l *engine.Link) {
+func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	t := l.Remote().Target
 	if t == nil {
-		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a sender needs a target; for the anonymous terminus, one without an address"})
-		return
+		return &engine.LinkError{Condition: wire.CondInvalidField, Text: "a sender needs a target; for the anonymous terminus, one without an address"}
 	}
 	if err := checkNotRabbitManagement(l, t.Address); err != nil {
-		l.Refuse(err)
-		return
+		return err
 	}
 	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
 	if t.Dynamic {
@@ -55,8 +53,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 	}
 	in := &inboundLink{c: c, l: l, kind: c.kindOfSender(answer.Address), target: answer.Address, hasTarget: answer.HasAddress && answer.Address != ""}
 	if err := c.mayName(in); err != nil {
-		l.Refuse(err)
-		return
+		return err
 	}
 	l.Context = in
 	in.joinSession()
@@ -74,6 +71,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) {
 		c.updateWindow(l.Session())
 	}
 	in.scheduleCredit()
+	return nil
 }
 
 // handleMessage makes a delivery of a whole message, or of the first part of a stream, and forwards

@@ -75,16 +75,7 @@ func (d *managementEndpoint) Deliver(batch []*Copy) (int, error) {
 	return len(batch), nil
 }
 
-// serve answers requests until the node stops.
-func (d *managementEndpoint) serve() {
-	for range managementWorkers - 1 {
-		if d.n.start() {
-			go func() { defer d.n.running.Done(); d.work() }()
-		}
-	}
-	d.work()
-}
-
+// work answers requests until the node stops.
 func (d *managementEndpoint) work() {
 	for {
 		select {

@@ -71,21 +71,19 @@ type announcer struct {
 }
 
 // handleAnnouncerAttach answers a member that asks for this router's receivers. The caller holds the lock.
-func (c *conn) handleAnnouncerAttach(l *engine.Link) {
-	if !c.n.start() {
-		l.Refuse(&engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"})
-		return
-	}
+func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
 	a := &announcer{c: c, l: l, wake: make(chan struct{}, 1), pending: map[*localInterest]bool{}}
+	if !c.n.start(a.run) {
+		return &engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"}
+	}
 	l.Context = a
 	l.Accept(&wire.Source{Address: receiversAddress, HasAddress: true}, l.Remote().Target, 0, engine.AttachOptions{})
-	go a.run()
+	return nil
 }
 
 // run sends announcements until the link is gone.
 func (a *announcer) run() {
 	n := a.c.n
-	defer n.running.Done()
 	x := &n.cluster.local
 	x.subscribe(a)
 	defer x.unsubscribe(a)

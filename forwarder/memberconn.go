@@ -47,7 +47,6 @@ func (n *Node) newMember(name string, awaited bool) *member {
 // run dials the member until it leaves the list or the node stops.
 func (m *member) run() {
 	n := m.n
-	defer n.running.Done()
 	defer m.joined()
 	warned := ""
 	n.redial(n.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -60,12 +61,8 @@ func (x *localInterests) start(n *Node) {
 		defer x.mu.Unlock()
 		x.n, x.byInterest, x.byID = n, map[interest]*localInterest{}, map[uint64]*localInterest{}
 		x.competing, x.announcers = map[*localInterest]struct{}{}, map[*announcer]struct{}{}
-		if !n.start() {
-			return
-		}
 		// A packed change leaves its fields empty. It is the load of a file, which has no routes of receivers.
-		unwatch := n.table.OnPackedChange(x.noteChange)
-		go func() { defer n.running.Done(); <-n.ctx.Done(); unwatch() }()
+		context.AfterFunc(n.ctx, n.table.OnPackedChange(x.noteChange))
 		s := n.table.Snapshot()
 		x.generation = s.Generation()
 		_, routes := s.Where(func(_, origin string) bool { return strings.HasPrefix(origin, "link:") })

@@ -116,7 +116,7 @@ func (m *Message) readReceivers() bool {
 	if !ok || err != nil {
 		return false
 	}
-	value, ok := binaryOf(raw)
+	value, ok := textOf(raw)
 	if !ok || len(value) == 0 {
 		return false
 	}
@@ -127,18 +127,6 @@ func (m *Message) readReceivers() bool {
 		m.scan.DeliveryAnnotations = wire.Span{} // The section has no other entry, which saves rewriting it.
 	}
 	return true
-}
-
-// binaryOf returns the content of an encoded binary that was already scanned. It aliases raw.
-func binaryOf(raw []byte) (content []byte, ok bool) {
-	const vbin8, vbin32 = 0xa0, 0xb0
-	switch {
-	case len(raw) >= 2 && raw[0] == vbin8:
-		return raw[2:], true
-	case len(raw) >= 5 && raw[0] == vbin32:
-		return raw[5:], true
-	}
-	return nil, false
 }
 
 // planFromMember returns the plan for the entries of an annotation, or nil if they are malformed.

@@ -157,9 +157,9 @@ func (n *Node) applyMembership(m *membership) (shrunk bool) {
 		signal(known.changed)
 	}
 	for name := range m.others {
-		if x.members[name] == nil && n.start() {
+		if x.members[name] == nil {
 			x.members[name] = n.newMember(name, isFirst)
-			go x.members[name].run()
+			n.start(x.members[name].run)
 		}
 	}
 	if x.listed != nil {

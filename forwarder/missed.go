@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -27,54 +28,24 @@ const missedLogEvery = 5 * time.Second
 
 // missedTally counts missed messages by hop.
 type missedTally struct {
-	mu  sync.Mutex // guards what follows; a leaf
-	of  map[string]*missedHop
-	new bool // there may be something to log
+	logged map[string]missedWarning // the latest for each hop; the node's clock owns it
+
+	mu sync.Mutex // guards what follows; a leaf
+	of map[string]Missed
 }
 
-type missedHop struct {
-	Missed
-	logged   uint64
-	loggedAt time.Time
+type missedWarning struct {
+	count uint64
+	at    int64
 }
 
 func (t *missedTally) note(hop string, at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.of[hop] == nil && len(t.of) >= maxMissed {
+	if t.of[hop].Count == 0 && len(t.of) >= maxMissed {
 		hop = otherSeries
 	}
-	x := t.of[hop]
-	if x == nil {
-		x = &missedHop{Missed: Missed{Hop: hop}}
-		if t.of == nil {
-			t.of = map[string]*missedHop{}
-		}
-		t.of[hop] = x
-	}
-	x.Count++
-	x.Last, t.new = at, true
-}
-
-// dueForLog returns the hops to log now, with what they missed since they were last logged.
-func (t *missedTally) dueForLog(now time.Time) (all []Missed) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.new {
-		return nil
-	}
-	t.new = false
-	for _, x := range t.of {
-		switch {
-		case x.Count == x.logged:
-		case now.Sub(x.loggedAt) < missedLogEvery:
-			t.new = true
-		default:
-			all = append(all, Missed{x.Hop, x.Count - x.logged, x.Last})
-			x.logged, x.loggedAt = x.Count, now
-		}
-	}
-	return all
+	t.of[hop] = Missed{hop, t.of[hop].Count + 1, at}
 }
 
 // missed counts an ordered copy that did not reach its hop. The caller holds the lock of its sender.
@@ -90,9 +61,13 @@ func (n *Node) missed(cp *Copy) {
 	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), wallTime(cp.in.conn.clock()))
 }
 
-func (n *Node) logMissed() {
-	for _, x := range n.missedEvents.dueForLog(time.Now()) {
-		n.log.Warn("events did not reach a hop that they are routed to: it is too slow or not connected", "hop", x.Hop, "events", x.Count)
+// logMissed warns of what each hop has missed since its last warning. The node's clock calls it.
+func (n *Node) logMissed(at int64) {
+	for _, x := range n.Missed() {
+		if last := n.missedEvents.logged[x.Hop]; x.Count > last.count && at-last.at >= int64(missedLogEvery) {
+			n.missedEvents.logged[x.Hop] = missedWarning{x.Count, at}
+			n.log.Warn("events did not reach a hop that they are routed to: it is too slow or not connected", "hop", x.Hop, "events", x.Count-last.count)
+		}
 	}
 }
 
@@ -101,10 +76,5 @@ func (n *Node) Missed() []Missed {
 	t := &n.missedEvents
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]Missed, 0, len(t.of))
-	for _, x := range t.of {
-		all = append(all, x.Missed)
-	}
-	slices.SortFunc(all, func(a, b Missed) int { return cmp.Compare(a.Hop, b.Hop) })
-	return all
+	return slices.SortedFunc(maps.Values(t.of), func(a, b Missed) int { return cmp.Compare(a.Hop, b.Hop) })
 }

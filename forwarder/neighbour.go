@@ -63,18 +63,15 @@ func (b *Neighbour) queueFor(hop *routetable.Hop, name string) *sendQueue {
 func (b *Neighbour) Take(nc net.Conn) {
 	p := b.p
 	p.mu.Lock()
-	free := !p.taken && p.leaving == 0 && p.n.start()
+	free := !p.taken && p.leaving == 0 && p.n.start(func() { p.serve(nc) })
 	p.taken = p.taken || free
 	p.mu.Unlock()
 	if !free {
 		nc.Close()
-		return
 	}
-	go p.serve(nc)
 }
 
 func (p *peer) serve(nc net.Conn) {
-	defer p.n.running.Done()
 	cfg := p.n.engineConfig()
 	cfg.Mechanisms = []engine.Mechanism{amqp.Anonymous()}
 	c := amqp.NewConn(nc, cfg, &p.mu, func(ac *amqp.Conn) amqp.Owner {
@@ -133,17 +130,10 @@ func (q *sendQueue) leave() (busy bool) {
 	q.gone.Store(true)
 	var over []*Copy
 	if q.backlog != nil {
-		disconnected := q.c == nil
-		over = q.removeIf(nil, func(cp *Copy) bool {
-			cp.end(cause.Gone, nil)
-			return disconnected || !cp.inDoubt
-		})
-		q.addBusy(-int32(len(q.delayed)))
-		for _, cp := range q.delayed {
-			cp.end(cause.Gone, nil)
-			over = append(over, cp)
-		}
-		q.delayed = nil
+		over = q.removeIf(q.takeDelayed(), func(cp *Copy) bool { return q.c == nil || !cp.inDoubt })
+	}
+	for _, cp := range over {
+		cp.end(cause.Gone, nil)
 	}
 	busy = q.busy.Load() > 0
 	q.unlock()

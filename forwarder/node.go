@@ -122,6 +122,8 @@ func New(core *admin.Core, o Options) *Node {
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
 		routeCounts: routeCounts{of: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
 	}
+	n.missedEvents.of, n.missedEvents.logged = map[string]Missed{}, map[string]missedWarning{}
+	n.shards.byTarget = map[string]targetShard{}
 	n.traces = core.Traces()
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
@@ -146,9 +148,10 @@ func New(core *admin.Core, o Options) *Node {
 		n.scheduleRecheck()
 	})
 	n.followDrains()
-	n.running.Add(2)
-	go func() { defer n.running.Done(); n.management.serve() }()
-	go func() { defer n.running.Done(); defer unwatch(); n.loop() }()
+	for range managementWorkers {
+		n.start(n.management.work)
+	}
+	n.start(func() { defer unwatch(); n.loop() })
 	return n
 }
 
@@ -176,15 +179,14 @@ func (n *Node) engineConfig() engine.Config {
 	}
 }
 
-// start registers a goroutine that Stop waits for. It returns false if the node is stopping.
-func (n *Node) start() bool {
+// start runs f in a goroutine that Stop waits for, unless the node is stopping. It reports whether it did.
+func (n *Node) start(f func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.stopping {
-		return false
+	if !n.stopping {
+		n.running.Go(f)
 	}
-	n.running.Add(1)
-	return true
+	return !n.stopping
 }
 
 // StopListening closes the listeners. Open connections stay until Stop.
@@ -204,9 +206,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.stopping = true
 	listeners := n.listeners
 	n.mu.Unlock()
-	for _, l := range listeners {
-		l.Stop()
-	}
+	n.StopListening()
 	n.cluster.local.leave()
 	n.draining.Store(true)
 	n.drain(ctx)
@@ -256,13 +256,8 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 }
 
 func (n *Node) inFlight() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	total := n.management.Busy() + int(n.unsentLetters.Load())
-	for q := range n.queues {
-		total += q.Busy()
-	}
-	for _, q := range n.active {
+	for _, q := range n.busyQueues() {
 		total += q.Busy()
 	}
 	return total

@@ -333,8 +333,7 @@ type outboundLink struct {
 	merged  *sendQueue // takes the copies of a shard that got no link; written under peer.queuesMu too
 }
 
-// attachment is what became of the latest attempt to attach an outbound link. Times are Unix
-// nanoseconds.
+// attachment is what became of the latest attempt to attach an outbound link.
 type attachment struct {
 	askedIn    *engine.Session    // where the attach went, until the peer takes or refuses that link alone
 	sentBefore uint64             // sendQueue.sent at that time

@@ -48,15 +48,14 @@ func (s *stream) beginOverflow() {
 		s.warnOfSpool(err)
 		return
 	}
-	if !n.start() {
-		queue.Close()
-		return
-	}
 	s.mu.Lock()
-	s.overflow = &overflow{s: s, wake: make(chan struct{}, 1), queue: queue}
-	s.mu.Unlock()
-	s.l.reassembly.overflows.Add(1)
-	go s.overflow.run()
+	defer s.mu.Unlock()
+	if o := (&overflow{s: s, wake: make(chan struct{}, 1), queue: queue}); n.start(o.run) {
+		s.overflow = o
+		s.l.reassembly.overflows.Add(1)
+	} else {
+		queue.Close()
+	}
 }
 
 // warnOfSpool logs once that the spool refuses the stream.
@@ -97,7 +96,6 @@ func (o *overflow) wakeUp() {
 // run moves bytes until the stream has them all, or no copy wants them.
 func (o *overflow) run() {
 	s, n := o.s, o.s.c.n
-	defer n.running.Done()
 	defer o.queue.Close()
 	defer s.l.reassembly.overflows.Add(-1)
 	buf := chunks.Get().(*chunk)

@@ -252,15 +252,9 @@ func (p *peer) allQueues() []*sendQueue {
 // ensureConnected keeps the peer connected while it is needed, unless the other end dials. The caller
 // holds the lock.
 func (p *peer) ensureConnected() {
-	if p.running || p.neighbour != nil && (p.neighbour.Dial == nil || p.leaving != 0) || !p.n.start() {
-		return
+	if !p.running && (p.neighbour == nil || p.neighbour.Dial != nil && p.leaving == 0) {
+		p.lastUse, p.running = now(), p.n.start(func() { p.n.redial(p.n.ctx, 5*time.Second, nil, p.serveOnce) })
 	}
-	p.lastUse = now()
-	p.running = true
-	go func() {
-		defer p.n.running.Done()
-		p.n.redial(p.n.ctx, 5*time.Second, nil, p.serveOnce)
-	}()
 }
 
 // serveOnce dials the peer, and returns when the connection has ended. It reports whether the peer is

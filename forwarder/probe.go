@@ -45,7 +45,6 @@ type probeResult struct {
 
 func (w *prober) run() {
 	qu, p := w.q, w.q.p
-	defer p.n.running.Done()
 	defer w.hangUp()
 	for p.n.ctx.Err() == nil {
 		p.mu.Lock()

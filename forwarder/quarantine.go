@@ -76,9 +76,8 @@ func (q *sendQueue) isolate(copies []*Copy, why quarantine.Refusal) {
 		s := qu.groupOf(q, cp.in.link)
 		s.List = append(s.List, &suspect{Copy: cp})
 	}
-	for qu.probers < min(len(qu.groups), maxProbers) && p.n.start() {
+	for qu.probers < min(len(qu.groups), maxProbers) && p.n.start((&prober{q: qu}).run) {
 		qu.probers++
-		go (&prober{q: qu}).run()
 	}
 }
 
@@ -213,12 +212,8 @@ func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*C
 
 // claimsOtherUser reports whether the message has a user-id that is not the given login.
 func (m *Message) claimsOtherUser(login string) bool {
-	raw, ok, err := wire.LookupProperty(m.scan.Properties.Of(m.Payload), "user-id")
-	if !ok || err != nil {
-		return false
-	}
-	value, _, _ := wire.ParseValue(raw, nil)
-	user, _ := value.([]byte)
+	raw, _, _ := wire.LookupProperty(m.scan.Properties.Of(m.Payload), "user-id")
+	user, _ := textOf(raw)
 	return len(user) > 0 && string(user) != login
 }
 

@@ -45,11 +45,10 @@ const capTopic = wire.Symbol("topic")
 const capTap = wire.Symbol("fingerpost:tap")
 
 // handleReceiverAttach answers a peer that wants to receive, and routes its address to the link.
-func (c *conn) handleReceiverAttach(l *engine.Link) {
+func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	src := l.Remote().Source
 	if src == nil {
-		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a receiver needs a source"})
-		return
+		return &engine.LinkError{Condition: wire.CondInvalidField, Text: "a receiver needs a source"}
 	}
 	address := src.Address
 	switch {
@@ -58,23 +57,19 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	case address == managementAddress && l.Remote().Target != nil && l.Remote().Target.Address != "":
 		address = l.Remote().Target.Address // Management requests name it in reply-to.
 	case address == "":
-		l.Refuse(&engine.LinkError{Condition: wire.CondInvalidField, Text: "a receiver needs a source address, or a dynamic source"})
-		return
+		return &engine.LinkError{Condition: wire.CondInvalidField, Text: "a receiver needs a source address, or a dynamic source"}
 	}
 	if c.member != nil && address == receiversAddress {
-		c.handleAnnouncerAttach(l)
-		return
+		return c.handleAnnouncerAttach(l)
 	}
 	if c.peerID != "" && address == replyPattern(c.peerID) {
-		c.handleReplyAttach(l)
-		return
+		return c.handleReplyAttach(l)
 	}
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
 	isSource := address == src.Address
 	r.isTap = isSource && slices.Contains(src.Capabilities, capTap)
 	if err := cmp.Or(checkNotRabbitManagement(l, address), c.n.checkNotBrowser(src, r.isTap)); err != nil {
-		l.Refuse(err)
-		return
+		return err
 	}
 	var mode wire.Symbol
 	if isSource && !r.isTap {
@@ -85,17 +80,14 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	}
 	r.isPattern = isSource && slices.Contains(src.Capabilities, capPattern)
 	if err := c.mayReceive(r, isSource); err != nil {
-		l.Refuse(err)
-		return
+		return err
 	}
 	if err := c.n.checkReceivable(r); err != nil {
-		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
-		return
+		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()}
 	}
 	filters, refusal := readFilters(src.Filter, c.noLocalSelector(address))
 	if refusal != nil {
-		l.Refuse(refusal)
-		return
+		return refusal
 	}
 	r.selector = filters.selector
 	if c.client.wholeOnly {
@@ -106,13 +98,11 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l, toSource: c.peerID != "", competes: r.pick != routetable.PickAll}
 	var begins *pendingReplay
 	if scheme, name := c.n.replayer(address); scheme != nil {
-		refusal = checkOrdered(address, scheme, name)
-		if refusal == nil {
-			begins, refusal = c.replayAsked(l, scheme, name, &filters)
+		if err := checkOrdered(address, scheme, name); err != nil {
+			return err
 		}
-		if refusal != nil {
-			l.Refuse(refusal)
-			return
+		if begins, refusal = c.replayAsked(l, scheme, name, &filters); refusal != nil {
+			return refusal
 		}
 		r.startCursor(scheme, l)
 	}
@@ -136,10 +126,11 @@ func (c *conn) handleReceiverAttach(l *engine.Link) {
 	if begins != nil {
 		begins.r, begins.accept = r, accept
 		c.n.runOnClock(begins.begin)
-		return
+		return nil
 	}
 	r.addRoute(r.subscription())
 	accept()
+	return nil
 }
 
 // answerTo returns the source that the node provides, whatever was asked for (AMQP 1.0 part 3,
@@ -211,11 +202,10 @@ func (r *receiver) pattern() string {
 	if r.isPattern {
 		return r.address
 	}
-	pattern, ok := routetable.QuotePattern(r.address)
-	if !ok {
-		return ""
+	if pattern, ok := routetable.QuotePattern(r.address); ok {
+		return pattern
 	}
-	return pattern
+	return ""
 }
 
 // subscription returns the command that adds the receiver's route.
@@ -244,13 +234,8 @@ func (c *conn) newReceiver(l *engine.Link, address string) *receiver {
 
 // pickOf returns how a receiver shares its address: it gets every message unless it asks for a queue.
 func pickOf(src *wire.Source) routetable.Pick {
-	if src.DistributionMode == modeMove {
+	if src.DistributionMode == modeMove || slices.Contains(src.Capabilities, capQueue) {
 		return routetable.PickAny
-	}
-	for _, s := range src.Capabilities {
-		if s == capQueue {
-			return routetable.PickAny
-		}
 	}
 	return routetable.PickAll
 }

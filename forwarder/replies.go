@@ -81,7 +81,7 @@ type replyRoutes struct {
 	recent list.List // of *replyPath, most recently used first
 
 	containers      map[string]*conn // the clients whose container id has routes, by that id
-	containerRoutes int              // counts those routes
+	containerRoutes atomic.Int32     // counts those routes
 }
 
 // connReplies is how replies go back over a connection. The connection's lock guards it.
@@ -225,21 +225,18 @@ func (m *Message) replyTo() []byte {
 	if !mayHaveField(p, replyToField) {
 		return nil
 	}
-	raw, ok, err := wire.LookupProperty(p, "reply-to")
-	if !ok || err != nil {
-		return nil
-	}
+	raw, _, _ := wire.LookupProperty(p, "reply-to")
 	text, _ := textOf(raw)
 	return text
 }
 
-// textOf returns the content of an encoded string or symbol that was already scanned. It aliases raw.
+// textOf returns the content of an encoded string, symbol or binary that was already scanned. It aliases raw.
 func textOf(raw []byte) (text []byte, ok bool) {
-	const str8, sym8, str32, sym32 = 0xa1, 0xa3, 0xb1, 0xb3
+	const variableOne, variableFour = 0xa, 0xb // the subcategories of AMQP 1.0 part 1, 1.2
 	switch {
-	case len(raw) >= 2 && (raw[0] == str8 || raw[0] == sym8):
+	case len(raw) >= 2 && raw[0]>>4 == variableOne:
 		return raw[2:], true
-	case len(raw) >= 5 && (raw[0] == str32 || raw[0] == sym32):
+	case len(raw) >= 5 && raw[0]>>4 == variableFour:
 		return raw[5:], true
 	}
 	return nil, false
@@ -365,31 +362,27 @@ func (x *replyRoutes) sweep(self *conn, at int64) {
 // handleReplyAttach answers a node that asks for the replies to itself and to the nodes whose
 // requests it forwards. Its id cannot be verified, so the first connection to claim an id gets it,
 // and another only with the same key.
-func (c *conn) handleReplyAttach(l *engine.Link) {
+func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 	key, _ := l.Remote().Properties.Get(string(keyProperty))
 	text, _ := key.(string)
 	if !c.isRouter() || !c.mayTakeReplies() {
-		c.n.count.byCause[cause.Unauthorized].Add(1)
-		l.Refuse(unauthorized("a router that wants replies has an id of its own, logs in where there are users, and has $reply/* on its receive list if it has one"))
-		return
+		return unauthorized("a router that wants replies has an id of its own, logs in where there are users, and has $reply/* on its receive list if it has one")
 	}
 	if c.replies.link != nil || text == "" {
-		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "one link for replies on a connection, with a key"})
-		return
+		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "one link for replies on a connection, with a key"}
 	}
 	if len(l.Remote().Source.Filter) > 0 {
-		l.Refuse(badFilter("the link for a router's replies takes no filter"))
-		return
+		return badFilter("the link for a router's replies takes no filter")
 	}
 	r := c.newReceiver(l, replyPattern(c.peerID))
 	r.toRouter, r.paths = true, list.New()
 	if err := c.n.replies.claim(r, text); err != nil {
-		l.Refuse(err)
-		return
+		return err
 	}
 	l.Context, c.replies.link = r, r
 	c.n.count.by.links[linkReceiver].Add(1)
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
+	return nil
 }
 
 // isRouter reports whether a peer that claims a node id is treated as a router. If there are users,

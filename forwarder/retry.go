@@ -242,7 +242,7 @@ func (d *delivery) retry(c *Copy) bool {
 	if x.releases == 0 {
 		c.expires = d.expiry(at, t)
 	}
-	if t.retry >= 0 && int(x.releases) >= t.retry || d.conn.node().draining.Load() {
+	if t.retry >= 0 && int(x.releases) >= t.retry || d.conn.n.draining.Load() {
 		return false
 	}
 	x.due = at + int64(min(firstBackOff<<min(x.releases, 10), lastBackOff))

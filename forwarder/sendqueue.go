@@ -47,8 +47,7 @@ type sendQueue struct {
 	level queueLevel
 }
 
-// backlog is the state of a send queue that only matters once copies have to wait. Times are Unix
-// nanoseconds.
+// backlog is the state of a send queue that only matters once copies have to wait.
 type backlog struct {
 	bytes    int     // the size of the waiting copies
 	earliest int64   // no waiting copy expires before this

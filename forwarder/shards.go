@@ -33,13 +33,8 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 
 // shardKey returns the key of the link's shard. The caller holds the lock.
 func (l *inboundLink) shardKey() queueKey {
-	switch {
-	case l.l == nil: // It is an inlet, or detached.
-	case l.shard != 0:
-	case l.hasTarget:
-		l.shard = l.c.n.shards.acquireFor(l.target)
-	default:
-		l.shard = l.c.n.shards.acquire()
+	if l.l != nil && l.shard == 0 { // Otherwise it is an inlet or detached, or has its shard.
+		l.shard = l.c.n.shards.acquire(l.target)
 	}
 	return queueKey{anonymous: true, shard: l.shard}
 }
@@ -84,80 +79,55 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 
 // shardTable counts the users of each shard.
 type shardTable struct {
-	mu       sync.Mutex       // a leaf
-	links    [maxShards]int32 // the anonymous links in each of their shards
-	targets  [maxShards]int32 // the targets in each of theirs
+	mu       sync.Mutex             // a leaf
+	users    [1 + 2*maxShards]int32 // the targets, or the anonymous links
 	byTarget map[string]targetShard
 }
 
 // targetShard is the shard of a target, for as long as links to that target use it.
 type targetShard struct {
-	index int // in shardTable.targets
+	shard uint16
 	links int
 }
 
-// acquireFor returns the shard of a target. A new target gets one with the fewest others. The search
-// begins at its hash, so that successive senders usually find the shard attached.
-func (x *shardTable) acquireFor(target string) uint16 {
+// acquire returns the shard of a target, or one for an anonymous link if that is "". A new user gets one
+// with the fewest others. The search begins at the target's hash, so that successive senders usually find
+// the shard attached.
+func (x *shardTable) acquire(target string) uint16 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.byTarget[target]
 	if s.links == 0 {
-		s.index = int(crc32.ChecksumIEEE(bytesOf(target)) % maxShards)
-		for fewest := slices.Min(x.targets[:]); x.targets[s.index] != fewest; {
-			s.index = (s.index + 1) % maxShards
+		first := 1 + maxShards*int(bit(target == ""))
+		users, i := x.users[first:][:maxShards], int(crc32.ChecksumIEEE(bytesOf(target))%maxShards)
+		for fewest := slices.Min(users); users[i] != fewest; {
+			i = (i + 1) % maxShards
 		}
-		x.targets[s.index]++
+		users[i]++
+		s.shard = uint16(first + i)
 	}
-	if x.byTarget == nil {
-		x.byTarget = map[string]targetShard{}
-	}
-	s.links++
-	x.byTarget[target] = s
-	return uint16(1 + s.index)
-}
-
-// releaseFor undoes acquireFor.
-func (x *shardTable) releaseFor(target string) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	s := x.byTarget[target]
-	if s.links--; s.links > 0 {
+	if s.links++; target != "" {
 		x.byTarget[target] = s
-		return
 	}
-	x.targets[s.index]--
-	delete(x.byTarget, target)
-}
-
-// acquire returns the first shard with the fewest links, so that successive senders find it attached.
-func (x *shardTable) acquire() uint16 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	i := slices.Index(x.links[:], slices.Min(x.links[:]))
-	x.links[i]++
-	return uint16(1 + maxShards + i)
+	return s.shard
 }
 
 // leaveShard frees the shard of a detached link after its last message has ended. Any earlier, the
 // next sender would wait behind those messages. The caller holds the lock.
 func (l *inboundLink) leaveShard() {
-	switch {
-	case l.shard == 0 || l.credit.inFlight != 0:
+	if l.shard == 0 || l.credit.inFlight != 0 {
 		return
-	case l.hasTarget:
-		l.c.n.shards.releaseFor(l.target)
-	default:
-		l.c.n.shards.release(l.shard)
 	}
-	l.shard = 0
-}
-
-// release undoes acquire.
-func (x *shardTable) release(shard uint16) {
+	x := &l.c.n.shards
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.links[shard-1-maxShards]--
+	if s := x.byTarget[l.target]; s.links > 1 {
+		x.byTarget[l.target] = targetShard{s.shard, s.links - 1}
+	} else {
+		x.users[l.shard]--
+		delete(x.byTarget, l.target)
+	}
+	l.shard = 0
 }
 
 func (q *sendQueue) isShard() bool { return q.outboundLink != nil && q.anonymous }
@@ -219,10 +189,14 @@ func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
 
 // takeAll empties the queue and returns its copies. The caller holds the lock.
 func (q *sendQueue) takeAll() []*Copy {
-	copies := append(q.removeIf(nil, func(*Copy) bool { return true }), q.delayed...)
-	q.addBusy(-int32(len(q.delayed)))
-	q.delayed = nil
-	q.publishCapacity()
+	defer q.publishCapacity()
+	return append(q.removeIf(nil, func(*Copy) bool { return true }), q.takeDelayed()...)
+}
+
+// takeDelayed removes the delayed copies, and returns them. The caller holds the lock.
+func (q *sendQueue) takeDelayed() (copies []*Copy) {
+	copies, q.delayed = q.delayed, nil
+	q.addBusy(-int32(len(copies)))
 	return copies
 }
 

@@ -118,15 +118,13 @@ func (d *delivery) demoteSlowCopies() {
 // demoteQueued demotes copies that were queued before their hop became slow. The caller holds no
 // lock.
 func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
-	for _, r := range refs {
-		r.conn.lock()
-		if d, c := r.d, r.copy; d.serial.Load() == r.serial && !c.ended && c.counts() && c.extras().reader == nil && (c.timed || d.link != nil && d.link.recent.hasFaster(q, at)) {
+	eachLive(refs, func(d *delivery, c *Copy) {
+		if !c.ended && c.counts() && c.extras().reader == nil && (c.timed || d.link != nil && d.link.recent.hasFaster(q, at)) {
 			if d.setRole(c, roleDemoted); d.counting == 0 && !d.answered {
 				d.finish()
 			}
 		}
-		r.conn.release()
-	}
+	})
 }
 
 // isOverShare reports whether the copy's link has its share at a stuck hop already, given the queued

@@ -40,12 +40,35 @@ type pullAttempt struct {
 	pullMark   string   // see source.pullMark
 }
 
-// owedMessages has the fingerprints of the messages that are owed. It outlives the link, and with it
-// the histories, so that the source knows such a message when the broker sends it again.
-type owedMessages map[uint64]struct{}
+// owedMessages outlives the link, and with it the histories, so that the source knows a message that is
+// owed when the broker sends it again.
+type owedMessages struct {
+	fingerprints map[uint64]struct{}
+	tooMany      bool // some were not recorded, so every message that the broker sends again counts as owed
+}
 
-// maxOwed bounds owedMessages, where a message stays if another consumer of the queue gets it.
+// maxOwed bounds the fingerprints, where a message stays if another consumer of the queue gets it.
 const maxOwed = 64 << 10
+
+func (x *owedMessages) add(m *Message) {
+	if x.fingerprints == nil {
+		x.fingerprints = map[uint64]struct{}{}
+	}
+	if x.tooMany = x.tooMany || len(x.fingerprints) >= maxOwed; !x.tooMany {
+		x.fingerprints[m.fingerprint()] = struct{}{}
+	}
+}
+
+func (x *owedMessages) has(m *Message) (ok bool) {
+	if len(x.fingerprints) > 0 {
+		_, ok = x.fingerprints[m.fingerprint()]
+	}
+	if !ok && x.tooMany {
+		m.readHeader()
+		ok = m.resent
+	}
+	return ok
+}
 
 // fingerprint hashes the start of the bare message, which a broker does not change. Two messages with
 // the same start are both treated as owed, which loses neither.
@@ -61,12 +84,8 @@ func (s *source) beginAttempt(d *delivery) {
 	if x.pulled != nil {
 		x.attempt.barred = x.pulled.barred
 	}
-	owed := x.pulled != nil && x.pulled.owed
-	if !owed && len(s.owed) > 0 {
-		_, owed = s.owed[d.fingerprint()]
-	}
 	switch {
-	case owed:
+	case x.pulled != nil && x.pulled.owed, s.owed.has(&d.Message):
 		x.need = needDelivery
 	case !d.link.hasTarget: // A given name says the same.
 		x.need = needReceiver
@@ -92,24 +111,17 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 		history.refusals++
 	}
 	if history.owed && len(d.copies) > 0 {
-		if s.owed == nil || len(s.owed) >= maxOwed {
-			s.owed = owedMessages{}
-		}
-		s.owed[d.fingerprint()] = struct{}{}
+		s.owed.add(&d.Message)
 	}
 	return history
 }
 
 // noteSettled forgets a message that leaves its queue. The caller holds the lock.
 func (s *source) noteSettled(d *delivery) {
-	if len(s.missingAtHops) > 0 {
-		delete(s.missingAtHops, d.seq)
-	}
-	if len(s.window.aside) > 0 {
-		delete(s.window.aside, d.seq)
-	}
-	if len(s.owed) > 0 {
-		delete(s.owed, d.fingerprint())
+	delete(s.missingAtHops, d.seq)
+	delete(s.window.aside, d.seq)
+	if len(s.owed.fingerprints) > 0 {
+		delete(s.owed.fingerprints, d.fingerprint())
 	}
 }
 

@@ -133,18 +133,16 @@ func (x *sourceSet) isConfigured(name string) bool {
 func (x *sourceSet) start(config Source) *source {
 	s := newSource(x.n, config)
 	x.changes.Add(1)
-	if !x.n.start() {
-		return s
+	if x.n.start(func() { s.run(); x.forget(s) }) {
+		x.running.Store(new(append(slices.Clone(x.all()), s)))
 	}
-	x.running.Store(new(append(slices.Clone(x.all()), s)))
-	go func() {
-		defer x.n.running.Done()
-		s.run()
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.running.Store(new(slices.DeleteFunc(slices.Clone(x.all()), func(o *source) bool { return o == s })))
-	}()
 	return s
+}
+
+func (x *sourceSet) forget(s *source) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.running.Store(new(slices.DeleteFunc(slices.Clone(x.all()), func(o *source) bool { return o == s })))
 }
 
 func (x *sourceSet) all() []*source {

@@ -30,7 +30,7 @@ func (q *sendQueue) check(at int64) {
 	q.unlock()
 	q.n.settle(over)
 	q.n.demoteQueued(demote, q, at)
-	releaseCredit(unanswered)
+	eachLive(unanswered, func(d *delivery, _ *Copy) { d.releaseCredit() })
 	if refused {
 		q.failOver(false)
 	}

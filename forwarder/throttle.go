@@ -35,8 +35,7 @@ type connMemory struct {
 	wakeReader chan struct{}
 }
 
-// inboundSession is a session that has inbound links. The connection's lock guards it. Times are Unix
-// nanoseconds.
+// inboundSession is a session that has inbound links. The connection's lock guards it.
 type inboundSession struct {
 	engine *engine.Session
 	links  int

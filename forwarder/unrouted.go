@@ -128,17 +128,22 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
 func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
-	reason := reasonNotWired
-	if p.problem.absentHop != "" {
-		reason = reasonNobodyReads
-		n.count.notWired.Add(1)
-	} else if _, ok := n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
-		reason = reasonHandlerGone
+	reason := l.whyNotFound(d, p)
+	if n.noteUnrouted(l, d, reason); reason == reasonHandlerGone {
 		n.count.handlerGone.Add(1)
 	} else {
 		n.count.notWired.Add(1)
 	}
-	n.noteUnrouted(l, d, reason)
+}
+
+func (l *inboundLink) whyNotFound(d *delivery, p *plan) string {
+	if p.problem.absentHop != "" {
+		return reasonNobodyReads
+	}
+	if _, ok := l.c.n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
+		return reasonHandlerGone
+	}
+	return reasonNotWired
 }
 
 // noteUnrouted tallies an address whose message goes nowhere, and why. The caller holds the lock.
@@ -165,13 +170,8 @@ func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 	}
 	c.n.count.unrouted.Add(1)
 	reason := "only optional routes match"
-	if p.problem.absentHop != "" {
-		reason = reasonNobodyReads
-	} else if p.problem.unmatchedName != "" {
-		reason = reasonNotWired
-		if _, ok := c.n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
-			reason = reasonHandlerGone
-		}
+	if p.problem.absentHop != "" || p.problem.unmatchedName != "" {
+		reason = l.whyNotFound(d, p)
 	}
 	c.n.noteUnrouted(l, d, reason)
 }

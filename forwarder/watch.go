@@ -20,15 +20,10 @@ const watchPause = time.Second
 
 // watch starts a goroutine that sends the messages of a watch or a trace, at most until over is closed.
 func (d *managementEndpoint) watch(w admin.Feed, over <-chan struct{}) {
-	if !d.n.start() {
+	x := &watcher{n: d.n, w: w, mark: w.Mark(), outcomes: make(chan watchOutcome, maxWatchMessages)}
+	if !d.n.start(func() { defer w.Close(); x.run(over) }) {
 		w.Close()
-		return
 	}
-	go func() {
-		defer d.n.running.Done()
-		defer w.Close()
-		(&watcher{n: d.n, w: w, mark: w.Mark(), outcomes: make(chan watchOutcome, maxWatchMessages)}).run(over)
-	}()
 }
 
 // watchesAs records that the client has begun a watch that needs a role.
