@@ -2,10 +2,10 @@
 // the outlet of each chosen hop, and settles the message with its sender by the outcomes of the
 // copies. A program embeds a node with [NewNode].
 //
-// Read conn.forward in forward.go first. These files, in order, are the whole path of a message:
+// Read inboundLink.route in forward.go first. These files, in order, are the whole path of a message:
 //
 //	inboundlink.go  a message arrives on a link and becomes a delivery
-//	forward.go      it is screened, looked up (plancache.go) and authorised
+//	forward.go      it is screened, looked up (plancache.go) and authorised, or waits in held.go
 //	dispatch.go     it gets a copy for each hop, which batch.go hands to the outlets
 //	sendqueue.go    a copy waits for its receiver's credit, and transmit.go sends it
 //	settle.go       its outcome returns to the sender's connection
@@ -13,6 +13,8 @@
 //	credit.go       the sender gets new credit
 //
 // Other protocols enter through an [Inlet] and are reached as an [Outlet]. A [Source] pulls from a broker.
+// linkkind.go says how the kinds of inbound link differ. The decisions that need no lock are in the
+// packages cause, health and quarantine.
 //
 // # Locks
 //
@@ -21,9 +23,9 @@
 // A goroutine holds at most one such lock. What it has to do on other connections goes into a
 // deferredWork, which runs after the release.
 //
-// The table and the leaf locks (Node.mu, queueLevel.mu, stream.mu) may be taken under a
-// connection's lock, never the reverse. sourceSet.mu comes before a connection's lock. cluster.mu and
-// localInterests.mu come after it, and before Node.mu.
+// The table is never edited under a connection's lock: see edits.go. The leaf locks (Node.mu,
+// queueLevel.mu, stream.mu) may be taken under it, never the reverse. sourceSet.mu comes before a
+// connection's lock. cluster.mu and localInterests.mu come after it, and before Node.mu.
 // Deliveries are reused, so a pointer to a copy that outlives the lock of its send queue must be a
 // copyRef.
 package forwarder

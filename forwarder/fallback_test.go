@@ -78,3 +78,12 @@ func TestATapChangesNoOutcomeAndStarvesNoFallback(t *testing.T) {
 		t.Errorf("an address that was never served: got %s", got)
 	}
 }
+
+func TestATapChangesNoOutcomeOfATopicWithoutSubscribers(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{})
+	tap := r.recv("topic:t", withCapability("fingerpost:tap")).accepts()
+	r.send("").mustSend(body("topic:t", 1), "accepted")
+	r.send("topic:t").mustSend(body("", 1), "accepted")
+	tap.message(1)
+}

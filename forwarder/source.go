@@ -20,9 +20,9 @@ import (
 )
 
 // source pulls from one queue, on an inbound link of the kind sourceLink. This file keeps that link
-// attached, and sourcewindow.go gives it credit. sourcehold.go keeps the messages that cannot be
-// delivered yet, sourceretry.go remembers their attempts, sourcerefusal.go says which failures are final,
-// and sourcepause.go stops the source for one of those.
+// attached, and sourcewindow.go gives it credit, by sourcedestination.go and sourcepace.go.
+// sourcehold.go keeps the messages that cannot be delivered yet, sourceretry.go remembers their attempts,
+// sourcerefusal.go says which failures are final, and sourcepause.go stops the source for one of those.
 //
 // A source has a connection of its own. A broker counts a redelivery for every unsettled message when
 // a connection ends, and it may end or block one because of what the node sends to it.

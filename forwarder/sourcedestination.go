@@ -1,0 +1,93 @@
+package forwarder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// destination is a set of hops that messages have gone to.
+type destination struct {
+	plan   *plan  // the latest that led there
+	hops   uint32 // a hash of them
+	usedAt int64
+
+	isStale bool // the plan is invalid, and its copies were withdrawn from competing consumers
+}
+
+const (
+	// maxDestinations bounds the work of one grant.
+	maxDestinations = 32
+
+	// forgetDestinationAfter is how long a destination that gets no messages keeps the source pulling.
+	forgetDestinationAfter = 10 * time.Second
+
+	// lookAroundAfter is how long a full window may keep a route waiting that has had no message yet.
+	lookAroundAfter = 5 * time.Second
+)
+
+// noteDestination records where a message is about to go, and has its receivers publish their credit.
+func (w *pullWindow) noteDestination(p *plan, at int64) {
+	if n := len(w.destinations); n > 0 && w.destinations[n-1].plan == p {
+		w.destinations[n-1].usedAt = at
+		return
+	}
+	x := destination{plan: p, usedAt: at}
+	for _, t := range p.targets {
+		if !t.optional {
+			x.hops += t.hash
+		}
+		if q := t.queue; q != nil && q.peer == nil && !q.isPulledFor.Load() {
+			q.isPulledFor.Store(true)
+		}
+	}
+	all := slices.DeleteFunc(w.destinations, func(y destination) bool { return y.hops == x.hops })
+	if len(all) == maxDestinations {
+		all = slices.Delete(all, 0, 1)
+	}
+	w.destinations = append(all, x)
+}
+
+// checkWindow forgets the destinations that are out of date. If the window has long been full, it looks
+// for a route whose messages may be stuck behind those that wait. The caller holds the lock.
+func (s *source) checkWindow(at int64) {
+	w, table := &s.window, s.n.table.Snapshot()
+	if i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(s.n, table) }); i >= 0 {
+		w.destinations[i].isStale = true
+		s.n.runOnClock(s.n.withdrawCopies)
+	}
+	if len(w.destinations) > 1 {
+		latest := w.destinations[len(w.destinations)-1]
+		w.destinations = slices.DeleteFunc(w.destinations, func(x destination) bool {
+			isIdle := at-x.usedAt > int64(forgetDestinationAfter) && w.demandOf(x.plan).spare > 0
+			return x != latest && (isIdle || x.isStale)
+		})
+	}
+	if w.fullSince != 0 && at-w.fullSince >= int64(lookAroundAfter) && s.onlyPlan() == nil {
+		w.fullSince, w.othersWait = at, s.hasRouteBeside(w.destinations)
+	}
+}
+
+// maxRoutesAround bounds the routes that hasRouteBeside reads. A table with more is taken to have one.
+const maxRoutesAround = 1000
+
+// hasRouteBeside reports whether a later message may have a route that no message to the destinations had.
+func (s *source) hasRouteBeside(destinations []destination) bool {
+	table, read := s.n.table.Snapshot(), 0
+	routes := table.Routes()
+	if pattern, ok := routetable.QuotePattern(s.config.To); ok && s.config.To != "" {
+		own, _ := table.RowsOf(pattern, maxRoutesAround)
+		routes = slices.Values(own)
+	}
+	for r := range routes {
+		uses := func(x destination) bool {
+			return slices.ContainsFunc(x.plan.lookup.routes, func(used *routeCount) bool { return used.id == r.ID })
+		}
+		isForMessages := !r.Optional && !isReplyPattern(r.Pattern) && r.Pattern != s.n.deadLetterName("")
+		if read++; read > maxRoutesAround || isForMessages && !slices.ContainsFunc(destinations, uses) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,79 @@
+package forwarder
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// pace is the demand of hops that are not attached receivers. It grows while they accept messages about
+// as fast as they do when few are in flight. Beyond that, more messages would only wait behind the hop.
+type pace struct {
+	width    int
+	unloaded time.Duration // the mean time to an acceptance while few messages are in flight
+}
+
+// paceSlack keeps the jitter of a fast hop from narrowing the pace.
+const paceSlack = 100 * time.Millisecond
+
+// noteAccepted takes the time that a message needed, and how many were in flight when it left.
+func (p *pace) noteAccepted(took time.Duration, inFlight int) {
+	switch {
+	case inFlight > lookahead:
+	case p.unloaded == 0:
+		p.unloaded = took
+	default:
+		p.unloaded += (took - p.unloaded) / 4
+	}
+	switch {
+	case took > 2*p.unloaded+paceSlack:
+		p.width = max(p.width-1, 0)
+	case p.width < 2*inFlight: // A width that is not used is not proven.
+		p.width++
+	}
+}
+
+// A router cannot pass its receivers' credit on. Instead it says at each tick which pulled messages they
+// have and have not settled, by the state received (AMQP 1.0 part 3, 3.4.1). The source then takes twice as
+// many, so a receiver that settles in batches gets its batch.
+
+// receivedState is that state, encoded.
+var receivedState = (&wire.State{Kind: wire.Received}).Append(nil)
+
+// reportTaken tells an earlier router's source, once, that a receiver has the copy. The caller holds the lock.
+func (q *sendQueue) reportTaken(cp *Copy) {
+	if cp.in.isPulled() && q.isClientReceiver() && !cp.droppable && cp.in.link.source() == nil && !cp.extras().isReported {
+		cp.ensureExtras().isReported = true
+		w := q.c.deferred()
+		w.progress = append(w.progress, progress{refTo(cp), receivedState})
+	}
+}
+
+// noteTaken takes such a report. The caller holds the lock.
+func (s *source) noteTaken(d *delivery) {
+	if x := d.extra; !x.isTaken {
+		x.isTaken = true
+		s.window.taken++
+		d.link.scheduleCredit()
+	}
+}
+
+// drainWait is how long a drain waits for a source to fetch its messages. A client takes a drain that ends
+// with credit left for an empty queue.
+const drainWait = 100 * time.Millisecond
+
+// awaitPulled keeps a receiver's drain open for drainWait, if a source pulls for it. The caller holds the lock.
+func (q *sendQueue) awaitPulled() {
+	if !q.isPulledFor.Load() || q.backlog == nil {
+		return
+	}
+	at := q.c.clock()
+	q.drainUntil = cmp.Or(q.drainUntil, at+int64(drainWait))
+	if q.l.Draining() && q.l.Credit() > 0 && at < q.drainUntil {
+		q.setAlarm(q.drainUntil)
+	} else {
+		q.drainUntil = 0
+	}
+	q.l.HoldDrain(q.drainUntil != 0)
+}
