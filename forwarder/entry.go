@@ -61,7 +61,8 @@ type Users interface {
 	Logins() *amqp.Logins
 }
 
-// Limits bounds what clients may use. A zero field takes its default.
+// Limits bounds what clients may use. A zero field takes its default. The other members of a cluster
+// count toward neither limit of connections.
 type Limits struct {
 	Connections        int // of clients; 0 is 10000
 	ConnectionsPerHost int // from one address; 0 is unlimited
@@ -171,30 +172,77 @@ func (a *access) user(name string) *admin.Account {
 	return a.Users.Account(name)
 }
 
-// hosts counts the connections of each address.
+// hosts counts who is connected. A socket counts as a client's until it has logged in as a member.
 type hosts struct {
-	mu    sync.Mutex // a leaf
-	count map[netip.Addr]int
+	mu      sync.Mutex // a leaf
+	count   perHost    // of sockets
+	clients perHost    // of the connections that are within the limits
+	total   int        // the sum of clients
+
+	// fits has the connections of clients, with true for those that are within the limits. Those beyond
+	// them are listed only in a cluster, where they may yet log in as members.
+	fits map[*amqp.Conn]bool
 }
 
-func (h *hosts) add(from net.Addr, n, limit int) bool {
+type perHost map[netip.Addr]int
+
+// add changes the count of an address by n, unless that would exceed a limit above 0.
+func (p *perHost) add(from net.Addr, n, limit int) bool {
 	t, ok := from.(*net.TCPAddr)
 	if !ok {
 		return true
 	}
 	at := t.AddrPort().Addr().Unmap()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if n > 0 && limit > 0 && h.count[at] >= limit {
+	if n > 0 && limit > 0 && (*p)[at] >= limit {
 		return false
 	}
-	if h.count == nil {
-		h.count = map[netip.Addr]int{}
+	if *p == nil {
+		*p = perHost{}
 	}
-	if h.count[at] += n; h.count[at] <= 0 {
-		delete(h.count, at)
+	if (*p)[at] += n; (*p)[at] <= 0 {
+		delete(*p, at)
 	}
 	return true
+}
+
+func (h *hosts) addSocket(from net.Addr, n, limit int) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.count.add(from, n, limit)
+}
+
+// addClient counts a client if the limits allow one more. The caller must then list its connection.
+func (h *hosts) addClient(from net.Addr, l *Limits) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.total >= l.Connections || !h.clients.add(from, 1, l.ConnectionsPerHost) {
+		return false
+	}
+	h.total++
+	return true
+}
+
+func (h *hosts) list(c *amqp.Conn, fits bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.fits == nil {
+		h.fits = map[*amqp.Conn]bool{}
+	}
+	h.fits[c] = fits
+}
+
+// removeClient stops counting a connection as a client's, and reports whether it was listed as beyond
+// the limits. It may be called again.
+func (h *hosts) removeClient(c *amqp.Conn) (wasSurplus bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	fits, listed := h.fits[c]
+	delete(h.fits, c)
+	if fits {
+		h.total--
+		h.clients.add(c.RemoteAddr(), -1, 0)
+	}
+	return listed && !fits
 }
 
 // Listen opens an AMQP listener and returns its address. Its connections end with the node.
@@ -228,15 +276,28 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 
 // mayConnect reports whether a socket is accepted, before anything is read from it.
 func (n *Node) mayConnect(nc net.Conn) bool {
-	limits := &n.access.Load().Limits
-	if n.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)) {
-		if n.hosts.add(nc.RemoteAddr(), 1, limits.ConnectionsPerHost) {
+	limits, members := &n.access.Load().Limits, n.memberSlots()
+	ofHost := limits.ConnectionsPerHost
+	if ofHost > 0 {
+		ofHost += members
+	}
+	if n.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)+members) {
+		if n.hosts.addSocket(nc.RemoteAddr(), 1, ofHost) {
 			return true
 		}
 	}
 	n.sockets.Add(-1)
-	n.tooMany(nc)
+	n.tooMany(nc.RemoteAddr())
 	return false
+}
+
+// memberSlots returns how many sockets beyond the limits are accepted for the other members. Each has
+// two, since it may dial again before its last connection is seen to be dead.
+func (n *Node) memberSlots() int {
+	if m := n.cluster.membership.Load(); m != nil {
+		return 2 * len(m.others)
+	}
+	return 0
 }
 
 // Seats bounds the sockets of another listener, such as the HTTP one, by Limits.Connections. It
@@ -254,7 +315,7 @@ func (s *Seats) Take(nc net.Conn) bool {
 	most := s.n.access.Load().Limits.Connections
 	taken := s.taken.Add(1)
 	if taken > int64(most) {
-		s.n.tooMany(nc)
+		s.n.tooMany(nc.RemoteAddr())
 	}
 	if taken > int64(most+refusalSlots(most)) {
 		s.taken.Add(-1)
@@ -270,15 +331,15 @@ func (s *Seats) Leave(net.Conn) { s.taken.Add(-1) }
 func (s *Seats) Full() bool { return s.taken.Load() > int64(s.n.access.Load().Limits.Connections) }
 
 // tooMany counts and logs a refused connection.
-func (n *Node) tooMany(nc net.Conn) {
+func (n *Node) tooMany(from net.Addr) {
 	n.count.connectionsRefused.Add(1)
-	n.log.Warn("a connection is refused: there are as many as limits.connections or connectionsPerHost allow", "from", nc.RemoteAddr())
+	n.log.Warn("a connection is refused: there are as many as limits.connections or connectionsPerHost allow", "from", from)
 }
 
 // disconnected undoes mayConnect when the socket is closed.
 func (n *Node) disconnected(nc net.Conn, err error) {
 	n.sockets.Add(-1)
-	n.hosts.add(nc.RemoteAddr(), -1, 0)
+	n.hosts.addSocket(nc.RemoteAddr(), -1, 0)
 	if err == nil || n.ctx.Err() != nil {
 		return
 	}
@@ -300,8 +361,10 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		cfg.Mechanisms, owner.client.members = append(cfg.Mechanisms, m.mechanism()), m
 	}
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)
-	if held := n.count.connections.Add(1); held > int64(a.Limits.Connections) {
-		n.tooMany(nc)
+	n.count.connections.Add(1)
+	fits := n.hosts.addClient(nc.RemoteAddr(), &a.Limits)
+	if !fits {
+		cfg.Exempt = memberMechanism
 		cfg.Refuse = &engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "this router has as many connections as it takes"}
 	}
 	ac := amqp.NewConn(nc, cfg, nil, func(ac *amqp.Conn) amqp.Owner {
@@ -309,6 +372,11 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		return owner
 	})
 	ac.SetGuard(n.guard)
+	if fits || owner.client.members != nil {
+		n.hosts.list(ac, fits)
+	} else {
+		n.tooMany(nc.RemoteAddr())
+	}
 	return ac
 }
 
@@ -341,6 +409,9 @@ func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechan
 }
 
 func (n *Node) connEnded(c *amqp.Conn, err error) {
+	if n.hosts.removeClient(c) {
+		n.tooMany(c.RemoteAddr())
+	}
 	n.count.connections.Add(-1)
 	if err == nil || n.ctx.Err() != nil {
 		return
@@ -365,6 +436,7 @@ func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 func (n *Node) admit(c *conn) {
 	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.c.Engine.User()
 	if c.c.Engine.Mechanism() == memberMechanism {
+		n.hosts.removeClient(c.c)
 		c.admitMember()
 		return
 	}

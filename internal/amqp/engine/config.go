@@ -27,6 +27,7 @@ type Config struct {
 	Mechanisms  []Mechanism      // SASL mechanisms offered, in order; none: SASL is refused
 	RequireSASL bool             // a client that sends the plain AMQP header is turned away
 	Refuse      *ConnectionError // what the client's open is answered with, once it has logged in; nil: it is taken
+	Exempt      wire.Symbol      // the mechanism to whose logins Refuse does not apply, if any
 
 	// Client end.
 	Client bool

@@ -315,7 +315,7 @@ func (c *Conn) handleOpen(body []byte) error {
 		return connErr(wire.CondResourceLimitExceeded, "open: idle-time-out %d ms is below %d ms", t, minIdleTimeout)
 	}
 	c.peerMaxFrame = c.remote.MaxFrameSize
-	if c.cfg.Refuse != nil {
+	if c.cfg.Refuse != nil && (c.mech == "" || c.mech != c.cfg.Exempt) {
 		return c.cfg.Refuse
 	}
 	c.phase = phaseOpened
