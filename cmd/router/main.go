@@ -222,7 +222,7 @@ func run(f *flags) (int, error) {
 			return exitUsage, err
 		}
 		h.Use(c.Log)
-		app.WarnOfTables(c, log)
+		app.Warn(c, log)
 		fmt.Println("good: " + f.read(c))
 		return 0, nil
 	}

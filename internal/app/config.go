@@ -187,7 +187,7 @@ type Limits struct {
 	Spool *Size `yaml:"spool"`
 	// Connections limits client connections. One more is refused with an error. A reload applies it
 	// to AMQP and the HTTP listener; the mesh and the relay also keep the limit that they started
-	// with.
+	// with. The other members of a cluster count neither here nor in `connectionsPerHost`.
 	Connections int `yaml:"connections"`
 	// ConnectionsPerHost limits the connections from one IP address. Default: no limit.
 	ConnectionsPerHost int `yaml:"connectionsPerHost"`

@@ -346,8 +346,8 @@ func logNotices(log *slog.Logger, path string, f *routetable.File) {
 	}
 }
 
-// WarnOfTables logs the warnings that a start would log about the table files, which Check has passed.
-func WarnOfTables(c Config, log *slog.Logger) {
+// warnOfTables logs the warnings that a start would log about the table files, which Check has passed.
+func warnOfTables(c Config, log *slog.Logger) {
 	for _, path := range c.Tables {
 		if f, err := routetable.ScanFile(path); err == nil {
 			logNotices(log, path, f)

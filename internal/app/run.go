@@ -82,6 +82,22 @@ func Check(c Config) error {
 	return nil
 }
 
+// Warn logs what is allowed but probably not intended, in a configuration that has passed Check and
+// in its tables.
+func Warn(c Config, log *slog.Logger) {
+	c.warnOfMistakes(log)
+	warnOfTables(c, log)
+}
+
+func (c *Config) warnOfMistakes(log *slog.Logger) {
+	for _, text := range c.unused() {
+		log.Warn(text)
+	}
+	for _, m := range c.clusterMistakes() {
+		log.Warn(m.text, "do", m.remedy)
+	}
+}
+
 // checkTables reads each table by itself, and all of them together where there is nothing wrong with one.
 func (c *Config) checkTables() error {
 	var all faults
@@ -232,10 +248,11 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	ctx, a.cancel = context.WithCancel(context.Background())
 	a.running.Go(func() { a.files.watch(ctx) })
 	a.running.Go(func() { a.secret.watch(ctx) })
-	for _, text := range c.unused() {
-		log.Warn(text)
-	}
+	c.warnOfMistakes(log)
 	a.warnOfExposures()
+	if local := c.localProtocols(); len(local) > 0 {
+		log.Info("cluster: these protocols do not span members", "protocols", strings.Join(local, "; "))
+	}
 	a.ready.Store(true)
 	log.Info("ready", "name", name, "node", id, "version", Version, "rows", a.table.Snapshot().Len(), "listeners", len(lines))
 	for _, l := range lines {

@@ -1,0 +1,126 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// mistake is a setting that is allowed, because some network needs it, but is usually wrong.
+type mistake struct{ text, remedy string }
+
+// clusterMistakes judges the validated configuration of a member. It resolves no name, since a file
+// is often checked on another machine than the one that runs it.
+func (c *Config) clusterMistakes() []mistake {
+	if !c.inCluster() {
+		return nil
+	}
+	return slices.Concat(c.advertiseMistakes(), c.natsMistakes(), c.sourceMistakes())
+}
+
+func (c *Config) advertiseMistakes() (all []mistake) {
+	advertised := cmp.Or(c.Cluster.Advertise, firstAMQP(c.listenerURLs()))
+	serving := slices.DeleteFunc(slices.Clone(c.Listeners), func(l Listener) bool { return !serves(l.URL, advertised) })
+	if len(serving) == 0 {
+		all = append(all, mistake{
+			"nothing listens at the advertised address " + advertised + ": the other members cannot reach this router's receivers",
+			"add it to listeners, or correct cluster.advertise, unless a proxy or NAT forwards it to a listener",
+		})
+	}
+	if address, _ := listenAddress(advertised); isLoopbackAddress(address) && slices.ContainsFunc(c.NATS.routeAddresses(), isRemote) {
+		all = append(all, mistake{
+			"the advertised address " + advertised + " is on loopback, but nats.routes names other hosts: their members cannot reach this router's receivers",
+			"set cluster.advertise to an address that they reach, and listen there",
+		})
+	}
+	if c.Users != "" && slices.ContainsFunc(serving, func(l Listener) bool { return allowsAnonymous(l.SASL) }) {
+		all = append(all, mistake{
+			"users is set, but the advertised address " + advertised + " takes anonymous clients: they can send to and receive from the whole cluster",
+			"list it under listeners with a sasl list without ANONYMOUS; members need no user",
+		})
+	}
+	return all
+}
+
+func isRemote(address string) bool { return !isLoopbackAddress(address) }
+
+// serves reports whether a listener can be the one that is reached at a URL. A host name may stand
+// for any address, but only localhost for one on loopback.
+func serves(listener, advertised string) bool {
+	listenerScheme, _, _ := strings.Cut(listener, "://")
+	scheme, _, _ := strings.Cut(advertised, "://")
+	bound, _ := listenAddress(listener)
+	wanted, _ := listenAddress(advertised)
+	boundHost, boundPort, _ := net.SplitHostPort(bound)
+	host, port, _ := net.SplitHostPort(wanted)
+	if !strings.EqualFold(listenerScheme, scheme) || boundPort != port {
+		return false
+	}
+	boundIP, _ := netip.ParseAddr(boundHost)
+	ip, _ := netip.ParseAddr(host)
+	switch {
+	case isWildcard(listener):
+		return !boundIP.Is4() || !ip.Unmap().Is6() // 0.0.0.0 takes no IPv6.
+	case boundIP.IsValid() && ip.IsValid():
+		return boundIP.Unmap() == ip.Unmap()
+	}
+	return isLoopbackAddress(bound) == isLoopbackAddress(wanted)
+}
+
+// routeAddresses returns the HOST:PORT of each route.
+func (n *NATS) routeAddresses() (all []string) {
+	for _, route := range n.Routes {
+		if u, err := url.Parse(route); err == nil {
+			all = append(all, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6222")))
+		}
+	}
+	return all
+}
+
+func (c *Config) natsMistakes() []mistake {
+	n := &c.NATS
+	takesRouters := n.Listen != "" || strings.HasPrefix(n.URL, "embedded://")
+	hasRoutes := slices.ContainsFunc(n.routeAddresses(), func(at string) bool { return at != n.Cluster })
+	if !n.embedded() || takesRouters || hasRoutes {
+		return nil
+	}
+	return []mistake{{
+		"cluster is set, but nats names no other server to join: this router founds a cluster of its own",
+		"set nats.cluster and nats.routes, or name external servers in nats.url",
+	}}
+}
+
+// sourceMistakes finds the sources that say that they read a topic. An address alone does not tell.
+func (c *Config) sourceMistakes() (all []mistake) {
+	for _, s := range c.Sources {
+		if s.Member == "" && slices.Contains(s.Capabilities, "topic") && !slices.Contains(s.Capabilities, "shared") {
+			all = append(all, mistake{
+				fmt.Sprintf("the source %s reads a topic at every member that lists it: each of them delivers every message", s.Name),
+				"set its member, or read a queue that is bound to the topic",
+			})
+		}
+	}
+	return all
+}
+
+// localProtocols describes the configured protocols whose clients meet only those of the same member.
+func (c *Config) localProtocols() (all []string) {
+	if !c.inCluster() {
+		return nil
+	}
+	if len(c.Mesh.Peers) == 0 && slices.ContainsFunc(c.listenerURLs(), isRembus) {
+		all = append(all, "Rembus, unless mesh.peers links the members")
+	}
+	if len(c.Events.Links) == 0 && c.HTTP.on() && !reflect.ValueOf(c.Events).IsZero() {
+		all = append(all, "events, unless events.links links the members")
+	}
+	if c.Relay.Keys != "" && c.HTTP.on() {
+		all = append(all, "the relay")
+	}
+	return all
+}
