@@ -135,6 +135,9 @@ func (f *flight) enter(at position) fate {
 		result = result.or(f.lookUp(returned, false, returned.name))
 		result.mayFail = true
 	}
+	if f.mayReturn { // It may be in a loop.
+		result = result.or(nowhere)
+	}
 	result = result.or(f.deadLetter(at, f.settings[at.node].deadLetter))
 	f.fates[question{*f, at}] = result
 	return result
