@@ -148,7 +148,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 			return true
 		}
 		if h := d.extras().pulled; h != nil && h.complete {
-			d.accept()
+			d.finish() // The plan decides, since those hops may all be taps.
 			return false
 		}
 		d.fail(cause.Gone, nil)

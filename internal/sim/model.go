@@ -18,7 +18,7 @@ type fate struct {
 	void    bool // some way leads nowhere, which does not count beside a copy that was accepted
 	mayFail bool // on some way, the message fails even if every consumer accepts it
 	remote  bool // some way leads through another node
-	inTurn  bool // some way has a link whose target has no route, on which messages wait one at a time
+	inTurn  bool // some way shares a link with messages for its target, which may wait for a route
 
 	// copies is the most copies that each place gets on one way. The key inAll has their sum.
 	copies map[string]int
@@ -346,10 +346,13 @@ func (f *flight) dial(at position, name, host, target string) fate {
 	if f.pulled && at.passes == "" && !at.isLetter { // It is in a loop only if it comes out of its queue again.
 		first = "queue"
 	}
-	result := f.enter(position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " "})
-	isUnrouted := func(routes []*route) bool { return !slices.ContainsFunc(routes, isRequired) }
+	next := position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " "}
+	result := f.enter(next)
 	result.remote = true
-	result.inTurn = result.inTurn || target != "" && slices.ContainsFunc(f.tables(host, target, false), isUnrouted)
+	if target != "" && target != at.name && len(f.pulls) > 0 {
+		next.name = target
+		result.inTurn = result.inTurn || f.enter(next).mayFail
+	}
 	return result
 }
 
