@@ -33,7 +33,7 @@ func Generate(seed uint64) Scenario {
 	actions := []func(){g.send, g.send, g.send}
 	for _, action := range []func(){
 		g.route, g.unroute, g.drain, g.receiver, g.sender, g.source, g.unsource,
-		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.outage, g.cut, g.silence,
+		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.outage, g.rejection, g.cut, g.silence,
 	} {
 		if g.Float64() < g.share {
 			actions = append(actions, action)
@@ -280,6 +280,25 @@ func (g *generator) outage() {
 	g.add("wait 1ms")
 	g.add(oneOf(g, "kill", "kill", "silence"), hop, "for=12s")
 	g.add("wait", oneOf(g, "1ms", "12s"))
+}
+
+// rejection has a receiver reject a pulled message while nothing else changes. Another receiver may then come.
+func (g *generator) rejection() {
+	r, broker := oneOf(g, g.attached...), oneOf(g, g.brokers...)
+	g.add("source", r[2], broker, "in3")
+	g.add("wait 30ms")
+	g.add("answer", r[1], string(oneOf(g, reject, mimic)), "n=4")
+	g.add("fill", broker, "in3", "to="+r[3])
+	g.add("wait 1100ms")
+	if g.has("wildcards") {
+		alias, late := oneOf(g, "eu/x", "eu/y/z"), name(&g.receivers, "r")
+		g.routes = append(g.routes, g.add("route", r[2], "eu/* route:"+r[3]))
+		g.add("source", r[2], broker, "in4")
+		g.add("answer", r[1], string(reject), "n=4")
+		g.add("fill", broker, "in4", "to="+alias)
+		g.add("wait 1100ms")
+		g.add("receiver", late, r[2], alias)
+	}
 }
 
 // restarts stops one node in order, again and again.
