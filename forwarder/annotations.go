@@ -32,8 +32,11 @@ func (d *delivery) makeHead(node string) {
 			x.replyAddress = address
 		}
 	}
-	if d.plan.hops.neighbour && x.stamp == (stamp{}) {
-		x.stamp = d.conn.n.newStamp()
+	if d.plan.hops.neighbour {
+		if x.stamp == (stamp{}) {
+			x.stamp = d.conn.n.newStamp()
+		}
+		d.markForNeighbours(address)
 	}
 	if x.routed = address; !x.isLetter { // A dead letter is made here, and has come out of no queue.
 		x.routed = d.link.passName(address)

@@ -33,8 +33,11 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 			d.copyToGroup(gi, b, at)
 		}
 	}
-	if d.extra != nil && d.extra.pulled != nil {
-		d.dropServedCopies()
+	if d.extra != nil {
+		if d.extra.pulled != nil {
+			d.dropServedCopies()
+		}
+		d.dropRepeatedCopies()
 	}
 	for i := range d.copies {
 		d.awaitCopy(d.copies[i].role)

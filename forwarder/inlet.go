@@ -43,6 +43,8 @@ type PropertySource interface {
 type Inlet struct {
 	Tag int64 // Message.Tag returns it for the messages sent from now on.
 
+	Publish Publish // It identifies the next message that is sent, and is then cleared.
+
 	c    *conn
 	l    *inboundLink
 	most int // the largest message in bytes
@@ -97,6 +99,8 @@ func (in *Inlet) Send(payload []byte, onOutcome func(Outcome)) error {
 
 // SendAs is Send for a message that is looked up by another address. An empty address means its own.
 func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome)) error {
+	publish := in.Publish
+	in.Publish = Publish{}
 	if len(payload) > in.most {
 		return ErrTooLarge
 	}
@@ -107,6 +111,7 @@ func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome))
 	d.Payload, d.Settled = payload, onOutcome == nil
 	x := d.ensureExtras()
 	x.onOutcome, x.source, x.tag, x.lookupAs = onOutcome, l.inlet.source, in.Tag, address
+	x.mesh.Publish = publish
 	if err := wire.ScanHead(payload, &d.scan); err != nil {
 		d.recycle()
 		return err

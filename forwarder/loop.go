@@ -82,6 +82,7 @@ func (m *Message) appendPasses(dst []byte, node, address string) []byte {
 		return nil // The sender wrote an invalid text. The passes are still counted.
 	}
 	marks := append(append(make([]byte, 0, 96), before...), m.extras().attempt.pullMark...)
+	marks = append(marks, m.extras().mesh.mark...)
 	return wire.AppendString(dst, appendPassMark(marks, node, address))
 }
 

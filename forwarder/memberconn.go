@@ -161,7 +161,6 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 			if !now.keeps(all, m.name) || now.others[m.name].hop.Key != hop.Key || now.self != all.self {
 				return wasUp, errors.New("the list of members has changed")
 			}
-			x.removeUnshared()
 		case <-c.Done():
 			return wasUp, c.Err()
 		case <-n.ctx.Done():
@@ -270,17 +269,6 @@ func (x *memberConn) commit(commands []admin.Command, removed []*remoteInterest)
 	for _, in := range removed {
 		delete(n.cluster.remote, in.name)
 	}
-}
-
-// removeUnshared removes the routes that no longer belong to the cluster's address space.
-func (x *memberConn) removeUnshared() {
-	var a announcement
-	for id, in := range x.interests {
-		if !x.n.cluster.isShared(in.Pattern) {
-			a.Removed = append(a.Removed, id)
-		}
-	}
-	x.apply(&a)
 }
 
 // close withdraws the routes of a connection that has ended, and then releases its unsent copies.

@@ -83,6 +83,9 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	if flags&flagPulled != 0 {
 		d.extra.need = needReceiver
 	}
+	if flags&flagMeshID != 0 {
+		d.readMeshID()
+	}
 	several := flags&flagSeveralHops != 0
 	if l.plans.selective.Load() != several {
 		l.plans.selective.Store(several)
@@ -206,7 +209,10 @@ const fromMemberScheme = "member"
 func isReplyPattern(pattern string) bool { return strings.HasPrefix(pattern, replyPrefix) }
 
 // excludes reports whether a route does not apply to the link. A member has already applied the shared
-// table to a reply, which has only its requester left to reach.
+// table to a reply, which has only its requester left to reach: over a link, or in the mesh.
 func (l *inboundLink) excludes(r *routetable.Route) bool {
-	return l.inlet.own == fromMemberScheme && !(isReplyPattern(r.Pattern) && strings.HasPrefix(r.Origin, "link:"))
+	if l.inlet.own != fromMemberScheme {
+		return false
+	}
+	return !isReplyPattern(r.Pattern) || !strings.HasPrefix(r.Origin, "link:") && !strings.HasPrefix(r.Origin, "peer:")
 }

@@ -53,6 +53,8 @@ type membership struct {
 type listedMember struct {
 	hop *routetable.Hop
 	key ed25519.PublicKey
+
+	nodeID string // may be empty
 }
 
 // keeps reports whether a member of an earlier list is still listed, with the same key.
@@ -69,10 +71,6 @@ type cluster struct {
 	// joining counts the first members whose receivers are not known yet. Senders get no credit
 	// meanwhile, or their messages would be accepted without reaching those receivers.
 	joining atomic.Int32
-
-	// inMesh is set once the node has had a neighbour. The mesh then carries its topics, and would
-	// repeat what the cluster delivered.
-	inMesh atomic.Bool
 
 	mu      sync.Mutex                 // guards what follows; Node.mu may be taken under it
 	members map[string]*member         // by name; each has a goroutine
@@ -106,7 +104,7 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 			problems = append(problems, fmt.Errorf("member %q: its key is not an Ed25519 public key", x.Name))
 			continue
 		}
-		m.others[x.Name] = &listedMember{hop, slices.Clone(x.Key)}
+		m.others[x.Name] = &listedMember{hop, slices.Clone(x.Key), x.NodeID}
 		if isNodeID(x.NodeID) && x.NodeID != n.id {
 			m.nodeIDs = append(m.nodeIDs, x.NodeID)
 		}
@@ -188,27 +186,15 @@ func (x *cluster) wakeMember(name string) {
 	}
 }
 
-// isShared reports whether the receivers of a pattern belong to the cluster's address space. The names
-// of the other protocols span routers by their own links, and replies by reply links.
+// isShared reports whether the receivers of a pattern belong to the cluster's address space. Topics do:
+// see membermesh.go. The other names of other protocols span routers by their own links, and replies by
+// reply links.
 func (x *cluster) isShared(pattern string) bool {
 	if scheme, reserved := routetable.ReservedScheme(strings.TrimPrefix(pattern, "glob:")); reserved {
 		_, carried := routetable.NeighbourSchemes()
-		return slices.Contains(carried, scheme) && !x.inMesh.Load()
+		return slices.Contains(carried, scheme)
 	}
 	return !isReplyPattern(pattern)
-}
-
-// leaveTopicsToMesh takes the names that the mesh carries out of the cluster's address space.
-func (x *cluster) leaveTopicsToMesh() {
-	if x.inMesh.Swap(true) {
-		return
-	}
-	x.local.retract(func(pattern string) bool { return !x.isShared(pattern) })
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, m := range x.members {
-		signal(m.changed)
-	}
 }
 
 // remoteInterest returns the receivers at another member that a link: hop names, or nil.

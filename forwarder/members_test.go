@@ -527,20 +527,6 @@ func TestAMemberTakesItsRepliesFromWhoeverClaimedThem(t *testing.T) {
 	newRequester(c[0]).ask("1")
 }
 
-func TestTheMeshTakesTopicsOver(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 2, patient)
-	for _, r := range c {
-		r.accepting("topic:t")
-		r.accepting("plain")
-	}
-	c.agree()
-	defer c[0].node.NewNeighbour(forwarder.NeighbourOptions{Name: "x"}).Leave()
-	for _, r := range c {
-		r.until("only the plain name is shared", func() bool { return slices.Equal(r.routesOf("member:"), []string{"plain||all|false"}) })
-	}
-}
-
 func TestNoAllocationPerMessageAcrossMembers(t *testing.T) {
 	const n = 40_000 // Two routers have more to set up than one.
 	for _, settled := range []bool{true, false} {

@@ -193,7 +193,7 @@ func (q *sendQueue) leadsToMember() bool { return q.peer != nil && q.peer.member
 // memberHead returns what precedes the bare message of a copy for a member, in reused memory if the
 // message fits one frame. The caller holds the lock.
 func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
-	const vbin8, vbin32, slack = 0xa0, 0xb0, 128 // slack covers the key and a rewritten header
+	const vbin8, vbin32, slack = 0xa0, 0xb0, 192 // slack covers the key, the id in the mesh and a rewritten header
 	m, entries := &cp.in.Message, cp.plannedTarget().member.encoded
 	var flags byte
 	if l := cp.in.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
@@ -201,6 +201,9 @@ func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
 	}
 	if m.isPulled() {
 		flags |= flagPulled
+	}
+	if m.extras().meshID() != (stamp{}) {
+		flags |= flagMeshID
 	}
 	x := q.peer.member
 	if size := 1 + len(entries); size < 256 {
@@ -221,7 +224,7 @@ func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
 		head = append(head, m.scan.Header.Of(m.Payload)...)
 	}
 	head = appendWith(head, m.scan.DeliveryAnnotations.Of(m.Payload), wire.CodeDeliveryAnnotations, receiversKey, x.value)
-	if head = append(head, m.scan.MessageAnnotations.Of(m.Payload)...); reused {
+	if head = m.appendAnnotationsForMember(head); reused {
 		q.scratch = head
 	}
 	return head

@@ -53,6 +53,8 @@ type messageExtras struct {
 	stamp        stamp      // identifies the message in the mesh; zero until it needs one
 	arrival      arrivalKey // its entry in Node.repeats, or zero
 
+	mesh meshPassage // zero outside a cluster, except for its Publish
+
 	receivers wire.Span // of a message from a member: the value of receiversKey
 
 	routed   string // the address that this node routed it by
@@ -129,6 +131,6 @@ func (m *Message) reset() {
 		m.settledLate.Store(false)
 	}
 	if x := m.extra; x != nil {
-		*x = messageExtras{head: x.head[:0], plain: x.plain[:0], named: x.named[:0], ownName: x.ownName[:0]}
+		*x = messageExtras{head: x.head[:0], plain: x.plain[:0], named: x.named[:0], ownName: x.ownName[:0], mesh: x.mesh.emptied()}
 	}
 }

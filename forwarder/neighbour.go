@@ -37,7 +37,6 @@ type Neighbourly interface {
 
 // NewNeighbour makes a neighbour; Leave ends it.
 func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
-	n.cluster.leaveTopicsToMesh()
 	scheme, carried := routetable.NeighbourSchemes()
 	hop := routetable.Hop{Scheme: scheme, Name: o.Name, Text: scheme + ":" + o.Name}
 	p := &peer{

@@ -51,6 +51,7 @@ type Node struct {
 	cachedPlans atomic.Int64              // counts the plans in the caches of links
 	stamps      atomic.Uint64             // numbers the messages that enter the mesh here
 	repeats     *dedup.Window[arrivalKey] // messages that neighbours have delivered
+	served      *dedup.Window[arrivalKey] // messages that this member has given to an interest: see membermesh.go
 	shards      shardTable
 	pruned      atomic.Uint64 // increases when a peer's queue is replaced, which invalidates plans
 
@@ -127,7 +128,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.traces = core.Traces()
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
-	n.repeats = dedup.NewWindow[arrivalKey](maxRepeats)
+	n.repeats, n.served = dedup.NewWindow[arrivalKey](maxRepeats), dedup.NewWindow[arrivalKey](maxRepeats)
 	n.spool.Limit = o.Spool
 	n.guard = amqp.NewGuard()
 	n.replies.init()

@@ -145,6 +145,7 @@ type planTarget struct {
 
 	member   *memberTarget // nil unless the hop is at a member of the cluster
 	consumer *receiver     // nil unless the hop is a competing consumer
+	interest uint64        // a hash of the interest of the hop, or 0 unless that is a receiver of this router
 
 	hop    *routetable.Hop
 	inner  []int32

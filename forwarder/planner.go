@@ -214,7 +214,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		return t, picksOne
 	case scheme == "link":
 		if r := b.n.receiver(m.Hop.Name); r != nil {
-			if t.outlet = &r.sendQueue; r.competes {
+			if t.outlet, t.interest = &r.sendQueue, r.hashInterest(); r.competes {
 				t.consumer = r
 			}
 			if r.toRouter {

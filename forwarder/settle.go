@@ -178,6 +178,9 @@ func (d *delivery) settle(o Outcome) {
 		}
 		d.in = nil
 	}
+	if o.Kind != wire.Accepted && !d.Settled {
+		d.forgetServed()
+	}
 	if onOutcome := d.extras().onOutcome; onOutcome != nil {
 		onOutcome(o)
 		d.extra.onOutcome = nil

@@ -147,7 +147,10 @@ func (c *conn) handleAdvertisements(_ *wire.Frame, cmd *command) (wire.Status, [
 	if cmd.RouterID == 0 || !s.named || !s.isRouter.Load() {
 		return wire.StatusUnknownCommand, nil
 	}
-	c.m.native.addNeighbour(s, cmd.RouterID) // the update may precede the response to our setup
+	if p := c.dialled; p != nil && p.identifiedOK && s.nativeID.Load() == 0 { // the update precedes the response to our setup
+		p.openNeighbour(s)
+	}
+	c.m.native.addNeighbour(s, cmd.RouterID)
 	c.m.native.receive(s, decodeAdvertisements(cmd.Advertisements))
 	return wire.StatusOK, nil
 }

@@ -111,6 +111,7 @@ func (c *conn) sendEnvelopes() {
 		at := len(b.data)
 		b.data = appendEnvelope(b.data, "", b.to, &e)
 		c.inlet.Tag = b.all[i].stamp
+		c.inlet.Publish = c.m.identify(&e, b.all[i].stamp)
 		if err := c.inlet.Send(b.data[at:len(b.data):len(b.data)], nil); err != nil {
 			c.transport.Abort(err)
 			break

@@ -159,19 +159,40 @@ func (m *Mesh) publishAs(in *forwarder.Inlet, src *source, topic string, data []
 		m.retained.Flush()
 		defer m.retained.Delivered(&src.publisher)
 	}
-	if in.Send(m.appendNotice(nil, topic, data, in.Tag), nil) == nil {
+	e := m.noticeEnvelope(data, in.Tag)
+	in.Publish = m.identify(&e, in.Tag)
+	if in.Send(appendEnvelope(nil, "topic:", []byte(topic), &e), nil) == nil {
 		in.Flush()
 	}
 }
 
-// appendNotice appends the envelope of a notice, with an id if there are native peers.
-func (m *Mesh) appendNotice(b []byte, topic string, data []byte, stamp int64) []byte {
+// noticeEnvelope returns the envelope of a notice, with an id if there are native peers.
+func (m *Mesh) noticeEnvelope(data []byte, stamp int64) envelope {
 	e := envelope{data: data}
 	if m.native.count.Load() > 0 {
 		id := m.idOfStamp(stamp)
 		e.id, e.hasID = id.Bytes(), true
 	}
-	return appendEnvelope(b, "topic:", []byte(topic), &e)
+	return e
+}
+
+// identify returns what a cluster needs to give a publish to its AMQP receivers once, although the mesh
+// may bring it to several members, now or in a replay. The stamp is 0 if the publish is not retained.
+func (m *Mesh) identify(e *envelope, stamp int64) (p forwarder.Publish) {
+	reached := m.native.reached.Load()
+	switch {
+	case reached == nil: // No other router will get it, so a client may even repeat its id.
+		return p
+	case e.hasID:
+		copy(p.ID[:], e.id)
+	case stamp != 0:
+		id := m.retained.IDAt(stamp)
+		copy(p.ID[:], id.Bytes())
+	}
+	if e.flags&wire.FlagReplayed != 0 {
+		p.ReplayedTo = *reached
+	}
+	return p
 }
 
 func (c *conn) isNewQoS2(s *session, id wire.ID) bool {

@@ -132,8 +132,7 @@ func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 		m.names.release(c.login.Name)
 		return reason
 	}
-	m.closeNeighbour(s) // a router that replaces its connection starts afresh
-	m.native.removeNeighbour(s)
+	m.unlink(s) // a router that replaces its connection starts afresh
 	old.releaseQueue()
 	m.withdraw(old)
 	m.writeNameRoutes(s)
@@ -174,8 +173,7 @@ func (m *Mesh) componentConnected(s *session, c *conn) {
 
 // sessionDisconnected cleans up after a session has lost its connection.
 func (m *Mesh) sessionDisconnected(s *session, c *conn) {
-	m.closeNeighbour(s)
-	m.native.removeNeighbour(s)
+	m.unlink(s)
 	if !s.named {
 		m.withdraw(s)
 		s.releaseQueue()

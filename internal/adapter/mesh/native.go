@@ -26,6 +26,10 @@ type nativePeers struct {
 	outages  outages
 	held     []heldReplay // lists replays that wait for routes; it is empty while mu is free
 
+	// reached lists the node names of the reachable routers. It is nil until the router knows of any
+	// native peer, even from an earlier run.
+	reached atomic.Pointer[[]string]
+
 	count     atomic.Int32 // counts the adjacent sessions, and is read without mu
 	wake      chan struct{}
 	regranted atomic.Bool // the grants have changed
@@ -45,7 +49,9 @@ func newNativePeers(m *Mesh) *nativePeers {
 
 // advertiseRetention advertises this router's node name, so that others replay what it misses.
 func (np *nativePeers) advertiseRetention() {
-	np.outages = loadOutages(np.m)
+	if np.outages = loadOutages(np.m); len(np.outages.since) > 0 {
+		np.publishReached()
+	}
 	if log := np.m.retained; log != nil && wire.NameProblem(np.m.nodeName()) == "" {
 		np.db.Advertise(linkstate.Key{Kind: linkstate.Node, Name: np.m.nodeName()}, true)
 	}
@@ -159,6 +165,7 @@ func (np *nativePeers) addNeighbour(s *session, id uint64) {
 	if s.nativeID.Swap(id) == id {
 		return
 	}
+	np.publishReached()
 	np.count.Add(1)
 	np.adjacent[id] = append(np.adjacent[id], s)
 	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // drop routes from its earlier commands
@@ -222,6 +229,9 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 	if graph {
 		moved = np.recomputePaths()
 	}
+	if graph || slices.ContainsFunc(fresh, func(ad linkstate.Advertisement) bool { return ad.Kind == linkstate.Node }) {
+		np.publishReached()
+	}
 	var commands []admin.Command
 	for _, ad := range fresh {
 		if p, ok := np.nextHops[ad.Origin]; ok && !moved[ad.Origin] {
@@ -238,6 +248,17 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 	if len(commands) > 0 {
 		np.m.apply("", admin.Together{Commands: commands})
 	}
+}
+
+// publishReached brings np.reached up to date. The caller holds np.mu.
+func (np *nativePeers) publishReached() {
+	var nodes []string
+	for origin := range np.nextHops {
+		if node := np.db.NodeName(origin); node != "" {
+			nodes = append(nodes, node)
+		}
+	}
+	np.reached.Store(&nodes)
 }
 
 // recomputePaths rewrites the routes of the routers whose path has changed, and returns their ids.

@@ -78,6 +78,21 @@ func (m *Mesh) neighbourByToken(key amqpToken) *forwarder.Neighbour {
 	return m.tokens[key]
 }
 
+// openNeighbour dials the AMQP neighbour of the peer's session, unless the session has one.
+func (p *peer) openNeighbour(s *session) {
+	if s.neighbour.Load() == nil {
+		url, key := p.url, p.token
+		s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, url, key) }))
+	}
+}
+
+// unlink ends the link to a native peer. Its routes go before its neighbour, as they came after it:
+// without one, an AMQP message would leave as a Rembus publish, and lose its identity in the mesh.
+func (m *Mesh) unlink(s *session) {
+	m.native.removeNeighbour(s)
+	m.closeNeighbour(s)
+}
+
 func (m *Mesh) closeNeighbour(s *session) {
 	nb := s.neighbour.Swap(nil)
 	if nb == nil {

@@ -338,8 +338,9 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	}
 	if id, hasAMQP := parseSetupResponse(f.Data); id != 0 {
 		if hasAMQP {
-			url, key := p.url, p.token
-			s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, url, key) }))
+			p.openNeighbour(s)
+		} else {
+			p.m.closeNeighbour(s)
 		}
 		p.m.native.addNeighbour(s, id)
 		return

@@ -1,0 +1,152 @@
+package forwarder
+
+import (
+	"bytes"
+	"cmp"
+	"hash/maphash"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The cluster carries topic: names between its members, whatever links the mesh has. So a message may
+// reach a member by both, or enter the cluster at several members. One rule covers every layout and every
+// change of it: a message keeps the id that it has in the mesh, and the member that has the receivers
+// gives each id to each interest once.
+//
+// Two kinds of copy are known to be repeats without that memory, and are not made at all: see
+// delivery.wasInCluster and Publish.ReplayedTo.
+
+// Publish identifies a message of an inlet that the mesh may also bring to other members of a cluster.
+type Publish struct {
+	// ID is the same at every router. The zero ID identifies nothing.
+	ID [16]byte
+
+	// ReplayedTo lists the ids of the nodes that the mesh reaches, if it replays the message. Each of them
+	// has had it or gets a replay of its own, so members among them get no copy from this one. A replay
+	// may be older than what they remember. The slice must not change afterwards.
+	ReplayedTo []string
+}
+
+// meshPassage is what a member notes about a message that has an id in the mesh.
+type meshPassage struct {
+	Publish              // from an inlet, or from the member that sent the message
+	served  []arrivalKey // its entries in Node.served
+	mark    []byte       // its entry of passesKey toward neighbours: see appendClusterMark
+
+	isRepeat bool // all its copies were repeats
+}
+
+// emptied returns a passage that only has the memory of x.
+func (x *meshPassage) emptied() meshPassage {
+	return meshPassage{served: x.served[:0], mark: x.mark[:0]}
+}
+
+// flagMeshID is the sender flag of a copy whose annotation stampKey holds its id in the mesh. Without the
+// flag that annotation is a client's, or is left from an earlier way through the mesh.
+const flagMeshID = 4
+
+// meshID returns the message's id in the mesh, or zero.
+func (x *messageExtras) meshID() stamp { return cmp.Or(stamp(x.mesh.ID), x.stamp) }
+
+// appendAnnotationsForMember appends the message annotations of a copy for a member.
+func (m *Message) appendAnnotationsForMember(dst []byte) []byte {
+	section, id := m.scan.MessageAnnotations.Of(m.Payload), m.extras().meshID()
+	if id == (stamp{}) || m.Format != 0 {
+		return append(dst, section...)
+	}
+	return appendWith(dst, section, wire.CodeMessageAnnotations, stampKey, id.encoded())
+}
+
+// readMeshID reads the id of a copy from a member. It is no stamp here, since the message is not passed on.
+func (m *Message) readMeshID() {
+	m.readStamp()
+	x := m.ensureExtras()
+	x.mesh.ID, x.stamp = x.stamp, stamp{}
+}
+
+// appendClusterMark appends the entry of passesKey by which a member says that the cluster's receivers of
+// an address have their copies. Its ordinary entry does not say so: a member of an earlier release leaves
+// topics to the mesh.
+func appendClusterMark(dst []byte, node string, s stamp, address string) []byte {
+	var buffer [nodeIDLen + len(s)]byte
+	return appendPassMark(dst, view(append(append(buffer[:0], node...), s[:]...)), address)
+}
+
+// markForNeighbours gives a stamped message this member's mark.
+func (d *delivery) markForNeighbours(address string) {
+	if n, x := d.conn.n, d.extra; n.cluster.membership.Load() != nil {
+		x.mesh.mark = appendClusterMark(x.mesh.mark[:0], n.id, x.stamp, address)
+	}
+}
+
+// wasInCluster reports whether another member has routed the message by the same address. That member's
+// copies then bring the receivers' outcomes, and its choice among competing consumers stands.
+func (d *delivery) wasInCluster(m *membership) bool {
+	if d.link == nil || d.link.kind != neighbourLink {
+		return false
+	}
+	passes := d.annotation(passesKey)
+	return slices.ContainsFunc(m.nodeIDs, func(node string) bool {
+		return bytes.Contains(passes, appendClusterMark(make([]byte, 0, markSize), node, d.extra.stamp, d.link.target))
+	})
+}
+
+// dropRepeatedCopies removes the new copies for receivers in the cluster that get the message by another
+// way. The caller holds the lock.
+func (d *delivery) dropRepeatedCopies() {
+	n, x := d.conn.n, d.extra
+	m := n.cluster.membership.Load()
+	if m == nil || x.meshID() == (stamp{}) {
+		return
+	}
+	wasInCluster, before := d.wasInCluster(m), len(d.copies)
+	isRepeat := func(c *Copy) bool {
+		t := c.plannedTarget()
+		if t.member != nil {
+			listed := m.others[t.member.first.conn.name]
+			return wasInCluster || listed != nil && slices.Contains(x.mesh.ReplayedTo, listed.nodeID)
+		}
+		return t.interest != 0 && (wasInCluster || !d.serve(t.interest))
+	}
+	kept := 0
+	for i := range d.copies {
+		if c := &d.copies[i]; isRepeat(c) {
+			c.end(cause.Accepted, nil)
+			d.conn.countEnded(c)
+		} else {
+			d.copies[kept] = *c
+			kept++
+		}
+	}
+	clear(d.copies[kept:])
+	if d.copies = d.copies[:kept]; kept < before {
+		n.count.repeats.Add(1)
+	}
+	x.mesh.isRepeat = before > 0 && kept == 0
+}
+
+// serve records that the message goes to an interest of this router's receivers. It returns false if
+// another delivery of the message has. A resent message is served again, since the first may have been lost.
+func (d *delivery) serve(interest uint64) bool {
+	x := d.extra
+	key := arrivalKey{x.meshID(), interest}
+	if d.conn.n.served.Add(key) {
+		x.mesh.served = append(x.mesh.served, key)
+		return true
+	}
+	return d.resent || slices.Contains(x.mesh.served, key)
+}
+
+// forgetServed lets a message that was not accepted be sent again.
+func (d *delivery) forgetServed() {
+	for _, key := range d.extras().mesh.served {
+		d.conn.n.served.Remove(key)
+	}
+}
+
+// hashInterest returns planTarget.interest for a route that leads to the receiver.
+func (r *receiver) hashInterest() uint64 {
+	return maphash.Comparable(planSeed, interest{r.address, r.selector, r.pick, r.isTap}) | 1
+}
