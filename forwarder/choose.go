@@ -83,6 +83,8 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 			outlet = &r.sendQueue
 		} else if in := n.cluster.remoteInterest(hop.Name); in != nil && in.Present() {
 			return pick.Hop{Status: pick.Up, Busy: in.load}
+		} else if in != nil {
+			return pick.Hop{Status: pick.Down}
 		}
 	case hop.Scheme == "amqp" || hop.Scheme == "amqps":
 		return n.peerFor(hop).describe(hop)

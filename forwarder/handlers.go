@@ -46,6 +46,8 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.sendWaiting()
 	case *inboundLink:
 		x.owner.handleAttached(l)
+	case gapReport:
+		signal(x)
 	}
 }
 

@@ -27,8 +27,7 @@ type linkRules struct {
 	isPushed    bool // if a router is at the other end, its routes have sent them
 	waitsAgain  bool // one whose only receiver leaves without seeing it may wait for another
 
-	// entersCluster gives the link no credit until the node knows the receivers of the other members, and
-	// counts a pass through a member as one through this node.
+	// entersCluster counts a pass through a member as one through this node.
 	entersCluster bool
 
 	// hasLetters gives every failure a dead letter. Otherwise only pre-settled copies get one, since the

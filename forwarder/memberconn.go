@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net/url"
 	"slices"
@@ -12,102 +11,44 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// memberIdleTimeout is announced between members. One that sends no frame for twice as long is gone,
-// which its routes follow within 8 s of its death.
-const memberIdleTimeout = 3 * time.Second
+// processProperty is the property of a member's open frame that tells its processes apart. Release
+// bf1e2c25 has none.
+const processProperty = "fingerpost-process"
 
-// memberOrigin begins the origins of the routes to a member's receivers. The name is escaped, so that
-// it has no slash and nothing that an address would expand.
-func memberOrigin(name string) string { return routetable.OriginMember + url.QueryEscape(name) }
-
-// member is another router of the cluster. Its goroutine keeps a connection to it.
-type member struct {
-	n       *Node
-	name    string
-	changed chan struct{} // signals that the membership has changed, or that the member has dialled
-	joined  func()        // takes the member out of cluster.joining; it may be called again
+func processOf(c *conn) string {
+	value, _ := c.c.Engine.Remote().Properties.Get(processProperty)
+	text, _ := value.(string)
+	return text
 }
 
-func (n *Node) newMember(name string, awaited bool) *member {
-	m := &member{n: n, name: name, changed: make(chan struct{}, 1), joined: func() {}}
-	if awaited {
-		m.joined = n.holdSenders()
-	}
-	return m
-}
+var errRestarted = errors.New("it has restarted")
 
-// run dials the member until it leaves the list or the node stops.
-func (m *member) run() {
-	n := m.n
-	defer m.joined()
-	warned := ""
-	n.redial(n.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {
-		all := m.membership()
-		if all == nil {
-			return false
-		}
-		wasUp, err := m.connect(all)
-		if m.joined(); n.ctx.Err() != nil {
-			return false
-		}
-		if wasUp {
-			retry.Reset()
-		}
-		level, reason := slog.LevelDebug, reasonOfMember(err)
-		if wasUp || reason != warned {
-			level, warned = slog.LevelWarn, reason
-		}
-		n.log.Log(n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].hop.Text, "reason", reason)
-		return true
-	})
-}
-
-func reasonOfMember(err error) string {
-	switch {
-	case errors.Is(err, engine.ErrNoMechanism):
-		return "what listens there is not in a cluster, or has not joined it yet"
-	case errors.Is(err, errUnlisted):
-		return errUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
-	case errors.Is(err, engine.ErrAuthentication):
-		return "what listens there is another member: check cluster.advertise"
-	}
-	return reasonOf(err)
-}
-
-// membership returns the list if the member is on it. Otherwise it forgets the member and returns nil.
-func (m *member) membership() *membership {
-	x := &m.n.cluster
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	all := x.membership.Load()
-	if all.others[m.name] == nil {
-		delete(x.members, m.name)
-		return nil
-	}
-	return all
-}
-
-// memberConn is one connection to a member. Its peer, its send queues and its routes end with it, since
-// the ids of interests mean nothing to the member's next process.
+// memberConn is the way to one process of a member: its peer, its send queues and its routes. They outlive
+// a connection. They end with the process, since the ids of interests mean nothing to the next one.
 type memberConn struct {
 	*member
-	peer     *peer
-	received chan []byte // an announcement; the member has credit for one
+	peer *peer
 
-	// The peer's lock guards these.
-	link  *engine.Link // on which announcements arrive
-	parts []byte       // of the next announcement
-	value []byte       // scratch for sendQueue.memberHead
+	// The peer's lock guards these. The member's goroutine may read them once a dial has returned.
+	hasOpened bool
+	process   string
+	isOver    bool         // another process has answered
+	link      *engine.Link // on which announcements arrive
+	parts     []byte       // of the next announcement
+	value     []byte       // scratch for sendQueue.memberHead
 
-	interests map[uint64]*remoteInterest // by the member's id; the member's goroutine owns it
+	// The member's goroutine owns these.
+	conn      *amqp.Conn
+	received  chan []byte                // an announcement; the member has credit for one
+	interests map[uint64]*remoteInterest // by the member's id
 }
 
 // remoteInterest is the receivers at another member that have one interest: the hop link:MEMBER/N.
@@ -125,23 +66,44 @@ type remoteInterest struct {
 // connect dials the member, and follows its receivers until the connection ends. It reports whether it
 // has learned them.
 func (m *member) connect(all *membership) (wasUp bool, err error) {
-	n, hop := m.n, all.others[m.name].hop
-	addresses, err := n.dialOptions(hop)
+	n := m.n
+	addresses, err := n.dialOptions(all.others[m.name].hop)
 	if err != nil {
 		return false, err
 	}
-	x := m.newConn()
-	defer x.close()
-	o := addresses[0]
+	if m.routes == nil {
+		m.routes = m.newConn()
+	}
+	x, o := m.routes, addresses[0]
 	o.SASL, o.Lock = all.loginAt(m.name), &x.peer.mu
 	o.Engine.IdleTimeout, o.Engine.MaxMessageSize = memberIdleTimeout, 0
-	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout(&o))
-	defer cancel()
-	c, err := amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner { return &conn{n: n, c: ac, id: n.nextID.Add(1), dialled: x.peer} })
-	if err != nil {
-		return false, err
+	timeout := dialTimeout(&o)
+	if m.forgetAt != 0 {
+		timeout = min(timeout, time.Duration(m.forgetAt-now()))
 	}
-	defer func() { c.Close(nil); <-c.Done() }()
+	ctx, cancel := context.WithTimeout(n.ctx, timeout)
+	defer cancel()
+	x.received = make(chan []byte, 1)
+	x.conn, err = amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner { return &conn{n: n, c: ac, id: n.nextID.Add(1), dialled: x.peer} })
+	if err == nil {
+		wasUp, err = x.follow(all)
+		x.conn.Close(nil)
+		<-x.conn.Done()
+	}
+	x.peer.markDown(false)
+	x.peer.mu.Lock()
+	defer x.peer.mu.Unlock()
+	if x.peer.failure = quarantine.RefusalOf(err); x.isOver {
+		return false, errRestarted
+	}
+	return wasUp, err
+}
+
+// follow applies the member's announcements until the connection has to end. The first ones have all its
+// interests, so they also show which of the known ones have ended.
+func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
+	n, unconfirmed := x.n, maps.Clone(x.interests)
+	var told gapReport
 	for {
 		select {
 		case payload := <-x.received:
@@ -149,20 +111,27 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 			if err != nil {
 				return wasUp, fmt.Errorf("read its receivers: %w", err)
 			}
+			for _, y := range a.Added {
+				delete(unconfirmed, y.ID)
+			}
+			isComplete := !wasUp && !a.More
+			if isComplete {
+				a.Removed = slices.AppendSeq(a.Removed, maps.Keys(unconfirmed))
+			}
 			x.apply(a)
-			c.Do(func() { x.link.Grant(1) })
-			if !wasUp && !a.More {
-				wasUp = true
-				m.joined()
-				n.log.Info("member connected", "member", m.name, "url", hop.Text, "routes", len(x.interests))
+			if x.conn.Do(func() { x.link.Grant(1) }); isComplete {
+				wasUp, told = true, x.reportGap()
+				x.noteConnected()
+				n.log.Info("member connected", "member", x.name, "url", all.others[x.name].hop.Text, "routes", len(x.interests))
 			}
-		case <-m.changed:
-			now := n.cluster.membership.Load()
-			if !now.keeps(all, m.name) || now.others[m.name].hop.Key != hop.Key || now.self != all.self {
-				return wasUp, errors.New("the list of members has changed")
+		case <-told:
+			n.cluster.endLack(x.name, x.process, true)
+		case <-x.changed:
+			if err := x.mustRedial(all); err != nil {
+				return wasUp, err
 			}
-		case <-c.Done():
-			return wasUp, c.Err()
+		case <-x.conn.Done():
+			return wasUp, x.conn.Err()
 		case <-n.ctx.Done():
 			return wasUp, nil
 		}
@@ -170,7 +139,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 }
 
 func (m *member) newConn() *memberConn {
-	x := &memberConn{member: m, received: make(chan []byte, 1), interests: map[uint64]*remoteInterest{}}
+	x := &memberConn{member: m, interests: map[uint64]*remoteInterest{}}
 	x.peer = &peer{
 		n: m.n, owner: x, member: x, key: fmt.Sprintf("member %d", m.n.nextID.Add(1)), queues: map[queueKey]*sendQueue{}, running: true,
 		endpoint: routetable.Hop{Scheme: "link", Name: m.name, Text: memberOrigin(m.name)},
@@ -184,11 +153,19 @@ func (x *memberConn) isQuiet() bool { return x.peer.isQuiet() }
 // attach lists the peer, and asks for announcements. The caller holds the lock.
 func (x *memberConn) attach(c *conn) {
 	n, p := x.n, x.peer
+	if x.isOver = x.hasOpened && (x.process == "" || x.process != processOf(c)); x.isOver {
+		p.down.Store(true)
+		c.c.CloseLocked(nil)
+		return
+	}
+	if !x.hasOpened {
+		n.mu.Lock()
+		p.count = n.hopCountFor(p.endpoint.Text)
+		n.peers[p.key] = p
+		n.mu.Unlock()
+	}
+	x.hasOpened, x.process, x.parts = true, processOf(c), nil
 	p.attach(c)
-	n.mu.Lock()
-	p.count = n.hopCountFor(p.endpoint.Text)
-	n.peers[p.key] = p
-	n.mu.Unlock()
 	p.sessionPerLink = true      // A closed session window then holds up only the senders of one link.
 	s, err := c.c.Engine.Begin() // The window of the reply link's session may close.
 	if err != nil {
@@ -224,7 +201,11 @@ func (x *memberConn) apply(a *announcement) {
 	var removed []*remoteInterest
 	n.cluster.mu.Lock()
 	for _, y := range a.Added {
-		if x.interests[y.ID] != nil || !n.cluster.isShared(y.Pattern) {
+		if known := x.interests[y.ID]; known != nil {
+			known.hasCredit.Store(false) // As for a new one, a.Credit says otherwise.
+			continue
+		}
+		if !n.cluster.isShared(y.Pattern) {
 			continue
 		}
 		in := &remoteInterest{interest: y.interest, conn: x, id: y.ID, name: url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10)}
@@ -271,14 +252,14 @@ func (x *memberConn) commit(commands []admin.Command, removed []*remoteInterest)
 	}
 }
 
-// close withdraws the routes of a connection that has ended, and then releases its unsent copies.
+// close withdraws the routes, and then releases the unsent copies. There is no connection.
 func (x *memberConn) close() {
 	p := x.peer
 	p.down.Store(true)
 	if len(x.interests) > 0 {
 		x.commit([]admin.Command{admin.Withdraw{Origin: memberOrigin(x.name) + "/"}}, slices.Collect(maps.Values(x.interests)))
 	}
-	if p.count != nil { // The connection had opened.
+	if x.hasOpened {
 		p.beginLeaving()
 	}
 }

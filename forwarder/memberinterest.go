@@ -137,26 +137,18 @@ func (x *localInterests) remove(r *routetable.Route) {
 	x.announce(in, false)
 }
 
-// retract has the other members remove their routes for some patterns. Copies that are on their way
-// still reach the receivers.
-func (x *localInterests) retract(which func(pattern string) bool) {
+// leave has the other members send no more to this node's competing consumers and taps, since it stops.
+// For its receivers of copies, see memberleave.go.
+func (x *localInterests) leave() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.leaving = true
 	for _, in := range x.byID {
-		if which(in.Pattern) {
+		if !in.getsCopies() {
 			in.retracted = true
 			x.announce(in, false)
 		}
 	}
-}
-
-// leave retracts all interests for good, so that the other members send nothing new while the node
-// stops.
-func (x *localInterests) leave() {
-	x.mu.Lock()
-	x.leaving = true
-	x.mu.Unlock()
-	x.retract(func(string) bool { return true })
 }
 
 // find returns an interest, its version, and its receivers from the oldest on. The interest is nil if

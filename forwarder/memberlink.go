@@ -52,6 +52,8 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
 	case !p.found:
 		d.fail(cause.NoReceiver, nil)
+	case c.n.awaitsDetach(p):
+		l.hold(heldMessage{d: d, why: heldForMembers})
 	default:
 		return c.dispatch(l, d, p, b)
 	}

@@ -4,11 +4,11 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -18,11 +18,15 @@ import (
 // it names the receivers in a delivery annotation, and the other member looks nothing up.
 //
 //	memberlogin.go     both ends prove who they are
-//	memberconn.go      the connection to one member, and the routes that are learned over it
+//	member.go          a member is dialled, and forgotten when it is gone
+//	memberconn.go      the connection to it, and the routes that are learned over that
 //	memberinterest.go  the receivers of this router, which memberannounce.go tells the others of
 //	membertarget.go    a copy is planned for a member, and sent
 //	memberlink.go      a copy arrives from a member
 //	memberbalance.go   competing consumers share messages across members
+//	memberjoin.go      messages wait until this router knows the others' receivers
+//	membergap.go       receivers are told that they have missed messages
+//	memberleave.go     this router shuts down
 //
 // Replies return by the reply link that every dialled router has (replies.go).
 
@@ -37,9 +41,6 @@ type Member struct {
 	// cluster by this member and returns.
 	NodeID string
 }
-
-// maxJoinWait bounds how long senders wait at the start for the receivers of the other members.
-const maxJoinWait = 2 * time.Second
 
 // membership is what SetMembers was last given. It is immutable.
 type membership struct {
@@ -68,21 +69,22 @@ type cluster struct {
 	membership atomic.Pointer[membership] // nil outside a cluster
 	local      localInterests
 
-	// joining counts the first members whose receivers are not known yet. Senders get no credit
-	// meanwhile, or their messages would be accepted without reaching those receivers.
-	joining atomic.Int32
+	// watchFrom is the time from which messages have to pass awaitsMembers, or 0 outside a cluster.
+	watchFrom atomic.Int64
 
 	mu      sync.Mutex                 // guards what follows; Node.mu may be taken under it
 	members map[string]*member         // by name; each has a goroutine
 	remote  map[string]*remoteInterest // by the name of their hop
-	listed  func()                     // ends the wait of AwaitMembers; may be nil
+	n       *Node                      // nil outside a cluster
+	joining
+	gaps
 }
 
 // SetMembers makes the node a member of a cluster with one address space. self is the node's name in
 // the cluster, and key signs its logins. The others must list its public key. The list may include
 // the node itself. SetMembers may be called again whenever one of them changes, and does not wait for
-// any connection. After the first call, senders get no credit until the listed members have answered
-// or failed to, for at most 2 s.
+// any connection. After the first list, messages wait until the listed members have answered or
+// failed to, for at most 2 s. See Joined.
 //
 // A member with an invalid URL or key is left out and reported in the error; the others take effect.
 func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member) error {
@@ -110,60 +112,61 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 		}
 	}
 	n.cluster.local.start(n)
-	if n.applyMembership(m) {
+	if n.applyMembership(m, len(members) > 0) {
 		n.closeFormerMembers()
 	}
 	return errors.Join(problems...)
 }
 
-// AwaitMembers holds senders back from now on, as the first SetMembers does, until that is called or
-// for at most 2 s. It is for a node that has to listen before it can call SetMembers.
-func (n *Node) AwaitMembers() {
-	n.cluster.mu.Lock()
-	defer n.cluster.mu.Unlock()
-	if n.cluster.listed == nil && n.cluster.members == nil {
-		n.cluster.listed = n.holdSenders()
-	}
-}
-
-// holdSenders adds to cluster.joining until release is called, or for maxJoinWait. release may be called
-// again.
-func (n *Node) holdSenders() (release func()) {
-	n.cluster.joining.Add(1)
-	release = sync.OnceFunc(func() {
-		if n.cluster.joining.Add(-1) == 0 {
-			n.runOnClock(n.recheckBlocked)
-		}
-	})
-	time.AfterFunc(maxJoinWait, release)
-	return release
-}
-
 // applyMembership starts a goroutine for each new member, and has the others look at the list again.
 // It reports whether a member has left the list, or has another key.
-func (n *Node) applyMembership(m *membership) (shrunk bool) {
+func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	x := &n.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.begin(n)
 	before := x.membership.Swap(m)
-	isFirst := before == nil
-	if isFirst {
-		x.members, x.remote = map[string]*member{}, map[string]*remoteInterest{}
-	}
 	for name, known := range x.members {
 		shrunk = shrunk || before.others[name] != nil && !m.keeps(before, name)
 		signal(known.changed)
 	}
+	var awaitedUntil int64
+	if isListed && !x.isListed {
+		x.listUntil, awaitedUntil = 0, x.beginJoining(now())
+	}
+	x.isListed = isListed
 	for name := range m.others {
 		if x.members[name] == nil {
-			x.members[name] = n.newMember(name, isFirst)
+			x.members[name] = &member{n: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
+			if x.noteLack(name, "").missed = x.hasRouted; x.hasRouted {
+				x.storeMissed()
+			}
 			n.start(x.members[name].run)
 		}
 	}
-	if x.listed != nil {
-		x.listed()
-	}
+	maps.DeleteFunc(x.lacking, func(name string, _ *lack) bool { return isListed && x.members[name] == nil })
+	x.review()
 	return shrunk
+}
+
+// MemberState describes the node's AMQP connection to another member.
+type MemberState struct {
+	Name      string
+	Connected bool   // the node has the member's receivers, and can reach them
+	Reason    string // why it is not connected
+}
+
+// Members returns the other members of the cluster, sorted by name.
+func (n *Node) Members() (all []MemberState) {
+	x := &n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(x.members)) {
+		if m := x.members[name]; x.membership.Load().others[name] != nil {
+			all = append(all, MemberState{Name: name, Connected: m.connected, Reason: m.reason})
+		}
+	}
+	return all
 }
 
 // closeFormerMembers closes the connections that were opened by routers which are no longer members.

@@ -132,7 +132,11 @@ func (q *sendQueue) leave() (busy bool) {
 		over = q.removeIf(q.takeDelayed(), func(cp *Copy) bool { return q.c == nil || !cp.inDoubt })
 	}
 	for _, cp := range over {
-		cp.end(cause.Gone, nil)
+		if t := cp.plannedTarget().member; t != nil && t.first.getsCopies() {
+			cp.end(cause.Returned, nil) // Routed again, it could be accepted without those receivers.
+		} else {
+			cp.end(cause.Gone, nil)
+		}
 	}
 	busy = q.busy.Load() > 0
 	q.unlock()

@@ -33,6 +33,7 @@ type Node struct {
 	options     Options
 	name        string
 	id          string
+	process     string // differs at each start
 	log         *slog.Logger
 	table       *routetable.Table
 	core        *admin.Core
@@ -116,7 +117,7 @@ type Node struct {
 func New(core *admin.Core, o Options) *Node {
 	o = o.withDefaults()
 	n := &Node{
-		options: o, name: o.Name, id: o.ID, log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
+		options: o, name: o.Name, id: o.ID, process: randomID(8), log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
 		changed: make(chan struct{}, 1), tasksReady: make(chan struct{}, 1), schemes: map[string]Scheme{},
 		receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{}, peers: map[string]*peer{}, queues: map[*sendQueue]struct{}{},
 		watched: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
@@ -169,7 +170,7 @@ type Budget = memory.Budget
 func (n *Node) Budget() *Budget { return n.budget }
 
 func (n *Node) engineConfig() engine.Config {
-	return engine.Config{
+	cfg := engine.Config{
 		ContainerID: n.name, MaxFrameSize: n.options.MaxFrame, MaxMessageSize: n.options.MaxMessage,
 		OfferedCapabilities: []wire.Symbol{capAnonymous},
 		Properties: wire.Map{
@@ -178,6 +179,10 @@ func (n *Node) engineConfig() engine.Config {
 			{Key: wire.Symbol(nodeIDProperty), Value: n.id},
 		},
 	}
+	if n.cluster.watchFrom.Load() != 0 {
+		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.process})
+	}
+	return cfg
 }
 
 // start runs f in a goroutine that Stop waits for, unless the node is stopping. It reports whether it did.
@@ -212,6 +217,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.draining.Store(true)
 	n.drain(ctx)
 	n.awaitOutcomes(ctx)
+	n.dismissMembers()
 	closing, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	var closed sync.WaitGroup // The listeners close in parallel, since each may wait for a silent client.
@@ -231,7 +237,7 @@ func (n *Node) Stop(ctx context.Context) {
 func (n *Node) drain(ctx context.Context) {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
-	for n.inFlight() > 0 {
+	for n.dismissClients(); n.inFlight() > 0; n.dismissClients() {
 		select {
 		case <-t.C:
 		case <-ctx.Done():

@@ -35,6 +35,7 @@ type Options struct {
 	StalledAfter    time.Duration // how long a receiver may take nothing of a large message; 5 s
 	ReturnEvery     time.Duration // how often a hop that has failed over tries its own address; 15 s
 	IdleLink        time.Duration // how long an unused link to a hop stays attached; one minute
+	ForgetAfter     time.Duration // how long the routes of a silent member stay, if not negative; 30 s
 	MaxFrame        uint32        // the largest frame in bytes; 64 KiB
 	MaxMessage      uint64        // the largest message in bytes; no limit
 	Spool           int64         // bytes of temporary files for large messages, none below 16 MiB; 4 GiB
@@ -75,6 +76,7 @@ func (o Options) withDefaults() Options {
 	o.StalledAfter = cmp.Or(o.StalledAfter, 5*time.Second)
 	o.ReturnEvery = cmp.Or(o.ReturnEvery, 15*time.Second)
 	o.IdleLink = cmp.Or(o.IdleLink, time.Minute) // A wildcard route can name very many targets.
+	o.ForgetAfter = cmp.Or(o.ForgetAfter, 30*time.Second)
 	o.Spool = cmp.Or(o.Spool, 4<<30)
 	if o.ID == "" {
 		o.ID = NewID()

@@ -50,9 +50,10 @@ type plan struct {
 	via    *routeCount // single: the route that led to the target's route, or nil
 	target planTarget
 
-	name      string // the message's own address: see nameOf
-	address   string // the name that was looked up and found: see addressOf
-	temporary bool   // it met the limit of peers, so it is not cached
+	name        string // the message's own address: see nameOf
+	address     string // the name that was looked up and found: see addressOf
+	hasFallback bool   // a fallback route takes part
+	temporary   bool   // it met the limit of peers, so it is not cached
 
 	// chosen lists the targets at dialled hops that are $management or have a scheme, where the
 	// sender chose them and not the route. They need the sender's own permission.

@@ -121,7 +121,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 				b.problem = g.Matches[j].Problem
 				continue
 			}
-			used.routes = append(used.routes, routes[j])
+			used.routes, b.p.hasFallback = append(used.routes, routes[j]), b.p.hasFallback || g.Fallback
 			t, ok := b.target(&g.Matches[j], used, outer, depth, !pick.All(g))
 			t.route = routes[j]
 			if !ok && t.isNull {

@@ -62,6 +62,9 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	if c.member != nil && address == receiversAddress {
 		return c.handleAnnouncerAttach(l)
 	}
+	if c.member != nil && address == gapAddress {
+		return c.handleGapAttach(l)
+	}
 	if c.peerID != "" && address == replyPattern(c.peerID) {
 		return c.handleReplyAttach(l)
 	}

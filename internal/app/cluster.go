@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/cluster"
@@ -23,6 +24,17 @@ type Cluster struct {
 	// Advertise is the `amqp://HOST:PORT` or `amqps://HOST:PORT` at which the other members reach
 	// this router. Default: the first such listener, unless it listens on all addresses.
 	Advertise string `yaml:"advertise"`
+	// ForgetAfter is how long the routes to a silent member's receivers stay after its connection was
+	// given up, and how long a member that starts waits for a silent one. `0s` forgets at once. Default: `30s`.
+	ForgetAfter *Duration `yaml:"forgetAfter"`
+}
+
+// forgetAfter is the setting as forwarder.Options has it.
+func (c *Cluster) forgetAfter() time.Duration {
+	if c.ForgetAfter == nil {
+		return 0
+	}
+	return cmp.Or(time.Duration(*c.ForgetAfter), -1)
 }
 
 var (
@@ -68,6 +80,8 @@ func (c *Config) checkCluster() (path string, err error) {
 		return "cluster", errors.New("a member needs a state directory, for its copy of the table: set state")
 	case c.Name != "" && !memberName.MatchString(c.Name):
 		return "name", fmt.Errorf("%q: the name of a member is up to 128 letters, digits, -, _ and dots", c.Name)
+	case c.Cluster.ForgetAfter != nil && *c.Cluster.ForgetAfter < 0:
+		return "cluster.forgetAfter", errors.New("it cannot be negative")
 	case c.NATS.URL == "off":
 		return "nats", errors.New("a cluster keeps its log in NATS: configure the embedded server, or name external ones")
 	}

@@ -190,7 +190,8 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		SoftQueue: c.Limits.SoftQueue, SoftQueueBytes: int(c.Limits.SoftQueueBytes),
 		HardQueue: c.Limits.HardQueue, HardQueueBytes: int(c.Limits.HardQueueBytes), Spool: c.Limits.spool(),
 		DeliveryTimeout: time.Duration(c.Limits.DeliveryTimeout), MaxFrame: uint32(c.Limits.MaxFrame), MaxMessage: uint64(c.Limits.MaxMessage),
-		RouteWait: c.Limits.routeWait(), DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
+		RouteWait: c.Limits.routeWait(), ForgetAfter: c.Cluster.forgetAfter(),
+		DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
 	a.useAddresses(&c)
 	a.relay = relay.New(core, relay.Options{
@@ -323,7 +324,7 @@ func (a *App) listen() (lines []string, err error) {
 	}
 	if h := &a.config.HTTP; h.on() {
 		a.http, err = web.Listen(h.Listen, web.Options{
-			Seats: a.node.Seats(), Ready: a.ready.Load, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
+			Seats: a.node.Seats(), Ready: func() bool { return a.ready.Load() && a.node.Joined() }, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
 			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin,
 			API:   api.New(a.core, a.node, a.config.HTTP.Origins),
 			Relay: a.relay, Topology: a.topology(), Rembus: a.gateway(),

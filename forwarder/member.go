@@ -1,0 +1,187 @@
+package forwarder
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"net/url"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A silent member is a hop that is down, and its routes stay. They go when the member is known to be gone,
+// or Options.ForgetAfter after its connection was given up.
+
+// memberIdleTimeout is announced between members. A connection without a frame for twice as long is given up.
+const memberIdleTimeout = 3 * time.Second
+
+// refusingAfter is how long a port must hang up on every dial to count as refusing. A proxy does that for a
+// process that has ended.
+const refusingAfter = 3 * time.Second
+
+// memberOrigin begins the origins of the routes to a member's receivers. The name is escaped, so that
+// it has no slash and nothing that an address would expand.
+func memberOrigin(name string) string { return routetable.OriginMember + url.QueryEscape(name) }
+
+// member is another router of the cluster. Its goroutine keeps a connection to it.
+type member struct {
+	n       *Node
+	name    string
+	changed chan struct{} // signals that the membership has changed, the member has dialled, or it is due
+
+	// cluster.mu guards these.
+	connected    bool   // the node has its receivers, by a connection that lasts
+	reason       string // why it is not connected
+	awaitedUntil int64  // until when the node has not joined for want of it: see memberjoin.go
+	isStale      bool   // the node was paused since the connection began
+
+	// The goroutine of run owns these.
+	routes       *memberConn // nil while the node has none
+	forgetAt     int64       // when the routes go unless a connection confirms them, or 0
+	hangsUpSince int64       // since when it has hung up on every dial, or 0
+}
+
+// run dials the member until it leaves the list or the node stops.
+func (m *member) run() {
+	defer m.forget()
+	m.n.redial(m.n.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {
+		all := m.membership()
+		if all == nil {
+			return false
+		}
+		m.forgetIfDue()
+		wasUp, err := m.connect(all)
+		if err == errRestarted {
+			m.forget()
+			wasUp, err = m.connect(all)
+		}
+		if m.n.ctx.Err() != nil {
+			return false
+		}
+		if wasUp {
+			retry.Reset()
+			m.forgetAt = now() + int64(m.n.options.ForgetAfter)
+			time.AfterFunc(m.n.options.ForgetAfter, func() { signal(m.changed) })
+		}
+		m.noteDisconnected(all, wasUp, err)
+		return true
+	})
+}
+
+// noteDisconnected records why an attempt has ended, and forgets a member that is gone.
+func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
+	x := &m.n.cluster
+	level, reason := slog.LevelDebug, reasonOfMember(err)
+	isGone := m.isGone(wasUp, err) || !x.membership.Load().keeps(all, m.name)
+	x.mu.Lock()
+	if wasUp || reason != m.reason {
+		level = slog.LevelWarn
+	}
+	if m.connected, m.reason = false, reason; isGone {
+		m.awaitedUntil = 0
+	}
+	x.mu.Unlock()
+	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].hop.Text, "reason", reason)
+	if isGone {
+		m.forget()
+		m.n.scheduleRecheck()
+	}
+	m.forgetIfDue()
+}
+
+// isGone reports whether the error of an attempt shows that the member's process has ended.
+func (m *member) isGone(wasUp bool, err error) bool {
+	if wasUp || !errors.Is(err, io.EOF) && !errors.Is(err, socket.ErrReset) {
+		m.hangsUpSince = 0
+	} else if m.hangsUpSince == 0 {
+		m.hangsUpSince = now()
+	}
+	return errors.Is(err, socket.ErrRefused) || m.hangsUpSince != 0 && now()-m.hangsUpSince >= int64(refusingAfter) ||
+		errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, engine.ErrAuthentication) || // Something else listens there.
+		quarantine.RefusalOf(err).Condition == condLeaving
+}
+
+// forgetIfDue forgets a member that has been silent for too long.
+func (m *member) forgetIfDue() {
+	if m.routes == nil || m.forgetAt == 0 || now() < m.forgetAt {
+		return
+	}
+	m.n.log.Warn("a silent member is forgotten: messages are accepted without its receivers", "member", m.name)
+	m.forget()
+	x := &m.n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if o := x.observers[m.name]; o != nil {
+		o.wasSilent = true
+	}
+}
+
+// forget removes the member's routes, and releases the copies that wait for it.
+func (m *member) forget() {
+	if r, x := m.routes, &m.n.cluster; r != nil {
+		x.mu.Lock()
+		if x.members[m.name] == m {
+			x.noteLack(m.name, r.process)
+		}
+		x.mu.Unlock()
+		r.close()
+	}
+	m.routes, m.forgetAt = nil, 0
+}
+
+func reasonOfMember(err error) string {
+	switch {
+	case errors.Is(err, engine.ErrNoMechanism):
+		return "what listens there is not in a cluster, or has not joined it yet"
+	case errors.Is(err, errUnlisted):
+		return errUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
+	case errors.Is(err, engine.ErrAuthentication):
+		return "what listens there is another member: check cluster.advertise"
+	}
+	return reasonOf(err)
+}
+
+// membership returns the list if the member is on it. Otherwise it drops the member and returns nil.
+func (m *member) membership() *membership {
+	x := &m.n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	all := x.membership.Load()
+	if m.isStale = false; all.others[m.name] == nil {
+		delete(x.members, m.name)
+		delete(x.lacking, m.name)
+		return nil
+	}
+	return all
+}
+
+// noteConnected records that the node has the member's receivers.
+func (m *member) noteConnected() {
+	x := &m.n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if m.connected, m.reason, m.forgetAt = true, "", 0; !m.isStale {
+		m.awaitedUntil = 0
+	}
+	x.review()
+	m.n.scheduleRecheck()
+}
+
+// mustRedial returns why a connection that was made under a list of members has to end, or nil.
+func (m *member) mustRedial(dialledBy *membership) error {
+	x := &m.n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	switch all := x.membership.Load(); {
+	case !all.keeps(dialledBy, m.name) || all.others[m.name].hop.Key != dialledBy.others[m.name].hop.Key || all.self != dialledBy.self:
+		return errors.New("the list of members has changed")
+	case m.isStale:
+		return errors.New("this router was paused")
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package forwarder
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+)
+
+// A member that has started, or has woken from a pause, does not know the others' receivers. It has joined
+// once it knows those of each, or has given up on that member. Until then it accepts no message for want of
+// a receiver. For a moment it holds all other messages too, since each that it routes makes a gap.
+
+const (
+	// maxJoinWait is that moment.
+	maxJoinWait = 2 * time.Second
+
+	// shortestPause is the least time without a heartbeat that counts as a pause. The other members give
+	// a connection up a little later.
+	shortestPause = 2*memberIdleTimeout - heartbeatEvery
+
+	heartbeatEvery = time.Second
+)
+
+// joining is how far the node has joined. cluster.mu guards it.
+type joining struct {
+	beatAt    int64 // the latest heartbeat; 0 outside a cluster
+	isListed  bool  // the latest list of members was not empty
+	listUntil int64 // until when the node waits for such a list
+	holdUntil int64 // until when all messages wait
+}
+
+// AwaitMembers has the node behave as a member that has not joined, until SetMembers gives it a list that
+// is not empty, or for Options.ForgetAfter. It is for a node that has to listen before it knows the members.
+func (n *Node) AwaitMembers() {
+	x := &n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.begin(n); !x.isListed {
+		x.listUntil = x.beginJoining(now())
+		x.review()
+	}
+}
+
+// begin makes the node a member, unless it is one. The caller holds x.mu.
+func (x *cluster) begin(n *Node) {
+	if x.n != nil {
+		return
+	}
+	x.n, x.beatAt = n, now()
+	x.members, x.remote, x.observers = map[string]*member{}, map[string]*remoteInterest{}, map[string]*observer{}
+	x.readMissed()
+	n.start(x.beat)
+}
+
+// beginJoining returns the time at which the node gives up on what it begins to wait for. The caller
+// holds x.mu.
+func (x *cluster) beginJoining(at int64) (until int64) {
+	x.holdUntil = at + int64(maxJoinWait)
+	return at + int64(max(x.n.options.ForgetAfter, maxJoinWait))
+}
+
+// Joined reports whether the node knows the receivers of each other member, or has given up on that member.
+// It is true outside a cluster.
+func (n *Node) Joined() bool {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	return n.cluster.hasJoined(now())
+}
+
+func (x *cluster) hasJoined(at int64) bool {
+	for _, m := range x.members {
+		if at < m.awaitedUntil {
+			return false
+		}
+	}
+	return at >= x.listUntil
+}
+
+// beat notices that the process runs. It has a goroutine of its own, because the node's clock may be busy.
+func (x *cluster) beat() {
+	t := time.NewTicker(heartbeatEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-x.n.ctx.Done():
+			return
+		case <-t.C:
+			x.mu.Lock()
+			x.noteRunning(now())
+			x.review()
+			x.mu.Unlock()
+		}
+	}
+}
+
+// noteRunning has the node join again if it was paused. The caller holds x.mu.
+func (x *cluster) noteRunning(at int64) {
+	if pause := time.Duration(at - x.beatAt); pause > shortestPause {
+		x.n.log.Warn("this router was paused, and asks the other members for their receivers again", "pause", pause.Round(time.Second))
+		for _, m := range x.members {
+			if m.connected {
+				m.awaitedUntil, m.isStale = x.beginJoining(at), true
+				signal(m.changed)
+			}
+		}
+	}
+	x.beatAt = at
+}
+
+// review sets watchFrom after any change of what it depends on. The caller holds x.mu.
+func (x *cluster) review() {
+	if x.hasJoined(now()) && x.hasNotedRouting() {
+		x.watchFrom.Store(x.beatAt + int64(shortestPause))
+	} else {
+		x.watchFrom.Store(1)
+	}
+}
+
+// watches reports whether a message has to pass awaitsMembers. Any goroutine may call it.
+func (x *cluster) watches(c *conn) bool {
+	from := x.watchFrom.Load()
+	return from != 0 && c.clock() >= from
+}
+
+// awaitsMembers holds or ends a message that has to wait until the node has joined, and reports whether it
+// did. The caller holds the lock.
+func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
+	n, at := l.c.n, now()
+	x := &n.cluster
+	isUnread := p.quiet || p.hasFallback || p.declined != 0 || !p.hasReceiver() && (l.needsNoReceiver(d) || n.deadLetterName(p.deadLetter) != "")
+	mayWait := !d.isUnthrottled() && l.mayHold(d) && x.isShared(l.addressOf(d))
+
+	x.mu.Lock()
+	x.noteRunning(at)
+	holdsAll := at < x.holdUntil
+	waits := mayWait && !x.hasJoined(at) && (holdsAll || isUnread)
+	if !waits && (isUnread || p.hasReceiver()) {
+		x.noteRouting()
+	}
+	x.review()
+	x.mu.Unlock()
+
+	switch {
+	case !waits:
+	case holdsAll:
+		l.hold(heldMessage{d: d, why: heldForMembers})
+	case at-d.receivedAt < int64(n.options.DeliveryTimeout):
+		l.hold(heldMessage{d: d, why: heldForReceiver})
+	default:
+		d.fail(cause.Returned, nil)
+	}
+	return waits
+}

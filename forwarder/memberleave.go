@@ -1,0 +1,71 @@
+package forwarder
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A member that shuts down sends its clients to the others as soon as it can. A receiver of copies keeps
+// its routes until it is detached, so nothing is accepted without it while its link is open. New messages
+// for it wait meanwhile, so that it can finish those that it has.
+
+// condLeaving closes the connections of the other members, which then forget this one at once.
+const condLeaving = wire.Symbol("fingerpost:member:leaving")
+
+const shuttingDown = "this router is shutting down: connect to another member of its cluster"
+
+// awaitsDetach reports whether a member's message is for a receiver of copies that is about to be detached.
+func (n *Node) awaitsDetach(p *plan) bool {
+	return n.draining.Load() && p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.competes && !t.queue.gone.Load() })
+}
+
+// dismissClients closes the clients' connections that have nothing in flight, and detaches such receivers of
+// the others. It does nothing outside a cluster.
+func (n *Node) dismissClients() {
+	if n.cluster.membership.Load() == nil {
+		return
+	}
+	for _, c := range n.connections() {
+		c.c.Do(func() {
+			if c.client.accepted && c.member == nil && c.c.Engine.IsOpen() {
+				c.dismiss()
+			}
+		})
+	}
+}
+
+func (c *conn) dismiss() {
+	isBusy := c.memory.inFlight > 0 || c.n.management.Busy() > 0 ||
+		slices.ContainsFunc(c.memory.sessions, func(s *inboundSession) bool { return s.partialBytes > 0 })
+	var idle []*engine.Link
+	c.c.Engine.Links(func(l *engine.Link) {
+		switch r, ok := l.Context.(*receiver); {
+		case !ok:
+		case l.HasUnsettled() || r.Busy() > 0 && !r.is(health.Stuck):
+			isBusy = true
+		case c.n.cluster.isShared(r.pattern()):
+			idle = append(idle, l)
+		}
+	})
+	if !isBusy { // Client libraries fail over after a close, and not after a detach.
+		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: shuttingDown})
+		return
+	}
+	for _, l := range idle {
+		l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: shuttingDown})
+	}
+}
+
+// dismissMembers closes the connections that the other members have opened.
+func (n *Node) dismissMembers() {
+	for _, c := range n.connections() {
+		c.c.Do(func() {
+			if c.member != nil && c.c.Engine.IsOpen() {
+				c.c.CloseLocked(&engine.ConnectionError{Condition: condLeaving, Text: "this router is shutting down"})
+			}
+		})
+	}
+}
