@@ -28,7 +28,9 @@ func (d *delivery) giveUp(why cause.Cause, o Outcome) {
 	if d.Settled && !hadCopies && !d.extras().isLetter { // The failed message is counted for its letter.
 		d.conn.n.count.dropped[why.Rule().Drop].Add(1)
 	}
-	d.ensureExtras().cause = cmp.Or(d.extras().cause, why) // A stream may fail again while its outcome waits.
+	if !d.Settled || d.extra != nil { // The queue of a demoted copy may be reading that pointer.
+		d.ensureExtras().cause = cmp.Or(d.extras().cause, why) // A stream may fail again while its outcome waits.
+	}
 	d.settle(o)
 }
 

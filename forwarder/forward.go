@@ -48,6 +48,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
 		l.hold(heldMessage{d: d})
+	case l.held.watched && d.extras().orphanedAt != 0 && p.hasLostReceiver(): // Its route is about to go.
+		l.hold(heldMessage{d: d, why: heldForRoute})
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, nil)
 	case c.n.cluster.watches(c) && l.awaitsMembers(d, p):

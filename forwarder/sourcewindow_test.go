@@ -164,7 +164,10 @@ func TestMessagesThatWaitDoNotStopOthers(t *testing.T) {
 			if pass(7 * time.Second); b.state().accepted != 20 {
 				t.Errorf("got %+v", r.source())
 			}
-			b.put(keyed(c.first, 0, 500)...)
+			for range 25 { // All at once could reach a receiver that has the credit before it has answered one.
+				b.put(keyed(c.first, 0, 20)...)
+				pass(0)
+			}
 			b.wantUnsettled(7*time.Second, 60, 150) // 100, and the credit that was out
 		})
 	}
