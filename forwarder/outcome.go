@@ -93,6 +93,8 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 // severity ranks the outcomes of copies. The first of the highest speaks for the message.
 func (c *Copy) severity() int {
 	switch o := c.outcome; {
+	case o.Kind == wire.Rejected && c.in.isPulled() && !c.cause.Rule().Outage: // A retry would repeat it.
+		return 5
 	case o.Kind == wire.Rejected && o.State.Error != nil:
 		return 4
 	case o.Kind == wire.Rejected:

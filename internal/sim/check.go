@@ -133,7 +133,7 @@ func (w *world) checkOutcome(a *attempt) {
 		}
 	case a.outcome == wire.Released:
 		for _, x := range m.arrivals {
-			if x.answer != release && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
+			if !w.isReleased(x) && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
 				w.violate(releasedIsTrue, "kept", m, "was released, but %s may have kept it", x.place)
 			}
 		}
@@ -170,7 +170,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	}
 	here, all := 1, 1
 	for _, e := range earlier {
-		if f.requires(e.place) && e.answer != release && (!pulled || w.isFinalForSource(e, x, f)) {
+		if f.requires(e.place) && !w.isReleased(e) && (!pulled || w.isFinalForSource(e, x, f)) {
 			if all++; e.place == x.place {
 				here++
 			}

@@ -57,6 +57,7 @@ type route struct {
 	timeout                time.Duration
 	receiver               string // the client, if the route is a receiver's; address is then its place
 	credit                 int    // the receiver's
+	releases               bool   // the receiver's default outcome is released
 
 	// The route was added at some time in added, and removed at some time in removed.
 	added, removed span
@@ -117,6 +118,18 @@ func (h *history) blur(t time.Duration, a, b string) span {
 		}
 	}
 	return s
+}
+
+// isReleased reports whether a consumer has released a copy, by its answer or by its default outcome. That
+// holds for a copy whose link ended before the node was sure to have an answer.
+func (h *history) isReleased(x *arrival) bool {
+	return x.answer == release || slices.ContainsFunc(h.routes, func(r *route) bool {
+		if !r.releases || r.address != x.place || r.removed.to == never {
+			return false
+		}
+		_, removed := h.lifeOf(r)
+		return removed.from <= x.to
+	})
 }
 
 func (h *history) hasSilence(s span) bool {

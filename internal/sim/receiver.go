@@ -40,7 +40,7 @@ func (x *receiver) attachOptions() engine.AttachOptions {
 		source.Capabilities, x.route.pick = []wire.Symbol{"queue"}, "any"
 	}
 	if s.has("default-released") {
-		source.DefaultOutcome = release.state().Append(nil)
+		source.DefaultOutcome, x.route.releases = release.state().Append(nil), true
 	}
 	if colour := s.text("selector"); colour != "" {
 		source.Filter = wire.Map{{Key: wire.Symbol("s"), Value: wire.Described{Descriptor: wire.SelectorFilter, Value: selectorFor(colour)}}}
@@ -69,11 +69,4 @@ func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 }
 func (x *receiver) RemoteSettled(d *engine.InDelivery, _ []byte) { x.lose(d) }
 func (x *receiver) Aborted(d *engine.InDelivery)                 { x.abort(d) }
-
-// InDropped applies the default outcome.
-func (x *receiver) InDropped(d *engine.InDelivery) {
-	if held, ok := d.Context.(*heldCopy); ok && held.delivery == d && x.step.has("default-released") {
-		held.answer = release
-	}
-	x.lose(d)
-}
+func (x *receiver) InDropped(d *engine.InDelivery)               { x.lose(d) }
