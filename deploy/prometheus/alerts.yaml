@@ -150,3 +150,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees only {{ $value }} current copies of the log."
           runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+
+      - alert: FingerpostClusterStoreDegraded
+        expr: fingerpost_cluster_survivable_failures and fingerpost_cluster_store_degraded == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks replicas of the {{ $labels.store }}, which can survive {{ $value }} more failures."
+          runbook: docs/troubleshooting.md#a-member-has-a-warning
+
+      - alert: FingerpostClusterMemberDisconnected
+        expr: fingerpost_cluster_member_connected == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no AMQP connection to the member {{ $labels.member }}, and does not reach its receivers."
+          runbook: docs/troubleshooting.md#a-member-has-a-warning

@@ -253,3 +253,34 @@ tests:
             exp_annotations:
               summary: "bad sees only 2 current copies of the log."
               runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_cluster_survivable_failures{job="fingerpost", instance="good", store="chunks"}', values: 0x30}
+      - {series: 'fingerpost_cluster_survivable_failures{job="fingerpost", instance="bad", store="log"}', values: 1x30}
+      - {series: 'fingerpost_cluster_survivable_failures{job="fingerpost", instance="bad", store="chunks"}', values: 0x30}
+      - {series: 'fingerpost_cluster_store_degraded{job="fingerpost", instance="good", store="chunks"}', values: 0x30}
+      - {series: 'fingerpost_cluster_store_degraded{job="fingerpost", instance="bad", store="log"}', values: 0x30}
+      - {series: 'fingerpost_cluster_store_degraded{job="fingerpost", instance="bad", store="chunks"}', values: 1x30}
+    alert_rule_test:
+      - alertname: FingerpostClusterStoreDegraded
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, store: chunks, severity: warning}
+            exp_annotations:
+              summary: "bad lacks replicas of the chunks, which can survive 0 more failures."
+              runbook: docs/troubleshooting.md#a-member-has-a-warning
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_cluster_member_connected{job="fingerpost", instance="good", member="b"}', values: 1x24 0 1x4}
+      - {series: 'fingerpost_cluster_member_connected{job="fingerpost", instance="bad", member="b"}', values: 0x30}
+      - {series: 'fingerpost_cluster_member_connected{job="fingerpost", instance="bad", member="c"}', values: 1x30}
+    alert_rule_test:
+      - alertname: FingerpostClusterMemberDisconnected
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, member: b, severity: critical}
+            exp_annotations:
+              summary: "bad has no AMQP connection to the member b, and does not reach its receivers."
+              runbook: docs/troubleshooting.md#a-member-has-a-warning

@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"crypto/ed25519"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -129,7 +131,7 @@ func isWildcard(text string) bool {
 // openCluster gives the table the cluster's routes, if the router is a member.
 func (a *App) openCluster(name, id string) (err error) {
 	if c := &a.config; c.inCluster() {
-		a.member, err = cluster.Open(a.core, cluster.Options{Cluster: c.Cluster.Name, Name: name, NodeID: id, State: c.State, Log: a.log})
+		a.member, err = cluster.Open(a.core, cluster.Options{Cluster: c.Cluster.Name, Name: name, NodeID: id, State: c.State, Log: a.log, Routing: a.routing})
 	}
 	return err
 }
@@ -151,12 +153,36 @@ func (a *App) startCluster(name string, ready []string) error {
 	})
 }
 
-// clusterStatus returns the source of the cluster's metrics, or nil.
-func (a *App) clusterStatus() func() cluster.Status {
+// routing returns what the router tells the other members of its connections and settings.
+func (a *App) routing() cluster.Routing {
+	r := cluster.Routing{Settings: *a.settings.Load()}
+	for _, m := range a.node.Members() {
+		r.Connections = append(r.Connections, cluster.Connection{Member: m.Name, Connected: m.Connected, Reason: m.Reason})
+	}
+	return r
+}
+
+// commonSettings returns digests of the keys that make a message's fate depend on the member that it
+// enters by, unless all have the same. Releases compare them, so their form must not change.
+func (c *Config) commonSettings() map[string][]byte {
+	addresses := sha256.New()
+	for _, a := range c.Addresses {
+		fmt.Fprintf(addresses, "%d:%s %s\n", len(a.Pattern), a.Pattern, a.Distribution)
+	}
+	deadLetter := sha256.Sum256([]byte(c.DeadLetter))
+	return map[string][]byte{"addresses": addresses.Sum(nil), "deadLetter": deadLetter[:]}
+}
+
+// clusterMetrics returns the source of the cluster's metrics, or nil.
+func (a *App) clusterMetrics() func() web.Cluster {
 	if a.member == nil {
 		return nil
 	}
-	return a.member.Status
+	return func() web.Cluster {
+		c := web.Cluster{Status: a.member.Status(), Others: a.node.Members()}
+		c.Log, c.Chunks = a.member.Redundancy()
+		return c
+	}
 }
 
 // closeState closes NATS and the state directory, when nothing else uses them.

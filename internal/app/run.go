@@ -58,6 +58,8 @@ type App struct {
 	backups    *backup.Service
 	secret     *secrets
 
+	settings atomic.Pointer[map[string][]byte] // Config.commonSettings of the configuration in force
+
 	ready   atomic.Bool        // tables are loaded, listeners are open, and the end has not begun
 	cancel  context.CancelFunc // of the watch
 	running sync.WaitGroup
@@ -194,6 +196,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
 	a.useAddresses(&c)
+	a.settings.Store(new(c.commonSettings()))
 	a.relay = relay.New(core, relay.Options{
 		Busy: time.Duration(c.Relay.Busy), MaxData: int(c.Relay.MaxData), MaxMessage: int(c.Relay.MaxMessage), Connections: c.Limits.Connections,
 		Origins: c.HTTP.Origins, Memory: a.Budget().Account("relay"), Log: log,
@@ -332,7 +335,7 @@ func (a *App) listen() (lines []string, err error) {
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),
 			Metrics: web.Metrics{
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
-				Memory: a.Budget(), Cluster: a.clusterStatus(), Sources: a.node.Sources,
+				Memory: a.Budget(), Cluster: a.clusterMetrics(), Sources: a.node.Sources,
 			},
 		})
 		if err != nil {
@@ -389,6 +392,7 @@ func (a *App) Reload() error {
 	a.secret.use(c, secured)
 	a.events.CloseUntrusted()
 	_ = a.node.SetDeadLetter(c.DeadLetter) // The configuration was validated.
+	a.settings.Store(new(c.commonSettings()))
 	a.mesh.SetAdmins(c.Mesh.Admins, c.Mesh.Tenants)
 	a.config.Tables, a.config.ShutdownGrace, a.config.Listeners, a.config.HTTP = c.Tables, c.ShutdownGrace, c.Listeners, c.HTTP
 	return a.node.SetSources(c.sources())

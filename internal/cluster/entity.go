@@ -9,7 +9,7 @@ func (memberEntity) Type() string { return "member" }
 
 func (memberEntity) Attributes() []string {
 	return []string{"state", "revision", "checksum", "reason", "warning", "advertise", "nodeId", "self", "applied", "lag", "replicas",
-		"logSurvives", "chunksSurvive"}
+		"logSurvives", "chunksSurvive", "connected", "disconnected"}
 }
 
 func (memberEntity) Operations() []string { return []string{"RESEED", "JOIN", "REMOVE"} }
@@ -23,6 +23,9 @@ func (e memberEntity) List() (list []admin.Entity) {
 		}
 		if r.HasSurvival {
 			member["logSurvives"], member["chunksSurvive"] = uint64(max(r.LogSurvives, 0)), uint64(max(r.ChunksSurvive, 0))
+		}
+		if r.Routing != nil {
+			member["connected"], member["disconnected"] = r.Routing.members(true), r.Routing.members(false)
 		}
 		list = append(list, member)
 	}

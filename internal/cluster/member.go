@@ -29,6 +29,9 @@ type Options struct {
 
 	// SnapshotEvery is how many small entries lead to a snapshot; 0 is 1000.
 	SnapshotEvery int
+
+	// Routing, unless it is nil, is called for each report after Start. The caller may change the result.
+	Routing func() Routing
 }
 
 // Directory returns the directory of the shared table in a state directory.

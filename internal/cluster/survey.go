@@ -55,6 +55,8 @@ type Report struct {
 	Reseeding      bool   `cbor:"12,keyasint,omitempty"`
 
 	FormatVersion uint32 `cbor:"13,keyasint,omitempty"` // the last one of routes that it reads; see format.go
+
+	Routing *Routing `cbor:"14,keyasint,omitempty"` // nil from a silent member, or an older release
 }
 
 // editedAt returns when a revision was made, in nanoseconds since 1970, or 0. That tells two tables at
@@ -87,6 +89,7 @@ func (m *Member) report(q question) Report {
 	r := Report{Peer: m.self, Status: m.status, Instance: m.instance, Roster: m.roster, Reseeding: m.reseeding, FormatVersion: routetable.LatestFormatVersion()}
 	r.Disputes = r.State == StateDiverged && r.Applied > 0 && !m.disputed
 	m.mu.Unlock()
+	m.reportRouting(&r)
 	if q.Compare {
 		r.HasAskersEdits, _ = hasEdit(m.shared, q.Revision, q.EditedAt)
 	} else {
@@ -166,6 +169,7 @@ func (m *Member) Reports() []Report {
 		answers[0].warn("it has not joined, so its list of the members may be incomplete; it also shows the routers that answer through NATS")
 	}
 	reports := m.reportMembers(answers)
+	warnOfSettings(reports)
 	for _, r := range answers {
 		isShown := slices.ContainsFunc(reports, func(shown Report) bool { return shown.Instance == r.Instance })
 		if isShown || r.State == StateRemoved && own.hasRemoved(r.NodeID) {

@@ -25,9 +25,10 @@ func clusterStatusCommand(r *run) *cobra.Command {
 	v := &view{columns: []viewColumn{
 		{"NAME", "name", false}, {"STATE", "state", false}, {"REVISION", "revision", false}, {"CHECKSUM", "checksum", false}, {"LAG", "lag", false},
 		{"ADVERTISE", "advertise", false}, {"APPLIED", "applied", true}, {"REPLICAS", "replicas", true}, {"NODE-ID", "nodeId", true},
+		{"CONNECTED", "connected", false}, {"LOG-SURVIVES", "logSurvives", false}, {"CHUNKS-SURVIVE", "chunksSurvive", false},
 	}}
 	return &cobra.Command{
-		Use: "status", Short: "list the members, with the state, revision and checksum of each", Args: arguments(cobra.NoArgs),
+		Use: "status", Short: "list the members, with the state, revision, checksum and connections of each", Args: arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			m, err := r.caller(c.Context())
 			if err != nil {
@@ -45,12 +46,30 @@ func clusterStatusCommand(r *run) *cobra.Command {
 						p.line(e.text("name") + ": " + oneLine(reason))
 					}
 					if warning := e.text("warning"); warning != "" {
-						p.line(e.text("name") + ": warning: " + oneLine(warning))
+						p.line(e.text("name") + ": warning: " + cell(oneLine(warning)))
 					}
 				}
 			})
 		},
 	}
+}
+
+// reportedCell shows a number or a list of names, which a silent or older member does not report.
+func reportedCell(value any) string {
+	list, isList := value.([]any)
+	switch {
+	case value == nil:
+		return "-"
+	case !isList:
+		return fmt.Sprint(value)
+	case len(list) == 0:
+		return "none"
+	}
+	names := make([]string, len(list))
+	for i, name := range list {
+		names[i] = fmt.Sprint(name)
+	}
+	return strings.Join(names, ",")
 }
 
 // explainNoCluster rewords the answer of a router that has no entity type member.

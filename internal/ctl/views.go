@@ -179,6 +179,8 @@ func attributeCell(e entity, attribute string) string {
 		}
 	case "limited":
 		return strings.TrimSuffix(text, "false")
+	case "connected", "logSurvives", "chunksSurvive":
+		return reportedCell(e[attribute])
 	}
 	return text
 }

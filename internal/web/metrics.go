@@ -32,7 +32,14 @@ type Metrics struct {
 	Relay    func() relay.Stats
 	Events   func() events.Stats
 	Memory   *forwarder.Budget
-	Cluster  func() cluster.Status
+	Cluster  func() Cluster
+}
+
+// Cluster is a member's view of its cluster.
+type Cluster struct {
+	cluster.Status
+	Log, Chunks cluster.Redundancy
+	Others      []forwarder.MemberState
 }
 
 // File is a table file.
@@ -158,7 +165,7 @@ func collectSources(sources []forwarder.SourceState, put func(d metric, v float6
 }
 
 // collectCluster gives the series of a member.
-func collectCluster(s cluster.Status, put func(d metric, v float64, labels ...string)) {
+func collectCluster(s Cluster, put func(d metric, v float64, labels ...string)) {
 	oneIf := map[bool]float64{true: 1}
 	put(clusterQuorum, oneIf[s.Quorum])
 	put(clusterLag, float64(s.Lag))
@@ -169,6 +176,13 @@ func collectCluster(s cluster.Status, put func(d metric, v float64, labels ...st
 	put(clusterFailedEdits, float64(s.Unknown), "unknown")
 	for _, state := range cluster.States() {
 		put(clusterState, oneIf[s.State == state], string(state))
+	}
+	for store, r := range map[string]cluster.Redundancy{"log": s.Log, "chunks": s.Chunks} {
+		put(clusterSurvives, float64(r.Survives), store)
+		put(clusterDegraded, oneIf[r.Degraded], store)
+	}
+	for _, other := range s.Others {
+		put(clusterConnected, oneIf[other.Connected], other.Name)
 	}
 }
 
@@ -217,6 +231,9 @@ var (
 	clusterApplied     = metric{"cluster_applied_entry", "Sequence number of the last entry of the log that this router has applied.", prometheus.GaugeValue, nil}
 	clusterMembers     = metric{"cluster_members", "Members of the cluster, running or not.", prometheus.GaugeValue, nil}
 	clusterReplicas    = metric{"cluster_log_replicas", "NATS servers that are reachable and have the whole log.", prometheus.GaugeValue, nil}
+	clusterSurvives    = metric{"cluster_survivable_failures", "How many more NATS servers can fail before the `log`, or the store of `chunks` for large edits, has no majority.", prometheus.GaugeValue, []string{"store"}}
+	clusterDegraded    = metric{"cluster_store_degraded", "1 while the status warns that the `log` or the `chunks` lack replicas, else 0.", prometheus.GaugeValue, []string{"store"}}
+	clusterConnected   = metric{"cluster_member_connected", "1 if this router has an AMQP connection to that member, and so reaches its receivers, else 0.", prometheus.GaugeValue, []string{"member"}}
 	clusterState       = metric{"cluster_state", "1 for the state that this router is in, else 0. It takes edits only in `ok`.", prometheus.GaugeValue, []string{"state"}}
 	clusterFailedEdits = metric{"cluster_edits_failed_total", "Edits that the state of the cluster made `refused`, or `unknown` in their outcome.", prometheus.CounterValue, []string{"outcome"}}
 )

@@ -78,6 +78,9 @@ func judgeMember(e admin.Entity) problem {
 	if state := attribute(e, "state"); state != "ok" {
 		return problem{Severity: severityError, State: state, Reason: attribute(e, "reason")}
 	}
+	if warning := attribute(e, "warning"); warning != "" {
+		return problem{Severity: severityWarning, State: "warning", Reason: warning}
+	}
 	return problem{}
 }
 

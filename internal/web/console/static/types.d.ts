@@ -73,7 +73,7 @@ interface Connection extends Entity {
 interface Link extends Entity { connection: number; container: string; class: string; address: string; credit: number; inFlight: number; messages: number }
 interface Peer extends Entity { class: string; state: string; remote: string; waiting: number }
 interface Unrouted extends Entity { address: string; reason: string; count: number; last: string }
-interface Member extends Entity { state: string; revision: number; checksum: string; advertise: string; reason: string; warning: string; self: boolean; lag: number }
+interface Member extends Entity { state: string; revision: number; checksum: string; advertise: string; reason: string; warning: string; self: boolean; lag: number; connected?: string[] | null; disconnected?: string[] | null; logSurvives?: number | null; chunksSurvive?: number | null }
 
 interface Outbound { depth: number; slow: boolean; sent: number; stalledSeconds?: number | null }
 interface Missed { hop: string; count: number; last: string }

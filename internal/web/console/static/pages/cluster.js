@@ -3,6 +3,14 @@ import { count } from "../format.js";
 import { useListing } from "../hooks.js";
 import { Card, chip, code, failure, Heading, html, Listing, soft, table } from "../ui.js";
 
+/** @param {Member} m */
+const connections = (m) =>
+  m.connected &&
+  html`${m.connected.map((name) => html`${chip(name, "good")} `)}${m.disconnected?.map((name) => html`${chip(`not ${name}`, "error")} `)}`;
+
+/** @param {Member} m */
+const survives = (m) => typeof m.logSurvives === "number" && `log ${m.logSurvives}, chunks ${m.chunksSurvive}`;
+
 export function Cluster() {
   /** @type {import("../api.js").Polled<Member[]>} */
   const members = usePoll(url("cluster"));
@@ -14,7 +22,9 @@ export function Cluster() {
       ${failure(members.error)}
       ${table(members.data, (m) => m.name, "This router is not a member of a cluster.", [
         ["Member", (m) => html`<b>${m.name}</b> ${m.self && soft("this router")}`, "wide"],
-        ["State", (m) => chip(m.state)],
+        ["State", (m) => html`${chip(m.state)} ${m.warning && chip("warning", "warning")}`],
+        ["Connected to", connections],
+        ["Survives failures", survives],
         ["Reason", (m) => soft([m.reason, m.warning].filter(Boolean).join("; ")), "wide"],
         ["Address", (m) => m.advertise && code(m.advertise)],
         ["Revision", (m) => m.state !== "unreachable" && count(m.revision), "number"],

@@ -68,7 +68,7 @@ function Picture({ graph, found }) {
 const memberNode = (m) => ({
   label: m.self ? `${m.name} (this router)` : m.name,
   note: m.state === "unreachable" ? m.state : `${m.state} · revision ${m.revision}`,
-  tone: toneOf(m.state),
+  tone: m.state === "ok" && m.warning ? "warning" : toneOf(m.state),
   rate: 0,
 });
 

@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/nats"
+)
+
+// Routing is what a router reports of its part in the address space. The log knows nothing of it.
+type Routing struct {
+	Connections []Connection `cbor:"1,keyasint"` // one for each other member
+
+	// Settings has a digest of each configuration key that should be the same at all members.
+	Settings map[string][]byte `cbor:"2,keyasint"`
+}
+
+// Connection is the AMQP connection that a router keeps to another member.
+type Connection struct {
+	Member    string `cbor:"1,keyasint"`
+	Connected bool   `cbor:"2,keyasint"`
+	Reason    string `cbor:"3,keyasint,omitempty"` // why not
+}
+
+// members returns the names of the members that the router is connected to, or else of the others.
+func (x *Routing) members(connected bool) []any {
+	names := []any{}
+	for _, c := range x.Connections {
+		if c.Connected == connected {
+			names = append(names, c.Member)
+		}
+	}
+	return names
+}
+
+// reportRouting adds the router's Routing to its report. The router words the warnings itself, so
+// that a member of an older release shows them too.
+func (m *Member) reportRouting(r *Report) {
+	if m.o.Routing == nil {
+		return
+	}
+	r.Routing = new(m.o.Routing())
+	for i := range slices.Backward(r.Routing.Connections) {
+		c := &r.Routing.Connections[i]
+		if c.Connected {
+			continue
+		}
+		// The reason may quote the other end, and CBOR refuses a text that is not UTF-8.
+		c.Reason = fmt.Sprintf("%.300s", strings.ToValidUTF8(c.Reason, "?"))
+		r.warn(fmt.Sprintf("it has no AMQP connection to %s, whose receivers are out of its reach (%s)", c.Member, c.Reason))
+	}
+}
+
+// warnOfSettings warns at each router that has a setting which most of the others do not share. A
+// router that does not report a setting is not compared.
+func warnOfSettings(reports []Report) {
+	for i := range reports {
+		r := &reports[i]
+		if r.Routing == nil {
+			continue
+		}
+		for _, key := range slices.Backward(slices.Sorted(maps.Keys(r.Routing.Settings))) {
+			if same, others := compareSetting(reports, key, r.Routing.Settings[key]); same <= len(others) {
+				r.warn(fmt.Sprintf("its key %s differs from that of %s: give all members the same, and reload them", key, strings.Join(others, ", ")))
+			}
+		}
+	}
+}
+
+// compareSetting returns how many routers have a value, and the names of those that have another.
+func compareSetting(reports []Report, key string, value []byte) (same int, others []string) {
+	for _, r := range reports {
+		if r.Routing == nil {
+			continue
+		}
+		switch theirs, reported := r.Routing.Settings[key]; {
+		case !reported:
+		case slices.Equal(theirs, value):
+			same++
+		default:
+			others = append(others, r.Name)
+		}
+	}
+	slices.Sort(others)
+	return same, others
+}
+
+// Redundancy is the state of the replicas of the log, or of the chunk store.
+type Redundancy struct {
+	Survives int  // how many more NATS servers can fail
+	Degraded bool // the status warns that replicas are missing
+}
+
+// Redundancy returns the member's view of the replicas.
+func (m *Member) Redundancy() (log, chunks Redundancy) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	isDegraded := func(p nats.Part) bool { return m.warnings[warningReplicas+warningKind(p)] != "" }
+	return Redundancy{m.status.LogSurvives, isDegraded(nats.Entries)}, Redundancy{m.status.ChunksSurvive, isDegraded(nats.Chunks)}
+}
