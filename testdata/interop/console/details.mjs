@@ -102,6 +102,17 @@ await withConsole(url, async (page) => {
   await visit(page, "Routes");
   await row("broker/down").getByText("edit its file").waitFor();
 
+  // A member shows whom it reaches, and one of an older release claims nothing.
+  const member = { state: "ok", revision: 1, lag: 0, checksum: "", advertise: "", reason: "", warning: "" };
+  const members = [
+    { ...member, name: "east-1", warning: "<b>no AMQP</b>", connected: ["x"], disconnected: ["y"], logSurvives: 1, chunksSurvive: 0 },
+    { ...member, name: "east-2" },
+  ];
+  await page.route("**/api/v1/cluster", (route) => route.fulfill({ json: members }));
+  await visit(page, "Cluster");
+  for (const text of ["not y", "log 1, chunks 0", "<b>no AMQP</b>"]) await row("east-1").getByText(text).waitFor();
+  assert.doesNotMatch(await row("east-2").innerText(), /warning|chunks|undefined/);
+
   // The overview does not call a router healthy that no longer answers.
   await visit(page, "Overview");
   await sees("hop blocked");

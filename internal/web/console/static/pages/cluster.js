@@ -6,7 +6,7 @@ import { Card, chip, code, failure, Heading, html, Listing, soft, table } from "
 /** @param {Member} m */
 const connections = (m) =>
   m.connected &&
-  html`${m.connected.map((name) => html`${chip(name, "good")} `)}${m.disconnected?.map((name) => html`${chip(`not ${name}`, "error")} `)}`;
+  html`${m.connected.map((name) => html`${chip(name, "ok")} `)}${m.disconnected?.map((name) => html`${chip(`not ${name}`, "error")} `)}`;
 
 /** @param {Member} m */
 const survives = (m) => typeof m.logSurvives === "number" && `log ${m.logSurvives}, chunks ${m.chunksSurvive}`;
@@ -22,7 +22,7 @@ export function Cluster() {
       ${failure(members.error)}
       ${table(members.data, (m) => m.name, "This router is not a member of a cluster.", [
         ["Member", (m) => html`<b>${m.name}</b> ${m.self && soft("this router")}`, "wide"],
-        ["State", (m) => html`${chip(m.state)} ${m.warning && chip("warning", "warning")}`],
+        ["State", (m) => html`${chip(m.state)} ${m.warning && chip("warning")}`],
         ["Connected to", connections],
         ["Survives failures", survives],
         ["Reason", (m) => soft([m.reason, m.warning].filter(Boolean).join("; ")), "wide"],
