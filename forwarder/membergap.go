@@ -20,8 +20,13 @@ import (
 const gapAddress = "$gap"
 
 // missedValue names the value in the state directory that lists the members whose receivers have missed
-// messages. It is a JSON object of their names and processes.
+// messages. It is a storedMissed as JSON.
 const missedValue = "missed-members"
+
+type storedMissed struct {
+	Version int               `json:"version"` // 1
+	Members map[string]string `json:"members"` // lack.process, by name
+}
 
 // gaps is what the node knows of the gaps that it has made, or may have suffered. cluster.mu guards it.
 type gaps struct {
@@ -46,17 +51,19 @@ type observer struct {
 
 // readMissed reads what earlier processes have left. The caller holds x.mu.
 func (x *cluster) readMissed() {
-	var missed map[string]string
+	var stored storedMissed
 	data, err := x.n.table.ReadValue(missedValue)
 	if err == nil {
-		err = json.Unmarshal(data, &missed)
+		if err = json.Unmarshal(data, &stored); err == nil && stored.Version != 1 {
+			err = fmt.Errorf("it has the unknown version %d", stored.Version)
+		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		x.n.log.Warn("the list of members whose receivers have missed messages cannot be read: all will be told of a gap", "error", err)
 		x.hasRouted = true
 	}
 	x.lacking = map[string]*lack{}
-	for name, process := range missed {
+	for name, process := range stored.Members {
 		x.lacking[name] = &lack{process: process, earlier: true}
 	}
 }
@@ -69,7 +76,7 @@ func (x *cluster) storeMissed() {
 			missed[name] = l.process
 		}
 	}
-	data, _ := json.Marshal(missed) // Its types cannot fail.
+	data, _ := json.Marshal(storedMissed{1, missed}) // Its types cannot fail.
 	if err := x.n.table.WriteValue(missedValue, data); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		x.n.log.Error("the list of members whose receivers have missed messages cannot be written: after a restart they will not be told", "error", err)
 	}

@@ -1,0 +1,304 @@
+package forwarder_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// splitNetwork passes nothing on the connections that it has dialled while it is split. Those connections
+// never recover.
+type splitNetwork struct {
+	forwarder.Network
+	isSplit atomic.Bool
+}
+
+type splitConn struct {
+	net.Conn
+	n      *splitNetwork
+	isDead atomic.Bool
+}
+
+func (n *splitNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if n.isSplit.Load() {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	c, err := n.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return &splitConn{Conn: c, n: n}, nil
+}
+
+func (c *splitConn) dead() bool {
+	c.isDead.CompareAndSwap(false, c.n.isSplit.Load())
+	return c.isDead.Load()
+}
+
+func (c *splitConn) Write(p []byte) (int, error) {
+	if c.dead() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func (c *splitConn) Read(p []byte) (int, error) {
+	for {
+		if n, err := c.Conn.Read(p); err != nil || !c.dead() {
+			return n, err
+		}
+	}
+}
+
+// pair is two members, a and b, that the test can split.
+type pair struct {
+	cluster
+	t       *testing.T
+	network *splitNetwork
+	options forwarder.Options
+	state   [2]string
+}
+
+func startPair(t *testing.T, o forwarder.Options) *pair {
+	p := &pair{t: t, cluster: make(cluster, 2), network: &splitNetwork{Network: networkOf(t)}, options: o, state: [2]string{t.TempDir(), t.TempDir()}}
+	p.options.Network = p.network
+	for i := range 2 {
+		p.open(i, forwarder.NewID(), "127.0.0.1:0")
+	}
+	p.introduce()
+	return p
+}
+
+// open starts a member on its state directory.
+func (p *pair) open(i int, id, address string) {
+	table, err := routetable.Open(p.state[i], nil)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	o := p.options
+	o.ID = id
+	n := forwarder.New(admin.New(table, admin.Options{}), o)
+	n.AwaitMembers()
+	at, err := n.Listen(address)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	r := &router{t: p.t, node: n, table: table, url: "amqp://" + at.String(), hop: at.String()}
+	p.cluster[i] = r
+	p.t.Cleanup(func() { r.stop(time.Second) })
+}
+
+func (r *router) stop(grace time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), grace)
+	defer cancel()
+	r.node.Stop(ctx)
+	r.table.Close()
+}
+
+func (p *pair) restart(i int, isReplaced bool) {
+	old := p.cluster[i]
+	old.stop(time.Second)
+	id := old.node.ID()
+	if isReplaced {
+		id, p.state[i] = forwarder.NewID(), p.t.TempDir()
+	}
+	p.open(i, id, old.hop)
+	if err := p.cluster[i].node.SetMembers(memberName(i), keyOf(memberName(i)), p.list()); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// ending returns why the hand's link has ended, or "".
+func (h *hand) ending() (text string) {
+	h.conn.Do(func() {
+		if h.detached != nil {
+			text = fmt.Sprint(h.detached)
+		}
+	})
+	return text
+}
+
+func (h *hand) isToldOfGap() bool {
+	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "fingerpost:gap")
+}
+
+func TestASilentMemberIsAHopThatIsDown(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		a, b := p.cluster[0], p.cluster[1]
+		subscriber, leaver := b.accepting("topic:t"), b.accepting("left")
+		b.recv("work", asQueue).accepts()
+		worker := a.recv("work", asQueue)
+		p.agree()
+		p.network.isSplit.Store(true)
+		pass(8 * time.Second)
+		leaver.close()
+		if m := a.node.Members(); len(m) != 1 || m[0].Connected || m[0].Reason == "" {
+			t.Errorf("got %+v", m)
+		}
+
+		s := a.send("")
+		x := s.put(body("topic:t", 1), false)
+		worker.accepts()
+		s.mustSend(body("work", 1), "accepted")
+		if pass(10 * time.Second); x.answers != 0 {
+			t.Fatalf("a copy for the silent member has ended %s", x)
+		}
+		p.network.isSplit.Store(false)
+		if got := s.outcome(x); got != "accepted" || subscriber.arrived() != 1 {
+			t.Errorf("got %s, and %d messages", got, subscriber.arrived())
+		}
+		p.agree()
+		if pass(time.Minute); subscriber.ending() != "" || !a.node.Members()[0].Connected {
+			t.Errorf("got %q, and %+v", subscriber.ending(), a.node.Members())
+		}
+	})
+}
+
+func TestACopyThatWaitsForAForgottenMemberIsNotAccepted(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{ForgetAfter: 10 * time.Second})
+		p.cluster[1].accepting("topic:t")
+		p.agree()
+		p.network.isSplit.Store(true)
+		pass(8 * time.Second)
+		s := p.cluster[0].send("topic:t")
+		if got := s.outcome(s.put(body("", 1), false)); got != "released" || len(p.cluster[0].routesOf("member:")) != 0 {
+			t.Errorf("got %s, and the routes %q", got, p.cluster[0].routesOf("member:"))
+		}
+	})
+}
+
+func TestAGapIsReportedIfAndOnlyIfAMemberMayHaveMadeOne(t *testing.T) {
+	const long = 45 * time.Second
+	for name, c := range map[string]struct {
+		forgetAfter, split          time.Duration
+		accepts, restarts, replaced bool
+		want                        bool
+	}{
+		"a long partition":                    {split: long, accepts: true, want: true},
+		"forgetting at once":                  {forgetAfter: -1, split: 8 * time.Second, accepts: true, want: true},
+		"nothing accepted":                    {split: long},
+		"a restart after accepting":           {split: long, accepts: true, restarts: true, want: true},
+		"a restart after accepting nothing":   {split: long, restarts: true},
+		"a plain restart":                     {accepts: true, restarts: true},
+		"a plain replacement":                 {accepts: true, restarts: true, replaced: true},
+		"a replacement that cannot know what": {split: long, restarts: true, replaced: true, want: true},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			p := startPair(t, forwarder.Options{ForgetAfter: c.forgetAfter})
+			b := p.cluster[1]
+			subscriber, worker, tap := b.accepting("topic:t"), b.recv("work", asQueue), b.recv("seen", withCapability("fingerpost:tap"))
+			p.agree()
+			p.network.isSplit.Store(c.split > 0)
+			if pass(c.split); c.accepts {
+				p.cluster[0].send("").mustSend(body("topic:t", 1), "accepted")
+			}
+			if c.restarts {
+				p.restart(0, c.replaced)
+			}
+			p.network.isSplit.Store(false)
+			if pass(15 * time.Second); subscriber.isToldOfGap() != c.want || worker.ending()+tap.ending() != "" {
+				t.Fatalf("the subscriber has %q, the worker %q and the tap %q", subscriber.ending(), worker.ending(), tap.ending())
+			}
+
+			next := b.accepting("topic:t")
+			p.agree()
+			p.restart(0, false)
+			if pass(15 * time.Second); next.ending() != "" {
+				t.Errorf("the gap was told again: %s", next.ending())
+			}
+		})
+	}
+}
+
+func TestAMemberThatHasNotJoinedAcceptsNothingForWantOfAReceiver(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		subscriber := p.cluster[1].accepting("topic:t")
+		p.network.isSplit.Store(true)
+		p.restart(0, false)
+		a := p.cluster[0]
+		a.accepting("own")
+		s := a.send("")
+		x := s.put(body("topic:t", 1), false)
+		if pass(10 * time.Second); a.node.Joined() || x.answers != 0 {
+			t.Fatalf("joined is %v, and the message has ended %s", a.node.Joined(), x)
+		}
+		p.network.isSplit.Store(false)
+		if got := s.outcome(x); got != "accepted" || subscriber.arrived() != 1 || !a.node.Joined() || subscriber.ending() != "" {
+			t.Errorf("got %s, %d messages, and %q", got, subscriber.arrived(), subscriber.ending())
+		}
+
+		p.network.isSplit.Store(true)
+		p.restart(0, false)
+		a = p.cluster[0]
+		a.accepting("own")
+		if a.send("own").mustSend(body("", 1), "accepted"); a.node.Joined() {
+			t.Error("it has given up too early")
+		}
+		if pass(30 * time.Second); !a.node.Joined() {
+			t.Error("it has not given up")
+		}
+	})
+}
+
+func TestAMemberThatShutsDownSendsItsClientsAway(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		a, b := p.cluster[0], p.cluster[1]
+		idle, sender, busy := b.accepting("topic:idle"), b.send("q"), b.recv("topic:busy")
+		busy.credit(10)
+		p.agree()
+		s := a.send("")
+		first := s.put(body("topic:busy", 1), false)
+		held := busy.message(0)
+		go b.stop(time.Minute)
+		if pass(100 * time.Millisecond); idle.ending() == "" || sender.ending() == "" || busy.ending() != "" {
+			t.Fatalf("the idle receiver has %q, the sender %q and the busy receiver %q", idle.ending(), sender.ending(), busy.ending())
+		}
+		second := s.put(body("topic:busy", 2), false)
+		if pass(5 * time.Second); second.answers != 0 {
+			t.Fatalf("a message has ended %s while the receiver's link is open", second)
+		}
+		busy.accept(held)
+		if got := s.outcome(first); got != "accepted" {
+			t.Errorf("the message in flight: got %s", got)
+		}
+		if pass(time.Second); busy.ending() == "" || second.answers == 0 || len(a.routesOf("member:")) != 0 {
+			t.Errorf("the receiver has %q, the next message is %s, and the routes are %q", busy.ending(), second, a.routesOf("member:"))
+		}
+	})
+}
+
+func TestTheStoredListOfGapsOpens(t *testing.T) {
+	for stored, want := range map[string]bool{
+		`{"version":1,"members":{"b":""}}`:                 true,
+		`{"version":1,"members":{"b":"0123456789abcdef"}}`: false, // That was another process.
+		`{"version":1,"members":{}}`:                       false,
+		`{"version":2}`:                                    true,
+		`damaged`:                                          true,
+	} {
+		runSimulated(t, stored, func(t *testing.T) {
+			p := startPair(t, forwarder.Options{})
+			subscriber := p.cluster[1].accepting("topic:t")
+			p.agree()
+			if err := p.cluster[0].table.WriteValue("missed-members", []byte(stored)); err != nil {
+				t.Fatal(err)
+			}
+			p.restart(0, false)
+			if pass(5 * time.Second); subscriber.isToldOfGap() != want {
+				t.Errorf("the subscriber has %q", subscriber.ending())
+			}
+		})
+	}
+}
