@@ -23,6 +23,7 @@ type faultRun struct {
 	sites   []*site
 	network *siteNetwork
 	load    *clusterLoad
+	copies  *copyTraffic
 }
 
 // siteFault harms a site, and returns what heals it.
@@ -36,17 +37,12 @@ var siteFaults = []siteFault{
 		s.each((*process).kill)
 		return s.start
 	}},
-	{"a pause", func(r *faultRun, s *site) func() {
-		s.signal(syscall.SIGSTOP)
-		resume := func() { s.signal(syscall.SIGCONT) }
-		r.t.Cleanup(resume)
-		return resume
-	}},
+	{"a pause", (*faultRun).pause},
 	{"a partition", func(r *faultRun, s *site) func() {
 		r.network.isolate(s.name)
 		return func() {
 			r.awaitIsolation(s)
-			r.network.isolate("")
+			r.network.heal()
 		}
 	}},
 	{"a truncated JetStream directory", func(r *faultRun, s *site) func() {
@@ -63,24 +59,35 @@ var siteFaults = []siteFault{
 	}},
 }
 
+// restart is the only fault that never causes a gap.
+var restart = siteFault{"a restart", func(_ *faultRun, s *site) func() {
+	s.each((*process).stop)
+	return s.start
+}}
+
+func (r *faultRun) pause(s *site) (resume func()) {
+	s.signal(syscall.SIGSTOP)
+	resume = func() { s.signal(syscall.SIGCONT) }
+	r.t.Cleanup(resume)
+	return resume
+}
+
 // One site after the other suffers a fault, while all three take edits and messages. The other two go
 // on meanwhile. The edits are linearizable, and nothing that was acknowledged or accepted is lost.
+// A receiver of copies gets every accepted message, or is told of the gap.
 func TestClusterUnderFaults(t *testing.T) {
 	eachNATS(t, func(r *faultRun) {
 		for _, i := range r.random.Perm(len(siteFaults)) {
-			r.suffer(siteFaults[i], r.sites[r.random.IntN(len(r.sites))])
+			r.suffer(siteFaults[i], r.anySite())
 		}
 	})
 }
 
 // The manual's procedure for an upgrade: restart one member, wait until all are well, and go on.
 func TestClusterIsRestartedOneByOneUnderLoad(t *testing.T) {
-	runFaults(t, false, func(r *faultRun) {
+	runFaults(t, siteOptions{}, func(r *faultRun) {
 		for _, s := range r.sites {
-			r.suffer(siteFault{"a restart", func(*faultRun, *site) func() {
-				s.each((*process).stop)
-				return s.start
-			}}, s)
+			r.suffer(restart, s)
 		}
 	})
 }
@@ -89,49 +96,80 @@ func eachNATS(t *testing.T, faults func(*faultRun)) {
 	for name, external := range map[string]bool{"embedded": false, "external": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			runFaults(t, external, faults)
+			runFaults(t, siteOptions{external: external}, faults)
 		})
 	}
 }
 
-func runFaults(t *testing.T, external bool, faults func(*faultRun)) {
+func startFaultRun(t *testing.T, o siteOptions) *faultRun {
 	r := &faultRun{t: t, random: rand.New(rand.NewPCG(rand.Uint64(), 0)), network: newSiteNetwork(t)}
-	r.sites = startSites(t, r.network, external)
+	r.sites = startSites(t, r.network, o)
 	r.awaitHealth()
+	return r
+}
+
+func runFaults(t *testing.T, o siteOptions, faults func(*faultRun)) {
+	r := startFaultRun(t, o)
 	first := r.awaitAgreement()
 	r.load = startClusterLoad(t, r.sites)
 	r.awaitProgress(r.sites, true)
+	r.startCopies()
 	faults(r)
+	r.copies.finish()
 	r.load.finish()
 	last := r.awaitAgreement()
 	r.load.checkMessages()
 	r.load.checkEdits(first, last, r.readTable())
 }
 
+func (r *faultRun) anySite() *site { return r.sites[r.random.IntN(len(r.sites))] }
+
+func (r *faultRun) without(s *site) []*site {
+	return slices.DeleteFunc(slices.Clone(r.sites), func(other *site) bool { return other == s })
+}
+
+func (r *faultRun) note(fault string, victim *site) {
+	r.t.Helper()
+	r.t.Logf("%s: %s at %s", clockTime(time.Now()), fault, victim.name)
+}
+
 func (r *faultRun) suffer(f siteFault, victim *site) {
-	began := time.Now()
-	r.t.Logf("%s: %s at %s", began.Format(time.TimeOnly), f.name, victim.name)
+	began, before := time.Now(), victim.process
+	r.note(f.name, victim)
 	heal := f.inject(r, victim)
-	r.awaitProgress(slices.DeleteFunc(slices.Clone(r.sites), func(s *site) bool { return s == victim }), true)
+	r.awaitProgress(r.without(victim), true)
 	tolerated := time.Since(began)
 	heal()
 	r.awaitProgress(r.sites, true)
 	r.awaitHealth()
 	r.t.Logf("the others went on after %.1f s, and all after %.1f s", tolerated.Seconds(), time.Since(began).Seconds())
+	var allowed allowance
+	if victim.process != before {
+		allowed.ended = victim
+	}
+	if f.name != restart.name {
+		allowed.gaps = r.sites
+	}
+	r.checkPromise(allowed)
 }
 
 // await waits until a condition holds. The condition also returns what it saw.
 func (r *faultRun) await(what string, holds func() (bool, any)) {
 	r.t.Helper()
+	r.awaitWithin(recoveryPatience, what, holds)
+}
+
+func (r *faultRun) awaitWithin(limit time.Duration, what string, holds func() (bool, any)) {
+	r.t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(recoveryPatience); ; <-tick.C {
+	for deadline := time.Now().Add(limit); ; <-tick.C {
 		ok, seen := holds()
 		if ok {
 			return
 		}
 		if time.Now().After(deadline) {
-			r.t.Fatalf("not within %v: %s: %+v", recoveryPatience, what, seen)
+			r.t.Fatalf("not within %v: %s: %+v", limit, what, seen)
 		}
 	}
 }

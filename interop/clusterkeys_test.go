@@ -20,7 +20,7 @@ func TestNoMembersPrivateKeyCrossesTheNetwork(t *testing.T) {
 			t.Parallel()
 			r := &faultRun{t: t, network: newSiteNetwork(t)}
 			r.network.recording = true
-			r.sites = startSites(t, r.network, external)
+			r.sites = startSites(t, r.network, siteOptions{external: external})
 			r.awaitAgreement()
 			keys := []ed25519.PrivateKey{r.sites[0].key(), r.sites[1].key(), r.sites[2].key()}
 			r.await("the log is reseeded", func() (bool, any) {

@@ -239,7 +239,7 @@ func startFlow(s *rawSender, to string, atLeast int) *flowing {
 	return f
 }
 
-func isDone(c chan struct{}) bool {
+func isDone(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

@@ -40,7 +40,7 @@ func startAddressSpace(t *testing.T) *addressSpace {
 	for i, name := range []string{"a", "b", "c"} {
 		x.urls[i] = "amqp://" + ports.Reserve(t)
 		x.configs[i] = write(name+".yaml", fmt.Sprintf(
-			"name: %s\nstate: %q\nlisteners: [{url: %q}]\ncluster: {name: east}\nnats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}\n",
+			"name: %s\nstate: %q\nlisteners: [{url: %q}]\ncluster: {name: east, forgetAfter: 2s}\nnats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}\n",
 			name, filepath.Join(dir, name), x.urls[i], nats[i], strings.Join(nats, "', 'nats://"), token))
 		x.start(i)
 	}
@@ -124,7 +124,7 @@ func keepConnected(ctx context.Context, url string, work func(*amqp.Session)) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for ; ctx.Err() == nil; <-tick.C {
-		c, err := amqp.Dial(ctx, url, &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()})
+		c, err := amqp.Dial(ctx, url, &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous(), IdleTimeout: -1}) // It outlasts any pause.
 		if err != nil {
 			continue
 		}

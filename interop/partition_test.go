@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// siteNetwork carries all connections between sites, and can isolate one site. Data from or to that
-// site then waits, and arrives when the partition heals, as with TCP.
+// siteNetwork carries all connections between sites, and can partition them. Data that would cross the
+// partition then waits, and arrives when it heals, as with TCP.
 type siteNetwork struct {
 	t         *testing.T
 	running   sync.WaitGroup
@@ -23,8 +23,8 @@ type siteNetwork struct {
 
 	mu       sync.Mutex // guards what follows
 	changed  sync.Cond
-	isolated string            // the name of a site, or ""
-	gateways map[string]string // the port of a gateway, by the port behind it
+	isCut    func(from, to string) bool // by the names of sites; nil without a partition
+	gateways map[string]string          // the port of a gateway, by the port behind it
 	open     []interface{ Close() error }
 	closed   bool
 	recorded []*bytes.Buffer // each direction of each connection
@@ -34,7 +34,7 @@ func newSiteNetwork(t *testing.T) *siteNetwork {
 	n := &siteNetwork{t: t, gateways: map[string]string{}}
 	n.changed.L = &n.mu
 	t.Cleanup(func() {
-		n.isolate("")
+		n.heal()
 		n.mu.Lock()
 		n.closed = true
 		for _, c := range n.open {
@@ -46,10 +46,22 @@ func newSiteNetwork(t *testing.T) *siteNetwork {
 	return n
 }
 
+// isolate cuts a site off from all others.
 func (n *siteNetwork) isolate(site string) {
+	n.partition(func(from, to string) bool { return (from == site) != (to == site) })
+}
+
+// separate cuts two sites off from each other only.
+func (n *siteNetwork) separate(a, b string) {
+	n.partition(func(from, to string) bool { return from == a && to == b || from == b && to == a })
+}
+
+func (n *siteNetwork) heal() { n.partition(nil) }
+
+func (n *siteNetwork) partition(isCut func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.isolated = site
+	n.isCut = isCut
 	n.changed.Broadcast()
 }
 
@@ -65,7 +77,12 @@ func (n *siteNetwork) closeAtEnd(c interface{ Close() error }) {
 // gateway returns the address by which one site reaches an address of another. If from is empty, the
 // gateway serves all sites, and lets a handshake pass until the dialler has named itself.
 func (n *siteNetwork) gateway(from, site, behind string) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	return n.gatewayAt("127.0.0.1:0", from, site, behind).Addr().String()
+}
+
+// gatewayAt opens a gateway on an address. Closing the listener leaves its connections open.
+func (n *siteNetwork) gatewayAt(address, from, site, behind string) net.Listener {
+	l, err := net.Listen("tcp", address)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -83,7 +100,7 @@ func (n *siteNetwork) gateway(from, site, behind string) string {
 			n.running.Go(func() { n.connect(near, from, site, behind) })
 		}
 	})
-	return l.Addr().String()
+	return l
 }
 
 // crossing is one connection through a gateway.
@@ -196,7 +213,7 @@ func (n *siteNetwork) rewriteInfo(line []byte) []byte {
 func (n *siteNetwork) awaitPath(c *crossing) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for from := c.from.Load(); from != nil && (*from == n.isolated) != (c.to == n.isolated); {
+	for from := c.from.Load(); from != nil && n.isCut != nil && n.isCut(*from, c.to); {
 		n.changed.Wait()
 	}
 }

@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -19,36 +21,47 @@ import (
 // site is one machine of a cluster: a router, and a NATS server inside it or beside it.
 type site struct {
 	*router
-	t         *testing.T
-	name, dir string
-	external  bool
-	nats      *process // nil unless external is set
+	siteOptions // they apply from the next start
+	t           *testing.T
+	network     *siteNetwork
+	name, dir   string
+	nats        *process // nil unless external is set
+
+	http, advertised string // addresses; the second is a gateway to the router's listener
+	natsConfig       string // the value of the key nats
+	closeGateway     func() // waits until the last process has ended, and its gateway with it
+}
+
+type siteOptions struct {
+	external    bool   // NATS runs beside the router
+	program     string // the router; empty is that of this tree
+	forgetAfter string // cluster.forgetAfter; empty is the default
 }
 
 // startSites starts a cluster of three.
-func startSites(t *testing.T, network *siteNetwork, external bool) (sites []*site) {
+func startSites(t *testing.T, network *siteNetwork, o siteOptions) (sites []*site) {
 	var routePorts, routes, clientPorts []string
 	for i, name := range []string{"site-a", "site-b", "site-c"} {
-		sites = append(sites, &site{router: &router{addr: ports.Reserve(t)}, t: t, name: name, dir: t.TempDir(), external: external})
+		sites = append(sites, &site{
+			router: &router{addr: ports.Reserve(t)}, siteOptions: o, t: t, network: network, name: name, dir: t.TempDir(),
+			http: ports.Reserve(t), advertised: ports.Reserve(t), closeGateway: func() {},
+		})
 		routePorts, clientPorts = append(routePorts, ports.Reserve(t)), append(clientPorts, ports.Reserve(t))
 		routes = append(routes, fmt.Sprintf(`"nats://%s"`, network.gateway("", name, routePorts[i])))
 	}
 	for i, s := range sites {
 		others := routes[(i+1)%3] + ", " + routes[(i+2)%3]
-		nats := fmt.Sprintf("{url: embedded, cluster: %q, routes: [%s]}", routePorts[i], others)
-		if external {
+		s.natsConfig = fmt.Sprintf("{url: embedded, cluster: %q, routes: [%s]}", routePorts[i], others)
+		if o.external {
 			var servers []string
 			for j, other := range sites {
 				servers = append(servers, "nats://"+network.gateway(s.name, other.name, clientPorts[j]))
 			}
-			nats = fmt.Sprintf("%q", strings.Join(servers, ","))
+			s.natsConfig = fmt.Sprintf("%q", strings.Join(servers, ","))
 			writeFile(t, s.path("nats.conf"), fmt.Sprintf(
 				"server_name: %s\nlisten: %q\njetstream {store_dir: %q, sync_interval: always}\ncluster {name: test, listen: %q, no_advertise: true, routes: [%s]}\n",
 				s.name, clientPorts[i], s.jetStreamDir(), routePorts[i], others))
 		}
-		writeFile(t, s.path("router.yaml"), fmt.Sprintf(
-			"name: %s\nstate: ./state\nlisteners: [{url: %q}]\ncluster: {name: east, advertise: 'amqp://%s'}\nnats: %s\n",
-			s.name, s.url(), network.gateway("", s.name, s.addr), nats))
 		s.start()
 	}
 	return sites
@@ -63,12 +76,30 @@ func (s *site) jetStreamDir() string {
 	return s.path("state/nats")
 }
 
+// start starts the site, and waits until its router listens.
 func (s *site) start() {
+	s.launch()
+	s.line()
+}
+
+// launch starts the site's processes. The advertised port refuses connections once the router has ended, as
+// the router's own does.
+func (s *site) launch() {
+	s.closeGateway()
 	if s.external {
 		s.nats = start(s.t, "NATS of "+s.name, currentNATS(s.t), "-c", s.path("nats.conf"))
 	}
-	s.process = start(s.t, "router "+s.name, routerProgram, "--config", s.path("router.yaml"))
-	s.line()
+	cluster := fmt.Sprintf("name: east, advertise: 'amqp://%s'", s.advertised)
+	if s.forgetAfter != "" {
+		cluster += ", forgetAfter: " + s.forgetAfter
+	}
+	writeFile(s.t, s.path("router.yaml"), fmt.Sprintf(
+		"name: %s\nstate: ./state\nshutdownGrace: 45s\nlisteners: [{url: %q}]\nhttp: {listen: %q}\ncluster: {%s}\nnats: %s\n",
+		s.name, s.url(), s.http, cluster, s.natsConfig))
+	gateway := s.network.gatewayAt(s.advertised, "", s.name, s.addr)
+	p := start(s.t, "router "+s.name, cmp.Or(s.program, routerProgram), "--config", s.path("router.yaml"))
+	s.process, s.closeGateway = p, sync.OnceFunc(func() { <-p.ended; gateway.Close() })
+	s.network.running.Go(s.closeGateway)
 }
 
 // each calls f with the router's process, and then with that of an external server.

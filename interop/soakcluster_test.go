@@ -16,7 +16,7 @@ func TestSoakCluster(t *testing.T) {
 	}
 	eachNATS(t, func(r *faultRun) {
 		for began := time.Now(); time.Since(began) < span && !r.t.Failed(); {
-			r.suffer(siteFaults[r.random.IntN(len(siteFaults))], r.sites[r.random.IntN(len(r.sites))])
+			r.suffer(siteFaults[r.random.IntN(len(siteFaults))], r.anySite())
 		}
 	})
 }
