@@ -16,6 +16,7 @@ const (
 	releasedIsTrue = "released is true"
 	nothingMadeUp  = "nothing is made up"
 	queuesAreSafe  = "queues are safe"
+	gapsAreTold    = "gaps are told"
 	noTrace        = "faults leave no trace"
 )
 
@@ -53,6 +54,9 @@ func (w *world) check() {
 		w.checkDiscarded(m)
 	}
 	w.checkOrder()
+	for _, g := range w.gaps {
+		w.checkGap(g)
+	}
 	for _, p := range w.pulls {
 		w.checkPrefetch(p)
 	}

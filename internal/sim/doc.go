@@ -8,9 +8,11 @@
 //	generate.go, shrink.go    a seed becomes a scenario, and a failing one becomes small
 //	world.go, network.go      the clock and the connections
 //	node.go                   a router and its operator
+//	cluster.go, generatecluster.go    members, their faults, and their scenarios
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	history.go                what they saw
 //	model.go                  where the tables lead; it shares no code with the router
+//	gaps.go                   what a member may not know of another's receivers
 //	check.go, recovery.go     the promises
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // history is all that the checker knows: what the operator did, and what the clients and brokers saw.
@@ -17,6 +18,8 @@ type history struct {
 	arrivals []*arrival // in order
 	pulls    []*pull
 	silences []*silence
+	faults   []*fault // beside silences and stops
+	gaps     []gapNotice
 	breaks   []time.Duration // when a link between a node and a hop ended
 	edits    []time.Duration // when a drain, a source or the match mode changed
 	outages  int             // the steps so far that may end the link of a source
@@ -35,6 +38,7 @@ func (s span) overlaps(x span) bool          { return s.from <= x.to && x.from <
 
 type silence struct {
 	between
+	isOneWay bool // only the connections that a dials are silent
 	span
 }
 
@@ -44,6 +48,8 @@ type settings struct {
 	timeout, routeWait time.Duration
 	matchFirst         time.Duration // since when the match mode may be "first"
 	stops              []span        // from each stop or crash to the next start
+	isMember           bool
+	forgetAfter        time.Duration
 }
 
 // route is a configured route, or the route of a receiver's link.
@@ -55,9 +61,10 @@ type route struct {
 	encodes                bool // encode=percent
 	deadLetter             string
 	timeout                time.Duration
-	receiver               string // the client, if the route is a receiver's; address is then its place
-	credit                 int    // the receiver's
-	releases               bool   // the receiver's default outcome is released
+	columns                []routetable.Column // for a table that replaces the node's
+	receiver               string              // the client, if the route is a receiver's; address is then its place
+	credit                 int                 // the receiver's
+	releases               bool                // the receiver's default outcome is released
 
 	// The route was added at some time in added, and removed at some time in removed.
 	added, removed span

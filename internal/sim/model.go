@@ -209,10 +209,10 @@ func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
 	var matching []*route
 	times := []time.Duration{f.from}
 	for _, r := range f.routes {
-		if r.node != node || r.fallback != fallback || captures(r.pattern, name) == nil {
+		if !f.hasRoute(node, r) || r.fallback != fallback || captures(r.pattern, name) == nil {
 			continue
 		}
-		if added, removed := f.lifeOf(r); f.overlaps(span{added.from, removed.to}) {
+		if added, removed := f.lifeAt(node, r); f.overlaps(span{added.from, removed.to}) {
 			matching, times = append(matching, r), append(times, added.from, removed.from, added.to, removed.to)
 		}
 	}
@@ -222,7 +222,7 @@ func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
 		}
 		sets := [][]*route{nil}
 		for _, r := range matching {
-			added, removed := f.lifeOf(r)
+			added, removed := f.lifeAt(node, r)
 			for i, set := range sets {
 				if with := append(slices.Clip(set), r); added.contains(t) || removed.contains(t) {
 					sets = append(sets, with)

@@ -25,6 +25,7 @@ type network struct {
 	listeners map[string]*listener
 	dialled   []*socket // the dialling end of each open connection
 	silent    map[*silence]bool
+	barriers  []*barrier
 	breaks    []time.Duration // when an end of a connection that a node had dialled was closed
 }
 
@@ -35,6 +36,21 @@ func (x between) covers(p, q string) bool {
 	return x.a == p && (x.b == "" || x.b == q) || x.a == q && (x.b == "" || x.b == p)
 }
 
+// affects is covers for a connection that one actor dials to another. If the selection is one way, a is the
+// dialler, and may be empty.
+func (x between) affects(from, to string, isOneWay bool) bool {
+	if isOneWay {
+		return (x.a == "" || x.a == from) && (x.b == "" || x.b == to)
+	}
+	return x.covers(from, to)
+}
+
+// barrier turns away the dials of one node to another, or those of all nodes if from is empty.
+type barrier struct {
+	from, to string
+	hangsUp  bool // in place of refusing
+}
+
 // socket is one end of a connection.
 type socket struct {
 	net      *network
@@ -43,6 +59,7 @@ type socket struct {
 	changed  *sync.Cond // shared by both ends, like fuse
 	fuse     *int       // the bytes that the connection still carries; negative for no limit
 	toHop    bool       // a node has dialled the connection
+	isNear   bool       // this end has dialled
 	unread   *bytes.Buffer
 	closed   bool
 	deadline [2]time.Time // for reading and for writing
@@ -52,12 +69,17 @@ func (n *network) dial(from, to string, toHop bool) (*socket, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.listeners[to]
-	if l == nil {
+	barred := slices.IndexFunc(n.barriers, func(b *barrier) bool { return toHop && between{b.from, b.to}.affects(from, to, true) })
+	if barred < 0 && l == nil || barred >= 0 && !n.barriers[barred].hangsUp {
 		return nil, syscall.ECONNREFUSED
 	}
 	near := &socket{net: n, owner: from, changed: sync.NewCond(&n.mu), fuse: new(-1), toHop: toHop, unread: new(bytes.Buffer)}
 	far := *near
 	near.other, far.other, far.owner, far.unread = &far, near, to, new(bytes.Buffer)
+	if near.isNear = true; barred >= 0 {
+		far.closed = true
+		return near, nil
+	}
 	n.dialled, l.backlog = append(n.dialled, near), append(l.backlog, &far)
 	l.changed.Signal()
 	near.notify()
@@ -98,6 +120,14 @@ func (n *network) setSilent(x *silence, on bool) {
 	n.eachConnection(func(*socket) {})
 }
 
+func (n *network) setBarrier(b *barrier, on bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.barriers = slices.DeleteFunc(n.barriers, func(x *barrier) bool { return x == b }); on {
+		n.barriers = append(n.barriers, b)
+	}
+}
+
 // closings returns when connections that nodes had dialled were closed.
 func (n *network) closings() []time.Duration {
 	n.mu.Lock()
@@ -106,8 +136,16 @@ func (n *network) closings() []time.Duration {
 }
 
 func (s *socket) isSilent() bool {
-	for x, on := range s.net.silent {
-		if on && x.covers(s.owner, s.other.owner) {
+	if !s.isNear {
+		s = s.other
+	}
+	return s.net.isSilent(s.owner, s.other.owner)
+}
+
+// isSilent reports whether the connections that one actor dials to another are. The caller holds the lock.
+func (n *network) isSilent(from, to string) bool {
+	for x, on := range n.silent {
+		if on && x.affects(from, to, x.isOneWay) {
 			return true
 		}
 	}
@@ -276,19 +314,33 @@ func (l *listener) Addr() net.Addr { return loopback() }
 // host is the network as one run of a node sees it. It implements forwarder.Network.
 type host struct {
 	*listener
-	power context.Context // ends when the node is killed
+	power    context.Context // ends when the node is killed
+	isMember bool
 }
 
 func (h host) Listen(string) (net.Listener, error) { return h.listener, nil }
 
-func (h host) Dial(_ context.Context, address string) (net.Conn, error) {
+func (h host) Dial(ctx context.Context, address string) (net.Conn, error) {
+	name, _, _ := net.SplitHostPort(address)
+	for h.isMember && h.isCutOff(name) { // A refusal would tell a member that the other is gone.
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(time.Second): // TCP repeats its SYN.
+		}
+	}
 	if h.power.Err() != nil {
 		return nil, syscall.ENETDOWN
 	}
-	name, _, _ := net.SplitHostPort(address)
 	s, err := h.net.dial(h.owner, name, true)
 	if err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+func (h host) isCutOff(from string) bool {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	return h.net.isSilent(h.owner, from)
 }

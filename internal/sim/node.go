@@ -27,6 +27,9 @@ type node struct {
 
 	known map[string]forwarder.Source // each source that it has had, by BROKER/QUEUE
 
+	stateDir    string // of a member
+	beforeStart func() // if not nil, it precedes the next start
+
 	router   *forwarder.Node // nil from a stop to the next start
 	host     host
 	powerOff context.CancelFunc
@@ -35,13 +38,20 @@ type node struct {
 // addNode starts a node. "credit" is that of a link, "queue" the soft limit of a send queue, "memory" the
 // bound in MiB, and "frame" the largest frame. The other options are as in the configuration.
 func (w *world) addNode(s Step) {
+	if n := w.newNode(s); n != nil {
+		n.startFirst()
+	}
+}
+
+// newNode returns nil if the name is taken.
+func (w *world) newNode(s Step) *node {
 	timeout := s.duration("timeout", 5*time.Second)
 	n := &node{
 		w: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
 		settings: &settings{deadLetter: s.text("deadLetter"), timeout: timeout, routeWait: s.duration("routeWait", timeout), matchFirst: never},
 	}
 	if !w.enrol(n.name, n) {
-		return
+		return nil
 	}
 	queue := s.number("queue", forwarder.DefaultSoftQueue)
 	n.options = forwarder.Options{
@@ -51,11 +61,16 @@ func (w *world) addNode(s Step) {
 		Log: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	w.nodes, w.settings[n.name] = append(w.nodes, n), n.settings
+	return n
+}
+
+// startFirst starts the node, and counts its goroutines.
+func (n *node) startFirst() {
 	synctest.Wait()
 	before := runtime.NumGoroutine()
 	n.start()
 	synctest.Wait()
-	w.goroutines += runtime.NumGoroutine() - before
+	n.w.goroutines += runtime.NumGoroutine() - before
 }
 
 // Write adds a line of the node's log to the events.
@@ -66,11 +81,19 @@ func (n *node) Write(line []byte) (int, error) {
 }
 
 func (n *node) start() {
-	n.host.listener = n.w.net.listen(n.name)
+	if n.beforeStart != nil {
+		n.beforeStart()
+		n.beforeStart = nil
+	}
+	n.host.listener, n.host.isMember = n.w.net.listen(n.name), n.isMember
 	n.host.power, n.powerOff = context.WithCancel(context.Background())
 	n.options.Network = n.host
 	n.router = must(forwarder.NewNode(n.table, n.options))
+	if n.isMember {
+		n.router.AwaitMembers()
+	}
 	must(n.router.Listen(n.name + ":5672"))
+	n.applyMembers()
 	n.applySources()
 }
 
@@ -141,7 +164,7 @@ func (n *node) addRoute(s Step) {
 		n.w.log("%s refuses the route: %v", n.name, err)
 		return
 	}
-	n.w.routes = append(n.w.routes, r)
+	r.columns, n.w.routes = columns, append(n.w.routes, r)
 }
 
 func (n *node) deleteRoute(s Step) {

@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -62,6 +64,16 @@ func (x *receiver) Detached(l *engine.Link, err error) {
 	r, now := x.route, x.w.now()
 	r.added.to, r.removed = min(r.added.to, now), span{now, now}
 	x.client.Detached(l, err)
+}
+
+// Closed notes whether the receiver is told of a gap.
+func (x *receiver) Closed(err error) {
+	if e, ok := errors.AsType[*engine.ConnectionError](err); ok && e.Condition == wire.CondConnectionForced && strings.HasPrefix(e.Text, "fingerpost:gap") {
+		g := gapNotice{at: x.w.now(), route: x.route}
+		fmt.Sscanf(e.Text, "fingerpost:gap: the member %s", &g.member) // checkGap reports a text without one.
+		x.w.gaps = append(x.w.gaps, g)
+	}
+	x.client.Closed(err)
 }
 
 func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {

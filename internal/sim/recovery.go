@@ -175,6 +175,9 @@ func (w *world) checkLeftovers() {
 		b.kill(Step{"kill", b.owner})
 	}
 	for _, n := range w.nodes { // An unused connection to another node would stay open for minutes.
+		if n.isMember {
+			must(n, n.router.SetMembers(n.name, n.key(), nil))
+		}
 		n.router.StopListening()
 		w.net.cut(between{a: n.name}, 0)
 	}
@@ -188,6 +191,7 @@ func (w *world) checkLeftovers() {
 	}
 	for _, n := range w.nodes { // The bubble fails if a goroutine outlives this.
 		<-n.shutDown(time.Second)
+		n.removeState()
 	}
 }
 

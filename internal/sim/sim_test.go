@@ -13,6 +13,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds")
 	seeds     = flag.Uint64("seeds", 55, "how many seeds TestSeeds runs")
+	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 from a multiple of 4 gives only clusters")
 	searchFor = flag.Duration("for", 0, "how long TestSeeds runs, in place of -seeds")
 	kept      = flag.String("scenarios", "testdata/*.sim", "the files that TestKeptScenarios plays")
 )
@@ -47,7 +48,7 @@ func TestSeeds(t *testing.T) {
 	failures := map[string][]uint64{}
 	n := uint64(0)
 	for ; *searchFor == 0 && n < *seeds || time.Since(began) < *searchFor; n++ {
-		seed := *firstSeed + n
+		seed := *firstSeed + n**stride
 		sc := Generate(seed)
 		if r := w.run(sc); len(r.Violations) > 0 {
 			rule := r.Violations[0].Rule

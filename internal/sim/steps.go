@@ -30,6 +30,7 @@ func init() {
 
 		// Who takes part.
 		"node":     {"NODE", "credit queue memory frame timeout routeWait deadLetter", (*world).addNode},
+		"member":   {"NODE", "credit queue memory frame timeout routeWait deadLetter forgetAfter", (*world).addMember},
 		"broker":   {"BROKER", "credit delay limit relay", (*world).addBroker},
 		"sender":   {"CLIENT NODE", "target", (*world).addSender},
 		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay default-released", (*world).addReceiver},
@@ -54,7 +55,9 @@ func init() {
 		"kill":    {"ANYBODY", "for", on(mortal.kill)},
 		"stop":    {"NODE", "grace for", on((*node).stop)},
 		"cut":     {"ANYBODY", "with after", (*world).cut},
-		"silence": {"ANYBODY", "with for", (*world).silence},
+		"silence": {"ANYBODY", "with dialled for", (*world).silence},
+		"block":   {"NODE", "with hangup for", on((*node).block)},
+		"replace": {"NODE", "unlisted for", on((*node).replace)},
 	}
 }
 
@@ -78,13 +81,18 @@ func on[T any](do func(T, Step)) func(*world, Step) {
 
 // cut breaks the connections of an actor, or only those "with" another, "after" so many more bytes.
 func (w *world) cut(s Step) {
-	w.net.cut(between{s[1], s.text("with")}, s.number("after", 0))
-	w.undoLater(s, w.net.disarm)
+	f := w.beginFault(broken, between{s[1], s.text("with")})
+	w.net.cut(f.between, s.number("after", 0))
+	w.undoLater(s, func() {
+		f.to = w.now()
+		w.net.disarm()
+	})
 }
 
-// silence holds back all bytes from and to an actor, or only those exchanged "with" another.
+// silence holds back all bytes from and to an actor, or only those exchanged "with" another. With
+// "dialled" it spares the connections that others have opened.
 func (w *world) silence(s Step) {
-	x := &silence{between{s[1], s.text("with")}, span{w.now(), never}}
+	x := &silence{between{s[1], s.text("with")}, s.has("dialled"), span{w.now(), never}}
 	w.silences = append(w.silences, x)
 	w.net.setSilent(x, true)
 	w.undoLater(s, func() {

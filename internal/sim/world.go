@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing/synctest"
 	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
 )
 
 // world is one run of a scenario. One goroutine takes the steps and plays all clients and brokers, so
@@ -21,6 +23,7 @@ type world struct {
 	brokers   []*broker
 	senders   []*sender
 	receivers []*receiver
+	members   []forwarder.Member // the cluster's list
 
 	conns      []*conn
 	timers     []timer  // by time

@@ -1,0 +1,113 @@
+package sim
+
+import (
+	"cmp"
+	"crypto/ed25519"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The nodes that the verb "member" starts form one cluster. The world plays the cluster's log: it gives
+// them the list of members. A scenario gives each its table.
+
+// addMember starts a node with a state directory, and lists it. "forgetAfter" is as in the configuration.
+func (w *world) addMember(s Step) {
+	n := w.newNode(s)
+	if n == nil {
+		return
+	}
+	n.isMember, n.forgetAfter = true, s.duration("forgetAfter", 30*time.Second)
+	if s.has("forgetAfter") {
+		n.options.ForgetAfter = cmp.Or(n.forgetAfter, -1)
+	}
+	n.openState()
+	n.startFirst()
+	n.enlist()
+}
+
+// openState gives the node an empty table in a new state directory.
+func (n *node) openState() {
+	n.stateDir = must(os.MkdirTemp("", "fingerpost-sim-"))
+	n.table = must(routetable.Open(n.stateDir, nil))
+}
+
+func (n *node) removeState() {
+	if n.stateDir != "" {
+		must(n, n.table.Close())
+		must(n, os.RemoveAll(n.stateDir))
+	}
+}
+
+// key returns the member's private key, which changes with its node id.
+func (n *node) key() ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%*s", ed25519.SeedSize, n.options.ID))
+}
+
+// enlist puts the node on the list, in place of an earlier one of its name, and tells all members.
+func (n *node) enlist() {
+	w := n.w
+	w.members = append(slices.DeleteFunc(w.members, func(m forwarder.Member) bool { return m.Name == n.name }), forwarder.Member{
+		Name: n.name, URL: "amqp://" + n.name, Key: n.key().Public().(ed25519.PublicKey), NodeID: n.options.ID,
+	})
+	for _, other := range w.nodes {
+		other.applyMembers()
+	}
+}
+
+// applyMembers gives the list to a member that runs and is on it.
+func (n *node) applyMembers() {
+	if n.router != nil && slices.ContainsFunc(n.w.members, func(m forwarder.Member) bool { return m.NodeID == n.options.ID }) {
+		must(n, n.router.SetMembers(n.name, n.key(), n.w.members))
+	}
+}
+
+// replace crashes a member for good. A router with the same name and routes, but a new key, node id and state
+// directory, starts in its place. It enters the list "unlisted" after its start.
+func (n *node) replace(s Step) {
+	if !n.isMember || n.router == nil {
+		return
+	}
+	w := n.w
+	f := w.beginFault(replaced, between{a: n.name})
+	n.beforeStart = func() {
+		n.removeState()
+		n.openState()
+		for _, r := range w.routes {
+			if r.node == n.name && r.receiver == "" && r.removed.to == never {
+				must(n.table.Add(r.pattern, r.address, r.columns...))
+			}
+		}
+		n.options.ID = fmt.Sprintf("%08x%s", len(n.stops), n.options.ID[8:])
+		f.to = w.now()
+		if delay := s.duration("unlisted", 0); delay > 0 {
+			w.beginFault(blocked, between{a: n.name}).to = w.now() + delay
+		}
+		w.after(s.duration("unlisted", 0), n.enlist)
+	}
+	n.kill(s)
+}
+
+// block has a node's port refuse the other nodes, or only the one named by "with". With "hangup" it accepts
+// and closes, as a proxy does. Connections that are open stay.
+func (n *node) block(s Step) {
+	w := n.w
+	f := w.beginFault(blocked, between{s.text("with"), n.name})
+	f.isOneWay = true
+	b := &barrier{from: s.text("with"), to: n.name, hangsUp: s.has("hangup")}
+	w.net.setBarrier(b, true)
+	w.undoLater(s, func() {
+		f.to = w.now()
+		w.net.setBarrier(b, false)
+	})
+}
+
+func (w *world) beginFault(kind faultKind, x between) *fault {
+	f := &fault{kind: kind, between: x, span: span{w.now(), never}}
+	w.faults = append(w.faults, f)
+	return f
+}

@@ -1,0 +1,141 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// To the model a cluster is one router: each member has the routes of the receivers at all. This file says
+// when a member may be wrong about those at another, and when it may report a gap.
+
+const (
+	// knownAfter is how long a receiver must be attached at a connected member for the promise to cover it.
+	knownAfter = time.Second
+
+	// redialTakes is how long after a fault two members may still be apart. They dial at least every 2 s.
+	redialTakes = 3 * time.Second
+)
+
+type faultKind uint8
+
+const (
+	broken   faultKind = 1 << iota // a connection is cut or silent
+	blocked                        // a member that runs turns another away
+	stopped                        // a member shuts down, or has crashed
+	replaced                       // a member has lost its state
+)
+
+// fault is something that may keep one node from another.
+type fault struct {
+	kind faultKind // of a separation, all that it has
+	between
+	isOneWay bool // only the connections that a dials are affected
+	span
+}
+
+// gapNotice is the close of a receiver's connection with fingerpost:gap.
+type gapNotice struct {
+	at     time.Duration
+	route  *route
+	member string // the one that it names
+}
+
+// separations returns the periods in which one member may not reach another, in order. Faults with no time
+// to dial between them make one.
+func (h *history) separations(from, to string) (all []fault) {
+	var faults []fault
+	for _, f := range h.faults {
+		if f.affects(from, to, f.isOneWay) && (f.kind != replaced || f.a == from) {
+			faults = append(faults, *f)
+		}
+	}
+	for _, x := range h.silences {
+		if x.affects(from, to, x.isOneWay) {
+			faults = append(faults, fault{kind: broken, span: x.span})
+		}
+	}
+	for _, s := range slices.Concat(h.settings[from].stops, h.settings[to].stops) {
+		faults = append(faults, fault{kind: stopped, span: s})
+	}
+	slices.SortFunc(faults, func(a, b fault) int { return cmp.Compare(a.from, b.from) })
+	for _, f := range faults {
+		if last := len(all) - 1; last >= 0 && f.from <= all[last].to+redialTakes {
+			all[last].kind, all[last].to = all[last].kind|f.kind, max(all[last].to, f.to)
+		} else {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// untilRedial returns a separation with the time that the members need to meet again.
+func (f fault) untilRedial() span { return span{f.from, f.to + redialTakes} }
+
+// hasRoute reports whether a route belongs to a node's table at some time.
+func (h *history) hasRoute(node string, r *route) bool {
+	return r.node == node || r.receiver != "" && h.settings[node].isMember && h.settings[r.node].isMember
+}
+
+// lifeAt is lifeOf for the table of a node. While its member is out of reach, a receiver's route may be missing
+// or may outlast it. The exception is the promise: a receiver of copies that was known, and whose link never
+// ends, counts as present.
+func (f *flight) lifeAt(node string, r *route) (added, removed span) {
+	added, removed = f.lifeOf(r)
+	if r.node == node {
+		return added, removed
+	}
+	added.to += knownAfter
+	isPromised := r.getsCopies() && r.removed.to == never
+	for _, s := range f.separations(node, r.node) {
+		apart := s.untilRedial()
+		if apart.overlaps(added) {
+			added.to = apart.to + knownAfter
+		}
+		if apart.overlaps(removed) {
+			removed.to = max(removed.to, apart.to)
+		}
+		if apart.overlaps(f.span) && !isPromised {
+			added.to = max(added.to, min(apart.to, removed.to))
+		}
+	}
+	return added, removed
+}
+
+func (r *route) getsCopies() bool { return r.pick == "all" && !r.optional }
+
+// checkGap checks that a gap is no false alarm.
+func (w *world) checkGap(g gapNotice) {
+	r := g.route
+	if !r.getsCopies() || w.settings[g.member] == nil {
+		w.violate(gapsAreTold, "to others", nil, "%s, which competes or is a tap, was told of a gap at %q", r.address, g.member)
+		return
+	}
+	for _, s := range w.separations(g.member, r.node) {
+		if s.untilRedial().contains(g.at) && w.mayMakeGap(g.member, s) {
+			return
+		}
+	}
+	w.violate(gapsAreTold, "false alarm", nil, "%s was told of a gap at %v, but %s cannot have routed a message without it", r.address, g.at, g.member)
+}
+
+// mayMakeGap reports whether a member may have routed a message without the other's routes during a separation,
+// or cannot know.
+func (w *world) mayMakeGap(member string, s fault) bool {
+	switch {
+	case s.kind&replaced != 0: // Nobody knows what its predecessor has accepted.
+		return true
+	case s.kind == stopped:
+		return false
+	case s.kind == broken && s.to-s.from < w.settings[member].forgetAfter:
+		return false
+	}
+	for _, m := range w.messages {
+		for _, a := range m.attempts {
+			if a.node == member && s.untilRedial().overlaps(span{a.from, min(a.to, a.from+w.patience(a))}) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,137 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// cluster writes a scenario of three members with one table.
+func (g *generator) cluster() {
+	g.setUpCluster()
+	actions := []func(){g.send, g.send, g.sendEverywhere, g.partition}
+	for _, action := range []func(){
+		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMember, g.replace,
+		g.memberReceiver, g.sender, g.pause, g.answer, g.detach,
+	} {
+		if g.Float64() < g.share {
+			actions = append(actions, action)
+		}
+	}
+	for range 4 + g.IntN(12) {
+		oneOf(g, actions...)()
+		if g.IntN(5) > 0 {
+			g.add("wait", oneOf(g, "1ms", "200ms", "1100ms", "3s", "8s", "14s", g.when("long waits", "40s", "1ms")))
+		}
+	}
+}
+
+func (g *generator) setUpCluster() {
+	for range 1 + g.IntN(2) {
+		g.addresses = append(g.addresses, oneOf(g, "orders", "jobs", "topic:news", "topic:news"))
+	}
+	options := fmt.Sprint(oneOf(g, "forgetAfter=0s", "forgetAfter=4s", "forgetAfter=4s", ""), " ", oneOf(g, "", "credit=16"), " ",
+		g.maybe("timeout", "2s", "10s"), " ", g.maybe("routeWait", "0s", "1s"), " ", g.maybe("deadLetter", "DLQ"))
+	for range 3 {
+		g.add("member", name(&g.nodes, "n"), options)
+	}
+	g.add("broker", name(&g.brokers, "b"))
+	route := oneOf(g, "", "", "", "route:"+g.address(), "amqp://b1/q1", "amqp://b1/q1 fallback", "null fallback")
+	for pattern, i := oneOf(g, "orders", "jobs"), 0; route != "" && i < len(g.nodes); i++ {
+		g.add("route", g.nodes[i], pattern, route)
+	}
+	if g.has("deadLetter") {
+		g.add("receiver", name(&g.receivers, "r"), g.node(), "DLQ")
+	}
+	for _, node := range g.nodes {
+		g.attach(node)
+		s := g.add("sender", name(&g.senders, "s"), node, oneOf(g, "", "target="+g.address()))
+		g.targets[s[1]] = s.text("target")
+	}
+	for range g.IntN(3) {
+		g.memberReceiver()
+	}
+	g.add("wait", oneOf(g, "1ms", "1100ms", "4s", "4s"))
+}
+
+// maxClusterReceivers bounds the cost of the model, which tries each subset of those that are out of reach.
+const maxClusterReceivers = 7
+
+func (g *generator) memberReceiver() {
+	if len(g.receivers) < maxClusterReceivers {
+		g.attach(g.node())
+	}
+}
+
+func (g *generator) attach(node string) {
+	g.attached = append(g.attached, g.add("receiver", name(&g.receivers, "r"), node, g.address(),
+		oneOf(g, "", g.maybe("share"), g.maybe("share"), g.maybe("tap")), g.maybe("selector", colours[:]...), g.when("appetites", g.appetite(), "")))
+}
+
+func (g *generator) sendEverywhere() {
+	for _, s := range g.senders[:len(g.nodes)] {
+		to := ""
+		if g.targets[s] == "" {
+			to = "to=" + g.address()
+		}
+		g.add("send", s, "n=3", to)
+	}
+}
+
+// pair returns a member, and an option that names another.
+func (g *generator) pair() (node, with string) {
+	i := g.IntN(len(g.nodes))
+	return g.nodes[i], "with=" + oneOf(g, slices.Delete(slices.Clone(g.nodes), i, i+1)...)
+}
+
+// apart returns how long members are kept apart. They give a connection up after 6 s.
+func (g *generator) apart() string {
+	return "for=" + oneOf(g, "600ms", "3s", "7s", "13s", "13s", "28s", "45s")
+}
+
+// partition silences a member's connections with one other, or with both.
+func (g *generator) partition() {
+	node, with := g.pair()
+	lasting, direction := g.apart(), oneOf(g, "", "", "dialled")
+	for _, other := range g.nodes {
+		if "with="+other == with || other != node && g.IntN(3) == 0 {
+			g.add("silence", node, "with="+other, direction, lasting)
+		}
+	}
+}
+
+func (g *generator) block() {
+	node, with := g.pair()
+	g.add("block", node, oneOf(g, with, with, ""), g.maybe("hangup"), g.apart())
+	g.add("cut", node, with, "for=0s")
+}
+
+func (g *generator) cutMembers() {
+	node, with := g.pair()
+	g.add("cut", node, oneOf(g, with, with, ""), fmt.Sprint("after=", g.IntN(oneOf(g, 1, 100, 1000))), "for=1100ms")
+}
+
+func (g *generator) restartMember() {
+	g.add(oneOf(g, "kill", "stop", "stop"), g.node(), oneOf(g, "for=0s", g.apart()))
+}
+
+func (g *generator) replace() {
+	g.add("replace", g.node(), oneOf(g, "for=0s", g.apart()), g.maybe("unlisted", "1s", "5s"))
+}
+
+// amnesia has a member route messages without another, and then ends its process before the two meet again.
+func (g *generator) amnesia() {
+	node, with := g.pair()
+	other := strings.TrimPrefix(with, "with=")
+	if g.IntN(2) == 0 {
+		g.add("silence", node, with, oneOf(g, "", "dialled"), "for=45s")
+		g.add("wait", oneOf(g, "7s", "13s", "40s"))
+	} else {
+		g.add("block", other, "with="+node, "for=13s")
+		g.add("cut", node, with, "for=0s")
+		g.add("wait 3s")
+	}
+	g.sendEverywhere()
+	g.add("wait", oneOf(g, "1ms", "3s"))
+	g.add(oneOf(g, "kill", "stop", "replace"), node, oneOf(g, "for=0s", g.apart()))
+}
