@@ -113,12 +113,6 @@ func (m *member) forgetIfDue() {
 	}
 	m.n.log.Warn("a silent member is forgotten: messages are accepted without its receivers", "member", m.name)
 	m.forget()
-	x := &m.n.cluster
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if o := x.observers[m.name]; o != nil {
-		o.wasSilent = true
-	}
 }
 
 // forget removes the member's routes, and releases the copies that wait for it.

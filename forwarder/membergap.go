@@ -44,9 +44,8 @@ type lack struct {
 
 // observer is a member that has known this node's receivers.
 type observer struct {
-	nodeID    string
-	meetings  int  // how often it has asked for them
-	wasSilent bool // it has since been silent for so long that it may have forgotten them
+	nodeID   string
+	meetings int // how often it has asked for them
 }
 
 // readMissed reads what earlier processes have left. The caller holds x.mu.
@@ -127,6 +126,10 @@ func (x *cluster) endLack(name, process string, isTold bool) bool {
 		return true
 	}
 	if !isTold && (l.missed || l.earlier && (l.process == "" || l.process == process)) {
+		if l.process != process { // The report may be lost, and this process may end before the next.
+			l.process = process
+			x.storeMissed()
+		}
 		return false
 	}
 	if delete(x.lacking, name); l.missed || l.earlier {
@@ -174,7 +177,8 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 }
 
 // noteObserver records that a member asks for this node's receivers. If it cannot know whether it has made
-// a gap, they are told of one. It cannot if it runs an older release, or replaces a router that fell silent.
+// a gap, they are told of one. It cannot if it runs an older release, or replaces another router:
+// what that has routed went with its state directory, and even an orderly end may not have been its last.
 // The caller holds the lock.
 func (c *conn) noteObserver() {
 	x, name := &c.n.cluster, c.member.name
@@ -184,7 +188,7 @@ func (c *conn) noteObserver() {
 	if o == nil {
 		o = &observer{}
 		x.observers[name] = o
-	} else if processOf(c) == "" || o.wasSilent && o.nodeID != c.peerID {
+	} else if processOf(c) == "" || o.nodeID != c.peerID {
 		c.n.tellGap(name, true)
 	}
 	*o = observer{nodeID: c.peerID, meetings: o.meetings + 1}
