@@ -108,7 +108,9 @@ func BenchmarkAttachDuringLoad(b *testing.B) {
 			longest[attaches] = append(longest[attaches], worst)
 		}
 	}
-	median := func(all []time.Duration) float64 { return slices.Sorted(slices.Values(all))[len(all)/2].Seconds() * 1e3 }
+	median := func(all []time.Duration) float64 {
+		return slices.Sorted(slices.Values(all))[len(all)/2].Seconds() * 1e3
+	}
 	b.ReportMetric(median(longest[0]), "ms-load")
 	b.ReportMetric(median(longest[1]), "ms-load+attach")
 	b.ReportMetric(median(longest[1])/median(longest[0]), "ratio")

@@ -125,6 +125,7 @@ func (n *Node) CutPeers() {
 		p.mu.Unlock()
 		if c != nil {
 			c.c.Abort(errors.New("cut"))
+			<-c.c.Done()
 		}
 	}
 }

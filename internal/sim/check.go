@@ -289,6 +289,19 @@ func (w *world) checkOrder() {
 	}
 }
 
+// hasRoutesApart reports whether one group has routes with different addresses to the broker of a place.
+func (w *world) hasRoutesApart(place string) bool {
+	broker, _, _ := strings.Cut(place, "/")
+	leadsThere := func(r *route) bool {
+		return r.address == "amqp://"+broker || strings.HasPrefix(r.address, "amqp://"+broker+"/")
+	}
+	return slices.ContainsFunc(w.routes, func(a *route) bool {
+		return a.pick != "" && a.pick != "all" && leadsThere(a) && slices.ContainsFunc(w.routes, func(b *route) bool {
+			return b.node == a.node && b.pattern == a.pattern && b.pick == a.pick && b.address != a.address && leadsThere(b)
+		})
+	})
+}
+
 // mayBeOvertaken reports whether a copy may have been tried again or moved, or has several ways to go.
 func (w *world) mayBeOvertaken(x *arrival) bool {
 	a := x.m.attempts[0]
@@ -297,6 +310,8 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	case !f.requires(x.place), f.copies[x.place] > 1, w.hasBreak(since), w.hasChange(since), a.pull != nil && f.mayFail:
 		return true
 	case slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e.answer != accept && e != x }), len(x.m.attempts) > 1:
+		return true
+	case w.hasRoutesApart(x.place):
 		return true
 	}
 	hasOneWay := !f.remote && len(f.copies)-1 == f.copies[inAll] && a.pull == nil
