@@ -31,7 +31,7 @@ type NATS struct {
 	// router's own may be among them.
 	Routes []string `yaml:"routes"`
 	// Replicas is how many servers hold each stream and bucket, from 1 to 5. Default: 3 in a
-	// cluster of three or more routers, else 1.
+	// cluster of three or more routers, else 1; for the log of five or more members, 5.
 	Replicas int `yaml:"replicas"`
 	// ServerName identifies the embedded server in its cluster. Default: the router's name if it is a
 	// member of a [cluster](cluster.md); else derived from the node id, or without `state` from `cluster`.

@@ -286,3 +286,10 @@ func TestAnEntryThatACrashInterruptedGoesOnWhereItStopped(t *testing.T) {
 		t.Errorf("revision %d at %+v: %v", r.table.Revision(), r.position, err)
 	}
 }
+
+func TestAFailedDiskDoesNotSayThatNothingWasChanged(t *testing.T) {
+	err := fmt.Errorf("apply: %w", &routetable.StateError{Err: errors.New("no space left")})
+	if got := reasonOf(err); strings.Contains(got, "nothing was changed") || !strings.Contains(got, "no space left") {
+		t.Error(got)
+	}
+}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
 // A newcomer, or a member that was behind, cannot tell that the log has lost entries. Its edits would
@@ -123,7 +125,10 @@ func (m *Member) writeDespiteDispute(fill func(*entry) error) error {
 		if err := fill(e); err != nil {
 			return err
 		}
-		if err := m.appendNow(m.replica.roster.Log, e); err != nil {
+		switch err := m.appendNow(m.replica.roster.Log, e); {
+		case errors.Is(err, nats.ErrDenied), errors.Is(err, nats.ErrUnavailable):
+			return admin.Refuse(admin.StatusUnavailable, "nothing was changed: %v", err)
+		case err != nil:
 			return admin.Refuse(admin.StatusUnknown, "the outcome is unknown: %v: `routectl cluster status` shows it", err)
 		}
 		return nil

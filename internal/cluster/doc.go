@@ -36,6 +36,9 @@
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
 //	routing.go    what a report says of the member's AMQP connections and settings
 //	revisions.go  the last known revision of each member
+//	redundancy.go the number of replicas, and how many failures they survive
+//	warning.go    the warnings of the status
+//	server.go     restarts the embedded NATS server, or stops it if a member's has its name
 //
-// The goroutine of Member.run owns the replica and does all writing. Member.mu is a leaf lock.
+// The goroutine of Member.run owns the replica and does all writing of entries. Member.mu is a leaf lock.
 package cluster

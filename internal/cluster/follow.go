@@ -13,10 +13,9 @@ import (
 
 // follower is what a member remembers between reads of the log.
 type follower struct {
-	polled     time.Time
-	last       uint64    // the highest sequence number seen in the log
-	verified   time.Time // when the log's last entry was written, if it was found to be the one applied
-	replicated time.Time // when the log was last offered more replicas
+	polled   time.Time
+	last     uint64    // the highest sequence number seen in the log
+	verified time.Time // when the log's last entry was written, if it was found to be the one applied
 
 	toldRevision uint64 // see tellRevision
 	told         time.Time
@@ -46,7 +45,13 @@ func (m *Member) requestContext() (context.Context, context.CancelFunc) {
 // poll compares the log with what is applied, applies what is new, and sets the state.
 func (m *Member) poll() {
 	m.apply(m.takeReceived()) // synchronize meets any failure again.
-	m.setState(m.synchronize())
+	err := m.synchronize()
+	if stateOf(err) == StateNoQuorum { // The leader may be the namesake.
+		if refusal := m.checkNamesake(); stateOf(refusal) == StateRefused {
+			err = refusal
+		}
+	}
+	m.setState(err)
 	m.tellDispute()
 	m.checkServer()
 	m.follower.polled = time.Now()
@@ -63,13 +68,7 @@ func (m *Member) checkServer() {
 		warning = fmt.Sprintf("nats-server %s cannot sync each write, so a power failure can lose acknowledged edits: "+
 			"use 2.10 or later, with sync_interval: always", version)
 	}
-	m.mu.Lock()
-	isNew := warning != m.status.Warning
-	m.status.Warning = warning
-	m.mu.Unlock()
-	if isNew && warning != "" {
-		m.o.Log.Warn("cluster: " + warning)
-	}
+	m.setWarning(warningSync, warning)
 }
 
 func (m *Member) synchronize() error {
@@ -94,7 +93,6 @@ func (m *Member) synchronize() error {
 	if err != nil {
 		return err
 	}
-	m.addReplicas(state)
 	if err := m.checkDisputes(); err != nil && !m.isRemoved() {
 		return err
 	}
@@ -113,20 +111,6 @@ func (m *Member) readState() (nats.LogState, error) {
 		m.follower.last, m.status.Lag = state.Last, state.Last-min(state.Last, m.status.Applied)
 	}
 	return state, err
-}
-
-// addReplicas offers the log to more servers, if it was created before they had started.
-func (m *Member) addReplicas(state nats.LogState) {
-	const interval = 5 * time.Second
-	if state.ID == "" || state.Replicas >= m.log.WantedReplicas() || time.Since(m.follower.replicated) < interval {
-		return
-	}
-	m.follower.replicated = time.Now()
-	ctx, cancel := m.requestContext()
-	defer cancel()
-	if err := m.log.Replicate(ctx); err != nil {
-		m.o.Log.Debug("cluster: the log has too few replicas", "replicas", state.Replicas, "error", err)
-	}
 }
 
 // catchUp applies the log to its end. If the log does not continue what is applied, a snapshot may.

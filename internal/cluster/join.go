@@ -142,12 +142,12 @@ func (m *Member) enrol(again bool) error {
 	if m.isRemoved() && !again {
 		return errRemoved
 	}
-	if slices.Contains(m.replica.roster.Members, self) {
-		return nil
+	if err := m.checkNamesake(); err != nil || m.replica.roster.has(self) {
+		return err
 	}
 	if slices.ContainsFunc(m.replica.roster.Members, self.rivals) {
 		for _, r := range m.survey(question{}, true) {
-			if r.Instance != m.instance && self.rivals(r.Peer) && slices.Contains(m.replica.roster.Members, r.Peer) {
+			if r.Instance != m.instance && self.rivals(r.Peer) && m.replica.roster.has(r.Peer) {
 				return &stateError{state: StateRefused, reason: fmt.Sprintf("member %s at %s is running with the same name or node id: "+
 					"give this router another name and a state directory of its own, or stop that one to replace it", r.Name, r.Advertise)}
 			}
@@ -178,7 +178,11 @@ func (m *Member) enrol(again bool) error {
 // Join makes a router that was refused or removed a member. With discard it drops a table of its own.
 func (m *Member) Join(discard bool) error {
 	return m.do(func() error {
-		state, err := m.readState()
+		var state nats.LogState
+		err := m.checkNamesake()
+		if err == nil {
+			state, err = m.readState()
+		}
 		if err == nil && m.replica.hasJoined() {
 			err = m.catchUp(state)
 		}

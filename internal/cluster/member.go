@@ -79,6 +79,10 @@ type Member struct {
 	disputes  map[string]dispute // by node id; see dispute.go
 	disputed  bool               // the state is StateDiverged only because of a dispute
 	reseeding bool
+	hasBeenOK bool  // since the process started
+	cause     error // of the state; nil in StateOK
+	warnings  [warningKinds]string
+	barred    map[string]time.Time // until when, by server; see noteRemovals
 }
 
 // Status is a member's view of itself.
@@ -116,7 +120,7 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 		o: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
 		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()), started: make(chan struct{}),
 		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet", HasSurvival: true},
-		claims: map[string]*claim{}, revisions: map[string]uint64{}, disputes: map[string]dispute{}, pollNow: make(chan struct{}, 1),
+		barred: map[string]time.Time{}, claims: map[string]*claim{}, revisions: map[string]uint64{}, disputes: map[string]dispute{}, pollNow: make(chan struct{}, 1),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	if err = m.adoptOwnTable(); err == nil {
@@ -160,7 +164,9 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 	if failed == nil {
 		m.core.Register(memberEntity{m})
 		m.running.Go(m.run)
-		m.running.Go(m.watchCopies)
+		m.running.Go(func() { m.watchCopies(nats.Entries, &m.status.LogSurvives) })
+		m.running.Go(func() { m.watchCopies(nats.Chunks, &m.status.ChunksSurvive) })
+		m.running.Go(m.watchServer)
 	}
 	return failed
 }
@@ -236,16 +242,14 @@ func (m *Member) setState(err error) {
 	if m.ctx.Err() != nil {
 		return
 	}
-	state, reason := stateOf(err), ""
-	if err != nil {
-		reason = err.Error()
-	}
+	state, reason := stateOf(err), reasonOf(err)
 	cause, _ := errors.AsType[*stateError](err)
 	m.mu.Lock()
 	m.disputed = cause != nil && cause.disputed
 	before, said := m.status.State, m.status.Reason
-	m.status.State, m.status.Reason = state, reason
+	m.status.State, m.status.Reason, m.cause = state, reason, err
 	m.status.Quorum = m.status.Quorum && state != StateNoQuorum
+	m.hasBeenOK = m.hasBeenOK || state == StateOK
 	m.gaveUp = m.gaveUp && state != StateOK
 	if state != StateOK && !state.isTransient() {
 		for _, p := range m.queue {
@@ -286,6 +290,7 @@ func (m *Member) publishRoster() {
 	m.status.Lag = m.follower.last - min(m.follower.last, m.status.Applied)
 	changed := !slices.Equal(before.Members, now.Members)
 	if changed {
+		m.noteRemovals(before, now)
 		maps.DeleteFunc(m.revisions, func(id string, _ uint64) bool { return !now.lists(id) })
 	}
 	m.mu.Unlock()

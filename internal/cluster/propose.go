@@ -31,6 +31,8 @@ type proposal struct {
 	request *admin.Proposal
 	fill    func(*entry) error
 
+	isEmpty bool // it changes nothing, so its outcome is never unknown
+
 	edit edit
 	log  string // the id of the log whose store has edit.Blob
 
@@ -103,7 +105,11 @@ func (m *Member) Propose(requests []*admin.Proposal) {
 }
 
 // Sync implements admin.Log.
-func (m *Member) Sync() error { return m.write(func(*entry) error { return nil }) }
+func (m *Member) Sync() error {
+	p := &proposal{fill: func(*entry) error { return nil }, isEmpty: true}
+	m.submit(time.Now(), p)
+	return p.err
+}
 
 // write appends an entry that fill makes, and waits until it is applied.
 func (m *Member) write(fill func(*entry) error) error {
@@ -141,7 +147,10 @@ func (m *Member) encode(p *proposal, beforeStore func() error) error {
 	p.log = m.roster.Log
 	m.mu.Unlock()
 	if p.edit.Blob, err = storeBlob(m.ctx, m.log, data); err != nil {
-		return admin.Refuse(admin.StatusUnavailable, "the edit is refused, and nothing was changed: %v", err)
+		m.noteRefusal(err)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return m.refusalFor(err.Error())
 	}
 	p.edit.fetched = data
 	return nil
@@ -197,11 +206,12 @@ func (m *Member) giveUp(proposals []*proposal) {
 	defer m.mu.Unlock()
 	m.gaveUp = true
 	for _, p := range proposals {
-		switch p.phase {
-		case queued:
+		switch {
+		case p.phase == finished:
+		case p.phase == queued || p.isEmpty:
 			p.finish(m.refusal())
-		case sent:
-			p.finish(m.unknown())
+		default:
+			p.finish(m.unknown(m.reason()))
 		}
 	}
 	m.queue = slices.DeleteFunc(m.queue, func(p *proposal) bool { return p.phase == finished })
@@ -220,19 +230,54 @@ func (m *Member) reason() string {
 
 // refusal counts and returns the answer to an edit that is not in the log. The caller holds mu.
 func (m *Member) refusal() error {
-	m.status.Refused++
-	what := "this router is " + string(m.status.State)
-	if state := m.status.State; state == StateOK || state.isTransient() {
-		what = "the cluster has no quorum"
+	switch state := m.status.State; {
+	case state != StateOK && !state.isTransient():
+		return m.refusalFor(fmt.Sprintf("this router is %s: %s", state, m.reason()))
+	case errors.Is(m.cause, nats.ErrNoMajority), m.cause == nil && m.ctx.Err() == nil:
+		return m.refusalFor("the cluster has no quorum: " + m.reason())
 	}
-	return admin.Refuse(admin.StatusUnavailable, "the edit is refused, and nothing was changed: %s: %s", what, m.reason())
+	return m.refusalFor(m.reason())
+}
+
+// refusalFor is refusal with another reason than the state.
+func (m *Member) refusalFor(reason string) error {
+	m.status.Refused++
+	return admin.Refuse(admin.StatusUnavailable, "the edit is refused, and nothing was changed: %s", reason)
 }
 
 // unknown counts and returns the answer to an edit that may be in the log. The caller holds mu.
-func (m *Member) unknown() error {
+func (m *Member) unknown(reason string) error {
 	m.status.Unknown++
 	return admin.Refuse(admin.StatusUnknown,
-		"the outcome of the edit is unknown: %s; it is applied at most once, and `routectl history` shows whether it was when the cluster has a quorum", m.reason())
+		"the outcome of the edit is unknown: %s; it is applied at most once, and `routectl history` shows whether it was when this router is ok", reason)
+}
+
+// noteRefusal warns of a write that NATS has refused, until this router's next one succeeds. The state
+// stays, since the log can be read and a smaller edit may fit.
+func (m *Member) noteRefusal(err error) {
+	switch {
+	case err == nil:
+		m.setWarning(warningRefusal, "")
+	case errors.Is(err, nats.ErrDenied):
+		m.setWarning(warningRefusal, "its last edit has failed: "+err.Error())
+	}
+}
+
+// refuseAttempt answers the attempt, which NATS has refused. An earlier append of it may have succeeded.
+func (m *Member) refuseAttempt(cause error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a := m.writer.attempt
+	for _, p := range a.proposals {
+		switch {
+		case p.phase == finished:
+		case a.inDoubt && !p.isEmpty:
+			p.finish(m.unknown("it was sent without an answer, and now " + cause.Error()))
+		default:
+			p.finish(m.refusalFor(cause.Error()))
+		}
+	}
+	m.writer.attempt = nil
 }
 
 // propose applies the entries that are received, unless that can wait, and makes one attempt to append
@@ -255,6 +300,10 @@ func (m *Member) propose() {
 	ctx, cancel := context.WithTimeout(m.ctx, appendTimeout)
 	defer cancel()
 	err := m.log.Append(ctx, m.replica.roster.Log, a.entry.kind(), a.entry.Seq, a.data)
+	if m.noteRefusal(err); errors.Is(err, nats.ErrDenied) {
+		m.refuseAttempt(err)
+		return
+	}
 	conflict, unavailable := errors.Is(err, nats.ErrConflict), errors.Is(err, nats.ErrUnavailable)
 	// Even a conflict leaves doubt. When a partition heals, the old leader may refuse what the new one takes.
 	if a.inDoubt = a.inDoubt || !unavailable; !a.inDoubt {
@@ -270,7 +319,7 @@ func (m *Member) propose() {
 	case unavailable:
 		m.setState(err)
 	default:
-		m.setState(fmt.Errorf("%w: an entry was not acknowledged (%v)", nats.ErrUnavailable, err))
+		m.setState(fmt.Errorf("%w: %v", errUnacknowledged, err))
 	}
 }
 

@@ -69,6 +69,18 @@ func (r roster) lists(nodeID string) bool {
 	return slices.ContainsFunc(r.Members, func(p Peer) bool { return p.NodeID == nodeID })
 }
 
+func (r roster) has(p Peer) bool { return slices.Contains(r.Members, p) }
+
+// servers returns the names of the members' embedded NATS servers.
+func (r roster) servers() (names []string) {
+	for _, p := range r.Members {
+		if p.Server != "" {
+			names = append(names, p.Server)
+		}
+	}
+	return names
+}
+
 func (r roster) hasRemoved(nodeID string) bool { return slices.Contains(r.Removed, nodeID) }
 
 // moves counts how often a router was removed or has returned. Of two rosters, the later has more.

@@ -58,8 +58,8 @@ func (m *Member) appendNow(log string, e *entry) error {
 	ctx, cancel := context.WithTimeout(m.ctx, appendTimeout)
 	defer cancel()
 	err := m.log.Append(ctx, log, e.kind(), e.Seq, e.encode())
-	if stateOf(err) == StateFailed {
-		return fmt.Errorf("%w: an entry was not acknowledged (%v)", nats.ErrUnavailable, err)
+	if stateOf(err) == StateFailed && !errors.Is(err, nats.ErrDenied) {
+		return fmt.Errorf("%w: %v", errUnacknowledged, err)
 	}
 	return err
 }

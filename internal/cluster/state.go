@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // State says whether a member takes edits, or why not. It routes messages in every state.
@@ -18,7 +19,7 @@ const (
 	StateDiverged State = "diverged"  // the log is not the one that it, or another member, has applied
 	StateRefused  State = "refused"   // it has a table of its own, or another member's name
 	StateRemoved  State = "removed"
-	StateFailed   State = "failed" // it cannot store or understand an entry
+	StateFailed   State = "failed" // it cannot store or understand an entry, or NATS refuses it
 
 	// StateUnreachable is what the others say of a member that does not answer.
 	StateUnreachable State = "unreachable"
@@ -55,8 +56,23 @@ func stateOf(err error) State {
 	switch {
 	case err == nil:
 		return StateOK
-	case errors.Is(err, nats.ErrUnavailable), errors.Is(err, nats.ErrNoLog), errors.Is(err, nats.ErrConflict):
+	case errors.Is(err, nats.ErrUnavailable), errors.Is(err, nats.ErrNoLog), errors.Is(err, nats.ErrConflict), errors.Is(err, errUnacknowledged):
 		return StateNoQuorum
 	}
 	return StateFailed
 }
+
+// reasonOf returns the text for Status.Reason.
+func reasonOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	// The table says that nothing was changed, but the other members apply the entry.
+	if e, ok := errors.AsType[*routetable.StateError](err); ok {
+		return fmt.Sprintf("it cannot write to its state directory: %v", e.Err)
+	}
+	return err.Error()
+}
+
+// errUnacknowledged leaves an entry in doubt.
+var errUnacknowledged = errors.New("NATS has not acknowledged an entry")

@@ -33,7 +33,7 @@ func (c *Conn) replicas(ctx context.Context) int {
 		return c.fixedReplicas
 	case c.server == nil || c.cluster.Listen == "":
 		return 1
-	case c.server.srv.NumRemotes() >= 2 || c.cluster.countPeers(ctx) >= 2:
+	case c.server.running().NumRemotes() >= 2 || c.cluster.countPeers(ctx) >= 2:
 		return 3
 	}
 	return 1
@@ -41,7 +41,7 @@ func (c *Conn) replicas(ctx context.Context) int {
 
 // addReplicas replicates a stream that was created before the cluster had a third server.
 func (c *Conn) addReplicas(ctx context.Context, stream string) {
-	if c.fixedReplicas > 0 || c.server == nil || c.server.srv.NumRemotes() < 2 {
+	if c.fixedReplicas > 0 || c.server == nil || c.server.running().NumRemotes() < 2 {
 		return
 	}
 	s, err := c.js.Stream(ctx, stream)

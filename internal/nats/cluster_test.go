@@ -13,7 +13,7 @@ func TestTheClusterPortAsksForALogin(t *testing.T) {
 	t.Parallel()
 	for _, login := range []Login{{Token: "t"}, {User: "u", Password: "p"}} {
 		s := open(t, Options{Name: "a", Login: login, Cluster: Cluster{Listen: "127.0.0.1:0", Routes: []string{"nats://" + ports.Reserve(t)}}})
-		c, err := net.Dial("tcp", s.server.srv.ClusterAddr().String())
+		c, err := net.Dial("tcp", s.server.running().ClusterAddr().String())
 		if err != nil {
 			t.Fatal(err)
 		}

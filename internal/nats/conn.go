@@ -2,6 +2,7 @@ package nats
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -88,23 +89,25 @@ func isEmbedded(url string) bool {
 
 // Conn is a connection to NATS. It reconnects by itself.
 type Conn struct {
-	nc            *nats.Conn
-	js            jetstream.JetStream
-	server        *embedded // nil if the server is external
-	second        *Conn     // see Connections; nil if the server is embedded
-	memory        bool
-	cluster       Cluster
-	fixedReplicas int // Options.Replicas
-	secrets       atomic.Pointer[secrets]
-	skew          atomic.Int64 // see Skew
-	log           *slog.Logger
-	posts         posts
-	recent        recent
-	away          atomic.Bool    // the connection is lost, and not restored yet
-	upsets        chan struct{}  // has capacity 1
-	ending        sync.WaitGroup // watches that are being ended
-	endMu         sync.Mutex     // guards closed, and additions to ending
-	closed        bool
+	nc              *nats.Conn
+	js              jetstream.JetStream
+	server          *embedded // nil if the server is external
+	second          *Conn     // see Connections; nil if the server is embedded
+	memory          bool
+	cluster         Cluster
+	fixedReplicas   int // Options.Replicas
+	secrets         atomic.Pointer[secrets]
+	skew            atomic.Int64 // see Skew
+	log             *slog.Logger
+	posts           posts
+	recent          recent
+	away            atomic.Bool    // the connection is lost, and not restored yet
+	dialError       incident       // why the last attempt to connect has failed
+	permissionError incident       // the last publication without permission
+	upsets          chan struct{}  // has capacity 1
+	ending          sync.WaitGroup // watches that are being ended
+	endMu           sync.Mutex     // guards closed, and additions to ending
+	closed          bool
 }
 
 // Open starts the server if it is embedded, and connects. If an external server is down, Open returns
@@ -149,7 +152,7 @@ func connect(o Options) (*Conn, error) {
 		if c.server, err = startServer(&o); err != nil {
 			return nil, fmt.Errorf("nats server: %w", err)
 		}
-		options = append(options, nats.InProcessServer(c.server.srv))
+		options = append(options, nats.InProcessServer(c.server))
 		url = ""
 	} else if o.TLS != nil {
 		options = append(options, c.tlsOption())
@@ -187,20 +190,31 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 		}),
 		nats.ConnectHandler(func(nc *nats.Conn) {
 			c.away.Store(false)
+			c.dialError.clear()
 			log.Info("nats: connected", "server", server(nc))
 		}),
 		nats.ReconnectHandler(func(nc *nats.Conn) {
 			c.away.Store(false)
+			c.dialError.clear()
 			log.Info("nats: connected again", "server", server(nc))
 			c.upset()
 		}),
 		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { // called in one goroutine
+			c.dialError.note(err.Error())
 			if text := err.Error(); text != said {
 				said = text
 				log.Warn("nats: cannot connect", "error", err)
 			}
 		}),
-		nats.ErrorHandler(func(_ *nats.Conn, s *nats.Subscription, err error) { log.Warn("nats: " + err.Error()) }),
+		nats.ErrorHandler(func(_ *nats.Conn, s *nats.Subscription, err error) {
+			switch {
+			case errors.Is(err, nats.ErrPermissionViolation):
+				c.permissionError.note(strings.TrimPrefix(err.Error(), nats.ErrPermissionViolation.Error()+": "))
+			case isLoginError(err.Error()):
+				c.dialError.note(err.Error())
+			}
+			log.Warn("nats: " + err.Error())
+		}),
 	}
 	switch l := &o.Login; {
 	case (l.User != "" || l.Token != "") && strings.Contains(o.URL, "@"): // The login in a URL comes first, and excludes a handler.
@@ -223,10 +237,10 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 
 // URL returns the address of the embedded server, or "" if other processes cannot reach one.
 func (c *Conn) URL() string {
-	if c.server == nil || c.server.srv.Addr() == nil {
+	if c.server == nil || c.server.running().Addr() == nil || c.server.gate != nil && c.server.gate.private {
 		return ""
 	}
-	return "nats://" + c.server.srv.Addr().String()
+	return "nats://" + c.server.running().Addr().String()
 }
 
 // Close closes the connection, and stops an embedded server.

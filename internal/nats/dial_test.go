@@ -18,7 +18,7 @@ func TestAQuietConnection(t *testing.T) {
 		return c.(*watched)
 	}
 	t.Run("the server is well", func(t *testing.T) {
-		w := dial(t, open(t, Options{URL: "embedded://127.0.0.1:0"}).server.srv.Addr().String())
+		w := dial(t, open(t, Options{URL: "embedded://127.0.0.1:0"}).server.running().Addr().String())
 		w.check()
 		if _, err := w.Read(make([]byte, 1)); err != nil {
 			t.Error(err)

@@ -23,7 +23,7 @@ func TestOnlyALogThatWasNeverSeenAsksForAllServers(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		_, err := log.State(ctx)
-		if cancel(); !errors.Is(err, ErrUnavailable) || strings.Contains(err.Error(), "all must run") == seen {
+		if cancel(); !errors.Is(err, ErrNoMajority) || strings.Contains(err.Error(), "all must run") == seen {
 			t.Errorf("seen %v: %v", seen, err)
 		}
 	}

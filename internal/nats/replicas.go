@@ -2,49 +2,100 @@ package nats
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Copies says where a stream is stored, as its leader sees it.
+// Part is one of the two streams of a Log. NATS places them independently.
+type Part int
+
+// The parts of a Log.
+const (
+	Entries Part = iota
+	Chunks
+)
+
+func (p Part) String() string { return [...]string{"the log", "the chunk store"}[p] }
+
+func (l *Log) stream(p Part) *logStream { return [...]*logStream{&l.entries, &l.chunks}[p] }
+
+// Copies says where a stream is stored, as its leader sees it. A stream without a leader has no servers.
 type Copies struct {
-	Servers []string // that the stream is assigned to
-	Current []string // those of them that are reachable and have all of it
+	Replicas int      // how many servers should hold the stream, by its configuration
+	Servers  []string // that it is assigned to; fewer than Replicas after the removal of a server
+	Current  []string // those that are reachable and have all of it
+	Behind   []string // those that are reachable and do not
 }
+
+// majority returns how many servers must store a write.
+func (c Copies) majority() int { return len(c.Servers)/2 + 1 }
 
 // Survives returns how many more servers can fail before the stream has no majority.
-func (c Copies) Survives() int { return max(0, len(c.Current)-(len(c.Servers)/2+1)) }
+func (c Copies) Survives() int { return max(0, len(c.Current)-c.majority()) }
 
-// Copies returns the copies of the log's entries and of its chunks. A stream without a leader has
-// no current copy.
-func (l *Log) Copies(ctx context.Context) (entries, chunks Copies) {
-	return l.entries.copies(ctx, l.c), l.chunks.copies(ctx, l.c)
-}
-
-func (s *logStream) copies(ctx context.Context, c *Conn) Copies {
-	if !c.Connected() {
-		return Copies{}
+// Copies returns the copies of a part.
+func (l *Log) Copies(ctx context.Context, p Part) (Copies, error) {
+	if err := l.checkConnection(); err != nil {
+		return Copies{}, err
 	}
-	info, err := s.refresh(ctx, c)
+	info, err := l.refresh(ctx, l.stream(p))
 	if err != nil {
-		return Copies{}
+		return Copies{}, err
 	}
-	return copiesOf(info)
+	return copiesOf(info), nil
 }
 
-func copiesOf(info *jetstream.StreamInfo) (c Copies) {
-	if info.Cluster == nil { // The server is in no cluster.
-		return Copies{Servers: []string{""}, Current: []string{""}}
+// silentReplica is how long a replica may be silent and still count. It hears a heartbeat every second.
+const silentReplica = 4 * time.Second
+
+func copiesOf(info *jetstream.StreamInfo) Copies {
+	c := Copies{Replicas: info.Config.Replicas}
+	group := info.Cluster
+	if group == nil { // The server is in no cluster.
+		group = &jetstream.ClusterInfo{}
 	}
-	leader := info.Cluster.Leader
-	if leader == "" {
+	if group.Leader == "" && c.Replicas > 1 {
 		return c
 	}
-	c.Servers, c.Current = []string{leader}, []string{leader}
-	for _, r := range info.Cluster.Replicas {
-		if c.Servers = append(c.Servers, r.Name); isReachable(r) && r.Current {
+	c.Servers, c.Current = []string{group.Leader}, []string{group.Leader}
+	for _, r := range group.Replicas {
+		switch c.Servers = append(c.Servers, r.Name); {
+		case r.Offline || r.Active >= silentReplica || r.Active == 0 && !r.Current: // 0: this leader has never heard of it
+		case r.Current:
 			c.Current = append(c.Current, r.Name)
+		default:
+			c.Behind = append(c.Behind, r.Name)
 		}
 	}
 	return c
+}
+
+// WantedReplicas returns how many servers should hold the log, if the routers have so many embedded ones.
+// Four replicas would survive no more failures than three.
+func (l *Log) WantedReplicas(servers int) int {
+	switch c := l.c; {
+	case c.fixedReplicas > 0:
+		return c.fixedReplicas
+	case c.cluster.Listen != "" && servers >= 5:
+		return 5
+	case c.cluster.Listen != "" || c.server == nil && c.Connected() && c.nc.ConnectedClusterName() != "":
+		return 3
+	}
+	return 1
+}
+
+// SetReplicas changes the number of replicas of a part. It fails if there are too few servers.
+func (l *Log) SetReplicas(ctx context.Context, p Part, replicas int) error {
+	info, err := l.refresh(ctx, l.stream(p))
+	if err != nil {
+		return err
+	}
+	config := info.Config
+	config.Replicas = replicas
+	if err := l.explain(l.c.update(ctx, config)); err != nil {
+		return fmt.Errorf("change to %d replicas: %w", replicas, err)
+	}
+	return nil
 }

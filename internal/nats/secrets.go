@@ -58,7 +58,7 @@ func (e *embedded) reload(s *secrets) error {
 	}
 	so, err := o.server()
 	if err == nil {
-		err = e.srv.ReloadOptions(so)
+		err = e.running().ReloadOptions(so)
 	}
 	if err != nil {
 		return fmt.Errorf("reload nats server: %w", err)

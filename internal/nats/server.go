@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -18,9 +19,11 @@ import (
 
 // embedded is a server in this process.
 type embedded struct {
-	srv  *server.Server
-	gate *gate  // nil unless Options.Member
-	dir  string // the temporary directory of JetStream, if it has one; close removes it
+	current atomic.Pointer[server.Server] // see RestartServer
+	gate    *gate                         // nil unless Options.Member
+	dir     string                        // the temporary directory of JetStream, if it has one; close removes it
+
+	writeError, routeError incident // of the current server; see serverLog
 
 	mu        sync.Mutex  // guards what follows
 	options   Options     // in force; Dir is never empty
@@ -31,41 +34,61 @@ type embedded struct {
 // startServer starts a server. Without listeners, only this process reaches it.
 func startServer(o *Options) (*embedded, error) {
 	e := &embedded{options: *o}
-	so, err := o.server()
-	if err != nil {
-		return nil, err
-	}
-	if so.StoreDir == "" {
+	if o.Dir == "" {
+		var err error
 		if e.dir, err = os.MkdirTemp("", "fingerpost-nats-"); err != nil {
 			return nil, err
 		}
-		so.StoreDir, e.options.Dir = e.dir, e.dir
+		e.options.Dir = e.dir
 	}
 	if o.Member {
-		e.gate = newGate(o.Login)
-		so.CustomClientAuthentication = e.gate
+		e.gate = newGate(o.Login, o.clientAddress() == "")
 	}
-	if e.srv, err = server.NewServer(so); err != nil {
+	if err := e.start(); err != nil {
 		return nil, errors.Join(err, e.clean())
-	}
-	if e.gate != nil {
-		e.gate.server.Store(e.srv)
-	}
-	e.srv.SetLoggerV2(&serverLog{o.Log}, false, false, false)
-	e.srv.Start()
-	if !e.srv.ReadyForConnections(10 * time.Second) {
-		e.close()
-		return nil, errors.New("the server is not ready after 10 s")
 	}
 	return e, nil
 }
 
+// start runs a server with the options in force.
+func (e *embedded) start() error {
+	so, err := e.options.server()
+	if err != nil {
+		return err
+	}
+	if e.gate != nil {
+		so.CustomClientAuthentication = e.gate
+	}
+	srv, err := server.NewServer(so)
+	if err != nil {
+		return err
+	}
+	if e.gate != nil {
+		e.gate.server.Store(srv)
+	}
+	srv.SetLoggerV2(&serverLog{e.options.Log, e}, false, false, false)
+	srv.Start()
+	e.current.Store(srv)
+	if !srv.ReadyForConnections(10 * time.Second) {
+		e.stop()
+		return errors.New("the server is not ready after 10 s")
+	}
+	return nil
+}
+
+func (e *embedded) running() *server.Server { return e.current.Load() }
+
+// InProcessConn implements nats.InProcessConnProvider.
+func (e *embedded) InProcessConn() (net.Conn, error) { return e.running().InProcessConn() }
+
+// clientAddress returns where an embedded server takes the clients of other processes, or "".
+func (o *Options) clientAddress() string {
+	return strings.TrimPrefix(strings.TrimPrefix(o.URL, "embedded"), "://")
+}
+
 // server converts the options to those of nats-server.
 func (o *Options) server() (so *server.Options, err error) {
-	listen, _ := strings.CutPrefix(o.URL, "embedded://")
-	if listen == "embedded" {
-		listen = ""
-	}
+	listen := o.clientAddress()
 	if listen == "" && o.Cluster.Listen != "" {
 		listen = "127.0.0.1:0" // the server takes no routes before it listens for clients
 	}
@@ -93,6 +116,7 @@ func (o *Options) server() (so *server.Options, err error) {
 	user, password := o.Login.ofRoutes()
 	so.Cluster = server.ClusterOpts{Name: cmp.Or(c.Name, "fingerpost"), Username: user, Password: password, AuthTimeout: 5, TLSConfig: o.TLS, TLSTimeout: 5}
 	so.Cluster.MaxPingsOut = fewPings
+	so.Cluster.NoAdvertise = o.Member && o.clientAddress() == "" // The gate would refuse the clients of other servers.
 	if so.Cluster.Host, so.Cluster.Port, err = hostPort(c.Listen); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
@@ -149,7 +173,7 @@ func (e *embedded) compactLog(stream string) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		if !e.closed { // It fails if the log is empty or a peer is catching up. The next turn tries again.
-			e.srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, stream)
+			e.running().JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, stream)
 		}
 	})
 }
@@ -160,10 +184,14 @@ func (e *embedded) close() {
 		e.compactor.Stop()
 	}
 	e.mu.Unlock()
-	e.awaitRequests(requestGrace)
-	e.srv.Shutdown()
-	e.srv.WaitForShutdown()
+	e.stop()
 	e.clean()
+}
+
+func (e *embedded) stop() {
+	e.awaitRequests(requestGrace)
+	e.running().Shutdown()
+	e.running().WaitForShutdown()
 }
 
 // requestGrace is how long a server may finish its requests at shutdown.
@@ -175,21 +203,41 @@ func (e *embedded) awaitRequests(limit time.Duration) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(limit); time.Now().Before(end); <-tick.C {
-		if info, err := e.srv.Jsz(nil); err != nil || info.API.Inflight == 0 {
+		if info, err := e.running().Jsz(nil); err != nil || info.API.Inflight == 0 {
 			return
 		}
 	}
 }
 
-// serverLog passes the server's warnings and errors to the router's log.
-type serverLog struct{ log *slog.Logger }
+// serverLog passes the server's warnings and errors to the router's log. The server has no other way to
+// tell of a failed write, or of why it has no routes.
+type serverLog struct {
+	log *slog.Logger
+	of  *embedded
+}
 
 func (l *serverLog) Noticef(string, ...any)        {}
 func (l *serverLog) Debugf(string, ...any)         {}
 func (l *serverLog) Tracef(string, ...any)         {}
 func (l *serverLog) Warnf(format string, v ...any) { l.log.Warn("nats: " + fmt.Sprintf(format, v...)) }
 func (l *serverLog) Errorf(format string, v ...any) {
-	l.log.Error("nats: " + fmt.Sprintf(format, v...))
+	text := fmt.Sprintf(format, v...)
+	_, cause, isWriteError := strings.Cut(text, "ritical write error: ") // with a capital, or without
+	switch isRoute := strings.Contains(text, " - rid:"); {
+	case isWriteError:
+		l.of.writeError.note(cause)
+	case isRoute && strings.Contains(text, "duplicate name"):
+		// The other server dials many times a second. Without its port, the log collapses the repeats.
+		text = "another NATS server has this one's name"
+		l.of.routeError.note(text)
+	case isRoute && strings.Contains(text, "Parse Error") && l.of.routeError.since(time.Now().Add(-time.Second)) != "":
+		return // the rest of what a refused server has sent
+	case isRoute && isLoginError(text):
+		l.of.routeError.note("a login between the servers is refused; all members need the same NATS user and password, or token")
+	case isRoute && strings.Contains(text, "TLS"):
+		l.of.routeError.note(text[strings.Index(text, "TLS"):])
+	}
+	l.log.Error("nats: " + text)
 }
 func (l *serverLog) Fatalf(format string, v ...any) {
 	l.log.Error("nats: " + fmt.Sprintf(format, v...))

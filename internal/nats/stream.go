@@ -108,7 +108,7 @@ func (c *Conn) limitRetention(ctx context.Context, have jetstream.StreamConfig, 
 
 // isOnlyClient reports whether the server is in this process, in no cluster, and serves nobody else.
 func (c *Conn) isOnlyClient() bool {
-	return c.server != nil && c.cluster.Listen == "" && c.server.srv.NumClients() <= 1
+	return c.server != nil && c.cluster.Listen == "" && c.server.running().NumClients() <= 1
 }
 
 // updateTimeout bounds an update: a server does not answer a client that lacks the permission.

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -21,10 +23,13 @@ type gate struct {
 	login  atomic.Pointer[Login]
 	token  string // of the system account; it never leaves the process
 	server atomic.Pointer[server.Server]
+
+	// private admits only this process. A server in a cluster has a port for clients even then.
+	private bool
 }
 
-func newGate(login Login) *gate {
-	g := &gate{token: rand.Text()}
+func newGate(login Login, private bool) *gate {
+	g := &gate{token: rand.Text(), private: private}
 	g.login.Store(&login)
 	return g
 }
@@ -36,6 +41,8 @@ func (g *gate) Check(c server.ClientAuthentication) bool {
 	case equal(given.Token, g.token):
 		c.RegisterUser(&server.User{Account: g.server.Load().SystemAccount()})
 		return true
+	case g.private && !isInProcess(c.RemoteAddress()):
+		return false
 	case want.Token != "":
 		return equal(given.Token, want.Token)
 	case want.User != "":
@@ -44,12 +51,14 @@ func (g *gate) Check(c server.ClientAuthentication) bool {
 	return true
 }
 
+func isInProcess(client net.Addr) bool { return client != nil && client.Network() == "pipe" }
+
 // ServerName returns the name of the embedded server if it is in a cluster, else "".
 func (c *Conn) ServerName() string {
 	if c.server == nil || c.cluster.Listen == "" {
 		return ""
 	}
-	return c.server.srv.Name()
+	return c.server.running().Name()
 }
 
 // ServerVersion returns the version of the server that is connected, or "" if none is. canSync reports
@@ -72,7 +81,7 @@ func (c *Conn) RemoveServer(ctx context.Context, name string) error {
 	if c.ServerName() == "" || c.server.gate == nil {
 		return errors.New("this router has no server in that NATS cluster")
 	}
-	system, err := nats.Connect("", nats.InProcessServer(c.server.srv), nats.Token(c.server.gate.token), nats.NoReconnect())
+	system, err := c.server.connectAsSystem()
 	if err != nil {
 		return err
 	}
@@ -97,4 +106,42 @@ func (c *Conn) RemoveServer(ctx context.Context, name string) error {
 		return ErrNoServer
 	}
 	return result.Error
+}
+
+func (e *embedded) connectAsSystem() (*nats.Conn, error) {
+	return nats.Connect("", nats.InProcessServer(e), nats.Token(e.gate.token), nats.NoReconnect())
+}
+
+// HasNamesake reports whether another server of the cluster has the embedded one's name. Two such
+// servers refuse a route to each other, so only the others know of both. It fails if none of them answers.
+func (c *Conn) HasNamesake(ctx context.Context) (bool, error) {
+	if c.ServerName() == "" || c.server.gate == nil || c.server.running().NumRemotes() == 0 {
+		return false, nil
+	}
+	own := c.server.running()
+	system, err := c.server.connectAsSystem()
+	if err != nil {
+		return false, unavailable(err.Error())
+	}
+	defer system.Close()
+	answers, err := system.SubscribeSync(system.NewInbox())
+	if err == nil {
+		err = system.PublishRequest("$SYS.REQ.SERVER.PING.ROUTEZ", answers.Subject, nil)
+	}
+	heard := 0
+	for err == nil && heard < own.NumRemotes() {
+		var m *nats.Msg
+		var answer struct{ Data server.Routez }
+		if m, err = answers.NextMsgWithContext(ctx); err != nil || json.Unmarshal(m.Data, &answer) != nil || answer.Data.ID == own.ID() {
+			continue
+		}
+		heard++
+		if slices.ContainsFunc(answer.Data.Routes, func(r *server.RouteInfo) bool { return r.RemoteName == own.Name() && r.RemoteID != own.ID() }) {
+			return true, nil
+		}
+	}
+	if heard == 0 {
+		return false, fmt.Errorf("%w: no other server answers", ErrNoMajority)
+	}
+	return false, nil
 }

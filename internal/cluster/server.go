@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+// watchServer keeps JetStream running in the embedded server of a member, and stopped in one that has
+// the name of a member's. NATS would take two servers of one name for one voter.
+func (m *Member) watchServer() {
+	var restarted time.Time
+	var notRestarted error
+	m.everySecond(func() {
+		err := m.checkNamesake()
+		fault, state := m.conn.JetStreamFault(), m.Status().State
+		if stateOf(err) == StateRefused && fault == nil {
+			m.o.Log.Warn("cluster: another NATS server has this one's name: stopping JetStream here", "server", m.self.Server)
+			m.conn.StopJetStream()
+		}
+		if fault == nil || err != nil || state == StateRemoved || state == StateRefused {
+			m.setWarning(warningStore, "")
+			return
+		}
+		if time.Since(restarted) >= repairInterval {
+			if restarted, notRestarted = time.Now(), m.conn.RestartServer(); notRestarted == nil {
+				m.o.Log.Info("cluster: the embedded NATS server is restarted", "cause", fault)
+				return
+			}
+		}
+		m.setWarning(warningStore, fmt.Sprintf("its NATS server stores nothing, and restarts when its disk takes writes: %v", cmp.Or(notRestarted, fault)))
+	})
+}
+
+// checkNamesake refuses this router if another NATS server has the name of its own. Neither a survey nor
+// the log need reach it then, because two such servers have no route to each other. Of the two, the
+// router that has already followed the log as a member stays.
+func (m *Member) checkNamesake() error {
+	m.mu.Lock()
+	isEstablished := m.hasBeenOK && m.roster.has(m.self)
+	m.mu.Unlock()
+	if isEstablished {
+		return nil
+	}
+	ctx, cancel := m.requestContext()
+	defer cancel()
+	if hasNamesake, err := m.conn.HasNamesake(ctx); !hasNamesake {
+		return err
+	}
+	return &stateError{state: StateRefused, reason: fmt.Sprintf("a router whose NATS server has the same name, %s, is running: "+
+		"give this router another name and a state directory of its own, or stop that one to replace it", m.self.Server)}
+}
