@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,7 +13,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
@@ -24,7 +27,9 @@ type clusterMember struct {
 	router
 	t               *testing.T
 	name, dir, http string
-	nats, more      string // the value of the key nats, and further keys
+	nats, more      string  // the value of the key nats, and further keys
+	listen          string  // nats.cluster, if the server is embedded
+	mounts          *mounts // that it runs in, or nil
 }
 
 func newClusterMember(t *testing.T, name, nats string) *clusterMember {
@@ -41,15 +46,27 @@ func embeddedMembers(t *testing.T, names ...string) (all []*clusterMember) {
 		listen = append(listen, ports.Reserve(t))
 	}
 	for i, name := range names {
-		routes := `["nats://` + strings.Join(listen[:3], `", "nats://`) + `"]`
-		all = append(all, newClusterMember(t, name, fmt.Sprintf("{cluster: %q, routes: %s, user: u, passwordEnv: NATS_PASSWORD}", listen[i], routes)))
+		m := newClusterMember(t, name, "")
+		m.listen = listen[i]
+		all = append(all, m.routeTo(listen[:3]...))
 	}
 	return all
 }
 
+// routeTo sets nats.routes for the next start.
+func (m *clusterMember) routeTo(listen ...string) *clusterMember {
+	routes := `["nats://` + strings.Join(listen, `", "nats://`) + `"]`
+	m.nats = fmt.Sprintf("{cluster: %q, routes: %s, user: u, passwordEnv: NATS_PASSWORD}", m.listen, routes)
+	return m
+}
+
 func (m *clusterMember) run() *clusterMember {
 	m.t.Helper()
-	config := fmt.Sprintf("name: %s\nstate: ./state\nlisteners: [{url: %q}]\nhttp: {listen: %q}\n%s\n", m.name, m.url(), m.http, m.more)
+	state := "./state"
+	if m.mounts != nil {
+		state = filepath.Join(m.mounts.dir, "state")
+	}
+	config := fmt.Sprintf("name: %s\nstate: %s\nlisteners: [{url: %q}]\nhttp: {listen: %q}\n%s\n", m.name, state, m.url(), m.http, m.more)
 	if m.nats != "" {
 		config += fmt.Sprintf("cluster: {name: east, advertise: %q}\nnats: %s\n", m.url(), m.nats)
 	}
@@ -57,15 +74,22 @@ func (m *clusterMember) run() *clusterMember {
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		m.t.Fatal(err)
 	}
-	if m.process = start(m.t, "router "+m.name, routerProgram, "--config", file); !strings.HasPrefix(m.line(), "ready") {
+	if m.mounts != nil {
+		m.process = m.mounts.start(m.t, "--config", file)
+	} else {
+		m.process = start(m.t, "router "+m.name, routerProgram, "--config", file)
+	}
+	if !strings.HasPrefix(m.line(), "ready") {
 		m.t.Fatalf("%s is not ready", m.name)
 	}
 	return m
 }
 
 type memberStatus struct {
-	Name, State, Checksum string
-	Revision, Replicas    int
+	Name, State, Checksum      string
+	Reason, Warning            string
+	Revision, Replicas         int
+	LogSurvives, ChunksSurvive int
 }
 
 func (m *clusterMember) status() (all []memberStatus) {
@@ -87,6 +111,47 @@ func (m *clusterMember) awaitMembers(want string) {
 			}
 		}
 		return strings.Join(states, " ") == want && len(slices.Compact(tables)) <= 1
+	})
+}
+
+// awaitRedundancy waits until each member has so many replicas, and no warning.
+func (m *clusterMember) awaitRedundancy(replicas int) {
+	m.t.Helper()
+	eventually(m.t, fmt.Sprintf("%s sees %d replicas everywhere", m.name, replicas), func() bool {
+		return !slices.ContainsFunc(m.status(), func(s memberStatus) bool {
+			return s.Replicas != replicas || s.LogSurvives != replicas/2 || s.ChunksSurvive != replicas/2 || s.Warning != ""
+		})
+	})
+}
+
+// awaitText waits until a reason or a warning in the status has a text.
+func (m *clusterMember) awaitText(text string) {
+	m.t.Helper()
+	eventually(m.t, m.name+"'s status says "+text, func() bool {
+		return slices.ContainsFunc(m.status(), func(s memberStatus) bool { return strings.Contains(s.Reason+s.Warning, text) })
+	})
+}
+
+// randomTable writes a table file with so many routes.
+func randomTable(t *testing.T, routes int) string {
+	var table strings.Builder
+	for range routes {
+		table.WriteString(rows(rand.Text(), "null"))
+	}
+	file := filepath.Join(t.TempDir(), "large.routes")
+	if err := os.WriteFile(file, []byte(table.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// load loads a table that needs the chunk store, trying again while the servers elect a leader.
+func (m *clusterMember) load() {
+	m.t.Helper()
+	file := randomTable(m.t, 4000)
+	eventually(m.t, m.name+" loads a large table", func() bool {
+		_, _, status := m.tryCtl(m.t, "load", "--merge", file)
+		return status == 0
 	})
 }
 
@@ -205,6 +270,158 @@ func TestClusterMembersComeAndGo(t *testing.T) {
 	a.nats = ""
 	a.run().add("alone")
 	a.ctl(t, "send", "second", "text")
+}
+
+// startThreeMembers starts the first three of some routers, and waits until they survive a failure.
+func startThreeMembers(t *testing.T, names ...string) []*clusterMember {
+	all := embeddedMembers(t, names...)
+	for _, m := range all[:3] {
+		m.run()
+	}
+	all[0].awaitMembers("a=ok b=ok c=ok")
+	all[0].awaitRedundancy(3)
+	return all
+}
+
+func TestClusterRefusesARunningMembersName(t *testing.T) {
+	all := startThreeMembers(t, "a", "b", "c", "c")
+	a, b, c, second := all[0], all[1], all[2], all[3].run()
+	a.awaitMembers("a=ok b=ok c=ok c=refused")
+	second.expectFailure("has the same name", "add", "refused", "null")
+	second.expectFailure("has the same name", "cluster", "join")
+	eventually(t, "the second server stops voting", func() bool { return strings.Contains(second.log.String(), "stopping JetStream here") })
+	c.add("first")
+
+	// It replaces the member once that has stopped, and then holds its replicas.
+	c.stop()
+	a.awaitMembers("a=ok b=ok c=ok")
+	a.awaitRedundancy(3)
+	b.kill()
+	second.add("second")
+}
+
+func TestClusterMemberRecoversFromAFullDisk(t *testing.T) {
+	all := embeddedMembers(t, "a", "b", "c")
+	all[2].mounts = mountSmall(t, 32<<10)
+	a, b, c := all[0].run(), all[1].run(), all[2].run()
+	a.awaitMembers("a=ok b=ok c=ok")
+	a.awaitRedundancy(3)
+	filler := c.mounts.outside("filler")
+	fillDisk(t, filler)
+	a.load()
+	a.awaitText("its NATS server stores nothing")
+	a.awaitText("the chunk store has 2 of 3 replicas, and survives no further failure")
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+	a.awaitMembers("a=ok b=ok c=ok")
+	a.awaitRedundancy(3)
+	b.kill()
+	c.load()
+}
+
+func TestClusterTakesARemovedMemberBack(t *testing.T) {
+	all := startThreeMembers(t, "a", "b", "c")
+	a, b, c := all[0], all[1], all[2]
+	a.ctl(t, "cluster", "remove", "c")
+	c.awaitText("this router was removed")
+	c.ctl(t, "cluster", "join")
+	a.awaitText("the log has 2 of 3 replicas")
+	a.awaitText("and admits c by")
+	time.Sleep(5*time.Minute - patience/2) // NATS has no setting for that time.
+	a.awaitRedundancy(3)
+	b.kill()
+	c.load()
+}
+
+func TestClusterGrowsToFiveAndShrinksToThree(t *testing.T) {
+	all := startThreeMembers(t, "a", "b", "c", "d", "e")
+	a, b, c, d, e := all[0], all[1], all[2], all[3].run(), all[4].run()
+	a.awaitMembers("a=ok b=ok c=ok d=ok e=ok")
+	a.awaitRedundancy(5)
+	a.kill()
+	c.kill()
+	b.load()
+	b.awaitText("the log has 3 of 5 replicas, and survives no further failure")
+	a.run()
+	c.run()
+	b.awaitRedundancy(5)
+	for _, m := range []*clusterMember{d, e} {
+		m.stop()
+		a.ctl(t, "cluster", "remove", m.name)
+	}
+	a.awaitRedundancy(3)
+	b.kill()
+	a.load()
+}
+
+func TestClusterIsRebuiltFromItsLastMember(t *testing.T) {
+	for _, names := range [][]string{{"b", "c"}, {"d", "e"}} {
+		t.Run("with "+strings.Join(names, " and "), func(t *testing.T) {
+			all := startThreeMembers(t, "a", "b", "c", names[0], names[1])
+			a, x, y := all[0], all[3], all[4]
+			a.add("kept")
+			all[1].kill()
+			all[2].kill()
+			a.awaitMembers("a=no-quorum b=unreachable c=unreachable")
+
+			a.ctl(t, "backup", filepath.Join(t.TempDir(), "last.backup"))
+			a.stop()
+			a.removeState("nats")
+			for _, m := range []*clusterMember{a, x, y} {
+				m.routeTo(a.listen, x.listen, y.listen).run()
+			}
+			a.awaitText("the cluster's log is gone from NATS, and this router has applied")
+			a.ctl(t, "cluster", "reseed")
+			for _, lost := range []string{"b", "c"} {
+				if !slices.Contains(names, lost) {
+					a.ctl(t, "cluster", "remove", lost)
+				}
+			}
+			a.awaitMembers(fmt.Sprintf("a=ok %s=ok %s=ok", x.name, y.name))
+			a.awaitRedundancy(3)
+			a.kill()
+			x.add("later")
+			y.ctl(t, "send", "kept", "text")
+		})
+	}
+}
+
+func TestClusterPassesOnWhyNATSRefuses(t *testing.T) {
+	t.Setenv("NATS_PASSWORD", "secret")
+	address, dir := ports.Reserve(t), t.TempDir()
+	file := filepath.Join(dir, "nats.conf")
+	configure := func(password, limits string) {
+		const form = "listen: %q\njetstream {store_dir: %q}\naccounts {A {jetstream {%s}, users: [{user: u, password: %s}]}}\n"
+		if err := os.WriteFile(file, fmt.Appendf(nil, form, address, dir, limits, password), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	configure("other", "")
+	server := start(t, "nats-server", currentNATS(t), "-c", file)
+	reload := func(limits string) {
+		configure("secret", limits)
+		if err := server.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+	}
+	a := newClusterMember(t, "a", fmt.Sprintf("{url: %q, user: u, passwordEnv: NATS_PASSWORD}", "nats://"+address)).run()
+	a.awaitText("Authorization Violation")
+	a.expectFailure("nothing was changed: NATS refuses this router's login", "add", "refused", "null")
+
+	reload("max_bytes_required: true")
+	a.awaitText("max_bytes_required")
+
+	reload("max_file: 10000")
+	a.awaitMembers("a=ok")
+	const full = "nothing was changed: NATS refuses the request: resource limits exceeded for account"
+	a.expectFailure(full, "load", randomTable(t, 500))  // in an entry
+	a.expectFailure(full, "load", randomTable(t, 4000)) // in chunks
+	a.awaitText("the store is full")
+	a.add("small")
+	if s := a.status()[0]; s.Revision != 1 || s.Warning != "" {
+		t.Errorf("%+v", s)
+	}
 }
 
 func TestClusterIsReseededAfterJetStreamIsLost(t *testing.T) {
