@@ -422,7 +422,8 @@ func resumed(t *testing.T, o *oddity) {
 	}
 }
 
-// Filters are not offered: the answer shows none (AMQP 1.0 part 3, 3.5.3), and every message comes.
+// The answer shows only the filters that are applied (AMQP 1.0 part 3, 3.5.3). None of these keeps back the
+// message of another connection.
 func filters(t *testing.T, o *oddity) {
 	for name, filter := range map[string][]byte{
 		"selector": mapv(sym("jms-selector"), []byte{0x00, 0xa3, 28, 'a', 'p', 'a', 'c', 'h', 'e', '.', 'o', 'r', 'g', ':', 's', 'e', 'l', 'e', 'c', 't', 'o', 'r', '-', 'f', 'i', 'l', 't', 'e', 'r', ':', 's', 0xa1, 10, 'c', 'o', 'l', 'o', 'r', '=', '\'', 'x', 'y', '\''}),
@@ -431,7 +432,7 @@ func filters(t *testing.T, o *oddity) {
 	} {
 		c := o.session(t)
 		answer := sourceOf(receiving(t, c, name, composite(source, str("f/"+name), null, null, null, null, null, null, filter)))
-		if answer.at(7) != nil || answer.text(0) != "f/"+name {
+		if (answer.at(7) != nil) != (name == "no-local") || answer.text(0) != "f/"+name {
 			t.Errorf("%s: the answer's source is %v", name, answer.fields)
 		}
 		credit(c, 10)
