@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -84,6 +85,8 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	}
 	if m.connected, m.reason = false, reason; isGone {
 		m.awaitedUntil = 0
+	} else if o := x.observers[m.name]; o != nil && (errors.Is(err, context.DeadlineExceeded) || quarantine.IsSilence(err)) {
+		o.mayLack = true
 	}
 	x.mu.Unlock()
 	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].hop.Text, "reason", reason)
@@ -162,6 +165,7 @@ func (m *member) noteConnected() {
 	if m.connected, m.reason, m.forgetAt = true, "", 0; !m.isStale {
 		m.awaitedUntil = 0
 	}
+	x.checkObserver(m)
 	x.review()
 	m.n.scheduleRecheck()
 }

@@ -191,7 +191,7 @@ func TestAGapIsReportedIfAndOnlyIfAMemberMayHaveMadeOne(t *testing.T) {
 		"a restart after accepting":           {split: long, accepts: true, restarts: true, want: true},
 		"a restart after accepting nothing":   {split: long, restarts: true},
 		"a plain restart":                     {accepts: true, restarts: true},
-		"a plain replacement":                 {accepts: true, restarts: true, replaced: true, want: true},
+		"a plain replacement":                 {accepts: true, restarts: true, replaced: true},
 		"a replacement that cannot know what": {split: long, restarts: true, replaced: true, want: true},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
