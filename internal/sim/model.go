@@ -206,35 +206,46 @@ func (f *flight) untaken(at position, name string, routes []*route) fate {
 
 // tables returns each set of matching routes that a node may have had during the flight.
 func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
-	var matching []*route
+	type life struct {
+		*route
+		added, removed span
+	}
+	var matching []life
 	times := []time.Duration{f.from}
 	for _, r := range f.routes {
 		if !f.hasRoute(node, r) || r.fallback != fallback || captures(r.pattern, name) == nil {
 			continue
 		}
 		if added, removed := f.lifeAt(node, r); f.overlaps(span{added.from, removed.to}) {
-			matching, times = append(matching, r), append(times, added.from, removed.from, added.to, removed.to)
+			matching, times = append(matching, life{r, added, removed}), append(times, added.from, removed.from, added.to, removed.to)
 		}
 	}
-	for _, t := range times {
+	known := map[string]bool{} // A set has one byte for each of matching, which is 1 if that is in it.
+	for _, t := range slices.Compact(slices.Sorted(slices.Values(times))) {
 		if !f.contains(t) {
 			continue
 		}
-		sets := [][]*route{nil}
+		sets := []string{""}
 		for _, r := range matching {
-			added, removed := f.lifeAt(node, r)
 			for i, set := range sets {
-				if with := append(slices.Clip(set), r); added.contains(t) || removed.contains(t) {
-					sets = append(sets, with)
-				} else if added.to < t && t < removed.from {
-					sets[i] = with
+				if sets[i] = set + "\x00"; r.added.contains(t) || r.removed.contains(t) {
+					sets = append(sets, set+"\x01")
+				} else if r.added.to < t && t < r.removed.from {
+					sets[i] = set + "\x01"
 				}
 			}
 		}
 		for _, set := range sets {
-			if !slices.ContainsFunc(all, func(known []*route) bool { return slices.Equal(known, set) }) {
-				all = append(all, set)
+			if known[set] {
+				continue
 			}
+			var routes []*route
+			for i, r := range matching {
+				if set[i] == 1 {
+					routes = append(routes, r.route)
+				}
+			}
+			known[set], all = true, append(all, routes)
 		}
 	}
 	return all
