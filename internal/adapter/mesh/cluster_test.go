@@ -180,16 +180,22 @@ func TestAClustersReceiversGetATopicOnceInEveryLayout(t *testing.T) {
 	}
 }
 
+// consumer attaches a competing consumer to topic:news.
+func consumer(t *testing.T, r *router) *amqp.Receiver {
+	t.Helper()
+	rcv, err := r.session().NewReceiver(within(t), "topic:news", &amqp.ReceiverOptions{Credit: 10, SourceCapabilities: []string{"queue"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rcv
+}
+
 func TestOneConsumerOfAClusterGetsATopicThatTheMeshCarriesToo(t *testing.T) {
 	t.Parallel()
 	members := clusterOf(t, 2)
 	taken := make(chan byte, 100)
 	for _, r := range members {
-		rcv, err := r.session().NewReceiver(within(t), "topic:news", &amqp.ReceiverOptions{Credit: 10, SourceCapabilities: []string{"queue"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		acceptAll(t, rcv, func(m *amqp.Message) { taken <- m.GetData()[0] })
+		acceptAll(t, consumer(t, r), func(m *amqp.Message) { taken <- m.GetData()[0] })
 	}
 	members[0].hasRoutes(1, "topic:news", "member:")
 	link(members, [][2]int{{0, 1}})
@@ -207,7 +213,7 @@ func TestOneConsumerOfAClusterGetsATopicThatTheMeshCarriesToo(t *testing.T) {
 func TestAMessageFromOutsideMayBeSentAgainAfterItsRelease(t *testing.T) {
 	t.Parallel()
 	members, outside := clusterOf(t, 2), startRouter(t, Options{Name: "outside"})
-	rcv := receiver(t, members[1].session(), "topic:news")
+	rcv := consumer(t, members[1]) // What it releases goes back to the other member, and comes again.
 	members[0].hasRoutes(1, "topic:news", "member:")
 	outside.join(members[0], "outside")
 	outside.hasRoutes(1, "topic:news", "peer:")
@@ -228,6 +234,27 @@ func linkByTube(from, to *router) *tube.Tube {
 	}
 	from.hasRoutes(1, "topic:news", "peer:link/")
 	return x
+}
+
+func TestAReceiverGetsEachMessageOnceWhileALinkComesAndGoes(t *testing.T) {
+	t.Parallel()
+	members := clusterOf(t, 2)
+	a := newAudience(t, members[1:])
+	members[0].hasRoutes(1, "topic:news", "member:")
+	x := linkByTube(members[0], members[1])
+	snd := sender(t, members[0].session(), "topic:news")
+	for i := range 240 {
+		if i%60 == 0 {
+			x.Cut()
+		}
+		a.publish(members[0], 0)
+		a.expect("a publish")
+		a.sent++
+		if _, err := snd.SendWithReceipt(within(t), amqp.NewMessage([]byte{a.sent}), nil); err != nil {
+			t.Fatal(err)
+		}
+		a.expect("an AMQP message")
+	}
 }
 
 func TestAReplayBetweenMembersRepeatsNothing(t *testing.T) {
