@@ -110,7 +110,8 @@ await withConsole(url, async (page) => {
   ];
   await page.route("**/api/v1/cluster", (route) => route.fulfill({ json: members }));
   await visit(page, "Cluster");
-  for (const text of ["not y", "log 1, chunks 0", "<b>no AMQP</b>"]) await row("east-1").getByText(text).waitFor();
+  for (const text of ["not y", "log 1, chunks 0", "warning"]) await row("east-1").getByText(text).waitFor();
+  await sees("<b>no AMQP</b>");
   assert.doesNotMatch(await row("east-2").innerText(), /warning|chunks|undefined/);
 
   // The overview does not call a router healthy that no longer answers.

@@ -11,6 +11,16 @@ const connections = (m) =>
 /** @param {Member} m */
 const survives = (m) => typeof m.logSurvives === "number" && `log ${m.logSurvives}, chunks ${m.chunksSurvive}`;
 
+/** @param {{ members: Member[] }} props */
+const Troubles = ({ members }) =>
+  members.length > 0 &&
+  html`
+    <${Card} title="Reasons and warnings">
+      <ul class="problems">
+        ${members.map((m) => html`<li key=${m.name}><b>${m.name}</b><p class="soft">${[m.reason, m.warning].filter(Boolean).join("; ")}</p></li>`)}
+      </ul>
+    <//>`;
+
 export function Cluster() {
   /** @type {import("../api.js").Polled<Member[]>} */
   const members = usePoll(url("cluster"));
@@ -25,13 +35,13 @@ export function Cluster() {
         ["State", (m) => html`${chip(m.state)} ${m.warning && chip("warning")}`],
         ["Connected to", connections],
         ["Survives failures", survives],
-        ["Reason", (m) => soft([m.reason, m.warning].filter(Boolean).join("; ")), "wide"],
         ["Address", (m) => m.advertise && code(m.advertise)],
         ["Revision", (m) => m.state !== "unreachable" && count(m.revision), "number"],
         ["Lag", (m) => m.state !== "unreachable" && count(m.lag), "number"],
         ["Checksum", (m) => m.checksum && code(m.checksum.slice(0, 16)), "number"],
       ])}
     <//>
+    <${Troubles} members=${members.data?.filter((m) => m.reason || m.warning) ?? []} />
     <${Listing} list=${peers} what="peers" title="Linked routers and mesh peers">
       ${table(peers.data, (p) => p.identity, "No peer is listed.", [
         ["Peer", (p) => p.name, "wide"],
