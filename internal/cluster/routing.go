@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/nats"
 )
 
 // Routing is what a router reports of its part in the address space. The log knows nothing of it.
@@ -88,13 +90,13 @@ func compareSetting(reports []Report, key string, value []byte) (same int, other
 // Redundancy is the state of the replicas of the log, or of the chunk store.
 type Redundancy struct {
 	Survives int  // how many more NATS servers can fail
-	Degraded bool // three or more members survive no failure
+	Degraded bool // the status warns that replicas are missing
 }
 
 // Redundancy returns the member's view of the replicas.
 func (m *Member) Redundancy() (log, chunks Redundancy) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	of := func(survives int) Redundancy { return Redundancy{survives, survives == 0 && m.status.Members >= 3} }
-	return of(m.status.LogSurvives), of(m.status.ChunksSurvive)
+	isDegraded := func(p nats.Part) bool { return m.warnings[warningReplicas+warningKind(p)] != "" }
+	return Redundancy{m.status.LogSurvives, isDegraded(nats.Entries)}, Redundancy{m.status.ChunksSurvive, isDegraded(nats.Chunks)}
 }
