@@ -114,8 +114,10 @@ func TestTheStatusShowsWhatAMemberLacks(t *testing.T) {
 	}); took > 20*time.Second {
 		t.Errorf("the warning took %v", took)
 	}
-	await("a warns of the missing replicas", func(s []memberHealth) bool {
-		return s[a].State == "ok" && s[a].LogSurvives+s[a].ChunksSurvive == 0 && strings.Contains(s[a].Warning, "2 of 3 replicas")
+	await("a and b warn of the missing replicas", func(s []memberHealth) bool {
+		return !slices.ContainsFunc(s[:c], func(m memberHealth) bool {
+			return m.State != "ok" || len(m.Connected) != 1 || m.LogSurvives+m.ChunksSurvive != 0 || !strings.Contains(m.Warning, "2 of 3 replicas")
+		})
 	})
 	awaitPage("/metrics", `fingerpost_cluster_survivable_failures{store="log"} 0`, `fingerpost_cluster_store_degraded{store="chunks"} 1`)
 	lines := strings.Split(x.routers[a].ctl(t, "cluster", "status"), "\n")

@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -183,5 +184,23 @@ func TestEveryCounterOfTheNodeHasHelp(t *testing.T) {
 	elsewhere := regexp.MustCompile(`(?m)^# HELP fingerpost_\w+ (Of these|.* (of|for) them( |\.|,|$)|.* that one\b|.* one of these\b|.*that they\b).*$`)
 	for _, line := range elsewhere.FindAllString(page, -1) {
 		t.Errorf("it tells of another metric: %s", line)
+	}
+}
+
+func TestMetricsOfAMember(t *testing.T) {
+	_, page := get(t, handler(Options{Metrics: Metrics{Cluster: func() Cluster {
+		return Cluster{
+			Log: cluster.Redundancy{Survives: 2}, Chunks: cluster.Redundancy{Survives: 1, Degraded: true},
+			Others: []forwarder.MemberState{{Name: "b", Connected: true}, {Name: "c"}},
+		}
+	}}}), "/metrics")
+	for _, want := range []string{
+		`survivable_failures{store="log"} 2`, `survivable_failures{store="chunks"} 1`,
+		`store_degraded{store="log"} 0`, `store_degraded{store="chunks"} 1`,
+		`member_connected{member="b"} 1`, `member_connected{member="c"} 0`,
+	} {
+		if !strings.Contains(page, "\nfingerpost_cluster_"+want+"\n") {
+			t.Errorf("the page lacks %s", want)
+		}
 	}
 }
