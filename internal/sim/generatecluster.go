@@ -9,7 +9,7 @@ import (
 // cluster writes a scenario of three members with one table.
 func (g *generator) cluster() {
 	g.setUpCluster()
-	actions := []func(){g.send, g.send, g.sendEverywhere, g.partition}
+	actions := []func(){g.send, g.send, g.sendEverywhere, g.trickle, g.partition}
 	for _, action := range []func(){
 		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMember, g.replace,
 		g.memberReceiver, g.sender, g.pause, g.answer, g.detach,
@@ -74,7 +74,16 @@ func (g *generator) sendEverywhere() {
 		if g.targets[s] == "" {
 			to = "to=" + g.address()
 		}
-		g.add("send", s, "n=3", to)
+		g.add("send", s, oneOf(g, "n=1", "n=1", "n=3"), to)
+	}
+}
+
+// trickle sends all the while that members give each other up, forget each other or meet again.
+func (g *generator) trickle() {
+	pause := oneOf(g, "300ms", "1100ms", "1700ms")
+	for range 8 {
+		g.sendEverywhere()
+		g.add("wait", pause)
 	}
 }
 
