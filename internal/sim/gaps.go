@@ -137,8 +137,10 @@ func (w *world) mayMakeGap(member string, s fault) bool {
 		return true
 	case s.kind == stopped:
 		return false
-	case s.kind == broken && s.to-s.from < w.settings[member].forgetAfter:
-		return false
+	case s.kind == broken: // The routes stay for so long.
+		if s.from += w.settings[member].forgetAfter; s.to < s.from {
+			return false
+		}
 	}
 	for _, m := range w.messages {
 		for _, a := range m.attempts {

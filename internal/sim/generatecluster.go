@@ -11,8 +11,8 @@ func (g *generator) cluster() {
 	g.setUpCluster()
 	actions := []func(){g.send, g.send, g.sendEverywhere, g.trickle, g.partition}
 	for _, action := range []func(){
-		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMember, g.replace,
-		g.memberReceiver, g.sender, g.pause, g.answer, g.detach,
+		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMembers, g.replace,
+		g.memberReceiver, g.sender, g.source, g.pause, g.answer, g.detach,
 	} {
 		if g.Float64() < g.share {
 			actions = append(actions, action)
@@ -122,6 +122,16 @@ func (g *generator) cutMembers() {
 
 func (g *generator) restartMember() {
 	g.add(oneOf(g, "kill", "stop", "stop"), g.node(), oneOf(g, "for=0s", g.apart()))
+}
+
+// restartMembers has restarts overlap, with messages between them.
+func (g *generator) restartMembers() {
+	for range 4 {
+		g.restartMember()
+		g.add("wait", oneOf(g, "1ms", "1100ms", "3s"))
+		g.sendEverywhere()
+		g.add("wait", oneOf(g, "1ms", "3s"))
+	}
 }
 
 func (g *generator) replace() {
