@@ -99,6 +99,10 @@ func (f *flight) lifeAt(node string, r *route) (added, removed span) {
 			added.to = max(added.to, min(apart.to, removed.to))
 		}
 	}
+	if r.next != nil { // It stands for this one, which keeps the number of possible tables small.
+		removed.to = min(removed.to, max(r.removed.to, r.next.added.from))
+		added.to = min(added.to, removed.to)
+	}
 	return added, removed
 }
 
@@ -135,7 +139,7 @@ func (w *world) mayMakeGap(member string, s fault) bool {
 	switch {
 	case s.kind&replaced != 0: // Nobody knows what its predecessor has accepted.
 		return true
-	case s.kind == stopped:
+	case s.kind == stopped && w.countStops(member, s.span) < 2: // A process that never met the other leaves a gap for any.
 		return false
 	case s.kind == broken: // The routes stay for so long.
 		if s.from += w.settings[member].forgetAfter; s.to < s.from {
@@ -150,4 +154,13 @@ func (w *world) mayMakeGap(member string, s fault) bool {
 		}
 	}
 	return false
+}
+
+func (h *history) countStops(node string, s span) (n int) {
+	for _, stop := range h.settings[node].stops {
+		if stop.overlaps(s) {
+			n++
+		}
+	}
+	return n
 }

@@ -66,6 +66,8 @@ type route struct {
 	credit                 int                 // the receiver's
 	releases               bool                // the receiver's default outcome is released
 
+	next *route // of the receiver's next link, or nil
+
 	// The route was added at some time in added, and removed at some time in removed.
 	added, removed span
 }

@@ -29,12 +29,14 @@ func (w *world) addReceiver(s Step) {
 }
 
 func (x *receiver) attachOptions() engine.AttachOptions {
-	s := x.step
+	s, previous := x.step, x.route
 	x.route = &route{
 		node: x.node, pattern: s[3], address: fmt.Sprint(x.name, "#", x.links), receiver: x.name, credit: x.credit,
 		pick: "all", added: span{x.w.now(), never}, removed: span{never, never},
 	}
-	x.w.routes = append(x.w.routes, x.route)
+	if x.w.routes = append(x.w.routes, x.route); previous != nil {
+		previous.next = x.route
+	}
 	source := &wire.Source{Address: s[3], HasAddress: true}
 	if s.has("tap") {
 		source.Capabilities, x.route.optional = []wire.Symbol{"fingerpost:tap"}, true
