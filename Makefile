@@ -10,7 +10,7 @@ SOAK        ?= 10m
 SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
 BENCH       ?= .
-RELEASE     ?= 59a7cde
+RELEASE     ?= bf1e2c25
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 

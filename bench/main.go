@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -44,6 +45,7 @@ var suites = []suite{
 	{"members", measureMembers},
 	{"clients", measureClients},
 	{"release", measureRelease},
+	{"release-cluster", measureReleaseCluster},
 	{"relay", measureRelay},
 	{"events", measureEvents},
 	{"mesh", measureMesh},
@@ -88,7 +90,7 @@ func main() {
 		if x.name == "bulk" && *only == "" { // It takes more than a minute for each round.
 			return true
 		}
-		return !chosen.MatchString(x.name) || (x.name == "release" || x.name == "bulk") && s.against == ""
+		return !chosen.MatchString(x.name) || (strings.HasPrefix(x.name, "release") || x.name == "bulk") && s.against == ""
 	})
 	if len(selected) == 0 {
 		usage("-only " + *only + " selects no suite; README.md lists them, and release and bulk need -against")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -185,4 +186,26 @@ func measureMembers(s settings) (figures []figure) {
 	return append(figures,
 		compare("A new receiver: time from its attach until another member reaches it", ns, one[0], "a single router", one[1]),
 		compare(thousands(many)+" new receivers: time until both other members reach all", ns, all[0], "a single router", all[1]))
+}
+
+// measureReleaseCluster compares a cluster of this router with one of another build.
+func measureReleaseCluster(s settings) (figures []figure) {
+	other := s
+	other.router = func() string { return s.against }
+	clusters := [][]amqpRouter{startMembers(s, 3), startMembers(other, 3)}
+	for _, r := range slices.Concat(clusters...) {
+		defer r.end()
+	}
+	for _, mode := range []string{"pre-settled", "unsettled"} {
+		o := load.Options{Size: 100, Address: "orders", Settled: mode == "pre-settled"}
+		cost := func(members []amqpRouter) func() float64 {
+			a, b := members[0], members[1]
+			atSender := load.Across(a.address, b.address, a.cmd.Process.Pid).Turn(context.Background(), o, s.turn)
+			atReceiver := load.Across(a.address, b.address, b.cmd.Process.Pid).Turn(context.Background(), o, s.turn)
+			return func() float64 { return (must(atSender()).PerCopy + must(atReceiver()).PerCopy) * 1e3 }
+		}
+		r := interleave(3*s.count, cost(clusters[0]), cost(clusters[1]))
+		figures = append(figures, compare("Across two members, "+mode+": CPU per message at both", ns, r[0], otherBuild, r[1]))
+	}
+	return figures
 }
