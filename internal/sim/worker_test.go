@@ -17,8 +17,9 @@ import (
 // worker runs scenarios in another process, so that a panic, a data race, a leaked goroutine or a hang
 // is a violation like any other. The process is a test binary of this package, in serve.
 type worker struct {
-	t      *testing.T
-	binary string
+	t       *testing.T
+	binary  string
+	tempDir string // for state directories, which a process that is killed leaves behind
 
 	process   *exec.Cmd // nil until the next run
 	scenarios *json.Encoder
@@ -35,7 +36,7 @@ const (
 )
 
 func newWorker(t *testing.T, binary string) *worker {
-	w := &worker{t: t, binary: binary}
+	w := &worker{t: t, binary: binary, tempDir: t.TempDir()}
 	t.Cleanup(w.stop)
 	return w
 }
@@ -59,7 +60,7 @@ func serve(t *testing.T) {
 func (w *worker) start() {
 	w.stderr.Reset()
 	w.process = exec.Command(w.binary, "-test.run=^TestKeptScenarios$", "-test.timeout=0")
-	w.process.Env = append(os.Environ(), workerVariable+"=1", "GORACE=halt_on_error=1")
+	w.process.Env = append(os.Environ(), workerVariable+"=1", "GORACE=halt_on_error=1", "TMPDIR="+w.tempDir)
 	w.process.Stderr = &w.stderr
 	w.scenarios, w.results = json.NewEncoder(must(w.process.StdinPipe())), json.NewDecoder(must(w.process.StdoutPipe()))
 	if err := w.process.Start(); err != nil {
