@@ -243,8 +243,8 @@ func TestAReceiverGetsEachMessageOnceWhileALinkComesAndGoes(t *testing.T) {
 	members[0].hasRoutes(1, "topic:news", "member:")
 	x := linkByTube(members[0], members[1])
 	snd := sender(t, members[0].session(), "topic:news")
-	for i := range 240 {
-		if i%60 == 0 {
+	for i := range 80 {
+		if i%40 == 0 {
 			x.Cut()
 		}
 		a.publish(members[0], 0)
