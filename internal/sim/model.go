@@ -319,6 +319,7 @@ func (f *flight) hop(at position, name string, r *route) fate {
 	switch scheme, rest, _ := strings.Cut(address, ":"); {
 	case r.receiver != "":
 		result = f.place(at, address)
+		result.remote = f.pulled && r.node != at.node // To a source, another member is one hop.
 	case address == "null":
 		result = discarded
 	case scheme == "route":
