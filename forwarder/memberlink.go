@@ -216,5 +216,7 @@ func (l *inboundLink) excludes(r *routetable.Route) bool {
 	if l.inlet.own != fromMemberScheme {
 		return false
 	}
-	return !isReplyPattern(r.Pattern) || !strings.HasPrefix(r.Origin, "link:") && !strings.HasPrefix(r.Origin, "peer:")
+	kind, _, _ := strings.Cut(r.Origin, ":")
+	mesh, _ := routetable.NeighbourSchemes()
+	return !isReplyPattern(r.Pattern) || kind != "link" && kind != mesh
 }
