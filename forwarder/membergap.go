@@ -214,9 +214,9 @@ func (x *cluster) checkObserver(m *member) {
 	}
 }
 
-// meetingTakes is how long after its start a member's receivers may be unknown elsewhere without a gap. The
+// meetingTakes is how long a new member's receivers may be unknown elsewhere without a gap. The
 // promise begins when they are known.
-const meetingTakes = 3 * time.Second
+const meetingTakes = time.Second
 
 // tellGap has the connections of the receivers of copies closed. Those that the member has never known are
 // spared if they are new.

@@ -302,3 +302,29 @@ func TestTheStoredListOfGapsOpens(t *testing.T) {
 		})
 	}
 }
+
+func TestARouterThatIsNotOnTheListHasNotJoined(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		r.node.AwaitMembers()
+		own, s := r.accepting("own"), r.send("")
+		x := s.put(body("own", 1), false)
+		if pass(8 * time.Second); own.arrived() != 0 {
+			t.Error("a message was routed while the list could still come")
+		}
+		if got := s.outcome(x); got != "accepted" {
+			t.Errorf("got %s", got)
+		}
+		if pass(30 * time.Second); !r.node.Joined() {
+			t.Error("it has not given up on the list")
+		}
+
+		if err := r.node.SetMembers("a", keyOf("a"), nil); err != nil {
+			t.Fatal(err)
+		}
+		x = s.put(body("topic:t", 1), false)
+		if pass(time.Minute); r.node.Joined() || s.outcome(x) != "released" {
+			t.Errorf("joined is %v, and a message that nobody gets has ended %s", r.node.Joined(), x)
+		}
+	})
+}

@@ -14,6 +14,10 @@ const (
 	// maxJoinWait is that moment.
 	maxJoinWait = 2 * time.Second
 
+	// maxListWait takes its place for messages to this router's receivers, while the node has had no list of
+	// members. A new member needs some seconds to get one.
+	maxListWait = 10 * time.Second
+
 	// shortestPause is the least time without a heartbeat that counts as a pause. The other members give
 	// a connection up a little later.
 	shortestPause = 2*memberIdleTimeout - heartbeatEvery
@@ -27,16 +31,19 @@ type joining struct {
 	isListed  bool  // the latest list of members was not empty
 	listUntil int64 // until when the node waits for such a list
 	holdUntil int64 // until when all messages wait
+	awaitedAt int64 // when AwaitMembers was called, or 0
 }
 
 // AwaitMembers has the node behave as a member that has not joined, until SetMembers gives it a list that
-// is not empty, or for Options.ForgetAfter. It is for a node that has to listen before it knows the members.
+// is not empty. Without any list it gives up after Options.ForgetAfter. From now on an empty list means that
+// the cluster does not have this router, which has then not joined. AwaitMembers is for a node that has to
+// listen before it knows the members.
 func (n *Node) AwaitMembers() {
 	x := &n.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.begin(n); !x.isListed {
-		x.listUntil = x.beginJoining(now())
+		x.awaitedAt, x.listUntil = now(), x.beginJoining(now())
 		x.review()
 	}
 }
@@ -135,7 +142,7 @@ func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 
 	x.mu.Lock()
 	x.noteRunning(at)
-	holdsAll := at < x.holdUntil
+	holdsAll := at < x.holdUntil || p.hops.receiver && !x.isListed && at < x.awaitedAt+int64(maxListWait)
 	waits := mayWait && !x.hasJoined(at) && (holdsAll || isUnread)
 	if !waits && (isUnread || p.hasReceiver()) {
 		x.noteRouting()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -133,6 +134,8 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	var awaitedUntil int64
 	if isListed && !x.isListed {
 		x.listUntil, awaitedUntil = 0, x.beginJoining(now())
+	} else if !isListed && x.awaitedAt != 0 {
+		x.listUntil = math.MaxInt64
 	}
 	x.isListed = isListed
 	for name := range m.others {

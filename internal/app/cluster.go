@@ -185,6 +185,11 @@ func (a *App) clusterMetrics() func() web.Cluster {
 	}
 }
 
+// isReady reports whether clients should be sent to this router.
+func (a *App) isReady() bool {
+	return a.ready.Load() && a.node.Joined() && (a.member == nil || a.member.Status().State != cluster.StateRefused)
+}
+
 // closeState closes NATS and the state directory, when nothing else uses them.
 func (a *App) closeState() {
 	var err error

@@ -327,7 +327,7 @@ func (a *App) listen() (lines []string, err error) {
 	}
 	if h := &a.config.HTTP; h.on() {
 		a.http, err = web.Listen(h.Listen, web.Options{
-			Seats: a.node.Seats(), Ready: func() bool { return a.ready.Load() && a.node.Joined() }, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
+			Seats: a.node.Seats(), Ready: a.isReady, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
 			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin,
 			API:   api.New(a.core, a.node, a.config.HTTP.Origins),
 			Relay: a.relay, Topology: a.topology(), Rembus: a.gateway(),
