@@ -164,6 +164,7 @@ components:
 cluster:
   name: ""                        # the same at every member; empty is no cluster
   advertise: ""                   # amqp://HOST:PORT where the other members reach this router
+  forgetAfter: 30s                # how long the routes to a silent member's receivers stay
 
 # The NATS of a cluster, and between the component brokers of several routers.
 nats:

@@ -87,6 +87,10 @@ func TestExampleConfigurationIsValidAndShowsEveryKey(t *testing.T) {
 	if c.State != filepath.Join("..", "..", "state") {
 		t.Errorf("state: got %q, want a path beside the file", c.State)
 	}
+	secured := Config{HTTP: HTTP{TLS: TLS{Cert: "cert.pem"}}}
+	if secured.resolve("a"); secured.HTTP.TLS.Cert != filepath.Join("a", "cert.pem") {
+		t.Errorf("http.tls.cert: got %q, want a path beside the file", secured.HTTP.TLS.Cert)
+	}
 	defaults := runningDefaults(t)
 	for _, k := range configKeys(reflect.TypeFor[Config](), configKey{}) {
 		if _, shown := c.where[strings.ReplaceAll(k.path, "[]", "[0]")]; !shown {

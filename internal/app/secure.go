@@ -107,7 +107,6 @@ func (c *Config) resolve(dir string) {
 	for i := range c.Tables {
 		in(&c.Tables[i])
 	}
-	in(&c.HTTP.TLS.Cert, &c.HTTP.TLS.Key, &c.HTTP.TLS.ClientCA)
 	for i := range c.Listeners {
 		t := &c.Listeners[i].TLS
 		in(&t.Cert, &t.Key, &t.ClientCA)
