@@ -80,6 +80,7 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	level, reason := slog.LevelDebug, reasonOfMember(err)
 	isGone := m.isGone(wasUp, err) || !x.membership.Load().keeps(all, m.name)
 	x.mu.Lock()
+	x.noteRunning(now()) // A pause may be why the connection has ended.
 	if wasUp || reason != m.reason {
 		level = slog.LevelWarn
 	}
@@ -150,6 +151,10 @@ func (m *member) membership() *membership {
 	defer x.mu.Unlock()
 	all := x.membership.Load()
 	if m.isStale = false; all.others[m.name] == nil {
+		if o := x.observers[m.name]; o != nil && (o.mayLack || !x.isListed) { // The two will not meet again.
+			o.mayLack = false
+			m.n.tellGap(m.name, true)
+		}
 		delete(x.members, m.name)
 		delete(x.lacking, m.name)
 		return nil

@@ -19,6 +19,10 @@ import (
 // gapAddress is the source by which a member reports a gap. No message travels on that link.
 const gapAddress = "$gap"
 
+// earlierProperty marks the report of a gap that only an earlier process has made. It does not concern a
+// member that no such process has met.
+const earlierProperty = "fingerpost-earlier"
+
 // missedValue names the value in the state directory that lists the members whose receivers have missed
 // messages. It is a storedMissed as JSON.
 const missedValue = "missed-members"
@@ -156,9 +160,12 @@ func (x *memberConn) reportGap() (told gapReport) {
 		return nil
 	}
 	told = make(gapReport, 1)
+	x.n.cluster.mu.Lock()
+	isEarlier := !x.n.cluster.lacking[x.name].missed
+	x.n.cluster.mu.Unlock()
 	x.conn.Do(func() {
 		_, err := x.link.Session().Attach(engine.AttachOptions{
-			Name: x.n.name + "/gap", Role: engine.RoleReceiver,
+			Name: x.n.name + "/gap", Role: engine.RoleReceiver, Properties: wire.Map{{Key: wire.Symbol(earlierProperty), Value: isEarlier}},
 			Source: &wire.Source{Address: gapAddress, HasAddress: true}, Target: &wire.Target{}, Context: told,
 		})
 		if err != nil { // The next connection reports it.
@@ -174,7 +181,9 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 	x.mu.Lock()
 	wereKnown := x.observers[name] != nil && x.observers[name].meetings > 1
 	x.mu.Unlock()
-	c.n.tellGap(name, wereKnown)
+	if isEarlier, _ := l.Remote().Properties.Get(earlierProperty); wereKnown || isEarlier != true {
+		c.n.tellGap(name, wereKnown)
+	}
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
 }

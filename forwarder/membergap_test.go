@@ -328,3 +328,23 @@ func TestARouterThatIsNotOnTheListHasNotJoined(t *testing.T) {
 		}
 	})
 }
+
+func TestRemovingAMemberReportsTheGapsThatItCannot(t *testing.T) {
+	for name, isSilent := range map[string]bool{"silent": true, "in reach": false} {
+		runSimulated(t, name, func(t *testing.T) {
+			p := startPair(t, forwarder.Options{})
+			stays, leaves := p.cluster[0].accepting("topic:t"), p.cluster[1].accepting("topic:t")
+			p.agree()
+			p.network.isSplit.Store(isSilent)
+			pass(time.Minute)
+			for i, list := range [][]forwarder.Member{p.list()[:1], nil} {
+				if err := p.cluster[i].node.SetMembers(memberName(i), keyOf(memberName(i)), list); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if pass(10 * time.Second); stays.isToldOfGap() != isSilent || !leaves.isToldOfGap() {
+				t.Errorf("the receiver at the member that stays has %q, and the other %q", stays.ending(), leaves.ending())
+			}
+		})
+	}
+}

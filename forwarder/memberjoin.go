@@ -108,7 +108,7 @@ func (x *cluster) noteRunning(at int64) {
 	if pause := time.Duration(at - x.beatAt); pause > shortestPause {
 		x.n.log.Warn("this router was paused, and asks the other members for their receivers again", "pause", pause.Round(time.Second))
 		for _, m := range x.members {
-			if m.connected {
+			if x.lacking[m.name] == nil || m.connected {
 				m.awaitedUntil, m.isStale = x.beginJoining(at), true
 				signal(m.changed)
 			}

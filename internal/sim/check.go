@@ -309,7 +309,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	switch {
 	case !f.requires(x.place), f.copies[x.place] > 1, w.hasBreak(since), w.hasChange(since), a.pull != nil && f.mayFail:
 		return true
-	case slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e.answer != accept && e != x }), len(x.m.attempts) > 1:
+	case slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) }), len(x.m.attempts) > 1:
 		return true
 	case w.hasRoutesApart(x.place):
 		return true

@@ -137,6 +137,11 @@ func (f *flight) enter(at position) fate {
 	}
 	if f.mayReturn { // It may be in a loop.
 		result = result.or(nowhere)
+		for _, r := range f.routes { // The whole message then goes to the dead letter of one of its routes.
+			if r.node == at.node {
+				result = result.or(f.deadLetter(at, r.deadLetter))
+			}
+		}
 	}
 	result = result.or(f.deadLetter(at, f.settings[at.node].deadLetter))
 	f.fates[question{*f, at}] = result
