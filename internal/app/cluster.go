@@ -72,7 +72,7 @@ func (c *Config) ListenByDefault() {
 // checkCluster says what is wrong, and at which path.
 func (c *Config) checkCluster() (path string, err error) {
 	switch {
-	case c.Cluster == Cluster{}:
+	case !c.inCluster() && c.Cluster.Advertise == "":
 		return "", nil
 	case !c.inCluster():
 		return "cluster.name", errors.New("it is missing: give every member the same name, or remove cluster")
