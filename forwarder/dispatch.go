@@ -37,7 +37,9 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 		if d.extra.pulled != nil {
 			d.dropServedCopies()
 		}
-		d.dropRepeatedCopies()
+		if d.extra.hasMeshID() {
+			d.dropRepeatedCopies()
+		}
 	}
 	for i := range d.copies {
 		d.awaitCopy(d.copies[i].role)

@@ -224,8 +224,8 @@ func (x *cluster) checkObserver(m *member) {
 }
 
 // meetingTakes is how long a new member's receivers may be unknown elsewhere without a gap. The
-// promise begins when they are known.
-const meetingTakes = time.Second
+// promise begins when they are known, and members dial each other at least every 2 s.
+const meetingTakes = 3 * time.Second
 
 // tellGap has the connections of the receivers of copies closed. Those that the member has never known are
 // spared if they are new.

@@ -50,12 +50,15 @@ const flagMeshID = 4
 // meshID returns the message's id in the mesh, or zero.
 func (x *messageExtras) meshID() stamp { return cmp.Or(stamp(x.mesh.ID), x.stamp) }
 
+func (x *messageExtras) hasMeshID() bool { return x.stamp != (stamp{}) || x.mesh.ID != [16]byte{} }
+
 // appendAnnotationsForMember appends the message annotations of a copy for a member.
 func (m *Message) appendAnnotationsForMember(dst []byte) []byte {
-	section, id := m.scan.MessageAnnotations.Of(m.Payload), m.extras().meshID()
-	if id == (stamp{}) || m.Format != 0 {
+	section := m.scan.MessageAnnotations.Of(m.Payload)
+	if !m.extras().hasMeshID() || m.Format != 0 {
 		return append(dst, section...)
 	}
+	id := m.extra.meshID()
 	return appendWith(dst, section, wire.CodeMessageAnnotations, stampKey, id.encoded())
 }
 
@@ -98,7 +101,7 @@ func (d *delivery) wasInCluster(m *membership) bool {
 func (d *delivery) dropRepeatedCopies() {
 	n, x := d.conn.n, d.extra
 	m := n.cluster.membership.Load()
-	if m == nil || x.meshID() == (stamp{}) {
+	if m == nil {
 		return
 	}
 	wasInCluster, before := d.wasInCluster(m), len(d.copies)

@@ -202,7 +202,7 @@ func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
 	if m.isPulled() {
 		flags |= flagPulled
 	}
-	if m.extras().meshID() != (stamp{}) {
+	if m.extras().hasMeshID() {
 		flags |= flagMeshID
 	}
 	x := q.peer.member

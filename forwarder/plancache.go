@@ -209,6 +209,11 @@ func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
 	if (p.hops.dialled || p.hops.member) && p.deps.pruned != n.pruned.Load() {
 		return false
 	}
+	return p.generation.Load() == s.Generation() || p.hasSameRoutes(n, s)
+}
+
+// hasSameRoutes is isValid without regard to the send queues of dialled hops, which may have been replaced.
+func (p *plan) hasSameRoutes(n *Node, s *routetable.Snapshot) bool {
 	known := p.generation.Load()
 	if known == s.Generation() {
 		return true

@@ -124,7 +124,7 @@ func (s *source) checkPause(at int64) {
 		s.endPause(true)
 	case p.retryAt != 0 && at >= p.retryAt, p.deadLetter != s.n.deadLetterName(""),
 		slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.why == heldRefused && h.d.isExpired(at) }),
-		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.isValid(s.n, table) }):
+		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.hasSameRoutes(s.n, table) }):
 		s.endPause(false)
 	}
 }
