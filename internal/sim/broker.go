@@ -21,6 +21,7 @@ type broker struct {
 	outlets  []*outlet
 	refusals int
 	deaths   int
+	outages  []span
 }
 
 // outlet is a link on which a broker delivers from a queue.
@@ -124,7 +125,10 @@ func (b *broker) kill(s Step) {
 		c.conn.end(io.EOF)
 	}
 	b.conns = nil
+	i := len(b.outages)
+	b.outages = append(b.outages, span{b.world.now(), never})
 	b.world.undoLater(s, func() {
+		b.outages[i].to = b.world.now()
 		if b.deaths--; b.deaths == 0 {
 			b.listener = b.world.net.listen(b.owner)
 		}

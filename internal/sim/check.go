@@ -302,6 +302,18 @@ func (w *world) hasRoutesApart(place string) bool {
 	})
 }
 
+// mayFailOver reports whether a group may give a message to a broker that is down, and then to another route.
+func (w *world) mayFailOver(f fate, during span) bool {
+	for place := range f.copies {
+		name, _, isQueue := strings.Cut(place, "/")
+		runs := func(b *broker) bool { return b.owner == name && !slices.ContainsFunc(b.outages, during.overlaps) }
+		if isQueue && !slices.ContainsFunc(w.brokers, runs) {
+			return len(f.copies)-1 > f.copies[inAll]
+		}
+	}
+	return false
+}
+
 // mayBeOvertaken reports whether a copy may have been tried again or moved, or has several ways to go.
 func (w *world) mayBeOvertaken(x *arrival) bool {
 	a := x.m.attempts[0]
@@ -311,7 +323,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true
 	case slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) }), len(x.m.attempts) > 1:
 		return true
-	case w.hasRoutesApart(x.place):
+	case w.hasRoutesApart(x.place), w.mayFailOver(f, since):
 		return true
 	}
 	hasOneWay := !f.remote && len(f.copies)-1 == f.copies[inAll] && a.pull == nil
