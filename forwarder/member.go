@@ -37,6 +37,7 @@ type member struct {
 
 	// cluster.mu guards these.
 	connected    bool   // the node has its receivers, by a connection that lasts
+	connectedAt  int64  // since when
 	reason       string // why it is not connected
 	awaitedUntil int64  // until when the node has not joined for want of it: see memberjoin.go
 	isStale      bool   // the node was paused since the connection began
@@ -167,7 +168,7 @@ func (m *member) noteConnected() {
 	x := &m.n.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if m.connected, m.reason, m.forgetAt = true, "", 0; !m.isStale {
+	if m.connected, m.connectedAt, m.reason, m.forgetAt = true, now(), "", 0; !m.isStale {
 		m.awaitedUntil = 0
 	}
 	x.checkObserver(m)

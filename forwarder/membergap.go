@@ -219,7 +219,8 @@ func (x *cluster) noteObserverLeft(a *announcer) {
 // holds x.mu.
 func (x *cluster) checkObserver(m *member) {
 	if o, listed := x.observers[m.name], x.membership.Load().others[m.name]; o != nil && listed != nil {
-		o.mayLack = o.mayLack || m.connected && o.asks == nil && o.nodeID == listed.nodeID
+		isNew := o.nodeID != listed.nodeID && now()-m.connectedAt < int64(heartbeatEvery) // It holds its messages for longer.
+		o.mayLack = o.mayLack || m.connected && o.asks == nil && !isNew
 	}
 }
 
