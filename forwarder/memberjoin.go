@@ -137,13 +137,14 @@ func (x *cluster) watches(c *conn) bool {
 func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 	n, at := l.c.n, now()
 	x := &n.cluster
-	isUnread := p.quiet || p.hasFallback || p.declined != 0 || !p.hasReceiver() && (l.needsNoReceiver(d) || n.deadLetterName(p.deadLetter) != "")
+	isUnread := p.quiet || p.hasFallback || p.declined != 0 || !p.hasReceiver() && l.needsNoReceiver(d)
+	isLetter := !p.hasReceiver() && n.deadLetterName(p.deadLetter) != "" // It makes no gap, and may wait for a route first.
 	mayWait := !d.isUnthrottled() && l.mayHold(d) && x.isShared(l.addressOf(d))
 
 	x.mu.Lock()
 	x.noteRunning(at)
 	holdsAll := at < x.holdUntil || p.hops.receiver && !x.isListed && at < x.awaitedAt+int64(maxListWait)
-	waits := mayWait && !x.hasJoined(at) && (holdsAll || isUnread)
+	waits := mayWait && !x.hasJoined(at) && (holdsAll || isUnread || isLetter)
 	if !waits && (isUnread || p.hasReceiver()) {
 		x.noteRouting()
 	}
