@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -37,7 +36,6 @@ type member struct {
 
 	// cluster.mu guards these.
 	connected    bool   // the node has its receivers, by a connection that lasts
-	connectedAt  int64  // since when
 	reason       string // why it is not connected
 	awaitedUntil int64  // until when the node has not joined for want of it: see memberjoin.go
 	isStale      bool   // the node was paused since the connection began
@@ -87,8 +85,6 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	}
 	if m.connected, m.reason = false, reason; isGone {
 		m.awaitedUntil = 0
-	} else if o := x.observers[m.name]; o != nil && (errors.Is(err, context.DeadlineExceeded) || quarantine.IsSilence(err)) {
-		o.mayLack = true
 	}
 	x.mu.Unlock()
 	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].hop.Text, "reason", reason)
@@ -152,10 +148,10 @@ func (m *member) membership() *membership {
 	defer x.mu.Unlock()
 	all := x.membership.Load()
 	if m.isStale = false; all.others[m.name] == nil {
-		if o := x.observers[m.name]; o != nil && (o.mayLack || !x.isListed) { // The two will not meet again.
-			o.mayLack = false
+		if x.observers[m.name] != nil { // The two will not meet again, so it cannot report its gaps.
 			m.n.tellGap(m.name, true)
 		}
+		delete(x.observers, m.name)
 		delete(x.members, m.name)
 		delete(x.lacking, m.name)
 		return nil
@@ -168,10 +164,9 @@ func (m *member) noteConnected() {
 	x := &m.n.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if m.connected, m.connectedAt, m.reason, m.forgetAt = true, now(), "", 0; !m.isStale {
+	if m.connected, m.reason, m.forgetAt = true, "", 0; !m.isStale {
 		m.awaitedUntil = 0
 	}
-	x.checkObserver(m)
 	x.review()
 	m.n.scheduleRecheck()
 }

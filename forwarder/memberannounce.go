@@ -77,7 +77,7 @@ func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
 		return &engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"}
 	}
 	l.Context = a
-	c.noteObserver(a)
+	c.noteObserver()
 	l.Accept(&wire.Source{Address: receiversAddress, HasAddress: true}, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
 }
@@ -88,7 +88,6 @@ func (a *announcer) run() {
 	x := &n.cluster.local
 	x.subscribe(a)
 	defer x.unsubscribe(a)
-	defer n.cluster.noteObserverLeft(a)
 	for a.send() {
 		select {
 		case <-a.wake:

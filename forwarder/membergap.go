@@ -50,9 +50,6 @@ type lack struct {
 type observer struct {
 	nodeID   string
 	meetings int // how often it has asked for them
-
-	asks    *announcer // its latest link for them, until that ends
-	mayLack bool       // it may since have run without that link: it was silent, or answered this node's dial
 }
 
 // readMissed reads what earlier processes have left. The caller holds x.mu.
@@ -189,10 +186,10 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 }
 
 // noteObserver records that a member asks for this node's receivers. If it cannot know whether it has made
-// a gap, they are told of one. It cannot if it runs an older release, or replaces a router that may have
-// run without them: what that has routed went with its state directory.
+// a gap, they are told of one. It cannot if it runs an older release, or replaces another router:
+// what that has routed went with its state directory, and even an orderly end may not have been its last.
 // The caller holds the lock.
-func (c *conn) noteObserver(a *announcer) {
+func (c *conn) noteObserver() {
 	x, name := &c.n.cluster, c.member.name
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -200,28 +197,10 @@ func (c *conn) noteObserver(a *announcer) {
 	if o == nil {
 		o = &observer{}
 		x.observers[name] = o
-	} else if processOf(c) == "" || o.mayLack && o.nodeID != c.peerID {
+	} else if processOf(c) == "" || o.nodeID != c.peerID {
 		c.n.tellGap(name, true)
 	}
-	*o = observer{nodeID: c.peerID, meetings: o.meetings + 1, asks: a}
-}
-
-// noteObserverLeft undoes noteObserver when the link has ended. The caller holds no lock.
-func (x *cluster) noteObserverLeft(a *announcer) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if o := x.observers[a.c.member.name]; o.asks == a {
-		o.asks = nil
-	}
-}
-
-// checkObserver notes a member that answers this node's dial, and does not ask for its receivers. The caller
-// holds x.mu.
-func (x *cluster) checkObserver(m *member) {
-	if o, listed := x.observers[m.name], x.membership.Load().others[m.name]; o != nil && listed != nil {
-		isNew := o.nodeID != listed.nodeID && now()-m.connectedAt < int64(heartbeatEvery) // It holds its messages for longer.
-		o.mayLack = o.mayLack || m.connected && o.asks == nil && !isNew
-	}
+	*o = observer{nodeID: c.peerID, meetings: o.meetings + 1}
 }
 
 // meetingTakes is how long a new member's receivers may be unknown elsewhere without a gap. The

@@ -191,7 +191,7 @@ func TestAGapIsReportedIfAndOnlyIfAMemberMayHaveMadeOne(t *testing.T) {
 		"a restart after accepting":           {split: long, accepts: true, restarts: true, want: true},
 		"a restart after accepting nothing":   {split: long, restarts: true},
 		"a plain restart":                     {accepts: true, restarts: true},
-		"a plain replacement":                 {accepts: true, restarts: true, replaced: true},
+		"a plain replacement":                 {accepts: true, restarts: true, replaced: true, want: true},
 		"a replacement that cannot know what": {split: long, restarts: true, replaced: true, want: true},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
@@ -330,19 +330,28 @@ func TestARouterThatIsNotOnTheListHasNotJoined(t *testing.T) {
 }
 
 func TestRemovingAMemberReportsTheGapsThatItCannot(t *testing.T) {
-	for name, isSilent := range map[string]bool{"silent": true, "in reach": false} {
+	for name, before := range map[string]func(*pair){
+		"in reach": func(*pair) {},
+		"silent":   func(p *pair) { p.network.isSplit.Store(true) },
+		"restarted unseen after its goodbye": func(p *pair) {
+			p.cluster[1].stop(time.Second)
+			p.network.isSplit.Store(true)
+			p.restart(1, false)
+		},
+	} {
 		runSimulated(t, name, func(t *testing.T) {
 			p := startPair(t, forwarder.Options{})
 			stays, leaves := p.cluster[0].accepting("topic:t"), p.cluster[1].accepting("topic:t")
 			p.agree()
-			p.network.isSplit.Store(isSilent)
+			before(p)
 			pass(time.Minute)
+			p.cluster[1].send("").mustSend(body("topic:t", 1), "accepted")
 			for i, list := range [][]forwarder.Member{p.list()[:1], nil} {
 				if err := p.cluster[i].node.SetMembers(memberName(i), keyOf(memberName(i)), list); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if pass(10 * time.Second); stays.isToldOfGap() != isSilent || !leaves.isToldOfGap() {
+			if pass(10 * time.Second); !stays.isToldOfGap() || leaves.ending() == "" {
 				t.Errorf("the receiver at the member that stays has %q, and the other %q", stays.ending(), leaves.ending())
 			}
 		})

@@ -94,9 +94,6 @@ func (x *cluster) beat() {
 		case <-t.C:
 			x.mu.Lock()
 			x.noteRunning(now())
-			for _, m := range x.members {
-				x.checkObserver(m)
-			}
 			x.review()
 			x.mu.Unlock()
 		}

@@ -130,7 +130,9 @@ func TestReceiversMissNothingWhileMembersComeAndGo(t *testing.T) {
 	s = r.anySite()
 	r.note("a replacement", s)
 	r.replaceInIsolation(s)
-	r.checkPromise(allowance{ended: s, gaps: r.without(s)})
+	if gaps, _ := r.checkPromise(allowance{ended: s, gaps: r.without(s)}); gaps == 0 {
+		t.Error("nobody was told of a gap, although the replacement cannot know what its predecessor has accepted")
+	}
 }
 
 // stopWithMessageInFlight shuts a member down while a message is unsettled there. The other receivers must

@@ -95,7 +95,7 @@ func (f *flight) lifeAt(node string, r *route) (added, removed span) {
 		if apart.overlaps(removed) {
 			removed.to = max(removed.to, apart.to)
 		}
-		if apart.overlaps(f.span) && (!isPromised || f.seemsEnded(node, r.node, s)) {
+		if apart.overlaps(f.span) && !isPromised {
 			added.to = max(added.to, min(apart.to, removed.to))
 		}
 	}
@@ -104,16 +104,6 @@ func (f *flight) lifeAt(node string, r *route) (added, removed span) {
 		added.to = min(added.to, removed.to)
 	}
 	return added, removed
-}
-
-// seemsEnded reports whether a member that is replaced has turned another away during a separation. That one
-// takes it to have ended.
-func (h *history) seemsEnded(member, other string, s fault) bool {
-	has := func(kind faultKind, within fault) bool {
-		return within.kind&kind != 0 && within.untilRedial().overlaps(s.untilRedial())
-	}
-	return slices.ContainsFunc(h.separations(member, other), func(x fault) bool { return has(replaced, x) }) &&
-		slices.ContainsFunc(h.separations(other, member), func(x fault) bool { return has(blocked, x) })
 }
 
 func (r *route) getsCopies() bool { return r.pick == "all" && !r.optional }
