@@ -121,7 +121,7 @@ func (m *member) forget() {
 	if r, x := m.routes, &m.n.cluster; r != nil {
 		x.mu.Lock()
 		if x.members[m.name] == m {
-			x.noteLack(m.name, r.process)
+			x.noteLack(m.name)
 		}
 		x.mu.Unlock()
 		r.close()

@@ -125,7 +125,7 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 				n.log.Info("member connected", "member", x.name, "url", all.others[x.name].hop.Text, "routes", len(x.interests))
 			}
 		case <-told:
-			n.cluster.endLack(x.name, x.process, true)
+			n.cluster.endLack(x.name, true)
 		case <-x.changed:
 			if err := x.mustRedial(all); err != nil {
 				return wasUp, err

@@ -28,8 +28,8 @@ const earlierProperty = "fingerpost-earlier"
 const missedValue = "missed-members"
 
 type storedMissed struct {
-	Version int               `json:"version"` // 1
-	Members map[string]string `json:"members"` // lack.process, by name
+	Version int      `json:"version"` // 1
+	Members []string `json:"members"` // their names
 }
 
 // gaps is what the node knows of the gaps that it has made, or may have suffered. cluster.mu guards it.
@@ -41,9 +41,8 @@ type gaps struct {
 
 // lack describes a member whose routes the node lacks.
 type lack struct {
-	process string // whose routes the node had last; empty if it had none
-	missed  bool   // this process has routed a message without them
-	earlier bool   // an earlier process has
+	missed  bool // this process has routed a message without them
+	earlier bool // an earlier process has
 }
 
 // observer is a member that has known this node's receivers.
@@ -66,17 +65,17 @@ func (x *cluster) readMissed() {
 		x.hasRouted = true
 	}
 	x.lacking = map[string]*lack{}
-	for name, process := range stored.Members {
-		x.lacking[name] = &lack{process: process, earlier: true}
+	for _, name := range stored.Members {
+		x.lacking[name] = &lack{earlier: true}
 	}
 }
 
 // storeMissed writes the value that readMissed reads, if there is a state directory. The caller holds x.mu.
 func (x *cluster) storeMissed() {
-	missed := map[string]string{}
+	missed := []string{}
 	for name, l := range x.lacking {
 		if l.missed || l.earlier {
-			missed[name] = l.process
+			missed = append(missed, name)
 		}
 	}
 	data, _ := json.Marshal(storedMissed{1, missed}) // Its types cannot fail.
@@ -86,10 +85,10 @@ func (x *cluster) storeMissed() {
 }
 
 // noteLack records that the node lacks a member's routes from now on. The caller holds x.mu.
-func (x *cluster) noteLack(name, process string) *lack {
+func (x *cluster) noteLack(name string) *lack {
 	l := x.lacking[name]
 	if l == nil {
-		l = &lack{process: process}
+		l = &lack{}
 		x.lacking[name] = l
 	}
 	x.review()
@@ -120,20 +119,16 @@ func (x *cluster) noteRouting() {
 	}
 }
 
-// endLack records that the node has the routes of a member's process. It returns false instead if that has
+// endLack records that the node has the routes of a member. It returns false instead if that has
 // yet to be told of a gap.
-func (x *cluster) endLack(name, process string, isTold bool) bool {
+func (x *cluster) endLack(name string, isTold bool) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	l := x.lacking[name]
 	if l == nil {
 		return true
 	}
-	if !isTold && (l.missed || l.earlier && (l.process == "" || l.process == process)) {
-		if l.process != process { // The report may be lost, and this process may end before the next.
-			l.process = process
-			x.storeMissed()
-		}
+	if !isTold && (l.missed || l.earlier) {
 		return false
 	}
 	if delete(x.lacking, name); l.missed || l.earlier {
@@ -153,7 +148,7 @@ func (x *memberConn) reportGap() (told gapReport) {
 		c.lock()
 		c.release()
 	}
-	if x.n.cluster.endLack(x.name, x.process, x.process == "") { // A release without processes knows no $gap.
+	if x.n.cluster.endLack(x.name, x.process == "") { // A release without processes knows no $gap.
 		return nil
 	}
 	told = make(gapReport, 1)

@@ -282,11 +282,10 @@ func TestAMemberThatShutsDownSendsItsClientsAway(t *testing.T) {
 
 func TestTheStoredListOfGapsOpens(t *testing.T) {
 	for stored, want := range map[string]bool{
-		`{"version":1,"members":{"b":""}}`:                 true,
-		`{"version":1,"members":{"b":"0123456789abcdef"}}`: false, // That was another process.
-		`{"version":1,"members":{}}`:                       false,
-		`{"version":2}`:                                    true,
-		`damaged`:                                          true,
+		`{"version":1,"members":["b"]}`: true,
+		`{"version":1,"members":[]}`:    false,
+		`{"version":2}`:                 true,
+		`damaged`:                       true,
 	} {
 		runSimulated(t, stored, func(t *testing.T) {
 			p := startPair(t, forwarder.Options{})

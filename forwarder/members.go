@@ -141,7 +141,7 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	for name := range m.others {
 		if x.members[name] == nil {
 			x.members[name] = &member{n: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
-			if x.noteLack(name, "").missed = x.hasRouted; x.hasRouted {
+			if x.noteLack(name).missed = x.hasRouted; x.hasRouted {
 				x.storeMissed()
 			}
 			n.start(x.members[name].run)
