@@ -40,6 +40,14 @@ type ListenOptions struct {
 	// RejectFailures tells senders rejected in place of released and modified, for client libraries
 	// that take those two for success. Other routers still get the true outcomes.
 	RejectFailures bool
+
+	// Home names the link route that takes every link which no configured route claims. It is looked
+	// up when a client connects. Empty is no home.
+	Home string
+
+	// Send lists the addresses for which a client that the home broker has logged in may use message
+	// routes. The entries are patterns, as in a user's send list.
+	Send []string
 }
 
 // mechanisms returns the names of the SASL mechanisms that the listener may offer.

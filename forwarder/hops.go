@@ -42,6 +42,10 @@ type Hop struct {
 
 	// WholeOnly keeps a large message in the spool until all of it has arrived.
 	WholeOnly bool
+
+	// ClientLogin makes passed links log in with their client's credentials. Message routes and
+	// sources still use User.
+	ClientLogin bool
 }
 
 // HopKey is the key of an amqp: or amqps: hop: its scheme, host and port.

@@ -32,6 +32,7 @@ const (
 	ColSelector
 	ColDeadLetter
 	ColEncode
+	ColMode
 )
 
 // AllColumns is the set of every column.
@@ -125,6 +126,7 @@ var columns = []column{
 	newColumn("capabilities", ColCapabilities, textColumn, parseCapabilities, identity,
 		func(r *Route) *string { return &r.Capabilities }),
 	keyword("durability", ColDurability, durabilityNames[:], func(r *Route) *Durability { return &r.Durability }),
+	keyword("mode", ColMode, modeNames[:], func(r *Route) *Mode { return &r.Mode }),
 	freeText("note", ColNote, func(r *Route) *string { return &r.Note }),
 	freeText("name", ColName, func(r *Route) *string { return &r.Name }),
 }
@@ -332,6 +334,8 @@ func checkColumns(r *Route) error {
 		return &RefusedError{What: "unknown pick", Where: "pick"}
 	case int(r.Balance) >= len(balanceNames):
 		return &RefusedError{What: "unknown balance", Where: "balance"}
+	case int(r.Mode) >= len(modeNames):
+		return &RefusedError{What: "unknown mode", Where: "mode", Hint: "use " + strings.Join(modeNames[:], ", ")}
 	case int(r.Encode) >= len(encodingNames):
 		return &RefusedError{What: "unknown encode", Where: "encode", Hint: "use " + strings.Join(encodingNames[:], ", ")}
 	case r.Weight < 0 || r.Weight > maxWeight:

@@ -12,7 +12,7 @@ var sampleValues = map[string]string{
 	"fallback": "true", "optional": "true", "when": "All()", "timeout": "1.5s", "retry": "0",
 	"dynamic-host": "true", "capabilities": "queue,shared", "durability": "configuration",
 	"note": `a "note"`, "name": "first", "selector": "colour = 'blue'", "dead-letter": "DLQ",
-	"encode": "percent",
+	"encode": "percent", "mode": "link",
 }
 
 // A new column fails here until it is stored.
@@ -52,7 +52,7 @@ func TestJSONOfEveryColumn(t *testing.T) {
 	const want = `{"pattern":"a","address":"amqp://h","pick":"any","balance":"hash","weight":3,` +
 		`"hash-key":"a key","order":-2,"fallback":true,"optional":true,"when":"All()","selector":"colour = 'blue'",` +
 		`"timeout":"1.5s","retry":0,"dead-letter":"DLQ","dynamic-host":true,"encode":"percent","capabilities":"queue,shared",` +
-		`"durability":"configuration","origin":"operator","note":"a \"note\"","name":"first"}`
+		`"durability":"configuration","mode":"link","origin":"operator","note":"a \"note\"","name":"first"}`
 	if got, err := json.Marshal(&op.Route); err != nil || string(got) != want {
 		t.Errorf("got %s, %v", got, err)
 	}

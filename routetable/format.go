@@ -12,7 +12,7 @@ type Format struct {
 // LatestFormatVersion returns the last version that this release reads.
 func LatestFormatVersion() uint32 { return latestFormatVersion }
 
-const latestFormatVersion = 4
+const latestFormatVersion = 5
 
 var firstFormat = Format{Version: 1}
 
@@ -21,6 +21,8 @@ var firstFormat = Format{Version: 1}
 // keeps the route.
 func (r *Route) format() Format {
 	switch {
+	case r.Mode != ModeMessage:
+		return Format{5, "mode"}
 	case r.Encode != EncodeNone:
 		return Format{4, "encode"}
 	case r.Selector != "":

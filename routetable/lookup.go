@@ -218,18 +218,23 @@ func (s *Snapshot) appendDrafts(dst []Group, base int, addr string, drafts []dra
 	}
 	found := false
 	for i := range drafts {
-		c := &drafts[i]
-		r := c.first()
-		g := Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: len(dst) - base + 1, Matches: c.matches}
-		if c.template {
-			g.Matches = s.expandAll(c, addr)
-		}
+		g := s.expandDraft(&drafts[i], addr, len(dst)-base+1)
 		for j := range g.Matches {
 			found = found || g.Matches[j].Problem == "" && !g.Matches[j].Route.Optional
 		}
 		dst = append(dst, g)
 	}
 	return dst, found
+}
+
+// expandDraft returns the group of a draft, with its addresses expanded.
+func (s *Snapshot) expandDraft(c *draftGroup, addr string, number int) Group {
+	r := c.first()
+	g := Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: number, Matches: c.matches}
+	if c.template {
+		g.Matches = s.expandAll(c, addr)
+	}
+	return g
 }
 
 // hashKey returns the property that a group with balance hash uses.
@@ -314,6 +319,9 @@ func (s *Snapshot) expandAll(c *draftGroup, addr string) []Match {
 		var ok bool
 		m.Result, ok = t.expand(addr, ends, m.Route.Encode)
 		m.Hop, m.Problem = t.judge(m.Result, ok, addr, ends, m.Route.DynamicHost || s.dynamicHosts)
+		if m.Route.Mode != ModeMessage && m.Hop != nil && !isAMQP(m.Hop) {
+			m.Hop, m.Problem = nil, "a link route needs an amqp: or amqps: address"
+		}
 	}
 	return out
 }

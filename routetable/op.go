@@ -268,6 +268,11 @@ func WithEncode(e Encoding) Column {
 	return func(o *Op) { o.Route.Encode = e; o.Columns |= ColEncode }
 }
 
+// WithMode sets whether the route forwards messages or passes links.
+func WithMode(m Mode) Column {
+	return func(o *Op) { o.Route.Mode = m; o.Columns |= ColMode }
+}
+
 // WithCapabilities sets the capabilities of the dialled link's target, such as "queue".
 func WithCapabilities(names ...string) Column {
 	list := strings.Join(names, ",")

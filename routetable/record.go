@@ -35,6 +35,7 @@ const (
 	recDynamicHost
 	recWhen // the route has a predicate
 	recWild // the pattern is not its one literal address
+	recLink // the route has a mode other than message
 )
 
 // The tags of columns behind the texts.
@@ -54,6 +55,7 @@ const (
 	tagSelector     // since version 3 of the state
 	tagDeadLetter   // since version 3 of the state
 	tagEncode       // since version 4 of the state
+	tagMode         // since version 5 of the state
 )
 
 func (b record) u32(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
@@ -80,6 +82,14 @@ func (b record) isWild() bool { return b.flags()&recWild != 0 }
 // predicates returns what the route adds to Snapshot.whens.
 func (b record) predicates() int {
 	if b.flags()&recWhen != 0 {
+		return 1
+	}
+	return 0
+}
+
+// links returns what the route adds to Snapshot.links. b may be nil.
+func (b record) links() int {
+	if b != nil && b.flags()&recLink != 0 {
 		return 1
 	}
 	return 0
@@ -146,7 +156,10 @@ func appendHashedRecord(dst []byte, r *Route, keyHash uint32, wild bool) []byte 
 	for _, f := range [...]struct {
 		is   bool
 		flag byte
-	}{{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost}, {r.hasPredicate(), recWhen}, {wild, recWild}} {
+	}{
+		{r.Fallback, recFallback}, {r.Optional, recOptional}, {r.DynamicHost, recDynamicHost},
+		{r.hasPredicate(), recWhen}, {wild, recWild}, {r.Mode != ModeMessage, recLink},
+	} {
 		if f.is {
 			head[30] |= f.flag
 		}
@@ -187,6 +200,7 @@ func appendHashedRecord(dst []byte, r *Route, keyHash uint32, wild bool) []byte 
 	text(tagSelector, r.Selector)
 	text(tagDeadLetter, r.DeadLetter)
 	number(tagEncode, int64(r.Encode))
+	number(tagMode, int64(r.Mode))
 	for (len(dst)-start)%8 != 0 {
 		dst = append(dst, tagEnd)
 	}
@@ -253,6 +267,8 @@ func (b record) decode(r *Route) bool {
 			r.DeadLetter = tail.text()
 		case tagEncode:
 			r.Encode = Encoding(tail.keyword(len(encodingNames)))
+		case tagMode:
+			r.Mode = Mode(tail.keyword(len(modeNames)))
 		default:
 			return false
 		}

@@ -54,6 +54,7 @@ type Route struct {
 	DynamicHost bool
 	Durability  Durability // of the dialled link's target
 	Encode      Encoding   // of captured text in the address
+	Mode        Mode
 
 	Weight       int           // weighted: parts; 0 counts as 1
 	HashKey      string        // hash: property name; empty is group-id

@@ -25,6 +25,7 @@ type Snapshot struct {
 	order   persistent.OrderTree // routes in table order
 	index   index                // routes by pattern
 	whens   int                  // routes with a predicate
+	links   int                  // link routes
 	marks   map[string]string
 	objects map[string]string // by name
 	recent  recentChanges

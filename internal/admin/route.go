@@ -116,6 +116,8 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 			return r.Capabilities
 		case "durability":
 			return r.Durability.String()
+		case "mode":
+			return r.Mode.String()
 		case "origin":
 			return originOf(r)
 		case "note":

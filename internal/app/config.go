@@ -111,6 +111,14 @@ type Listener struct {
 	// conditions `fingerpost:released` and `fingerpost:modified`. Set it for clients that take those
 	// outcomes for success, as go-amqp's `Send` does. Other routers still get the true outcomes.
 	RejectFailures bool `yaml:"rejectFailures"`
+	// Home names a link route, which is looked up when a client connects (AMQP only). The client then
+	// sees that route's broker: every link that no configured route claims is passed there, including
+	// those to `$management`. Keep a listener without `home` for `routectl`.
+	Home string `yaml:"home"`
+	// Send lists the addresses for which a client may use message routes if the home broker checked
+	// its login (`hops[].login`). The entries are patterns, as in a user's `send` list. A broker that
+	// admits anybody opens these addresses to anybody. It needs `home`.
+	Send []string `yaml:"send"`
 }
 
 // HTTP configures the HTTP listener.

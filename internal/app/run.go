@@ -314,7 +314,7 @@ func (a *App) listen() (lines []string, err error) {
 		}
 		o := forwarder.ListenOptions{
 			Address: address, TLS: a.secret.listenerTLS(listenerPath(i)), SASL: l.SASL, AllowInsecurePlain: l.AllowInsecurePlain, Direct: l.Direct, Shared: l.Shared,
-			WholeOnly: isOff(l.Streaming), RejectFailures: l.RejectFailures,
+			WholeOnly: isOff(l.Streaming), RejectFailures: l.RejectFailures, Home: l.Home, Send: l.Send,
 		}
 		if scheme[0] == 'w' {
 			o.WebSocket = &amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}

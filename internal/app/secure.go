@@ -41,6 +41,10 @@ type Hop struct {
 	User string `yaml:"user"`
 	// PasswordFile is a file whose first line is the password.
 	PasswordFile string `yaml:"passwordFile"`
+	// Login is `client` to log passed links in with their client's own credentials, so that the broker
+	// decides what the client may do. Message routes and sources still use `user`. Default: passed links
+	// use the hop's login too.
+	Login string `yaml:"login"`
 	// CA is the PEM file of the CAs that verify the hop's certificate. Default: the system's CAs.
 	CA string `yaml:"ca"`
 	// Cert is the PEM file of a client certificate. Without `user` it is the login (`EXTERNAL`).
@@ -67,6 +71,9 @@ type Hop struct {
 	// waits in the spool until it is complete. Default: `true`.
 	Streaming *bool `yaml:"streaming"`
 }
+
+// loginClient is the one value of Hop.Login.
+const loginClient = "client"
 
 // The bounds of a hop's settings.
 const (
@@ -328,7 +335,7 @@ func (c *Config) hops() (forwarder.Hops, error) {
 			continue
 		}
 		o := &forwarder.Hop{
-			User: h.User, SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain,
+			User: h.User, SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, ClientLogin: h.Login == loginClient,
 			VirtualHost: h.VirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
 		}
 		if h.PasswordFile != "" {

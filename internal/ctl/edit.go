@@ -20,6 +20,7 @@ type columnFlag struct {
 }
 
 var columnFlags = []columnFlag{
+	{name: "mode", usage: "what the route forwards, `message|link|link-senders`: messages (default), whole links, or only the links of senders"},
 	{name: "pick", usage: "which routes of the pattern get a message, `all|any|first`: each (default), one, or the first reachable"},
 	{name: "balance", usage: "`MODE` of --pick any: least-busy (default), round-robin, weighted or hash"},
 	{name: "weight", usage: "with --balance weighted, get `N` shares of the messages; 0 counts as 1 and does not stop traffic"},
@@ -174,6 +175,7 @@ func completeColumns(c *cobra.Command) {
 }
 
 var flagValues = map[string][]string{
+	"mode":       {"message", "link", "link-senders"},
 	"pick":       {"all", "any", "first"},
 	"balance":    {"least-busy", "round-robin", "weighted", "hash"},
 	"encode":     {"none", "percent"},

@@ -1,0 +1,110 @@
+package routetable
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
+)
+
+// Claim says which routes take a link that attaches to an address.
+type Claim uint8
+
+// The claims.
+const (
+	ClaimNone     Claim = iota // no route claims the link
+	ClaimMessages              // the link is a sender, and message routes take its messages
+	ClaimLink                  // link routes pass the link
+	ClaimFallback              // no route claims the link, but fallback link routes would pass it
+)
+
+// HasLinkRoutes reports whether any route has another mode than ModeMessage. It reads one counter.
+func (s *Snapshot) HasLinkRoutes() bool { return s.links > 0 }
+
+// LookupLink says what takes a client's link to an address. The first of these that holds decides:
+//
+//  1. ClaimLink: link routes match that pass such a link, and are no fallback.
+//  2. ClaimMessages: the link is a sender, and a configured message route matches, whatever its
+//     predicate. Fallback routes and optional routes claim nothing.
+//  3. ClaimFallback: fallback link routes match that pass such a link.
+//
+// A route whose expanded address is not usable does not match.
+//
+// For ClaimLink and ClaimFallback, the group holds the matches of one pattern, each with an amqp or
+// amqps Hop. Of several patterns a literal one wins, and otherwise the first in table order. In match
+// mode first, table order alone decides.
+//
+// LookupLink uses no cache of addresses. It allocates as [Snapshot.LookupUncached] does.
+func (s *Snapshot) LookupLink(address string, isSender bool) (Group, Claim) {
+	if !isSender && !s.HasLinkRoutes() {
+		return Group{}, ClaimNone
+	}
+	m := s.caches.matchers.Get().(*Matcher)
+	defer s.caches.putMatcher(m)
+	m.find(s, address, hashAddress(address), nil) // Link routes have no predicate.
+	routes := m.sortedRoutes(s)
+	if g, ok := m.linkGroup(s, address, routes, isSender, false); ok {
+		return withoutProblems(g), ClaimLink
+	}
+	if isSender && s.claimsMessages(address, routes, m.matched.Selective&SelectiveOther != 0) {
+		return Group{}, ClaimMessages
+	}
+	if g, ok := m.linkGroup(s, address, routes, isSender, true); ok {
+		return withoutProblems(g), ClaimFallback
+	}
+	return Group{}, ClaimNone
+}
+
+// linkGroup returns the winning group of link routes among routes, which fit addr and are in table
+// order. It considers either the fallback routes or the others.
+func (m *Matcher) linkGroup(s *Snapshot, addr string, routes []*Route, isSender, fallback bool) (winner Group, ok bool) {
+	m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Mode.Passes(isSender) && r.Fallback == fallback })
+	for i := range m.drafts {
+		d := &m.drafts[i]
+		literal := d.pattern.IsLiteral()
+		if ok && !literal {
+			continue
+		}
+		g := s.expandDraft(d, addr, 1)
+		if !slices.ContainsFunc(g.Matches, Match.isUsable) {
+			continue
+		}
+		if winner, ok = g, true; literal || s.mode(addr) != address.AllRoutes {
+			break
+		}
+	}
+	return winner, ok
+}
+
+// claimsMessages reports whether a message route claims the senders of addr. routes are those that
+// fit and have no predicate. If selective is set, routes with a predicate are searched too.
+func (s *Snapshot) claimsMessages(addr string, routes []*Route, selective bool) bool {
+	claims := func(r *Route) bool {
+		if r.Mode != ModeMessage || r.Fallback || r.Optional || !Configured(r.Origin) {
+			return false
+		}
+		d := draftGroup{pattern: r.c.pattern, matches: r.c.match[:], template: !r.c.template.literal}
+		return s.expandDraft(&d, addr, 1).Matches[0].isUsable()
+	}
+	if slices.ContainsFunc(routes, claims) {
+		return true
+	}
+	if selective {
+		for r := range s.fitting(addr) {
+			if claims(r) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (m Match) isUsable() bool { return m.Problem == "" }
+
+// withoutProblems returns g with only its usable matches.
+func withoutProblems(g Group) Group {
+	unusable := func(m Match) bool { return !m.isUsable() }
+	if slices.ContainsFunc(g.Matches, unusable) {
+		g.Matches = slices.DeleteFunc(slices.Clone(g.Matches), unusable)
+	}
+	return g
+}
