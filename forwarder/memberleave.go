@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -10,7 +11,7 @@ import (
 
 // A member that shuts down sends its clients to the others as soon as it can. A receiver of copies keeps
 // its routes until it is detached, so nothing is accepted without it while its link is open. New messages
-// for it wait meanwhile, so that it can finish those that it has.
+// for it wait meanwhile, so that it can finish those that it has, but only for their delivery timeout.
 
 // condLeaving closes the connections of the other members, which then forget this one at once.
 const condLeaving = wire.Symbol("fingerpost:member:leaving")
@@ -20,6 +21,11 @@ const shuttingDown = "this router is shutting down: connect to another member of
 // awaitsDetach reports whether a member's message is for a receiver of copies that is about to be detached.
 func (n *Node) awaitsDetach(p *plan) bool {
 	return n.draining.Load() && p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.competes && !t.queue.gone.Load() })
+}
+
+// hasTimeLeft reports whether a message that has waited so long is within the timeout of a required copy.
+func (p *plan) hasTimeLeft(waited time.Duration) bool {
+	return p.hasQueue(func(t *planTarget) bool { return !t.optional && waited < t.timeout })
 }
 
 // dismissClients closes the clients' connections that have nothing in flight, and detaches such receivers of

@@ -52,10 +52,12 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
 	case !p.found:
 		d.fail(cause.NoReceiver, nil)
-	case c.n.awaitsDetach(p):
+	case !c.n.awaitsDetach(p):
+		return c.dispatch(l, d, p, b)
+	case p.hasTimeLeft(time.Duration(c.clock() - d.receivedAt)):
 		l.hold(heldMessage{d: d, why: heldForMembers})
 	default:
-		return c.dispatch(l, d, p, b)
+		d.fail(cause.Late, nil)
 	}
 	return false
 }
