@@ -6,8 +6,9 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// dependence records, while a plan is made, what it depends on. A name that is the same for every
-// message goes to plan.deps. A lookup whose answer may differ becomes a question (questions.go).
+// dependence records, while a plan is made, what it depends on. A lookup whose answer may differ becomes
+// a question (questions.go). Every name goes to plan.deps, even one that only the first message has: each
+// pattern of the plan matches one of them, so the plan is invalid once any of its groups changes.
 type dependence struct {
 	x *inquiry
 	p *plan
@@ -92,9 +93,8 @@ func (d *dependence) fixed(name string) askedName {
 func (d *dependence) note(a askedName) askedName {
 	if a.varies {
 		d.varying = append(d.varying, a.text)
-	} else {
-		d.p.deps.add(a.text)
 	}
+	d.p.deps.add(a.text)
 	return a
 }
 
@@ -116,9 +116,6 @@ func (d *dependence) bind() {
 	}
 	d.p.anyName, d.p.byOwnName = false, false
 	d.questions = append(d.questions, question{kind: askAddress})
-	for _, name := range d.varying {
-		d.p.deps.add(name)
-	}
 }
 
 // conclude removes the address from a plan that serves any address with the same answers.
@@ -132,11 +129,5 @@ func (d *dependence) conclude() {
 	}
 	if p.name = ""; p.byOwnName {
 		p.address = ""
-	}
-	// No name tells when these receivers leave, and the plan would keep their connections in memory.
-	for _, t := range p.targets {
-		if t.queue != nil && t.queue.peer == nil {
-			p.deps.queues = append(p.deps.queues, t.queue)
-		}
 	}
 }

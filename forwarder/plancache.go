@@ -97,13 +97,17 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 	return p
 }
 
-// planOfAddress makes a plan that is invalid if any name that the message leads to has changed since a
-// generation. It is for watching, and is not cached. The caller holds the lock.
-func (n *Node) planOfAddress(l *inboundLink, m *Message, since uint64) *plan {
-	to, hasTo := m.lookupName()
-	p, depends := n.makePlan(l.c.inquire(n.table.Snapshot(), m), l, string(to), hasTo)
-	depends.bind()
-	p.generation.Store(since)
+// planOfAddress returns a plan that is invalid if the routes of a pulled message have changed since its
+// attempt began. A plan for many addresses stays valid when one of them gets a route of its own. The caller
+// holds the lock.
+func (d *delivery) planOfAddress() *plan {
+	if d.plan == nil || !d.plan.anyName {
+		return d.plan
+	}
+	c := d.conn
+	to, hasTo := d.lookupName()
+	p, _ := c.n.makePlan(c.inquire(c.n.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
+	p.generation.Store(d.extras().attempt.generation)
 	return p
 }
 
@@ -245,11 +249,11 @@ type planDeps struct {
 	volatile bool         // the plan is valid for one generation of the table only
 }
 
-// add records that a name was looked up. A plan with too many names becomes volatile.
+// add records that a name was looked up. A plan with too many names, or a very long one, becomes volatile.
 func (d *planDeps) add(name string) {
 	switch {
 	case d.volatile || slices.Contains(d.names, name):
-	case len(d.names) == maxNames:
+	case len(d.names) == maxNames, len(name) > maxPlanName:
 		d.volatile, d.names = true, nil
 	default:
 		d.names = append(d.names, name)

@@ -59,10 +59,7 @@ func (p *sourcePause) watchPlans(d *delivery) {
 			p.plans = append(p.plans, x)
 		}
 	}
-	watch(d.plan)
-	if d.plan != nil && d.plan.anyName { // It stays valid when the routes of this address change.
-		watch(c.n.planOfAddress(d.link, &d.Message, d.extras().attempt.generation))
-	}
+	watch(d.planOfAddress())
 	for _, x := range d.failedLetters() {
 		if d.stream == nil {
 			watch(c.n.findPlan(c.deadLetterLookup(x.name), &s.blank))

@@ -126,6 +126,29 @@ func TestAMessageNeverReturnsToWhereItIsUndeliverable(t *testing.T) {
 	})
 }
 
+func TestAnUndeliverableMessageGoesToAConsumerThatHasComeSince(t *testing.T) {
+	for name, c := range map[string]struct{ first, second string }{
+		"of the same pattern":               {"eu/*", "eu/*"},
+		"of a name that has had a fallback": {"rest", "eu/x"},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			b, r := startQueueBroker(t, text("eu/y", "first"), text("eu/x", "second")), start(t, patient)
+			r.rows(row{"eu/*", "route:rest", fallback})
+			dead, asPattern := r.withDeadLetter(), withCapability("fingerpost:pattern")
+			refusing := r.recv(c.first, asQueue, asPattern)
+			refusing.credit(2)
+			r.pull(forwarder.Source{URL: b.url})
+			pass(time.Second)
+			other := r.recv(c.second, asQueue, asPattern)
+			other.accepts()
+			refusing.answer(refusing.message(1), isUndeliverable)
+			if pass(time.Second); other.arrived() != 1 || dead.arrived() != 0 {
+				t.Errorf("the new consumer has %d messages, and there are %d dead letters", other.arrived(), dead.arrived())
+			}
+		})
+	}
+}
+
 func TestTenAnswersOfModifiedAreARejection(t *testing.T) {
 	for routers := 1; routers <= 2; routers++ {
 		runSimulated(t, fmt.Sprint("answers/", routers), func(t *testing.T) {

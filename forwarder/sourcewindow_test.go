@@ -372,14 +372,24 @@ func TestAConsumerAtAnotherRouterGetsItsBatch(t *testing.T) {
 }
 
 func TestANewConsumerGetsWhatWaitsForABusyOne(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		b, r := startQueueBroker(t, numberedTexts("", 50)...), start(t, patient)
-		r.recv("NAME", asQueue).credit(1)
-		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
-		pass(time.Second)
-		r.recv("NAME", asQueue).accepts()
-		b.wantUnsettled(5*time.Second, 1, 1)
-	})
+	for name, c := range map[string]struct{ address, to string }{
+		"of a name":                    {"eu/x", "eu/x"},
+		"of a pattern":                 {"eu/*", "eu/x"},
+		"of a pattern, without any to": {"eu/*", ""},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			b, r := startQueueBroker(t, numberedTexts("eu/x", 50)...), start(t, patient)
+			consumer := func() *hand { return r.recv(c.address, asQueue, withCapability("fingerpost:pattern")) }
+			consumer().credit(1)
+			r.pull(forwarder.Source{URL: b.url, To: c.to})
+			pass(time.Second)
+			h := consumer()
+			h.accepts()
+			if b.wantUnsettled(5*time.Second, 1, 1); h.arrived() != 49 {
+				t.Errorf("the new consumer has %d messages", h.arrived())
+			}
+		})
+	}
 }
 
 func TestADrainGetsWhatTheQueueHas(t *testing.T) {
