@@ -95,7 +95,7 @@ func (w *world) checkAnswered(a *attempt) {
 }
 
 // patience returns how long a message may wait: for a route, for its hop and for its dead letter. Each
-// route of a group and each further node may add that again.
+// route of a group and each further node may add that again, and a node may be its own next one.
 func (w *world) patience(a *attempt) time.Duration {
 	var timeout, routeWait time.Duration
 	for _, s := range w.settings {
@@ -108,7 +108,7 @@ func (w *world) patience(a *attempt) time.Duration {
 	if a.m.isStreamed() {
 		wait += 30 * time.Second
 	}
-	if len(w.settings) > 1 && w.fateOf(a, min(a.to, w.now())).remote {
+	if w.fateOf(a, min(a.to, w.now())).relayed {
 		wait *= time.Duration(2 * len(w.settings))
 	}
 	return wait

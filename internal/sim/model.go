@@ -18,6 +18,7 @@ type fate struct {
 	void    bool // some way leads nowhere, which does not count beside a copy that was accepted
 	mayFail bool // on some way, the message fails even if every consumer accepts it
 	remote  bool // some way leads through another node
+	relayed bool // it, or its dead letter, may wait at another node
 	inTurn  bool // some way shares a link with messages for its target, which may wait for a route
 
 	// copies is the most copies that each place gets on one way. The key inAll has their sum.
@@ -38,7 +39,8 @@ var (
 func (a fate) or(b fate) fate {
 	larger := func(x, y int) int { return max(x, y) }
 	return fate{
-		done: a.done || b.done, void: a.void || b.void, mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote, inTurn: a.inTurn || b.inTurn,
+		done: a.done || b.done, void: a.void || b.void, mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote,
+		relayed: a.relayed || b.relayed, inTurn: a.inTurn || b.inTurn,
 		copies: merge(a.copies, b.copies, larger), optional: merge(a.optional, b.optional, larger),
 	}
 }
@@ -48,7 +50,7 @@ func (a fate) and(b fate) fate {
 	sum := func(x, y int) int { return x + y }
 	return fate{
 		done: a.done && (b.done || b.void) || a.void && b.done, void: a.void && b.void,
-		mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote, inTurn: a.inTurn || b.inTurn,
+		mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote, relayed: a.relayed || b.relayed, inTurn: a.inTurn || b.inTurn,
 		copies: merge(a.copies, b.copies, sum), optional: merge(a.optional, b.optional, sum),
 	}
 }
@@ -155,7 +157,7 @@ func (f *flight) deadLetter(at position, name string) fate {
 		return fate{}
 	}
 	letter := f.enter(position{node: at.node, name: name, isLetter: true})
-	return fate{done: letter.done, optional: letter.aside().optional}
+	return fate{done: letter.done, relayed: letter.relayed, optional: letter.aside().optional}
 }
 
 // lookUp routes a message by the first of some names that has a route, or else by a fallback route.
@@ -365,7 +367,7 @@ func (f *flight) dial(at position, name, host, target string) fate {
 	}
 	next := position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " "}
 	result := f.enter(next)
-	result.remote = true
+	result.remote, result.relayed = true, true
 	if target != "" && target != at.name && len(f.pulls) > 0 {
 		next.name = target
 		result.inTurn = result.inTurn || f.enter(next).mayFail
