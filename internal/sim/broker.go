@@ -21,7 +21,6 @@ type broker struct {
 	outlets  []*outlet
 	refusals int
 	deaths   int
-	outages  []span
 }
 
 // outlet is a link on which a broker delivers from a queue.
@@ -103,7 +102,7 @@ func (b *broker) requeue(queue string, messages ...*message) {
 // refuse has the broker refuse new links.
 func (b *broker) refuse(s Step) {
 	b.refusals++
-	b.world.undoLater(s, func() { b.refusals-- })
+	b.holdUp(s, func() { b.refusals-- })
 }
 
 // detach ends all links of the broker.
@@ -125,10 +124,7 @@ func (b *broker) kill(s Step) {
 		c.conn.end(io.EOF)
 	}
 	b.conns = nil
-	i := len(b.outages)
-	b.outages = append(b.outages, span{b.world.now(), never})
-	b.world.undoLater(s, func() {
-		b.outages[i].to = b.world.now()
+	b.holdUp(s, func() {
 		if b.deaths--; b.deaths == 0 {
 			b.listener = b.world.net.listen(b.owner)
 		}

@@ -302,13 +302,17 @@ func (w *world) hasRoutesApart(place string) bool {
 	})
 }
 
-// mayFailOver reports whether a group may give a message to a broker that is down, and then to another route.
-func (w *world) mayFailOver(f fate, during span) bool {
+// mayFailOver reports whether a group may have given a copy to another hop first, which is down or takes
+// nothing. The copy then moves, or is released and tried again.
+func (w *world) mayFailOver(x *arrival, f fate, during span) bool {
+	if len(f.copies)-1 == f.copies[inAll] {
+		return false
+	}
 	for place := range f.copies {
-		name, _, isQueue := strings.Cut(place, "/")
-		runs := func(b *broker) bool { return b.owner == name && !slices.ContainsFunc(b.outages, during.overlaps) }
-		if isQueue && !slices.ContainsFunc(w.brokers, runs) {
-			return len(f.copies)-1 > f.copies[inAll]
+		name, _, _ := strings.Cut(strings.Replace(place, "#", "/", 1), "/")
+		hop, exists := w.actors[name].(consuming)
+		if place != inAll && place != x.place && (!exists || hop.mayHoldUp(during) || w.hasSilence(during)) {
+			return true
 		}
 	}
 	return false
@@ -323,7 +327,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true
 	case slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) }), len(x.m.attempts) > 1:
 		return true
-	case w.hasRoutesApart(x.place), w.mayFailOver(f, since):
+	case w.hasRoutesApart(x.place), w.mayFailOver(x, f, since):
 		return true
 	}
 	hasOneWay := !f.remote && len(f.copies)-1 == f.copies[inAll] && a.pull == nil

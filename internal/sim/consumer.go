@@ -60,6 +60,7 @@ type consumer struct {
 	intakes   []*intake
 	busyUntil time.Duration
 	pauses    int
+	holdUps   []span // when it was paused, slow or down, or refused links
 	habit     *habit // nil while it accepts everything
 }
 
@@ -105,12 +106,34 @@ func (c *consumer) grantCredit(in *intake) {
 // pause has the consumer grant no more credit.
 func (c *consumer) pause(s Step) {
 	c.pauses++
-	c.world.undoLater(s, func() {
+	c.holdUp(s, func() {
 		c.pauses--
 		for _, in := range c.intakes {
 			c.grantCredit(in)
 		}
 	})
+}
+
+// holdUp is world.undoLater for a fault during which the consumer may take nothing.
+func (c *consumer) holdUp(s Step, undo func()) {
+	i := len(c.holdUps)
+	c.holdUps = append(c.holdUps, span{c.world.now(), never})
+	c.world.undoLater(s, func() {
+		c.holdUps[i].to = c.world.now()
+		undo()
+	})
+}
+
+// hurry ends the consumer's delay, and returns when it has answered what it has.
+func (c *consumer) hurry() time.Duration {
+	if c.delay > 0 {
+		c.delay, c.holdUps = 0, append(c.holdUps, span{0, c.busyUntil})
+	}
+	return c.busyUntil
+}
+
+func (c *consumer) mayHoldUp(during span) bool {
+	return slices.ContainsFunc(c.holdUps, during.overlaps)
 }
 
 // misbehave has the consumer give another answer than accept, to all copies or to the next "n".

@@ -25,10 +25,10 @@ func (w *world) endFaults() {
 	}
 	idleAt := w.now()
 	for _, x := range w.receivers {
-		x.delay, idleAt = 0, max(idleAt, x.busyUntil)
+		idleAt = max(idleAt, x.hurry())
 	}
 	for _, b := range w.brokers {
-		b.delay, idleAt = 0, max(idleAt, b.busyUntil)
+		idleAt = max(idleAt, b.hurry())
 	}
 	w.wait(idleAt - w.now() + time.Minute)
 }

@@ -65,6 +65,7 @@ type (
 	consuming interface {
 		pause(Step)
 		misbehave(Step)
+		mayHoldUp(span) bool
 	}
 	detacher interface{ detach(Step) }
 	mortal   interface{ kill(Step) }
