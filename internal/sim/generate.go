@@ -49,6 +49,9 @@ func Generate(seed uint64) Scenario {
 			g.add("wait", oneOf(g, "1ms", "1ms", "30ms", "200ms", "1100ms", "3s", g.when("long waits", "25s", "1ms")))
 		}
 	}
+	if g.IntN(4) == 0 {
+		g.lateReceiver()
+	}
 	return g.steps
 }
 
@@ -286,7 +289,7 @@ func (g *generator) outage() {
 	g.add("wait", oneOf(g, "1ms", "12s"))
 }
 
-// rejection has a receiver reject a pulled message while nothing else changes. Another receiver may then come.
+// rejection has a receiver reject a pulled message while nothing else changes.
 func (g *generator) rejection() {
 	r, broker := oneOf(g, g.attached...), oneOf(g, g.brokers...)
 	g.add("source", r[2], broker, "in3")
@@ -294,15 +297,21 @@ func (g *generator) rejection() {
 	g.add("answer", r[1], string(oneOf(g, reject, mimic)), "n=4")
 	g.add("fill", broker, "in3", "to="+r[3])
 	g.add("wait 1100ms")
-	if g.has("wildcards") {
-		alias, late := oneOf(g, "eu/x", "eu/y/z"), name(&g.receivers, "r")
-		g.routes = append(g.routes, g.add("route", r[2], "eu/* route:"+r[3]))
-		g.add("source", r[2], broker, "in4")
-		g.add("answer", r[1], string(reject), "n=4")
-		g.add("fill", broker, "in4", "to="+alias)
-		g.add("wait 1100ms")
-		g.add("receiver", late, r[2], alias)
-	}
+}
+
+// lateReceiver pauses a source under a wildcard route, which has served another address before. The
+// address of the refused message then gets a receiver. This ends a scenario, because most steps end a pause.
+func (g *generator) lateReceiver() {
+	node, broker, first := g.nodes[len(g.nodes)-1], oneOf(g, g.brokers...), name(&g.receivers, "r")
+	g.add("receiver", first, node, "stock", g.maybe("share"))
+	g.add("route", node, "us/* route:stock")
+	g.add("source", node, broker, "in4")
+	g.add("fill", broker, "in4", "to=us/x")
+	g.add("wait 3s")
+	g.add("answer", first, string(reject), "n=4")
+	g.add("fill", broker, "in4", "to=us/y")
+	g.add("wait 1100ms")
+	g.add("receiver", name(&g.receivers, "r"), node, "us/y", g.maybe("share"))
 }
 
 // restarts stops one node in order, again and again.
