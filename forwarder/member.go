@@ -2,12 +2,12 @@ package forwarder
 
 import (
 	"errors"
-	"io"
 	"log/slog"
 	"net/url"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
@@ -97,7 +97,7 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 
 // isGone reports whether the error of an attempt shows that the member's process has ended.
 func (m *member) isGone(wasUp bool, err error) bool {
-	if wasUp || !errors.Is(err, io.EOF) && !errors.Is(err, socket.ErrReset) {
+	if wasUp || !amqp.IsHangUp(err) {
 		m.hangsUpSince = 0
 	} else if m.hangsUpSince == 0 {
 		m.hangsUpSince = now()

@@ -57,10 +57,11 @@ func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn
 
 // wantsSASL tells whether a peer that was addressed without SASL may take us with it: it said so, or hung up on the header.
 func wantsSASL(err error) bool {
-	return errors.Is(err, engine.ErrSASLRequired) || isHangUp(err)
+	return errors.Is(err, engine.ErrSASLRequired) || IsHangUp(err)
 }
 
-func isHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, socket.ErrReset) }
+// IsHangUp reports whether the other end has closed or reset the connection without a word.
+func IsHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, socket.ErrReset) }
 
 func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*Conn) Owner) (*Conn, error) {
 	if o.Open == nil {
@@ -87,7 +88,7 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 		if login != nil && login.err != nil && errors.Is(err, engine.ErrNoMechanism) {
 			return nil, fmt.Errorf("%w: %w", engine.ErrNoMechanism, login.err)
 		}
-		if c.Engine.LoggedIn() && isHangUp(err) {
+		if c.Engine.LoggedIn() && IsHangUp(err) {
 			return nil, fmt.Errorf("the peer hung up after the login: check the virtual host and the user's permissions for it: %w", err)
 		}
 		if err != nil {

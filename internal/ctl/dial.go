@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/url"
 	"os"
@@ -234,7 +233,7 @@ func (e endpoint) explain(ctx context.Context, err error) error {
 		return unreachable("%s: %s: %s", e.addr, text, e.credentialHint())
 	case errors.Is(err, engine.ErrAuthentication):
 		return unreachable("%s: authentication failed: %s", e.addr, e.credentialHint())
-	case errors.Is(err, io.EOF) || errors.Is(err, socket.ErrReset) || errors.Is(err, engine.ErrProtocolHeader),
+	case transport.IsHangUp(err) || errors.Is(err, engine.ErrProtocolHeader),
 		strings.Contains(text, "bad HTTP protocol"): // the alert of a server with TLS, read as HTTP
 		return unreachable("%s: the peer hung up: %s", e.addr, e.portHint())
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(ctx.Err(), context.DeadlineExceeded):
