@@ -52,7 +52,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		l.hold(heldMessage{d: d, why: heldForRoute})
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, nil)
-	case c.n.cluster.watches(c) && l.awaitsMembers(d, p):
+	case !c.n.cluster.hasFastPath(c) && l.awaitsMembers(d, p):
 	case l.owner != nil && l.owner.holds(d, p):
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)

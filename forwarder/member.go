@@ -121,7 +121,7 @@ func (m *member) forget() {
 	if r, x := m.routes, &m.n.cluster; r != nil {
 		x.mu.Lock()
 		if x.members[m.name] == m {
-			x.noteLack(m.name)
+			x.beginAbsence(m.name)
 		}
 		x.mu.Unlock()
 		r.close()
@@ -148,12 +148,12 @@ func (m *member) membership() *membership {
 	defer x.mu.Unlock()
 	all := x.membership.Load()
 	if m.isStale = false; all.others[m.name] == nil {
-		if x.observers[m.name] != nil { // The two will not meet again, so it cannot report its gaps.
+		if x.met[m.name].count > 0 { // The two will not meet again, so it cannot report its gaps.
 			m.n.tellGap(m.name, true)
 		}
-		delete(x.observers, m.name)
+		delete(x.met, m.name)
 		delete(x.members, m.name)
-		delete(x.lacking, m.name)
+		delete(x.absent, m.name)
 		return nil
 	}
 	return all
@@ -167,7 +167,7 @@ func (m *member) noteConnected() {
 	if m.connected, m.reason, m.forgetAt = true, "", 0; !m.isStale {
 		m.awaitedUntil = 0
 	}
-	x.review()
+	x.updateFastPath()
 	m.n.scheduleRecheck()
 }
 

@@ -77,7 +77,7 @@ func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
 		return &engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"}
 	}
 	l.Context = a
-	c.noteObserver()
+	c.noteMeeting()
 	l.Accept(&wire.Source{Address: receiversAddress, HasAddress: true}, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
 }

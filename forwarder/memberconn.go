@@ -125,7 +125,9 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 				n.log.Info("member connected", "member", x.name, "url", all.others[x.name].hop.Text, "routes", len(x.interests))
 			}
 		case <-told:
-			n.cluster.endLack(x.name, true)
+			n.cluster.mu.Lock()
+			n.cluster.endAbsence(x.name)
+			n.cluster.mu.Unlock()
 		case <-x.changed:
 			if err := x.mustRedial(all); err != nil {
 				return wasUp, err

@@ -12,15 +12,19 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A receiver of copies gets every accepted message, or is told of the gap. A gap arises when a member
-// routes a message while it lacks another's routes. It remembers that, also across a restart. Once it has
-// the routes again, it attaches a link to $gap there, and the other closes its receivers' connections.
+// A receiver of copies gets every accepted message, or is told of the gap.
+//
+// A member makes a gap when it routes a message while it does not have another member's routes. It
+// records that in its state directory first. Once it has the routes again, it attaches a link to $gap
+// at the other member, which then closes the connections of its receivers of copies.
+//
+// A member that is replaced or removed takes that record with it. The others then assume a gap. Even a
+// goodbye proves nothing, since the member may have started again where they could not reach it.
 
 // gapAddress is the source by which a member reports a gap. No message travels on that link.
 const gapAddress = "$gap"
 
-// earlierProperty marks the report of a gap that only an earlier process has made. It does not concern a
-// member that no such process has met.
+// earlierProperty is true on that link if the gap was made before the reporting member last started.
 const earlierProperty = "fingerpost-earlier"
 
 // missedValue names the value in the state directory that lists the members whose receivers have missed
@@ -34,21 +38,23 @@ type storedMissed struct {
 
 // gaps is what the node knows of the gaps that it has made, or may have suffered. cluster.mu guards it.
 type gaps struct {
-	hasRouted bool                 // this process has routed a message
-	lacking   map[string]*lack     // the members whose routes the node lacks, by name
-	observers map[string]*observer // the members that have asked for this node's receivers, by name
+	hasRouted bool                // this process has routed a message
+	absent    map[string]*absence // the members whose routes the node does not have, by name
+	met       map[string]meetings // the members that have asked for this node's receivers, by name
 }
 
-// lack describes a member whose routes the node lacks.
-type lack struct {
-	missed  bool // this process has routed a message without them
-	earlier bool // an earlier process has
+// absence lasts from the loss of a member's routes until the node has them again and has reported the gap.
+type absence struct {
+	missed        bool // this process has routed a message meanwhile
+	missedEarlier bool // an earlier process has
 }
 
-// observer is a member that has known this node's receivers.
-type observer struct {
-	nodeID   string
-	meetings int // how often it has asked for them
+func (a *absence) isGap() bool { return a.missed || a.missedEarlier }
+
+// meetings describes the requests of one member for this node's receivers.
+type meetings struct {
+	count  int
+	nodeID string // of the router that made the latest
 }
 
 // readMissed reads what earlier processes have left. The caller holds x.mu.
@@ -64,41 +70,47 @@ func (x *cluster) readMissed() {
 		x.n.log.Warn("the list of members whose receivers have missed messages cannot be read: all will be told of a gap", "error", err)
 		x.hasRouted = true
 	}
-	x.lacking = map[string]*lack{}
 	for _, name := range stored.Members {
-		x.lacking[name] = &lack{earlier: true}
+		x.absent[name] = &absence{missedEarlier: true}
 	}
 }
 
 // storeMissed writes the value that readMissed reads, if there is a state directory. The caller holds x.mu.
 func (x *cluster) storeMissed() {
-	missed := []string{}
-	for name, l := range x.lacking {
-		if l.missed || l.earlier {
-			missed = append(missed, name)
+	names := []string{}
+	for name, a := range x.absent {
+		if a.isGap() {
+			names = append(names, name)
 		}
 	}
-	data, _ := json.Marshal(storedMissed{1, missed}) // Its types cannot fail.
+	data, _ := json.Marshal(storedMissed{1, names}) // Its types cannot fail.
 	if err := x.n.table.WriteValue(missedValue, data); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		x.n.log.Error("the list of members whose receivers have missed messages cannot be written: after a restart they will not be told", "error", err)
 	}
 }
 
-// noteLack records that the node lacks a member's routes from now on. The caller holds x.mu.
-func (x *cluster) noteLack(name string) *lack {
-	l := x.lacking[name]
-	if l == nil {
-		l = &lack{}
-		x.lacking[name] = l
+// beginAbsence records that the node does not have a member's routes. The caller holds x.mu.
+func (x *cluster) beginAbsence(name string) *absence {
+	if x.absent[name] == nil {
+		x.absent[name] = &absence{}
 	}
-	x.review()
-	return l
+	x.updateFastPath()
+	return x.absent[name]
+}
+
+// endAbsence records that the node has a member's routes, and no gap to report. The caller holds x.mu.
+func (x *cluster) endAbsence(name string) {
+	a := x.absent[name]
+	if delete(x.absent, name); a != nil && a.isGap() {
+		x.storeMissed()
+	}
+	x.updateFastPath()
 }
 
 // hasNotedRouting reports whether noteRouting would change nothing. The caller holds x.mu.
 func (x *cluster) hasNotedRouting() bool {
-	for _, l := range x.lacking {
-		if !l.missed {
+	for _, a := range x.absent {
+		if !a.missed {
 			return false
 		}
 	}
@@ -111,31 +123,12 @@ func (x *cluster) noteRouting() {
 		return
 	}
 	x.hasRouted = true
-	for _, l := range x.lacking {
-		l.missed = true
+	for _, a := range x.absent {
+		a.missed = true
 	}
-	if len(x.lacking) > 0 {
+	if len(x.absent) > 0 {
 		x.storeMissed()
 	}
-}
-
-// endLack records that the node has the routes of a member. It returns false instead if that has
-// yet to be told of a gap.
-func (x *cluster) endLack(name string, isTold bool) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	l := x.lacking[name]
-	if l == nil {
-		return true
-	}
-	if !isTold && (l.missed || l.earlier) {
-		return false
-	}
-	if delete(x.lacking, name); l.missed || l.earlier {
-		x.storeMissed()
-	}
-	x.review()
-	return true
 }
 
 // gapReport is the context of the link to $gap. It is signalled when the member has answered.
@@ -143,17 +136,20 @@ type gapReport chan struct{}
 
 // reportGap tells the member if its receivers have missed messages, now that the node has their routes. It
 // returns nil if they have not.
-func (x *memberConn) reportGap() (told gapReport) {
-	for _, c := range x.n.connections() { // A message that was looked up without the routes is noted after this.
+func (x *memberConn) reportGap() gapReport {
+	// A message may have been looked up before the routes came. It is noted before its connection's lock is free.
+	for _, c := range x.n.connections() {
 		c.lock()
 		c.release()
 	}
-	if x.n.cluster.endLack(x.name, x.process == "") { // A release without processes knows no $gap.
+	x.n.cluster.mu.Lock()
+	a := x.n.cluster.absent[x.name]
+	if a == nil || !a.isGap() || x.process == "" { // Release bf1e2c25 names no process, and has no $gap.
+		x.n.cluster.endAbsence(x.name)
+		x.n.cluster.mu.Unlock()
 		return nil
 	}
-	told = make(gapReport, 1)
-	x.n.cluster.mu.Lock()
-	isEarlier := !x.n.cluster.lacking[x.name].missed
+	told, isEarlier := make(gapReport, 1), !a.missed
 	x.n.cluster.mu.Unlock()
 	x.conn.Do(func() {
 		_, err := x.link.Session().Attach(engine.AttachOptions{
@@ -167,11 +163,12 @@ func (x *memberConn) reportGap() (told gapReport) {
 	return told
 }
 
-// handleGapAttach takes a member's report. The caller holds the lock.
+// handleGapAttach takes a member's report. A gap from before that member's restart concerns this node's
+// receivers only if the member knew them then. The caller holds the lock.
 func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 	x, name := &c.n.cluster, c.member.name
 	x.mu.Lock()
-	wereKnown := x.observers[name] != nil && x.observers[name].meetings > 1
+	wereKnown := x.met[name].count > 1 // One request came just before this report.
 	x.mu.Unlock()
 	if isEarlier, _ := l.Remote().Properties.Get(earlierProperty); wereKnown || isEarlier != true {
 		c.n.tellGap(name, wereKnown)
@@ -180,30 +177,26 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 	return nil
 }
 
-// noteObserver records that a member asks for this node's receivers. If it cannot know whether it has made
-// a gap, they are told of one. It cannot if it runs an older release, or replaces another router:
-// what that has routed went with its state directory, and even an orderly end may not have been its last.
-// The caller holds the lock.
-func (c *conn) noteObserver() {
+// noteMeeting records that a member asks for this node's receivers. If it has asked before, it may have
+// made a gap since. The node assumes one where the member could not report it: if the member runs release
+// bf1e2c25, or if another router has taken its name. The caller holds the lock.
+func (c *conn) noteMeeting() {
 	x, name := &c.n.cluster, c.member.name
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	o := x.observers[name]
-	if o == nil {
-		o = &observer{}
-		x.observers[name] = o
-	} else if processOf(c) == "" || o.nodeID != c.peerID {
+	before := x.met[name]
+	if before.count > 0 && (processOf(c) == "" || before.nodeID != c.peerID) {
 		c.n.tellGap(name, true)
 	}
-	*o = observer{nodeID: c.peerID, meetings: o.meetings + 1}
+	x.met[name] = meetings{before.count + 1, c.peerID}
 }
 
 // meetingTakes is how long a new member's receivers may be unknown elsewhere without a gap. The
 // promise begins when they are known, and members dial each other at least every 2 s.
 const meetingTakes = 3 * time.Second
 
-// tellGap has the connections of the receivers of copies closed. Those that the member has never known are
-// spared if they are new.
+// tellGap has the connections of the receivers of copies closed. If the member did not know this node's
+// receivers before, connections younger than meetingTakes are spared.
 func (n *Node) tellGap(member string, wereKnown bool) {
 	at, conns := now(), map[*conn]bool{}
 	x := &n.cluster.local

@@ -8,13 +8,15 @@ import (
 
 // A member that has started, or has woken from a pause, does not know the others' receivers. It has joined
 // once it knows those of each, or has given up on that member. Until then it accepts no message for want of
-// a receiver. For a moment it holds all other messages too, since each that it routes makes a gap.
+// a receiver.
 
 const (
-	// maxJoinWait is that moment.
+	// maxJoinWait is how long a member that has not joined also holds the messages that have a receiver.
+	// Routing one would make a gap, and joining usually takes milliseconds. The wait is short because a
+	// member that starts alone must still route by its table.
 	maxJoinWait = 2 * time.Second
 
-	// maxListWait takes its place for messages to this router's receivers, while the node has had no list of
+	// maxListWait is how long messages for this router's own receivers are held while it has had no list of
 	// members. A new member needs some seconds to get one.
 	maxListWait = 10 * time.Second
 
@@ -44,7 +46,7 @@ func (n *Node) AwaitMembers() {
 	defer x.mu.Unlock()
 	if x.begin(n); !x.isListed {
 		x.awaitedAt, x.listUntil = now(), x.beginJoining(now())
-		x.review()
+		x.updateFastPath()
 	}
 }
 
@@ -54,7 +56,8 @@ func (x *cluster) begin(n *Node) {
 		return
 	}
 	x.n, x.beatAt = n, now()
-	x.members, x.remote, x.observers = map[string]*member{}, map[string]*remoteInterest{}, map[string]*observer{}
+	x.members, x.remote = map[string]*member{}, map[string]*remoteInterest{}
+	x.absent, x.met = map[string]*absence{}, map[string]meetings{}
 	x.readMissed()
 	n.start(x.beat)
 }
@@ -94,7 +97,7 @@ func (x *cluster) beat() {
 		case <-t.C:
 			x.mu.Lock()
 			x.noteRunning(now())
-			x.review()
+			x.updateFastPath()
 			x.mu.Unlock()
 		}
 	}
@@ -105,7 +108,7 @@ func (x *cluster) noteRunning(at int64) {
 	if pause := time.Duration(at - x.beatAt); pause > shortestPause {
 		x.n.log.Warn("this router was paused, and asks the other members for their receivers again", "pause", pause.Round(time.Second))
 		for _, m := range x.members {
-			if x.lacking[m.name] == nil || m.connected {
+			if x.absent[m.name] == nil || m.connected {
 				m.awaitedUntil, m.isStale = x.beginJoining(at), true
 				signal(m.changed)
 			}
@@ -114,19 +117,20 @@ func (x *cluster) noteRunning(at int64) {
 	x.beatAt = at
 }
 
-// review sets watchFrom after any change of what it depends on. The caller holds x.mu.
-func (x *cluster) review() {
+// updateFastPath lets messages skip awaitsMembers while that would do nothing. Each heartbeat extends the
+// time, so the first message after a pause finds that it has run out. The caller holds x.mu.
+func (x *cluster) updateFastPath() {
+	until := int64(1) // It has passed, and 0 has another meaning.
 	if x.hasJoined(now()) && x.hasNotedRouting() {
-		x.watchFrom.Store(x.beatAt + int64(shortestPause))
-	} else {
-		x.watchFrom.Store(1)
+		until = x.beatAt + int64(shortestPause)
 	}
+	x.fastPathUntil.Store(until)
 }
 
-// watches reports whether a message has to pass awaitsMembers. Any goroutine may call it.
-func (x *cluster) watches(c *conn) bool {
-	from := x.watchFrom.Load()
-	return from != 0 && c.clock() >= from
+// hasFastPath reports whether a message may skip awaitsMembers. Any goroutine may call it.
+func (x *cluster) hasFastPath(c *conn) bool {
+	until := x.fastPathUntil.Load()
+	return until == 0 || c.clock() < until
 }
 
 // awaitsMembers holds or ends a message that has to wait until the node has joined, and reports whether it
@@ -145,7 +149,7 @@ func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 	if !waits && (isUnread || p.hasReceiver()) {
 		x.noteRouting()
 	}
-	x.review()
+	x.updateFastPath()
 	x.mu.Unlock()
 
 	switch {

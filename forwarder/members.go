@@ -70,8 +70,8 @@ type cluster struct {
 	membership atomic.Pointer[membership] // nil outside a cluster
 	local      localInterests
 
-	// watchFrom is the time from which messages have to pass awaitsMembers, or 0 outside a cluster.
-	watchFrom atomic.Int64
+	// fastPathUntil is the time until which messages skip awaitsMembers, or 0 outside a cluster.
+	fastPathUntil atomic.Int64
 
 	mu      sync.Mutex                 // guards what follows; Node.mu may be taken under it
 	members map[string]*member         // by name; each has a goroutine
@@ -141,14 +141,15 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	for name := range m.others {
 		if x.members[name] == nil {
 			x.members[name] = &member{n: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
-			if x.noteLack(name).missed = x.hasRouted; x.hasRouted {
+			// The new member's receivers may have been attached while earlier messages were routed.
+			if x.beginAbsence(name).missed = x.hasRouted; x.hasRouted {
 				x.storeMissed()
 			}
 			n.start(x.members[name].run)
 		}
 	}
-	maps.DeleteFunc(x.lacking, func(name string, _ *lack) bool { return isListed && x.members[name] == nil })
-	x.review()
+	maps.DeleteFunc(x.absent, func(name string, _ *absence) bool { return isListed && x.members[name] == nil })
+	x.updateFastPath()
 	return shrunk
 }
 

@@ -179,7 +179,7 @@ func (n *Node) engineConfig() engine.Config {
 			{Key: wire.Symbol(nodeIDProperty), Value: n.id},
 		},
 	}
-	if n.cluster.watchFrom.Load() != 0 {
+	if n.cluster.fastPathUntil.Load() != 0 {
 		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.process})
 	}
 	return cfg
