@@ -251,3 +251,9 @@ func CheckStoredSource(name, text string) error {
 
 // ReceiverLinks is the number of attached receivers. It takes no lock.
 func (n *Node) ReceiverLinks() int64 { return int64(n.count.by.links[linkReceiver].Load()) }
+
+// StallGapRecord keeps the node from writing which members have missed messages.
+func (n *Node) StallGapRecord() (resume func()) {
+	n.cluster.storeMu.Lock()
+	return n.cluster.storeMu.Unlock
+}

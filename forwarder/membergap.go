@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -47,6 +49,7 @@ type gaps struct {
 type absence struct {
 	missed        bool // this process has routed a message meanwhile
 	missedEarlier bool // an earlier process has
+	isStored      bool // the state directory lists the member
 }
 
 func (a *absence) isGap() bool { return a.missed || a.missedEarlier }
@@ -71,22 +74,40 @@ func (x *cluster) readMissed() {
 		x.hasRouted = true
 	}
 	for _, name := range stored.Members {
-		x.absent[name] = &absence{missedEarlier: true}
+		x.absent[name] = &absence{missedEarlier: true, isStored: true}
 	}
 }
 
-// storeMissed writes the value that readMissed reads, if there is a state directory. The caller holds x.mu.
-func (x *cluster) storeMissed() {
-	names := []string{}
-	for name, a := range x.absent {
-		if a.isGap() {
-			names = append(names, name)
+// keepStored calls storeMissed when the list has changed, so that no connection waits for the disk.
+func (x *cluster) keepStored() {
+	for x.n.ctx.Err() == nil || len(x.storeWanted) > 0 {
+		select {
+		case <-x.storeWanted:
+			x.storeMissed()
+		case <-x.n.ctx.Done():
 		}
 	}
-	data, _ := json.Marshal(storedMissed{1, names}) // Its types cannot fail.
+}
+
+// storeMissed writes the value that readMissed reads, if there is a state directory. Messages go on even if
+// that fails: otherwise a full disk would stop all traffic while a member is down.
+func (x *cluster) storeMissed() {
+	x.storeMu.Lock()
+	defer x.storeMu.Unlock()
+	x.mu.Lock()
+	listed := maps.Clone(x.absent)
+	maps.DeleteFunc(listed, func(_ string, a *absence) bool { return !a.isGap() })
+	x.mu.Unlock()
+	data, _ := json.Marshal(storedMissed{1, slices.Sorted(maps.Keys(listed))}) // Its types cannot fail.
 	if err := x.n.table.WriteValue(missedValue, data); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		x.n.log.Error("the list of members whose receivers have missed messages cannot be written: after a restart they will not be told", "error", err)
 	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, a := range listed {
+		a.isStored = true
+	}
+	x.n.scheduleRecheck()
 }
 
 // beginAbsence records that the node does not have a member's routes. The caller holds x.mu.
@@ -102,33 +123,33 @@ func (x *cluster) beginAbsence(name string) *absence {
 func (x *cluster) endAbsence(name string) {
 	a := x.absent[name]
 	if delete(x.absent, name); a != nil && a.isGap() {
-		x.storeMissed()
+		signal(x.storeWanted)
 	}
 	x.updateFastPath()
 }
 
-// hasNotedRouting reports whether noteRouting would change nothing. The caller holds x.mu.
+// hasNotedRouting reports whether the state directory shows every gap that a message would make. The caller
+// holds x.mu.
 func (x *cluster) hasNotedRouting() bool {
 	for _, a := range x.absent {
-		if !a.missed {
+		if !a.missed || !a.isStored {
 			return false
 		}
 	}
 	return x.hasRouted
 }
 
-// noteRouting records that a message is about to be routed. The caller holds x.mu.
-func (x *cluster) noteRouting() {
-	if x.hasNotedRouting() {
-		return
-	}
+// noteRouting records that a message is about to be routed. It reports whether the state directory has that
+// already. If not, the message has to wait for storeMissed. The caller holds x.mu.
+func (x *cluster) noteRouting() (isStored bool) {
 	x.hasRouted = true
 	for _, a := range x.absent {
+		if !a.isGap() {
+			signal(x.storeWanted)
+		}
 		a.missed = true
 	}
-	if len(x.absent) > 0 {
-		x.storeMissed()
-	}
+	return x.hasNotedRouting()
 }
 
 // gapReport is the context of the link to $gap. It is signalled when the member has answered.

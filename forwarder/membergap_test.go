@@ -302,6 +302,23 @@ func TestTheStoredListOfGapsOpens(t *testing.T) {
 	}
 }
 
+func TestAMessageWaitsUntilItsGapIsOnDiskAndItsConnectionDoesNot(t *testing.T) {
+	p := startPair(t, patient)
+	a, s := p.cluster[0], p.cluster[0].send("")
+	p.cluster[1].accepting("topic:t")
+	p.agree()
+	resume := a.node.StallGapRecord()
+	p.cluster[1].stop(time.Second)
+	a.until("b is forgotten", func() bool { return len(a.routesOf("member:")) == 0 })
+	x := s.put(body("topic:t", 1), false)
+	a.until("the message is held", func() bool { return a.node.Kept()["limited"] == 1 })
+	resume()
+	got := s.outcome(x)
+	if stored, err := a.table.ReadValue("missed-members"); got != "accepted" || !strings.Contains(string(stored), `["b"]`) {
+		t.Errorf("got %s, and the state directory has %s: %v", got, stored, err)
+	}
+}
+
 func TestARouterThatIsNotOnTheListHasNotJoined(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := start(t, forwarder.Options{})

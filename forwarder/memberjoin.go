@@ -55,11 +55,12 @@ func (x *cluster) begin(n *Node) {
 	if x.n != nil {
 		return
 	}
-	x.n, x.beatAt = n, now()
+	x.n, x.beatAt, x.storeWanted = n, now(), make(chan struct{}, 1)
 	x.members, x.remote = map[string]*member{}, map[string]*remoteInterest{}
 	x.absent, x.met = map[string]*absence{}, map[string]meetings{}
 	x.readMissed()
 	n.start(x.beat)
+	n.start(x.keepStored)
 }
 
 // beginJoining returns the time at which the node gives up on what it begins to wait for. The caller
@@ -133,8 +134,8 @@ func (x *cluster) hasFastPath(c *conn) bool {
 	return until == 0 || c.clock() < until
 }
 
-// awaitsMembers holds or ends a message that has to wait until the node has joined, and reports whether it
-// did. The caller holds the lock.
+// awaitsMembers holds or ends a message that has to wait, and reports whether it did. A message waits until the
+// node has joined, or until the gap that it makes is on disk. The caller holds the lock.
 func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 	n, at := l.c.n, now()
 	x := &n.cluster
@@ -146,13 +147,16 @@ func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 	x.noteRunning(at)
 	holdsAll := at < x.holdUntil || p.hops.receiver && !x.isListed && at < x.awaitedAt+int64(maxListWait)
 	waits := mayWait && !x.hasJoined(at) && (holdsAll || isUnread || isLetter)
-	if !waits && (isUnread || p.hasReceiver()) {
-		x.noteRouting()
-	}
+	isUnstored := !waits && (isUnread || p.hasReceiver()) && !x.noteRouting()
 	x.updateFastPath()
 	x.mu.Unlock()
 
 	switch {
+	case isUnstored && !d.isUnthrottled() && l.mayHold(d):
+		l.hold(heldMessage{d: d, why: heldForMembers})
+		return true
+	case isUnstored && !d.Settled: // A source's stream cannot be held, so its connection has to wait.
+		x.storeMissed()
 	case !waits:
 	case holdsAll:
 		l.hold(heldMessage{d: d, why: heldForMembers})

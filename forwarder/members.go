@@ -73,6 +73,9 @@ type cluster struct {
 	// fastPathUntil is the time until which messages skip awaitsMembers, or 0 outside a cluster.
 	fastPathUntil atomic.Int64
 
+	storeWanted chan struct{} // wakes keepStored
+	storeMu     sync.Mutex    // orders the calls of storeMissed; taken before mu
+
 	mu      sync.Mutex                 // guards what follows; Node.mu may be taken under it
 	members map[string]*member         // by name; each has a goroutine
 	remote  map[string]*remoteInterest // by the name of their hop
@@ -143,7 +146,7 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 			x.members[name] = &member{n: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
 			// The new member's receivers may have been attached while earlier messages were routed.
 			if x.beginAbsence(name).missed = x.hasRouted; x.hasRouted {
-				x.storeMissed()
+				signal(x.storeWanted)
 			}
 			n.start(x.members[name].run)
 		}
