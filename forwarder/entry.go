@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -303,7 +304,7 @@ func (n *Node) mayConnect(nc net.Conn) bool {
 // two, since it may dial again before its last connection is seen to be dead.
 func (n *Node) memberSlots() int {
 	if m := n.cluster.membership.Load(); m != nil {
-		return 2 * len(m.others)
+		return 2 * len(m.Others)
 	}
 	return 0
 }
@@ -372,7 +373,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	n.count.connections.Add(1)
 	fits := n.hosts.addClient(nc.RemoteAddr(), &a.Limits)
 	if !fits {
-		cfg.Exempt = memberMechanism
+		cfg.Exempt = memberlogin.Mechanism
 		cfg.Refuse = &engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "this router has as many connections as it takes"}
 	}
 	ac := amqp.NewConn(nc, cfg, nil, func(ac *amqp.Conn) amqp.Owner {
@@ -443,7 +444,7 @@ func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 // admit sets who a client is and what it may do. The caller holds the lock.
 func (n *Node) admit(c *conn) {
 	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.c.Engine.User()
-	if c.c.Engine.Mechanism() == memberMechanism {
+	if c.c.Engine.Mechanism() == memberlogin.Mechanism {
 		n.hosts.removeClient(c.c)
 		c.admitMember()
 		return

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -87,7 +88,7 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 		m.awaitedUntil = 0
 	}
 	x.mu.Unlock()
-	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.others[m.name].hop.Text, "reason", reason)
+	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.hops[m.name].Text, "reason", reason)
 	if isGone {
 		m.forget()
 		m.n.scheduleRecheck()
@@ -133,8 +134,8 @@ func reasonOfMember(err error) string {
 	switch {
 	case errors.Is(err, engine.ErrNoMechanism):
 		return "what listens there is not in a cluster, or has not joined it yet"
-	case errors.Is(err, errUnlisted):
-		return errUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
+	case errors.Is(err, memberlogin.ErrUnlisted):
+		return memberlogin.ErrUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
 	case errors.Is(err, engine.ErrAuthentication):
 		return "what listens there is another member: check cluster.advertise"
 	}
@@ -147,7 +148,7 @@ func (m *member) membership() *membership {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	all := x.membership.Load()
-	if m.isStale = false; all.others[m.name] == nil {
+	if m.isStale = false; all.Others[m.name] == nil {
 		if x.met[m.name].count > 0 { // The two will not meet again, so it cannot report its gaps.
 			m.n.tellGap(m.name, true)
 		}
@@ -177,7 +178,7 @@ func (m *member) mustRedial(dialledBy *membership) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch all := x.membership.Load(); {
-	case !all.keeps(dialledBy, m.name) || all.others[m.name].hop.Key != dialledBy.others[m.name].hop.Key || all.self != dialledBy.self:
+	case !all.keeps(dialledBy, m.name) || all.hops[m.name].Key != dialledBy.hops[m.name].Key || all.Self != dialledBy.Self:
 		return errors.New("the list of members has changed")
 	case m.isStale:
 		return errors.New("this router was paused")

@@ -67,7 +67,7 @@ type remoteInterest struct {
 // has learned them.
 func (m *member) connect(all *membership) (wasUp bool, err error) {
 	n := m.n
-	addresses, err := n.dialOptions(all.others[m.name].hop)
+	addresses, err := n.dialOptions(all.hops[m.name])
 	if err != nil {
 		return false, err
 	}
@@ -75,7 +75,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 		m.routes = m.newConn()
 	}
 	x, o := m.routes, addresses[0]
-	o.SASL, o.Lock = all.loginAt(m.name), &x.peer.mu
+	o.SASL, o.Lock = all.Dial(m.name), &x.peer.mu
 	o.Engine.IdleTimeout, o.Engine.MaxMessageSize = memberIdleTimeout, 0
 	timeout := dialTimeout(&o)
 	if m.forgetAt != 0 {
@@ -122,7 +122,7 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			if x.conn.Do(func() { x.link.Grant(1) }); isComplete {
 				wasUp, told = true, x.reportGap()
 				x.noteConnected()
-				n.log.Info("member connected", "member", x.name, "url", all.others[x.name].hop.Text, "routes", len(x.interests))
+				n.log.Info("member connected", "member", x.name, "url", all.hops[x.name].Text, "routes", len(x.interests))
 			}
 		case <-told:
 			n.cluster.mu.Lock()

@@ -108,8 +108,7 @@ func (d *delivery) dropRepeatedCopies() {
 	isRepeat := func(c *Copy) bool {
 		t := c.plannedTarget()
 		if t.member != nil {
-			listed := m.others[t.member.first.conn.name]
-			return wasInCluster || listed != nil && slices.Contains(x.mesh.ReplayedTo, listed.nodeID)
+			return wasInCluster || slices.Contains(x.mesh.ReplayedTo, m.nodeIDOf[t.member.first.conn.name])
 		}
 		return t.interest != 0 && (wasInCluster || !d.serve(t.interest))
 	}

@@ -11,6 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -18,7 +22,6 @@ import (
 // attached there, and adds routes to them. The router where a message enters then does all the routing:
 // it names the receivers in a delivery annotation, and the other member looks nothing up.
 //
-//	memberlogin.go     both ends prove who they are
 //	member.go          a member is dialled, and forgotten when it is gone
 //	memberconn.go      the connection to it, and the routes that are learned over that
 //	memberinterest.go  the receivers of this router, which memberannounce.go tells the others of
@@ -45,24 +48,21 @@ type Member struct {
 
 // membership is what SetMembers was last given. It is immutable.
 type membership struct {
-	self   string
-	key    ed25519.PrivateKey
-	others map[string]*listedMember // by name
-
-	nodeIDs []string // of the others
-}
-
-type listedMember struct {
-	hop *routetable.Hop
-	key ed25519.PublicKey
-
-	nodeID string // may be empty
+	memberlogin.Keys
+	hops     map[string]*routetable.Hop // where the others are dialled, by name
+	nodeIDOf map[string]string          // by name
+	nodeIDs  []string                   // those that are valid
 }
 
 // keeps reports whether a member of an earlier list is still listed, with the same key.
 func (m *membership) keeps(earlier *membership, name string) bool {
-	now := m.others[name]
-	return now != nil && now.key.Equal(earlier.others[name].key)
+	key := m.Others[name]
+	return key != nil && key.Equal(earlier.Others[name])
+}
+
+// mechanism returns what a listener offers to other members, whatever it offers to clients.
+func (m *membership) mechanism() engine.Mechanism {
+	return engine.Mechanism{Name: memberlogin.Mechanism, IdleTimeout: memberIdleTimeout, Start: func() engine.Exchange { return m.Listen() }}
 }
 
 // cluster is the node's part in a cluster.
@@ -95,7 +95,8 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 	if self == "" || len(key) != ed25519.PrivateKeySize {
 		return errors.New("set members: a member needs a name and an Ed25519 private key")
 	}
-	m := &membership{self: self, key: slices.Clone(key), others: map[string]*listedMember{}}
+	m := &membership{hops: map[string]*routetable.Hop{}, nodeIDOf: map[string]string{}}
+	m.Keys = memberlogin.Keys{Self: self, Private: slices.Clone(key), Others: map[string]ed25519.PublicKey{}}
 	var problems []error
 	for _, x := range members {
 		if x.Name == self {
@@ -110,7 +111,7 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 			problems = append(problems, fmt.Errorf("member %q: its key is not an Ed25519 public key", x.Name))
 			continue
 		}
-		m.others[x.Name] = &listedMember{hop, slices.Clone(x.Key), x.NodeID}
+		m.hops[x.Name], m.Others[x.Name], m.nodeIDOf[x.Name] = hop, slices.Clone(x.Key), x.NodeID
 		if isNodeID(x.NodeID) && x.NodeID != n.id {
 			m.nodeIDs = append(m.nodeIDs, x.NodeID)
 		}
@@ -131,7 +132,7 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	x.begin(n)
 	before := x.membership.Swap(m)
 	for name, known := range x.members {
-		shrunk = shrunk || before.others[name] != nil && !m.keeps(before, name)
+		shrunk = shrunk || before.Others[name] != nil && !m.keeps(before, name)
 		signal(known.changed)
 	}
 	var awaitedUntil int64
@@ -141,7 +142,7 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 		x.listUntil = math.MaxInt64
 	}
 	x.isListed = isListed
-	for name := range m.others {
+	for name := range m.Others {
 		if x.members[name] == nil {
 			x.members[name] = &member{n: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
 			// The new member's receivers may have been attached while earlier messages were routed.
@@ -169,11 +170,33 @@ func (n *Node) Members() (all []MemberState) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(x.members)) {
-		if m := x.members[name]; x.membership.Load().others[name] != nil {
+		if m := x.members[name]; x.membership.Load().Others[name] != nil {
 			all = append(all, MemberState{Name: name, Connected: m.connected, Reason: m.reason})
 		}
 	}
 	return all
+}
+
+// admitMember sets up a connection whose client has logged in as a member. Senders were authorised
+// where their messages entered, so its account only has to cover the reply link. The caller holds the
+// lock.
+func (c *conn) admitMember() {
+	c.member = &fromMember{name: c.caller.User}
+	c.caller.User = memberOrigin(c.member.name)
+	c.account = &admin.Account{Name: c.caller.User, Send: nobody()}
+	if c.checkMembership() {
+		c.n.cluster.wakeMember(c.member.name) // It may have just started.
+	}
+}
+
+// checkMembership closes the connection of a member that is no longer on the list with the key of its
+// login, and reports whether it still is. The caller holds the lock.
+func (c *conn) checkMembership() bool {
+	if c.n.cluster.membership.Load().keeps(c.client.members, c.member.name) {
+		return true
+	}
+	c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: fmt.Sprintf("%.100q is not on this router's list of members", c.member.name)})
+	return false
 }
 
 // closeFormerMembers closes the connections that were opened by routers which are no longer members.

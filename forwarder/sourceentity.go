@@ -166,7 +166,7 @@ func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 	if key, err := s.Check(); err != nil {
 		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "%s: %v", key, err)
 	}
-	if m := x.n.cluster.membership.Load(); !x.runsHere(s) && (m == nil || m.others[s.Member] == nil) {
+	if m := x.n.cluster.membership.Load(); !x.runsHere(s) && (m == nil || m.Others[s.Member] == nil) {
 		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "member: the cluster has no member %.200q: routectl cluster status lists them", s.Member)
 	}
 	x.mu.Lock()
