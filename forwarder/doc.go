@@ -14,7 +14,7 @@
 //
 // Other protocols enter through an [Inlet] and are reached as an [Outlet]. A [Source] pulls from a broker.
 // linkkind.go says how the kinds of inbound link differ. The decisions that need no lock are in the
-// packages cause, health and quarantine.
+// packages cause, health, quarantine, interest and memberlogin. members.go introduces the cluster.
 //
 // # Locks
 //

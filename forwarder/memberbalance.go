@@ -51,25 +51,6 @@ func (t *planTarget) isIdle() bool {
 	return t.queue != nil && t.queue.isIdle()
 }
 
-// announceCredit tells the other members which competing consumers have gained or lost their credit.
-// The node's clock calls it.
-func (x *localInterests) announceCredit() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for in := range x.competing {
-		has := false
-		for _, r := range in.receivers {
-			if has = r.receiver.spareCredit.Load() > 0; has {
-				break
-			}
-		}
-		if has != in.hasCredit && !in.retracted {
-			in.hasCredit = has
-			x.announce(in, false)
-		}
-	}
-}
-
 // maxRivalRoutes bounds the routes of one pattern that hasRivalElsewhere reads.
 const maxRivalRoutes = 1024
 

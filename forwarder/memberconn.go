@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -53,7 +54,7 @@ type memberConn struct {
 
 // remoteInterest is the receivers at another member that have one interest: the hop link:MEMBER/N.
 type remoteInterest struct {
-	interest
+	interest.Interest
 	conn *memberConn
 	id   uint64 // at the member
 	name string // of the hop; no other interest ever has it
@@ -107,7 +108,7 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 	for {
 		select {
 		case payload := <-x.received:
-			a, err := decodeAnnouncement(payload)
+			a, err := interest.Decode(payload)
 			if err != nil {
 				return wasUp, fmt.Errorf("read its receivers: %w", err)
 			}
@@ -197,7 +198,7 @@ func (x *memberConn) handleTransfer(payload []byte, last bool) {
 
 // apply changes the routes to the member's receivers. An interest is in cluster.remote for at least as
 // long as its route is in the table.
-func (x *memberConn) apply(a *announcement) {
+func (x *memberConn) apply(a *interest.Announcement) {
 	n := x.n
 	var commands []admin.Command
 	var removed []*remoteInterest
@@ -210,7 +211,7 @@ func (x *memberConn) apply(a *announcement) {
 		if !n.cluster.isShared(y.Pattern) {
 			continue
 		}
-		in := &remoteInterest{interest: y.interest, conn: x, id: y.ID, name: url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10)}
+		in := &remoteInterest{Interest: y.Interest, conn: x, id: y.ID, name: url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10)}
 		x.interests[y.ID], n.cluster.remote[in.name] = in, in
 		commands = append(commands, admin.Subscribe{
 			Origin: routetable.OriginMember + in.name, Pattern: in.Pattern, Address: "link:" + in.name, Pick: in.Pick, Optional: in.Optional, Selector: in.Selector,

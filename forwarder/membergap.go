@@ -11,7 +11,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A receiver of copies gets every accepted message, or is told of the gap.
@@ -223,9 +222,9 @@ func (n *Node) tellGap(member string, wereKnown bool) {
 	x := &n.cluster.local
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, in := range x.byID {
-		for _, r := range in.receivers {
-			if c := r.receiver.c; in.getsCopies() && (wereKnown || at-c.since > int64(meetingTakes)) {
+	for _, in := range x.set.Groups {
+		for _, r := range in.Receivers {
+			if c := r.receiver.c; in.GetsCopies() && (wereKnown || at-c.since > int64(meetingTakes)) {
 				conns[c] = true
 			}
 		}
@@ -243,6 +242,3 @@ func (n *Node) tellGap(member string, wereKnown bool) {
 		}
 	})
 }
-
-// getsCopies reports whether the promise covers the receivers of an interest.
-func (in interest) getsCopies() bool { return in.Pick == routetable.PickAll && !in.Optional }

@@ -7,31 +7,22 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// interest is what a receiver asks for. The receivers of one router that ask for the same are one route
-// at the other members.
-type interest struct {
-	Pattern  string          `json:"pattern"`
-	Selector string          `json:"selector,omitempty"`
-	Pick     routetable.Pick `json:"pick,omitempty"`
-	Optional bool            `json:"optional,omitempty"`
-}
+// A member learns of this router's receivers by attaching to the source $receivers. It gets all
+// interests first, and then their changes. It gives one credit at a time, so the changes that happen
+// while it applies one announcement collect into the next.
 
-// localInterest is an interest of this router's receivers.
-type localInterest struct {
-	interest
-	id      uint64        // never used again in this process
-	version atomic.Uint64 // increases when a receiver comes or goes
+// receiversAddress is the source of announcements. Only members may attach to it.
+const receiversAddress = "$receivers"
 
-	// localInterests.mu guards these.
-	receivers map[uint64]interested // by the id of the route
-	retracted bool                  // the other members are to have no route to it
-	hasCredit bool                  // as the other members were last told; only of competing consumers
-}
+// localInterest is the receivers of this router that have one interest.
+type localInterest = interest.Group[interested]
 
 // interested is a receiver with its route.
 type interested struct {
@@ -41,127 +32,140 @@ type interested struct {
 
 // localInterests follows the routes of the receivers that are attached to this router.
 type localInterests struct {
-	n    *Node
-	once sync.Once
-
-	mu         sync.Mutex // guards what follows; taken under a connection's lock, and Node.mu under it
-	generation uint64     // of the table when its routes were first read
-	leaving    bool       // the node stops, so it announces no more
-	lastID     uint64
-	byInterest map[interest]*localInterest
-	byID       map[uint64]*localInterest
-	competing  map[*localInterest]struct{}
-	announcers map[*announcer]struct{}
+	mu         sync.Mutex                // guards what follows; taken under a connection's lock, and Node.mu under it
+	set        *interest.Set[interested] // nil outside a cluster
+	generation uint64                    // of the table when its routes were first read
 }
 
-// start begins to follow the table. A node outside a cluster never does.
+// with calls f under the lock. It does nothing outside a cluster.
+func (x *localInterests) with(f func(*interest.Set[interested])) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.set != nil {
+		f(x.set)
+	}
+}
+
+// start begins to follow the table, unless it does already.
 func (x *localInterests) start(n *Node) {
-	x.once.Do(func() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.n, x.byInterest, x.byID = n, map[interest]*localInterest{}, map[uint64]*localInterest{}
-		x.competing, x.announcers = map[*localInterest]struct{}{}, map[*announcer]struct{}{}
-		// A packed change leaves its fields empty. It is the load of a file, which has no routes of receivers.
-		context.AfterFunc(n.ctx, n.table.OnPackedChange(x.noteChange))
-		s := n.table.Snapshot()
-		x.generation = s.Generation()
-		_, routes := s.Where(func(_, origin string) bool { return strings.HasPrefix(origin, "link:") })
-		for r := range routes(0) {
-			x.add(r)
-		}
-	})
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.set != nil {
+		return
+	}
+	// A packed change leaves its fields empty. It is the load of a file, which has no routes of receivers.
+	context.AfterFunc(n.ctx, n.table.OnPackedChange(func(c routetable.Change) { x.noteChange(n, c) }))
+	s := n.table.Snapshot()
+	x.set, x.generation = interest.NewSet[interested](), s.Generation()
+	_, routes := s.Where(func(_, origin string) bool { return strings.HasPrefix(origin, "link:") })
+	for r := range routes(0) {
+		x.add(n, r)
+	}
 }
 
-func (x *localInterests) noteChange(c routetable.Change) {
+func (x *localInterests) noteChange(n *Node, c routetable.Change) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if c.Generation <= x.generation {
 		return
 	}
-	for _, routes := range [...][]*routetable.Route{c.Removed, c.Before} {
-		for _, r := range routes {
-			x.remove(r)
+	for _, r := range slices.Concat(c.Removed, c.Before) {
+		if in, ok := interest.Of(r); ok {
+			x.set.Remove(in, r.ID)
 		}
 	}
-	for _, routes := range [...][]*routetable.Route{c.Added, c.Updated} {
-		for _, r := range routes {
-			x.add(r)
-		}
+	for _, r := range slices.Concat(c.Added, c.Updated) {
+		x.add(n, r)
 	}
 }
 
-// interestOf returns the interest of a receiver's route. ok is false for any other route.
-func interestOf(r *routetable.Route) (_ interest, ok bool) {
-	return interest{r.Pattern, r.Selector, r.Pick, r.Optional}, r.Origin == r.Address && strings.HasPrefix(r.Origin, "link:")
-}
-
-func (x *localInterests) add(r *routetable.Route) {
-	key, ok := interestOf(r)
-	if !ok || !x.n.cluster.isShared(r.Pattern) {
-		return
-	}
-	to := x.n.receiver(strings.TrimPrefix(r.Address, "link:"))
-	if to == nil {
-		return
-	}
-	in := x.byInterest[key]
-	if in == nil {
-		x.lastID++
-		key.Pattern, key.Selector = strings.Clone(key.Pattern), strings.Clone(key.Selector) // They may be views of a record.
-		in = &localInterest{interest: key, id: x.lastID, receivers: map[uint64]interested{}, retracted: x.leaving}
-		x.byInterest[key], x.byID[in.id] = in, in
-		if key.Pick != routetable.PickAll {
-			x.competing[in], in.hasCredit = struct{}{}, true // Credit usually follows the attach at once.
+func (x *localInterests) add(n *Node, r *routetable.Route) {
+	if in, ok := interest.Of(r); ok && n.cluster.isShared(r.Pattern) {
+		if to := n.receiver(strings.TrimPrefix(r.Address, "link:")); to != nil {
+			x.set.Add(in, r.ID, interested{r, to})
 		}
-		x.announce(in, true)
 	}
-	in.receivers[r.ID] = interested{r, to}
-	in.version.Add(1)
-}
-
-func (x *localInterests) remove(r *routetable.Route) {
-	key, ok := interestOf(r)
-	in := x.byInterest[key]
-	if !ok || in == nil {
-		return
-	}
-	delete(in.receivers, r.ID)
-	in.version.Add(1)
-	if len(in.receivers) > 0 {
-		return
-	}
-	delete(x.byInterest, key)
-	delete(x.byID, in.id)
-	delete(x.competing, in)
-	in.retracted = true
-	x.announce(in, false)
 }
 
 // leave has the other members send no more to this node's competing consumers and taps, since it stops.
 // For its receivers of copies, see memberleave.go.
-func (x *localInterests) leave() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.leaving = true
-	for _, in := range x.byID {
-		if !in.getsCopies() {
-			in.retracted = true
-			x.announce(in, false)
-		}
-	}
+func (x *localInterests) leave() { x.with((*interest.Set[interested]).Leave) }
+
+// announceCredit tells the other members which competing consumers have credit. The node's clock calls it.
+func (x *localInterests) announceCredit() {
+	x.with(func(s *interest.Set[interested]) {
+		s.UpdateCredit(func(r interested) bool { return r.receiver.spareCredit.Load() > 0 })
+	})
 }
 
 // find returns an interest, its version, and its receivers from the oldest on. The interest is nil if
 // its last receiver has left.
-func (x *localInterests) find(id uint64) (_ *localInterest, version uint64, _ []interested) {
-	x.mu.Lock()
-	in := x.byID[id]
-	if in == nil {
-		x.mu.Unlock()
-		return nil, 0, nil
-	}
-	version, all := in.version.Load(), slices.Collect(maps.Values(in.receivers))
-	x.mu.Unlock()
+func (x *localInterests) find(id uint64) (in *localInterest, version uint64, all []interested) {
+	x.with(func(s *interest.Set[interested]) {
+		if in = s.Groups[id]; in != nil {
+			version, all = in.Version.Load(), slices.Collect(maps.Values(in.Receivers))
+		}
+	})
 	slices.SortFunc(all, func(a, b interested) int { return cmp.Compare(a.receiver.id, b.receiver.id) })
 	return in, version, all
+}
+
+// announcer is the link on which one member gets announcements.
+type announcer struct {
+	c    *conn
+	l    *engine.Link
+	wake chan struct{}
+
+	// The goroutine of run owns these.
+	feed   *interest.Feed[interested]
+	unsent []byte // an announcement that waits for the link
+}
+
+// handleAnnouncerAttach answers a member that asks for this router's receivers. The caller holds the lock.
+func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
+	a := &announcer{c: c, l: l, wake: make(chan struct{}, 1)}
+	if !c.n.start(a.run) {
+		return &engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"}
+	}
+	l.Context = a
+	c.noteMeeting()
+	l.Accept(&wire.Source{Address: receiversAddress, HasAddress: true}, l.Remote().Target, 0, engine.AttachOptions{})
+	return nil
+}
+
+// run sends announcements until the link is gone.
+func (a *announcer) run() {
+	n := a.c.n
+	n.cluster.local.with(func(s *interest.Set[interested]) { a.feed = s.Subscribe(func() { signal(a.wake) }) })
+	defer n.cluster.local.with(func(s *interest.Set[interested]) { s.Unsubscribe(a.feed) })
+	for a.send() {
+		select {
+		case <-a.wake:
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// send sends the next announcement if there is one and the link has credit. It returns false if the
+// link is gone.
+func (a *announcer) send() (attached bool) {
+	var ready bool
+	a.c.c.Do(func() { attached, ready = !a.l.Gone(), a.l.Credit() > 0 })
+	if !attached || !ready {
+		return attached
+	}
+	if a.unsent == nil {
+		var next *interest.Announcement
+		if a.c.n.cluster.local.with(func(*interest.Set[interested]) { next = a.feed.Next() }); next == nil {
+			return true
+		}
+		a.unsent = next.Encode()
+	}
+	a.c.c.Do(func() {
+		if !a.l.Gone() && a.l.Send(&engine.OutDelivery{}, true, 0, nil, a.unsent) != engine.Refused {
+			a.unsent = nil
+		}
+	})
+	return true
 }

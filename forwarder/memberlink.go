@@ -33,7 +33,7 @@ type memberPlan struct {
 
 func (p *memberPlan) isCurrent() bool {
 	for i, in := range p.interests {
-		if in.version.Load() != p.versions[i] {
+		if in.Version.Load() != p.versions[i] {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -150,5 +151,5 @@ func (d *delivery) forgetServed() {
 
 // hashInterest returns planTarget.interest for a route that leads to the receiver.
 func (r *receiver) hashInterest() uint64 {
-	return maphash.Comparable(planSeed, interest{r.address, r.selector, r.pick, r.isTap}) | 1
+	return maphash.Comparable(planSeed, interest.Interest{Pattern: r.address, Selector: r.selector, Pick: r.pick, Optional: r.isTap}) | 1
 }

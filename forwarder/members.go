@@ -24,7 +24,7 @@ import (
 //
 //	member.go          a member is dialled, and forgotten when it is gone
 //	memberconn.go      the connection to it, and the routes that are learned over that
-//	memberinterest.go  the receivers of this router, which memberannounce.go tells the others of
+//	memberinterest.go  the receivers of this router are announced to the others
 //	membertarget.go    a copy is planned for a member, and sent
 //	memberlink.go      a copy arrives from a member
 //	memberbalance.go   competing consumers share messages across members
@@ -32,7 +32,8 @@ import (
 //	membergap.go       receivers are told that they have missed messages
 //	memberleave.go     this router shuts down
 //
-// Replies return by the reply link that every dialled router has (replies.go).
+// Replies return by the reply link that every dialled router has (replies.go). The packages interest
+// and memberlogin have the parts that need no lock.
 
 // Member is a router of a cluster.
 type Member struct {

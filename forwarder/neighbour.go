@@ -132,7 +132,7 @@ func (q *sendQueue) leave() (busy bool) {
 		over = q.removeIf(q.takeDelayed(), func(cp *Copy) bool { return q.c == nil || !cp.inDoubt })
 	}
 	for _, cp := range over {
-		if t := cp.plannedTarget().member; t != nil && t.first.getsCopies() {
+		if t := cp.plannedTarget().member; t != nil && t.first.GetsCopies() {
 			cp.end(cause.Returned, nil) // Routed again, it could be accepted without those receivers.
 		} else {
 			cp.end(cause.Gone, nil)

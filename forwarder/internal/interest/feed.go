@@ -1,0 +1,113 @@
+package interest
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Announcement is the body of one message to a member, as JSON. Its numbers are the ids of groups.
+type Announcement struct {
+	Added    []Added  `json:"added,omitempty"`
+	Removed  []uint64 `json:"removed,omitempty"`
+	Credit   []uint64 `json:"credit,omitempty"`   // competing consumers of which one has credit
+	NoCredit []uint64 `json:"noCredit,omitempty"` // those of which none has
+	More     bool     `json:"more,omitempty"`     // further changes did not fit
+}
+
+// Added is a new group.
+type Added struct {
+	ID uint64 `json:"id"`
+	Interest
+}
+
+const (
+	announcementBytes = 256 << 10 // roughly the size at which an announcement is full
+	entryBytes        = 32        // what a group takes besides its texts
+)
+
+// Encode returns the announcement as an AMQP message.
+func (a *Announcement) Encode() []byte {
+	data, _ := json.Marshal(a) // Its types cannot fail.
+	payload, _ := wire.AppendValue(nil, wire.Described{Descriptor: uint64(wire.CodeData), Value: data})
+	return payload
+}
+
+// Decode undoes Encode.
+func Decode(payload []byte) (*Announcement, error) {
+	data, ok := wire.OneData(payload)
+	if !ok {
+		return nil, errors.New("the body is not one data section")
+	}
+	a := &Announcement{}
+	return a, json.Unmarshal(data, a)
+}
+
+// Feed collects the changes of a set that one member has yet to hear of.
+type Feed[R any] struct {
+	pending  map[*Group[R]]bool // the value is true if the member has never heard of the group
+	upToDate bool               // the latest announcement had all changes
+	changed  func()
+}
+
+// Subscribe returns a feed that begins with all groups. The set calls changed when it adds to the feed.
+func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
+	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed}
+	s.feeds[f] = true
+	for _, g := range s.Groups {
+		if !g.retracted {
+			f.pending[g] = true
+		}
+	}
+	return f
+}
+
+// Unsubscribe ends a feed.
+func (s *Set[R]) Unsubscribe(f *Feed[R]) { delete(s.feeds, f) }
+
+// announce adds a change to every feed. A group that ends before a member has heard of it leaves nothing.
+func (s *Set[R]) announce(g *Group[R], isNew bool) {
+	for f := range s.feeds {
+		if unheard := isNew || f.pending[g]; unheard && g.retracted {
+			delete(f.pending, g)
+		} else {
+			f.pending[g] = unheard
+			f.changed()
+		}
+	}
+}
+
+// Next takes changes, those of the oldest groups first, until the announcement is full. It returns nil if the
+// member is up to date. A member that waits for the end of the list gets even an empty announcement.
+func (f *Feed[R]) Next() *Announcement {
+	if f.upToDate && len(f.pending) == 0 {
+		return nil
+	}
+	a, size := &Announcement{}, 0
+	for _, g := range slices.SortedFunc(maps.Keys(f.pending), func(a, b *Group[R]) int { return cmp.Compare(a.ID, b.ID) }) {
+		if a.More = size >= announcementBytes; a.More {
+			break
+		}
+		if size += entryBytes; f.pending[g] {
+			a.Added = append(a.Added, Added{g.ID, g.Interest})
+			size += len(g.Pattern) + len(g.Selector)
+		}
+		switch {
+		case g.retracted:
+			a.Removed = append(a.Removed, g.ID)
+		case g.hasCredit:
+			a.Credit = append(a.Credit, g.ID)
+		case !f.pending[g]:
+			a.NoCredit = append(a.NoCredit, g.ID)
+		}
+		delete(f.pending, g)
+	}
+	if f.upToDate = !a.More; f.upToDate && len(a.Added)+len(a.Removed) > 64 {
+		f.pending = map[*Group[R]]bool{} // A map does not shrink, and each later call would walk all of it.
+	}
+	return a
+}

@@ -1,0 +1,112 @@
+package interest
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Interest is what a receiver asks for.
+type Interest struct {
+	Pattern  string          `json:"pattern"`
+	Selector string          `json:"selector,omitempty"`
+	Pick     routetable.Pick `json:"pick,omitempty"`
+	Optional bool            `json:"optional,omitempty"`
+}
+
+// Of returns the interest of a receiver's route. ok is false for any other route.
+func Of(r *routetable.Route) (_ Interest, ok bool) {
+	return Interest{r.Pattern, r.Selector, r.Pick, r.Optional}, r.Origin == r.Address && strings.HasPrefix(r.Origin, "link:")
+}
+
+// GetsCopies reports whether the receivers neither compete nor are taps.
+func (in Interest) GetsCopies() bool { return in.Pick == routetable.PickAll && !in.Optional }
+
+// Group is the receivers that have one interest. They are one route at the other members.
+type Group[R any] struct {
+	Interest
+	ID        uint64        // never used again in its set
+	Version   atomic.Uint64 // increases when a receiver comes or goes; it may be read without the lock
+	Receivers map[uint64]R  // by the id of the route
+
+	retracted bool // the other members are to have no route to it
+	hasCredit bool // as the other members were last told; only of competing consumers
+}
+
+// Set has the groups of one router.
+type Set[R any] struct {
+	Groups map[uint64]*Group[R] // by id; the caller only reads it
+
+	byInterest map[Interest]*Group[R]
+	competing  map[*Group[R]]bool
+	feeds      map[*Feed[R]]bool
+	lastID     uint64
+	leaving    bool
+}
+
+// NewSet returns an empty set.
+func NewSet[R any]() *Set[R] {
+	return &Set[R]{Groups: map[uint64]*Group[R]{}, byInterest: map[Interest]*Group[R]{}, competing: map[*Group[R]]bool{}, feeds: map[*Feed[R]]bool{}}
+}
+
+// Add adds the receiver of a route.
+func (s *Set[R]) Add(in Interest, route uint64, r R) {
+	g := s.byInterest[in]
+	if g == nil {
+		s.lastID++
+		in.Pattern, in.Selector = strings.Clone(in.Pattern), strings.Clone(in.Selector) // They may be views of a record.
+		g = &Group[R]{Interest: in, ID: s.lastID, Receivers: map[uint64]R{}, retracted: s.leaving}
+		s.byInterest[in], s.Groups[g.ID] = g, g
+		if in.Pick != routetable.PickAll {
+			s.competing[g], g.hasCredit = true, true // Credit usually follows the attach at once.
+		}
+		s.announce(g, true)
+	}
+	g.Receivers[route] = r
+	g.Version.Add(1)
+}
+
+// Remove removes the receiver of a route. A group ends with its last receiver.
+func (s *Set[R]) Remove(in Interest, route uint64) {
+	g := s.byInterest[in]
+	if g == nil {
+		return
+	}
+	delete(g.Receivers, route)
+	if g.Version.Add(1); len(g.Receivers) == 0 {
+		delete(s.byInterest, in)
+		delete(s.Groups, g.ID)
+		delete(s.competing, g)
+		g.retracted = true
+		s.announce(g, false)
+	}
+}
+
+// Leave retracts the competing consumers and taps of a router that stops, and announces no new
+// group. Receivers of copies stay announced, so that nothing is accepted without them.
+func (s *Set[R]) Leave() {
+	s.leaving = true
+	for _, g := range s.Groups {
+		if !g.GetsCopies() {
+			g.retracted = true
+			s.announce(g, false)
+		}
+	}
+}
+
+// UpdateCredit announces the groups of competing consumers that have gained or lost their credit.
+func (s *Set[R]) UpdateCredit(hasCredit func(R) bool) {
+	for g := range s.competing {
+		has := false
+		for _, r := range g.Receivers {
+			if has = hasCredit(r); has {
+				break
+			}
+		}
+		if has != g.hasCredit && !g.retracted {
+			g.hasCredit = has
+			s.announce(g, false)
+		}
+	}
+}
