@@ -355,6 +355,9 @@ func checkColumns(r *Route) error {
 	if _, err := parseDeadLetter(r.DeadLetter); err != nil {
 		return err
 	}
+	if err := checkLinkRoute(r); err != nil {
+		return err
+	}
 	return checkTarget(r)
 }
 

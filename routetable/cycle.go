@@ -7,16 +7,16 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
-// cycleError is a refusal of names that lead back, with the route of the edit that they lead through.
-type cycleError struct {
+// routeError is a refusal of the table that an edit would make, with the route of the edit that causes it.
+type routeError struct {
 	error
 	route *Route
 }
 
-func (e *cycleError) Unwrap() error { return e.error }
+func (e *routeError) Unwrap() error { return e.error }
 
-// byOp names, in a batch, the op that wrote the route of a cycle: the last that could have.
-func (e *cycleError) byOp(ops []Op) error {
+// byOp names, in a batch, the op that wrote the route: the last that could have.
+func (e *routeError) byOp(ops []Op) error {
 	for i, op := range slices.Backward(ops) {
 		switch op.Verb {
 		case VerbAdd, VerbInsert, VerbReplace, VerbReplaceAll:
@@ -91,7 +91,7 @@ func (s *Snapshot) checkCycles(changed ChangeLists) error {
 						ring = append(ring[:MaxDepth/2], append([]string{"…"}, ring[len(ring)-MaxDepth/2:]...)...)
 					}
 					refused := &RefusedError{What: "the names lead back: " + strings.Join(ring, " --> "), Where: "address"}
-					return &cycleError{atLine(r, refused), r}
+					return &routeError{atLine(r, refused), r}
 				case 0:
 					state[name] = open
 					path = append(path, step{name, s.namesBehind(name)})

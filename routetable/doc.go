@@ -7,21 +7,21 @@
 //
 // # Files
 //
-//	routes     route.go, columns.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses, and encode.go encodes it
+//	routes     route.go, columns.go, mode.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses, and encode.go encodes it
 //	lookups    matcher.go and fitting.go find routes, lookup.go groups them; group.go, snapshot.go;
-//	           resolve.go follows names that lead to names
+//	           resolve.go follows names that lead to names; lookuplink.go finds the link routes of an address
 //	caches     cache.go, routecache.go, matchcache.go; recentchanges.go says which entries are still valid
 //	indexes    index.go (adding), probes.go (searching), outline.go, filter.go;
 //	           compact.go for small tables; crowd.go for many routes of a pattern
 //	memory     record.go encodes a route as bytes; arena.go holds the records
 //	edits      op.go and verbs.go (the API), table.go, groupcommit.go (queue and commit), ops.go (dispatch);
 //	           add.go, replace.go and delete.go (the verbs); load.go, loading.go, loadplace.go and repeated.go (a load);
-//	           edit.go, bulk.go, slotmap.go, cycle.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
+//	           edit.go, bulk.go, slotmap.go, cycle.go, linkcheck.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
 //	disk       state.go writes, replay.go reads; format.go says which version routes need
 //	history    history.go, command.go, undo.go, diff.go, rollback.go
 //	packing    packedfile.go, yamlpieces.go (reading), packededit.go (editing), routelist.go, excerpt.go (writing)
 //	replicas   opcodec.go (ops as bytes), export.go (a whole table as bytes), mirror.go (a table that follows another)
-//	diagnosis  explain.go, lint.go
+//	diagnosis  explain.go, explainlink.go, lint.go
 //	files      file.go, decode.go, form.go, field.go, expect.go, property.go; arrow*.go and yaml*.go (the two formats);
 //	           keep*.go (edits that preserve the rest of a file); released.go (files of release 0.1.0)
 //
@@ -49,7 +49,8 @@
 //
 //  4. Matcher.sortedRoutes decodes the routes that apply, and sorts them in table order (order, then
 //     position). Decoded routes are shared through the route cache.
-//  5. Matcher.appendGroups applies fallback and the match mode, expands addresses, and returns groups.
+//  5. Matcher.appendGroups applies fallback, the rank of link routes and the match mode, expands
+//     addresses, and returns groups.
 //
 // [Snapshot.LookupInto] first asks the match cache, which has results by address. An entry stays valid
 // until a change touches its address (recentChanges.touches). Callers with caches of their own use

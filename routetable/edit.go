@@ -482,8 +482,13 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 		return e.base, c, nil
 	}
 	s := e.s
-	if !e.mirrored { // A mirror cannot refuse. If its own routes close a cycle, lookups stop at MaxDepth.
+	// A mirror cannot refuse. If its own routes close a cycle, lookups stop at MaxDepth, and if they
+	// would fan a link out, the first route wins.
+	if !e.mirrored {
 		if err := s.checkCycles(c.Lists()); err != nil {
+			return nil, Change{}, err
+		}
+		if err := s.checkFanOut(c.Lists()); err != nil {
 			return nil, Change{}, err
 		}
 	}

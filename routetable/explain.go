@@ -27,6 +27,9 @@ type Explanation struct {
 	// Drained lists the hops that an operator has drained. A running router fills it.
 	Drained []string `json:"drained,omitempty"`
 
+	// Links says what takes a link to Address. It is nil if no link route matches and no listener has a home.
+	Links *LinkExplanation `json:"links,omitempty"`
+
 	table    *Snapshot
 	groups   []Group
 	property func(string) (string, bool)
@@ -55,6 +58,7 @@ type Explained struct {
 	Capabilities string     `json:"capabilities,omitempty"`
 	Durability   Durability `json:"durability,omitempty"`
 	Encode       Encoding   `json:"encode,omitempty"`
+	Mode         Mode       `json:"mode,omitempty"`
 	Used         bool       `json:"used"`
 	Why          string     `json:"why,omitempty"`     // why it is not used, in plain words and without credentials
 	Nowhere      string     `json:"nowhere,omitempty"` // why the name of a used route leads to no hop
@@ -98,6 +102,11 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 	s.explainNames(x.Matches, groups, property)
 	x.Near = s.near(routed)
 	x.Hops = s.hops(x.Hops, groups, property)
+	if s.HasLinkRoutes() {
+		if links := s.explainLinks(addr); len(links.Senders.Hops)+len(links.Receivers.Hops) > 0 {
+			x.Links = links
+		}
+	}
 	return x
 }
 
@@ -128,7 +137,7 @@ func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]i
 			e := Explained{
 				Pattern: r.Pattern, Address: r.Address, Captures: captures, Result: m.Result, Problem: m.Problem, Pick: r.Pick,
 				Group: number, Fallback: r.Fallback, Optional: r.Optional, Used: isUsed, Route: r,
-				Selector: r.Selector, DeadLetter: r.DeadLetter, Capabilities: r.Capabilities, Durability: r.Durability, Encode: r.Encode,
+				Selector: r.Selector, DeadLetter: r.DeadLetter, Capabilities: r.Capabilities, Durability: r.Durability, Encode: r.Encode, Mode: r.Mode,
 			}
 			if m.Hop != nil {
 				e.Hop = m.Hop.Text
@@ -144,7 +153,11 @@ func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]i
 func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(string) (string, bool)) {
 	var winner *Route // the first route that counts
 	for i := range routes {
-		if x := &routes[i]; x.Used && !x.Optional && (winner == nil || x.Problem == "" && winner.Fallback && !x.Fallback) {
+		x := &routes[i]
+		if x.Mode != ModeMessage && x.Problem != "" {
+			continue // It is passed over.
+		}
+		if x.Used && !x.Optional && (winner == nil || x.Problem == "" && winner.Fallback && !x.Fallback) {
 			winner = x.Route
 		}
 	}
@@ -221,6 +234,11 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 	switch {
 	case winner == nil:
 		return "no row that counts was found"
+	case winner.Mode != ModeMessage && !r.Optional && r.Fallback == winner.Fallback:
+		if r.Mode != ModeMessage {
+			return "senders take another link route: " + first
+		}
+		return "a link route outranks it: " + first
 	case winner.c.pattern.Match(addr) && !r.c.pattern.Match(addr):
 		return "the address is no plain name, since a row of the topic was found: " + first
 	case r.Fallback && !winner.Fallback:

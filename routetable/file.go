@@ -395,7 +395,8 @@ func (f *File) compileLater() (ok bool) {
 // manyFileBytes is the size from which the routes of a file are compiled together.
 const manyFileBytes = 1 << 20
 
-// manyFileRoutes is where a check puts only those routes into a table that can lead back to each other, and says less of what is probably not meant.
+// manyFileRoutes is where a check puts only those routes into a table that can lead back to each other or
+// fan a link out, and says less of what is probably not meant.
 const manyFileRoutes = 10_000
 
 // check loads the file into a table of its own, for what shows only in the whole.
@@ -464,7 +465,8 @@ func (f *File) unindexedRoutes() int {
 	return n
 }
 
-// namesOf checks that no route of the file is there twice with other columns, and returns the routes that lead to names.
+// namesOf checks that no route of the file is there twice with other columns, and returns the link routes and
+// the routes that lead to names.
 func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error) {
 	seen := newSeen(len(f.Routes))
 	f.once = true
@@ -488,7 +490,7 @@ func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error)
 			f.once = false
 			continue
 		}
-		if h := f.compiled[i].match[0].Hop; h != nil && h.IsName() {
+		if h := f.compiled[i].match[0].Hop; h != nil && h.IsName() || r.Mode != ModeMessage {
 			names, compiled = append(names, *r), append(compiled, f.compiled[i])
 		}
 	}

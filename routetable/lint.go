@@ -10,17 +10,22 @@ import (
 )
 
 // Lint reports what is allowed but probably not intended: the warnings of an add, routes that can
-// never be used, cycles of names through wildcards, and groups whose routes disagree. It costs some
-// microseconds for each route.
+// never be used, cycles of names through wildcards, groups whose routes disagree, and link routes that
+// share addresses with other routes. It costs some microseconds for each route.
 func (s *Snapshot) Lint() []Warning {
 	l := newLinter(s)
+	overlaps := overlapFinder{s, lintOverlapReads}
 	var warnings []Warning
 	for r := range s.Routes() {
 		same := l.routesOf(r.Pattern)
 		warnings = s.warnRoute(warnings, r)
 		warnings = warnUnindexed(warnings, r)
 		warnings = warnGroup(warnings, r, same)
-		warnings = l.warnShadowed(warnings, r)
+		if r.Mode == ModeMessage {
+			warnings = l.warnShadowed(warnings, r)
+		} else {
+			warnings = overlaps.warn(warnings, r)
+		}
 		warnings = s.warnDuplicates(warnings, r, same)
 		warnings = l.warnNames(warnings, r)
 	}

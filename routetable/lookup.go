@@ -30,6 +30,9 @@ func (s *Snapshot) mode(addr string) address.Mode {
 //   - relay:, rpc:, comp: and node: the first group
 //   - web: the first route
 //
+// Link routes outrank the others. If some would pass a sender to addr (see [Snapshot.LookupLink]), they
+// are the only routes in the result that are not optional. Fallback link routes outrank only fallbacks.
+//
 // An optional route never ends the search. It is used if it comes before the route that does.
 //
 // A cached address costs tens of nanoseconds. Another costs some hundred nanoseconds, or microseconds
@@ -114,12 +117,44 @@ func (m *Matcher) appendGroups(dst []Group, s *Snapshot, addr string, routes []*
 	}
 	base := len(dst)
 	for _, fallback := range [...]bool{false, true} {
-		m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Fallback == fallback })
-		if dst, found = s.appendDrafts(dst, base, addr, m.drafts); found {
+		failed := m.draft(s, addr, routes, fallback)
+		dst, found = s.appendDrafts(dst, base, addr, m.drafts)
+		if dst = appendNumbered(dst, base, failed); found {
 			return dst, !fallback, true
 		}
 	}
 	return dst, false, false
+}
+
+// draft sets m.drafts to the groups of either the fallback routes or the others. If link routes win
+// among them, it leaves out every other route that is not optional.
+//
+// It returns the groups of link routes that would have won if their addresses were usable. They belong
+// in the result, so that a caller's cache can see that it depends on captured text.
+func (m *Matcher) draft(s *Snapshot, addr string, routes []*Route, fallback bool) (failed []Group) {
+	if !s.HasLinkRoutes() {
+		m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Fallback == fallback })
+		return nil
+	}
+	winner, failed := m.linkGroup(s, addr, routes, true, fallback)
+	next := winner.Matches // in table order, like routes
+	m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool {
+		if len(next) > 0 && next[0].Route.ID == r.ID {
+			next = next[1:]
+			return true
+		}
+		return r.Fallback == fallback && r.Mode == ModeMessage && (r.Optional || len(winner.Matches) == 0)
+	})
+	return failed
+}
+
+// appendNumbered appends groups to a result whose first group is dst[base].
+func appendNumbered(dst []Group, base int, groups []Group) []Group {
+	for _, g := range groups {
+		g.Number = len(dst) - base + 1
+		dst = append(dst, g)
+	}
+	return dst
 }
 
 // fewRoutes bounds the routes for which areSeparateGroups, which is quadratic, is tried.

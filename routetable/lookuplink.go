@@ -17,6 +17,20 @@ const (
 	ClaimFallback              // no route claims the link, but fallback link routes would pass it
 )
 
+var claimNames = [...]string{"none", "messages", "link", "fallback"}
+
+func (c Claim) String() string { return nameOf(claimNames[:], int(c)) }
+
+// MarshalText returns the name, for JSON.
+func (c Claim) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
+
+// UnmarshalText reads the name.
+func (c *Claim) UnmarshalText(text []byte) error {
+	n, err := readName("claim", claimNames[:], string(text))
+	*c = Claim(n)
+	return err
+}
+
 // HasLinkRoutes reports whether any route has another mode than ModeMessage. It reads one counter.
 func (s *Snapshot) HasLinkRoutes() bool { return s.links > 0 }
 
@@ -42,37 +56,42 @@ func (s *Snapshot) LookupLink(address string, isSender bool) (Group, Claim) {
 	defer s.caches.putMatcher(m)
 	m.find(s, address, hashAddress(address), nil) // Link routes have no predicate.
 	routes := m.sortedRoutes(s)
-	if g, ok := m.linkGroup(s, address, routes, isSender, false); ok {
+	if g, _ := m.linkGroup(s, address, routes, isSender, false); len(g.Matches) > 0 {
 		return withoutProblems(g), ClaimLink
 	}
 	if isSender && s.claimsMessages(address, routes, m.matched.Selective&SelectiveOther != 0) {
 		return Group{}, ClaimMessages
 	}
-	if g, ok := m.linkGroup(s, address, routes, isSender, true); ok {
+	if g, _ := m.linkGroup(s, address, routes, isSender, true); len(g.Matches) > 0 {
 		return withoutProblems(g), ClaimFallback
 	}
 	return Group{}, ClaimNone
 }
 
 // linkGroup returns the winning group of link routes among routes, which fit addr and are in table
-// order. It considers either the fallback routes or the others.
-func (m *Matcher) linkGroup(s *Snapshot, addr string, routes []*Route, isSender, fallback bool) (winner Group, ok bool) {
+// order. It considers either the fallback routes or the others. The group is empty if there is none.
+// failed lists the groups that were passed over because none of their addresses is usable.
+func (m *Matcher) linkGroup(s *Snapshot, addr string, routes []*Route, isSender, fallback bool) (winner Group, failed []Group) {
 	m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Mode.Passes(isSender) && r.Fallback == fallback })
 	for i := range m.drafts {
 		d := &m.drafts[i]
 		literal := d.pattern.IsLiteral()
-		if ok && !literal {
+		if len(winner.Matches) > 0 && !literal {
 			continue
+		}
+		if d.first().Pick == PickAll {
+			d.matches = d.matches[:1] // Only a mirror can have more.
 		}
 		g := s.expandDraft(d, addr, 1)
 		if !slices.ContainsFunc(g.Matches, Match.isUsable) {
+			failed = append(failed, g)
 			continue
 		}
-		if winner, ok = g, true; literal || s.mode(addr) != address.AllRoutes {
+		if winner = g; literal || s.mode(addr) != address.AllRoutes {
 			break
 		}
 	}
-	return winner, ok
+	return winner, failed
 }
 
 // claimsMessages reports whether a message route claims the senders of addr. routes are those that

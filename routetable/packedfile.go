@@ -164,6 +164,7 @@ func (k *packer) add(route *Route) {
 
 // checkPacked is the part of check that a packed file does by itself. It finds the routes that are
 // there twice, and returns the few that can be part of a cycle: those whose name another one leads to.
+// It also returns the link routes, which could fan a link out.
 func (f *File) checkPacked(e *edit) (names []record, err error) {
 	k := f.packer
 	f.records, f.distinct, f.Routes, f.packer = k.records, k.records, nil, nil
@@ -201,6 +202,11 @@ func (f *File) checkPacked(e *edit) (names []record, err error) {
 	for _, i := range k.names {
 		rec := k.records[i]
 		if _, reached := k.targets[hashAddress(rec.pattern())]; !repeated[i] && (reached || rec.flags()&recWild != 0) {
+			names = append(names, rec)
+		}
+	}
+	for _, rec := range f.distinct {
+		if rec.links() > 0 {
 			names = append(names, rec)
 		}
 	}

@@ -25,18 +25,25 @@ func (s *Snapshot) lookupForMessage(dst []Group, addr string, property func(stri
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
 	m.find(s, addr, hashAddress(addr), property)
-	routes := slices.DeleteFunc(m.sortedRoutes(s), func(r *Route) bool { return r.c.pattern.Match(addr) })
+	routes := slices.DeleteFunc(m.sortedRoutes(s), func(r *Route) bool { return r.takesAsTopic(addr) })
 	out = dst // The topic's optional routes stay.
 	for _, fallback := range [...]bool{false, true} {
-		m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Fallback == fallback })
+		failed := m.draft(s, addr, routes, fallback)
 		if s.match == MatchFirst {
 			m.drafts = restrict(m.drafts, address.FirstPattern)
 		}
-		if out, found = s.appendDrafts(out, base, addr, m.drafts); found {
+		out, found = s.appendDrafts(out, base, addr, m.drafts)
+		if out = appendNumbered(out, base, failed); found {
 			return out, !fallback, true
 		}
 	}
 	return dst, false, false
+}
+
+// takesAsTopic reports whether a route that fits addr belongs to its first reading. A link route that is
+// no fallback always does, because it outranks the routes of both.
+func (r *Route) takesAsTopic(addr string) bool {
+	return r.Mode != ModeMessage && !r.Fallback || r.c.pattern.Match(addr)
 }
 
 // withoutPlainRoutes removes the routes that fit an address only as a plain name.
@@ -44,7 +51,7 @@ func withoutPlainRoutes(routes []*Route, addr string) []*Route {
 	if !address.IsAlsoPlain(addr) {
 		return routes
 	}
-	return slices.DeleteFunc(routes, func(r *Route) bool { return !r.c.pattern.Match(addr) })
+	return slices.DeleteFunc(routes, func(r *Route) bool { return !r.takesAsTopic(addr) })
 }
 
 // matchedMode returns Matched.Mode for an address.

@@ -82,7 +82,7 @@ type Route struct {
 	// Most lookups read only these fields and the group, which follows them in memory (decodedRoute).
 	group  *Group // has this route alone
 	plain  bool   // the pattern matches only its own text
-	simple bool   // group is the result as it stands: a usable literal address, not optional, no fallback, no competition
+	simple bool   // group is the result as it stands: a usable literal address, not optional, no fallback, no link route, no competition
 }
 
 // compiled is what the table makes of a route's texts, once.

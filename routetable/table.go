@@ -157,9 +157,9 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 		}
 	}
 	s, c, err := e.finish()
-	if cycle, ok := errors.AsType[*cycleError](err); ok {
-		if err = cycle.error; len(ops) > 1 {
-			err = cycle.byOp(ops)
+	if refused, ok := errors.AsType[*routeError](err); ok {
+		if err = refused.error; len(ops) > 1 {
+			err = refused.byOp(ops)
 		}
 	}
 	if err != nil || s == e.base {
@@ -175,6 +175,7 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 		c.Warnings = s.warnManyUnindexed(c.Warnings, c.Added)
 	}
 	s.index.refresh(s, e.owner)
+	c.Warnings = s.warnOverlaps(c.Warnings, &c)
 	return s, c, nil
 }
 

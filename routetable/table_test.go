@@ -439,7 +439,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	ids := map[uint64]bool{}
 	slots := map[uint32]bool{}
 	byPattern := map[string][]*Route{}
-	whens, forms, words := 0, 0, 0
+	whens, links, forms, words := 0, 0, 0, 0
 	var last *Route
 	for r := range s.Routes() {
 		if last != nil && !last.before(r) {
@@ -460,9 +460,18 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 		if r.c.when != nil {
 			whens++
 		}
+		if r.Mode != ModeMessage {
+			links++
+			if rival, _ := s.fanOutRival(s.record(uint32(r.ID))); rival != nil && !s.follows {
+				t.Errorf("a link to %s has two far ends", r.Pattern)
+			}
+		}
 		w, f := checkFiled(t, s, r)
 		words += w
 		forms += f
+	}
+	if links != s.links {
+		t.Errorf("got %d link routes, counted %d", s.links, links)
 	}
 	if whens != s.whens {
 		t.Errorf("got %d predicates, counted %d", s.whens, whens)

@@ -15,9 +15,12 @@ func addingEncoded(pattern string) admin.Add {
 }
 
 // downgrade stops the router, and answers for it as the release did that reports no format version.
-func (r *router) downgrade() (stop func()) {
+func (r *router) downgrade() (stop func()) { return r.downgradeTo(0) }
+
+// downgradeTo is downgrade to a release that reports a version.
+func (r *router) downgradeTo(version uint32) (stop func()) {
 	report := r.report(question{})
-	report.FormatVersion = 0
+	report.FormatVersion = version
 	r.stop()
 	s, err := r.conn.Log(r.o.Cluster).Listen(topicReport, func([]byte) []byte { return marshal(report) })
 	check(r.t, err)
@@ -56,6 +59,39 @@ func TestANewColumnWaitsUntilEveryMemberKnowsIt(t *testing.T) {
 	agree(t, a, b.start().await(StateOK))
 	if got := b.table.Format(); got.Column != "encode" {
 		t.Errorf("b has the format %v", got)
+	}
+}
+
+func TestALinkRouteWaitsUntilEveryMemberKnowsMode(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	a, b := all[0], all[1]
+	a.expectPeers("a", "b")
+	add := admin.Add{Route: routetable.NewRoute("q", "amqp://old/q")}
+	add.Route.Mode = routetable.ModeLink
+	try := func() error {
+		a.verdict.Store(nil)
+		_, err := a.edit(add)
+		return err
+	}
+	stop := b.downgradeTo(4)
+	eventually(t, "the edit is refused", func() bool {
+		err := try()
+		if err == nil {
+			t.Fatal("the edit was made")
+		}
+		return strings.Contains(err.Error(), "member b runs an older release, which does not know the column mode")
+	})
+	stop()
+	b.start().await(StateOK)
+	eventually(t, "the edit is made", func() bool { return try() == nil })
+	b.expect("q")
+	if _, claim := b.table.Snapshot().LookupLink("q", false); claim != routetable.ClaimLink {
+		t.Errorf("at b the claim is %v", claim)
+	}
+	add.Route.Address = "amqp://new/q"
+	if err := try(); err == nil || !strings.Contains(err.Error(), "a link would take both") {
+		t.Errorf("a second link route: %v", err)
 	}
 }
 

@@ -73,6 +73,31 @@ func TestStateOfVersion4Opens(t *testing.T) {
 		[]string{"plain/* percent"}, []string{"plain/* none", "orders/* percent"})
 }
 
+func TestStateOfVersion5Opens(t *testing.T) {
+	checkStates(t, []string{"state-v5/upgraded", "state-v5/compacted"}, func(r *routetable.Route) string { return r.Mode.String() },
+		[]string{"plain link"}, []string{"plain message", "orders link-senders"})
+}
+
+func TestBackupOfVersion5IsRestored(t *testing.T) {
+	backup, err := os.ReadFile("../../../testdata/state-v5/table.backup")
+	must(t, err)
+	table := routetable.New()
+	must(t, table.Restore(backup, nil))
+	if _, claim := table.Snapshot().LookupLink("plain", false); claim != routetable.ClaimLink {
+		t.Errorf("the claim is %v", claim)
+	}
+}
+
+func TestOpsOfVersion5AreRead(t *testing.T) {
+	data, err := os.ReadFile("../../../testdata/state-v5/edit.ops")
+	must(t, err)
+	ops, err := routetable.ReadOps(data)
+	must(t, err)
+	if len(ops) != 1 || ops[0].Route.Mode != routetable.ModeLink || routetable.FormatOf(ops).Version != 5 {
+		t.Errorf("got %+v", ops)
+	}
+}
+
 // checkStates opens the state directories of fixtures. It compares their routes with now, and with
 // then after a rollback to revision 2.
 func checkStates(t *testing.T, fixtures []string, describe func(*routetable.Route) string, now, then []string) {

@@ -1,0 +1,203 @@
+package routetable
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// A link has one far end, which is chosen before any message is seen. The checks here refuse routes
+// that would break that, and warn of link routes that take addresses from other routes.
+
+// checkLinkRoute refuses the columns and addresses that a link route cannot have.
+func checkLinkRoute(r *Route) error {
+	const seesNoMessage = "a link is passed before any message is seen: remove the column, or use mode message"
+	switch {
+	case r.Mode == ModeMessage:
+		return nil
+	case r.When != "":
+		return &RefusedError{What: "a link route cannot have a when", Where: "mode", Hint: seesNoMessage}
+	case r.Selector != "":
+		return &RefusedError{What: "a link route cannot have a selector", Where: "mode", Hint: seesNoMessage}
+	case r.Optional:
+		return &RefusedError{What: "a link route cannot be optional", Where: "mode", Hint: "a link has one far end: remove optional, or use mode message"}
+	case r.Address != "" && !mayBeAMQP(r.Address): // An op that replaces all addresses has none here.
+		return &RefusedError{
+			What: "a link route cannot lead to " + short(arrowField(MaskUserinfo(r.Address))), Where: "mode",
+			Hint: "write the amqp:// or amqps:// address of a broker, or use mode message",
+		}
+	}
+	return nil
+}
+
+// mayBeAMQP reports whether a route's address can expand to an amqp or amqps hop. It leaves the
+// refusal of a malformed address to compiled.compile.
+func mayBeAMQP(text string) bool {
+	t := compileTemplate(text)
+	if t.literal {
+		var h address.Parsed
+		return h.Parse(t.value) != nil || isAMQP(&h.Hop)
+	}
+	normal := strings.ToLower(templateKey(text)[1:])
+	return normal[0] == '$' || strings.HasPrefix(normal, "amqp:") || strings.HasPrefix(normal, "amqps:")
+}
+
+// checkFanOut refuses a change after which a link would take two routes of one pattern.
+func (s *Snapshot) checkFanOut(changed ChangeLists) error {
+	if s.links < 2 {
+		return nil
+	}
+	type rank struct {
+		pattern  string
+		fallback bool
+	}
+	crowded := map[rank]bool{} // Those with many routes are checked only once.
+	for _, routes := range [...]RouteList{changed.Added, changed.Updated} {
+		for i := routes.Len() - 1; i >= 0; i-- {
+			rec := s.record(uint32(routes.id(i)))
+			if rec.links() == 0 || crowded[rank{rec.pattern(), rec.fallback()}] {
+				continue
+			}
+			rival, read := s.fanOutRival(rec)
+			if rival != nil {
+				r := routes.compiled(i)
+				return &routeError{atLine(r, fanOutError(r, s.peekRoute(rival.slot()))), r}
+			}
+			if read > manyRoutes {
+				crowded[rank{rec.pattern(), rec.fallback()}] = true
+			}
+		}
+	}
+	return nil
+}
+
+// fanOutRival returns a link route that a sender would take as well as rec, or nil, and the number of
+// routes that it has read.
+func (s *Snapshot) fanOutRival(rec record) (rival record, read int) {
+	s.recordsOf(rec.pattern(), func(o record) bool {
+		read++
+		if o.links() > 0 && o.slot() != rec.slot() && o.fallback() == rec.fallback() && (o.pick() != rec.pick() || o.pick() == PickAll) {
+			rival = o
+		}
+		return rival == nil
+	})
+	return rival, read
+}
+
+func fanOutError(r, rival *Route) error {
+	return &RefusedError{
+		What:  fmt.Sprintf("a link would take both %s (pick %s) and %s (pick %s)", routeText(rival), rival.Pick, routeText(r), r.Pick),
+		Where: "mode",
+		Hint:  "a link has one far end: give both routes pick first or both pick any, or replace the one by the other",
+	}
+}
+
+// The bounds on the records that one edit and one lint read to find overlaps of wildcard patterns.
+const (
+	editOverlapReads = 50_000
+	lintOverlapReads = 2_000_000
+)
+
+// maxOverlapWarnings bounds the warnings about one route.
+const maxOverlapWarnings = 3
+
+// overlapFinder warns where a link route shares addresses with another configured route.
+type overlapFinder struct {
+	s     *Snapshot
+	reads int // how many records it may still read
+}
+
+// warnOverlaps appends the warnings about the routes that a small change adds or updates.
+func (s *Snapshot) warnOverlaps(dst []Warning, c *Change) []Warning {
+	if !s.HasLinkRoutes() || len(c.Added)+len(c.Updated) > bulk {
+		return dst
+	}
+	f := overlapFinder{s, editOverlapReads}
+	for _, r := range slices.Concat(c.Added, c.Updated) {
+		dst = f.warn(dst, r)
+	}
+	return dst
+}
+
+// warn appends the warnings about the routes that compete with r, where either is a link route.
+func (f *overlapFinder) warn(dst []Warning, r *Route) []Warning {
+	if r.Optional || !Configured(r.Origin) {
+		return dst
+	}
+	n := 0
+	f.overlapping(r, func(o *Route, addr string) {
+		if what := f.s.describeOverlap(r, o, addr); what != "" {
+			if n++; n <= maxOverlapWarnings {
+				dst = append(dst, warning(r, what))
+			}
+		}
+	})
+	if n > maxOverlapWarnings {
+		dst = append(dst, warning(r, fmt.Sprintf("it shares addresses with %d more routes", n-maxOverlapWarnings)))
+	}
+	return dst
+}
+
+// overlapping calls found with the routes that share an address with r, and that address. A wildcard
+// pattern is compared with the whole table while reads last, and after that only by one sample address.
+func (f *overlapFinder) overlapping(r *Route, found func(o *Route, addr string)) {
+	s, p := f.s, r.c.pattern
+	sample, ok := p.Sample()
+	if !ok {
+		return
+	}
+	if p.IsLiteral() || f.reads < s.Len() {
+		for _, o := range s.routesFor(sample) {
+			found(o, sample)
+		}
+		return
+	}
+	f.reads -= s.Len()
+	for rec := range s.records {
+		if r.Mode == ModeMessage && rec.links() == 0 || !Configured(rec.origin()) || !rec.isWild() && !p.Fits(rec.pattern()) {
+			continue
+		}
+		o := s.peekRoute(rec.slot())
+		if addr, ok := sharedAddress(p, sample, o.c.pattern); ok {
+			found(o, addr)
+		}
+	}
+}
+
+// sharedAddress looks for an address that fits both patterns. It tries the sample of each, and both
+// joined, which fits a prefix and a suffix. It can miss one.
+func sharedAddress(p *pattern.Pattern, sample string, q *pattern.Pattern) (string, bool) {
+	other, _ := q.Sample()
+	for _, addr := range [...]string{other, sample, sample + other, other + sample} {
+		if addr != "" && p.Fits(addr) && q.Fits(addr) {
+			return addr, true
+		}
+	}
+	return "", false
+}
+
+// describeOverlap says what follows for r from sharing addr with o, or returns "" if nothing does.
+// That a fallback gives way to other routes is what it is for.
+func (s *Snapshot) describeOverlap(r, o *Route, addr string) string {
+	if o.Optional || o.Fallback != r.Fallback || !Configured(o.Origin) {
+		return ""
+	}
+	example := short(arrowField(addr))
+	switch isLink, otherIsLink := r.Mode != ModeMessage, o.Mode != ModeMessage; {
+	case isLink && !otherIsLink:
+		return "it hides the message route " + routeText(o) + ", which gets no messages for " + example
+	case !isLink && otherIsLink:
+		return "it gets no messages for " + example + ": the link route " + routeText(o) + " hides it"
+	case isLink && o.Pattern != r.Pattern:
+		g, _ := s.LookupLink(addr, true)
+		what := "it overlaps the link route " + routeText(o)
+		if len(g.Matches) > 0 {
+			what += ": for " + example + " the pattern " + short(arrowField(g.Pattern)) + " wins"
+		}
+		return what
+	}
+	return ""
+}
