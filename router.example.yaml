@@ -29,6 +29,8 @@ listeners:
     shared: false                 # receivers on one name compete instead of each getting a copy
     streaming: true               # forward messages over 1 MiB while they are still arriving
     rejectFailures: false         # report released and modified as rejected, for go-amqp's Send
+    home: ""                      # a link route that takes all unclaimed links; routectl needs a listener without one
+    send: []                      # message routes that clients whom the home broker logs in may use
   # - url: "amqps://0.0.0.0:5671"
   #   tls: {cert: tls.crt, key: tls.key, clientCA: ca.crt}
   #   sasl: [EXTERNAL, SCRAM-SHA-256, PLAIN]
@@ -52,6 +54,7 @@ hops:
   - url: "amqps://broker.example"
     user: ""
     passwordFile: ""              # its first line is the password
+    login: ""                     # client: passed links log in with their client's credentials
     ca: ""                        # verifies the hop's certificate; default: the system's CAs
     cert: ""                      # a client certificate; without a user it is the login
     key: ""

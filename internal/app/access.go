@@ -52,12 +52,13 @@ func (c *Config) checkHTTPAccess() (key string, err error) {
 	case h.Metrics == "login" && slices.Equal(h.SASL, []string{"ANONYMOUS"}):
 		return ".metrics", errors.New("nobody could log in: add a mechanism to http.sasl, such as SCRAM-SHA-256")
 	}
-	return c.checkSASL(h.SASL, h.TLS, !h.on() || h.AllowInsecurePlain || c.isTrusted(h.Listen))
+	return c.checkSASL(h.SASL, h.TLS, !h.on() || h.AllowInsecurePlain || c.isTrusted(h.Listen), false)
 }
 
 // checkSASL returns what is wrong with the mechanisms of a listener, and under which key.
 // plainIsSafe reports whether the listener may offer PLAIN even without TLS.
-func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe bool) (key string, err error) {
+// With hasHome, a broker may check PLAIN, which then needs no users.
+func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key string, err error) {
 	for i, m := range sasl {
 		at := fmt.Sprintf(".sasl[%d]", i)
 		switch {
@@ -67,7 +68,7 @@ func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe bool) (key string, 
 			return at, fmt.Errorf("%s is there twice", m)
 		case m == "EXTERNAL" && t.ClientCA == "":
 			return at, errors.New("EXTERNAL needs tls: {clientCA: FILE}, the CAs that sign client certificates")
-		case m != "EXTERNAL" && m != "ANONYMOUS" && c.Users == "":
+		case m != "EXTERNAL" && m != "ANONYMOUS" && !(m == "PLAIN" && hasHome) && c.Users == "":
 			return at, fmt.Errorf("%s needs users: FILE", m)
 		case m == "PLAIN" && t == TLS{} && !plainIsSafe:
 			return at, errors.New("PLAIN would show passwords on the network: use TLS, or set allowInsecurePlain: true")

@@ -423,6 +423,26 @@ func TestWarningsOfOpenPorts(t *testing.T) {
 	}
 }
 
+func TestWarningsOfHomes(t *testing.T) {
+	const home, plain = "{url: 'amqp://localhost:1', home: MAIN, send: [a]}", "{url: 'amqp://localhost:2'}"
+	for config, want := range map[string]string{
+		"listeners: [" + home + ", " + plain + "]":                               "",
+		"listeners: [" + home + "]\nhttp: {listen: 'localhost:3'}":               "",
+		"listeners: [" + home + ", {url: 'rembus+tcp://localhost'}]":             "routectl cannot reach",
+		"listeners: [{url: 'amqp://[::]:1', home: M, send: [a]}, " + plain + "]": "if it admits anybody",
+	} {
+		c, err := parseConfig([]byte(config))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var log bytes.Buffer
+		Warn(c, slog.New(slog.NewTextHandler(&log, nil)))
+		if (log.Len() == 0) != (want == "") || !strings.Contains(log.String(), want) {
+			t.Errorf("%s\ngot  %swant %q", config, &log, want)
+		}
+	}
+}
+
 func TestBadAccessSettings(t *testing.T) {
 	for config, want := range map[string]string{
 		"http: {sasl: [SCRAM-SHA-256]}":                       "http.sasl[0]: SCRAM-SHA-256 needs users",

@@ -98,6 +98,7 @@ func (c *Config) warnOfMistakes(log *slog.Logger) {
 	for _, m := range c.clusterMistakes() {
 		log.Warn(m.text, "do", m.remedy)
 	}
+	c.warnOfHomes(log)
 }
 
 // checkTables reads each table by itself, and all of them together where there is nothing wrong with one.
@@ -165,9 +166,10 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	if name == "" {
 		name = "fingerpost-" + id[:8]
 	}
+	listeners := c.Listeners // A reload does not change their homes.
 	core := admin.New(a.table, admin.Options{
 		Name: name, NodeID: id, Version: Version, Counters: func() map[string]uint64 { return a.status() },
-		Choose:      func(x *routetable.Explanation) { a.node.Choose(x) },
+		Choose:      func(x *routetable.Explanation) { a.node.Choose(x); explainHomes(x, listeners) },
 		RowCounters: func(r *routetable.Route) admin.RowCounters { return a.node.RowCounters(r) },
 	})
 	a.core, a.files = core, newTableFiles(core, log)

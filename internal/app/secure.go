@@ -441,7 +441,10 @@ func (c *Config) checkListener(l *Listener) (key string, err error) {
 	if isRembus(l.URL) && l.RejectFailures {
 		return ".rejectFailures", fmt.Errorf("%s: rejectFailures is for AMQP", l.URL)
 	}
-	return c.checkSASL(l.SASL, l.TLS, l.AllowInsecurePlain || c.isTrusted(address))
+	if key, err := l.checkHome(); err != nil {
+		return key, err
+	}
+	return c.checkSASL(l.SASL, l.TLS, l.AllowInsecurePlain || c.isTrusted(address), l.Home != "")
 }
 
 // check says what is wrong with a hop, and under which of its keys, without reading files.
@@ -477,6 +480,8 @@ func (h *Hop) check() (key string, err error) {
 		return ".virtualHost", fmt.Errorf("%d bytes are too many: up to %d", len(h.VirtualHost), maxVirtualHost)
 	case h.IdleTimeout != 0 && (h.IdleTimeout < minIdleTimeout || h.IdleTimeout > maxIdleTimeout):
 		return ".idleTimeout", fmt.Errorf("%v is out of range: 1s to 24h", time.Duration(h.IdleTimeout))
+	case h.Login != "" && h.Login != loginClient:
+		return ".login", fmt.Errorf("%q: write client, or leave login out for the hop's own login", h.Login)
 	case h.PasswordFile != "" && h.User == "":
 		return ".passwordFile", errors.New("a password, and no user: set user too")
 	case h.User != "" && h.PasswordFile == "":
