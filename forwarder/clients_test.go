@@ -96,7 +96,7 @@ func TestAQueueBrowserIsRefused(t *testing.T) {
 		"a queue":           r.recv("NAME", asQueue, withMode("copy")),
 		"a temporary queue": r.recv(temporary, withCapability("temporary-queue"), withMode("copy")),
 	} {
-		if got := h.refusal(); !strings.Contains(got, "amqp:not-implemented") || !strings.Contains(got, "browser") {
+		if got := h.refusal(); !strings.Contains(got, "amqp:not-implemented") || !strings.Contains(got, "browser") || !strings.Contains(got, "link route") {
 			t.Errorf("%s: got %s", name, got)
 		}
 	}
@@ -116,6 +116,13 @@ func TestRabbitMQsManagementLinksAreRefused(t *testing.T) {
 	for address, options := range map[string][]attachOption{"/management": nil, "NAME": {paired}} {
 		r.recv(address, options...).accepts()
 		r.send(address, options...).mustSend(text("", "x"), "accepted")
+	}
+}
+
+func TestTheRefusalOfCBSPointsToLinkRoutes(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	if got := r.recv("$cbs").refusal(); !strings.Contains(got, "amqp:not-allowed") || !strings.Contains(got, "link route") {
+		t.Errorf("got %s", got)
 	}
 }
 

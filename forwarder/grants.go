@@ -97,7 +97,7 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own, and this is not the dynamic target of an attached sender"}
 	case isSource && strings.HasPrefix(r.address, "$"):
-		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own"}
+		return refuseOwnName(r.address)
 	case c.isGranted(r):
 		return nil
 	case r.isPattern:

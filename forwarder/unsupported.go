@@ -20,7 +20,8 @@ func (n *Node) checkNotBrowser(src *wire.Source, isTap bool) *engine.LinkError {
 		return nil
 	}
 	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "a queue browser (a queue with the distribution mode copy) is not supported: " +
-		"the router stores no messages, so it would consume them. Browse the queue at its broker, or watch new messages with the capability " + string(capTap)}
+		"the router stores no messages, so it would consume them. Browse the queue at its broker, directly or by a link route (--mode link), " +
+		"or watch new messages with the capability " + string(capTap)}
 }
 
 // RabbitMQ's clients declare queues over a pair of links to this address, which have this property.
@@ -39,7 +40,19 @@ func checkNotRabbitManagement(l *engine.Link, address string) *engine.LinkError 
 		return nil
 	}
 	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "RabbitMQ's management link is not supported: this is a router, and has no queues. " +
-		"Declare queues, exchanges and bindings over a connection to the broker itself"}
+		"Declare queues, exchanges and bindings over a connection to the broker itself, or at a listener whose home is a link route to it"}
+}
+
+// cbsAddress is where Azure's clients present their tokens.
+const cbsAddress = "$cbs"
+
+// refuseOwnName returns the error for a receiver on a name that begins with "$".
+func refuseOwnName(address string) *engine.LinkError {
+	text := "names that begin with $ are the router's own"
+	if address == cbsAddress {
+		text += ", and it takes no tokens: to pass $cbs to a broker, connect to a listener whose home is a link route (--mode link) to that broker"
+	}
+	return &engine.LinkError{Condition: wire.CondNotAllowed, Text: text}
 }
 
 // warnIfDurable logs a receiver of copies that expects its subscription to outlast its link.

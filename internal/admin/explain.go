@@ -85,6 +85,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		if m.Encode != routetable.EncodeNone {
 			one["encode"] = m.Encode.String()
 		}
+		if m.Mode != routetable.ModeMessage {
+			one["mode"] = m.Mode.String()
+		}
 		if m.Depth > 0 {
 			one["depth"] = int64(m.Depth)
 		}
@@ -111,6 +114,28 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 	}
 	if len(x.Near) > 0 {
 		body["near"] = listOf(x.Near)
+	}
+	if x.Links != nil {
+		body["links"] = linksMap(x.Links)
+	}
+	return body
+}
+
+func linksMap(x *routetable.LinkExplanation) map[string]any {
+	fate := func(f routetable.LinkFate) map[string]any {
+		m := map[string]any{"claim": f.Claim.String()}
+		if len(f.Hops) > 0 {
+			m["pattern"], m["pick"], m["hops"] = f.Pattern, f.Pick.String(), listOf(f.Hops)
+		}
+		return m
+	}
+	body := map[string]any{"senders": fate(x.Senders), "receivers": fate(x.Receivers)}
+	var homes []any
+	for _, h := range x.Homes {
+		homes = append(homes, map[string]any{"listener": h.Listener, "name": h.Name, "hops": listOf(h.Hops)})
+	}
+	if len(homes) > 0 {
+		body["homes"] = homes
 	}
 	return body
 }

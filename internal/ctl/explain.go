@@ -26,6 +26,8 @@ type explanation struct {
 	Near     []string       `json:"near,omitempty"`    // patterns that nearly fit, and why they do not
 	Next     []string       `json:"next,omitempty"`    // the hops that the next message takes through other names
 	Drained  []string       `json:"drained,omitempty"` // the hops that get no new copies
+
+	Links *routetable.LinkExplanation `json:"links,omitempty"` // where link routes or a home take links
 }
 
 // emptied is a pattern that had rows.
@@ -58,6 +60,7 @@ type explainMatch struct {
 
 	DeadLetter string              `json:"deadLetter,omitempty"`
 	Encode     routetable.Encoding `json:"encode,omitempty"`
+	Mode       routetable.Mode     `json:"mode,omitempty"`
 
 	// These two describe the target of the dialled link.
 	Capabilities string                `json:"capabilities,omitempty"`
@@ -138,6 +141,7 @@ func (x explanation) routed() bool {
 }
 
 func drawExplanation(p *printer, x explanation, q question) {
+	defer drawLinks(p, x.Links)
 	if len(x.Matches) == 0 {
 		text := strconv.Quote(x.Address) + ": no row matches"
 		if q.target != "" {
@@ -180,6 +184,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		}
 		if m.Optional {
 			pick += ",optional"
+		}
+		if m.Mode != routetable.ModeMessage {
+			pick += "," + m.Mode.String()
 		}
 		hop := ""
 		switch {
@@ -225,6 +232,46 @@ func drawExplanation(p *printer, x explanation, q question) {
 	if len(x.Next) > 0 {
 		p.line("next message: " + strings.Join(x.Next, " "))
 	}
+}
+
+// drawLinks says where the links of senders and of receivers lead. x may be nil.
+func drawLinks(p *printer, x *routetable.LinkExplanation) {
+	if x == nil {
+		return
+	}
+	p.line("senders: " + describeFate(x.Senders))
+	p.line("receivers: " + describeFate(x.Receivers))
+	var unclaimed []string
+	if c := x.Senders.Claim; c == routetable.ClaimNone || c == routetable.ClaimFallback {
+		unclaimed = append(unclaimed, "senders")
+	}
+	if x.Receivers.Claim != routetable.ClaimLink {
+		unclaimed = append(unclaimed, "receivers")
+	}
+	for _, h := range x.Homes {
+		switch {
+		case len(h.Hops) == 0:
+			p.line(fmt.Sprintf("at %s: clients are refused, because no route with mode link matches the home %s", cell(h.Listener), cell(h.Name)))
+		case len(unclaimed) > 0:
+			p.line(fmt.Sprintf("at %s: %s go home (%s), to %s", cell(h.Listener), strings.Join(unclaimed, " and "), cell(h.Name), cell(strings.Join(h.Hops, " or "))))
+		}
+	}
+}
+
+func describeFate(f routetable.LinkFate) string {
+	where := cell(strings.Join(f.Hops, " or "))
+	if len(f.Hops) > 1 {
+		where += " (pick " + f.Pick.String() + ")"
+	}
+	switch f.Claim {
+	case routetable.ClaimLink:
+		return "links are passed to " + where
+	case routetable.ClaimFallback:
+		return "no route claims them; a fallback passes links to " + where
+	case routetable.ClaimMessages:
+		return "the router takes their messages, and routes each"
+	}
+	return "no route claims them"
 }
 
 // drawTaken says which rule takes a request to components: the first, whatever the rows' pick is.
@@ -282,12 +329,12 @@ func readExplanation(body any) (explanation, error) {
 
 // explanationOf is what a table file says.
 func explanationOf(t *routetable.Explanation) explanation {
-	x := explanation{Address: t.Address, Revision: t.Revision, Hops: t.Hops, Routed: t.Routed, Near: t.Near, Next: t.Next}
+	x := explanation{Address: t.Address, Revision: t.Revision, Hops: t.Hops, Routed: t.Routed, Near: t.Near, Next: t.Next, Links: t.Links}
 	for _, m := range t.Matches {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
 			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
-			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability, Encode: m.Encode,
+			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability, Encode: m.Encode, Mode: m.Mode,
 		}
 		if m.Route.When != "" {
 			one.When, one.Origin = m.Route.When, m.Route.Origin

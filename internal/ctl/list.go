@@ -152,6 +152,9 @@ func drawRows(p *printer, rows []row) {
 		if x.Optional {
 			pick += ",optional"
 		}
+		if x.Mode != routetable.ModeMessage {
+			pick += "," + x.Mode.String()
+		}
 		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.DeadLetter, x.Note)
 	}
 }

@@ -44,10 +44,21 @@ type manager struct {
 
 const managementNode = "$management"
 
+// routerProduct is the property product of a router's open frame. A listener with a home answers with
+// that of its broker.
+const routerProduct = "fingerpost"
+
+const homeHint = "at a listener with a home, " + managementNode + " is the broker's; give --url of a listener without one"
+
 func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	conn, session, err := at.dial(ctx)
 	if err != nil {
 		return nil, err
+	}
+	// A broker would take the requests for messages, and might store them in a new queue.
+	if product, ok := conn.Properties()["product"].(string); ok && product != routerProduct {
+		conn.Close()
+		return nil, no("%s: answers as %s, not as a Fingerpost router: %s", at.addr, oneLine(product), homeHint)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -88,7 +99,7 @@ func (m *manager) failed(err error, within time.Duration) error {
 		case amqp.ErrCondUnauthorizedAccess, amqp.ErrCondNotAllowed:
 			return no("%s: management refused: %s: %s", m.at.addr, describe(remote), m.at.credentialHint())
 		case amqp.ErrCondNotFound:
-			return no("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)
+			return no("%s: has no %s: is it a Fingerpost router? (%s)", m.at.addr, managementNode, homeHint)
 		case amqp.ErrCondMessageSizeExceeded:
 			return no("%s: the request is too large: %s (load takes tables of any size)", m.at.addr, describe(remote))
 		}

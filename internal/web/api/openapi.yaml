@@ -339,6 +339,7 @@ components:
         dead-letter: *text
         dynamic-host: *flag
         encode: {type: string, enum: [none, percent], description: How captured text is written into the address.}
+        mode: {type: string, enum: [message, link, link-senders], description: "Whether the route forwards messages, passes links, or passes only the links of senders."}
         capabilities: *text
         durability: *text
         origin: *text
@@ -409,6 +410,19 @@ components:
             required: [pattern, address, result, used]
             additionalProperties: true
             properties: {pattern: *text, address: *text, result: *text, hop: *text, used: *flag, why: *text, problem: *text}
+        links:
+          description: What takes the links to the address. It is there if a link route matches, or a listener has a home.
+          type: object
+          required: [senders, receivers]
+          properties:
+            senders: &fate
+              type: object
+              required: [claim]
+              properties: {claim: {type: string, enum: [none, messages, link, fallback]}, pattern: *text, pick: *text, hops: *texts}
+            receivers: *fate
+            homes:
+              type: array
+              items: {type: object, required: [listener, name, hops], properties: {listener: *text, name: *text, hops: *texts}}
     Status:
       description: The other members are counters.
       type: object
