@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
@@ -24,81 +24,42 @@ const (
 	rabbitPatience = 3 * time.Minute
 
 	// rabbitPassword is the password of every user.
-	rabbitPassword = "s3cret"
+	rabbitPassword = brokers.Password
 )
 
-// rabbit is a RabbitMQ 4 broker on loopback, with the shovel plugin and no queues. Its users are:
-//
-//	carrot   all permissions in the virtual hosts / and t1
-//	evicted  all permissions in /; a test may close this user's connections
-//	reader   no write permission
-//	tenant   all permissions in t1, and none in /
+// rabbit is a RabbitMQ 4 broker on loopback. brokers.Rabbit lists its users.
 type rabbit struct {
 	*process // the Erlang VM
 
-	owner   *testing.T // the broker outlives a subtest that restarts it
-	install string     // the conda environment
-	dir     string
-	addr    string
-	env     []string
-	queues  int // how many were declared
+	owner  *testing.T // the broker outlives a subtest that restarts it
+	setup  *brokers.Rabbit
+	addr   string
+	queues int // how many were declared
 }
 
 // startRabbit starts the broker that $RABBITMQ names, by default the one that make broker installs.
 func startRabbit(t *testing.T) *rabbit {
 	t.Helper()
-	install, err := filepath.Abs(cmp.Or(os.Getenv("RABBITMQ"), filepath.Join("..", ".tools", "rabbitmq")))
-	if err != nil {
+	freePort := func() string { return portOf(ports.Reserve(t)) }
+	b := &rabbit{owner: t, addr: ports.Reserve(t)}
+	b.setup = &brokers.Rabbit{Dir: t.TempDir(), Addr: b.addr, MapperPort: freePort(), NodePort: freePort(), CtlPort: freePort()}
+	if err := b.setup.Prepare(); err != nil {
 		t.Fatal(err)
 	}
-	b := &rabbit{owner: t, install: install, dir: t.TempDir(), addr: ports.Reserve(t)}
-	if _, err := os.Stat(b.program("rabbitmq-server")); err != nil {
-		t.Fatalf("%v: make broker installs it, or set RABBITMQ to a conda environment that has it", err)
-	}
-	epmdPort, ctlPort := portOf(ports.Reserve(t)), portOf(ports.Reserve(t))
-	b.env = []string{
-		"PATH=" + filepath.Join(install, "bin") + ":" + os.Getenv("PATH"),
-		"HOME=" + b.dir,
-		"ERL_EPMD_PORT=" + epmdPort,
-		"ERL_FLAGS=-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
-		"RUNNING_UNDER_SYSTEMD=true", // The start script then becomes the VM, so signals reach it.
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none", // no busy waiting
-		"RABBITMQ_NODENAME=fingerpost@localhost",
-		"RABBITMQ_DIST_PORT=" + portOf(ports.Reserve(t)),
-		"RABBITMQ_CTL_DIST_PORT_MIN=" + ctlPort,
-		"RABBITMQ_CTL_DIST_PORT_MAX=" + ctlPort,
-		"RABBITMQ_CONF_ENV_FILE=/dev/null",
-		"RABBITMQ_CONFIG_FILE=" + b.path("rabbitmq.conf"),
-		"RABBITMQ_ADVANCED_CONFIG_FILE=" + b.path("advanced.config"),
-		"RABBITMQ_ENABLED_PLUGINS_FILE=" + b.path("plugins"),
-		"RABBITMQ_MNESIA_BASE=" + b.path("data"),
-		"RABBITMQ_LOG_BASE=" + b.path("log"),
-		"ERL_CRASH_DUMP=" + b.path("erl_crash.dump"),
-	}
-	writeTexts(t, b.dir, map[string]string{
-		"plugins":          "[rabbitmq_shovel].",
-		"definitions.json": rabbitDefinitions(t),
-		"rabbitmq.conf": "listeners.tcp.1 = " + b.addr + "\n" +
-			"distribution.listener.interface = 127.0.0.1\n" +
-			"load_definitions = " + b.path("definitions.json") + "\n" +
-			"log.console = false\nlog.file = " + b.path("rabbit.log") + "\nlog.file.level = warning\n",
-	})
 	t.Cleanup(func() {
 		if t.Failed() {
-			log, _ := os.ReadFile(b.path("rabbit.log"))
+			log, _ := os.ReadFile(b.setup.Log())
 			t.Logf("log of RabbitMQ:\n%s", log[max(0, len(log)-8<<10):])
 		}
 	})
-	// Left to itself, Erlang starts its port mapper as a daemon on all interfaces.
-	start(t, "epmd", filepath.Join(install, "bin", "epmd"), "-address", "127.0.0.1", "-port", epmdPort)
+	startCommand(t, "epmd", b.setup.Mapper())
 	b.run(t)
 	return b
 }
 
-func (b *rabbit) path(name string) string { return filepath.Join(b.dir, name) }
-
-func (b *rabbit) program(name string) string {
-	return filepath.Join(b.install, "lib", "rabbitmq", "sbin", name)
+func startCommand(t *testing.T, name string, command []string) *process {
+	t.Helper()
+	return start(t, name, command[0], command[1:]...)
 }
 
 func writeTexts(t *testing.T, dir string, files map[string]string) {
@@ -110,30 +71,10 @@ func writeTexts(t *testing.T, dir string, files map[string]string) {
 	}
 }
 
-func rabbitDefinitions(t *testing.T) string {
-	type object = map[string]any
-	user := func(name string) object { return object{"name": name, "password": rabbitPassword, "tags": ""} }
-	permit := func(user, vhost, write string) object {
-		return object{"user": user, "vhost": vhost, "configure": write, "write": write, "read": ".*"}
-	}
-	text, err := json.Marshal(object{
-		"vhosts": []object{{"name": "/"}, {"name": "t1"}},
-		"users":  []object{user("carrot"), user("evicted"), user("reader"), user("tenant")},
-		"permissions": []object{
-			permit("carrot", "/", ".*"), permit("carrot", "t1", ".*"), permit("evicted", "/", ".*"),
-			permit("reader", "/", ""), permit("tenant", "t1", ".*"),
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 // run starts the VM and waits until a client can log in.
 func (b *rabbit) run(t *testing.T) {
 	t.Helper()
-	b.process = start(b.owner, "rabbitmq", "/usr/bin/env", append(b.env, b.program("rabbitmq-server"))...)
+	b.process = startCommand(b.owner, "rabbitmq", b.setup.Server())
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(rabbitPatience); ; <-tick.C {
@@ -162,9 +103,8 @@ func (b *rabbit) shutDown(t *testing.T) {
 // ctl runs rabbitmqctl, which must succeed.
 func (b *rabbit) ctl(t *testing.T, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(within(t), b.program("rabbitmqctl"), args...)
-	cmd.Env = append(os.Environ(), b.env...)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	command := b.setup.Ctl(args...)
+	if out, err := exec.CommandContext(within(t), command[0], command[1:]...).CombinedOutput(); err != nil {
 		t.Fatalf("rabbitmqctl %q: %v\n%s", args, err, out)
 	}
 }

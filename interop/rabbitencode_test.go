@@ -5,6 +5,7 @@ package interop
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"testing"
 )
 
@@ -24,8 +25,8 @@ func rabbitEncodedKeys(t *testing.T, b *rabbit) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeTexts(t, b.dir, map[string]string{"bindings.json": string(definitions)})
-	b.ctl(t, "import_definitions", b.path("bindings.json"))
+	writeTexts(t, b.setup.Dir, map[string]string{"bindings.json": string(definitions)})
+	b.ctl(t, "import_definitions", filepath.Join(b.setup.Dir, "bindings.json"))
 
 	r := startBrokerRouter(t, fmt.Sprintf("o/* --> amqp://%s//exchanges/amq.direct/$1 ; encode=percent\n", b.addr), rabbitHop(b.addr, "carrot"))
 	anonymous := senderTo(t, r, "")

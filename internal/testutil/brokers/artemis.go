@@ -1,0 +1,52 @@
+package brokers
+
+import (
+	"embed"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+//go:embed artemis
+var artemisFiles embed.FS
+
+// Artemis is an ActiveMQ Artemis broker with one AMQP acceptor and no web console. Its settings are
+// in the directory artemis. User may do everything, except with the addresses below "secret.". The
+// broker creates no address below "missing.", and one below "small." is full with one message.
+type Artemis struct {
+	Dir  string // the instance: an empty directory
+	Addr string // HOST:PORT of the acceptor
+
+	// Optimize lets the JVM compile hot code fully, which tests do not run long enough to repay.
+	Optimize bool
+}
+
+// Prepare writes the broker's files, and returns the command that runs the distribution in $ARTEMIS.
+// The command can be run again after the broker has stopped.
+func (a Artemis) Prepare() (command []string, err error) {
+	home, err := Installed("ARTEMIS", "artemis")
+	if err != nil {
+		return nil, err
+	}
+	boot := filepath.Join(home, "lib", "artemis-boot.jar")
+	if _, err := os.Stat(boot); err != nil {
+		return nil, fmt.Errorf("%w: make broker installs it, or set ARTEMIS to an unpacked distribution", err)
+	}
+	files, err := fs.Sub(artemisFiles, "artemis")
+	if err != nil {
+		return nil, err
+	}
+	etc := filepath.Join(a.Dir, "etc")
+	if err := os.CopyFS(etc, files); err != nil {
+		return nil, err
+	}
+	command = []string{"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData"}
+	if !a.Optimize {
+		command = append(command, "-XX:TieredStopAtLevel=1")
+	}
+	return append(command,
+		"-Dacceptor="+a.Addr, "-Dartemis.home="+home, "-Dartemis.instance="+a.Dir, "-Djava.io.tmpdir="+a.Dir,
+		"-Djava.security.auth.login.config="+filepath.Join(etc, "login.config"),
+		"-cp", boot, "org.apache.activemq.artemis.boot.Artemis", "run"), nil
+}

@@ -1,0 +1,106 @@
+package brokers
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+)
+
+// Rabbit is a RabbitMQ 4 broker with the shovel plugin and no queues. Its users are:
+//
+//	carrot   all permissions in the virtual hosts / and t1
+//	evicted  all permissions in /; a test may close this user's connections
+//	reader   no write permission
+//	tenant   all permissions in t1, and none in /
+type Rabbit struct {
+	Dir  string // for its files: an empty directory
+	Addr string // HOST:PORT of the AMQP listener
+
+	MapperPort, NodePort, CtlPort string // free ports for Erlang's distribution
+
+	install string // the conda environment; set by Prepare
+}
+
+// Prepare finds the broker in $RABBITMQ and writes its files. Then run Mapper, and then Server.
+func (r *Rabbit) Prepare() (err error) {
+	if r.install, err = Installed("RABBITMQ", "rabbitmq"); err != nil {
+		return err
+	}
+	if _, err := os.Stat(r.program("rabbitmq-server")); err != nil {
+		return fmt.Errorf("%w: make broker installs it, or set RABBITMQ to a conda environment that has it", err)
+	}
+	definitions, err := rabbitDefinitions()
+	if err != nil {
+		return err
+	}
+	return writeFiles(r.Dir, map[string]string{
+		"plugins":          "[rabbitmq_shovel].",
+		"definitions.json": string(definitions),
+		"rabbitmq.conf": "listeners.tcp.1 = " + r.Addr + "\n" +
+			"distribution.listener.interface = 127.0.0.1\n" +
+			"load_definitions = " + r.path("definitions.json") + "\n" +
+			"log.console = false\nlog.file = " + r.Log() + "\nlog.file.level = warning\n",
+	})
+}
+
+// Mapper returns the command that runs Erlang's port mapper. Left to itself, Erlang would start one
+// as a daemon on all interfaces.
+func (r *Rabbit) Mapper() []string {
+	return []string{filepath.Join(r.install, "bin", "epmd"), "-address", "127.0.0.1", "-port", r.MapperPort}
+}
+
+// Server returns the command that runs the broker.
+func (r *Rabbit) Server() []string { return r.command("rabbitmq-server") }
+
+// Ctl returns a command that runs rabbitmqctl.
+func (r *Rabbit) Ctl(args ...string) []string { return append(r.command("rabbitmqctl"), args...) }
+
+// Log returns the path of the broker's log.
+func (r *Rabbit) Log() string { return r.path("rabbit.log") }
+
+func (r *Rabbit) command(program string) []string {
+	return []string{
+		"/usr/bin/env",
+		"PATH=" + filepath.Join(r.install, "bin") + ":" + os.Getenv("PATH"),
+		"HOME=" + r.Dir,
+		"ERL_EPMD_PORT=" + r.MapperPort,
+		"ERL_FLAGS=-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
+		"RUNNING_UNDER_SYSTEMD=true", // The start script then becomes the VM, so signals reach it.
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none", // no busy waiting
+		"RABBITMQ_NODENAME=fingerpost@localhost",
+		"RABBITMQ_DIST_PORT=" + r.NodePort,
+		"RABBITMQ_CTL_DIST_PORT_MIN=" + r.CtlPort,
+		"RABBITMQ_CTL_DIST_PORT_MAX=" + r.CtlPort,
+		"RABBITMQ_CONF_ENV_FILE=/dev/null",
+		"RABBITMQ_CONFIG_FILE=" + r.path("rabbitmq.conf"),
+		"RABBITMQ_ADVANCED_CONFIG_FILE=" + r.path("advanced.config"),
+		"RABBITMQ_ENABLED_PLUGINS_FILE=" + r.path("plugins"),
+		"RABBITMQ_MNESIA_BASE=" + r.path("data"),
+		"RABBITMQ_LOG_BASE=" + r.path("log"),
+		"ERL_CRASH_DUMP=" + r.path("erl_crash.dump"),
+		r.program(program),
+	}
+}
+
+func (r *Rabbit) path(name string) string { return filepath.Join(r.Dir, name) }
+
+func (r *Rabbit) program(name string) string {
+	return filepath.Join(r.install, "lib", "rabbitmq", "sbin", name)
+}
+
+func rabbitDefinitions() ([]byte, error) {
+	type object = map[string]any
+	user := func(name string) object { return object{"name": name, "password": Password, "tags": ""} }
+	permit := func(user, vhost, write string) object {
+		return object{"user": user, "vhost": vhost, "configure": write, "write": write, "read": ".*"}
+	}
+	return json.Marshal(object{
+		"vhosts": []object{{"name": "/"}, {"name": "t1"}},
+		"users":  []object{user(User), user("evicted"), user("reader"), user("tenant")},
+		"permissions": []object{
+			permit(User, "/", ".*"), permit(User, "t1", ".*"), permit("evicted", "/", ".*"),
+			permit("reader", "/", ""), permit("tenant", "t1", ".*"),
+		},
+	})
+}
