@@ -13,13 +13,17 @@ BENCH       ?= .
 RELEASE     ?= bf1e2c25
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
+ARTEMIS     ?= $(CURDIR)/.tools/artemis
+JMS         ?= $(CURDIR)/.tools/jms
 
-export PYTHON RABBITMQ
+export PYTHON RABBITMQ ARTEMIS JMS
 
 # go test, with the summary line "N passed, M failed" at the end. By default the race detector sleeps for a second at each exit.
 SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="atexit_sleep_ms=0 $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
 
 HARNESS = go run -C bench .
+
+MAVEN = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn -q -B -f testdata/jms/pom.xml
 
 # Builds the programs of commit RELEASE in $$release, a temporary directory that is removed when the recipe line ends.
 BUILD_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && git archive $(RELEASE) | tar -x -C "$$release" && \
@@ -31,7 +35,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: console-tools console-libs lint-console
+.PHONY: console-tools console-libs lint-console lint-clients java jms artemis
 .PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
@@ -105,7 +109,7 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 		done; \
 	done
 
-lint: lint-console ## gofmt, go vet (the programs also for Windows and macOS), staticcheck, and lint-console
+lint: lint-console lint-clients ## gofmt, go vet (the programs also for Windows and macOS), staticcheck, lint-console and lint-clients
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 	go vet -tags heavy,soak,mutants ./...
@@ -116,6 +120,12 @@ lint: lint-console ## gofmt, go vet (the programs also for Windows and macOS), s
 	go vet -C bench ./...
 	go test -C bench -vet=off ./...
 	go run -C bench $(STATICCHECK) ./...
+
+lint-clients: jms ## the client programs of "make interop": javac's warnings, go vet and staticcheck
+	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \
+		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -cp "$(JMS)/*" -d "$$classes" testdata/jms/*.java
+	go vet -C testdata/sdk ./...
+	go run -C testdata/sdk $(STATICCHECK) ./...
 
 lint-console: console-tools ## the console's linter and type checker, and whether its libraries are those of the lock file
 	$(CONSOLE)/node_modules/.bin/biome ci --error-on-warnings
@@ -153,9 +163,9 @@ parts:
 	@$(PYTHON) -c 'import proton, cbor2, websockets, cryptography'
 	@node --version >/dev/null
 
-# What "make interop" needs beside that: RabbitMQ, NATS and a browser. They are installed and not started; the tests start their own.
-# RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. The others come from Debian.
-broker:
+# What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS and a browser. They are installed and not started; the tests
+# start their own. RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. NATS and the browser come from Debian.
+broker: artemis jms
 	@if [ ! -e "$(RABBITMQ)" ]; then \
 		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
 		micromamba create -q -y -p "$(RABBITMQ)" --override-channels -c conda-forge 'rabbitmq-server>=4.2,<5'; \
@@ -170,5 +180,29 @@ broker:
 	fi
 	@command -v nats-server >/dev/null
 	@command -v chromium >/dev/null
+
+# ActiveMQ Artemis comes from Maven Central into $(ARTEMIS), unless that directory exists.
+artemis: java
+	@if [ ! -e "$(ARTEMIS)" ]; then \
+		mkdir -p "$(dir $(ARTEMIS))"; download=$$(mktemp -d "$(ARTEMIS).XXXXXX"); trap 'rm -rf "$$download"' EXIT; \
+		$(MAVEN) dependency:copy@artemis -DoutputDirectory="$$download"; \
+		tar -xzf "$$download"/*.tar.gz -C "$$download"; \
+		mv "$$download"/*/ "$(ARTEMIS)"; \
+	fi
+	@test -f "$(ARTEMIS)/lib/artemis-boot.jar" || { echo "$(ARTEMIS) has no lib/artemis-boot.jar: set ARTEMIS to an unpacked distribution of ActiveMQ Artemis, or to a directory that does not exist yet" >&2; exit 1; }
+
+# The jars of Qpid JMS and Spring come from Maven Central into $(JMS). They are replaced when the pom changes, unless somebody else put them there.
+jms: java
+	@if [ -f "$(JMS)/.installed" ] && ! cmp -s testdata/jms/pom.xml "$(JMS)/.installed"; then rm -r "$(JMS)"; fi
+	@if [ ! -e "$(JMS)" ]; then \
+		mkdir -p "$(dir $(JMS))"; download=$$(mktemp -d "$(JMS).XXXXXX"); trap 'rm -rf "$$download"' EXIT; \
+		$(MAVEN) dependency:copy-dependencies -DoutputDirectory="$$download"; \
+		cp testdata/jms/pom.xml "$$download/.installed"; \
+		mv "$$download" "$(JMS)"; \
+	fi
+
+java:
+	@{ command -v javac && command -v mvn; } >/dev/null || \
+		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends default-jdk-headless maven; }
 
 include packaging/packages.mk

@@ -1,0 +1,113 @@
+//go:build heavy
+
+package interop
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+)
+
+// artemis is an ActiveMQ Artemis broker on loopback. brokers.Artemis describes its settings.
+type artemis struct {
+	*process // the JVM
+
+	owner   *testing.T // the broker outlives a subtest that restarts it
+	addr    string
+	command []string
+}
+
+// startArtemis starts the broker that $ARTEMIS names, by default the one that make broker installs.
+func startArtemis(t *testing.T) *artemis {
+	t.Helper()
+	b := &artemis{owner: t, addr: ports.Reserve(t)}
+	var err error
+	if b.command, err = (brokers.Artemis{Dir: t.TempDir(), Addr: b.addr}).Prepare(); err != nil {
+		t.Fatal(err)
+	}
+	b.run(t)
+	return b
+}
+
+// run starts the JVM and waits until a client can log in.
+func (b *artemis) run(t *testing.T) {
+	t.Helper()
+	b.process = startCommand(b.owner, "artemis", b.command)
+	tick := time.NewTicker(200 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(2 * patience); ; <-tick.C {
+		conn, err := b.dial(t)
+		if err == nil {
+			conn.Close()
+			return
+		}
+		if isDone(b.ended) || time.Now().After(deadline) {
+			t.Fatalf("Artemis does not start: %v\n%s", err, b.log)
+		}
+	}
+}
+
+func (b *artemis) dial(t *testing.T) (*amqp.Conn, error) {
+	return amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(brokers.User, brokers.Password)})
+}
+
+// session connects straight to the broker until the test ends.
+func (b *artemis) session(t *testing.T) *amqp.Session {
+	t.Helper()
+	conn, err := b.dial(t)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	s, err := conn.NewSession(within(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// artemisQueue reads the counters of a queue from the broker's management address.
+type artemisQueue struct {
+	name     string
+	requests *amqp.Sender
+	replies  *amqp.Receiver
+}
+
+func (b *artemis) queue(t *testing.T, name string) *artemisQueue {
+	t.Helper()
+	session := b.session(t)
+	replies, err := session.NewReceiver(within(t), "", &amqp.ReceiverOptions{DynamicAddress: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &artemisQueue{name: name, requests: attachSender(t, session, "activemq.management"), replies: replies}
+}
+
+// length returns the number of messages in the queue, including unsettled ones.
+func (q *artemisQueue) length(t *testing.T) int { t.Helper(); return q.counter(t, "messageCount") }
+
+func (q *artemisQueue) consumers(t *testing.T) int { t.Helper(); return q.counter(t, "consumerCount") }
+
+func (q *artemisQueue) counter(t *testing.T, attribute string) int {
+	t.Helper()
+	request := &amqp.Message{
+		Value:                 "[]",
+		Properties:            &amqp.MessageProperties{ReplyTo: new(q.replies.Address())},
+		ApplicationProperties: map[string]any{"_AMQ_ResourceName": "queue." + q.name, "_AMQ_Attribute": attribute},
+	}
+	if err := q.requests.Send(within(t), request, nil); err != nil {
+		t.Fatal(err)
+	}
+	reply := acceptNext(t, q.replies)
+	text, _ := reply.Value.(string)
+	var values []int
+	if err := json.Unmarshal([]byte(text), &values); err != nil || len(values) != 1 {
+		t.Fatalf("%s of the queue %s: got %v", attribute, q.name, reply.Value)
+	}
+	return values[0]
+}

@@ -1,0 +1,118 @@
+//go:build heavy
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+)
+
+// An application must not be able to tell a link route from its broker. Each test of this file runs
+// the cases of a client program, and requires the same recorded answers on every way to the broker.
+
+func TestUnchangedQpidJMS(t *testing.T) {
+	java := compileJMS(t)
+	onEveryWay(t, "jms/cases.txt", func(t *testing.T) string { return startArtemis(t).addr }, func(addr string) []string {
+		return append(java, "Cases", "amqp://"+addr, brokers.User, brokers.Password)
+	})
+}
+
+func TestUnchangedRabbitMQClient(t *testing.T) {
+	sdk, b := buildSDK(t), startRabbit(t)
+	onEveryWay(t, "sdk/rabbitmq.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
+		return []string{sdk, "rabbitmq", addr, brokers.User, brokers.Password}
+	})
+}
+
+func TestUnchangedServiceBusSDK(t *testing.T) {
+	sdk := buildSDK(t)
+	onEveryWay(t, "sdk/servicebus.txt", startServiceBus, func(addr string) []string {
+		return []string{sdk, "servicebus", addr, "policy", brokers.Password}
+	})
+}
+
+// onEveryWay runs the cases of a file in testdata. broker returns the address of a broker on which
+// they have left no trace, and client the command of a program that connects to addr.
+func onEveryWay(t *testing.T, file string, broker func(*testing.T) string, client func(addr string) []string) {
+	t.Run("direct", func(t *testing.T) { runCases(t, file, client(broker(t))) })
+}
+
+// runCases asks a program for each case of a file, whose lines read "name: answer".
+func runCases(t *testing.T, file string, command []string) {
+	text, err := os.ReadFile(filepath.Join("..", "testdata", file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var p *process
+	for line := range strings.Lines(string(text)) {
+		name, want, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		if p == nil || isDone(p.ended) {
+			p = startCommand(t, "client", command)
+		}
+		t.Run(name, func(t *testing.T) {
+			if got := strings.TrimSpace(p.ask(t, name)); got != want {
+				t.Errorf("\n got %s\nwant %s", got, want)
+			}
+		})
+	}
+}
+
+// ask writes a line to the program and returns the line that it answers with. It kills a program
+// that does not answer.
+func (p *process) ask(t *testing.T, request string) string {
+	t.Helper()
+	fmt.Fprintln(p.stdin, request)
+	select {
+	case answer, ok := <-p.lines:
+		if ok {
+			return answer
+		}
+	case <-time.After(patience):
+	}
+	p.kill()
+	t.Fatalf("%s has not answered %q: %v", p.name, request, p.err)
+	return ""
+}
+
+// compileJMS compiles the programs of testdata/jms with the jars in $JMS. It returns a command that
+// lacks only the class and its arguments.
+func compileJMS(t *testing.T) []string {
+	t.Helper()
+	jars, err := brokers.Installed("JMS", "jms")
+	if err == nil {
+		_, err = os.Stat(jars)
+	}
+	if err != nil {
+		t.Fatalf("%v: make broker installs it, or set JMS to a directory with the jars of testdata/jms/pom.xml", err)
+	}
+	classes := t.TempDir()
+	path := classes + ":" + filepath.Join(jars, "*")
+	compileIn(t, "jms", "javac", "-J-XX:TieredStopAtLevel=1", "-cp", path, "-d", classes, "Cases.java", "Numbers.java")
+	return []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1",
+		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", path}
+}
+
+// buildSDK builds testdata/sdk and returns the program's path.
+func buildSDK(t *testing.T) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "sdk")
+	compileIn(t, "sdk", "go", "build", "-o", program, ".")
+	return program
+}
+
+// compileIn runs a compiler in a directory of testdata.
+func compileIn(t *testing.T, dir, compiler string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), compiler, args...)
+	cmd.Dir = filepath.Join("..", "testdata", dir)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build testdata/%s: %v\n%s", dir, err, out)
+	}
+}
