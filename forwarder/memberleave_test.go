@@ -21,12 +21,10 @@ func TestAMessageWaitsForAMemberThatShutsDownOnlyUntilItsTimeout(t *testing.T) {
 			held := busy.message(0)
 			go b.stop(time.Minute)
 			pass(100 * time.Millisecond)
-			second := s.put(body("topic:busy", 2), false)
-			if pass(2 * time.Second); second.answers != 0 {
-				t.Fatalf("the message has ended %s before its timeout", second)
-			}
-			if pass(1500 * time.Millisecond); second.answers == 0 || s.outcome(second) != want || busy.arrived() != 1 {
-				t.Errorf("the message is %s, with %d deliveries and %d dead letters", second, busy.arrived(), dead.arrived())
+			sentAt := time.Now()
+			got := s.outcome(s.put(body("topic:busy", 2), false))
+			if took := time.Since(sentAt); got != want || took.Truncate(time.Second) != 3*time.Second || busy.arrived() != 1 {
+				t.Errorf("got %s after %v, with %d deliveries and %d dead letters", got, took, busy.arrived(), dead.arrived())
 			}
 			busy.accept(held)
 			pass(time.Second)
