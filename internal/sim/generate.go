@@ -37,7 +37,8 @@ func Generate(seed uint64) Scenario {
 	actions := []func(){g.send, g.send, g.send}
 	for _, action := range []func(){
 		g.route, g.unroute, g.drain, g.receiver, g.sender, g.source, g.unsource,
-		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.outage, g.rejection, g.cut, g.silence,
+		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.cut, g.silence,
+		g.outage, g.rejection, g.withdrawal,
 	} {
 		if g.Float64() < g.share {
 			actions = append(actions, action)
@@ -297,6 +298,17 @@ func (g *generator) rejection() {
 	g.add("answer", r[1], string(oneOf(g, reject, mimic)), "n=4")
 	g.add("fill", broker, "in3", "to="+r[3])
 	g.add("wait 1100ms")
+}
+
+// withdrawal ends the link of a source while its messages wait for a receiver's credit.
+func (g *generator) withdrawal() {
+	node, address := g.entrance()
+	broker, slow := oneOf(g, g.brokers...), name(&g.receivers, "r")
+	g.add("receiver", slow, node, address, g.maybe("share"), "credit=1 delay=400ms")
+	g.add("source", node, broker, "in5", "to="+address)
+	g.add("fill", broker, "in5", "n=6")
+	g.add("wait 200ms")
+	g.add(oneOf(g, "unsource "+node+" "+broker+" in5", "kill "+broker+" for=2100ms", "detach "+broker))
 }
 
 // lateReceiver pauses a source under a wildcard route, which has served another address before. The
