@@ -21,6 +21,7 @@ type Core struct {
 
 	batches sync.Pool // of *batch
 	recent  atomic.Pointer[func() []SeenAddress]
+	moves   atomic.Pointer[LinkPreview]
 	traces  Traces
 
 	mu        sync.Mutex // guards what follows; a leaf

@@ -161,6 +161,9 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 	for _, c := range []*cobra.Command{deletePattern, clearAll} {
 		c.Flags().Bool("dry-run", false, "show what would be deleted, and change nothing")
 	}
+	for _, c := range []*cobra.Command{add, insert, set, replace, replaceAll, del} {
+		c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
+	}
 
 	return []*cobra.Command{add, insert, set, replace, replaceAll, del, deletePattern, clearAll}
 }

@@ -15,6 +15,7 @@ type preview struct {
 	Seen          int             `json:"seen"`             // the recent addresses that were examined
 	Rerouted      []reroute       `json:"rerouted"`
 	ReroutedTotal int             `json:"reroutedTotal"`
+	MovingLinks   int             `json:"movingLinks,omitempty"` // the passed links that would move
 }
 
 // reroute is a recently seen address that would go elsewhere.
@@ -39,6 +40,7 @@ func readPreview(answer map[string]any) (*preview, error) {
 		return list
 	}
 	x.Match, x.SeenBy = texts(answer["match"]), stringOf(answer, "seenBy")
+	x.MovingLinks = int(wholeOr(answer["movingLinks"], 0))
 	for _, v := range plainList(answer["rerouted"]) {
 		m, _ := v.(map[string]any)
 		at, _ := m["lastSeen"].(time.Time)
@@ -56,6 +58,11 @@ func (x *preview) draw(p *printer, changed int) {
 	}
 	if more := changed - len(x.Diff); more > 0 {
 		p.line(fmt.Sprintf("and %d more", more))
+	}
+	if x.MovingLinks > 0 && x.SeenBy != "" {
+		p.line(plural(x.MovingLinks, "link") + " would move at the member " + cell(x.SeenBy))
+	} else if x.MovingLinks > 0 {
+		p.line(plural(x.MovingLinks, "link") + " would move")
 	}
 	if x.SeenBy != "" {
 		p.line("recently seen addresses cover only the member " + cell(x.SeenBy) + ", and not the rest of the cluster")

@@ -46,6 +46,24 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 	}
 }
 
+func TestADryRunOfAVerbSaysHowManyLinksWouldMove(t *testing.T) {
+	t.Parallel()
+	router := newCoreCaller(t, admin.RoleAdmin)
+	admin.SetLinkPreview(router.core, func(after *routetable.Snapshot) (int, []string) {
+		if _, claim := after.LookupLink("q", false); claim != routetable.ClaimLink {
+			return 0, nil
+		}
+		return 2, []string{"a backlog stays behind"}
+	})
+	got := runOn(router, "", "add", "q", "amqp://b", "--mode", "link", "--dry-run")
+	if want := "warning: a backlog stays behind\n+ q --> amqp://b ; mode=link\n2 links would move\ndry run: 1 added\n"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := runOn(router, "", "add", "q", "amqp://b", "--dry-run"); strings.Contains(got, "would move") || !strings.Contains(got, "dry run: 1 added") {
+		t.Errorf("a message route: %q", got)
+	}
+}
+
 // unusedLog stands for the log of a cluster, to which a dry run proposes nothing.
 type unusedLog struct{ admin.Log }
 

@@ -382,6 +382,7 @@ components:
         seenBy: {type: string, description: "In a cluster, the member whose recently seen addresses were examined."}
         seen: {type: integer, description: The recently seen addresses that were examined.}
         reroutedTotal: {type: integer, description: Those that would go elsewhere.}
+        movingLinks: {type: integer, description: "The passed links that would move, if there are any. warnings says what a move could not carry."}
         rerouted:
           type: array
           description: The latest 1000 of them. before and after list hops, and are empty for an address that is unrouted.
