@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ func (e entity) number(name string) float64 { return float64(wholeOr(e[name], 0)
 type view struct {
 	verb, kind, short string
 	columns           []viewColumn
+	sparse            []string // attributes whose columns are left out while no entity has a value for them
 	keeps             func(e entity) bool
 	limit             int // 0 is none
 }
@@ -66,8 +68,11 @@ func linksCommand(r *run) *cobra.Command {
 		verb: "links", kind: "link", short: "list the links of the router's connections",
 		columns: []viewColumn{
 			{"CONNECTION", "connection", false}, {"CLASS", "class", false}, {"ADDRESS", "address", false}, {"CREDIT", "credit", false},
-			{"IN-FLIGHT", "inFlight", false}, {"MESSAGES", "messages", false}, {"LIMITED", "limited", false}, {"NAME", "name", false}, {"CONTAINER", "container", true},
+			{"IN-FLIGHT", "inFlight", false}, {"MESSAGES", "messages", false}, {"LIMITED", "limited", false},
+			{"STATE", "state", false}, {"HOP", "hop", false}, {"REMOTE", "remote", false}, {"MOVING-TO", "movingTo", false},
+			{"NAME", "name", false}, {"CONTAINER", "container", true}, {"REASON", "reason", false},
 		},
+		sparse: []string{"state", "hop", "remote", "movingTo", "reason"},
 	}
 	var class, connection, address string
 	c := r.viewCommand(v)
@@ -85,9 +90,12 @@ func hopsCommand(r *run) *cobra.Command {
 	return r.viewCommand(&view{
 		verb: "hops", kind: "hop", short: "list the brokers and routers that this router connects to",
 		columns: []viewColumn{
-			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false}, {"WAITING", "waiting", false}, {"COPIES", "copies", false},
+			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false},
+			{"PASSED-LINKS", "passedLinks", false}, {"PASSED-CONNECTIONS", "passedConnections", false},
+			{"WAITING", "waiting", false}, {"COPIES", "copies", false},
 			{"BLOCKED", "blocked", false}, {"REASON", "reason", false}, {"NODE-ID", "nodeId", true},
 		},
+		sparse: []string{"passedLinks", "passedConnections"},
 	})
 }
 
@@ -151,19 +159,19 @@ func (v *view) draw(p *printer, list []entity) {
 		p.line("none")
 		return
 	}
+	columns := slices.DeleteFunc(slices.Clone(v.columns), func(c viewColumn) bool {
+		hasValue := func(e entity) bool { return e.text(c.attribute) != "" && e.text(c.attribute) != "0" }
+		return c.wide && !p.wide || slices.Contains(v.sparse, c.attribute) && !slices.ContainsFunc(list, hasValue)
+	})
 	var heads []string
-	for _, c := range v.columns {
-		if p.wide || !c.wide {
-			heads = append(heads, c.head)
-		}
+	for _, c := range columns {
+		heads = append(heads, c.head)
 	}
 	p.columns(heads...)
 	for _, e := range list {
 		var cells []string
-		for _, c := range v.columns {
-			if p.wide || !c.wide {
-				cells = append(cells, attributeCell(e, c.attribute))
-			}
+		for _, c := range columns {
+			cells = append(cells, attributeCell(e, c.attribute))
 		}
 		p.columns(cells...)
 	}

@@ -102,6 +102,7 @@ export function Review({ proposal, onCancel, onDone }) {
             ${diffView({ ...preview, rows: preview.diff, total: preview.added + preview.removed + preview.updated })}
             ${preview.note && html`<p class="soft">${preview.note}</p>`}
             <h3>Traffic</h3>
+            ${preview.movingLinks && html`<p>${plural(preview.movingLinks, "link")} would move.</p>`}
             ${reroutedView(preview)}
             ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`
           : !error && html`<p class="soft">Working out what would change…</p>`

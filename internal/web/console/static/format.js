@@ -74,9 +74,9 @@ export function backlog(queue) {
 
 /** @type {[Tone, string[]][]} */
 const TONES = [
-  ["ok", ["ok", "connected", "running", "accepted"]],
+  ["ok", ["ok", "connected", "running", "accepted", "attached"]],
   ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
-  ["warning", ["joining", "removed"]],
+  ["warning", ["joining", "removed", "attaching", "moving"]],
   ["error", ["unreachable", "no-quorum", "diverged", "stalled", "blocked"]],
   ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
 ];

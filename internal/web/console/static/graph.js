@@ -101,7 +101,9 @@ class Builder {
   addLinks() {
     for (const l of this.t.amqp) {
       const [rate, label] = [this.rate(`link ${l.link}`), l.container || l.link];
-      if (l.outbound) {
+      if (l.state) {
+        this.addPassedLink(l, label, rate);
+      } else if (l.outbound) {
         const node = this.node(RECEIVERS, `receiver ${l.link}`, label, ["receiver", ...backlog(l.outbound)], toneOfQueue(l.outbound));
         const name = this.name(l.address);
         node.rate = rate;
@@ -115,13 +117,34 @@ class Builder {
     }
   }
 
+  /**
+   * Draws a passed link in the direction of its messages: between the client and its broker, through its address.
+   * @param {Topology["amqp"][number]} l @param {string} label @param {number} rate
+   */
+  addPassedLink(l, label, rate) {
+    const isSender = l.class === "passed-sender";
+    const [role, state, hop] = [isSender ? "passed sender" : "passed receiver", l.state ?? "", l.hop ?? ""];
+    const notes = [role, state === "attached" ? "" : state, l.movingTo ? `to ${l.movingTo}` : "", l.reason ?? ""];
+    const client = this.node(isSender ? SENDERS : RECEIVERS, `${role} ${label} ${notes.join()}`, label, notes, toneOf(state));
+    const name = this.name(l.address || "(no address)");
+    client.rate += rate;
+    this.connect(isSender ? client : name, isSender ? name : client, rate);
+    // The edge of a link route shows where the senders of its pattern lead.
+    const isDrawn = isSender && this.t.routes.some((r) => r.mode && r.pattern === l.address && r.hop === hop);
+    if (!hop || isDrawn) return;
+    const broker = isSender ? this.destination({ address: hop, hop }) : this.node(SENDERS, hop, hop, ["broker"], "ok");
+    broker.rate += rate;
+    name.rate += rate;
+    this.connect(isSender ? name : broker, isSender ? broker : name, rate);
+  }
+
   /** @param {number} column @param {Topology["peers"][number]} p */
   peer(column, p) {
     const notes = [`${p.class} ${p.remote ?? ""}`.trim(), p.connected ? "" : "away", p.waiting ? `${count(p.waiting)} waiting` : ""];
     return this.node(column, p.hop, p.name, notes, !p.connected ? "error" : p.slow ? "warning" : "ok");
   }
 
-  /** @param {Topology["routes"][number]} route */
+  /** @param {{ address: string, hop?: string }} route */
   destination({ address, hop: hopName }) {
     const peer = this.t.peers.find((p) => p.hop === address);
     const hop = this.t.hops.find((h) => h.hop === hopName);

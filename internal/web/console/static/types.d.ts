@@ -30,7 +30,7 @@ interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: 
 
 interface Change {
   revision: number; added: number; removed: number; updated: number; note: string; warnings: string[]; objects?: ObjectChange[];
-  diff: Difference[]; match?: string[]; seen: number; seenBy?: string; reroutedTotal: number;
+  diff: Difference[]; match?: string[]; seen: number; seenBy?: string; reroutedTotal: number; movingLinks?: number;
   rerouted: { address: string; lastSeen: string; before: string[]; after: string[] }[];
 }
 
@@ -48,11 +48,16 @@ interface Revision {
 
 interface Match {
   pattern: string; address: string; result: string; hop?: string; pick: string; used: boolean; chosen?: boolean;
-  optional: boolean; fallback: boolean; why?: string; problem?: string; nowhere?: string; selector?: string; when?: string;
+  optional: boolean; fallback: boolean; why?: string; problem?: string; nowhere?: string; selector?: string; when?: string; mode?: string;
   /** The console adds what the name leads to, if the route leads to a name. */
   inner?: Explanation;
 }
-interface Explanation { address: string; matches: Match[]; hops: string[]; near?: string[]; drained?: string[]; emptied?: { pattern: string; revision: number } }
+interface LinkFate { claim: "none" | "messages" | "link" | "fallback"; hops?: string[] }
+interface LinkExplanation { senders: LinkFate; receivers: LinkFate; homes?: { listener: string; name: string; hops: string[] }[] }
+interface Explanation {
+  address: string; matches: Match[]; hops: string[]; near?: string[]; drained?: string[]; emptied?: { pattern: string; revision: number };
+  links?: LinkExplanation;
+}
 
 interface Outcome { outcome: string; condition?: string; description?: string; ms: number }
 
@@ -62,7 +67,7 @@ interface Traced {
 }
 
 interface Entity { name: string; identity: string }
-interface Hop extends Entity { state: string; blocked: boolean; reason: string; links: number; waiting: number; copies: number }
+interface Hop extends Entity { state: string; blocked: boolean; reason: string; links: number; passedLinks?: number; waiting: number; copies: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
   received: number; inFlight: number; held: number;
@@ -70,7 +75,11 @@ interface Source extends Entity {
 interface Connection extends Entity {
   class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;
 }
-interface Link extends Entity { connection: number; container: string; class: string; address: string; credit: number; inFlight: number; messages: number }
+/** Where a passed link leads. Other links have none of this. */
+interface Passage { hop?: string; remote?: string; state?: string; movingTo?: string; reason?: string }
+interface Link extends Entity, Passage {
+  connection: number; container: string; class: string; address: string; credit: number; inFlight: number; messages: number;
+}
 interface Peer extends Entity { class: string; state: string; remote: string; waiting: number }
 interface Unrouted extends Entity { address: string; reason: string; count: number; last: string }
 interface Member extends Entity { state: string; revision: number; checksum: string; advertise: string; reason: string; warning: string; self: boolean; lag: number; connected?: string[] | null; disconnected?: string[] | null; logSurvives?: number | null; chunksSurvive?: number | null }
@@ -84,10 +93,10 @@ interface Topology {
   components: (Subscriber & { name: string; health: string; connected: boolean })[];
   links: (Subscriber & { router: string })[];
   connector: { requests: string[]; responses: string[]; shareable: string[] };
-  amqp: { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; outbound?: Outbound }[];
+  amqp: (Passage & { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; outbound?: Outbound })[];
   peers: { hop: string; class: string; name: string; remote?: string; connected: boolean; waiting: number; slow: boolean }[];
   hops: { hop: string; state: string; blocked: boolean; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
-  routes: { pattern: string; address: string; pick: string; hop?: string; matched: number; copied: number }[];
+  routes: { pattern: string; address: string; pick: string; mode?: string; hop?: string; matched: number; copied: number }[];
   shared: { type: string; direction: string }[];
   unrouted: { type: string; direction: string; state: string; drops: number; lastDrop: string }[];
   unroutedAddresses: { address: string; state: string; drops: number; lastDrop: string }[];

@@ -1,7 +1,15 @@
 import { request, url } from "../api.js";
 import { ago, count, rate } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
-import { actions, code, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+import { actions, chip, code, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+
+/** @param {Link} link */
+function passageView({ hop, remote, state, movingTo, reason }) {
+  if (!state) return "";
+  return html`
+    <div>${hop && code(hop)} ${remote && code(remote)} ${chip(state)} ${movingTo && html`to ${code(movingTo)}`}</div>
+    ${reason && soft(reason)}`;
+}
 
 /** @param {PageProps} props */
 export function Connections({ can }) {
@@ -12,6 +20,8 @@ export function Connections({ can }) {
   const rates = useRates(connections.at, () => connections.data?.map((c) => [c.identity, c.received + c.sent]) ?? []);
   const linkRates = useRates(links.at, () => links.data?.map((l) => [l.identity, l.messages]) ?? []);
   const { ask, dialog } = useQuestion();
+  /** @type {import("../ui.js").Column<Link>[]} */
+  const passedTo = links.data?.some((l) => l.state) ? [["Passed to", passageView, "wide"]] : [];
   const close = (/** @type {Connection} */ c) =>
     ask({
       title: `Close connection ${c.name}?`,
@@ -39,6 +49,7 @@ export function Connections({ can }) {
         ["Client", (l) => html`${l.container} ${soft(`#${l.connection}`)}`, "wide"],
         ["Class", (l) => l.class],
         ["Address", (l) => l.address && code(l.address), "wide"],
+        ...passedTo,
         ["Rate", (l) => rate(linkRates.get(l.identity)), "number"],
         ["Messages", (l) => count(l.messages), "number"],
         ["Credit", (l) => count(l.credit), "number"],

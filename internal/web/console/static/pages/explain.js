@@ -45,7 +45,7 @@ function branches(explanation, hops) {
     return html`
       <li class=${isLit ? "lit" : ""}>
         <div class="step ${isLit ? "lit" : ""}">
-          <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${pick && chip(pick)}</div>
+          <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${pick && chip(pick)}${m.mode && chip(m.mode)}</div>
           ${remark && html`<p class="soft">${remark}</p>`}
         </div>
         ${m.inner ? branches(m.inner, hops) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, explanation, hops)}</li></ul>`}
@@ -64,6 +64,31 @@ function branches(explanation, hops) {
         </div></li>`
       }
     </ul>`;
+}
+
+/** @param {string[]} hops of which a link takes one */
+const alternatives = (hops) => hops.map((hop, i) => html`${i > 0 && " or "}${code(hop)}`);
+
+/** @param {LinkExplanation} links */
+function linksView({ senders, receivers, homes = [] }) {
+  const fate = (/** @type {string} */ who, /** @type {LinkFate} */ { claim, hops = [] }) => {
+    const text = {
+      link: "links are passed to",
+      fallback: "no route claims them; a fallback passes links to",
+      messages: "the router takes their messages, and routes each.",
+      none: "no route claims them.",
+    }[claim];
+    return html`<p>${who}: ${text} ${alternatives(hops)}</p>`;
+  };
+  const isClaimed = ["link", "messages"].includes(senders.claim) && receivers.claim === "link";
+  const home = (/** @type {(typeof homes)[number]} */ { listener, name, hops }) =>
+    hops.length === 0
+      ? html`<p>At ${code(listener)}, clients are refused, because no route with mode link matches the home ${code(name)}.</p>`
+      : !isClaimed && html`<p>At ${code(listener)}, unclaimed links go home (${code(name)}), to ${alternatives(hops)}</p>`;
+  return html`
+    <${Card} title="Links to this address">
+      <div class="padded">${fate("Senders", senders)}${fate("Receivers", receivers)}${homes.map(home)}</div>
+    <//>`;
 }
 
 /** @param {{ address: string, properties: object }} props */
@@ -115,5 +140,6 @@ export function Explain({ can, samples, query }) {
         </div>`
       }
     <//>
+    ${explanation?.links && linksView(explanation.links)}
     ${can("operator") && address && html`<${TestMessage} key=${address} address=${address} properties=${properties} />`}`;
 }
