@@ -91,7 +91,13 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 			if rng.IntN(3) == 0 {
 				columns = append(columns, routetable.WithWhen(fmt.Sprintf("Property(`%s`, `%d`)", oneOf([]string{"k", "l"}), rng.IntN(2))))
 			}
-			table.Set(pattern, oneOf(addresses), columns...) // It may be refused, for example as a cycle.
+			address := oneOf(addresses)
+			if seed%2 == 1 && rng.IntN(3) == 0 {
+				// A slash cannot be captured into the authority, so such a route wins for some names only.
+				address, columns = oneOf([]string{broker, broker + "/$1", "amqp://u$1@" + hop.Addr().String()}), columns[:3]
+				columns = append(columns, routetable.WithMode(routetable.ModeLink))
+			}
+			table.Add(pattern, address, columns...) // It may be refused, for example as a cycle.
 		}
 		for range 6 {
 			edit()
@@ -123,6 +129,26 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 				}
 			}
 			n.self.release()
+		}
+	}
+}
+
+func TestAPlanIsNotSharedWithAnAddressThatALinkRouteTakes(t *testing.T) {
+	t.Parallel()
+	hop, err := net.Listen("tcp", "127.0.0.1:0") // Nothing is sent, so nothing dials it.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hop.Close()
+	n, table := planningNode(t)
+	table.Add("*", "link:1")
+	table.Add("a/*", "amqp://u$1@"+hop.Addr().String(), routetable.WithMode(routetable.ModeLink))
+	l := &inboundLink{c: n.self}
+	n.self.lock()
+	defer n.self.release()
+	for _, name := range []string{"a/no/user", "a/no/user", "a/1"} {
+		if p := n.findPlan(l, scanned(t, name, nil)); p.hops.receiver != (name != "a/1") {
+			t.Errorf("%s leads to %+v", name, p.hops)
 		}
 	}
 }
