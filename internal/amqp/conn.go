@@ -338,6 +338,9 @@ func (c *Conn) Abort(err error) {
 	c.mu.Unlock()
 }
 
+// AbortLocked is Abort for who holds the lock.
+func (c *Conn) AbortLocked(err error) { c.fail(err) }
+
 // closeWait is how long a peer may take to answer a close.
 const closeWait = 2 * time.Second
 

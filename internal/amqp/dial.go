@@ -29,6 +29,9 @@ type DialOptions struct {
 
 	SASL engine.ClientSASL // if set, the only way to log in; it serves one dial
 
+	// LoggedIn, if not nil, is the result of DialLogin. Dial then only opens it, and closes it if that fails.
+	LoggedIn net.Conn
+
 	Mechanisms         []string // the SASL mechanisms to use, by name; nil: any that fits
 	AllowInsecurePlain bool     // PLAIN without TLS beyond loopback
 	Engine             engine.Config
@@ -45,6 +48,10 @@ var errNotOpened = errors.New("the peer closed the connection before it opened")
 // Dial connects to a peer and waits until it has opened. Where there is neither user nor certificate, AMQP is spoken without a SASL layer
 // first, and with ANONYMOUS where the peer asks for SASL. newOwner is called for each try. The connection is served by a goroutine that ends with it.
 func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn, error) {
+	if o.LoggedIn != nil {
+		o.Open = func(context.Context) (net.Conn, error) { return o.LoggedIn, nil }
+		return dialOnce(ctx, o, false, newOwner)
+	}
 	withSASL := o.SASL != nil || o.PLAIN || o.hasCertificate()
 	for {
 		c, err := dialOnce(ctx, o, withSASL, newOwner)
@@ -88,7 +95,7 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 		if login != nil && login.err != nil && errors.Is(err, engine.ErrNoMechanism) {
 			return nil, fmt.Errorf("%w: %w", engine.ErrNoMechanism, login.err)
 		}
-		if c.Engine.LoggedIn() && IsHangUp(err) {
+		if (c.Engine.LoggedIn() || o.LoggedIn != nil) && IsHangUp(err) {
 			return nil, fmt.Errorf("the peer hung up after the login: check the virtual host and the user's permissions for it: %w", err)
 		}
 		if err != nil {

@@ -37,6 +37,19 @@ func Login(ctx context.Context, nc net.Conn, o DialOptions) error {
 	return err
 }
 
+// DialLogin connects and logs in, for a caller that does not know yet what its open will hold.
+func DialLogin(ctx context.Context, o DialOptions) (net.Conn, error) {
+	nc, err := o.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := Login(ctx, nc, o); err != nil {
+		nc.Close()
+		return nil, err
+	}
+	return nc, nil
+}
+
 // handover is one login.
 type handover struct {
 	nc       net.Conn
@@ -119,7 +132,7 @@ func (h *handover) answer(body []byte) (done bool, err error) {
 			return false, err
 		}
 		if o.Code != 0 {
-			return false, engine.ErrAuthentication
+			return false, &engine.LoginError{Mechanism: h.login.chosen, Code: o.Code}
 		}
 		if err := h.login.Finish(o.AdditionalData); err != nil {
 			return false, fmt.Errorf("%w: %v", engine.ErrAuthentication, err)

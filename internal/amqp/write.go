@@ -16,6 +16,16 @@ func (c *Conn) Release() {
 	c.Pause()
 }
 
+// Flush writes what the engine has to say, for a caller that holds the lock and releases it through another
+// connection that shares it. It reports whether the socket took anything.
+func (c *Conn) Flush() bool {
+	before := c.Engine.Written()
+	if !c.midRead && c.Engine.HasOutput() {
+		c.flush()
+	}
+	return c.Engine.Written() != before
+}
+
 // Pause unlocks and runs the owner's work. Who calls it sees to a Release soon: nothing is written before.
 func (c *Conn) Pause() {
 	work := c.owner.TakeWork()
@@ -127,5 +137,5 @@ func closeError(e *engine.ConnectionError) *wire.Error {
 	if e == nil {
 		return nil
 	}
-	return &wire.Error{Condition: e.Condition, Description: e.Text}
+	return &wire.Error{Condition: e.Condition, Description: e.Text, Info: e.Info}
 }

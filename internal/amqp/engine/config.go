@@ -28,6 +28,12 @@ type Config struct {
 	RequireSASL bool             // a client that sends the plain AMQP header is turned away
 	Refuse      *ConnectionError // what the client's open is answered with, once it has logged in; nil: it is taken
 	Exempt      wire.Symbol      // the mechanism to whose logins Refuse does not apply, if any
+	Claimer     Claimer          // nil: no link of the peer's is relayed
+
+	// Answer, if not nil, is called when the client's open has arrived. It may change the offered capabilities
+	// and the properties of ours, and may return an error to close with. Like Exchange.Step, it may release
+	// the lock while it waits.
+	Answer func(ours *wire.Open) *wire.Error
 
 	// Client end.
 	Client bool

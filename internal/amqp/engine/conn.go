@@ -318,9 +318,31 @@ func (c *Conn) handleOpen(body []byte) error {
 	if c.cfg.Refuse != nil && (c.mech == "" || c.mech != c.cfg.Exempt) {
 		return c.cfg.Refuse
 	}
+	if err := c.awaitAnswer(); err != nil {
+		return err
+	}
 	c.phase = phaseOpened
 	c.sendOpen()
 	c.h.Opened()
+	return nil
+}
+
+// awaitAnswer lets Config.Answer say what our open holds. It returns an error if the peer is refused.
+func (c *Conn) awaitAnswer() error {
+	if c.cfg.Answer == nil {
+		return nil
+	}
+	ours := wire.Open{OfferedCapabilities: c.cfg.OfferedCapabilities, Properties: c.cfg.Properties}
+	refusal := c.cfg.Answer(&ours)
+	c.cfg.OfferedCapabilities, c.cfg.Properties = ours.OfferedCapabilities, ours.Properties
+	switch {
+	case c.phase != phaseOpen: // The owner has closed the connection meanwhile.
+		return ErrUnanswered
+	case refusal != nil:
+		c.sendClose(refusal)
+		c.phase = phaseClosed
+		return &ConnectionError{Condition: refusal.Condition, Text: refusal.Description}
+	}
 	return nil
 }
 
@@ -354,7 +376,7 @@ func (c *Conn) handleClose(body []byte) error {
 	}
 	e := &ConnectionError{Remote: true}
 	if cl.Error != nil {
-		e.Condition, e.Text = cl.Error.Condition, cl.Error.Description
+		e.Condition, e.Text, e.Info = cl.Error.Condition, cl.Error.Description, cl.Error.Info
 	}
 	return e
 }
@@ -382,8 +404,7 @@ func (c *Conn) sendClose(e *wire.Error) {
 	}
 	c.sendOpen() // a close must follow an open
 	c.Flush()
-	cl := wire.Close{Error: e}
-	c.sendPerformative(0, cl.Append)
+	c.sendWithError(0, e, func(e *wire.Error, dst []byte) []byte { return (&wire.Close{Error: e}).Append(dst) })
 }
 
 // Terminate ends everything: the transport is gone. It reports what hung from the connection and then Closed.
@@ -406,7 +427,7 @@ func (c *Conn) DropSessions() {
 	encoded := len(c.out.buf)
 	for _, s := range c.byLocal {
 		s.ended = true
-		s.drop(c.closeErr)
+		s.drop(nil, c.closeErr)
 	}
 	c.out.buf = c.out.buf[:encoded] // No frame may follow the close, whatever the handler did.
 	c.owed.waiting = nil
@@ -414,6 +435,9 @@ func (c *Conn) DropSessions() {
 	clear(c.byRemote)
 	c.last = nil
 }
+
+// CloseError returns why the connection has ended, or nil while that is not known.
+func (c *Conn) CloseError() error { return c.closeErr }
 
 // Done tells whether no more input will be looked at: the owner may close the transport.
 func (c *Conn) Done() bool { return c.phase == phaseClosed }

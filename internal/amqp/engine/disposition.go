@@ -99,19 +99,26 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 		return sessionErr(wire.CondInvalidField, "disposition: last %d is before first %d", d.Last, d.First)
 	}
 	kind := wire.PeekState(d.State)
-	if d.Role == RoleReceiver {
-		if !d.Settled && !terminal(kind) {
-			c.progress(s, &d, kind) // nothing is decided yet
-			return nil
-		}
+	switch {
+	case d.Role == RoleReceiver && (d.Settled || terminal(kind)):
 		s.unsettledOut.each(d.First, d.Last, func(id uint32, out *OutDelivery) {
 			s.lookAhead(id)
-			s.outcome(id, out, kind, d.State, d.Settled)
+			if l := out.link; l.relayed {
+				l.relayReceiverState(out, &d)
+			} else {
+				s.outcome(id, out, kind, d.State, d.Settled)
+			}
 		})
-		return nil
-	}
-	if d.Settled {
-		s.unsettledIn.each(d.First, d.Last, func(_ uint32, in *InDelivery) { s.remoteSettled(in, d.State) })
+	case d.Role == RoleReceiver:
+		c.progress(s, &d, kind) // nothing is decided yet
+	case d.Settled || d.Last-d.First < maxProgress:
+		s.unsettledIn.each(d.First, d.Last, func(_ uint32, in *InDelivery) {
+			if in.relayed {
+				in.link.relaySenderState(in, &d)
+			} else if d.Settled {
+				s.remoteSettled(in, d.State)
+			}
+		})
 	}
 	return nil
 }
@@ -121,12 +128,17 @@ const maxProgress = 16
 
 // progress passes on how much the receiver has.
 func (c *Conn) progress(s *Session, d *wire.Disposition, kind wire.StateKind) {
-	h, ok := c.h.(Progress)
-	if !ok || kind != wire.Received || d.Last-d.First >= maxProgress {
+	if kind != wire.Received || d.Last-d.First >= maxProgress {
 		return
 	}
-	state := d.State
-	s.unsettledOut.each(d.First, d.Last, func(_ uint32, out *OutDelivery) { h.Received(out, state) })
+	h, _ := c.h.(Progress)
+	s.unsettledOut.each(d.First, d.Last, func(_ uint32, out *OutDelivery) {
+		if l := out.link; l.relayed {
+			l.relayReceiverState(out, d)
+		} else if h != nil {
+			h.Received(out, d.State)
+		}
+	})
 }
 
 // lookAhead asks for the deliveries that are likely to end soon after one, and for their links: they were sent a while ago, and where there are

@@ -14,6 +14,7 @@ import (
 type ConnectionError struct {
 	Condition wire.Symbol
 	Text      string
+	Info      wire.Map
 	Remote    bool
 	Silent    bool // the peer sent nothing for twice the idle time-out
 }
@@ -74,6 +75,10 @@ func (e *LoginError) Error() string {
 }
 
 func (e *LoginError) Unwrap() error { return ErrAuthentication }
+
+// ErrUnanswered ends a connection whose login or open gets no answer. An Exchange returns it if it cannot
+// tell whether the login is right: clients take every SASL outcome but success as final, and do not reconnect.
+var ErrUnanswered = errors.New("the connection was ended without an answer")
 
 // ErrProtocolHeader tells that the peer does not speak AMQP 1.0.
 var ErrProtocolHeader = errors.New("the peer does not speak AMQP 1.0")

@@ -53,7 +53,10 @@ type Link struct {
 	neverAborts bool // sender: see NeverAbort
 	spoiled     bool // sender: it ends in a partial delivery, and can only be detached
 
-	granted uint32 // receiver: the delivery-count up to which credit was ever given; a sender may not have heard of less
+	relayed      bool // see relay.go
+	peerDetached bool // relayed: the peer's detach is in
+
+	granted uint32 // receiver, or relayed: the delivery-count up to which credit was ever given; a sender may not have heard of less
 	remote  uint32 // the peer's handle
 
 	in      *InDelivery // receiver: begun and not complete
@@ -68,6 +71,7 @@ type linkRun struct {
 	size    uint64     // of what has come of Link.in
 	scratch InDelivery // for settled deliveries, which nobody keeps
 	left    outRun     // sender: of Link.out
+	relay   Relay      // nil unless Link.relayed
 }
 
 // running gives the link's linkRun, made at the first need.
@@ -136,35 +140,44 @@ type AttachOptions struct {
 
 // Attach attaches a link. The handler hears of the peer's answer by Attached or Detached.
 func (s *Session) Attach(o AttachOptions) (*Link, error) {
-	if s.ended || s.c.phase != phaseOpened {
-		return nil, &LinkError{Condition: wire.CondIllegalState, Text: "attach on a session that has ended"}
-	}
-	if old := (*s.c.namesOf(o.Role))[o.Name]; old != nil {
-		return nil, linkErr(wire.CondNotAllowed, "a link named %q is attached already", o.Name)
-	}
-	if s.hasRemote && uint32(s.held) > s.remoteHandleMax {
-		return nil, linkErr(wire.CondResourceLimitExceeded, "the peer's handle-max %d is reached", s.remoteHandleMax)
-	}
 	a := wire.Attach{
-		Name: o.Name, Handle: math.MaxUint32, Role: o.Role, SndSettleMode: o.SenderMode, RcvSettleMode: o.ReceiverMode,
+		Name: o.Name, Role: o.Role, SndSettleMode: o.SenderMode, RcvSettleMode: o.ReceiverMode,
 		Source: o.Source, Target: o.Target, HasInitialDeliveryCount: o.Role == RoleSender,
 		OfferedCapabilities: o.Capabilities, DesiredCapabilities: o.Desired, Properties: o.Properties,
 	}
 	if o.Role == RoleReceiver {
 		a.MaxMessageSize = s.c.cfg.MaxMessageSize
 	}
-	if !s.c.fitsAttach(&a) { // with the longest handle
-		return nil, linkErr(wire.CondFrameSizeTooSmall, "the attach, or its answer, would be larger than a frame")
+	l, err := s.attach(&a)
+	if err != nil {
+		return nil, err
 	}
-	l := s.newLink(o.Name, o.Role)
-	l.isLocal, l.answered, l.decided = true, true, true
-	l.sndMode, l.rcvMode, l.Context = o.SenderMode, o.ReceiverMode, o.Context
-	a.Handle = l.handle
-	s.c.sendPerformative(s.local, a.Append)
-	if o.Role == RoleReceiver && o.Credit > 0 {
+	if l.Context = o.Context; o.Role == RoleReceiver && o.Credit > 0 {
 		l.setCredit(o.Credit)
 		l.touchFlow()
 	}
+	return l, nil
+}
+
+// attach makes a link of ours, and sends a with its handle.
+func (s *Session) attach(a *wire.Attach) (*Link, error) {
+	if s.ended || s.c.phase != phaseOpened {
+		return nil, &LinkError{Condition: wire.CondIllegalState, Text: "attach on a session that has ended"}
+	}
+	if s.c.HasLink(a.Name, a.Role) {
+		return nil, linkErr(wire.CondNotAllowed, "a link named %q is attached already", a.Name)
+	}
+	if s.hasRemote && uint32(s.held) > s.remoteHandleMax {
+		return nil, linkErr(wire.CondResourceLimitExceeded, "the peer's handle-max %d is reached", s.remoteHandleMax)
+	}
+	if a.Handle = math.MaxUint32; !s.c.fitsAttach(a) { // with the longest handle
+		return nil, linkErr(wire.CondFrameSizeTooSmall, "the attach, or its answer, would be larger than a frame")
+	}
+	l := s.newLink(a.Name, a.Role)
+	l.isLocal, l.answered, l.decided = true, true, true
+	l.sndMode, l.rcvMode = a.SndSettleMode, a.RcvSettleMode
+	a.Handle = l.handle
+	s.c.sendPerformative(s.local, a.Append)
 	return l, nil
 }
 
@@ -202,11 +215,13 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 	l.setRemote(a)
 	l.sndMode, l.rcvMode = a.SndSettleMode, a.RcvSettleMode
 	s.byHandle.put(a.Handle, l)
-	if a.Coordinator {
-		l.Refuse(linkErr(wire.CondNotImplemented, "transactions are not offered"))
-		return nil
+	switch {
+	case c.cfg.Claimer != nil && c.cfg.Claimer.ClaimLink(l):
+	case a.Coordinator:
+		l.Refuse(linkErr(wire.CondNotImplemented, "transactions are not offered: only links that a link route (mode link) passes to a broker can have them"))
+	default:
+		c.h.Attached(l)
 	}
-	c.h.Attached(l)
 	return nil
 }
 
@@ -240,6 +255,11 @@ func (c *Conn) attachAnswered(s *Session, l *Link, a *wire.Attach) error {
 	l.setRemote(a)
 	s.byHandle.put(a.Handle, l)
 	if l.gone {
+		return nil
+	}
+	if l.relayed {
+		l.peer = nil
+		l.run.relay.HandleAttach(a)
 		return nil
 	}
 	if l.role == RoleReceiver && l.credit > 0 {
@@ -297,7 +317,7 @@ func (l *Link) sendAttach(source *wire.Source, target *wire.Target, o AttachOpti
 
 // Resume does what the peer's flows ask for that could not be done when they came.
 func (l *Link) Resume() {
-	if l.gone || l.role == RoleReceiver || l.isStalled || l.out != nil {
+	if l.gone || l.relayed || l.role == RoleReceiver || l.isStalled || l.out != nil {
 		return
 	}
 	l.s.c.h.Flow(l)
@@ -326,6 +346,10 @@ func (l *Link) Detach(err *LinkError) {
 	if l.gone {
 		return
 	}
+	if l.closing { // A relayed link lives until its detach is answered.
+		l.drop(nil)
+		return
+	}
 	l.closing = true
 	var why error
 	d := wire.Detach{Handle: l.handle, Closed: true}
@@ -335,7 +359,11 @@ func (l *Link) Detach(err *LinkError) {
 	}
 	l.s.flush() // outcomes given so far belong before the detach
 	l.drop(why)
-	l.s.c.answer(func() { l.s.c.sendPerformative(l.s.local, d.Append) })
+	l.s.c.answer(func() {
+		if l.s.c.sendPerformative(l.s.local, d.Append); l.peerDetached {
+			l.freeHandle()
+		}
+	})
 }
 
 func (c *Conn) handleDetach(ch uint16, body []byte) error {
@@ -351,6 +379,15 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 	if l == nil {
 		return sessionErr(wire.CondUnattachedHandle, "detach on handle %d, which is not attached", d.Handle)
 	}
+	l.forgetName()
+	s.byHandle.remove(d.Handle)
+	if l.role == RoleReceiver {
+		s.receivers--
+	}
+	if l.relayed && !l.gone {
+		l.relayDetach(&d)
+		return nil
+	}
 	if !l.closing {
 		l.s.flush()
 		var why error
@@ -362,22 +399,22 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 		}
 		l.drop(why)
 	}
-	l.forgetName()
-	s.byHandle.remove(d.Handle)
-	if l.role == RoleReceiver {
-		s.receivers--
-	}
 	c.answer(func() {
 		if !l.closing { // We keep no state of a link that its peer does not close: answering closed says so (2.6.6).
 			c.sendPerformative(s.local, (&wire.Detach{Handle: l.handle, Closed: true}).Append)
 		}
-		if !s.ended {
-			s.links[l.handle] = nil
-			s.held--
-			s.freeHandles = append(s.freeHandles, l.handle)
-		}
+		l.freeHandle()
 	})
 	return nil
+}
+
+// freeHandle lets a new link have the handle of one that both ends have detached.
+func (l *Link) freeHandle() {
+	if s := l.s; !s.ended {
+		s.links[l.handle] = nil
+		s.held--
+		s.freeHandles = append(s.freeHandles, l.handle)
+	}
 }
 
 func (l *Link) forgetName() {
@@ -394,6 +431,10 @@ func (l *Link) drop(why error) {
 	l.gone = true
 	if !l.isLocal || l.hasRemote { // else the peer's answer is still to come and must find it
 		l.forgetName()
+	}
+	if l.relayed {
+		l.dropRelayed(why)
+		return
 	}
 	h := l.s.c.h
 	if r := l.run; r != nil && l.role == RoleReceiver {
@@ -466,6 +507,10 @@ func (l *Link) touchFlow() {
 
 // handleFlow takes the link part of a flow (2.6.7), and tells whether it was answered: a second flow would take back the drain in the first.
 func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
+	if l.relayed {
+		l.relayFlow(f)
+		return true
+	}
 	if l.role == RoleReceiver {
 		had := l.credit
 		if f.HasDeliveryCount {
@@ -481,6 +526,18 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 		}
 		return false
 	}
+	l.takeCredit(f)
+	if !l.answered || l.isStalled {
+		return false // its turn comes by Resume, or by resume
+	}
+	if l.out == nil {
+		l.s.c.h.Flow(l)
+	}
+	return l.finishDrain()
+}
+
+// takeCredit takes the credit and the drain flag from a receiver's flow.
+func (l *Link) takeCredit(f *wire.Flow) {
 	if f.HasLinkCredit {
 		seen := uint32(0) // the receiver had not seen our attach: initial-delivery-count, ours is always 0
 		if f.HasDeliveryCount {
@@ -489,13 +546,6 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 		l.credit = f.LinkCredit - min(f.LinkCredit, l.deliveryCount-seen)
 	}
 	l.drain = f.Drain
-	if !l.answered || l.isStalled {
-		return false // its turn comes by Resume, or by resume
-	}
-	if l.out == nil {
-		l.s.c.h.Flow(l)
-	}
-	return l.finishDrain()
 }
 
 // finishDrain gives back credit that the receiver wants used up and for which there is nothing to send (2.6.7). It tells whether a flow says so.

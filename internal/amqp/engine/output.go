@@ -57,6 +57,26 @@ func (c *Conn) sendPerformative(channel uint16, appendTo func([]byte) []byte) {
 	c.out.buf = wire.EndFrame(appendTo(buf), start)
 }
 
+// sendIfFits is sendPerformative for a frame that may be too large for the peer. It reports whether it was sent.
+func (c *Conn) sendIfFits(channel uint16, appendTo func([]byte) []byte) bool {
+	start := len(c.out.buf)
+	c.sendPerformative(channel, appendTo)
+	if uint64(len(c.out.buf)-start) > uint64(c.peerMaxFrame) {
+		c.out.buf = c.out.buf[:start]
+		return false
+	}
+	return true
+}
+
+// sendWithError sends a detach, an end or a close. An error that is too large for the peer's frames is shortened.
+func (c *Conn) sendWithError(channel uint16, e *wire.Error, appendTo func(*wire.Error, []byte) []byte) {
+	frame := func(dst []byte) []byte { return appendTo(e, dst) }
+	if !c.sendIfFits(channel, frame) {
+		e = wireError(e.Condition[:min(len(e.Condition), mostText/2)], e.Description)
+		c.sendPerformative(channel, frame)
+	}
+}
+
 func (c *Conn) sendSASL(appendTo func([]byte) []byte) {
 	buf, start := wire.BeginFrame(c.out.buf, wire.FrameSASL, 0)
 	c.out.buf = wire.EndFrame(appendTo(buf), start)

@@ -15,6 +15,7 @@ type InDelivery struct {
 	First   bool   // inside Transfer: this is the first part
 
 	outcome bool // our outcome is out; second mode: the sender's settlement is awaited
+	relayed bool // it belongs to the link's Relay
 	link    *Link
 }
 
@@ -111,6 +112,15 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 	}
 	c, h := l.s.c, l.s.c.h
 	d := l.in
+	if d == nil && !l.relayed && c.cfg.Claimer != nil {
+		if c.cfg.Claimer.ClaimTransfer(l, t, payload); l.gone {
+			l.discard(t)
+			return nil
+		}
+	}
+	if l.relayed {
+		return l.relayTransfer(t, payload)
+	}
 	if d == nil {
 		if !l.answered || int32(l.granted-l.deliveryCount) <= 0 {
 			return linkErr(wire.CondTransferLimitExceeded, "transfer without credit")

@@ -85,6 +85,10 @@ func (c *Conn) handleSASL(body []byte) error {
 func (c *Conn) saslStep(response []byte) error {
 	challenge, user, done, err := c.exchange.Step(response)
 	switch {
+	case errors.Is(err, ErrUnanswered):
+		return err
+	case c.phase != phaseSASL: // The owner has closed the connection meanwhile.
+		return ErrUnanswered
 	case err != nil:
 		c.saslOutcome(saslAuth)
 		if !errors.Is(err, ErrAuthentication) {

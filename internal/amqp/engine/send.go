@@ -119,6 +119,10 @@ func (l *Link) continueSending() {
 		l.stall()
 		return
 	}
+	if l.relayed {
+		l.run.relay.Resume()
+		return
+	}
 	if l.abortDue {
 		l.abortDue = false
 		l.sendAbort()

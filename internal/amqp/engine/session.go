@@ -11,6 +11,7 @@ type Session struct {
 	remote    uint16
 	hasRemote bool // the peer's begin has arrived
 	ended     bool // our end is out
+	isHeld    bool // see HoldWindow
 
 	// Outgoing: our transfers.
 	initialOut   uint32
@@ -21,7 +22,8 @@ type Session struct {
 
 	// Incoming: the peer's transfers.
 	nextIn         uint32
-	window         uint32 // transfers that the peer may be told to send from now on; at most cfg.Window
+	window         uint32 // transfers that the peer may be told to send from now on: wanted, or 0 while isHeld
+	wanted         uint32 // see SetWindow; at most cfg.Window
 	told           uint32 // the transfer id that the peer was last told to stop before
 	most           uint32 // the transfer id that is a violation; a peer may miss or miscompute a narrower window
 	expectDelivery uint32
@@ -42,6 +44,10 @@ type Session struct {
 	asSend    dispositions // settlements of what we sent
 
 	Context any // the handler's own
+
+	// OnEnd, if not nil, is called when either end has ended the session, or its connection is over, before
+	// its links are reported gone. e is the error of the end frame, if any.
+	OnEnd func(e *wire.Error)
 }
 
 // handles finds links by the peer's handle: low ones, and those of a peer that counts up, in a slice, the rest in a map, so that memory
@@ -125,7 +131,7 @@ func (c *Conn) newSession() (*Session, bool) {
 	for c.byLocal[ch] != nil {
 		ch = uint16((uint32(ch) + 1) % (limit + 1))
 	}
-	s := &Session{c: c, local: ch, window: c.cfg.Window, told: c.cfg.Window, most: c.cfg.Window}
+	s := &Session{c: c, local: ch, window: c.cfg.Window, wanted: c.cfg.Window, told: c.cfg.Window, most: c.cfg.Window}
 	if c.byLocal == nil {
 		c.byLocal = map[uint16]*Session{}
 	}
@@ -211,22 +217,32 @@ func (s *Session) Links() int { return len(s.links) }
 // Receivers is the number of links that share the incoming window.
 func (s *Session) Receivers() int { return s.receivers }
 
+// IsOver reports whether both ends have ended the session, or its connection is over.
+func (s *Session) IsOver() bool { return s.c.byLocal[s.local] != s }
+
 // End ends the session; err (which may be nil) goes to the peer.
 func (s *Session) End(err *SessionError) {
+	if err == nil {
+		s.EndWith(nil)
+	} else {
+		s.EndWith(wireError(err.Condition, err.Text))
+	}
+}
+
+// EndWith is End for an error that is passed on whole.
+func (s *Session) EndWith(e *wire.Error) {
 	if s.ended {
 		return
 	}
 	s.flush()
 	s.c.owed.giveAll()
 	s.ended = true
-	e := wire.End{}
 	var why error
-	if err != nil {
-		e.Error = wireError(err.Condition, err.Text)
-		why = err
+	if e != nil {
+		why = &SessionError{Condition: e.Condition, Text: e.Description}
 	}
-	s.drop(why)
-	s.c.sendPerformative(s.local, e.Append)
+	s.drop(e, why)
+	s.c.sendWithError(s.local, e, func(e *wire.Error, dst []byte) []byte { return (&wire.End{Error: e}).Append(dst) })
 }
 
 func (c *Conn) handleEnd(ch uint16, body []byte) error {
@@ -245,7 +261,7 @@ func (c *Conn) handleEnd(ch uint16, body []byte) error {
 			why = &LinkError{Condition: e.Error.Condition, Text: e.Error.Description, Remote: true}
 		}
 		s.ended = true
-		s.drop(why)
+		s.drop(e.Error, why)
 		c.answer(func() {
 			c.sendPerformative(s.local, (&wire.End{}).Append)
 			delete(c.byLocal, s.local)
@@ -259,7 +275,11 @@ func (c *Conn) handleEnd(ch uint16, body []byte) error {
 }
 
 // drop reports every link of the session gone.
-func (s *Session) drop(why error) {
+func (s *Session) drop(e *wire.Error, why error) {
+	if report := s.OnEnd; report != nil {
+		s.OnEnd = nil
+		report(e)
+	}
 	for _, l := range s.links {
 		if l != nil {
 			l.drop(why)
@@ -286,16 +306,16 @@ func (s *Session) flush() {
 	s.asRecv.flush(s, true)
 	s.asSend.flush(s, false)
 	for _, l := range s.flowLinks {
-		l.wantFlow = false
-		if !l.gone && l.answered {
-			s.sendFlow(l, false)
+		if l.wantFlow && !l.gone && !l.closing && l.answered {
+			s.sendFlow(l, nil)
 			s.wantFlow = false
 		}
+		l.wantFlow = false
 	}
 	clear(s.flowLinks)
 	s.flowLinks = s.flowLinks[:0]
 	if s.wantFlow {
-		s.sendFlow(nil, false)
+		s.sendFlow(nil, nil)
 	}
 	s.wantFlow = false
 }
@@ -303,10 +323,21 @@ func (s *Session) flush() {
 // SetWindow sets how many transfers the peer may send from now on; what was configured is the most. The peer is told when it has to
 // stop sooner than it thinks, or has used half of what it may have. What it was allowed before it may still send.
 func (s *Session) SetWindow(n uint32) {
-	s.window = min(n, s.c.cfg.Window)
+	s.wanted = min(n, s.c.cfg.Window)
+	if s.window = s.wanted; s.isHeld {
+		s.window = 0
+	}
 	if left := int32(s.told - s.nextIn); s.opens() || left > int32(s.window+s.window/2+8) {
 		s.wantFlow = true
 		s.touch()
+	}
+}
+
+// HoldWindow keeps the window closed, whatever SetWindow says. It is for the owner of relayed links.
+func (s *Session) HoldWindow(held bool) {
+	if s.isHeld != held {
+		s.isHeld = held
+		s.SetWindow(s.wanted)
 	}
 }
 
@@ -316,15 +347,14 @@ func (s *Session) opens() bool {
 	return left <= int32(s.window/2) && left < int32(s.window)
 }
 
-// sendFlow writes the session's state, and that of a link where one is given (2.7.4).
-func (s *Session) sendFlow(l *Link, echo bool) {
+// sendFlow writes the session's state, and that of a link where one is given (2.7.4). extra, which may
+// be nil, has the fields that a relayed link passes on.
+func (s *Session) sendFlow(l *Link, extra *wire.Flow) {
 	s.told = s.nextIn + s.window
 	s.most = s.nextIn + s.c.cfg.Window
-	f := &s.c.flow
-	*f = wire.Flow{
+	f := wire.Flow{
 		NextIncomingID: s.nextIn, HasNextIncomingID: s.hasRemote,
 		IncomingWindow: s.window, NextOutgoingID: s.nextOut, OutgoingWindow: outgoingWindow,
-		Echo: echo,
 	}
 	if l != nil {
 		f.Handle, f.HasHandle = l.handle, true
@@ -335,8 +365,14 @@ func (s *Session) sendFlow(l *Link, echo bool) {
 			f.Available, f.HasAvailable = 0, true
 		}
 	}
-	buf, start := wire.BeginFrame(s.c.out.buf, wire.FrameAMQP, s.local)
-	s.c.out.buf = wire.EndFrame(f.Append(buf), start)
+	if extra != nil {
+		passed := f
+		passed.Available, passed.HasAvailable, passed.Echo, passed.Properties = extra.Available, extra.HasAvailable, extra.Echo, extra.Properties
+		if s.c.sendIfFits(s.local, passed.Append) {
+			return
+		}
+	}
+	s.c.sendPerformative(s.local, f.Append)
 }
 
 func (c *Conn) handleFlow(ch uint16, body []byte) error {

@@ -105,8 +105,7 @@ func (p *Attach) read(r *reader) {
 	}
 	if isCoordinator(r) {
 		sub, _ := r.composite("target", CodeCoordinator, "coordinator", 1)
-		sub.symbols("capabilities")
-		p.Coordinator = true
+		p.Coordinator, p.CoordinatorCapabilities = true, sub.symbols("capabilities")
 		r.adopt(&sub)
 	} else if sub, ok := r.composite("target", CodeTarget, "target", 7); ok {
 		p.Target = &Target{}
@@ -150,7 +149,7 @@ func (p *Attach) Append(dst []byte) []byte {
 	}
 	switch {
 	case p.Coordinator:
-		w.wrote(append(appendDescriptor(w.b, CodeCoordinator), fmtList0))
+		w.wrote(appendCoordinator(w.b, p.CoordinatorCapabilities))
 	case p.Target != nil:
 		w.wrote(p.Target.Append(w.b))
 	default:

@@ -52,7 +52,8 @@ type Attach struct {
 	RcvSettleMode           uint8 // ReceiverFirst if absent
 	Source                  *Source
 	Target                  *Target
-	Coordinator             bool   // the target is a transaction coordinator (part 4, 4.5.1); Target is nil
+	Coordinator             bool // the target is a transaction coordinator (part 4, 4.5.1); Target is nil
+	CoordinatorCapabilities []Symbol
 	Unsettled               []byte // encoded map, a copy; nil if absent
 	IncompleteUnsettled     bool
 	InitialDeliveryCount    uint32

@@ -1,0 +1,359 @@
+package engine
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A relayed link is one whose frames are passed to a link of another connection. For such a link the
+// engine keeps handles, ids, windows and counts, and decides nothing: it answers no flow and no detach,
+// and settles no delivery. Its events go to its Relay instead of the Handler.
+
+// Relay owns a relayed link. Its methods run under the connection's lock, and their arguments are
+// valid only until they return, except for the attach.
+type Relay interface {
+	// HandleAttach takes the peer's answer to Session.AttachRelayed.
+	HandleAttach(*wire.Attach)
+
+	// HandleFlow takes a flow. The link's Credit and Draining already reflect it.
+	HandleFlow(*wire.Flow)
+
+	// HandleTransfer takes a frame of a delivery. A delivery that is settled at its last frame must not be kept.
+	HandleTransfer(d *InDelivery, t *wire.Transfer, payload []byte)
+
+	// HandleSenderState and HandleReceiverState take a disposition. A settled delivery is over, unless
+	// more of its frames are to come.
+	HandleSenderState(d *InDelivery, state []byte, settled bool)
+	HandleReceiverState(d *OutDelivery, state []byte, settled bool)
+
+	// HandleDetach takes the peer's detach. Unless that is an answer, the link lives until SendDetach.
+	HandleDetach(*wire.Detach)
+
+	// Resume reports that the window and the output have space again, after SendPart found none.
+	Resume()
+
+	// InDropped and OutDropped report the unsettled deliveries of a link that is gone, and Dropped
+	// then reports the link. err is not nil if the engine has detached it for a protocol error.
+	InDropped(*InDelivery)
+	OutDropped(*OutDelivery)
+	Dropped(err error)
+}
+
+// Claimer decides which links of a server end are relayed. It does so by calling Link.SetRelay.
+type Claimer interface {
+	// ClaimLink sees a link before the Handler, and reports whether it has relayed or refused it.
+	ClaimLink(*Link) bool
+
+	// ClaimTransfer sees the first frame of each delivery on a link that is not relayed. If it relays
+	// the link, that delivery is the Relay's, and earlier ones stay the Handler's.
+	ClaimTransfer(l *Link, t *wire.Transfer, payload []byte)
+}
+
+// SetRelay makes the link a relayed one. A sending link must have no delivery under way.
+func (l *Link) SetRelay(r Relay) {
+	l.relayed, l.running().relay, l.Context = true, r, r
+	if l.role == RoleSender {
+		l.granted = l.deliveryCount + l.credit
+	}
+}
+
+// AttachRelayed attaches a relayed link. It sets the handle and the delivery count of a.
+func (s *Session) AttachRelayed(a *wire.Attach, r Relay) (*Link, error) {
+	a.InitialDeliveryCount, a.HasInitialDeliveryCount = 0, a.Role == RoleSender
+	l, err := s.attach(a)
+	if err == nil {
+		l.SetRelay(r)
+	}
+	return l, err
+}
+
+// HasLink reports whether a link of our role has the name.
+func (c *Conn) HasLink(name string, role wire.Role) bool { return (*c.namesOf(role))[name] != nil }
+
+// AnswerRelayed answers the peer's attach with a, whose name, handle, role and delivery count it sets.
+// It returns false, and sends nothing, if a is too large for the peer's frames.
+func (l *Link) AnswerRelayed(a *wire.Attach) bool {
+	a.Name, a.Handle, a.Role = l.name, l.handle, l.role
+	a.InitialDeliveryCount, a.HasInitialDeliveryCount = 0, l.role == RoleSender
+	if limit := l.s.c.cfg.MaxMessageSize; limit > 0 && (a.MaxMessageSize == 0 || a.MaxMessageSize > limit) {
+		a.MaxMessageSize = limit
+	}
+	if l.gone || l.decided || !l.s.c.IsOpen() {
+		return true
+	}
+	if !l.s.c.sendIfFits(l.s.local, a.Append) {
+		return false
+	}
+	l.decided, l.answered, l.peer = true, true, nil
+	return true
+}
+
+// IsUsable reports whether a relayed link may carry transfers and flows.
+func (l *Link) IsUsable() bool {
+	return l.answered && l.hasRemote && !l.gone && !l.closing && !l.peerDetached && l.s.c.phase == phaseOpened
+}
+
+// HadCredit reports whether the receiver has at any time given credit for the next delivery. It has to
+// take such a delivery, which may have been under way when it lowered its credit (2.6.7).
+func (l *Link) HadCredit() bool { return int32(l.granted-l.deliveryCount) > 0 }
+
+// SendFlow sends the state of a relayed link at once. It takes available, echo and the properties from extra.
+func (l *Link) SendFlow(extra *wire.Flow) {
+	if !l.IsUsable() {
+		return
+	}
+	l.wantFlow = false
+	l.s.flush()
+	l.s.sendFlow(l, extra)
+}
+
+// SetCredit sets the credit and the drain flag of a relayed receiving link. They go out with the next flush.
+func (l *Link) SetCredit(credit uint32, drain bool) {
+	if l.IsUsable() && (l.credit != credit || l.drain != drain) {
+		l.setCredit(credit)
+		l.drain = drain
+		l.touchFlow()
+	}
+}
+
+// FinishDrain gives back the credit of a relayed sending link whose receiver has asked for that.
+func (l *Link) FinishDrain(extra *wire.Flow) {
+	l.deliveryCount += l.credit
+	l.credit, l.granted = 0, l.deliveryCount
+	l.SendFlow(extra)
+	l.drain = false
+}
+
+// relayFlow takes the link part of a flow for a relayed link.
+func (l *Link) relayFlow(f *wire.Flow) {
+	switch {
+	case l.role == RoleSender:
+		l.takeCredit(f)
+		l.setCredit(l.credit)
+	case f.HasDeliveryCount && int32(f.DeliveryCount-l.deliveryCount) > 0: // The sender gave credit back.
+		l.credit -= min(l.credit, f.DeliveryCount-l.deliveryCount)
+		l.deliveryCount = f.DeliveryCount
+	}
+	l.run.relay.HandleFlow(f)
+}
+
+// relayTransfer takes a transfer frame for a relayed link.
+func (l *Link) relayTransfer(t *wire.Transfer, payload []byte) *LinkError {
+	d := l.in
+	switch {
+	case d == nil && (!l.answered || !l.HadCredit()):
+		return linkErr(wire.CondTransferLimitExceeded, "transfer without credit")
+	case len(t.Tag) > wire.MaxTagSize:
+		return linkErr(wire.CondInvalidField, "transfer: a delivery-tag has at most 32 bytes")
+	case d == nil:
+		l.deliveryCount++
+		l.credit -= min(l.credit, 1)
+		l.run.size = 0
+		d = l.begin(t)
+		d.relayed = true
+	case t.HasDeliveryID && t.DeliveryID != d.ID:
+		return linkErr(wire.CondInvalidField, "transfer: delivery-id %d inside delivery %d", t.DeliveryID, d.ID)
+	}
+	l.run.size += uint64(len(payload))
+	if limit := l.s.c.cfg.MaxMessageSize; limit > 0 && l.run.size > limit {
+		return linkErr(wire.CondMessageSizeExceeded, "message of more than %d bytes", limit)
+	}
+	d.Settled = d.Settled || t.Settled || t.Aborted
+	isLast := !t.More || t.Aborted
+	if isLast {
+		l.in = nil
+	}
+	l.run.relay.HandleTransfer(d, t, payload)
+	if l.gone {
+		l.discard(t)
+		return nil
+	}
+	d.First, d.Tag = false, nil
+	if isLast && d.Settled && d.link != nil {
+		l.overIn(d)
+	}
+	return nil
+}
+
+// SendPart sends a frame that arrived on another link, as one frame or several. The first part of a
+// delivery takes a credit, which the caller has checked. It returns how much of the payload is sent. If
+// that is not all, or nothing could be sent, done is false, and Relay.Resume tells when to go on.
+func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int, done bool) {
+	s, c, f := l.s, l.s.c, &l.s.c.sendFrame
+	for l.IsUsable() {
+		if l.isStalled || s.remoteWindow == 0 || c.out.pending() >= c.cfg.OutLimit {
+			l.stall()
+			break
+		}
+		*f = *t
+		f.Handle, f.DeliveryID, f.HasDeliveryID = l.handle, s.nextDelivery, l.out == nil
+		if len(f.State) > c.frameRoom()/2 {
+			f.State = shortened(f.State)
+		}
+		if l.out == nil {
+			l.beginPart(d, t.Settled)
+		} else {
+			f.Tag, f.HasTag, f.HasMessageFormat = nil, false, false
+		}
+		k := min(len(payload)-n, c.frameRoom()-len(f.Tag)-len(f.State))
+		if t.Aborted {
+			k, n = 0, len(payload)
+		}
+		f.More = t.More || n+k < len(payload)
+		c.out.buf = wire.AppendTransferFrame(c.out.buf, s.local, f, payload[n:n+k])
+		s.remoteWindow--
+		s.nextOut++
+		if n += k; n == len(payload) {
+			l.endPart(d, t)
+			return n, true
+		}
+	}
+	return n, false
+}
+
+func (l *Link) beginPart(d *OutDelivery, settled bool) {
+	s := l.s
+	d.link, d.id, d.settled = l, s.nextDelivery, settled
+	s.nextDelivery++
+	l.deliveryCount++
+	l.credit -= min(l.credit, 1)
+	if l.out = d; !settled {
+		s.unsettledOut.add(d.id, d, &l.unsettled)
+	}
+}
+
+func (l *Link) endPart(d *OutDelivery, t *wire.Transfer) {
+	if (t.Settled || t.Aborted) && d.link != nil {
+		l.forgetPart(d)
+	}
+	if !t.More || t.Aborted {
+		l.out = nil
+	}
+}
+
+// forgetPart takes a relayed delivery from the records. Its remaining frames are still sent.
+func (l *Link) forgetPart(d *OutDelivery) {
+	if !d.settled {
+		l.s.unsettledOut.remove(d.id, &l.unsettled)
+	}
+	d.link = nil
+}
+
+// SendState tells the sender of a relayed delivery its state, as encoded. If settled is true, d must
+// not be kept, unless more of its frames are to come.
+func (d *InDelivery) SendState(state []byte, settled bool) {
+	l := d.link
+	if l == nil || d.Settled {
+		return
+	}
+	if l.s.c.phase == phaseOpened {
+		kind := wire.PeekState(state)
+		l.s.asRecv.add(l.s, true, d.ID, kind, withBody(kind, state), settled)
+	}
+	if d.Settled = settled; settled && d != l.in {
+		l.overIn(d)
+	}
+}
+
+// SendState tells the receiver of a relayed delivery its state, as encoded.
+func (d *OutDelivery) SendState(state []byte, settled bool) {
+	l := d.link
+	if l == nil {
+		return
+	}
+	if l.s.c.phase == phaseOpened {
+		kind := wire.PeekState(state)
+		l.s.asSend.add(l.s, false, d.id, kind, withBody(kind, state), settled)
+	}
+	if settled {
+		l.forgetPart(d)
+	}
+}
+
+func (l *Link) relayReceiverState(d *OutDelivery, f *wire.Disposition) {
+	if f.Settled {
+		l.forgetPart(d)
+	}
+	l.run.relay.HandleReceiverState(d, f.State, f.Settled)
+}
+
+func (l *Link) relaySenderState(d *InDelivery, f *wire.Disposition) {
+	if d.Settled {
+		return
+	}
+	d.Settled = f.Settled
+	l.run.relay.HandleSenderState(d, f.State, f.Settled)
+	if f.Settled && d != l.in && d.link != nil {
+		l.overIn(d)
+	}
+}
+
+// SendDetach detaches a relayed link, or answers the peer's detach. Deliveries and their states still
+// arrive until both ends have detached.
+func (l *Link) SendDetach(closed bool, e *wire.Error) {
+	if l.gone || l.closing {
+		return
+	}
+	if !l.decided {
+		l.AnswerRelayed(l.refusal())
+	}
+	l.s.flush()
+	l.closing = true
+	if c := l.s.c; c.IsOpen() {
+		c.sendWithError(l.s.local, e, func(e *wire.Error, dst []byte) []byte {
+			return (&wire.Detach{Handle: l.handle, Closed: closed, Error: e}).Append(dst)
+		})
+	}
+	if l.hasRemote {
+		l.forgetName()
+	}
+	if l.peerDetached {
+		l.drop(nil)
+		l.freeHandle()
+	}
+}
+
+// refusal returns the attach that announces a detach (2.6.3).
+func (l *Link) refusal() *wire.Attach {
+	a := &wire.Attach{SndSettleMode: l.sndMode, RcvSettleMode: l.rcvMode}
+	if l.role == RoleSender {
+		a.Target = l.peer.Target
+	} else {
+		a.Source = l.peer.Source
+	}
+	return a
+}
+
+// relayDetach takes the peer's detach of a relayed link.
+func (l *Link) relayDetach(d *wire.Detach) {
+	isAnswer := l.closing
+	l.peerDetached = true
+	l.run.relay.HandleDetach(d)
+	if isAnswer {
+		l.drop(nil)
+		l.freeHandle()
+	}
+}
+
+// dropRelayed is drop for a relayed link.
+func (l *Link) dropRelayed(why error) {
+	r, c := l.run.relay, l.s.c
+	if d := l.in; d == &l.run.scratch {
+		r.InDropped(d)
+	}
+	l.in, l.out = nil, nil
+	for l.role == RoleReceiver && l.unsettled.n > 0 {
+		d := l.s.unsettledIn.at(l.unsettled.first).v
+		if l.forgetIn(d); d.relayed {
+			r.InDropped(d)
+		} else {
+			c.h.InDropped(d)
+		}
+		c.putIn(d)
+	}
+	for l.role == RoleSender && l.unsettled.n > 0 {
+		d := l.s.unsettledOut.at(l.unsettled.first).v
+		l.forgetPart(d)
+		r.OutDropped(d)
+	}
+	r.Dropped(why)
+}
