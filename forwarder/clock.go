@@ -13,6 +13,7 @@ func (n *Node) loop() {
 	coolDown := time.NewTimer(0)
 	defer coolDown.Stop()
 	changed := n.changed
+	var follower linkFollower
 	for {
 		select {
 		case <-n.ctx.Done():
@@ -27,6 +28,7 @@ func (n *Node) loop() {
 		case <-t.C:
 			n.tick(now())
 		}
+		n.followLinks(&follower)
 		began := now()
 		if n.sources.recheck(began)+n.recheckWatched(began) == 0 {
 			continue

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
@@ -32,6 +33,9 @@ type conn struct {
 	since     int64 // when the connection opened
 	links     int   // how many links the other end has attached
 
+	passed    *linkroute.Client // nil without a home, until a link is passed
+	hasPassed atomic.Bool       // passed is not nil, for the reader when it has no lock
+
 	editsBegun, editsDone int64 // count the connection's edits of the table: see edits.go
 
 	reassembly  connReassembly
@@ -57,6 +61,9 @@ type clientOrigin struct {
 	listener *ListenOptions // nil for the HTTP listener
 
 	direct, shared, wholeOnly bool // as in ListenOptions
+
+	isDelegated bool       // the home's broker has judged its login, so it is no user of the router
+	front       *frontConn // nil unless the connection is one of conn.DialSelf
 
 	members *membership // that a member's login is checked against; nil outside a cluster
 }
@@ -163,6 +170,9 @@ func (c *conn) BeforeFlush() {
 // Closed unregisters the connection. Its links were reported detached before.
 func (c *conn) Closed(err error) {
 	c.flushCounters()
+	if c.passed != nil {
+		c.passed.Closed()
+	}
 	c.n.leave(c)
 	c.n.core.Disconnected(c.caller)
 	if c.dialled != nil {

@@ -167,8 +167,9 @@ func (n *Node) join(c *conn) {
 	case c.c.Transport()[0] == 'w':
 		c.class = connWebSocket
 	}
-	c.since = now()
-	n.count.by.connections[c.class].Add(1)
+	if c.since = now(); c.client.front == nil {
+		n.count.by.connections[c.class].Add(1)
+	}
 	n.mu.Lock()
 	n.conns[c.id] = c
 	n.mu.Unlock()
@@ -180,7 +181,7 @@ func (n *Node) leave(c *conn) {
 	_, there := n.conns[c.id]
 	delete(n.conns, c.id)
 	n.mu.Unlock()
-	if there {
+	if there && c.client.front == nil {
 		n.count.by.connections[c.class].Add(-1)
 	}
 }

@@ -41,6 +41,9 @@ func (c *conn) deferred() *deferredWork {
 
 // TakeWork hands the deferred work to the goroutine that releases the lock.
 func (c *conn) TakeWork() amqp.Work {
+	if c.passed != nil {
+		c.passed.Flush()
+	}
 	if c.work == nil {
 		return nil
 	}

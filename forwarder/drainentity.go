@@ -14,7 +14,7 @@ import (
 type drainState struct {
 	hop      drainedHop
 	held     int // copies that wait for the end of the drain
-	inFlight int // copies from before the drain that have no outcome yet
+	inFlight int // copies from before the drain that have no outcome yet, and passed links that have not moved yet
 }
 
 func (s drainState) state() string {
@@ -31,7 +31,7 @@ func (n *Node) drainStates() (all []drainState) {
 	n.mu.Unlock()
 	queues = slices.DeleteFunc(queues, func(q *sendQueue) bool { return !q.isDrained() })
 	for h := range drains {
-		s := drainState{hop: h}
+		s := drainState{hop: h, inFlight: n.links.CountLinks(drainSet{h: true}.coversTarget)}
 		for _, q := range queues {
 			if h.covers(q.drainedHop()) {
 				held, inFlight := q.countDrained()

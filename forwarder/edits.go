@@ -41,9 +41,20 @@ func (c *conn) editTable(command admin.Command, done func(err error)) {
 // withdraw has the routes of an origin removed. The caller holds the lock.
 func (c *conn) withdraw(origin string) { c.editTable(admin.Withdraw{Origin: origin}, nil) }
 
-// Defer has f called under the lock once the connection's edits are committed. It returns false, and does
-// nothing, if they are. The caller holds the lock.
+// Defer has f called under the lock once the connection's edits are committed, and its brokers have seen the
+// sessions end that have ended. It returns false, and does nothing, if that is so. The caller holds the lock.
 func (c *conn) Defer(f func()) bool {
+	if c.passed == nil {
+		return c.afterEdits(f)
+	}
+	return c.passed.Defer(func() {
+		if !c.afterEdits(f) {
+			f()
+		}
+	}) || c.afterEdits(f)
+}
+
+func (c *conn) afterEdits(f func()) bool {
 	if c.editsDone == c.editsBegun {
 		return false
 	}

@@ -14,6 +14,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(sourceEntity{&n.sources})
 	n.core.Register(drainEntity{n})
 	admin.SetRecent(n.core, n.recent.list)
+	admin.SetLinkPreview(n.core, n.previewLinks)
 	n.core.Register(admin.Peers(n.peerEntities))
 	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,

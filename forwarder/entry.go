@@ -49,6 +49,8 @@ type ListenOptions struct {
 	// Send lists the addresses for which a client that the home broker has logged in may use message
 	// routes. The entries are patterns, as in a user's send list.
 	Send []string
+
+	delegated *admin.Account // of such a client; ListenWith makes it of Send
 }
 
 // mechanisms returns the names of the SASL mechanisms that the listener may offer.
@@ -173,6 +175,14 @@ func (a *access) account(user string, from trust.Peer, listener *ListenOptions) 
 	return a.remote, nil
 }
 
+// accountOf is account for a client of a listener.
+func (a *access) accountOf(user string, client *clientOrigin) (*admin.Account, error) {
+	if client.isDelegated {
+		return client.listener.delegated, nil
+	}
+	return a.account(user, client.from, client.listener)
+}
+
 // user returns the account of a user who has logged in, or nil if there is no such user.
 func (a *access) user(name string) *admin.Account {
 	if a.Users == nil {
@@ -261,6 +271,11 @@ func (n *Node) Listen(address string) (net.Addr, error) {
 
 // ListenWith opens an AMQP listener with options. It fails once Stop has been called.
 func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
+	send, err := admin.NewGrants(o.Send)
+	if err != nil {
+		return nil, fmt.Errorf("listen at %s: send: %w", o.Address, err)
+	}
+	o.delegated = &admin.Account{Send: send, Receive: nobody()}
 	port, err := n.options.Network.Listen(o.Address)
 	if err != nil {
 		return nil, err
@@ -366,6 +381,9 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	}}
 	cfg := n.engineConfig()
 	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(nc, o)
+	if cfg.Claimer = owner; o.Home != "" {
+		owner.setHome(&cfg, a, nc)
+	}
 	if m := n.cluster.membership.Load(); m != nil {
 		cfg.Mechanisms, owner.client.members = append(cfg.Mechanisms, m.mechanism()), m
 	}
@@ -380,7 +398,10 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		owner.c = ac
 		return owner
 	})
-	ac.SetGuard(n.guard)
+	if ac.SetGuard(n.guard); owner.passed != nil {
+		owner.passed.Bind(ac)
+		owner.hasPassed.Store(true)
+	}
 	if fits || owner.client.members != nil {
 		n.hosts.list(ac, fits)
 	} else {
@@ -392,7 +413,6 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 // mechanisms returns the mechanisms that a client is offered, and whether it has to use one.
 func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
 	names := o.mechanisms()
-	isTLS := amqp.Secured(nc) != nil
 	for _, name := range names {
 		switch name {
 		case "ANONYMOUS":
@@ -402,7 +422,7 @@ func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechan
 				list = append(list, amqp.External(user, func() bool { return a.user(user) != nil }))
 			}
 		case "PLAIN":
-			if a.Users != nil && (isTLS || o.AllowInsecurePlain || a.trust.Local(amqp.PeerOf(nc))) {
+			if a.Users != nil && a.allowsPlain(nc, o) {
 				list = append(list, a.Users.Logins().Plain())
 			}
 		default:
@@ -415,6 +435,11 @@ func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechan
 		}
 	}
 	return list, !slices.Contains(names, "ANONYMOUS")
+}
+
+// allowsPlain reports whether a client may show its password.
+func (a *access) allowsPlain(nc net.Conn, o *ListenOptions) bool {
+	return amqp.Secured(nc) != nil || o.AllowInsecurePlain || a.trust.Local(amqp.PeerOf(nc))
 }
 
 func (n *Node) connEnded(c *amqp.Conn, err error) {
@@ -443,7 +468,7 @@ func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 
 // admit sets who a client is and what it may do. The caller holds the lock.
 func (n *Node) admit(c *conn) {
-	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.c.Engine.User()
+	c.caller.Remote, c.caller.User = c.c.RemoteAddr().String(), c.userName()
 	if c.c.Engine.Mechanism() == memberlogin.Mechanism {
 		n.hosts.removeClient(c.c)
 		c.admitMember()
@@ -455,7 +480,7 @@ func (n *Node) admit(c *conn) {
 // updateAccount sets the client's account from a, or closes the connection if it has none any more.
 // The caller holds the lock.
 func (c *conn) updateAccount(a *access) {
-	account, err := a.account(c.caller.User, c.client.from, c.client.listener)
+	account, err := a.accountOf(c.caller.User, &c.client)
 	if err != nil {
 		c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
 		c.caller.Role = admin.RoleNone
@@ -463,7 +488,9 @@ func (c *conn) updateAccount(a *access) {
 		return
 	}
 	c.account, c.caller.Role = account, account.Role
-	c.checkWatchRole()
+	if c.checkWatchRole(); c.passed != nil {
+		c.passed.CheckRights()
+	}
 }
 
 // arrival describes the other end of a connection, whichever side dialled.

@@ -27,6 +27,9 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayUseOnward(p, p.nameOf(&d.Message)) {
 		return false
 	}
+	if c.client.accepted && !c.mayUseLinkRoute(p.askedFor(l, d)) {
+		return false
+	}
 	if !p.anyName {
 		p.allowed.Store(c.account)
 	}
@@ -130,5 +133,15 @@ func (c *conn) mayTakeReplies() bool {
 
 // hasAllLinks reports whether the other end has as many links as it may have. The caller holds the lock.
 func (c *conn) hasAllLinks() bool {
-	return c.member == nil && (c.client.accepted || c.dialled != nil && c.dialled.neighbour != nil) && c.links >= c.n.access.Load().Limits.Links
+	links := c.links
+	if c.passed != nil {
+		links += c.passed.Links()
+	}
+	return c.member == nil && (c.client.accepted || c.dialled != nil && c.dialled.neighbour != nil) && links >= c.n.access.Load().Limits.Links
+}
+
+// tooManyLinks counts and returns the refusal of a link beyond the limit.
+func (c *conn) tooManyLinks() *engine.LinkError {
+	c.n.count.linksRefused.Add(1)
+	return &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "this connection has as many links as it may have"}
 }

@@ -20,8 +20,7 @@ func (c *conn) Attached(l *engine.Link) {
 	var refusal *engine.LinkError
 	switch {
 	case c.hasAllLinks():
-		c.n.count.linksRefused.Add(1)
-		refusal = &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "this connection has as many links as it may have"}
+		refusal = c.tooManyLinks()
 	case l.IsSender():
 		refusal = c.handleReceiverAttach(l)
 	default:
@@ -197,6 +196,10 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	}
 	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
 		c.dialled.noteAccepted(cp.queue)
+	}
+	if kind == wire.Transactional && c.passed != nil {
+		c.passed.SpoilTransaction(raw)
+		kind = wire.Released
 	}
 	isStream := cp.extras().reader != nil
 	if kind == wire.Accepted && !isStream {

@@ -106,8 +106,10 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 }
 
 // settings returns the entry of Hops.By for the peer, or the defaults.
-func (p *peer) settings() *Hop {
-	if h := p.n.hops.Load().By[HopKey(&p.endpoint)]; h != nil {
+func (p *peer) settings() *Hop { return p.n.settingsOf(&p.endpoint) }
+
+func (n *Node) settingsOf(endpoint *routetable.Hop) *Hop {
+	if h := n.hops.Load().By[HopKey(endpoint)]; h != nil {
 		return h
 	}
 	return &Hop{}

@@ -19,6 +19,9 @@ type inboundLink struct {
 	target    string
 	gone      atomic.Bool // set by the detach
 
+	asked       askedAttach
+	unclaimedAt uint64 // one more than the latest revision of the table that was found not to pass it
+
 	owner    linkOwner       // nil if the other end has attached the link
 	session  *inboundSession // nil for an inlet
 	seq      uint64          // the number of the latest message
@@ -55,7 +58,9 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	if err := c.mayName(in); err != nil {
 		return err
 	}
-	l.Context = in
+	if l.Context = in; in.kind == senderLink && !t.Dynamic {
+		in.asked = c.rememberAttach(l)
+	}
 	in.joinSession()
 	if t.Dynamic {
 		answer.Capabilities = temporaryCapability(t.Capabilities)
@@ -137,6 +142,12 @@ func (l *inboundLink) take(d *delivery) {
 
 // close ends a link that is gone.
 func (l *inboundLink) close() {
+	l.leave()
+	l.dropHeld()
+}
+
+// leave ends what the link does for messages that are yet to come.
+func (l *inboundLink) leave() {
 	l.dropPlans()
 	l.c.n.removeDynamicTarget(l)
 	l.l = nil
@@ -147,5 +158,4 @@ func (l *inboundLink) close() {
 	if l.reassembly.stream != nil {
 		l.reassembly.stream.abort()
 	}
-	l.dropHeld()
 }

@@ -38,13 +38,20 @@ type Link struct {
 	Connection uint64
 	Container  string
 	Name       string
-	Class      string // sender, anonymous, management, receiver, hop
+	Class      string // sender, anonymous, management, receiver, hop, passed-sender, passed-receiver
 	Address    string // the target that a sender named, the source of a receiver, the target at a hop
 	Credit     uint32 // the sending end's credit
 	InFlight   int    // messages without an outcome, or copies that are queued or unsettled
 	Messages   uint64 // messages received, or copies sent
 	Limited    bool   // no route matches its target, so it may send one message at a time
 	Backlog           // only for a receiver
+
+	// These are set only for a passed link.
+	State    string // attaching, attached or moving
+	Hop      string // its broker
+	Remote   string // its address there
+	MovingTo string // the broker that a moving link is to have
+	Reason   string // what it waits for
 }
 
 // HopState describes a dialled hop for operators. State is "connected", "refused" (connected, but a
@@ -65,6 +72,10 @@ type HopState struct {
 	// Blocked is set from when a connected hop has taken nothing for 5 s while copies waited, until it
 	// would take one.
 	Blocked bool
+
+	// PassedLinks and PassedConnections are those that clients have to the hop by link routes. Links and
+	// Copies include them.
+	PassedLinks, PassedConnections int
 }
 
 // connections returns the connections in the order of their ids.
@@ -76,10 +87,15 @@ func (n *Node) connections() []*conn {
 	return all
 }
 
+// listedConnections returns the connections that operators see.
+func (n *Node) listedConnections() []*conn {
+	return slices.DeleteFunc(n.connections(), func(c *conn) bool { return c.client.front != nil })
+}
+
 // Connections returns the open connections, oldest first. It takes their locks one at a time.
 func (n *Node) Connections() []Connection {
 	var all []Connection
-	for _, c := range n.connections() {
+	for _, c := range n.listedConnections() {
 		c.c.Lock()
 		x := Connection{
 			ID: c.id, Class: c.class.String(), Container: c.container(), Remote: c.c.RemoteAddr().String(), Transport: c.c.Transport(),
@@ -88,6 +104,10 @@ func (n *Node) Connections() []Connection {
 		}
 		if c.dialled != nil {
 			x.Role, x.Hop = admin.RoleNone.String(), endpointText(&c.dialled.endpoint)
+		}
+		if c.passed != nil {
+			received, sent := c.passed.Messages()
+			x.Received, x.Sent = x.Received+received, x.Sent+sent
 		}
 		c.c.Engine.Links(func(*engine.Link) { x.Links++ })
 		c.c.Mutex().Unlock()
@@ -110,7 +130,7 @@ const maxListedLinks = 10_000
 // Links returns at most 10,000 attached links, those of the oldest connection first.
 func (n *Node) Links() []Link {
 	var all []Link
-	for _, c := range n.connections() {
+	for _, c := range n.listedConnections() {
 		if len(all) >= maxListedLinks {
 			break
 		}
@@ -142,6 +162,13 @@ func (c *conn) listLinks(most int) []Link {
 		x.Address = masked(x.Address)
 		links = append(links, x)
 	})
+	if c.passed != nil {
+		c.passed.EngineLinks(func(l *engine.Link) {
+			if len(links) < most {
+				links = append(links, describePassed(Link{Connection: c.id, Container: c.container(), Name: l.Name(), Credit: l.Credit()}, l))
+			}
+		})
+	}
 	slices.SortFunc(links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
 	return links
 }
@@ -205,7 +232,7 @@ func (n *Node) Hops() []HopState {
 	for _, p := range peers {
 		all = append(all, p.state())
 	}
-	all = n.withDrains(all)
+	all = n.withDrains(n.withPassed(all))
 	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Hop, b.Hop) })
 	return all
 }

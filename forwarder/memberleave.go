@@ -36,7 +36,7 @@ func (n *Node) dismissClients() {
 	}
 	for _, c := range n.connections() {
 		c.c.Do(func() {
-			if c.client.accepted && c.member == nil && c.c.Engine.IsOpen() {
+			if c.client.accepted && c.member == nil && c.client.front == nil && c.c.Engine.IsOpen() {
 				c.dismiss()
 			}
 		})
@@ -44,7 +44,7 @@ func (n *Node) dismissClients() {
 }
 
 func (c *conn) dismiss() {
-	isBusy := c.memory.inFlight > 0 || c.n.management.Busy() > 0 ||
+	isBusy := c.memory.inFlight > 0 || c.n.management.Busy() > 0 || c.passed != nil && c.passed.InFlight() > 0 ||
 		slices.ContainsFunc(c.memory.sessions, func(s *inboundSession) bool { return s.partialBytes > 0 })
 	var idle []*engine.Link
 	c.c.Engine.Links(func(l *engine.Link) {

@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dedup"
+	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/store/spool"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -64,6 +65,7 @@ type Node struct {
 	replies replyRoutes
 	sources sourceSet
 	cluster cluster
+	links   *linkroute.Router
 
 	managementPlan *plan
 	releaseTable   func() // ends the claim of NewNode; nil after New
@@ -139,6 +141,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self = &conn{n: n}
+	n.links = linkroute.New(linkroute.Options{ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log})
 	n.management = newManagementEndpoint(n)
 	n.managementPlan = newManagementPlan(n.management)
 	n.registerEntities()
@@ -215,6 +218,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.StopListening()
 	n.cluster.local.leave()
 	n.draining.Store(true)
+	n.links.Stop()
 	n.drain(ctx)
 	n.awaitOutcomes(ctx)
 	n.dismissMembers()
@@ -263,7 +267,7 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 }
 
 func (n *Node) inFlight() int {
-	total := n.management.Busy() + int(n.unsentLetters.Load())
+	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.links.InFlight()
 	for _, q := range n.busyQueues() {
 		total += q.Busy()
 	}

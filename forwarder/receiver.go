@@ -25,9 +25,10 @@ type receiver struct {
 	isTap            bool // it only watches, so its route is optional
 	pick             routetable.Pick
 	selector         string
-	isAnswered       bool        // the client accepted a link that the node attached
-	isContainerReply bool        // the node attached it: see containerreplies.go
-	hasRoute         bool        // addRoute was called
+	isAnswered       bool // the client accepted a link that the node attached
+	isContainerReply bool // the node attached it: see containerreplies.go
+	hasRoute         bool // addRoute was called
+	asked            askedAttach
 	defaultState     *wire.State // the source's default outcome, or nil
 	paths            *list.List  // the *replyPath that lead over it; guarded by replyRoutes.mu
 }
@@ -111,7 +112,9 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	}
 	filters.logIgnored(r)
 	r.warnIfDurable(src)
-	l.Context = r
+	if l.Context = r; isSource && !r.private {
+		r.asked = c.rememberAttach(l)
+	}
 	c.n.count.by.links[linkReceiver].Add(1)
 	answer := answerTo(src, address, filters.applied)
 	if r.isPattern {

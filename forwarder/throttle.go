@@ -177,6 +177,9 @@ func (c *conn) isUnreadTooLong() bool {
 // AwaitRoom blocks the reader while a closed window does not stop a sender that is too far ahead of a
 // stream's copies, or that sends into an exhausted budget.
 func (c *conn) AwaitRoom(quit <-chan struct{}) {
+	if c.hasPassed.Load() {
+		c.passed.AwaitRoom(quit)
+	}
 	for c.memory.mayWait.Load() {
 		c.lock()
 		c.throttle()

@@ -63,5 +63,8 @@ func (g *Grants) Cover(address string) bool {
 	return !reserved || g != nil && (slices.Contains(g.schemes, scheme) || g.pubSub && routetable.IsPubSub(scheme))
 }
 
+// Lists reports whether the grants were made of patterns, and one of these matches the address.
+func (g *Grants) Lists(address string) bool { return g != nil && g.table != nil && g.Cover(address) }
+
 // replyPrefix begins the addresses that are made for dynamic sources.
 const replyPrefix = "$reply/"

@@ -141,6 +141,9 @@ func (c *Conn) LocalAddr() net.Addr  { return c.nc.LocalAddr() }
 // Mutex is the connection's lock; Release is how it is given back after Lock.
 func (c *Conn) Mutex() *sync.Mutex { return c.mu }
 
+// Owner returns whom the connection belongs to.
+func (c *Conn) Owner() Owner { return c.owner }
+
 // Lock takes the connection's lock.
 func (c *Conn) Lock() { c.mu.Lock() }
 

@@ -45,6 +45,9 @@ func (o *DialOptions) hasCertificate() bool {
 // errNotOpened ends a dial whose peer closed in order instead of opening.
 var errNotOpened = errors.New("the peer closed the connection before it opened")
 
+// ErrHungUpAfterLogin is how RabbitMQ refuses a virtual host.
+var ErrHungUpAfterLogin = errors.New("the peer hung up after the login: check the virtual host and the user's permissions for it")
+
 // Dial connects to a peer and waits until it has opened. Where there is neither user nor certificate, AMQP is spoken without a SASL layer
 // first, and with ANONYMOUS where the peer asks for SASL. newOwner is called for each try. The connection is served by a goroutine that ends with it.
 func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn, error) {
@@ -96,7 +99,7 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 			return nil, fmt.Errorf("%w: %w", engine.ErrNoMechanism, login.err)
 		}
 		if (c.Engine.LoggedIn() || o.LoggedIn != nil) && IsHangUp(err) {
-			return nil, fmt.Errorf("the peer hung up after the login: check the virtual host and the user's permissions for it: %w", err)
+			return nil, fmt.Errorf("%w: %w", ErrHungUpAfterLogin, err)
 		}
 		if err != nil {
 			return nil, err

@@ -39,6 +39,44 @@ func Plain(verify func(user, password string) bool) engine.Mechanism {
 // Plain is the server side of PLAIN for these users.
 func (l *Logins) Plain() engine.Mechanism { return plain{l.Check, l.Name}.mechanism() }
 
+// Delegated returns the server side of PLAIN and of ANONYMOUS for a login that somebody else judges. judge gets an
+// empty user for ANONYMOUS, and returns an error as engine.Exchange does. The connection has no user afterwards.
+func Delegated(judge func(user, password string) error) (plainMechanism, anonymousMechanism engine.Mechanism) {
+	return engine.Mechanism{Name: mechPlain, Start: func() engine.Exchange { return delegated{judge, true} }},
+		engine.Mechanism{Name: mechAnonymous, Start: func() engine.Exchange { return delegated{judge, false} }}
+}
+
+type delegated struct {
+	judge   func(user, password string) error
+	isPlain bool
+}
+
+func (d delegated) Step(response []byte) (challenge []byte, user string, done bool, err error) {
+	if !d.isPlain {
+		return nil, "", true, d.judge("", "")
+	}
+	if response == nil {
+		return []byte{}, "", false, nil
+	}
+	user, password, err := parsePlain(response) // A token may be as long as a frame.
+	if err != nil {
+		return nil, "", false, err
+	}
+	return nil, "", true, d.judge(user, password)
+}
+
+// parsePlain reads [authorisation id] NUL user NUL password.
+func parsePlain(response []byte) (user, password string, err error) {
+	parts := bytes.SplitN(response, []byte{0}, 4)
+	if len(parts) != 3 || len(parts[1]) == 0 {
+		return "", "", fmt.Errorf("%w: PLAIN response is malformed", engine.ErrAuthentication)
+	}
+	if user = string(parts[1]); len(parts[0]) > 0 && string(parts[0]) != user {
+		return "", "", fmt.Errorf("%w: acting for another user is not offered: user %q", engine.ErrAuthentication, clip(user))
+	}
+	return user, string(parts[2]), nil
+}
+
 type plain struct {
 	verify func(user, password string) bool
 	name   func(given string) string // returns the name that the connection is known by
@@ -52,19 +90,14 @@ func (p plain) Step(response []byte) ([]byte, string, bool, error) {
 	if response == nil {
 		return []byte{}, "", false, nil // the client sends its answer to an empty challenge
 	}
-	// [authorisation id] NUL user NUL password
-	parts := bytes.SplitN(response, []byte{0}, 4)
-	if len(parts) != 3 || len(parts[1]) == 0 {
-		return nil, "", false, fmt.Errorf("%w: PLAIN response is malformed", engine.ErrAuthentication)
-	}
-	user := string(parts[1])
 	if len(response) > maxSASLMessage {
 		return nil, "", false, fmt.Errorf("%w: a PLAIN response of %d bytes", engine.ErrAuthentication, len(response))
 	}
-	if len(parts[0]) > 0 && string(parts[0]) != user {
-		return nil, "", false, fmt.Errorf("%w: acting for another user is not offered: user %q", engine.ErrAuthentication, clip(user))
+	user, password, err := parsePlain(response)
+	if err != nil {
+		return nil, "", false, err
 	}
-	if !p.verify(user, string(parts[2])) {
+	if !p.verify(user, password) {
 		return nil, "", false, fmt.Errorf("%w: user %q", engine.ErrAuthentication, clip(user))
 	}
 	return nil, p.name(user), true, nil

@@ -31,5 +31,8 @@ func (l *Link) Obstacle() Obstacle {
 	return NoCredit
 }
 
+// IsReceiving reports whether a delivery from the peer is begun and not complete.
+func (l *Link) IsReceiving() bool { return l.in != nil || l.skipping }
+
 // IsSending reports whether a delivery on the link is begun and not complete.
 func (l *Link) IsSending() bool { return l.out != nil }

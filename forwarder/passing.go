@@ -1,0 +1,254 @@
+package forwarder
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"unique"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/linkroute"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The package linkroute passes links to brokers. A client's conn is the engine.Claimer that gives it those
+// links, and the linkroute.Host that answers its questions. A link that the node has served is handed over
+// when the table comes to claim it. The way back leads through DialSelf.
+
+// setHome prepares the connection of a listener that has a home, before it is served.
+func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
+	o := c.client.listener
+	c.passed, cfg.Answer = c.n.links.NewClient(o.Home, c), c.answerFromHome
+	if !c.passed.DelegatesLogin() {
+		return
+	}
+	plain, anonymous := amqp.Delegated(c.passed.Verify)
+	c.client.isDelegated, cfg.Mechanisms = true, nil
+	if slices.Contains(o.mechanisms(), "PLAIN") && a.allowsPlain(nc, o) {
+		cfg.Mechanisms = append(cfg.Mechanisms, plain)
+	}
+	if !cfg.RequireSASL {
+		cfg.Mechanisms = append(cfg.Mechanisms, anonymous)
+	}
+}
+
+func (c *conn) answerFromHome(ours *wire.Open) *wire.Error {
+	if c.c.Engine.Mechanism() == memberlogin.Mechanism {
+		return nil
+	}
+	var err error
+	if c.account, err = c.n.access.Load().accountOf(c.c.Engine.User(), &c.client); err != nil {
+		return &wire.Error{Condition: wire.CondUnauthorizedAccess, Description: err.Error()}
+	}
+	return c.passed.Answer(ours)
+}
+
+func (c *conn) home() string {
+	if c.client.listener == nil {
+		return ""
+	}
+	return c.client.listener.Home
+}
+
+// mayPassLinks reports whether any link of the connection could be passed. It is all that a message costs
+// while there is neither a home nor a link route.
+func (c *conn) mayPassLinks() bool {
+	return (c.passed != nil || c.n.table.Snapshot().HasLinkRoutes()) && c.member == nil
+}
+
+// passing returns the connection's part in linkroute, which a listener without a home makes when it is needed.
+func (c *conn) passing() *linkroute.Client {
+	if c.passed == nil {
+		c.passed = c.n.links.NewClient("", c)
+		c.passed.Bind(c.c)
+		c.hasPassed.Store(true)
+	}
+	return c.passed
+}
+
+// ClaimLink passes a new link if the table says so.
+func (c *conn) ClaimLink(l *engine.Link) bool {
+	if !c.mayPassLinks() || !c.n.links.Claims(c.home(), l.Remote()) {
+		return false
+	}
+	if c.hasAllLinks() {
+		l.Refuse(c.tooManyLinks())
+	} else {
+		c.passing().Pass(l, l.Remote(), false)
+	}
+	return true
+}
+
+// ClaimTransfer hands a sender over before a message that is to be passed, or that belongs to a transaction.
+func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
+	if !c.mayPassLinks() {
+		return
+	}
+	in, ok := l.Context.(*inboundLink)
+	switch {
+	case !ok || in.asked == (askedAttach{}):
+	case c.passed != nil && wire.PeekState(t.State) == wire.Transactional,
+		in.hasTarget && in.isClaimed(),
+		!in.hasTarget && c.peerID == "" && c.passing().ClaimsMessage(payload, !t.More): // A router may give a message another name.
+		c.forwardPending()
+		in.handOver()
+	}
+}
+
+// askedAttach is what a hand-over needs of a link's attach: all but the name and the address, encoded. Most links
+// share theirs with many others. A link that has the zero value is never handed over.
+type askedAttach = unique.Handle[string]
+
+func (c *conn) rememberAttach(l *engine.Link) (none askedAttach) {
+	if !c.client.accepted || c.member != nil || c.client.front != nil {
+		return none
+	}
+	a := *l.Remote()
+	a.Name, a.Handle, a.Unsettled = "", 0, nil
+	if l.IsSender() {
+		a.Source = new(*a.Source)
+		a.Source.Address, a.Source.HasAddress = "", false
+	} else {
+		a.Target = new(*a.Target)
+		a.Target.Address, a.Target.HasAddress = "", false
+	}
+	return unique.Make(string(a.Append(nil)))
+}
+
+// recallAttach returns the attach of a link that may be handed over, and otherwise nil.
+func recallAttach(l *engine.Link) *wire.Attach {
+	var a wire.Attach
+	recall := func(asked askedAttach) bool {
+		if asked == (askedAttach{}) {
+			return false
+		}
+		_, err := a.Parse([]byte(asked.Value()))
+		a.Name = l.Name()
+		return err == nil
+	}
+	if in, ok := l.Context.(*inboundLink); ok && recall(in.asked) {
+		a.Target.Address = in.target
+		return &a
+	}
+	if r, ok := l.Context.(*receiver); ok && recall(r.asked) {
+		a.Source.Address = r.address
+		return &a
+	}
+	return nil
+}
+
+// isClaimed reports whether the table has come to pass a sender that has a target.
+func (l *inboundLink) isClaimed() bool {
+	revision := l.c.n.table.Snapshot().Revision()
+	if l.unclaimedAt == revision+1 {
+		return false
+	}
+	isClaimed := l.c.n.links.Claims(l.c.home(), recallAttach(l.l))
+	if !isClaimed {
+		l.unclaimedAt = revision + 1
+	}
+	return isClaimed
+}
+
+// handOver gives the link to linkroute. The messages that have arrived are routed and answered as before.
+func (l *inboundLink) handOver() {
+	c, el := l.c, l.l
+	c.links--
+	c.n.count.by.links[l.class()].Add(-1)
+	l.leave()
+	l.unwatchIfIdle()
+	c.passing().Pass(el, recallAttach(el), true)
+}
+
+// handOver gives the link of a receiver that has no copies to linkroute.
+func (r *receiver) handOver() {
+	c, el := r.c, r.l
+	c.links--
+	c.n.count.by.links[linkReceiver].Add(-1)
+	r.close()
+	c.passing().Pass(el, recallAttach(el), true)
+}
+
+// eachClaimed calls f for the links that the node serves although claims says that they are passed. The caller
+// holds the lock.
+func (c *conn) eachClaimed(claims func(home string, a *wire.Attach) bool, f func(*engine.Link)) {
+	c.c.Engine.Links(func(l *engine.Link) {
+		if a := recallAttach(l); a != nil && claims(c.home(), a) {
+			f(l)
+		}
+	})
+}
+
+// handOverClaimed hands over the links that the table has come to pass. It reports whether one has to wait
+// for its deliveries. The caller holds the lock.
+func (c *conn) handOverClaimed() (isWaiting bool) {
+	if !c.mayPassLinks() || !c.c.Engine.IsOpen() {
+		return false
+	}
+	c.eachClaimed(c.n.links.Claims, func(l *engine.Link) {
+		switch r, isReceiver := l.Context.(*receiver); {
+		case l.IsReceiving(), isReceiver && (r.Busy() > 0 || l.HasUnsettled() || l.IsSending()):
+			isWaiting = true
+		case isReceiver:
+			r.handOver()
+		default:
+			l.Context.(*inboundLink).handOver()
+		}
+	})
+	return isWaiting
+}
+
+// mayUseLinkRoute reports whether a client's message that is not passed may take a link route. It would go with
+// the hop's own login, so the client needs the rights of a link that does.
+func (c *conn) mayUseLinkRoute(address string) bool {
+	table := c.n.table.Snapshot()
+	if !table.HasLinkRoutes() {
+		return true
+	}
+	g, _ := table.LookupLink(address, true)
+	_, isLocal := c.Account()
+	return !slices.ContainsFunc(g.Matches, func(m routetable.Match) bool {
+		return !isLocal && !c.account.Send.Lists(address) || m.Hop != nil && c.n.settingsOf(m.Hop).ClientLogin
+	})
+}
+
+// Account returns what the client may do, and whether it is a local ANONYMOUS client.
+func (c *conn) Account() (_ *admin.Account, isLocal bool) {
+	return c.account, c.userName() == "" && !c.client.isDelegated && c.n.access.Load().trust.Local(c.client.from)
+}
+
+// userName returns the user that the client has logged in as, or "".
+func (c *conn) userName() string {
+	if c.client.front != nil {
+		return c.client.front.user
+	}
+	return c.c.Engine.User()
+}
+
+// frontConn is the client for which a connection of DialSelf stands.
+type frontConn struct {
+	net.Conn
+	user          string
+	local, remote net.Addr
+}
+
+func (f *frontConn) LocalAddr() net.Addr  { return f.local }
+func (f *frontConn) RemoteAddr() net.Addr { return f.remote }
+
+// DialSelf returns a connection through memory, on which the node serves the client once more.
+func (c *conn) DialSelf() (net.Conn, error) {
+	ours, theirs := net.Pipe()
+	inner := &conn{n: c.n, id: c.n.nextID.Add(1), client: c.client}
+	inner.client.front = &frontConn{Conn: ours, user: c.userName(), local: c.c.LocalAddr(), remote: c.c.RemoteAddr()}
+	cfg := c.n.engineConfig()
+	cfg.IdleTimeout = -1
+	inner.c = amqp.NewConn(inner.client.front, cfg, nil, func(*amqp.Conn) amqp.Owner { return inner })
+	if !c.n.start(func() { inner.c.Serve() }) {
+		return nil, errors.New("the router is shutting down")
+	}
+	return theirs, nil
+}

@@ -1,0 +1,100 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/linkroute"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// linkNode is the node as linkroute sees it.
+type linkNode struct{ n *Node }
+
+func (x linkNode) Broker(hop *routetable.Hop) linkroute.Broker {
+	return linkroute.Broker{
+		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: x.n.settingsOf(hop).ClientLogin,
+		Dial: func() ([]amqp.DialOptions, error) { return x.n.dialOptions(hop) },
+	}
+}
+
+func (linkNode) Drains(table *routetable.Snapshot) func(*routetable.Hop, string) bool {
+	return drainsOf(table).coversTarget
+}
+
+func (x linkNode) Counter(route *routetable.Route) linkroute.Counter { return x.n.CounterOf(route) }
+
+func (s drainSet) coversTarget(hop *routetable.Hop, target string) bool {
+	if len(s) == 0 {
+		return false
+	}
+	h, _ := drainedHopOf(hop)
+	h.target = target
+	return s.covers(h)
+}
+
+// linkFollower is what the node's clock remembers of followLinks.
+type linkFollower struct {
+	revision  uint64
+	isWaiting bool // a link could not be handed over yet
+}
+
+// followLinks moves passed links after a change of the table, and hands over those that it has come to pass.
+func (n *Node) followLinks(f *linkFollower) {
+	table := n.table.Snapshot()
+	if table.Revision() == f.revision && !f.isWaiting {
+		return
+	}
+	f.revision, f.isWaiting = table.Revision(), false
+	n.links.Follow()
+	for _, c := range n.connections() {
+		if c.client.accepted && (c.home() != "" || table.HasLinkRoutes()) {
+			c.c.Do(func() { f.isWaiting = c.handOverClaimed() || f.isWaiting })
+		}
+	}
+}
+
+// previewLinks returns how many links would move if the table became after, and what the moves could not carry.
+func (n *Node) previewLinks(after *routetable.Snapshot) (links int, warnings []string) {
+	p, claims := n.links.Preview(after), n.links.ClaimsOf(after)
+	for _, c := range n.connections() {
+		if c.client.accepted && (c.home() != "" || after.HasLinkRoutes()) {
+			c.c.Do(func() { c.eachClaimed(claims, func(*engine.Link) { p.Links++ }) })
+		}
+	}
+	return p.Links, p.Warnings
+}
+
+// describePassed returns the entry of Links for a passed link.
+func describePassed(x Link, l *engine.Link) Link {
+	s := linkroute.StateOf(l)
+	if x.Class = "passed-receiver"; s.IsSender {
+		x.Class = "passed-sender"
+	}
+	x.Address, x.InFlight, x.Messages = masked(s.Address), s.InFlight, s.Messages
+	x.State, x.Hop, x.Remote, x.MovingTo, x.Reason = s.State, s.Hop, masked(s.Remote), s.MovingTo, s.Reason
+	return x
+}
+
+// withPassed adds the passed links to the list of hops.
+func (n *Node) withPassed(hops []HopState) []HopState {
+	for _, p := range n.links.Hops() {
+		i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name })
+		if i < 0 {
+			i, hops = len(hops), append(hops, HopState{Hop: p.Name, State: "idle"})
+		}
+		h := &hops[i]
+		h.PassedLinks, h.PassedConnections = p.Links, p.Connections
+		h.Links, h.Copies, h.Reason = h.Links+p.Links, h.Copies+p.Messages, cmp.Or(h.Reason, p.Failure)
+		switch {
+		case h.State != "idle":
+		case p.Connections > 0:
+			h.State = "connected"
+		case p.Failure != "":
+			h.State = "failed"
+		}
+	}
+	return hops
+}

@@ -1,0 +1,169 @@
+package linkroute
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The far end of an anonymous sender is where unclaimed links go, and gives it its credit. A message whose
+// address leads elsewhere goes on another far end, which is attached for that address.
+
+const (
+	maxTargets   = 4096        // addresses whose way a link remembers
+	maxOtherEnds = 256         // from this number on, far ends are detached as soon as they are idle
+	idleEnd      = time.Minute // how long an unused one stays attached
+	retryTarget  = time.Second // how long a refusal holds for further messages
+	maxHead      = 256 << 10   // bytes of a message within which its address must be
+)
+
+// anonymousRoutes remembers where the addresses of an anonymous sender lead.
+type anonymousRoutes struct {
+	view    *view
+	targets map[string]target
+}
+
+// target is the way of one address. The zero value is the link's own far end.
+type target struct {
+	far     *farEnd
+	refusal *wire.Error
+}
+
+// addressIn returns the address of a message that begins with head. ok is false if more of it is needed.
+func addressIn(head []byte, isWhole bool) (to []byte, ok bool) {
+	var s wire.Sections
+	err := wire.ScanHead(head, &s)
+	if err == nil && s.HeadComplete {
+		return s.ToText(head), true
+	}
+	bad, _ := errors.AsType[*wire.DecodeError](err)
+	return nil, isWhole || len(head) > maxHead || bad != nil && !bad.Short
+}
+
+// addressOf returns the address of the delivery that p begins. It is valid until the next call.
+func (l *link) addressOf(p *part) (to []byte, ok bool) {
+	if to, ok = addressIn(p.payload, p.isLast()); ok || l.queue.isEmpty() {
+		return to, ok
+	}
+	head, isWhole := []byte(nil), l.isClosing()
+	for _, x := range l.queue.parts[l.queue.head:] {
+		if head, isWhole = append(head, x.payload...), isWhole || x.isLast(); x.isLast() || len(head) > maxHead {
+			break
+		}
+	}
+	return addressIn(head, isWhole)
+}
+
+// endForMessage returns the far end for the message that p begins. It returns nil if the message has to wait,
+// or if it has rejected it.
+func (l *link) endForMessage(p *part) *farEnd {
+	c, x := l.c, &l.anonymous
+	address, ok := l.addressOf(p)
+	if !ok {
+		return nil
+	}
+	if c.followSoon(); x.view != c.view && l.s.transactions == 0 && len(l.s.move.links) == 0 { // It changes with its session.
+		x.view = c.view
+		clear(x.targets)
+	}
+	if c.isStale {
+		return nil
+	}
+	t, ok := x.targets[string(address)]
+	if !ok || t.far != nil && t.far.link == nil && time.Since(t.far.failedAt) > retryTarget || t.far != nil && t.far.isDetaching {
+		if x.targets == nil || len(x.targets) >= maxTargets {
+			x.targets = map[string]target{}
+		}
+		t = l.targetFor(string(address))
+		x.targets[string(address)] = t
+	}
+	if c.r.Traces.Any() {
+		p.d.to = string(address)
+	}
+	switch {
+	case t.refusal != nil:
+		p.d.reject(t.refusal)
+	case t.far == nil:
+		return l.far
+	case t.far.link == nil:
+		p.d.reject(t.far.failure)
+	default:
+		return t.far
+	}
+	return nil
+}
+
+func (l *link) targetFor(address string) target {
+	c, s := l.c, subject{address: address, isSender: true}
+	_, isTemporary := c.temporary[address]
+	way, _ := c.view.wayOf(&s, c.home.name != "")
+	if !isTemporary && (way == toHome || way == byMessageRoutes && l.far.isSelf()) {
+		if _, isLocal := c.host.Account(); address == "" && !isLocal && !l.far.isSelf() && !l.far.destination.broker.ClientLogin {
+			return target{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
+		}
+		return target{refusal: c.checkRights(&l.far.destination, &s)}
+	}
+	ch, err := c.choiceFor(c.view, &c.home, &s)
+	if err != nil {
+		return target{refusal: err}
+	}
+	if ch.all[0].isSelf() {
+		ch.all[0].address = "" // One anonymous link serves all addresses.
+	}
+	for _, far := range l.ends {
+		if _, ok := far.within(ch.all); ok && l.isOther(far) && !far.isDetaching {
+			return target{far: far}
+		}
+	}
+	l.detachIdleEnds()
+	far := l.newFarEnd(c.order(ch))
+	far.connect()
+	c.hasCome(far.usedAt.Add(idleEnd))
+	return target{far: far}
+}
+
+// isOther reports whether a far end was attached for some messages of an anonymous sender.
+func (l *link) isOther(far *farEnd) bool { return far != l.far && far != l.next && far != l.retiring }
+
+// detachIdleEnds detaches the far ends that an anonymous sender has not used lately, or that the table no
+// longer leads to.
+func (l *link) detachIdleEnds() {
+	if !l.isAnonymous() {
+		return
+	}
+	isCrowded := len(l.ends) >= maxOtherEnds
+	for _, far := range slices.Clone(l.ends) {
+		if !l.isOther(far) || far.isDetaching {
+			continue
+		}
+		isBusy := far.open > 0 || !l.queue.isEmpty() && !isCrowded || l.s.transactions > 0 && !isCrowded
+		switch {
+		case isBusy:
+			l.c.hasCome(time.Now().Add(retryTarget))
+		case isCrowded, far.usedAt.Before(l.move.changedAt), l.c.hasCome(far.usedAt.Add(idleEnd)):
+			far.detach(true, nil)
+		}
+	}
+}
+
+// ClaimsMessage reports whether the table passes a message that begins with head, on an anonymous link which
+// the node serves.
+func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
+	address, ok := addressIn(head, isWhole)
+	if !ok {
+		return true // The link can wait for the rest here.
+	}
+	c.follow()
+	isClaimed, ok := c.claims[string(address)]
+	if !ok {
+		if c.claims == nil || len(c.claims) >= maxTargets {
+			c.claims = map[string]bool{}
+		}
+		way, _ := c.view.wayOf(&subject{address: string(address), isSender: true}, false)
+		isClaimed = way != byMessageRoutes
+		c.claims[string(address)] = isClaimed
+	}
+	return isClaimed
+}

@@ -1,0 +1,263 @@
+package linkroute
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// broker is a client's own connection to one broker. Links that the broker attaches are refused.
+type broker struct {
+	engine.NoHandler
+	Broker
+	c   *Client
+	hop *hopState // nil for the router itself
+
+	trying  *amqp.Conn    // the latest attempt; the dialling goroutine sets it
+	conn    *amqp.Conn    // nil until the broker has opened
+	dialled chan struct{} // closed when conn or failure is set
+	gone    chan struct{} // closed when the connection is over
+
+	ends         map[*farEnd]struct{}
+	transactions int       // counts those that belong to it
+	hasServed    bool      // the client has had its open, or a link of it
+	unusedSince  time.Time // zero while it is in use
+	isClosing    bool
+
+	failure       *wire.Error // why it is gone, as the client may be told
+	isUnreachable bool        // it has not refused anything, so another broker may be tried
+}
+
+// maxBrokers bounds the connections of one client.
+const maxBrokers = 64
+
+// brokerFor returns the client's connection to a destination, and dials it if necessary.
+func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Error) {
+	var previous *broker
+	for _, b := range c.brokers {
+		if b.Key == d.key {
+			previous = b
+		}
+	}
+	switch {
+	case previous != nil && !previous.isClosing:
+		return previous, nil
+	case c.ctx.Err() != nil:
+		return nil, newError(wire.CondDetachForced, "the router is shutting down")
+	case len(c.brokers) >= maxBrokers:
+		return nil, newError(wire.CondResourceLimitExceeded, "the links of one connection are passed to at most %d brokers", maxBrokers)
+	}
+	b := &broker{Broker: d.broker, c: c, dialled: make(chan struct{}), gone: make(chan struct{}), ends: map[*farEnd]struct{}{}}
+	addresses, err := b.addresses()
+	if err != nil {
+		return nil, err
+	}
+	if !d.isSelf() {
+		b.hop = c.r.useHop(b.Name)
+	}
+	c.brokers = append(c.brokers, b)
+	go b.dial(previous, addresses, hasStandby) // Client.Defer waits for it.
+	return b, nil
+}
+
+// addresses returns the ways to reach the broker, in order.
+func (b *broker) addresses() ([]amqp.DialOptions, *wire.Error) {
+	c := b.c
+	if b.Key == "" {
+		nc, err := c.host.DialSelf()
+		if err != nil {
+			return nil, newError(wire.CondDetachForced, "%v", err)
+		}
+		config := engine.Config{ContainerID: c.conn.Engine.Remote().ContainerID, IdleTimeout: -1}
+		return []amqp.DialOptions{{LoggedIn: nc, Lock: c.conn.Mutex(), Engine: config}}, nil
+	}
+	addresses, err := c.dialOptions(&b.Broker)
+	if err == nil && c.login.early != nil && c.login.earlyKey == b.Key {
+		addresses = addresses[:1]
+		addresses[0].LoggedIn, c.login.early = c.login.early, nil
+	}
+	return addresses, err
+}
+
+// dial runs until the broker has opened, or cannot be reached. It first waits for the client's previous
+// connection to that broker, which has the same container id.
+func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby bool) {
+	if previous != nil {
+		<-previous.gone
+	}
+	err := b.c.dialEach(b.hop, addresses, hasStandby, func(ctx context.Context, o amqp.DialOptions) error {
+		_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
+			b.trying = conn
+			return b
+		})
+		select {
+		case <-b.dialled: // It has opened, and Closed reports whatever has followed.
+			return nil
+		default:
+			return err
+		}
+	})
+	if err != nil {
+		b.c.conn.Do(func() { b.failDial(err) })
+	}
+}
+
+// hurriedDial is the time for a dial if there is another address to try. RabbitMQ takes 3 s to refuse a login.
+const hurriedDial = 4 * time.Second
+
+// dialEach calls dial for each address until a broker has answered. hop may be nil. The caller holds no lock.
+func (c *Client) dialEach(hop *hopState, addresses []amqp.DialOptions, hasStandby bool, dial func(context.Context, amqp.DialOptions) error) (err error) {
+	timeout := amqp.HandshakeTimeout
+	if hasStandby || len(addresses) > 1 {
+		timeout = hurriedDial
+	}
+	var failure error
+	for _, o := range addresses {
+		ctx, cancel := context.WithTimeout(c.ctx, timeout)
+		err = dial(ctx, o)
+		cancel()
+		if failure = err; err == nil || refusalOf(err) != nil || errors.Is(err, engine.ErrProtocolHeader) {
+			failure = nil
+			break
+		}
+	}
+	if hop != nil && c.ctx.Err() == nil {
+		c.r.noteDial(hop, failure)
+	}
+	return err
+}
+
+// refusalOf returns what a client is told if a broker has refused its connection, and otherwise nil.
+func refusalOf(err error) *wire.Error {
+	switch e, ok := errors.AsType[*engine.ConnectionError](err); {
+	case ok && e.Remote:
+		return errorOf(err)
+	case errors.Is(err, amqp.ErrInsecurePlain):
+		return unauthorized("the password is not passed on: the connection to the broker has no TLS")
+	case isLoginRefused(err):
+		return unauthorized("the broker has refused the login: %v", err)
+	}
+	return nil
+}
+
+func (b *broker) failDial(err error) {
+	if b.failure = refusalOf(err); b.failure == nil {
+		b.failure, b.isUnreachable = newError(wire.CondDetachForced, "the broker cannot be reached"), true
+	}
+	close(b.dialled)
+	b.remove(err)
+}
+
+// Opened attaches the links that have waited for the connection.
+func (b *broker) Opened() {
+	b.conn, b.hasServed = b.trying, b.c.phase == opening
+	close(b.dialled)
+	if b.hop != nil {
+		b.hop.connections.Add(1)
+	}
+	for far := range b.ends {
+		far.attach()
+	}
+}
+
+// Closed closes the client's connection too if it depends on this one, so that its own reconnect logic runs.
+func (b *broker) Closed(err error) {
+	if b.conn == nil { // The attempt has failed, and dial goes on.
+		return
+	}
+	if b.hop != nil {
+		b.hop.connections.Add(-1)
+	}
+	b.failure, b.isUnreachable = b.lossOf(err), refusalOf(err) == nil
+	if !b.isClosing && b.isVital() {
+		b.c.closeFor(b.failure)
+		b.c.r.Log.Info("a client is closed: its connection to a broker has ended", "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
+	}
+	b.remove(err)
+}
+
+// lossOf returns what the client is told when the connection has ended for err.
+func (b *broker) lossOf(err error) *wire.Error {
+	return cmp.Or(refusalOf(err), newError(wire.CondConnectionForced, "the connection to the broker is lost"))
+}
+
+// isVital reports whether the client has anything at the broker.
+func (b *broker) isVital() bool {
+	for far := range b.ends {
+		if far.isAttached && far.isVital() {
+			return true
+		}
+	}
+	return b.isHome() || b.transactions > 0
+}
+
+func (b *broker) isHome() bool {
+	return b.hasServed && b.c.home.name != "" && b.Key == b.c.home.at.key && b.Key != ""
+}
+
+// remove forgets a connection that is over, or that never opened.
+func (b *broker) remove(cause error) {
+	c := b.c
+	c.brokers = slices.DeleteFunc(c.brokers, func(x *broker) bool { return x == b })
+	for _, s := range c.sessions {
+		delete(s.far, b)
+	}
+	if b.hop != nil {
+		c.r.releaseHop(b.hop)
+	}
+	close(b.gone)
+	for far := range b.ends {
+		far.handleBrokerGone(cause)
+	}
+}
+
+// lingerUnused is how long a connection without links is kept. Some clients attach a sender for each message.
+const lingerUnused = time.Second
+
+func (c *Client) closeUnusedBrokers() {
+	for _, b := range c.brokers {
+		switch {
+		case len(b.ends) > 0 || b.transactions > 0 || b.isHome():
+			b.unusedSince = time.Time{}
+		case b.isClosing:
+		default:
+			if b.unusedSince.IsZero() {
+				b.unusedSince = time.Now()
+			}
+			if c.hasCome(b.unusedSince.Add(lingerUnused)) {
+				b.close(nil)
+			}
+		}
+	}
+}
+
+func (b *broker) close(e *engine.ConnectionError) {
+	if b.conn != nil && !b.isClosing {
+		b.isClosing = true
+		b.conn.CloseLocked(e)
+	}
+}
+
+// abort ends the connection without a close frame. Brokers treat unsettled deliveries differently then.
+func (b *broker) abort(cause error) {
+	if b.conn != nil && !b.isClosing {
+		b.isClosing = true
+		b.conn.AbortLocked(errors.Join(errors.New("the client's connection is lost"), cause))
+	}
+}
+
+// AfterInput and BeforeFlush have nothing to do.
+func (b *broker) AfterInput(bool) {}
+func (b *broker) BeforeFlush()    {}
+
+// TakeWork is that of the client's connection, whose lock is being released. It calls Client.Flush.
+func (b *broker) TakeWork() amqp.Work { return b.c.conn.Owner().TakeWork() }
+
+// AwaitRoom keeps the broker's connection from being read while the client is too far behind.
+func (b *broker) AwaitRoom(quit <-chan struct{}) { b.c.toClient.await(b.trying, quit) }

@@ -1,0 +1,264 @@
+package linkroute
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
+)
+
+// Host is the node's side of a client's connection. Its methods are called under the lock.
+type Host interface {
+	// Account returns what the router lets the client do, and whether it is a local ANONYMOUS client.
+	Account() (_ *admin.Account, isLocal bool)
+
+	// DialSelf returns a connection to the node's message routes, on which the client has its own rights.
+	DialSelf() (net.Conn, error)
+}
+
+type clientPhase uint8
+
+const (
+	opening clientPhase = iota // the client's open is not answered yet
+	open
+	closing // the client's connection is over, or a close is out
+)
+
+// Client is a client's connection, as far as it has passed links. Its methods are called under the
+// connection's lock, unless they say otherwise.
+type Client struct {
+	r    *Router
+	conn *amqp.Conn
+	host Host
+
+	phase    clientPhase
+	closeBy  time.Time               // the deadline of closing, or of farewell
+	farewell *engine.ConnectionError // closes the connection once what the brokers have sent is passed on
+	deferred []func()                // see Defer
+	ctx      context.Context         // of its dials
+	cancel   context.CancelFunc
+
+	view    *view // the table that its links follow
+	isStale bool  // they have to look at it again
+	home    home
+	login   login
+	claims  map[string]bool // see ClaimsMessage; valid for view
+
+	sessions     map[*engine.Session]*session
+	changing     []*session // those that are ending or have moving links
+	brokers      []*broker
+	links        int                    // counts the client's links that are passed, and its coordinators
+	temporary    map[string]destination // by address: the dynamic nodes that its links have created
+	transactions map[uint64]*transaction
+	progressed   []*transaction // see noteProgress
+	serial       uint64         // numbers transactions, and link names that had to be changed
+
+	toBrokers, toClient direction
+	meter               memory.Meter
+	received, sent      uint64 // messages from and to the client
+
+	tallied []*farEnd // those whose tally is not zero
+	free    []*delivery
+	scratch []byte
+
+	timer  *time.Timer
+	wakeAt time.Time // zero if the timer is not set
+}
+
+// NewClient returns the client of a connection. home is the listener's, or empty. With a home the connection
+// must not be served yet, and its engine must call Answer. Without, it must be open.
+func (r *Router) NewClient(home string, host Host) *Client {
+	c := &Client{
+		r: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
+		sessions: map[*engine.Session]*session{}, temporary: map[string]destination{}, transactions: map[uint64]*transaction{},
+	}
+	if c.home.name = home; home == "" {
+		c.phase = open
+	}
+	c.ctx, c.cancel = context.WithCancel(r.stopped)
+	return c
+}
+
+// Bind gives the client its connection. Closed must follow.
+func (c *Client) Bind(conn *amqp.Conn) {
+	c.conn = conn
+	c.r.mu.Lock()
+	defer c.r.mu.Unlock()
+	c.r.clients[c] = struct{}{}
+}
+
+// Links returns the number of the client's links that are passed.
+func (c *Client) Links() int { return c.links }
+
+// Messages returns how many messages have been passed from and to the client.
+func (c *Client) Messages() (received, sent uint64) { return c.received, c.sent }
+
+func (c *Client) allLinks() iter.Seq[*link] {
+	return func(yield func(*link) bool) {
+		for _, s := range c.sessions {
+			for l := range s.links {
+				if !yield(l) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Flush takes the steps that have become possible, and writes to the client and the brokers. It is called
+// before each release of the lock.
+func (c *Client) Flush() {
+	for again := true; again; { // A write makes space for frames that wait.
+		c.advance()
+		again = c.conn.Flush()
+		for _, b := range c.brokers {
+			again = b.conn != nil && b.conn.Flush() || again
+		}
+	}
+}
+
+// advance does what depends on the state of several links, or on the time.
+func (c *Client) advance() {
+	if c.phase == open && !c.conn.Engine.IsOpen() {
+		c.beginClosing()
+	}
+	if c.isStale {
+		c.follow()
+	}
+	c.advanceTransactions()
+	if len(c.changing) > 0 {
+		c.advanceSessions()
+		c.advanceTransactions()
+	}
+	switch c.phase {
+	case open:
+		c.closeUnusedBrokers()
+		if c.farewell != nil && (c.toClient.queued == 0 || c.hasCome(c.closeBy)) {
+			c.conn.CloseLocked(c.farewell)
+			c.beginClosing()
+			c.closeBrokers()
+		}
+	case closing:
+		c.closeBrokers()
+	}
+	c.flushTallies()
+	c.updateMemory()
+	if len(c.deferred) > 0 && !c.owesBrokers() {
+		answers := c.deferred
+		c.deferred = nil
+		for _, f := range answers {
+			f()
+		}
+	}
+}
+
+// hasCome reports whether a time has come. If not, advance is called again at that time.
+func (c *Client) hasCome(at time.Time) bool {
+	wait := time.Until(at)
+	switch {
+	case wait <= 0:
+		return true
+	case !c.wakeAt.IsZero() && !at.Before(c.wakeAt):
+	case c.timer == nil:
+		c.wakeAt, c.timer = at, time.AfterFunc(wait, c.wake)
+	default:
+		c.wakeAt = at
+		c.timer.Reset(wait)
+	}
+	return false
+}
+
+func (c *Client) wake() {
+	c.conn.Do(func() {
+		c.wakeAt = time.Time{}
+		for l := range c.allLinks() {
+			l.detachIdleEnds()
+		}
+	})
+}
+
+// Defer has f called once the brokers have seen the end of the client's sessions, or of its connection. A
+// client that has its answer may count on that: its messages are back in their queues, and its container id is
+// free. Defer returns false, and does not call f, if there is nothing to wait for.
+func (c *Client) Defer(f func()) bool {
+	if c.phase == open && !c.conn.Engine.IsOpen() {
+		c.beginClosing()
+	}
+	if !c.owesBrokers() {
+		return false
+	}
+	c.deferred = append(c.deferred, f)
+	return true
+}
+
+func (c *Client) owesBrokers() bool {
+	if c.phase == closing {
+		return len(c.brokers) > 0
+	}
+	return slices.ContainsFunc(c.changing, (*session).isEnding)
+}
+
+// Closed reports that the client's connection is over.
+func (c *Client) Closed() {
+	c.beginClosing()
+	c.login.closeEarly()
+	c.r.mu.Lock()
+	defer c.r.mu.Unlock()
+	delete(c.r.clients, c)
+}
+
+// windDown is how long the frames that are queued when a session or a connection ends may take to leave.
+const windDown = 5 * time.Second
+
+func (c *Client) beginClosing() {
+	if c.phase == closing {
+		return
+	}
+	c.phase, c.closeBy = closing, time.Now().Add(windDown)
+	for _, s := range c.sessions {
+		s.handleEnd(nil)
+	}
+}
+
+// closeBrokers ends the connections to the brokers as the client has ended its own, once its messages
+// are passed on.
+func (c *Client) closeBrokers() {
+	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.hasCome(c.closeBy) {
+		return
+	}
+	for l := range c.allLinks() {
+		l.clearQueue()
+	}
+	c.cancel()
+	cause := c.conn.Engine.CloseError()
+	said, wasClosed := errors.AsType[*engine.ConnectionError](cause)
+	for _, b := range c.brokers {
+		switch {
+		case c.conn.Engine.Done() && !wasClosed:
+			b.abort(cause)
+		case wasClosed && said.Remote && said.Condition != "":
+			b.close(said)
+		default:
+			b.close(nil)
+		}
+	}
+	if len(c.brokers) == 0 && c.timer != nil {
+		c.timer.Stop()
+	}
+}
+
+// closeFor has the client's connection closed because a broker's has ended.
+func (c *Client) closeFor(e *wire.Error) {
+	if c.farewell == nil && c.phase != closing {
+		c.farewell = &engine.ConnectionError{Condition: e.Condition, Text: e.Description, Info: e.Info}
+		c.closeBy = time.Now().Add(windDown)
+	}
+}

@@ -1,0 +1,105 @@
+package linkroute
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The sending end has the credit that the receiving end has given, less the deliveries that are queued:
+//
+//	sender's credit = receiver's credit - queue.deliveries
+//
+// A delivery that passes lowers both, so only a flow of the receiver causes a flow to the sender. After a move
+// the same rule carries the unused credit over.
+
+// sides returns the link on which messages arrive and the one on which they leave. The broker's is nil while
+// the link has no usable far end.
+func (l *link) sides() (from, to *engine.Link) {
+	var far *engine.Link
+	if l.far != nil && l.retiring == nil && l.far.engine.IsUsable() {
+		far = l.far.engine
+	}
+	if l.isSender {
+		return l.engine, far
+	}
+	return far, l.engine
+}
+
+// updateCredit passes the receiver's credit and drain to the sender, and the end of a drain back.
+func (l *link) updateCredit() {
+	from, to := l.sides()
+	if from == nil || to == nil || l.move.isHeld {
+		return
+	}
+	isStopped := l.move.isStopped || l.c.r.stopped.Err() != nil
+	isIdle := l.queue.isEmpty() && !to.IsSending()
+	if to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
+		to.FinishDrain(l.owedFlow)
+		l.owedFlow = nil
+	}
+	if l.owedFlow != nil && isIdle && !to.Draining() {
+		to.SendFlow(l.owedFlow)
+		l.owedFlow = nil
+	}
+	if isStopped {
+		from.SetCredit(0, false)
+		return
+	}
+	credit := to.Credit() - min(to.Credit(), uint32(l.queue.deliveries))
+	if from.Draining() && to.Draining() && !isIdle && from.Credit() == 0 { // The sender has finished its drain.
+		return
+	}
+	from.SetCredit(credit, to.Draining() && (credit > 0 || from.Draining()))
+}
+
+// handleReceiverFlow takes a flow from the end that receives.
+func (l *link) handleReceiverFlow(f *wire.Flow) {
+	from, to := l.sides()
+	if from != nil && from.Credit() == 0 && f.Drain { // This is a new drain, whatever the sender has finished.
+		from.SetCredit(0, false)
+	}
+	l.pump()
+	switch {
+	case !f.Echo && f.Properties == nil:
+	case from != nil && !l.move.isStopped:
+		from.SendFlow(&wire.Flow{Echo: f.Echo, Properties: f.Properties})
+	case f.Echo && to != nil:
+		to.SendFlow(nil)
+	}
+}
+
+// handleSenderFlow takes a flow from the end that sends. It is passed on behind the queue, because it may be
+// the answer to an echo, after which the receiver expects no more deliveries.
+func (l *link) handleSenderFlow(f *wire.Flow) {
+	l.owedFlow = &wire.Flow{Available: f.Available, HasAvailable: f.HasAvailable, Echo: f.Echo, Properties: f.Properties}
+	l.pump()
+}
+
+// HandleFlow takes a flow from the client.
+func (l *link) HandleFlow(f *wire.Flow) {
+	if l.isSender {
+		l.handleSenderFlow(f)
+	} else {
+		l.handleReceiverFlow(f)
+	}
+}
+
+// HandleFlow takes a flow from the broker.
+func (far *farEnd) HandleFlow(f *wire.Flow) {
+	switch l := far.link; {
+	case l == nil:
+	case far != l.far:
+		if l.pump(); far.engine.Draining() && l.isSender && l.queue.isEmpty() {
+			far.engine.FinishDrain(nil)
+		} else if f.Echo {
+			far.engine.SendFlow(nil)
+		}
+	case l.isSender:
+		l.handleReceiverFlow(f)
+	case l.move.isStopped: // It answers the router's own echo.
+		l.move.isConfirmed = l.move.isConfirmed || f.HasLinkCredit && f.LinkCredit == 0
+		l.pump()
+	default:
+		l.handleSenderFlow(f)
+	}
+}

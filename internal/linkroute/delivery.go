@@ -1,0 +1,224 @@
+package linkroute
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// delivery joins a delivery that arrives to the one that is sent for it. It is over, and reused, when all its
+// frames are passed and neither side has it unsettled.
+type delivery struct {
+	link *link
+	far  *farEnd            // nil until a sender's delivery has begun to leave
+	in   *engine.InDelivery // nil once it is settled or gone at its sender
+	out  engine.OutDelivery
+	txn  *transaction // the latest that it was a part of
+
+	isWaiting   bool // nothing of it has been sent or discarded
+	isDiscarded bool
+	isComplete  bool // its last frame is passed
+	isSettled   bool // its sender has settled it after the first frame
+	outcome     wire.StateKind
+
+	held  *heldState // nil unless a transaction keeps the client's disposition from the broker
+	to    string     // the address of an anonymous sender's message, while a trace is running
+	trace *trace
+}
+
+// maxFree bounds the deliveries that a client keeps for reuse.
+const maxFree = 4096
+
+func (l *link) newDelivery(in *engine.InDelivery) (d *delivery) {
+	if n := len(l.c.free); n > 0 {
+		d, l.c.free = l.c.free[n-1], l.c.free[:n-1]
+	} else {
+		d = &delivery{}
+	}
+	d.link, d.in, d.isWaiting, d.out.Context, in.Context = l, in, true, d, d
+	l.messages++
+	l.queue.deliveries++
+	return d
+}
+
+func (d *delivery) stopWaiting() {
+	if d.isWaiting {
+		d.isWaiting = false
+		d.link.queue.deliveries--
+	}
+}
+
+// begin notes that the first bytes have been sent.
+func (d *delivery) begin(far *farEnd) {
+	if d.stopWaiting(); d.far == nil {
+		d.setEnd(far)
+	}
+}
+
+// setEnd counts the delivery for the far end that carries it.
+func (d *delivery) setEnd(far *farEnd) {
+	c := d.link.c
+	d.far = far
+	far.open++
+	tally := c.tallyOf(far)
+	tally.Matched++
+	tally.Copied++
+	if c.r.Traces.Any() && !far.isSelf() {
+		d.beginTrace()
+	}
+}
+
+// discard keeps a delivery from being sent. Its sender is told state, unless that is nil.
+func (d *delivery) discard(state []byte) {
+	d.stopWaiting()
+	if d.isDiscarded = true; d.in != nil && state != nil {
+		d.in.SendState(state, true)
+		d.in = nil
+	}
+}
+
+// reject discards a message that has no far end.
+func (d *delivery) reject(e *wire.Error) {
+	state := (&wire.State{Kind: wire.Rejected, Error: e}).Append(nil)
+	if d.in == nil {
+		d.link.c.r.Log.Warn("a pre-settled message is dropped: it cannot be passed", "from", d.link.c.conn.RemoteAddr().String(), "reason", describe(e))
+	}
+	if d.txn != nil {
+		d.txn.spoil("one of its messages was refused: " + describe(e))
+		state = d.inTransaction(state)
+	}
+	d.discard(state)
+}
+
+// lose ends a delivery whose link is going. Its sender gets no outcome.
+func (d *delivery) lose() {
+	if d.txn != nil && d.link.isSender {
+		d.txn.spoil("a link has ended before a message of the transaction was passed on")
+	}
+	d.discard(nil)
+	d.complete(true)
+}
+
+// complete notes that the last frame is passed, or that the rest will never be.
+func (d *delivery) complete(isCut bool) {
+	if d.isComplete = true; d.isSettled {
+		d.out.SendState(nil, true)
+	}
+	if d.in == nil && d.outcome == wire.StateNone && !isCut {
+		d.outcome = wire.Accepted
+	}
+	txn, isSender := d.txn, d.link.isSender
+	if d.finishIfOver(); txn != nil && isSender {
+		if txn.unsent--; txn.isDischarged {
+			txn.owner.s.c.noteProgress(txn)
+		}
+	}
+}
+
+func (d *delivery) finishIfOver() {
+	if !d.isComplete || d.in != nil || d.out.Link() != nil || d.held != nil {
+		return
+	}
+	l, c := d.link, d.link.c
+	if far := d.far; far != nil {
+		far.open--
+		l.s.move.progress++
+		switch tally := c.tallyOf(far); d.outcome {
+		case wire.Accepted:
+			tally.Delivered++
+		case wire.Rejected:
+			tally.Dropped++
+		default:
+			tally.Released++
+		}
+	}
+	if d.trace != nil {
+		d.endTrace()
+	}
+	if *d = (delivery{}); len(c.free) < maxFree {
+		c.free = append(c.free, d)
+	}
+}
+
+// handleReceiverState passes a state from the receiver to the sender.
+func (d *delivery) handleReceiverState(state []byte, settled bool) {
+	outcome := state
+	id, inner, isTransactional := wire.SplitTransactional(state)
+	if isTransactional {
+		outcome = inner
+	}
+	if d.noteOutcome(outcome); settled && d.outcome == wire.StateNone {
+		d.outcome = wire.Accepted
+	}
+	switch {
+	case d.in == nil:
+	case !d.link.isSender && (isTransactional || d.held != nil):
+		d.acknowledgeInTransaction(id, state, settled)
+	case isTransactional && d.txn != nil:
+		d.tellSender(d.inTransaction(outcome), settled)
+	default:
+		d.tellSender(state, settled)
+	}
+	d.finishIfOver()
+}
+
+func (d *delivery) noteOutcome(state []byte) {
+	if kind := wire.PeekState(state); kind >= wire.Accepted && kind <= wire.Modified {
+		if d.outcome = kind; d.trace != nil {
+			d.trace.noteOutcome(state)
+		}
+	}
+}
+
+func (d *delivery) tellSender(state []byte, settled bool) {
+	if d.in != nil {
+		if d.in.SendState(state, settled); settled {
+			d.in = nil
+		}
+	}
+}
+
+// handleSenderState passes a state from the sender to the receiver.
+func (d *delivery) handleSenderState(state []byte, settled bool) {
+	if _, outcome, ok := wire.SplitTransactional(state); ok && d.txn != nil {
+		if d.link.isSender {
+			state = d.stateWithID(state, d.txn.brokerID)
+		} else {
+			state = d.inTransaction(outcome)
+		}
+	}
+	if settled {
+		d.in, d.isSettled = nil, true
+	}
+	d.out.SendState(state, settled)
+	d.finishIfOver()
+}
+
+// deliveryEvents is the part of engine.Relay that is the same for a link and its far end.
+type deliveryEvents struct{}
+
+// deliveryOf returns the delivery that keeps in, or nil.
+func deliveryOf(in *engine.InDelivery) *delivery {
+	if d, ok := in.Context.(*delivery); ok && d.in == in {
+		return d
+	}
+	return nil
+}
+
+func (deliveryEvents) HandleSenderState(in *engine.InDelivery, state []byte, settled bool) {
+	if d := deliveryOf(in); d != nil {
+		d.handleSenderState(state, settled)
+	}
+}
+
+func (deliveryEvents) HandleReceiverState(out *engine.OutDelivery, state []byte, settled bool) {
+	out.Context.(*delivery).handleReceiverState(state, settled)
+}
+
+func (deliveryEvents) InDropped(in *engine.InDelivery) {
+	if d := deliveryOf(in); d != nil {
+		d.in = nil
+		d.finishIfOver()
+	}
+}
+
+func (deliveryEvents) OutDropped(out *engine.OutDelivery) { out.Context.(*delivery).finishIfOver() }

@@ -1,0 +1,253 @@
+package linkroute
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// place identifies a node at a broker. The key of the router's own message routes is empty.
+type place struct{ key, address string }
+
+// destination is a place that the table leads a link to.
+type destination struct {
+	place
+	broker Broker
+	route  *routetable.Route // nil for the router itself
+	tier   int               // a lower one is preferred
+	isHome bool
+}
+
+func (d *destination) isSelf() bool { return d.key == "" }
+
+// self returns the destination of a link that the router's message routes serve.
+func self(address string) destination {
+	return destination{place: place{address: address}, broker: Broker{Name: "this router"}}
+}
+
+// choice is the destinations among which a link is given one.
+type choice struct {
+	all  []destination
+	rule pick.Group // over all; the zero value takes them in their order
+}
+
+// subject is what the table is asked about a link, or about a message of an anonymous sender.
+type subject struct {
+	address   string
+	isSender  bool
+	isDynamic bool
+	isOurs    bool // it asks for a feature of the router, such as a tap
+}
+
+func subjectOf(a *wire.Attach) (s subject) {
+	switch s.isSender = a.Role == wire.RoleSender; {
+	case s.isSender && a.Target != nil:
+		s.address, s.isDynamic = a.Target.Address, a.Target.Dynamic
+	case !s.isSender && a.Source != nil:
+		s.address, s.isDynamic = a.Source.Address, a.Source.Dynamic
+		s.isOurs = slices.ContainsFunc(a.Source.Capabilities, func(c wire.Symbol) bool { return strings.HasPrefix(string(c), "fingerpost:") })
+	}
+	return s
+}
+
+func (s *subject) isAnonymous() bool { return s.isSender && s.address == "" && !s.isDynamic }
+
+// isManagement reports whether the link talks to the broker itself and not to a queue.
+func (s *subject) isManagement() bool {
+	return s.address == cbsAddress || s.address == "$management" || s.address == "/management"
+}
+
+const cbsAddress = "$cbs"
+
+// way says which kind of route a link takes.
+type way uint8
+
+const (
+	byMessageRoutes way = iota
+	byLinkRoute
+	toHome
+)
+
+// wayOf returns how the table routes a link. The group is that of byLinkRoute.
+func (v *view) wayOf(s *subject, hasHome bool) (way, routetable.Group) {
+	unclaimed := byMessageRoutes
+	if hasHome {
+		unclaimed = toHome
+	}
+	isReserved := s.isOurs || s.address == "$management" || strings.HasPrefix(s.address, "$reply/")
+	if s.address == "" || s.isDynamic || isReserved && !hasHome {
+		return unclaimed, routetable.Group{}
+	}
+	switch g, claim := v.LookupLink(s.address, s.isSender); {
+	case s.isManagement() && hasHome && g.Pattern != s.address: // No wildcard means these.
+	case claim == routetable.ClaimLink, claim == routetable.ClaimFallback && !hasHome:
+		return byLinkRoute, g
+	case claim == routetable.ClaimMessages:
+		return byMessageRoutes, routetable.Group{}
+	}
+	return unclaimed, routetable.Group{}
+}
+
+// choiceFor returns where a table leads a link of the client, given the destinations of its home.
+func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
+	if d, ok := c.temporary[s.address]; ok {
+		return choice{all: []destination{d}}, nil
+	}
+	switch way, g := v.wayOf(s, h.name != ""); {
+	case way == byLinkRoute:
+		return c.choiceOf(v, &g, s, false)
+	case way == byMessageRoutes:
+		return choice{all: []destination{self(s.address)}}, nil
+	case h.problem != nil:
+		return choice{}, h.problem
+	}
+	var ch choice
+	var problem *wire.Error
+	for i, d := range h.order {
+		d.address, d.tier = s.address, i
+		if problem = c.checkUsable(v, &d, s); problem == nil {
+			ch.all = append(ch.all, d)
+		}
+	}
+	if len(ch.all) == 0 {
+		return ch, problem
+	}
+	return ch, nil
+}
+
+// choiceOf returns the routes of a group that a link may take now. For a home, s is nil.
+func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject, isHome bool) (ch choice, problem *wire.Error) {
+	var members []routetable.Match
+	for _, m := range g.Matches {
+		if m.Hop == nil {
+			problem = newError(wire.CondNotFound, "the link route of this address leads nowhere: %s", m.Problem)
+			continue
+		}
+		d := destination{broker: c.r.Node.Broker(m.Hop), route: m.Route, isHome: isHome}
+		if d.key = d.broker.Key; !isHome {
+			if d.address = m.Hop.Name; d.address == "" {
+				d.address = s.address
+			}
+		}
+		if problem = c.checkUsable(v, &d, s); problem == nil {
+			ch.all, members = append(ch.all, d), append(members, m)
+		}
+	}
+	if len(members) == 0 {
+		return ch, problem
+	}
+	if len(members) > 1 && !pick.All(g) {
+		ch.rule = pick.New(g, members, c.r.Node.Counter(members[0].Route).Cursor())
+		for i := 1; i < len(members); i++ {
+			if ch.all[i].tier = i; ch.rule.SameTier(i-1, i) {
+				ch.all[i].tier = ch.all[i-1].tier
+			}
+		}
+	}
+	return ch, nil
+}
+
+// checkUsable returns an error if a destination is drained, or closed to the client. For a home, s is nil.
+func (c *Client) checkUsable(v *view, d *destination, s *subject) *wire.Error {
+	if v.isDrained(d.broker.Hop, d.address) {
+		return newError(wire.CondDetachForced, "the broker is drained, and no other link route leads on")
+	}
+	return c.checkRights(d, s)
+}
+
+// order returns the destinations in the order in which they are tried. It advances the group's rotation.
+func (c *Client) order(ch choice) []destination {
+	if ch.rule.All() {
+		return ch.all
+	}
+	in := pick.Input{
+		Busy:     func(i int) (int, bool) { return c.r.loadOf(ch.all[i].broker.Name) },
+		Property: func(string) (string, bool) { return c.conn.Engine.Remote().ContainerID, true },
+	}
+	in.Up = func(i int) bool { _, up := in.Busy(i); return up }
+	var ordered []destination
+	for i := ch.rule.Choose(&in); i >= 0; i = ch.rule.Choose(&in) {
+		ordered, in.Tried, in.DryRun = append(ordered, ch.all[i]), in.Tried.With(int32(i)), true
+	}
+	for i, d := range ch.all { // Those that are down come last.
+		if !in.Tried.Has(i) {
+			ordered = append(ordered, d)
+		}
+	}
+	return ordered
+}
+
+// placement is where a link or a home is, and which better places were down when it came there. It stays
+// while the table has no other better place for it, so a hop that comes back moves no link.
+type placement struct {
+	destination
+	passedOver []place
+}
+
+func placeAt(all []destination, i int) placement {
+	p := placement{destination: all[i]}
+	for _, d := range all {
+		if d.tier < p.tier {
+			p.passedOver = append(p.passedOver, d.place)
+		}
+	}
+	return p
+}
+
+// within returns the placement among the destinations of a new table. ok is false if it has to move.
+func (p *placement) within(all []destination) (_ placement, ok bool) {
+	i := indexOf(all, p.place)
+	if i < 0 {
+		return placement{}, false
+	}
+	now := placeAt(all, i)
+	return now, !slices.ContainsFunc(now.passedOver, func(x place) bool { return !slices.Contains(p.passedOver, x) })
+}
+
+func indexOf(all []destination, p place) int {
+	return slices.IndexFunc(all, func(d destination) bool { return d.place == p })
+}
+
+// home is where the links go that no route claims.
+type home struct {
+	name    string // empty if the listener has none
+	at      placement
+	order   []destination // begins with at
+	problem *wire.Error   // why order is empty
+}
+
+// homeIn returns the client's home as a table has it. choose orders the destinations if it has to move.
+func (c *Client) homeIn(v *view, choose func(choice) []destination) home {
+	h := home{name: c.home.name, at: c.home.at}
+	if h.name == "" {
+		return h
+	}
+	g, claim := v.LookupLink(h.name, false)
+	if claim != routetable.ClaimLink && claim != routetable.ClaimFallback {
+		h.problem = newError(wire.CondNotFound, "the home of this listener, %q, has no link route: add one with routectl add NAME amqp://BROKER --mode link", h.name)
+		return h
+	}
+	ch, problem := c.choiceOf(v, &g, nil, true)
+	if h.problem = problem; problem != nil {
+		return h
+	}
+	if _, stays := h.at.within(ch.all); stays {
+		h.order = ch.all
+		h.settleAt(h.at.key)
+	} else {
+		h.order = choose(ch)
+		h.settleAt(h.order[0].key)
+	}
+	return h
+}
+
+// settleAt makes one of the home's destinations the first.
+func (h *home) settleAt(key string) {
+	if i := indexOf(h.order, place{key: key}); i >= 0 {
+		h.at = placeAt(h.order, i)
+		h.order = slices.Concat(h.order[i:i+1], h.order[:i], h.order[i+1:])
+	}
+}

@@ -1,0 +1,25 @@
+// Package linkroute passes a client's links through to brokers, and moves them when the table changes.
+//
+// A [Client] is one client connection with its own connection to each broker that it uses. A link of the
+// client has one far end at a broker, and frames go from one to the other as they arrive. The router's own
+// message routes are a broker too, which is reached through memory: that is how a passed link comes to a
+// message route, and how an anonymous sender uses both kinds of route.
+//
+// Read link.pass in transfer.go first. The other files:
+//
+//	router.go       what all clients share; client.go and session.go have one connection and one session
+//	login.go        the login and the open of a listener that has a home
+//	destination.go  where the table leads a link; rights.go says whether the client may go there
+//	broker.go       a connection to a broker; farend.go is one link on it
+//	link.go         attach and detach; credit.go has flows, queue.go the frames that must wait
+//	anonymous.go    a sender whose messages each have their own address
+//	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
+//	move.go         links follow the table
+//	report.go       what operators see; preview.go is the dry run
+//
+// # Locks
+//
+// A client's connection and all its connections to brokers share one lock, which guards everything
+// that hangs from the Client. Whoever releases it calls [Client.Flush] first. Flush takes the steps that
+// have become possible, and writes to all these connections. Router.mu is a leaf.
+package linkroute

@@ -1,0 +1,54 @@
+package linkroute
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// condLoop is the condition that the forwarder uses for a loop of messages too.
+const condLoop = wire.Symbol("fingerpost:loop")
+
+func newError(condition wire.Symbol, format string, a ...any) *wire.Error {
+	return &wire.Error{Condition: condition, Description: fmt.Sprintf(format, a...)}
+}
+
+func unauthorized(format string, a ...any) *wire.Error {
+	return newError(wire.CondUnauthorizedAccess, format, a...)
+}
+
+// errorOf returns an error of the engine as it goes on the wire. It is nil for any other error, and for an
+// orderly end.
+func errorOf(err error) *wire.Error {
+	if e, ok := errors.AsType[*engine.LinkError](err); ok && e.Condition != "" {
+		return &wire.Error{Condition: e.Condition, Description: e.Text}
+	}
+	if e, ok := errors.AsType[*engine.ConnectionError](err); ok && e.Condition != "" {
+		return withoutHost(&wire.Error{Condition: e.Condition, Description: e.Text, Info: e.Info})
+	}
+	return nil
+}
+
+// withoutHost returns a broker's error without what would lead the client around the router (AMQP 1.0 part 2,
+// 2.8.16 and 2.8.18).
+func withoutHost(e *wire.Error) *wire.Error {
+	if e == nil || e.Condition != wire.CondConnectionRedirect && e.Condition != wire.CondLinkRedirect {
+		return e
+	}
+	return &wire.Error{Condition: e.Condition, Description: e.Description, Info: without(e.Info, "hostname", "network-host", "port")}
+}
+
+// without returns a copy of m that lacks some keys.
+func without(m wire.Map, keys ...string) wire.Map {
+	return slices.DeleteFunc(slices.Clone(m), func(kv wire.KV) bool { return slices.Contains(keys, fmt.Sprint(kv.Key)) })
+}
+
+func describe(e *wire.Error) string {
+	if e.Description == "" {
+		return string(e.Condition)
+	}
+	return string(e.Condition) + ": " + e.Description
+}

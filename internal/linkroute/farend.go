@@ -1,0 +1,235 @@
+package linkroute
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// farEnd is a link at a broker that stands for a link of the client. It is an engine.Relay.
+type farEnd struct {
+	deliveryEvents
+	link *link // nil once the link has no use for it
+	placement
+	candidates []destination // are tried in order while their brokers are unreachable
+	tried      int
+
+	broker  *broker        // nil once it is gone
+	session *brokerSession // nil until the broker is connected
+	engine  *engine.Link   // likewise
+
+	isAttached  bool        // the broker has accepted it
+	isDetaching bool        // our detach is out
+	failure     *wire.Error // why it is gone
+	failedAt    time.Time
+	detail      error // what only operators are told of the failure
+
+	arriving *delivery // the broker has sent a part of it
+	open     int       // counts the deliveries that it has carried and that are not over
+	usedAt   time.Time // when it last had a tally
+
+	counter   Counter // of its route; nil for the router itself
+	hop       *hopState
+	tally     admin.RowCounters
+	isTallied bool // it is in Client.tallied
+}
+
+// newFarEnd returns a far end that is yet to connect.
+func (l *link) newFarEnd(candidates []destination) *farEnd {
+	far := &farEnd{link: l, candidates: candidates, usedAt: time.Now()}
+	l.ends = append(l.ends, far)
+	return far
+}
+
+// connect attaches the far end at its next candidate.
+func (far *farEnd) connect() {
+	c := far.link.c
+	far.setPlacement(placeAt(far.candidates, far.tried))
+	far.tried++
+	b, err := c.brokerFor(&far.destination, far.tried < len(far.candidates))
+	if err != nil {
+		far.finish(err)
+		return
+	}
+	far.broker, far.hop, b.ends[far] = b, b.hop, struct{}{}
+	if b.hop != nil {
+		b.hop.links.Add(1)
+	}
+	if b.conn != nil {
+		far.attach()
+	}
+}
+
+func (far *farEnd) setPlacement(p placement) {
+	c := far.link.c
+	c.flushTallies()
+	if far.placement, far.counter = p, nil; p.route != nil {
+		far.counter = c.r.Node.Counter(p.route)
+	}
+}
+
+// attach sends the client's attach to the broker, with the translated address.
+func (far *farEnd) attach() {
+	l, conn := far.link, far.broker.conn.Engine
+	if !conn.IsOpen() { // handleBrokerGone follows.
+		return
+	}
+	a := withAddress(l.asked, l.isSender, far.address)
+	if far.route != nil && far.route.Capabilities != "" && l.isSender && a.Target != nil && len(a.Target.Capabilities) == 0 {
+		for name := range strings.SplitSeq(far.route.Capabilities, ",") {
+			a.Target.Capabilities = append(a.Target.Capabilities, wire.Symbol(name))
+		}
+	}
+	if l.isAnswered { // The deliveries that it lists are not this broker's.
+		a.Unsettled, a.IncompleteUnsettled = nil, false
+	}
+	a.Name = l.c.freeName(far.broker, a.Name, a.Role)
+	var refusal *wire.Error
+	if far.session, refusal = l.s.at(far.broker); refusal != nil {
+		far.finish(refusal)
+		return
+	}
+	var err error
+	if far.engine, err = far.session.engine.AttachRelayed(a, far); err != nil {
+		far.finish(errorOf(err))
+	}
+}
+
+// freeName returns a link name that is not in use at a broker. Another link with the name would be stolen.
+func (c *Client) freeName(b *broker, wanted string, role wire.Role) string {
+	name := wanted
+	for b.conn.Engine.HasLink(name, role) {
+		c.serial++
+		name = fmt.Sprintf("%s/%d", wanted, c.serial)
+	}
+	return name
+}
+
+// withAddress returns a copy of an attach whose terminus at the broker has an address, unless that is empty.
+func withAddress(a *wire.Attach, isSender bool, address string) *wire.Attach {
+	copied := *a
+	switch {
+	case address == "":
+	case isSender:
+		copied.Target = new(*cmp.Or(a.Target, &wire.Target{}))
+		copied.Target.Address = address
+	default:
+		copied.Source = new(*cmp.Or(a.Source, &wire.Source{}))
+		copied.Source.Address = address
+	}
+	return &copied
+}
+
+// isRefusal reports whether a broker's attach announces a detach (AMQP 1.0 part 2, 2.6.3).
+func (l *link) isRefusal(a *wire.Attach) bool {
+	return l.isSender && a.Target == nil && l.asked.Target != nil || !l.isSender && a.Source == nil
+}
+
+// HandleAttach takes the broker's answer.
+func (far *farEnd) HandleAttach(a *wire.Attach) {
+	l := far.link
+	if l == nil || l.isAnswered && l.isRefusal(a) {
+		return
+	}
+	far.isAttached, far.broker.hasServed = true, true
+	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.
+		l.c.home.settleAt(far.key)
+		l.c.isStale = true
+	}
+	switch {
+	case far != l.next:
+	case l.far == nil:
+		l.handleAnswer(a)
+	default:
+		l.checkNext(a)
+	}
+	l.pump()
+}
+
+// HandleDetach takes the broker's detach, or its answer to ours.
+func (far *farEnd) HandleDetach(d *wire.Detach) {
+	if l := far.link; l != nil && far == l.far {
+		l.handleBrokerDetach(&wire.Detach{Closed: d.Closed, Error: withoutHost(d.Error)})
+		return
+	}
+	if !far.isDetaching {
+		far.failure = cmp.Or(withoutHost(d.Error), newError(wire.CondDetachForced, "the broker has detached the link"))
+		far.finish(far.failure)
+	}
+	far.engine.SendDetach(d.Closed, nil)
+}
+
+// Dropped reports that the link at the broker is gone. If its connection has ended, handleBrokerGone follows.
+func (far *farEnd) Dropped(err error) {
+	if far.broker != nil && far.broker.conn.Engine.IsOpen() {
+		far.finish(cmp.Or(far.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the link")))
+	}
+}
+
+// handleBrokerGone tries the next candidate if nothing has been attached yet.
+func (far *farEnd) handleBrokerGone(cause error) {
+	b := far.broker
+	if far.detail = cause; far.link == nil || far.isAttached || far.isDetaching || !b.isUnreachable || far.tried == len(far.candidates) {
+		far.finish(b.failure)
+		return
+	}
+	far.leaveBroker()
+	far.connect()
+}
+
+func (far *farEnd) leaveBroker() {
+	if b := far.broker; b != nil {
+		delete(b.ends, far)
+		if far.broker = nil; b.hop != nil {
+			b.hop.links.Add(-1)
+		}
+	}
+}
+
+// finish ends the far end, and tells its link.
+func (far *farEnd) finish(why *wire.Error) {
+	far.leaveBroker()
+	if l := far.link; l != nil {
+		wasVital := far.isVital()
+		far.failure, far.failedAt = why, time.Now()
+		far.disown()
+		l.handleEndGone(far, wasVital)
+	}
+}
+
+func (far *farEnd) disown() {
+	l := far.link
+	l.ends, far.link = slices.DeleteFunc(l.ends, func(x *farEnd) bool { return x == far }), nil
+}
+
+// isVital reports whether the client's link cannot go on without the far end.
+func (far *farEnd) isVital() bool {
+	l := far.link
+	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0)
+}
+
+// detach detaches the far end at the broker. Its deliveries go on until the broker has answered.
+func (far *farEnd) detach(closed bool, e *wire.Error) {
+	if far.isDetaching {
+		return
+	}
+	if far.isDetaching = true; far.engine != nil && !far.engine.Gone() {
+		far.engine.SendDetach(closed, e)
+	} else if far.engine == nil || far.broker == nil {
+		far.finish(nil)
+	}
+}
+
+// abandon detaches a far end without telling its link of the answer.
+func (far *farEnd) abandon() {
+	if far.link != nil {
+		far.disown()
+		far.detach(true, nil)
+	}
+}

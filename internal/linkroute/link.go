@@ -1,0 +1,229 @@
+package linkroute
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// link is a link of the client that is passed. It is an engine.Relay.
+type link struct {
+	deliveryEvents
+	c      *Client
+	s      *session
+	engine *engine.Link
+	asked  *wire.Attach // the client's attach
+	subject
+
+	isAnswered   bool     // the client has had an attach
+	created      string   // the address of the dynamic node that it has created
+	filters      []string // the keys of those that its first broker applies
+	isTransacted bool     // a transaction has touched it
+
+	far      *farEnd   // where it is; nil until a broker has answered
+	next     *farEnd   // where it is about to be, or nil
+	retiring *farEnd   // where a receiver was, until that broker has answered the detach
+	ends     []*farEnd // all that are not gone, also those of an anonymous sender
+
+	queue      queue
+	arriving   *delivery  // the client has sent a part of it
+	owedFlow   *wire.Flow // of the sending end; it waits for the queue
+	heldStates int        // counts the dispositions that wait for a broker to declare their transaction
+	messages   uint64
+
+	anonymous anonymousRoutes
+	move      linkMove
+
+	toBroker, toClient *wire.Detach // what each side is to be told; nil while the link is in use
+}
+
+// claims reports whether the table passes a link that is asked for at a listener with that home.
+func (v *view) claims(home string, a *wire.Attach) bool {
+	if a.Coordinator {
+		return home != "" || v.HasLinkRoutes()
+	}
+	s := subjectOf(a)
+	way, _ := v.wayOf(&s, home != "")
+	return way != byMessageRoutes
+}
+
+// Claims reports whether a link is passed that a client asks for at a listener with that home, which may be
+// empty. It needs no lock.
+func (r *Router) Claims(home string, a *wire.Attach) bool { return r.view().claims(home, a) }
+
+// Pass takes a link that the client has asked for with a. If the node has answered that already, it has served
+// the link until now, and has no delivery to the client on it.
+func (c *Client) Pass(el *engine.Link, a *wire.Attach, isAnswered bool) {
+	s := c.sessionOf(el.Session())
+	if c.links++; a.Coordinator {
+		s.attachCoordinator(el, a)
+		return
+	}
+	c.follow()
+	l := &link{c: c, s: s, engine: el, asked: a, subject: subjectOf(a), isAnswered: isAnswered}
+	s.links[l] = struct{}{}
+	el.SetRelay(l)
+	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
+	if err != nil {
+		l.fail(err)
+		return
+	}
+	l.move.view, l.next = c.view, l.newFarEnd(c.order(ch))
+	l.next.connect()
+}
+
+// main returns the far end whose attach and detach are the client's, or nil.
+func (l *link) main() *farEnd { return cmp.Or(l.far, l.next) }
+
+// handleAnswer passes the first broker's answer to the client.
+func (l *link) handleAnswer(a *wire.Attach) {
+	l.far, l.next = l.next, nil
+	if l.c.isStale = l.c.isStale || l.move.view != l.c.view; l.isAnswered {
+		return
+	}
+	switch {
+	case l.isRefusal(a):
+	case !l.isDynamic:
+		a = withAddress(a, l.isSender, l.address)
+	case l.isSender:
+		l.noteCreated(a.Target.Address)
+	default:
+		l.noteCreated(a.Source.Address)
+	}
+	if !l.isSender && a.Source != nil {
+		for _, kv := range a.Source.Filter {
+			l.filters = append(l.filters, fmt.Sprint(kv.Key))
+		}
+	}
+	if l.isAnswered = true; !l.engine.AnswerRelayed(a) {
+		l.fail(newError(wire.CondFrameSizeTooSmall, "the broker's answer to this attach is larger than the client's frames"))
+	}
+}
+
+// noteCreated leads the client's later links with a dynamic node's address to the broker that has it.
+func (l *link) noteCreated(address string) {
+	if d := l.far.destination; address != "" {
+		d.address, d.tier, d.isHome = address, 0, false
+		l.created, l.c.temporary[address] = address, d
+	}
+}
+
+// belongsToBroker reports whether the link stands for something that only its present broker has.
+func (l *link) belongsToBroker() bool {
+	if _, isTemporary := l.c.temporary[l.address]; isTemporary || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management") {
+		return true
+	}
+	source, target := cmp.Or(l.asked.Source, &wire.Source{}), cmp.Or(l.asked.Target, &wire.Target{})
+	capabilities := source.Capabilities
+	if l.isSender {
+		capabilities = target.Capabilities
+	}
+	switch {
+	case slices.Contains(capabilities, "temporary-queue"), slices.Contains(capabilities, "temporary-topic"):
+		return true
+	case l.isSender, slices.Contains(capabilities, "queue"):
+		return false
+	}
+	const unsettledState = 2 // AMQP 1.0 part 3, 3.5.5
+	return l.address == "" || source.ExpiryPolicy == wire.ExpireNever || source.Durable == unsettledState ||
+		source.Durable != 0 && slices.Contains(capabilities, "topic")
+}
+
+// HandleAttach is not called: the client has attached first.
+func (l *link) HandleAttach(*wire.Attach) {}
+
+// HandleDetach takes the client's detach, or its answer to the broker's.
+func (l *link) HandleDetach(d *wire.Detach) {
+	if l.toBroker == nil {
+		l.toBroker = new(*d)
+	}
+	l.pump()
+}
+
+// Dropped reports that the client's link is gone. If its session is ending, that ends the far ends.
+func (l *link) Dropped(err error) {
+	l.c.links--
+	if l.toBroker == nil && !l.s.isEnding() {
+		l.toBroker = &wire.Detach{Closed: !l.belongsToBroker(), Error: errorOf(err)}
+	}
+	l.pump()
+}
+
+func (l *link) handleBrokerDetach(d *wire.Detach) {
+	if l.toClient == nil {
+		l.toClient = d
+	}
+	l.pump()
+}
+
+// handleEndGone deals with a far end that has ended, or that could not be attached.
+func (l *link) handleEndGone(far *farEnd, wasVital bool) {
+	switch {
+	case far == l.retiring:
+		l.endRetiring()
+	case !wasVital && far == l.next && l.far != nil:
+		l.handleMoveRefused(far)
+	case wasVital && l.toClient == nil:
+		l.fail(far.failure)
+	}
+	l.pump()
+}
+
+// fail detaches the link at both sides.
+func (l *link) fail(e *wire.Error) {
+	l.toClient = cmp.Or(l.toClient, &wire.Detach{Closed: true, Error: e})
+	l.toBroker = cmp.Or(l.toBroker, &wire.Detach{Closed: !l.belongsToBroker()})
+	l.pump()
+}
+
+func (l *link) isClosing() bool { return l.toBroker != nil || l.toClient != nil || l.s.isEnding() }
+
+// hasNoReceiver reports whether the link's messages have nowhere to go any more.
+func (l *link) hasNoReceiver() bool {
+	if l.isSender {
+		return l.toClient != nil
+	}
+	return l.toBroker != nil && l.toClient == nil || l.engine.Gone()
+}
+
+// advanceDetach passes a detach on, behind the frames that came before it.
+func (l *link) advanceDetach() {
+	if !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil {
+		return
+	}
+	l.cancelMove()
+	main := l.main()
+	for _, far := range slices.Clone(l.ends) {
+		if far != main {
+			far.detach(true, nil)
+		} else if l.toBroker != nil {
+			far.detach(l.toBroker.Closed, l.toBroker.Error)
+		}
+	}
+	switch d := l.toClient; {
+	case d != nil && !slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != main && far.open > 0 }):
+		l.engine.SendDetach(d.Closed, d.Error)
+	case d == nil && len(l.ends) == 0:
+		l.engine.SendDetach(l.toBroker.Closed, nil)
+	}
+	if l.engine.Gone() && len(l.ends) == 0 {
+		l.forget()
+	}
+}
+
+// forget removes the link. Far ends that it still has end with their session.
+func (l *link) forget() {
+	l.clearQueue()
+	l.cancelMove()
+	for _, far := range slices.Clone(l.ends) {
+		if far.disown(); far.engine == nil {
+			far.leaveBroker()
+		}
+	}
+	delete(l.c.temporary, l.created)
+	delete(l.s.links, l)
+}

@@ -1,0 +1,345 @@
+package linkroute
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The links of a session that the table leads elsewhere move together, in four steps:
+//
+//  1. Each is attached at its new broker. It works where it is until all are.
+//  2. Between two transactions, the receivers' credit at the old brokers is taken back. The senders go on,
+//     because the client may need them to finish with the messages that it has.
+//  3. When the receivers' deliveries are settled and no transaction is open, new messages of the senders wait.
+//  4. When the senders' deliveries are settled too, the old far ends are detached.
+//
+// A client may wait for more messages before it settles any. If steps 2 and 3 make no progress, the links
+// therefore work as before for a while, and try again.
+
+const (
+	patience              = 10 * time.Second       // without progress, and then before the next try
+	patienceInTransaction = 2 * time.Second        // a transaction that waits for a message holds up its client
+	quietAfter            = 250 * time.Millisecond // for a broker that answers no echo: see link.isQuiet
+	retireTimeout         = 2 * time.Second        // for the old broker's answer to the detach
+	firstRetry, lastRetry = 250 * time.Millisecond, 4 * time.Second
+)
+
+// linkMove is the state of a link's move.
+type linkMove struct {
+	view      *view     // the table that the link was last led by
+	changedAt time.Time // when it last saw a new one
+
+	isWanted    bool
+	to          string // the name of the broker
+	problem     string // why the last try has failed
+	retryAt     time.Time
+	retryAfter  time.Duration
+	coordinator *brokerCoordinator // at the new broker, for a link that needs transactions there
+
+	isStopped   bool      // a receiver has no credit at the old broker
+	isConfirmed bool      // that broker has said so
+	heardAt     time.Time // when it was stopped, or last got a delivery
+	isHeld      bool      // a sender's new messages wait
+	retireBy    time.Time
+}
+
+// sessionMove is the state of a session's moving links.
+type sessionMove struct {
+	links    []*link // that want to move
+	retiring []*link // that have moved, and whose old broker has yet to answer
+
+	isStopping bool      // steps 2 and 3
+	progress   uint64    // counts settled deliveries and ended transactions
+	seen       uint64    // progress at seenAt
+	seenAt     time.Time // when the last progress was noticed
+	notBefore  time.Time // of the next try, unless the client is idle
+}
+
+func (m *sessionMove) noteTransfer(l *link) {
+	if l.move.isStopped {
+		l.move.heardAt = time.Now()
+	}
+}
+
+// followSoon has the links follow a new table before the lock is released.
+func (c *Client) followSoon() {
+	if c.view.Revision() != c.r.Table.Snapshot().Revision() {
+		c.isStale = true
+	}
+}
+
+// follow starts and ends moves by the current table.
+func (c *Client) follow() {
+	if c.followSoon(); !c.isStale && (c.home.name == "" || c.home.order != nil || c.home.problem != nil) {
+		return
+	}
+	c.view, c.isStale, c.claims = c.r.view(), false, nil
+	c.home = c.homeIn(c.view, c.order)
+	for l := range c.allLinks() {
+		l.follow()
+		l.pump()
+	}
+}
+
+func (l *link) follow() {
+	c, m := l.c, &l.move
+	if l.far == nil || l.isClosing() || l.belongsToBroker() {
+		return
+	}
+	if m.view != c.view && l.isAnonymous() && len(l.ends) > 1 { // Far ends that get no message from now on are detached.
+		m.changedAt = time.Now()
+		c.hasCome(m.changedAt.Add(retryTarget))
+	}
+	m.view = c.view
+	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
+	if p, stays := l.far.within(ch.all); stays {
+		l.far.setPlacement(p)
+		l.cancelMove()
+		return
+	}
+	if !m.isWanted {
+		m.isWanted, m.retryAfter, l.s.move.links = true, 0, append(l.s.move.links, l)
+		l.s.markChanging()
+	}
+	if l.next != nil {
+		if p, stays := l.next.within(ch.all); stays {
+			l.next.setPlacement(p)
+			return
+		}
+		l.dropNext()
+	}
+	if m.to = ""; err != nil {
+		l.noteRefusal(err, nil)
+		return
+	}
+	candidates := c.order(ch)
+	if i := indexOf(ch.all, l.far.place); i >= 0 { // It may stay, so only better places are worth a move.
+		candidates = slices.DeleteFunc(slices.Clone(candidates), func(d destination) bool { return d.tier >= ch.all[i].tier })
+	}
+	m.to, l.next = candidates[0].broker.Name, l.newFarEnd(candidates)
+	l.next.connect()
+}
+
+func (l *link) dropNext() {
+	if next := l.next; next != nil && l.far != nil {
+		l.next, l.move.coordinator = nil, nil
+		next.abandon()
+	}
+}
+
+// cancelMove lets the link work where it is.
+func (l *link) cancelMove() {
+	if m := &l.move; m.isWanted {
+		l.dropNext()
+		m.isWanted, m.isStopped, m.isHeld, m.problem = false, false, false, ""
+		l.s.move.links = slices.DeleteFunc(l.s.move.links, func(x *link) bool { return x == l })
+	}
+}
+
+// checkNext takes the new broker's answer. A broker that leaves out a filter would send what the client does
+// not want (AMQP 1.0 part 3, 3.5.3).
+func (l *link) checkNext(a *wire.Attach) {
+	if !l.isSender {
+		for _, key := range l.filters {
+			if _, ok := a.Source.Filter.Get(key); !ok {
+				l.refuseNext(newError(wire.CondNotImplemented, "the new broker does not apply the filter %.100q", key))
+				return
+			}
+		}
+	}
+	if l.needsTransactions() && !l.next.isSelf() && l.next.key != l.far.key {
+		l.move.coordinator = l.s.coordinatorAt(l.next.broker)
+	}
+}
+
+func (l *link) needsTransactions() bool { return l.isTransacted || l.s.coordinators > 0 }
+
+func (l *link) refuseNext(e *wire.Error) {
+	l.dropNext()
+	l.noteRefusal(e, nil)
+}
+
+func (l *link) handleMoveRefused(next *farEnd) {
+	if l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name; next.failure != nil {
+		l.noteRefusal(next.failure, next.detail)
+	}
+}
+
+// noteRefusal has the move tried again later. A link at the router's message routes cannot wait for that,
+// since they no longer lead anywhere.
+func (l *link) noteRefusal(e *wire.Error, detail error) {
+	m := &l.move
+	problem := describe(e)
+	if detail != nil && e.Condition == wire.CondDetachForced {
+		problem = fmt.Sprintf("%s: %v", e.Description, detail)
+	}
+	if m.problem == "" {
+		l.c.r.Log.Warn("a link cannot move, and works where it is", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
+	}
+	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
+	if m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter); l.far.isSelf() {
+		l.fail(e)
+	}
+}
+
+// isReady reports whether the link's new broker has attached it. It tries again after a refusal.
+func (l *link) isReady() bool {
+	m := &l.move
+	if co := m.coordinator; co != nil && co.failure != nil {
+		l.refuseNext(newError(co.failure.Condition, "the new broker has no transactions: %s", co.failure.Description))
+	}
+	if l.next == nil && m.isWanted && l.c.hasCome(m.retryAt) {
+		if l.follow(); l.next == nil {
+			l.c.hasCome(m.retryAt)
+		}
+	}
+	return l.next != nil && l.next.isAttached && (m.coordinator == nil || m.coordinator.isAttached)
+}
+
+// isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
+func (l *link) isQuiet() bool {
+	return l.move.isConfirmed || l.c.hasCome(l.move.heardAt.Add(quietAfter))
+}
+
+// unsettled returns how many deliveries keep the link from leaving its broker.
+func (l *link) unsettled() (n int) {
+	for _, far := range l.ends {
+		n += far.open
+	}
+	return n
+}
+
+// advanceMove takes the steps of a move that are possible. It reports whether any are left.
+func (s *session) advanceMove() bool {
+	m := &s.move
+	for _, l := range slices.Clone(m.retiring) {
+		if s.c.hasCome(l.move.retireBy) {
+			l.retiring.abandon()
+			l.endRetiring()
+			l.pump()
+		}
+	}
+	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
+	for _, l := range slices.Clone(m.links) {
+		areReady = !s.isEnding() && l.isReady() && areReady
+	}
+	isIdle := func() bool { return !slices.ContainsFunc(m.links, func(l *link) bool { return l.unsettled() > 0 }) }
+	switch {
+	case !areReady:
+		s.setStopping(false)
+	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore)):
+		s.setStopping(true)
+		s.advanceStop()
+	}
+	return len(m.links)+len(m.retiring) > 0
+}
+
+// setStopping takes the receivers' credit back, or lets all links work again.
+func (s *session) setStopping(isStopping bool) {
+	m := &s.move
+	if isStopping && !m.isStopping {
+		m.seen, m.seenAt = m.progress, time.Now()
+	}
+	m.isStopping = isStopping
+	for _, l := range slices.Clone(m.links) {
+		switch x := &l.move; {
+		case isStopping && !l.isSender && !x.isStopped:
+			x.isStopped, x.isConfirmed, x.heardAt = true, false, time.Now()
+			l.pump()
+			l.far.engine.SendFlow(&wire.Flow{Echo: true})
+		case !isStopping && (x.isStopped || x.isHeld):
+			x.isStopped, x.isHeld = false, false
+			l.pump()
+		}
+	}
+}
+
+// advanceStop takes steps 3 and 4.
+func (s *session) advanceStop() {
+	m, links := &s.move, slices.Clone(s.move.links)
+	mayHold := s.transactions == 0
+	for _, l := range links {
+		if !l.isSender {
+			l.pump() // It may finish a drain now.
+			mayHold = l.isQuiet() && l.unsettled() == 0 && mayHold
+		}
+	}
+	maySwitch := mayHold
+	for _, l := range links {
+		if l.isSender && l.move.isHeld != mayHold {
+			l.move.isHeld = mayHold
+			l.pump()
+		}
+		maySwitch = maySwitch && l.unsettled() == 0 && l.next != nil
+	}
+	if maySwitch {
+		for _, l := range links {
+			l.switchOver()
+		}
+		m.isStopping, m.notBefore = false, time.Time{}
+		for _, l := range links {
+			l.pump()
+		}
+		return
+	}
+	if m.seen != m.progress {
+		m.seen, m.seenAt = m.progress, time.Now()
+	}
+	wait := patience
+	if s.transactions > 0 {
+		wait = patienceInTransaction
+	}
+	if s.c.hasCome(m.seenAt.Add(wait)) {
+		m.notBefore = time.Now().Add(patience)
+		s.c.hasCome(m.notBefore)
+		s.setStopping(false)
+	}
+}
+
+// switchOver makes the next far end the link's own.
+func (l *link) switchOver() {
+	old := l.far
+	l.far, l.next = l.next, nil
+	l.cancelMove()
+	clear(l.anonymous.targets)
+	l.c.r.Log.Info("link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
+	if l.owedFlow, l.move.coordinator = nil, nil; l.isSender {
+		old.abandon()
+		return
+	}
+	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)
+	l.s.move.retiring = append(l.s.move.retiring, l)
+	l.c.hasCome(l.move.retireBy)
+	old.detach(true, nil)
+}
+
+// endRetiring lets a receiver's new broker have its credit. A delivery that the old one has not finished is aborted.
+func (l *link) endRetiring() {
+	old := l.retiring
+	l.retiring = nil
+	l.s.move.retiring = slices.DeleteFunc(l.s.move.retiring, func(x *link) bool { return x == l })
+	if d := old.arriving; d != nil {
+		old.arriving = nil
+		l.queue.push(&part{d: d, transfer: wire.Transfer{Aborted: true}}, &old.session.backlog)
+	}
+}
+
+// waitsFor says what a moving link waits for.
+func (l *link) waitsFor() string {
+	m, s := &l.move, l.s
+	switch {
+	case l.next == nil || !l.next.isAttached:
+		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
+	case slices.ContainsFunc(s.move.links, func(x *link) bool { return x.next == nil || !x.next.isAttached }):
+		return "waiting for another link of its session, which moves with it"
+	case s.transactions > 0:
+		return "waiting for the end of a transaction"
+	case l.unsettled() > 0:
+		return fmt.Sprintf("waiting for %d unsettled deliveries", l.unsettled())
+	}
+	return "waiting for the other links of its session to settle their deliveries"
+}

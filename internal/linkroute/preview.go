@@ -1,0 +1,117 @@
+package linkroute
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Preview says what a change of the table would do to the links that are attached.
+type Preview struct {
+	Links    int      // how many would move
+	Warnings []string // what the moves cannot carry
+}
+
+// Preview compares the passed links with where another table would lead them. The caller holds no lock.
+func (r *Router) Preview(after *routetable.Snapshot) Preview {
+	v, p := r.viewOf(after), preview{warnings: map[string]bool{}}
+	r.eachClient(func(c *Client) {
+		if c.phase == open {
+			p.addClient(c, v)
+		}
+	})
+	return Preview{Links: p.links, Warnings: slices.Sorted(maps.Keys(p.warnings))}
+}
+
+// ClaimsOf returns a function that is Claims for another table.
+func (r *Router) ClaimsOf(table *routetable.Snapshot) func(home string, a *wire.Attach) bool {
+	return r.viewOf(table).claims
+}
+
+type preview struct {
+	links    int
+	warnings map[string]bool
+}
+
+func (p *preview) warn(format string, a ...any) { p.warnings[fmt.Sprintf(format, a...)] = true }
+
+func (p *preview) addClient(c *Client, v *view) {
+	home := c.homeIn(v, func(ch choice) []destination { return ch.all })
+	hasToken, hasTemporary := map[string]bool{}, map[string]bool{} // by Broker.Key
+	for l := range c.allLinks() {
+		if l.far != nil {
+			hasToken[l.far.key] = hasToken[l.far.key] || l.address == cbsAddress
+			hasTemporary[l.far.key] = hasTemporary[l.far.key] || l.belongsToBroker() && (l.isDynamic || l.isSender && !l.isManagement())
+		}
+	}
+	for _, s := range c.sessions {
+		transacted, isMoving := map[string]string{}, false // the names of brokers by their keys
+		for l := range s.links {
+			if l.far == nil || l.isClosing() {
+				continue
+			}
+			from, to := &l.far.destination, p.destinationOf(l, v, &home)
+			if l.needsTransactions() && (l.isTransacted || !l.isDynamic && !l.isManagement()) {
+				transacted[to.key] = to.broker.Name
+			}
+			if from.place == to.place {
+				continue
+			}
+			if isMoving = true; l.next == nil || l.next.place != to.place {
+				p.links++
+			}
+			if !l.isSender && !from.isSelf() {
+				p.warn("receivers of %q would leave %s: a backlog there stays there. Move the senders first (mode link-senders), and wait until it is empty", clip(l.address), from.broker.Name)
+			}
+			if from.key != to.key {
+				p.warnOfBroker(l, to, hasToken[from.key] && !hasToken[to.key], hasTemporary[from.key])
+			}
+		}
+		if isMoving && len(transacted) > 1 {
+			p.warn("transactions would span two brokers and be rolled back: a transacted session would have links at %s", strings.Join(slices.Sorted(maps.Values(transacted)), " and "))
+		}
+	}
+}
+
+// destinationOf returns where a link would be with another table.
+func (p *preview) destinationOf(l *link, v *view, h *home) *destination {
+	if l.belongsToBroker() {
+		return &l.far.destination
+	}
+	ch, err := l.c.choiceFor(v, h, &l.subject)
+	if err != nil {
+		p.warn("links of %q would stay at %s: %s", clip(l.address), l.far.destination.broker.Name, err.Description)
+	}
+	if _, stays := l.far.within(ch.all); stays || err != nil {
+		return &l.far.destination
+	}
+	return &ch.all[0]
+}
+
+// warnOfBroker adds the warnings for a link that would come to another broker.
+func (p *preview) warnOfBroker(l *link, to *destination, needsToken, hasTemporary bool) {
+	from := l.far.destination.broker.Name
+	if needsToken {
+		p.warn("$cbs tokens do not move: clients have put theirs at %s, so %s may refuse their links", from, to.broker.Name)
+	}
+	if hasTemporary {
+		p.warn("replies to temporary queues would not arrive: those queues stay at %s, while links of their clients move to %s", from, to.broker.Name)
+	}
+	switch {
+	case !l.needsTransactions():
+	case to.isSelf():
+		p.warn("transactions on %q would be rolled back: a message route has none", clip(l.address))
+	case !l.c.r.hasTransactions(to.broker.Name):
+		p.warn("transactions would reach %s, which is not known to have any: if it has none, transacted sessions stay at %s", to.broker.Name, from)
+	}
+}
+
+func (r *Router) hasTransactions(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.hops[name] != nil && r.hops[name].hasTransactions.Load()
+}

@@ -1,0 +1,158 @@
+package linkroute
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
+)
+
+// A frame normally leaves as it arrives. It is queued if its receiver has no window or does not read, if
+// a broker has yet to answer, or while its link changes brokers. Three things bound the queues: the
+// link's credit, the window of the sender's session, and at last the sender's socket, which is not read.
+
+const (
+	holdWindowFrom = 1 << 20  // bytes of one session
+	maxHeld        = 16 << 20 // bytes in one direction; a sender may have sent this much before it sees the window closed
+	partOverhead   = 160      // the size of a part, about
+	chunkSize      = 16 << 10
+)
+
+// part is one transfer frame.
+type part struct {
+	d        *delivery
+	transfer wire.Transfer
+	payload  []byte // what is still to be sent
+
+	from *backlog
+	size int // as counted there
+}
+
+func (p *part) isLast() bool { return !p.transfer.More || p.transfer.Aborted }
+
+// queue holds the parts of one link that wait, in order.
+type queue struct {
+	parts      []part
+	head       int
+	deliveries int    // counts those of which nothing has been sent
+	chunk      []byte // its free capacity takes the next bytes
+
+	isPumping, pumpAgain bool // see link.pump
+}
+
+func (q *queue) isEmpty() bool { return q.head == len(q.parts) }
+
+// push copies a part out of the reader's buffer.
+func (q *queue) push(p *part, from *backlog) {
+	kept := *p
+	t := &kept.transfer
+	t.Tag, t.State, kept.payload = q.keep(t.Tag), q.keep(t.State), q.keep(p.payload)
+	kept.from, kept.size = from, partOverhead+len(t.State)+len(p.payload)
+	from.add(kept.size)
+	q.parts = append(q.parts, kept)
+}
+
+func (q *queue) keep(b []byte) []byte {
+	if b == nil {
+		return nil
+	}
+	if len(b) >= cap(q.chunk)-len(q.chunk) {
+		q.chunk = make([]byte, 0, max(len(b), chunkSize))
+	}
+	start := len(q.chunk)
+	q.chunk = append(q.chunk, b...)
+	return q.chunk[start:len(q.chunk):len(q.chunk)]
+}
+
+func (q *queue) pop() {
+	p := &q.parts[q.head]
+	p.from.add(-p.size)
+	*p = part{}
+	switch q.head++; {
+	case q.isEmpty(): // An idle link holds no memory.
+		q.parts, q.head, q.chunk = nil, 0, nil
+	case q.head > len(q.parts)/2:
+		n := copy(q.parts, q.parts[q.head:])
+		clear(q.parts[n:])
+		q.parts, q.head = q.parts[:n], 0
+	}
+}
+
+// backlog counts the queued bytes that came by one session, and closes its window while there are many.
+type backlog struct {
+	session   *engine.Session
+	direction *direction
+	bytes     int
+}
+
+func (b *backlog) add(bytes int) {
+	b.bytes += bytes
+	b.direction.queued += bytes
+	if b.bytes > holdWindowFrom || b.bytes < holdWindowFrom/2 {
+		b.session.HoldWindow(b.bytes > holdWindowFrom)
+	}
+}
+
+// direction is all that goes from a client to its brokers, or back.
+type direction struct {
+	queued  int           // bytes
+	isFull  atomic.Bool   // the senders are not read
+	emptied chan struct{} // closed when isFull is cleared
+}
+
+func (d *direction) setFull(isFull bool) {
+	switch {
+	case isFull == d.isFull.Load():
+		return
+	case isFull:
+		d.emptied = make(chan struct{})
+	default:
+		close(d.emptied)
+	}
+	d.isFull.Store(isFull)
+}
+
+// await blocks the reader of a connection while the direction is full. The caller holds no lock.
+func (d *direction) await(conn *amqp.Conn, quit <-chan struct{}) {
+	for d.isFull.Load() {
+		conn.Lock()
+		emptied, isOpen := d.emptied, conn.Engine.IsOpen()
+		conn.Engine.Heard()
+		conn.Release()
+		if !isOpen {
+			return
+		}
+		select {
+		case <-emptied:
+		case <-time.After(250 * time.Millisecond): // Others may have freed the budget.
+		case <-quit:
+			return
+		}
+	}
+}
+
+// AwaitRoom keeps the client's connection from being read while a broker is too far behind. The caller holds
+// no lock.
+func (c *Client) AwaitRoom(quit <-chan struct{}) { c.toBrokers.await(c.conn, quit) }
+
+// updateMemory counts what the client's frames hold against the budget, and stops the readers if that is too much.
+func (c *Client) updateMemory() {
+	up, down := c.toBrokers.queued, c.toClient.queued+c.conn.Engine.OutputPending()
+	for _, b := range c.brokers {
+		if b.conn != nil {
+			up += b.conn.Engine.OutputPending()
+		}
+	}
+	if c.phase == closing && len(c.brokers) == 0 {
+		up, down = 0, 0
+	}
+	c.meter.Set(up + down)
+	isTooMuch := func(d *direction, held int) bool {
+		return c.phase == open && (held > maxHeld || d.queued > memory.Light && !c.r.Memory.Fits(held))
+	}
+	c.toBrokers.setFull(isTooMuch(&c.toBrokers, up) || c.phase == open && c.conn.Engine.OutputPending() > maxHeld)
+	c.toClient.setFull(isTooMuch(&c.toClient, down))
+}

@@ -1,0 +1,189 @@
+package linkroute
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// LinkState describes a passed link for operators.
+type LinkState struct {
+	IsSender bool
+	Address  string // as the client has named it, or as the broker has made it
+	InFlight int    // deliveries that are not settled
+	Messages uint64
+
+	State    string // attaching, attached or moving
+	Hop      string // where it is
+	Remote   string // its address there
+	MovingTo string
+	Reason   string // what a moving link waits for
+}
+
+// StateOf describes a link of EngineLinks. The caller holds its lock.
+func StateOf(el *engine.Link) LinkState {
+	l := el.Context.(*link)
+	x := LinkState{IsSender: l.isSender, Address: cmp.Or(l.address, l.created), InFlight: l.inFlight(), Messages: l.messages, State: "attached"}
+	if far := l.main(); far != nil {
+		x.Hop, x.Remote = far.destination.broker.Name, cmp.Or(far.address, l.created)
+	}
+	switch {
+	case l.far == nil:
+		x.State = "attaching"
+	case l.move.isWanted:
+		x.State, x.MovingTo, x.Reason = "moving", l.move.to, clip(l.waitsFor())
+	}
+	return x
+}
+
+// EngineLinks calls f for each passed link of the client, also those that are not answered yet.
+func (c *Client) EngineLinks(f func(*engine.Link)) {
+	for l := range c.allLinks() {
+		if !l.engine.Gone() {
+			f(l.engine)
+		}
+	}
+}
+
+func (l *link) inFlight() int {
+	if l.isSender {
+		return l.unsettled() + l.queue.deliveries
+	}
+	return l.unsettled()
+}
+
+// InFlight returns the number of the client's deliveries that are not settled, and of its transactions that
+// a broker knows.
+func (c *Client) InFlight() (n int) {
+	for l := range c.allLinks() {
+		n += l.inFlight()
+	}
+	for _, b := range c.brokers {
+		n += b.transactions
+	}
+	return n
+}
+
+// InFlight is the sum of Client.InFlight. The caller holds no lock.
+func (r *Router) InFlight() (n int) {
+	r.eachClient(func(c *Client) { n += c.InFlight() })
+	return n
+}
+
+// CountLinks returns how many far ends there are at the targets that matches selects. The caller holds no lock.
+func (r *Router) CountLinks(matches func(hop *routetable.Hop, target string) bool) (n int) {
+	r.eachLink(func(l *link) {
+		for _, far := range l.ends {
+			if !far.isSelf() && matches(far.destination.broker.Hop, far.address) {
+				n++
+			}
+		}
+	})
+	return n
+}
+
+// HopState describes a broker that links have been passed to.
+type HopState struct {
+	Name        string
+	Links       int
+	Connections int
+	Messages    uint64 // in both directions
+	Failure     string // of the last dial, if that has failed
+}
+
+// Hops returns the brokers that links have been passed to, sorted by name.
+func (r *Router) Hops() (all []HopState) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, h := range r.hops {
+		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Messages: h.messages.Load()}
+		if h.failure != nil {
+			x.Failure = h.failure.Error()
+		}
+		all = append(all, x)
+	}
+	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// tallyOf returns what the next flush adds to the counters of a far end's route.
+func (c *Client) tallyOf(far *farEnd) *admin.RowCounters {
+	if !far.isTallied {
+		far.isTallied, c.tallied = true, append(c.tallied, far)
+	}
+	return &far.tally
+}
+
+func (c *Client) flushTallies() {
+	if len(c.tallied) == 0 {
+		return
+	}
+	at := time.Now()
+	for _, far := range c.tallied {
+		if far.tally.LastUsed = at; far.counter != nil {
+			far.counter.Add(far.tally)
+			far.hop.messages.Add(far.tally.Copied)
+		}
+		far.tally, far.isTallied, far.usedAt = admin.RowCounters{}, false, at
+	}
+	clear(c.tallied)
+	c.tallied = c.tallied[:0]
+}
+
+// trace is the record of a passed message, and who gets it.
+type trace struct {
+	admin.TracedMessage
+	readers []*admin.Trace
+}
+
+// beginTrace gives a delivery a record if a trace selects it. The copy of a message to a receiver is the client's.
+func (d *delivery) beginTrace() {
+	l, far := d.link, d.far
+	address := cmp.Or(d.to, l.address, l.created)
+	readers := l.c.r.Traces.Select(address)
+	if readers == nil {
+		return
+	}
+	client, broker := clip(l.c.conn.Engine.Remote().ContainerID), clip(far.destination.broker.Name+"/"+cmp.Or(far.address, address))
+	x := admin.TracedMessage{
+		Time: time.Now().UTC(), Sender: client, User: clip(l.c.conn.Engine.User()), Remote: l.c.conn.RemoteAddr().String(),
+		Address: clip(address), PreSettled: d.in == nil || d.in.Settled, Copies: []admin.TracedCopy{{Hop: broker}},
+		Routes: []admin.TracedRoute{{Pattern: clip(far.route.Pattern), Address: clip(far.route.Address)}},
+	}
+	if !l.isSender {
+		x.Sender, x.Copies[0].Hop = broker, client
+	}
+	d.trace = &trace{x, readers}
+}
+
+func (t *trace) noteOutcome(state []byte) {
+	if s := new(wire.State); s.Parse(state) == nil && s.Error != nil {
+		t.Error = clip(describe(s.Error))
+	}
+}
+
+func (d *delivery) endTrace() {
+	t := d.trace
+	t.Outcome, t.Millis = d.outcome.String(), float64(time.Since(t.Time).Microseconds())/1e3
+	if d.outcome == wire.StateNone {
+		t.Error = "a link has ended before the outcome"
+	}
+	t.Copies[0].Outcome, t.Copies[0].Error, t.Copies[0].Millis = t.Outcome, t.Error, t.Millis
+	for _, reader := range t.readers {
+		reader.Add(&t.TracedMessage)
+	}
+}
+
+// clip makes a peer's text fit for operators: bounded, valid UTF-8, and without a password.
+func clip(text string) string {
+	if strings.Contains(text, "://") {
+		text = routetable.MaskUserinfo(text)
+	}
+	return strings.ToValidUTF8(text[:min(len(text), 500)], "\uFFFD")
+}

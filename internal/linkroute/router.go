@@ -1,0 +1,184 @@
+package linkroute
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Node is what link routes need of the node. Its methods may be called under a connection's lock.
+type Node interface {
+	// Broker returns how a hop is dialled.
+	Broker(*routetable.Hop) Broker
+
+	// Drains returns a function that reports whether a table has drained a target at a hop.
+	Drains(*routetable.Snapshot) func(hop *routetable.Hop, target string) bool
+
+	Counter(*routetable.Route) Counter
+}
+
+// Broker describes a hop that links are passed to.
+type Broker struct {
+	Hop         *routetable.Hop
+	Key         string // equal for hops that share a connection; it may hold a password
+	Name        string // for operators
+	ClientLogin bool   // it gets the client's credentials
+
+	// Dial returns the options for the hop's own address, then for each failover address.
+	Dial func() ([]amqp.DialOptions, error)
+}
+
+// Counter counts the messages of a route.
+type Counter interface {
+	Add(admin.RowCounters)
+	Cursor() *pick.Cursor
+}
+
+// Options configures a Router. All fields are required.
+type Options struct {
+	ID     string // the node's id, by which loops are found
+	Node   Node
+	Table  *routetable.Table
+	Traces *admin.Traces
+	Memory *memory.Account
+	Log    *slog.Logger
+}
+
+// Router is what the clients of one node share.
+type Router struct {
+	Options
+
+	latest  atomic.Pointer[view]
+	stopped context.Context // ends with Stop
+	stop    context.CancelFunc
+
+	mu      sync.Mutex // guards what follows; a leaf
+	clients map[*Client]struct{}
+	hops    map[string]*hopState // by Broker.Name
+	logins  map[credentials]int  // counts the logins that wait for a broker's verdict
+}
+
+// New returns a router without clients.
+func New(o Options) *Router {
+	r := &Router{Options: o, clients: map[*Client]struct{}{}, hops: map[string]*hopState{}, logins: map[credentials]int{}}
+	r.stopped, r.stop = context.WithCancel(context.Background())
+	return r
+}
+
+// Stop takes back the credit of all passed links, and ends the dials. The clients' connections stay open.
+func (r *Router) Stop() {
+	r.stop()
+	r.eachLink((*link).updateCredit)
+}
+
+// Follow moves the links that the table now leads elsewhere. The caller holds no lock.
+func (r *Router) Follow() { r.eachClient((*Client).follow) }
+
+func (r *Router) eachClient(f func(*Client)) {
+	r.mu.Lock()
+	clients := slices.Collect(maps.Keys(r.clients))
+	r.mu.Unlock()
+	for _, c := range clients {
+		c.conn.Do(func() { f(c) })
+	}
+}
+
+func (r *Router) eachLink(f func(*link)) {
+	r.eachClient(func(c *Client) {
+		for l := range c.allLinks() {
+			f(l)
+		}
+	})
+}
+
+// view is a revision of the table. Receivers' routes change the table too, but claim no link.
+type view struct {
+	*routetable.Snapshot
+	isDrained func(hop *routetable.Hop, target string) bool
+}
+
+func (r *Router) viewOf(s *routetable.Snapshot) *view { return &view{s, r.Node.Drains(s)} }
+
+// view returns the current revision. It is the same pointer until the next one, but for a race.
+func (r *Router) view() *view {
+	s, v := r.Table.Snapshot(), r.latest.Load()
+	if v == nil || v.Revision() != s.Revision() {
+		v = r.viewOf(s)
+		r.latest.Store(v)
+	}
+	return v
+}
+
+// downFor is how long a hop is tried last after a dial has failed.
+const downFor = 5 * time.Second
+
+// hopState is what all clients together know of one broker.
+type hopState struct {
+	name            string
+	links           atomic.Int64 // far ends
+	connections     atomic.Int64 // that are open
+	messages        atomic.Uint64
+	hasTransactions atomic.Bool // it has accepted a coordinator link
+
+	// Router.mu guards these.
+	users    int // counts the connections, also those that are being dialled
+	failure  error
+	failedAt time.Time
+}
+
+// maxUnusedHops is the number of hops from which those without a connection are forgotten. A route
+// with dynamic-host lets clients name any number.
+const maxUnusedHops = 1000
+
+// useHop returns the state of a hop. The caller later calls releaseHop.
+func (r *Router) useHop(name string) *hopState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.hops[name]
+	if h == nil {
+		h = &hopState{name: name}
+		r.hops[name] = h
+	}
+	h.users++
+	return h
+}
+
+func (r *Router) releaseHop(h *hopState) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if h.users--; h.users == 0 && len(r.hops) > maxUnusedHops {
+		delete(r.hops, h.name)
+	}
+}
+
+// noteDial records whether a hop could be reached. An outage gets one warning.
+func (r *Router) noteDial(h *hopState, failure error) {
+	r.mu.Lock()
+	wasDown := h.failure != nil
+	h.failure, h.failedAt = failure, time.Now()
+	r.mu.Unlock()
+	if failure != nil && !wasDown {
+		r.Log.Warn("links cannot be passed: the hop is unreachable", "hop", h.name, "reason", failure)
+	}
+}
+
+// loadOf returns how many links and connections a hop has, and whether it is worth dialling.
+func (r *Router) loadOf(name string) (load int, up bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.hops[name]
+	if h == nil {
+		return 0, true
+	}
+	return int(h.links.Load()) + h.users, h.failure == nil || time.Since(h.failedAt) > downFor
+}

@@ -1,0 +1,124 @@
+package linkroute
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// session is a session of the client that has, or has had, a passed link or a coordinator.
+type session struct {
+	c       *Client
+	engine  *engine.Session
+	links   map[*link]struct{}
+	far     map[*broker]*brokerSession
+	backlog backlog // of what the client has sent
+
+	coordinators int // counts the client's coordinator links
+	transactions int // counts the open transactions that have touched its links
+	move         sessionMove
+
+	endBy    time.Time // not zero once the session has ended at the client
+	endError *wire.Error
+}
+
+// brokerSession stands for a client's session at one broker.
+type brokerSession struct {
+	s           *session
+	broker      *broker
+	engine      *engine.Session
+	backlog     backlog // of what the broker has sent
+	coordinator *brokerCoordinator
+	endError    *wire.Error // with which the broker has ended it
+}
+
+func (c *Client) sessionOf(es *engine.Session) *session {
+	s := c.sessions[es]
+	if s == nil {
+		s = &session{c: c, engine: es, links: map[*link]struct{}{}, far: map[*broker]*brokerSession{}}
+		s.backlog = backlog{session: es, direction: &c.toBrokers}
+		c.sessions[es], es.OnEnd = s, s.handleEnd
+	}
+	return s
+}
+
+// at returns the session's counterpart at a broker that is connected, and begins it if necessary.
+func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
+	if bs := s.far[b]; bs != nil && !bs.engine.Ended() {
+		return bs, nil
+	}
+	es, err := b.conn.Engine.Begin()
+	if err != nil {
+		return nil, errorOf(err)
+	}
+	bs := &brokerSession{s: s, broker: b, engine: es, backlog: backlog{session: es, direction: &s.c.toClient}}
+	s.far[b], es.OnEnd = bs, bs.handleEnd
+	return bs, nil
+}
+
+func (s *session) isEnding() bool { return !s.endBy.IsZero() }
+
+// handleEnd notes that the session has ended at the client. advanceEnd does the rest.
+func (s *session) handleEnd(e *wire.Error) {
+	if !s.isEnding() {
+		s.endBy, s.endError = time.Now().Add(windDown), e
+		s.markChanging()
+	}
+}
+
+// handleEnd ends the client's session if the broker has ended one that a link depends on.
+func (bs *brokerSession) handleEnd(e *wire.Error) {
+	if bs.endError = withoutHost(e); bs.s.isEnding() || !bs.broker.conn.Engine.IsOpen() {
+		return
+	}
+	for far := range bs.broker.ends {
+		if far.session == bs && far.isVital() {
+			bs.s.handleEnd(nil)
+			bs.s.engine.EndWith(bs.endError)
+			return
+		}
+	}
+}
+
+func (s *session) markChanging() {
+	if !slices.Contains(s.c.changing, s) {
+		s.c.changing = append(s.c.changing, s)
+	}
+}
+
+func (c *Client) advanceSessions() {
+	for i := 0; i < len(c.changing); {
+		s := c.changing[i]
+		if isMoving := s.advanceMove(); s.isEnding() && !s.advanceEnd() || !s.isEnding() && isMoving {
+			i++
+		} else {
+			c.changing = slices.Delete(c.changing, i, i+1)
+		}
+	}
+}
+
+// advanceEnd ends the session at the brokers once the client's messages are passed on. Its links are not
+// detached one by one, as that would end durable subscriptions. It reports whether the session is over.
+func (s *session) advanceEnd() bool {
+	c := s.c
+	isLate := c.hasCome(s.endBy)
+	if s.backlog.bytes > 0 && !isLate {
+		return false
+	}
+	isOver := true
+	for _, bs := range s.far {
+		if c.phase == open && bs.broker.conn.Engine.IsOpen() {
+			bs.engine.EndWith(s.endError)
+			isOver = isOver && bs.engine.IsOver()
+		}
+	}
+	for l := range s.links {
+		l.forget()
+	}
+	if isOver = isOver || isLate; isOver {
+		delete(c.sessions, s.engine)
+	}
+	return isOver
+}

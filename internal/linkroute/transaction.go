@@ -1,0 +1,264 @@
+package linkroute
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// transaction is a local transaction of the client (AMQP 1.0 part 4). The router gives it an id of its own, and
+// declares it at a broker when a link first touches it. The frames that name it wait for that broker's id.
+type transaction struct {
+	id    [8]byte
+	owner *coordinator
+
+	at       *brokerCoordinator // nil until it is touched
+	brokerID []byte             // nil until the broker has declared it
+	isAsking bool               // a declare or a discharge awaits the broker's answer
+	failure  *wire.Error        // not nil if it can only be rolled back
+
+	sessions []*session  // whose links have touched it
+	unsent   int         // counts its messages that have arrived and are not passed on
+	waiting  []*delivery // whose dispositions wait for brokerID
+	strays   []*delivery // whose dispositions the broker will never see
+
+	isDischarged bool
+	rollsBack    bool               // the client has asked for that
+	discharge    *engine.InDelivery // nil if the client awaits no answer
+	isOver       bool
+}
+
+// heldState is a disposition of the client that a transaction keeps from the broker.
+type heldState struct {
+	state     []byte
+	isSettled bool
+}
+
+// findTransaction returns an open transaction. For an unknown id it returns one that has failed, so that no id
+// of the client's choice reaches a broker.
+func (c *Client) findTransaction(id []byte) *transaction {
+	if len(id) == 8 {
+		if t := c.transactions[binary.BigEndian.Uint64(id)]; t != nil && !t.isDischarged {
+			return t
+		}
+	}
+	return &transaction{isOver: true, failure: newError(wire.CondTxnUnknownID, "this connection has no open transaction with that id")}
+}
+
+// SpoilTransaction notes that a state of a delivery by a message route names a transaction.
+func (c *Client) SpoilTransaction(state []byte) {
+	id, _, _ := wire.SplitTransactional(state)
+	c.findTransaction(id).spoil(byMessageRoute)
+}
+
+const byMessageRoute = "it has used a message route, which has no transactions"
+
+// spoil makes the transaction end in a rollback.
+func (t *transaction) spoil(why string) {
+	if t.failure == nil {
+		t.failure = newError(wire.CondTxnRollback, "the transaction is rolled back: %s", why)
+		t.owner.s.c.noteProgress(t)
+	}
+}
+
+// touch binds the transaction to the broker of a far end. It reports whether frames that name it may go there now.
+func (t *transaction) touch(far *farEnd) bool {
+	if t.isOver {
+		return false
+	}
+	if l := far.link; l != nil {
+		if l.isTransacted = true; !slices.Contains(t.sessions, l.s) {
+			t.sessions = append(t.sessions, l.s)
+			l.s.transactions++
+		}
+	}
+	switch {
+	case t.failure != nil:
+	case far.isSelf():
+		t.spoil(byMessageRoute)
+	case far.broker == nil:
+		t.spoil("a link that it has used has ended")
+	case t.at == nil:
+		t.declareAt(far.broker)
+	case t.at.broker != far.broker:
+		t.spoil("it has used links at two brokers, " + t.at.broker.Name + " and " + far.broker.Name)
+	}
+	return t.failure == nil && t.brokerID != nil
+}
+
+func (t *transaction) declareAt(b *broker) {
+	at := t.owner.s.coordinatorAt(b)
+	if at.failure != nil {
+		t.spoil("the broker has refused it: " + describe(at.failure))
+		return
+	}
+	t.at, t.isAsking, at.transactions[t] = at, true, struct{}{}
+	b.transactions++
+	at.ask(t, &wire.TxnControl{})
+}
+
+// handleAnswer takes the broker's outcome of a declare or a discharge.
+func (t *transaction) handleAnswer(state []byte) {
+	if t.isAsking = false; t.brokerID != nil {
+		t.finish(state)
+		return
+	}
+	var s wire.State
+	switch err := s.Parse(state); {
+	case err == nil && s.Kind == wire.Declared:
+		t.brokerID = s.TxnID
+	case s.Error != nil:
+		t.spoil("the broker has refused it: " + describe(s.Error))
+	default:
+		t.spoil("the broker has not declared it")
+	}
+	t.owner.s.c.noteProgress(t)
+}
+
+// noteProgress has advance go on with the frames that have waited for a transaction.
+func (c *Client) noteProgress(t *transaction) {
+	if !slices.Contains(c.progressed, t) {
+		c.progressed = append(c.progressed, t)
+	}
+}
+
+func (c *Client) advanceTransactions() {
+	for len(c.progressed) > 0 {
+		t := c.progressed[0]
+		c.progressed = slices.Delete(c.progressed, 0, 1)
+		t.passWaiting()
+		for _, s := range t.sessions {
+			for l := range s.links {
+				if !l.queue.isEmpty() || l.isClosing() {
+					l.pump()
+				}
+			}
+		}
+		t.advance()
+	}
+}
+
+// passWaiting passes the dispositions that have waited for the broker's id.
+func (t *transaction) passWaiting() {
+	if t.brokerID == nil && t.failure == nil {
+		return
+	}
+	waiting := t.waiting
+	t.waiting = nil
+	for _, d := range waiting {
+		if d.link.heldStates--; t.failure != nil {
+			t.strays = append(t.strays, d)
+			continue
+		}
+		held := d.held
+		d.held = nil
+		d.tellSender(d.stateWithID(held.state, t.brokerID), held.isSettled)
+		d.finishIfOver()
+	}
+}
+
+// advance discharges the transaction once the client has asked for that, and all its work is at the broker.
+func (t *transaction) advance() {
+	if !t.isDischarged || t.isOver || t.isAsking || t.unsent > 0 && t.failure == nil {
+		return
+	}
+	if t.passWaiting(); t.brokerID == nil || t.at.failure != nil {
+		t.finish([]byte(wire.EncodedAccepted))
+		return
+	}
+	t.isAsking = true
+	t.at.ask(t, &wire.TxnControl{IsDischarge: true, TxnID: t.brokerID, Fail: t.rollsBack || t.failure != nil})
+}
+
+// finish answers the discharge with the broker's outcome, unless a commit has become a rollback.
+func (t *transaction) finish(state []byte) {
+	c := t.owner.s.c
+	if t.failure != nil && !t.rollsBack {
+		state = (&wire.State{Kind: wire.Rejected, Error: t.failure}).Append(nil)
+	}
+	if t.discharge != nil {
+		t.discharge.SendState(state, true)
+	}
+	t.discharge, t.isOver = nil, true
+	for _, d := range t.strays {
+		d.giveBack()
+		d.finishIfOver()
+	}
+	for _, s := range t.sessions {
+		s.transactions--
+		s.move.progress++
+	}
+	if t.at != nil {
+		delete(t.at.transactions, t)
+		t.at.broker.transactions--
+	}
+	delete(c.transactions, binary.BigEndian.Uint64(t.id[:]))
+}
+
+// enlist makes a sender's delivery a part of the transaction that its first frame names, if any.
+func (d *delivery) enlist(state []byte) {
+	if id, _, ok := wire.SplitTransactional(state); ok {
+		d.txn = d.link.c.findTransaction(id)
+		d.txn.unsent++
+	}
+}
+
+// discardInTransaction discards a message of a transaction that has failed. The sender learns of that from
+// its commit, as the outcome inside a transactional state holds only if the commit succeeds.
+func (d *delivery) discardInTransaction() {
+	if d.txn.owner == nil {
+		d.discard((&wire.State{Kind: wire.Rejected, Error: d.txn.failure}).Append(nil))
+	} else {
+		d.discard(d.inTransaction([]byte(wire.EncodedAccepted)))
+	}
+}
+
+// acknowledgeInTransaction passes on a receiver's disposition that names a transaction, or follows one that does.
+func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
+	if d.held != nil {
+		d.held.isSettled = d.held.isSettled || settled
+		return
+	}
+	t := d.link.c.findTransaction(id)
+	if d.txn = t; t.touch(d.far) && len(t.waiting) == 0 {
+		d.tellSender(d.stateWithID(state, t.brokerID), settled)
+		return
+	}
+	switch d.held = (&heldState{bytes.Clone(state), settled}); {
+	case t.isOver:
+		d.giveBack()
+	case t.failure != nil:
+		t.strays = append(t.strays, d)
+	default:
+		t.waiting = append(t.waiting, d)
+		d.link.heldStates++
+	}
+}
+
+// giveBack does for a delivery what the rollback would have done, had its broker known the transaction. One
+// that the client has not settled stays the client's (AMQP 1.0 part 4, 4.4.4.2).
+func (d *delivery) giveBack() {
+	if d.held.isSettled {
+		d.tellSender((&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil), true)
+	}
+	d.held, d.outcome = nil, wire.Modified
+}
+
+// inTransaction returns an outcome as a state for the client. It is valid until the next such call.
+func (d *delivery) inTransaction(outcome []byte) []byte {
+	return d.link.c.encodeState(d.txn.id[:], outcome)
+}
+
+// stateWithID returns a transactional state, which may be nil, with another id. It is valid until the next such call.
+func (d *delivery) stateWithID(state, id []byte) []byte {
+	_, outcome, _ := wire.SplitTransactional(state)
+	return d.link.c.encodeState(id, outcome)
+}
+
+func (c *Client) encodeState(id, outcome []byte) []byte {
+	c.scratch = (&wire.State{Kind: wire.Transactional, TxnID: id, Outcome: outcome}).Append(c.scratch[:0])
+	return c.scratch
+}

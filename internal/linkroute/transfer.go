@@ -1,0 +1,178 @@
+package linkroute
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// HandleTransfer takes a frame from a client that sends.
+func (l *link) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload []byte) {
+	if in.First {
+		l.c.received++
+		l.arriving = l.newDelivery(in)
+		if t.State != nil {
+			l.arriving.enlist(t.State)
+		}
+	}
+	d := l.arriving
+	if d == nil { // The link is being detached.
+		return
+	}
+	if d.txn == nil && wire.PeekState(t.State) == wire.Transactional {
+		l.fail(newError(wire.CondInvalidField, "only a later frame of this delivery names a transaction"))
+		return
+	}
+	l.take(&l.arriving, in, t, payload, &l.s.backlog)
+}
+
+// HandleTransfer takes a frame from a broker that sends.
+func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload []byte) {
+	l := far.link
+	if l == nil {
+		return
+	}
+	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one has no other way.
+	if in.First && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
+		l.c.sent++
+		l.s.move.noteTransfer(l)
+		far.arriving = l.newDelivery(in)
+		far.arriving.setEnd(far)
+	}
+	if far.arriving != nil {
+		l.take(&far.arriving, in, t, payload, &far.session.backlog)
+	}
+}
+
+// take passes a frame of the arriving delivery on, or queues it.
+func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer, payload []byte, from *backlog) {
+	p := part{d: *arriving, transfer: *t, payload: payload}
+	if in.Settled {
+		p.d.in = nil
+	}
+	if p.isLast() {
+		*arriving = nil
+	}
+	wasEmpty := l.queue.isEmpty()
+	if !wasEmpty || !l.pass(&p) {
+		l.queue.push(&p, from)
+	}
+	if !wasEmpty || l.isAnonymous() { // The frame may complete a message's address, or spare the far end's credit.
+		l.pump()
+	}
+}
+
+// pass sends what it can of a part, and reports whether that is all.
+func (l *link) pass(p *part) bool {
+	d, to, far := p.d, l.engine, p.d.far
+	if l.isSender && d.isWaiting {
+		if far = l.chooseEnd(p); far == nil && !d.isDiscarded {
+			return false
+		}
+	}
+	if !d.isDiscarded {
+		if l.isSender {
+			to = far.engine
+		} else if d.isWaiting && !to.HadCredit() {
+			return false
+		}
+		t := p.transfer
+		if l.isSender && d.txn != nil {
+			t.State = d.stateWithID(t.State, d.txn.brokerID)
+		}
+		n, done := to.SendPart(&d.out, &t, p.payload)
+		if p.payload = p.payload[n:]; d.isWaiting && (n > 0 || done) {
+			d.begin(far)
+		}
+		if !done {
+			return false
+		}
+	}
+	if p.isLast() {
+		d.complete(p.transfer.Aborted)
+	}
+	return true
+}
+
+// chooseEnd returns the far end that takes a sender's delivery now. It returns nil if the delivery has to
+// wait, or if it has discarded it.
+func (l *link) chooseEnd(p *part) *farEnd {
+	d, far := p.d, l.far
+	switch {
+	case l.hasNoReceiver():
+		d.discard(nil)
+		return nil
+	case d.txn != nil && d.txn.failure != nil:
+		d.discardInTransaction()
+		return nil
+	case far == nil || l.move.isHeld:
+		return nil
+	case l.isAnonymous():
+		far = l.endForMessage(p)
+	case far.isSelf() && d.txn == nil: // The message routes that it is at may be gone already.
+		if l.c.followSoon(); l.c.isStale || l.move.isWanted {
+			return nil
+		}
+	}
+	if far == nil || !far.isAttached || far.engine.Credit() == 0 {
+		return nil
+	}
+	if d.txn != nil && !d.txn.touch(far) {
+		if d.txn.failure != nil {
+			d.discardInTransaction()
+		}
+		return nil
+	}
+	return far
+}
+
+// pump passes on what waits on the link: frames, credit, and a detach.
+func (l *link) pump() {
+	if l.queue.isPumping { // A step below has led back here.
+		l.queue.pumpAgain = true
+		return
+	}
+	l.queue.isPumping = true
+	for again := true; again; again = l.queue.pumpAgain {
+		if l.queue.pumpAgain = false; l.hasNoReceiver() {
+			l.clearQueue()
+		}
+		for !l.queue.isEmpty() && l.pass(&l.queue.parts[l.queue.head]) {
+			l.queue.pop()
+		}
+		if l.isClosing() {
+			l.advanceDetach()
+		} else {
+			l.updateCredit()
+		}
+	}
+	l.queue.isPumping = false
+}
+
+// clearQueue drops the frames that wait, and the rest of a delivery that is arriving.
+func (l *link) clearQueue() {
+	for ; !l.queue.isEmpty(); l.queue.pop() {
+		if p := &l.queue.parts[l.queue.head]; p.isLast() {
+			p.d.lose()
+		}
+	}
+	if d := l.arriving; d != nil {
+		l.arriving = nil
+		d.lose()
+	}
+	for _, far := range l.ends {
+		if d := far.arriving; d != nil {
+			far.arriving = nil
+			d.lose()
+		}
+	}
+}
+
+// Resume goes on when the receiver has space again.
+func (l *link) Resume() { l.pump() }
+
+// Resume goes on when the receiver has space again.
+func (far *farEnd) Resume() {
+	if far.link != nil {
+		far.link.pump()
+	}
+}
