@@ -65,7 +65,7 @@ func (w *world) check() {
 // checkAnswered checks that a sender's message does not wait longer than the timeouts allow. Time counts
 // while nothing happens that could start a timeout again, and no consumer has the message.
 func (w *world) checkAnswered(a *attempt) {
-	if a.m.settled || a.pull != nil {
+	if a.m.settled {
 		return
 	}
 	end, allowed := min(a.to, w.now()), w.patience(a)
@@ -97,6 +97,9 @@ func (w *world) checkAnswered(a *attempt) {
 // patience returns how long a message may wait: for a route, for its hop and for its dead letter. Each
 // route of a group and each further node may add that again, and a node may be its own next one.
 func (w *world) patience(a *attempt) time.Duration {
+	if a.pull != nil { // A source routes it again and again.
+		return never
+	}
 	var timeout, routeWait time.Duration
 	for _, s := range w.settings {
 		timeout, routeWait = max(timeout, s.timeout), max(routeWait, s.routeWait)
