@@ -150,7 +150,7 @@ func (m *member) membership() *membership {
 	all := x.membership.Load()
 	if m.isStale = false; all.Others[m.name] == nil {
 		if x.met[m.name].count > 0 { // The two will not meet again, so it cannot report its gaps.
-			m.n.tellGap(m.name, true)
+			m.n.tellGap(m.name, now())
 		}
 		delete(x.met, m.name)
 		delete(x.members, m.name)

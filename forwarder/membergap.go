@@ -183,15 +183,23 @@ func (x *memberConn) reportGap() gapReport {
 	return told
 }
 
-// handleGapAttach takes a member's report. A gap from before that member's restart concerns this node's
-// receivers only if the member knew them then. The caller holds the lock.
+// A router that has just started is unknown to the others for a moment, and the promise begins after that.
+// So that a plain restart makes no gap, its first clients are not told of what they missed in that moment.
+const (
+	meetingTakes = 3 * time.Second        // members dial each other at least every 2 s
+	listingTakes = 500 * time.Millisecond // a router listens just before it reads its stored list of members
+)
+
+// handleGapAttach takes a member's report. The caller holds the lock.
 func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 	x, name := &c.n.cluster, c.member.name
 	x.mu.Lock()
-	wereKnown := x.met[name].count > 1 // One request came just before this report.
-	x.mu.Unlock()
-	if isEarlier, _ := l.Remote().Properties.Get(earlierProperty); wereKnown || isEarlier != true {
-		c.n.tellGap(name, wereKnown)
+	defer x.mu.Unlock()
+	switch isEarlier, _ := l.Remote().Properties.Get(earlierProperty); {
+	case x.met[name].count > 1: // It knew this node's receivers before the meeting that has just begun.
+		c.n.tellGap(name, now())
+	case isEarlier != true: // A gap from before its restart would concern only receivers that it knew then.
+		c.n.tellGap(name, max(now()-int64(meetingTakes), x.listedAt-int64(listingTakes)))
 	}
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
@@ -206,25 +214,20 @@ func (c *conn) noteMeeting() {
 	defer x.mu.Unlock()
 	before := x.met[name]
 	if before.count > 0 && (processOf(c) == "" || before.nodeID != c.peerID) {
-		c.n.tellGap(name, true)
+		c.n.tellGap(name, now())
 	}
 	x.met[name] = meetings{before.count + 1, c.peerID}
 }
 
-// meetingTakes is how long a new member's receivers may be unknown elsewhere without a gap. The
-// promise begins when they are known, and members dial each other at least every 2 s.
-const meetingTakes = 3 * time.Second
-
-// tellGap has the connections of the receivers of copies closed. If the member did not know this node's
-// receivers before, connections younger than meetingTakes are spared.
-func (n *Node) tellGap(member string, wereKnown bool) {
-	at, conns := now(), map[*conn]bool{}
+// tellGap closes the connections that have receivers of copies, and were open by a time.
+func (n *Node) tellGap(member string, openBy int64) {
+	conns := map[*conn]bool{}
 	x := &n.cluster.local
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, in := range x.set.Groups {
 		for _, r := range in.Receivers {
-			if c := r.receiver.c; in.GetsCopies() && (wereKnown || at-c.since > int64(meetingTakes)) {
+			if c := r.receiver.c; in.GetsCopies() && c.since <= openBy {
 				conns[c] = true
 			}
 		}

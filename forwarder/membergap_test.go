@@ -221,6 +221,22 @@ func TestAGapIsReportedIfAndOnlyIfAMemberMayHaveMadeOne(t *testing.T) {
 	}
 }
 
+func TestAReceiverThatAttachesBeforeAReplacementHasJoinedIsToldOfTheGap(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		p.cluster[1].stop(time.Second)
+		p.state[1] = t.TempDir()
+		p.open(1, forwarder.NewID(), p.cluster[1].hop)
+		early := p.cluster[1].accepting("topic:t")
+		p.cluster[0].send("").mustSend(body("topic:t", 1), "accepted")
+		pass(2 * time.Second)
+		p.introduce()
+		if pass(time.Second); !early.isToldOfGap() {
+			t.Errorf("it has %d messages, and %q", early.arrived(), early.ending())
+		}
+	})
+}
+
 func TestAMemberThatHasNotJoinedAcceptsNothingForWantOfAReceiver(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{})

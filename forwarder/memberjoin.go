@@ -31,6 +31,7 @@ const (
 type joining struct {
 	beatAt    int64 // the latest heartbeat; 0 outside a cluster
 	isListed  bool  // the latest list of members was not empty
+	listedAt  int64 // since when
 	listUntil int64 // until when the node waits for such a list
 	holdUntil int64 // until when all messages wait
 	awaitedAt int64 // when AwaitMembers was called, or 0

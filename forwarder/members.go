@@ -138,7 +138,7 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	}
 	var awaitedUntil int64
 	if isListed && !x.isListed {
-		x.listUntil, awaitedUntil = 0, x.beginJoining(now())
+		x.listedAt, x.listUntil, awaitedUntil = now(), 0, x.beginJoining(now())
 	} else if !isListed && x.awaitedAt != 0 {
 		x.listUntil = math.MaxInt64
 	}
