@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net/url"
@@ -138,6 +139,8 @@ func reasonOfMember(err error) string {
 		return memberlogin.ErrUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
 	case errors.Is(err, engine.ErrAuthentication):
 		return "what listens there is another member: check cluster.advertise"
+	case errors.Is(err, context.DeadlineExceeded):
+		return "it does not answer"
 	}
 	return reasonOf(err)
 }

@@ -99,7 +99,8 @@ func (x *cluster) storeMissed() {
 	x.mu.Unlock()
 	data, _ := json.Marshal(storedMissed{1, slices.Sorted(maps.Keys(listed))}) // Its types cannot fail.
 	if err := x.n.table.WriteValue(missedValue, data); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		x.n.log.Error("the list of members whose receivers have missed messages cannot be written: after a restart they will not be told", "error", err)
+		x.n.log.Error("the list of members whose receivers have missed messages cannot be written: until it can, a restart would lose it", "error", err)
+		time.AfterFunc(10*time.Second, func() { signal(x.storeWanted) })
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -240,7 +241,7 @@ func (n *Node) tellGap(member string, openBy int64) {
 		for c := range conns {
 			c.c.Close(&engine.ConnectionError{
 				Condition: wire.CondConnectionForced,
-				Text:      fmt.Sprintf("fingerpost:gap: the member %s was out of reach, and may have accepted messages that this connection's receivers did not get", member),
+				Text:      fmt.Sprintf("fingerpost:gap: the member %s may have accepted messages that this connection's receivers did not get", member),
 			})
 		}
 	})
