@@ -68,9 +68,9 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		x.close()
 	case *sendQueue:
 		x.handleDetached(err)
-	case *announcer:
+	case announcer:
 		c.links--
-		signal(x.wake)
+		signal(x)
 	case *memberConn:
 		if c.c.Engine.IsOpen() {
 			c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the link for announcements has ended"})
@@ -90,8 +90,8 @@ func (c *conn) Flow(l *engine.Link) {
 		x.sendWaiting()
 		x.awaitPulled()
 		x.publishCredit()
-	case *announcer:
-		signal(x.wake)
+	case announcer:
+		signal(x)
 	case *sendQueue:
 		if x.refused.Load() && l.Credit() > 0 {
 			x.refused.Store(false)

@@ -21,7 +21,7 @@ import (
 // receiversAddress is the source of announcements. Only members may attach to it.
 const receiversAddress = "$receivers"
 
-// localInterest is the receivers of this router that have one interest.
+type interestSet = interest.Set[interested]
 type localInterest = interest.Group[interested]
 
 // interested is a receiver with its route.
@@ -32,13 +32,13 @@ type interested struct {
 
 // localInterests follows the routes of the receivers that are attached to this router.
 type localInterests struct {
-	mu         sync.Mutex                // guards what follows; taken under a connection's lock, and Node.mu under it
-	set        *interest.Set[interested] // nil outside a cluster
-	generation uint64                    // of the table when its routes were first read
+	mu         sync.Mutex   // guards what follows; taken under a connection's lock, and Node.mu under it
+	set        *interestSet // nil outside a cluster
+	generation uint64       // of the table when its routes were first read
 }
 
 // with calls f under the lock. It does nothing outside a cluster.
-func (x *localInterests) with(f func(*interest.Set[interested])) {
+func (x *localInterests) with(f func(*interestSet)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.set != nil {
@@ -89,11 +89,11 @@ func (x *localInterests) add(n *Node, r *routetable.Route) {
 
 // leave has the other members send no more to this node's competing consumers and taps, since it stops.
 // For its receivers of copies, see memberleave.go.
-func (x *localInterests) leave() { x.with((*interest.Set[interested]).Leave) }
+func (x *localInterests) leave() { x.with((*interestSet).Leave) }
 
 // announceCredit tells the other members which competing consumers have credit. The node's clock calls it.
 func (x *localInterests) announceCredit() {
-	x.with(func(s *interest.Set[interested]) {
+	x.with(func(s *interestSet) {
 		s.UpdateCredit(func(r interested) bool { return r.receiver.spareCredit.Load() > 0 })
 	})
 }
@@ -101,7 +101,7 @@ func (x *localInterests) announceCredit() {
 // find returns an interest, its version, and its receivers from the oldest on. The interest is nil if
 // its last receiver has left.
 func (x *localInterests) find(id uint64) (in *localInterest, version uint64, all []interested) {
-	x.with(func(s *interest.Set[interested]) {
+	x.with(func(s *interestSet) {
 		if in = s.Groups[id]; in != nil {
 			version, all = in.Version.Load(), slices.Collect(maps.Values(in.Receivers))
 		}
@@ -110,62 +110,47 @@ func (x *localInterests) find(id uint64) (in *localInterest, version uint64, all
 	return in, version, all
 }
 
-// announcer is the link on which one member gets announcements.
-type announcer struct {
-	c    *conn
-	l    *engine.Link
-	wake chan struct{}
-
-	// The goroutine of run owns these.
-	feed   *interest.Feed[interested]
-	unsent []byte // an announcement that waits for the link
-}
+// announcer is the context of a link for announcements. It is signalled when there may be something to do.
+type announcer chan struct{}
 
 // handleAnnouncerAttach answers a member that asks for this router's receivers. The caller holds the lock.
 func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
-	a := &announcer{c: c, l: l, wake: make(chan struct{}, 1)}
-	if !c.n.start(a.run) {
+	wake := make(announcer, 1)
+	if !c.n.start(func() { c.announce(l, wake) }) {
 		return &engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"}
 	}
-	l.Context = a
+	l.Context = wake
 	c.noteMeeting()
 	l.Accept(&wire.Source{Address: receiversAddress, HasAddress: true}, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
 }
 
-// run sends announcements until the link is gone.
-func (a *announcer) run() {
-	n := a.c.n
-	n.cluster.local.with(func(s *interest.Set[interested]) { a.feed = s.Subscribe(func() { signal(a.wake) }) })
-	defer n.cluster.local.with(func(s *interest.Set[interested]) { s.Unsubscribe(a.feed) })
-	for a.send() {
-		select {
-		case <-a.wake:
-		case <-n.ctx.Done():
+// announce sends announcements until the link is gone.
+func (c *conn) announce(l *engine.Link, wake announcer) {
+	x := &c.n.cluster.local
+	var feed *interest.Feed[interested]
+	x.with(func(s *interestSet) { feed = s.Subscribe(func() { signal(wake) }) })
+	defer x.with(func(s *interestSet) { s.Unsubscribe(feed) })
+	var unsent *interest.Announcement
+	for c.n.ctx.Err() == nil {
+		var isGone, hasCredit bool
+		if c.c.Do(func() { isGone, hasCredit = l.Gone(), l.Credit() > 0 }); isGone {
 			return
 		}
-	}
-}
-
-// send sends the next announcement if there is one and the link has credit. It returns false if the
-// link is gone.
-func (a *announcer) send() (attached bool) {
-	var ready bool
-	a.c.c.Do(func() { attached, ready = !a.l.Gone(), a.l.Credit() > 0 })
-	if !attached || !ready {
-		return attached
-	}
-	if a.unsent == nil {
-		var next *interest.Announcement
-		if a.c.n.cluster.local.with(func(*interest.Set[interested]) { next = a.feed.Next() }); next == nil {
-			return true
+		if hasCredit && unsent == nil {
+			x.with(func(*interestSet) { unsent = feed.Next() })
 		}
-		a.unsent = next.Encode()
-	}
-	a.c.c.Do(func() {
-		if !a.l.Gone() && a.l.Send(&engine.OutDelivery{}, true, 0, nil, a.unsent) != engine.Refused {
-			a.unsent = nil
+		if hasCredit && unsent != nil {
+			payload := unsent.Encode()
+			c.c.Do(func() {
+				if !l.Gone() && l.Send(&engine.OutDelivery{}, true, 0, nil, payload) != engine.Refused {
+					unsent = nil
+				}
+			})
 		}
-	})
-	return true
+		select {
+		case <-wake:
+		case <-c.n.ctx.Done():
+		}
+	}
 }
