@@ -144,7 +144,9 @@ groups:
           runbook: docs/troubleshooting.md#the-cluster-refuses-edits
 
       - alert: FingerpostClusterReplicaLost
-        expr: fingerpost_cluster_log_replicas < max_over_time(fingerpost_cluster_log_replicas[1d])
+        expr: |
+          fingerpost_cluster_log_replicas < max_over_time(fingerpost_cluster_log_replicas[1d])
+            unless ignoring (store) fingerpost_cluster_store_degraded{store="log"} == 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -245,6 +245,8 @@ tests:
     input_series:
       - {series: 'fingerpost_cluster_log_replicas{job="fingerpost", instance="good"}', values: 1x30}
       - {series: 'fingerpost_cluster_log_replicas{job="fingerpost", instance="bad"}', values: 3x5 2x25}
+      - {series: 'fingerpost_cluster_log_replicas{job="fingerpost", instance="shrunk"}', values: 5x5 3x25}
+      - {series: 'fingerpost_cluster_store_degraded{job="fingerpost", instance="shrunk", store="log"}', values: 0x30}
     alert_rule_test:
       - alertname: FingerpostClusterReplicaLost
         eval_time: 25m
