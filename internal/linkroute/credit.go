@@ -10,7 +10,8 @@ import (
 //	sender's credit = receiver's credit - queue.deliveries
 //
 // A delivery that passes lowers both, so only a flow of the receiver causes a flow to the sender. After a move
-// the same rule carries the unused credit over.
+// the same rule carries the unused credit over. A client loses credit only if its broker takes some back, since
+// not every client library copes with that. What it has beyond the rule is queued.
 
 // sides returns the link on which messages arrive and the one on which they leave. The broker's is nil while
 // the link has no usable far end.
@@ -41,15 +42,17 @@ func (l *link) updateCredit() {
 		to.SendFlow(l.owedFlow)
 		l.owedFlow = nil
 	}
-	if isStopped {
-		from.SetCredit(0, false)
-		return
-	}
-	credit := to.Credit() - min(to.Credit(), uint32(l.queue.deliveries))
 	if from.Draining() && to.Draining() && !isIdle && from.Credit() == 0 { // The sender has finished its drain.
 		return
 	}
-	from.SetCredit(credit, to.Draining() && (credit > 0 || from.Draining()))
+	credit := to.Credit() - min(to.Credit(), uint32(l.queue.deliveries))
+	if isStopped {
+		credit = 0
+	}
+	if l.isSender && !to.HasLostCredit() {
+		credit = max(credit, from.Credit())
+	}
+	from.SetCredit(credit, to.Draining() && !isStopped && (credit > 0 || from.Draining()))
 }
 
 // handleReceiverFlow takes a flow from the end that receives.

@@ -75,7 +75,7 @@ func New(o Options) *Router {
 	return r
 }
 
-// Stop takes back the credit of all passed links, and ends the dials. The clients' connections stay open.
+// Stop gives passed links no more credit, and ends the dials. The clients' connections stay open.
 func (r *Router) Stop() {
 	r.stop()
 	r.eachLink((*link).updateCredit)
