@@ -1,0 +1,198 @@
+package linkroute_test
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/users"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+const unauthorized = wire.Symbol(wire.CondUnauthorizedAccess)
+
+// clientLoginAtOld gives the old broker login: client beside a user of its own, and lets its clients send to "audit".
+func clientLoginAtOld(w *world, o *forwarder.Options, home *forwarder.ListenOptions) {
+	o.Hops.By = map[string]*forwarder.Hop{w.old.url: {ClientLogin: true, User: "router", Password: "own", HasPassword: true}}
+	home.Send = []string{"audit"}
+}
+
+func directory(list ...users.User) *users.Directory {
+	for i := range list {
+		list[i].Verifiers = must(amqp.MakeVerifiers(list[i].Name, "s3cret", amqp.MinIterations))
+	}
+	return must((&users.File{Users: list}).Directory())
+}
+
+func withUsers(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
+	o.Access.Users = directory(users.User{Name: "alice", Send: []string{"orders"}}, users.User{Name: "root", Role: forwarder.RoleAdmin})
+}
+
+// logIn sends a login by PLAIN, and returns the mechanisms that were offered.
+func (w *world) logIn(address, user, password string) (*peer, []wire.Symbol) {
+	w.Helper()
+	p := w.peer(must(w.net.Dial(context.Background(), address)))
+	io.WriteString(p.nc, wire.ProtoSASL)
+	expect[string](p)
+	offered := expect[*wire.SASLMechanisms](p).Mechanisms
+	p.write(wire.FrameSASL, &wire.SASLInit{Mechanism: "PLAIN", InitialResponse: []byte("\x00" + user + "\x00" + password), HasInitialResponse: true}, nil)
+	return p, offered
+}
+
+func (p *peer) loggedIn(ours ...*wire.Open) *peer {
+	p.w.Helper()
+	p.w.equal("the SASL outcome", expect[*wire.SASLOutcome](p).Code, uint8(wire.SASLOK))
+	p.sendOpen(ours...)
+	return p
+}
+
+// judge takes a connection with SASL, and answers its login with a code.
+func (b *broker) judge(code uint8) (*peer, *wire.SASLInit) {
+	b.w.Helper()
+	p := b.socket()
+	b.w.equal("the header", expect[string](p), wire.ProtoSASL)
+	io.WriteString(p.nc, wire.ProtoSASL)
+	p.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"EXTERNAL", "PLAIN", "ANONYMOUS"}}, nil)
+	init := expect[*wire.SASLInit](p)
+	p.write(wire.FrameSASL, &wire.SASLOutcome{Code: code}, nil)
+	return p, init
+}
+
+func TestTheHomeAnswersTheOpen(t *testing.T) {
+	scene(t, func(w *world) {
+		refusal := w.dial(w.home).begin().closed()
+		w.equal("the condition", refusal.Condition, wire.Symbol(wire.CondNotFound))
+		w.contains("the text", refusal.Description, `"MAIN"`)
+
+		w.add("MAIN", w.old.url, asLink)
+		client := w.dial(w.home)
+		product := wire.KV{Key: wire.Symbol("product"), Value: "Broker"}
+		w.old.accept(&wire.Open{
+			ContainerID: "b", OfferedCapabilities: []wire.Symbol{"DELAYED_DELIVERY"},
+			Properties: wire.Map{{Key: wire.Symbol("failover-server-list"), Value: wire.List{"b2"}}, product},
+		})
+		client.begin()
+		w.equal("the open", []any{client.theirs.OfferedCapabilities, client.theirs.Properties}, []any{[]wire.Symbol{"DELAYED_DELIVERY"}, wire.Map{product}})
+
+		client = w.dial(w.home)
+		why := &wire.Error{Condition: wire.CondInvalidField, Description: "the id is in use", Info: wire.Map{{Key: wire.Symbol("invalid-field"), Value: wire.Symbol("container-id")}}}
+		w.old.accept().send(&wire.Close{Error: why})
+		w.equal("the refusal", client.begin().closed(), why)
+
+		w.old.port.Close()
+		w.equal("the condition", w.dial(w.home).begin().closed().Condition, wire.Symbol(wire.CondConnectionForced))
+	})
+}
+
+func TestTheBrokersVerdictIsTheLogin(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("MAIN", w.old.url, asLink)
+		client, offered := w.logIn(w.home, "root", "s3cret") // The router's own users count for nothing.
+		w.equal("the mechanisms", offered, []wire.Symbol{"PLAIN", "ANONYMOUS"})
+		w.old.judge(wire.SASLAuth)
+		w.equal("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
+
+		token := strings.Repeat("t", 10_000)
+		client, _ = w.logIn(w.home, "root", token)
+		old, init := w.old.judge(wire.SASLOK)
+		w.equal("the login", string(init.InitialResponse), "\x00root\x00"+token)
+		client.loggedIn(&wire.Open{ContainerID: "app", Hostname: "vhost:red", ChannelMax: 9})
+		old.answerOpen(&wire.Open{ContainerID: "b", ChannelMax: 9})
+		w.equal("the open", []string{old.theirs.ContainerID, old.theirs.Hostname}, []string{"app", "vhost:red"})
+		passed(client.begin(), old, 0, sender("m", "$management"))
+		w.equal("the role", w.node.Connections()[0].Role, "none")
+
+		w.add("orders", w.new.url, asLink)
+		w.equal("a hop with its own login", client.attach(1, sender("a", "orders")).refused().Condition, unauthorized)
+		w.new.isNotDialled()
+		w.add("secret", routetable.NullAddress)
+		w.equal("a message route", client.attach(1, sender("b", "secret")).refused().Condition, unauthorized)
+		w.add("audit", routetable.NullAddress)
+		audit := client.attach(1, sender("c", "audit")).attached()
+		expect[*wire.Flow](client)
+		w.equal("a listed message route", client.outcome(audit.say("x")).Kind, wire.Accepted)
+		w.equal("another address on that link", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Error.Condition, unauthorized)
+
+		w.old.port.Close()
+		client, _ = w.logIn(w.home, "root", token)
+		w.equal("the answer without a broker", expect[error](client), io.EOF) // Any SASL outcome would stop its reconnecting.
+	}, clientLoginAtOld, withUsers)
+}
+
+func TestALoopOfHomesWithClientLoginsEnds(t *testing.T) {
+	scene(t, func(w *world) {
+		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{"amqp://" + w.home: {ClientLogin: true}}})
+		w.add("MAIN", "amqp://"+w.home, asLink)
+		client, _ := w.logIn(w.home, "alice", "x")
+		w.equal("the condition", client.loggedIn().begin().closed().Condition, wire.Symbol("fingerpost:loop"))
+	})
+}
+
+func TestAPasswordDoesNotGoToARemoteBrokerWithoutTLS(t *testing.T) {
+	scene(t, func(w *world) {
+		remote := strings.Replace(w.old.url, "127.0.0.1", "192.0.2.1", 1) // The network in memory goes by the port.
+		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{remote: {ClientLogin: true}}})
+		w.add("MAIN", remote, asLink)
+		client, _ := w.logIn(w.home, "alice", "x")
+		client.sendOpen()
+		for range 2 {
+			old := w.old.socket()
+			io.WriteString(old.nc, expect[string](old))
+			old.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"PLAIN", "ANONYMOUS"}}, nil)
+			w.equal("what the broker gets", expect[error](old), io.EOF)
+		}
+		expect[*wire.SASLOutcome](client)
+		w.equal("the condition", client.begin().closed().Condition, unauthorized)
+	})
+}
+
+func TestAUserNeedsAnEntryToUseTheHopsLogin(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("MAIN", w.new.url, asLink)
+		w.add("delegated", w.old.url, asLink)
+		client, _ := w.logIn(w.home, "alice", "s3cret")
+		client.loggedIn(&wire.Open{ContainerID: "app", Hostname: "vhost:red", ChannelMax: 9})
+		fresh := w.new.accept()
+		w.equal("the open", []string{fresh.theirs.ContainerID, fresh.theirs.Hostname}, []string{"alice/app", "127.0.0.1"})
+		orders, _ := passed(client.begin(), fresh, 0, sender("s", "orders"))
+		for _, a := range []*wire.Attach{sender("a", "other"), receiver("b", "orders"), sender("c", "$management"), sender("d", "$reply/x"), sender("e", "delegated")} {
+			w.equal(a.Name, client.attach(1, a).refused().Condition, unauthorized)
+		}
+		w.old.isNotDialled()
+
+		a := receiver("temporary", "")
+		a.Source.Dynamic = true
+		near := client.attach(1, a)
+		fresh.accept(1, func(a *wire.Attach) { a.Source = &wire.Source{Address: "tmp-1", Dynamic: true} })
+		w.equal("the address", near.attached().asked.Source.Address, "tmp-1")
+		passed(client, fresh, 2, receiver("consumer", "tmp-1"))
+
+		near, far := passed(client, fresh, 3, sender("anonymous", ""))
+		passCredit(far, near, 5)
+		for _, to := range []string{"other", ""} {
+			w.equal("a message to "+to, client.outcome(near.transfer(wire.Transfer{}, message(to, "x"))).Error.Condition, unauthorized)
+		}
+		near.transfer(wire.Transfer{}, message("orders", "allowed"))
+		far.hear("allowed")
+
+		w.node.SetAccess(forwarder.Access{Users: directory(users.User{Name: "alice"})})
+		expect[*wire.Flow](client)
+		w.equal("the link after its entry has gone", orders.detached().Error.Condition, unauthorized)
+	}, clientLoginAtOld, withUsers)
+}
+
+func TestAnAnonymousClientNeverGetsTheRoutersLoginAtAHopWithClientLogins(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("q", w.old.url, asLink)
+		near := w.dial(w.plain).begin().attach(0, sender("s", "q"))
+		w.old.socket().nc.Close() // It wants SASL.
+		old, init := w.old.judge(wire.SASLAuth)
+		w.equal("the mechanism", init.Mechanism, wire.Symbol("ANONYMOUS"))
+		old.nc.Close()
+		w.equal("the condition", near.refused().Condition, unauthorized)
+	}, clientLoginAtOld)
+}

@@ -1,0 +1,267 @@
+package linkroute_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// isStopped waits for the flow that takes a broker's credit back, and answers it.
+func (e *end) isStopped() {
+	e.w.Helper()
+	e.w.equal("echo", e.hasCredit(0).Echo, true)
+	e.flow(wire.Flow{})
+}
+
+func TestASenderMovesWhenItsDeliveriesAreSettled(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, sender("s", "orders"))
+		passCredit(far, near, 10)
+		before := near.say("before")
+		unsettled := far.hear("before").DeliveryID
+
+		w.add("orders", w.new.url+"/moved", asSenders)
+		fresh := w.new.accept()
+		carry(near, far, "while the new broker has not answered")
+		next := fresh.accept(0)
+		next.grant(3)
+		l := w.link("s")
+		w.equal("the link", []string{l.State, l.Hop, l.MovingTo, l.Reason}, []string{"moving", w.old.url, w.new.url, "waiting for 1 unsettled deliveries"})
+		near.say("held")
+		old.isQuiet()
+		fresh.isQuiet()
+
+		old.settle(unsettled, accepted)
+		client.outcome(before)
+		far.detached()
+		next.hear("held")
+		client.isQuiet() // It keeps its credit.
+		w.equal("the link", []string{w.link("s").State, w.link("s").Remote}, []string{"attached", "moved"})
+	})
+}
+
+func TestAReceiverTakesItsUnusedCreditAlong(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, receiver("r", "orders"))
+		passCredit(near, far, 10)
+		w.add("orders", w.new.url, asSenders)
+		w.new.isNotDialled()
+
+		w.set("orders", w.new.url, asLink)
+		fresh := w.new.accept()
+		next := fresh.accept(0)
+		far.hasCredit(0)
+		crossed := far.say("crossed the flow")
+		far.flow(wire.Flow{})
+		id := near.hear("crossed the flow").DeliveryID
+		pass(time.Second)
+		old.isQuiet()
+		client.settle(id, accepted)
+		old.outcome(crossed)
+
+		expect[*wire.Detach](old)
+		far.transfer(wire.Transfer{Settled: true}, message("", "crossed the detach"))
+		far.say("returns to the queue")
+		near.hear("crossed the detach")
+		fresh.isQuiet()
+		old.send(&wire.Detach{Closed: true})
+		next.hasCredit(8)
+		carry(next, near, "from the new broker")
+		client.isQuiet()
+	})
+}
+
+func TestTheLinksOfATransactedSessionMoveTogetherBetweenTransactions(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		control := client.coordinator()
+		in, source := passed(client, old, 0, receiver("r", "in"))
+		out, target := passed(client, old, 1, sender("s", "out"))
+		passCredit(in, source, 2)
+		passCredit(target, out, 10)
+		source.say("one")
+		source.say("two")
+		one, two := in.hear("one").DeliveryID, in.hear("two").DeliveryID
+		txn := control.declare()
+		client.settle(one, within(txn, accepted))
+		at := old.acceptCoordinator()
+		at.declares("t1")
+		old.outcome(0)
+
+		w.set("MAIN", w.new.url, asLink)
+		fresh := w.new.accept()
+		next := map[string]*end{}
+		for handle := range uint32(2) {
+			e := fresh.accept(handle)
+			next[e.asked.Name] = e
+		}
+		atNew := fresh.acceptCoordinator()
+		next["s"].grant(10)
+		w.equal("the reason", w.link("r").Reason, "waiting for the end of a transaction")
+		old.isQuiet()
+
+		// finish sends a reply and commits, which the broker knows as id.
+		finish := func(txn []byte, target, at *end, id string) {
+			out.transfer(wire.Transfer{State: within(txn, nil), Settled: true}, message("", "reply"))
+			w.equal("the transaction", target.hear("reply").State, within([]byte(id), nil))
+			commit := control.discharge(txn, false)
+			at.discharges(id, false)
+			w.equal("the commit", client.outcome(commit).Kind, wire.Accepted)
+		}
+		finish(txn, target, at, "t1")
+		source.isStopped()
+		txn = control.declare()
+		client.settle(two, within(txn, accepted))
+		at.declares("t2")
+		old.outcome(1)
+		finish(txn, target, at, "t2")
+
+		expect[*wire.Detach](old)
+		expect[*wire.Detach](old)
+		old.send(&wire.Detach{Handle: 0, Closed: true})
+		old.send(&wire.Detach{Handle: 1, Closed: true})
+		out.hasCredit(10)
+		passCredit(in, next["r"], 1)
+		next["r"].say("three")
+		three := in.hear("three").DeliveryID
+		txn = control.declare()
+		client.settle(three, within(txn, accepted))
+		atNew.declares("n1")
+		fresh.outcome(0)
+		finish(txn, next["s"], atNew, "n1")
+		w.equal("the old home is closed", old.closed(), (*wire.Error)(nil))
+		client.isQuiet()
+	})
+}
+
+func TestALinkWorksWhereItIsWhileTheNewBrokerRefuses(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		a := receiver("r", "orders")
+		a.Source.Filter = wire.Map{{Key: wire.Symbol("selector"), Value: wire.Described{Descriptor: wire.SelectorFilter, Value: "a = 1"}}}
+		near, far := passed(client, old, 0, a)
+		passCredit(near, far, 10)
+		w.add("orders", w.new.url, asLink)
+
+		w.new.accept().nc.Close()
+		carry(far, near, "the connection was lost")
+		fresh := w.new.accept()
+		fresh.refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: "no such queue"})
+		expect[*wire.Detach](fresh)
+		carry(far, near, "the link was refused")
+		w.equal("the link", []string{w.link("r").State, w.link("r").Reason}, []string{"moving", "amqp:not-found: no such queue"})
+
+		fresh.accept(0, func(a *wire.Attach) { a.Source = &wire.Source{Address: "orders"} }).detached()
+		w.contains("the reason", w.link("r").Reason, `filter "selector"`)
+
+		must(w.table.DeletePattern("orders"))
+		w.equal("the state", w.link("r").State, "attached")
+		carry(far, near, "the edit was undone")
+	})
+}
+
+func TestAReceiverThatWaitsForMoreBeforeItSettlesIsNotStarved(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, receiver("r", "orders"))
+		passCredit(near, far, 10)
+		far.say("one")
+		near.hear("one")
+		w.add("orders", w.new.url, asLink)
+		next := w.new.accept().accept(0)
+		far.isStopped()
+
+		near.flow(wire.Flow{LinkCredit: 9, Drain: true})
+		w.equal("the drain is over", expect[*wire.Flow](client).LinkCredit, uint32(0))
+		near.count += 9
+		near.grant(4)
+		far.hasCredit(4) // After a while.
+		far.say("two")
+		near.hear("two")
+		client.send(&wire.Disposition{Role: wire.RoleReceiver, First: 0, Last: 1, Settled: true, State: accepted})
+		expect[*wire.Disposition](old)
+		far.hasCredit(0) // This broker answers no echo.
+		far.detached()
+		next.hasCredit(3)
+	})
+}
+
+func TestLinksThatBelongToTheirBrokerStay(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		durable, dynamic := receiver("durable", "news"), sender("dynamic", "")
+		durable.Source.Durable, durable.Source.ExpiryPolicy, dynamic.Target.Dynamic = 2, wire.ExpireNever, true
+		passed(client, old, 0, durable)
+		passed(client, old, 1, sender("cbs", "$cbs"))
+		near := client.attach(2, dynamic)
+		old.accept(2, func(a *wire.Attach) { a.Target = &wire.Target{Address: "tmp-1", Dynamic: true} })
+		near.attached()
+
+		w.set("MAIN", w.new.url, asLink)
+		passed(client, old, 3, receiver("replies", "tmp-1"))
+		pass(time.Minute)
+		w.new.isNotDialled()
+		old.isQuiet()
+	})
+}
+
+func TestALinkMovesWithinOneBrokerAndAwayFromADrain(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, sender("s", "orders"))
+		w.add("orders", w.old.url+"/renamed", asLink, first)
+		next := old.accept(1)
+		if next.asked.Name == "s" {
+			w.Fatal("the new link would steal the old one")
+		}
+		far.detached()
+		passCredit(next, near, 1)
+		carry(near, next, "renamed")
+
+		w.add("orders", w.new.url, asLink, first)
+		w.new.isNotDialled()
+		must(w.table.Apply(routetable.Op{Verb: routetable.VerbObject, Object: "drain/" + w.old.url, Text: "drained"}))
+		fresh := w.new.accept()
+		w.equal("the hop", w.node.Hops()[0].State, "draining")
+		fresh.accept(0)
+		next.detached()
+		pass(0)
+		w.equal("the hop", w.node.Hops()[0].State, "drained")
+	})
+}
+
+func TestLinksMoveBetweenMessageRoutesAndLinkRoutes(t *testing.T) {
+	scene(t, func(w *world) {
+		consumer, producer := w.dial(w.plain).begin(), w.dial(w.plain).begin()
+		a := receiver("r", "orders")
+		a.Source.Capabilities = []wire.Symbol{"queue"}
+		in := consumer.attach(0, a).attached()
+		in.grant(10)
+		out := producer.attach(0, sender("s", "orders")).attached()
+		expect[*wire.Flow](producer)
+		before := out.say("before")
+		unsettled := in.hear("before").DeliveryID
+
+		w.add("orders", w.old.url, asLink)
+		target := w.old.accept().accept(0)
+		target.grant(5)
+		carry(out, target, "passed")
+		consumer.settle(unsettled, accepted)
+		w.equal("the outcome", producer.outcome(before).Kind, wire.Accepted)
+		source := w.old.accept().accept(0)
+		w.equal("the capabilities", source.asked.Source.Capabilities, a.Source.Capabilities)
+		source.hasCredit(9)
+		carry(source, in, "passed")
+		w.equal("the routes", w.table.Snapshot().Len(), 1)
+
+		must(w.table.DeletePattern("orders"))
+		source.isStopped()
+		source.detached()
+		target.detached()
+		carry(out, in, "by the node again")
+	})
+}
