@@ -18,9 +18,10 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.Peers(n.peerEntities))
 	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,
-		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited"))
+		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
+		"state", "hop", "remote", "movingTo", "reason"))
 	n.core.Register(admin.Listing("hop", n.hopEntities,
-		"state", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked"))
+		"state", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections"))
 }
 
 func (n *Node) connectionEntities() (list []Entity) {
@@ -28,7 +29,7 @@ func (n *Node) connectionEntities() (list []Entity) {
 		list = append(list, admin.Connection{
 			Name: strconv.FormatUint(c.ID, 10), Class: c.Class, Container: c.Container,
 			Remote: c.Remote, Transport: c.Transport, User: c.User, Mechanism: c.Mechanism, Role: c.Role,
-			NodeID: c.NodeID, Since: c.Since, Links: c.Links, Received: c.Received, Sent: c.Sent,
+			NodeID: c.NodeID, Since: c.Since, Links: c.Links, PassedLinks: c.PassedLinks, Received: c.Received, Sent: c.Sent,
 		}.Entity())
 	}
 	return list
@@ -54,11 +55,15 @@ func (n *Node) unroutedEntities() (list []Entity) {
 
 func (n *Node) linkEntities() (list []Entity) {
 	for _, l := range n.Links() {
-		list = append(list, Entity{
+		e := Entity{
 			"name": l.Name, "identity": fmt.Sprintf("link/%d/%s", l.Connection, l.Name),
 			"connection": l.Connection, "container": l.Container, "class": l.Class, "address": l.Address,
 			"credit": uint64(l.Credit), "inFlight": uint64(max(l.InFlight, 0)), "messages": l.Messages, "limited": l.Limited,
-		})
+		}
+		if l.State != "" {
+			e["state"], e["hop"], e["remote"], e["movingTo"], e["reason"] = l.State, l.Hop, l.Remote, l.MovingTo, l.Reason
+		}
+		list = append(list, e)
 	}
 	return list
 }
@@ -68,7 +73,7 @@ func (n *Node) hopEntities() (list []Entity) {
 		list = append(list, Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
-			"blocked": h.Blocked,
+			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),
 		})
 	}
 	return list

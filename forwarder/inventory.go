@@ -31,6 +31,8 @@ type Connection struct {
 	Links     int
 	Received  uint64 // messages
 	Sent      uint64 // copies
+
+	PassedLinks int // those of Links that link routes have passed
 }
 
 // Link describes a link for operators.
@@ -108,6 +110,7 @@ func (n *Node) Connections() []Connection {
 		if c.passed != nil {
 			received, sent := c.passed.Messages()
 			x.Received, x.Sent = x.Received+received, x.Sent+sent
+			c.passed.EngineLinks(func(*engine.Link) { x.PassedLinks++ })
 		}
 		c.c.Engine.Links(func(*engine.Link) { x.Links++ })
 		c.c.Mutex().Unlock()

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -16,6 +18,7 @@ type Stats struct {
 	Copies      map[string]uint64 // by the class of their outbound link
 	Routes      []RouteStats      // the first 100 configured routes that were used, then one for all others
 	Hops        []HopStats        // the first 100 that were dialled, then one for all others
+	PassedLinks map[string]int64  // open now, by state
 }
 
 // RouteStats holds the counters of a route.
@@ -92,11 +95,11 @@ func (c *routeCounts) stats() []RouteStats {
 	return all
 }
 
-// Stats returns the node's counters. It takes no connection's lock.
+// Stats returns the node's counters. It takes only the locks of connections that pass links.
 func (n *Node) Stats() Stats {
 	s := Stats{
 		Connections: map[string]int64{}, Links: map[string]int64{}, Received: map[string]uint64{}, Copies: map[string]uint64{},
-		Routes: n.routeCounts.stats(), Hops: n.hopStats(),
+		Routes: n.routeCounts.stats(), Hops: n.hopStats(), PassedLinks: n.countPassedLinks(),
 	}
 	by := &n.count.by
 	for k := range connClasses {
@@ -115,6 +118,19 @@ func (n *Node) Stats() Stats {
 		}
 	}
 	return s
+}
+
+// countPassedLinks counts the passed links by their state. Every state has an entry.
+func (n *Node) countPassedLinks() map[string]int64 {
+	counts := map[string]int64{"attaching": 0, "attached": 0, "moving": 0}
+	for _, c := range n.connections() {
+		if c.hasPassed.Load() {
+			c.c.Lock()
+			c.passed.EngineLinks(func(l *engine.Link) { counts[linkroute.StateOf(l).State]++ })
+			c.c.Mutex().Unlock()
+		}
+	}
+	return counts
 }
 
 // hopStats adds up the peers that share a name, or have none of their own.

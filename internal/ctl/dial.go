@@ -214,6 +214,9 @@ func (e endpoint) explain(ctx context.Context, err error) error {
 	if errors.Is(err, context.Canceled) {
 		return no("interrupted")
 	}
+	if remote, ok := errors.AsType[*amqp.Error](err); ok {
+		return unreachable("%s: %s", e.addr, describe(remote))
+	}
 	var dns *net.DNSError
 	var cert *tls.CertificateVerificationError
 	var record tls.RecordHeaderError

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,21 +45,27 @@ type manager struct {
 
 const managementNode = "$management"
 
-// routerProduct is the property product of a router's open frame. A listener with a home answers with
-// that of its broker.
-const routerProduct = "fingerpost"
+// nodeIDProperty is in the open frame of every router. A listener with a home answers with its broker's
+// properties, and without this one.
+const nodeIDProperty = "fingerpost-node-id"
 
-const homeHint = "at a listener with a home, " + managementNode + " is the broker's; give --url of a listener without one"
+// homeWithoutRoute is in the refusal of a listener whose home has no link route.
+const homeWithoutRoute = "the home of this listener"
 
 func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	conn, session, err := at.dial(ctx)
+	if err != nil && strings.Contains(err.Error(), homeWithoutRoute) {
+		return nil, no("%s: this listener has a home, so give --url of one without, and add the home's link route there", at.addr)
+	}
 	if err != nil {
 		return nil, err
 	}
-	// A broker would take the requests for messages, and might store them in a new queue.
-	if product, ok := conn.Properties()["product"].(string); ok && product != routerProduct {
+	// A broker might store the requests in a new queue, and a router that is the home would obey them.
+	if properties := conn.Properties(); properties[nodeIDProperty] == nil {
 		conn.Close()
-		return nil, no("%s: answers as %s, not as a Fingerpost router: %s", at.addr, oneLine(product), homeHint)
+		product, _ := properties["product"].(string)
+		return nil, no("%s: a broker answers (%s), and not the router: if this listener has a home, give --url of one without",
+			at.addr, oneLine(cmp.Or(product, "it names no product")))
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -99,7 +106,7 @@ func (m *manager) failed(err error, within time.Duration) error {
 		case amqp.ErrCondUnauthorizedAccess, amqp.ErrCondNotAllowed:
 			return no("%s: management refused: %s: %s", m.at.addr, describe(remote), m.at.credentialHint())
 		case amqp.ErrCondNotFound:
-			return no("%s: has no %s: is it a Fingerpost router? (%s)", m.at.addr, managementNode, homeHint)
+			return no("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)
 		case amqp.ErrCondMessageSizeExceeded:
 			return no("%s: the request is too large: %s (load takes tables of any size)", m.at.addr, describe(remote))
 		}

@@ -44,9 +44,11 @@ func connectionsCommand(r *run) *cobra.Command {
 		verb: "connections", kind: "connection", short: "list the connections of the router",
 		columns: []viewColumn{
 			{"ID", "name", false}, {"CLASS", "class", false}, {"CONTAINER", "container", false}, {"REMOTE", "remote", false}, {"USER", "user", false},
-			{"ROLE", "role", false}, {"LINKS", "links", false}, {"RECEIVED", "received", false}, {"SENT", "sent", false}, {"SINCE", "since", false},
+			{"ROLE", "role", false}, {"LINKS", "links", false}, {"PASSED-LINKS", "passedLinks", false},
+			{"RECEIVED", "received", false}, {"SENT", "sent", false}, {"SINCE", "since", false},
 			{"TRANSPORT", "transport", true}, {"MECHANISM", "mechanism", true}, {"NODE-ID", "nodeId", true},
 		},
+		sparse: []string{"passedLinks"},
 	}
 	var class, closing string
 	c := r.viewCommand(v)

@@ -127,6 +127,9 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 	for class, n := range s.Links {
 		put(linksBy, float64(n), class)
 	}
+	for state, n := range s.PassedLinks {
+		put(passedLinks, float64(n), state)
+	}
 	for class, n := range s.Received {
 		put(receivedBy, float64(n), class)
 	}
@@ -253,6 +256,7 @@ var (
 
 	connectionsBy  = metric{"open_connections", "Open connections, by class: client, websocket, router (another Fingerpost router connected to this one), hop (this router connected).", prometheus.GaugeValue, []string{"class"}}
 	linksBy        = metric{"open_links", "Attached links of clients, by class: sender, anonymous, management, receiver.", prometheus.GaugeValue, []string{"class"}}
+	passedLinks    = metric{"passed_links", "Links of clients that link routes pass to a broker, by state: attaching, attached, moving. They are not in fingerpost_open_links.", prometheus.GaugeValue, []string{"state"}}
 	receivedBy     = metric{"link_messages_received_total", "Messages received, by class of link.", prometheus.CounterValue, []string{"class"}}
 	copiesBy       = metric{"link_copies_total", "Copies handed to a link, by class: receiver, hop.", prometheus.CounterValue, []string{"class"}}
 	routeMessages  = metric{"route_messages_total", "Messages that used the route. The first 100 configured routes to be used get their own series; the rest share the series other.", prometheus.CounterValue, []string{"pattern", "address"}}

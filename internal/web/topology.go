@@ -84,6 +84,13 @@ type linkView struct {
 	Messages  uint64 `json:"messages"`
 
 	Outbound *events.Outbound `json:"outbound,omitempty"` // of a receiver
+
+	// These say where a passed link leads.
+	State    string `json:"state,omitempty"`
+	Hop      string `json:"hop,omitempty"`
+	Remote   string `json:"remote,omitempty"`
+	MovingTo string `json:"movingTo,omitempty"`
+	Reason   string `json:"reason,omitempty"`
 }
 
 type peerView struct {
@@ -127,7 +134,8 @@ type routeView struct {
 	Origin  string `json:"origin"`
 	Hop     string `json:"hop,omitempty"` // that is dialled for it, as hops name it
 
-	Selector string `json:"selector,omitempty"`
+	Selector string          `json:"selector,omitempty"`
+	Mode     routetable.Mode `json:"mode,omitempty"`
 
 	// These two describe the target of the dialled link.
 	Capabilities string                `json:"capabilities,omitempty"`
@@ -202,7 +210,10 @@ func (v *view) readNode(t *Topology) {
 		if l.Class == "hop" || l.Class == "management" || strings.HasPrefix(l.Address, "$") || len(v.AMQP) == maxShownLinks {
 			continue
 		}
-		x := linkView{linkName(&l), l.Container, l.Class, routetable.MaskUserinfo(l.Address), l.Credit, l.InFlight, l.Messages, nil}
+		x := linkView{
+			linkName(&l), l.Container, l.Class, routetable.MaskUserinfo(l.Address), l.Credit, l.InFlight, l.Messages, nil,
+			l.State, l.Hop, l.Remote, l.MovingTo, l.Reason,
+		}
 		if l.Class == "receiver" {
 			o := t.outbound(l.Backlog, l.Messages)
 			x.Outbound = &o
@@ -258,7 +269,7 @@ func (v *view) readRoutes(s *routetable.Snapshot, n *forwarder.Node) {
 		count := n.RowCounters(r)
 		v.Routes = append(v.Routes, routeView{
 			r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address),
-			r.Selector, r.Capabilities, r.Durability, count.Matched, count.Copied,
+			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied,
 		})
 	}
 }

@@ -133,7 +133,7 @@ class Builder {
     const isDrawn = isSender && this.t.routes.some((r) => r.mode && r.pattern === l.address && r.hop === hop);
     if (!hop || isDrawn) return;
     const broker = isSender ? this.destination({ address: hop, hop }) : this.node(SENDERS, hop, hop, ["broker"], "ok");
-    broker.rate += rate;
+    if (!isSender) broker.rate += rate; // A route counts what its hop gets.
     name.rate += rate;
     this.connect(isSender ? name : broker, isSender ? broker : name, rate);
   }

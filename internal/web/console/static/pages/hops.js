@@ -48,7 +48,7 @@ export function Hops({ can }) {
         ["Rate", (h) => rate(rates.get(h.name)), "number"],
         ["Copies", (h) => count(h.copies), "number"],
         ["Waiting", (h) => count(h.waiting), "number"],
-        ["Links", (h) => html`${count(h.links)} ${h.passedLinks ? soft(`${count(h.passedLinks)} passed`) : ""}`, "number"],
+        ["Links", (h) => html`${count(h.links)} ${h.passedLinks ? soft(`(${count(h.passedLinks)} passed)`) : ""}`, "number"],
         ...actions(can("operator"), button),
       ])}
     <//>

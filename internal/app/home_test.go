@@ -1,0 +1,46 @@
+package app
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Another router stands for the broker.
+func TestThePagesShowALinkThatGoesHome(t *testing.T) {
+	const listeners = "listeners: [{url: 'amqp://127.0.0.1:0', home: MAIN}]\n"
+	s := newSite(t, listeners+withHTTP)
+	broker := "amqp://" + newDesk(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
+	if _, err := s.app.table.Add("MAIN", broker, routetable.WithMode(routetable.ModeLink)); err != nil {
+		t.Fatal(err)
+	}
+	s.reload(strings.Replace(listeners, "MAIN", "OTHER", 1) + withHTTP) // A listener changes only with a restart.
+
+	conn, err := amqp.Dial(t.Context(), "amqp://"+s.at["amqp"], nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	session, err := conn.NewSession(t.Context(), nil)
+	if err == nil {
+		_, err = session.NewSender(t.Context(), "orders", nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for target, want := range map[string]string{
+		"/metrics":                       `fingerpost_passed_links{state="attached"} 1`,
+		"/topology":                      `"state":"attached","hop":"` + broker + `","remote":"orders"`,
+		"/api/v1/links":                  `"hop":"` + broker + `"`,
+		"/api/v1/hops":                   `"passedConnections":1,"passedLinks":1`,
+		"/api/v1/connections":            `"passedLinks":1`,
+		"/api/v1/explain?address=orders": `"homes":[{"hops":["` + broker + `"],"listener":"amqp://127.0.0.1:0","name":"MAIN"}]`,
+	} {
+		if got := s.want(200, target); !strings.Contains(got, want) {
+			t.Errorf("%s: %s is not in %.2000s", target, want, got)
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+// Two other nodes stand for the brokers.
+func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
+	t.Parallel()
+	_, old := startRouter(t)
+	_, next := startRouter(t)
+	_, node, host := startNode(t)
+	home, err := node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := strings.NewReplacer(old, "old", next, "new")
+	run := func(at string, args ...string) string {
+		out, errs, _ := routectl(t, append(args, "--url", at)...)
+		return names.Replace(strings.Join(strings.Fields(out+errs), " "))
+	}
+	expect := func(want, at string, args ...string) {
+		t.Helper()
+		got := run(at, args...)
+		for end := time.Now().Add(20 * time.Second); !strings.Contains(got, want); got = run(at, args...) {
+			if time.Now().After(end) {
+				t.Fatalf("%s: %q is not in %q", args, want, got)
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+	}
+	expect("this listener has a home, so give --url of one without", home.String(), "list")
+	expect("1 added", host, "add", "MAIN", "amqp://"+old, "--mode", "link")
+	expect("a broker answers (fingerpost), and not the router", home.String(), "list")
+	if got := run(host, "links"); strings.Contains(got, "STATE") {
+		t.Errorf("without passed links: %s", got)
+	}
+
+	conn, err := amqp.Dial(t.Context(), "amqp://"+home.String(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	session, err := conn.NewSession(t.Context(), nil)
+	if err == nil {
+		_, err = session.NewReceiver(t.Context(), "orders", &amqp.ReceiverOptions{Name: "mine", Credit: 7})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect("passed-receiver orders 7 0 0 attached amqp://old orders mine", host, "links")
+	expect("PASSED-CONNECTIONS WAITING COPIES BLOCKED REASON amqp://old connected 1 1 1", host, "hops")
+	expect("LINKS PASSED-LINKS", host, "connections")
+
+	move := []string{"replace", "orders", "amqp://" + next + "/q", "--mode", "link"}
+	expect(`warning: receivers of "orders" would leave amqp://old`, host, append(move, "--dry-run")...)
+	expect("1 link would move", host, append(move, "--dry-run")...)
+	expect("1 added", host, "add", "orders", "amqp://"+next+"/$$refused", "--mode", "link")
+	expect("moving amqp://old orders amqp://new mine amqp:not-allowed", host, "links")
+	expect("1 changed", host, move...)
+	expect("attached amqp://new q mine", host, "links")
+}
