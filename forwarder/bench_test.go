@@ -200,6 +200,28 @@ func TestNoAllocationPerMessage(t *testing.T) {
 	}
 }
 
+// The sender's link is passed to another router, and so is the receiver's.
+func TestAPassedMessageCostsNoAllocation(t *testing.T) {
+	const n = 30_000
+	for _, settled := range []bool{true, false} {
+		front, broker := start(t, forwarder.Options{}), start(t, forwarder.Options{})
+		if _, err := front.table.Add("Q", "amqp://"+broker.hop, routetable.WithMode(routetable.ModeLink)); err != nil {
+			t.Fatal(err)
+		}
+		run := prepareAcross(t, cluster{front}, settled, 100, 1, n)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		run()
+		runtime.ReadMemStats(&after)
+		if per := float64(after.Mallocs-before.Mallocs) / n; per > allocationsAllowed {
+			t.Errorf("pre-settled %v: %.2f allocations a message", settled, per)
+		}
+		if passed := front.node.Hops()[0].Copies; passed < n {
+			t.Errorf("%d messages were passed", passed)
+		}
+	}
+}
+
 // useDeadLetters gives the node a dead letter, and the address Q a route with another.
 func useDeadLetters(t testing.TB, r *router) {
 	if err := r.node.SetDeadLetter("DLQ"); err != nil {
