@@ -54,21 +54,27 @@ func (p *preview) addClient(c *Client, v *view) {
 			if l.far == nil || l.isClosing() {
 				continue
 			}
-			from, to := &l.far.destination, p.destinationOf(l, v, &home)
+			from, planned := &l.far.destination, l.destinationIn(c.view, &c.home)
+			to := l.destinationIn(v, &home)
+			if to.problem != nil && planned.problem == nil {
+				p.warn("links of %q would stay at %s: %s", clip(l.address), from.broker.Name, to.problem.Description)
+			}
 			if l.needsTransactions() && (l.isTransacted || !l.isDynamic && !l.isManagement()) {
 				transacted[to.key] = to.broker.Name
 			}
-			if from.place == to.place {
+			if from.place == to.place || planned.place == to.place {
+				if l.isAnonymous() && l.isDivertedBy(v) {
+					p.links++
+				}
 				continue
 			}
-			if isMoving = true; l.next == nil || l.next.place != to.place {
-				p.links++
-			}
+			isMoving = true
+			p.links++
 			if !l.isSender && !from.isSelf() {
 				p.warn("receivers of %q would leave %s: a backlog there stays there. Move the senders first (mode link-senders), and wait until it is empty", clip(l.address), from.broker.Name)
 			}
 			if from.key != to.key {
-				p.warnOfBroker(l, to, hasToken[from.key] && !hasToken[to.key], hasTemporary[from.key])
+				p.warnOfBroker(l, to.destination, hasToken[from.key] && !hasToken[to.key], hasTemporary[from.key])
 			}
 		}
 		if isMoving && len(transacted) > 1 {
@@ -77,19 +83,35 @@ func (p *preview) addClient(c *Client, v *view) {
 	}
 }
 
-// destinationOf returns where a link would be with another table.
-func (p *preview) destinationOf(l *link, v *view, h *home) *destination {
+// prospect is where a table would have a link, and why that is not where it leads.
+type prospect struct {
+	*destination
+	problem *wire.Error
+}
+
+func (l *link) destinationIn(v *view, h *home) prospect {
 	if l.belongsToBroker() {
-		return &l.far.destination
+		return prospect{destination: &l.far.destination}
 	}
 	ch, err := l.c.choiceFor(v, h, &l.subject)
-	if err != nil {
-		p.warn("links of %q would stay at %s: %s", clip(l.address), l.far.destination.broker.Name, err.Description)
-	}
 	if _, stays := l.far.within(ch.all); stays || err != nil {
-		return &l.far.destination
+		return prospect{&l.far.destination, err}
 	}
-	return &ch.all[0]
+	return prospect{destination: &ch.all[0]}
+}
+
+// isDivertedBy reports whether a table would send some of an anonymous sender's recent addresses elsewhere.
+func (l *link) isDivertedBy(v *view) bool {
+	c := l.c
+	for address := range l.anonymous.targets {
+		s := subject{address: address, isSender: true}
+		before, _ := c.choiceFor(c.view, &c.home, &s)
+		after, _ := c.choiceFor(v, &c.home, &s)
+		if !slices.EqualFunc(before.all, after.all, func(a, b destination) bool { return a.place == b.place }) {
+			return true
+		}
+	}
+	return false
 }
 
 // warnOfBroker adds the warnings for a link that would come to another broker.
