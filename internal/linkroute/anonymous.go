@@ -100,7 +100,7 @@ func (l *link) targetFor(address string) target {
 	_, isTemporary := c.temporary[address]
 	way, _ := c.view.wayOf(&s, c.home.name != "")
 	if !isTemporary && (way == toHome || way == byMessageRoutes && l.far.isSelf()) {
-		if _, isLocal := c.host.Account(); address == "" && !isLocal && !l.far.isSelf() && !l.far.destination.broker.ClientLogin {
+		if address == "" && c.needsEntry(&l.far.destination) {
 			return target{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
 		}
 		return target{refusal: c.checkRights(&l.far.destination, &s)}

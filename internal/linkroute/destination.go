@@ -98,7 +98,7 @@ func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 	}
 	switch way, g := v.wayOf(s, h.name != ""); {
 	case way == byLinkRoute:
-		return c.choiceOf(v, &g, s, false)
+		return c.choiceOf(v, &g, s)
 	case way == byMessageRoutes:
 		return choice{all: []destination{self(s.address)}}, nil
 	case h.problem != nil:
@@ -119,7 +119,8 @@ func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 }
 
 // choiceOf returns the routes of a group that a link may take now. For a home, s is nil.
-func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject, isHome bool) (ch choice, problem *wire.Error) {
+func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject) (ch choice, problem *wire.Error) {
+	isHome := s == nil
 	var members []routetable.Match
 	for _, m := range g.Matches {
 		if m.Hop == nil {
@@ -217,6 +218,8 @@ type home struct {
 	at      placement
 	order   []destination // begins with at
 	problem *wire.Error   // why order is empty
+
+	isByContainer bool // the client's container id decides the order
 }
 
 // homeIn returns the client's home as a table has it. choose orders the destinations if it has to move.
@@ -230,7 +233,8 @@ func (c *Client) homeIn(v *view, choose func(choice) []destination) home {
 		h.problem = newError(wire.CondNotFound, "the home of this listener, %q, has no link route: add one with routectl add NAME amqp://BROKER --mode link", h.name)
 		return h
 	}
-	ch, problem := c.choiceOf(v, &g, nil, true)
+	ch, problem := c.choiceOf(v, &g, nil)
+	h.isByContainer = ch.rule.ByKey()
 	if h.problem = problem; problem != nil {
 		return h
 	}

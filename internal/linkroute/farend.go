@@ -25,6 +25,7 @@ type farEnd struct {
 	engine  *engine.Link   // likewise
 
 	isAttached  bool        // the broker has accepted it
+	checksTo    bool        // see link.mayNameAddress
 	isDetaching bool        // our detach is out
 	failure     *wire.Error // why it is gone
 	failedAt    time.Time
@@ -138,6 +139,8 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 		return
 	}
 	far.isAttached, far.broker.hasServed = true, true
+	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
+	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.
 		l.c.home.settleAt(far.key)
 		l.c.isStale = true

@@ -118,6 +118,9 @@ func isLoginRefused(err error) bool {
 // while it waits.
 func (c *Client) Answer(ours *wire.Open) *wire.Error {
 	defer c.login.closeEarly()
+	if c.home.isByContainer { // That id was not known at the login.
+		c.home.at = placement{}
+	}
 	c.isStale = true // The open may show a loop.
 	c.follow()
 	problem := c.home.problem
@@ -127,14 +130,9 @@ func (c *Client) Answer(ours *wire.Open) *wire.Error {
 		if problem = err; err != nil {
 			break
 		}
-		c.conn.Pause()
-		<-b.dialled
-		c.conn.Lock()
+		c.await(b.dialled)
 		if b.conn != nil {
-			theirs := b.conn.Engine.Remote()
-			ours.OfferedCapabilities, ours.Properties = theirs.OfferedCapabilities, without(theirs.Properties, "failover-server-list", nodeIDProperty)
-			c.phase = open
-			return nil
+			return c.answerAs(b, ours)
 		}
 		if problem = b.failure; !b.isUnreachable {
 			break
@@ -143,8 +141,31 @@ func (c *Client) Answer(ours *wire.Open) *wire.Error {
 	if problem.Condition == wire.CondDetachForced { // Clients reconnect after this condition.
 		problem = &wire.Error{Condition: wire.CondConnectionForced, Description: problem.Description}
 	}
-	ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.Symbol("amqp:connection-establishment-failed"), Value: true})
+	ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.Symbol(refusedProperty), Value: true})
 	return problem
+}
+
+// refusedProperty is true in an open that is sent only because a close must follow one.
+const refusedProperty = "amqp:connection-establishment-failed"
+
+// answerAs gives the client the open of a broker. If that has refused the client, the client gets no further.
+func (c *Client) answerAs(b *broker, ours *wire.Open) *wire.Error {
+	theirs := b.conn.Engine.Remote()
+	ours.OfferedCapabilities, ours.Properties = theirs.OfferedCapabilities, without(theirs.Properties, "failover-server-list", nodeIDProperty)
+	if isRefused, _ := theirs.Properties.Get(refusedProperty); isRefused == true || !b.conn.Engine.IsOpen() {
+		b.close(nil)
+		c.await(b.gone)
+		return b.failure
+	}
+	c.phase = open
+	return nil
+}
+
+// await releases the lock until done is closed.
+func (c *Client) await(done <-chan struct{}) {
+	c.conn.Pause()
+	<-done
+	c.conn.Lock()
 }
 
 // nodeIDProperty is how routers recognise each other. It does not pass, since what two routers say to each

@@ -185,6 +185,20 @@ func TestAUserNeedsAnEntryToUseTheHopsLogin(t *testing.T) {
 	}, clientLoginAtOld, withUsers)
 }
 
+// Another router would route the message by its own address, with the rights of the hop's login.
+func TestAMessageForAnotherRouterNeedsAnEntryForItsOwnAddress(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("orders", w.new.url, asLink)
+		client, _ := w.logIn(w.plain, "alice", "s3cret")
+		near := client.loggedIn().begin().attach(0, sender("s", "orders"))
+		far := w.new.accept(&wire.Open{ContainerID: "r", ChannelMax: 9, Properties: wire.Map{{Key: wire.Symbol("fingerpost-node-id"), Value: "0123456789abcdef"}}}).accept(0)
+		passCredit(far, near.attached(), 1)
+		w.equal("the condition", client.outcome(near.transfer(wire.Transfer{}, message("payroll", "x"))).Error.Condition, unauthorized)
+		near.hasCredit(1)
+		carry(near, far, "without an address")
+	}, withUsers)
+}
+
 func TestAnAnonymousClientNeverGetsTheRoutersLoginAtAHopWithClientLogins(t *testing.T) {
 	scene(t, func(w *world) {
 		w.add("q", w.old.url, asLink)

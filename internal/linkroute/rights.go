@@ -27,8 +27,8 @@ func (c *Client) checkRights(d *destination, s *subject) *wire.Error {
 	if c.login.isBrokers {
 		return unauthorized("this client has logged in at a broker, so its links are passed only to hops with login: client")
 	}
-	account, isLocal := c.host.Account()
-	if isLocal || s == nil || s.address == "" && (s.isDynamic || s.isSender || account.Name != "") {
+	account, _ := c.host.Account()
+	if !c.needsEntry(d) || s == nil || s.address == "" && (s.isDynamic || s.isSender || account.Name != "") {
 		return nil // Each message of an anonymous sender is checked, and a subscription has the user's container id.
 	}
 	if _, isOwn := c.temporary[s.address]; isOwn || s.isSender && account.Send.Lists(s.address) || !s.isSender && account.Receive.Lists(s.address) {
@@ -39,6 +39,26 @@ func (c *Client) checkRights(d *destination, s *subject) *wire.Error {
 		list = "send"
 	}
 	return unauthorized("this link would use the router's login at the broker: the client needs an entry for %.200q in its %s list", s.address, list)
+}
+
+// needsEntry reports whether the client's lists bound what it may do at a destination.
+func (c *Client) needsEntry(d *destination) bool {
+	_, isLocal := c.host.Account()
+	return !d.isSelf() && !d.broker.ClientLogin && !isLocal
+}
+
+// mayNameAddress checks the address of the message that p begins, for a far end at another router. That one
+// prefers a message's own address to the link's target. If the result is false, the message waits or is rejected.
+func (l *link) mayNameAddress(p *part, far *farEnd) bool {
+	to, ok := l.addressOf(p)
+	if !ok || len(to) == 0 || string(to) == l.address {
+		return ok
+	}
+	err := l.c.checkRights(&far.destination, &subject{address: string(to), isSender: true})
+	if err != nil {
+		p.d.reject(err)
+	}
+	return err == nil
 }
 
 // CheckRights detaches the links that the client's account no longer allows.

@@ -56,7 +56,8 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	if !wasEmpty || !l.pass(&p) {
 		l.queue.push(&p, from)
 	}
-	if !wasEmpty || l.isAnonymous() { // The frame may complete a message's address, or spare the far end's credit.
+	isDiverted := l.isSender && l.engine.Credit() == 0 || l.isAnonymous()
+	if !wasEmpty || isDiverted { // The frame may complete a message's address, or spare the far end's credit.
 		l.pump()
 	}
 }
@@ -114,6 +115,9 @@ func (l *link) chooseEnd(p *part) *farEnd {
 		}
 	}
 	if far == nil || !far.isAttached || far.engine.Credit() == 0 {
+		return nil
+	}
+	if far.checksTo && !l.mayNameAddress(p, far) {
 		return nil
 	}
 	if d.txn != nil && !d.txn.touch(far) {

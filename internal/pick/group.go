@@ -76,6 +76,9 @@ func (g *Group) Competing() bool { return g.pick == routetable.PickAny }
 // ByLoad reports whether the choice depends on how busy the members are.
 func (g *Group) ByLoad() bool { return g.Competing() && g.balance == routetable.LeastBusy }
 
+// ByKey reports whether the choice depends on Input.Property.
+func (g *Group) ByKey() bool { return g.balance == routetable.Hash }
+
 // SameTier reports whether members i and j have the same priority.
 func (g *Group) SameTier(i, j int) bool { return g.members[i].tierEnd == g.members[j].tierEnd }
 
