@@ -4,6 +4,7 @@ package app
 
 import (
 	"log/slog"
+	"slices"
 	"syscall"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -21,27 +22,31 @@ func maxFiles() (n uint64, ok bool) {
 
 // withinDescriptors lowers the limit of connections to what the process may have open: a client too many is told so, and the state directory,
 // tables, hops and /healthz go on. Without it clients take every descriptor there is.
-func withinDescriptors(l forwarder.Limits, files uint64) forwarder.Limits {
+func withinDescriptors(l forwarder.Limits, files, perClient uint64) forwarder.Limits {
 	room := files / 2
 	if files > 2*spareDescriptors {
 		room = files - spareDescriptors
 	}
-	if uint64(l.WithDefaults().Connections) > room {
+	if room /= perClient; uint64(l.WithDefaults().Connections) > room {
 		l.Connections = max(int(room), 1)
 	}
 	return l
 }
 
 // boundByDescriptors gives the limits that can be kept, and says where they are lower than the configuration has them.
-func boundByDescriptors(log *slog.Logger, l forwarder.Limits) forwarder.Limits {
+func boundByDescriptors(log *slog.Logger, l forwarder.Limits, listeners []Listener) forwarder.Limits {
 	files, ok := maxFiles()
 	if !ok {
 		return l
 	}
-	bound := withinDescriptors(l, files)
+	perClient := 1
+	if slices.ContainsFunc(listeners, func(l Listener) bool { return l.Home != "" }) {
+		perClient = 2 // One is its connection to the broker.
+	}
+	bound := withinDescriptors(l, files, uint64(perClient))
 	if want := l.WithDefaults().Connections; bound.Connections != l.Connections {
 		log.Warn("fewer files may be open than limits.connections needs: fewer clients are taken",
-			"files", files, "wanted", want+spareDescriptors, "connections", bound.Connections, "do", "ulimit -n")
+			"files", files, "wanted", want*perClient+spareDescriptors, "connections", bound.Connections, "do", "ulimit -n")
 	}
 	return bound
 }

@@ -8,4 +8,6 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 )
 
-func boundByDescriptors(_ *slog.Logger, l forwarder.Limits) forwarder.Limits { return l }
+func boundByDescriptors(_ *slog.Logger, l forwarder.Limits, _ []Listener) forwarder.Limits {
+	return l
+}

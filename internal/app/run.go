@@ -157,7 +157,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	}
 	a := &App{config: c, load: load, log: log, secret: newSecrets(log), shutdown: make(chan struct{})}
 	a.useLog(&c)
-	secured.access.Limits = boundByDescriptors(log, secured.access.Limits)
+	secured.access.Limits = boundByDescriptors(log, secured.access.Limits, c.Listeners)
 	id, err := a.openTable()
 	if err != nil {
 		return nil, err
@@ -390,7 +390,7 @@ func (a *App) Reload() error {
 	if keys := needRestart(&a.config, &wanted); len(keys) > 0 {
 		a.log.Warn("what changed here needs a restart", "keys", strings.Join(keys, " "))
 	}
-	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits)
+	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits, c.Listeners)
 	a.secret.use(c, secured)
 	a.events.CloseUntrusted()
 	_ = a.node.SetDeadLetter(c.DeadLetter) // The configuration was validated.
