@@ -36,7 +36,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: console-tools console-libs lint-console lint-clients java jms artemis
-.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -90,8 +90,13 @@ bench-bulk: ## routectl load and --file add with a million routes, beside commit
 bench-table: ## the routing table, beside a map and other matchers
 	@$(HARNESS) -only 'load|memory|hot|uniform|peers|edit|durable' $(BENCHFLAGS)
 
-bench-router: ## AMQP: CPU, latency and memory; predicates, wildcards, TLS, a chain, a source and client libraries
-	@$(HARNESS) -only 'amqp|predicates|wildcards|transports|clients' $(BENCHFLAGS)
+bench-router: ## AMQP: CPU, latency and memory; hops, chains, nats-server, predicates, wildcards, TLS, client libraries, and commit RELEASE
+	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -count 7 \
+		-only '^(amqp|quiet|dialled|chain|nats|predicates|wildcards|transports|clients|release|release-colossus)$$' $(BENCHFLAGS)
+
+bench-goals: ## the rows of bench-router that bench/README.md gives a limit, and many quiet connections
+	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -count 7 -workload connections,hops,when-100,selector-100,wildcard \
+		-only '^(quiet|dialled|chain|nats|predicates|wildcards|release|release-colossus)$$' $(BENCHFLAGS)
 
 bench-relay bench-events bench-components: ## one adapter
 	@$(HARNESS) -only $(@:bench-%=%) $(BENCHFLAGS)

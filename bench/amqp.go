@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/load"
@@ -20,6 +21,13 @@ func measureWorkloads(s settings, groups []string) (figures []figure) {
 		Count: s.count, IdleCount: s.memoryRounds(), Duration: s.turn,
 		Rows: s.rows, Connections: s.connections, Links: s.links,
 	}
+	if len(s.workloads) > 0 {
+		chosen := (&load.Suite{Only: s.workloads}).Names()
+		suite.Only = slices.DeleteFunc(suite.Names(), func(name string) bool { return !slices.Contains(chosen, name) })
+		if len(suite.Only) == 0 {
+			return nil
+		}
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	atExit(func() { cancel(); <-done }) // Run stops its own processes
@@ -28,9 +36,7 @@ func measureWorkloads(s settings, groups []string) (figures []figure) {
 		if f, ok := map[string]float64{"µs": 1e3, "s": 1e9}[c.Unit]; ok {
 			u, factor = ns, f
 		}
-		if c.Lost > 0 {
-			c.What += fmt.Sprintf(" (%d copies lost)", c.Lost)
-		}
+		c.What += lostCopies(c.Lost)
 		scale := func(v float64) float64 { return v * factor }
 		figures = append(figures,
 			compare(c.What, u, load.Column(c.Values, scale), c.Yardstick, load.Column(c.YardstickValues, scale)))

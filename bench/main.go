@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/load"
 )
 
 // settings are the flags that the suites read.
@@ -25,6 +27,7 @@ type settings struct {
 	links       int           // idle links
 	dir         string        // scratch directory, removed on exit
 	router      func() string // returns the path of the router, and builds it on first use
+	workloads   []string      // the only workloads that the suites of the load generator run; empty is all
 	against     string        // path of the router that the suites release and bulk compare with
 }
 
@@ -39,12 +42,17 @@ type suite struct {
 // suites are listed in the order of docs/speed.md, which has one table for each.
 var suites = []suite{
 	{"amqp", workloads("literal", "idle")},
+	{"quiet", workloads("connections")},
+	{"dialled", workloads("hops")},
+	{"chain", measureChain},
+	{"nats", measureNATS},
 	{"predicates", workloads("predicates")},
 	{"wildcards", workloads("wildcards")},
 	{"transports", workloads("transports")},
 	{"members", measureMembers},
 	{"clients", measureClients},
 	{"release", measureRelease},
+	{"release-colossus", measureReleaseColossus},
 	{"release-cluster", measureReleaseCluster},
 	{"relay", measureRelay},
 	{"events", measureEvents},
@@ -72,6 +80,10 @@ func main() {
 	flag.IntVar(&s.connections, "idle-connections", 10_000, "number of idle connections")
 	flag.IntVar(&s.links, "idle-links", 100_000, "number of idle links")
 	flag.StringVar(&s.against, "against", "", "`path` of the router that the suites release and bulk compare with")
+	flag.Func("workload", "of the load generator's workloads, run only these `names`, separated by commas", func(names string) error {
+		s.workloads = strings.Split(names, ",")
+		return (&load.Suite{Only: s.workloads}).Check()
+	})
 	router := flag.String("router", "", "`path` of the router to measure (default: build ../cmd/router)")
 	dir := flag.String("dir", "", "`directory` on the disk to measure (default: the temporary directory)")
 	quick := flag.Bool("quick", false, "smoke test: 10,000 routes, few idle connections and short turns")
@@ -104,7 +116,11 @@ func main() {
 		if !*asJSON {
 			fmt.Println(block(name, text))
 		}
-		if *page != "" {
+		switch {
+		case *page == "":
+		case len(s.workloads) > 0 && name != "machine":
+			check(updateRows(*page, name, text))
+		default:
 			check(updatePage(*page, name, text))
 		}
 	}

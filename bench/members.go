@@ -141,8 +141,7 @@ func (*crowd) TakeWork() transport.Work { return nil }
 func measureMembers(s settings) (figures []figure) {
 	const address, many = "orders", 10_000
 	members := startMembers(s, 3)
-	last := startAMQPRouter(s, "")
-	first := startAMQPRouter(s, "", "--table", writeFile(s, "*.routes", fmt.Sprintf("%s --> amqp://%s/%[1]s\n", address, last.address)))
+	first, last := startChain(s, address)
 	for _, r := range append(members, first, last) {
 		defer r.end()
 	}

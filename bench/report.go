@@ -119,6 +119,39 @@ func block(name, text string) string { return "<!-- bench: " + name + " -->\n" +
 
 // updatePage replaces the named block of a Markdown file.
 func updatePage(path, name, text string) error {
+	return editBlock(path, name, func(string) string { return text })
+}
+
+// updateRows is like updatePage for a run of some workloads: the table keeps the rows of the others.
+func updateRows(path, name, table string) error {
+	return editBlock(path, name, func(old string) string {
+		rows := slices.Collect(strings.Lines(old))
+		for row := range strings.Lines(table) {
+			if i := slices.IndexFunc(rows, func(r string) bool { return rowName(r) == rowName(row) }); i >= 0 {
+				rows[i] = row
+			} else {
+				rows = append(rows, row)
+			}
+		}
+		return strings.Join(rows, "")
+	})
+}
+
+// rowName returns the first cell of a row, without the note of lostCopies.
+func rowName(row string) string {
+	cell, _, _ := strings.Cut(row, " | ")
+	return regexp.MustCompile(` \(\d+ copies lost\)$`).ReplaceAllString(cell, "")
+}
+
+// lostCopies returns the note that follows the name of a figure whose router dropped pre-settled copies.
+func lostCopies(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (%d copies lost)", n)
+}
+
+func editBlock(path, name string, edit func(old string) string) error {
 	page, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -127,5 +160,6 @@ func updatePage(path, name, text string) error {
 	if !old.Match(page) {
 		return fmt.Errorf("%s has no place for this result: add the line %s", path, strings.TrimSpace(block(name, "")))
 	}
+	text := edit(strings.TrimPrefix(string(old.Find(page)), block(name, "")))
 	return os.WriteFile(path, old.ReplaceAllLiteral(page, []byte(block(name, text))), 0o644)
 }

@@ -27,6 +27,21 @@ func TestUpdateReplacesOnlyItsOwnTable(t *testing.T) {
 	}
 }
 
+func TestARunOfSomeWorkloadsKeepsTheRowsOfTheOthers(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "page.md")
+	head := block("a", markdown(nil))
+	if err := os.WriteFile(path, []byte(head+"| x (2 copies lost) | old |\n| y | old |\n\nText.\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := updateRows(path, "a", markdown(nil)+"| x | new |\n| z | new |\n"); err != nil {
+		t.Fatal(err)
+	}
+	want := head + "| x | new |\n| y | old |\n| z | new |\n\nText.\n"
+	if got, _ := os.ReadFile(path); string(got) != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
 func TestEverySuiteHasOnePlaceOnTheSpeedPage(t *testing.T) {
 	page, err := os.ReadFile("../docs/speed.md")
 	if err != nil {

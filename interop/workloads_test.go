@@ -13,13 +13,13 @@ import (
 
 // A workload fails unless its messages arrive where they should. Its limit is not looked at here.
 func TestTheRoutingWorkloadsDeliverTheirMessages(t *testing.T) {
-	run := exec.Command(routectlProgram, "bench", "--workload", "predicates,wildcards,transports",
+	run := exec.Command(routectlProgram, "bench", "--workload", "predicates,wildcards,transports,hops,connections",
 		"--count", "1", "--duration", "50ms", "--rows", "10000", "-o", "json")
 	var stderr strings.Builder
 	run.Stderr = &stderr
 	out, _ := run.Output() // a missed limit gives the status 1, and no text
 	var verdicts []struct{ Median float64 }
-	if err := json.Unmarshal(out, &verdicts); err != nil || len(verdicts) != 15 || stderr.Len() > 0 {
+	if err := json.Unmarshal(out, &verdicts); err != nil || len(verdicts) != 18 || stderr.Len() > 0 {
 		t.Fatalf("%v: %s%s", err, out, &stderr)
 	}
 	for i, v := range verdicts {

@@ -37,6 +37,7 @@ type Options struct {
 
 	relayed   bool // behind a relay: senders attach to receivers as they are
 	pulled    bool // the peer attaches to the one sender, as to a broker
+	dialled   bool // the peer dials the receivers, as hops, and attaches to them
 	awaitCopy bool // the measurement lasts until a copy has arrived, within Patience
 	nextPID   int  // a second process, whose CPU time is added; 0 is none
 }

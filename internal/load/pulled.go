@@ -25,7 +25,7 @@ func startPuller(program, address string) (*Router, error) {
 	return r, nil
 }
 
-// dialledAt takes the connection that a router's source opens.
+// dialledAt takes the connection that a router opens, for a source or to a hop.
 func dialledAt(broker net.Listener) connect {
 	return func(ctx context.Context, _ bool, _ int, newOwner func(*amqp.Conn) amqp.Owner) (*amqp.Conn, error) {
 		defer context.AfterFunc(ctx, func() { broker.Close() })()

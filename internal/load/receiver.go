@@ -64,7 +64,8 @@ func (x *receiver) plan(session *engine.Session, attach func(engine.AttachOption
 
 func (x *receiver) newInlet() *inlet { return &inlet{streams: make([]stream, x.r.o.Senders)} }
 
-// Attached takes the answer to a link of ours. Behind a relay there is no router: the sender's link comes as it is.
+// Attached takes the answer to a link of ours. A hop accepts the router's link,
+// and a receiver behind a relay the sender's.
 func (x *receiver) Attached(l *engine.Link) {
 	if !l.Local() {
 		l.Context = x.newInlet()

@@ -36,6 +36,8 @@ type Figures struct {
 	RSS       int64    `json:"rss_bytes,omitempty"`   // at the end
 	Latency   *Latency `json:"latency,omitempty"`
 
+	NextPerCopy float64 `json:"-"` // the part of PerCopy that the second of two routers took
+
 	Sent       uint64 `json:"sent"`
 	Accepted   uint64 `json:"accepted"`
 	Rejected   uint64 `json:"rejected"`
@@ -72,6 +74,7 @@ func figures(a, b sample, o *Options) *Figures {
 	f.MBPer = f.CopiesPer * float64(o.Size) / 1e6
 	if o.PID != 0 {
 		f.PerMsg, f.PerCopy = over(cpu, float64(f.Messages)), over(cpu, float64(f.Copies))
+		f.NextPerCopy = over(float64(b.nextCPU-a.nextCPU)/float64(time.Microsecond), float64(f.Copies))
 		f.CPU = cpu / f.Seconds / 1e4
 	}
 	return f

@@ -139,6 +139,11 @@ func Across(senders, receivers string, pid int) *Router {
 	return &Router{Address: senders, PID: pid, next: &Router{Address: receivers}}
 }
 
+// AcrossBoth is like Across, but measures the sum of two processes: the senders' and the receivers'.
+func AcrossBoth(senders, receivers string, pid, nextPID int) *Router {
+	return &Router{Address: senders, PID: pid, next: &Router{Address: receivers, PID: nextPID}}
+}
+
 // Turn returns a function that puts the load o on the router and measures it for d.
 func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*Figures, error) {
 	o.Dial.Address, o.Dial.TLS, o.PID = r.Address, r.tls, r.PID

@@ -147,6 +147,11 @@ func measure(parent context.Context, o Options, dial connect) (*Figures, error) 
 	defer running.Wait()
 	defer r.ending.Store(true)
 	r.start(ctx, &running)
+	if o.dialled { // A router dials a hop when it has a message for it.
+		if err := r.openReceivers(ctx, dial); err != nil {
+			return nil, r.why(ctx, parent, err)
+		}
+	}
 	f, err := r.watch(ctx)
 	if err != nil {
 		return nil, err
@@ -171,6 +176,15 @@ func (r *runner) why(ctx, parent context.Context, err error) error {
 
 // open makes the connections and their links: receivers first, so that nothing is without a route.
 func (r *runner) open(ctx context.Context, dial connect) error {
+	if !r.o.dialled {
+		if err := r.openReceivers(ctx, dial); err != nil {
+			return err
+		}
+	}
+	return r.openSenders(ctx, dial)
+}
+
+func (r *runner) openReceivers(ctx context.Context, dial connect) error {
 	for i := range r.o.Receivers {
 		var x *receiver
 		c, err := dial(ctx, true, i, func(c *amqp.Conn) amqp.Owner { x = r.newReceiver(i, c); return x })
@@ -178,15 +192,18 @@ func (r *runner) open(ctx context.Context, dial connect) error {
 			return err
 		}
 		r.conns, r.receivers = append(r.conns, c), append(r.receivers, x)
-		if !r.o.relayed {
+		if r.o.dialled {
+			r.wanted++
+		} else if !r.o.relayed {
 			if err := r.attach(c, x.plan); err != nil {
 				return err
 			}
 		}
 	}
-	if err := r.wait(ctx); err != nil {
-		return err
-	}
+	return r.wait(ctx)
+}
+
+func (r *runner) openSenders(ctx context.Context, dial connect) error {
 	for i := range r.o.Senders {
 		var s *sender
 		c, err := dial(ctx, false, i, func(c *amqp.Conn) amqp.Owner { s = r.newSender(i, c); return s })
@@ -313,6 +330,7 @@ type sample struct {
 	sent, answered uint64
 	refused        uint64 // answered, and not accepted
 	copies, fresh  uint64
+	nextCPU        time.Duration // the part of CPU that is Options.nextPID's
 	Usage
 }
 
@@ -324,7 +342,7 @@ func (r *runner) sample() (x sample, err error) {
 	if err != nil {
 		return x, err
 	}
-	x.CPU += next.CPU
+	x.CPU, x.nextCPU = x.CPU+next.CPU, next.CPU
 	for _, s := range r.senders {
 		s.c.Lock()
 		x.sent += s.n

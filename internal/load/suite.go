@@ -54,6 +54,16 @@ func (s *Suite) Check() error {
 
 func (s *Suite) selects(name string) bool { return len(s.Only) == 0 || slices.Contains(s.Only, name) }
 
+// Names returns the names of the workloads that s.Only selects.
+func (s *Suite) Names() (names []string) {
+	for _, w := range append(workloads(s.Rows), workload{name: idleName, group: idleName}) {
+		if s.selects(w.name) || s.selects(w.group) {
+			names = append(names, w.name)
+		}
+	}
+	return names
+}
+
 // Run measures the workloads in order and reports each comparison as soon as it is complete. It
 // stops with an error at the first turn whose messages do not arrive where they should.
 func (s *Suite) Run(ctx context.Context, report func(Comparison)) error {
@@ -94,7 +104,11 @@ func (s *Suite) runWorkload(ctx context.Context, w workload, report func(Compari
 	if w.base != nil {
 		yardstick = router.Turn(ctx, *w.base, d)
 	}
-	results, err := Alternate(s.Count*split, front.Turn(ctx, w.o, d), yardstick)
+	subject := front.Turn(ctx, w.o, d)
+	if w.dialled {
+		subject = DialledTurn(ctx, s.Program, w.o, d)
+	}
+	results, err := Alternate(s.Count*split, subject, yardstick)
 	if err != nil {
 		return err
 	}

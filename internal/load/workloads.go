@@ -18,7 +18,8 @@ type workload struct {
 	table       func(io.Writer) // writes the routes of its router; nil is none
 	base        *Options        // the yardstick, run on the same router; nil means the byte relay
 	baseName    string
-	split       int // divides a turn into several, so that one stall decides few of them
+	split       int  // divides a turn into several, so that one stall decides few of them
+	dialled     bool // its receivers are hops; see DialledTurn
 	metrics     []metric
 
 	// front starts a second router, to which the workload sends. The yardstick uses the first.
@@ -43,6 +44,8 @@ func workloads(rows int) []workload {
 		inGroup("predicates", predicateWorkloads("selector", "customer = 'c%08d'")),
 		inGroup("wildcards", wildcardWorkloads(rows/10)),
 		inGroup("transports", transportWorkloads()),
+		inGroup("hops", hopWorkloads()),
+		inGroup("connections", connectionWorkloads()),
 	)
 }
 
@@ -170,6 +173,26 @@ func transportWorkloads() []workload {
 			front: func(program string, _ *Router) (*Router, error) { return startPuller(program, o.Address) },
 		},
 	}
+}
+
+func hopWorkloads() []workload {
+	toHop := func(name, how string, settled bool) workload {
+		o := Options{Size: 100, Settled: settled}
+		return workload{
+			name: name, title: "To a dialled hop, 100 B, " + how, o: o, dialled: true,
+			base: &o, baseName: "an attached receiver", metrics: perMessage(goal{ratio: 1.4}),
+		}
+	}
+	return []workload{toHop("dialled-settled", "pre-settled", true), toHop("dialled", "unsettled", false)}
+}
+
+// connectionWorkloads spread the messages so thinly that few of them share a system call.
+func connectionWorkloads() []workload {
+	return []workload{{
+		name: "quiet", title: "100 senders and 100 receivers, unsettled, 50,000 messages/s in all",
+		o:       Options{Size: 100, Senders: 100, Receivers: 100, Addresses: 100, Rate: 50_000},
+		metrics: perMessage(unlimited),
+	}}
 }
 
 // unmatchedRoutes is a table that no message of a run matches. Of twenty routes, eighteen are
