@@ -113,7 +113,8 @@ type Listener struct {
 	RejectFailures bool `yaml:"rejectFailures"`
 	// Home names a link route, which is looked up when a client connects (AMQP only). The client then
 	// sees that route's broker: every link that no configured route claims is passed there, including
-	// those to `$management`. Keep a listener without `home` for `routectl`.
+	// those to `$management`. Keep a listener without `home` for `routectl`. See
+	// [Link routes](link-routes.md#the-home).
 	Home string `yaml:"home"`
 	// Send lists the addresses for which a client may use message routes if the home broker checked
 	// its login (`hops[].login`). The entries are patterns, as in a user's `send` list. A broker that
