@@ -15,5 +15,11 @@
 //	gaps.go                   what a member may not know of another's receivers
 //	check.go, recovery.go     the promises
 //
+// The scenarios of link routes share the clock, the network and the nodes, and have the rest to themselves:
+//
+//	linkworld.go, generatelinks.go    their verbs, history and seeds
+//	linkbroker.go, linkclient.go, linklistener.go    peers that see frames and transactions
+//	linktable.go, linkcheck.go        where the tables lead a link, and the promises
+//
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 package sim

@@ -25,12 +25,17 @@ type generator struct {
 	bytes                                         int // in all messages, to bound the cost
 }
 
-// Generate returns the scenario of a seed. Every fourth is that of a cluster.
+// Generate returns the scenario of a seed. Every fourth is that of a cluster, and every eighth one of
+// link routes.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
 	if seed%4 == 0 {
 		g.cluster()
+		return g.steps
+	}
+	if seed%8 == 6 {
+		g.links()
 		return g.steps
 	}
 	g.setUp()

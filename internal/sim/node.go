@@ -21,6 +21,7 @@ type node struct {
 	*settings
 	w       *world
 	name    string
+	home    string // of its listener
 	options forwarder.Options
 	table   *routetable.Table
 	sources []forwarder.Source
@@ -92,7 +93,7 @@ func (n *node) start() {
 	if n.isMember {
 		n.router.AwaitMembers()
 	}
-	must(n.router.Listen(n.name + ":5672"))
+	must(n.router.ListenWith(forwarder.ListenOptions{Address: n.name + ":5672", Home: n.home}))
 	n.applyMembers()
 	n.applySources()
 }

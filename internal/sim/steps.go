@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"strings"
 	"time"
 )
@@ -59,6 +60,7 @@ func init() {
 		"block":   {"NODE", "with hangup for", on((*node).block)},
 		"replace": {"NODE", "unlisted for", on((*node).replace)},
 	}
+	maps.Copy(verbs, linkVerbs())
 }
 
 type (

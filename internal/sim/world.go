@@ -24,6 +24,7 @@ type world struct {
 	senders   []*sender
 	receivers []*receiver
 	members   []forwarder.Member // the cluster's list
+	links     *linkWorld         // nil unless the scenario is one of link routes
 
 	conns      []*conn
 	timers     []timer  // by time
@@ -60,9 +61,13 @@ func Run(sc Scenario) Result {
 		verbs[s[0]].do(w, s)
 		w.pump()
 	}
-	w.endFaults()
-	w.probe()
-	w.check()
+	if w.links != nil {
+		w.links.finish()
+	} else {
+		w.endFaults()
+		w.probe()
+		w.check()
+	}
 	w.checkLeftovers()
 	if len(w.violations) == 0 {
 		return Result{}
@@ -139,6 +144,7 @@ func (w *world) pump() (moved bool) {
 	for _, b := range w.brokers {
 		b.accept()
 	}
+	moved = w.links != nil && w.links.work() || moved
 	for _, c := range w.conns {
 		moved = c.pump() || moved
 	}

@@ -1,0 +1,440 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// store is a broker with queues and local transactions. Every address is a queue.
+type store struct {
+	w        *linkWorld
+	name     string
+	options  Step
+	listener *listener // nil while it is dead
+	conns    []*storeConn
+	links    []*storeLink
+	queues   map[string][]*parcel // what is ready, oldest first
+	serial   int                  // numbers tags, transactions and errors
+
+	deaths, denials, starvings, shuttings int      // count the faults that last
+	verdicts                              []string // for the next messages, in place of accepted
+}
+
+// deliveryLimit is how often a queue delivers a message before it discards it.
+const deliveryLimit = 6
+
+// addStore starts a broker. "credit" is what it gives a sender, "delay" the time for an outcome, and "gap" a
+// pause in the middle of each delivery. The other options say what it lacks, or are those of connect.
+func (w *linkWorld) addStore(s Step) {
+	if b := (&store{w: w, name: s[1], options: s, queues: map[string][]*parcel{}}); w.enrol(b.name, b) {
+		b.listener, w.stores = w.net.listen(b.name), append(w.stores, b)
+	}
+}
+
+func (b *store) hasTransactions() bool { return !b.options.has("no-transactions") }
+
+func (b *store) work() {
+	if b.listener == nil {
+		return
+	}
+	for _, s := range b.listener.takeBacklog() {
+		c := &storeConn{b: b, usedAt: b.w.now(), txns: map[string]*storeTxn{}}
+		config := engine.Config{OfferedCapabilities: []wire.Symbol{"ANONYMOUS-RELAY"}, Claimer: c}
+		c.conn, b.conns = b.w.connect(s, b.options, config, c), append(b.conns, c)
+	}
+	b.conns = slices.DeleteFunc(b.conns, func(c *storeConn) bool { return c.ended })
+	b.links = slices.DeleteFunc(b.links, func(l *storeLink) bool { return l.link.Gone() })
+	for _, l := range b.links {
+		l.link.Session().HoldWindow(b.shuttings > 0)
+		if l.link.IsSender() {
+			l.deliver()
+		} else if credit := uint32(b.options.number("credit", 50)); b.starvings == 0 && (l.link.Credit() <= credit/2 || l.link.Draining()) {
+			l.link.SetCredit(credit, false)
+		}
+	}
+}
+
+// stock puts "n" messages of "size" bytes into a queue.
+func (b *store) stock(s Step) {
+	for range s.number("n", 1) {
+		b.queues[s[2]] = append(b.queues[s[2]], b.w.newParcel("", s.number("size", 10)))
+	}
+}
+
+// storeConn is a connection of a broker.
+type storeConn struct {
+	engine.NoHandler
+	*conn
+	b      *store
+	visit  *visit // nil for the connection of message routes
+	txns   map[string]*storeTxn
+	usedAt time.Duration // when it was opened, or last had a link
+}
+
+func (c *storeConn) Opened() {
+	if c.visit = named(c.b.w.visits, c.Remote().Properties, visitProperty); c.visit != nil {
+		c.b.w.log("%s has a connection of %s", c.b.name, c.visit.name)
+		if id := c.Remote().ContainerID; id != c.visit.app.name {
+			c.b.w.fail(asDirectly, "container", nil, "%s has the container id %q at %s", c.visit.name, id, c.b.name)
+		}
+	}
+}
+
+func (c *storeConn) Closed(err error) {
+	c.b.w.checkProtocol(c.b.name, err)
+	if c.visit != nil {
+		c.b.w.log("%s has lost a connection of %s: %v", c.b.name, c.visit.name, err)
+		c.visit.hasLostBroker = c.visit.hasLostBroker || errors.Is(err, syscall.ECONNRESET)
+	}
+}
+
+// newError returns an error that no other has the text of, and notes it for the client.
+func (c *storeConn) newError(condition wire.Symbol, what string, endsSomething bool) *wire.Error {
+	c.b.serial++
+	e := &wire.Error{Condition: condition, Description: fmt.Sprintf("%s%s %s %d", scripted, c.b.name, what, c.b.serial)}
+	if v := c.visit; v != nil && endsSomething {
+		v.expulsions = append(v.expulsions, describeError(e))
+	} else if v != nil {
+		v.refusals = append(v.refusals, describeError(e))
+	}
+	return e
+}
+
+// scripted begins the text of each error that a scripted peer makes up.
+const scripted = "scripted: "
+
+// storeLink is a link of a broker.
+type storeLink struct {
+	wireEnd
+	c             *storeConn
+	of            *appLink // nil for a coordinator, and for the link of a message route
+	queue         string   // empty if it is anonymous
+	isCoordinator bool
+	presettles    bool
+	handouts      []*handout
+	lastSerial    map[string]int // by queue: of the latest message that has arrived
+}
+
+func (l *storeLink) String() string {
+	if l.of != nil {
+		return fmt.Sprintf("%s/%s for %s", l.c.b.name, l.queue, l.of.name)
+	}
+	return l.c.b.name + "/" + l.queue
+}
+
+func (*storeConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
+
+func (c *storeConn) ClaimLink(el *engine.Link) bool {
+	b, a := c.b, *el.Remote()
+	l := &storeLink{
+		wireEnd: wireEnd{w: b.w, link: el}, c: c, of: named(b.w.appLinks, a.Properties, linkProperty),
+		isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
+	}
+	switch el.SetRelay(l); {
+	case a.Coordinator:
+		l.queue = "coordinator"
+	case !el.IsSender():
+		l.queue = a.Target.Address
+	case a.Source.Dynamic:
+		b.serial++
+		l.queue = fmt.Sprint("temporary-", b.serial)
+		a.Source = &wire.Source{Address: l.queue, Dynamic: true}
+	default:
+		l.queue = a.Source.Address
+	}
+	if b.denials > 0 || a.Coordinator && !b.hasTransactions() {
+		b.w.log("%v is refused", l)
+		el.SendDetach(true, c.newError(wire.CondNotAllowed, "refuses", false))
+		return true
+	}
+	b.w.log("%v is attached", l)
+	el.AnswerRelayed(&a)
+	if b.links = append(b.links, l); l.of != nil {
+		l.of.ends = append(l.of.ends, l)
+		b.w.checkAttach(l)
+	}
+	return true
+}
+
+func (l *storeLink) HandleFlow(f *wire.Flow) {
+	if l.link.IsSender() && l.of != nil {
+		l.w.log("%v has credit %d, drain %t", l, l.link.Credit(), f.Drain)
+		l.w.checkCredit(l)
+	}
+	if f.Echo && !l.c.b.options.has("no-echo") {
+		l.link.SendFlow(nil)
+	}
+}
+
+func (l *storeLink) HandleDetach(d *wire.Detach) { l.link.SendDetach(d.Closed, nil) }
+
+// Dropped puts back what the consumer has not settled. The end of a coordinator rolls its transactions back.
+func (l *storeLink) Dropped(err error) {
+	l.w.log("%v is gone", l)
+	l.c.usedAt = l.w.now()
+	l.w.checkProtocol(l.String(), err)
+	for _, h := range slices.Backward(l.handouts) {
+		if h.heardIn == nil {
+			h.end.finish(h, l.presettles && h.isWritten)
+		}
+	}
+	for _, t := range l.c.txns {
+		if t.coordinator == l {
+			t.discharge(false)
+		}
+	}
+}
+
+// deliver sends from the queue, as far as the credit goes.
+func (l *storeLink) deliver() {
+	b := l.c.b
+	for l.goOn(); l.canSend() && len(b.queues[l.queue]) > 0; {
+		b.serial++
+		h := &handout{parcel: b.queues[l.queue][0], end: l, tag: fmt.Sprint(b.name, "-", b.serial), serial: len(l.handouts), format: uint32(b.serial%2) << 8}
+		h.handouts++
+		b.queues[l.queue], l.handouts, b.w.handouts[h.tag], h.out.Context = b.queues[l.queue][1:], append(l.handouts, h), h, h
+		l.w.log("%v delivers %s as %s", l, h.id, h.tag)
+		l.send(&departure{
+			out: &h.out, transfer: wire.Transfer{Settled: l.presettles, MessageFormat: h.format}, gap: b.options.duration("gap", 0),
+			done: func() { h.isWritten, h.isOver = true, h.isOver || l.presettles },
+		}, h.tag, h.bytes)
+	}
+	if l.link.Draining() && l.leaving == nil && (len(b.queues[l.queue]) == 0 || l.link.Credit() == 0) {
+		l.link.FinishDrain(nil)
+	}
+}
+
+// finish takes a delivery from its queue for good, or puts it back.
+func (l *storeLink) finish(h *handout, isConsumed bool) {
+	if b := l.c.b; !h.isOver && !isConsumed && h.handouts < deliveryLimit {
+		b.queues[l.queue] = slices.Insert(b.queues[l.queue], 0, h.parcel)
+	}
+	h.isOver = true
+}
+
+func (l *storeLink) HandleReceiverState(out *engine.OutDelivery, state []byte, settled bool) {
+	h := out.Context.(*handout)
+	l.w.log("%v hears of %s as %s: %s", l, h.id, h.tag, describeState(state))
+	if h.heard = bytes.Clone(outcomeIn(state)); !settled {
+		out.SendState(state, true)
+	}
+	if h.heardIn = l.c.transactionOf(state); h.heardIn != nil {
+		h.heardIn.handouts = append(h.heardIn.handouts, h)
+	} else {
+		l.finish(h, isAccepted(state))
+	}
+	l.w.checkHeard(h)
+}
+
+// transactionOf returns the open transaction that a state names, or nil.
+func (c *storeConn) transactionOf(state []byte) *storeTxn {
+	id, _, ok := wire.SplitTransactional(state)
+	if !ok {
+		return nil
+	}
+	t := c.txns[string(id)]
+	if t == nil {
+		c.b.w.fail(wholeTransactions, "id", nil, "%s is told of a transaction %q, which it has not declared", c.b.name, id)
+	}
+	return t
+}
+
+func (l *storeLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload []byte) {
+	if !l.gather(in, t, payload) || !l.link.IsUsable() {
+		return
+	}
+	if l.isCoordinator {
+		in.SendState(l.control().Append(nil), true)
+		return
+	}
+	b, p := l.c.b, l.w.identify(l.String(), l.payload, l.of != nil)
+	if p == nil {
+		return
+	}
+	x := &landing{end: l, queue: cmp.Or(l.queue, p.to), txn: l.c.transactionOf(l.arriving.State)}
+	p.landings = append(p.landings, x)
+	l.w.log("%v gets %s", l, p.id)
+	l.w.checkLanding(p, x, in.Settled)
+	outcome := accepted
+	if len(b.verdicts) > 0 && !in.Settled {
+		outcome, b.verdicts = verdict(b.verdicts[0], b.name, p), b.verdicts[1:]
+	}
+	state := outcome
+	switch x.outcome = outcome; {
+	case x.txn != nil:
+		if state = transactional([]byte(x.txn.id), outcome); isAccepted(outcome) {
+			x.txn.stores = append(x.txn.stores, func() { b.queues[x.queue] = append(b.queues[x.queue], p) })
+		}
+	case isAccepted(outcome):
+		b.queues[x.queue] = append(b.queues[x.queue], p)
+	}
+	if !in.Settled {
+		l.w.after(l.w.slowness(b.options.duration("delay", 0)), func() {
+			if l.link.IsUsable() {
+				in.SendState(state, true)
+			}
+		})
+	}
+}
+
+// verdict returns an outcome other than accepted. As far as its kind allows, no other message has the same.
+func verdict(how, who string, p *parcel) []byte {
+	s := wire.State{Kind: wire.Released}
+	switch how {
+	case "reject":
+		s = wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondNotAllowed, Description: scripted + who + " rejects " + p.id}}
+	case "modify":
+		s = wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: wire.Map{{Key: wire.Symbol("x-opt-" + who), Value: p.id}}}
+	}
+	return s.Append(nil)
+}
+
+// storeTxn is a transaction as its broker knows it.
+type storeTxn struct {
+	id                  string
+	coordinator         *storeLink
+	stores              []func()
+	handouts            []*handout
+	isOver, isCommitted bool
+}
+
+// control carries out the declare or the discharge that has arrived.
+func (l *storeLink) control() *wire.State {
+	var control wire.TxnControl
+	must(l, control.Parse(l.payload))
+	if b := l.c.b; !control.IsDischarge {
+		b.serial++
+		t := &storeTxn{id: fmt.Sprint(b.name, "-t", b.serial), coordinator: l}
+		l.c.txns[t.id] = t
+		l.w.log("%s declares %s", b.name, t.id)
+		return &wire.State{Kind: wire.Declared, TxnID: []byte(t.id)}
+	}
+	if t := l.c.txns[string(control.TxnID)]; t != nil && !t.isOver {
+		t.discharge(!control.Fail)
+		return &wire.State{Kind: wire.Accepted}
+	}
+	l.w.fail(wholeTransactions, "id", nil, "%s is to discharge %q, which is not open", l.c.b.name, control.TxnID)
+	return &wire.State{Kind: wire.Rejected}
+}
+
+func (t *storeTxn) discharge(commits bool) {
+	if t.isOver {
+		return
+	}
+	t.isOver, t.isCommitted = true, commits
+	t.coordinator.w.log("%s is over, committed %t", t.id, commits)
+	for _, h := range slices.Backward(t.handouts) {
+		h.end.finish(h, commits && isAccepted(h.heard))
+	}
+	for _, store := range t.stores {
+		if commits {
+			store()
+		}
+	}
+}
+
+// during counts a fault for as long as it lasts, and notes its period.
+func (b *store) during(s Step, count *int, periods *[]span, after func()) {
+	i := len(*periods)
+	*count, *periods = *count+1, append(*periods, span{b.w.now(), never})
+	b.w.undoLater(s, func() {
+		*count, (*periods)[i].to = *count-1, b.w.now()
+		after()
+	})
+}
+
+// starve gives senders no new credit. It takes back what they have with "revoke" or "drain".
+func (b *store) starve(s Step) {
+	b.during(s, &b.starvings, &b.w.holdUps, func() {})
+	for _, l := range b.links {
+		switch {
+		case l.link.IsSender():
+		case s.has("revoke"):
+			l.link.SetCredit(0, false)
+		case s.has("drain"):
+			l.link.SetCredit(l.link.Credit(), true)
+		}
+	}
+}
+
+// shut closes the windows of the broker's sessions.
+func (b *store) shut(s Step) {
+	var sessions []*engine.Session
+	for _, l := range b.links {
+		sessions = append(sessions, l.link.Session())
+	}
+	b.during(s, &b.shuttings, &b.w.holdUps, func() {
+		for _, x := range sessions {
+			x.HoldWindow(false)
+		}
+	})
+}
+
+// deny refuses new links.
+func (b *store) deny(s Step) { b.during(s, &b.denials, &b.w.closures, func() {}) }
+
+// decline answers the next "n" messages with reject, release or modify.
+func (b *store) decline(s Step) {
+	b.verdicts = append(b.verdicts, slices.Repeat([]string{s[2]}, s.number("n", 1))...)
+}
+
+// expel ends the "nth" link of the broker, or its session, or its connection.
+func (b *store) expel(s Step) {
+	links := slices.DeleteFunc(slices.Clone(b.links), func(l *storeLink) bool { return !l.link.IsUsable() })
+	if len(links) == 0 {
+		return
+	}
+	l := links[s.number("nth", 0)%len(links)]
+	b.w.ends++
+	b.w.log("%v loses its %s", l, s[2])
+	switch e := l.c.newError(wire.CondResourceLimitExceeded, "ends a "+s[2], true); s[2] {
+	case "link":
+		l.link.SendDetach(true, e)
+	case "session":
+		l.link.Session().EndWith(e)
+	default:
+		l.c.Close(e)
+		if l.c.DropSessions(); l.c.visit != nil {
+			l.c.visit.hasLostBroker = true
+		}
+	}
+}
+
+// kill is a crash. The queues survive it.
+func (b *store) kill(s Step) {
+	if b.listener != nil {
+		b.listener.Close()
+		b.listener = nil
+	}
+	for _, c := range b.conns {
+		c.end(errors.Join(io.EOF, syscall.ECONNRESET))
+	}
+	b.during(s, &b.deaths, &b.w.closures, func() {
+		if b.deaths == 0 {
+			b.listener = b.w.net.listen(b.name)
+		}
+	})
+}
+
+// checkProtocol reports an error that the engine of a scripted peer has found in the router's frames.
+func (w *linkWorld) checkProtocol(who string, err error) {
+	link, _ := errors.AsType[*engine.LinkError](err)
+	conn, _ := errors.AsType[*engine.ConnectionError](err)
+	session, _ := errors.AsType[*engine.SessionError](err)
+	if link != nil && !link.Remote || conn != nil && !conn.Remote || session != nil && !strings.HasPrefix(session.Text, scripted) {
+		w.fail(asDirectly, "protocol", nil, "%s: %v", who, err)
+	}
+}
+
+// retryAfter is how long a client waits before it replaces a connection or a link that it has lost.
+const retryAfter = 2 * time.Second

@@ -1,0 +1,501 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// app is a client with several sessions and links. It replaces what it loses, unless it has ended that itself.
+type app struct {
+	w       *linkWorld
+	name    string
+	gateway *gateway
+	options Step
+	tasks   []*task
+	visit   *visit // its latest connection
+	retry   pause
+	hasLeft bool
+}
+
+// visit is one connection of a client.
+type visit struct {
+	engine.NoHandler
+	*conn
+	app      *app
+	name     string
+	life     span
+	isOpen   bool // the router has answered its open
+	sessions map[string]*appSession
+
+	// What the brokers have done to it.
+	hasLostBroker        bool
+	expulsions, refusals []string // their errors
+
+	isKilled bool
+}
+
+type appSession struct {
+	*engine.Session
+	leftAt time.Duration // when the client has ended it, or its connection
+}
+
+// addApp connects a client. Its options are those of connect.
+func (w *linkWorld) addApp(s Step) {
+	if a := (&app{w: w, name: s[1], gateway: w.gateway(s[2]), options: s}); a.gateway != nil && w.enrol(a.name, a) {
+		w.apps = append(w.apps, a)
+	}
+}
+
+func (a *app) work() {
+	w := a.w
+	if !a.hasLeft && (a.visit == nil || a.visit.ended && a.retry.isOver(w)) {
+		v := &visit{app: a, name: fmt.Sprint(a.name, "#", len(w.visits)), life: span{w.now(), never}, sessions: map[string]*appSession{}}
+		config := engine.Config{Client: true, Properties: wire.Map{{Key: visitProperty, Value: int64(len(w.visits))}}}
+		a.visit, w.visits = v, append(w.visits, v)
+		v.conn = w.connect(must(w.net.dial(a.name, a.gateway.name, false)), a.options, config, v)
+		v.Start()
+	}
+	for _, t := range a.tasks {
+		if a.visit != nil && a.visit.isOpen && a.visit.IsOpen() && !t.hasQuit {
+			t.work()
+		}
+	}
+}
+
+func (v *visit) Opened() {
+	_, hasFailed := v.Remote().Properties.Get("amqp:connection-establishment-failed")
+	v.isOpen = !hasFailed
+}
+
+func (v *visit) Closed(err error) {
+	a := v.app
+	a.w.log("%s is closed: %v", v.name, err)
+	a.w.checkProtocol(v.name, err)
+	v.life.to = a.w.now()
+	if a.retry.begin(a.w, retryAfter); !a.hasLeft {
+		var e *wire.Error
+		if said, ok := errors.AsType[*engine.ConnectionError](err); ok {
+			e = &wire.Error{Condition: said.Condition, Description: said.Text}
+		}
+		a.w.checkClose(v, e)
+	}
+}
+
+// session returns the session of a name, and begins it if necessary.
+func (v *visit) session(name string) *appSession {
+	if s := v.sessions[name]; s != nil && !s.Ended() {
+		return s
+	}
+	s := &appSession{Session: must(v.Begin()), leftAt: never}
+	v.sessions[name], s.OnEnd = s, func(e *wire.Error) {
+		if s.leftAt == never && v.IsOpen() {
+			v.app.w.log("%s loses its session %s: %s", v.name, name, describeError(e))
+			v.app.w.checkSessionEnd(v, e)
+		}
+	}
+	return s
+}
+
+func (s *appSession) end(now time.Duration) {
+	s.leftAt = min(s.leftAt, now)
+	s.EndWith(nil)
+}
+
+// close closes the connection for good, behind all that the client has written.
+func (a *app) close() {
+	if a.hasLeft = true; a.visit == nil || !a.visit.isOpen {
+		a.kill(nil)
+	} else {
+		for _, s := range a.visit.sessions {
+			s.leftAt = min(s.leftAt, a.w.now())
+		}
+		a.visit.Close(nil)
+	}
+}
+
+// kill ends the client for good, without a word.
+func (a *app) kill(Step) {
+	if a.hasLeft = true; a.visit != nil {
+		a.visit.isKilled = true
+		a.visit.end(io.EOF)
+	}
+}
+
+// task is a producer, a consumer or a transacted listener.
+type task struct {
+	w       *linkWorld
+	name    string
+	app     *app
+	options Step
+
+	sessionName     string
+	from            string // empty if it receives nothing
+	sends           bool
+	isTransacted    bool
+	session         *appSession
+	in, out         *appLink
+	coordinator     *appLink
+	txn             *appTxn
+	transactions    int // counts those that it has discharged
+	retry, thinking pause
+	sendPause       pause
+
+	backlog []*parcel
+	then    string // what it quits once the backlog is sent
+	hasQuit bool
+	halts   int // counts those that last
+}
+
+func (w *linkWorld) addTask(s Step, t *task) {
+	t.w, t.name, t.options, t.sessionName = w, s[1], s, cmp.Or(t.sessionName, s.text("session"), "s1")
+	if t.app, _ = w.actors[s[2]].(*app); t.app != nil && w.enrol(t.name, t) {
+		t.app.tasks = append(t.app.tasks, t)
+	}
+}
+
+// addProducer attaches a sender in a "session". It is anonymous unless it has a "target".
+func (w *linkWorld) addProducer(s Step) { w.addTask(s, &task{sends: true}) }
+
+// addConsumer attaches a receiver in a "session". It prefetches "credit" messages, or polls for them with
+// "drain", and takes "delay" for each. With "hoard" it settles none until it has so many, or has waited long.
+// It gives back every message whose serial "release" divides. "settled" and "second" are the settle modes,
+// and "durable" and "dynamic" the kind of source.
+func (w *linkWorld) addConsumer(s Step) { w.addTask(s, &task{from: s[3]}) }
+
+// publish queues "n" messages of "size" bytes, which take turns at the addresses of the list "to". They are
+// "settled", or follow each other after "every", or have a "gap" in the middle. With "abort" every third is
+// taken back. Right behind the last one the task quits its link, session or connection, if "then" says so.
+func (t *task) publish(s Step) {
+	addresses := strings.Split(cmp.Or(s.text("to"), "orders"), ",")
+	for i := 0; t.sends && i < s.number("n", 1); i++ {
+		p := t.w.newParcel(addresses[i%len(addresses)], s.number("size", 10))
+		p.isSettled, p.isAborted = s.has("settled"), s.has("abort") && i%3 == 1
+		p.every, p.gap = s.duration("every", 0), s.duration("gap", 0)
+		t.backlog = append(t.backlog, p)
+	}
+	t.then = cmp.Or(t.then, s.text("then"))
+}
+
+// quit ends the task's links, its session or its connection for good.
+func (t *task) quit(what string) {
+	t.hasQuit = true
+	t.w.log("%s quits its %s", t.name, what)
+	switch {
+	case what == "connection":
+		t.app.close()
+	case what == "session" && t.session != nil:
+		t.session.end(t.w.now())
+	default:
+		for _, l := range t.links() {
+			l.leftAt = t.w.now()
+			l.link.SendDetach(true, nil)
+		}
+	}
+}
+
+// halt takes a receiver's credit back for a while, as JMS's Connection.stop may.
+func (t *task) halt(s Step) {
+	if t.halts++; t.in != nil && t.in.isLive() {
+		t.in.hasHalted, t.in.drainAt = true, never
+		t.in.link.SetCredit(0, false)
+		t.in.link.SendFlow(&wire.Flow{Echo: true})
+	}
+	t.w.undoLater(s, func() { t.halts-- })
+}
+
+func (t *task) links() []*appLink {
+	return slices.DeleteFunc([]*appLink{t.coordinator, t.in, t.out}, func(l *appLink) bool { return l == nil })
+}
+
+// probe gives the task's links some messages.
+func (t *task) probe() {
+	t.publish(Step{"publish", t.name, "n=4", "to=" + cmp.Or(t.options.text("to"), strings.Join(linkAddresses, ","))})
+	if t.in != nil {
+		for _, end := range t.in.liveEnds() {
+			end.c.b.stock(Step{"stock", "", end.queue, "n=3"})
+		}
+	}
+}
+
+func (t *task) work() {
+	if slices.ContainsFunc(t.links(), func(l *appLink) bool { return l.link.Gone() }) {
+		if t.isTransacted {
+			t.session.end(t.w.now())
+		}
+		t.in, t.out, t.coordinator, t.txn, t.session = nil, nil, nil, nil, nil
+		t.retry.begin(t.w, retryAfter)
+	}
+	if t.session == nil && t.retry.isOver(t.w) {
+		t.attach()
+	}
+	if t.session == nil || slices.ContainsFunc(t.links(), func(l *appLink) bool { return l.attached.to == never }) {
+		return
+	}
+	if t.out != nil {
+		t.out.goOn()
+	}
+	switch {
+	case t.isTransacted:
+		t.transact()
+	case t.sends:
+		for t.canPublish() {
+			t.publishNext()
+		}
+	default:
+		t.consume()
+	}
+	if t.in != nil {
+		t.in.grantCredit()
+	}
+	if t.out != nil && t.out.leaving == nil && t.out.link.Draining() {
+		t.out.link.FinishDrain(nil)
+	}
+	if t.then != "" && t.sends && len(t.backlog) == 0 && t.out.leaving == nil && (t.txn == nil || t.txn.size() == 0 || t.txn.isDischarged) {
+		t.quit(t.then)
+	}
+}
+
+func (t *task) attach() {
+	s := t.options
+	t.session = t.app.visit.session(t.sessionName)
+	if t.isTransacted {
+		t.coordinator = t.newLink("", &wire.Attach{Source: &wire.Source{}, Coordinator: true, CoordinatorCapabilities: []wire.Symbol{wire.LocalTransactions}})
+	}
+	if t.from != "" {
+		a := &wire.Attach{Role: wire.RoleReceiver, Source: &wire.Source{Address: t.from}, Target: &wire.Target{}}
+		if s.has("settled") {
+			a.SndSettleMode = wire.SenderSettled
+		} else if s.has("second") {
+			a.RcvSettleMode = wire.ReceiverSecond
+		}
+		if s.has("dynamic") {
+			a.Source = &wire.Source{Dynamic: true}
+		} else if s.has("durable") {
+			a.Source.Durable, a.Source.ExpiryPolicy = 2, wire.ExpireNever
+		}
+		t.in = t.newLink(a.Source.Address, a)
+	}
+	if target := s.text("target"); t.sends {
+		t.out = t.newLink(target, &wire.Attach{SndSettleMode: wire.SenderMixed, Source: &wire.Source{}, Target: &wire.Target{Address: target}})
+	}
+}
+
+func (t *task) canPublish() bool {
+	return len(t.backlog) > 0 && t.sendPause.isOver(t.w) && t.out.canSend()
+}
+
+func (t *task) publishNext() {
+	p := t.backlog[0]
+	t.backlog = t.backlog[1:]
+	t.sendPause.begin(t.w, t.w.slowness(p.every))
+	t.out.publish(p)
+}
+
+// hoardFor is how long a consumer waits for more messages before it settles those that it has.
+const hoardFor = 15 * time.Second
+
+func (t *task) consume() {
+	l, hoard := t.in, t.options.number("hoard", 0)
+	if l.settling == 0 && len(l.held) > 0 && (len(l.held) >= hoard || t.w.isHurried || t.w.now() >= l.held[0].at+hoardFor) {
+		l.settling = len(l.held)
+	}
+	for ; l.settling > 0 && t.isReady(); l.settling-- {
+		outcome := accepted
+		if n := t.options.number("release", 0); n > 0 && l.held[0].serial%n == 0 {
+			outcome = verdict([]string{"release", "modify"}[l.held[0].serial/n%2], t.name, l.held[0].parcel)
+		}
+		l.settleNext(outcome)
+	}
+}
+
+// isReady reports whether the task has taken its time for the first message that it holds.
+func (t *task) isReady() bool {
+	if h := t.in.held[0]; !h.isBegun {
+		h.isBegun = true
+		t.thinking.begin(t.w, t.w.slowness(t.options.duration("delay", 0)))
+	}
+	return t.thinking.isOver(t.w)
+}
+
+// appLink is a link of a client, from its attach to its end.
+type appLink struct {
+	wireEnd
+	task     *task
+	name     string
+	visit    *visit
+	session  *appSession
+	address  string
+	attached span          // from the attach to its answer
+	leftAt   time.Duration // when the client has detached it
+	isLost   bool          // the router has detached it
+	ends     []*storeLink  // all that brokers have attached for it
+
+	hasHalted   bool // it has taken credit back
+	serial      int  // counts its deliveries
+	held        []*heldDelivery
+	settling    int                // how many of those a consumer has decided to settle
+	latest      map[*storeLink]int // the serial of each far end's latest delivery
+	poll        pause
+	drainAt     time.Duration // when it has asked for a drain that is not over, or never
+	drainedFrom int           // serial at that time
+}
+
+// heldDelivery is a message that a receiver has not dealt with.
+type heldDelivery struct {
+	*parcel
+	in      *engine.InDelivery // nil if it came settled
+	handout *handout           // nil if it came by a message route
+	landing *landing           // otherwise nil
+	serial  int
+	at      time.Duration
+	isBegun bool
+}
+
+func (t *task) newLink(address string, a *wire.Attach) *appLink {
+	w := t.w
+	l := &appLink{
+		wireEnd: wireEnd{w: w}, task: t, name: fmt.Sprint(t.name, "#", len(w.appLinks)), visit: t.app.visit, session: t.session,
+		address: address, attached: span{w.now(), never}, leftAt: never, drainAt: never, latest: map[*storeLink]int{},
+	}
+	a.Name, a.Properties = l.name, wire.Map{{Key: linkProperty, Value: int64(len(w.appLinks))}}
+	l.link, w.appLinks = must(t.session.AttachRelayed(a, l)), append(w.appLinks, l)
+	return l
+}
+
+func (l *appLink) liveEnds() []*storeLink {
+	return slices.DeleteFunc(slices.Clone(l.ends), func(end *storeLink) bool { return !end.link.IsUsable() })
+}
+
+func (l *appLink) HandleAttach(a *wire.Attach) {
+	address, isRefused := "", a.Source == nil
+	if l.link.IsSender() {
+		if isRefused = a.Target == nil && !a.Coordinator; a.Target != nil {
+			address = a.Target.Address
+		}
+	} else if !isRefused && !a.Source.Dynamic {
+		address = a.Source.Address
+	}
+	if isRefused {
+		return
+	}
+	l.w.log("%s is attached", l.name)
+	if l.attached.to = l.w.now(); address != l.address {
+		l.w.fail(asDirectly, "address", nil, "%s has asked for %q, and is answered with %q", l.name, l.address, address)
+	}
+}
+
+func (l *appLink) HandleFlow(f *wire.Flow) {
+	if f.Echo {
+		l.link.SendFlow(nil)
+	}
+}
+
+func (l *appLink) HandleDetach(d *wire.Detach) {
+	if l.leftAt == never {
+		l.w.log("%s is detached: %s", l.name, describeError(d.Error))
+		l.isLost = true
+		l.w.checkDetach(l, d.Error)
+	}
+	l.link.SendDetach(d.Closed, nil)
+}
+
+func (l *appLink) Dropped(err error) { l.w.checkProtocol(l.name, err) }
+
+func (l *appLink) publish(p *parcel) {
+	l.serial++
+	p.link, p.serial, p.sent.from, p.txn = l, l.serial, l.w.now(), l.task.txn
+	d := &departure{out: &engine.OutDelivery{Context: p}, transfer: wire.Transfer{Settled: p.isSettled}, gap: p.gap, aborts: p.isAborted}
+	if d.done = func() { p.isWhole = !p.isAborted }; p.txn != nil {
+		d.transfer.State, p.txn.parcels = transactional(p.txn.id, nil), append(p.txn.parcels, p)
+	}
+	l.w.log("%s sends %s to %s, settled %t", l.name, p.id, p.address(), p.isSettled)
+	l.send(d, p.id, p.bytes)
+}
+
+// address returns the name by which a message that was sent is routed.
+func (p *parcel) address() string { return cmp.Or(p.link.address, p.to) }
+
+func (l *appLink) HandleReceiverState(out *engine.OutDelivery, state []byte, settled bool) {
+	switch x := out.Context.(type) {
+	case *appTxn:
+		x.handleAnswer(state)
+	case *parcel:
+		l.w.log("%s hears of %s: %s", l.name, x.id, describeState(state))
+		x.outcome, x.sent.to = append([]byte{}, state...), l.w.now()
+	}
+}
+
+func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload []byte) {
+	if !l.gather(in, t, payload) {
+		return
+	}
+	h := l.w.handouts[string(l.arriving.Tag)]
+	p := l.w.identify(l.name, l.payload, h != nil)
+	if p == nil {
+		return
+	}
+	l.serial++
+	l.w.log("%s gets %s as %q", l.name, p.id, l.arriving.Tag)
+	x := &heldDelivery{parcel: p, in: in, handout: h, serial: l.serial, at: l.w.now()}
+	if l.w.checkReceived(l, p, h, in.Settled); h == nil {
+		x.landing = &landing{queue: l.address}
+		p.landings = append(p.landings, x.landing)
+	}
+	if in.Settled {
+		if x.in = nil; h == nil {
+			x.landing.outcome = accepted
+		}
+	}
+	if l.held = append(l.held, x); l.task.options.has("hoard") {
+		l.w.after(hoardFor, func() {})
+	}
+}
+
+// settleNext gives the first message that the link holds its outcome, in the task's transaction if it has one.
+func (l *appLink) settleNext(outcome []byte) {
+	x, txn, state := l.held[0], l.task.txn, outcome
+	if l.held = l.held[1:]; x.in == nil {
+		return
+	}
+	if txn != nil {
+		state, txn.settled = transactional(txn.id, outcome), append(txn.settled, x)
+	}
+	if x.handout != nil {
+		x.handout.given, x.handout.givenIn = bytes.Clone(outcome), txn
+	} else {
+		x.landing.outcome = state
+	}
+	l.w.log("%s settles %s: %s", l.name, x.id, describeState(state))
+	x.in.SendState(state, !l.task.options.has("second"))
+}
+
+func (l *appLink) prefetch() int { return l.task.options.number("credit", 10) }
+
+// grantCredit tops the prefetch up, or asks for the next drain. It does not lower the credit.
+func (l *appLink) grantCredit() {
+	has := len(l.held) + int(l.link.Credit())
+	switch {
+	case l.link.IsReceiving(), l.task.halts > 0:
+	case !l.task.options.has("drain"):
+		if has <= l.prefetch()/2 {
+			l.link.SetCredit(uint32(l.prefetch()-len(l.held)), false)
+		}
+	case l.link.Credit() > 0:
+	case l.drainAt != never:
+		if l.drainAt = never; l.serial == l.drainedFrom {
+			l.poll.begin(l.w, 900*time.Millisecond)
+		}
+	case has == 0 && l.poll.isOver(l.w):
+		l.drainAt, l.drainedFrom = l.w.now(), l.serial
+		l.link.SetCredit(uint32(l.prefetch()), true)
+	}
+}

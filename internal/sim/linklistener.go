@@ -1,0 +1,116 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// addListener begins a transacted session. It receives "from" an address, as a consumer does, and answers
+// each message to a "target", or anonymously "to" an address. It also sends what it is given to publish.
+//
+// It discharges after "batch" messages, or when no further one has come for "linger". Every transaction whose
+// number "rollback" divides is rolled back. With "lazy" it declares only when it has work, and with "pipelined"
+// it does not wait for outcomes before it discharges.
+func (w *linkWorld) addListener(s Step) {
+	w.addTask(s, &task{sessionName: s[1], from: s.text("from"), sends: s.has("target") || s.has("to"), isTransacted: true})
+}
+
+// appTxn is a transaction as its client knows it.
+type appTxn struct {
+	task        *task
+	name        string
+	coordinator *appLink
+	links       []*appLink
+	life        span
+	id          []byte // nil until it is declared
+	parcels     []*parcel
+	settled     []*heldDelivery
+	steps       int // counts the messages of its batch
+	linger      pause
+
+	isDischarged, rollsBack bool
+	answer                  []byte // to the discharge
+}
+
+func (x *appTxn) size() int { return len(x.parcels) + len(x.settled) }
+
+func (x *appTxn) isCommitted() bool { return !x.rollsBack && isAccepted(x.answer) }
+
+// mayBeCommitted also holds if the client has not heard the answer to its commit.
+func (x *appTxn) mayBeCommitted() bool {
+	return x.isCommitted() || x.isDischarged && !x.rollsBack && x.answer == nil
+}
+
+func (t *task) transact() {
+	if t.coordinator.goOn(); t.txn == nil {
+		hasWork := len(t.backlog) > 0 || t.in != nil && len(t.in.held) > 0
+		if t.coordinator.canSend() && t.retry.isOver(t.w) && (hasWork || !t.options.has("lazy")) {
+			t.txn = &appTxn{task: t, name: fmt.Sprint("t", len(t.w.txns)), coordinator: t.coordinator, links: t.links(), life: span{t.w.now(), never}}
+			t.w.txns = append(t.w.txns, t.txn)
+			t.txn.ask(&wire.TxnControl{})
+		}
+		return
+	}
+	x, batch := t.txn, t.options.number("batch", 1)
+	if x.id == nil || x.isDischarged {
+		return
+	}
+	for x.steps < batch && t.step() {
+		x.steps++
+		x.linger.begin(t.w, t.w.slowness(t.options.duration("linger", 10*time.Millisecond)))
+	}
+	isFull := x.steps == batch || x.steps > 0 && x.linger.isOver(t.w)
+	isAnswered := t.options.has("pipelined") || !slices.ContainsFunc(x.parcels, (*parcel).awaitsOutcome)
+	if isFull && isAnswered && (t.out == nil || t.out.leaving == nil) && t.coordinator.canSend() {
+		t.transactions++
+		n := t.options.number("rollback", 0)
+		x.isDischarged, x.rollsBack = true, n > 0 && t.transactions%n == 0
+		t.w.log("%s discharges %s, fail %t", t.name, x.name, x.rollsBack)
+		x.ask(&wire.TxnControl{IsDischarge: true, TxnID: x.id, Fail: x.rollsBack})
+	}
+}
+
+func (p *parcel) awaitsOutcome() bool { return !p.isSettled && !p.isAborted && p.outcome == nil }
+
+// step publishes a message, or takes one and answers it. It reports whether it could.
+func (t *task) step() bool {
+	if t.sends && t.canPublish() {
+		t.publishNext()
+		return true
+	}
+	if t.in == nil || len(t.in.held) == 0 || !t.isReady() || t.sends && !t.out.canSend() {
+		return false
+	}
+	question := t.in.held[0]
+	if t.in.settleNext(accepted); t.sends && question.forebears < maxForebears {
+		p := t.w.newParcel(cmp.Or(t.options.text("to"), t.out.address), 10)
+		p.forebears = question.forebears + 1
+		t.out.publish(p)
+	}
+	return true
+}
+
+func (x *appTxn) ask(control *wire.TxnControl) {
+	x.coordinator.send(&departure{out: &engine.OutDelivery{Context: x}}, fmt.Sprint(x.name, control.IsDischarge), control.Append(nil))
+}
+
+func (x *appTxn) handleAnswer(state []byte) {
+	t := x.task
+	var s wire.State
+	if _ = s.Parse(state); !x.isDischarged {
+		if x.id = s.TxnID; s.Kind != wire.Declared {
+			t.w.fail(asDirectly, "declare", nil, "%s is answered with %s", t.name, describeState(state))
+		}
+		return
+	}
+	t.w.log("%s hears of %s: %s", t.name, x.name, describeState(state))
+	x.answer, x.life.to, t.txn = append([]byte{}, state...), t.w.now(), nil
+	if t.w.checkDischarge(x, &s); !x.isCommitted() {
+		t.retry.begin(t.w, t.w.slowness(50*time.Millisecond))
+	}
+}

@@ -1,0 +1,219 @@
+package sim
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// gateway is a node with link routes, and the tables that its operator has listed.
+type gateway struct {
+	*node
+	listings []*listing // oldest first
+	revision uint64
+}
+
+// listing is the configured routes and the drains of a table.
+type listing struct {
+	span
+	revision uint64
+	routes   []listedRoute
+	drains   map[string]string
+}
+
+type listedRoute struct{ pattern, host, name, mode, pick string }
+
+// addGateway starts a node whose listener has the "home" that is given, if any. "memory" and "frame" are as
+// for a node. Its message routes wait long for a broker, so that only a fault makes them give up.
+func (w *linkWorld) addGateway(s Step) {
+	options := slices.DeleteFunc(slices.Clone(s.options()), func(o string) bool { return strings.HasPrefix(o, "home") })
+	if n := w.newNode(slices.Concat(Step{"node", s[1], "timeout=30s", "routeWait=2s"}, options)); n != nil {
+		n.home = s.text("home")
+		n.startFirst()
+		w.gateways = append(w.gateways, &gateway{node: n})
+	}
+}
+
+func (w *linkWorld) gateway(name string) *gateway {
+	if i := slices.IndexFunc(w.gateways, func(g *gateway) bool { return g.name == name }); i >= 0 {
+		return w.gateways[i]
+	}
+	return nil
+}
+
+// edit runs routectl's add, set, replace or delete. Only replace takes several addresses, and delete takes all.
+func (n *node) edit(s Step) {
+	var columns []routetable.Column
+	for _, option := range s.options() {
+		key, value, _ := strings.Cut(option, "=")
+		columns = append(columns, func(op *routetable.Op) { must(op, routetable.SetColumn(op, key, value)) })
+	}
+	var err error
+	switch s[2] {
+	case "add":
+		_, err = n.table.Add(s[3], s[4], columns...)
+	case "set":
+		_, err = n.table.Set(s[3], s[4], columns...)
+	case "replace":
+		_, err = n.table.ReplaceAll(s[3], strings.Split(s[4], ","), columns...)
+	case "delete":
+		_, err = n.table.DeletePattern(s[3])
+	default:
+		panic("edit takes add, set, replace or delete, and not " + s[2])
+	}
+	if err != nil {
+		n.w.log("%s refuses the edit: %v", n.name, err)
+	}
+}
+
+// rollBack undoes the last changes of routes and drains, as many as "back" says.
+func (n *node) rollBack(s Step) {
+	if n.w.links == nil || n.w.links.gateway(n.name) == nil {
+		return
+	}
+	listings := n.w.links.gateway(n.name).listings
+	if _, err := n.table.Rollback(routetable.Author{}, listings[max(len(listings)-1-s.number("back", 1), 0)].revision); err != nil {
+		n.w.log("%s refuses the rollback: %v", n.name, err)
+	}
+}
+
+// undrain ends the drains that a rollback has brought back.
+func (g *gateway) undrain() {
+	for name := range g.table.Snapshot().Objects() {
+		must(g.table.Apply(routetable.Op{Verb: routetable.VerbObject, Object: name}))
+	}
+}
+
+// noteTable lists the table if it has changed.
+func (g *gateway) noteTable(now time.Duration) {
+	if g.listings != nil && g.table.Revision() == g.revision {
+		return
+	}
+	table := g.table.Snapshot()
+	g.revision = table.Revision()
+	x := &listing{span: span{now, never}, revision: g.revision, drains: maps.Clone(table.Objects())}
+	for r := range table.Routes() {
+		if rest, ok := strings.CutPrefix(r.Address, "amqp://"); ok && cmp.Or(r.Origin, "operator") == "operator" {
+			host, name, _ := strings.Cut(rest, "/")
+			x.routes = append(x.routes, listedRoute{r.Pattern, host, name, r.Mode.String(), r.Pick.String()})
+		}
+	}
+	if len(g.listings) > 0 {
+		last := g.listings[len(g.listings)-1]
+		if slices.Equal(last.routes, x.routes) && maps.Equal(last.drains, x.drains) {
+			return
+		}
+		last.to = now
+	}
+	g.listings = append(g.listings, x)
+}
+
+// lead is where a table leads a link, or the message of an anonymous sender. The model knows literal patterns
+// and link routes for "*", and no fallbacks.
+type lead struct {
+	places     []linkPlace // among which the link is given one
+	isFirst    bool        // the first is preferred
+	byMessages bool        // the node serves the link itself
+	isUnrouted bool        // then no message route matches, or it is drained
+	isBlocked  bool        // there is no home, or all brokers are drained
+}
+
+// linkPlace is a queue of a broker. via is the node between, if there is one.
+type linkPlace struct{ via, broker, queue string }
+
+func (x *listing) lead(home, address string, isSender bool) (l lead) {
+	matching := func(pattern string, modes ...string) []listedRoute {
+		return slices.DeleteFunc(slices.Clone(x.routes), func(r listedRoute) bool { return r.pattern != pattern || !slices.Contains(modes, r.mode) })
+	}
+	modes := []string{"link"}
+	if isSender {
+		modes = append(modes, "link-senders")
+	}
+	routes, messageRoutes := matching(address, modes...), matching(address, "message")
+	if len(routes) == 0 && address != "" {
+		routes = matching("*", modes...)
+	}
+	switch {
+	case len(routes) > 0:
+	case isSender && len(messageRoutes) > 0:
+		return lead{byMessages: true, isUnrouted: len(x.drains) > 0}
+	case home == "":
+		return lead{byMessages: true, isUnrouted: true}
+	default:
+		routes = matching(home, "link")
+	}
+	for _, r := range routes {
+		p := linkPlace{broker: r.host, queue: cmp.Or(strings.ReplaceAll(r.name, "$1", address), address)}
+		if x.drains["drain/amqp://"+p.broker] == "" && x.drains["drain/amqp://"+p.broker+"/"+p.queue] == "" {
+			l.places, l.isFirst = append(l.places, p), r.pick == "first"
+		}
+	}
+	l.isBlocked = len(l.places) == 0
+	return l
+}
+
+// leadsDuring returns where a node's tables have led during a period, through a further node too.
+func (w *linkWorld) leadsDuring(g *gateway, address string, isSender bool, during span) (all lead) {
+	all.isFirst = true
+	for _, x := range g.listings {
+		if !x.overlaps(during) {
+			continue
+		}
+		l := x.lead(g.home, address, isSender)
+		all.merge(l)
+		for _, p := range l.places {
+			next := w.gateway(p.broker)
+			if next == nil {
+				_, exists := w.actors[p.broker].(*store)
+				all.places, all.isBlocked = append(all.places, p), all.isBlocked || !exists
+				continue
+			}
+			further := w.leadsDuring(next, p.queue, isSender, during)
+			all.merge(further)
+			all.isBlocked = all.isBlocked || w.mayRefuseOpen(next, during)
+			for _, p := range further.places {
+				all.places = append(all.places, linkPlace{next.name, p.broker, p.queue})
+			}
+		}
+	}
+	return all
+}
+
+func (l *lead) merge(x lead) {
+	l.isFirst = l.isFirst && (x.isFirst || len(x.places) == 1)
+	l.byMessages, l.isUnrouted, l.isBlocked = l.byMessages || x.byMessages, l.isUnrouted || x.isUnrouted, l.isBlocked || x.isBlocked
+}
+
+// mayRefuseOpen reports whether a listener's home has led nowhere at some time.
+func (w *linkWorld) mayRefuseOpen(g *gateway, during span) bool {
+	return g.home != "" && w.leadsDuring(g, "", true, during).isBlocked
+}
+
+func (l *lead) has(broker, queue string) bool {
+	return slices.ContainsFunc(l.places, func(p linkPlace) bool { return p.broker == broker && p.queue == queue })
+}
+
+// onlyBroker returns the one connection on which all places are, and the zero value if there is none.
+func (l *lead) onlyBroker() (at linkPlace) {
+	for i, p := range l.places {
+		if p.queue = ""; l.byMessages || l.isBlocked || i > 0 && p != at {
+			return linkPlace{}
+		}
+		at = p
+	}
+	return at
+}
+
+// editTimes returns when the table of any node has changed.
+func (w *linkWorld) editTimes() (all []time.Duration) {
+	for _, g := range w.gateways {
+		for _, x := range g.listings {
+			all = append(all, x.from)
+		}
+	}
+	return all
+}

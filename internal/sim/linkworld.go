@@ -1,0 +1,386 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// linkWorld is the part of a run that plays link routes. Its peers see single frames, tags and transactions,
+// which those of the other scenarios do not, so it has its own peers, history and checker. The clock, the
+// network and the nodes are the world's.
+type linkWorld struct {
+	*world
+	gateways  []*gateway
+	stores    []*store
+	apps      []*app
+	lagging   []*laggingConn
+	hasLag    bool
+	isHurried bool          // the last step is over, and no peer is slow any more
+	calmAt    time.Duration // a minute after that
+
+	parcels  []*parcel
+	handouts map[string]*handout // by tag
+	visits   []*visit
+	appLinks []*appLink
+	txns     []*appTxn
+	closures []span // a broker was dead, or refused links
+	holdUps  []span // a broker gave no credit, or had its window closed
+	ends     int    // counts the steps by which a broker has ended links or sessions
+}
+
+// linkVerbs is the language of these scenarios. They also use wait, drain, kill, cut and silence.
+func linkVerbs() map[string]verb {
+	const consumerOptions = "credit delay drain"
+	return map[string]verb{
+		// Who takes part.
+		"gateway": {"NODE", "home memory frame", inLinks((*linkWorld).addGateway)},
+		"store":   {"BROKER", "credit delay gap frame window lag no-transactions no-echo", inLinks((*linkWorld).addStore)},
+		"app":     {"APP NODE", "frame window lag", inLinks((*linkWorld).addApp)},
+		"produce": {"TASK APP", "session target", inLinks((*linkWorld).addProducer)},
+		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release durable dynamic", inLinks((*linkWorld).addConsumer)},
+		"listen":  {"TASK APP", consumerOptions + " from target to batch linger rollback lazy pipelined", inLinks((*linkWorld).addListener)},
+
+		// Messages.
+		"publish": {"TASK", "n to size settled every gap abort then", on((*task).publish)},
+		"stock":   {"BROKER QUEUE", "n size", on((*store).stock)},
+
+		// Edits.
+		"edit":     {"NODE HOW PATTERN ADDRESSES", "mode pick", on((*node).edit)},
+		"rollback": {"NODE", "back", on((*node).rollBack)},
+
+		// What clients and brokers end, and faults.
+		"quit":    {"TASK WHAT", "", on(func(t *task, s Step) { t.quit(s[2]) })},
+		"halt":    {"TASK", "for", on((*task).halt)},
+		"starve":  {"BROKER", "revoke drain for", on((*store).starve)},
+		"shut":    {"BROKER", "for", on((*store).shut)},
+		"deny":    {"BROKER", "for", on((*store).deny)},
+		"decline": {"BROKER HOW", "n", on((*store).decline)},
+		"expel":   {"BROKER WHAT", "nth", on((*store).expel)},
+	}
+}
+
+// inLinks makes the run one of link routes.
+func inLinks(do func(*linkWorld, Step)) func(*world, Step) {
+	return func(w *world, s Step) {
+		if w.links == nil {
+			w.links = &linkWorld{world: w, calmAt: never, handouts: map[string]*handout{}}
+		}
+		do(w.links, s)
+	}
+}
+
+// work lets the peers act on what they have seen, and reports whether a lagging connection has moved bytes.
+func (w *linkWorld) work() (moved bool) {
+	for _, g := range w.gateways {
+		g.noteTable(w.now())
+		w.checkMemory(g)
+	}
+	for _, b := range w.stores {
+		b.work()
+	}
+	for _, a := range w.apps {
+		a.work()
+	}
+	for _, c := range w.lagging {
+		moved = c.pump(w) || moved
+	}
+	w.lagging = slices.DeleteFunc(w.lagging, func(c *laggingConn) bool { return c.ended })
+	return moved
+}
+
+// laggingConn reads and writes in turns that are some time apart, so that frames cross on their way.
+type laggingConn struct {
+	*conn
+	lag  time.Duration
+	turn pause
+}
+
+// connect returns the connection of a peer whose options may have "frame", "window" and "lag".
+func (w *linkWorld) connect(s *socket, options Step, config engine.Config, h engine.Handler) *conn {
+	config.MaxFrameSize, config.Window = uint32(options.number("frame", 0)), uint32(options.number("window", 0))
+	c := w.newConn(s, config, h)
+	if options.has("lag") {
+		w.conns, w.lagging = w.conns[:len(w.conns)-1], append(w.lagging, &laggingConn{conn: c, lag: options.duration("lag", 0)})
+		w.hasLag = true
+	}
+	return c
+}
+
+func (c *laggingConn) pump(w *linkWorld) (moved bool) {
+	for i := 0; i < socketBuffer>>13 && c.turn.isOver(w) && c.conn.pump(); i++ {
+		moved = true
+	}
+	if moved {
+		c.turn.begin(w, w.slowness(c.lag))
+	}
+	return moved
+}
+
+// pause is a time for which a peer does nothing. The zero value is over.
+type pause struct{ until time.Duration }
+
+// begin starts a pause, and has the peers work again at its end.
+func (p *pause) begin(w *linkWorld, d time.Duration) {
+	if p.until = w.now() + d; d > 0 {
+		w.after(d, func() {})
+	}
+}
+
+func (p *pause) isOver(w *linkWorld) bool { return w.now() >= p.until }
+
+// slowness returns how long a peer takes for what its scenario says takes d.
+func (w *linkWorld) slowness(d time.Duration) time.Duration {
+	if w.isHurried {
+		return min(d, time.Millisecond)
+	}
+	return d
+}
+
+// finish ends the faults, lets a minute pass, probes every link, and checks the promises.
+func (w *linkWorld) finish() {
+	w.wait(time.Millisecond)
+	w.log("> the faults end")
+	for _, undo := range w.undos {
+		undo()
+	}
+	for _, g := range w.gateways {
+		g.undrain()
+	}
+	w.isHurried = true
+	w.wait(time.Minute)
+	w.calmAt = w.now()
+	w.checkPlaces()
+
+	w.log("> the probes begin")
+	for _, a := range w.apps {
+		for _, t := range a.tasks {
+			t.probe()
+		}
+	}
+	w.wait(10 * time.Second)
+	w.checkHistory()
+	w.checkProgress()
+
+	w.log("> the clients close")
+	for _, a := range w.apps {
+		a.close()
+	}
+	w.wait(10 * time.Second)
+	w.checkAllClosed()
+	for _, b := range w.stores {
+		b.kill(Step{"kill", b.name})
+	}
+}
+
+// parcel is a message. If a client has sent it, it did so once.
+type parcel struct {
+	id          string
+	to          string
+	bytes, bare []byte
+	forebears   int // how many messages in a row a listener has answered, up to this one
+	handouts    int // how often a broker has begun to deliver it
+
+	isSettled, isAborted bool
+	every, gap           time.Duration // the pause after it, and that in its middle
+
+	link     *appLink // nil until it is sent
+	serial   int      // on that link
+	sent     span     // from its first frame to its outcome
+	isWhole  bool     // the sender has written its last frame
+	txn      *appTxn
+	outcome  []byte // nil until the sender has seen it settled
+	landings []*landing
+}
+
+// landing is the arrival of a client's message at a broker, or by a message route at another client.
+type landing struct {
+	end     *storeLink // nil at a client
+	queue   string
+	outcome []byte // nil until it is given
+	txn     *storeTxn
+}
+
+// isPassed reports whether the message came on the client's own link, and not by a message route.
+func (x *landing) isPassed() bool { return x.end != nil && x.end.of != nil }
+
+// handout is a broker's delivery from a queue.
+type handout struct {
+	*parcel
+	end       *storeLink
+	tag       string
+	serial    int // on that link
+	format    uint32
+	out       engine.OutDelivery
+	isWritten bool // the broker has written its last frame
+	isOver    bool // it has left the queue for good, or is back in it
+
+	heard   []byte // the outcome, as the broker has heard it
+	heardIn *storeTxn
+
+	isReceived bool
+	given      []byte // the outcome that the client has given
+	givenIn    *appTxn
+}
+
+const parcelMark = "parcel:"
+
+func (w *linkWorld) newParcel(to string, size int) *parcel {
+	p := &parcel{id: fmt.Sprint("p", len(w.parcels)), to: to, sent: span{never, never}}
+	p.bytes = (&wire.Header{Priority: 5, HasPriority: true}).Append(nil)
+	head := len(p.bytes)
+	p.bytes = must((&wire.Message{
+		Properties: &wire.Properties{MessageID: fmt.Sprint(parcelMark, len(w.parcels), ";"), To: to},
+		Data:       [][]byte{bytes.Repeat([]byte(p.id), size/len(p.id))},
+	}).Append(p.bytes))
+	p.bare, w.parcels = p.bytes[head:], append(w.parcels, p)
+	return p
+}
+
+// identify returns the message that has arrived, or nil. Only a message route may change what precedes the
+// bare message.
+func (w *linkWorld) identify(who string, payload []byte, isPassed bool) *parcel {
+	_, rest, _ := bytes.Cut(payload, []byte(parcelMark))
+	number, _, _ := bytes.Cut(rest, []byte(";"))
+	i, err := strconv.Atoi(string(number))
+	if err != nil || i >= len(w.parcels) {
+		w.fail(nothingMadeUp, "bytes", nil, "%s has got a message that nobody has sent: %.60q", who, payload)
+		return nil
+	}
+	p := w.parcels[i]
+	if !bytes.HasSuffix(payload, p.bare) || isPassed && !bytes.Equal(payload, p.bytes) {
+		w.fail(nothingMadeUp, "bytes", p, "has changed on its way to %s", who)
+	}
+	return p
+}
+
+func (w *linkWorld) fail(promise, part string, p *parcel, format string, args ...any) {
+	var m *message
+	if p != nil {
+		m = &message{id: p.id}
+	}
+	w.violate(promise, part, m, format, args...)
+}
+
+// wireEnd is what the links of clients and brokers share: one delivery that leaves, and one that arrives.
+type wireEnd struct {
+	w    *linkWorld
+	link *engine.Link
+
+	leaving  *departure
+	arriving wire.Transfer // the first frame
+	payload  []byte
+}
+
+// departure is a delivery that is being written.
+type departure struct {
+	out      *engine.OutDelivery
+	transfer wire.Transfer
+	parts    [][]byte // what is left, with a pause of gap between two
+	gap      time.Duration
+	pause    pause
+	aborts   bool // in place of the last part
+	done     func()
+}
+
+// canSend reports whether a new delivery would begin to leave at once.
+func (e *wireEnd) canSend() bool {
+	return e.leaving == nil && e.link.IsUsable() && e.link.Obstacle() == engine.NoObstacle
+}
+
+// send begins a delivery. One that has a gap, or is aborted, has two parts.
+func (e *wireEnd) send(d *departure, tag string, payload []byte) {
+	d.transfer.Tag, d.transfer.HasTag, d.transfer.HasMessageFormat = []byte(tag), true, true
+	if d.transfer.HasSettled, d.parts = true, [][]byte{payload}; d.gap > 0 || d.aborts {
+		d.parts = [][]byte{payload[:len(payload)/2], payload[len(payload)/2:]}
+	}
+	e.leaving = d
+	e.goOn()
+}
+
+// goOn writes what it can of the delivery that leaves.
+func (e *wireEnd) goOn() {
+	for d := e.leaving; d != nil && d.pause.isOver(e.w); d = e.leaving {
+		d.transfer.More = len(d.parts) > 1
+		d.transfer.Aborted = d.aborts && !d.transfer.More
+		n, done := e.link.SendPart(d.out, &d.transfer, d.parts[0])
+		if d.parts[0] = d.parts[0][n:]; !done {
+			return
+		}
+		if d.parts = d.parts[1:]; len(d.parts) > 0 {
+			d.pause.begin(e.w, e.w.slowness(d.gap))
+		} else if e.leaving = nil; d.done != nil {
+			d.done()
+		}
+	}
+}
+
+// gather takes a frame, and reports whether the message is whole.
+func (e *wireEnd) gather(in *engine.InDelivery, t *wire.Transfer, payload []byte) bool {
+	if in.First {
+		e.arriving, e.payload = *t, e.payload[:0]
+		e.arriving.Tag, e.arriving.State = bytes.Clone(t.Tag), bytes.Clone(t.State)
+	}
+	e.payload = append(e.payload, payload...)
+	return !t.More && !t.Aborted
+}
+
+func (*wireEnd) HandleAttach(*wire.Attach)                          {}
+func (*wireEnd) HandleSenderState(*engine.InDelivery, []byte, bool) {}
+func (*wireEnd) Resume()                                            {}
+func (*wireEnd) InDropped(*engine.InDelivery)                       {}
+func (*wireEnd) OutDropped(*engine.OutDelivery)                     {}
+
+// The properties by which a broker knows whose connection and link it has.
+const (
+	visitProperty = wire.Symbol("sim-visit")
+	linkProperty  = wire.Symbol("sim-link")
+)
+
+// named returns the element of a list whose index a property holds, or nil.
+func named[T any](list []*T, properties wire.Map, key wire.Symbol) *T {
+	value, _ := properties.Get(string(key))
+	if i, ok := value.(int64); ok {
+		return list[i]
+	}
+	return nil
+}
+
+var accepted = []byte(wire.EncodedAccepted)
+
+// outcomeIn returns the outcome of a state, also of a transactional one.
+func outcomeIn(state []byte) []byte {
+	if _, outcome, ok := wire.SplitTransactional(state); ok {
+		return outcome
+	}
+	return state
+}
+
+func isAccepted(outcome []byte) bool { return wire.PeekState(outcome) == wire.Accepted }
+
+func transactional(id, outcome []byte) []byte {
+	return (&wire.State{Kind: wire.Transactional, TxnID: id, Outcome: outcome}).Append(nil)
+}
+
+func describeState(state []byte) string {
+	var s wire.State
+	switch _ = s.Parse(state); {
+	case s.Kind == wire.Transactional:
+		return describeState(s.Outcome) + " in a transaction"
+	case s.Error != nil:
+		return fmt.Sprintf("%v (%s)", s.Kind, describeError(s.Error))
+	}
+	return s.Kind.String()
+}
+
+func describeError(e *wire.Error) string {
+	if e == nil {
+		return "no error"
+	}
+	return fmt.Sprintf("%s: %s", e.Condition, e.Description)
+}
