@@ -146,14 +146,18 @@ func prepareNode(b testing.TB, settled bool, size, fan, n int) (run func(), r *r
 
 // prepareAcross is prepareLoad with the sender at the first router and the receivers at the last.
 func prepareAcross(b testing.TB, c cluster, settled bool, size, fan, n int) (run func()) {
-	r := c[len(c)-1]
+	return prepareBetween(b, c[0], c[len(c)-1], c.agree, settled, size, fan, n)
+}
+
+// prepareBetween is prepareLoad with the sender at one router and the receivers at r. await returns when it knows them.
+func prepareBetween(b testing.TB, from, r *router, await func(), settled bool, size, fan, n int) (run func()) {
 	got := &atomic.Int64{}
 	over := make(chan struct{})
 	for range fan {
 		dialLoader(b, r, &loader{role: engine.RoleReceiver, address: "Q", window: 1000, got: got, want: int64(n * fan), over: over})
 	}
-	c.agree()
-	s := dialLoader(b, c[0], &loader{role: engine.RoleSender, address: "Q", settled: settled})
+	await()
+	s := dialLoader(b, from, &loader{role: engine.RoleSender, address: "Q", settled: settled})
 	m := wire.Message{Properties: &wire.Properties{To: "Q", HasTo: true}, Data: [][]byte{make([]byte, size)}}
 	s.payload, _ = m.Append(nil)
 	for range 1000 {
@@ -267,4 +271,20 @@ func BenchmarkNode(b *testing.B) {
 	})
 	b.Run("settled/4KiB", func(b *testing.B) { benchmarkNode(b, true, 4096, 1) })
 	b.Run("settled/64KiB", func(b *testing.B) { benchmarkNode(b, true, 65536, 1) })
+}
+
+// The sender's router dials the receiver's.
+func BenchmarkChain(b *testing.B) {
+	for name, settled := range map[string]bool{"settled": true, "unsettled": false} {
+		b.Run(name, func(b *testing.B) {
+			first, second := start(b, forwarder.Options{}), start(b, forwarder.Options{})
+			if _, err := first.table.Add("Q", "amqp://"+second.hop+"/Q"); err != nil {
+				b.Fatal(err)
+			}
+			run := prepareBetween(b, first, second, func() {}, settled, 100, 1, b.N)
+			b.ReportAllocs()
+			b.ResetTimer()
+			run()
+		})
+	}
 }
