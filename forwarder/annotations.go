@@ -4,6 +4,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// A copy's head is what precedes the bare message: the header and the two sections of annotations. It is
+// written when the copy is sent. Toward a dialled hop it gains this node's marks (loop.go), and toward a
+// receiver it loses those of all routers. Each section is read once, and written in the same pass.
+
 // scanOpaque scans a message whose format is not AMQP's. It finds only the annotations that another
 // router put in front. The rest is never read or changed, so such a message has no address of its
 // own.
@@ -19,76 +23,43 @@ func (m *Message) scanOpaque(fromNode bool) {
 	m.scan = wire.Sections{DeliveryAnnotations: s.DeliveryAnnotations, MessageAnnotations: s.MessageAnnotations, Bare: int(s.MessageAnnotations.End)}
 }
 
-// makeHead encodes what precedes the bare message toward dialled hops: the sections as received, with
-// this node added to x-opt-via.
-func (d *delivery) makeHead(node string) {
-	x, address := d.ensureExtras(), d.plan.address
-	if d.plan.byOwnName { // The name is copied, since the payload may move.
-		x.ownName = append(x.ownName[:0], d.plan.nameOf(&d.Message)...)
-		address = view(x.ownName)
+// marks are the encoded values of the message annotations that routers write. Each is nil if it is absent.
+type marks struct{ via, passes, stamp []byte }
+
+// take keeps the value of an entry if that is a mark, and reports whether it is.
+func (x *marks) take(key, value []byte) bool {
+	var mark *[]byte
+	switch string(key) {
+	case viaKey:
+		mark = &x.via
+	case passesKey:
+		mark = &x.passes
+	case stampKey:
+		mark = &x.stamp
+	default:
+		return false
 	}
-	if d.plan.hops.replyLink {
-		if to, ok := d.To(); !ok || string(to) != address || d.annotated {
-			x.replyAddress = address
-		}
+	if *mark == nil {
+		*mark = value
 	}
-	if d.plan.hops.neighbour {
-		if x.stamp == (stamp{}) {
-			x.stamp = d.conn.n.newStamp()
-		}
-		d.markForNeighbours(address)
-	}
-	if x.routed = address; !x.isLetter { // A dead letter is made here, and has come out of no queue.
-		x.routed = d.link.passName(address)
-	}
-	x.head = d.appendAnnotations(append(x.head[:0], d.scan.Header.Of(d.Payload)...), node, false)
-	if d.hasNamedHead() {
-		annotations := x.head[len(d.scan.Header.Of(d.Payload))+len(d.appendToward(x.named[:0], false)):]
-		x.named = append(d.appendToward(append(x.named[:0], d.scan.Header.Of(d.Payload)...), true), annotations...)
-	}
+	return true
 }
 
-// appendAnnotations appends the annotations as received, with node added to x-opt-via.
-func (m *Message) appendAnnotations(dst []byte, node string, toRouter bool) []byte {
-	return m.appendPass(m.appendToward(dst, toRouter), node)
-}
-
-// appendPass appends the message annotations, with node added to x-opt-via.
-func (m *Message) appendPass(dst []byte, node string) []byte {
-	section := m.scan.MessageAnnotations.Of(m.Payload)
-	var viaBuffer, passesBuffer [128]byte // enough for three passes
-	var sectionBuffer [512]byte
-	via := wire.AppendListWithString(viaBuffer[:0], m.annotation(viaKey), node)
-	if x := m.extras(); x.stamp != (stamp{}) {
-		section = appendWith(nil, section, wire.CodeMessageAnnotations, stampKey, x.stamp.encoded())
+// readMarks sets annotated if routers have annotated the message, and returns their marks.
+func (m *Message) readMarks() (x marks) {
+	var entries wire.Entries
+	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
+	for entry, key, value := entries.Next(); entry != nil; entry, key, value = entries.Next() {
+		x.take(key, value)
 	}
-	passes := m.appendPasses(passesBuffer[:0], node, m.extras().routed)
-	section = appendWith(sectionBuffer[:0], section, wire.CodeMessageAnnotations, passesKey, passes)
-	return appendWith(dst, section, wire.CodeMessageAnnotations, viaKey, via)
-}
-
-// appendToward appends the delivery annotations as received, and the address of a reply.
-func (m *Message) appendToward(dst []byte, toRouter bool) []byte {
-	var buffer [512]byte
-	section := m.deliveryAnnotations(buffer[:0], toRouter)
-	if m.extras().replyAddress == "" {
-		return append(dst, section...)
+	if m.annotated = x.via != nil || x.stamp != nil; m.annotated || !m.scan.DeliveryAnnotations.Present() {
+		return x
 	}
-	raw, err := wire.AppendValue(nil, m.extras().replyAddress)
-	if err != nil {
-		return append(dst, section...)
+	entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
+	for entry, key, _ := entries.Next(); entry != nil; entry, key, _ = entries.Next() {
+		m.annotated = m.annotated || string(key) == towardKey || string(key) == routeByKey || string(key) == needKey
 	}
-	return appendWith(dst, section, wire.CodeDeliveryAnnotations, towardKey, raw)
-}
-
-// findRouterAnnotations sets annotated if routers have annotated the message.
-func (m *Message) findRouterAnnotations() {
-	if !m.scan.MessageAnnotations.Present() && !m.scan.DeliveryAnnotations.Present() {
-		return
-	}
-	annotations, ofDelivery := m.scan.MessageAnnotations.Of(m.Payload), m.scan.DeliveryAnnotations.Of(m.Payload)
-	m.annotated = hasAnnotation(annotations, viaKey) || hasAnnotation(annotations, stampKey) ||
-		hasAnnotation(ofDelivery, towardKey) || hasAnnotation(ofDelivery, routeByKey) || hasAnnotation(ofDelivery, needKey)
+	return x
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -99,31 +70,116 @@ func hasAnnotation(section []byte, key string) bool {
 	return ok && err == nil
 }
 
+// appendUnmarked appends the entries of the message annotations that are no marks, and reads the marks into x.
+// It returns the number of entries, or -1 if the section cannot be parsed.
+func (m *Message) appendUnmarked(dst []byte, x *marks) (_ []byte, n int) {
+	if !m.scan.MessageAnnotations.Present() {
+		return dst, 0
+	}
+	var entries wire.Entries
+	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
+	for entry, key, value := entries.Next(); entry != nil; entry, key, value = entries.Next() {
+		if !x.take(key, value) {
+			dst, n = append(dst, entry...), n+1
+		}
+	}
+	if entries.IsMalformed() {
+		return dst, -1
+	}
+	return dst, n
+}
+
+// appendPlainMessage appends the message annotations without those of routers. A section that cannot be
+// parsed is appended unchanged.
+func (m *Message) appendPlainMessage(dst []byte) []byte {
+	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
+	dst, n := m.appendUnmarked(dst, &marks{})
+	if n < 0 {
+		return append(dst[:start], m.scan.MessageAnnotations.Of(m.Payload)...)
+	}
+	return wire.EndSection(dst, start, n)
+}
+
+// appendMarked appends the message annotations with one more pass, that of a node.
+func (d *delivery) appendMarked(dst []byte, node string) []byte {
+	var before marks
+	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
+	dst, n := d.appendUnmarked(dst, &before)
+	if n < 0 {
+		return append(dst[:start], d.scan.MessageAnnotations.Of(d.Payload)...)
+	}
+	x := d.extras()
+	if x.forgetsPasses {
+		before.via, before.passes = nil, nil
+	}
+	switch {
+	case x.stamp != (stamp{}):
+		dst, n = x.stamp.append(wire.AppendKey(dst, stampKey)), n+1
+	case before.stamp != nil:
+		dst, n = append(wire.AppendKey(dst, stampKey), before.stamp...), n+1
+	}
+	dst = d.appendPasses(wire.AppendKey(dst, passesKey), before.passes, node)
+	dst = wire.AppendListWithString(wire.AppendKey(dst, viaKey), before.via, node)
+	return wire.EndSection(dst, start, n+2)
+}
+
+// onward is what a dialled router is told of a message in its delivery annotations. Others get the zero value.
+type onward struct {
+	name string // see routeBy
+	need need
+}
+
+// appendDeliveryAnnotations appends the delivery annotations with those of routers replaced. toward is the
+// address of a reply, and empty to keep what the message has. A receiver gets none.
+func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string, toReceiver bool) []byte {
+	if !m.scan.DeliveryAnnotations.Present() && o == (onward{}) && toward == "" {
+		return dst
+	}
+	section := m.scan.DeliveryAnnotations.Of(m.Payload)
+	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
+	var entries wire.Entries
+	entries.Reset(section)
+	n := 0
+	for entry, key, _ := entries.Next(); entry != nil; entry, key, _ = entries.Next() {
+		switch key := view(key); {
+		case key == routeByKey, key == needKey, key == receiversKey, key == towardKey && (toReceiver || toward != ""):
+		default:
+			dst, n = append(dst, entry...), n+1
+		}
+	}
+	if entries.IsMalformed() {
+		return append(dst[:start], section...)
+	}
+	for _, a := range [...]struct{ key, text string }{{needKey, o.need.String()}, {routeByKey, o.name}, {towardKey, toward}} {
+		if a.text != "" {
+			dst, n = wire.AppendString(wire.AppendKey(dst, a.key), bytesOf(a.text)), n+1
+		}
+	}
+	return wire.EndSection(dst, start, n)
+}
+
 // appendPlain appends the annotations without those of routers, as receivers get them.
 func (m *Message) appendPlain(dst []byte) []byte {
 	s := &m.scan
 	if !m.annotated {
 		return append(dst, m.Payload[s.Header.End:s.Bare]...)
 	}
-	return m.appendPlainMessage(m.appendPlainDelivery(dst))
+	if dst = m.appendDeliveryAnnotations(dst, onward{}, "", true); s.MessageAnnotations.Present() {
+		dst = m.appendPlainMessage(dst)
+	}
+	return dst
 }
 
-// appendPlainDelivery appends the delivery annotations without those of routers.
-func (m *Message) appendPlainDelivery(dst []byte) []byte {
-	var buffer [512]byte
-	return appendWith(dst, m.deliveryAnnotations(buffer[:0], false), wire.CodeDeliveryAnnotations, towardKey, nil)
-}
-
-// appendPlainMessage appends the message annotations without those of routers.
-func (m *Message) appendPlainMessage(dst []byte) []byte {
-	annotations := m.scan.MessageAnnotations.Of(m.Payload)
-	var buffers [2][256]byte
-	for i, key := range []string{stampKey, passesKey} {
-		if hasAnnotation(annotations, key) {
-			annotations = appendWith(buffers[i][:0], annotations, wire.CodeMessageAnnotations, key, nil)
+// appendAnnotations appends the annotations as a dialled hop gets them from a node.
+func (d *delivery) appendAnnotations(dst []byte, node string, o onward) []byte {
+	var toward string
+	if p := d.plan; p.hops.replyLink {
+		address := p.addressOf(&d.Message)
+		if to, ok := d.To(); !ok || string(to) != address || d.annotated {
+			toward = address
 		}
 	}
-	return appendWith(dst, annotations, wire.CodeMessageAnnotations, viaKey, nil)
+	return d.appendMarked(d.appendDeliveryAnnotations(dst, o, toward, false), node)
 }
 
 // appendWith appends a section in which a key has a new encoded value; nil removes the key. A section

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"bytes"
 	"reflect"
 	"slices"
 	"testing"
@@ -9,25 +10,29 @@ import (
 )
 
 func TestPassesAreRecordedAndRemovedWithoutAllocation(t *testing.T) {
-	m := scanned(t, "A", nil)
+	m := &delivery{plan: &plan{address: "A"}}
+	m.Payload = scanned(t, "A", nil).Payload
+	wire.ScanHead(m.Payload, &m.scan)
 	bare := m.Payload[m.scan.Bare:]
 	head := make([]byte, 0, 1024)
 	var via wire.List
 	for _, node := range []string{"0123456789abcdef", "1123456789abcdef", "2123456789abcdef"} {
-		m.ensureExtras().routed = "A"
-		if n := testing.AllocsPerRun(10, func() { head = m.appendAnnotations(head[:0], node, false) }); n > 0 {
+		if n := testing.AllocsPerRun(10, func() { head = m.appendAnnotations(head[:0], node, onward{}) }); n > 0 {
 			t.Errorf("pass %d: %v allocations", len(via)+1, n)
 		}
-		m = &Message{Payload: append(head[:len(head):len(head)], bare...)}
+		m.Payload = slices.Concat(head, bare)
 		if err := wire.ScanHead(m.Payload, &m.scan); err != nil {
 			t.Fatal(err)
 		}
 		via = append(via, node)
-		if got, _, err := wire.ParseValue(m.annotation(viaKey), nil); !reflect.DeepEqual(got, via) || !m.wasRouted(node, "A") || m.wasRouted(node, "B") {
+		wasRouted := func(address string) bool {
+			return bytes.Contains(m.annotation(passesKey), appendPassMark(nil, node, address))
+		}
+		if got, _, err := wire.ParseValue(m.annotation(viaKey), nil); !reflect.DeepEqual(got, via) || !wasRouted("A") || wasRouted("B") {
 			t.Fatalf("via is %v (%v), want %v; passes %q", got, err, via, m.annotation(passesKey))
 		}
 	}
-	m.findRouterAnnotations()
+	m.readMarks()
 	if n := testing.AllocsPerRun(10, func() { head = m.appendPlain(head[:0]) }); n > 0 || len(head) > 0 {
 		t.Errorf("toward a receiver: %v allocations, annotations %q", n, head)
 	}

@@ -48,6 +48,7 @@ type conn struct {
 	at         int64     // caches the time: see clock
 	free       *delivery // a chain of deliveries for reuse
 	inquiry    *inquiry  // buffers for finding plans
+	head       []byte    // see makeHead
 	needCredit []*inboundLink
 	work       *deferredWork
 

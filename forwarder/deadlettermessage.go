@@ -42,7 +42,7 @@ func (m *Message) appendDeadLetter(dst []byte, x *deadLetter) []byte {
 			dst = h.Append(dst)
 		}
 	}
-	dst = m.appendPlainDelivery(dst)
+	dst = m.appendDeliveryAnnotations(dst, onward{}, "", true)
 	annotations := m.appendPlainMessage(nil)
 	for _, a := range [...]struct{ key, text string }{
 		{deadReasonKey, x.cause.Rule().Letter.String()}, {deadAddressKey, masked(x.address)}, {deadHopKey, masked(x.hop)}, {deadErrorKey, x.problem},

@@ -9,12 +9,8 @@ import (
 func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	d.plan = p
 	b.messages++
-	if p.hops.dialled {
-		d.makeHead(n.id)
-	}
-	if d.annotated && p.hops.receiver {
-		x := d.ensureExtras()
-		x.plain = d.appendPlain(append(x.plain[:0], d.scan.Header.Of(d.Payload)...))
+	if p.hops.neighbour {
+		d.stampForNeighbours()
 	}
 	// The batch points into d.copies, so the slice must never grow afterwards.
 	if most := p.maxCopies(); cap(d.copies) < most {

@@ -82,14 +82,15 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if d.stream != nil && d.stream.arrived { // It was screened by its first part, and then deferred.
 		return true
 	}
-	if d.findRouterAnnotations(); d.annotated {
+	marks := d.readMarks()
+	if d.annotated && d.scan.DeliveryAnnotations.Present() {
 		l.readGivenName(d)
 		l.readNeed(d)
 	}
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false
 	}
-	if d.annotated && l.rules().checksLoops && !c.checkReturn(l, d) {
+	if d.annotated && l.rules().checksLoops && !c.checkReturn(l, d, marks.via) {
 		return false
 	}
 	if l.kind == neighbourLink {
@@ -99,7 +100,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 		d.fail(cause.Expired, nil)
 		return false
 	}
-	if c.isDuplicate(l, d) {
+	if marks.stamp != nil && c.isDuplicate(l, d) {
 		d.accept()
 		return false
 	}

@@ -2,6 +2,10 @@ package forwarder
 
 import (
 	"bytes"
+	"fmt"
+	"hash/fnv"
+	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -30,11 +34,11 @@ func FuzzHeads(f *testing.F) {
 		f.Add(requestOf("", marked))
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		m := Message{Payload: payload}
-		if wire.ScanHead(payload, &m.scan) != nil {
+		m := &delivery{plan: &plan{address: "$reply/00000000000000cc/y"}}
+		if m.Payload, m.plan.hops.replyLink = payload, true; wire.ScanHead(payload, &m.scan) != nil {
 			return
 		}
-		m.findRouterAnnotations()
+		m.readMarks()
 		if id, ok := replyNode(m.replyTo()); ok && !isNodeID(id) {
 			t.Errorf("node %q", id)
 		}
@@ -46,8 +50,7 @@ func FuzzHeads(f *testing.F) {
 			}
 		}
 		plain := m.appendPlain(append([]byte(nil), m.scan.Header.Of(payload)...))
-		m.ensureExtras().replyAddress = "$reply/00000000000000cc/y"
-		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), "00000000000000dd", false)
+		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), "00000000000000dd", onward{"name", needReceiver})
 		for _, head := range [][]byte{plain, toward} {
 			whole := append(head[:len(head):len(head)], payload[m.scan.Bare:]...)
 			var got wire.Sections
@@ -68,13 +71,13 @@ func TestTheWayBackOfAMessageCostsNoMemory(t *testing.T) {
 	if err := wire.ScanHead(m.Payload, &m.scan); err != nil {
 		t.Fatal(err)
 	}
-	found := 0
+	found, head := 0, make([]byte, 0, 256)
 	n := testing.AllocsPerRun(100, func() {
-		m.findRouterAnnotations()
+		m.readMarks()
 		if id, ok := replyNode(m.replyTo()); ok && paths[string(id)] != nil {
 			found++
 		}
-		m.ensureExtras().plain = m.appendPlain(append(m.extras().plain[:0], m.scan.Header.Of(m.Payload)...))
+		m.appendPlain(head)
 	})
 	if n != 0 || found == 0 || !m.annotated {
 		t.Errorf("%v allocations, found %d times, marked %v", n, found, m.annotated)
@@ -93,38 +96,48 @@ func TestReplyNode(t *testing.T) {
 	}
 }
 
-func TestAGivenNameCostsNoAllocation(t *testing.T) {
-	d := &delivery{plan: &plan{address: "NAME"}}
-	d.Payload = requestOf("here", true)
-	if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
-		t.Fatal(err)
-	}
-	(&inboundLink{}).routeBy(d, "NAME")
-	if n := testing.AllocsPerRun(100, func() { d.makeHead("00000000000000dd") }); n != 0 || len(d.extra.named) <= len(d.extra.head) {
-		t.Errorf("%v allocations for the heads %q and %q", n, d.extra.head, d.extra.named)
-	}
-}
-
-func TestTheAddressOfAWildcardCostsNoAllocation(t *testing.T) {
+func TestAHeadCostsNoAllocation(t *testing.T) {
 	d := &delivery{plan: &plan{anyName: true, byOwnName: true}}
-	d.Payload = scanned(t, "dev/17/t", nil).Payload
+	d.plan.hops.replyLink, d.Payload = true, requestOf("here", true)
 	if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
 		t.Fatal(err)
 	}
-	n := testing.AllocsPerRun(100, func() { d.makeHead("00000000000000dd") })
-	if clear(d.Payload); n != 0 || d.extra.routed != "dev/17/t" {
-		t.Errorf("%v allocations, and the message was routed by %q", n, d.extra.routed)
+	d.readMarks()
+	const node = "00000000000000dd"
+	head := make([]byte, 0, 1024)
+	if n := testing.AllocsPerRun(100, func() { head = d.appendAnnotations(head[:0], node, onward{"given", needReceiver}) }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+	var m wire.Message
+	if err := m.Parse(head); err != nil {
+		t.Fatal(err)
+	}
+	want := wire.Map{{Key: wire.Symbol(needKey), Value: "receiver"}, {Key: wire.Symbol(routeByKey), Value: "given"}, {Key: wire.Symbol(towardKey), Value: "NAME"}}
+	if !reflect.DeepEqual(m.DeliveryAnnotations, want) {
+		t.Errorf("the delivery annotations are %v, want %v", m.DeliveryAnnotations, want)
+	}
+	hash := fnv.New64a() // Routers of both releases know a pass by this.
+	hash.Write([]byte(node + "NAME"))
+	want = wire.Map{{Key: wire.Symbol(passesKey), Value: fmt.Sprintf("%016x", hash.Sum64())}, {Key: wire.Symbol(viaKey), Value: wire.List{"00000000000000bb", node}}}
+	if !reflect.DeepEqual(m.MessageAnnotations, want) {
+		t.Errorf("the message annotations are %v, want %v", m.MessageAnnotations, want)
 	}
 }
 
-func TestANeedCostsNoAllocation(t *testing.T) {
-	d := &delivery{plan: &plan{address: "NAME"}}
-	d.Payload = requestOf("here", true)
-	if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
-		t.Fatal(err)
-	}
-	d.ensureExtras().need = needReceiver
-	if n := testing.AllocsPerRun(100, func() { d.makeHead("00000000000000dd") }); n != 0 || len(d.extra.named) <= len(d.extra.head) {
-		t.Errorf("%v allocations for the heads %q and %q", n, d.extra.head, d.extra.named)
+// The sender's own annotations pass byte for byte, also where the section outgrows its short form.
+func TestOtherAnnotationsPassUnchanged(t *testing.T) {
+	for size := 100; size < 300; size++ {
+		own := wire.Map{{Key: uint64(7), Value: strings.Repeat("x", size)}, {Key: wire.Symbol("x-own"), Value: int32(1)}}
+		d := &delivery{plan: &plan{address: "A"}}
+		d.Payload, _ = (&wire.Message{MessageAnnotations: own, Data: [][]byte{{1}}}).Append(nil)
+		wire.ScanHead(d.Payload, &d.scan)
+		next := Message{Payload: append(d.appendAnnotations(nil, "00000000000000dd", onward{}), d.Payload[d.scan.Bare:]...)}
+		if err := wire.ScanHead(next.Payload, &next.scan); err != nil {
+			t.Fatal(size, err)
+		}
+		next.readMarks()
+		if plain := next.appendPlain(nil); !next.annotated || !bytes.Equal(plain, d.Payload[:d.scan.Bare]) {
+			t.Fatalf("size %d: % x became % x", size, d.Payload[:d.scan.Bare], plain)
+		}
 	}
 }

@@ -94,15 +94,23 @@ func expiryNanos(ms wire.Timestamp) int64 {
 	return max(int64(ms)*1_000_000-wallClockLead(), 1)
 }
 
-// appendHead appends what precedes the bare message of a copy whose header has changed: its ttl, its
-// delivery-count or its first-acquirer flag.
+// appendHead appends what precedes the bare message of a copy at this queue's hop. The caller holds the lock.
 func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
-	m := &c.in.Message
-	dst = m.appendHeader(dst, c, at)
-	if _, ok := q.remoteNode(); ok {
-		return m.appendAnnotations(dst, q.n.id, q.takesGivenNames())
+	d := c.in
+	if c.needsNewHeader(at) {
+		dst = d.appendHeader(dst, c, at)
+	} else if d.scan.Header.Present() {
+		dst = append(dst, d.scan.Header.Of(d.Payload)...)
 	}
-	return m.appendPlain(dst)
+	switch _, isRemote := q.remoteNode(); {
+	case q.leadsToMember():
+		return q.appendForMember(dst, c, at)
+	case q.takesGivenNames():
+		return d.appendAnnotations(dst, q.n.id, onwardOf(c))
+	case isRemote:
+		return d.appendAnnotations(dst, q.n.id, onward{})
+	}
+	return d.appendPlain(dst)
 }
 
 // needsNewHeader reports whether the copy's header differs from the one that arrived.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
-	"hash/fnv"
 	"slices"
 	"unicode/utf8"
 
@@ -41,26 +40,42 @@ func (m *Message) annotation(key string) []byte {
 	return raw
 }
 
-// appendPassMark appends the entry of passesKey for a node that routes a message by an address.
-func appendPassMark(dst []byte, node, address string) []byte {
-	h := fnv.New64a()
-	h.Write(bytesOf(node))
-	h.Write(bytesOf(address))
+// appendPassMark appends the entry of passesKey for a node that routes a message by an address, which is given in
+// parts. It is their 64-bit FNV-1a hash.
+func appendPassMark(dst []byte, node string, address ...string) []byte {
+	h := hashOn(14695981039346656037, node)
+	for _, part := range address {
+		h = hashOn(h, part)
+	}
 	var sum [8]byte
-	binary.BigEndian.PutUint64(sum[:], h.Sum64())
+	binary.BigEndian.PutUint64(sum[:], h)
 	return hex.AppendEncode(dst, sum[:])
 }
 
-// wasRouted reports whether a node has routed the message by an address before.
-func (m *Message) wasRouted(node, address string) bool {
-	return bytes.Contains(m.annotation(passesKey), appendPassMark(make([]byte, 0, 16), node, address))
+func hashOn(h uint64, text string) uint64 {
+	for i := range len(text) {
+		h = (h ^ uint64(text[i])) * 1099511628211
+	}
+	return h
+}
+
+// appendOwnMark is appendPassMark for a message of the link, which may be nil. The mark of a pulled message
+// includes its queue: it may have entered the queue by the same address, and loops only if it comes out of
+// there again.
+func (l *inboundLink) appendOwnMark(dst []byte, node, address string) []byte {
+	if s := l.source(); s != nil {
+		return appendPassMark(dst, node, s.peer.endpoint.Text, " ", address)
+	}
+	return appendPassMark(dst, node, address)
 }
 
 // wasRouted reports whether this node has routed a message of the link by an address before, or
 // another member has and the address is the cluster's.
 func (l *inboundLink) wasRouted(m *Message, address string) bool {
-	n, name := l.c.n, l.passName(address)
-	routedAt := func(node string) bool { return m.wasRouted(node, name) }
+	n, passes := l.c.n, m.annotation(passesKey)
+	routedAt := func(node string) bool {
+		return bytes.Contains(passes, l.appendOwnMark(make([]byte, 0, markSize), node, address))
+	}
 	return routedAt(n.id) || slices.ContainsFunc(l.otherMembers(), routedAt) && n.cluster.isShared(address)
 }
 
@@ -75,15 +90,21 @@ func (l *inboundLink) otherMembers() []string {
 	return m.nodeIDs
 }
 
-// appendPasses appends the encoded value of passesKey with one more pass.
-func (m *Message) appendPasses(dst []byte, node, address string) []byte {
-	before, _ := textOf(m.annotation(passesKey))
-	if !utf8.Valid(before) {
-		return nil // The sender wrote an invalid text. The passes are still counted.
+// appendPasses appends the encoded value of passesKey with one more pass. A text that is not valid is begun again.
+func (d *delivery) appendPasses(dst, encoded []byte, node string) []byte {
+	before, _ := textOf(encoded)
+	if len(before) > 0 && !utf8.Valid(before) {
+		before = nil
 	}
-	marks := append(append(make([]byte, 0, 96), before...), m.extras().attempt.pullMark...)
-	marks = append(marks, m.extras().mesh.mark...)
-	return wire.AppendString(dst, appendPassMark(marks, node, address))
+	x, l := d.extras(), d.link
+	dst = wire.AppendStringHead(dst, len(before)+len(x.attempt.pullMark)+len(x.mesh.mark)+markSize)
+	if len(before) > 0 || d.extra != nil {
+		dst = append(append(append(dst, before...), x.attempt.pullMark...), x.mesh.mark...)
+	}
+	if x.isLetter { // A dead letter is made here, and has come out of no queue.
+		l = nil
+	}
+	return l.appendOwnMark(dst, node, d.plan.addressOf(&d.Message))
 }
 
 // passedInMesh reports whether a message has been at a node since it entered the mesh. Mesh
@@ -108,12 +129,14 @@ func (q *sendQueue) wouldLoop(m *Message) bool {
 
 // checkReturn notes whether a message has been here before, and rejects it if that was too often. It
 // reports whether the message goes on. The caller holds the lock.
-func (c *conn) checkReturn(l *inboundLink, d *delivery) bool {
+func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if s := l.source(); s != nil && s.wasPulledBeforeChange(&d.Message) {
 		d.ensureExtras().forgetsPasses = true
 	}
+	if d.extras().forgetsPasses {
+		return true
+	}
 	// Ids have a fixed length and are random, so one that is in the list's bytes is in the list.
-	via := d.annotation(viaKey)
 	passes := bytes.Count(via, bytesOf(c.n.id))
 	for _, id := range l.otherMembers() {
 		passes += bytes.Count(via, bytesOf(id))

@@ -44,7 +44,6 @@ type memberConn struct {
 	isOver    bool         // another process has answered
 	link      *engine.Link // on which announcements arrive
 	parts     []byte       // of the next announcement
-	value     []byte       // scratch for sendQueue.memberHead
 
 	// The member's goroutine owns these.
 	conn      *amqp.Conn

@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -118,20 +117,23 @@ func (m *Message) readReceivers() bool {
 		m.scan = wire.Sections{DeliveryAnnotations: wire.Span{End: uint32(end)}, Bare: end}
 	}
 	span := m.scan.DeliveryAnnotations
-	section := span.Of(m.Payload)
-	raw, ok, err := wire.LookupAnnotation(section, receiversKey)
-	if !ok || err != nil {
+	var entries wire.Entries
+	entries.Reset(span.Of(m.Payload))
+	var value []byte
+	others := 0
+	for entry, key, raw := entries.Next(); entry != nil; entry, key, raw = entries.Next() {
+		if value != nil || string(key) != receiversKey {
+			others++
+		} else if value, _ = textOf(raw); len(value) == 0 {
+			return false
+		}
+	}
+	if value == nil || entries.IsMalformed() {
 		return false
 	}
-	value, ok := textOf(raw)
-	if !ok || len(value) == 0 {
-		return false
-	}
-	start := span.Start + uint32(bytes.Index(section, value)) // An earlier occurrence of the same bytes serves as well.
-	x := m.ensureExtras()
-	x.receivers, m.annotated = wire.Span{Start: start, End: start + uint32(len(value))}, true
-	if x.plain = appendWith(x.plain[:0], section, wire.CodeDeliveryAnnotations, receiversKey, nil); len(x.plain) == 0 {
-		m.scan.DeliveryAnnotations = wire.Span{} // The section has no other entry, which saves rewriting it.
+	m.ensureExtras().receivers, m.annotated = wire.SpanOf(m.Payload, value), true
+	if others == 0 {
+		m.scan.DeliveryAnnotations = wire.Span{} // This saves rewriting it.
 	}
 	return true
 }

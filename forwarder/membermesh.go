@@ -60,7 +60,7 @@ func (m *Message) appendAnnotationsForMember(dst []byte) []byte {
 		return append(dst, section...)
 	}
 	id := m.extra.meshID()
-	return appendWith(dst, section, wire.CodeMessageAnnotations, stampKey, id.encoded())
+	return appendWith(dst, section, wire.CodeMessageAnnotations, stampKey, id.append(nil))
 }
 
 // readMeshID reads the id of a copy from a member. It is no stamp here, since the message is not passed on.

@@ -190,10 +190,9 @@ func (c *Copy) addRemoteBusy(copies int32) {
 
 func (q *sendQueue) leadsToMember() bool { return q.peer != nil && q.peer.member != nil }
 
-// memberHead returns what precedes the bare message of a copy for a member, in reused memory if the
-// message fits one frame. The caller holds the lock.
-func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
-	const vbin8, vbin32, slack = 0xa0, 0xb0, 192 // slack covers the key, the id in the mesh and a rewritten header
+// appendForMember appends the annotations of a copy for a member, which name its receivers there.
+func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
+	const vbin8, vbin32 = 0xa0, 0xb0
 	m, entries := &cp.in.Message, cp.plannedTarget().member.encoded
 	var flags byte
 	if l := cp.in.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
@@ -205,29 +204,22 @@ func (q *sendQueue) memberHead(cp *Copy, at int64) []byte {
 	if m.extras().hasMeshID() {
 		flags |= flagMeshID
 	}
-	x := q.peer.member
+	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
+	dst = wire.AppendKey(dst, receiversKey)
 	if size := 1 + len(entries); size < 256 {
-		x.value = append(x.value[:0], vbin8, byte(size), flags)
+		dst = append(dst, vbin8, byte(size), flags)
 	} else {
-		x.value = append(binary.BigEndian.AppendUint32(append(x.value[:0], vbin32), uint32(size)), flags)
+		dst = append(binary.BigEndian.AppendUint32(append(dst, vbin32), uint32(size)), flags)
 	}
-	x.value = append(x.value, entries...)
-
-	var head []byte
-	reused := m.stream == nil && q.l.Fits(len(m.Payload)+len(x.value)+slack)
-	if reused {
-		head = q.scratch[:0]
+	dst, n := append(dst, entries...), 1
+	var others wire.Entries
+	others.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
+	for entry, key, _ := others.Next(); entry != nil; entry, key, _ = others.Next() {
+		if string(key) != receiversKey {
+			dst, n = append(dst, entry...), n+1
+		}
 	}
-	if cp.needsNewHeader(at) {
-		head = m.appendHeader(head, cp, at)
-	} else {
-		head = append(head, m.scan.Header.Of(m.Payload)...)
-	}
-	head = appendWith(head, m.scan.DeliveryAnnotations.Of(m.Payload), wire.CodeDeliveryAnnotations, receiversKey, x.value)
-	if head = m.appendAnnotationsForMember(head); reused {
-		q.scratch = head
-	}
-	return head
+	return m.appendAnnotationsForMember(wire.EndSection(dst, start, n))
 }
 
 // handleMemberOutcome takes a copy of a plan that leads to members off the counts. If a member has

@@ -38,29 +38,22 @@ type Message struct {
 
 // messageExtras holds the fields that only messages of inlets and between routers need.
 type messageExtras struct {
-	head  []byte // precedes the bare message toward dialled hops
-	plain []byte // precedes it toward receivers, if the message is annotated
-	named []byte // precedes it toward dialled routers, if the message has an onwardName or a need
-
 	givenName  string // stands in for its own address: see routeBy
 	onwardName string // the givenName at the next router: this one, or the target that outranks it
 	need       need   // what it takes for it to be accepted
 
-	replyAddress string     // the address that a reply returns to a router by, if not its own
-	lookupAs     string     // the address to look up, if not its own
-	source       any        // InletOptions.Source
-	tag          int64      // Inlet.Tag
-	stamp        stamp      // identifies the message in the mesh; zero until it needs one
-	arrival      arrivalKey // its entry in Node.repeats, or zero
+	lookupAs string     // the address to look up, if not its own
+	source   any        // InletOptions.Source
+	tag      int64      // Inlet.Tag
+	stamp    stamp      // identifies the message in the mesh; zero until it needs one
+	arrival  arrivalKey // its entry in Node.repeats, or zero
 
 	mesh meshPassage // zero outside a cluster, except for its Publish
 
 	receivers wire.Span // of a message from a member: the value of receiversKey
 
-	routed   string // the address that this node routed it by
-	ownName  []byte // the storage of routed, if the plan serves many addresses
-	returned bool   // it has been at this node before
-	byTarget bool   // the link's target outranks its own address
+	returned bool // it has been at this node before
+	byTarget bool // the link's target outranks its own address
 
 	unreadable bool // a predicate has asked for a property that cannot be read: see unreadable.go
 
@@ -131,6 +124,6 @@ func (m *Message) reset() {
 		m.settledLate.Store(false)
 	}
 	if x := m.extra; x != nil {
-		*x = messageExtras{head: x.head[:0], plain: x.plain[:0], named: x.named[:0], ownName: x.ownName[:0], mesh: x.mesh.emptied()}
+		*x = messageExtras{mesh: x.mesh.emptied()}
 	}
 }

@@ -41,34 +41,16 @@ func (l *inboundLink) readNeed(d *delivery) {
 	}
 }
 
-// withNeed returns delivery annotations that state a need, and no other. A changed section is built
-// in buffer, which may be nil.
-func withNeed(buffer, section []byte, n need) []byte {
-	if n != needNothing {
-		var value [16]byte
-		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, needKey, wire.AppendString(value[:0], bytesOf(n.String())))
-	}
-	if hasAnnotation(section, needKey) {
-		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, needKey, nil)
-	}
-	return section
-}
-
 // hasFailedBefore reports whether the copy was sent before, or has come back from another route.
 func (c *Copy) hasFailedBefore() bool {
 	return c.acquired || !c.extras().tried.IsEmpty() || len(c.extras().triedAround) > 0
 }
 
-// headAfterFailure returns what precedes the bare message when a router gets a copy that has failed
-// before, of a message that needs a receiver. The caller holds the lock.
-func (q *sendQueue) headAfterFailure(c *Copy) []byte {
-	m := &c.in.Message
-	var head []byte
-	if at := q.c.clock(); c.needsNewHeader(at) {
-		head = m.appendHeader(head, c, at)
-	} else {
-		head = append(head, m.scan.Header.Of(m.Payload)...)
+// onwardOf returns what a dialled router is told with a copy.
+func onwardOf(c *Copy) onward {
+	x := c.in.extras()
+	if x.need >= needReceiver && c.hasFailedBefore() {
+		return onward{x.onwardName, needDelivery}
 	}
-	head = append(head, withNeed(nil, m.appendToward(nil, true), needDelivery)...)
-	return m.appendPass(head, q.n.id)
+	return onward{x.onwardName, x.need}
 }

@@ -179,7 +179,16 @@ func (m *Message) readStamp() {
 	}
 }
 
-func (s *stamp) encoded() []byte { return append([]byte{0xa0, byte(len(s))}, s[:]...) }
+// append appends the stamp as an encoded binary.
+func (s *stamp) append(dst []byte) []byte { return append(append(dst, 0xa0, byte(len(s))), s[:]...) }
+
+// stampForNeighbours gives a message its id in the mesh, unless it has one.
+func (d *delivery) stampForNeighbours() {
+	if x := d.ensureExtras(); x.stamp == (stamp{}) {
+		x.stamp = d.conn.n.newStamp()
+	}
+	d.markForNeighbours(d.plan.addressOf(&d.Message))
+}
 
 // arrivalKey identifies a message for one name, whichever link it arrives on.
 type arrivalKey struct {

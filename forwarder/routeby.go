@@ -53,32 +53,6 @@ func (m *Message) ownAddress() (address []byte, ok bool) {
 	return m.To()
 }
 
-// deliveryAnnotations returns the delivery annotations as received, with the given name and the need
-// only if they go to a dialled router. A changed section is built in buffer, which may be nil.
-func (m *Message) deliveryAnnotations(buffer []byte, toRouter bool) []byte {
-	section := m.scan.DeliveryAnnotations.Of(m.Payload)
-	if len(section) > 0 && m.extras().receivers.Present() {
-		section = appendWith(nil, section, wire.CodeDeliveryAnnotations, receiversKey, nil)
-	}
-	var n need
-	if toRouter {
-		n = m.extras().need
-	}
-	half := cap(buffer) / 2 // Each annotation may need a new section.
-	section, buffer = withNeed(buffer[:0:half], section, n), buffer[half:half]
-	if name := m.extras().onwardName; toRouter && name != "" {
-		var value [128]byte
-		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, routeByKey, wire.AppendString(value[:0], bytesOf(name)))
-	}
-	if hasAnnotation(section, routeByKey) {
-		return appendWith(buffer, section, wire.CodeDeliveryAnnotations, routeByKey, nil)
-	}
-	return section
-}
-
-// hasNamedHead reports whether dialled routers get another head than brokers do.
-func (m *Message) hasNamedHead() bool { return m.needsReceiver() || m.extras().onwardName != "" }
-
 // takesGivenNames reports whether the queue leads to a dialled router. The caller holds the lock.
 func (q *sendQueue) takesGivenNames() bool { return q.peer != nil && q.peer.nodeID != "" }
 

@@ -22,26 +22,9 @@ const (
 
 // sourceMarks caches the texts that a source's messages are marked with, which saves allocations.
 type sourceMarks struct {
-	passName string
-
 	pull     string
 	revision uint64
 	changes  uint32
-}
-
-// passName returns the name under which the loop guard records that a message of the link was routed
-// by an address. For a pulled message that includes its queue: the message may have entered the
-// queue by the same address, and loops only if it comes out of there again. l may be nil.
-func (l *inboundLink) passName(address string) string {
-	s := l.source()
-	if s == nil {
-		return address
-	}
-	x := &s.marks
-	if queue := s.peer.endpoint.Text; x.passName == "" || x.passName[len(queue)+1:] != address {
-		x.passName = queue + " " + address
-	}
-	return x.passName
 }
 
 // pullMark returns the mark of the messages that the source routes now. The caller holds the lock.

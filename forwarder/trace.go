@@ -28,7 +28,7 @@ func (l *inboundLink) beginTrace(d *delivery) {
 	if d.traced || !l.rules().isTraffic {
 		return
 	}
-	if d.findRouterAnnotations(); d.annotated {
+	if d.readMarks(); d.annotated {
 		l.readGivenName(d)
 	}
 	addresses := make([]string, 0, 3)

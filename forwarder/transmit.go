@@ -51,36 +51,20 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return false
 	}
 	m := &cp.in.Message
+	id, isRemote := q.remoteNode()
+	if m.annotated && isRemote && q.wouldLoop(m) {
+		q.finish(cp, cause.LoopAhead, nil)
+		return true
+	}
+	if m.expiresAt != 0 && m.isExpired(q.c.clock()) {
+		q.finish(cp, cause.Expired, nil)
+		return true
+	}
 	head, body := []byte(nil), m.Payload
-	if q.leadsToMember() {
-		head, body = q.memberHead(cp, q.c.clock()), m.Payload[m.scan.Bare:]
-	} else if id, ok := q.remoteNode(); ok {
-		if m.annotated && q.wouldLoop(m) {
-			q.finish(cp, cause.LoopAhead, nil)
-			return true
+	if isRemote || m.annotated || (m.expiresAt != 0 || cp.acquired) && cp.needsNewHeader(q.c.clock()) {
+		if body = m.Payload[m.scan.Bare:]; m.Format == 0 || id != "" || !isRemote { // Only a router can tell where the head of another format ends.
+			head = q.makeHead(cp)
 		}
-		head, body = m.extras().head, m.Payload[m.scan.Bare:]
-		if m.hasNamedHead() && q.takesGivenNames() {
-			head = m.extra.named
-		}
-		if id == "" && m.Format != 0 { // Only a router can tell where the head ends.
-			head = nil
-		}
-	} else if m.annotated {
-		head, body = m.extras().plain, m.Payload[m.scan.Bare:]
-	}
-	if m.expiresAt != 0 || cp.acquired {
-		at := q.c.clock()
-		if m.isExpired(at) {
-			q.finish(cp, cause.Expired, nil)
-			return true
-		}
-		if cp.needsNewHeader(at) && !q.leadsToMember() {
-			head, body = q.rewriteHead(cp, at), m.Payload[m.scan.Bare:]
-		}
-	}
-	if m.needsReceiver() && cp.hasFailedBefore() && q.takesGivenNames() && !q.leadsToMember() {
-		head = q.headAfterFailure(cp)
 	}
 	if limit := l.MaxMessage(); limit > 0 && uint64(len(head)+len(body)) > limit {
 		q.finish(cp, cause.TooLarge, nil)
@@ -156,15 +140,21 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 	}
 }
 
-// rewriteHead returns the copy's changed head, in reused memory if the message fits one frame.
-func (q *sendQueue) rewriteHead(cp *Copy, at int64) []byte {
-	m := &cp.in.Message
-	if m.stream == nil && q.l.Fits(len(m.Payload)+len(m.extras().head)+len(m.extras().named)+64) {
-		q.scratch = q.appendHead(q.scratch[:0], cp, at)
-		return q.scratch
+// makeHead returns the head of a copy that the link can send now. Its memory is used again, unless the first
+// frame may not take all of it.
+func (q *sendQueue) makeHead(cp *Copy) []byte {
+	c := q.c
+	c.head = q.appendHead(c.head[:0], cp, c.clock())
+	if !q.l.Fits(len(c.head)) || cap(c.head) > maxKeptHead {
+		head := c.head
+		c.head = nil
+		return head
 	}
-	return q.appendHead(nil, cp, at)
+	return c.head
 }
+
+// maxKeptHead bounds the memory that an idle connection keeps for heads.
+const maxKeptHead = 4 << 10
 
 // finish gives a copy its outcome and takes it off the queue's counts. The caller holds the lock.
 func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {

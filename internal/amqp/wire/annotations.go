@@ -122,14 +122,14 @@ func AppendMapWithEntry(dst, section []byte, code uint64, key string, raw []byte
 	}
 	out = append(out, section[:desc]...)
 	list := len(out)
-	out = append(out, listHead32...)
+	out = append(out, 0, 0, 0)
 	out = append(out, before...)
 	if at == 0 && raw != nil {
 		out = appendVariable(out, fmtSym8, key)
 	}
 	out = append(out, raw...)
 	out = append(out, after...)
-	return closeCompound(out, list, count, fmtMap8), nil
+	return closeNarrow(out, list, count, fmtMap8), nil
 }
 
 // entryBefore gives the offset of the key whose value is at at.
@@ -303,15 +303,16 @@ func AppendString(dst, text []byte) []byte { return appendVariable(dst, fmtStr8,
 // AppendListWithString appends an encoded list with one more string at its end. Anything but a
 // well-formed list counts as an empty one.
 func AppendListWithString(dst, list []byte, last string) []byte {
-	first, count, end, bad := listHead(list, 0)
-	at := first
-	for i := 0; i < count && bad == ""; i++ {
-		at, bad = skip(list[:end], at)
+	start, kept := len(dst), 0
+	if dst = append(dst, 0, 0, 0); len(list) > 0 {
+		first, count, end, bad := listHead(list, 0)
+		at := first
+		for i := 0; i < count && bad == ""; i++ {
+			at, bad = skip(list[:end], at)
+		}
+		if bad == "" {
+			dst, kept = append(dst, list[first:at]...), count
+		}
 	}
-	if bad != "" {
-		first, at, count = 0, 0, 0
-	}
-	start := len(dst)
-	dst = append(append(dst, listHead32...), list[first:at]...)
-	return closeCompound(appendVariable(dst, fmtStr8, last), start, count+1, fmtList8)
+	return closeNarrow(appendVariable(dst, fmtStr8, last), start, kept+1, fmtList8)
 }

@@ -1,0 +1,90 @@
+package wire
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// Entries reads the entries of an annotations section in order, without decoding their values. The zero value
+// has none.
+type Entries struct {
+	b       []byte // ends with the map
+	i, left int
+	isBad   bool
+}
+
+// Reset begins with a section, or with a bare map. An empty one has no entries.
+func (e *Entries) Reset(section []byte) {
+	*e = Entries{}
+	if len(section) == 0 {
+		return
+	}
+	first, count, end, err := mapSection(section)
+	if e.isBad = err != nil; !e.isBad {
+		e.b, e.i, e.left = section[:end], first, count/2
+	}
+}
+
+// Next returns the next entry as encoded, its key if that is a symbol or a string, and its encoded value. They
+// alias the section. entry is nil after the last, and at a malformed one.
+func (e *Entries) Next() (entry, key, value []byte) {
+	b, start := e.b, e.i
+	if e.left == 0 {
+		e.isBad = e.isBad || start != len(b)
+		return nil, nil, nil
+	}
+	key, at, isText := text(b, start)
+	bad := ""
+	if !isText {
+		at, bad = skip(b, start)
+	}
+	if bad == "" {
+		e.i, bad = skip(b, at)
+	}
+	if e.left--; bad != "" {
+		e.left, e.isBad = 0, true
+		return nil, nil, nil
+	}
+	return b[start:e.i], key, b[at:e.i:e.i]
+}
+
+// IsMalformed reports whether Next has stopped at something that is no entry.
+func (e *Entries) IsMalformed() bool { return e.isBad }
+
+// narrowRoom is the size of the head of a list8 or a map8.
+const narrowRoom = 3
+
+// BeginSection appends the beginning of an annotations section. The caller appends the entries, and gives
+// start to EndSection.
+func BeginSection(dst []byte, code uint8) (out []byte, start int) {
+	return append(dst, fmtDescribed, fmtSmallUlong, code, 0, 0, 0), len(dst)
+}
+
+// AppendKey appends the key of an entry, which must be ASCII.
+func AppendKey(dst []byte, key string) []byte { return appendVariable(dst, fmtSym8, key) }
+
+// AppendStringHead appends what precedes the bytes of a string.
+func AppendStringHead(dst []byte, size int) []byte {
+	if size < 256 {
+		return append(dst, fmtStr8, byte(size))
+	}
+	return binary.BigEndian.AppendUint32(append(dst, fmtStr32), uint32(size))
+}
+
+// EndSection ends a section that has some entries. One without any is removed.
+func EndSection(dst []byte, start, entries int) []byte {
+	if entries == 0 {
+		return dst[:start]
+	}
+	return closeNarrow(dst, start+3, 2*entries, fmtMap8)
+}
+
+// closeNarrow ends the list or map that begins at at with narrowRoom bytes reserved. It is closeCompound for
+// those that are nearly always small.
+func closeNarrow(b []byte, at, count int, narrow byte) []byte {
+	if size := len(b) - at - narrowRoom; size < 255 && count <= 255 {
+		b[at], b[at+1], b[at+2] = narrow, byte(size+1), byte(count)
+		return b
+	}
+	return closeCompound(slices.Insert(b, at, make([]byte, listRoom-narrowRoom)...), at, count, narrow)
+}
