@@ -144,10 +144,9 @@ func (x *cluster) hasNotedRouting() bool {
 func (x *cluster) noteRouting() (isStored bool) {
 	x.hasRouted = true
 	for _, a := range x.absent {
-		if !a.isGap() {
+		if a.missed = true; !a.isStored {
 			signal(x.storeWanted)
 		}
-		a.missed = true
 	}
 	return x.hasNotedRouting()
 }
