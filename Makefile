@@ -36,7 +36,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: console-tools console-libs lint-console lint-clients java jms artemis
-.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -78,7 +78,7 @@ sim-mutants: ## whether the simulator finds each fault of internal/sim/testdata/
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
-bench-all: ## the suites of bench/ except bulk; BENCHFLAGS='-update ../docs/speed.md' refreshes that page
+bench-all: ## the suites of bench/ except bulk and brokers; BENCHFLAGS='-update ../docs/speed.md' refreshes that page
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" $(BENCHFLAGS)
 
 bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, in alternating turns
@@ -97,6 +97,9 @@ bench-router: ## AMQP: CPU, latency and memory; hops, chains, nats-server, predi
 bench-goals: ## the rows of bench-router that bench/README.md gives a limit, and many quiet connections
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -count 7 -workload connections,hops,when-100,selector-100,wildcard \
 		-only '^(quiet|dialled|chain|nats|predicates|wildcards|release|release-colossus)$$' $(BENCHFLAGS)
+
+bench-links: broker ## link routes: the CPU of a passed message, and the throughput of Artemis and RabbitMQ beside a TCP relay
+	@$(HARNESS) -only 'link-routes|brokers' $(BENCHFLAGS)
 
 bench-relay bench-events bench-components: ## one adapter
 	@$(HARNESS) -only $(@:bench-%=%) $(BENCHFLAGS)

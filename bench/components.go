@@ -30,7 +30,7 @@ const ttl = time.Minute
 // parts are the programs of which the measurement of components consists: this one again, with the name of a part and an address as its arguments.
 var parts = map[string]func(address string){
 	"part-proxy": partProxy, "part-handler": partHandler, "part-server": partServer, "part-components": partComponents,
-	"part-stream-relay": partStreamRelay,
+	"part-stream-relay": partStreamRelay, "part-tcp": partTCP,
 }
 
 // lab is what the router of the measurement is told: two components, and that one is released.

@@ -49,6 +49,8 @@ var suites = []suite{
 	{"predicates", workloads("predicates")},
 	{"wildcards", workloads("wildcards")},
 	{"transports", workloads("transports")},
+	{"link-routes", measureLinkRoutes},
+	{"brokers", measureBrokers},
 	{"members", measureMembers},
 	{"clients", measureClients},
 	{"release", measureRelease},
@@ -99,7 +101,8 @@ func main() {
 		usage("-only takes a regular expression, -rows is at least 100, other numbers are positive, and there are no arguments")
 	}
 	selected := slices.DeleteFunc(suites, func(x suite) bool {
-		if x.name == "bulk" && *only == "" { // It takes more than a minute for each round.
+		// A round of bulk takes more than a minute, and brokers needs what "make broker" installs.
+		if (x.name == "bulk" || x.name == "brokers") && *only == "" {
 			return true
 		}
 		return !chosen.MatchString(x.name) || (strings.HasPrefix(x.name, "release") || x.name == "bulk") && s.against == ""

@@ -77,7 +77,7 @@ func runPart(args []string) bool {
 type part struct {
 	cmd  *exec.Cmd
 	out  *bufio.Scanner
-	addr string // host:port of the WebSocket listener, if there is one
+	addr string // host:port of its listener, if there is one
 	end  func() // kills the process and waits for it
 }
 
