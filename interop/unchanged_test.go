@@ -12,36 +12,57 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
 // An application must not be able to tell a link route from its broker. Each test of this file runs
-// the cases of a client program, and requires the same recorded answers on every way to the broker.
+// the cases of a client program, and requires the same recorded answers directly and through the router.
 
 func TestUnchangedQpidJMS(t *testing.T) {
 	java := compileJMS(t)
-	onEveryWay(t, "jms/cases.txt", func(t *testing.T) string { return startArtemis(t).addr }, func(addr string) []string {
+	runBothWays(t, "jms/cases.txt", func(t *testing.T) string { return startArtemis(t).addr }, func(addr string) []string {
 		return append(java, "Cases", "amqp://"+addr, brokers.User, brokers.Password)
 	})
 }
 
 func TestUnchangedRabbitMQClient(t *testing.T) {
 	sdk, b := buildSDK(t), startRabbit(t)
-	onEveryWay(t, "sdk/rabbitmq.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
+	runBothWays(t, "sdk/rabbitmq.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
 		return []string{sdk, "rabbitmq", addr, brokers.User, brokers.Password}
 	})
 }
 
 func TestUnchangedServiceBusSDK(t *testing.T) {
 	sdk := buildSDK(t)
-	onEveryWay(t, "sdk/servicebus.txt", startServiceBus, func(addr string) []string {
+	runBothWays(t, "sdk/servicebus.txt", startServiceBus, func(addr string) []string {
 		return []string{sdk, "servicebus", addr, "policy", brokers.Password}
 	})
 }
 
-// onEveryWay runs the cases of a file in testdata. broker returns the address of a broker on which
+// runBothWays runs the cases of a file in testdata. broker returns the address of a broker on which
 // they have left no trace, and client the command of a program that connects to addr.
-func onEveryWay(t *testing.T, file string, broker func(*testing.T) string, client func(addr string) []string) {
+func runBothWays(t *testing.T, file string, broker func(*testing.T) string, client func(addr string) []string) {
 	t.Run("direct", func(t *testing.T) { runCases(t, file, client(broker(t))) })
+	t.Run("routed", func(t *testing.T) { runCases(t, file, client(passTo(t, broker(t)))) })
+}
+
+// passTo starts a router with a listener whose home is a broker, and returns that listener's address.
+func passTo(t *testing.T, broker string) string {
+	t.Helper()
+	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()
+	writeTexts(t, dir, map[string]string{"router.yaml": fmt.Sprintf(`
+listeners: [{url: "amqp://%s", home: MAIN}, {url: "amqp://%s"}]
+hops: [{url: "amqp://%s", login: client}]`, front, control, broker)})
+	startRouterIn(t, dir, control).ctl(t, "add", "MAIN", "amqp://"+broker, "--mode", "link")
+	return front
+}
+
+// startRouterIn runs the router.yaml of a directory. routectl connects to the listener at control.
+func startRouterIn(t *testing.T, dir, control string) *router {
+	t.Helper()
+	p := start(t, "router", routerProgram, "--config", filepath.Join(dir, "router.yaml"))
+	p.line() // It is ready.
+	return &router{process: p, addr: control}
 }
 
 // runCases asks a program for each case of a file, whose lines read "name: answer".
