@@ -15,9 +15,8 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// The guide's configuration and commands run as they are written, on other ports.
-func TestManualMoveAQueue(t *testing.T) {
-	const page, backlog = "moving-a-queue.md", 5000
+func moveBacklogBySource(t *testing.T) {
+	const page, backlog = "moving-a-backlog.md", 5000
 	s := newStage(t)
 	var queues [2]*rabbitQueue
 	for i, port := range []string{"5672", "5682"} {

@@ -1,0 +1,98 @@
+//go:build heavy
+
+package interop
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+)
+
+// The configurations and commands of the two guides run as they are written, on other ports.
+func TestManualMoveAQueue(t *testing.T) {
+	t.Run("between two Artemis brokers under transacted Spring listeners", func(t *testing.T) {
+		b := startArtemis(t)
+		q := b.queue(t, "orders")
+		moveUnderClients(t, "spring", b.addr, "orders", q.length)
+	})
+	t.Run("from Artemis to RabbitMQ under JMS clients", func(t *testing.T) {
+		q := &rabbitQueue{b: startRabbit(t), vhost: "/", name: "orders"}
+		q.declare(t, map[string]any{"x-queue-type": "quorum"})
+		moveUnderClients(t, "plain", q.b.addr, q.address(), q.length)
+	})
+	t.Run("with its backlog by a source", moveBacklogBySource)
+}
+
+// moveUnderClients moves the queue orders from an Artemis broker to an address of another broker,
+// while testdata/jms/Numbers.java uses it in the given mode.
+func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLength func(*testing.T) int) {
+	const page, first = "moving-a-queue.md", "## 1. Put the router in front of the old broker"
+	java, oldBroker, s := compileJMS(t), startArtemis(t), newStage(t)
+	old := oldBroker.queue(t, "orders")
+	s.free["5682"], s.free["5692"] = portOf(oldBroker.addr), portOf(newBroker)
+	writeTexts(t, s.dir, map[string]string{"router.yaml": s.elsewhere(block(t, page, first, "yaml"))})
+	r := startRouterIn(t, s.dir, s.elsewhere("127.0.0.1:5673"))
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("routectl links:\n%s", r.ctl(t, "links"))
+		}
+	})
+	follow := func(heading string) {
+		command := strings.Replace(s.elsewhere(block(t, page, heading, "sh")), "/orders", "/"+newAddress, 1)
+		r.ctl(t, strings.Fields(command)[1:]...)
+	}
+
+	follow(first)
+	url := s.elsewhere("amqp://127.0.0.1:5672")
+	app := numbers{startCommand(t, "Numbers", append(java, "Numbers", url, brokers.User, brokers.Password, "orders", mode))}
+	app.awaitMore(t, 200)
+	app.tell(t, "slow")
+	eventually(t, "the old queue has a backlog", func() bool { return old.length(t) > 300 })
+
+	follow("## 2. Move the senders")
+	eventually(t, "the new queue has a backlog", func() bool { return newLength(t) > 200 })
+	app.tell(t, "fast")
+	eventually(t, "the old queue is empty", func() bool { return old.length(t) == 0 })
+	if n := old.consumers(t); n != 2 {
+		t.Errorf("the old queue has %d consumers before they are moved, want 2", n)
+	}
+
+	follow("## 3. Move the consumers")
+	eventually(t, "the old queue has no consumer", func() bool { return old.consumers(t) == 0 })
+	app.awaitMore(t, 200)
+	eventually(t, "no link is moving", func() bool { return !strings.Contains(r.ctl(t, "links"), "moving") })
+
+	sent := app.tell(t, "stop").Sent
+	eventually(t, "every message has arrived", func() bool { return app.tell(t, "count").Received >= sent })
+	want := numberCounts{Sent: sent, Received: sent, FirstMissing: sent, Connections: 2}
+	if got := app.tell(t, "close"); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	eventually(t, "both queues are empty", func() bool { return old.length(t)+newLength(t) == 0 })
+	t.Logf("%d messages have arrived", sent)
+}
+
+// numbers is a running testdata/jms/Numbers.java.
+type numbers struct{ *process }
+
+type numberCounts struct{ Sent, Received, FirstMissing, Repeated, Redelivered, Errors, Connections int }
+
+// tell gives the program a command. It ends the test if the program has seen an error.
+func (p numbers) tell(t *testing.T, command string) (counts numberCounts) {
+	t.Helper()
+	answer := p.ask(t, command)
+	if err := json.Unmarshal([]byte(answer), &counts); err != nil || counts.Errors > 0 {
+		t.Fatalf("the application reports %s", answer)
+	}
+	return counts
+}
+
+// awaitMore waits until the next n messages have been sent and received.
+func (p numbers) awaitMore(t *testing.T, n int) {
+	t.Helper()
+	goal := p.tell(t, "count").Sent + n
+	eventually(t, fmt.Sprint(goal, " messages have arrived"), func() bool { return p.tell(t, "count").FirstMissing >= goal })
+}
