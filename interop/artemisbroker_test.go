@@ -89,16 +89,28 @@ func (b *artemis) queue(t *testing.T, name string) *artemisQueue {
 }
 
 // length returns the number of messages in the queue, including unsettled ones.
-func (q *artemisQueue) length(t *testing.T) int { t.Helper(); return q.counter(t, "messageCount") }
+func (q *artemisQueue) length(t *testing.T) int {
+	t.Helper()
+	return q.counter(t, "queue."+q.name, "messageCount")
+}
 
-func (q *artemisQueue) consumers(t *testing.T) int { t.Helper(); return q.counter(t, "consumerCount") }
+func (q *artemisQueue) consumers(t *testing.T) int {
+	t.Helper()
+	return q.counter(t, "queue."+q.name, "consumerCount")
+}
 
-func (q *artemisQueue) counter(t *testing.T, attribute string) int {
+// connections returns the number of the broker's connections, including the one that asks.
+func (q *artemisQueue) connections(t *testing.T) int {
+	t.Helper()
+	return q.counter(t, "broker", "connectionCount")
+}
+
+func (q *artemisQueue) counter(t *testing.T, resource, attribute string) int {
 	t.Helper()
 	request := &amqp.Message{
 		Value:                 "[]",
 		Properties:            &amqp.MessageProperties{ReplyTo: new(q.replies.Address())},
-		ApplicationProperties: map[string]any{"_AMQ_ResourceName": "queue." + q.name, "_AMQ_Attribute": attribute},
+		ApplicationProperties: map[string]any{"_AMQ_ResourceName": resource, "_AMQ_Attribute": attribute},
 	}
 	if err := q.requests.Send(within(t), request, nil); err != nil {
 		t.Fatal(err)
@@ -107,7 +119,7 @@ func (q *artemisQueue) counter(t *testing.T, attribute string) int {
 	text, _ := reply.Value.(string)
 	var values []int
 	if err := json.Unmarshal([]byte(text), &values); err != nil || len(values) != 1 {
-		t.Fatalf("%s of the queue %s: got %v", attribute, q.name, reply.Value)
+		t.Fatalf("%s of %s: got %v", attribute, resource, reply.Value)
 	}
 	return values[0]
 }

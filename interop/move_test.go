@@ -26,10 +26,19 @@ func TestManualMoveAQueue(t *testing.T) {
 	t.Run("with its backlog by a source", moveBacklogBySource)
 }
 
+// A transaction may use a queue that has moved, but not together with one that has not.
+func TestTransactionsAtTwoBrokers(t *testing.T) {
+	java, home, away := compileJMS(t), startArtemis(t), startArtemis(t)
+	r := startHomeRouter(t, home.addr, away.addr)
+	r.ctl(t, "add", "away.*", away.url("$0"), "--mode", "link")
+	runCases(t, "jms/two-brokers.txt", append(java, "Cases", "amqp://"+r.front, brokers.User, brokers.Password))
+}
+
 // moveUnderClients moves the queue orders from an Artemis broker to an address of another broker,
 // while testdata/jms/Numbers.java uses it in the given mode.
 func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLength func(*testing.T) int) {
 	const page, first = "moving-a-queue.md", "## 1. Put the router in front of the old broker"
+	const backlog = 80 // twice what the consumers prefetch
 	java, oldBroker, s := compileJMS(t), startArtemis(t), newStage(t)
 	old := oldBroker.queue(t, "orders")
 	s.free["5682"], s.free["5692"] = portOf(oldBroker.addr), portOf(newBroker)
@@ -44,26 +53,43 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 		command := strings.Replace(s.elsewhere(block(t, page, heading, "sh")), "/orders", "/"+newAddress, 1)
 		r.ctl(t, strings.Fields(command)[1:]...)
 	}
+	awaitArrival := func() {
+		eventually(t, "no link is moving", func() bool { return !strings.Contains(r.ctl(t, "links"), "moving") })
+	}
 
 	follow(first)
 	url := s.elsewhere("amqp://127.0.0.1:5672")
 	app := numbers{startCommand(t, "Numbers", append(java, "Numbers", url, brokers.User, brokers.Password, "orders", mode))}
-	app.awaitMore(t, 200)
-	app.tell(t, "slow")
-	eventually(t, "the old queue has a backlog", func() bool { return old.length(t) > 300 })
-
-	follow("## 2. Move the senders")
-	eventually(t, "the new queue has a backlog", func() bool { return newLength(t) > 200 })
-	app.tell(t, "fast")
-	eventually(t, "the old queue is empty", func() bool { return old.length(t) == 0 })
-	if n := old.consumers(t); n != 2 {
-		t.Errorf("the old queue has %d consumers before they are moved, want 2", n)
+	app.awaitMore(t, 50)
+	moveQueue := func() {
+		eventually(t, "the old queue has a backlog", func() bool { return old.length(t) > backlog })
+		had := newLength(t)
+		follow("## 2. Move the senders")
+		eventually(t, "the new queue grows", func() bool { return newLength(t) > had+backlog })
+		app.tell(t, "fast")
+		eventually(t, "the old queue is empty", func() bool { return old.length(t) == 0 })
+		if n := old.consumers(t); n != 2 {
+			t.Errorf("the old queue has %d consumers before they are moved, want 2", n)
+		}
+		follow("## 3. Move the consumers")
+		eventually(t, "the old queue has no consumer", func() bool { return old.consumers(t) == 0 })
+		app.awaitMore(t, 50)
 	}
+	app.tell(t, "slow")
+	moveQueue()
 
-	follow("## 3. Move the consumers")
-	eventually(t, "the old queue has no consumer", func() bool { return old.consumers(t) == 0 })
-	app.awaitMore(t, 200)
-	eventually(t, "no link is moving", func() bool { return !strings.Contains(r.ctl(t, "links"), "moving") })
+	// On the way back the consumers are busy, and have prefetched messages.
+	app.tell(t, "slow")
+	eventually(t, "the new queue has a backlog", func() bool { return newLength(t) > backlog })
+	r.ctl(t, "rollback", "1")
+	awaitArrival()
+	moveQueue()
+
+	follow("## Retire the old broker")
+	awaitArrival()
+	eventually(t, "the clients have left the old broker", func() bool { return old.connections(t) == 1 })
+	oldBroker.stop()
+	app.awaitMore(t, 50)
 
 	sent := app.tell(t, "stop").Sent
 	eventually(t, "every message has arrived", func() bool { return app.tell(t, "count").Received >= sent })
@@ -71,7 +97,7 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 	if got := app.tell(t, "close"); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	eventually(t, "both queues are empty", func() bool { return old.length(t)+newLength(t) == 0 })
+	eventually(t, "the new queue is empty", func() bool { return newLength(t) == 0 })
 	t.Logf("%d messages have arrived", sent)
 }
 

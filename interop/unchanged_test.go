@@ -43,18 +43,29 @@ func TestUnchangedServiceBusSDK(t *testing.T) {
 // they have left no trace, and client the command of a program that connects to addr.
 func runBothWays(t *testing.T, file string, broker func(*testing.T) string, client func(addr string) []string) {
 	t.Run("direct", func(t *testing.T) { runCases(t, file, client(broker(t))) })
-	t.Run("routed", func(t *testing.T) { runCases(t, file, client(passTo(t, broker(t)))) })
+	t.Run("routed", func(t *testing.T) { runCases(t, file, client(startHomeRouter(t, broker(t)).front)) })
 }
 
-// passTo starts a router with a listener whose home is a broker, and returns that listener's address.
-func passTo(t *testing.T, broker string) string {
+// homeRouter is a router with a second listener, front, which has a home.
+type homeRouter struct {
+	*router
+	front string
+}
+
+// startHomeRouter starts a router that passes its clients' logins to brokers. The first is their home.
+func startHomeRouter(t *testing.T, addrs ...string) homeRouter {
 	t.Helper()
+	var hops []string
+	for _, addr := range addrs {
+		hops = append(hops, fmt.Sprintf(`{url: "amqp://%s", login: client}`, addr))
+	}
 	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()
 	writeTexts(t, dir, map[string]string{"router.yaml": fmt.Sprintf(`
 listeners: [{url: "amqp://%s", home: MAIN}, {url: "amqp://%s"}]
-hops: [{url: "amqp://%s", login: client}]`, front, control, broker)})
-	startRouterIn(t, dir, control).ctl(t, "add", "MAIN", "amqp://"+broker, "--mode", "link")
-	return front
+hops: [%s]`, front, control, strings.Join(hops, ", "))})
+	r := startRouterIn(t, dir, control)
+	r.ctl(t, "add", "MAIN", "amqp://"+addrs[0], "--mode", "link")
+	return homeRouter{r, front}
 }
 
 // startRouterIn runs the router.yaml of a directory. routectl connects to the listener at control.

@@ -95,6 +95,8 @@ public final class Cases {
             case "transacted Spring listener" -> springListener();
             case "wrong password" -> wrongPassword();
             case "refused address" -> refusedAddress();
+            case "transaction away from home" -> transactionAway();
+            case "transaction at two brokers" -> transactionAtTwoBrokers();
             default -> throw new IllegalArgumentException("no such case: " + name);
         }
     }
@@ -426,6 +428,37 @@ public final class Cases {
         Queue allowed = session.createQueue("allowed");
         send(session, allowed, "a");
         note("then", takeAll(session.createConsumer(allowed), 1));
+    }
+
+    /** For two-brokers.txt, where the router leads the addresses below "away." to a second broker. */
+    private void transactionAway() throws JMSException {
+        Session transacted = connect("", null).createSession(Session.SESSION_TRANSACTED);
+        for (String name : List.of("away.turns", "turns")) {
+            Queue queue = transacted.createQueue(name);
+            send(transacted, queue, "a");
+            transacted.commit();
+            MessageConsumer consumer = transacted.createConsumer(queue);
+            note(name, take(consumer, 1));
+            transacted.rollback();
+            note("again", take(consumer, 1));
+            transacted.commit();
+            note("left", takeAll(consumer, 0));
+        }
+    }
+
+    private void transactionAtTwoBrokers() throws JMSException {
+        Session plain = session();
+        Session transacted = connect("", null).createSession(Session.SESSION_TRANSACTED);
+        Queue in = plain.createQueue("span.in");
+        Queue out = plain.createQueue("away.span.out");
+        send(plain, in, "a");
+        MessageConsumer consumer = transacted.createConsumer(in);
+        note("received", take(consumer, 1));
+        send(transacted, out, "A");
+        note("commit", failureOf(transacted::commit).replaceAll(":\\d+", ":PORT"));
+        note("out", browse(plain, out));
+        note("received", take(consumer, 1));
+        note("commit", failureOf(transacted::commit));
     }
 
     private void note(String what, Object value) {
