@@ -15,8 +15,13 @@ type Entries struct {
 
 // Reset begins with a section, or with a bare map. An empty one has no entries.
 func (e *Entries) Reset(section []byte) {
-	*e = Entries{}
-	if len(section) == 0 {
+	if len(section) > 5 && section[0] == fmtDescribed && section[1] == fmtSmallUlong {
+		if end := shortSection(CodeMessageAnnotations, section, 3); end > 0 {
+			*e = Entries{b: section[:end], i: 6, left: int(section[5]) / 2}
+			return
+		}
+	}
+	if *e = (Entries{}); len(section) == 0 {
 		return
 	}
 	first, count, end, err := mapSection(section)
@@ -32,6 +37,14 @@ func (e *Entries) Next() (entry, key, value []byte) {
 	if e.left == 0 {
 		e.isBad = e.isBad || start != len(b)
 		return nil, nil, nil
+	}
+	if start+1 < len(b) && b[start] == fmtSym8 { // Mostly the value is a short text, binary or list.
+		if at := start + 2 + int(b[start+1]); at+1 < len(b) && (b[at] == fmtStr8 || b[at] == fmtBin8 || b[at] == fmtList8 && b[at+1] > 0) {
+			if end := at + 2 + int(b[at+1]); end <= len(b) {
+				e.i, e.left = end, e.left-1
+				return b[start:end], b[start+2 : at], b[at:end:end]
+			}
+		}
 	}
 	key, at, isText := text(b, start)
 	bad := ""
@@ -60,8 +73,10 @@ func BeginSection(dst []byte, code uint8) (out []byte, start int) {
 	return append(dst, fmtDescribed, fmtSmallUlong, code, 0, 0, 0), len(dst)
 }
 
-// AppendKey appends the key of an entry, which must be ASCII.
-func AppendKey(dst []byte, key string) []byte { return appendVariable(dst, fmtSym8, key) }
+// AppendKey appends the key of an entry, which must be ASCII and shorter than 256 bytes.
+func AppendKey(dst []byte, key string) []byte {
+	return append(append(dst, fmtSym8, byte(len(key))), key...)
+}
 
 // AppendStringHead appends what precedes the bytes of a string.
 func AppendStringHead(dst []byte, size int) []byte {
