@@ -224,6 +224,8 @@ func (g *linkGenerator) task() {
 	switch kind := g.IntN(3); {
 	case kind == 0 || len(g.makers) == 0:
 		g.makers = append(g.makers, g.add("produce", name(&g.tasks, "s"), app, session, g.one("target="+address, g.when("anonymous", "", "target="+address)))[1])
+	case g.has("bridges") && g.IntN(2) == 0:
+		g.add("bridge", name(&g.tasks, "x"), app, address, session, "target="+g.one(linkAddresses...), appetite)
 	case kind == 1 || g.has("no listeners") && g.IntN(2) == 0:
 		g.add("consume", name(&g.tasks, "r"), app, address, session, appetite, g.one(g.maybe("settled"), g.maybe("second")),
 			g.one(g.maybe("hoard", "2", "5"), g.maybe("release", "3"), ""), g.one(g.maybe("durable"), g.maybe("dynamic"), "", ""))

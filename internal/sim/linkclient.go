@@ -130,7 +130,7 @@ func (a *app) kill(Step) {
 	}
 }
 
-// task is a producer, a consumer or a transacted listener.
+// task is a producer, a consumer, a bridge or a transacted listener.
 type task struct {
 	w       *linkWorld
 	name    string
@@ -171,6 +171,10 @@ func (w *linkWorld) addProducer(s Step) { w.addTask(s, &task{sends: true}) }
 // and "durable" and "dynamic" the kind of source.
 func (w *linkWorld) addConsumer(s Step) { w.addTask(s, &task{from: s[3]}) }
 
+// addBridge attaches a consumer that answers each message to a "target", without a transaction. It settles a
+// message only when its answer has an outcome.
+func (w *linkWorld) addBridge(s Step) { w.addTask(s, &task{from: s[3], sends: true}) }
+
 // publish queues "n" messages of "size" bytes, which take turns at the addresses of the list "to". They are
 // "settled", or follow each other after "every", or have a "gap" in the middle. With "abort" every third is
 // taken back. Right behind the last one the task quits its link, session or connection, if "then" says so.
@@ -195,10 +199,14 @@ func (t *task) quit(what string) {
 	case what == "session" && t.session != nil:
 		t.session.end(t.w.now())
 	default:
-		for _, l := range t.links() {
-			l.leftAt = t.w.now()
-			l.link.SendDetach(true, nil)
-		}
+		t.detach()
+	}
+}
+
+func (t *task) detach() {
+	for _, l := range t.links() {
+		l.leftAt = min(l.leftAt, t.w.now())
+		l.link.SendDetach(true, nil)
 	}
 }
 
@@ -231,6 +239,7 @@ func (t *task) work() {
 		if t.isTransacted {
 			t.session.end(t.w.now())
 		}
+		t.detach()
 		t.in, t.out, t.coordinator, t.txn, t.session = nil, nil, nil, nil, nil
 		t.retry.begin(t.w, retryAfter)
 	}
@@ -250,6 +259,7 @@ func (t *task) work() {
 		for t.canPublish() {
 			t.publishNext()
 		}
+		t.bridge()
 	default:
 		t.consume()
 	}
@@ -317,6 +327,30 @@ func (t *task) consume() {
 	}
 }
 
+func (t *task) bridge() {
+	for t.in != nil && len(t.in.held) > 0 && t.isReady() {
+		x := t.in.held[0]
+		if x.answer == nil && x.forebears < maxForebears {
+			if !t.out.canSend() {
+				return
+			}
+			x.answer = t.answer(x.parcel)
+		}
+		if x.answer != nil && x.answer.awaitsOutcome() {
+			return
+		}
+		t.in.settleNext(accepted)
+	}
+}
+
+// answer sends the answer to a message.
+func (t *task) answer(question *parcel) *parcel {
+	p := t.w.newParcel(cmp.Or(t.options.text("to"), t.out.address, "orders"), 10)
+	p.forebears = question.forebears + 1
+	t.out.publish(p)
+	return p
+}
+
 // isReady reports whether the task has taken its time for the first message that it holds.
 func (t *task) isReady() bool {
 	if h := t.in.held[0]; !h.isBegun {
@@ -358,6 +392,7 @@ type heldDelivery struct {
 	serial  int
 	at      time.Duration
 	isBegun bool
+	answer  *parcel // of a bridge
 }
 
 func (t *task) newLink(address string, a *wire.Attach) *appLink {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -88,9 +87,7 @@ func (t *task) step() bool {
 	}
 	question := t.in.held[0]
 	if t.in.settleNext(accepted); t.sends && question.forebears < maxForebears {
-		p := t.w.newParcel(cmp.Or(t.options.text("to"), t.out.address), 10)
-		p.forebears = question.forebears + 1
-		t.out.publish(p)
+		t.answer(question.parcel)
 	}
 	return true
 }

@@ -44,6 +44,7 @@ func linkVerbs() map[string]verb {
 		"app":     {"APP NODE", "frame window lag", inLinks((*linkWorld).addApp)},
 		"produce": {"TASK APP", "session target", inLinks((*linkWorld).addProducer)},
 		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release durable dynamic", inLinks((*linkWorld).addConsumer)},
+		"bridge":  {"TASK APP ADDRESS", consumerOptions + " session target", inLinks((*linkWorld).addBridge)},
 		"listen":  {"TASK APP", consumerOptions + " from target to batch linger rollback lazy pipelined", inLinks((*linkWorld).addListener)},
 
 		// Messages.
