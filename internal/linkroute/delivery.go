@@ -150,6 +150,8 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 		d.outcome = wire.Accepted
 	}
 	switch {
+	case d.in == nil && isTransactional && !d.link.isSender:
+		d.link.c.findTransaction(id).spoil("it has acknowledged a message whose link at the broker has ended")
 	case d.in == nil:
 	case !d.link.isSender && (isTransactional || d.held != nil):
 		d.acknowledgeInTransaction(id, state, settled)
