@@ -1,7 +1,9 @@
 package linkroute
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,7 +23,8 @@ const (
 
 // anonymousRoutes remembers where the addresses of an anonymous sender lead.
 type anonymousRoutes struct {
-	view    *view
+	view    *view // by which all targets were found
+	pruned  *view // by which those were found that lead to no broker
 	targets map[string]target
 }
 
@@ -64,12 +67,11 @@ func (l *link) endForMessage(p *part) *farEnd {
 	if !ok {
 		return nil
 	}
-	if c.followSoon(); x.view != c.view && l.s.transactions == 0 && len(l.s.move.links) == 0 { // It changes with its session.
-		x.view = c.view
-		clear(x.targets)
-	}
-	if c.isStale {
+	if c.followSoon(); c.isStale {
 		return nil
+	}
+	if x.view != c.view {
+		l.forgetTargets()
 	}
 	t, ok := x.targets[string(address)]
 	if !ok || t.far != nil && t.far.link == nil && time.Since(t.far.failedAt) > retryTarget || t.far != nil && t.far.isDetaching {
@@ -93,6 +95,19 @@ func (l *link) endForMessage(p *part) *farEnd {
 		return t.far
 	}
 	return nil
+}
+
+// forgetTargets follows a new table. The ways to brokers change with the link's session. The others cannot wait
+// for that, since the old message routes and the reasons for old refusals are gone.
+func (l *link) forgetTargets() {
+	switch x := &l.anonymous; {
+	case l.s.transactions == 0 && len(l.s.move.links) == 0:
+		x.view = l.c.view
+		clear(x.targets)
+	case x.pruned != l.c.view:
+		x.pruned = l.c.view
+		maps.DeleteFunc(x.targets, func(_ string, t target) bool { return t.refusal != nil || cmp.Or(t.far, l.far).isSelf() })
+	}
 }
 
 func (l *link) targetFor(address string) target {
