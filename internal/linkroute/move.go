@@ -151,7 +151,7 @@ func (l *link) checkNext(a *wire.Attach) {
 			}
 		}
 	}
-	if l.needsTransactions() && !l.next.isSelf() && l.next.key != l.far.key {
+	if l.needsTransactions() && !l.far.isSelf() && !l.next.isSelf() && l.next.key != l.far.key {
 		l.move.coordinator = l.s.coordinatorAt(l.next.broker)
 	}
 }
