@@ -19,6 +19,9 @@ import (
 //
 // A client may wait for more messages before it settles any. If steps 2 and 3 make no progress, the links
 // therefore work as before for a while, and try again.
+//
+// A sender at the router's message routes cannot work where it is, since those may lead nowhere now. Its new
+// messages wait, and so it does not wait for its session.
 
 const (
 	patience              = 10 * time.Second       // without progress, and then before the next try
@@ -220,6 +223,12 @@ func (s *session) advanceMove() bool {
 		if s.c.hasCome(l.move.retireBy) {
 			l.retiring.abandon()
 			l.endRetiring()
+			l.pump()
+		}
+	}
+	for _, l := range slices.Clone(m.links) {
+		if l.isSender && l.far.isSelf() && l.isReady() && l.unsettled() == 0 {
+			l.switchOver()
 			l.pump()
 		}
 	}
