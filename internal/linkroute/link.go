@@ -69,10 +69,21 @@ func (c *Client) Pass(el *engine.Link, a *wire.Attach, isAnswered bool) {
 	el.SetRelay(l)
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	if err != nil {
-		l.fail(err)
+		l.handleRefusal(err)
 		return
 	}
 	l.move.view, l.next = c.view, l.newFarEnd(c.order(ch))
+	l.next.connect()
+}
+
+// handleRefusal deals with a link that gets no first far end. If the node has served it, that is a move which the
+// new broker refuses: the link returns to the message routes, and tries again from there.
+func (l *link) handleRefusal(e *wire.Error) {
+	if !l.isAnswered || l.isClosing() || l.next != nil && l.next.isSelf() {
+		l.fail(e)
+		return
+	}
+	l.move.view, l.next = nil, l.newFarEnd([]destination{self(l.address)})
 	l.next.connect()
 }
 
@@ -167,6 +178,8 @@ func (l *link) handleEndGone(far *farEnd, wasVital bool) {
 		l.endRetiring()
 	case !wasVital && far == l.next && l.far != nil:
 		l.handleMoveRefused(far)
+	case wasVital && l.far == nil:
+		l.handleRefusal(far.failure)
 	case wasVital && l.toClient == nil:
 		l.fail(far.failure)
 	}

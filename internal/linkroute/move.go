@@ -172,8 +172,7 @@ func (l *link) handleMoveRefused(next *farEnd) {
 	}
 }
 
-// noteRefusal has the move tried again later. A link at the router's message routes cannot wait for that,
-// since they no longer lead anywhere.
+// noteRefusal has the move tried again later.
 func (l *link) noteRefusal(e *wire.Error, detail error) {
 	m := &l.move
 	problem := describe(e)
@@ -184,9 +183,7 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 		l.c.r.Log.Warn("a link cannot move, and works where it is", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
 	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
-	if m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter); l.far.isSelf() {
-		l.fail(e)
-	}
+	m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter)
 }
 
 // isReady reports whether the link's new broker has attached it. It tries again after a refusal.

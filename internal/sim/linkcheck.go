@@ -62,6 +62,13 @@ func (l *appLink) belongsToBroker() bool {
 	return l == l.task.in && (l.task.options.has("durable") || l.task.options.has("dynamic"))
 }
 
+// isStranded reports whether a sender has left the message routes, and no broker has taken it before it ended.
+func (l *appLink) isStranded() bool {
+	left := span{min(l.session.leftAt, l.w.now()), l.w.now()}
+	isRefused := l.leads(l.address, left).isBlocked || l.w.mayBeUnreachable(left)
+	return !l.isAnonymous() && l.leadsSoFar(l.address).byMessages && isRefused
+}
+
 func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }
 
 // leads returns where the tables have led an address of the link during a period.
@@ -195,10 +202,10 @@ func (w *linkWorld) checkSessionEnd(v *visit, e *wire.Error) {
 	}
 }
 
-// checkDetach checks why a client has lost a link. Only a link that is at no broker yet can be refused.
+// checkDetach checks why a client has lost a link. Only a link that has had no answer can be refused.
 func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	v, life, leads := l.visit, span{l.attached.from, w.now()}, l.leadsSoFar(l.address)
-	isNew := l.attached.to == never || leads.byMessages && l != l.task.coordinator
+	isNew := l.attached.to == never
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
 	case isNew && slices.Contains(v.refusals, describeError(e)):
@@ -308,7 +315,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 	isGiven := slices.ContainsFunc(p.landings, func(x *landing) bool { return bytes.Equal(x.outcome, outcome) })
 	switch {
 	case p.outcome == nil:
-		if p.awaitsOutcome() && p.link.isLive() && !p.mayBeRouted() {
+		if p.awaitsOutcome() && p.link.isLive() && !p.mayBeRouted() && !p.link.isStranded() {
 			w.fail(brokersOutcomes, "none", p, "has no outcome")
 		}
 	case isProvisional != (p.txn != nil) || isProvisional && !bytes.Equal(id, p.txn.id):
@@ -324,7 +331,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 // checkArrived checks that a message without an outcome has arrived, if it was whole.
 func (w *linkWorld) checkArrived(p *parcel) {
 	switch {
-	case len(p.landings) > 0, p.outcome != nil, !p.isWhole, p.txn != nil, !w.isSound(p.link), w.mayBeRefused(p):
+	case len(p.landings) > 0, p.outcome != nil, !p.isWhole, p.txn != nil, !w.isSound(p.link), p.link.isStranded(), w.mayBeRefused(p):
 	case p.mayBeRouted() && (w.mayFailByRoute(p) || !p.isSettled):
 	default:
 		w.fail(nothingLost, "sent", p, "has arrived nowhere")
