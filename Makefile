@@ -78,7 +78,7 @@ sim-mutants: ## whether the simulator finds each fault of internal/sim/testdata/
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
-bench-all: ## the suites of bench/ except bulk and brokers; BENCHFLAGS='-update ../docs/speed.md' refreshes that page
+bench-all: ## the suites of bench/ except bulk and brokers; BENCHFLAGS='-update RESULTS.md' refreshes bench/RESULTS.md
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" $(BENCHFLAGS)
 
 bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, in alternating turns

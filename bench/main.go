@@ -39,7 +39,7 @@ type suite struct {
 	run  func(settings) []figure
 }
 
-// suites are listed in the order of docs/speed.md, which has one table for each.
+// suites are listed in the order of RESULTS.md, which has one table for each.
 var suites = []suite{
 	{"amqp", workloads("literal", "idle")},
 	{"quiet", workloads("connections")},

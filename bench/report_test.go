@@ -42,14 +42,14 @@ func TestARunOfSomeWorkloadsKeepsTheRowsOfTheOthers(t *testing.T) {
 	}
 }
 
-func TestEverySuiteHasOnePlaceOnTheSpeedPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/speed.md")
+func TestEverySuiteHasOnePlaceAmongTheResults(t *testing.T) {
+	page, err := os.ReadFile("RESULTS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range suites {
 		if n := strings.Count(string(page), block(s.name, "")); n != 1 {
-			t.Errorf("docs/speed.md has %d markers for %s", n, s.name)
+			t.Errorf("RESULTS.md has %d markers for %s", n, s.name)
 		}
 	}
 }
