@@ -336,7 +336,7 @@ func (t *task) bridge() {
 			}
 			x.answer = t.answer(x.parcel)
 		}
-		if x.answer != nil && x.answer.awaitsOutcome() {
+		if x.handout != nil && x.answer != nil && x.answer.awaitsOutcome() { // By message routes it might wait for itself.
 			return
 		}
 		t.in.settleNext(accepted)
@@ -441,6 +441,15 @@ func (l *appLink) HandleDetach(d *wire.Detach) {
 		l.w.checkDetach(l, d.Error)
 	}
 	l.link.SendDetach(d.Closed, nil)
+}
+
+// HandleSenderState forgets a delivery that message routes have taken back.
+func (l *appLink) HandleSenderState(in *engine.InDelivery, _ []byte, settled bool) {
+	for _, x := range l.held {
+		if x.in == in && settled {
+			x.in = nil
+		}
+	}
 }
 
 func (l *appLink) Dropped(err error) { l.w.checkProtocol(l.name, err) }
