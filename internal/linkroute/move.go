@@ -90,7 +90,7 @@ func (c *Client) follow() {
 
 func (l *link) follow() {
 	c, m := l.c, &l.move
-	if l.far == nil || l.isClosing() || l.belongsToBroker() {
+	if l.far == nil || l.isClosing() && !l.waitsForBroker() || l.belongsToBroker() {
 		return
 	}
 	if m.view != c.view && l.isAnonymous() && len(l.ends) > 1 { // Far ends that get no message from now on are detached.
@@ -126,6 +126,9 @@ func (l *link) follow() {
 	m.to, l.next = candidates[0].broker.Name, l.newFarEnd(candidates)
 	l.next.connect()
 }
+
+// waitsForBroker reports whether a sender has messages that may be able to leave only by a move.
+func (l *link) waitsForBroker() bool { return l.isSender && l.far.isSelf() && !l.queue.isEmpty() }
 
 func (l *link) dropNext() {
 	if next := l.next; next != nil && l.far != nil {
