@@ -150,12 +150,20 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 	if entries.IsMalformed() {
 		return append(dst[:start], section...)
 	}
-	for _, a := range [...]struct{ key, text string }{{needKey, o.need.String()}, {routeByKey, o.name}, {towardKey, toward}} {
-		if a.text != "" {
-			dst, n = wire.AppendString(wire.AppendKey(dst, a.key), bytesOf(a.text)), n+1
-		}
+	if !toReceiver {
+		dst, n = appendTextEntry(dst, n, needKey, o.need.String())
+		dst, n = appendTextEntry(dst, n, routeByKey, o.name)
+		dst, n = appendTextEntry(dst, n, towardKey, toward)
 	}
 	return wire.EndSection(dst, start, n)
+}
+
+// appendTextEntry appends an entry to the n that a section has, unless its text is empty.
+func appendTextEntry(dst []byte, n int, key, text string) ([]byte, int) {
+	if text == "" {
+		return dst, n
+	}
+	return wire.AppendString(wire.AppendKey(dst, key), bytesOf(text)), n + 1
 }
 
 // appendPlain appends the annotations without those of routers, as receivers get them.

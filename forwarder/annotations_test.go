@@ -55,10 +55,10 @@ func FuzzReceiversAnnotation(f *testing.F) {
 		} else if wire.ScanHead(payload, &m.scan) != nil {
 			return
 		}
-		if !m.readReceivers() {
+		if m.scanFromMember(); len(m.receivers()) == 0 {
 			return
 		}
-		entries, _ := parseReceivers(m.extra.receivers.Of(payload)[1:])
+		entries, _ := parseReceivers(m.receivers()[1:])
 		var encoded []byte
 		for _, e := range entries {
 			encoded = e.append(encoded)

@@ -70,7 +70,7 @@ func (l *inboundLink) mayHold(d *delivery) bool { return d.stream == nil || l.ki
 // goes on. If it does not, it has its outcome. Every message passes here first, so its trace begins here.
 func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == memberLink {
-		return d.extras().receivers.Present() || l.screenFromMember(d) // A deferred stream comes here twice.
+		return d.annotated || l.screenFromMember(d) // A deferred stream comes here twice.
 	}
 	if l.c.n.traces.Any() {
 		l.beginTrace(d)

@@ -42,7 +42,7 @@ func (p *memberPlan) isCurrent() bool {
 // routeFromMember is the part of route that a member's link has in place of the lookup.
 func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	c := l.c
-	p := c.planFromMember(l, d.extra.receivers.Of(d.Payload)[1:])
+	p := c.planFromMember(l, d.receivers()[1:])
 	if p != nil && c.n.traces.Any() && !d.traced {
 		d.traceFromMember(p)
 	}
@@ -72,7 +72,9 @@ func (d *delivery) traceFromMember(p *plan) {
 
 // screenFromMember reads the head of a message, and reports whether the message goes on.
 func (l *inboundLink) screenFromMember(d *delivery) bool {
-	if !d.readReceivers() {
+	d.scanFromMember()
+	receivers := d.receivers()
+	if d.annotated = true; len(receivers) == 0 {
 		d.reject(cause.Refused, wire.CondDecodeError, "a message from a member lacks the annotation "+receiversKey)
 		return false
 	}
@@ -82,9 +84,9 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	}
 	l.c.learnReplyRoute(d)
 
-	flags := d.extra.receivers.Of(d.Payload)[0]
+	flags := receivers[0]
 	if flags&flagPulled != 0 {
-		d.extra.need = needReceiver
+		d.ensureExtras().need = needReceiver
 	}
 	if flags&flagMeshID != 0 {
 		d.readMeshID()
@@ -106,36 +108,29 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	return true
 }
 
-// readReceivers finds the value of receiversKey, and reports whether it has one.
-func (m *Message) readReceivers() bool {
-	if m.Format != 0 && m.scan.Bare == 0 { // Only the member's annotation precedes the opaque part.
-		rest, err := wire.SkipValue(m.Payload)
-		if err != nil {
-			return false
-		}
+// scanFromMember finds the member's annotation in a message of another format, where only that precedes the
+// opaque part.
+func (m *Message) scanFromMember() {
+	if m.Format == 0 || m.scan.Bare != 0 {
+		return
+	}
+	if rest, err := wire.SkipValue(m.Payload); err == nil {
 		end := len(m.Payload) - len(rest)
 		m.scan = wire.Sections{DeliveryAnnotations: wire.Span{End: uint32(end)}, Bare: end}
 	}
-	span := m.scan.DeliveryAnnotations
+}
+
+// receivers returns the value of receiversKey, or nil.
+func (m *Message) receivers() []byte {
 	var entries wire.Entries
-	entries.Reset(span.Of(m.Payload))
-	var value []byte
-	others := 0
+	entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
 	for entry, key, raw := entries.Next(); entry != nil; entry, key, raw = entries.Next() {
-		if value != nil || string(key) != receiversKey {
-			others++
-		} else if value, _ = textOf(raw); len(value) == 0 {
-			return false
+		if string(key) == receiversKey {
+			value, _ := textOf(raw)
+			return value
 		}
 	}
-	if value == nil || entries.IsMalformed() {
-		return false
-	}
-	m.ensureExtras().receivers, m.annotated = wire.SpanOf(m.Payload, value), true
-	if others == 0 {
-		m.scan.DeliveryAnnotations = wire.Span{} // This saves rewriting it.
-	}
-	return true
+	return nil
 }
 
 // planFromMember returns the plan for the entries of an annotation, or nil if they are malformed.

@@ -50,8 +50,6 @@ type messageExtras struct {
 
 	mesh meshPassage // zero outside a cluster, except for its Publish
 
-	receivers wire.Span // of a message from a member: the value of receiversKey
-
 	returned bool // it has been at this node before
 	byTarget bool // the link's target outranks its own address
 

@@ -1,9 +1,12 @@
 package forwarder
 
 import (
+	"unsafe"
+
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/prefetch"
 )
 
 // sendWaiting sends waiting copies while the link takes them. The caller holds the lock.
@@ -12,6 +15,7 @@ func (q *sendQueue) sendWaiting() {
 		return
 	}
 	for q.waiting.n > 0 {
+		q.prefetchWaiting()
 		cp := q.waiting.front()
 		size := len(cp.in.Payload)
 		link := cp.in.link
@@ -25,6 +29,16 @@ func (q *sendQueue) sendWaiting() {
 		}
 	}
 	q.publishCapacity()
+}
+
+// prefetchWaiting asks for the memory of the next copies, which another processor may have queued. Each step
+// follows a pointer that an earlier call has asked for.
+func (q *sendQueue) prefetchWaiting() {
+	if q.waiting.n > 6 {
+		prefetch.Start(q.waiting.at(6))
+		prefetch.Whole(q.waiting.at(4).in)
+		prefetch.ToRead(unsafe.SliceData(q.waiting.at(2).in.Payload), 192)
+	}
 }
 
 // resume continues with the queue, and with a pending drain, after a stream has ended early. The

@@ -1,20 +1,11 @@
 package wire
 
-import (
-	"math"
-	"unsafe"
-)
+import "math"
 
 // Span is a part of a payload: payload[Start:End]. The zero Span is an absent one.
 type Span struct{ Start, End uint32 }
 
 func span(start, end int) Span { return Span{uint32(start), uint32(end)} }
-
-// SpanOf returns the place of part, which must be a slice of payload and not empty.
-func SpanOf(payload, part []byte) Span {
-	start := int(uintptr(unsafe.Pointer(&part[0])) - uintptr(unsafe.Pointer(&payload[0])))
-	return span(start, start+len(part))
-}
 
 // Of gives the bytes; nil where the span is absent.
 func (p Span) Of(payload []byte) []byte {
