@@ -38,7 +38,10 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	case l.kind == memberLink:
 		return l.routeFromMember(d, b)
 	}
-	p := c.n.findPlan(l, &d.Message)
+	p := l.formerPlan(d)
+	if p == nil {
+		p = c.n.findPlan(l, &d.Message)
+	}
 	l.sampleAddress(d, p)
 	switch {
 	case isExpired:

@@ -20,7 +20,7 @@ type inboundLink struct {
 	gone      atomic.Bool // set by the detach
 
 	asked       askedAttach
-	unclaimedAt uint64 // one more than the latest revision of the table that was found not to pass it
+	unclaimedAt uint64 // one more than the revision of the table that left its latest message to the node
 
 	owner    linkOwner       // nil if the other end has attached the link
 	session  *inboundSession // nil for an inlet

@@ -110,6 +110,9 @@ func (n *Node) Connections() []Connection {
 		if c.passed != nil {
 			received, sent := c.passed.Messages()
 			x.Received, x.Sent = x.Received+received, x.Sent+sent
+			if name := c.passed.LoginName(); name != "" {
+				x.User = name + " (at the broker)"
+			}
 			c.passed.EngineLinks(func(*engine.Link) { x.PassedLinks++ })
 		}
 		c.c.Engine.Links(func(*engine.Link) { x.Links++ })

@@ -66,6 +66,7 @@ type Node struct {
 	sources sourceSet
 	cluster cluster
 	links   *linkroute.Router
+	former  formerTables
 
 	managementPlan *plan
 	releaseTable   func() // ends the claim of NewNode; nil after New
@@ -148,10 +149,12 @@ func New(core *admin.Core, o Options) *Node {
 	unwatch := n.table.OnPackedChange(func(c routetable.Change) {
 		n.routeCounts.forget(c.Lists().Removed)
 		n.routeCounts.rename(c.Lists().Updated)
+		n.former.note(n.table.Snapshot())
 		n.sources.noteChange(&c)
 		n.noteDrains(c)
 		n.scheduleRecheck()
 	})
+	n.former.note(n.table.Snapshot())
 	n.followDrains()
 	for range managementWorkers {
 		n.start(n.management.work)

@@ -89,13 +89,18 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 		return
 	}
 	in, ok := l.Context.(*inboundLink)
+	if !ok || in.asked == (askedAttach{}) {
+		return
+	}
+	revision := c.n.table.Snapshot().Revision()
 	switch {
-	case !ok || in.asked == (askedAttach{}):
 	case c.passed != nil && wire.PeekState(t.State) == wire.Transactional,
-		in.hasTarget && in.isClaimed(),
+		in.hasTarget && in.unclaimedAt != revision+1 && c.n.links.Claims(c.home(), recallAttach(l)),
 		!in.hasTarget && c.peerID == "" && c.passing().ClaimsMessage(payload, !t.More): // A router may give a message another name.
 		c.forwardPending()
 		in.handOver()
+	default:
+		in.unclaimedAt = revision + 1
 	}
 }
 
@@ -139,19 +144,6 @@ func recallAttach(l *engine.Link) *wire.Attach {
 		return &a
 	}
 	return nil
-}
-
-// isClaimed reports whether the table has come to pass a sender that has a target.
-func (l *inboundLink) isClaimed() bool {
-	revision := l.c.n.table.Snapshot().Revision()
-	if l.unclaimedAt == revision+1 {
-		return false
-	}
-	isClaimed := l.c.n.links.Claims(l.c.home(), recallAttach(l.l))
-	if !isClaimed {
-		l.unclaimedAt = revision + 1
-	}
-	return isClaimed
 }
 
 // handOver gives the link to linkroute. The messages that have arrived are routed and answered as before.
@@ -204,8 +196,7 @@ func (c *conn) handOverClaimed() (isWaiting bool) {
 
 // mayUseLinkRoute reports whether a client's message that is not passed may take a link route. It would go with
 // the hop's own login, so the client needs the rights of a link that does.
-func (c *conn) mayUseLinkRoute(address string) bool {
-	table := c.n.table.Snapshot()
+func (c *conn) mayUseLinkRoute(table *routetable.Snapshot, address string) bool {
 	if !table.HasLinkRoutes() {
 		return true
 	}

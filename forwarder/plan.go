@@ -68,6 +68,8 @@ type plan struct {
 
 	deadLetter string // of the first route that has one, for a message that fails before it has copies
 
+	former *routetable.Snapshot // nil unless the plan is of an earlier table: see formerPlan
+
 	problem planProblem
 	deps    planDeps
 }

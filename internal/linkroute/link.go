@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // link is a link of the client that is passed. It is an engine.Relay.
@@ -54,6 +55,12 @@ func (v *view) claims(home string, a *wire.Attach) bool {
 // Claims reports whether a link is passed that a client asks for at a listener with that home, which may be
 // empty. It needs no lock.
 func (r *Router) Claims(home string, a *wire.Attach) bool { return r.view().claims(home, a) }
+
+// ClaimsSender reports whether a table passes a sender's link to an address. It needs no lock.
+func (*Router) ClaimsSender(table *routetable.Snapshot, home, address string) bool {
+	way, _ := (&view{Snapshot: table}).wayOf(&subject{address: address, isSender: true}, home != "")
+	return way != byMessageRoutes
+}
 
 // Pass takes a link that the client has asked for with a. If the node has answered that already, it has served
 // the link until now, and has no delivery to the client on it.

@@ -45,6 +45,9 @@ func (c *Client) DelegatesLogin() bool {
 	return c.login.isBrokers
 }
 
+// LoginName returns the name with which a broker has let the client in, or "".
+func (c *Client) LoginName() string { return clip(c.login.user) }
+
 // maxSameLogins bounds the logins with the same credentials that wait for a verdict. Those beyond it get theirs
 // with the answer to their open. A loop of homes would otherwise dial without end, since only an open can show it.
 const maxSameLogins = 16

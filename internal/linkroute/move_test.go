@@ -265,3 +265,38 @@ func TestLinksMoveBetweenMessageRoutesAndLinkRoutes(t *testing.T) {
 		carry(out, in, "by the node again")
 	})
 }
+
+// The routes that it came for are gone when its last frame arrives.
+func TestAMessageThatBeganBeforeTheEditTakesTheOldMessageRoute(t *testing.T) {
+	for name, edit := range map[string]func(w *world){
+		"to a link route": func(w *world) { w.set("audit", w.old.url, asLink) },
+		"to the home":     func(w *world) { must(w.table.DeletePattern("audit")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				w.add("MAIN", w.old.url, asLink)
+				w.add("audit", w.new.url+"/audit")
+				client, _ := w.logIn(w.home, "alice", "x")
+				old, _ := w.old.judge(wire.SASLOK)
+				client.loggedIn()
+				old.answerOpen(&wire.Open{ContainerID: "b", ChannelMax: 9})
+				near := client.begin().attach(0, sender("s", "audit")).attached()
+				expect[*wire.Flow](client)
+				payload := message("", "begun")
+				id := near.transfer(wire.Transfer{More: true}, payload[:5])
+				pass(0)
+				edit(w)
+				w.add("unrelated", routetable.NullAddress)
+				near.goOn(wire.Transfer{}, payload[5:])
+
+				hop := w.new.accept().accept(0)
+				hop.grant(1)
+				hop.settle(hop.hear("begun").DeliveryID, accepted)
+				w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+				far := old.accept(0)
+				far.grant(1)
+				carry(near, far, "passed")
+			}, clientLoginAtOld)
+		})
+	}
+}

@@ -45,7 +45,7 @@ func StateOf(el *engine.Link) LinkState {
 // EngineLinks calls f for each passed link of the client, also those that are not answered yet.
 func (c *Client) EngineLinks(f func(*engine.Link)) {
 	for l := range c.allLinks() {
-		if !l.engine.Gone() {
+		if !l.engine.Gone() && l.toClient == nil {
 			f(l.engine)
 		}
 	}
