@@ -70,9 +70,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 	if c.followSoon(); c.isStale {
 		return nil
 	}
-	if x.view != c.view {
-		l.forgetTargets()
-	}
+	l.forgetTargets()
 	t, ok := x.targets[string(address)]
 	if !ok || t.far != nil && t.far.link == nil && time.Since(t.far.failedAt) > retryTarget || t.far != nil && t.far.isDetaching {
 		if x.targets == nil || len(x.targets) >= maxTargets {
@@ -101,6 +99,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 // for that, since the old message routes and the reasons for old refusals are gone.
 func (l *link) forgetTargets() {
 	switch x := &l.anonymous; {
+	case x.view == l.c.view:
 	case l.s.transactions == 0 && len(l.s.move.links) == 0:
 		x.view = l.c.view
 		clear(x.targets)
@@ -129,11 +128,13 @@ func (l *link) targetFor(address string) target {
 	}
 	for _, far := range l.ends {
 		if _, ok := far.within(ch.all); ok && l.isOther(far) && !far.isDetaching {
+			far.chosenBy = c.view
 			return target{far: far}
 		}
 	}
 	l.detachIdleEnds()
 	far := l.newFarEnd(c.order(ch))
+	far.chosenBy = c.view
 	far.connect()
 	c.hasCome(far.usedAt.Add(idleEnd))
 	return target{far: far}
@@ -148,16 +149,21 @@ func (l *link) detachIdleEnds() {
 	if !l.isAnonymous() {
 		return
 	}
+	l.forgetTargets()
 	isCrowded := len(l.ends) >= maxOtherEnds
 	for _, far := range slices.Clone(l.ends) {
 		if !l.isOther(far) || far.isDetaching {
 			continue
 		}
 		isBusy := far.open > 0 || !l.queue.isEmpty() && !isCrowded || l.s.transactions > 0 && !isCrowded
+		linger := idleEnd
+		if far.chosenBy != l.c.view { // The next message would choose it again if the table still led there.
+			linger = retryTarget
+		}
 		switch {
-		case isBusy:
+		case isBusy, l.anonymous.view != l.c.view && !isCrowded:
 			l.c.hasCome(time.Now().Add(retryTarget))
-		case isCrowded, far.usedAt.Before(l.move.changedAt), l.c.hasCome(far.usedAt.Add(idleEnd)):
+		case isCrowded, l.c.hasCome(far.usedAt.Add(linger)):
 			far.detach(true, nil)
 		}
 	}

@@ -34,6 +34,7 @@ type farEnd struct {
 	arriving *delivery // the broker has sent a part of it
 	open     int       // counts the deliveries that it has carried and that are not over
 	usedAt   time.Time // when it last had a tally
+	chosenBy *view     // the table that has last led a message of an anonymous sender to it
 
 	counter   Counter // of its route; nil for the router itself
 	hop       *hopState

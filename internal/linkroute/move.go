@@ -33,8 +33,7 @@ const (
 
 // linkMove is the state of a link's move.
 type linkMove struct {
-	view      *view     // the table that the link was last led by
-	changedAt time.Time // when it last saw a new one
+	view *view // the table that the link was last led by
 
 	isWanted    bool
 	to          string // the name of the broker
@@ -94,8 +93,7 @@ func (l *link) follow() {
 		return
 	}
 	if m.view != c.view && l.isAnonymous() && len(l.ends) > 1 { // Far ends that get no message from now on are detached.
-		m.changedAt = time.Now()
-		c.hasCome(m.changedAt.Add(retryTarget))
+		c.hasCome(time.Now().Add(retryTarget))
 	}
 	m.view = c.view
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)

@@ -143,6 +143,11 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 	if leads := p.link.leadsSoFar(p.address()); !leads.has(b.name, x.queue) && !(p.link.isAnonymous() && leads.isBlocked) {
 		w.fail(linksFollow, "message", p, "has reached %s/%s, and no table has led there", b.name, x.queue)
 	}
+	if late := (span{p.sent.from - time.Minute, w.now()}); !w.hasFaults() && !w.isMoving(p.link.session) {
+		if leads := p.link.leads(p.address(), late); !leads.has(b.name, x.queue) && !leads.isBlocked {
+			w.fail(linksFollow, "late", p, "has reached %s/%s, where no table has led for a minute", b.name, x.queue)
+		}
+	}
 	for _, other := range p.link.ends { // What a broker reads late from a connection that is closed may be older.
 		if other.c.b == b && other.lastSerial[x.queue] > p.serial && (other.c == end.c || !w.hasDelays()) {
 			w.fail(nothingMadeUp, "order", p, "has reached %v behind a later message", end)
@@ -394,7 +399,8 @@ func (w *linkWorld) checkTransaction(x *appTxn) {
 func (w *linkWorld) mayStay(t *task) bool {
 	return t.isTransacted && slices.ContainsFunc(t.links(), func(l *appLink) bool {
 		return l != t.coordinator && slices.ContainsFunc(l.leads(l.address, span{w.now(), w.now()}).places, func(p linkPlace) bool {
-			return !w.actors[p.broker].(*store).hasTransactions()
+			b, ok := w.actors[p.broker].(*store)
+			return !ok || !b.hasTransactions()
 		})
 	})
 }
@@ -404,6 +410,11 @@ func (w *linkWorld) isHeldBack(s *appSession) bool {
 	return slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
 		return l.session == s && l.isLive() && l != l.task.coordinator && (l.leads(l.address, span{w.now(), w.now()}).isBlocked || w.mayStay(l.task))
 	})
+}
+
+// isMoving reports whether a link of the session is held back, or is attached at two brokers.
+func (w *linkWorld) isMoving(s *appSession) bool {
+	return w.isHeldBack(s) || slices.ContainsFunc(w.appLinks, func(l *appLink) bool { return l.session == s && !l.isAnonymous() && len(l.liveEnds()) > 1 })
 }
 
 // checkPlaces checks that each link is where the table leads, and that brokers have nothing else.
