@@ -190,6 +190,9 @@ func (t *transaction) finish(state []byte) {
 	for _, s := range t.sessions {
 		s.transactions--
 		s.move.progress++
+		for l := range s.links { // A listener begins its next transaction before it sends again.
+			l.forgetTargets()
+		}
 	}
 	if t.at != nil {
 		delete(t.at.transactions, t)
