@@ -69,6 +69,8 @@ func (l *appLink) isStranded() bool {
 	return !l.isAnonymous() && l.leadsSoFar(l.address).byMessages && isRefused
 }
 
+func (t *task) isStranded() bool { return t.out != nil && t.out.isStranded() }
+
 func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }
 
 // leads returns where the tables have led an address of the link during a period.
@@ -351,7 +353,7 @@ func (w *linkWorld) checkHandout(h *handout) {
 		w.fail(nothingLost, "delivered", h.parcel, "has left %v pre-settled, and has not reached its consumer", h.end)
 	case h.given != nil && h.heard == nil && (h.givenIn == nil || l.isLive()):
 		w.fail(nothingLost, "settled", h.parcel, "is settled by its consumer, and %v has not heard of that", h.end)
-	case !h.isOver && l.isLive():
+	case !h.isOver && l.isLive() && !l.task.isStranded():
 		w.fail(noTrace, "unsettled", h.parcel, "is still unsettled at %v", h.end)
 	}
 }
@@ -484,6 +486,7 @@ func (w *linkWorld) checkProgress() {
 				if !leads.isBlocked && !(t.isTransacted && a.gateway.home == "") && !t.options.has("dynamic") {
 					w.fail(noTrace, "attach", nil, "%s is not attached", t.name)
 				}
+			case t.isStranded():
 			case len(t.backlog) > 0 && !leads.isUnrouted:
 				w.fail(noTrace, "credit", t.backlog[0], "was never sent, for lack of credit")
 			case t.in != nil && t.in.drainAt < w.now()-time.Second:

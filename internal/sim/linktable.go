@@ -31,7 +31,7 @@ type listedRoute struct{ pattern, host, name, mode, pick string }
 // for a node. Its message routes wait long for a broker, so that only a fault makes them give up.
 func (w *linkWorld) addGateway(s Step) {
 	options := slices.DeleteFunc(slices.Clone(s.options()), func(o string) bool { return strings.HasPrefix(o, "home") })
-	if n := w.newNode(slices.Concat(Step{"node", s[1], "timeout=30s", "routeWait=2s"}, options)); n != nil {
+	if n := w.newNode(slices.Concat(Step{"node", s[1], "timeout=30s", "routeWait=100ms"}, options)); n != nil {
 		n.home = s.text("home")
 		n.startFirst()
 		w.gateways = append(w.gateways, &gateway{node: n})
