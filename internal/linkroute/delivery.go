@@ -59,6 +59,7 @@ func (d *delivery) setEnd(far *farEnd) {
 	c := d.link.c
 	d.far = far
 	far.open++
+	far.presettles = far.presettles || d.in == nil || d.in.Settled
 	tally := c.tallyOf(far)
 	tally.Matched++
 	tally.Copied++

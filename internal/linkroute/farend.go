@@ -26,6 +26,7 @@ type farEnd struct {
 
 	isAttached  bool        // the broker has accepted it
 	checksTo    bool        // see link.mayNameAddress
+	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
 	isDetaching bool        // our detach is out
 	failure     *wire.Error // why it is gone
 	failedAt    time.Time
@@ -140,6 +141,7 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 		return
 	}
 	far.isAttached, far.broker.hasServed = true, true
+	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
 	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.

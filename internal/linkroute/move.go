@@ -218,7 +218,7 @@ func (l *link) unsettled() (n int) {
 func (s *session) advanceMove() bool {
 	m := &s.move
 	for _, l := range slices.Clone(m.retiring) {
-		if s.c.hasCome(l.move.retireBy) {
+		if !l.retiring.presettles && s.c.hasCome(l.move.retireBy) { // A broker takes back only what is unsettled.
 			l.retiring.abandon()
 			l.endRetiring()
 			l.pump()
