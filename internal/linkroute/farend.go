@@ -15,7 +15,8 @@ import (
 // farEnd is a link at a broker that stands for a link of the client. It is an engine.Relay.
 type farEnd struct {
 	deliveryEvents
-	link *link // nil once the link has no use for it
+	link   *link // nil once the link has no use for it
+	former *link // whose pre-settled messages the broker may still hold; see link.left
 	placement
 	candidates []destination // are tried in order while their brokers are unreachable
 	tried      int
@@ -201,6 +202,10 @@ func (far *farEnd) leaveBroker() {
 // finish ends the far end, and tells its link.
 func (far *farEnd) finish(why *wire.Error) {
 	far.leaveBroker()
+	if l := far.former; l != nil {
+		l.left, far.former = slices.DeleteFunc(l.left, func(x *farEnd) bool { return x == far }), nil
+		defer l.pump()
+	}
 	if l := far.link; l != nil {
 		wasVital := far.isVital()
 		far.failure, far.failedAt = why, time.Now()
@@ -225,6 +230,7 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 	if far.isDetaching {
 		return
 	}
+	far.noteLeaving()
 	if far.isDetaching = true; far.engine != nil && !far.engine.Gone() {
 		far.engine.SendDetach(closed, e)
 	} else if far.engine == nil || far.broker == nil {
@@ -235,7 +241,22 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 // abandon detaches a far end without telling its link of the answer.
 func (far *farEnd) abandon() {
 	if far.link != nil {
+		far.noteLeaving()
 		far.disown()
 		far.detach(true, nil)
 	}
+}
+
+// noteLeaving remembers a far end that is about to be detached, if a sender's later messages could overtake its own.
+func (far *farEnd) noteLeaving() {
+	if l := far.link; l != nil && l.isSender && far.presettles && far.broker != nil && far.former == nil {
+		l.left, far.former = append(l.left, far), l
+	}
+}
+
+// mayOvertake reports whether a message on a far end could pass one that an earlier far end has carried.
+func (l *link) mayOvertake(far *farEnd) bool {
+	return slices.ContainsFunc(l.left, func(x *farEnd) bool {
+		return x.broker == far.broker && (x.address == far.address || x.address == "" || far.address == "")
+	})
 }

@@ -29,6 +29,7 @@ type link struct {
 	next     *farEnd   // where it is about to be, or nil
 	retiring *farEnd   // where a receiver was, until that broker has answered the detach
 	ends     []*farEnd // all that are not gone, also those of an anonymous sender
+	left     []*farEnd // those with pre-settled messages of a sender, until their detach is answered
 
 	queue      queue
 	arriving   *delivery  // the client has sent a part of it

@@ -114,7 +114,7 @@ func (l *link) chooseEnd(p *part) *farEnd {
 			return nil
 		}
 	}
-	if far == nil || !far.isAttached || far.engine.Credit() == 0 {
+	if far == nil || !far.isAttached || far.engine.Credit() == 0 || len(l.left) > 0 && l.mayOvertake(far) {
 		return nil
 	}
 	if far.checksTo && !l.mayNameAddress(p, far) {
