@@ -124,7 +124,7 @@ func explainCommand(r *run) *cobra.Command {
 			if err := r.print(x, func(p *printer) { drawExplanation(p, x, q) }); err != nil {
 				return err
 			}
-			if !x.routed() {
+			if !x.routed() && !x.goesHome() {
 				return silentNo
 			}
 			return nil
@@ -138,6 +138,11 @@ func explainCommand(r *run) *cobra.Command {
 // routed says whether a message to the address would find a row that counts.
 func (x explanation) routed() bool {
 	return slices.ContainsFunc(x.Matches, func(m explainMatch) bool { return m.Used && !m.Optional && m.Problem == nil && m.Nowhere == "" })
+}
+
+// goesHome reports whether some listener has a home that takes what no route claims.
+func (x explanation) goesHome() bool {
+	return x.Links != nil && slices.ContainsFunc(x.Links.Homes, func(h routetable.Home) bool { return len(h.Hops) > 0 })
 }
 
 func drawExplanation(p *printer, x explanation, q question) {

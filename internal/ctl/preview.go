@@ -65,7 +65,7 @@ func (x *preview) draw(p *printer, changed int) {
 		p.line(plural(x.MovingLinks, "link") + " would move")
 	}
 	if x.SeenBy != "" {
-		p.line("recently seen addresses cover only the member " + cell(x.SeenBy) + ", and not the rest of the cluster")
+		p.line("recently seen addresses and moving links cover only the member " + cell(x.SeenBy) + ", and not the rest of the cluster")
 	}
 	switch {
 	case x.Seen == 0:
