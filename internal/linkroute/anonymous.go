@@ -3,7 +3,6 @@ package linkroute
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -25,13 +24,30 @@ const (
 type anonymousRoutes struct {
 	view    *view // by which all targets were found
 	pruned  *view // by which those were found that lead to no broker
-	targets map[string]target
+	targets map[string]*target
+
+	// These describe the latest message that went to its former broker: see fallBack.
+	problem, wanted string
+	problemAt       time.Time
 }
 
-// target is the way of one address. The zero value is the link's own far end.
+// target is what an anonymous sender knows of one address.
 type target struct {
+	lead
+	foundAt time.Time // zero if the table has to be asked again
+	served  *farEnd   // took its latest message
+}
+
+// lead is where the table leads an address. The zero value is the link's own far end.
+type lead struct {
 	far     *farEnd
 	refusal *wire.Error
+}
+
+// isOutdated reports whether the table has to be asked for the address again.
+func (t *target) isOutdated() bool {
+	far := t.far
+	return t.foundAt.IsZero() || far != nil && (far.isDetaching || far.link == nil && time.Since(far.failedAt) > retryTarget)
 }
 
 // addressIn returns the address of a message that begins with head. ok is false if more of it is needed.
@@ -71,28 +87,70 @@ func (l *link) endForMessage(p *part) *farEnd {
 		return nil
 	}
 	l.forgetTargets()
-	t, ok := x.targets[string(address)]
-	if !ok || t.far != nil && t.far.link == nil && time.Since(t.far.failedAt) > retryTarget || t.far != nil && t.far.isDetaching {
+	t := x.targets[string(address)]
+	if t == nil {
 		if x.targets == nil || len(x.targets) >= maxTargets {
-			x.targets = map[string]target{}
+			x.targets = map[string]*target{}
 		}
-		t = l.targetFor(string(address))
+		t = &target{}
 		x.targets[string(address)] = t
+	}
+	if t.isOutdated() {
+		t.lead, t.foundAt = l.leadOf(string(address)), time.Now()
 	}
 	if c.r.Traces.Any() {
 		p.d.to = string(address)
 	}
-	switch {
-	case t.refusal != nil:
-		p.d.reject(t.refusal)
-	case t.far == nil:
-		return l.far
-	case t.far.link == nil:
-		p.d.reject(t.far.failure)
-	default:
-		return t.far
+	far, refusal := cmp.Or(t.far, l.far), t.refusal
+	if far.link == nil {
+		refusal = far.failure
 	}
-	return nil
+	if t.served != far || refusal != nil {
+		if former := l.fallBack(t, string(address), far, refusal); former != nil {
+			return former
+		}
+	}
+	if refusal != nil {
+		p.d.reject(refusal)
+		return nil
+	}
+	if far.isAttached {
+		t.served = far
+	}
+	return far
+}
+
+// fallBack returns the far end at the broker that an address has led to so far, if that is to take its next message.
+// It is, as for a link that moves, while the new broker refuses or is slow to answer, and until the transaction
+// that has begun meanwhile is over.
+func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
+	c, x, former := l.c, &l.anonymous, t.served
+	if former == nil || former.isSelf() || former.place == wanted.place && t.refusal == nil {
+		return nil
+	}
+	switch {
+	case refusal != nil:
+		x.problem = describe(refusal)
+	case !wanted.isAttached && c.hasCome(t.foundAt.Add(patienceInTransaction)):
+		x.problem = "waiting for the new broker to attach the link"
+	case !wanted.isAttached, l.s.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
+		return nil
+	}
+	if c.checkRights(&former.destination, &subject{address: address, isSender: true}) != nil || former.link == nil && !former.isAttached {
+		return nil
+	}
+	if former.link == nil || former.isDetaching {
+		former = l.newFarEnd([]destination{former.destination})
+		former.connect()
+		c.hasCome(former.usedAt.Add(idleEnd))
+	}
+	if t.served, former.chosenBy, x.problemAt, x.wanted = former, c.view, time.Now(), ""; t.refusal == nil {
+		x.wanted = wanted.destination.broker.Name
+	}
+	if former.link == nil {
+		return nil
+	}
+	return former
 }
 
 // forgetTargets follows a new table. The ways to brokers change with the link's session. The others cannot wait
@@ -102,26 +160,34 @@ func (l *link) forgetTargets() {
 	case x.view == l.c.view:
 	case l.s.transactions == 0 && len(l.s.move.links) == 0:
 		x.view = l.c.view
-		clear(x.targets)
+		x.outdate(func(*target) bool { return true })
 	case x.pruned != l.c.view:
 		x.pruned = l.c.view
-		maps.DeleteFunc(x.targets, func(_ string, t target) bool { return t.refusal != nil || cmp.Or(t.far, l.far).isSelf() })
+		x.outdate(func(t *target) bool { return t.refusal != nil || cmp.Or(t.far, l.far).isSelf() })
 	}
 }
 
-func (l *link) targetFor(address string) target {
+func (x *anonymousRoutes) outdate(which func(*target) bool) {
+	for _, t := range x.targets {
+		if which(t) {
+			t.foundAt = time.Time{}
+		}
+	}
+}
+
+func (l *link) leadOf(address string) lead {
 	c, s := l.c, subject{address: address, isSender: true}
 	_, isTemporary := c.temporary[address]
 	way, _ := c.view.wayOf(&s, c.home.name != "")
 	if !isTemporary && (way == toHome || way == byMessageRoutes && l.far.isSelf()) {
 		if address == "" && c.needsEntry(&l.far.destination) {
-			return target{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
+			return lead{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
 		}
-		return target{refusal: c.checkRights(&l.far.destination, &s)}
+		return lead{refusal: c.checkRights(&l.far.destination, &s)}
 	}
 	ch, err := c.choiceFor(c.view, &c.home, &s)
 	if err != nil {
-		return target{refusal: err}
+		return lead{refusal: err}
 	}
 	if ch.all[0].isSelf() {
 		ch.all[0].address = "" // One anonymous link serves all addresses.
@@ -129,7 +195,7 @@ func (l *link) targetFor(address string) target {
 	for _, far := range l.ends {
 		if _, ok := far.within(ch.all); ok && l.isOther(far) && !far.isDetaching {
 			far.chosenBy = c.view
-			return target{far: far}
+			return lead{far: far}
 		}
 	}
 	l.detachIdleEnds()
@@ -137,7 +203,7 @@ func (l *link) targetFor(address string) target {
 	far.chosenBy = c.view
 	far.connect()
 	c.hasCome(far.usedAt.Add(idleEnd))
-	return target{far: far}
+	return lead{far: far}
 }
 
 // isOther reports whether a far end was attached for some messages of an anonymous sender.
@@ -146,9 +212,6 @@ func (l *link) isOther(far *farEnd) bool { return far != l.far && far != l.next 
 // detachIdleEnds detaches the far ends that an anonymous sender has not used lately, or that the table no
 // longer leads to.
 func (l *link) detachIdleEnds() {
-	if !l.isAnonymous() {
-		return
-	}
 	l.forgetTargets()
 	isCrowded := len(l.ends) >= maxOtherEnds
 	for _, far := range slices.Clone(l.ends) {

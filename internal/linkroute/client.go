@@ -180,7 +180,10 @@ func (c *Client) wake() {
 	c.conn.Do(func() {
 		c.wakeAt = time.Time{}
 		for l := range c.allLinks() {
-			l.detachIdleEnds()
+			if l.isAnonymous() {
+				l.pump() // A message may have waited long enough for its new broker.
+				l.detachIdleEnds()
+			}
 		}
 	})
 }

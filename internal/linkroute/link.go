@@ -136,20 +136,22 @@ func (l *link) belongsToBroker() bool {
 	if _, isTemporary := l.c.temporary[l.address]; isTemporary || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management") {
 		return true
 	}
-	source, target := cmp.Or(l.asked.Source, &wire.Source{}), cmp.Or(l.asked.Target, &wire.Target{})
-	capabilities := source.Capabilities
+	capabilities := cmp.Or(l.asked.Source, &wire.Source{}).Capabilities
 	if l.isSender {
-		capabilities = target.Capabilities
+		capabilities = cmp.Or(l.asked.Target, &wire.Target{}).Capabilities
 	}
-	switch {
-	case slices.Contains(capabilities, "temporary-queue"), slices.Contains(capabilities, "temporary-topic"):
-		return true
-	case l.isSender, slices.Contains(capabilities, "queue"):
+	return slices.Contains(capabilities, "temporary-queue") || slices.Contains(capabilities, "temporary-topic") || l.isDurable()
+}
+
+// isDurable reports whether the link is a subscription that outlasts it. One without a source resumes or ends such.
+func (l *link) isDurable() bool {
+	const unsettledState = 2 // AMQP 1.0 part 3, 3.5.5
+	source := cmp.Or(l.asked.Source, &wire.Source{})
+	if l.isSender || l.isDynamic || slices.Contains(source.Capabilities, "queue") {
 		return false
 	}
-	const unsettledState = 2 // AMQP 1.0 part 3, 3.5.5
 	return l.address == "" || source.ExpiryPolicy == wire.ExpireNever || source.Durable == unsettledState ||
-		source.Durable != 0 && slices.Contains(capabilities, "topic")
+		source.Durable != 0 && slices.Contains(source.Capabilities, "topic")
 }
 
 // HandleAttach is not called: the client has attached first.

@@ -312,7 +312,7 @@ func (l *link) switchOver() {
 	old := l.far
 	l.far, l.next = l.next, nil
 	l.cancelMove()
-	clear(l.anonymous.targets)
+	l.anonymous.outdate(func(*target) bool { return true })
 	l.c.r.Log.Info("link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
 	if l.owedFlow, l.move.coordinator = nil, nil; l.isSender {
 		old.abandon()
@@ -346,7 +346,7 @@ func (l *link) waitsFor() string {
 	case s.transactions > 0:
 		return "waiting for the end of a transaction"
 	case l.unsettled() > 0:
-		return fmt.Sprintf("waiting for %d unsettled deliveries", l.unsettled())
+		return fmt.Sprintf("waiting for unsettled deliveries: %d", l.unsettled())
 	}
 	return "waiting for the other links of its session to settle their deliveries"
 }

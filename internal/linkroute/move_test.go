@@ -29,7 +29,7 @@ func TestASenderMovesWhenItsDeliveriesAreSettled(t *testing.T) {
 		next := fresh.accept(0)
 		next.grant(3)
 		l := w.link("s")
-		w.equal("the link", []string{l.State, l.Hop, l.MovingTo, l.Reason}, []string{"moving", w.old.url, w.new.url, "waiting for 1 unsettled deliveries"})
+		w.equal("the link", []string{l.State, l.Hop, l.MovingTo, l.Reason}, []string{"moving", w.old.url, w.new.url, "waiting for unsettled deliveries: 1"})
 		near.say("held")
 		old.isQuiet()
 		fresh.isQuiet()
@@ -206,6 +206,40 @@ func TestLinksThatBelongToTheirBrokerStay(t *testing.T) {
 		pass(time.Minute)
 		w.new.isNotDialled()
 		old.isQuiet()
+		w.contains("the reason", w.link("durable").Reason, "belongs to this broker")
+	})
+}
+
+func TestAnAnonymousSendersAddressStaysWhileTheNewBrokerRefuses(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, sender("s", ""))
+		passCredit(far, near, 100)
+		send := func(text string) uint32 { return near.transfer(wire.Transfer{}, message("orders", text)) }
+		send("before")
+		far.hear("before")
+
+		w.add("orders", w.new.url, asSenders)
+		send("the new broker is silent")
+		fresh := w.new.accept()
+		old.isQuiet()
+		far.hear("the new broker is silent")
+		fresh.refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: "no such queue"})
+		expect[*wire.Detach](fresh)
+		send("it has refused")
+		far.hear("it has refused")
+		l := w.link("s")
+		w.equal("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
+		w.contains("the reason", l.Reason, "no such queue")
+
+		fresh.closed()
+		pass(time.Minute)
+		send("it has the queue now")
+		next := w.new.accept().accept(0)
+		next.grant(1)
+		next.hear("it has the queue now")
+		old.isQuiet()
+		w.equal("the state", w.link("s").State, "attached")
 	})
 }
 

@@ -57,7 +57,10 @@ func (p *preview) addClient(c *Client, v *view) {
 			from, planned := &l.far.destination, l.destinationIn(c.view, &c.home)
 			to := l.destinationIn(v, &home)
 			if to.problem != nil && planned.problem == nil {
-				p.warn("links of %q would stay at %s: %s", clip(l.address), from.broker.Name, to.problem.Description)
+				p.warn("%s would stay at %s: %s", l.describeKind(), from.broker.Name, to.problem.Description)
+			}
+			if l.isDurable() && l.isLeftBehind(v, &home) && !l.isLeftBehind(c.view, &c.home) {
+				p.warn("durable subscriptions to %q would stay at %s, and get nothing from publishers that move: close their connections once they are empty", clip(l.address), from.broker.Name)
 			}
 			if l.needsTransactions() && (l.isTransacted || !l.isDynamic && !l.isManagement()) {
 				transacted[to.key] = to.broker.Name
@@ -100,6 +103,23 @@ func (l *link) destinationIn(v *view, h *home) prospect {
 	return prospect{destination: &ch.all[0]}
 }
 
+// isLeftBehind reports whether the link belongs to its broker, although a table leads its address elsewhere.
+func (l *link) isLeftBehind(v *view, h *home) bool {
+	if !l.belongsToBroker() {
+		return false
+	}
+	ch, err := l.c.choiceFor(v, h, &l.subject)
+	_, stays := l.far.within(ch.all)
+	return err == nil && !stays
+}
+
+func (l *link) describeKind() string {
+	if l.isAnonymous() {
+		return "anonymous senders"
+	}
+	return fmt.Sprintf("links of %q", clip(l.address))
+}
+
 // isDivertedBy reports whether a table would send some of an anonymous sender's recent addresses elsewhere.
 func (l *link) isDivertedBy(v *view) bool {
 	c := l.c
@@ -126,7 +146,7 @@ func (p *preview) warnOfBroker(l *link, to *destination, needsToken, hasTemporar
 	switch {
 	case !l.needsTransactions():
 	case to.isSelf():
-		p.warn("transactions on %q would be rolled back: a message route has none", clip(l.address))
+		p.warn("transactions on %s would be rolled back: a message route has none", l.describeKind())
 	case !l.c.r.hasTransactions(to.broker.Name):
 		p.warn("transactions would reach %s, which is not known to have any: if it has none, transacted sessions stay at %s", to.broker.Name, from)
 	}
