@@ -25,6 +25,7 @@ import (
 type node struct {
 	t         *testing.T
 	table     *routetable.Table
+	core      *admin.Core
 	events    *events.Router
 	forwarder *forwarder.Node
 	session   *amqp.Session
@@ -49,7 +50,7 @@ func startNodeOf(t *testing.T, o forwarder.Options, eo events.Options) *node {
 	eo.ID, eo.Log = f.ID(), slog.New(slog.NewTextHandler(&n.log, nil))
 	n.events = events.New(core, eo)
 	n.events.Attach(f)
-	n.forwarder = f
+	n.core, n.forwarder = core, f
 	address, err := f.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)

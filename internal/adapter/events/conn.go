@@ -504,6 +504,7 @@ func (c *conn) handleEvent() {
 		return
 	}
 	c.received.Add(1)
+	e.sender = c
 	large := e.bodySize() > memory.Light
 	if large {
 		c.r.large.Lock()

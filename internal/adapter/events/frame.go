@@ -140,6 +140,7 @@ type event struct {
 	answer   []byte // the member response; nil is none
 	context  []byte // nil is none
 	payload  []byte // the AMQP message that it came as; nil is none
+	sender   *conn  // the component that sent it; nil is none
 }
 
 // event reads the event that a frame holds.

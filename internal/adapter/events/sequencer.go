@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,6 +63,9 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	}
 	for _, c := range to {
 		c.push(b, shared, at, d)
+	}
+	if !p.viaNode && r.core.Traces().Any() {
+		r.trace(k, p, cmp.Or(from, e.sender), at, sent)
 	}
 	if !p.routed && !sent {
 		r.dropped(k, at)

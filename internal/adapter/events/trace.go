@@ -1,0 +1,57 @@
+package events
+
+import (
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// maxTraced bounds the routes, and the copies, that one record lists.
+const maxTraced = 1000
+
+// trace gives the traces that select an event its record. It is for events that the node does not
+// route, since the node traces those itself. A copy is accepted once it is in the component's send
+// queue. The caller holds r.mu, and has queued the event.
+func (r *Router) trace(k *kind, p *plan, sender *conn, at int64, linked bool) {
+	traces := r.core.Traces().Select(k.address)
+	if traces == nil {
+		return
+	}
+	m := &admin.TracedMessage{
+		Time: time.Unix(0, at).UTC(), Sender: "events", Address: strings.ToValidUTF8(k.address, "?"),
+		Routes: []admin.TracedRoute{}, Copies: []admin.TracedCopy{}, Outcome: "accepted",
+	}
+	if sender != nil {
+		m.Sender, m.User, m.Remote = sender.origin, sender.account.Name, sender.remote
+	}
+	for _, route := range p.routes[:min(len(p.routes), maxTraced)] {
+		m.Routes = append(m.Routes, admin.TracedRoute{Pattern: route.Pattern, Address: routetable.MaskUserinfo(route.Address)})
+	}
+	m.Omitted = len(p.routes) - len(m.Routes)
+	add := func(c *conn) {
+		if len(m.Copies) == maxTraced {
+			m.Omitted++
+			return
+		}
+		traced := admin.TracedCopy{Hop: c.address, Outcome: "accepted"}
+		c.mu.Lock()
+		if c.over {
+			traced.Outcome, traced.Error = "released", "its connection is closing"
+		}
+		c.mu.Unlock()
+		m.Copies = append(m.Copies, traced)
+	}
+	for _, c := range p.to {
+		add(c)
+	}
+	for _, c := range p.links {
+		if linked && c != sender {
+			add(c)
+		}
+	}
+	for _, t := range traces {
+		t.Add(m)
+	}
+}

@@ -1,0 +1,47 @@
+package events_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func TestEventsBetweenComponentsAreTraced(t *testing.T) {
+	n := startNode(t)
+	trace, err := n.core.Traces().Start(admin.Caller{Role: admin.RoleOperator}, "event:req/T")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer trace.Close()
+	n.component(`{"op":"hello","name":"Mail"}`, `{"op":"subscribe","type":"T","direction":"request"}`)
+	shop := n.component(`{"op":"hello","name":"Shop"}`,
+		`{"op":"event","ref":1,"id":"1","type":"Other"}`, `{"op":"event","ref":2,"id":"2","type":"T"}`)
+
+	records := trace.Take().Messages
+	if len(records) != 1 {
+		t.Fatalf("got %d records, want 1", len(records))
+	}
+	m := records[0]
+	if m.Sender != "event:Shop" || m.Address != "event:req/T" || m.Outcome != "accepted" ||
+		!slices.Contains(m.Routes, admin.TracedRoute{Pattern: "event:req/T", Address: "event-conn:Mail"}) ||
+		!slices.Equal(m.Copies, []admin.TracedCopy{{Hop: "event-conn:Mail", Outcome: "accepted"}}) {
+		t.Errorf("got %+v", m)
+	}
+
+	// The node traces an event that also has an AMQP receiver, and there is no second record.
+	receiver := n.receiver("event:req/T")
+	say(shop, `{"op":"event","ref":3,"id":"3","type":"T"}`)
+	n.read(shop)
+	n.receive(receiver)
+	for records = trace.Take().Messages; len(records) == 0; records = trace.Take().Messages {
+		select {
+		case <-trace.Ready():
+		case <-n.grace.Done():
+			t.Fatal("the event was not traced")
+		}
+	}
+	if len(records) != 1 || len(records[0].Copies) < 2 {
+		t.Errorf("got %d records, the first %+v", len(records), records[0])
+	}
+}
