@@ -54,7 +54,7 @@ test: parts ## the whole suite
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
-interop: parts broker ## foreign clients and bad peers, with more messages and the slow cases; the forwarder and the table with full counts
+interop: parts broker edri-tools ## foreign clients and bad peers, with more messages and the slow cases; the forwarder and the table with full counts
 	@$(SUMMED) -timeout 75m -p 1 -tags heavy ./interop ./forwarder ./routetable ./internal/cluster
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
@@ -117,7 +117,7 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 		done; \
 	done
 
-lint: lint-console lint-clients ## gofmt, go vet (the programs also for Windows and macOS), staticcheck, lint-console and lint-clients
+lint: lint-console lint-clients lint-edri ## gofmt, go vet (the programs also for Windows and macOS), staticcheck, lint-console, lint-clients and lint-edri
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 	go vet -tags heavy,soak,mutants ./...
@@ -214,3 +214,4 @@ java:
 		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends default-jdk-headless maven; }
 
 include packaging/packages.mk
+include fingerpost-edri/tools.mk

@@ -1,0 +1,177 @@
+"""The connection to Fingerpost, and what outlasts it: the subscriptions and the backlog."""
+
+import asyncio
+import json
+import logging
+import random
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from contextlib import suppress
+
+from websockets.asyncio.client import ClientConnection, connect
+
+from .frames import Frame, dump
+from .settings import Settings
+from .values import MisfitError
+
+log = logging.getLogger(__package__)
+
+MAX_FRAME_BYTES = 4 << 20  # The router closes a connection that sends more.
+MAX_RETAINED_BYTES = 64 << 20
+MAX_IN_FLIGHT = 256  # Our own events come back, and must stay below the router's limits for a slow reader.
+RETRY_SECONDS = (0.1, 2.0)  # the first and the longest wait, far below the replay window
+
+
+class Recent[K: Hashable]:
+    """Texts by key, bounded in number and in bytes. The oldest is dropped first."""
+
+    def __init__(self, limit: int) -> None:
+        self.texts: OrderedDict[K, str] = OrderedDict()
+        self._limit = limit
+        self._bytes = 0
+
+    def add(self, key: K, text: str = "") -> int:
+        """Returns how many texts were dropped for this one."""
+        self.remove(key)
+        self.texts[key] = text
+        self._bytes += len(text)
+        before = len(self.texts)
+        while len(self.texts) > self._limit or self._bytes > MAX_RETAINED_BYTES:
+            self.remove(next(iter(self.texts)))
+        return before - len(self.texts)
+
+    def remove(self, key: K) -> str:
+        text = self.texts.pop(key, "")
+        self._bytes -= len(text)
+        return text
+
+
+class Session:
+    """One component at the router. All methods run on the event loop, and so does on_frame."""
+
+    def __init__(self, settings: Settings, on_frame: Callable[[Frame], None]) -> None:
+        self._settings = settings
+        self._on_frame = on_frame
+        self._standing: dict[str, None] = {}  # the frames that every connection begins with
+        self._control: list[str] = []  # frames for this connection, which go ahead of events
+        self._backlog = Recent[int](settings.backlog)  # unanswered events, by ref
+        self._refs = 0  # the next ref
+        self._dropped = 0
+        self._wake = asyncio.Event()
+        self._problem = ""  # the last one that was logged
+        self.connection = 0  # the number of the current or last connection
+
+    def declare(self, frame: Frame) -> None:
+        """Sends a frame on this connection and on every later one."""
+        if (text := dump(frame)) not in self._standing:
+            self._standing[text] = None
+            self.tell(frame)
+
+    def tell(self, frame: Frame) -> None:
+        """Sends a frame on this connection only."""
+        self._control.append(dump(frame))
+        self._wake.set()
+
+    def publish(self, frame: Frame) -> str:
+        """Adds an event to the backlog, and returns its text."""
+        text = dump({"ref": self._refs} | frame)
+        if len(text) > MAX_FRAME_BYTES:
+            raise MisfitError(f"it has {len(text)} bytes, and the router takes {MAX_FRAME_BYTES}")
+        dropped = self._backlog.add(self._refs, text)
+        if dropped and not self._dropped:
+            log.error("the backlog is full (%d events): dropping the oldest", len(self._backlog.texts))
+        self._dropped += dropped
+        self._refs += 1
+        self._wake.set()
+        return text
+
+    async def drain(self, seconds: float) -> None:
+        """Gives the router some time to answer the backlog, and logs what is left."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while self._backlog.texts:  # noqa: ASYNC110 (it runs once, at shutdown)
+                    await asyncio.sleep(0.02)
+        if lost := len(self._backlog.texts) + self._dropped:
+            log.error("shutting down with %d events that Fingerpost has not accepted", lost)
+
+    async def run(self) -> None:
+        """Connects, again and again, until it is cancelled."""
+        token = self._settings.token
+        headers = {"Authorization": f"Bearer {token}"} if token else {}
+        wait = RETRY_SECONDS[0]
+        while True:
+            try:
+                async with connect(
+                    self._settings.url,
+                    additional_headers=headers,
+                    max_size=2 * MAX_FRAME_BYTES,
+                    compression=None,
+                    close_timeout=1,
+                ) as socket:
+                    await self._greet(socket)
+                    wait = RETRY_SECONDS[0]
+                    await self._exchange(socket)
+            except Exception as error:
+                cause = error.exceptions[0] if isinstance(error, ExceptionGroup) else error
+                if (problem := str(cause) or repr(cause)) != self._problem:
+                    self._problem = problem
+                    log.warning("no connection to Fingerpost, retrying: %s", problem)
+            await asyncio.sleep(wait * random.uniform(0.5, 1))
+            wait = min(2 * wait, RETRY_SECONDS[1])
+
+    async def _greet(self, socket: ClientConnection) -> None:
+        name = self._settings.name
+        await socket.send(dump({"op": "hello", "name": name, "protocol": 1}))
+        answer = json.loads(await asyncio.wait_for(socket.recv(), 10))
+        if answer.get("op") != "welcome":
+            raise ConnectionError(f"the name {name!r} was refused: {answer.get('message')} (FINGERPOST_NAME)")
+        log.info("connected to Fingerpost as %s", name)
+        self.connection += 1
+        self._problem = ""
+        self._control = list(self._standing)
+
+    async def _exchange(self, socket: ClientConnection) -> None:
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(self._write(socket))
+                tasks.create_task(self._read(socket))
+        except asyncio.CancelledError:
+            await socket.close()  # With any other code, the router reports the component as lost.
+            raise
+
+    async def _write(self, socket: ClientConnection) -> None:
+        ref = 0
+        while True:
+            oldest = next(iter(self._backlog.texts), self._refs)
+            ref = max(ref, oldest)
+            if self._control:  # A subscription to a response must precede the request.
+                await socket.send(self._control.pop(0))
+            elif ref < min(self._refs, oldest + MAX_IN_FLIGHT):
+                if text := self._backlog.texts.get(ref):
+                    await socket.send(text)
+                ref += 1
+            else:
+                self._wake.clear()
+                await self._wake.wait()
+
+    async def _read(self, socket: ClientConnection) -> None:
+        while True:
+            try:
+                frame = json.loads(await socket.recv())
+            except (ValueError, RecursionError) as error:  # Python limits the digits of a number, too.
+                log.warning("skipped a frame that cannot be read: %s", error)
+                continue
+            if frame["op"] in ("accepted", "error"):
+                self._handle_answer(frame)
+            else:
+                self._on_frame(frame)
+
+    def _handle_answer(self, frame: Frame) -> None:
+        text = self._backlog.remove(frame.get("ref", ""))
+        if frame["op"] == "error":
+            what = f"an event {json.loads(text)['type']}" if text else frame.get("ref", "a frame")
+            log.error("Fingerpost refused %s: %s", what, frame.get("message"))
+        if self._dropped and not self._backlog.texts:
+            log.error("dropped %d events while the backlog was full", self._dropped)
+            self._dropped = 0
+        self._wake.set()
