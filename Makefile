@@ -36,7 +36,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: console-tools console-libs lint-console lint-clients java jms artemis
-.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -97,6 +97,10 @@ bench-router: ## AMQP: CPU, latency and memory; hops, chains, nats-server, predi
 bench-goals: ## the rows of bench-router that bench/README.md gives a limit, and many quiet connections
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -count 7 -workload connections,hops,when-100,selector-100,wildcard \
 		-only '^(quiet|dialled|chain|nats|predicates|wildcards|release|release-colossus)$$' $(BENCHFLAGS)
+
+pgo: ## write cmd/router/default.pgo, the CPU profile by which the compiler then optimises the router
+	@$(HARNESS) -pgo ../cmd/router/default.pgo -count 1 -duration 2s -workload settled,unsettled,fanout-settled,fanout,hops,wildcard \
+		-only '^(amqp|dialled|chain|wildcards|link-routes)$$' $(BENCHFLAGS) >/dev/null
 
 bench-links: broker ## link routes: the CPU of a passed message, and the throughput of Artemis and RabbitMQ beside a TCP relay
 	@$(HARNESS) -only 'link-routes|brokers' $(BENCHFLAGS)

@@ -92,6 +92,7 @@ func main() {
 	only := flag.String("only", "", "run the suites whose names match this `regexp`")
 	asJSON := flag.Bool("json", false, "print JSON instead of Markdown")
 	page := flag.String("update", "", "also rewrite the tables in this Markdown `file`")
+	pgo := flag.String("pgo", "", "profile this tree's router, in place of -router, and write the profile to this `file`")
 	flag.Parse()
 	if *quick {
 		s.rows, s.turn, s.connections, s.links = 10_000, 100*time.Millisecond, 1000, 10_000
@@ -115,6 +116,9 @@ func main() {
 	s.dir = must(os.MkdirTemp(*dir, "fingerpost-bench-"))
 	atExit(func() { os.RemoveAll(s.dir) })
 	s.router = sync.OnceValue(func() string { return findRouter(*router, s.dir) })
+	if *pgo != "" {
+		s.router = sync.OnceValue(func() string { return buildProfilingRouter(s) })
+	}
 	emit := func(name, text string) {
 		if !*asJSON {
 			fmt.Println(block(name, text))
@@ -134,6 +138,9 @@ func main() {
 		results[x.name] = x.run(s)
 		fmt.Fprintf(os.Stderr, "%s: %.0f s\n", x.name, time.Since(start).Seconds())
 		emit(x.name, markdown(results[x.name]))
+	}
+	if *pgo != "" {
+		check(os.WriteFile(*pgo, mergeProfiles(s.dir), 0o644))
 	}
 	if *asJSON {
 		fmt.Printf("%s\n", must(json.MarshalIndent(results, "", "  ")))
