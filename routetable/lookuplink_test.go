@@ -257,3 +257,18 @@ func TestOverlapsOfLinkRoutesCauseWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacementThatDropsTheModeGetsAWarning(t *testing.T) {
+	table := New()
+	for _, c := range []struct {
+		columns  []Column
+		warnings int
+	}{{nil, 1}, {[]Column{WithMode(ModeMessage)}, 0}, {[]Column{WithMode(ModeLink)}, 0}} {
+		if _, err := table.Replace("MAIN", "amqp://old", WithMode(ModeLink)); err != nil {
+			t.Fatal(err)
+		}
+		if change, err := table.Replace("MAIN", "amqp://new", c.columns...); err != nil || len(change.Warnings) != c.warnings {
+			t.Errorf("with %d columns: %v, %v", len(c.columns), change.Warnings, err)
+		}
+	}
+}

@@ -81,8 +81,17 @@ func (e *edit) replace(op *Op) error {
 	if err := e.joinGroup(r, named); err != nil {
 		return err
 	}
+	e.warnOfLostMode(first, r, named)
 	e.change(first, r)
 	return nil
+}
+
+// warnOfLostMode warns of a link route that becomes a message route only because its replacement names no mode.
+func (e *edit) warnOfLostMode(old, r *Route, named ColumnSet) {
+	if old.Mode != ModeMessage && named&ColMode == 0 {
+		what := fmt.Sprintf("it replaces a route with mode %s, and passes no links: name the mode to keep it", old.Mode)
+		e.warn = append(e.warn, Warning{Pattern: r.Pattern, Address: r.Address, What: what})
+	}
 }
 
 // withAddress returns a copy of c for r that has the address of o. Both have the same key.
@@ -148,6 +157,7 @@ func (e *edit) replaceAll(op *Op) error {
 			return nil
 		}
 	}
+	e.warnOfLostMode(old[0], routes[0], namedColumns(op))
 	for _, o := range old {
 		e.drop(o)
 	}
