@@ -233,7 +233,7 @@ func (g *linkGenerator) task() {
 		to := g.one(linkAddresses...)
 		s := g.add("listen", name(&g.tasks, "l"), app, g.one("from="+address, "from="+address, "from="+address, ""),
 			g.one("target="+to, "target="+to, g.when("anonymous", "to="+to, "target="+to), ""), appetite,
-			g.maybe("batch", "2", "5"), g.maybe("linger", "1s", "5s"), g.maybe("rollback", "2", "5"), g.maybe("lazy"), g.maybe("pipelined"))
+			g.maybe("batch", "2", "5"), g.maybe("linger", "1s", "5s"), g.maybe("rollback", "2", "5"), g.maybe("lazy"), g.maybe("pipelined"), g.one("", "answer-first"))
 		if s.has("target") || s.has("to") {
 			g.makers = append(g.makers, s[1])
 		}

@@ -392,7 +392,7 @@ type heldDelivery struct {
 	serial  int
 	at      time.Duration
 	isBegun bool
-	answer  *parcel // of a bridge
+	answer  *parcel // if that is sent before the message is settled
 }
 
 func (t *task) newLink(address string, a *wire.Attach) *appLink {

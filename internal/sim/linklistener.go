@@ -14,7 +14,8 @@ import (
 //
 // It discharges after "batch" messages, or when no further one has come for "linger". Every transaction whose
 // number "rollback" divides is rolled back. With "lazy" it declares only when it has work, and with "pipelined"
-// it does not wait for outcomes before it discharges.
+// it does not wait for outcomes before it discharges. With "answer-first" it settles a message only when its
+// answer has an outcome, as JMS does.
 func (w *linkWorld) addListener(s Step) {
 	w.addTask(s, &task{sessionName: s[1], from: s.text("from"), sends: s.has("target") || s.has("to"), isTransacted: true})
 }
@@ -86,7 +87,14 @@ func (t *task) step() bool {
 		return false
 	}
 	question := t.in.held[0]
-	if t.in.settleNext(accepted); t.sends && question.forebears < maxForebears {
+	needsAnswer := t.sends && question.forebears < maxForebears && question.answer == nil
+	if needsAnswer && t.options.has("answer-first") {
+		question.answer = t.answer(question.parcel)
+	}
+	if question.answer != nil && question.answer.awaitsOutcome() {
+		return false
+	}
+	if t.in.settleNext(accepted); needsAnswer && question.answer == nil {
 		t.answer(question.parcel)
 	}
 	return true
