@@ -191,7 +191,7 @@ func (c *conn) handOverClaimed() (isWaiting bool) {
 			l.Context.(*inboundLink).handOver()
 		}
 	})
-	return isWaiting
+	return isWaiting || c.c.Engine.OwesAnswers()
 }
 
 // mayUseLinkRoute reports whether a client's message that is not passed may take a link route. It would go with

@@ -10,3 +10,6 @@ func (c *Conn) Links(f func(*Link)) {
 		}
 	}
 }
+
+// OwesAnswers reports whether answers wait for the handler. Links does not list a link before its answer.
+func (c *Conn) OwesAnswers() bool { return len(c.owed.waiting) > 0 }
