@@ -107,15 +107,15 @@ func (s *session) advanceEnd() bool {
 	if s.backlog.bytes > 0 && !isLate {
 		return false
 	}
+	for l := range s.links {
+		l.forget()
+	}
 	isOver := true
 	for _, bs := range s.far {
 		if c.phase == open && bs.broker.conn.Engine.IsOpen() {
 			bs.engine.EndWith(s.endError)
 			isOver = isOver && bs.engine.IsOver()
 		}
-	}
-	for l := range s.links {
-		l.forget()
 	}
 	if isOver = isOver || isLate; isOver {
 		delete(c.sessions, s.engine)
