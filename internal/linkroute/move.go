@@ -242,6 +242,11 @@ func (s *session) advanceMove() bool {
 		s.setStopping(true)
 		s.advanceStop()
 	}
+	if len(m.links) == 0 {
+		for l := range s.links {
+			l.forgetTargets()
+		}
+	}
 	return len(m.links)+len(m.retiring) > 0
 }
 
