@@ -18,6 +18,9 @@ JMS         ?= $(CURDIR)/.tools/jms
 
 export PYTHON RABBITMQ ARTEMIS JMS
 
+# With its profile, the router's dependencies are compiled once more for it alone. Checks do without.
+docs test interop soak fuzz lint: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
+
 # go test, with the summary line "N passed, M failed" at the end. By default the race detector sleeps for a second at each exit.
 SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="atexit_sleep_ms=0 $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
 

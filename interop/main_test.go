@@ -51,7 +51,7 @@ func prepare(dir string) (err error) {
 	}
 	os.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 	os.Setenv("GORACE", "halt_on_error=1 exitcode=66 atexit_sleep_ms=0") // a race ends the program that has it
-	build := exec.Command("go", "build", "-race", "-ldflags=-w", "-o", dir+"/", "./cmd/router", "./cmd/routectl")
+	build := exec.Command("go", "build", "-race", "-pgo=off", "-ldflags=-w", "-o", dir+"/", "./cmd/router", "./cmd/routectl")
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the programs: %w\n%s", err, out)

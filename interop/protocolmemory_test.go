@@ -40,7 +40,7 @@ type boundedRouter struct {
 // buildWithoutRace builds a router without the race detector, which multiplies resident memory.
 func buildWithoutRace(t testing.TB) (program string) {
 	program = filepath.Join(t.TempDir(), "router")
-	if out, err := exec.Command("go", "build", "-o", program, "../cmd/router").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-pgo=off", "-o", program, "../cmd/router").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return program
