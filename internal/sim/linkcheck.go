@@ -306,10 +306,11 @@ func (w *linkWorld) mayBeRefused(p *parcel) bool {
 	return l.isAnonymous() && (l.leadsSoFar(p.to).isBlocked || w.mayBeUnreachable(during) || w.isHurt(l.visit))
 }
 
-// mayFailByRoute reports whether message routes may have had a reason not to deliver a message.
+// mayFailByRoute reports whether message routes may have had a reason not to deliver a message. They prefer
+// its own address to its link's target.
 func (w *linkWorld) mayFailByRoute(p *parcel) bool {
 	leads := p.link.leads(p.address(), p.sent)
-	return w.hasFaults() || leads.isUnrouted || leads.isBlocked ||
+	return w.hasFaults() || p.to != p.address() || leads.isUnrouted || leads.isBlocked ||
 		slices.ContainsFunc(p.landings, func(x *landing) bool { return !isAccepted(x.outcome) }) ||
 		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
 			return l == l.task.in && l.address == p.address() && l.leadsSoFar(l.address).byMessages
