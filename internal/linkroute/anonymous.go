@@ -75,12 +75,26 @@ func (l *link) addressOf(p *part) (to []byte, ok bool) {
 	return addressIn(head, isWhole)
 }
 
+// isAborted reports whether the sender has taken back the delivery that p begins.
+func (l *link) isAborted(p *part) bool {
+	for _, x := range l.queue.parts[l.queue.head:] {
+		if x.isLast() {
+			return x.transfer.Aborted
+		}
+	}
+	return p.transfer.Aborted
+}
+
 // endForMessage returns the far end for the message that p begins. It returns nil if the message has to wait,
 // or if it has rejected it.
 func (l *link) endForMessage(p *part) *farEnd {
 	c, x := l.c, &l.anonymous
 	address, ok := l.addressOf(p)
 	if !ok {
+		return nil
+	}
+	if len(address) == 0 && l.isAborted(p) { // It has not said where it was to go.
+		p.d.discard(nil)
 		return nil
 	}
 	if c.followSoon(); c.isStale {
