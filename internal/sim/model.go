@@ -204,6 +204,8 @@ func (f *flight) untaken(at position, name string, routes []*route) fate {
 	case at.isLetter, slices.ContainsFunc(routes, competes):
 	case slices.ContainsFunc(routes, subscribes), isTopic && (!f.pulled || slices.ContainsFunc(routes, isRequired)):
 		return fate{done: true, mayFail: true}
+	case strings.HasPrefix(at.aliases, "topic:") && slices.ContainsFunc(routes, isRequired): // These are the topic's routes.
+		return fate{done: true, mayFail: true}
 	}
 	if slices.ContainsFunc(routes, isRequired) {
 		return declined
