@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -34,6 +35,25 @@ func (w *world) addMember(s Step) {
 func (n *node) openState() {
 	n.stateDir = must(os.MkdirTemp("", "fingerpost-sim-"))
 	n.table = must(routetable.Open(n.stateDir, nil))
+}
+
+// saveValues returns a function that gives the state directory the values that it has now. A node that is
+// killed runs on until it has shut down, and what it writes meanwhile must not last.
+func (n *node) saveValues() (restore func()) {
+	pattern, saved := filepath.Join(n.stateDir, "value.*"), map[string][]byte{}
+	for _, file := range must(filepath.Glob(pattern)) {
+		if data, err := os.ReadFile(file); err == nil { // A temporary file may be gone.
+			saved[file] = data
+		}
+	}
+	return func() {
+		for _, file := range must(filepath.Glob(pattern)) {
+			must(n, os.Remove(file))
+		}
+		for file, data := range saved {
+			must(n, os.WriteFile(file, data, 0o600))
+		}
+	}
 }
 
 func (n *node) removeState() {

@@ -132,11 +132,14 @@ func (n *node) shutDown(grace time.Duration) <-chan struct{} {
 	return stopped
 }
 
-// kill is a crash: no further byte leaves the node.
+// kill is a crash: no further byte leaves the node, for the network or for its state directory.
 func (n *node) kill(s Step) {
 	n.powerOff()
 	n.host.Close()
 	n.w.net.cut(between{a: n.name}, 0)
+	if n.router != nil && n.stateDir != "" && n.beforeStart == nil { // A replacement gets a new directory.
+		n.beforeStart = n.saveValues()
+	}
 	n.stop(s)
 }
 
