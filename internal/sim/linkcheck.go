@@ -142,10 +142,12 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 	if tag := string(end.arriving.Tag); tag != p.id || end.of != p.link || isSettled != p.isSettled {
 		w.fail(nothingMadeUp, "transfer", p, "has reached %v with the tag %q, settled %t", end, tag, isSettled)
 	}
-	if leads := p.link.leadsSoFar(p.address()); !leads.has(b.name, x.queue) && !(p.link.isAnonymous() && leads.isBlocked) {
+	leads := p.link.leadsSoFar(p.address())
+	isAtHome := end.queue == "" && leads.goesHome // That is wherever the anonymous link still works.
+	if !leads.has(b.name, x.queue) && !isAtHome && !(p.link.isAnonymous() && leads.isBlocked) {
 		w.fail(linksFollow, "message", p, "has reached %s/%s, and no table has led there", b.name, x.queue)
 	}
-	if late := (span{p.sent.from - time.Minute, w.now()}); !w.hasFaults() && !w.isMoving(p.link.session) {
+	if late := (span{p.sent.from - time.Minute, w.now()}); !isAtHome && !w.hasFaults() && !w.isMoving(p.link.session) {
 		if leads := p.link.leads(p.address(), late); !leads.has(b.name, x.queue) && !leads.isBlocked {
 			w.fail(linksFollow, "late", p, "has reached %s/%s, where no table has led for a minute", b.name, x.queue)
 		}

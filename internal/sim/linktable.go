@@ -119,6 +119,7 @@ type lead struct {
 	isFirst    bool        // the first is preferred
 	byMessages bool        // the node serves the link itself
 	isUnrouted bool        // then no message route matches, or it is drained
+	goesHome   bool        // no route claims it
 	isBlocked  bool        // there is no home, or all brokers are drained
 }
 
@@ -144,7 +145,7 @@ func (x *listing) lead(home, address string, isSender bool) (l lead) {
 	case home == "":
 		return lead{byMessages: true, isUnrouted: true}
 	default:
-		routes = matching(home, "link")
+		routes, l.goesHome = matching(home, "link"), true
 	}
 	for _, r := range routes {
 		p := linkPlace{broker: r.host, queue: cmp.Or(strings.ReplaceAll(r.name, "$1", address), address)}
@@ -185,6 +186,7 @@ func (w *linkWorld) leadsDuring(g *gateway, address string, isSender bool, durin
 
 func (l *lead) merge(x lead) {
 	l.isFirst = l.isFirst && (x.isFirst || len(x.places) == 1)
+	l.goesHome = l.goesHome || x.goesHome
 	l.byMessages, l.isUnrouted, l.isBlocked = l.byMessages || x.byMessages, l.isUnrouted || x.isUnrouted, l.isBlocked || x.isBlocked
 }
 
