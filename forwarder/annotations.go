@@ -45,21 +45,35 @@ func (x *marks) take(key, value []byte) bool {
 	return true
 }
 
-// readMarks sets annotated if routers have annotated the message, and returns their marks.
-func (m *Message) readMarks() (x marks) {
+// readMarks sets annotated if routers have annotated the message. It returns the encoded value of viaKey, and
+// whether the message has a stamp.
+func (m *Message) readMarks() (via []byte, isStamped bool) {
 	var entries wire.Entries
 	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
+	hasOwn := false
 	for entry, key, value := entries.Next(); entry != nil; entry, key, value = entries.Next() {
-		x.take(key, value)
+		switch string(key) {
+		case viaKey:
+			if via == nil {
+				via = value
+			}
+		case stampKey:
+			isStamped = true
+		case passesKey:
+		default:
+			hasOwn = true
+		}
 	}
-	if m.annotated = x.via != nil || x.stamp != nil; m.annotated || !m.scan.DeliveryAnnotations.Present() {
-		return x
+	m.annotated = via != nil || isStamped
+	if hasOwn = hasOwn || entries.IsMalformed(); m.scan.DeliveryAnnotations.Present() {
+		entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
+		for entry, key, _ := entries.Next(); entry != nil; entry, key, _ = entries.Next() {
+			isRouters := string(key) == towardKey || string(key) == routeByKey || string(key) == needKey
+			m.annotated, hasOwn = m.annotated || isRouters, hasOwn || !isRouters
+		}
 	}
-	entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
-	for entry, key, _ := entries.Next(); entry != nil; entry, key, _ = entries.Next() {
-		m.annotated = m.annotated || string(key) == towardKey || string(key) == routeByKey || string(key) == needKey
-	}
-	return x
+	m.onlyAnnotated = m.annotated && !hasOwn && !entries.IsMalformed()
+	return via, isStamped
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -101,7 +115,7 @@ func (m *Message) appendPlainMessage(dst []byte) []byte {
 }
 
 // appendMarked appends the message annotations with one more pass, that of a node.
-func (d *delivery) appendMarked(dst []byte, node string) []byte {
+func (d *delivery) appendMarked(dst []byte, node *marker) []byte {
 	var before marks
 	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
 	dst, n := d.appendUnmarked(dst, &before)
@@ -119,7 +133,7 @@ func (d *delivery) appendMarked(dst []byte, node string) []byte {
 		dst, n = append(wire.AppendKey(dst, stampKey), before.stamp...), n+1
 	}
 	dst = d.appendPasses(wire.AppendKey(dst, passesKey), before.passes, node)
-	dst = wire.AppendListWithString(wire.AppendKey(dst, viaKey), before.via, node)
+	dst = wire.AppendListWithString(wire.AppendKey(dst, viaKey), before.via, node.id)
 	return wire.EndSection(dst, start, n+2)
 }
 
@@ -169,7 +183,10 @@ func appendTextEntry(dst []byte, n int, key, text string) ([]byte, int) {
 // appendPlain appends the annotations without those of routers, as receivers get them.
 func (m *Message) appendPlain(dst []byte) []byte {
 	s := &m.scan
-	if !m.annotated {
+	switch {
+	case m.onlyAnnotated:
+		return dst
+	case !m.annotated:
 		return append(dst, m.Payload[s.Header.End:s.Bare]...)
 	}
 	if dst = m.appendDeliveryAnnotations(dst, onward{}, "", true); s.MessageAnnotations.Present() {
@@ -179,7 +196,7 @@ func (m *Message) appendPlain(dst []byte) []byte {
 }
 
 // appendAnnotations appends the annotations as a dialled hop gets them from a node.
-func (d *delivery) appendAnnotations(dst []byte, node string, o onward) []byte {
+func (d *delivery) appendAnnotations(dst []byte, node *marker, o onward) []byte {
 	var toward string
 	if p := d.plan; p.hops.replyLink {
 		address := p.addressOf(&d.Message)

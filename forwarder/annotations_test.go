@@ -17,7 +17,7 @@ func TestPassesAreRecordedAndRemovedWithoutAllocation(t *testing.T) {
 	head := make([]byte, 0, 1024)
 	var via wire.List
 	for _, node := range []string{"0123456789abcdef", "1123456789abcdef", "2123456789abcdef"} {
-		if n := testing.AllocsPerRun(10, func() { head = m.appendAnnotations(head[:0], node, onward{}) }); n > 0 {
+		if n := testing.AllocsPerRun(10, func() { head = m.appendAnnotations(head[:0], new(markerOf(node)), onward{}) }); n > 0 {
 			t.Errorf("pass %d: %v allocations", len(via)+1, n)
 		}
 		m.Payload = slices.Concat(head, bare)
@@ -55,10 +55,12 @@ func FuzzReceiversAnnotation(f *testing.F) {
 		} else if wire.ScanHead(payload, &m.scan) != nil {
 			return
 		}
-		if m.scanFromMember(); len(m.receivers()) == 0 {
+		m.scanFromMember()
+		receivers, _ := m.receivers()
+		if len(receivers) == 0 {
 			return
 		}
-		entries, _ := parseReceivers(m.receivers()[1:])
+		entries, _ := parseReceivers(receivers[1:])
 		var encoded []byte
 		for _, e := range entries {
 			encoded = e.append(encoded)

@@ -125,9 +125,6 @@ func (q *sendQueue) countCopy(cp *Copy) {
 		return
 	}
 	q.c.counters.pending.copies[q.class()]++
-	if q.peer != nil {
-		q.peer.count.copies.Add(1)
-	}
 }
 
 // maxHopSeries bounds the hops that have a counter of their own; the others share one. A hop keeps

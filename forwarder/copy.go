@@ -188,7 +188,13 @@ type copyRef struct {
 	copy   *Copy
 }
 
-func refTo(c *Copy) copyRef { return copyRef{c.in, c.in.serial.Load(), c.in.conn, c} }
+// isReferenced is the lowest bit of delivery.serial. It is set while a copyRef to the delivery may exist.
+const isReferenced = 1
+
+// reference returns the serial for a copyRef.
+func (d *delivery) reference() uint32 { return d.serial.Or(isReferenced) | isReferenced }
+
+func refTo(c *Copy) copyRef { return copyRef{c.in, c.in.reference(), c.in.conn, c} }
 
 // eachLive calls f for the copies whose deliveries are still in use, under the lock of their senders. The
 // caller holds no lock.

@@ -25,7 +25,7 @@ type delivery struct {
 	pending  int32
 	counting int32
 
-	serial      atomic.Uint32 // increases when the delivery is recycled: see copyRef
+	serial      atomic.Uint32 // changes when a delivery that has a copyRef is recycled
 	answered    bool          // the sender has its outcome
 	uncredited  bool          // it holds no credit although it is not answered
 	chainLength uint8         // in a free list: how many deliveries follow it
@@ -78,7 +78,9 @@ func (d *delivery) recycle() {
 	if d.copies = d.copies[:0]; cap(d.copies) > 64 {
 		d.copies = d.one[:0]
 	}
-	d.serial.Add(1)
+	if d.serial.Load()&isReferenced != 0 { // An atomic write costs more than the rest of this function.
+		d.serial.Add(1)
+	}
 	if cap(d.buf) > maxKeptBuffer {
 		putBig(d.buf)
 		d.buf = nil

@@ -85,7 +85,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if d.stream != nil && d.stream.arrived { // It was screened by its first part, and then deferred.
 		return true
 	}
-	marks := d.readMarks()
+	via, isStamped := d.readMarks()
 	if d.annotated && d.scan.DeliveryAnnotations.Present() {
 		l.readGivenName(d)
 		l.readNeed(d)
@@ -93,7 +93,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false
 	}
-	if d.annotated && l.rules().checksLoops && !c.checkReturn(l, d, marks.via) {
+	if d.annotated && l.rules().checksLoops && !c.checkReturn(l, d, via) {
 		return false
 	}
 	if l.kind == neighbourLink {
@@ -103,7 +103,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 		d.fail(cause.Expired, nil)
 		return false
 	}
-	if marks.stamp != nil && c.isDuplicate(l, d) {
+	if isStamped && c.isDuplicate(l, d) {
 		d.accept()
 		return false
 	}

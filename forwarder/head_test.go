@@ -50,7 +50,7 @@ func FuzzHeads(f *testing.F) {
 			}
 		}
 		plain := m.appendPlain(append([]byte(nil), m.scan.Header.Of(payload)...))
-		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), "00000000000000dd", onward{"name", needReceiver})
+		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), new(markerOf("00000000000000dd")), onward{"name", needReceiver})
 		for _, head := range [][]byte{plain, toward} {
 			whole := append(head[:len(head):len(head)], payload[m.scan.Bare:]...)
 			var got wire.Sections
@@ -105,7 +105,7 @@ func TestAHeadCostsNoAllocation(t *testing.T) {
 	d.readMarks()
 	const node = "00000000000000dd"
 	head := make([]byte, 0, 1024)
-	if n := testing.AllocsPerRun(100, func() { head = d.appendAnnotations(head[:0], node, onward{"given", needReceiver}) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{"given", needReceiver}) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 	var m wire.Message
@@ -131,7 +131,7 @@ func TestOtherAnnotationsPassUnchanged(t *testing.T) {
 		d := &delivery{plan: &plan{address: "A"}}
 		d.Payload, _ = (&wire.Message{MessageAnnotations: own, Data: [][]byte{{1}}}).Append(nil)
 		wire.ScanHead(d.Payload, &d.scan)
-		next := Message{Payload: append(d.appendAnnotations(nil, "00000000000000dd", onward{}), d.Payload[d.scan.Bare:]...)}
+		next := Message{Payload: append(d.appendAnnotations(nil, new(markerOf("00000000000000dd")), onward{}), d.Payload[d.scan.Bare:]...)}
 		if err := wire.ScanHead(next.Payload, &next.scan); err != nil {
 			t.Fatal(size, err)
 		}

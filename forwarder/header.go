@@ -21,7 +21,7 @@ func (m *Message) readHeader() {
 		var header wire.Header
 		if _, err := header.Parse(h.Of(m.Payload)); err == nil {
 			m.priority = int8(min(header.Priority, highestPriority)) - wire.DefaultPriority
-			if m.firstAcquirer, m.resent = header.FirstAcquirer, header.DeliveryCount > 0; header.TTL > 0 {
+			if m.resent = header.DeliveryCount > 0; header.TTL > 0 {
 				m.ttl, m.expiresAt = header.TTL, m.receivedAt+int64(header.TTL)*1e6
 			}
 		}
@@ -106,9 +106,9 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	case q.leadsToMember():
 		return q.appendForMember(dst, c, at)
 	case q.takesGivenNames():
-		return d.appendAnnotations(dst, q.n.id, onwardOf(c))
+		return d.appendAnnotations(dst, &q.n.marker, onwardOf(c))
 	case isRemote:
-		return d.appendAnnotations(dst, q.n.id, onward{})
+		return d.appendAnnotations(dst, &q.n.marker, onward{})
 	}
 	return d.appendPlain(dst)
 }
@@ -116,7 +116,16 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 // needsNewHeader reports whether the copy's header differs from the one that arrived.
 func (c *Copy) needsNewHeader(at int64) bool {
 	m := &c.in.Message
-	return m.Format == 0 && (c.extras().attempts > 0 || c.acquired && m.firstAcquirer || m.ttl > 0 && at-m.receivedAt >= 1e6)
+	return m.Format == 0 && (c.extras().attempts > 0 || c.acquired && m.isFirstAcquirer() || m.ttl > 0 && at-m.receivedAt >= 1e6)
+}
+
+func (m *Message) isFirstAcquirer() bool {
+	var h wire.Header
+	if !m.scan.Header.Present() {
+		return false
+	}
+	_, err := h.Parse(m.scan.Header.Of(m.Payload))
+	return err == nil && h.FirstAcquirer
 }
 
 func (m *Message) appendHeader(dst []byte, c *Copy, at int64) []byte {

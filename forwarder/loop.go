@@ -40,17 +40,14 @@ func (m *Message) annotation(key string) []byte {
 	return raw
 }
 
-// appendPassMark appends the entry of passesKey for a node that routes a message by an address, which is given in
-// parts. It is their 64-bit FNV-1a hash.
-func appendPassMark(dst []byte, node string, address ...string) []byte {
-	h := hashOn(14695981039346656037, node)
-	for _, part := range address {
-		h = hashOn(h, part)
-	}
-	var sum [8]byte
-	binary.BigEndian.PutUint64(sum[:], h)
-	return hex.AppendEncode(dst, sum[:])
+// marker makes the entries of passesKey for one node. An entry is the 64-bit FNV-1a hash of the node's id and the
+// address that it routes a message by.
+type marker struct {
+	id   string
+	hash uint64 // of id
 }
+
+func markerOf(node string) marker { return marker{node, hashOn(14695981039346656037, node)} }
 
 func hashOn(h uint64, text string) uint64 {
 	for i := range len(text) {
@@ -59,14 +56,20 @@ func hashOn(h uint64, text string) uint64 {
 	return h
 }
 
-// appendOwnMark is appendPassMark for a message of the link, which may be nil. The mark of a pulled message
-// includes its queue: it may have entered the queue by the same address, and loops only if it comes out of
-// there again.
-func (l *inboundLink) appendOwnMark(dst []byte, node, address string) []byte {
+// append appends the mark for a message of a link, which may be nil. That of a pulled message includes its queue: it
+// may have entered the queue by the same address, and loops only if it comes out of there again.
+func (x *marker) append(dst []byte, l *inboundLink, address string) []byte {
+	h := x.hash
 	if s := l.source(); s != nil {
-		return appendPassMark(dst, node, s.peer.endpoint.Text, " ", address)
+		h = hashOn(hashOn(h, s.peer.endpoint.Text), " ")
 	}
-	return appendPassMark(dst, node, address)
+	var sum [8]byte
+	binary.BigEndian.PutUint64(sum[:], hashOn(h, address))
+	return hex.AppendEncode(dst, sum[:])
+}
+
+func appendPassMark(dst []byte, node, address string) []byte {
+	return new(markerOf(node)).append(dst, nil, address)
 }
 
 // wasRouted reports whether this node has routed a message of the link by an address before, or
@@ -74,7 +77,7 @@ func (l *inboundLink) appendOwnMark(dst []byte, node, address string) []byte {
 func (l *inboundLink) wasRouted(m *Message, address string) bool {
 	n, passes := l.c.n, m.annotation(passesKey)
 	routedAt := func(node string) bool {
-		return bytes.Contains(passes, l.appendOwnMark(make([]byte, 0, markSize), node, address))
+		return bytes.Contains(passes, new(markerOf(node)).append(make([]byte, 0, markSize), l, address))
 	}
 	return routedAt(n.id) || slices.ContainsFunc(l.otherMembers(), routedAt) && n.cluster.isShared(address)
 }
@@ -91,7 +94,7 @@ func (l *inboundLink) otherMembers() []string {
 }
 
 // appendPasses appends the encoded value of passesKey with one more pass. A text that is not valid is begun again.
-func (d *delivery) appendPasses(dst, encoded []byte, node string) []byte {
+func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 	before, _ := textOf(encoded)
 	if len(before) > 0 && !utf8.Valid(before) {
 		before = nil
@@ -104,7 +107,7 @@ func (d *delivery) appendPasses(dst, encoded []byte, node string) []byte {
 	if x.isLetter { // A dead letter is made here, and has come out of no queue.
 		l = nil
 	}
-	return l.appendOwnMark(dst, node, d.plan.addressOf(&d.Message))
+	return node.append(dst, l, d.plan.addressOf(&d.Message))
 }
 
 // passedInMesh reports whether a message has been at a node since it entered the mesh. Mesh

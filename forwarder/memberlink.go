@@ -42,7 +42,8 @@ func (p *memberPlan) isCurrent() bool {
 // routeFromMember is the part of route that a member's link has in place of the lookup.
 func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	c := l.c
-	p := c.planFromMember(l, d.receivers()[1:])
+	receivers, _ := d.receivers()
+	p := c.planFromMember(l, receivers[1:])
 	if p != nil && c.n.traces.Any() && !d.traced {
 		d.traceFromMember(p)
 	}
@@ -73,8 +74,8 @@ func (d *delivery) traceFromMember(p *plan) {
 // screenFromMember reads the head of a message, and reports whether the message goes on.
 func (l *inboundLink) screenFromMember(d *delivery) bool {
 	d.scanFromMember()
-	receivers := d.receivers()
-	if d.annotated = true; len(receivers) == 0 {
+	receivers, isAlone := d.receivers()
+	if d.annotated, d.onlyAnnotated = true, isAlone && !d.scan.MessageAnnotations.Present(); len(receivers) == 0 {
 		d.reject(cause.Refused, wire.CondDecodeError, "a message from a member lacks the annotation "+receiversKey)
 		return false
 	}
@@ -120,17 +121,17 @@ func (m *Message) scanFromMember() {
 	}
 }
 
-// receivers returns the value of receiversKey, or nil.
-func (m *Message) receivers() []byte {
+// receivers returns the value of receiversKey, or nil, and whether that is the only delivery annotation.
+func (m *Message) receivers() (value []byte, isAlone bool) {
 	var entries wire.Entries
 	entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
 	for entry, key, raw := entries.Next(); entry != nil; entry, key, raw = entries.Next() {
 		if string(key) == receiversKey {
-			value, _ := textOf(raw)
-			return value
+			value, _ = textOf(raw)
+			return value, entries.Len() == 1
 		}
 	}
-	return nil
+	return nil, false
 }
 
 // planFromMember returns the plan for the entries of an annotation, or nil if they are malformed.

@@ -15,7 +15,7 @@ type Message struct {
 
 	owned         bool           // Payload is ours; otherwise it is in the reader's buffer until the batch is delivered
 	annotated     bool           // routers have added annotations, which receivers do not get
-	firstAcquirer bool           // from the header
+	onlyAnnotated bool           // by routers: it has no annotations of its own
 	extra         *messageExtras // nil until needed, and then reused
 	stream        *stream        // set for a large message, of which Payload is the first part
 	buf           []byte         // reused memory for Payload
@@ -116,7 +116,7 @@ func (m *Message) retainIfUnsettled() {
 // reset clears the message, except for scan, which the next message overwrites.
 func (m *Message) reset() {
 	m.Payload, m.stream, m.toMembers = nil, nil, false
-	m.Settled, m.owned, m.annotated, m.firstAcquirer = false, false, false, false
+	m.Settled, m.owned, m.annotated, m.onlyAnnotated = false, false, false, false
 	m.Format, m.receivedAt, m.expiresAt, m.ttl, m.resent, m.priority = 0, 0, 0, 0, false, 0
 	if m.settledLate.Load() {
 		m.settledLate.Store(false)

@@ -34,6 +34,7 @@ type Node struct {
 	options     Options
 	name        string
 	id          string
+	marker      marker
 	process     string // differs at each start
 	log         *slog.Logger
 	table       *routetable.Table
@@ -120,7 +121,7 @@ type Node struct {
 func New(core *admin.Core, o Options) *Node {
 	o = o.withDefaults()
 	n := &Node{
-		options: o, name: o.Name, id: o.ID, process: randomID(8), log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
+		options: o, name: o.Name, id: o.ID, marker: markerOf(o.ID), process: randomID(8), log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
 		changed: make(chan struct{}, 1), tasksReady: make(chan struct{}, 1), schemes: map[string]Scheme{},
 		receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{}, peers: map[string]*peer{}, queues: map[*sendQueue]struct{}{},
 		watched: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},

@@ -274,6 +274,9 @@ func (c *conn) countEnded(cp *Copy) {
 // flushCounters adds the connection's counts to the routes, the node and the memory budget. The
 // caller holds the lock.
 func (c *conn) flushCounters() {
+	if copies := c.counters.pending.copies[linkHop]; copies > 0 {
+		c.dialled.count.copies.Add(uint64(copies))
+	}
 	c.counters.addTo(&c.n.count)
 	c.countMemory()
 	c.endRun()

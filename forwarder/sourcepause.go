@@ -159,7 +159,7 @@ func (s *source) endPause(mended bool) {
 			continue
 		}
 		h.why, s.link.held.blocks = heldInOrder, true
-		p.trial = append(p.trial, copyRef{d: h.d, serial: h.d.serial.Load()})
+		p.trial = append(p.trial, copyRef{d: h.d, serial: h.d.reference()})
 		if mended {
 			h.d.forgetObstacles()
 		}

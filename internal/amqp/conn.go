@@ -216,7 +216,7 @@ func (c *Conn) readLoop() error {
 // A read is handled in parts, each under one hold of the lock. What the messages of one part touch stays in the processor's cache until they
 // are with their receivers' engines: by whole reads of small messages it would not.
 const (
-	largestPart  = 32 << 10
+	largestPart  = 8 << 10
 	smallestPart = 4 << 10
 )
 

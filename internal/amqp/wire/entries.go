@@ -10,6 +10,7 @@ import (
 type Entries struct {
 	b       []byte // ends with the map
 	i, left int
+	n       int
 	isBad   bool
 }
 
@@ -17,7 +18,7 @@ type Entries struct {
 func (e *Entries) Reset(section []byte) {
 	if len(section) > 5 && section[0] == fmtDescribed && section[1] == fmtSmallUlong {
 		if end := shortSection(CodeMessageAnnotations, section, 3); end > 0 {
-			*e = Entries{b: section[:end], i: 6, left: int(section[5]) / 2}
+			e.b, e.i, e.left, e.n, e.isBad = section[:end], 6, int(section[5]/2), int(section[5]/2), false
 			return
 		}
 	}
@@ -26,9 +27,12 @@ func (e *Entries) Reset(section []byte) {
 	}
 	first, count, end, err := mapSection(section)
 	if e.isBad = err != nil; !e.isBad {
-		e.b, e.i, e.left = section[:end], first, count/2
+		e.b, e.i, e.left, e.n = section[:end], first, count/2, count/2
 	}
 }
+
+// Len returns the number of entries that the section says it has.
+func (e *Entries) Len() int { return e.n }
 
 // Next returns the next entry as encoded, its key if that is a symbol or a string, and its encoded value. They
 // alias the section. entry is nil after the last, and at a malformed one.
