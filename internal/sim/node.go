@@ -137,7 +137,7 @@ func (n *node) kill(s Step) {
 	n.powerOff()
 	n.host.Close()
 	n.w.net.cut(between{a: n.name}, 0)
-	if n.router != nil && n.stateDir != "" && n.beforeStart == nil { // A replacement gets a new directory.
+	if n.stateDir != "" && n.beforeStart == nil { // A replacement gets a new directory.
 		n.beforeStart = n.saveValues()
 	}
 	n.stop(s)
