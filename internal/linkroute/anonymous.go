@@ -13,11 +13,11 @@ import (
 // address leads elsewhere goes on another far end, which is attached for that address.
 
 const (
-	maxTargets   = 4096        // addresses whose way a link remembers
-	maxOtherEnds = 256         // from this number on, far ends are detached as soon as they are idle
-	idleEnd      = time.Minute // how long an unused one stays attached
-	retryTarget  = time.Second // how long a refusal holds for further messages
-	maxHead      = 256 << 10   // bytes of a message within which its address must be
+	maxTargets   = 4096             // addresses whose way a link remembers
+	maxOtherEnds = 256              // from this number on, far ends are detached as soon as they are idle
+	idleEnd      = 30 * time.Second // how long an unused one stays attached
+	retryTarget  = time.Second      // how long a refusal holds for further messages
+	maxHead      = 256 << 10        // bytes of a message within which its address must be
 )
 
 // anonymousRoutes remembers where the addresses of an anonymous sender lead.
@@ -110,7 +110,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 		x.targets[string(address)] = t
 	}
 	if t.isOutdated() {
-		t.lead, t.foundAt = l.leadOf(string(address)), time.Now()
+		t.lead, t.foundAt = l.leadOf(l.viewFor(string(address)), string(address)), time.Now()
 	}
 	if c.r.Traces.Any() {
 		p.d.to = string(address)
@@ -189,17 +189,33 @@ func (x *anonymousRoutes) outdate(which func(*target) bool) {
 	}
 }
 
-func (l *link) leadOf(address string) lead {
+// viewFor returns the table that leads an address. While the link's session has yet to follow the current one, that
+// is the session's, if it leads to a broker that the client has.
+func (l *link) viewFor(address string) *view {
+	c, v := l.c, l.anonymous.view
+	if v == c.view {
+		return v
+	}
+	ch, _ := c.choiceFor(v, &c.home, &subject{address: address, isSender: true})
+	if slices.ContainsFunc(c.brokers, func(b *broker) bool {
+		return b.Key != "" && len(b.ends) > 0 && slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == b.Key })
+	}) {
+		return v
+	}
+	return c.view
+}
+
+func (l *link) leadOf(v *view, address string) lead {
 	c, s := l.c, subject{address: address, isSender: true}
 	_, isTemporary := c.temporary[address]
-	way, _ := c.view.wayOf(&s, c.home.name != "")
+	way, _ := v.wayOf(&s, c.home.name != "")
 	if !isTemporary && (way == toHome || way == byMessageRoutes && l.far.isSelf()) {
 		if address == "" && c.needsEntry(&l.far.destination) {
 			return lead{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
 		}
 		return lead{refusal: c.checkRights(&l.far.destination, &s)}
 	}
-	ch, err := c.choiceFor(c.view, &c.home, &s)
+	ch, err := c.choiceFor(v, &c.home, &s)
 	if err != nil {
 		return lead{refusal: err}
 	}
@@ -208,13 +224,13 @@ func (l *link) leadOf(address string) lead {
 	}
 	for _, far := range l.ends {
 		if _, ok := far.within(ch.all); ok && l.isOther(far) && !far.isDetaching {
-			far.chosenBy = c.view
+			far.chosenBy = v
 			return lead{far: far}
 		}
 	}
 	l.detachIdleEnds()
 	far := l.newFarEnd(c.order(ch))
-	far.chosenBy = c.view
+	far.chosenBy = v
 	far.connect()
 	c.hasCome(far.usedAt.Add(idleEnd))
 	return lead{far: far}

@@ -40,7 +40,7 @@ type Client struct {
 	host Host
 
 	phase    clientPhase
-	closeBy  time.Time               // the deadline of closing, or of farewell
+	closeBy  deadline                // the deadline of closing, or of farewell
 	farewell *engine.ConnectionError // closes the connection once what the brokers have sent is passed on
 	deferred []func()                // see Defer
 	ctx      context.Context         // of its dials
@@ -141,7 +141,7 @@ func (c *Client) advance() {
 	switch c.phase {
 	case open:
 		c.closeUnusedBrokers()
-		if c.farewell != nil && (c.toClient.queued == 0 || c.hasCome(c.closeBy)) {
+		if c.farewell != nil && (c.toClient.queued == 0 || c.hasCome(c.closeBy.at)) {
 			c.conn.CloseLocked(c.farewell)
 			c.beginClosing()
 			c.closeBrokers()
@@ -218,14 +218,32 @@ func (c *Client) Closed() {
 	delete(c.r.clients, c)
 }
 
-// windDown is how long the frames that are queued when a session or a connection ends may take to leave.
+// windDown is how long the frames that are queued when a session or a connection ends wait for a peer that takes none.
 const windDown = 5 * time.Second
+
+// isOverdue reports whether queued frames have waited too long since an end. Each that leaves puts the deadline off,
+// unless the router is shutting down.
+func (c *Client) isOverdue(d *deadline, queued int) bool {
+	if queued < d.queued && c.r.stopped.Err() == nil {
+		d.at = time.Now().Add(windDown)
+	}
+	d.queued = queued
+	return c.hasCome(d.at)
+}
+
+// deadline is the end of a wind-down.
+type deadline struct {
+	at     time.Time
+	queued int // bytes, when it was last looked at
+}
+
+func newDeadline() deadline { return deadline{at: time.Now().Add(windDown)} }
 
 func (c *Client) beginClosing() {
 	if c.phase == closing {
 		return
 	}
-	c.phase, c.closeBy = closing, time.Now().Add(windDown)
+	c.phase, c.closeBy = closing, newDeadline()
 	for _, s := range c.sessions {
 		s.handleEnd(nil)
 	}
@@ -234,7 +252,7 @@ func (c *Client) beginClosing() {
 // closeBrokers ends the connections to the brokers as the client has ended its own, once its messages
 // are passed on.
 func (c *Client) closeBrokers() {
-	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.hasCome(c.closeBy) {
+	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.isOverdue(&c.closeBy, c.toBrokers.queued) {
 		return
 	}
 	for l := range c.allLinks() {
@@ -262,6 +280,6 @@ func (c *Client) closeBrokers() {
 func (c *Client) closeFor(e *wire.Error) {
 	if c.farewell == nil && c.phase != closing {
 		c.farewell = &engine.ConnectionError{Condition: e.Condition, Text: e.Description, Info: e.Info}
-		c.closeBy = time.Now().Add(windDown)
+		c.closeBy = newDeadline()
 	}
 }

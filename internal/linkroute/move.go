@@ -83,6 +83,9 @@ func (c *Client) follow() {
 	c.home = c.homeIn(c.view, c.order)
 	for l := range c.allLinks() {
 		l.follow()
+	}
+	for l := range c.allLinks() { // Only now is it known which sessions move.
+		l.forgetTargets()
 		l.pump()
 	}
 }

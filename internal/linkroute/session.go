@@ -2,7 +2,6 @@ package linkroute
 
 import (
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -20,7 +19,7 @@ type session struct {
 	transactions int // counts the open transactions that have touched its links
 	move         sessionMove
 
-	endBy    time.Time // not zero once the session has ended at the client
+	endBy    deadline // not zero once the session has ended at the client
 	endError *wire.Error
 }
 
@@ -58,12 +57,12 @@ func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
 	return bs, nil
 }
 
-func (s *session) isEnding() bool { return !s.endBy.IsZero() }
+func (s *session) isEnding() bool { return !s.endBy.at.IsZero() }
 
 // handleEnd notes that the session has ended at the client. advanceEnd does the rest.
 func (s *session) handleEnd(e *wire.Error) {
 	if !s.isEnding() {
-		s.endBy, s.endError = time.Now().Add(windDown), e
+		s.endBy, s.endError = newDeadline(), e
 		s.markChanging()
 	}
 }
@@ -103,7 +102,7 @@ func (c *Client) advanceSessions() {
 // detached one by one, as that would end durable subscriptions. It reports whether the session is over.
 func (s *session) advanceEnd() bool {
 	c := s.c
-	isLate := c.hasCome(s.endBy)
+	isLate := c.isOverdue(&s.endBy, s.backlog.bytes)
 	if s.backlog.bytes > 0 && !isLate {
 		return false
 	}
