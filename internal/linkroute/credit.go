@@ -42,7 +42,7 @@ func (l *link) updateCredit() {
 		to.SendFlow(l.owedFlow)
 		l.owedFlow = nil
 	}
-	if from.Draining() && to.Draining() && !isIdle && from.Credit() == 0 { // The sender has finished its drain.
+	if from.Draining() && to.Draining() && !isStopped { // More credit would only begin the sender's drain again.
 		return
 	}
 	credit := to.Credit() - min(to.Credit(), uint32(l.queue.deliveries))
@@ -58,8 +58,8 @@ func (l *link) updateCredit() {
 // handleReceiverFlow takes a flow from the end that receives.
 func (l *link) handleReceiverFlow(f *wire.Flow) {
 	from, to := l.sides()
-	if from != nil && from.Credit() == 0 && f.Drain { // This is a new drain, whatever the sender has finished.
-		from.SetCredit(0, false)
+	if from != nil && f.Drain { // This is a new drain, whatever the sender has finished.
+		from.SetCredit(from.Credit(), false)
 	}
 	l.pump()
 	switch {

@@ -73,7 +73,7 @@ func (c *Client) Pass(el *engine.Link, a *wire.Attach, isAnswered bool) {
 	}
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: subjectOf(a), isAnswered: isAnswered}
-	s.links[l], l.anonymous.view = struct{}{}, c.view
+	s.links[l], l.anonymous.view = struct{}{}, cmp.Or(s.move.from, c.view)
 	el.SetRelay(l)
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	if err != nil {

@@ -51,6 +51,7 @@ type linkMove struct {
 
 // sessionMove is the state of a session's moving links.
 type sessionMove struct {
+	from     *view   // the table that the links come from; nil unless some move
 	links    []*link // that want to move
 	retiring []*link // that have moved, and whose old broker has yet to answer
 
@@ -79,6 +80,11 @@ func (c *Client) follow() {
 	if c.followSoon(); !c.isStale && (c.home.name == "" || c.home.order != nil || c.home.problem != nil) {
 		return
 	}
+	for _, s := range c.sessions {
+		if len(s.move.links) == 0 {
+			s.move.from = c.view
+		}
+	}
 	c.view, c.isStale, c.claims = c.r.view(), false, nil
 	c.home = c.homeIn(c.view, c.order)
 	for l := range c.allLinks() {
@@ -87,6 +93,11 @@ func (c *Client) follow() {
 	for l := range c.allLinks() { // Only now is it known which sessions move.
 		l.forgetTargets()
 		l.pump()
+	}
+	for _, s := range c.sessions {
+		if len(s.move.links) == 0 {
+			s.move.from = nil
+		}
 	}
 }
 
@@ -228,7 +239,7 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.isSender && l.far.isSelf() && l.isReady() && l.unsettled() == 0 {
+		if l.isSender && l.far.isSelf() && l.isReady() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
 			l.switchOver()
 			l.pump()
 		}
@@ -246,6 +257,7 @@ func (s *session) advanceMove() bool {
 		s.advanceStop()
 	}
 	if len(m.links) == 0 {
+		m.from = nil
 		for l := range s.links {
 			l.forgetTargets()
 		}
