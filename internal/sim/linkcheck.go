@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -70,6 +71,16 @@ func (l *appLink) isStranded() bool {
 }
 
 func (t *task) isStranded() bool { return t.out != nil && t.out.isStranded() }
+
+// awaitsMessageRoutes reports whether the task settles nothing before an answer that it has sent by message routes has
+// its outcome. That depends on other consumers, and may take the delivery timeout, which is longer than the probes.
+func (t *task) awaitsMessageRoutes() bool {
+	if t.in == nil || t.out == nil || len(t.in.held) == 0 {
+		return false
+	}
+	answer := t.in.held[0].answer
+	return answer != nil && answer.awaitsOutcome() && t.out.leadsSoFar(cmp.Or(t.out.address, answer.to)).byMessages
+}
 
 func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }
 
@@ -356,7 +367,7 @@ func (w *linkWorld) checkHandout(h *handout) {
 		w.fail(nothingLost, "delivered", h.parcel, "has left %v pre-settled, and has not reached its consumer", h.end)
 	case h.given != nil && h.heard == nil && (h.givenIn == nil || l.isLive()):
 		w.fail(nothingLost, "settled", h.parcel, "is settled by its consumer, and %v has not heard of that", h.end)
-	case !h.isOver && l.isLive() && !l.task.isStranded():
+	case !h.isOver && l.isLive() && !l.task.isStranded() && !l.task.awaitsMessageRoutes():
 		w.fail(noTrace, "unsettled", h.parcel, "is still unsettled at %v", h.end)
 	}
 }
@@ -489,7 +500,7 @@ func (w *linkWorld) checkProgress() {
 				if !leads.isBlocked && !(t.isTransacted && a.gateway.home == "") && !t.options.has("dynamic") {
 					w.fail(noTrace, "attach", nil, "%s is not attached", t.name)
 				}
-			case t.isStranded():
+			case t.isStranded(), t.awaitsMessageRoutes():
 			case len(t.backlog) > 0 && !leads.isUnrouted:
 				w.fail(noTrace, "credit", t.backlog[0], "was never sent, for lack of credit")
 			case t.in != nil && t.in.drainAt < w.now()-time.Second:
