@@ -203,7 +203,9 @@ func TestAnAnonymousClientNeverGetsTheRoutersLoginAtAHopWithClientLogins(t *test
 	scene(t, func(w *world) {
 		w.add("q", w.old.url, asLink)
 		near := w.dial(w.plain).begin().attach(0, sender("s", "q"))
-		w.old.socket().nc.Close() // It wants SASL.
+		bare := w.old.socket()
+		expect[string](bare)
+		io.WriteString(bare.nc, wire.ProtoSASL)
 		old, init := w.old.judge(wire.SASLAuth)
 		w.equal("the mechanism", init.Mechanism, wire.Symbol("ANONYMOUS"))
 		old.nc.Close()
