@@ -285,17 +285,18 @@ func TestWhatComesAndGoesLeavesNothing(t *testing.T) {
 			continue
 		}
 		t.Run(h.name, func(t *testing.T) {
-			var after [3]int
-			for i := range after {
+			// A leak grows in every round. The heap may also need a few to reach the collector's goal.
+			var after []int
+			for n := 0; n < 3 || after[n-1]-after[n-2] > 24<<10; n++ {
+				if n == 6 {
+					t.Fatalf("the router grew: %v KiB", after)
+				}
 				ctx, cancel := context.WithTimeout(context.Background(), hostility)
 				h.do(ctx, r.addr)
 				cancel()
-				after[i] = residentKiB(t, r.cmd.Process.Pid)
+				after = append(after, residentKiB(t, r.cmd.Process.Pid))
 			}
 			t.Logf("%v KiB resident", after)
-			if after[2]-after[1] > 24<<10 {
-				t.Errorf("the router grew: %v KiB", after)
-			}
 		})
 	}
 	eventually(t, "no row is left", func() bool { return !strings.Contains(r.ctl(t, "list"), "link:") })
