@@ -4,6 +4,7 @@ import (
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
@@ -18,14 +19,14 @@ func (q *sendQueue) sendWaiting() {
 		q.prefetchWaiting()
 		cp := q.waiting.front()
 		size := len(cp.in.Payload)
-		link := cp.in.link
 		if q.holds(cp) || !q.trySend(cp) {
 			break
 		}
 		q.waiting.pop()
 		q.bytes -= size
-		if q.shares != nil {
-			q.shares[link]--
+		if q.shares != nil { // A hop that takes a copy is not stuck, and must refuse none until the next tick.
+			q.shares = nil
+			q.setState(health.Stuck, 0)
 		}
 	}
 	q.publishCapacity()
