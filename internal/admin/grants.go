@@ -14,6 +14,23 @@ type Account struct {
 	Role    Role
 	Send    *Grants // what it may send to
 	Receive *Grants // what it may receive from
+
+	// Edit and EditTo limit an operator to some routes. The account is scoped if either is not nil.
+	// Edit has the names that its routes may match; nil or empty is none. EditTo has the addresses
+	// that they may lead to; nil is null, and route: with each entry of Edit.
+	Edit, EditTo []string
+}
+
+// CheckEdit returns why a text cannot be an entry of Account.Edit, or nil.
+func CheckEdit(entry string) error { return routetable.CheckScopeName(entry) }
+
+// CheckEditTo returns why a text cannot be an entry of Account.EditTo, or nil.
+func CheckEditTo(entry string) error { return routetable.CheckScopeAddress(entry) }
+
+// Caller returns the caller who has the account's name and rights, at a remote address. Every
+// Caller of a client must come from here, so that none lacks the account's scope.
+func (a *Account) Caller(remote string) Caller {
+	return Caller{User: a.Name, Remote: remote, Role: a.Role}
 }
 
 // Grants are the addresses that a client may name. Nil allows all plain names and no scheme.

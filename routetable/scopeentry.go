@@ -1,0 +1,113 @@
+package routetable
+
+import (
+	"errors"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// span is a set of texts: text alone or, if open, all that begin with it.
+type span struct {
+	text string
+	open bool
+}
+
+var errScopeEntry = errors.New("write a literal name, or a literal prefix and one * at the end")
+
+func checkEntryText(entry string) error {
+	switch {
+	case entry == "":
+		return errors.New("the entry is empty")
+	case !utf8.ValidString(entry) || strings.ContainsFunc(entry, func(r rune) bool { return !unicode.IsPrint(r) }):
+		return errors.New("the entry has characters that cannot be printed")
+	}
+	return nil
+}
+
+// CheckScopeName returns why a text cannot be an entry of a scope's names, or nil. An entry is a
+// literal name, or a literal prefix and "*".
+func CheckScopeName(entry string) error {
+	_, err := parseNameEntry(entry)
+	return err
+}
+
+func parseNameEntry(entry string) (span, error) {
+	if err := checkEntryText(entry); err != nil {
+		return span{}, err
+	}
+	if strings.HasPrefix(entry, pattern.GlobPrefix) {
+		return span{}, errScopeEntry
+	}
+	if name, ok := LiteralOf(entry); ok {
+		return span{text: name}, nil
+	}
+	head, open := strings.CutSuffix(entry, "*")
+	if name, ok := LiteralOf(head); ok && open {
+		return span{text: name, open: true}, nil
+	}
+	return span{}, errScopeEntry
+}
+
+// CheckScopeAddress returns why a text cannot be an entry of a scope's addresses, or nil. An entry
+// is an address as in the table without captures, or the beginning of one and "*".
+func CheckScopeAddress(entry string) error {
+	_, err := parseAddressEntry(entry)
+	return err
+}
+
+func parseAddressEntry(entry string) (span, error) {
+	if err := checkEntryText(entry); err != nil {
+		return span{}, err
+	}
+	head, open := strings.CutSuffix(entry, "*")
+	t := compileTemplate(head)
+	switch {
+	case strings.Contains(head, "*") || !t.literal:
+		return span{}, errors.New("write a literal address, or a literal prefix and one * at the end; a $ is written $$")
+	case open && !hasWholeAuthority(t.value):
+		return hostPrefix(t.value)
+	}
+	return canonicalSpan(span{t.value, open})
+}
+
+// hasWholeAuthority reports whether the beginning of an address decides its scheme, login, host and
+// port, whatever follows.
+func hasWholeAuthority(head string) bool {
+	if _, ok := ReservedScheme(head); ok {
+		return true
+	}
+	slash := strings.IndexByte(head, '/')
+	if slash > 0 && head[slash-1] == ':' {
+		return strings.HasPrefix(head[slash:], "//") && strings.Contains(head[slash+2:], "/")
+	}
+	return slash >= 0
+}
+
+// hostPrefix reads an entry whose "*" stands within the host or the port.
+func hostPrefix(head string) (span, error) {
+	head = strings.ToLower(head)
+	if head != "" && (!strings.HasPrefix(head, "amqp://") && !strings.HasPrefix(head, "amqps://") || strings.Contains(head, "@")) {
+		return span{}, errors.New("write the prefix as in the table, such as amqp://HOST/PREFIX* or route:PREFIX*")
+	}
+	return span{head, true}, nil
+}
+
+// canonicalSpan turns addresses into the keys of their hops. An open span must have a whole authority.
+func canonicalSpan(s span) (span, error) {
+	const filler = "x" // A name may not be empty.
+	if s.open {
+		s.text += filler
+	}
+	hop, err := address.ParseHop(s.text)
+	if err != nil {
+		return span{}, err
+	}
+	if s.text = hop.Key; s.open {
+		s.text = strings.TrimSuffix(s.text, filler)
+	}
+	return s, nil
+}
