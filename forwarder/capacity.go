@@ -71,6 +71,7 @@ func (l *inboundLink) capacityOf(p *plan) int {
 
 // measure returns how many messages some groups can take, given that number for each hop. A message needs
 // all required targets of a group with pick=all. In another group it needs one of those that are picked from now.
+// It needs no optional target.
 func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
 	least := unlimited
 	for _, gi := range groups {
@@ -81,10 +82,12 @@ func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
 		}
 		for i := lo; i < hi; i++ {
 			switch t := &g.targets[i]; {
-			case !g.rule.All() && (hi-lo == 1 || t.present()):
-				sum = min(sum+p.measureTarget(t, ofHop), unlimited)
-			case g.rule.All() && !t.optional:
+			case t.optional:
+				sum = unlimited
+			case g.rule.All():
 				least = min(least, p.measureTarget(t, ofHop))
+			case hi-lo == 1 || t.present():
+				sum = min(sum+p.measureTarget(t, ofHop), unlimited)
 			}
 		}
 		if !g.rule.All() {
