@@ -178,8 +178,8 @@ parts:
 	@$(PYTHON) -c 'import proton, cbor2, websockets, cryptography'
 	@node --version >/dev/null
 
-# What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS and a browser. They are installed and not started; the tests
-# start their own. RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. NATS and the browser come from Debian.
+# What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
+# start their own. RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. NATS, HAProxy and the browser come from Debian.
 broker: artemis jms
 	@if [ ! -e "$(RABBITMQ)" ]; then \
 		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
@@ -188,6 +188,7 @@ broker: artemis jms
 	@test -x "$(RABBITMQ)/lib/rabbitmq/sbin/rabbitmq-server" || { echo "$(RABBITMQ) has no rabbitmq-server: set RABBITMQ to a conda environment that has it, or to a directory that does not exist yet" >&2; exit 1; }
 	@need=(); \
 	command -v nats-server >/dev/null || need+=(nats-server); \
+	PATH=$$PATH:/usr/sbin command -v haproxy >/dev/null || need+=(haproxy); \
 	command -v chromium >/dev/null || need+=(chromium); \
 	if [ $${#need[@]} -gt 0 ]; then \
 		apt-get update -qq; \

@@ -23,6 +23,7 @@ addresses:
 listeners:
   - url: "amqp://127.0.0.1:5672"
     tls: {cert: "", key: "", clientCA: ""}   # PEM files, for the schemes with TLS
+    proxyProtocol: {from: null}   # load balancers that send a PROXY header, such as [10.0.0.0/24]
     sasl: []                      # login mechanisms; leave out ANONYMOUS to require a login
     allowInsecurePlain: false     # offer PLAIN without TLS to clients that are not local
     direct: false                 # dial an address that is an AMQP URL and matches no route
@@ -41,6 +42,7 @@ listeners:
 http:
   listen: "127.0.0.1:8080"        # off if left out
   tls: {cert: "", key: "", clientCA: ""}
+  proxyProtocol: {from: null}
   sasl: []                        # for /amqp; without ANONYMOUS the console needs a login too
   allowInsecurePlain: false
   streaming: true

@@ -18,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/balancer"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
@@ -27,6 +28,10 @@ type ListenOptions struct {
 	TLS     *tls.Config // nil for plain TCP
 
 	WebSocket *amqp.WebSocketOptions // nil for plain AMQP
+
+	// ProxyFrom lists the networks of load balancers. Their connections must begin with a PROXY header,
+	// which gives the client's address, and are never local.
+	ProxyFrom []netip.Prefix
 
 	// SASL names the mechanisms to offer. Empty offers ANONYMOUS, plus SCRAM and PLAIN if there are
 	// users, plus EXTERNAL if the client has shown a certificate. Without ANONYMOUS every client has
@@ -207,11 +212,10 @@ type perHost map[netip.Addr]int
 
 // add changes the count of an address by n, unless that would exceed a limit above 0.
 func (p *perHost) add(from net.Addr, n, limit int) bool {
-	t, ok := from.(*net.TCPAddr)
+	at, ok := trust.IPOf(from)
 	if !ok {
 		return true
 	}
-	at := t.AddrPort().Addr().Unmap()
 	if n > 0 && limit > 0 && (*p)[at] >= limit {
 		return false
 	}
@@ -280,6 +284,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
+	port = balancer.Listen(port, o.ProxyFrom, n.log)
 	ln := amqp.ListenOn(port, amqp.ListenOptions{
 		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected,
 		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },

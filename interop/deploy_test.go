@@ -15,6 +15,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
@@ -177,8 +178,10 @@ func (p prometheus) awaitSeries(t *testing.T, query string) {
 func TestDeployedClusterIsMonitored(t *testing.T) {
 	t.Parallel()
 	broker := startRouter(t, "broker", rows("sink", "null"))
-	routers, web := startPods(t, fmt.Sprintf("tables: [%q]\nsources: [{name: in, url: %q, to: sink}]\n",
-		scratchFile(t, "local.routes", rows("blackhole", "null")), broker.url()+"/queue"))
+	cert, key := certs.New(t).Issue(t, "router")
+	routers, web := startPods(t, fmt.Sprintf("tables: [%q]\nsources: [{name: in, url: %q, to: sink}]\nhops: [{url: %q, cert: %q, key: %q}]\n",
+		scratchFile(t, "local.routes", rows("blackhole", "null")), broker.url()+"/queue",
+		"amqps://"+ports.Reserve(t), scratchFile(t, "cert.pem", string(cert)), scratchFile(t, "key.pem", string(key))))
 	p := startPrometheus(t, web)
 	p.awaitSeries(t, `sum(fingerpost_cluster_state{state="ok"}) == 3 and min(fingerpost_cluster_members) == 3`)
 	routers[1].ctl(t, "add", "sink", broker.url())

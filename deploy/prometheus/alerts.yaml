@@ -117,6 +117,14 @@ groups:
           summary: "{{ $labels.instance }} has refused a changed users, certificate or password file."
           runbook: docs/troubleshooting.md#a-change-has-no-effect
 
+      - alert: FingerpostCertificateExpiring
+        expr: fingerpost_certificate_expiry_seconds - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate {{ $labels.file }} of {{ $labels.instance }} has expired, or will within 14 days."
+          runbook: docs/troubleshooting.md#a-client-cannot-connect
+
       - alert: FingerpostClusterNoQuorum
         expr: fingerpost_cluster_quorum == 0
         for: 2m

@@ -286,3 +286,16 @@ tests:
             exp_annotations:
               summary: "bad has no AMQP connection to the member b, and does not reach its receivers."
               runbook: docs/troubleshooting.md#a-member-has-a-warning
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_certificate_expiry_seconds{job="fingerpost", instance="good", key="http.tls", file="a.pem"}', values: 1296000x30}
+      - {series: 'fingerpost_certificate_expiry_seconds{job="fingerpost", instance="bad", key="http.tls", file="a.pem"}', values: 1123200x30}
+    alert_rule_test:
+      - alertname: FingerpostCertificateExpiring
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, key: http.tls, file: a.pem, severity: warning}
+            exp_annotations:
+              summary: "The certificate a.pem of bad has expired, or will within 14 days."
+              runbook: docs/troubleshooting.md#a-client-cannot-connect

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // ErrTooManyLogins ends a connection from where so many logins have failed that there is a queue of others.
@@ -44,11 +46,11 @@ const (
 func NewGuard() *Guard { return &Guard{hosts: map[netip.Prefix]*guardHost{}} }
 
 func hostOf(a net.Addr) (netip.Prefix, bool) {
-	t, ok := a.(*net.TCPAddr)
+	ip, ok := trust.IPOf(a)
 	if !ok {
 		return netip.Prefix{}, false
 	}
-	ip := t.AddrPort().Addr().Unmap().WithZone("")
+	ip = ip.WithZone("")
 	bits := ip.BitLen()
 	if ip.Is6() {
 		bits = 64

@@ -38,6 +38,12 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 			"set cluster.advertise to an address that they reach, and listen there",
 		})
 	}
+	if address, _ := listenAddress(advertised); slices.ContainsFunc(serving, func(l Listener) bool { return l.ProxyProtocol.covers(address) }) {
+		all = append(all, mistake{
+			"the advertised address " + advertised + " is within its listener's proxyProtocol.from: members in that network send no PROXY header, and are refused",
+			"advertise a listener without proxyProtocol, or list only the load balancers",
+		})
+	}
 	if c.Users != "" && slices.ContainsFunc(serving, func(l Listener) bool { return allowsAnonymous(l.SASL) }) {
 		all = append(all, mistake{
 			"users is set, but the advertised address " + advertised + " takes anonymous clients: they can send to and receive from the whole cluster",

@@ -92,6 +92,8 @@ type Listener struct {
 	URL string `yaml:"url"`
 	// TLS is the certificate of an `amqps`, `wss`, `rembus+wss` or `rembus+tls` listener.
 	TLS TLS `yaml:"tls"`
+	// ProxyProtocol takes the clients' addresses from the load balancers in front of the listener.
+	ProxyProtocol ProxyProtocol `yaml:"proxyProtocol"`
 	// SASL lists the login mechanisms to offer (AMQP only). Without `ANONYMOUS` every client must
 	// log in. Default: `ANONYMOUS`; with `users` also `SCRAM-SHA-256`, `SCRAM-SHA-512`,
 	// `SCRAM-SHA-1` and `PLAIN`; with `tls.clientCA` also `EXTERNAL`.
@@ -129,6 +131,8 @@ type HTTP struct {
 	Listen string `yaml:"listen"`
 	// TLS turns on HTTPS.
 	TLS TLS `yaml:"tls"`
+	// ProxyProtocol takes the clients' addresses from the load balancers in front of the listener.
+	ProxyProtocol ProxyProtocol `yaml:"proxyProtocol"`
 	// Origins lists the web origins that may open WebSockets and use the Rembus gateway and the HTTP API,
 	// such as `https://app.example`, or `*`. Clients other than browsers are always allowed, and so are
 	// the router's own pages under an IP address or `localhost`.

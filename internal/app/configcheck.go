@@ -144,7 +144,8 @@ func (h *HTTP) check() (key string, err error) {
 	if err := h.TLS.check("tls"); err != nil {
 		return ".tls", err
 	}
-	return "", nil
+	_, key, err = h.ProxyProtocol.networks()
+	return key, err
 }
 
 // check holds what is there to be a certificate with its key; name is that of the key.

@@ -28,7 +28,7 @@ func (a *App) warnOfExposures() {
 	}
 	h := &c.HTTP
 	takesLogins := !allowsAnonymous(c.httpSASL()) || h.Metrics == "login"
-	if h.on() && takesLogins && h.TLS == (TLS{}) && !h.AllowInsecurePlain && !isLoopbackAddress(h.Listen) {
+	if h.on() && takesLogins && h.TLS == (TLS{}) && !h.AllowInsecurePlain && isPublic(h.Listen, h.ProxyProtocol) {
 		a.log.Warn("passwords for the pages of "+h.url()+" cross the network unencrypted", "do", "set http.tls, or http.allowInsecurePlain behind a TLS proxy")
 	}
 }
@@ -44,7 +44,7 @@ func (c *Config) exposures() (all []exposure) {
 	hasRembus := false
 	for _, l := range c.Listeners {
 		address, _ := listenAddress(l.URL) // validated before
-		e := exposure{listener: l.URL, public: !isLoopbackAddress(address)}
+		e := exposure{listener: l.URL, public: isPublic(address, l.ProxyProtocol)}
 		switch {
 		case isRembus(l.URL):
 			hasRembus = true
@@ -82,7 +82,7 @@ func (c *Config) anonymousRights(direct bool) string {
 
 // httpExposures lists what is open on the HTTP listener. What other hosts can use is one entry.
 func (c *Config) httpExposures(hasRembus bool) (all []exposure) {
-	url, public := c.HTTP.url(), !isLoopbackAddress(c.HTTP.Listen)
+	url, public := c.HTTP.url(), isPublic(c.HTTP.Listen, c.HTTP.ProxyProtocol)
 	var allows, remedies []string
 	add := func(what, remedy string) { allows, remedies = append(allows, what), append(remedies, remedy) }
 	if allowsAnonymous(c.httpSASL()) && (public || !c.hasAnonymousListener()) {

@@ -33,7 +33,7 @@ func (l *Listener) checkHome() (key string, err error) {
 // warnOfHomes logs what an operator may have overlooked about listeners with a home.
 func (c *Config) warnOfHomes(log *slog.Logger) {
 	for _, l := range c.Listeners {
-		if address, _ := listenAddress(l.URL); len(l.Send) > 0 && !isLoopbackAddress(address) {
+		if address, _ := listenAddress(l.URL); len(l.Send) > 0 && isPublic(address, l.ProxyProtocol) {
 			log.Warn("the home broker decides who logs in at "+l.URL+": if it admits anybody, anybody can send to the addresses in the listener's send list",
 				"do", "check that the broker requires logins")
 		}

@@ -353,10 +353,11 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 func (a *App) ShutdownAsked() <-chan struct{} { return a.shutdown }
 
 // listenMesh opens a listener of Rembus, whose certificate is at a path of the configuration.
-func (a *App) listenMesh(url, address, path string) (line string, err error) {
-	scheme, _, _ := strings.Cut(url, "://")
+func (a *App) listenMesh(l *Listener, address, path string) (line string, err error) {
+	scheme, _, _ := strings.Cut(l.URL, "://")
 	bound, err := a.mesh.Listen(mesh.ListenOptions{
 		Address: address, TLS: a.secret.listenerTLS(path), WebSocket: strings.HasPrefix(scheme, "rembus+ws"),
+		ProxyFrom: l.ProxyProtocol.balancers(),
 	})
 	if err != nil {
 		return "", err

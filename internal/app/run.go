@@ -307,7 +307,7 @@ func (a *App) listen() (lines []string, err error) {
 		}
 		scheme, _, _ := strings.Cut(l.URL, "://")
 		if isRembus(l.URL) {
-			line, err := a.listenMesh(l.URL, address, listenerPath(i))
+			line, err := a.listenMesh(&l, address, listenerPath(i))
 			if err != nil {
 				return nil, a.notBound(path, l.URL, err)
 			}
@@ -316,7 +316,7 @@ func (a *App) listen() (lines []string, err error) {
 		}
 		o := forwarder.ListenOptions{
 			Address: address, TLS: a.secret.listenerTLS(listenerPath(i)), SASL: l.SASL, AllowInsecurePlain: l.AllowInsecurePlain, Direct: l.Direct, Shared: l.Shared,
-			WholeOnly: isOff(l.Streaming), RejectFailures: l.RejectFailures, Home: l.Home, Send: l.Send,
+			WholeOnly: isOff(l.Streaming), RejectFailures: l.RejectFailures, Home: l.Home, Send: l.Send, ProxyFrom: l.ProxyProtocol.balancers(),
 		}
 		if scheme[0] == 'w' {
 			o.WebSocket = &amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}
@@ -330,14 +330,14 @@ func (a *App) listen() (lines []string, err error) {
 	if h := &a.config.HTTP; h.on() {
 		a.http, err = web.Listen(h.Listen, web.Options{
 			Seats: a.node.Seats(), Ready: a.isReady, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
-			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin,
+			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin, ProxyFrom: h.ProxyProtocol.balancers(),
 			API:   api.New(a.core, a.node, a.config.HTTP.Origins),
 			Relay: a.relay, Topology: a.topology(), Rembus: a.gateway(),
 			Events: a.events.Handler(), EventLinks: a.events.LinkHandler(),
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),
 			Metrics: web.Metrics{
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
-				Memory: a.Budget(), Cluster: a.clusterMetrics(), Sources: a.node.Sources,
+				Memory: a.Budget(), Cluster: a.clusterMetrics(), Sources: a.node.Sources, Certificates: a.certificates,
 			},
 		})
 		if err != nil {

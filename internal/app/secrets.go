@@ -35,6 +35,7 @@ type secrets struct {
 	config Config
 	tls    map[string]*atomic.Pointer[tls.Config] // what is in force, by where the configuration has it
 	access forwarder.Access
+	hops   forwarder.Hops
 	groups []*secretGroup
 }
 
@@ -70,7 +71,7 @@ func newSecrets(log *slog.Logger) *secrets {
 func (s *secrets) use(c Config, now *secured) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.config, s.access = c, now.access
+	s.config, s.access, s.hops = c, now.access, now.hops
 	s.metricsLogin.Store(c.HTTP.Metrics == "login")
 	for path, t := range now.listeners {
 		if s.tls[path] == nil {
@@ -161,6 +162,7 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 		groups = append(groups, &secretGroup{what: "passwords and certificates of hops", paths: paths, refused: &s.refusedHops, read: func() error {
 			h, err := c.hops()
 			if err == nil {
+				s.hops = h
 				s.node.SetHops(h)
 			}
 			return err
@@ -352,13 +354,13 @@ func keepHTTP(open, wanted HTTP) HTTP {
 	if open.Listen != wanted.Listen || (open.TLS == TLS{}) != (wanted.TLS == TLS{}) {
 		wanted.Listen, wanted.TLS = open.Listen, open.TLS
 	}
-	wanted.Origins = open.Origins
+	wanted.Origins, wanted.ProxyProtocol = open.Origins, open.ProxyProtocol
 	return wanted
 }
 
 // fixedHTTP returns the HTTP settings that change only with a restart.
 func fixedHTTP(h HTTP) HTTP {
-	return withoutCertificate(HTTP{Listen: h.Listen, TLS: h.TLS, Origins: h.Origins})
+	return withoutCertificate(HTTP{Listen: h.Listen, TLS: h.TLS, Origins: h.Origins, ProxyProtocol: h.ProxyProtocol})
 }
 
 // withoutCertificate leaves out what changes without a restart: with TLS, the files.

@@ -441,6 +441,9 @@ func (c *Config) checkListener(l *Listener) (key string, err error) {
 	if isRembus(l.URL) && l.RejectFailures {
 		return ".rejectFailures", fmt.Errorf("%s: rejectFailures is for AMQP", l.URL)
 	}
+	if _, key, err := l.ProxyProtocol.networks(); err != nil {
+		return key, err
+	}
 	if key, err := l.checkHome(); err != nil {
 		return key, err
 	}

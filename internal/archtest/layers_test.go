@@ -68,6 +68,7 @@ var dependencies = map[string][]string{
 	"github.com/xdg-go/stringprep":          {"internal/amqp"},
 	"github.com/gobwas/ws":                  {"internal/net/websocket"},
 	"github.com/go-jose/go-jose/v4":         {"internal/adapter/components/auth", "internal/testutil/issuer"},
+	"github.com/pires/go-proxyproto":        {"internal/net/balancer"},
 	"github.com/nats-io":                    {"internal/nats"},
 	"github.com/fxamacker/cbor/v2":          {"internal/adapter/mesh", "internal/adapter/mesh/wire", "internal/cluster"},
 	"github.com/klauspost/compress/s2":      {"internal/cluster"},

@@ -30,6 +30,9 @@ func (c *Conn) UseSecrets(login Login, t *tls.Config) error {
 	return c.server.reload(next)
 }
 
+// TLS returns the certificates in use, or nil.
+func (c *Conn) TLS() *tls.Config { return c.secrets.Load().tls }
+
 // tlsOption has each attempt to connect use the certificates that are then in force.
 func (c *Conn) tlsOption() nats.Option {
 	return func(o *nats.Options) error {

@@ -13,9 +13,23 @@ import (
 // judge the connection again. The zero value is a remote peer.
 type Peer struct {
 	loopback  bool   // the socket's other end has a loopback address
-	forwarded bool   // the request has a header that proxies add
+	forwarded bool   // the request has a header that proxies add, or came by the PROXY protocol
 	name      string // the Host header's name; empty for an IP address, localhost, or no HTTP
 	private   bool   // the HTTP listener is bound to loopback
+}
+
+// ProxiedAddr is an address of a connection that came through the PROXY protocol. Such a connection is never
+// local, whatever the address is.
+type ProxiedAddr struct{ *net.TCPAddr }
+
+// IPOf returns the IP address in a TCP address, proxied or not. It is for counting and matching peers; only
+// Policy.Local says whether one is local.
+func IPOf(a net.Addr) (ip netip.Addr, ok bool) {
+	if p, isProxied := a.(ProxiedAddr); isProxied {
+		a = p.TCPAddr
+	}
+	t, ok := a.(*net.TCPAddr)
+	return t.AddrPort().Addr().Unmap(), ok
 }
 
 // SocketPeer describes a connection that carries no HTTP.
@@ -26,6 +40,7 @@ func RequestPeer(r *http.Request) Peer {
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero address is not loopback
 	p := Peer{loopback: remote.Addr().IsLoopback(), name: hostName(r.Host)}
 	p.private, _ = r.Context().Value(privateKey{}).(bool)
+	_, p.forwarded = r.Context().Value(http.LocalAddrContextKey).(ProxiedAddr)
 	for header := range r.Header {
 		p.forwarded = p.forwarded || isProxyHeader(header)
 	}
@@ -41,7 +56,7 @@ func BaseContext(ln net.Listener) context.Context {
 }
 
 func isLoopback(a net.Addr) bool {
-	t, ok := a.(*net.TCPAddr)
+	t, ok := a.(*net.TCPAddr) // A ProxiedAddr is not one.
 	return ok && t.IP.IsLoopback()
 }
 

@@ -33,6 +33,15 @@ type Metrics struct {
 	Events   func() events.Stats
 	Memory   *forwarder.Budget
 	Cluster  func() Cluster
+
+	Certificates func() []Certificate
+}
+
+// Certificate is a certificate that the router serves or presents, with its chain.
+type Certificate struct {
+	Key     string // where the configuration names it
+	File    string
+	Expires time.Time
 }
 
 // Cluster is a member's view of its cluster.
@@ -103,6 +112,11 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	if m.Cluster != nil {
 		collectCluster(m.Cluster(), put)
+	}
+	if m.Certificates != nil {
+		for _, c := range m.Certificates() {
+			put(certificateExpiry, float64(c.Expires.Unix()), c.Key, strings.ToValidUTF8(c.File, "?"))
+		}
 	}
 	if m.Memory != nil {
 		put(memoryLimit, float64(m.Memory.Limit()))
@@ -250,6 +264,8 @@ var (
 	fileErrors      = metric{"table_file_errors_total", "Versions of the table file that were refused.", prometheus.CounterValue, []string{"file"}}
 	fileRows        = metric{"table_file_rows", "Routes in the table file when it was last loaded.", prometheus.GaugeValue, []string{"file"}}
 	fileLoaded      = metric{"table_file_loaded_timestamp_seconds", "When the table file was last loaded.", prometheus.GaugeValue, []string{"file"}}
+
+	certificateExpiry = metric{"certificate_expiry_seconds", "When a certificate that the router serves or presents expires, as Unix time; of a chain, the earliest. The key is its place in the configuration.", prometheus.GaugeValue, []string{"key", "file"}}
 
 	memoryLimit = metric{"memory_limit_bytes", "The memory limit for messages: limits.memory.", prometheus.GaugeValue, nil}
 	memoryUsed  = metric{"memory_used_bytes", "Memory that messages occupy, by protocol: amqp, events, relay, mesh, components.", prometheus.GaugeValue, []string{"protocol"}}

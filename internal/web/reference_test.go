@@ -36,7 +36,7 @@ var metricSections = []struct{ title, pattern string }{
 	{"Messages", ``},
 	{"Routes and hops", `^(table|route|hop|row)_`},
 	{"Sources", `^source_`},
-	{"Connections and access", `^(connections|open_|passed_|links?_|logins|handshakes|unauthorized|too_large|users|certificates|hops_)`},
+	{"Connections and access", `^(connections|open_|passed_|links?_|logins|handshakes|unauthorized|too_large|users|certificate|hops_)`},
 	{"Cluster", `^cluster_`},
 	{"Process", `^(build|memory|spool)_`},
 	{"Events", `^(events?_|receivers_behind|messages_replayed)`},

@@ -7,10 +7,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/net/balancer"
 	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/web/api"
@@ -45,6 +47,8 @@ type Options struct {
 	MetricsLogin func() bool     // reports whether /metrics needs a login; nil: it does not
 
 	Seats *forwarder.Seats // limits the sockets, including WebSockets; nil: no limit
+
+	ProxyFrom []netip.Prefix // the load balancers, which send a PROXY header
 }
 
 // Listen opens the port.
@@ -53,14 +57,15 @@ func Listen(address string, o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	ln = balancer.Listen(ln, o.ProxyFrom, o.Log)
 	if o.Seats != nil {
 		ln = listen.Limit(ln, o.Seats.Take, o.Seats.Leave)
 	}
 	if o.TLS != nil {
 		ln = tls.NewListener(ln, o.TLS)
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
 	}
 	srv := &http.Server{
 		Handler: handler(o), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,

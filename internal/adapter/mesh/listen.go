@@ -8,10 +8,12 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/internal/net/balancer"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
@@ -21,6 +23,8 @@ type ListenOptions struct {
 	Address   string      // is host:port; port 0 picks a free port
 	TLS       *tls.Config // is nil for plain connections
 	WebSocket bool        // selects WebSocket in place of TCP
+
+	ProxyFrom []netip.Prefix // are the load balancers, which send a PROXY header
 }
 
 type listener struct {
@@ -40,6 +44,7 @@ func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
+	ln = balancer.Listen(ln, o.ProxyFrom, m.opts.Log)
 	l := &listener{m: m, ln: ln}
 	m.mu.Lock()
 	defer m.mu.Unlock()

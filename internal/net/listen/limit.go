@@ -25,8 +25,11 @@ func (l *limitListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		t, ok := nc.(*net.TCPConn)
+		if wrapper, wraps := nc.(interface{ Socket() *net.TCPConn }); wraps {
+			t, ok = wrapper.Socket(), true
+		}
 		if ok && l.acquire(nc) {
-			return &limitConn{TCPConn: t, release: l.release}, nil
+			return &limitConn{TCPConn: t, accepted: nc, release: l.release}, nil
 		}
 		nc.Close()
 	}
@@ -35,12 +38,16 @@ func (l *limitListener) Accept() (net.Conn, error) {
 // limitConn embeds the concrete type, so that callers still find CloseWrite and SyscallConn.
 type limitConn struct {
 	*net.TCPConn
-	release func(net.Conn)
-	once    sync.Once
+	accepted net.Conn // the socket, or a wrapper that gives it other addresses
+	release  func(net.Conn)
+	once     sync.Once
 }
+
+func (c *limitConn) LocalAddr() net.Addr  { return c.accepted.LocalAddr() }
+func (c *limitConn) RemoteAddr() net.Addr { return c.accepted.RemoteAddr() }
 
 func (c *limitConn) Close() error {
 	err := c.TCPConn.Close()
-	c.once.Do(func() { c.release(c.TCPConn) })
+	c.once.Do(func() { c.release(c.accepted) })
 	return err
 }

@@ -1,0 +1,2 @@
+// Package balancer takes a client's address from the PROXY header that a load balancer sends. Read first: Listen.
+package balancer

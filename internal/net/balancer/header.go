@@ -1,0 +1,70 @@
+package balancer
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+
+	"github.com/pires/go-proxyproto"
+)
+
+// These sizes are those of the PROXY protocol specification, sections 2.1 and 2.2.
+const (
+	minHeader   = len("PROXY UNKNOWN\r\n")
+	maxV1Header = 107
+	v2Prefix    = 16 // the fixed part, which ends with the length of the rest
+)
+
+var errNoHeader = errors.New("the peer is in proxyProtocol.from, and sent no PROXY header")
+
+// readClient reads a header, and returns the client that it names. That is nil if the balancer speaks for itself,
+// as in a health check, or for a client that has no TCP address. The error is io.EOF if nothing was sent.
+func readClient(r io.Reader) (*net.TCPAddr, error) {
+	text, err := readHeader(r)
+	if err != nil {
+		return nil, err
+	}
+	header, err := proxyproto.Read(bufio.NewReader(bytes.NewReader(text)))
+	if err != nil {
+		return nil, err
+	}
+	if client, _, ok := header.TCPAddrs(); ok && header.Command.IsProxy() {
+		return client, nil
+	}
+	return nil, nil
+}
+
+// readHeader returns the bytes of a header, and reads none beyond it. The library would read ahead, and its buffer
+// would then stand between the socket and the AMQP reader for as long as the connection lasts.
+func readHeader(r io.Reader) ([]byte, error) {
+	text := make([]byte, 0, maxV1Header)
+	readMore := func(n int) error {
+		had := len(text)
+		text = append(text, make([]byte, n)...)
+		_, err := io.ReadFull(r, text[had:])
+		if err == io.EOF && had > 0 {
+			return io.ErrUnexpectedEOF
+		}
+		return err
+	}
+	// An AMQP client waits after 8 bytes, so the first of them must decide.
+	err := readMore(len(proxyproto.SIGV1))
+	switch {
+	case err != nil:
+	case bytes.Equal(text, proxyproto.SIGV1):
+		err = readMore(minHeader - len(text))
+		for err == nil && text[len(text)-1] != '\n' && len(text) < maxV1Header {
+			err = readMore(1)
+		}
+	case bytes.HasPrefix(proxyproto.SIGV2, text):
+		if err = readMore(v2Prefix - len(text)); err == nil {
+			err = readMore(int(min(binary.BigEndian.Uint16(text[v2Prefix-2:]), proxyproto.MaxV2HeaderSize)))
+		}
+	default:
+		err = errNoHeader
+	}
+	return text, err
+}
