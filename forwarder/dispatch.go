@@ -44,8 +44,8 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 		d.charge(int64(d.pending) * copyBytes)
 	}
 	d.classifyCopies(at)
-	if d.counting < d.pending {
-		d.ensureExtras() // A failure would make them while the queue of an optional copy reads the pointer.
+	if d.counting < d.pending || d.stream != nil {
+		d.ensureExtras() // It can fail before its copies end, and their queues read the pointer without its lock.
 	}
 	if p.hops.member {
 		d.noteMemberCopies(at)
