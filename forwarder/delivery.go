@@ -71,7 +71,7 @@ func (d *delivery) recycle() {
 		d.endTrace()
 		d.traced = false
 	}
-	if d.stream != nil {
+	if d.stream != nil && !d.extras().isSuperseded {
 		d.stream.discard()
 	}
 	clear(d.copies)

@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"slices"
+
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
@@ -72,7 +74,7 @@ func (d *delivery) classifyCopies(at int64) {
 	case 1:
 		c := &d.copies[0]
 		q := c.queue
-		if d.link != nil && q != nil {
+		if d.link != nil && q != nil && c.counts() {
 			d.link.recent.note(q, q, at)
 		}
 		if d.Settled && q != nil && c.counts() && d.stream == nil {
@@ -86,8 +88,8 @@ func (d *delivery) classifyCopies(at int64) {
 
 func (d *delivery) classifyFanOut(at int64) {
 	many, unthrottled := d.counting > 1, d.isUnthrottled()
-	if q := d.copies[0].queue; d.link != nil && q != nil {
-		d.link.recent.note(q, d.copies[len(d.copies)-1].queue, at)
+	if first, last := d.outerRequiredCopies(); d.link != nil && first != nil && first.queue != nil {
+		d.link.recent.note(first.queue, last.queue, at)
 	}
 	if d.Settled && d.stream == nil {
 		d.demoteSlowCopies()
@@ -96,6 +98,21 @@ func (d *delivery) classifyFanOut(at int64) {
 		c := &d.copies[i]
 		c.timed, c.droppable = many || !c.counts(), unthrottled || !c.counts()
 	}
+}
+
+// outerRequiredCopies returns the first and the last of the new copies that count, or nil if none does.
+func (d *delivery) outerRequiredCopies() (first, last *Copy) {
+	if d.counting == 0 {
+		return nil, nil
+	}
+	i, j := 0, len(d.copies)-1
+	for !d.copies[i].counts() {
+		i++
+	}
+	for !d.copies[j].counts() {
+		j--
+	}
+	return &d.copies[i], &d.copies[j]
 }
 
 // isUnthrottled reports whether the sender is held back neither by an outcome nor by credit.
@@ -114,8 +131,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 	}
 	if len(d.copies) > 0 && g.rule.Competing() {
 		for ti := range g.targets {
-			if c := d.copyTo(g.targets[ti].outlet); c != nil {
-				c.role = min(c.role, roleOf(&g.targets[ti]))
+			if c := d.copyTo(g.targets[ti].outlet); c != nil && (c.counts() || g.targets[ti].optional) {
 				return
 			}
 		}
@@ -126,8 +142,15 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 // copyToTarget makes a copy for a hop, or the copies for a name. A hop that has a copy gets no
 // second one, but its copy stops being optional if this target is not.
 func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
-	t := &d.plan.groups[gi].targets[ti]
+	g := &d.plan.groups[gi]
+	t := &g.targets[ti]
 	if t.outlet == nil {
+		if t.onlyTaps && !g.rule.All() { // All hops are down, so the message waits for the first.
+			if first := slices.IndexFunc(g.targets, func(t planTarget) bool { return !t.onlyTaps }); first >= 0 {
+				d.copyToTarget(gi, int32(first), b, at)
+				return
+			}
+		}
 		d.conn.countMatches(t.lookup, 1)
 		for _, inner := range t.inner {
 			d.copyToGroup(inner, b, at)
@@ -135,7 +158,7 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 		return
 	}
 	if c := d.copyTo(t.outlet); c != nil {
-		c.role = min(c.role, roleOf(t))
+		d.shareCopy(c, targetRef{gi, ti}, at)
 		return
 	}
 	d.addCopy(gi, ti, at)

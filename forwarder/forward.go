@@ -42,6 +42,9 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	if p == nil {
 		p = c.n.findPlan(l, &d.Message)
 	}
+	if p.hasOptional && l.skipsOptional(d, p) {
+		p = l.requiredPlan(d, p)
+	}
 	l.sampleAddress(d, p)
 	switch {
 	case isExpired:
@@ -172,7 +175,7 @@ func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch
 	switch {
 	case p.declined != 0 && !l.inlet.quiet:
 		return c.decline(l, d, p, b)
-	case p.quiet && !d.needsReceiver(), p.tapsOnly && (d.Settled || !l.hasTarget || !l.isOrphaned(d)):
+	case p.quiet && !d.needsReceiver(), p.tapsOnly && (d.Settled || !l.isOrphaned(d)):
 		return c.dispatch(l, d, p, b)
 	case l.inlet.quiet && !p.found:
 		d.fail(cause.Unwanted, nil)

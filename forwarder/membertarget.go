@@ -175,9 +175,9 @@ func (d *delivery) noteMemberCopies(at int64) {
 	for i := range d.copies {
 		d.copies[i].addRemoteBusy(1)
 	}
-	if l := d.link; l != nil && len(d.copies) > 0 { // One shard leads to many receivers.
-		if t := d.copies[0].plannedTarget().member; t != nil {
-			l.recent.noteRemote(t.first, at)
+	if first, _ := d.outerRequiredCopies(); d.link != nil && first != nil { // One shard leads to many receivers.
+		if t := first.plannedTarget().member; t != nil {
+			d.link.recent.noteRemote(t.first, at)
 		}
 	}
 }

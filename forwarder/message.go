@@ -70,6 +70,10 @@ type messageExtras struct {
 
 	orphanedAt  int64 // when a receiver left for which it was queued, or 0
 	wasUnrouted bool  // it is counted as unrouted
+
+	// A message that is routed again leaves its optional copies with its former delivery: see optional.go.
+	hasOptionalCopies bool // this is the new delivery
+	isSuperseded      bool // this is the former one
 }
 
 var noMessageExtras messageExtras // never written

@@ -38,6 +38,8 @@ type plan struct {
 	hasRivals bool // it is for a member that has other competing consumers
 	hops      hopKinds
 
+	hasOptional bool // an optional route takes part: see optional.go
+
 	declined routetable.Selective // if no route counts, the kinds of route whose predicates failed
 
 	key    string  // what a sharedPlans finds it by

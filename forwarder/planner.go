@@ -14,6 +14,11 @@ import (
 // makePlan looks an address up, follows the names that it leads to, and resolves the hops to outlets.
 // It also returns what the plan depends on.
 func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, dependence) {
+	return n.planRoutes(x, l, to, hasTo, false)
+}
+
+// planRoutes is makePlan. With skipsOptional, the plan has no optional routes and serves only its own address.
+func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOptional bool) (*plan, dependence) {
 	n.count.plans.Add(1)
 	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
 	p.generation.Store(x.s.Generation())
@@ -21,8 +26,15 @@ func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*pla
 		return p, dependence{p: p}
 	}
 	groups, address, found := x.s.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)
+	var direct *routetable.Hop
+	if !found && areOptional(groups) {
+		if direct = l.directHop(to, hasTo); direct != nil {
+			clear(groups)
+			groups, address = groups[:0], ""
+		}
+	}
 	p.address = address
-	b := planner{n: n, p: p, from: l, hasTo: hasTo, all: map[Outlet]*planTarget{}, depends: dependence{x: x, p: p}}
+	b := planner{n: n, p: p, from: l, hasTo: hasTo, skipsOptional: skipsOptional, all: map[Outlet]*planTarget{}, depends: dependence{x: x, p: p}}
 	b.under = b.depends.first(l, to, hasTo, groups, found)
 	if len(groups) > 0 { // Taps alone give groups although nothing is found.
 		p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
@@ -33,8 +45,11 @@ func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*pla
 		p.collectCopies(p.roots)
 		p.findSingle()
 		p.straight = p.isStraight(l.inlet.own)
-	} else if p.declined == 0 {
-		n.direct(p, l, to, hasTo)
+	} else if p.declined == 0 && direct != nil {
+		n.direct(p, l, direct, to, hasTo)
+	}
+	if skipsOptional {
+		b.depends.bind()
 	}
 	b.depends.conclude()
 	clear(groups)
@@ -42,11 +57,10 @@ func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*pla
 	return p, b.depends
 }
 
-// direct plans an unmatched address that is an amqp URL, if the client's listener dials those. The
-// caller holds the lock.
-func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
+// directHop returns the hop of an address that is an amqp URL, if the client's listener dials those.
+func (l *inboundLink) directHop(to string, hasTo bool) *routetable.Hop {
 	if !l.c.client.direct {
-		return
+		return nil
 	}
 	address := to
 	if !hasTo {
@@ -54,17 +68,22 @@ func (n *Node) direct(p *plan, l *inboundLink, to string, hasTo bool) {
 	}
 	scheme, _, _ := strings.Cut(address, "://")
 	if s := strings.ToLower(scheme); s != "amqp" && s != "amqps" {
-		return
+		return nil
 	}
 	hop, err := routetable.ParseHop(address)
 	if err != nil {
-		return
+		return nil
 	}
+	return hop
+}
+
+// direct plans an unmatched address by its directHop. The caller holds the lock.
+func (n *Node) direct(p *plan, l *inboundLink, hop *routetable.Hop, to string, hasTo bool) {
 	if !n.mayChoose(hop) {
 		p.temporary = true
 		return
 	}
-	p.address, p.found, p.hops.dialled = address, true, true
+	p.address, p.found, p.hops.dialled = cmp.Or(to, l.target), true, true
 	p.hops.onward = true
 	p.noteTarget(hop.Name, "")
 	q := n.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
@@ -77,6 +96,8 @@ type planner struct {
 	p     *plan
 	from  *inboundLink
 	hasTo bool
+
+	skipsOptional bool
 
 	depends dependence
 	under   askedName // the name whose routes are being added
@@ -109,9 +130,11 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		routes := b.n.routeCounts.find(g.Matches)
 		certain := pick.All(g) && !outer.maybe
 		for j := range g.Matches {
-			if b.isSpent(g.Matches[j].Route) || b.from.excludes(g.Matches[j].Route) {
+			isOptional := g.Matches[j].Route.Optional
+			if b.isSpent(g.Matches[j].Route) || b.from.excludes(g.Matches[j].Route) || isOptional && b.skipsOptional {
 				continue
 			}
+			b.p.hasOptional = b.p.hasOptional || isOptional
 			b.depends.expand(g.Matches[j].Route, b.under)
 			if r := g.Matches[j].Route; b.p.deadLetter == "" && !r.Optional && !outer.optional {
 				b.p.deadLetter = r.DeadLetter
@@ -171,8 +194,8 @@ func (b *planner) nest(t *planTarget, at targetRef) {
 }
 
 // merge folds a target into an earlier one for the same hop, and reports whether it did. The result
-// is optional only if both are, and has the larger retry and the first dead-letter; the other columns
-// are the first route's.
+// has the larger retry and the first dead-letter; the other columns are the first route's. If only one
+// route is required, the columns are that one's.
 func (b *planner) merge(t *planTarget) bool {
 	old := b.all[t.outlet]
 	if t.outlet == nil || old == nil {
@@ -181,12 +204,14 @@ func (b *planner) merge(t *planTarget) bool {
 	if t.member != nil {
 		old.join(t)
 	}
-	if old.retry >= 0 && (t.retry < 0 || t.retry > old.retry) {
-		old.retry = t.retry
-	}
-	old.deadLetter = cmp.Or(old.deadLetter, t.deadLetter)
-	if old.optional && !t.optional {
-		old.optional = false
+	switch {
+	case old.optional == t.optional:
+		if old.retry >= 0 && (t.retry < 0 || t.retry > old.retry) {
+			old.retry = t.retry
+		}
+		old.deadLetter = cmp.Or(old.deadLetter, t.deadLetter)
+	case old.optional:
+		old.optional, old.timeout, old.retry, old.deadLetter = false, t.timeout, t.retry, t.deadLetter
 		b.optional--
 		b.counted++
 	}

@@ -264,21 +264,24 @@ func (d *delivery) expiry(from int64, t *planTarget) int64 {
 }
 
 // waitAgain returns a message to those that wait for a route, if its link has a target and its only
-// receiver left without seeing it. A tap is no such receiver: its message may be waiting for a dead letter.
+// required receiver left without seeing it.
 func (d *delivery) waitAgain(c *Copy) bool {
 	l, q := d.link, c.plannedTarget().queue
 	if q == nil || q.peer != nil && q.peer.member == nil { // Any other hop that is gone might be found gone again, without end.
 		return false
 	}
 	isAwaited := c.counts() && d.in != nil && !d.answered && l.l != nil && !l.l.Gone()
-	if !isAwaited || len(d.copies) != 1 || c.inDoubt || !l.rules().waitsAgain || !l.hasTarget && !l.isForTemporaryQueue(d) {
+	if !isAwaited || !d.isOnlyRequired(c) || c.inDoubt || !l.rules().waitsAgain || !l.hasTarget && !l.isForTemporaryQueue(d) {
 		return false
 	}
 	d.conn.countEnded(c)
 	if d.stream != nil {
-		d.stream.forgetReaders()
+		d.stream.forgetReader(c.extra.reader)
 	}
 	d.releaseCopy(c.role)
+	if c.ended = true; len(d.copies) > 1 {
+		d = d.leaveOptionalCopies()
+	}
 	clear(d.copies)
 	d.copies = d.copies[:0]
 	d.ensureExtras().orphanedAt = now()

@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"slices"
+
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -30,7 +32,7 @@ type streamReader struct {
 func (s *stream) makeReaders(d *delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.readers, s.dispatched = nil, true
+	s.dispatched = true
 	for i := range d.copies {
 		c := &d.copies[i]
 		t := &streamReader{s: s, cp: c, tap: !c.counts()}
@@ -40,14 +42,14 @@ func (s *stream) makeReaders(d *delivery) {
 	s.freeChunks()
 }
 
-// forgetReaders undoes makeReaders when no copy was sent and the message waits for another route.
-func (s *stream) forgetReaders() {
+// forgetReader removes the reader of a copy that was not sent, and keeps all bytes while the message
+// waits for another route.
+func (s *stream) forgetReader(t *streamReader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range s.readers {
-		t.cp = nil
-	}
-	s.readers, s.dispatched, s.pace = nil, false, 0
+	t.cp = nil
+	s.readers = slices.DeleteFunc(s.readers, func(x *streamReader) bool { return x == t })
+	s.dispatched, s.pace = false, 0
 }
 
 // Ready returns how many of the next n bytes are available, and whether more follow them.

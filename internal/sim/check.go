@@ -17,6 +17,7 @@ const (
 	nothingMadeUp  = "nothing is made up"
 	queuesAreSafe  = "queues are safe"
 	gapsAreTold    = "gaps are told"
+	tapsOnlyWatch  = "optional routes change nothing"
 	noTrace        = "faults leave no trace"
 )
 

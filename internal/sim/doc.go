@@ -14,6 +14,7 @@
 //	model.go                  where the tables lead; it shares no code with the router
 //	gaps.go                   what a member may not know of another's receivers
 //	check.go, recovery.go     the promises
+//	optional.go               the promise of optional routes, which compares two runs, and its scenarios
 //
 // The scenarios of link routes share the clock, the network and the nodes, and have the rest to themselves:
 //

@@ -25,8 +25,8 @@ type generator struct {
 	bytes                                         int // in all messages, to bound the cost
 }
 
-// Generate returns the scenario of a seed. Every fourth is that of a cluster, and every eighth one of
-// link routes.
+// Generate returns the scenario of a seed. Every fourth is that of a cluster, every eighth one of
+// link routes, and every sixteenth a comparison with and without optional routes.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -36,6 +36,10 @@ func Generate(seed uint64) Scenario {
 	}
 	if seed%8 == 6 {
 		g.links()
+		return g.steps
+	}
+	if seed%16 == 3 {
+		g.watched()
 		return g.steps
 	}
 	g.setUp()

@@ -93,6 +93,7 @@ type attempt struct {
 	node, target string
 	pull         *pull // nil for a sender
 	outcome      wire.StateKind
+	condition    wire.Symbol // of a rejection
 }
 
 // pull is the link of a source, as its broker saw it.

@@ -129,6 +129,7 @@ func (w *world) noteOutcome(a *attempt, kind wire.StateKind, encoded []byte) {
 	a.outcome, a.to = kind, w.now()
 	var state wire.State
 	if state.Parse(encoded) == nil && state.Error != nil {
+		a.condition = state.Error.Condition
 		w.log("%s is told %s is %v: %v", a.link, a.m.id, kind, state.Error)
 	} else {
 		w.log("%s is told %s is %v", a.link, a.m.id, kind)

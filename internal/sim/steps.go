@@ -29,6 +29,9 @@ func init() {
 	verbs = map[string]verb{
 		"wait": {"DURATION", "", func(w *world, s Step) { w.wait(must(time.ParseDuration(s[1]))) }},
 
+		// Run compares the outcomes with those of the scenario without its optional routes and taps.
+		"compare": {"", "", func(*world, Step) {}},
+
 		// Who takes part.
 		"node":     {"NODE", "credit queue memory frame timeout routeWait deadLetter", (*world).addNode},
 		"member":   {"NODE", "credit queue memory frame timeout routeWait deadLetter forgetAfter", (*world).addMember},

@@ -30,6 +30,7 @@ type world struct {
 	timers     []timer  // by time
 	undos      []func() // each ends a fault, unless it has ended
 	violations []Violation
+	scripted   int // how many messages the steps have made; the probes follow
 	goroutines int // of the process, when its nodes are new
 
 	mu     sync.Mutex
@@ -50,6 +51,18 @@ type Result struct {
 // Run plays a scenario, ends its faults, and checks the promises. It must be called in a bubble of
 // testing/synctest, in a process that runs nothing else.
 func Run(sc Scenario) Result {
+	w := play(sc)
+	if len(w.violations) == 0 && slices.ContainsFunc(sc, func(s Step) bool { return s[0] == "compare" }) {
+		w.checkOptional(sc)
+	}
+	if len(w.violations) == 0 {
+		return Result{}
+	}
+	return Result{w.violations, w.events}
+}
+
+// play runs a scenario once, and checks the promises that one history can show.
+func play(sc Scenario) *world {
 	w := &world{began: time.Now(), actors: map[string]any{}, goroutines: runtime.NumGoroutine()}
 	w.settings, w.fates = map[string]*settings{}, map[question]fate{}
 	w.net = &network{activity: make(chan struct{}, 1), now: w.now, listeners: map[string]*listener{}, silent: map[*silence]bool{}}
@@ -64,15 +77,13 @@ func Run(sc Scenario) Result {
 	if w.links != nil {
 		w.links.finish()
 	} else {
+		w.scripted = len(w.messages)
 		w.endFaults()
 		w.probe()
 		w.check()
 	}
 	w.checkLeftovers()
-	if len(w.violations) == 0 {
-		return Result{}
-	}
-	return Result{w.violations, w.events}
+	return w
 }
 
 func (w *world) now() time.Duration { return time.Since(w.began) }

@@ -1,0 +1,89 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Optional routes, which include those of taps, have one rule: a sender is told what it would be told
+// if they were not in the table. Their copies do not count (copy.go), and where that is not enough, the
+// message is routed without them.
+
+// skipsOptional reports whether a message is routed without the optional routes of its plan: they have
+// their copies already, or the plan refuses the message and they may be the reason.
+func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
+	isUnfit := p.hops.foreign && (d.stream != nil || d.Format != 0)
+	return d.extras().hasOptionalCopies || isUnfit || p.refuses || p.hops.onward && !l.c.mayUse(l, d, p)
+}
+
+// requiredPlan returns the plan that a message would have in place of p if no route were optional. It
+// is not cached. The caller holds the lock.
+func (l *inboundLink) requiredPlan(d *delivery, p *plan) *plan {
+	c := l.c
+	to, hasTo := d.lookupName()
+	required, _ := c.n.planRoutes(c.inquire(cmp.Or(p.former, c.n.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
+	required.former, required.tested = p.former, false // The link's next message must not find it by its answers.
+	return required
+}
+
+// areOptional reports whether the groups have no other routes than optional ones.
+func areOptional(groups []routetable.Group) bool {
+	return !slices.ContainsFunc(groups, func(g routetable.Group) bool {
+		return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !m.Route.Optional })
+	})
+}
+
+// isOnlyRequired reports whether all other copies of the message are optional.
+func (d *delivery) isOnlyRequired(c *Copy) bool {
+	for i := range d.copies {
+		if other := &d.copies[i]; other != c && other.role != roleOptional {
+			return false
+		}
+	}
+	return true
+}
+
+// leaveOptionalCopies moves a message that is to be routed again to a new delivery, and returns that.
+// The optional copies keep this one, which ends with the last of them. The caller holds the lock.
+func (d *delivery) leaveOptionalCopies() *delivery {
+	next := newDelivery(d.conn, d.link, d.in)
+	d.in.Context, d.in, d.answered = next, nil, true
+	next.seq, next.uncredited, d.uncredited = d.seq, d.uncredited, false
+	d.relieveSender()
+	next.charge(deliveryBytes + d.bufferBytes())
+	next.share(&d.Message)
+	next.extra.hasOptionalCopies, d.extra.isSuperseded, d.traced = true, true, false
+	if d.stream != nil {
+		d.stream.d = next
+	}
+	if d.pending == 0 {
+		d.recycle()
+	}
+	return next
+}
+
+// share makes m the same message as from, whose payload is retained. Either may outlive the other, so
+// the payload's memory is not used again.
+func (m *Message) share(from *Message) {
+	from.buf = nil
+	m.Payload, m.owned, m.Format, m.stream, m.scan = from.Payload, true, from.Format, from.stream, from.scan
+	m.annotated, m.onlyAnnotated, m.traced = from.annotated, from.onlyAnnotated, from.traced
+	m.receivedAt, m.expiresAt, m.ttl, m.priority, m.resent = from.receivedAt, from.expiresAt, from.ttl, from.priority, from.resent
+	x := m.ensureExtras()
+	*x = *from.ensureExtras()
+	x.mesh.served, x.mesh.mark = slices.Clone(x.mesh.served), slices.Clone(x.mesh.mark)
+}
+
+// shareCopy lets a new copy serve a second target with the same hop. If only that target is required,
+// its columns and its group decide what becomes of the copy.
+func (d *delivery) shareCopy(c *Copy, to targetRef, at int64) {
+	t := to.in(d.plan)
+	if c.counts() || t.optional {
+		return
+	}
+	if c.role = roleRequired; t.member == nil { // The target of a member also lists the receivers there.
+		c.group, c.target, c.expires = to.group, to.target, d.expiry(at, t)
+	}
+}

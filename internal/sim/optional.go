@@ -1,0 +1,114 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// An optional route or a tap changes no outcome. The checker needs no model for that: it plays a scenario
+// again without them, and compares what the senders were told. That takes a scenario in which nothing
+// races, and whose optional routes lead to consumers of their own.
+
+const (
+	// comparisons is how often a difference has to show. Goroutines may still race within an instant.
+	comparisons = 3
+
+	// sameTime allows for the node's clock, which rechecks waiting messages at its own pace.
+	sameTime = 500 * time.Millisecond
+)
+
+// checkOptional compares the world, which has played sc, with one that has no optional routes.
+func (w *world) checkOptional(sc Scenario) {
+	without := slices.DeleteFunc(slices.Clone(sc), func(s Step) bool { return s.has("optional") || s.has("tap") })
+	for i, with := 1, w; ; i, with = i+1, play(sc) {
+		m, difference := with.differenceFrom(play(without))
+		if m == nil {
+			return
+		}
+		if i == comparisons {
+			w.events = with.events
+			w.violate(tapsOnlyWatch, "outcome", m, "%s", difference)
+			return
+		}
+	}
+}
+
+// differenceFrom returns the first message whose sender is told something else in another world, or nil.
+func (w *world) differenceFrom(other *world) (*message, string) {
+	for i, m := range w.messages[:w.scripted] {
+		twin := other.messages[i]
+		if len(m.attempts) == 0 || len(twin.attempts) == 0 || m.settled {
+			continue
+		}
+		if a, b := m.attempts[0], twin.attempts[0]; a.outcome != b.outcome || a.condition != b.condition || (a.to-b.to).Abs() > sameTime {
+			return m, fmt.Sprintf("was %v, but %v without optional routes and taps", a.told(), b.told())
+		}
+	}
+	return nil, ""
+}
+
+func (a *attempt) told() string {
+	return strings.TrimSpace(fmt.Sprint(a.outcome, " ", a.condition)) + " at " + a.to.String()
+}
+
+// watched writes a scenario for checkOptional: one address, whose consumers come and go while optional
+// routes and taps watch it.
+func (g *generator) watched() {
+	g.add("compare")
+	for range oneOf(g, 1, 1, 2) {
+		g.add("node", name(&g.nodes, "n"), "timeout=2s", g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"))
+	}
+	first, last, address := g.nodes[0], g.nodes[len(g.nodes)-1], oneOf(g, "orders", "orders", "topic:news")
+	step := func(words ...string) {
+		g.add(words...)
+		g.add("wait", oneOf(g, "1001us", "1001us", "200001us", "1100001us")) // No two steps meet the same tick or timeout.
+	}
+	for _, broker := range []string{"b1", "mirror"} {
+		g.add("broker", broker)
+	}
+	step("receiver letters", first, "DLQ")
+	if first != last {
+		step("route", first, address, "amqp://"+last+"/"+address)
+	}
+	watch := func() {
+		pattern := oneOf(g, address, address, "*")
+		if g.IntN(2) == 0 {
+			step("receiver", name(&g.receivers, "t"), g.node(), address, "tap", g.maybe("selector", colours[:]...), g.appetite())
+		} else {
+			step("route", g.node(), pattern, oneOf(g, "amqp://mirror/q1", "amqp://mirror/q2", "null", "route:nowhere"), "optional",
+				g.maybe("pick", "any", "first"), g.maybe("fallback"), g.maybe("timeout", "500ms"), g.maybe("dead-letter", "DLQ"))
+		}
+	}
+	watch()
+	if g.has("match") {
+		step("match", g.node(), "first")
+	}
+	if g.has("standby") {
+		step("route", last, address, "route:spare pick=first")
+		step("receiver", name(&g.receivers, "t"), last, "spare tap")
+		step("route", last, address, "amqp://b1/q1 pick=first")
+	} else if g.has("fallback") {
+		step("route", last, address, "amqp://b1/q1 fallback")
+	}
+	step("receiver r1", last, address, g.maybe("share"), g.maybe("selector", "red"), oneOf(g, "credit=1 delay=400ms", "credit=1", "credit=3 delay=40ms"))
+	step("sender s1", first, "target="+address)
+	step("sender s2", first)
+	send := func() {
+		size := g.when("streams", oneOf(g, "n=1 size=1100000", "n=3"), "n=6")
+		step("send", oneOf(g, "s1", "s1", "s2 to="+address), size, g.maybe("ttl", "700ms"))
+	}
+	for range 3 + g.IntN(8) {
+		watcher := oneOf(g, "mirror", oneOf(g, append(g.receivers, "mirror")...))
+		oneOf(g, send, send, watch,
+			func() { step("pause r1", g.lasting()) },
+			func() { send(); step("kill r1", g.lasting()) },
+			func() { step("kill b1") }, // It stays down, since the pause before a redial is random.
+			func() { step("answer r1", string(oneOf(g, release, modify, reject)), "n=1") },
+			func() { step(oneOf(g, "pause", "kill"), watcher, g.lasting()) },
+			func() { step("answer", watcher, string(oneOf(g, release, reject, ignore)), "n=4") },
+		)()
+	}
+	g.add("wait 25s")
+}
