@@ -15,16 +15,20 @@ type Account struct {
 	Send    *Grants // what it may send to
 	Receive *Grants // what it may receive from
 
-	// Edit and EditTo limit an operator to some routes. The account is scoped if either is not nil.
-	// Edit has the names that its routes may match; nil or empty is none. EditTo has the addresses
-	// that they may lead to; nil is null, and route: with each entry of Edit.
-	Edit, EditTo []string
+	// Edits limits an operator to some routes; nil is no limit. It is a pointer so that Account stays comparable.
+	Edits *EditLists
 }
 
-// CheckEdit returns why a text cannot be an entry of Account.Edit, or nil.
+// EditLists are the lists of a scoped operator. They are immutable.
+type EditLists struct {
+	Edit   []string // the names that its routes may match; nil or empty is none
+	EditTo []string // the addresses that they may lead to; nil is null, and route: with each entry of Edit
+}
+
+// CheckEdit returns why a text cannot be an entry of EditLists.Edit, or nil.
 func CheckEdit(entry string) error { return routetable.CheckScopeName(entry) }
 
-// CheckEditTo returns why a text cannot be an entry of Account.EditTo, or nil.
+// CheckEditTo returns why a text cannot be an entry of EditLists.EditTo, or nil.
 func CheckEditTo(entry string) error { return routetable.CheckScopeAddress(entry) }
 
 // Caller returns the caller who has the account's name and rights, at a remote address. Every
