@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 	"github.com/fingerpost/fingerpost/internal/testutil/journal"
 )
 
@@ -21,8 +22,10 @@ func TestARouterFollowsItsFiles(t *testing.T) {
 	d := newDesk(t)
 	d.write("a.yaml", "routes: [{pattern: A, address: amqp://one}]")
 	d.write("b.yaml", "routes: [{pattern: B, address: amqp://two}]")
+	cert, key := certs.New(t).Issue(t, "router")
+	secure := Listener{URL: "amqps://127.0.0.1:0", TLS: TLS{Cert: d.keep("cert.pem", cert), Key: d.keep("key.pem", key)}}
 	config := Config{
-		Listeners: []Listener{{URL: "amqp://127.0.0.1:0"}}, HTTP: HTTP{Listen: "127.0.0.1:0"},
+		Listeners: []Listener{{URL: "amqp://127.0.0.1:0"}, secure}, HTTP: HTTP{Listen: "127.0.0.1:0"},
 		Tables: []string{d.path("a.yaml")},
 	}
 	var ready bytes.Buffer
