@@ -132,7 +132,7 @@ mesh:
       secretFile: ""              # or a shared secret
       ca: ""
 
-# The EDRI event router: see docs/events.md.
+# The EDRI event router: see docs/edri.md.
 events:
   window: 30s                     # how long events are retained for replay
   windowBytes: 256MiB

@@ -17,6 +17,35 @@
 // linkkind.go says how the kinds of inbound link differ. The decisions that need no lock are in the
 // packages cause, health, quarantine, interest and memberlogin. members.go introduces the cluster.
 //
+// # The less common cases
+//
+//   - No route matches yet: routewait.go, held.go, unrouted.go.
+//   - A receiver's route waits for the table: edits.go.
+//   - A reply waits for the consumer of a temporary queue: routewait.go, dynamictarget.go.
+//   - Routes match, but no selector holds, or one cannot read the message: declined.go, unreadable.go, nolocal.go.
+//   - A client asks for what only a broker has, or reports only rejections: unsupported.go, rejectfailures.go.
+//   - A message or a copy that has failed becomes a dead letter: deadletter.go, deadlettercause.go,
+//     deadlettermessage.go.
+//   - A route is optional, or a receiver is a tap: optional.go.
+//   - A copy is released, or times out: retry.go, sweep.go, timeouts.go, alarms.go.
+//   - A hop is slow or takes nothing: hophealth.go, sweep.go, capacity.go, slowhop.go, idlereceivers.go, hardlimit.go,
+//     blocked.go.
+//   - A message of more than 1 MiB is sent on while it arrives: stream.go, streamreader.go, streamwindow.go,
+//     overflow.go, whole.go.
+//   - A hop is dialled, and its links are replaced: hops.go, peer.go, redial.go, outbound.go, shards.go, norelay.go,
+//     malformed.go, containerid.go.
+//   - A broker ends a link because of one message: quarantine.go, probe.go, released.go, retain.go; the verdicts are in
+//     internal/quarantine.
+//   - A message returns, or loops: loop.go, annotations.go.
+//   - A message is routed by a name that the router gave it: routeby.go.
+//   - A reply returns through routers that do not dial back: replies.go, containerreplies.go.
+//   - Messages are pulled from a queue: sourceset.go, and source.go, which lists the other source*.go.
+//   - A message is traced: trace.go.
+//   - Memory is short: budget.go, throttle.go.
+//   - A receiver asks for past events: replay.go, cursor.go, namespace.go.
+//   - A message goes to a router of the mesh: neighbour.go.
+//   - A receiver is attached to another member of a cluster: members.go, which lists the other member*.go.
+//
 // # Locks
 //
 // Each AMQP connection has one lock, and all connections to one dialled hop share the peer's. That

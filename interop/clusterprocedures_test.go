@@ -20,7 +20,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
-// These tests follow the procedures of docs/cluster.md.
+// These tests follow the procedures of docs/cluster-recovery.md.
 
 // clusterMember is a router process that keeps its ports and its directory over restarts.
 type clusterMember struct {

@@ -13,9 +13,9 @@ import (
 
 // The manual's commands and configuration run as they are written, but for hosts and ports.
 func TestManualSecuredMember(t *testing.T) {
-	const page, heading = "cluster-routing.md", "### A secured member"
+	const page, heading = "three-routers.md", "## A secured member"
 	s, names := newStage(t), []string{"a", "b", "c"}
-	s.play("set -e; PATH=$PWD/bin:$PATH\n" + strings.ReplaceAll(block(t, page, heading, "sh"), "$m.example", "localhost"))
+	s.play("set -e\n" + strings.ReplaceAll(block(t, page, heading, "sh"), "$m.example", "localhost"))
 
 	var moves []string
 	amqp, nats := map[string]string{}, map[string]string{}

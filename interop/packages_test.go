@@ -96,10 +96,10 @@ func checkInstallation(t *testing.T, prefix, version string) {
 			t.Fatal(err)
 		}
 	}
-	example := strings.Replace(block(t, "installing.md", "## Try the installation", "sh"), "/usr/share/", "share/", 1)
-	out := s.play("PATH=$PWD/bin:$PATH\n" + example)
-	if strings.Count(out, "hello, both") != 2 || strings.Count(out, "accepted\n") != 2 || !strings.Contains(out, "rejected amqp:not-found") {
-		t.Errorf("the COLOSSUS example: want two copies, two messages accepted and one rejected; got\n%s", out)
+	example := strings.NewReplacer("tables/", "share/doc/fingerpost/tables/", "\nrouter ", "\nfingerpost-router ").
+		Replace(block(t, "getting-started.md", "## Route through two routers", "sh"))
+	if out := s.follow(example); strings.Count(out, "hello, both") != 2 {
+		t.Errorf("the COLOSSUS example: want two copies, got\n%s", out)
 	}
 }
 

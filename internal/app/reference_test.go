@@ -56,7 +56,7 @@ func TestConfigurationReferencePage(t *testing.T) {
 			if stated != "" {
 				meaning += " Default: " + stated + "."
 			}
-			sections += fmt.Sprintf("\n## `%s`\n\n%s\n\n%s", k.path, meaning, head)
+			sections += fmt.Sprintf("\n## %s\n\n%s\n\n%s", k.path, meaning, head)
 			continue
 		}
 		value := cmp.Or(stated, k.zeroDefault())

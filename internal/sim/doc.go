@@ -1,6 +1,6 @@
 // Package sim searches for lost messages. It runs real nodes on a simulated clock and an in-memory
 // network, among scripted clients and brokers, injects faults, and checks what those peers saw against
-// the promises of the manual. ARCHITECTURE.md says how to read a failure and how to add a feature.
+// the promises of the manual. CONTRIBUTING.md says how to run it and how to read a failure.
 //
 // Read [Run] in world.go first.
 //
@@ -23,4 +23,51 @@
 //	linktable.go, linkcheck.go        where the tables lead a link, and the promises
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
+//
+// # Scenarios
+//
+// Every fourth seed is a cluster: three members with one table and a state directory each, and no NATS. Its faults
+// are partitions in one or both dialling directions, ports that refuse or hang up, cuts, restarts and replaced
+// members. The model treats the cluster as one router.
+//
+// Every eighth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
+// with several sessions. Edits, rollbacks and drains move their links. Logins and filters are not played.
+//
+// # Promises
+//
+//   - One outcome: an unsettled message gets one within its timeouts, unless its link ends or its receiver does not
+//     answer.
+//   - Accepted is true: every required receiver accepted the message, or its dead letter was accepted, or it was
+//     discarded on purpose.
+//   - Released is true: no required receiver has kept it, or may have.
+//   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight.
+//     Duplicates and changes of order have a documented cause.
+//   - Queues are safe: a source takes only what its receivers can take. A message leaves its queue only if it was
+//     accepted, or has expired.
+//   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link. The gap is
+//     reported only if the named member may have routed a message without that receiver, or was replaced or removed.
+//   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.
+//     Senders are told the same, at the same time.
+//   - Faults leave no trace: a minute after the last fault, healthy receivers get everything. When the clients have
+//     left, no memory, link or goroutine remains.
+//
+// Link routes promise this:
+//
+//   - Outcomes are the broker's, except for an anonymous message that cannot be passed, and inside a transaction
+//     that then fails.
+//   - Bytes, tags and order are unchanged. Brokers get no more credit than the client has given.
+//   - Unless a fault ends a link or a connection, each message and each acknowledgement arrives once, also across a
+//     move.
+//   - A committed transaction is whole at one broker, and any other leaves nothing.
+//   - Each error that a client sees has a cause at a broker or in the table.
+//   - A minute after the last fault, each link is where the table leads, and brokers have no unused connection.
+//
+// # Adding a feature
+//
+// Give it a verb or an option in steps.go, and let generate.go choose it. If it changes where messages go, describe
+// it in model.go. Add an exception to check.go only if the manual states it.
+//
+// A mutant in testdata/mutants is a fault as a text replacement in one file. "make sim-mutants" builds each with
+// "go test -overlay", and fails if the search does not find it within two minutes. When you change the text that a
+// mutant replaces, put the same fault into the new code.
 package sim

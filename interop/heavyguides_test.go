@@ -1,0 +1,26 @@
+//go:build heavy
+
+package interop
+
+import (
+	"strings"
+	"testing"
+)
+
+// The guide to a queue behind a name stores a message in RabbitMQ, and pulls it out again.
+func TestManualQueueBehindAName(t *testing.T) {
+	s, queue := newStage(t), &rabbitQueue{b: startRabbit(t), vhost: "/", name: "jobs"}
+	queue.declare(t, map[string]any{"x-queue-type": "quorum"})
+	s.free["5672"] = portOf(queue.b.addr)
+	writeTexts(t, s.dir, map[string]string{"rabbit-password": rabbitPassword})
+	s.follow(strings.ReplaceAll(strings.Join(shellBlocks(t, "queues.md", ""), ""), "user: fingerpost", "user: carrot"))
+	eventually(t, "the queue is empty", func() bool { return queue.length(t) == 0 })
+}
+
+// The guide to a load balancer sends a message through HAProxy.
+func TestManualLoadBalancer(t *testing.T) {
+	script := "PATH=$PATH:/usr/sbin\n" + strings.Join(shellBlocks(t, "load-balancer.md", ""), "")
+	if out := newStage(t).follow(script); !strings.Contains(out, "accepted") {
+		t.Error("no message was accepted")
+	}
+}
