@@ -9,6 +9,10 @@ import (
 // maxCommand is how many characters of a command the history keeps.
 const maxCommand = 200
 
+// Describe returns ops as the history shows them: as a command of routectl, with credentials masked,
+// in at most 200 characters.
+func Describe(ops []Op) string { return cutCommand(commandOf(ops)) }
+
 // commandOf is a batch as one would type it for routectl, with credentials masked, or more than maxCommand characters of that.
 func commandOf(ops []Op) string {
 	if len(ops) == 0 {

@@ -91,13 +91,15 @@ func (e *edit) withdraw(op *Op) error {
 	return err
 }
 
+// isOfOrigin reports whether origin is the one named, or lies below a name that ends with a slash.
+func isOfOrigin(origin, named string) bool {
+	return origin == named || strings.HasSuffix(named, "/") && strings.HasPrefix(origin, named)
+}
+
 // dropOrigin drops the routes of an origin. An origin that ends with a slash is a prefix. The index
 // finds learned routes; any other origin needs a scan.
 func (e *edit) dropOrigin(origin string) (int, error) {
-	is := func(rec record) bool {
-		o := rec.origin()
-		return o == origin || strings.HasSuffix(origin, "/") && strings.HasPrefix(o, origin)
-	}
+	is := func(rec record) bool { return isOfOrigin(rec.origin(), origin) }
 	if !Learned(origin) {
 		return e.dropAll(is)
 	}

@@ -26,11 +26,8 @@ type Rehearsal struct {
 
 // Rehearse returns what [Table.Plan] would do, and changes nothing. It can rehearse a rollback.
 func (t *Table) Rehearse(plan func(*Snapshot) ([]Op, error)) (r Rehearsal, err error) {
-	t.mu.Lock()
-	r.Before = t.snapshot.Load()
-	past := t.history
-	past.entries = slices.Clone(past.entries)
-	t.mu.Unlock()
+	var past history
+	r.Before, past = t.published()
 	ops, err := plan(r.Before)
 	if err != nil {
 		return r, err
@@ -41,7 +38,23 @@ func (t *Table) Rehearse(plan func(*Snapshot) ([]Op, error)) (r Rehearsal, err e
 	return r, err
 }
 
+// published returns the current snapshot, and a copy of the history that leads to it.
+func (t *Table) published() (*Snapshot, history) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	past := t.history
+	past.entries = slices.Clone(past.entries)
+	return t.snapshot.Load(), past
+}
+
 func (s *Snapshot) rehearse(past history, ops []Op) (*Snapshot, Change, error) {
+	after, c, err := s.newRehearsal(past).run(ops)
+	c.Revision, c.Generation = s.revision, s.generation
+	return after, c, err
+}
+
+// newRehearsal begins an edit of a copy of s.
+func (s *Snapshot) newRehearsal(past history) *edit {
 	fork := *s
 	fork.caches, fork.emptied = newCaches(), &emptied{}
 	fork.index.paths, fork.index.grams = s.index.paths.clone(), s.index.grams.clone()
@@ -50,9 +63,7 @@ func (s *Snapshot) rehearse(past history, ops []Op) (*Snapshot, Change, error) {
 		t.arena.lastID = max(t.arena.lastID, c.id)
 	}
 	t.resume(&fork)
-	after, c, err := newEdit(t, t.Snapshot()).run(ops)
-	c.Revision, c.Generation = s.revision, s.generation
-	return after, c, err
+	return newEdit(t, t.Snapshot())
 }
 
 // clone returns a copy of the bits, while the table's writer may be setting more. The counts are the

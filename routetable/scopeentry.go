@@ -71,7 +71,8 @@ func parseAddressEntry(entry string) (span, error) {
 	case open && !hasWholeAuthority(t.value):
 		return hostPrefix(t.value)
 	}
-	return canonicalSpan(span{t.value, open})
+	keys, _, err := canonicalSpan(span{t.value, open})
+	return keys, err
 }
 
 // hasWholeAuthority reports whether the beginning of an address decides its scheme, login, host and
@@ -96,18 +97,22 @@ func hostPrefix(head string) (span, error) {
 	return span{head, true}, nil
 }
 
-// canonicalSpan turns addresses into the keys of their hops. An open span must have a whole authority.
-func canonicalSpan(s span) (span, error) {
-	const filler = "x" // A name may not be empty.
+const routeScheme = "route:"
+
+// canonicalSpan turns addresses into the keys of their hops, and returns the name with which the keys
+// end. Every hop that is looked up again gets the key route:NAME. An open span must have a whole authority.
+func canonicalSpan(s span) (keys span, name string, err error) {
+	filler := "" // A name may not be empty.
 	if s.open {
-		s.text += filler
+		filler = "x"
 	}
-	hop, err := address.ParseHop(s.text)
+	hop, err := address.ParseHop(s.text + filler)
 	if err != nil {
-		return span{}, err
+		return span{}, "", err
 	}
-	if s.text = hop.Key; s.open {
-		s.text = strings.TrimSuffix(s.text, filler)
+	key, name := hop.Key, hop.Name
+	if hop.IsName() {
+		key, name = routeScheme+hop.LookupName(), hop.LookupName()
 	}
-	return s, nil
+	return span{strings.TrimSuffix(key, filler), s.open}, strings.TrimSuffix(name, filler), nil
 }

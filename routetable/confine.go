@@ -1,0 +1,240 @@
+package routetable
+
+import (
+	"errors"
+	"slices"
+)
+
+// Confine returns the ops that make an edit within the scope, for the table t at the snapshot s. A
+// clear and a load are narrowed to the routes of the scope, and keep the match mode. Confine then
+// makes the edit on a copy, and returns a *ScopeError if anything outside the scope differs
+// afterwards. It also returns the errors of the edit itself.
+//
+// The result holds for s alone, so call Confine from the plan of [Table.Plan]. It takes time in
+// proportion to the size of the table, about as [Snapshot.Rehearse] does.
+func (sc *Scope) Confine(t *Table, s *Snapshot, ops []Op) ([]Op, error) {
+	if sc == nil {
+		return ops, nil
+	}
+	var past history
+	if slices.ContainsFunc(ops, func(op Op) bool { return op.Verb == VerbRollback }) {
+		s, past = t.published() // The history ends there. The revision below holds the ops to it.
+		if ops = slices.Clone(ops); ops[0].IfRevision == nil {
+			ops[0].IfRevision = new(s.revision)
+		}
+	}
+	e := s.newRehearsal(past)
+	var confined []Op
+	for i := range ops {
+		narrowed, err := sc.rehearseOp(e, &ops[i])
+		if err != nil && len(ops) > 1 {
+			return nil, &OpError{i, ops[i].Verb, err}
+		} else if err != nil {
+			return nil, err
+		}
+		confined = append(confined, narrowed...)
+	}
+	_, change, err := e.run(nil)
+	if err == nil {
+		err = sc.checkChange(change)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return confined, nil
+}
+
+// checkChange is the check that every confined edit passes, whatever its verbs.
+func (sc *Scope) checkChange(c Change) error {
+	l := c.Lists()
+	for _, list := range [...]RouteList{l.Removed, l.Before} {
+		for r := range list.All() {
+			if err := sc.checkPattern(r); err != nil {
+				return err
+			}
+		}
+	}
+	for r := range l.Updated.All() {
+		if Learned(r.Origin) { // Only its order and weight can change.
+			continue
+		}
+		if err := sc.checkRoute(r); err != nil {
+			return err
+		}
+	}
+	for r := range l.Added.All() {
+		if err := sc.checkRoute(r); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.MatchSet:
+		return &ScopeError{"a change of the match mode needs an operator without an edit list"}
+	case len(c.Objects) > 0:
+		return &ScopeError{"a change of " + arrowField(shown(c.Objects[0].Name)) + " needs an operator without an edit list"}
+	}
+	return nil
+}
+
+// rehearseOp narrows an op, and applies the result to e.
+func (sc *Scope) rehearseOp(e *edit, op *Op) (ops []Op, err error) {
+	switch op.Verb {
+	case VerbClear:
+		ops = sc.deletions(e.s, func(rec record) bool { return isCleared(rec.origin(), op.Origin) })
+	case VerbLoad:
+		if ops, err = sc.narrowLoad(e, op); err != nil {
+			return nil, err
+		}
+	default:
+		err := e.do(op)
+		if _, isMalformed := errors.AsType[*RefusedError](err); !isMalformed {
+			if refusal := sc.checkOp(op); refusal != nil {
+				return nil, refusal
+			}
+		}
+		return []Op{*op}, err
+	}
+	if len(ops) == 0 { // An op that changes nothing, to carry the revision.
+		ops = []Op{{Verb: VerbLoad, Mode: LoadMerge}}
+	}
+	ops[0].IfRevision, ops[0].Packed = op.IfRevision, op.Packed
+	for i := range ops {
+		if err := e.do(&ops[i]); err != nil {
+			return nil, err
+		}
+	}
+	return ops, nil
+}
+
+// checkOp refuses an op that names a route outside the scope, even if it would change nothing. The
+// refusal of a batch thus names the first such op.
+func (sc *Scope) checkOp(op *Op) error {
+	switch op.Verb {
+	case VerbAdd, VerbInsert, VerbReplace:
+		return sc.checkRoute(&op.Route)
+	case VerbSet, VerbReplaceAll, VerbDelete, VerbDeletePattern:
+		return sc.checkPattern(&op.Route)
+	}
+	return nil
+}
+
+// isCleared reports whether a clear of the origin cleared applies to a route of origin.
+func isCleared(origin, cleared string) bool {
+	if cleared == "" {
+		return Configured(origin)
+	}
+	return isOfOrigin(origin, cleared)
+}
+
+// deletions returns the ops that delete the routes of the scope for which is holds.
+func (sc *Scope) deletions(s *Snapshot, is func(record) bool) (ops []Op) {
+	for rec := range s.records {
+		if is(rec) && sc.Covers(rec.pattern()) {
+			ops = append(ops, Op{Verb: VerbDelete, Route: NewRoute(rec.pattern(), rec.address()), Origin: rec.origin()})
+		}
+	}
+	return ops
+}
+
+// narrowLoad turns a load into a merge. A load that replaces first deletes the scope's routes that the
+// file lacks, and inserts routes where the file has them. The file may have routes outside the scope
+// as the table has them, so that a stored table can be edited and loaded.
+func (sc *Scope) narrowLoad(e *edit, op *Op) ([]Op, error) {
+	routes, err := e.loadList(op)
+	if err != nil {
+		return nil, err
+	}
+	l := e.newLoading(routes, OriginOperator)
+	own, err := sc.ownRoutes(l, op.Mode)
+	if err != nil {
+		return nil, err
+	}
+	merge := *op
+	merge.Mode, merge.SetMatch, merge.IfRevision = LoadMerge, false, nil
+	merge.chunks = nil // Only one edit can adopt the file's memory, and this load is made twice.
+	if op.Mode == LoadMerge {
+		return []Op{merge}, nil
+	}
+	stays := l.inPlace(own)
+	keep := make([]bool, e.s.slots.Len())
+	for i, ref := range l.old {
+		if stays[i] {
+			keep[e.recordOf(ref).slot()] = true
+		}
+	}
+	ops := sc.deletions(e.s, func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
+	return append(append(ops, l.insertions(own, stays)...), merge), nil
+}
+
+// ownRoutes returns the indexes of the file's routes that are within the scope. It refuses the first
+// route that the load would change and may not.
+func (sc *Scope) ownRoutes(l *loading, mode LoadMode) (own []int, err error) {
+	var scratch Route
+	lastOther := map[int]int64{} // by order, the position of the last route outside the scope
+	for i, ref := range l.old {
+		r, old := l.routes.at(i, &scratch), l.e.recordOf(ref)
+		if old == nil || l.differs(i, old) {
+			if err := sc.checkRoute(r); err != nil {
+				return nil, err
+			}
+		}
+		if sc.Covers(r.Pattern) {
+			if old == nil || l.ours(old.origin()) {
+				own = append(own, i)
+			}
+			continue
+		}
+		if last, any := lastOther[r.Order]; any && old.pos() < last && mode == LoadReplace {
+			return nil, outside(r, "the file moves it, and its pattern can match names outside this user's edit list")
+		}
+		lastOther[r.Order] = old.pos()
+	}
+	return own, nil
+}
+
+// inPlace marks as many of the routes own as the table has in the order of the file.
+func (l *loading) inPlace(own []int) (stays []bool) {
+	var present []*pair
+	for _, i := range own {
+		_, address := l.routes.texts(i)
+		if old := l.e.recordOf(l.old[i]); old != nil && old.order() == l.routes.order(i) && old.address() == address {
+			present = append(present, &pair{b: spot{old.order(), old.pos()}, index: i})
+		}
+	}
+	slices.SortStableFunc(present, func(x, y *pair) int { return x.b.order - y.b.order })
+	stays = make([]bool, len(l.old))
+	for _, p := range longestRun(present) {
+		stays[p.index] = true
+	}
+	return stays
+}
+
+// insertions returns the ops that put the routes own which do not stay beside those that do. The merge
+// gives them their columns. It also appends the routes of an order in which none stays.
+func (l *loading) insertions(own []int, stays []bool) (ops []Op) {
+	first := map[int]int{} // by order, the first route that stays
+	for _, i := range slices.Backward(own) {
+		if stays[i] {
+			first[l.routes.order(i)] = i
+		}
+	}
+	previous := map[int]int{} // by order
+	for _, i := range own {
+		order := l.routes.order(i)
+		anchor, hasPrevious := previous[order]
+		staying, anyStays := first[order]
+		if previous[order] = i; stays[i] || !anyStays {
+			continue
+		}
+		if !hasPrevious {
+			anchor = staying
+		}
+		op := Op{Verb: VerbInsert, Route: NewRoute(l.routes.texts(i)), Before: !hasPrevious}
+		if old := l.e.recordOf(l.old[i]); old != nil { // A load keeps a route's origin.
+			op.Route.Origin = old.origin()
+		}
+		op.Anchor, op.AnchorAddress = l.routes.texts(anchor)
+		ops = append(ops, op)
+	}
+	return ops
+}

@@ -1,0 +1,176 @@
+package routetable
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// Scope is the part of a table that somebody may edit: the routes whose patterns match only some
+// names, and which lead only to some addresses. [Scope.Confine] holds an edit to it. A Scope is
+// immutable. The zero value covers nothing, and a nil *Scope is no limit.
+type Scope struct {
+	names, addresses []span // an address is a key of canonicalSpan
+}
+
+// NewScope returns the scope of entries that [CheckScopeName] and [CheckScopeAddress] accept. If
+// addresses is nil, routes may lead to null and to the names themselves.
+func NewScope(names, addresses []string) (*Scope, error) {
+	sc := &Scope{}
+	for _, entry := range names {
+		s, err := parseNameEntry(entry)
+		if err != nil {
+			return nil, fmt.Errorf("name %.200q: %w", entry, err)
+		}
+		if sc.names = append(sc.names, s); addresses == nil {
+			sc.addresses = append(sc.addresses, span{routeScheme + s.text, s.open})
+		}
+	}
+	if addresses == nil {
+		sc.addresses = append(sc.addresses, span{text: NullAddress})
+	}
+	for _, entry := range addresses {
+		s, err := parseAddressEntry(entry)
+		if err != nil {
+			return nil, fmt.Errorf("address %.200q: %w", MaskUserinfo(entry), err)
+		}
+		sc.addresses = append(sc.addresses, s)
+	}
+	return sc, nil
+}
+
+// ScopeError refuses an edit that reaches outside a [Scope]. The table is unchanged.
+type ScopeError struct {
+	What string // the first route, object or setting that is outside, and why
+}
+
+func (e *ScopeError) Error() string { return e.What + ": nothing was changed" }
+
+// Covers reports whether a pattern is valid, and can match only names of the scope.
+func (sc *Scope) Covers(text string) bool {
+	if sc == nil {
+		return true
+	}
+	if pattern.IsPlain(text) {
+		return sc.hasNames(span{text: text})
+	}
+	p, err := pattern.Compile(text)
+	return err == nil && !slices.ContainsFunc(spansOf(p), func(s span) bool { return !sc.hasNames(s) })
+}
+
+// spansOf returns spans that hold every name which p matches.
+func spansOf(p *pattern.Pattern) (spans []span) {
+	for _, name := range p.Literals {
+		spans = append(spans, span{text: name})
+	}
+	for i := range p.Forms {
+		spans = append(spans, span{p.Forms[i].Prefix, true})
+	}
+	return spans
+}
+
+// hasNames reports whether names are within the scope. As in a pattern, a "*" does not stand for a
+// reserved scheme or a leading "$".
+func (sc *Scope) hasNames(names span) bool {
+	return names.isWithin(sc.names, pattern.MinPrefix(names.text))
+}
+
+// isWithin reports whether an entry holds all of s. An open entry must spell out the first spelled bytes.
+func (s span) isWithin(entries []span, spelled int) bool {
+	return slices.ContainsFunc(entries, func(e span) bool {
+		return e == s && !e.open || e.open && len(e.text) >= spelled && strings.HasPrefix(s.text, e.text)
+	})
+}
+
+// hasAddresses reports whether addresses are within the scope. Those whose host is still open never
+// are. A "*" does not stand for the router's own names here or at the next router, so that no route
+// reaches a management endpoint by accident.
+func (sc *Scope) hasAddresses(addresses span) bool {
+	if addresses.open && !hasWholeAuthority(addresses.text) {
+		return false
+	}
+	key, name, err := canonicalSpan(addresses)
+	spelled := 0
+	if least := pattern.MinPrefix(name); least > 0 && !address.IsAlsoPlain(name) {
+		spelled = len(key.text) - len(name) + least
+	}
+	return err == nil && key.isWithin(sc.addresses, spelled)
+}
+
+// checkPattern refuses a route whose pattern is outside the scope.
+func (sc *Scope) checkPattern(r *Route) error {
+	if sc.Covers(r.Pattern) {
+		return nil
+	}
+	return outside(r, "its pattern can match names outside this user's edit list")
+}
+
+// checkRoute refuses a route that the scope may not hold. r need not be compiled.
+func (sc *Scope) checkRoute(r *Route) error {
+	switch err := sc.checkPattern(r); {
+	case err != nil:
+		return err
+	case r.DynamicHost:
+		return outside(r, "dynamic-host needs an operator without an edit list")
+	case !sc.holdsResults(r):
+		return outside(r, "it can lead to an address outside this user's edit-to list")
+	case r.DeadLetter != "" && !sc.hasAddresses(span{text: routeScheme + r.DeadLetter}):
+		return outside(r, "its dead letters go to "+arrowField(routeScheme+r.DeadLetter)+", which is outside this user's edit-to list")
+	}
+	return nil
+}
+
+func outside(r *Route, why string) error {
+	what := "the pattern " + arrowField(shown(r.Pattern))
+	if r.Address != "" {
+		what = "the route " + arrowField(shown(r.Pattern)) + " --> " + arrowField(shown(MaskUserinfo(r.Address)))
+	}
+	return &ScopeError{what + " is out of scope: " + why}
+}
+
+// holdsResults reports whether every address that r can expand to is within the scope.
+func (sc *Scope) holdsResults(r *Route) bool {
+	t := compileTemplate(r.Address)
+	if t.literal {
+		return sc.hasAddresses(span{text: t.value})
+	}
+	p, err := pattern.Compile(r.Pattern)
+	if err != nil {
+		return false
+	}
+	for _, names := range spansOf(p) {
+		// Empty captures can bring a reserved name to the front, as in "route:$1$$management".
+		shortest, _ := t.expand(names.text, nil, r.Encode)
+		if !sc.hasAddresses(t.results(names, p.Groups, r.Encode)) || hasReservedName(shortest) && !sc.hasAddresses(span{text: shortest}) {
+			return false
+		}
+	}
+	return true
+}
+
+func hasReservedName(text string) bool {
+	_, name, _ := canonicalSpan(span{text: text})
+	return pattern.MinPrefix(name) > 0
+}
+
+// results returns a span that holds the expansions for some names: the text before the first capture
+// that is not known. groups is the number of the pattern's captures.
+func (t *template) results(names span, groups int, e Encoding) span {
+	var known []byte
+	for _, p := range t.parts {
+		switch {
+		case p.lit != "":
+			known = append(known, p.lit...)
+		case p.group == 0:
+			if known = e.appendTo(known, names.text); names.open || len(known) > MaxTextBytes {
+				return span{string(known), true}
+			}
+		case p.group > 0 && p.group <= groups:
+			return span{string(known), true}
+		}
+	}
+	return span{text: string(known)}
+}
