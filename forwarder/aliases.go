@@ -18,6 +18,7 @@ type (
 	Account          = admin.Account         // a client's Name, Role, and Grants to Send and Receive
 	Role             = admin.Role            // what a client may do at $management
 	Grants           = admin.Grants          // the addresses that a client may use; nil is all plain names
+	EditLists        = admin.EditLists       // the routes that a scoped operator may edit
 	Logins           = amqp.Logins           // checks passwords; see NewLogins
 	Verifier         = amqp.Verifier         // what a server stores of a password
 	SASLMechanism    = engine.Mechanism      // the server side of a SASL mechanism

@@ -29,6 +29,7 @@ type conn struct {
 	caller    admin.Caller
 	account   *admin.Account
 	watchRole admin.Role // the highest role that a watch was begun with
+	traced    []string   // the patterns that traces were begun with
 	class     connClass
 	since     int64 // when the connection opened
 	links     int   // how many links the other end has attached

@@ -31,7 +31,7 @@ func (c *conn) editTable(command admin.Command, done func(err error)) {
 	x := &c.n.edits
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.waiting = append(x.waiting, tableEdit{c, c.caller, command, done})
+	x.waiting = append(x.waiting, tableEdit{c, c.caller.WithoutRights(), command, done})
 	if !x.running {
 		x.running = true
 		go c.n.commitEdits()

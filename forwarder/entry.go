@@ -463,12 +463,16 @@ func (n *Node) connEnded(c *amqp.Conn, err error) {
 	n.log.Info("connection ended", "from", from.String(), "reason", err)
 }
 
-// reportFailedLogin counts a failed login, and logs it as often as the guard allows.
+// reportFailedLogin counts a failed login, and writes it to the audit log. Attempts that the guard refuses
+// unread cost their sender nothing, so they are logged only as often as the guard allows.
 func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 	n.count.loginsFailed.Add(1)
-	if failures, mayLog := n.guard.Tell(from, time.Now()); mayLog {
-		n.log.Warn("login failed", "from", from.String(), "reason", reason, "failures", failures)
+	if errors.Is(reason, amqp.ErrTooManyLogins) {
+		if _, mayLog := n.guard.Tell(from, time.Now()); !mayLog {
+			return
+		}
 	}
+	admin.AuditFailedLogin(n.core, amqp.ClaimedUser(reason), from.String(), reason.Error())
 }
 
 // admit sets who a client is and what it may do. The caller holds the lock.

@@ -42,7 +42,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 // by here.
 func (c *conn) mayUseOnward(p *plan, own string) bool {
 	for _, target := range p.chosen {
-		if toManagement := target == managementAddress; toManagement && c.account.Role < admin.RoleAdmin || !toManagement && !c.account.Send.Allow(target) {
+		if toManagement := target == managementAddress; toManagement && (c.account.Role < admin.RoleAdmin || c.account.IsScoped()) || !toManagement && !c.account.Send.Allow(target) {
 			return false
 		}
 	}
@@ -104,6 +104,8 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 		return refuseOwnName(r.address)
 	case c.isGranted(r):
 		return nil
+	case !c.isInScope(r):
+		return unauthorized("this user may tap, and receive by a pattern, only within its edit list")
 	case r.isPattern:
 		return unauthorized("a receiver on a pattern needs role operator")
 	}
@@ -120,10 +122,17 @@ func (c *conn) isGranted(r *receiver) bool {
 		return allowsNameIn(c.account.Receive, r.address)
 	case r.private:
 		return true
+	case !c.isInScope(r):
+		return false
 	case r.isPattern:
 		return c.account.Role >= admin.RoleOperator
 	}
 	return c.account.Receive.Allow(r.address) && allowsNameIn(c.account.Receive, r.address)
+}
+
+// isInScope reports whether a receiver is neither a tap nor on a pattern, or else is within the client's scope.
+func (c *conn) isInScope(r *receiver) bool {
+	return !r.isTap && !r.isPattern || c.account.Scope().Covers(r.pattern())
 }
 
 // mayTakeReplies reports whether the other end may have the replies for the node id that it claims.

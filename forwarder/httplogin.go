@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -90,7 +89,7 @@ func (n *Node) checkPassword(r *http.Request, users Users, user, password string
 		return account, nil
 	}
 	n.guard.Failed(from, time.Now())
-	n.reportFailedLogin(from, fmt.Errorf("HTTP Basic: user %.100q", user))
+	n.reportFailedLogin(from, amqp.LoginFailure(user, "HTTP Basic: wrong user name or password"))
 	return nil, errWrongPassword
 }
 

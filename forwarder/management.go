@@ -139,7 +139,7 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 			d.watch(r.Watch, from.c.Done())
 		}
 		if r.Trace != nil {
-			from.watchesAs(admin.RoleOperator)
+			from.traces(admin.TracedPattern(r.Trace))
 			d.watch(r.Trace, from.c.Done())
 		}
 	})
@@ -164,7 +164,9 @@ func (c *conn) handleRequest(d *delivery, b *batch) (sent bool) {
 func (c *conn) currentCaller() admin.Caller {
 	c.lock()
 	defer c.release()
-	return c.caller
+	caller := c.caller
+	caller.Scope = c.account.Scope()
+	return caller
 }
 
 // newManagementPlan returns the plan of every message on a management link.

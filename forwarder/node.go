@@ -131,6 +131,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.missedEvents.of, n.missedEvents.logged = map[string]Missed{}, map[string]missedWarning{}
 	n.shards.byTarget = map[string]targetShard{}
 	n.traces = core.Traces()
+	admin.SetAuditLog(core, n.log)
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
 	n.repeats, n.served = dedup.NewWindow[arrivalKey](maxRepeats), dedup.NewWindow[arrivalKey](maxRepeats)

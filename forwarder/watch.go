@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -34,11 +35,21 @@ func (c *conn) watchesAs(role admin.Role) {
 	c.checkWatchRole()
 }
 
-// checkWatchRole closes the connection of a client that has lost the role of its watch, so that the
-// client learns that the watch has ended. The caller holds the lock.
+// traces records that the client has begun a trace of a pattern.
+func (c *conn) traces(pattern string) {
+	c.lock()
+	if !slices.Contains(c.traced, pattern) {
+		c.traced = append(c.traced, pattern)
+	}
+	c.release()
+	c.watchesAs(admin.RoleOperator)
+}
+
+// checkWatchRole closes the connection of a client that has lost the rights for its watch or trace, so
+// that the client learns that the watch has ended. The caller holds the lock.
 func (c *conn) checkWatchRole() {
-	if c.caller.Role < c.watchRole {
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the role that it began a watch or a trace with"})
+	if c.caller.Role < c.watchRole || slices.ContainsFunc(c.traced, func(p string) bool { return !c.account.Scope().Covers(p) }) {
+		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the rights that it began a watch or a trace with"})
 	}
 }
 

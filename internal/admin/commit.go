@@ -31,6 +31,7 @@ const maxBatch = 1024
 // visible and, with a state directory, on disk.
 func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch routetable.Change, err error)) {
 	defer c.limitGarbage(commands...)()
+	done = c.audited(caller, commands, done)
 	b := c.batches.Get().(*batch)
 	for first, end := 0, 0; first < len(commands); first = end {
 		n, shared := c.nextRun(commands[first:])
@@ -39,7 +40,7 @@ func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch rou
 			c.commitShared(caller, commands[first:end], func(i int, ch routetable.Change, err error) { done(offset+i, ch, err) })
 			continue
 		}
-		b.prepare(caller, commands[first:end], c.o.Now())
+		b.prepare(c, caller, commands[first:end])
 		c.table.PlanAll(b.requests)
 		for i := range b.edits {
 			e := &b.edits[i]
@@ -76,41 +77,46 @@ type singleOp interface {
 }
 
 // prepare makes a request of each command that the caller may send.
-func (b *batch) prepare(caller Caller, commands []Command, now time.Time) {
+func (b *batch) prepare(c *Core, caller Caller, commands []Command) {
+	now := c.o.Now()
 	b.edits = slices.Grow(b.edits[:0], len(commands))[:len(commands)]
 	b.requests = b.requests[:0]
 	for i, cmd := range commands {
 		e := &b.edits[i]
-		if e.Err = e.prepare(caller, cmd, now); e.Err == nil {
+		if e.Err = e.prepare(c, caller, cmd, now); e.Err == nil {
 			b.requests = append(b.requests, &e.Request)
 		}
 	}
 }
 
-func (e *edit) prepare(caller Caller, cmd Command, now time.Time) (err error) {
+func (e *edit) prepare(c *Core, caller Caller, cmd Command, now time.Time) (err error) {
 	if err := caller.may(cmd.role(), cmd.operation()); err != nil {
 		return err
 	}
-	e.Author = authorOf(caller, cmd, now)
-	switch cmd := cmd.(type) {
-	case singleOp:
+	e.Author = c.authorOf(caller, cmd, now)
+	if cmd, ok := cmd.(singleOp); ok && caller.Scope == nil {
 		e.op[0], err = cmd.op()
 		e.Ops = e.op[:]
 		return err
-	case LoadFiles:
+	}
+	if cmd, ok := cmd.(LoadFiles); ok {
 		e.Author.Marks = cmd.Marks
 	}
 	// The table calls Plan under its writer lock, so no other change comes between plan and ops.
 	e.Plan = func(s *routetable.Snapshot) ([]routetable.Op, error) {
-		ops, err := cmd.plan(s)
+		ops, err := c.plan(caller, cmd, s)
 		e.empty = len(ops) == 0
 		return ops, err
 	}
 	return nil
 }
 
-func authorOf(caller Caller, cmd Command, now time.Time) routetable.Author {
-	return routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: historyText(cmd), At: now}
+func (c *Core) authorOf(caller Caller, cmd Command, now time.Time) routetable.Author {
+	text := historyText(cmd)
+	if caller.Scope != nil { // The ops that reach the table may not be those that were asked for.
+		text = c.describe(cmd)
+	}
+	return routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: text, At: now}
 }
 
 // historyText returns the history entry of a command that its ops do not describe. For other

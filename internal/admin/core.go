@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,7 @@ type Core struct {
 	recent  atomic.Pointer[func() []SeenAddress]
 	moves   atomic.Pointer[LinkPreview]
 	traces  Traces
+	audit   atomic.Pointer[slog.Logger]
 
 	mu        sync.Mutex // guards what follows; a leaf
 	providers []Provider

@@ -10,7 +10,7 @@
 //     makes a Command of them (command.go).
 //  3. Core.commit (commit.go) checks the Caller's role (role.go) and hands the command to the table.
 //  4. Under the table's writer lock, the command's plan method turns it into ops. A plan is pure:
-//     it reads one snapshot.
+//     it reads one snapshot. Core.plan (scope.go) holds the ops of a scoped operator to the scope.
 //  5. The table applies the ops as one change, writes the journal, and publishes the new snapshot.
 //     Watches (watch.go) and the forwarder learn of it through Table.OnChange.
 //  6. replyWith (handle.go) encodes the answer, which the forwarder routes to the reply address.
@@ -19,6 +19,8 @@
 // detach Withdraw, a changed table file LoadFiles, and an edit of component objects Renew. Requests
 // that are not plain edits go from step 2 to Core.handle (handle.go). Other packages add entity
 // types with Core.Register (provider.go).
+//
+// Every edit of a client, made or refused, writes one line to the audit log (audit.go).
 //
 // Traces (trace.go) passes records of messages from the forwarder to readers. tracefeed.go is the
 // reader for $management.

@@ -34,7 +34,22 @@ func CheckEditTo(entry string) error { return routetable.CheckScopeAddress(entry
 // Caller returns the caller who has the account's name and rights, at a remote address. Every
 // Caller of a client must come from here, so that none lacks the account's scope.
 func (a *Account) Caller(remote string) Caller {
-	return Caller{User: a.Name, Remote: remote, Role: a.Role}
+	return Caller{User: a.Name, Remote: remote, Role: a.Role, Scope: a.Scope()}
+}
+
+// IsScoped reports whether the account has an edit or an edit-to list.
+func (a *Account) IsScoped() bool { return a.Edits != nil }
+
+// Scope returns what the account may edit, or nil if it is not scoped. With an invalid entry it may
+// edit nothing.
+func (a *Account) Scope() *routetable.Scope {
+	if !a.IsScoped() {
+		return nil
+	}
+	if scope, err := routetable.NewScope(a.Edits.Edit, a.Edits.EditTo); err == nil {
+		return scope
+	}
+	return &routetable.Scope{}
 }
 
 // Grants are the addresses that a client may name. Nil allows all plain names and no scheme.

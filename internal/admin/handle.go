@@ -34,6 +34,7 @@ type answer struct {
 	body       any
 	watch      *Watch // what follows it
 	trace      Feed   // likewise
+	closed     string // the connection that the request has closed, for the audit log
 }
 
 func (a answer) with(name string, value any) answer {
@@ -98,9 +99,12 @@ func statusOf(err error) (int, string) {
 	var table *routetable.RefusedError
 	var file *routetable.FileError
 	var state *routetable.StateError
+	var scope *routetable.ScopeError
 	switch {
 	case errors.As(err, &refused):
 		return refused.Status, refused.Text
+	case errors.As(err, &scope):
+		return StatusForbidden, err.Error()
 	case errors.As(err, &conflict):
 		return StatusConflict, err.Error()
 	case errors.Is(err, routetable.ErrNotFound):
@@ -114,8 +118,8 @@ func statusOf(err error) (int, string) {
 	return StatusInternal, "internal error"
 }
 
-// handle runs one request.
-func (c *Core) handle(caller Caller, q request) (answer, error) {
+// dispatch runs one request for Core.handle.
+func (c *Core) dispatch(caller Caller, q request) (answer, error) {
 	switch q.operation {
 	case "":
 		return answer{}, refuse(StatusBadRequest, "operation: missing: give it as an application property, a string")
@@ -127,6 +131,9 @@ func (c *Core) handle(caller Caller, q request) (answer, error) {
 		return c.handleGet(caller, q)
 	}
 	if o := c.operator(q); o != nil {
+		if err := caller.mayAffectAll(q.operation); err != nil {
+			return answer{}, err
+		}
 		arguments, err := q.arguments()
 		if err != nil {
 			return answer{}, err

@@ -198,6 +198,7 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	if h.d, err = s.DiffFile(f); err != nil {
 		return err
 	}
+	narrowDiff(h.d, caller.Scope)
 	return nil
 }
 

@@ -50,7 +50,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 		}
 	}
 	defer c.limitGarbage(cmd)()
-	r, err := c.tableOf(cmd).Rehearse(cmd.plan)
+	r, err := c.tableOf(cmd).Rehearse(func(s *routetable.Snapshot) ([]routetable.Op, error) { return c.plan(caller, cmd, s) })
 	if err != nil {
 		return answer{}, err
 	}

@@ -147,7 +147,11 @@ func (l listed) remove(caller Caller, name, identity string) (answer, error) {
 	if err := d.Delete(id); err != nil {
 		return answer{}, err
 	}
-	return answer{status: StatusNoContent, body: map[string]any{}}, nil
+	a := answer{status: StatusNoContent, body: map[string]any{}}
+	if _, ok := l.p.(connections); ok {
+		a.closed = fmt.Sprintf("close connection %v of user %q at %v", e["name"], e["user"], e["remote"])
+	}
+	return a, nil
 }
 
 // maskEntity hides userinfo in every text of an entity.

@@ -1,6 +1,10 @@
 package admin
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
 
 // Role says what a caller may do at the management endpoint. Each role includes the ones
 // before it.
@@ -50,6 +54,9 @@ type Caller struct {
 	Remote string // host:port of the connection, for logs, errors and the history
 	Via    string // the inlet: "link:7", "mesh", "relay", "file:default.yaml", "signal"
 	Role   Role
+	Scope  *routetable.Scope // the routes that it may edit; nil is all, and whatever else its role allows
+
+	audited *bool // of its request: whether that has its line in the audit log; see Attempt
 }
 
 // May answers nil, or the refusal of what needs the role.
@@ -57,6 +64,9 @@ func (c Caller) May(role Role, what string) error { return c.may(role, what) }
 
 // may answers nil, or why the caller may not do what needs role (401 for one nobody knows, 403 for the others).
 func (c Caller) may(role Role, what string) error {
+	if c.Role >= role && role == RoleAdmin {
+		return c.mayAffectAll(what)
+	}
 	if c.Role >= role {
 		return nil
 	}

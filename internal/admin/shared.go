@@ -150,7 +150,7 @@ func (c *Core) commitShared(caller Caller, commands []Command, done func(i int, 
 	c.log.Propose(permitted)
 	for i, p := range all {
 		if renew, ok := commands[i].(Renew); ok && p.Err == nil {
-			_, p.Err = c.Do(caller, Renew{Withdraw: renew.Withdraw, Rows: renew.Rows})
+			_, p.Err = c.Do(caller.WithoutRights(), Renew{Withdraw: renew.Withdraw, Rows: renew.Rows})
 		}
 		if p.Err == nil && !p.Change.Changed() {
 			p.Change.Note = firstOf(p.Change.Note, nothingToDo) + c.localHint(commands[i])
@@ -160,7 +160,7 @@ func (c *Core) commitShared(caller Caller, commands []Command, done func(i int, 
 }
 
 func (c *Core) proposalOf(caller Caller, cmd Command) Proposal {
-	p := Proposal{Author: authorOf(caller, cmd, c.o.Now()), Err: caller.may(cmd.role(), cmd.operation())}
+	p := Proposal{Author: c.authorOf(caller, cmd, c.o.Now()), Err: caller.may(cmd.role(), cmd.operation())}
 	if _, local := scopeOf(cmd); local && p.Err == nil {
 		p.Err = refuse(StatusBadRequest, "one change cannot edit both the cluster's routes and those of this router's files or connections: make it two")
 	}
@@ -172,7 +172,8 @@ func (c *Core) proposalOf(caller Caller, cmd Command) Proposal {
 	case SetObject:
 		p.ReadsTable = x.Check != nil
 	}
-	p.Plan = cmd.plan
+	p.ReadsTable = p.ReadsTable || caller.Scope != nil
+	p.Plan = func(s *routetable.Snapshot) ([]routetable.Op, error) { return c.plan(caller, cmd, s) }
 	return p
 }
 

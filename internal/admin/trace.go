@@ -115,12 +115,15 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !caller.Scope.Covers(pattern) {
+		return nil, refuse(StatusForbidden, "TRACE: the pattern %.200q can match names outside this user's edit list", pattern)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.Len() >= maxTraces {
 		return nil, refuse(StatusTooLarge, "TRACE: %d traces are running already: end one of them", maxTraces)
 	}
-	t := &Trace{set: s, matches: matches, ready: make(chan struct{}, 1), capacity: maxTraceMessages}
+	t := &Trace{set: s, pattern: pattern, matches: matches, ready: make(chan struct{}, 1), capacity: maxTraceMessages}
 	s.running.Store(new(append(slices.Clone(s.all()), t)))
 	return t, nil
 }
@@ -129,6 +132,7 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 // fit is skipped and counted. Its methods are safe for concurrent use.
 type Trace struct {
 	set     *Traces
+	pattern string
 	matches func(address string) bool
 	ready   chan struct{}
 

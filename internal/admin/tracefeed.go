@@ -17,6 +17,9 @@ type Feed interface {
 	Close()
 }
 
+// TracedPattern returns the pattern of a Reply's Trace.
+func TracedPattern(trace Feed) string { return trace.(*traceFeed).pattern }
+
 // traceFeed sends a trace as AMQP messages, each with one TraceBatch as JSON. Its position is the
 // number of messages that it has reported, as records or as skipped.
 type traceFeed struct {

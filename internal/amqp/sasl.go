@@ -72,7 +72,7 @@ func parsePlain(response []byte) (user, password string, err error) {
 		return "", "", fmt.Errorf("%w: PLAIN response is malformed", engine.ErrAuthentication)
 	}
 	if user = string(parts[1]); len(parts[0]) > 0 && string(parts[0]) != user {
-		return "", "", fmt.Errorf("%w: acting for another user is not offered: user %q", engine.ErrAuthentication, clip(user))
+		return "", "", LoginFailure(user, "logging in on behalf of another user is not supported")
 	}
 	return user, string(parts[2]), nil
 }
@@ -98,7 +98,7 @@ func (p plain) Step(response []byte) ([]byte, string, bool, error) {
 		return nil, "", false, err
 	}
 	if !p.verify(user, password) {
-		return nil, "", false, fmt.Errorf("%w: user %q", engine.ErrAuthentication, clip(user))
+		return nil, "", false, LoginFailure(user, "wrong user name or password")
 	}
 	return nil, p.name(user), true, nil
 }
@@ -117,10 +117,10 @@ type external struct {
 // Step takes no answer for an empty one: clients are seen that send none and know no challenge.
 func (e external) Step(response []byte) ([]byte, string, bool, error) {
 	if len(response) > 0 && string(response) != e.user {
-		return nil, "", false, fmt.Errorf("%w: acting for another user is not offered: user %q", engine.ErrAuthentication, clip(e.user))
+		return nil, "", false, LoginFailure(e.user, "logging in on behalf of another user is not supported")
 	}
 	if e.known != nil && !e.known() {
-		return nil, "", false, fmt.Errorf("%w: a certificate of user %q, whom nobody knows", engine.ErrAuthentication, clip(e.user))
+		return nil, "", false, LoginFailure(e.user, "the certificate names an unknown user")
 	}
 	return nil, e.user, true, nil
 }

@@ -292,13 +292,13 @@ func (s *scramServer) Step(response []byte) ([]byte, string, bool, error) {
 	user := s.conv.Username()
 	switch {
 	case err != nil:
-		return nil, "", false, fmt.Errorf("%w: %s: user %q", engine.ErrAuthentication, reasonText(err), clip(user))
+		return nil, "", false, LoginFailure(user, reasonText(err))
 	case !s.conv.Done():
 		return []byte(out), "", false, nil
 	case !s.conv.Valid():
-		return nil, "", false, fmt.Errorf("%w: user %q", engine.ErrAuthentication, clip(user))
+		return nil, "", false, LoginFailure(user, "wrong user name or password")
 	case s.conv.AuthzID() != "" && s.conv.AuthzID() != user:
-		return nil, "", false, fmt.Errorf("%w: acting for another user is not offered: user %q", engine.ErrAuthentication, clip(user))
+		return nil, "", false, LoginFailure(user, "logging in on behalf of another user is not supported")
 	}
 	return []byte(out), s.logins.Name(user), true, nil
 }

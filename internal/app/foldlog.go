@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // FoldWindow is how long a line of the log stands for its like.
@@ -51,9 +53,10 @@ type alike struct {
 	timer  *time.Timer  // nil while nothing is held back
 }
 
-// Enabled asks the handler behind; while Debug is on, everything from debug on is.
+// Enabled asks the handler behind; while Debug is on, everything from debug on is. A line of the audit log
+// passes at every level, so that an operator cannot turn it off.
 func (f *FoldHandler) Enabled(ctx context.Context, l slog.Level) bool {
-	return f.next.Enabled(ctx, l) || l >= slog.LevelDebug && f.state.debug.Load()
+	return admin.IsAudit(ctx) || f.next.Enabled(ctx, l) || l >= slog.LevelDebug && f.state.debug.Load()
 }
 
 // Debug has the log told everything, or what the handler behind lets pass.
@@ -73,9 +76,9 @@ func (f *FoldHandler) WithGroup(name string) slog.Handler {
 	return &FoldHandler{next: f.next.WithGroup(name), scope: f.scope + name + "\x01", state: f.state}
 }
 
-// Handle writes the line, or holds it back.
+// Handle writes the line, or holds it back. A line of the audit log is never held back.
 func (f *FoldHandler) Handle(ctx context.Context, r slog.Record) error {
-	if !f.state.passes(f, r) {
+	if !admin.IsAudit(ctx) && !f.state.passes(f, r) {
 		return nil
 	}
 	return f.next.Handle(ctx, r)

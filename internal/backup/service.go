@@ -60,6 +60,9 @@ func (*Service) List() []admin.Entity { return nil }
 // Operations returns the operations of Operate.
 func (*Service) Operations() []string { return []string{OpBegin, OpNext, OpAbort} }
 
+// OnlyReads implements admin.Reader.
+func (*Service) OnlyReads(admin.Arguments) bool { return true }
+
 // Operate runs an operation for an admin. Nobody else may read the secrets of components, or keys.
 func (s *Service) Operate(caller admin.Caller, operation string, arguments admin.Arguments) (map[string]any, error) {
 	if err := caller.May(admin.RoleAdmin, "backup"); err != nil {

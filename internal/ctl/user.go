@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/users"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // defaultUsers is the users file where no other is named.
@@ -27,6 +29,8 @@ const maxPassword = 1024
 type userFlags struct {
 	role          string
 	send, receive []string
+	edit, editTo  []string
+	unscoped      bool
 	noSend        bool
 	noReceive     bool
 	noPassword    bool
@@ -55,6 +59,9 @@ func userCommand(r *run) *cobra.Command {
 	fl.StringVar(&f.role, "role", "none", "management `ROLE`: none, viewer (reads), operator (edits routes) or admin")
 	fl.StringArrayVar(&f.send, "send", nil, "allow sending to the addresses that match `PATTERN`; may be repeated")
 	fl.StringArrayVar(&f.receive, "receive", nil, "allow receiving from the addresses that match `PATTERN`; may be repeated")
+	fl.StringArrayVar(&f.edit, "edit", nil, "limit an operator to the routes of `NAME`, or of PREFIX*; may be repeated")
+	fl.StringArrayVar(&f.editTo, "edit-to", nil, "let those routes lead only to `ADDRESS`, or to PREFIX*; may be repeated")
+	fl.BoolVar(&f.unscoped, "unscoped", false, "remove the lists of --edit and --edit-to")
 	fl.BoolVar(&f.noSend, "no-send", false, "allow no sending")
 	fl.BoolVar(&f.noReceive, "no-receive", false, "allow no receiving")
 	fl.BoolVar(&f.noPassword, "no-password", false, "do not set or change the password")
@@ -85,7 +92,7 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 	if f.iterations < amqp.MinIterations || f.iterations > amqp.MaxIterations {
 		return usage("--iterations %d: a number from %d to %d", f.iterations, amqp.MinIterations, amqp.MaxIterations)
 	}
-	e := users.Edit{Name: name, Send: f.send, Receive: f.receive}
+	e := users.Edit{Name: name, Send: f.send, Receive: f.receive, Edit: f.edit, EditTo: f.editTo, Unscoped: f.unscoped}
 	if f.noSend {
 		e.Send = []string{}
 	}
@@ -103,6 +110,9 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 		if _, err := admin.NewGrants(list); err != nil {
 			return usage("user add: %v", err)
 		}
+	}
+	if err := f.checkScope(); err != nil {
+		return err
 	}
 	if !f.noPassword {
 		password, err := r.password(c.Context(), "password of "+name, true)
@@ -128,6 +138,20 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 	return r.print(map[string]string{"user": name, "done": did}, func(p *printer) { p.line("user " + name + " " + did + " in " + file) })
 }
 
+func (f *userFlags) checkScope() error {
+	for _, entry := range f.edit {
+		if err := admin.CheckEdit(entry); err != nil {
+			return usage("--edit %q: %v", entry, err)
+		}
+	}
+	for _, entry := range f.editTo {
+		if err := admin.CheckEditTo(entry); err != nil {
+			return usage("--edit-to %q: %v", routetable.MaskUserinfo(entry), err)
+		}
+	}
+	return nil
+}
+
 func (r *run) userRemove(file, name string) error {
 	if err := r.noTable(); err != nil {
 		return err
@@ -149,6 +173,8 @@ type userView struct {
 	Send     []string `json:"send"` // null: every plain name
 	Receive  []string `json:"receive"`
 	Password bool     `json:"password"`
+	Edit     []string `json:"edit,omitzero"` // absent: the user is not scoped
+	EditTo   []string `json:"editTo,omitzero"`
 }
 
 func (r *run) userList(file string) error {
@@ -164,24 +190,37 @@ func (r *run) userList(file string) error {
 	}
 	views := []userView{}
 	for _, u := range f.Users {
-		views = append(views, userView{u.Name, u.Role.String(), u.Send, u.Receive, len(u.Verifiers) > 0})
+		editTo := slices.Clone(u.EditTo)
+		for i := range editTo {
+			editTo[i] = routetable.MaskUserinfo(editTo[i])
+		}
+		views = append(views, userView{u.Name, u.Role.String(), u.Send, u.Receive, len(u.Verifiers) > 0, u.Edit, editTo})
 	}
 	return r.print(views, func(p *printer) {
-		p.columns("NAME", "ROLE", "PASSWORD", "SEND", "RECEIVE")
+		header := []string{"NAME", "ROLE", "PASSWORD", "SEND", "RECEIVE"}
+		if slices.ContainsFunc(views, func(v userView) bool { return v.Edit != nil }) {
+			header = append(header, "EDIT", "EDIT-TO")
+		}
+		p.columns(header...)
 		for _, v := range views {
 			password := "no"
 			if v.Password {
 				password = "yes"
 			}
-			p.columns(v.Name, v.Role, password, patternList(v.Send), patternList(v.Receive))
+			edit, editTo := "-", "-"
+			if v.Edit != nil {
+				edit, editTo = patternList(v.Edit, ""), patternList(v.EditTo, "(null and its own names)")
+			}
+			cells := []string{v.Name, v.Role, password, patternList(v.Send, "(plain names)"), patternList(v.Receive, "(plain names)"), edit, editTo}
+			p.columns(cells[:len(header)]...)
 		}
 	})
 }
 
-func patternList(list []string) string {
+func patternList(list []string, absent string) string {
 	switch {
 	case list == nil:
-		return "(plain names)"
+		return absent
 	case len(list) == 0:
 		return "(nothing)"
 	}

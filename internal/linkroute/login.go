@@ -79,7 +79,7 @@ func (c *Client) Verify(user, password string) error {
 		case errors.Is(err, amqp.ErrInsecurePlain), user == "" && errors.Is(err, engine.ErrProtocolHeader):
 			return nil // Answer refuses the first, and does without SASL for the second.
 		case isLoginRefused(err):
-			return fmt.Errorf("%w: at %s: user %.100q: %v", engine.ErrAuthentication, d.broker.Name, user, err)
+			return amqp.LoginFailure(user, fmt.Sprintf("at %s: %v", d.broker.Name, err))
 		}
 	}
 	if err == nil || user == "" {

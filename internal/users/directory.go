@@ -35,6 +35,9 @@ func (f *File) Directory() (*Directory, error) {
 	}
 	for _, u := range f.Users {
 		a := &admin.Account{Name: u.Name, Role: u.Role}
+		if u.Edit != nil {
+			a.Edits = &admin.EditLists{Edit: u.Edit, EditTo: u.EditTo}
+		}
 		var err error
 		if a.Send, err = grants(u.Send); err != nil {
 			return nil, err

@@ -23,11 +23,13 @@ var ErrNoSuchUser = errors.New("no such user")
 
 // Edit is a change of one user of a file. What is nil stays as it is; in a new user it is left out.
 type Edit struct {
-	Name      string
-	Role      *admin.Role
-	Send      []string
-	Receive   []string
-	Verifiers []string // as amqp.Verifier.String gives them
+	Name         string
+	Role         *admin.Role
+	Send         []string
+	Receive      []string
+	Edit, EditTo []string
+	Unscoped     bool     // removes both lists, before Edit and EditTo are set
+	Verifiers    []string // as amqp.Verifier.String gives them
 }
 
 // Put adds a user to a file, or changes the one of that name; a file that is not there is made. Comments stay.
@@ -56,6 +58,9 @@ func Put(path string, e Edit) (added bool, err error) {
 		if e.Receive != nil {
 			set(u, "receive", list(e.Receive, yaml.FlowStyle))
 		}
+		if err := e.setScope(u); err != nil {
+			return err
+		}
 		if e.Verifiers != nil {
 			u.Style &^= yaml.FlowStyle
 			set(u, "verifiers", list(e.Verifiers, 0))
@@ -63,6 +68,33 @@ func Put(path string, e Edit) (added bool, err error) {
 		return nil
 	})
 	return added, err
+}
+
+// setScope gives a user, whose role is set, the lists of a scoped operator.
+func (e *Edit) setScope(u *yaml.Node) error {
+	if e.Unscoped {
+		unset(u, "edit")
+		unset(u, "edit-to")
+	}
+	if e.Edit != nil {
+		set(u, "edit", list(e.Edit, yaml.FlowStyle))
+	}
+	if e.EditTo != nil {
+		set(u, "edit-to", list(e.EditTo, yaml.FlowStyle))
+	}
+	role := ""
+	if n := lookup(u, "role"); n != nil {
+		role = n.Value
+	}
+	switch hasEdit := lookup(u, "edit") != nil; {
+	case (e.Edit != nil || e.EditTo != nil) && role != admin.RoleOperator.String():
+		return errors.New("--edit and --edit-to limit an operator: add --role operator")
+	case e.EditTo != nil && !hasEdit:
+		return errors.New("--edit-to needs --edit, which lists the names whose routes the user may edit")
+	case hasEdit && role == admin.RoleAdmin.String():
+		return errors.New("the user has an edit list, which the role admin cannot have: add --unscoped to remove it")
+	}
+	return nil
 }
 
 // Remove takes a user out of a file.
@@ -222,6 +254,12 @@ func set(m *yaml.Node, key string, v *yaml.Node) {
 		return
 	}
 	m.Content = append(m.Content, scalar(key), v)
+}
+
+func unset(m *yaml.Node, key string) {
+	if i := slices.Index(m.Content, lookup(m, key)); i > 0 {
+		m.Content = slices.Delete(m.Content, i-1, i+1)
+	}
 }
 
 func scalar(s string) *yaml.Node {

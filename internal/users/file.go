@@ -20,11 +20,12 @@ import (
 
 // User is one who may log in.
 type User struct {
-	Name      string
-	Role      admin.Role
-	Send      []string // patterns; nil: every plain name; empty: nothing
-	Receive   []string
-	Verifiers []amqp.Verifier // none: by certificate only
+	Name         string
+	Role         admin.Role
+	Send         []string // patterns; nil: every plain name; empty: nothing
+	Receive      []string
+	Edit, EditTo []string        // see admin.EditLists
+	Verifiers    []amqp.Verifier // none: by certificate only
 }
 
 // File is a users file.
@@ -92,6 +93,8 @@ func readAll(path string) ([]byte, error) {
 //	    role: operator           # none (default), viewer, operator, admin: at $management
 //	    send: [orders, "topic:orders.#"]      # patterns of a table; left out: every plain name
 //	    receive: []                           # nothing
+//	    edit: ["team-a/*"]                    # limits an operator to the routes of these names
+//	    edit-to: ["amqp://broker/team-a/*"]   # and to these addresses; left out: null, and route: with each of edit
 //	    verifiers: [SCRAM-SHA-256$50000:SALT$KEY:KEY]   # made by routectl user add; none: by certificate only
 func Parse(name string, text []byte) (*File, error) {
 	p := parser{name: name}
@@ -248,23 +251,33 @@ func (p parser) user(n *yaml.Node) (u User, err error) {
 				}
 			}
 		case "send":
-			u.Send, err = p.patterns(v)
+			u.Send, err = p.patterns(v, routetable.ValidatePattern)
 		case "receive":
-			u.Receive, err = p.patterns(v)
+			u.Receive, err = p.patterns(v, routetable.ValidatePattern)
+		case "edit": // Earlier releases refuse a file with a key that they do not know, so they never ignore a scope.
+			u.Edit, err = p.patterns(v, admin.CheckEdit)
+		case "edit-to":
+			u.EditTo, err = p.patterns(v, admin.CheckEditTo)
 		case "verifiers":
 			u.Verifiers, err = p.verifiers(v)
 		default:
 			err = errUnknown
 		}
 		return err
-	}, "name, role, send, receive, verifiers")
-	if err == nil && u.Name == "" {
+	}, "name, role, send, receive, edit, edit-to, verifiers")
+	switch {
+	case err != nil:
+	case u.Name == "":
 		err = p.at(n, "a user without a name")
+	case u.Edit == nil && u.EditTo != nil:
+		err = p.at(n, "user %q has edit-to without edit: list the names whose routes it may edit", u.Name)
+	case u.Edit != nil && u.Role == admin.RoleAdmin:
+		err = p.at(n, "user %q has an edit list, which the role admin cannot have: give it the role operator, or remove the list", u.Name)
 	}
 	return u, err
 }
 
-func (p parser) patterns(n *yaml.Node) ([]string, error) {
+func (p parser) patterns(n *yaml.Node, check func(string) error) ([]string, error) {
 	list, err := p.texts(n)
 	if err != nil {
 		return nil, err
@@ -277,7 +290,7 @@ func (p parser) patterns(n *yaml.Node) ([]string, error) {
 		if n.Kind == yaml.SequenceNode {
 			at = n.Content[i]
 		}
-		if err := routetable.ValidatePattern(list[i]); err != nil {
+		if err := check(list[i]); err != nil {
 			return nil, p.at(at, "%v", err)
 		}
 	}

@@ -191,3 +191,38 @@ func TestReadRefusesWhatIsNoRegularFile(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestScopeListsAreWrittenAndChecked(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "users.yaml")
+	for _, step := range []struct {
+		edit    Edit
+		refusal string
+		scoped  bool
+	}{
+		{Edit{Role: new(admin.RoleOperator)}, "", false},
+		{Edit{EditTo: []string{"null"}}, "needs --edit", false},
+		{Edit{Role: new(admin.RoleViewer), Edit: []string{"a/*"}}, "--role operator", false},
+		{Edit{Edit: []string{"a/*/b"}}, "literal prefix", false},
+		{Edit{Edit: []string{"a/*"}, EditTo: []string{"amqp://b/a/*"}}, "", true},
+		{Edit{Send: []string{"a"}}, "", true},
+		{Edit{Role: new(admin.RoleAdmin)}, "--unscoped", true},
+		{Edit{Role: new(admin.RoleAdmin), Unscoped: true}, "", false},
+	} {
+		step.edit.Name = "team"
+		if _, err := Put(path, step.edit); (err == nil) != (step.refusal == "") || err != nil && !strings.Contains(err.Error(), step.refusal) {
+			t.Fatalf("%+v: %v", step.edit, err)
+		}
+		f, err := Read(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d, err := f.Directory(); err != nil || d.Account("team").IsScoped() != step.scoped {
+			t.Fatalf("after %+v the file has %+v: %v", step.edit, f.Users, err)
+		}
+	}
+	for _, user := range []string{"{name: a, role: admin, edit: [a]}", "{name: a, role: operator, edit-to: ['null']}", "{name: a, role: operator, edit: }"} {
+		if _, err := Parse("users.yaml", []byte("users: ["+user+"]")); err == nil {
+			t.Errorf("%s is accepted", user)
+		}
+	}
+}

@@ -32,6 +32,12 @@ func (x objectEntity) List() []admin.Entity {
 	return list
 }
 
+// OnlyReads implements admin.Reader.
+func (objectEntity) OnlyReads(a admin.Arguments) bool {
+	dryRun, _ := a.Flag("dryRun")
+	return dryRun
+}
+
 func (x objectEntity) Operate(caller admin.Caller, operation string, a admin.Arguments) (map[string]any, error) {
 	var e Edit
 	for name := range a {

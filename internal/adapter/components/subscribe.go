@@ -106,6 +106,7 @@ func (b *Broker) admit(g *grpcStream, s *stream, loops *sync.WaitGroup) error {
 	}
 	s.id, s.key, s.account = c.ID, c.ID.Key(), c.account()
 	if err := b.authorize(ctx, c); err != nil {
+		admin.AuditFailedLogin(b.core, s.id.Group(), s.remote, "component broker: "+err.Error())
 		return err
 	}
 	var first []byte

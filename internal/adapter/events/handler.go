@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
@@ -35,6 +36,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		err = errStranger
 	}
 	if err != nil {
+		admin.AuditFailedLogin(h.r.core, "", q.RemoteAddr, "event router: the token is missing or not valid")
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		http.Error(w, err.Error(), http.StatusUnauthorized)
 		return

@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
@@ -85,6 +87,13 @@ func (g *gateway) authenticate(r *http.Request) (v *httpSession, refusal string)
 	name, attested, refusal := g.m.authenticate(r.Header.Get("Authorization"))
 	if refusal != "" {
 		g.m.count.refused.Add(1)
+		if header := r.Header.Get("Authorization"); header != "" {
+			name, secret, _ := auth.ParseBasic(header)
+			if secret == "" { // The text may be a secret without a name.
+				name = ""
+			}
+			admin.AuditFailedLogin(g.m.core, name, r.RemoteAddr, "mesh: "+refusal)
+		}
 		return nil, refusal
 	}
 	return g.m.newHTTPSession(name, attested, httpArrival(r), r.RemoteAddr), ""

@@ -50,7 +50,7 @@ func (c *conn) handleGrant(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	case "unauthorize":
 		changes = []admin.Command{admin.Delete{Pattern: pattern, Address: hop}}
 	}
-	caller := admin.Caller{User: c.login.Name, Via: "mesh", Role: admin.RoleOperator}
+	caller := admin.Caller{User: c.login.Name, Remote: c.from, Via: "mesh", Role: admin.RoleOperator}
 	_, err := c.m.grants.Do(caller, admin.Apply{Commands: changes})
 	if err != nil {
 		c.m.opts.Log.Error("a private topic could not be changed", "by", c.login.Name, "error", err)

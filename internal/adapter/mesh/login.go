@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func (c *conn) handleIdentity(f *wire.Frame) {
@@ -42,6 +43,7 @@ func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 	case r.Status == wire.StatusChallenge:
 		c.respond(f.ID, wire.StatusChallenge, wire.AppendBytes(nil, r.Challenge))
 	default:
+		admin.AuditFailedLogin(c.m.core, wire.CleanName(string(f.Name)), c.from, "mesh: "+r.Reason)
 		c.refuse(f.ID, r.Status, r.Reason)
 		c.ending = r.Close
 	}

@@ -194,6 +194,9 @@ func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key, status, text := b.admit(domain, r.URL.Query().Get("token"))
 	if status != 0 {
 		b.stats.refused.Add(1)
+		if status == http.StatusUnauthorized {
+			admin.AuditFailedLogin(b.core, "", r.RemoteAddr, "relay: the token is missing or not valid")
+		}
 		http.Error(w, text, status)
 		return
 	}

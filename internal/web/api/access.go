@@ -56,7 +56,7 @@ func (c *call) identify(e endpoint) error {
 		}
 	}
 	c.account = account
-	c.caller = admin.Caller{User: account.Name, Remote: c.r.RemoteAddr, Via: "http", Role: account.Role}
+	c.caller = account.Caller(c.r.RemoteAddr)
 	return nil
 }
 

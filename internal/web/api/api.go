@@ -123,9 +123,27 @@ func newCall(a *API, w http.ResponseWriter, r *http.Request) *call {
 
 // serve checks a request and runs its endpoint. If it returns an error, nothing has been written.
 func (c *call) serve(e endpoint) error {
-	if err := c.identify(e); err != nil {
-		return err
+	err := c.identify(e)
+	if err != nil && c.r.Header.Get("Authorization") != "" {
+		return err // The audit log has the failed login.
 	}
+	if e.isEdit() {
+		c.caller.Remote = c.r.RemoteAddr
+		finish := admin.Attempt(c.core, &c.caller, c.r.Method+" "+c.r.URL.Path)
+		defer func() {
+			if dryRun, _ := c.arguments.Flag("dryRun"); !dryRun {
+				finish(err)
+			}
+		}()
+	}
+	if err == nil {
+		err = c.run(e)
+	}
+	return err
+}
+
+// run runs the endpoint for a caller who is identified.
+func (c *call) run(e endpoint) error {
 	if err := c.checkPage(e); err != nil {
 		return err
 	}

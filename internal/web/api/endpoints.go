@@ -17,6 +17,11 @@ type endpoint struct {
 	run        func(*call) error
 }
 
+// isEdit reports whether a refusal of the endpoint belongs in the audit log.
+func (e endpoint) isEdit() bool {
+	return e.method != http.MethodGet && e.role >= admin.RoleOperator && e.path != "messages"
+}
+
 // endpoints returns the whole API. No path may overlap with the relay's, "relay/connect".
 func endpoints() []endpoint {
 	const (

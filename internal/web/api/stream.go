@@ -19,7 +19,7 @@ func encodeEvent(name, body any) []byte {
 }
 
 // stream sends the event first. After each signal on ready it sends what next returns, which may be
-// nothing. It ends when the client leaves, when its role is lowered, or when the listener shuts down.
+// nothing. It ends when the client leaves, when it loses its rights, or when the listener shuts down.
 func stream[T any](c *call, first []byte, ready <-chan T, next func() []byte) {
 	c.w.Header().Set("Content-Type", "text/event-stream")
 	c.w.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back.
@@ -30,7 +30,7 @@ func stream[T any](c *call, first []byte, ready <-chan T, next func() []byte) {
 		case <-ready:
 			events = next()
 		case <-heartbeat.C:
-			if events = []byte(":\n\n"); c.identify(endpoint{}) != nil || c.caller.Role < role {
+			if events = []byte(":\n\n"); c.identify(endpoint{}) != nil || c.caller.Role < role || !c.mayTrace() {
 				return
 			}
 		case <-c.r.Context().Done():
@@ -39,6 +39,11 @@ func stream[T any](c *call, first []byte, ready <-chan T, next func() []byte) {
 			return
 		}
 	}
+}
+
+// mayTrace reports whether the request is no trace, or one within the caller's scope.
+func (c *call) mayTrace() bool {
+	return c.arguments["pattern"] == nil || c.caller.Scope.Covers(c.text("pattern"))
 }
 
 // flush sends what has been written, and reports whether the client took it.

@@ -1,0 +1,181 @@
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"regexp"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The audit log has one line for each edit, refused edit, failed login and closed connection. A request
+// passes up to three layers that can end it: the HTTP API, Core.handle and Core.commit. The innermost
+// one that it reaches writes the line, and Caller.audited tells the others.
+
+// The events of the audit log.
+const (
+	auditEdit     = "edit"
+	auditRefused  = "edit refused"
+	auditInDoubt  = "edit in doubt"
+	auditLogin    = "login failed"
+	auditClosed   = "connection closed"
+	maxAuditBytes = 1 << 10 // of one text
+)
+
+// SetAuditLog says where the audit log goes. Without a logger there is none.
+func SetAuditLog(c *Core, log *slog.Logger) { c.audit.Store(log) }
+
+type auditKey struct{}
+
+// IsAudit reports whether a log record with this context belongs to the audit log. A handler must
+// then neither drop it nor fold it with others.
+func IsAudit(ctx context.Context) bool { return ctx != nil && ctx.Value(auditKey{}) != nil }
+
+// AuditFailedLogin writes the line of a failed login. user is the name that the client gave, if it is
+// known. The reason must hold no secret.
+func AuditFailedLogin(c *Core, user, from, reason string) {
+	c.writeAudit(slog.LevelWarn, auditLogin, Caller{User: user, Remote: from}, "login", c.table.Revision(), auditText("reason", reason))
+}
+
+// Attempt begins a request to edit, which what describes. The caller passes its result to finish. If it
+// is refused before a lower layer has logged it, finish does so.
+func Attempt(c *Core, caller *Caller, what string) (finish func(error)) {
+	if caller.audited == nil {
+		caller.audited = new(bool)
+	}
+	who := *caller
+	return func(err error) {
+		if err != nil && !*who.audited {
+			c.auditRefusal(who, what, err)
+		}
+	}
+}
+
+// handle runs one request, and sees to its line in the audit log.
+func (c *Core) handle(caller Caller, q request) (a answer, err error) {
+	edits, completes := c.classify(q)
+	if !edits {
+		return c.dispatch(caller, q)
+	}
+	what := q.describe()
+	finish := Attempt(c, &caller, what)
+	a, err = c.dispatch(caller, q)
+	if finish(err); completes && !*caller.audited {
+		event := auditEdit
+		if a.closed != "" {
+			event, what = auditClosed, a.closed
+		}
+		c.writeAudit(slog.LevelInfo, event, caller, what, c.table.Revision())
+	}
+	return a, err
+}
+
+// Reader is an Operator that says which of its requests change nothing. Those are not in the audit log.
+type Reader interface{ OnlyReads(Arguments) bool }
+
+// classify reports whether a request asks for a change, and whether it is the last step of that.
+func (c *Core) classify(q request) (edits, completes bool) {
+	arguments, _ := q.arguments()
+	dryRun, _ := arguments.flag("dryRun")
+	switch o := c.operator(q); {
+	case q.operation == "CREATE", q.operation == "UPDATE", q.operation == "DELETE":
+		return true, true
+	case o != nil:
+		r, ok := o.(Reader)
+		return !ok || !r.OnlyReads(arguments), true
+	case q.operation == "LOAD-BEGIN":
+		return arguments["mode"] != modeDiff, false
+	}
+	op := tableOperations[q.operation]
+	return op.changes && op.role >= RoleOperator && !dryRun, true
+}
+
+// describe returns a request for the audit log. It has only those arguments that name something, since
+// others may hold secrets.
+func (q request) describe() string {
+	words := []string{strings.ToLower(q.operation), q.kind, firstOf(q.name, q.identity)}
+	if q.kind == tableType {
+		words = words[:1]
+	}
+	arguments, _ := q.arguments()
+	for _, name := range []string{"name", "pattern", "address", "hop", "member", "level", "source", "revision"} {
+		if text, ok := scalarText(arguments[name]); ok {
+			words = append(words, maskUserinfo(text))
+		}
+	}
+	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
+}
+
+// audited returns a done for Core.commit that first logs the result of a command. The routes that
+// the router keeps for its clients are not edits: nobody with a role asks for them, and they need none.
+func (c *Core) audited(caller Caller, commands []Command, done func(int, routetable.Change, error)) func(int, routetable.Change, error) {
+	if c.audit.Load() == nil {
+		return done
+	}
+	return func(i int, ch routetable.Change, err error) {
+		_, isFile := commands[i].(LoadFiles)
+		switch {
+		case caller.Role == RoleNone && commands[i].role() == RoleNone && !(isFile && ch.Changed()):
+		case err != nil:
+			c.auditRefusal(caller, c.describe(commands[i]), err)
+		default:
+			l := ch.Lists()
+			c.writeAudit(slog.LevelInfo, auditEdit, caller, c.describe(commands[i]), ch.Revision,
+				slog.Int("added", l.Added.Len()), slog.Int("removed", l.Removed.Len()), slog.Int("updated", l.Updated.Len()))
+		}
+		done(i, ch, err)
+	}
+}
+
+// describe returns a command as the history would show it.
+func (c *Core) describe(cmd Command) string {
+	if text := historyText(cmd); text != "" {
+		return text
+	}
+	if apply, ok := cmd.(Apply); ok {
+		cmd = Apply{Commands: apply.Commands} // The revision may have passed.
+	}
+	ops, _ := cmd.plan(c.table.Snapshot())
+	return firstOf(routetable.Describe(ops), strings.ToLower(cmd.operation()))
+}
+
+func (c *Core) auditRefusal(caller Caller, what string, err error) {
+	status, reason := statusOf(err)
+	event := auditRefused
+	switch status {
+	case StatusUnknown:
+		event = auditInDoubt
+	case StatusBadRequest: // The text may quote input that could not be read, and so could not be masked.
+		reason = "the request is not valid"
+	}
+	c.writeAudit(slog.LevelWarn, event, caller, what, c.table.Revision(), slog.Int("status", status), auditText("reason", reason))
+}
+
+// writeAudit writes a line. Users' text is only in the values of attributes, which handlers quote.
+func (c *Core) writeAudit(level slog.Level, event string, caller Caller, what string, revision uint64, more ...slog.Attr) {
+	if caller.audited != nil {
+		*caller.audited = true
+	}
+	if log := c.audit.Load(); log != nil {
+		attrs := []slog.Attr{
+			slog.String("event", event), auditText("user", caller.User), auditText("from", firstOf(caller.Remote, caller.Via)),
+			auditText("what", what), slog.Uint64("revision", revision),
+		}
+		log.LogAttrs(context.WithValue(context.Background(), auditKey{}, true), level, "audit", append(attrs, more...)...)
+	}
+}
+
+// loginInText finds a login where no address was expected, and the rest of a password with an "@" in it.
+var loginInText = regexp.MustCompile(`(://)[^\s/]*@|\*\*\*@[^\s/]*@`)
+
+// auditText returns an attribute whose text is bounded, and has no login of a URL.
+func auditText(key, text string) slog.Attr {
+	if strings.Contains(text, "@") {
+		text = loginInText.ReplaceAllString(text, "$1***@")
+	}
+	if len(text) > maxAuditBytes {
+		text = text[:maxAuditBytes] + "…"
+	}
+	return slog.String(key, validText(text))
+}

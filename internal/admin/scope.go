@@ -1,0 +1,38 @@
+package admin
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// plan returns the ops by which a caller's command changes the table s. Edits, proposals to a cluster
+// and dry runs all get their ops here, so that none of them can leave the caller's scope.
+func (c *Core) plan(caller Caller, cmd Command, s *routetable.Snapshot) ([]routetable.Op, error) {
+	ops, err := cmd.plan(s)
+	if err != nil || len(ops) == 0 {
+		return nil, err
+	}
+	return caller.Scope.Confine(c.tableOf(cmd), s, ops)
+}
+
+// mayAffectAll refuses a scoped caller. Whatever is not a route affects everybody.
+func (c Caller) mayAffectAll(what string) error {
+	if c.Scope != nil {
+		return refuse(StatusForbidden, "%s affects all users, so it needs an operator without an edit list", what)
+	}
+	return nil
+}
+
+// WithoutRights returns the caller for what the router does on a client's behalf, such as the route of
+// a receiver. That needs no role, lies outside any scope, and is not an edit for the audit log.
+func (c Caller) WithoutRights() Caller { return Caller{User: c.User, Remote: c.Remote, Via: c.Via} }
+
+// narrowDiff removes from the difference to a file what a load within a scope leaves alone.
+func narrowDiff(d *routetable.Diff, scope *routetable.Scope) {
+	if scope == nil {
+		return
+	}
+	d.MatchDiffer = false
+	d.Rows = slices.DeleteFunc(d.Rows, func(x routetable.Difference) bool { return x.After == nil && !scope.Covers(x.Before.Pattern) })
+}
