@@ -20,6 +20,8 @@ type conn struct {
 	client    clientOrigin
 	dialledBy *amqp.DialOptions // nil unless the node dialled
 
+	isSuccessor bool // it was dialled to replace another connection: see renewal.go
+
 	mu sync.Mutex // the connection's lock where c is nil
 
 	// The connection's lock guards these.
@@ -111,7 +113,9 @@ func (c *conn) Opened() {
 	}
 	c.n.join(c)
 	if c.dialled != nil {
-		c.dialled.opened(c)
+		if !c.isSuccessor {
+			c.dialled.opened(c)
+		}
 		return
 	}
 	c.n.admit(c)
@@ -153,7 +157,7 @@ func (c *conn) BeforeFlush() {
 	if len(c.c.Engine.Spoiled()) > 0 {
 		c.detachSpoiled()
 	}
-	if p := c.dialled; p != nil && p.recovery.attachDue {
+	if p := c.dialled; p != nil && p.recovery.attachDue && (p.c == c || p.c == nil) {
 		p.attachLost(c)
 	}
 	c.flushCounters()

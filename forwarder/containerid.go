@@ -16,6 +16,7 @@ import (
 //	NAME, NAME/2, ...                   hops, in the order in which they were first dialled
 //	NAME/source/S, NAME/source/S/2      the source S, and its replacement while S finishes
 //	NAME/probe/N                        a prober's connection, or the check of a primary address
+//	ID/renewed                          every second connection of a hop or a source that renews its token
 //
 // Routers know each other by nodeIDProperty, so replies do not depend on these ids.
 

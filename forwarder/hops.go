@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"strconv"
 	"time"
 
@@ -28,11 +29,20 @@ type Hops struct {
 type Hop struct {
 	User, Password string
 	HasPassword    bool
-	TLS            *tls.Config // for amqps; nil uses the system's roots, an empty ServerName the dialled host
+	TLS            *tls.Config // for amqps and wss; nil uses the system's roots, an empty ServerName the dialled host
 	SASL           []string    // the mechanisms to use; empty allows any that fits
 
-	AllowInsecurePlain bool              // allows PLAIN without TLS beyond loopback
-	Failover           []*routetable.Hop // dialled in order while the hop itself is unreachable
+	// Tokens, if not nil, provides the password. A connection is replaced before its token expires.
+	Tokens TokenSource
+
+	AllowInsecurePlain bool // allows PLAIN without TLS beyond loopback
+
+	// Dial is the address that is dialled, if that is not the one that routes name. Failover are dialled in order
+	// while it is unreachable. Their Scheme may also be ws or wss; Name is then the path, without its first slash.
+	Dial     *routetable.Hop
+	Failover []*routetable.Hop
+
+	Proxy *url.URL // the HTTP proxy for all these addresses; nil is none
 
 	VirtualHost string // the hostname of the open frame, verbatim; defaults to the dialled host
 
@@ -47,6 +57,14 @@ type Hop struct {
 	// sources still use User.
 	ClientLogin bool
 }
+
+type (
+	// Token is a password that expires.
+	Token = amqp.Token
+
+	// TokenSource provides the tokens of a hop.
+	TokenSource = amqp.TokenSource
+)
 
 // HopKey is the key of an amqp: or amqps: hop: its scheme, host and port.
 func HopKey(h *routetable.Hop) string { return h.Scheme + "://" + addressOf(h) }
@@ -84,13 +102,16 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 		return nil, errTableCredentials
 	}
 	var addresses []amqp.DialOptions
-	for _, at := range append([]*routetable.Hop{e}, h.Failover...) {
+	for _, at := range append([]*routetable.Hop{cmp.Or(h.Dial, e)}, h.Failover...) {
 		o := amqp.DialOptions{
 			Address: addressOf(at), Connect: n.options.Network.Dial, User: h.User, Password: h.Password, PLAIN: h.HasPassword,
-			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(),
+			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
 		}
 		o.Engine.Hostname, o.Engine.IdleTimeout = cmp.Or(h.VirtualHost, at.Host), h.IdleTimeout
-		if at.Scheme == "amqps" {
+		if at.Scheme == "ws" || at.Scheme == "wss" {
+			o.WebSocket = "/" + at.Name
+		}
+		if at.Scheme == "amqps" || at.Scheme == "wss" {
 			o.TLS = &tls.Config{}
 			if h.TLS != nil {
 				o.TLS = h.TLS.Clone()
@@ -126,16 +147,22 @@ func dialTimeout(o *amqp.DialOptions) time.Duration {
 	return amqp.HandshakeTimeout
 }
 
+// dial opens a connection to the peer. It is in use at once, unless it is to succeed another.
+func (p *peer) dial(ctx context.Context, o amqp.DialOptions, isSuccessor bool) (*amqp.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout(&o))
+	defer cancel()
+	by := o
+	by.Replaces, o.Lock = amqp.Token{}, &p.mu
+	return amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
+		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &by, isSuccessor: isSuccessor}
+	})
+}
+
 // connectBy dials addresses[i] and returns when the connection has ended. It reports whether the peer
 // accepted the connection.
 func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i int) (opened bool, err error) {
 	o := addresses[i]
-	dialling, cancel := context.WithTimeout(ctx, dialTimeout(&o))
-	defer cancel()
-	o.Lock = &p.mu
-	c, err := amqp.Dial(dialling, o, func(ac *amqp.Conn) amqp.Owner {
-		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &addresses[i]}
-	})
+	c, err := p.dial(ctx, o, false)
 	if err != nil {
 		if i > 0 || len(addresses) > 1 {
 			err = fmt.Errorf("%s: %w", o.Address, err)
@@ -148,8 +175,10 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		defer t.Stop()
 		checkPrimary = t.C
 	}
-	for {
+	for renewal := renewalTimer(c); ; {
 		select {
+		case <-renewal:
+			c, renewal = p.renew(ctx, c, i, o.Engine.ContainerID)
 		case <-c.Done():
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:

@@ -49,6 +49,7 @@ type peer struct {
 	mu             sync.Mutex // the lock of its connections and queues; guards what follows
 	c              *conn      // nil while not connected
 	s              *engine.Session
+	isRenewing     bool // no message is sent or pulled: see renewal.go
 	held           bool // queues wait for the peer to begin its session
 	sessionPerLink bool // each queue has its own session
 	served         bool // it began a session on the last connection; even a refusal sends an open
@@ -364,8 +365,13 @@ func (p *peer) closed(c *conn, err error) {
 		return
 	}
 	p.served = p.sessionPerLink || p.s.Begun() || c.counters.sent > 0
-	p.c, p.s, p.held, p.sessionPerLink = nil, nil, false, false
 	p.up.Store(false)
+	p.forgetConnection()
+}
+
+// forgetConnection lets the peer and its queues start anew on another connection. The caller holds the lock.
+func (p *peer) forgetConnection() {
+	p.c, p.s, p.held, p.sessionPerLink = nil, nil, false, false
 	for _, q := range p.allQueues() {
 		q.c, q.session, q.attachment.retryAt = nil, nil, 0
 		q.refused.Store(false)

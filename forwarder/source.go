@@ -38,6 +38,8 @@ type source struct {
 	origin    string       // sourceSet.mu guards it
 	retiredAt atomic.Int64 // when the source was deleted or replaced, or 0
 
+	isGivingBack atomic.Bool // a renewal waits, so no further copy is sent: see prepareRenewal
+
 	// The peer's lock guards the rest.
 	link     *inboundLink       // nil from a detach until the next attach is sent
 	attached bool               // the broker has accepted link

@@ -104,6 +104,10 @@ func (s *source) admit(d *delivery) bool {
 		s.hold(heldMessage{d: d, why: heldRefused})
 		return false
 	}
+	if s.isGivingBack.Load() {
+		s.hold(heldMessage{d: d, why: heldForCapacity})
+		return false
+	}
 	if l.hasTarget {
 		l.routeBy(d, l.target)
 	}

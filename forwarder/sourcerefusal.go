@@ -64,7 +64,7 @@ func (c *Copy) isBarred() bool {
 // would deliver the message twice. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
 	s := c.in.link.source()
-	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.gone.Load() || s.isRetired())
+	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.gone.Load() || s.isRetired() || s.isGivingBack.Load())
 }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.

@@ -41,7 +41,7 @@ type demand struct{ total, spare int }
 // limitCredit returns the credit that the broker should have. It may be less than it has.
 func (s *source) limitCredit(have, free int) int {
 	l := s.link
-	if !s.attached || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
+	if !s.attached || s.peer.isRenewing || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace, s.window.fullSince = pace{}, 0
 		return 0
 	}

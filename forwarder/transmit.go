@@ -62,7 +62,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		}
 	}
 	l := q.l
-	if l == nil || !l.CanSend() {
+	if l == nil || !l.CanSend() || q.peer != nil && q.peer.isRenewing {
 		return false
 	}
 	m := &cp.in.Message

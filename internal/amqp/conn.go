@@ -48,6 +48,7 @@ type Conn struct {
 
 	// Set at construction, never changed.
 	nc     net.Conn
+	token  Token
 	guard  *Guard        // of a server end: slows logins down where many have failed; nil: nobody does
 	quit   chan struct{} // closed by fail
 	owner  Owner

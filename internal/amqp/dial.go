@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/url"
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/net/httpproxy"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
@@ -21,11 +23,16 @@ type DialOptions struct {
 	Connect func(ctx context.Context, address string) (net.Conn, error)
 
 	Address   string      // host:port
+	Proxy     *url.URL    // the HTTP proxy that tunnels to Address; nil is none
 	TLS       *tls.Config // nil: plain TCP
 	WebSocket string      // path of a WebSocket that carries the connection; empty is none
 	User      string
 	Password  string
 	PLAIN     bool // log in with User and Password: by SCRAM where the peer has it, else by PLAIN
+
+	// Tokens, if not nil, provides the password, which is sent as PLAIN. The token expires later than Replaces.
+	Tokens   TokenSource
+	Replaces Token
 
 	SASL engine.ClientSASL // if set, the only way to log in; it serves one dial
 
@@ -42,6 +49,11 @@ func (o *DialOptions) hasCertificate() bool {
 	return o.TLS != nil && (len(o.TLS.Certificates) > 0 || o.TLS.GetClientCertificate != nil)
 }
 
+// staysOnLoopback reports whether the connection never leaves this machine.
+func (o *DialOptions) staysOnLoopback() bool {
+	return isLoopback(o.Address) && (o.Proxy == nil || isLoopback(httpproxy.Address(o.Proxy)))
+}
+
 // errNotOpened ends a dial whose peer closed in order instead of opening.
 var errNotOpened = errors.New("the peer closed the connection before it opened")
 
@@ -54,6 +66,9 @@ func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn
 	if o.LoggedIn != nil {
 		o.Open = func(context.Context) (net.Conn, error) { return o.LoggedIn, nil }
 		return dialOnce(ctx, o, false, newOwner)
+	}
+	if o.Tokens != nil && o.SASL == nil {
+		return dialWithToken(ctx, o, newOwner)
 	}
 	withSASL := o.SASL != nil || o.PLAIN || o.hasCertificate()
 	for {
@@ -123,7 +138,13 @@ func (o *DialOptions) open(ctx context.Context) (net.Conn, error) {
 	if connect == nil {
 		connect = DialTCP
 	}
-	nc, err := connect(ctx, o.Address)
+	var nc net.Conn
+	var err error
+	if o.Proxy != nil {
+		nc, err = httpproxy.Dial(ctx, connect, o.Proxy, o.Address)
+	} else {
+		nc, err = connect(ctx, o.Address)
+	}
 	if err != nil {
 		return nil, err
 	}

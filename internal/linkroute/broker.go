@@ -29,6 +29,7 @@ type broker struct {
 	hasServed    bool      // the client has had its open, or a link of it
 	unusedSince  time.Time // zero while it is in use
 	isClosing    bool
+	renewal      brokerRenewal
 
 	failure       *wire.Error // why it is gone, as the client may be told
 	isUnreachable bool        // it has not refused anything, so another broker may be tried
@@ -41,7 +42,7 @@ const maxBrokers = 64
 func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Error) {
 	var previous *broker
 	for _, b := range c.brokers {
-		if b.Key == d.key {
+		if b.Key == d.key && !b.renewal.isOutdated && b.renewal.replaces == nil {
 			previous = b
 		}
 	}
@@ -53,22 +54,27 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 	case len(c.brokers) >= maxBrokers:
 		return nil, newError(wire.CondResourceLimitExceeded, "the links of one connection are passed to at most %d brokers", maxBrokers)
 	}
-	b := &broker{Broker: d.broker, c: c, dialled: make(chan struct{}), gone: make(chan struct{}), ends: map[*farEnd]struct{}{}}
-	addresses, err := b.addresses()
+	addresses, err := c.addressesOf(&d.broker)
 	if err != nil {
 		return nil, err
 	}
-	if !d.isSelf() {
-		b.hop = c.r.useHop(b.Name)
-	}
-	c.brokers = append(c.brokers, b)
+	b := c.addBroker(d.broker)
 	go b.dial(previous, addresses, hasStandby) // Client.Defer waits for it.
 	return b, nil
 }
 
-// addresses returns the ways to reach the broker, in order.
-func (b *broker) addresses() ([]amqp.DialOptions, *wire.Error) {
-	c := b.c
+// addBroker returns a connection that is yet to be dialled.
+func (c *Client) addBroker(to Broker) *broker {
+	b := &broker{Broker: to, c: c, dialled: make(chan struct{}), gone: make(chan struct{}), ends: map[*farEnd]struct{}{}}
+	if b.Key != "" {
+		b.hop = c.r.useHop(b.Name)
+	}
+	c.brokers = append(c.brokers, b)
+	return b
+}
+
+// addressesOf returns the ways to reach a broker, in order.
+func (c *Client) addressesOf(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 	if b.Key == "" {
 		nc, err := c.host.DialSelf()
 		if err != nil {
@@ -77,7 +83,7 @@ func (b *broker) addresses() ([]amqp.DialOptions, *wire.Error) {
 		config := engine.Config{ContainerID: c.conn.Engine.Remote().ContainerID, IdleTimeout: -1}
 		return []amqp.DialOptions{{LoggedIn: nc, Lock: c.conn.Mutex(), Engine: config}}, nil
 	}
-	addresses, err := c.dialOptions(&b.Broker)
+	addresses, err := c.dialOptions(b)
 	if err == nil && c.login.early != nil && c.login.earlyKey == b.Key {
 		addresses = addresses[:1]
 		addresses[0].LoggedIn, c.login.early = c.login.early, nil
@@ -92,19 +98,25 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 		<-previous.gone
 	}
 	err := b.c.dialEach(b.hop, addresses, hasStandby, func(ctx context.Context, o amqp.DialOptions) error {
-		_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
-			b.trying = conn
-			return b
-		})
-		select {
-		case <-b.dialled: // It has opened, and Closed reports whatever has followed.
-			return nil
-		default:
-			return err
-		}
+		b.renewal.address = slices.IndexFunc(addresses, func(x amqp.DialOptions) bool { return x.Address == o.Address })
+		return b.dialAt(ctx, o)
 	})
 	if err != nil {
 		b.c.conn.Do(func() { b.failDial(err) })
+	}
+}
+
+// dialAt tries one address. The caller holds no lock.
+func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
+	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
+		b.trying = conn
+		return b
+	})
+	select {
+	case <-b.dialled: // It has opened, and Closed reports whatever has followed.
+		return nil
+	default:
+		return err
 	}
 }
 
@@ -161,6 +173,9 @@ func (b *broker) Opened() {
 	if b.hop != nil {
 		b.hop.connections.Add(1)
 	}
+	if b.scheduleRenewal(); b.renewal.replaces != nil {
+		b.takeOver()
+	}
 	for far := range b.ends {
 		far.attach()
 	}
@@ -174,6 +189,9 @@ func (b *broker) Closed(err error) {
 	if b.hop != nil {
 		b.hop.connections.Add(-1)
 	}
+	if b.renewal.timer != nil {
+		b.renewal.timer.Stop()
+	}
 	b.failure, b.isUnreachable = b.lossOf(err), refusalOf(err) == nil
 	if !b.isClosing && b.isVital() {
 		b.c.closeFor(b.failure)
@@ -184,7 +202,11 @@ func (b *broker) Closed(err error) {
 
 // lossOf returns what the client is told when the connection has ended for err.
 func (b *broker) lossOf(err error) *wire.Error {
-	return cmp.Or(refusalOf(err), newError(wire.CondConnectionForced, "the connection to the broker is lost"))
+	refusal := refusalOf(err)
+	if refusal != nil && refusal.Condition == wire.CondUnauthorizedAccess && b.isDueForRenewal() { // The client's own login is good.
+		return newError(wire.CondConnectionForced, "the router's token at the broker has expired: connect again")
+	}
+	return cmp.Or(refusal, newError(wire.CondConnectionForced, "the connection to the broker is lost"))
 }
 
 // isVital reports whether the client has anything at the broker.
@@ -198,7 +220,7 @@ func (b *broker) isVital() bool {
 }
 
 func (b *broker) isHome() bool {
-	return b.hasServed && b.c.home.name != "" && b.Key == b.c.home.at.key && b.Key != ""
+	return b.hasServed && !b.renewal.isOutdated && b.c.home.name != "" && b.Key == b.c.home.at.key && b.Key != ""
 }
 
 // remove forgets a connection that is over, or that never opened.

@@ -26,6 +26,7 @@ type farEnd struct {
 	engine  *engine.Link   // likewise
 
 	isAttached  bool        // the broker has accepted it
+	getsCopies  bool        // the broker says that its source is no queue
 	checksTo    bool        // see link.mayNameAddress
 	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
 	isDetaching bool        // our detach is out
@@ -56,10 +57,13 @@ func (far *farEnd) connect() {
 	c := far.link.c
 	far.setPlacement(placeAt(far.candidates, far.tried))
 	far.tried++
-	b, err := c.brokerFor(&far.destination, far.tried < len(far.candidates))
-	if err != nil {
-		far.finish(err)
-		return
+	b := far.sessionsBroker()
+	if b == nil {
+		var err *wire.Error
+		if b, err = c.brokerFor(&far.destination, far.tried < len(far.candidates)); err != nil {
+			far.finish(err)
+			return
+		}
 	}
 	far.broker, far.hop, b.ends[far] = b, b.hop, struct{}{}
 	if b.hop != nil {
@@ -143,6 +147,7 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	}
 	far.isAttached, far.broker.hasServed = true, true
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
+	far.getsCopies = !l.isSender && getsCopies(a)
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
 	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.
@@ -257,6 +262,6 @@ func (far *farEnd) noteLeaving() {
 // mayOvertake reports whether a message on a far end could pass one that an earlier far end has carried.
 func (l *link) mayOvertake(far *farEnd) bool {
 	return slices.ContainsFunc(l.left, func(x *farEnd) bool {
-		return x.broker == far.broker && (x.address == far.address || x.address == "" || far.address == "")
+		return x.key == far.key && (x.address == far.address || x.address == "" || far.address == "")
 	})
 }

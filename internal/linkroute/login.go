@@ -193,6 +193,7 @@ func (c *Client) dialOptions(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 		}
 		// No other mechanism may be tried: EXTERNAL would log the client in by the router's certificate.
 		o.User, o.Password, o.PLAIN, o.Mechanisms = c.login.user, c.login.password, c.login.user != "", []string{"PLAIN", "ANONYMOUS"}
+		o.Tokens = nil
 		if strings.HasPrefix(theirs.Hostname, "vhost:") {
 			o.Engine.Hostname = theirs.Hostname
 		}

@@ -3,6 +3,7 @@ package linkroute
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -36,6 +37,7 @@ type linkMove struct {
 	view *view // the table that the link was last led by
 
 	isWanted    bool
+	isRenewal   bool   // it moves only to another connection: see renewal.go
 	to          string // the name of the broker
 	problem     string // why the last try has failed
 	retryAt     time.Time
@@ -111,14 +113,24 @@ func (l *link) follow() {
 	}
 	m.view = c.view
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
-	if p, stays := l.far.within(ch.all); stays {
+	p, stays := l.far.within(ch.all)
+	if stays {
 		l.far.setPlacement(p)
+	}
+	if m.isRenewal = (stays || err != nil) && l.needsRenewal(); stays && !m.isRenewal {
 		l.cancelMove()
 		return
 	}
 	if !m.isWanted {
 		m.isWanted, m.retryAfter, l.s.move.links = true, 0, append(l.s.move.links, l)
 		l.s.markChanging()
+	}
+	if l.next != nil && l.next.isOutdated() {
+		l.dropNext()
+	}
+	if m.isRenewal {
+		l.moveInPlace()
+		return
 	}
 	if l.next != nil {
 		if p, stays := l.next.within(ch.all); stays {
@@ -153,7 +165,7 @@ func (l *link) dropNext() {
 func (l *link) cancelMove() {
 	if m := &l.move; m.isWanted {
 		l.dropNext()
-		m.isWanted, m.isStopped, m.isHeld, m.problem = false, false, false, ""
+		m.isWanted, m.isRenewal, m.isStopped, m.isHeld, m.problem = false, false, false, false, ""
 		l.s.move.links = slices.DeleteFunc(l.s.move.links, func(x *link) bool { return x == l })
 	}
 }
@@ -239,7 +251,7 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.isSender && l.far.isSelf() && l.isReady() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
+		if l.isSender && l.far.isSelf() && !l.move.isRenewal && l.isReady() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
 			l.switchOver()
 			l.pump()
 		}
@@ -331,9 +343,14 @@ func (s *session) advanceStop() {
 func (l *link) switchOver() {
 	old := l.far
 	l.far, l.next = l.next, nil
+	level := slog.LevelInfo
+	if l.move.isRenewal {
+		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
+	}
 	l.cancelMove()
 	l.anonymous.outdate(func(*target) bool { return true })
-	l.c.r.Log.Info("link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
+	l.leaveOutdated(old)
+	l.c.r.Log.Log(l.c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
 	if l.owedFlow, l.move.coordinator = nil, nil; l.isSender {
 		old.abandon()
 		return

@@ -2,6 +2,7 @@ package websocket
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -83,12 +84,15 @@ func secure(ctx context.Context, nc net.Conn, name string, config *tls.Config) (
 	return t, nil
 }
 
-// DialStream makes a Stream of a connection to host (as in the URL, with its port), by a subprotocol.
+// DialStream makes a Stream of a connection to host (as in the URL, with its port), by a subprotocol. The path is as in
+// the URL too, and may have a query.
 func DialStream(ctx context.Context, nc net.Conn, host, path, protocol string) (*Stream, error) {
-	if path == "" {
-		path = "/"
+	u, err := url.ParseRequestURI(cmp.Or(path, "/"))
+	if err != nil {
+		u = &url.URL{Path: path}
 	}
-	nc, already, err := handshake(ctx, nc, &url.URL{Host: host, Path: path}, DialOptions{Protocols: []string{protocol}})
+	u.Host = host
+	nc, already, err := handshake(ctx, nc, u, DialOptions{Protocols: []string{protocol}})
 	if err != nil {
 		return nil, fmt.Errorf("WebSocket with %s: %w", host, err)
 	}

@@ -1,0 +1,232 @@
+package forwarder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// A broker closes a connection when its token expires, and whatever is unsettled then is in doubt. So a hop
+// or a source changes to a new connection well before, at a moment when nothing is:
+//
+//  1. The new connection is opened. If that fails, the old one works on.
+//  2. The peer pauses, and waits for the outcomes of the messages in flight.
+//  3. Its links are detached, and attached on the new connection.
+//  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
+//
+// A pause that does not reach step 3 ends before copies can time out, and the renewal is tried again later.
+
+// renewalPoll is how often a renewal looks whether it can take its next step.
+const renewalPoll = 10 * time.Millisecond
+
+// renewer is the owner of a peer that may log in with a token. The caller holds the lock.
+type renewer interface {
+	// prepareRenewal is called again and again in step 2, and reports whether the links can be detached. The
+	// pause has lasted for waited, and about as long as limit is available.
+	prepareRenewal(waited, limit time.Duration) bool
+
+	// detachForRenewal detaches the links without taking that for a failure, and returns their sessions.
+	detachForRenewal() []*engine.Session
+
+	// endRenewal lets the links work again.
+	endRenewal()
+}
+
+var errUnsettled = errors.New("messages on the old connection are still unsettled")
+
+// renewalTimer returns a channel that tells when a connection is due to be replaced. It is nil for a login
+// that does not expire.
+func renewalTimer(c *amqp.Conn) <-chan time.Time {
+	if at := c.Token().RenewAt; !at.IsZero() {
+		return time.After(time.Until(at))
+	}
+	return nil
+}
+
+// renew replaces a connection to the peer's address i. It returns the connection that is in use afterwards,
+// and when to renew that. id is the container id of the peer's first connection.
+func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, <-chan time.Time) {
+	next, err := p.dialSuccessor(ctx, old, i, id)
+	if err == nil {
+		if err = p.changeConnection(ctx, old, next); err == nil {
+			p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text)
+			return next, renewalTimer(next)
+		}
+		next.Close(nil)
+		<-next.Done()
+	}
+	if ctx.Err() == nil {
+		p.n.log.Warn("hop connection not renewed: trying again", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
+	}
+	delay := old.Token().RetryDelay()
+	if err == errUnsettled {
+		delay = max(delay, p.n.longestPause())
+	}
+	return old, time.After(delay)
+}
+
+// longestPause leaves the copies that wait during a renewal half of their time.
+func (n *Node) longestPause() time.Duration { return n.options.DeliveryTimeout / 2 }
+
+// dialSuccessor opens a connection by the current settings. Successive connections take turns with two
+// container ids, since a broker may allow only one connection for each.
+func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, error) {
+	addresses, err := p.n.dialOptions(&p.endpoint)
+	if err != nil {
+		return nil, err
+	}
+	if old.Owner().(*conn).dialledBy.Engine.ContainerID == id {
+		id += "/renewed"
+	}
+	o := p.n.withContainerID(addresses[min(i, len(addresses)-1)], id)
+	o.Replaces = old.Token()
+	return p.dial(ctx, o, true)
+}
+
+// changeConnection takes steps 2 to 4, and closes the old connection. After an error that one is still in use.
+func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error {
+	owner, began, limit := p.owner.(renewer), time.Now(), p.n.longestPause()
+	if left := time.Until(old.Token().Expiry); left > 0 {
+		limit = min(limit, left)
+	}
+	var sessions []*engine.Session
+	var replies *inboundLink
+	isChanged := awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
+		p.isRenewing = true
+		if !owner.prepareRenewal(time.Since(began), limit) {
+			return false
+		}
+		sessions, replies = owner.detachForRenewal(), p.handOverReplies()
+		p.forgetConnection()
+		p.opened(next.Owner().(*conn))
+		return true
+	})
+	if !isChanged {
+		p.endPause(owner)
+		err := errUnsettled
+		next.Do(func() {
+			if !next.Engine.IsOpen() {
+				err = cmp.Or(next.Engine.CloseError(), errors.New("the hop has closed the new connection"))
+			}
+		})
+		return err
+	}
+	next.Do(func() {}) // That sends the attaches.
+	awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
+		for _, s := range sessions {
+			s.End(nil)
+		}
+		return !slices.ContainsFunc(sessions, func(s *engine.Session) bool { return !s.IsOver() })
+	})
+	p.endPause(owner)
+	if changedAt := time.Now(); replies != nil {
+		awaitUnderLock(ctx, limit, old, next, func() bool { return time.Since(changedAt) > lateMessages && replies.credit.inFlight == 0 })
+	}
+	old.Close(nil)
+	<-old.Done()
+	return nil
+}
+
+// lateMessages is how long messages are expected on a link after its sender was told to stop, or to use another.
+const lateMessages = 250 * time.Millisecond
+
+// awaitUnderLock calls done under the lock of two connections until it returns true, and reports whether it did.
+// It gives up when either connection ends.
+func awaitUnderLock(ctx context.Context, timeout time.Duration, old, next *amqp.Conn, done func() bool) bool {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(renewalPoll) {
+		var isOpen, isDone bool
+		old.Do(func() {
+			isOpen = old.Engine.IsOpen() && next.Engine.IsOpen()
+			isDone = isOpen && done()
+		})
+		if isDone || !isOpen || ctx.Err() != nil || time.Now().After(deadline) {
+			return isDone
+		}
+	}
+}
+
+// endPause lets the peer's links work, on whichever connection it has. The caller holds no lock.
+func (p *peer) endPause(owner renewer) {
+	p.mu.Lock()
+	p.isRenewing = false
+	owner.endRenewal()
+	if c := p.c; c != nil {
+		c.release()
+	} else {
+		p.mu.Unlock()
+	}
+}
+
+// handOverReplies returns the link on which a router sends replies, or nil, and lets the peer attach another. The
+// router prefers the newer link, and the old one finishes with the replies that it has. The caller holds the lock.
+func (p *peer) handOverReplies() *inboundLink {
+	old := p.replies.link
+	if old != nil {
+		old.owner, p.replies.link = &peerReplies{link: old}, nil
+	}
+	return old
+}
+
+func (p *peer) prepareRenewal(_, _ time.Duration) bool {
+	return !slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool {
+		return q.l != nil && (q.l.HasUnsettled() || q.l.IsSending() || len(q.released) > 0)
+	})
+}
+
+func (p *peer) detachForRenewal() (sessions []*engine.Session) {
+	p.held = false
+	for _, q := range p.allQueues() {
+		if q.l == nil {
+			continue
+		}
+		if s := q.l.Session(); p.replies.link == nil || s != p.replies.link.l.Session() {
+			sessions = append(sessions, s)
+		}
+		q.attachment.spoiledAt = now() // Such a link is replaced on purpose.
+		q.l.Detach(nil)
+	}
+	return sessions
+}
+
+func (p *peer) endRenewal() {
+	for _, q := range p.allQueues() {
+		if q.l != nil {
+			q.sendWaiting()
+		}
+	}
+}
+
+// prepareRenewal takes the source's credit back. Its messages have half of the time to reach their receivers.
+// Those that have not are then held, and return to their queue with the link.
+func (s *source) prepareRenewal(waited, limit time.Duration) bool {
+	l := s.link
+	if l == nil {
+		return true
+	}
+	if l.scheduleCredit(); waited > limit/2 && !s.isGivingBack.Swap(true) {
+		s.n.runOnClock(s.n.withdrawCopies)
+	}
+	unsettled := l.credit.inFlight + l.reassembly.unfinished()
+	return waited > lateMessages && (unsettled == 0 || s.isGivingBack.Load() && unsettled == len(s.held()))
+}
+
+func (s *source) detachForRenewal() []*engine.Session {
+	if l := s.link; l != nil {
+		s.idleLink = l // The connection outlives such a link.
+		l.l.Detach(nil)
+	}
+	return []*engine.Session{s.peer.s}
+}
+
+func (s *source) endRenewal() {
+	s.isGivingBack.Store(false)
+	s.n.scheduleRecheck()
+	if s.link != nil {
+		s.link.scheduleCredit()
+	}
+}

@@ -1,0 +1,68 @@
+package amqp
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Token is a password that expires. A broker may close a connection when its token does.
+type Token struct {
+	Password string
+	RenewAt  time.Time // when a connection is due to be replaced; zero if the token does not expire
+	Expiry   time.Time // zero if the token does not expire
+}
+
+// TokenSource provides the tokens of one login. Its methods may be called from any goroutine.
+type TokenSource interface {
+	// Token returns a valid token that expires after a time, which may be zero. Its error holds no secret.
+	Token(ctx context.Context, expiresAfter time.Time) (Token, error)
+
+	// Discard is told of a token that a broker has refused.
+	Discard(Token)
+}
+
+// RetryDelay returns how long to wait after a connection with this token could not be replaced. Attempts
+// come closer together towards the expiry, and further apart if the connection outlives it.
+func (t Token) RetryDelay() time.Duration {
+	return max(time.Until(t.Expiry).Abs()/4, 250*time.Millisecond)
+}
+
+// Token returns the token that a dialled connection has logged in with, without its password. It is zero
+// for any other login.
+func (c *Conn) Token() Token { return c.token }
+
+// dialWithToken is Dial for options that have Tokens.
+func dialWithToken(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn, error) {
+	token, err := o.useToken(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, err := dialOnce(ctx, o, true, func(c *Conn) Owner {
+		c.token = Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
+		return newOwner(c)
+	})
+	if refusesLogin(err) {
+		o.Tokens.Discard(token)
+	}
+	return c, err
+}
+
+// useToken makes a token the password. It is sent as PLAIN, since SCRAM would not show it to the broker.
+func (o *DialOptions) useToken(ctx context.Context) (Token, error) {
+	token, err := o.Tokens.Token(ctx, o.Replaces.Expiry)
+	o.Password, o.PLAIN, o.Mechanisms = token.Password, true, []string{string(mechPlain)}
+	return token, err
+}
+
+// refusesLogin reports whether a dial has failed in a way that another token might mend.
+func refusesLogin(err error) bool {
+	if e, ok := errors.AsType[*engine.ConnectionError](err); ok {
+		return e.Condition == wire.CondUnauthorizedAccess
+	}
+	_, isRefused := errors.AsType[*engine.LoginError](err)
+	return isRefused || errors.Is(err, ErrHungUpAfterLogin)
+}

@@ -1,0 +1,169 @@
+package linkroute
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A broker closes a connection when the hop's token expires. Before that, the client gets a successor: a second
+// connection to that broker, with a new token. Once it is open, the old one is outdated. Its links then move as they
+// would to another broker (move.go), and it is closed as unused.
+//
+// The successor has the same container id, because that is a part of a durable subscription's name.
+
+// brokerRenewal is the state of a connection's replacement.
+type brokerRenewal struct {
+	timer      *time.Timer // nil unless the login expires
+	address    int         // the index of the address that was dialled
+	replaces   *broker     // not nil while this one is a successor that has yet to open
+	isOutdated bool        // its successor has opened
+	hasWarned  bool
+}
+
+// scheduleRenewal has a connection that has just opened replaced before its token expires.
+func (b *broker) scheduleRenewal() {
+	if at := b.conn.Token().RenewAt; !at.IsZero() {
+		b.renewal.timer = time.AfterFunc(time.Until(at), func() { b.c.conn.Do(b.renew) })
+	}
+}
+
+func (b *broker) isInUse() bool {
+	return !b.isClosing && b.conn.Engine.IsOpen() && b.c.phase != closing && b.c.ctx.Err() == nil
+}
+
+var errPinned = errors.New("the client has a link that cannot move: a subscription, a temporary queue or a management link")
+
+// renew dials the successor.
+func (b *broker) renew() {
+	c := b.c
+	if !b.isInUse() {
+		return
+	}
+	for far := range b.ends {
+		if far.link != nil && far.link.isPinned(far) { // Moving the others would only split the client's transactions.
+			b.retryRenewal(errPinned)
+			return
+		}
+	}
+	addresses, problem := c.dialOptions(&b.Broker)
+	if problem != nil {
+		b.retryRenewal(errors.New(problem.Description))
+		return
+	}
+	next := c.addBroker(b.Broker)
+	next.renewal.replaces, next.renewal.address = b, min(b.renewal.address, len(addresses)-1)
+	o := addresses[next.renewal.address]
+	o.Replaces = b.conn.Token()
+	go func() { // Client.Defer waits for it.
+		ctx, cancel := context.WithTimeout(c.ctx, amqp.HandshakeTimeout)
+		defer cancel()
+		if err := next.dialAt(ctx, o); err != nil {
+			c.conn.Do(func() {
+				next.failDial(err)
+				b.retryRenewal(err)
+			})
+		}
+	}()
+}
+
+// retryRenewal has renew called again later. A connection gets one warning.
+func (b *broker) retryRenewal(why error) {
+	if !b.isInUse() {
+		return
+	}
+	token := b.conn.Token()
+	b.renewal.timer.Reset(token.RetryDelay())
+	if !b.renewal.hasWarned {
+		b.renewal.hasWarned = true
+		b.c.r.Log.Warn("hop connection of passed links not renewed: trying again", "hop", b.Name,
+			"from", b.c.conn.RemoteAddr().String(), "tokenExpiry", token.Expiry, "error", clip(why.Error()))
+	}
+}
+
+// takeOver makes a successor that has opened the client's connection to its broker.
+func (b *broker) takeOver() {
+	old := b.renewal.replaces
+	if !old.isInUse() {
+		b.close(nil)
+		return
+	}
+	if isRefused, _ := b.conn.Engine.Remote().Properties.Get(refusedProperty); isRefused == true {
+		b.close(nil)
+		old.retryRenewal(errors.New("the broker refuses a second connection of the client"))
+		return
+	}
+	b.renewal.replaces, old.renewal.isOutdated, b.c.isStale = nil, true, true
+}
+
+// isDueForRenewal reports whether the connection's token is old, or has expired.
+func (b *broker) isDueForRenewal() bool {
+	return b.conn != nil && !b.conn.Token().RenewAt.IsZero() && time.Now().After(b.conn.Token().RenewAt)
+}
+
+// isPinned reports whether the link would lose or repeat something on another connection. A second subscription
+// gets its own copy of each message, and a second reader of a stream starts anew.
+func (l *link) isPinned(far *farEnd) bool {
+	return l.belongsToBroker() || far.getsCopies || !l.isSender && getsCopies(l.asked)
+}
+
+// getsCopies reports whether the source of a receiver is no queue, by the attach of the client or the broker.
+func getsCopies(a *wire.Attach) bool {
+	return a.Source != nil && (a.Source.DistributionMode == "copy" || slices.Contains(a.Source.Capabilities, "topic"))
+}
+
+func (far *farEnd) isOutdated() bool {
+	return far.broker != nil && far.broker.renewal.isOutdated && !far.isDetaching
+}
+
+// needsRenewal reports whether the link has to leave an outdated connection.
+func (l *link) needsRenewal() bool {
+	return slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != l.next && far.isOutdated() && !l.isPinned(far) })
+}
+
+// moveInPlace attaches the link once more where it is. An anonymous sender does so also if only its other far ends
+// are outdated, since its messages have to pause with the session.
+func (l *link) moveInPlace() {
+	if l.next != nil && l.next.place == l.far.place {
+		return
+	}
+	l.dropNext()
+	next := l.newFarEnd([]destination{l.far.destination})
+	l.move.to, l.next = l.far.destination.broker.Name, next
+	next.connect()
+	next.passedOver = l.far.passedOver
+}
+
+// leaveOutdated detaches the other far ends of an anonymous sender that has moved from old.
+func (l *link) leaveOutdated(old *farEnd) {
+	for _, far := range slices.Clone(l.ends) {
+		if far != old && l.isOther(far) && far.isOutdated() && far.open == 0 {
+			far.abandon()
+		}
+	}
+}
+
+// sessionsBroker returns the outdated connection on which a new far end has to be attached, or nil. The links of a
+// session use one connection until they move together, because a transaction cannot span two.
+func (far *farEnd) sessionsBroker() *broker {
+	l := far.link
+	if far == l.next && l.far != nil || l.isPinned(far) {
+		return nil
+	}
+	for _, b := range l.c.brokers {
+		if !b.renewal.isOutdated || b.isClosing || b.Key != far.key {
+			continue
+		}
+		for other := range b.ends {
+			if x := other.link; x != nil && x.s == l.s && other.isOutdated() && !x.isPinned(other) {
+				l.c.isStale = true // The link joins the move.
+				return b
+			}
+		}
+	}
+	return nil
+}

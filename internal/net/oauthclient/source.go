@@ -1,0 +1,183 @@
+package oauthclient
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+)
+
+const (
+	// fetchTimeout bounds a request to the issuer.
+	fetchTimeout = 10 * time.Second
+
+	// fetchInterval is the least time between two requests, however many connections ask.
+	fetchInterval = 250 * time.Millisecond
+
+	// staleWait is how long a dial waits for a new token while the old one would still do.
+	staleWait = time.Second
+
+	// unknownLife is how long a token without an expiry is used for new connections.
+	unknownLife = time.Minute
+)
+
+// Options says where tokens come from.
+type Options struct {
+	TokenURL               string
+	ClientID, ClientSecret string
+	Scopes                 []string
+	TLS                    *tls.Config // nil uses the system's CAs
+}
+
+// Source is an amqp.TokenSource.
+type Source struct {
+	config clientcredentials.Config
+	client *http.Client
+
+	mu        sync.Mutex    // guards what follows; a leaf
+	token     amqp.Token    // the latest; zero before the first, and once it is refused
+	fetchAt   time.Time     // from then on a new token is wanted
+	fetching  chan struct{} // closed when the request under way has ended; nil if there is none
+	fetchedAt time.Time     // when the latest request ended
+	failure   error         // of that request
+}
+
+// New returns a source. It fetches nothing until a token is needed.
+func New(o Options) *Source {
+	return &Source{
+		config: clientcredentials.Config{TokenURL: o.TokenURL, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes},
+		client: &http.Client{
+			Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, DisableKeepAlives: true},
+			// A redirect would take the secret to an address that nobody has configured.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+	}
+}
+
+// Token returns the latest token, and first fetches a new one if that has used half of its life. While the
+// issuer fails, the old token serves until it expires.
+func (s *Source) Token(ctx context.Context, expiresAfter time.Time) (amqp.Token, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.hasToken(expiresAfter) || !time.Now().Before(s.fetchAt) {
+		s.awaitFetch(ctx, s.hasToken(expiresAfter))
+	}
+	switch {
+	case s.hasToken(expiresAfter):
+		return s.token, nil
+	case s.fetching != nil:
+		return amqp.Token{}, s.errorOf(errors.New("the issuer has not answered in time"))
+	case s.failure != nil:
+		return amqp.Token{}, s.failure
+	}
+	return amqp.Token{}, s.errorOf(errors.New("the issuer has no newer token"))
+}
+
+// hasToken reports whether the latest token is valid and expires after a time. The caller holds mu.
+func (s *Source) hasToken(expiresAfter time.Time) bool {
+	t := &s.token
+	return t.Password != "" && (t.Expiry.IsZero() || t.Expiry.After(expiresAfter) && time.Now().Before(t.Expiry))
+}
+
+// Discard has the next login use a new token.
+func (s *Source) Discard(refused amqp.Token) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.token.Password == refused.Password {
+		s.token = amqp.Token{}
+	}
+}
+
+// awaitFetch starts a request unless one is under way, and waits for it. It releases mu meanwhile.
+func (s *Source) awaitFetch(ctx context.Context, hasOld bool) {
+	if s.fetching == nil {
+		s.fetching = make(chan struct{})
+		go s.fetch(s.fetchedAt.Add(fetchInterval)) // It outlives a dial that gives up, and serves the next.
+	}
+	if hasOld {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, staleWait)
+		defer cancel()
+	}
+	done := s.fetching
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+func (s *Source) fetch(notBefore time.Time) {
+	time.Sleep(time.Until(notBefore))
+	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), oauth2.HTTPClient, s.client), fetchTimeout)
+	defer cancel()
+	answer, err := s.config.Token(ctx)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.fetching)
+	s.fetching, s.fetchedAt, s.failure = nil, time.Now(), nil
+	if err != nil {
+		s.failure = s.errorOf(err)
+		return
+	}
+	expiry := expiryOf(answer)
+	if answer.AccessToken == s.token.Password { // Some issuers hand out one token until it has nearly expired.
+		expiry = s.token.Expiry
+	}
+	s.token, s.fetchAt = amqp.Token{Password: answer.AccessToken, Expiry: expiry}, s.fetchedAt.Add(unknownLife)
+	if !expiry.IsZero() {
+		s.fetchAt = s.fetchedAt.Add(expiry.Sub(s.fetchedAt) / 2)
+		s.token.RenewAt = s.fetchAt
+	}
+}
+
+// expiryOf returns the earlier of expires_in and a JWT's claim exp, or zero if there is neither. The claim
+// only sets a timer, so the signature is not verified. One in the past is taken for a wrong clock.
+func expiryOf(t *oauth2.Token) time.Time {
+	parsed, err := jwt.ParseSigned(t.AccessToken, []jose.SignatureAlgorithm{
+		jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512,
+		jose.HS256, jose.HS384, jose.HS512, jose.EdDSA,
+	})
+	var claims jwt.Claims
+	if err != nil || parsed.UnsafeClaimsWithoutVerification(&claims) != nil {
+		return t.Expiry
+	}
+	if exp := claims.Expiry.Time(); time.Now().Before(exp) && (t.Expiry.IsZero() || exp.Before(t.Expiry)) {
+		return exp
+	}
+	return t.Expiry
+}
+
+// errorCode matches the codes of RFC 6749, 5.2, and their like.
+var errorCode = regexp.MustCompile(`^[a-z_]{1,40}$`)
+
+// errorOf describes a failure without the issuer's own text, which may repeat the secret.
+func (s *Source) errorOf(err error) error {
+	reason := err.Error()
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		reason = e.Err.Error()
+	}
+	if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		reason = fmt.Sprintf("the issuer answers %d %s", e.Response.StatusCode, http.StatusText(e.Response.StatusCode))
+		if errorCode.MatchString(e.ErrorCode) && !strings.Contains(e.ErrorCode, s.config.ClientSecret) {
+			reason += ": " + e.ErrorCode
+		}
+	}
+	endpoint, _, _ := strings.Cut(s.config.TokenURL, "?")
+	return fmt.Errorf("fetch a token from %s: %s", endpoint, reason)
+}
