@@ -54,8 +54,19 @@ http:
 # How to connect to the brokers and routers that routes name. Others are dialled without a login.
 hops:
   - url: "amqps://broker.example"
+    dial: ""                      # the URL that is really dialled, such as "wss://broker.example/ws"
+    proxy: ""                     # an HTTP proxy: "http://USER@proxy.example:3128"
+    proxyPassword:                # a secret is {env: NAME} or {file: PATH}
     user: ""
-    passwordFile: ""              # its first line is the password
+    password:                     # a secret
+    passwordFile: ""              # short for password: {file: PATH}
+    oauth:                        # in place of a password: tokens that the router fetches and renews
+      tokenURL: ""
+      clientID: ""
+      clientSecret:               # a secret
+      clientSecretFile: ""
+      scopes: []
+      ca: ""                      # verifies the issuer's certificate; default: the system's CAs
     login: ""                     # client: passed links log in with their client's credentials
     ca: ""                        # verifies the hop's certificate; default: the system's CAs
     cert: ""                      # a client certificate; without a user it is the login
@@ -129,7 +140,8 @@ mesh:
       as: east-1                  # the name to connect under; default: this router's
       failovers: ["ws://c.example:8338"]
       keyFile: ""                 # a private key that proves the name
-      secretFile: ""              # or a shared secret
+      secret:                     # or a shared secret
+      secretFile: ""
       ca: ""
 
 # The EDRI event router: see docs/edri.md.
@@ -148,7 +160,7 @@ events:
     - name: Mail
       command: [/usr/bin/mail-component, --quiet]
   links:                          # other routers to exchange events with
-    - {url: "ws://127.0.0.1:8899/router/link", tokenFile: ""}
+    - {url: "ws://127.0.0.1:8899/router/link", token: null, tokenFile: ""}
 
 # The KubeFox component broker: see docs/components.md.
 components:
@@ -163,7 +175,7 @@ components:
   queue: 1000                     # events that may wait for one replica
   subjects: jetstream             # or current, current-D3: to share NATS with KubeFox's broker
   jwks: {file: "", namespace: "", audience: ""}   # logins by JWT
-  tokenReview: {url: "", ca: "", tokenFile: "", namespace: "", audience: ""}   # by Kubernetes
+  tokenReview: {url: "", ca: "", token: null, tokenFile: "", namespace: "", audience: ""}   # by Kubernetes
 
 # Routers with one table and one address space. A member needs state.
 cluster:
@@ -180,8 +192,10 @@ nats:
   serverName: ""
   replicas: 0                     # 0 is 3 in a cluster of three or more, else 1
   user: ""                        # give one login: user, token, credentials or nkey
+  password:                       # a secret
   passwordFile: ""
   passwordEnv: ""
+  token:                          # a secret
   tokenFile: ""
   tokenEnv: ""
   credentials: ""

@@ -80,8 +80,10 @@ type TokenReview struct {
 	// CA is the PEM file of the CAs that verify the API server. Default: the system's CAs; with
 	// `in-cluster`, the cluster's.
 	CA string `yaml:"ca"`
-	// TokenFile holds the router's own token, and is read for each review. Default: none; with
+	// Token is the router's own token. A file is read for each review. Default: none; with
 	// `in-cluster`, the pod's token.
+	Token Secret `yaml:"token"`
+	// TokenFile is short for `token: {file: PATH}`.
 	TokenFile string `yaml:"tokenFile"`
 	// Namespace is the namespace of the components' service accounts. Default: any.
 	Namespace string `yaml:"namespace"`
@@ -190,9 +192,15 @@ func (c *Components) options() (o components.Options, key string, err error) {
 		o.Verifiers = append(o.Verifiers, keys)
 	}
 	if r := c.TokenReview; r.URL != "" {
-		review, err := auth.NewTokenReview(auth.TokenReviewOptions{
+		options := auth.TokenReviewOptions{
 			URL: r.URL, CA: r.CA, TokenFile: r.TokenFile, Namespace: r.Namespace, Audience: cmp.Or(r.Audience, c.JWKS.Audience),
-		})
+		}
+		if isVariable(r.TokenFile) {
+			if options.Token, err = readPassword(r.TokenFile); err != nil {
+				return o, ".tokenReview.token", err
+			}
+		}
+		review, err := auth.NewTokenReview(options)
 		if err != nil {
 			return o, ".tokenReview", err
 		}

@@ -1,56 +1,16 @@
 package app
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
-	"strconv"
 	"strings"
-	"time"
 
 	"gopkg.in/yaml.v3"
 )
-
-// Duration is a time, written as 30s or 500ms.
-type Duration time.Duration
-
-// UnmarshalYAML reads a duration.
-func (d *Duration) UnmarshalYAML(n *yaml.Node) error {
-	v, err := time.ParseDuration(n.Value)
-	if err != nil {
-		return fmt.Errorf("%q is not a duration of up to 2562047h: write 30s or 500ms", n.Value)
-	}
-	*d = Duration(v)
-	return nil
-}
-
-// Size is a number of bytes, written as 64KiB, 16MiB, 1GiB or a plain number.
-type Size uint64
-
-// maxSize is the largest size that is taken: 1 TiB.
-const maxSize uint64 = 1 << 40
-
-var sizePattern = regexp.MustCompile(`^([0-9]+)\s*(|B|KiB|MiB|GiB)$`)
-
-// UnmarshalYAML reads a size.
-func (s *Size) UnmarshalYAML(n *yaml.Node) error {
-	m := sizePattern.FindStringSubmatch(n.Value)
-	if m == nil {
-		return fmt.Errorf("%q is not a size: write 64KiB, 16MiB or a number of bytes", n.Value)
-	}
-	unit := uint64(1) << map[string]uint{"": 0, "B": 0, "KiB": 10, "MiB": 20, "GiB": 30}[m[2]]
-	v, err := strconv.ParseUint(m[1], 10, 64)
-	if err != nil || v > maxSize/unit {
-		return fmt.Errorf("size %q is out of range: up to %dGiB", n.Value, maxSize>>30)
-	}
-	*s = Size(v * unit)
-	return nil
-}
 
 // maxConfig is the largest configuration file that is read.
 const maxConfig = 1 << 20
@@ -73,7 +33,7 @@ func ReadConfig(file string) (Config, error) {
 	if len(text) > maxConfig {
 		return c, fmt.Errorf("%s: larger than %d bytes", file, maxConfig)
 	}
-	if c, err = parseConfig(text); err != nil {
+	if c, err = parseConfigIn(filepath.Dir(file), text); err != nil {
 		var all faults
 		for _, e := range Each(err) {
 			all.add(fmt.Errorf("%s: %w", file, e))
@@ -81,27 +41,22 @@ func ReadConfig(file string) (Config, error) {
 		return c, all.err()
 	}
 	c.file = file
-	c.resolve(filepath.Dir(file))
+	if err := c.resolve(filepath.Dir(file)); err != nil {
+		return c, fmt.Errorf("%s: %w", file, err)
+	}
 	return c, nil
 }
 
-func parseConfig(text []byte) (Config, error) {
+func parseConfig(text []byte) (Config, error) { return parseConfigIn(".", text) }
+
+// parseConfigIn reads the text of a file in a directory.
+func parseConfigIn(dir string, text []byte) (Config, error) {
 	var c Config
-	var doc yaml.Node
-	dec := yaml.NewDecoder(bytes.NewReader(text))
-	if err := dec.Decode(&doc); err != nil {
-		if errors.Is(err, io.EOF) {
-			return c, nil
-		}
+	doc, err := parseYAML(text)
+	if err != nil || len(doc.Content) != 1 {
 		return c, err
 	}
-	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return c, errors.New("more than one document in the file")
-	}
-	if len(doc.Content) != 1 {
-		return c, nil
-	}
-	if err := checkKeys(doc.Content[0], reflect.TypeOf(c), ""); err != nil {
+	if err := checkKeys(doc.Content[0], reflect.TypeOf(c), "", valueRules{dir: dir}); err != nil {
 		return c, err
 	}
 	if err := doc.Decode(&c); err != nil {
@@ -109,7 +64,9 @@ func parseConfig(text []byte) (Config, error) {
 	}
 	c.where = map[string]pos{}
 	places(doc.Content[0], "", c.where)
-	return c, nil
+	c.normalizeNames()
+	err = c.mergeSecretKeys()
+	return c, err
 }
 
 // places notes where the values of a document are, by path.
@@ -129,6 +86,9 @@ func places(n *yaml.Node, path string, where map[string]pos) {
 
 // at says where the configuration says what is wrong: at a path, or at the nearest one around it that it has, or by the flag.
 func (c *Config) at(path string, err error) error {
+	if written := strings.TrimSuffix(path, "File"); c.where[written] != (pos{}) && c.where[path] == (pos{}) { // see mergeSecretKeys
+		path = written
+	}
 	for at := path; at != ""; {
 		if p, ok := c.where[at]; ok {
 			return fmt.Errorf("%s: line %d: column %d: %s: %w", c.file, p.line, p.column, path, err)
@@ -141,8 +101,9 @@ func (c *Config) at(path string, err error) error {
 	return fmt.Errorf("%s: %w", path, err)
 }
 
-// checkKeys holds a document to the keys of a struct, and its values to their types.
-func checkKeys(n *yaml.Node, t reflect.Type, path string) error {
+// checkKeys holds a document to the keys of a struct, and its values to their types. It first rewrites each
+// value to what it stands for.
+func checkKeys(n *yaml.Node, t reflect.Type, path string, rules valueRules) error {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -151,6 +112,9 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string) error {
 	}
 	if n.Tag == "!!null" {
 		return nil // as if the key were not there
+	}
+	if err := rules.rewrite(n, t); err != nil {
+		return fmt.Errorf("line %d: column %d: %s: %w", n.Line, n.Column, orTop(path), err)
 	}
 	kind, wanted := yaml.ScalarNode, "one value is"
 	switch t.Kind() {
@@ -176,11 +140,11 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string) error {
 	case yaml.SequenceNode:
 		var all faults
 		for i, e := range n.Content {
-			all.add(checkKeys(e, t.Elem(), fmt.Sprintf("%s[%d]", path, i)))
+			all.add(checkKeys(e, t.Elem(), fmt.Sprintf("%s[%d]", path, i), rules))
 		}
 		return all.err()
 	}
-	return checkMap(n, t, path)
+	return checkMap(n, t, path, rules)
 }
 
 // kinds are what a document says instead of what is wanted.
@@ -202,22 +166,24 @@ func checkScalar(n *yaml.Node, t reflect.Type, path string) error {
 }
 
 // checkMap holds the keys of a map to those of a struct, and what is under them to its type.
-func checkMap(n *yaml.Node, t reflect.Type, path string) error {
-	fields := map[string]reflect.Type{}
+func checkMap(n *yaml.Node, t reflect.Type, path string, rules valueRules) error {
+	fields := map[string]reflect.StructField{}
 	var names []string
 	if t.Kind() == reflect.Struct {
 		names = keysOf(t)
 		for f := range t.NumField() {
-			fields[t.Field(f).Tag.Get("yaml")] = t.Field(f).Type
+			fields[t.Field(f).Tag.Get("yaml")] = t.Field(f)
 		}
 	}
 	var all faults
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k, v := n.Content[i], n.Content[i+1]
-		ft, ok := fields[k.Value]
+		field, ok := fields[k.Value]
 		if t.Kind() == reflect.Map {
-			ft, ok = t.Elem(), true
+			field.Type, ok = t.Elem(), true
+		} else {
+			rules.form = field.Tag.Get("form")
 		}
 		if !ok || k.Value == "" && t.Kind() == reflect.Struct {
 			all.add(fmt.Errorf("line %d: column %d: unknown key %q in %s: the keys are %s", k.Line, k.Column, k.Value, orTop(path), strings.Join(names, ", ")))
@@ -227,7 +193,7 @@ func checkMap(n *yaml.Node, t reflect.Type, path string) error {
 			all.add(fmt.Errorf("line %d: column %d: key %q occurs twice", k.Line, k.Column, k.Value))
 		}
 		seen[k.Value] = true
-		all.add(checkKeys(v, ft, strings.TrimPrefix(path+"."+k.Value, ".")))
+		all.add(checkKeys(v, field.Type, strings.TrimPrefix(path+"."+k.Value, "."), rules))
 	}
 	return all.err()
 }

@@ -63,7 +63,9 @@ type Events struct {
 type EventLink struct {
 	// URL is `ws://HOST:PORT/router/link`, or the same with `wss`. Default: required.
 	URL string `yaml:"url"`
-	// TokenFile is a file whose first line is the token to log in with.
+	// Token is the token to log in with.
+	Token Secret `yaml:"token"`
+	// TokenFile is short for `token: {file: PATH}`.
 	TokenFile string `yaml:"tokenFile"`
 }
 
@@ -72,7 +74,7 @@ type EventRestart struct {
 	// Name is the component's name. Default: required.
 	Name string `yaml:"name"`
 	// Command is the program and its arguments. It is run without a shell. Default: required.
-	Command []string `yaml:"command"`
+	Command []string `yaml:"command" form:"command"`
 }
 
 const (
@@ -248,7 +250,7 @@ func readTokens(file string) ([]token, error) {
 		err = errors.New("no list of tokens in it: [{token: …, name: …}]") // without tokens this whole machine may come
 	}
 	if err == nil {
-		if err = checkKeys(doc.Content[0], reflect.TypeOf(list), "tokens"); err == nil {
+		if err = checkKeys(doc.Content[0], reflect.TypeOf(list), "tokens", valueRules{isOff: true}); err == nil {
 			err = doc.Decode(&list)
 		}
 	}

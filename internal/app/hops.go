@@ -1,10 +1,12 @@
 package app
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -18,10 +20,25 @@ type Hop struct {
 	// URL is the hop as routes name it: `amqp://HOST:PORT` or `amqps://HOST:PORT`. Default:
 	// required.
 	URL string `yaml:"url"`
-	// User is the user to log in as, by SCRAM, or by `PLAIN` under TLS. It needs `passwordFile`.
+	// Dial is the URL that is really dialled, so that `url` is only a name. Its scheme is `amqp`, `amqps`,
+	// `ws` or `wss`; the last two may have a path. The rules for TLS and loopback apply to this URL.
+	// Default: `url`.
+	Dial string `yaml:"dial"`
+	// Proxy is the HTTP proxy through which the hop and its failovers are dialled, by `CONNECT`:
+	// `http://[USER[:PASSWORD]@]HOST:PORT`, or the same with `https`.
+	Proxy string `yaml:"proxy"`
+	// ProxyPassword is the password of the user in `proxy`.
+	ProxyPassword Secret `yaml:"proxyPassword"`
+	// User is the user to log in as, by SCRAM, or by `PLAIN` under TLS. It needs `password` or `oauth`.
+	// Default: none; with `oauth`, its `clientID`.
 	User string `yaml:"user"`
-	// PasswordFile is a file whose first line is the password.
+	// Password is the user's password, of up to 16 KiB.
+	Password Secret `yaml:"password"`
+	// PasswordFile is short for `password: {file: PATH}`.
 	PasswordFile string `yaml:"passwordFile"`
+	// OAuth has the router fetch a token by the client credentials grant, and send it as the `PLAIN`
+	// password. At half of a token's life it changes to a new connection with a new token.
+	OAuth HopOAuth `yaml:"oauth"`
 	// Login is `client` to log passed links in with their client's own credentials, so that the broker
 	// decides what the client may do. Message routes and sources still use `user`. Default: passed links
 	// use the hop's login too.
@@ -31,14 +48,14 @@ type Hop struct {
 	// Cert is the PEM file of a client certificate. Without `user` it is the login (`EXTERNAL`).
 	Cert string `yaml:"cert"`
 	// Key is the PEM file of the client certificate's private key.
-	Key string `yaml:"key"`
+	Key string `yaml:"key" form:"secret"`
 	// SASL lists the login mechanisms to use. Default: the strongest that the hop offers.
 	SASL []string `yaml:"sasl"`
-	// Failover lists URLs to dial, in this order, while the hop is unreachable.
+	// Failover lists URLs to dial, in this order, while the hop is unreachable. They are written as `dial` is.
 	Failover []string `yaml:"failover"`
 	// InsecureSkipVerify accepts any certificate from the hop.
 	InsecureSkipVerify bool `yaml:"insecureSkipVerify"`
-	// AllowInsecurePlain allows `PLAIN` without TLS to a hop that is not on loopback.
+	// AllowInsecurePlain allows `PLAIN` without TLS to a hop that is not on loopback, or whose proxy is not.
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
 	// VirtualHost is sent verbatim as the `hostname` of the open frame. RabbitMQ expects
 	// `vhost:NAME`. Default: the dialled host.
@@ -76,39 +93,59 @@ func (c *Config) hops() (forwarder.Hops, error) {
 			continue
 		}
 		if all.By[forwarder.HopKey(at)] != nil {
-			wrong.add(c.at(path+".url", fmt.Errorf("%s is there already", at.Text)))
+			wrong.add(c.at(path+".url", fmt.Errorf("%s is there already: for a second login or virtual host, give url another name and set dial", at.Text)))
 			continue
 		}
-		o := &forwarder.Hop{
-			User: h.User, SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, ClientLogin: h.Login == loginClient,
-			VirtualHost: h.VirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
+		if _, err := h.check(); err != nil {
+			continue // validate reports it
 		}
-		if h.PasswordFile != "" {
-			o.HasPassword = true
-			if o.Password, err = readPassword(h.PasswordFile); err != nil {
-				wrong.add(c.at(path+".passwordFile", err))
-				continue
-			}
-		}
-		for j, text := range h.Failover {
-			f, err := parsePeer(text)
-			if err != nil {
-				wrong.add(c.at(fmt.Sprintf("%s.failover[%d]", path, j), err))
-				continue
-			}
-			o.Failover = append(o.Failover, f)
-		}
-		if (h.Cert == "") != (h.Key == "") {
-			continue // which is told
-		}
-		var key string
-		if o.TLS, key, err = h.tlsConfig(); err != nil {
+		o, key, err := h.settings()
+		if err != nil {
 			wrong.add(c.at(path+key, err))
 			continue
 		}
 		all.By[forwarder.HopKey(at)] = o
 	}
 	return all, wrong.err()
+}
+
+// settings reads the files of a valid hop. key is the one that names what is wrong.
+func (h *Hop) settings() (o *forwarder.Hop, key string, err error) {
+	o = &forwarder.Hop{
+		User: cmp.Or(h.User, h.OAuth.ClientID), SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, ClientLogin: h.Login == loginClient,
+		VirtualHost: h.VirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
+	}
+	addresses, _, _ := h.addresses()
+	o.Dial, o.Failover = addresses[0], addresses[1:]
+	if o.HasPassword = h.PasswordFile != ""; o.HasPassword {
+		if o.Password, err = readPassword(h.PasswordFile); err != nil {
+			return nil, ".passwordFile", err
+		}
+	}
+	if h.OAuth.isSet() {
+		if o.Tokens, key, err = h.OAuth.source(); err != nil {
+			return nil, ".oauth" + key, err
+		}
+	}
+	if o.Proxy, _, _ = h.proxy(); h.ProxyPassword != "" {
+		password, err := readPassword(string(h.ProxyPassword))
+		if err != nil {
+			return nil, ".proxyPassword", err
+		}
+		o.Proxy.User = url.UserPassword(o.Proxy.User.Username(), password)
+	}
+	o.TLS, key, err = h.tlsConfig()
+	return o, key, err
+}
+
+// files returns the keys that name files.
+func (h *Hop) files() []*string {
+	return append(h.secretFiles(), &h.CA, &h.Cert, &h.OAuth.CA)
+}
+
+// secretFiles returns those of files that only their owner should be able to read.
+func (h *Hop) secretFiles() []*string {
+	return []*string{&h.PasswordFile, &h.Key, &h.OAuth.ClientSecretFile, (*string)(&h.ProxyPassword)}
 }
 
 func (h *Hop) tlsConfig() (c *tls.Config, key string, err error) {
@@ -145,18 +182,19 @@ func parsePeer(text string) (*routetable.Hop, error) {
 
 // check says what is wrong with a hop, and under which of its keys, without reading files.
 func (h *Hop) check() (key string, err error) {
-	at, err := parsePeer(h.URL)
+	addresses, key, err := h.addresses()
 	if err != nil {
-		return ".url", err
+		return key, err
 	}
-	for i, text := range h.Failover {
-		f, err := parsePeer(text)
-		if err != nil {
-			return fmt.Sprintf(".failover[%d]", i), err
-		}
-		if at.Scheme == "amqps" && f.Scheme != "amqps" {
-			return fmt.Sprintf(".failover[%d]", i), fmt.Errorf("%s has no TLS, and %s has: write amqps:// for the failover too", f.Text, at.Text)
-		}
+	if _, key, err := h.proxy(); err != nil {
+		return key, err
+	}
+	if key, err := h.checkOAuth(); err != nil {
+		return key, err
+	}
+	at, atKey := addresses[0], ".url"
+	if h.Dial != "" {
+		atKey = ".dial"
 	}
 	for i, m := range h.SASL {
 		if !slices.Contains(forwarder.Mechanisms(), m) {
@@ -166,9 +204,9 @@ func (h *Hop) check() (key string, err error) {
 	switch {
 	case (h.Cert == "") != (h.Key == ""):
 		return ".cert", errors.New("cert and key go together")
-	case at.Scheme == "amqp" && (h.CA != "" || h.Cert != "" || h.InsecureSkipVerify):
-		return ".url", fmt.Errorf("%s has no TLS: ca, cert, key and insecureSkipVerify are for amqps", at.Text)
-	case at.Scheme == "amqp" && h.ServerName != "":
+	case !hasTLS(at) && (h.CA != "" || h.Cert != "" || h.InsecureSkipVerify):
+		return atKey, fmt.Errorf("%s has no TLS: ca, cert, key and insecureSkipVerify are for amqps and wss", at.Text)
+	case !hasTLS(at) && h.ServerName != "":
 		return ".serverName", fmt.Errorf("%s has no TLS: write amqps://, or virtualHost for the hostname of the open frame", at.Text)
 	case strings.ContainsAny(h.ServerName, " \t/:") && net.ParseIP(h.ServerName) == nil:
 		return ".serverName", fmt.Errorf("%q: write a host name alone, such as broker.example", h.ServerName)
@@ -180,8 +218,8 @@ func (h *Hop) check() (key string, err error) {
 		return ".login", fmt.Errorf("%q: write client, or leave login out for the hop's own login", h.Login)
 	case h.PasswordFile != "" && h.User == "":
 		return ".passwordFile", errors.New("a password, and no user: set user too")
-	case h.User != "" && h.PasswordFile == "":
-		return ".user", errors.New("a user, and no passwordFile: set passwordFile too")
+	case h.User != "" && h.PasswordFile == "" && !h.OAuth.isSet():
+		return ".user", errors.New("a user, and no passwordFile: set password, passwordFile or oauth too")
 	case h.InsecureSkipVerify && h.CA != "":
 		return ".insecureSkipVerify", errors.New("ca and insecureSkipVerify: one of them is allowed, not both")
 	}

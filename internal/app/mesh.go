@@ -34,8 +34,8 @@ type Mesh struct {
 	// authenticated. `[]` allows nobody. Default: `[boss]`.
 	Admins []string `yaml:"admins"`
 	// Tenants maps each tenant to its PIN, which lets a component register a key for its name. The
-	// tenant of names without one is `"."`.
-	Tenants map[string]string `yaml:"tenants"`
+	// tenant of names without one is `"."`. A PIN is written out, or given as a secret.
+	Tenants map[string]string `yaml:"tenants" form:"value"`
 	// Keys is the directory of the components' public keys and secrets. Default: `mesh/keys` in
 	// `state`; without `state`, memory.
 	Keys string `yaml:"keys"`
@@ -93,8 +93,10 @@ type MeshPeer struct {
 	// Failovers lists URLs to try in turn while `url` is unreachable.
 	Failovers []string `yaml:"failovers"`
 	// KeyFile is the PEM file of the private key that proves the name.
-	KeyFile string `yaml:"keyFile"`
-	// SecretFile is a file whose first line is a shared secret, in place of `keyFile`.
+	KeyFile string `yaml:"keyFile" form:"secret"`
+	// Secret is a shared secret, in place of `keyFile`.
+	Secret Secret `yaml:"secret"`
+	// SecretFile is short for `secret: {file: PATH}`.
 	SecretFile string `yaml:"secretFile"`
 	// CA is the PEM file of the CAs that verify a `wss` or `tls` peer. Default: the system's CAs.
 	CA string `yaml:"ca"`
@@ -258,7 +260,10 @@ func (p *MeshPeer) options(name string) (o mesh.PeerOptions, key string, err err
 		return o, ".secretFile", err
 	}
 	if p.KeyFile != "" {
-		o.Key, err = auth.ReadKey(p.KeyFile)
+		var text []byte
+		if text, err = readSecret(p.KeyFile); err == nil {
+			o.Key, err = auth.ParseKey(p.KeyFile, text)
+		}
 	}
 	return o, ".keyFile", err
 }

@@ -38,19 +38,23 @@ type NATS struct {
 	ServerName string `yaml:"serverName"`
 	// User is the user to log in as. An embedded server requires this login of others.
 	User string `yaml:"user"`
-	// PasswordFile is a file whose first line is the password. It is read again when it changes.
+	// Password is the user's password. A file is read again when it changes.
+	Password Secret `yaml:"password"`
+	// PasswordFile is short for `password: {file: PATH}`.
 	PasswordFile string `yaml:"passwordFile"`
-	// PasswordEnv names an environment variable that holds the password.
+	// PasswordEnv is short for `password: {env: NAME}`.
 	PasswordEnv string `yaml:"passwordEnv"`
-	// TokenFile is a file whose first line is a token, in place of `user`. The cluster port
-	// requires it too. It is read again when it changes.
+	// Token is a token, in place of `user`. The cluster port requires it too. A file is read again when
+	// it changes.
+	Token Secret `yaml:"token"`
+	// TokenFile is short for `token: {file: PATH}`.
 	TokenFile string `yaml:"tokenFile"`
-	// TokenEnv names an environment variable that holds the token.
+	// TokenEnv is short for `token: {env: NAME}`.
 	TokenEnv string `yaml:"tokenEnv"`
 	// Credentials is a file with a user JWT and its seed, for an external server.
-	Credentials string `yaml:"credentials"`
+	Credentials string `yaml:"credentials" form:"secret"`
 	// NKey is a file with an NKey seed, for an external server.
-	NKey string `yaml:"nkey"`
+	NKey string `yaml:"nkey" form:"secret"`
 	// TLS turns on TLS to an external server, or on the ports of the embedded one. Its files are
 	// read again when they change.
 	TLS NATSTLS `yaml:"tls"`
@@ -64,7 +68,7 @@ type NATSTLS struct {
 	// Cert is the PEM file of this router's certificate. An embedded server with TLS needs one.
 	Cert string `yaml:"cert"`
 	// Key is the PEM file of the certificate's private key.
-	Key string `yaml:"key"`
+	Key string `yaml:"key" form:"secret"`
 }
 
 // UnmarshalYAML reads a text, or all keys.
@@ -138,7 +142,7 @@ func (n *NATS) checkLogin() (key string, err error) {
 	case len(ways) > 1:
 		return ways[1], errors.New("one login is enough: user, token, credentials or nkey")
 	case password != (n.User != ""):
-		return ".user", errors.New("a user needs a password, and the other way round: set user, and passwordFile or passwordEnv")
+		return ".user", errors.New("a user needs a password, and the other way round: set user, and password, passwordFile or passwordEnv")
 	case n.embedded() && (n.Credentials != "" || n.NKey != ""):
 		return ways[0], errors.New("a server of one's own (url: embedded) accepts only a user or a token")
 	case (n.TLS.Cert == "") != (n.TLS.Key == ""):
@@ -168,8 +172,12 @@ func (n *NATS) options() (o nats.Options, key string, err error) {
 		if f.name == "" {
 			continue
 		}
-		if _, err := readSecret(f.name); err != nil {
+		text, err := readSecret(f.name)
+		if err != nil {
 			return o, f.key, err
+		}
+		if isVariable(f.name) {
+			o.Login.Text = string(text)
 		}
 	}
 	o.TLS, key, err = n.tlsConfig()

@@ -29,7 +29,12 @@ is a complete example, and ~router --config FILE --check~ validates a file.
 
 - [Flags](commands.md#router) override environment variables, which override the file.
 - An unknown key is an error. Relative file names are resolved against the file's directory.
-- A duration has a unit: ~500ms~, ~30s~, ~24h~. A size is a number of bytes, or ends in ~KiB~, ~MiB~ or ~GiB~.
+- ~${NAME}~ in a value is taken from the environment, and an unset name is an error. ~$${~ is the text ~${~. Selectors, PINs and the
+  arguments of commands are taken as written. A path that begins with <code>&#126;/</code> is below the home directory.
+- A duration has a unit: ~500ms~, ~30s~, ~24h~, ~1d~. A size is a number of bytes, or has a unit: ~64KiB~, ~256Mi~ and ~1.5GiB~ count in
+  powers of 1024, ~256MB~ and ~1G~ in powers of 1000.
+- A secret is ~{env: NAME}~ or ~{file: PATH}~. A password or a token is the first line of either. A *file or secret* may also be a plain path.
+- One value stands for a list of one.
 - ~0~ selects the default, unless the key says otherwise. The keys of ~mesh~ refuse it.
 - ~[]~ in a path stands for an entry of a list.
 - **Reload** says whether SIGHUP applies a change of the key. Other changes need a restart, and so
@@ -65,7 +70,7 @@ func TestConfigurationReferencePage(t *testing.T) {
 		} else if value == "" {
 			t.Errorf(`%s: no default was found: end its comment with "Default: ..."`, k.path)
 		}
-		row := fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", k.path, typeName(k.field.Type), value, reloads[k.path], meaning)
+		row := fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", k.path, k.typeName(), value, reloads[k.path], meaning)
 		if len(k.index) == 1 {
 			general += row
 		} else {
@@ -210,8 +215,17 @@ func setValue(v reflect.Value, n int) {
 	}
 }
 
+func (k configKey) typeName() string {
+	if k.field.Tag.Get("form") == formSecret {
+		return "file or secret"
+	}
+	return typeName(k.field.Type)
+}
+
 func typeName(t reflect.Type) string {
 	switch {
+	case t == reflect.TypeFor[Secret]():
+		return "secret"
 	case t == reflect.TypeFor[Duration]():
 		return "duration"
 	case t == reflect.TypeFor[Size]():

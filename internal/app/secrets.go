@@ -96,6 +96,7 @@ func (s *secrets) use(c Config, now *secured) {
 	}
 	s.groups = s.groupsOf(&s.config)
 	for _, g := range s.groups {
+		g.paths = slices.DeleteFunc(g.paths, isVariable)
 		g.look()
 		for _, seen := range g.seen { // it may have changed when it was just read
 			g.soon = g.soon || seen.info == nil || !seen.info.ModTime().Before(now.began)
@@ -152,9 +153,9 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 	}
 	var paths []string
 	for _, h := range c.Hops {
-		for _, p := range []string{h.PasswordFile, h.CA, h.Cert, h.Key} {
-			if p != "" && !slices.Contains(paths, p) {
-				paths = append(paths, p)
+		for _, p := range h.files() {
+			if *p != "" && !slices.Contains(paths, *p) {
+				paths = append(paths, *p)
 			}
 		}
 	}

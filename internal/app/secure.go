@@ -7,7 +7,6 @@ import (
 	"io"
 	"iter"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ type TLS struct {
 	// Cert is the PEM file of the server certificate. It is read again when it changes.
 	Cert string `yaml:"cert"`
 	// Key is the PEM file of the certificate's private key.
-	Key string `yaml:"key"`
+	Key string `yaml:"key" form:"secret"`
 	// ClientCA is the PEM file of the CAs that sign client certificates. Without it clients are not
 	// asked for one.
 	ClientCA string `yaml:"clientCA"`
@@ -43,12 +42,13 @@ type secured struct {
 }
 
 // resolve takes the names of files as relative to a directory.
-func (c *Config) resolve(dir string) {
+func (c *Config) resolve(dir string) error {
+	var all faults
 	in := func(names ...*string) {
 		for _, n := range names {
-			if *n != "" && !filepath.IsAbs(*n) {
-				*n = filepath.Join(dir, *n)
-			}
+			path, err := pathIn(dir, *n)
+			*n = path
+			all.add(err)
 		}
 	}
 	in(&c.State, &c.Users, &c.Relay.Keys, &c.Events.Tokens, &c.HTTP.TLS.Cert, &c.HTTP.TLS.Key, &c.HTTP.TLS.ClientCA)
@@ -66,9 +66,9 @@ func (c *Config) resolve(dir string) {
 		in(&t.Cert, &t.Key, &t.ClientCA)
 	}
 	for i := range c.Hops {
-		h := &c.Hops[i]
-		in(&h.PasswordFile, &h.CA, &h.Cert, &h.Key)
+		in(c.Hops[i].files()...)
 	}
+	return all.err()
 }
 
 // secure reads the files that a valid configuration names. An error says where the configuration names what is wrong.
@@ -143,7 +143,9 @@ func (c *Config) openFiles() (open []string) {
 		names = append(names, l.TLS.Key)
 	}
 	for _, h := range c.Hops {
-		names = append(names, h.PasswordFile, h.Key)
+		for _, name := range h.secretFiles() {
+			names = append(names, *name)
+		}
 	}
 	for _, p := range c.Mesh.Peers {
 		names = append(names, p.KeyFile, p.SecretFile)
@@ -238,6 +240,9 @@ const maxSecret = 16 << 20
 
 // readSecret reads a file that the configuration names. It never waits, whatever has that name: it is called while the router runs.
 func readSecret(file string) ([]byte, error) {
+	if name, ok := Secret(file).variable(); ok {
+		return readVariable(name)
+	}
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s: not a regular file", file) // to open a pipe may take for ever
 	}
@@ -265,8 +270,8 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// maxPassword bounds a password.
-const maxPassword = 1024
+// maxPassword bounds a password. It leaves space for a JWT.
+const maxPassword = 16 << 10
 
 // readPassword reads the first line of a file.
 func readPassword(file string) (string, error) {
@@ -274,7 +279,7 @@ func readPassword(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	line, _, _ := strings.Cut(string(text), "\n")
+	line, _, _ := strings.Cut(strings.TrimPrefix(string(text), "\uFEFF"), "\n")
 	line = strings.TrimRight(line, "\r")
 	if line == "" || len(line) > maxPassword {
 		return "", fmt.Errorf("%s: its first line is the password, and must have 1 to %d bytes", file, maxPassword)

@@ -276,7 +276,7 @@ func TestWhatIsWrongWithListenersAndHops(t *testing.T) {
 		{"users: users.yaml\nlisteners: [{url: amqp://h:1, sasl: [PLAIN]}]", "PLAIN would show"},
 		{"users: users.yaml\nlisteners: [{url: amqp://h:1, sasl: [PLAIN], allowInsecurePlain: true}]", ""},
 		{"users: users.yaml\nlisteners: [{url: amqp://localhost:1, sasl: [PLAIN]}]", ""},
-		{"listeners: [{url: amqp://h:1, sasl: [plain]}]", `no mechanism "plain"`},
+		{"listeners: [{url: amqp://h:1, sasl: [LOGIN]}]", `no mechanism "LOGIN"`},
 		{"listeners: [{url: amqp://h:1, sasl: [ANONYMOUS, ANONYMOUS]}]", "is there twice"},
 		{"users: none", "line 1: column 8: users: open "},
 		{"users: c.crt", "line 1: column 8: users: "},

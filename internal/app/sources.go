@@ -20,7 +20,7 @@ type Source struct {
 	// To is the name by which the messages are routed. Default: each message's own `to`.
 	To string `yaml:"to"`
 	// Selector is a JMS selector that the broker is asked to apply.
-	Selector string `yaml:"selector"`
+	Selector string `yaml:"selector" form:"verbatim"`
 	// Capabilities are the capabilities of the link's source, such as `[queue]` for ActiveMQ
 	// Artemis.
 	Capabilities nameList `yaml:"capabilities"`

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/nats-io/nkeys"
 )
 
 // The bounds of Options.MaxMessage.
@@ -68,6 +69,7 @@ type Login struct {
 	Token          string
 	Credentials    string // file of a JWT and its seed
 	NKey           string // file of a seed
+	Text           string // if not empty, it stands for the content of either file
 }
 
 // CheckURL says what is wrong with Options.URL.
@@ -223,6 +225,15 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 		list = append(list, nats.UserInfoHandler(func() (string, string) { return l.User, c.secrets.Load().login.Password }))
 	case l.Token != "":
 		list = append(list, nats.TokenHandler(func() string { return c.secrets.Load().login.Token }))
+	case l.Credentials != "" && l.Text != "":
+		list = append(list, nats.UserCredentialBytes([]byte(l.Text)))
+	case l.NKey != "" && l.Text != "":
+		pair, err := nkeys.ParseDecoratedUserNKey([]byte(l.Text))
+		if err != nil {
+			return nil, fmt.Errorf("nats: nkey %s: %w", l.NKey, err)
+		}
+		public, _ := pair.PublicKey() // A pair that was made of a seed has one.
+		list = append(list, nats.Nkey(public, pair.Sign))
 	case l.Credentials != "":
 		list = append(list, nats.UserCredentials(l.Credentials))
 	case l.NKey != "":

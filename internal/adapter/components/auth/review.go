@@ -24,15 +24,16 @@ type TokenReviewOptions struct {
 	URL       string // https://HOST:PORT, or "in-cluster"
 	CA        string // file of the server's authority; empty: the system's, or the cluster's
 	TokenFile string // the router's own token, read for each request; empty: none, or the pod's
+	Token     string // if not empty, it is used in place of TokenFile
 	Namespace string // of the components' accounts; empty: any
 	Audience  string // that a token must name; empty: the API server's own
 }
 
 // TokenReview verifies tokens by asking the Kubernetes API.
 type TokenReview struct {
-	url, tokenFile      string
-	namespace, audience string
-	client              *http.Client
+	url, tokenFile, token string
+	namespace, audience   string
+	client                *http.Client
 }
 
 // serviceAccount is the folder with a pod's token and the cluster's authority.
@@ -66,7 +67,7 @@ func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 		transport.TLSClientConfig.RootCAs = pool
 	}
 	url := strings.TrimSuffix(o.URL, "/") + "/apis/authentication.k8s.io/v1/tokenreviews"
-	return &TokenReview{url, o.TokenFile, o.Namespace, o.Audience, &http.Client{Transport: transport, Timeout: 10 * time.Second}}, nil
+	return &TokenReview{url, o.TokenFile, o.Token, o.Namespace, o.Audience, &http.Client{Transport: transport, Timeout: 10 * time.Second}}, nil
 }
 
 // tokenReview is the API's object.
@@ -132,7 +133,9 @@ func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error
 		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if r.tokenFile != "" {
+	if r.token != "" {
+		request.Header.Set("Authorization", "Bearer "+r.token)
+	} else if r.tokenFile != "" {
 		own, err := smallfile.Read(r.tokenFile, maxToken)
 		if err != nil {
 			return nil, err

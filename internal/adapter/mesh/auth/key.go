@@ -87,6 +87,11 @@ func ReadKey(file string) (crypto.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
+	return ParseKey(file, text)
+}
+
+// ParseKey is ReadKey for the text of a file.
+func ParseKey(file string, text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return nil, fmt.Errorf("%s: no private key in PEM", file)

@@ -1,0 +1,84 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The errors of this file do not quote a URL that has not been parsed, since it may hold a password.
+
+// addresses returns what is dialled for the hop: its own address, then the failovers. key is the one that
+// names what is wrong.
+func (h *Hop) addresses() (all []*routetable.Hop, key string, err error) {
+	own, err := parsePeer(h.URL)
+	if err != nil {
+		if scheme, _, _ := strings.Cut(h.URL, "://"); scheme == "ws" || scheme == "wss" {
+			err = errors.New("routes name a hop as amqp://HOST or amqps://HOST: write such a name here, and the WebSocket's URL in dial")
+		}
+		return nil, ".url", err
+	}
+	if h.Dial != "" {
+		if own, err = parseDialURL(h.Dial); err != nil {
+			return nil, ".dial", err
+		}
+	}
+	all = append(all, own)
+	for i, text := range h.Failover {
+		f, err := parseDialURL(text)
+		if err == nil && hasTLS(own) && !hasTLS(f) {
+			err = fmt.Errorf("%s has no TLS, and %s has: write %ss:// for the failover too", f.Text, own.Text, f.Scheme)
+		}
+		if err != nil {
+			return nil, fmt.Sprintf(".failover[%d]", i), err
+		}
+		all = append(all, f)
+	}
+	return all, "", nil
+}
+
+func hasTLS(at *routetable.Hop) bool { return at.Scheme == "amqps" || at.Scheme == "wss" }
+
+// parseDialURL reads an address as forwarder.Hop.Dial has it.
+func parseDialURL(text string) (*routetable.Hop, error) {
+	scheme, _, hasScheme := strings.Cut(strings.ToLower(text), "://")
+	if !hasScheme || scheme == "amqp" || scheme == "amqps" {
+		return parsePeer(text)
+	}
+	defaultPort := map[string]string{"ws": "80", "wss": "443"}[scheme]
+	u, err := url.Parse(text)
+	if err != nil || defaultPort == "" || u.Hostname() == "" || u.Fragment != "" {
+		return nil, errors.New("write amqp://HOST:PORT, amqps://HOST:PORT, ws://HOST:PORT/PATH or wss://HOST:PORT/PATH")
+	}
+	if u.User != nil {
+		return nil, errors.New("the URL has a login: write that in user and password")
+	}
+	port, err := strconv.ParseUint(cmp.Or(u.Port(), defaultPort), 10, 16)
+	if err != nil || port == 0 {
+		return nil, fmt.Errorf("port %q is out of range", u.Port())
+	}
+	return &routetable.Hop{
+		Scheme: scheme, Host: strings.ToLower(u.Hostname()), Port: uint16(port), Name: u.RequestURI()[1:], Text: scheme + "://" + u.Host,
+	}, nil
+}
+
+// proxy returns the URL of the hop's proxy, or nil.
+func (h *Hop) proxy() (u *url.URL, key string, err error) {
+	if h.Proxy == "" && h.ProxyPassword == "" {
+		return nil, "", nil
+	}
+	u, err = url.Parse(h.Proxy)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.RequestURI(), "/") != "" ||
+		u.Fragment != "" || checkPort(cmp.Or(u.Port(), "80")) != nil {
+		return nil, ".proxy", errors.New("write http://HOST:PORT or https://HOST:PORT, with USER@ before the host if the proxy needs a login")
+	}
+	if _, hasPassword := u.User.Password(); h.ProxyPassword != "" && (u.User == nil || hasPassword) {
+		return nil, ".proxyPassword", errors.New("it needs a proxy with a user and no password: write http://USER@HOST:PORT there")
+	}
+	return u, "", nil
+}

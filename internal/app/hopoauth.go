@@ -1,0 +1,71 @@
+package app
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/net/oauthclient"
+)
+
+// HopOAuth says where the tokens for a hop come from.
+type HopOAuth struct {
+	// TokenURL is the issuer's token endpoint. `http://` is allowed on loopback only. It is reached through
+	// the proxy that `HTTPS_PROXY` names, if any. Default: required.
+	TokenURL string `yaml:"tokenURL"`
+	// ClientID is the router's name at the issuer. Default: required.
+	ClientID string `yaml:"clientID"`
+	// ClientSecret is the router's secret at the issuer. Default: required.
+	ClientSecret Secret `yaml:"clientSecret"`
+	// ClientSecretFile is short for `clientSecret: {file: PATH}`.
+	ClientSecretFile string `yaml:"clientSecretFile"`
+	// Scopes are the scopes to ask for. Default: those that the issuer chooses.
+	Scopes []string `yaml:"scopes"`
+	// CA is the PEM file of the CAs that verify the issuer's certificate. Default: the system's CAs.
+	CA string `yaml:"ca"`
+}
+
+func (o *HopOAuth) isSet() bool {
+	return o.TokenURL+o.ClientID+o.ClientSecretFile+o.CA != "" || len(o.Scopes) > 0
+}
+
+// checkOAuth says what is wrong with the hop's oauth, and under which key, without reading files.
+func (h *Hop) checkOAuth() (key string, err error) {
+	o := &h.OAuth
+	if !o.isSet() {
+		return "", nil
+	}
+	switch u, err := url.Parse(o.TokenURL); {
+	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil:
+		return ".oauth.tokenURL", errors.New("write the issuer's token endpoint as https://HOST/PATH, without a login")
+	case u.Scheme == "http" && !strings.EqualFold(u.Hostname(), "localhost") && !net.ParseIP(u.Hostname()).IsLoopback():
+		return ".oauth.tokenURL", errors.New("http:// would show the client secret, and is allowed on loopback only: write https://")
+	case o.ClientID == "":
+		return ".oauth.clientID", errors.New("it is missing: write the router's name at the issuer")
+	case o.ClientSecretFile == "":
+		return ".oauth", errors.New("the secret is missing: set clientSecret or clientSecretFile")
+	case h.PasswordFile != "":
+		return ".oauth", errors.New("the token is the password: remove password and passwordFile, or oauth")
+	case len(h.SASL) > 0 && !slices.Contains(h.SASL, "PLAIN"):
+		return ".sasl", errors.New("a token is sent by PLAIN: remove sasl, or add PLAIN")
+	}
+	return "", nil
+}
+
+// source reads the files of a valid oauth. key is the one that names what is wrong.
+func (o *HopOAuth) source() (_ forwarder.TokenSource, key string, err error) {
+	options := oauthclient.Options{TokenURL: o.TokenURL, ClientID: o.ClientID, Scopes: o.Scopes, TLS: &tls.Config{MinVersion: tls.VersionTLS12}}
+	if options.ClientSecret, err = readPassword(o.ClientSecretFile); err != nil {
+		return nil, ".clientSecretFile", err
+	}
+	if o.CA != "" {
+		if options.TLS.RootCAs, err = readAuthorities(o.CA); err != nil {
+			return nil, ".ca", err
+		}
+	}
+	return oauthclient.New(options), "", nil
+}
