@@ -16,15 +16,15 @@ import (
 // These are the values of the struct tag "form", for keys that are not read as other text is.
 const (
 	formVerbatim = "verbatim" // a language of its own, in which ${ may have a meaning
-	formCommand = "command" // the path of a program, and arguments that are verbatim
+	formCommand  = "command"  // the path of a program, and arguments that are verbatim
 	formSecret   = "secret"   // the path of a file, or a Secret
 	formValue    = "value"    // a secret that is written out, or a Secret that is read with the configuration
 )
 
 // valueRules says how the value of a key is read.
 type valueRules struct {
-	dir  string // of the configuration file
-	form string
+	dir   string // of the configuration file
+	form  string
 	isOff bool // the file is not router.yaml, so values are taken as written
 }
 

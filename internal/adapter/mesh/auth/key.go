@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
@@ -81,16 +80,7 @@ func (k *Key) verify(challenge []byte, name string, proof []byte) bool {
 	return subtle.ConstantTimeCompare(digest(challenge, k.secret), proof) == 1
 }
 
-// ReadKey reads an RSA or ECDSA private key from a PEM file.
-func ReadKey(file string) (crypto.Signer, error) {
-	text, err := statefile.Read(file, maxKey)
-	if err != nil {
-		return nil, err
-	}
-	return ParseKey(file, text)
-}
-
-// ParseKey is ReadKey for the text of a file.
+// ParseKey reads an RSA or ECDSA private key from the text of a PEM file.
 func ParseKey(file string, text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
