@@ -158,7 +158,7 @@ type HTTP struct {
 type Relay struct {
 	// Keys is the file of access keys, which is read again when it changes. Without it the relay is
 	// off.
-	Keys string `yaml:"keys"`
+	Keys string `yaml:"keys" form:"secret"`
 	// Busy is how long an op may wait for the receiving connection before it fails with `busy`.
 	Busy Duration `yaml:"busy"`
 	// MaxData limits the data in one op. A larger op fails with `bad_request`.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"reflect"
 	"strconv"
 	"strings"
@@ -50,7 +49,7 @@ type Events struct {
 	// the pattern lists `names` (of components), `subscribe`, `send` and `shareable`, which allow
 	// everything if left out; and `link: true` for a router. Without the file only local clients
 	// may connect.
-	Tokens string `yaml:"tokens"`
+	Tokens string `yaml:"tokens" form:"secret"`
 	// Restart lists the commands that restart lost components. One is run only if its component
 	// asked for `restart: router`.
 	Restart []EventRestart `yaml:"restart"`
@@ -239,7 +238,7 @@ func readTokens(file string) ([]token, error) {
 	if file == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := readSecret(file)
 	if err != nil {
 		return nil, err
 	}

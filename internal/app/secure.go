@@ -130,7 +130,14 @@ func (c *Config) relayKeys() (*relay.Keys, error) {
 	if c.Relay.Keys == "" {
 		return nil, nil
 	}
-	return relay.ReadKeys(c.Relay.Keys)
+	if !isVariable(c.Relay.Keys) {
+		return relay.ReadKeys(c.Relay.Keys)
+	}
+	text, err := readSecret(c.Relay.Keys)
+	if err != nil {
+		return nil, err
+	}
+	return relay.ParseKeys(text)
 }
 
 // openFiles are the files with secrets that not only their owner can read.
