@@ -42,7 +42,7 @@ func (w *world) addBroker(s Step) {
 
 func (b *broker) accept() {
 	for _, s := range b.listener.takeBacklog() {
-		var config engine.Config
+		config := engine.Config{Mechanisms: anyLogin()}
 		if b.relay {
 			config.OfferedCapabilities = []wire.Symbol{"ANONYMOUS-RELAY"}
 		}
@@ -161,15 +161,20 @@ func (c *brokerConn) Attached(l *engine.Link) {
 }
 
 func (c *brokerConn) Detached(l *engine.Link, err error) {
-	b, w := c.b, c.b.world
+	b, w, isRenewal := c.b, c.b.world, err == nil && c.isBeingRenewed()
 	switch x := l.Context.(type) {
 	case *intake:
-		w.breaks = append(w.breaks, w.now())
+		if !isRenewal {
+			w.breaks = append(w.breaks, w.now())
+		}
 		w.log("a link to %s is detached: %v", b.owner, err)
 	case *outlet:
 		x.to = w.now()
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
+		if isRenewal && w.actors[x.node].(*node).router != nil {
+			w.checkGivenBack(x.returned)
+		}
 		b.requeue(x.queue, x.returned...)
 	}
 }

@@ -118,6 +118,7 @@ func (g *generator) setUp() {
 	for range oneOf(g, 1, 1, 2) {
 		g.add("broker", name(&g.brokers, "b"), g.appetite(), g.maybe("relay"), g.maybe("limit", "3"))
 	}
+	g.renewals(g.nodes...)
 	g.linkNodes()
 	for _, letters := range []struct{ feature, name string }{{"deadLetter", "DLQ"}, {"dead-letter", "DLQ2"}} {
 		if g.has(letters.feature) && g.IntN(2) == 0 {

@@ -73,6 +73,7 @@ func (g *linkGenerator) setUp() {
 	} else {
 		g.add("gateway n1", options())
 	}
+	g.renewals("n1")
 	if g.hasHome || g.IntN(2) == 0 {
 		g.homeOf("n1")
 	}

@@ -49,7 +49,7 @@ func (b *store) work() {
 	}
 	for _, s := range b.listener.takeBacklog() {
 		c := &storeConn{b: b, usedAt: b.w.now(), txns: map[string]*storeTxn{}}
-		config := engine.Config{OfferedCapabilities: []wire.Symbol{"ANONYMOUS-RELAY"}, Claimer: c}
+		config := engine.Config{OfferedCapabilities: []wire.Symbol{"ANONYMOUS-RELAY"}, Claimer: c, Mechanisms: anyLogin()}
 		c.conn, b.conns = b.w.connect(s, b.options, config, c), append(b.conns, c)
 	}
 	b.conns = slices.DeleteFunc(b.conns, func(c *storeConn) bool { return c.ended })

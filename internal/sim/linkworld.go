@@ -34,7 +34,7 @@ type linkWorld struct {
 	ends     int    // counts the steps by which a broker has ended links or sessions
 }
 
-// linkVerbs is the language of these scenarios. They also use wait, drain, kill, cut and silence.
+// linkVerbs is the language of these scenarios. They also use wait, drain, renew, kill, cut and silence.
 func linkVerbs() map[string]verb {
 	const consumerOptions = "credit delay drain"
 	return map[string]verb{

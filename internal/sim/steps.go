@@ -50,6 +50,7 @@ func init() {
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
 		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle", on((*node).addSource)},
 		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
+		"renew":    {"NODE BROKER", "life for", on((*node).renew)},
 
 		// Faults.
 		"pause":   {"CONSUMER", "for", on(consuming.pause)},

@@ -1,0 +1,85 @@
+package sim
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// issuer gives out tokens with one lifetime, and after its end tokens that do not expire.
+type issuer struct {
+	life   time.Duration
+	isOver atomic.Bool
+}
+
+func (i *issuer) Token(context.Context, time.Time) (forwarder.Token, error) {
+	if i.isOver.Load() {
+		return forwarder.Token{Password: "token"}, nil
+	}
+	return forwarder.Token{Password: "token", RenewAt: time.Now().Add(i.life / 2), Expiry: time.Now().Add(i.life)}, nil
+}
+
+func (*issuer) Discard(forwarder.Token) {}
+
+// renew has the node's new connections to a broker log in with tokens that have a "life", so that it replaces
+// them again and again. This is no fault: the broker closes nothing, and the checker excuses nothing.
+func (n *node) renew(s Step) {
+	tokens := &issuer{life: s.duration("life", 2*time.Second)}
+	hops := map[string]*forwarder.Hop{}
+	maps.Copy(hops, n.options.Hops.By)
+	hops["amqp://"+s[2]+":5672"] = &forwarder.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
+	if n.options.Hops.By = hops; n.router != nil {
+		n.router.SetHops(n.options.Hops)
+	}
+	n.w.undoLater(s, func() { tokens.isOver.Store(true) })
+}
+
+// anyLogin is what brokers offer to a node that asks for SASL.
+func anyLogin() []engine.Mechanism {
+	return []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true }), amqp.Anonymous()}
+}
+
+// isBeingRenewed reports whether the broker has a second connection of the same hop or source.
+func (c *brokerConn) isBeingRenewed() bool {
+	owner := func(x *brokerConn) string { return strings.TrimSuffix(x.conn.Remote().ContainerID, "/renewed") }
+	return slices.ContainsFunc(c.b.conns, func(x *brokerConn) bool { return x != c && x.conn.IsOpen() && owner(x) == owner(c) })
+}
+
+// Closed keeps the orderly end of a renewed connection from counting as a break.
+func (c *brokerConn) Closed(err error) {
+	if e, ok := err.(*engine.ConnectionError); (err == nil || ok && e.Condition == "") && c.isBeingRenewed() {
+		c.b.world.net.mu.Lock()
+		defer c.b.world.net.mu.Unlock()
+		c.conn.socket.other.toHop = false
+	}
+}
+
+// checkGivenBack checks the messages that a source's renewal returns to their queue: none may have been delivered.
+func (w *world) checkGivenBack(messages []*message) {
+	w.outages++
+	for _, m := range messages {
+		a := m.attempts[len(m.attempts)-1]
+		life, f := span{a.from, w.now()}, w.fateOf(a, w.now())
+		if f.done && !f.remote && len(m.attempts) == 1 && len(m.arrivals) > 0 && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
+			w.violate(nothingMadeUp, "renewal", m, "was delivered, and a renewal has returned it to its queue")
+		}
+	}
+}
+
+// renewals gives some of the nodes tokens for some of the brokers.
+func (g *generator) renewals(nodes ...string) {
+	for _, node := range nodes {
+		for _, broker := range g.brokers {
+			if g.IntN(3) > 0 {
+				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s")
+			}
+		}
+	}
+}
