@@ -38,11 +38,14 @@ type rabbit struct {
 }
 
 // startRabbit starts the broker that $RABBITMQ names, by default the one that make broker installs.
-func startRabbit(t *testing.T) *rabbit {
+func startRabbit(t *testing.T, settings ...func(*brokers.Rabbit)) *rabbit {
 	t.Helper()
 	freePort := func() string { return portOf(ports.Reserve(t)) }
 	b := &rabbit{owner: t, addr: ports.Reserve(t)}
 	b.setup = &brokers.Rabbit{Dir: t.TempDir(), Addr: b.addr, MapperPort: freePort(), NodePort: freePort(), CtlPort: freePort()}
+	for _, set := range settings {
+		set(b.setup)
+	}
 	if err := b.setup.Prepare(); err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,10 @@ type Rabbit struct {
 
 	MapperPort, NodePort, CtlPort string // free ports for Erlang's distribution
 
+	// TokenKey, if not empty, is the public key as PEM that signs tokens for the OAuth 2 plugin, and TokenKeyID
+	// its kid. The tokens need the audience "rabbitmq". The users above can still log in.
+	TokenKey, TokenKeyID string
+
 	install string // the conda environment; set by Prepare
 }
 
@@ -34,14 +38,21 @@ func (r *Rabbit) Prepare() (err error) {
 	if err != nil {
 		return err
 	}
-	return writeFiles(r.Dir, map[string]string{
+	files := map[string]string{
 		"plugins":          "[rabbitmq_shovel].",
 		"definitions.json": string(definitions),
 		"rabbitmq.conf": "listeners.tcp.1 = " + r.Addr + "\n" +
 			"distribution.listener.interface = 127.0.0.1\n" +
 			"load_definitions = " + r.path("definitions.json") + "\n" +
 			"log.console = false\nlog.file = " + r.Log() + "\nlog.file.level = warning\n",
-	})
+	}
+	if r.TokenKey != "" {
+		files["plugins"], files["token-key.pem"] = "[rabbitmq_shovel, rabbitmq_auth_backend_oauth2].", r.TokenKey
+		files["rabbitmq.conf"] += "auth_backends.1 = internal\nauth_backends.2 = rabbit_auth_backend_oauth2\n" +
+			"auth_oauth2.resource_server_id = rabbitmq\n" +
+			"auth_oauth2.signing_keys." + r.TokenKeyID + " = " + r.path("token-key.pem") + "\n"
+	}
+	return writeFiles(r.Dir, files)
 }
 
 // Mapper returns the command that runs Erlang's port mapper. Left to itself, Erlang would start one

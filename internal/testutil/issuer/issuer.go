@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -111,6 +113,16 @@ func (i *Issuer) JWKS() []byte {
 	data, err := json.Marshal(set)
 	i.check(err)
 	return data
+}
+
+// PublicKey returns the key that signs as PEM, and its id, for a server that reads no JWKS over plain HTTP.
+func (i *Issuer) PublicKey() (text, id string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	key := i.keys[len(i.keys)-1].Public()
+	der, err := x509.MarshalPKIXPublicKey(key.Key)
+	i.check(err)
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})), key.KeyID
 }
 
 // Claims returns the claims of a valid token, which the caller may change before it calls Sign.

@@ -1,0 +1,108 @@
+//go:build heavy
+
+package interop
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
+)
+
+// tokenLife leaves a loaded machine some seconds for each renewal.
+const tokenLife = 10 * time.Second
+
+// rabbitScopes allow everything in every virtual host.
+var rabbitScopes = []string{"rabbitmq.read:*/*", "rabbitmq.write:*/*"}
+
+// TestRabbitMQOAuth logs in to RabbitMQ's OAuth 2 plugin, which closes a connection when its token expires.
+func TestRabbitMQOAuth(t *testing.T) {
+	tokens := issuer.New(t)
+	tokens.SetClient("router", issuer.Client{Secret: rabbitPassword, Audience: "rabbitmq", Lifetime: tokenLife})
+	b := startRabbit(t, func(r *brokers.Rabbit) { r.TokenKey, r.TokenKeyID = tokens.PublicKey() })
+	hop := func(name string, settings ...string) string {
+		return fmt.Sprintf(`{url: "amqp://%s", dial: "amqp://%s", %s}`, name, b.addr, strings.Join(settings, ", "))
+	}
+	oauth := fmt.Sprintf(`oauth: {tokenURL: %q, clientID: router, clientSecretFile: password, scopes: ["%s"]}`,
+		tokens.URL+issuer.TokenPath, strings.Join(rabbitScopes, `", "`))
+
+	t.Run("the broker closes a connection whose token has expired", func(t *testing.T) {
+		token := tokens.Token("client", "rabbitmq", tokenLife, rabbitScopes...)
+		conn, err := amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("any", token)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		t.Parallel()
+		eventually(t, "the connection ends", func() bool { return isDone(conn.Done()) })
+	})
+
+	t.Run("two virtual hosts, and a long token as the password", func(t *testing.T) {
+		first, second := b.queue(t, "classic"), b.newName("t1")
+		second.declare(t, map[string]any{})
+		dir := t.TempDir()
+		writeTexts(t, dir, map[string]string{
+			"token": tokens.Token("router", "rabbitmq", time.Hour, append(rabbitScopes, strings.Repeat("x", 4<<10))...),
+		})
+		password := fmt.Sprintf("user: any, password: {file: %q}", filepath.Join(dir, "token"))
+		r := startBrokerRouter(t, rows("A", first.via("a.invalid"), "B", second.via("b.invalid")),
+			hop("a.invalid", password), hop("b.invalid", oauth, `virtualHost: "vhost:t1"`))
+		wantOutcome(t, senderTo(t, r, "A"), messageWithID("a"), "accepted")
+		wantOutcome(t, senderTo(t, r, "B"), messageWithID("b"), "accepted")
+		first.wantHeld(t, "a")
+		second.wantHeld(t, "b")
+	})
+
+	for _, kind := range []string{"classic", "quorum"} {
+		routed, passed := b.queue(t, kind), b.queue(t, kind)
+		t.Run("renewal of a message route and a source/"+kind, func(t *testing.T) {
+			t.Parallel()
+			r := startBrokerRouter(t, rows("IN", routed.via("broker.invalid")), hop("broker.invalid", oauth))
+			r.ctl(t, "source", "add", "in", routed.via("broker.invalid"), "--to", "OUT")
+			passThroughRenewals(t, r, routed)
+		})
+		t.Run("renewal of link routes/"+kind, func(t *testing.T) {
+			t.Parallel()
+			to := passed.via("broker.invalid") + " ; mode=link"
+			passThroughRenewals(t, startBrokerRouter(t, rows("IN", to, "OUT", to), hop("broker.invalid", oauth)), passed)
+		})
+	}
+}
+
+// passThroughRenewals sends to IN and receives from OUT until two tokens have expired. Each message must be
+// accepted, and arrive once and in order.
+func passThroughRenewals(t *testing.T, r *router, q *rabbitQueue) {
+	receiver, sender := attachReceiver(t, dialGo(t, r.url()), "OUT"), startSteady(t, r, "IN")
+	received := 0
+	receive := func() {
+		if got, want := gotOf(acceptNext(t, receiver)).id, fmt.Sprint("steady-", received); got != want {
+			t.Fatalf("got %s, want %s", got, want)
+		}
+		received++
+	}
+	for end := time.Now().Add(2 * tokenLife); time.Now().Before(end); {
+		receive()
+	}
+	for sender.stop(); received < len(sender.accepted); {
+		receive()
+	}
+	t.Logf("%d messages; the sender waited at most %v", received, sender.longest)
+	if len(sender.others) > 0 {
+		t.Errorf("not all messages were accepted: %v", sender.others)
+	}
+	if log := r.log.String(); strings.Contains(log, "unauthorized") {
+		t.Errorf("a token has expired while it was in use:\n%s", log)
+	}
+	// The router has seen the receiver's outcomes when it answers the detach.
+	if err := receiver.Close(within(t)); err != nil {
+		t.Fatal(err)
+	}
+	r.stop()
+	q.wantHeld(t)
+}
