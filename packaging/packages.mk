@@ -23,6 +23,7 @@ stage_share = \
 	go test $(release_flags) -vet=off -count=1 -run ManPagesAndCompletions ./cmd/router -share "$$stage/share"; \
 	gzip -9n "$$stage"/share/man/man1/*; \
 	cp -R README.md ARCHITECTURE.md router.example.yaml docs tables deploy "$$docs"; \
+	sh packaging/unlink.sh "$$docs"; \
 	{ cat LICENSE; $(library_licences); } >"$$docs/copyright"; \
 	chmod -R u=rwX,go=rX "$$stage/share"
 
