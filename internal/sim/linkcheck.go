@@ -91,7 +91,21 @@ func (l *appLink) leads(address string, during span) lead {
 
 // leadsSoFar is leads for the life of the link.
 func (l *appLink) leadsSoFar(address string) lead {
-	return l.leads(address, span{l.attached.from, l.w.now()})
+	return l.leads(address, l.life())
+}
+
+// life is the period whose tables may lead the link. An anonymous sender goes by the table of its session, which
+// may have yet to move.
+func (l *appLink) life() span {
+	life := span{l.attached.from, l.w.now()}
+	if l.isAnonymous() {
+		for _, other := range l.w.appLinks {
+			if other.session == l.session {
+				life.from = min(life.from, other.attached.from)
+			}
+		}
+	}
+	return life
 }
 
 // leadsTo reports whether a far end is at a place to which the link has been led during a period.
@@ -111,7 +125,7 @@ func (l *appLink) leadsTo(end *storeLink, during span) bool {
 // What is checked when it happens.
 
 func (w *linkWorld) checkAttach(end *storeLink) {
-	if l := end.of; !l.leadsTo(end, span{l.attached.from, w.now()}) {
+	if l := end.of; !l.leadsTo(end, l.life()) {
 		w.fail(linksFollow, "attach", nil, "%v is attached, and no table has led there", end)
 	}
 }
@@ -441,7 +455,7 @@ func (w *linkWorld) checkPlaces() {
 		switch {
 		case l == l.task.coordinator && l.isLive(), l.link.IsUsable() && !l.isLive():
 		case !l.isLive():
-			if len(ends) > 0 {
+			if len(ends) > 0 && w.now()-l.attached.from > time.Second { // A client that keeps trying may just have left.
 				w.fail(noTrace, "link", nil, "%v outlives the client's link", ends[0])
 			}
 		case l.belongsToBroker():

@@ -31,8 +31,9 @@ const (
 	workerVariable = "FINGERPOST_SIM_WORKER"
 	crashed        = "the process ended"
 
-	// hangAfter is real time. The slowest scenarios take a few seconds under the race detector.
-	hangAfter = time.Minute
+	// hangAfter is real time. The slowest scenarios take the checker ten seconds of a processor, which
+	// they may have to share.
+	hangAfter = 4 * time.Minute
 )
 
 func newWorker(t *testing.T, binary string) *worker {
