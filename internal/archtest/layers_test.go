@@ -71,7 +71,7 @@ var dependencies = map[string][]string{
 	"golang.org/x/oauth2":                   {"internal/net/oauthclient"},
 	"github.com/pires/go-proxyproto":        {"internal/net/balancer"},
 	"github.com/nats-io":                    {"internal/nats"},
-	"github.com/fxamacker/cbor/v2":          {"internal/adapter/mesh", "internal/adapter/mesh/wire", "internal/cluster"},
+	"github.com/fxamacker/cbor/v2":          {"internal/adapter/mesh", "internal/adapter/mesh/wire", "internal/cluster", "internal/convert"},
 	"github.com/klauspost/compress/s2":      {"internal/cluster"},
 	"golang.org/x/sys":                      {"internal/ctl", "internal/load", "internal/store/journal", "internal/net/socket", "internal/store/spool", "internal/users"},
 	"google.golang.org/grpc":                {"internal/adapter/components", "messenger/component", "messenger/component/brokerpb"},

@@ -74,7 +74,9 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 			c.Settle(forwarder.Rejected(wire.CondDecodeError, firstLine(err)))
 			continue
 		}
-		e.payload = c.Message().Payload
+		if e.form != formCBOR { // Receivers get a Rembus publish as JSON, like the event of a component.
+			e.payload = c.Message().Payload
+		}
 		o.r.publish(&e, &d)
 		c.Settle(forwarder.Outcome{Kind: wire.Accepted})
 	}
@@ -87,9 +89,14 @@ func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 	if !o.known {
 		return errors.New("an event goes to event:req/TYPE or event:res/TYPE")
 	}
-	data, _, ok := m.Data()
-	if !ok {
-		return errors.New("an event is JSON in one data section")
+	data, form, err := eventJSON(m, o.response)
+	if err != nil {
+		return err
+	}
+	if form == formCBOR {
+		if _, isCall := m.Property("reply-to"); isCall {
+			return errors.New("an event does not answer a Rembus call")
+		}
 	}
 	if !utf8.Valid(data) {
 		return errors.New("an event is UTF-8") // components would close for it
@@ -98,11 +105,7 @@ func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 		return fmt.Errorf("an event is a JSON object: %w", err)
 	}
 	if f.id == nil {
-		id, ok := m.Property("message-id")
-		if !ok {
-			id = newUUID()
-		}
-		f.id = appendText(nil, id)
+		f.id = appendText(nil, idOfMessage(m, form, o.response))
 	}
 	if f.kind == nil {
 		f.kind = appendText(nil, o.typ)
@@ -110,6 +113,7 @@ func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 	if err := f.event(e); err != nil {
 		return err
 	}
+	e.form = form
 	if string(e.typ) != o.typ || e.response != o.response {
 		return fmt.Errorf("this is an event of %.200s", addressOf(string(e.typ), e.response))
 	}
@@ -233,6 +237,9 @@ func (r *Router) message(k *kind, e *event, at int64) []byte {
 	b := append(r.stamp.append(append(r.body[:0], k.bodyHead...), at), `",`...)
 	r.body = append(e.appendBody(b), '}')
 	r.sent = appendMessage(r.sent[:0], k, e.id, &r.stamp, at, r.body)
+	if e.response && r.valueRequests.has(e) {
+		return withValueBody(r.sent)
+	}
 	return r.sent
 }
 

@@ -17,7 +17,8 @@
 // that order, with no gap and no duplicate. Replayed frames are made as the socket takes them.
 //
 // The forwarder passes an AMQP message for an event: name to amqp.go without a lookup, and it is
-// published like any other event. Router.sendOn gives an event to the forwarder, through an inlet,
+// published like any other event; value.go converts a body that is no JSON.
+// Router.sendOn gives an event to the forwarder, through an inlet,
 // if routes lead to hops other than components. For an AMQP receiver with from_time, the forwarder
 // calls nameScheme.Replay, which has the attach answered under the sequencer's lock.
 //

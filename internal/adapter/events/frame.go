@@ -137,10 +137,11 @@ type event struct {
 	response bool   // its direction
 	id       []byte // a JSON string
 	data     []byte
-	answer   []byte // the member response; nil is none
-	context  []byte // nil is none
-	payload  []byte // the AMQP message that it came as; nil is none
-	sender   *conn  // the component that sent it; nil is none
+	answer   []byte   // the member response; nil is none
+	context  []byte   // nil is none
+	payload  []byte   // the AMQP message that it came as; nil is none
+	sender   *conn    // the component that sent it; nil is none
+	form     bodyForm // how its message held it
 }
 
 // event reads the event that a frame holds.

@@ -134,7 +134,7 @@ func (r *Router) MessageProperty(m *forwarder.Message, name string) (string, boo
 	if !ok || part != "data" && part != "context" {
 		return "", false
 	}
-	body, _, _ := m.Data()
+	body, _, _ := eventJSON(m, false)
 	value := memberOf(memberOf(body, part), member)
 	if isNull(value) || value[0] == '{' || value[0] == '[' {
 		return "", false

@@ -122,6 +122,7 @@ type Router struct {
 	joined        uint64              // counts comings and goings of conns: plans from before are made anew
 	records       map[string]*record  // by key
 	restartPoints restartPoints
+	valueRequests valueRequests
 	unrouted      tally
 	shareable     map[string]bool
 	origins       []string // routers whose events came here, by number; this one is 0. What is in it does not change

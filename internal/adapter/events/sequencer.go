@@ -34,6 +34,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 		return 0
 	}
 	r.taken++
+	r.valueRequests.note(e)
 	k := r.kindOf(e)
 	p := r.planOf(k, e)
 	to, links := p.to, p.links

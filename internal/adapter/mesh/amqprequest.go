@@ -1,7 +1,9 @@
 package mesh
 
 import (
+	"cmp"
 	"encoding/hex"
+	"errors"
 	"strconv"
 	"strings"
 	"sync"
@@ -10,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/convert"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,7 +25,8 @@ import (
 // A Rembus request routed to another protocol gets a reply-to of this router. The first message
 // sent there is the response. Its status is rembus-status, or success if that is absent.
 //
-// Bodies are converted as for publishes, except that a response is one value, not an array.
+// Bodies are converted as for publishes, except that a response is one value, not an array. The
+// response to an amqp-value is an amqp-value.
 
 const statusProperty = "rembus-status"
 
@@ -53,23 +57,42 @@ func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad st
 		if correlation == nil {
 			correlation = p.MessageID
 		}
-		q.onResponse = func(f *wire.Frame) { sub.session.m.sendAMQPResponse(to, correlation, f) }
+		reply := sub.session.m.sendDataReply
+		if m.HasValue {
+			reply = sub.session.m.sendValueReply
+		}
+		q.onResponse = func(f *wire.Frame) { reply(to, correlation, f) }
 	}
 	return sub.session.sendRequest(nil, &f, q), ""
 }
 
-func (m *Mesh) sendAMQPResponse(to string, correlation any, f *wire.Frame) {
-	a := amqpwire.Message{
-		Properties:            &amqpwire.Properties{To: to, HasTo: true, CorrelationID: correlation, ContentType: contentCBOR},
-		ApplicationProperties: amqpwire.Map{{Key: statusProperty, Value: uint32(f.Status)}},
-		Data:                  [][]byte{append([]byte(nil), f.Data...)},
+// replyWith returns a reply without a body.
+func replyWith(to string, correlation any, status wire.Status) amqpwire.Message {
+	return amqpwire.Message{
+		Properties:            &amqpwire.Properties{To: to, HasTo: true, CorrelationID: correlation},
+		ApplicationProperties: amqpwire.Map{{Key: statusProperty, Value: uint32(status)}},
 	}
+}
+
+// sendDataReply answers a request that was a data section.
+func (m *Mesh) sendDataReply(to string, correlation any, f *wire.Frame) {
+	a := replyWith(to, correlation, f.Status)
+	a.Properties.ContentType, a.Data = contentCBOR, [][]byte{f.Data}
 	if h, err := wire.ReadHead(f.Data); err == nil && h.Major == wire.MajorBytes && !h.Indefinite() {
-		a.Properties.ContentType, a.Data[0] = "", a.Data[0][h.Size:]
+		a.Properties.ContentType, a.Data[0] = "", f.Data[h.Size:]
 	}
 	if payload, err := a.Append(nil); err == nil {
 		m.node.Send(to, payload)
 	}
+}
+
+// sendValueReply answers a request that was an amqp-value.
+func (m *Mesh) sendValueReply(to string, correlation any, f *wire.Frame) {
+	payload, err := convert.AppendReply(nil, replyWith(to, correlation, f.Status), f.Data, convert.FromCBOR)
+	if err != nil {
+		payload = convert.Failure(replyWith(to, correlation, cmp.Or(f.Status, wire.StatusError)), err)
+	}
+	m.node.Send(to, payload)
 }
 
 // responderName names the responder's session. No component can have this name.
@@ -145,17 +168,20 @@ func (m *Mesh) replyOutletFor(name string) forwarder.Outlet {
 func (replyOutlet) Present() bool { return true }
 func (replyOutlet) Busy() int     { return 0 }
 
-// Deliver passes the first response to the caller and rejects any others.
+// Deliver passes the first response to the caller and rejects any others. A response that cannot be
+// converted is rejected too, and fails the call.
 func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 	for _, cp := range copies {
-		f, bad := parseAMQPResponse(cp.Message())
-		if bad != "" {
-			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotAllowed, bad))
-			continue
-		}
 		q := a.m.responder.session.takePending(a.id)
 		if q == nil {
 			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotFound, "nobody waits for this answer"))
+			continue
+		}
+		f, err := parseAMQPResponse(cp.Message())
+		if err != nil {
+			reason := "the answer cannot be converted: " + err.Error()
+			q.from.send(nil, errorResponse(q.id, wire.StatusError, reason))
+			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotAllowed, reason))
 			continue
 		}
 		f.ID = q.id
@@ -168,28 +194,35 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 	return len(copies), nil
 }
 
-func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, bad string) {
-	data, kind, ok := m.Data()
-	if !ok {
-		return nil, "an answer of Rembus is one data section"
-	}
+// parseAMQPResponse returns the response that a reply stands for.
+func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, err error) {
 	f = &wire.Frame{Type: wire.Response}
 	if text, ok := m.Property(statusProperty); ok {
 		status, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
-			return nil, statusProperty + " is no status"
+			return nil, errors.New(statusProperty + " is no status")
 		}
 		f.Status = wire.Status(status)
+	} else if _, failed := m.Property(convert.ErrorProperty); failed {
+		f.Status = wire.StatusError
 	}
-	if kind != contentCBOR {
+	data, kind, ok := m.Data()
+	switch {
+	case !ok:
+		var v any
+		if v, err = convert.Body(m.Payload); err == nil {
+			f.Data, err = convert.AppendCBOR(nil, v)
+		}
+		return f, err
+	case kind != contentCBOR:
 		f.Data = wire.AppendBytes(nil, data)
-		return f, ""
+		return f, nil
 	}
 	if n, err := wire.SkipItem(data); err != nil || n != len(data) {
-		return nil, "the data is not one item of CBOR, as its content-type says"
+		return nil, errors.New("the data is not one item of CBOR, as its content-type says")
 	}
 	f.Data = append([]byte(nil), data...)
-	return f, ""
+	return f, nil
 }
 
 // notifiesSubscribers reports whether the topic's subscribers get the request's arguments. Among

@@ -70,7 +70,7 @@ func TestAMQPAsksRembus(t *testing.T) {
 			}
 		})
 	}
-	for name, m := range map[string]*amqp.Message{"a value": {Value: "x"}, "half an item": {Data: [][]byte{{0x82, 1}}, Properties: &amqp.MessageProperties{ContentType: &kind}}} {
+	for name, m := range map[string]*amqp.Message{"a sequence": {Sequence: [][]any{{"x"}}}, "half an item": {Data: [][]byte{{0x82, 1}}, Properties: &amqp.MessageProperties{ContentType: &kind}}} {
 		var refused *amqp.Error
 		if err := sender(t, s, "near").Send(within(t), m, nil); !errors.As(err, &refused) {
 			t.Errorf("%s: %v", name, err)

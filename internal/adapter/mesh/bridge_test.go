@@ -107,7 +107,8 @@ func TestAMQPMeetsRembus(t *testing.T) {
 		{amqp.NewMessage([]byte{0xde, 0xad}), "8142dead"},
 		{&amqp.Message{Data: [][]byte{unhex(t, "820102")}, Properties: &amqp.MessageProperties{ContentType: &cborType}}, "820102"},
 		{&amqp.Message{Data: [][]byte{unhex(t, "8201")}, Properties: &amqp.MessageProperties{ContentType: &cborType}}, ""},
-		{&amqp.Message{Value: "text"}, ""},
+		{&amqp.Message{Value: "text"}, "816474657874"},
+		{&amqp.Message{Sequence: [][]any{{"text"}}}, ""},
 	} {
 		told := make(chan error, 1)
 		go func() { told <- snd.Send(within(t), c.m, nil) }()

@@ -218,7 +218,11 @@ func (c *conn) write(f *wire.Frame, text []byte) {
 		c.transport.append(false, text)
 		return
 	}
-	if b, err := wire.AppendJSON(nil, f, c.numbers.Load()); err == nil {
+	b, err := wire.AppendJSON(nil, f, c.numbers.Load())
+	if err != nil && f.Type == wire.Response {
+		b, err = wire.AppendJSON(nil, errorResponse(f.ID, wire.StatusError, "the answer has no form in JSON"), c.numbers.Load())
+	}
+	if err == nil {
 		c.transport.append(true, b)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/convert"
 )
 
 // envelope is the AMQP message in which a Rembus publish or request crosses the node:
@@ -35,7 +36,7 @@ type envelope struct {
 const envelopeOverhead = 128
 
 const (
-	contentCBOR   = "application/cbor"
+	contentCBOR   = convert.ContentCBOR
 	flagsProperty = "rembus-flags"
 )
 

@@ -74,7 +74,7 @@ func TestServer(t *testing.T) {
 		t.Errorf("the broker knows a method that is not the server's: status %d", f.Status)
 	}
 	var refused *amqp.Error
-	if err := sender(t, s, "add").Send(within(t), &amqp.Message{Value: 1}, nil); !errors.As(err, &refused) {
+	if err := sender(t, s, "add").Send(within(t), &amqp.Message{Sequence: [][]any{{1}}}, nil); !errors.As(err, &refused) {
 		t.Errorf("got %v", err)
 	}
 }

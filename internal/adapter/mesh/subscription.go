@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/convert"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -374,7 +375,14 @@ func (e *envelope) openCopy(cp *forwarder.Copy) (from *session, bad string) {
 	}
 	data, kind, ok := cp.Message().Data()
 	if !ok {
-		return nil, "a peer of Rembus takes messages of one data section"
+		v, err := convert.Body(cp.Message().Payload)
+		if err == nil {
+			e.data, err = convert.AppendCBOR(nil, convert.Arguments(v))
+		}
+		if err != nil {
+			return nil, "Rembus cannot take the message: " + err.Error()
+		}
+		return nil, ""
 	}
 	e.data, e.raw = data, kind != contentCBOR
 	if !e.raw {

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -11,12 +12,13 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/convert"
 	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // bridge carries messages of other wires to topics, and responses back. A message whose row leads to relay:<domain>/<topic> is a whole request: a head
-// with done, whose data is the JSON text of its one data section; it is accepted when the server's connection took it, and released where that ended
+// with done, whose data is its body as JSON; it is accepted when the server's connection took it, and released where that ended
 // or did not take it in time. What a response has in data goes to the message's reply-to, with its correlation-id or else its message-id, a message for each part.
 type bridge struct {
 	b    *Broker
@@ -34,6 +36,7 @@ type reply struct {
 	address     string // relay:<domain>/<topic>
 	to          string
 	correlation any
+	isValue     bool // the request was converted, so the response is an amqp-value
 	since       time.Time
 }
 
@@ -150,25 +153,33 @@ func (o *outlet) deliver(cp *forwarder.Copy) {
 	}
 }
 
-// read takes the data of a message: one data section of content type application/json, which is JSON.
+// read takes the data of a message: JSON in one data section, or a value that is converted to JSON.
 func (o *op) read(payload []byte, most int) (r reply, err error) {
 	var m wire.Message
 	if err := m.Parse(payload); err != nil {
 		return r, fmt.Errorf("no AMQP message: %w", err)
 	}
+	v, err := convert.Body(payload)
+	isValue := err == nil
 	switch {
+	case isValue:
+		o.data, err = convert.AppendJSON(nil, v)
+	case !errors.Is(err, convert.ErrNoValue) || len(m.Data) != 1:
 	case m.Properties == nil || m.Properties.ContentType != contentType:
-		return r, fmt.Errorf("content-type must be %s", contentType)
-	case len(m.Data) != 1 || m.HasValue || len(m.Sequence) > 0:
-		return r, fmt.Errorf("the body must be one data section")
-	case len(m.Data[0]) > most:
-		return r, fmt.Errorf("the data section is longer than %d bytes", most)
+		err = fmt.Errorf("the content-type of a data section must be %s", contentType)
 	case !json.Valid(m.Data[0]) || !utf8.Valid(m.Data[0]):
-		return r, fmt.Errorf("the data section is not JSON")
+		err = errors.New("the data section is not JSON")
+	default:
+		o.data, err = m.Data[0], nil
 	}
-	o.data = m.Data[0]
-	if p := m.Properties; p.HasReplyTo {
-		r = reply{to: p.ReplyTo, correlation: p.CorrelationID, since: time.Now()}
+	if err != nil {
+		return r, err
+	}
+	if len(o.data) > most {
+		return r, fmt.Errorf("the data is longer than %d bytes", most)
+	}
+	if p := m.Properties; p != nil && p.HasReplyTo {
+		r = reply{to: p.ReplyTo, correlation: p.CorrelationID, isValue: isValue, since: time.Now()}
 		if r.correlation == nil {
 			r.correlation = p.MessageID
 		}
@@ -211,8 +222,9 @@ func (x *bridge) forget(before time.Time) {
 	}
 }
 
-// respond sends a part of a response on a topic to where it is asked for.
-func (x *bridge) respond(o *op, address string) code {
+// respond sends a part of a response on a topic to where it is asked for. A part that cannot be converted
+// fails the request, and the error says why.
+func (x *bridge) respond(o *op, address string) (code, error) {
 	id, _ := jsonscan.Unescape(nil, o.id[1:len(o.id)-1])
 	x.mu.Lock()
 	r, ok := x.replies[string(id)]
@@ -222,18 +234,29 @@ func (x *bridge) respond(o *op, address string) code {
 	}
 	x.mu.Unlock()
 	if !ok {
-		return clientGone
+		return clientGone, nil
 	}
 	if o.data == nil {
-		return codeNone
+		return codeNone, nil
 	}
-	m := wire.Message{
-		Properties: &wire.Properties{To: r.to, HasTo: true, CorrelationID: r.correlation, ContentType: contentType},
-		Data:       [][]byte{append([]byte(nil), o.data...)},
+	m := wire.Message{Properties: &wire.Properties{To: r.to, HasTo: true, CorrelationID: r.correlation}}
+	payload, err := r.encode(m, o.data)
+	if err != nil {
+		x.take(string(id))
+		x.node.Send(r.to, convert.Failure(m, err))
+		return badRequest, err
 	}
-	payload, err := m.Append(nil)
-	if err != nil || !x.node.Send(r.to, payload) {
-		return clientGone
+	if !x.node.Send(r.to, payload) {
+		return clientGone, nil
 	}
-	return codeNone
+	return codeNone, nil
+}
+
+// encode returns m with the data of a response as its body, in the form of the request.
+func (r *reply) encode(m wire.Message, data []byte) ([]byte, error) {
+	if r.isValue {
+		return convert.AppendReply(nil, m, data, convert.FromJSON)
+	}
+	m.Properties.ContentType, m.Data = contentType, [][]byte{data}
+	return m.Append(nil)
 }

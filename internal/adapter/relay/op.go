@@ -192,7 +192,11 @@ func (c *Conn) respond(w *work, o *op, p *plan) {
 	case to == nil:
 		c.later(w, o, clientGone)
 	case to.bridge != nil:
-		c.later(w, o, to.bridge.respond(o, p.address))
+		if result, err := to.bridge.respond(o, p.address); err != nil {
+			w.refuse(o, result, "data cannot be converted to an AMQP value")
+		} else {
+			c.later(w, o, result)
+		}
 	default:
 		c.pass(w, o, p, to)
 	}

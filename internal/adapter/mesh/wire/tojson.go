@@ -60,25 +60,30 @@ func appendNegative(b []byte, arg uint64) []byte {
 }
 
 func appendSimple(b []byte, h Head) []byte {
-	var f float64
 	switch h.info {
 	case 20:
 		return append(b, "false"...)
 	case 21:
 		return append(b, "true"...)
-	case 25:
-		f = halfFloat(uint16(h.Arg))
-	case 26:
-		f = float64(math.Float32frombits(uint32(h.Arg)))
-	case 27:
-		f = math.Float64frombits(h.Arg)
-	default:
-		return append(b, "null"...)
 	}
-	if math.IsNaN(f) || math.IsInf(f, 0) {
+	f, ok := h.Float()
+	if !ok || math.IsNaN(f) || math.IsInf(f, 0) {
 		return append(b, "null"...)
 	}
 	return strconv.AppendFloat(b, f, 'g', -1, 64)
+}
+
+// Float returns the value of an item of MajorOther, if that is a float.
+func (h Head) Float() (f float64, ok bool) {
+	switch h.info {
+	case 25:
+		return halfFloat(uint16(h.Arg)), true
+	case 26:
+		return float64(math.Float32frombits(uint32(h.Arg))), true
+	case 27:
+		return math.Float64frombits(h.Arg), true
+	}
+	return 0, false
 }
 
 // halfFloat is IEEE 754 binary16 (RFC 8949, appendix D).
@@ -101,8 +106,8 @@ func halfFloat(h uint16) float64 {
 	return f
 }
 
-// stringOf returns the content of a string, with its chunks joined, and the length of the item.
-func stringOf(item []byte, h Head) (content []byte, n int) {
+// StringOf returns the content of a string, with its chunks joined, and the length of the item.
+func StringOf(item []byte, h Head) (content []byte, n int) {
 	if !h.Indefinite() {
 		n = h.Size + int(h.Arg)
 		return item[h.Size:n], n
@@ -117,7 +122,7 @@ func stringOf(item []byte, h Head) (content []byte, n int) {
 }
 
 func transcodeString(b, item []byte, h Head) ([]byte, int, error) {
-	s, n := stringOf(item, h)
+	s, n := StringOf(item, h)
 	if h.Major == MajorText {
 		return AppendJSONText(b, s), n, nil
 	}
@@ -177,7 +182,7 @@ func transcodeTag(b, item []byte, h Head, depth int) ([]byte, int, error) {
 	if s, err := ReadHead(rest); err == nil && s.Major == MajorBytes {
 		switch h.Arg {
 		case 2, 3: // a big integer, positive or negative
-			digits, n := stringOf(rest, s)
+			digits, n := StringOf(rest, s)
 			if len(digits) > maxBigBytes {
 				return b, 0, errNotJSON
 			}
@@ -187,7 +192,7 @@ func transcodeTag(b, item []byte, h Head, depth int) ([]byte, int, error) {
 			}
 			return v.Append(b, 10), h.Size + n, nil
 		case tagFrame:
-			stream, n := stringOf(rest, s)
+			stream, n := StringOf(rest, s)
 			if rows, err := appendRows(b, stream); err == nil {
 				return rows, h.Size + n, nil
 			}
