@@ -42,7 +42,11 @@ func (n *Node) Choose(x *routetable.Explanation) {
 	ends := r.Resolve(nil, groups)
 	if slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.Depth > 0 }) {
 		for _, c := range ends {
-			if c.End == routetable.EndHop && !c.Optional && !slices.Contains(x.Next, c.Hop.Text) {
+			if c.End != routetable.EndHop || c.Optional {
+				continue
+			}
+			isReached := c.Hop.Scheme == routetable.NullAddress || slices.Contains(x.Hops, c.Hop.Text)
+			if isReached && !slices.Contains(x.Next, c.Hop.Text) {
 				x.Next = append(x.Next, c.Hop.Text)
 			}
 		}

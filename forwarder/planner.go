@@ -134,6 +134,9 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			if b.isSpent(g.Matches[j].Route) || b.from.excludes(g.Matches[j].Route) || isOptional && b.skipsOptional {
 				continue
 			}
+			if b.givesWay(&g.Matches[j], groups) {
+				continue
+			}
 			b.p.hasOptional = b.p.hasOptional || isOptional
 			b.depends.expand(g.Matches[j].Route, b.under)
 			if r := g.Matches[j].Route; b.p.deadLetter == "" && !r.Optional && !outer.optional {

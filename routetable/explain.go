@@ -49,6 +49,7 @@ type Explained struct {
 	Result       string     `json:"result"`
 	Hop          string     `json:"hop,omitempty"`     // set if the result is usable
 	Problem      string     `json:"problem,omitempty"` // why the result is not usable
+	Warning      string     `json:"warning,omitempty"` // why the route cannot carry a message to this address; Problem is set too
 	Pick         Pick       `json:"pick"`
 	Group        int        `json:"group"` // from 1
 	Fallback     bool       `json:"fallback"`
@@ -99,9 +100,11 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 			x.Emptied = &e
 		}
 	}
-	s.explainNames(x.Matches, groups, property)
+	barriers := barred{routed}
+	barriers.mark(x.Matches, groups)
+	s.explainNames(x.Matches, groups, barriers, property)
 	x.Near = s.near(routed)
-	x.Hops = s.hops(x.Hops, groups, property)
+	x.Hops = s.hops(x.Hops, groups, barriers.choose, property)
 	if s.HasLinkRoutes() {
 		if links := s.explainLinks(addr); len(links.Senders.Hops)+len(links.Receivers.Hops) > 0 {
 			x.Links = links
@@ -174,7 +177,7 @@ func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(
 
 // explainNames sets Depth and Nowhere for each used route that leads to a name. A topic without
 // subscribers is not nowhere, because a message to it is accepted.
-func (s *Snapshot) explainNames(routes []Explained, groups []Group, property func(string) (string, bool)) {
+func (s *Snapshot) explainNames(routes []Explained, groups []Group, barriers barred, property func(string) (string, bool)) {
 	at := map[uint64]*Explained{}
 	for i := range routes {
 		at[routes[i].Route.ID] = &routes[i]
@@ -187,7 +190,7 @@ func (s *Snapshot) explainNames(routes []Explained, groups []Group, property fun
 			}
 			one := g
 			one.Matches = g.Matches[i : i+1]
-			ends := s.Resolve(nil, []Group{one}, nil, property)
+			ends := s.Resolve(nil, []Group{one}, barriers.choose, property)
 			x.Nowhere = nowhere(ends, x.Optional)
 			for _, c := range ends {
 				x.Depth = max(x.Depth, c.Depth)
@@ -234,6 +237,8 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 	switch {
 	case winner == nil:
 		return "no row that counts was found"
+	case r.isLastResort() && !winner.isLastResort():
+		return "it gives way to a route that can carry the traffic: " + first
 	case winner.Mode != ModeMessage && !r.Optional && r.Fallback == winner.Fallback:
 		if r.Mode != ModeMessage {
 			return "senders take another link route: " + first
@@ -335,10 +340,10 @@ func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
 }
 
 // hops appends the canonical texts of the candidates that groups lead to, each once.
-func (s *Snapshot) hops(dst []string, groups []Group, property func(string) (string, bool)) []string {
+func (s *Snapshot) hops(dst []string, groups []Group, choose func(*Group) []Match, property func(string) (string, bool)) []string {
 	null := false
 	seen := map[string]bool{}
-	for _, c := range s.Resolve(nil, groups, nil, property) {
+	for _, c := range s.Resolve(nil, groups, choose, property) {
 		switch {
 		case c.End != EndHop:
 		case c.Hop.Scheme == NullAddress:

@@ -98,7 +98,7 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 
 // alwaysCounts reports whether the route is used for whatever its pattern matches.
 func (r *Route) alwaysCounts() bool {
-	return !r.Optional && r.c.when == nil && r.c.match[0].Problem == ""
+	return !r.Optional && r.c.when == nil && r.c.match[0].Problem == "" && !r.isLastResort()
 }
 
 func warning(r *Route, what string) Warning {
@@ -157,7 +157,7 @@ func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	if hasCaptureSyntax(r.DeadLetter) {
 		say("dead-letter is used as written: it gets no captured text")
 	}
-	return warnTarget(dst, r)
+	return warnTarget(warnBarrier(dst, r), r)
 }
 
 // foreignWildcard finds a segment of a pattern that another broker would take for a wildcard.

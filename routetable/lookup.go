@@ -33,6 +33,9 @@ func (s *Snapshot) mode(addr string) address.Mode {
 // Link routes outrank the others. If some would pass a sender to addr (see [Snapshot.LookupLink]), they
 // are the only routes in the result that are not optional. Fallback link routes outrank only fallbacks.
 //
+// A route that cannot carry the traffic of its pattern, such as one from web: to an AMQP hop, is used
+// only if no other applies.
+//
 // An optional route never ends the search. It is used if it comes before the route that does.
 //
 // A cached address costs tens of nanoseconds. Another costs some hundred nanoseconds, or microseconds
@@ -105,7 +108,7 @@ func newMatcher() *Matcher {
 
 // appendGroups appends the groups of the routes that apply to addr. first and found are as in lookup.
 func (m *Matcher) appendGroups(dst []Group, s *Snapshot, addr string, routes []*Route) (out []Group, first, found bool) {
-	if routes = withoutPlainRoutes(routes, addr); len(routes) == 0 {
+	if routes = withoutLastResorts(withoutPlainRoutes(routes, addr)); len(routes) == 0 {
 		return dst, false, false
 	}
 	if len(routes) <= fewRoutes && s.areSeparateGroups(addr, routes) {

@@ -44,7 +44,7 @@ func TestExplainHops(t *testing.T) {
 		{"fallback only after all three", "X --> h1\n* --> h2 ; fallback", "Y", "X", []string{"amqp://h1"}},
 		{"nothing", "X --> h1", "Y", "", []string{}},
 		{"rpc is one group", "rpc:T --> peer:B ; pick=first\nrpc:T --> peer:C ; pick=first\nrpc:* --> peer:D", "rpc:T", "", []string{"peer:B", "peer:C"}},
-		{"web is one row", "web:v/d/a/* --> comp:a/C@1\nweb:v/d/* --> comp:a/D@1\ncomp:a/C@1 --> grpc:1\ncomp:a/D@1 --> grpc:2", "web:v/d/a/b", "", []string{"grpc:1"}},
+		{"web is one row", "web:v/d/a/* --> null\nweb:v/d/* --> null\nweb:* --> amqp://a", "web:v/d/a/b", "", []string{"null"}},
 		{"credentials are masked", "A --> amqp://u:p@h/q", "A", "", []string{"amqp://***@h/q"}},
 		{"captures beside the host", "% --> amqp://broker-$1.example/q", "x@evil", "", []string{}},
 		{"captures behind the host", "* --> amqp://broker/$1", "a/b@c:d", "", []string{"amqp://broker/a/b@c:d"}},

@@ -552,11 +552,18 @@ func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)
 // naiveAmong is naiveMatches for a caller that has the routes of s.
 func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(string) (string, bool)) (groups [][]*Route) {
 	mode := s.mode(addr)
+	var applying []*Route
+	carried := false
+	for r := range all {
+		if r.c.pattern.Match(addr) && (r.c.when == nil || property != nil && r.c.when.Match(property)) {
+			applying, carried = append(applying, r), carried || !r.Optional && !r.isLastResort()
+		}
+	}
 	for _, fallback := range []bool{false, true} {
 		var routes []*Route
 		var end *Route
-		for r := range all {
-			if r.Fallback != fallback || !r.c.pattern.Match(addr) || r.c.when != nil && (property == nil || !r.c.when.Match(property)) {
+		for _, r := range applying {
+			if r.Fallback != fallback || carried && r.isLastResort() {
 				continue
 			}
 			routes = append(routes, r)

@@ -64,6 +64,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		} else {
 			one["hop"] = m.Hop
 		}
+		if m.Warning != "" {
+			one["warning"] = m.Warning
+		}
 		if m.Why != "" {
 			one["why"] = m.Why
 		}

@@ -45,6 +45,7 @@ type explainMatch struct {
 	Result   string   `json:"result"` // the raw expansion
 	Hop      *string  `json:"hop,omitempty"`
 	Problem  *string  `json:"problem,omitempty"`
+	Warning  string   `json:"warning,omitempty"` // why the route cannot carry such a message
 	Pick     string   `json:"pick"`
 	Group    int      `json:"group"`
 	Fallback bool     `json:"fallback"`
@@ -207,6 +208,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 	}
 	drawTaken(p, x)
 	for _, m := range x.Matches {
+		if m.Warning != "" {
+			p.line("warning: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.Warning))
+		}
 		if target := (&routetable.Route{Capabilities: m.Capabilities, Durability: m.Durability}).TargetColumns(); target != "" {
 			p.line("target: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(target))
 		}
@@ -285,7 +289,7 @@ func drawTaken(p *printer, x explanation) {
 		return
 	}
 	for _, m := range x.Matches {
-		if rule := cmp.Or(m.When, m.Selector); m.Used && !m.Optional && rule != "" {
+		if rule := cmp.Or(m.When, m.Selector); m.Used && !m.Optional && m.Problem == nil && rule != "" {
 			p.line(strings.TrimSuffix("taken by: "+cell(rule)+", "+cell(m.Origin), ", "))
 			return
 		}
@@ -338,7 +342,7 @@ func explanationOf(t *routetable.Explanation) explanation {
 	for _, m := range t.Matches {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
-			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
+			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Warning: m.Warning, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
 			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability, Encode: m.Encode, Mode: m.Mode,
 		}
 		if m.Route.When != "" {

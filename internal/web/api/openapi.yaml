@@ -410,7 +410,7 @@ components:
             type: object
             required: [pattern, address, result, used]
             additionalProperties: true
-            properties: {pattern: *text, address: *text, result: *text, hop: *text, used: *flag, why: *text, problem: *text}
+            properties: {pattern: *text, address: *text, result: *text, hop: *text, used: *flag, why: *text, problem: *text, warning: *text}
         links:
           description: What takes the links to the address. It is there if a link route matches, or a listener has a home.
           type: object

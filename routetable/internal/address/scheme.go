@@ -20,6 +20,7 @@ type Traits struct {
 	AllowsNoSubscriber bool // a message to a name without a route is dropped, not refused
 	Neighbours         bool // its hops may be neighbouring routers, or its names may be sent to those
 	Mode               Mode
+	OnlyFrom           string // its hops take only what was sent to names of this scheme
 }
 
 type scheme struct {
@@ -32,10 +33,10 @@ var schemes = []scheme{
 	{name: "link"},
 	{"peer", Traits{Neighbours: true}},
 	{name: "relay-conn"},
-	{name: "event-conn"},
+	{"event-conn", Traits{OnlyFrom: "event"}},
 	{name: "grpc"},
 	{name: "nats"},
-	{name: "replay"},
+	{"replay", Traits{OnlyFrom: "event"}},
 	{name: "admin"},
 	{"route", Traits{Name: true}},
 	{"topic", Traits{Name: true, Mode: AllRoutes, PubSub: true, AllowsNoSubscriber: true, Neighbours: true}},

@@ -48,7 +48,7 @@ interface Revision {
 
 interface Match {
   pattern: string; address: string; result: string; hop?: string; pick: string; used: boolean; chosen?: boolean;
-  optional: boolean; fallback: boolean; why?: string; problem?: string; nowhere?: string; selector?: string; when?: string; mode?: string;
+  optional: boolean; fallback: boolean; why?: string; problem?: string; warning?: string; nowhere?: string; selector?: string; when?: string; mode?: string;
   /** The console adds what the name leads to, if the route leads to a name. */
   inner?: Explanation;
 }

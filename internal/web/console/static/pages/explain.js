@@ -40,7 +40,7 @@ function hopView({ hop = "", optional }, explanation, hops) {
 function branches(explanation, hops) {
   const branch = (/** @type {Match} */ m) => {
     const isLit = m.used && !m.problem;
-    const remark = m.problem ?? m.why ?? m.nowhere ?? m.selector ?? m.when;
+    const remark = m.warning ?? m.problem ?? m.why ?? m.nowhere ?? m.selector ?? m.when;
     const pick = m.pick === "all" ? "" : `pick ${m.pick}, ${m.chosen ? "chosen" : "not chosen"} now`;
     return html`
       <li class=${isLit ? "lit" : ""}>

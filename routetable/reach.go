@@ -1,0 +1,160 @@
+package routetable
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
+)
+
+// Not every protocol reaches every other. A route whose address is out of reach for the senders of its
+// pattern has a barrier. Edits, Lint and Explain warn of it, and a lookup uses the route only if no
+// route without a barrier applies. It is not dropped altogether: its sender then gets the hop's reason
+// at once, and AMQP messages may still pass through a name of another protocol.
+
+// barrier is why a route cannot carry the traffic of its pattern.
+type barrier uint8
+
+const (
+	noBarrier barrier = iota
+	fromRelay
+	fromHTTP
+	fromComponent
+	fromCall
+	toComponent
+	toRelayServer
+	toEventComponent // It does not lower the route's rank, since events may come to its pattern by another route.
+)
+
+var barrierTexts = [...]string{
+	fromRelay:        "relay requests cannot go there: they reach only the servers and topics of their own domain",
+	fromHTTP:         "HTTP requests cannot go there: they reach only components, by the rules of a deployment",
+	fromComponent:    "requests for components cannot go there: only a component can answer them",
+	fromCall:         "Rembus calls cannot go there: an event gives them no answer",
+	toComponent:      "messages cannot go to a component: it takes only HTTP requests and the calls of other components",
+	toRelayServer:    "messages cannot go to a relay connection: lead the route to relay:DOMAIN/TOPIC",
+	toEventComponent: "messages other than events cannot go there: lead the route to event:req/TYPE",
+}
+
+// findBarrier returns the barrier of a compiled route.
+func (r *Route) findBarrier() barrier {
+	from, _ := ReservedScheme(r.c.pattern.Prefix())
+	to, name := r.destination()
+	switch {
+	case to == NullAddress:
+	case from == "relay":
+		if to != "relay-conn" && (to != "relay" || areOtherDomains(r.c.pattern.Prefix()[len("relay:"):], name)) {
+			return fromRelay
+		}
+	case from == "web":
+		if to != "comp" || !Learned(r.Origin) {
+			return fromHTTP
+		}
+	case from == "comp":
+		if !isComponentScheme(to) && !r.Optional { // A tap gets its copy, and need not answer.
+			return fromComponent
+		}
+	case isComponentScheme(to) || to == "web":
+		return toComponent
+	case to == "relay-conn":
+		return toRelayServer
+	case to == "event" && (from == "rpc" || from == "node") && !r.Optional:
+		return fromCall
+	case OnlyFrom(to) != "" && OnlyFrom(to) != from:
+		return toEventComponent
+	}
+	return noBarrier
+}
+
+func isComponentScheme(scheme string) bool {
+	return scheme == "comp" || scheme == "grpc" || scheme == "nats"
+}
+
+// destination returns the scheme of a route's address, and its name up to any captured text. Captured
+// text never gives the scheme.
+func (r *Route) destination() (scheme, name string) {
+	if h := r.c.match[0].Hop; h != nil && r.c.template.literal {
+		return h.Scheme, h.Name
+	}
+	if scheme, _ = ReservedScheme(r.Address); scheme != "" {
+		name, _, _ = strings.Cut(r.Address[len(scheme)+1:], "$")
+	}
+	return scheme, name
+}
+
+// areOtherDomains reports whether the beginnings of two relay names show different domains.
+func areOtherDomains(a, b string) bool {
+	a, _, hasA := strings.Cut(a, "/")
+	b, _, hasB := strings.Cut(b, "/")
+	return hasA && hasB && a != b
+}
+
+// OnlyFrom returns the scheme of the only names whose messages the hops of a lower-case scheme take, by
+// whatever routes they come. It returns "" if there is no such limit.
+func OnlyFrom(scheme string) string { return address.TraitsOf(scheme).OnlyFrom }
+
+// isLastResort reports whether a route gives way to every route without a barrier.
+func (r *Route) isLastResort() bool {
+	return r.barrier != noBarrier && r.barrier != toEventComponent && !r.Optional
+}
+
+// withoutLastResorts removes, in place, the routes that give way to another of the list.
+func withoutLastResorts(routes []*Route) []*Route {
+	carries := func(r *Route) bool { return !r.Optional && !r.isLastResort() }
+	if !slices.ContainsFunc(routes, (*Route).isLastResort) || !slices.ContainsFunc(routes, carries) {
+		return routes
+	}
+	return slices.DeleteFunc(routes, (*Route).isLastResort)
+}
+
+// warnBarrier appends the warning about a route's barrier.
+func warnBarrier(dst []Warning, r *Route) []Warning {
+	if b := r.findBarrier(); b != noBarrier {
+		dst = append(dst, warning(r, barrierTexts[b]))
+	}
+	return dst
+}
+
+// stops reports whether the barrier stops a message that was sent to an address, and has come to the
+// barrier's route.
+func (b barrier) stops(addr string) bool {
+	from, _ := ReservedScheme(addr)
+	switch b {
+	case fromRelay:
+		return from == "relay"
+	case fromHTTP, fromComponent:
+		return from == "web" || from == "comp"
+	case fromCall:
+		return from == "rpc" || from == "node"
+	case toEventComponent:
+		return from != "event"
+	}
+	return b != noBarrier
+}
+
+// barred is the groups of an explanation as they are for a message to an address: a route whose barrier
+// stops the message has that as its problem.
+type barred struct{ addr string }
+
+// choose is a choice function for Snapshot.Resolve that follows all routes.
+func (x barred) choose(g *Group) []Match {
+	matches := slices.Clone(g.Matches)
+	for i := range matches {
+		if m := &matches[i]; m.Hop != nil && m.Route.barrier.stops(x.addr) {
+			m.Hop, m.Problem = nil, barrierTexts[m.Route.barrier]
+		}
+	}
+	return matches
+}
+
+// mark marks the routes of the first lookup, in the explanation and in its groups.
+func (x barred) mark(routes []Explained, groups []Group) {
+	for i := range routes {
+		if e := &routes[i]; e.Problem == "" && e.Route.barrier.stops(x.addr) {
+			e.Hop, e.Problem, e.Warning = "", "it cannot carry this traffic", barrierTexts[e.Route.barrier]
+		}
+	}
+	for i := range groups {
+		groups[i].Matches = x.choose(&groups[i])
+	}
+}
