@@ -12,6 +12,8 @@
 //     from the send queue and sends it in that stream's dialect (streamwrite.go, dialect.go). A
 //     request is then pending until it is answered (pending.go).
 //
+// trace.go records HTTP requests for running traces.
+//
 // Package objects holds the configuration, package rules the rule language, and package auth the
 // token verifiers. bound.go makes routes of a deployment in an environment, and edit.go changes
 // objects and routes in one change of the table.

@@ -100,6 +100,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			discardBody(w, r)
 		}
 		b.count.fail(failure)
+		b.traceRequest(b.requestEvent(&q, r, nil), r.RemoteAddr).end(failure)
 		b.writeFailure(w, failure)
 		return
 	}
@@ -110,13 +111,20 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	in, finder := b.inlets.Get().(*inlet), b.finders.Get().(*rules.Finder)
 	e.TTL = int64(time.Until(deadline))
-	b.send(in, finder, e, viaRequest, &b.waiting)
+	trace := b.traceRequest(e, r.RemoteAddr)
+	b.sendTraced(in, finder, e, viaRequest, &b.waiting, trace)
 	in.flush()
 	b.inlets.Put(in)
 	b.finders.Put(finder)
 
-	b.writeReply(w, r, id, g.awaitReply(r, replies, deadline))
+	x := reply{failure: errClientGone} // unless awaitReply returns
+	defer func() { trace.endByReply(x, b.o.ExpiredStatus) }()
+	x = g.awaitReply(r, replies, deadline)
+	b.writeReply(w, r, id, x)
 }
+
+// errClientGone is only traced. Its status is the one that proxies log for this case.
+var errClientGone = &Failure{HTTP: 499, Msg: "the client is gone"}
 
 // awaitReply waits for the reply until the deadline. It aborts the handler if the client is gone.
 //

@@ -11,11 +11,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // routed is where an event goes: its target is in the event.
 type routed struct {
-	id      int64 // of the route; -1 the default handler
+	id      int64             // of the route; -1 the default handler
+	row     *routetable.Route // nil if no route was looked up
 	env     []proto.Entry
 	adapter *adapterCall // a place outside, to be called from here
 	only    *stream      // the event has secrets: it goes to this replica, and not by the table, whose rows may lead to NATS or to anybody
@@ -56,7 +58,7 @@ var errMissed = fail(codeRouteNotFound, "")
 // unmatched is where an event goes that no route fits: one that names its target to the default handler of that one.
 func (b *Broker) unmatched(e *proto.Event, now time.Time) (routed, *Failure) {
 	if !e.HasTarget {
-		b.node.AddUnrouted(contextOf(e).space()+strings.Trim(viewOf(e).Path, "/"), now)
+		b.node.AddUnrouted(webAddress(e), now)
 		return routed{}, errMissed
 	}
 	c, failure := b.context(contextOf(e), now)
@@ -195,7 +197,7 @@ func (b *Broker) take(e *proto.Event, r *boundRoute, found rules.Found, now time
 	if found.HasSuffix {
 		e.Values = setValue(e.Values, "pathSuffix", jsonText(found.Suffix))
 	}
-	return routed{id: int64(r.ID), env: r.in.env[r.name]}
+	return routed{id: int64(r.ID), row: found.Row, env: r.in.env[r.name]}
 }
 
 // setValue sets a value. Of a key that occurs twice readers take the last: one that the sender gave is taken out.

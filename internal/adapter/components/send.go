@@ -36,9 +36,15 @@ type sender interface {
 
 // send routes an event and brings it on its way. e and all that it aliases stay as they are until from has its answer.
 func (b *Broker) send(in *inlet, f *rules.Finder, e *proto.Event, how via, from sender) {
+	b.sendTraced(in, f, e, how, from, nil)
+}
+
+// sendTraced is send that notes the route in a trace, which may be nil.
+func (b *Broker) sendTraced(in *inlet, f *rules.Finder, e *proto.Event, how via, from sender, trace *requestTrace) {
 	start := time.Now()
 	b.count.events.Add(1)
 	r, failure := b.route(e, how, f, start)
+	trace.noteRoute(&r)
 	if failure != nil && failure.Code == codeContentTooLarge && e.Category == proto.Response {
 		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
 		become(e, failure)

@@ -60,7 +60,11 @@ func (s *stream) handleEvent(in *inlet, f *rules.Finder, r *incoming) error {
 	if err := s.noteReceived(e); err != nil {
 		return err
 	}
-	s.b.send(in, f, e, viaStream, r)
+	if trace := s.b.traceRequest(e, s.remote); trace != nil {
+		s.b.sendTraced(in, f, e, viaStream, tracedSender{r, trace}, trace)
+	} else {
+		s.b.send(in, f, e, viaStream, r)
+	}
 	return nil
 }
 
