@@ -17,10 +17,10 @@ func registerAdapters(core *admin.Core, n *forwarder.Node, r *relay.Broker, ev *
 	connections, peers := core.Provider("connection"), core.Provider("peer")
 	core.Register(admin.Connections(
 		func() []admin.Entity {
-			return slices.Concat(connections.List(), listRelay(r), listEvents(ev), listStreams(b))
+			return slices.Concat(connections.List(), listRelay(r), listEvents(ev), listMesh(m), listStreams(b))
 		},
 		func(name string) bool {
-			return n.CloseConnection(name) || r.CloseConnection(name) || ev.CloseConnection(name) || b != nil && b.CloseStream(name)
+			return n.CloseConnection(name) || r.CloseConnection(name) || ev.CloseConnection(name) || m.CloseConnection(name) || b != nil && b.CloseStream(name)
 		},
 	))
 	core.Register(admin.Peers(func() []admin.Entity { return listPeers(m, peers.List(), ev) }))
@@ -54,6 +54,21 @@ func listEvents(r *events.Router) []admin.Entity {
 		list = append(list, admin.Connection{
 			Name: c.Name, Class: class, Container: c.Component, Remote: c.Remote, Transport: "websocket", User: c.User, Role: admin.RoleNone.String(),
 			Since: c.Since, Links: c.Rows, Received: c.Received, Sent: c.Sent,
+		}.Entity())
+	}
+	return list
+}
+
+// listMesh gives the Rembus components and routers. Their links are their subscriptions and methods; received and sent are frames.
+func listMesh(m *mesh.Mesh) (list []admin.Entity) {
+	for _, c := range m.Connections() {
+		class := "rembus"
+		if c.Router {
+			class = "rembus-router"
+		}
+		list = append(list, admin.Connection{
+			Name: c.Name, Class: class, Container: c.Peer, Remote: c.Remote, Transport: c.Transport, User: c.User, Role: admin.RoleNone.String(),
+			Since: c.Since, Links: c.Routes, Received: c.Received, Sent: c.Sent,
 		}.Entity())
 	}
 	return list

@@ -30,12 +30,17 @@ type conn struct {
 	arrival   trust.Peer
 	dialled   *peer // is nil for an accepted connection
 	from      string
+	since     time.Time
 
 	session atomic.Pointer[session]
 	json    atomic.Bool // the last message received was JSON
 	numbers atomic.Bool // the peer's JSON ids are numbers
 	longIDs atomic.Bool // the peer's ids have 16 bytes
 	noFlags atomic.Bool // the peer ignores publishes that have QoS or a slot
+
+	attested       atomic.Bool   // is login.Attested, for other goroutines
+	received, sent atomic.Uint64 // count frames
+	openBatches    atomic.Int32  // counts the JSON-RPC batches that wait for responses
 
 	auto autoReactive
 
@@ -66,7 +71,7 @@ type source struct {
 }
 
 func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
-	c := &conn{m: m, transport: t, arrival: arrival, from: from}
+	c := &conn{m: m, transport: t, arrival: arrival, from: from, since: time.Now()}
 	c.source.conn, c.noticeSource.conn = c, c
 	c.inlet, c.noticeInlet = m.newInlet(&c.source, false), m.newInlet(&c.noticeSource, true)
 	return c
@@ -184,6 +189,11 @@ func (c *conn) handleMessage(data []byte, text bool) error {
 	if c.json.Load() != text {
 		c.json.Store(text)
 	}
+	c.received.Add(1)
+	if text && isRPCBatch(data) {
+		c.handleRPCBatch(data)
+		return nil
+	}
 	if text {
 		*f = wire.Frame{}
 		if err = wire.ParseJSON(data, f); err == nil && f.HasID && f.ID.Form == wire.IDNumber {
@@ -199,7 +209,11 @@ func (c *conn) handleMessage(data []byte, text bool) error {
 	if f.Type == wire.Identity || f.ID.Len() == wire.MaxIDSize {
 		c.cancelGreeting()
 	}
-	return c.handle(f)
+	err = c.handle(f)
+	if c.attested.Load() != c.login.Attested {
+		c.attested.Store(c.login.Attested)
+	}
+	return err
 }
 
 // fail closes the connection, and tells a WebSocket peer about a malformed frame.
@@ -214,6 +228,7 @@ func (c *conn) fail(err error) {
 
 // write buffers a frame, of which text is the CBOR encoding. The caller holds the transport's lock.
 func (c *conn) write(f *wire.Frame, text []byte) {
+	c.sent.Add(1)
 	if !c.json.Load() {
 		c.transport.append(false, text)
 		return

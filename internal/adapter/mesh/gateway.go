@@ -100,7 +100,7 @@ func (g *gateway) authenticate(r *http.Request) (v *httpSession, refusal string)
 }
 
 // maxBody bounds a body and its CBOR form, because a request holds several copies.
-func (g *gateway) maxBody() int { return min(g.m.opts.MaxMessage, 1<<20) }
+func (m *Mesh) maxBody() int { return min(m.opts.MaxMessage, 1<<20) }
 
 // body reads the request body. If it returns false, it has written the error response.
 func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok bool) {
@@ -108,7 +108,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok boo
 	slow.SetReadDeadline(time.Now().Add(handshakeWait))
 	ctx, cancel := context.WithTimeout(r.Context(), handshakeWait)
 	defer cancel()
-	b, err := g.m.opts.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.maxBody())), r.ContentLength, g.maxBody())
+	b, err := g.m.opts.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.m.maxBody())), r.ContentLength, g.m.maxBody())
 	if err != nil {
 		status := http.StatusBadRequest
 		if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
@@ -132,7 +132,7 @@ func (g *gateway) arguments(body []byte) (data []byte, err error) {
 	if json.Unmarshal(body, &text) != nil || text[0] != '[' && text[0] != '{' {
 		return nil, errors.New("the body is no array or object of JSON")
 	}
-	if data, err = wire.ItemFromJSON(text); err == nil && len(data) > g.maxBody() {
+	if data, err = wire.ItemFromJSON(text); err == nil && len(data) > g.m.maxBody() {
 		err = errors.New("the arguments are too long")
 	}
 	return data, err

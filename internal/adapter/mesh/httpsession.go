@@ -13,8 +13,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
-// httpSession is a component that exists for one HTTP request. It has an ordinary conn and session,
-// but they are not registered: no route leads to them, and their arrival is not published.
+// httpSession is a component that exists for one HTTP request or JSON-RPC batch. It has an ordinary conn
+// and session, but they are not registered: no route leads to them, and their arrival is not published.
 type httpSession struct {
 	m        *Mesh
 	conn     *conn

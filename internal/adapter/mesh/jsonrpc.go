@@ -25,14 +25,13 @@ func (g *gateway) handleRPC(w http.ResponseWriter, r *http.Request) {
 	}
 	v, refusal := g.authenticate(r)
 	if v == nil {
-		for i := range calls {
-			calls[i].Err = errors.New(refusal)
-		}
+		failCalls(calls, errors.New(refusal))
 	} else {
 		defer v.end()
-		g.run(v, r, calls)
+		v.start(calls)
+		v.wait(r.Context(), g.m.opts.RequestTimeout)
 	}
-	text := g.answers(v, calls, batch)
+	text := rpcAnswers(v, calls, batch)
 	if text == nil {
 		w.WriteHeader(http.StatusOK)
 		return
@@ -40,11 +39,17 @@ func (g *gateway) handleRPC(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, text)
 }
 
-// run starts all calls and then waits for their responses.
-func (g *gateway) run(v *httpSession, r *http.Request, calls []wire.Call) {
+func failCalls(calls []wire.Call, err error) {
+	for i := range calls {
+		calls[i].Err = err
+	}
+}
+
+// start sends all calls.
+func (v *httpSession) start(calls []wire.Call) {
 	for i := range calls {
 		c := &calls[i]
-		if c.Err == nil && len(c.Frame.Data) > g.maxBody() {
+		if c.Err == nil && len(c.Frame.Data) > v.m.maxBody() {
 			c.Err = errors.New("the arguments are too long")
 		}
 		switch {
@@ -58,11 +63,10 @@ func (g *gateway) run(v *httpSession, r *http.Request, calls []wire.Call) {
 			}
 		}
 	}
-	v.wait(r.Context(), g.m.opts.RequestTimeout)
 }
 
-// answers returns the response body, or nil if all calls are notifications.
-func (g *gateway) answers(v *httpSession, calls []wire.Call, batch bool) []byte {
+// rpcAnswers returns the response body, or nil if all calls are notifications.
+func rpcAnswers(v *httpSession, calls []wire.Call, batch bool) []byte {
 	var b []byte
 	for i := range calls {
 		c := &calls[i]

@@ -21,7 +21,8 @@ type session struct {
 	name        string
 	tenant      string
 	named       bool
-	escapedName string // is the name as the retention log stores it
+	escapedName string   // is the name as the retention log stores it
+	actsFor     *session // is the peer whose JSON-RPC batch this session runs, or nil
 
 	connected    atomic.Bool
 	placeholder  atomic.Bool                         // the name is not registered, and a login creates another session
@@ -88,12 +89,17 @@ func (s *session) write(f *wire.Frame, text []byte) {
 	}
 	c.transport.Lock()
 	c.write(f, text)
+	s.endWrite(c, f.Type == wire.Response)
+}
+
+// endWrite unlocks the transport after a write, and ends a connection that has too much unread output.
+func (s *session) endWrite(c *conn, isResponse bool) {
 	// Publishes are dropped long before either limit, so only responses can reach one.
 	pending, most := c.transport.Pending(), 2*s.m.opts.HardQueue
 	if c.json.Load() {
 		most *= 2 // a JSON publish carries its arguments twice
 	}
-	clogged := pending > most || f.Type == wire.Response && pending > minBacklog && !s.m.opts.memory.Fits(pending/2)
+	clogged := pending > most || isResponse && pending > minBacklog && !s.m.opts.memory.Fits(pending/2)
 	c.transport.Unlock()
 	if clogged {
 		c.transport.Abort(errBacklog)

@@ -201,7 +201,7 @@ func (sub *subscription) send(
 ) (keeps bool, bad *forwarder.Outcome, full bool) {
 	s := sub.session
 	wanted := from == nil && !cp.Message().Settled && sub.kind != toPattern // an AMQP sender waits for the ack
-	if from == s || from != nil && !from.mayRelayTo(s) || s.m.hasPrivateTopics.Load() && !s.m.mayReceive(s, sub.name) {
+	if from == s || from != nil && (from.actsFor == s || !from.mayRelayTo(s)) || s.m.hasPrivateTopics.Load() && !s.m.mayReceive(s, sub.name) {
 		return false, nil, false
 	}
 	full = s.isQueueFull() || s.conn != nil && s.isBacklogged()
@@ -359,6 +359,7 @@ func (s *session) writeScratch() {
 		}
 		return
 	}
+	s.conn.sent.Add(1)
 	tr := s.conn.transport
 	tr.Lock()
 	tr.append(false, s.frame)

@@ -19,7 +19,8 @@ type transport interface {
 	// next waits for a message, valid until the next call. more means that another is buffered.
 	next() (data []byte, text, more bool, err error)
 	remote() net.Addr
-	end() // closes the connection after next has failed
+	name() string // is what operators call the transport
+	end()         // closes the connection after next has failed
 
 	Lock()
 	Unlock()

@@ -123,6 +123,9 @@ func New(nc net.Conn, already []byte, client bool, o Options) *Conn {
 // RemoteAddr is the peer's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
+// NetConn returns the underlying connection, which the caller must not read or write.
+func (c *Conn) NetConn() net.Conn { return c.nc }
+
 // Next waits for a message. more tells that another whole one is at hand already: who has none flushes what was written meanwhile. Pings are
 // answered and a close is; then, as after any error, the Conn gives that error for ever: a *CloseError where the peer closed or has done wrong, io.EOF
 // or io.ErrUnexpectedEOF where it went without a word, what Abort was given, ErrSilent.

@@ -63,7 +63,7 @@ func parseCall(text []byte) (c Call) {
 		c.ID = o.ID
 	}
 	if want := map[bool]Type{true: Request, false: Publish}[c.Frame.HasID]; c.Frame.Type != want || c.Frame.Flags != 0 {
-		c.Err = errors.New("by HTTP there are calls and notifications only")
+		c.Err = errors.New("HTTP and batches carry only calls and notifications")
 	}
 	if IsNull(c.Frame.Data) { // params were left out
 		c.Frame.Data = NoArguments
