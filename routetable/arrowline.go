@@ -158,7 +158,7 @@ func (l *arrowLine) arrow() error {
 	n := arrowLen(l.text[l.at:])
 	if n == 0 {
 		if strings.ContainsAny(l.text, ",;|\t") && !strings.ContainsAny(l.text, ">"+arrowSigns) {
-			return l.place().errorf("expected -->; the line looks like CSV, which is not read: %s", tableForms)
+			return l.place().errorf("expected -->; the line looks like CSV, but no header names pattern and address: %s", tableForms)
 		}
 		return l.place().errorf("expected -->, found %s: %s", l.found(), tableForms)
 	}

@@ -21,8 +21,8 @@
 //	history    history.go, command.go, undo.go, diff.go, rollback.go
 //	packing    packedfile.go, yamlpieces.go (reading), packededit.go (editing), routelist.go, excerpt.go (writing)
 //	replicas   opcodec.go (ops as bytes), export.go (a whole table as bytes), mirror.go (a table that follows another)
-//	diagnosis  explain.go, explainlink.go, lint.go
-//	files      file.go, decode.go, form.go, field.go, expect.go, property.go; arrow*.go and yaml*.go (the two formats);
+//	diagnosis  explain.go, explainlink.go, lint.go, groupwarnings.go
+//	files      file.go, decode.go, form.go, field.go, expect*.go, property.go; arrow*.go, yaml*.go and csv.go (the formats);
 //	           keep*.go (edits that preserve the rest of a file); released.go (files of release 0.1.0)
 //
 // address.go, pattern.go and when.go export parts of the sub-packages internal/address (addresses and

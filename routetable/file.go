@@ -51,6 +51,7 @@ type File struct {
 
 	text string     // of ParseFile: what was read, decoded
 	yaml bool       // in the YAML form
+	csv  bool       // in the CSV form
 	list bool       // it has a key that only the YAML form has
 	doc  *yaml.Node // of it, nil where there is none
 	old  *File      // of Keep: the file whose text is kept
@@ -83,7 +84,7 @@ func keyOf(r *Route) routeKey { return routeKey{r.Pattern, key(r.Address)} }
 // FileError says where in a file something is wrong.
 type FileError struct {
 	Name         string // as given to ParseFile
-	Line, Column int    // from 1; the column counts characters
+	Line, Column int    // from 1; the column counts characters, or in CSV cells
 	Msg          string
 }
 
@@ -156,7 +157,7 @@ func readLimited(name string, r io.Reader, size, limit int64) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// ParseFile reads a table file in either form, by its content, and checks all that a load would
+// ParseFile reads a table file in the arrow form, YAML or CSV, by its content, and checks all that a load would
 // refuse. It decodes data as [DecodeText] does, and holds unquoted fields to [CheckField] and
 // [ReadAddress]. The error is a *FileError with name in it.
 func ParseFile(name string, data []byte) (*File, error) {
@@ -173,7 +174,7 @@ func parseFile(name, data string, pack bool) (*File, error) {
 		return nil, inFile(name, err)
 	}
 	f, err := parseText(text, false, pack)
-	if f.doubted && mayBeReleased(text) {
+	if f.doubted && !f.csv && mayBeReleased(text) {
 		if stored, storedErr := parseText(text, true, false); storedErr == nil && stored.isReleased(data) {
 			f, err = stored, nil
 		}
@@ -194,6 +195,9 @@ func parseText(whole string, verbatim, pack bool) (*File, error) {
 	text := strings.TrimPrefix(whole, bom)
 	if pack {
 		f.packer = newPacker(text)
+	}
+	if header := findCSVHeader(text); header != nil {
+		return f, f.parseCSV(text, header)
 	}
 	if f.yaml = looksYAML(text); f.yaml {
 		err := f.parseYAML(text, pack)
@@ -450,6 +454,9 @@ func (f *File) check() error {
 		f.Warnings = append(f.Warnings, list...)
 		mu.Unlock()
 	})
+	if len(f.Routes) <= manyFileRoutes {
+		f.Warnings = s.warnLonePicksOfFile(f.Warnings, f.Routes)
+	}
 	sortWarnings(f.Warnings)
 	return nil
 }

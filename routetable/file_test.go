@@ -350,6 +350,7 @@ func FuzzParseFile(f *testing.F) {
 		"match: first\nA --> h ; pick=any # c\n", "routes:\n  - {pattern: a, address: h, note: \"x\"}\nexpect:\n  - {address: a, hops: [h]}\n",
 		"{routes: [{pattern: !!binary \"/w==\", address: null}]}", "expect: A --> h ; target=x ; property=\"a=b\"\n", "a: &x [*x]", "# c\n\n\"a\\x00\" --> `h`\n",
 		"routes:\n  # head\n  - pattern: a # line\n    # in\n    address: h\n  # foot\n",
+		"Title\nmatch: first\n\nPattern;Address;Weight;Note\na;h;5.0;\"x;\ny\"\n;;\n", "pattern\taddress\toptional\na\tnull\tyes\n",
 	} {
 		f.Add(s)
 	}

@@ -10,7 +10,7 @@ import (
 
 // This file tells the forms of a table file apart, and the kinds of line in the arrow form.
 
-const tableForms = "a table is lines of PATTERN --> ADDRESS, YAML or JSON with a list under routes, or the output of routectl list -o json or -o yaml"
+const tableForms = "a table is lines of PATTERN --> ADDRESS, YAML or JSON with a list under routes, CSV with a header that names pattern and address, or the output of routectl list -o json or -o yaml"
 
 // looksYAML decides on the form, by the first line that only one of the forms can have.
 func looksYAML(text string) bool {
@@ -128,7 +128,7 @@ func CheckFileSize(name string, head []byte, size int64) error {
 	if order != nil {
 		size /= 2
 	}
-	if err == nil && size > MaxYAMLBytes && looksYAML(strings.TrimPrefix(text, bom)) {
+	if err == nil && size > MaxYAMLBytes && looksYAML(strings.TrimPrefix(text, bom)) && findCSVHeader(strings.TrimPrefix(text, bom)) == nil {
 		return inFile(name, place{1, 1}.errorf(yamlTooLong))
 	}
 	return nil

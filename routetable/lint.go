@@ -21,6 +21,9 @@ func (s *Snapshot) Lint() []Warning {
 		warnings = s.warnRoute(warnings, r)
 		warnings = warnUnindexed(warnings, r)
 		warnings = warnGroup(warnings, r, same)
+		if same.routes[0].ID == r.ID {
+			warnings = s.warnLonePick(warnings, same.routes)
+		}
 		if r.Mode == ModeMessage {
 			warnings = l.warnShadowed(warnings, r)
 		} else {

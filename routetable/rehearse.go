@@ -18,6 +18,12 @@ func (s *Snapshot) Rehearse(ops ...Op) (Change, error) {
 	return c, err
 }
 
+// After returns the table that [Table.Apply] would make of s, and changes nothing. It reads every route.
+func (s *Snapshot) After(ops ...Op) (*Snapshot, error) {
+	after, _, err := s.rehearse(history{}, ops)
+	return after, err
+}
+
 // Rehearsal is an edit that was made on a copy of a table.
 type Rehearsal struct {
 	Before, After *Snapshot // the same if the edit changes nothing

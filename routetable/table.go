@@ -176,6 +176,8 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	}
 	s.index.refresh(s, e.owner)
 	c.Warnings = s.warnOverlaps(c.Warnings, &c)
+	c.Warnings = s.warnLonePicks(c.Warnings, &c)
+	c.Warnings = s.warnWeightedReceivers(c.Warnings, &c)
 	return s, c, nil
 }
 
