@@ -75,7 +75,7 @@ func (n *Node) explainDrains(x *routetable.Explanation) {
 }
 
 // drainEntity is the entity type drain of the management endpoint. Its operations DRAIN and UNDRAIN
-// take the argument hop.
+// take the arguments hop and dryRun.
 type drainEntity struct{ n *Node }
 
 func (drainEntity) Type() string         { return "drain" }
@@ -139,6 +139,11 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 	if operation == "DRAIN" {
 		command.Text = "drained"
 	}
+	if dryRun, err := arguments.Flag("dryRun"); err != nil {
+		return nil, err
+	} else if dryRun {
+		return e.dryRun(caller, command, hop)
+	}
 	change, err := e.n.core.Do(caller, command)
 	if err != nil {
 		return nil, err
@@ -148,6 +153,32 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 		warnings = append(warnings, w)
 	}
 	return map[string]any{"hop": hop.String(), "changed": len(change.Objects) > 0, "revision": change.Revision, "warnings": warnings}, nil
+}
+
+// dryRun answers as the dry run of an edit does, and adds hop and changed.
+func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop drainedHop) (map[string]any, error) {
+	body, err := admin.DryRun(e.n.core, caller, command)
+	if err != nil {
+		return nil, err
+	}
+	warnings, _ := body["warnings"].([]any)
+	for _, w := range e.n.warnOfDrain(hop, command.Text != "") {
+		warnings = append(warnings, w)
+	}
+	body["hop"], body["changed"], body["warnings"], body["dryRun"] = hop.String(), body["objects"] != nil, warnings, true
+	return body, nil
+}
+
+// previewDrains is the node's admin.DrainPreview.
+func previewDrains(s *routetable.Snapshot) func(address string) bool {
+	drains := drainsOf(s)
+	return func(address string) bool {
+		if len(drains) == 0 {
+			return false
+		}
+		h, ok := parseDrainedHop(address)
+		return ok && drains.covers(h)
+	}
 }
 
 // readDrainedHop reads the hop that an operator names.
@@ -187,7 +218,7 @@ func (n *Node) warnOfDrain(hop drainedHop, drained bool) (warnings []string) {
 		return warnings
 	}
 	for _, d := range n.drainStates() {
-		if d.hop.covers(hop) || hop.covers(d.hop) {
+		if d.hop != hop && (d.hop.covers(hop) || hop.covers(d.hop)) {
 			warnings = append(warnings, d.hop.String()+" is still drained")
 		}
 	}

@@ -15,6 +15,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(drainEntity{n})
 	admin.SetRecent(n.core, n.recent.list)
 	admin.SetLinkPreview(n.core, n.previewLinks)
+	admin.SetDrainPreview(n.core, previewDrains)
 	n.core.Register(admin.Peers(n.peerEntities))
 	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,

@@ -236,7 +236,19 @@ func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 			return nil, err
 		}
 	}
-	var ops []routetable.Op
+	ops, err := c.ops(s)
+	if c.IfRevision == nil || len(ops) == 0 {
+		return ops, err
+	}
+	ops = slices.Clone(ops)
+	ops[0].IfRevision = c.IfRevision
+	return ops, nil
+}
+
+func (c Apply) ops(s *routetable.Snapshot) (ops []routetable.Op, err error) {
+	if len(splits(c)) > 0 {
+		return planInTurn(c.Commands, s)
+	}
 	for i, x := range c.Commands {
 		more, err := x.plan(s)
 		if err != nil && len(c.Commands) == 1 {
@@ -246,11 +258,6 @@ func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 		}
 		ops = append(ops, more...)
 	}
-	if c.IfRevision == nil || len(ops) == 0 {
-		return ops, nil
-	}
-	ops = slices.Clone(ops)
-	ops[0].IfRevision = c.IfRevision
 	return ops, nil
 }
 

@@ -127,6 +127,8 @@ func historyText(cmd Command) string {
 		if len(cmd.Commands) == 1 {
 			return historyText(cmd.Commands[0])
 		}
+	case Split:
+		return cmd.words()
 	case Renew:
 		return cmd.Words
 	case SetObject:

@@ -23,6 +23,7 @@ type Core struct {
 	batches sync.Pool // of *batch
 	recent  atomic.Pointer[func() []SeenAddress]
 	moves   atomic.Pointer[LinkPreview]
+	drains  atomic.Pointer[DrainPreview]
 	traces  Traces
 	audit   atomic.Pointer[slog.Logger]
 

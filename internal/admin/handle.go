@@ -201,7 +201,7 @@ func (c *Core) withRevision(op tableOperation, a answer) answer {
 
 // propertyArguments are the arguments of operations that may also come as application properties.
 var propertyArguments = []string{
-	"pattern", "address", "origin", "target", "ifRevision", "session", "mode", "dryRun", "snapshot", "offset", "all",
+	"pattern", "address", "origin", "target", "ifRevision", "session", "mode", "dryRun", "strict", "snapshot", "offset", "all",
 }
 
 // arguments are the body's map, over those application properties that are arguments.

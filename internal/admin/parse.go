@@ -86,7 +86,7 @@ func ParseCommand(operation string, arguments map[string]any) (Command, error) {
 // commandArguments are the arguments of commands that are no columns.
 var commandArguments = []string{
 	"operation", "verb", "type", "name", "identity", "ifRevision", "dryRun",
-	"before", "after", "anchorAddress", "addresses", "ops",
+	"before", "after", "anchorAddress", "addresses", "weights", "ops",
 }
 
 // known refuses what is no argument of any command: a column with a typing error must not be lost in silence.
@@ -116,6 +116,8 @@ func parseCommand(operation string, a args) (Command, error) {
 		return Replace{Route: op.Route, Columns: op.Columns}, err
 	case "REPLACE-ALL":
 		return a.replaceAll()
+	case "SPLIT":
+		return a.split()
 	case "DELETE-ROUTE", "DELETE":
 		pattern, address, err := a.patternAndAddress()
 		if err != nil {

@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -38,6 +39,7 @@ const (
 //
 //	diff           the first routes that would change, as DIFF lists them
 //	match          the match mode before and after, if it would change
+//	shares         for weighted patterns whose shares would change: pattern, address, before and after, in percent
 //	seenBy         in a cluster, the name of this member: it knows only its own recent addresses
 //	seen           the number of recent addresses that were examined
 //	rerouted       those that would go elsewhere, latest first: address, lastSeen, before and after
@@ -49,6 +51,9 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 			return answer{}, err
 		}
 	}
+	if err := c.checkSharedSplits(splits(cmd)); err != nil {
+		return answer{}, err
+	}
 	defer c.limitGarbage(cmd)()
 	r, err := c.tableOf(cmd).Rehearse(func(s *routetable.Snapshot) ([]routetable.Op, error) { return c.plan(caller, cmd, s) })
 	if err != nil {
@@ -57,7 +62,15 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	if !r.Change.Changed() {
 		r.Change.Note = firstOf(r.Change.Note, nothingToDo)
 	}
-	a := warnings.answer(r.Change)
+	change, local := r.Change, r
+	if c.isShared(cmd) && r.Before != r.After { // Messages also meet this router's files and receivers.
+		mirror := []routetable.Op{r.After.Mirror()}
+		if local, err = c.table.Rehearse(func(*routetable.Snapshot) ([]routetable.Op, error) { return mirror, nil }); err != nil {
+			return answer{}, err
+		}
+		change.Warnings = routetable.JoinWarnings(change.Warnings, local.Change.Warnings)
+	}
+	a := warnings.answer(change)
 	body := a.body.(map[string]any)
 	body["diff"] = c.differences(caller, r.Change.Lists())
 	if before, after := r.Before.Match(), r.After.Match(); before != after {
@@ -66,17 +79,25 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	if c.log != nil {
 		body["seenBy"] = c.o.Name
 	}
-	if c.isShared(cmd) && r.Before != r.After { // Messages also meet this router's files and receivers.
-		mirror := []routetable.Op{r.After.Mirror()}
-		if r, err = c.table.Rehearse(func(*routetable.Snapshot) ([]routetable.Op, error) { return mirror, nil }); err != nil {
-			return answer{}, err
-		}
+	before, after := c.viewOf(local.Before), c.viewOf(local.After)
+	if shares := changedShares(before, after, r.Change.Lists()); len(shares) > 0 {
+		body["shares"] = shares
 	}
-	c.addRerouted(body, r.Before, r.After)
-	if r.Before != r.After {
-		c.addMovingLinks(body, r.After)
+	c.addRerouted(body, before, after)
+	if local.Before != local.After {
+		c.addMovingLinks(body, local.After)
 	}
 	return a, nil
+}
+
+// DryRun returns the body of the answer to the dry run of a command, for the operations of providers.
+func DryRun(c *Core, caller Caller, cmd Command) (map[string]any, error) {
+	if err := caller.may(cmd.role(), cmd.operation()); err != nil {
+		return nil, err
+	}
+	a, err := c.dryRun(caller, cmd, fileWarnings{})
+	body, _ := a.body.(map[string]any)
+	return body, err
 }
 
 // addMovingLinks adds to an answer what would become of passed links.
@@ -144,7 +165,7 @@ func sameColumns(a, b *routetable.Route) bool {
 }
 
 // addRerouted adds to an answer which recent addresses lead elsewhere in after than in before.
-func (c *Core) addRerouted(body map[string]any, before, after *routetable.Snapshot) {
+func (c *Core) addRerouted(body map[string]any, before, after tableView) {
 	var seen []SeenAddress
 	if list := c.recent.Load(); list != nil {
 		seen = (*list)()
@@ -153,7 +174,7 @@ func (c *Core) addRerouted(body map[string]any, before, after *routetable.Snapsh
 	rerouted, total, room := []any{}, uint64(0), maxPageBytes
 	addresses, reported := map[string]bool{}, map[string]bool{}
 	for _, x := range seen {
-		if addresses[x.Address] = true; before == after || reported[x.Address] {
+		if addresses[x.Address] = true; before.Snapshot == after.Snapshot || reported[x.Address] {
 			continue
 		}
 		was, will := destinationsOf(before, x), destinationsOf(after, x)
@@ -191,61 +212,84 @@ func shorten(list, other []string) []string {
 }
 
 // destinationsOf returns the hops that a message may reach, sorted. A hop that gets only some messages
-// has its conditions in parentheses. The properties of the message are not known.
-func destinationsOf(s *routetable.Snapshot, seen SeenAddress) []string {
+// has its share and its conditions in parentheses. The properties of the message are not known.
+func destinationsOf(s tableView, seen SeenAddress) []string {
 	w := destinationWalk{s: s, followed: map[string]bool{}}
-	w.follow(seen.Address, seen.Target, nil, 0)
+	w.follow(seen.Address, seen.Target, reach{share: 1})
 	slices.Sort(w.found)
 	return slices.Compact(w.found)
 }
 
 // destinationWalk follows the routes of an address through the names that they lead to.
 type destinationWalk struct {
-	s        *routetable.Snapshot
+	s        tableView
 	followed map[string]bool // names, so that each is looked up once
 	found    []string
 }
 
-func (w *destinationWalk) follow(name, target string, outer []string, depth int) {
-	matches := slices.DeleteFunc(w.s.Explain(name, target, nil).Matches, func(m routetable.Explained) bool {
-		return m.Problem != "" || !m.Used && m.Route.When == "" && m.Selector == ""
-	})
-	size, earlier := map[int]int{}, map[int]bool{} // by group
-	for _, m := range matches {
-		size[m.Group]++
+// reach says which of an address's messages get as far as a route.
+type reach struct {
+	share      float64 // by weights; 1 if there are none
+	conditions []string
+	depth      int // the names that were followed
+}
+
+func (w *destinationWalk) follow(name, target string, outer reach) {
+	groups := map[int][]routetable.Explained{}
+	for _, m := range w.s.Explain(name, target, nil).Matches {
+		if m.Problem == "" && (m.Used || m.Route.When != "" || m.Selector != "") {
+			groups[m.Group] = append(groups[m.Group], m)
+		}
 	}
-	for _, m := range matches {
-		conditions := slices.Clone(outer)
-		switch {
-		case m.Pick == routetable.PickAny && size[m.Group] > 1:
-			conditions = append(conditions, "shared")
-		case m.Pick == routetable.PickFirst && earlier[m.Group]:
-			conditions = append(conditions, "standby")
-		}
-		earlier[m.Group] = true
-		if m.Optional {
-			conditions = append(conditions, "optional")
-		}
-		for _, predicate := range []string{m.Route.When, m.Selector} {
-			if predicate != "" {
-				conditions = append(conditions, "if "+predicate)
-			}
-		}
-		w.reach(m, conditions, depth)
+	for _, number := range slices.Sorted(maps.Keys(groups)) {
+		w.followGroup(groups[number], outer)
 	}
 }
 
-func (w *destinationWalk) reach(m routetable.Explained, conditions []string, depth int) {
+func (w *destinationWalk) followGroup(matches []routetable.Explained, outer reach) {
+	group := make([]member, len(matches))
+	for i, m := range matches {
+		group[i] = member{m.Route, w.s.isDrained(m.Hop)}
+	}
+	for i, share := range sharesOf(group) {
+		m, r := matches[i], reach{outer.share, slices.Clone(outer.conditions), outer.depth}
+		switch {
+		case group[i].drained:
+			r.share, r.conditions = 1, append(r.conditions, "drained")
+		case share == 0:
+			r.share, r.conditions = 1, append(r.conditions, "standby")
+		case isWeighted(group):
+			r.share *= share
+		case share < 1:
+			r.conditions = append(r.conditions, "shared")
+		}
+		if m.Optional {
+			r.conditions = append(r.conditions, "optional")
+		}
+		for _, predicate := range []string{m.Route.When, m.Selector} {
+			if predicate != "" {
+				r.conditions = append(r.conditions, "if "+predicate)
+			}
+		}
+		w.arrive(m, r)
+	}
+}
+
+func (w *destinationWalk) arrive(m routetable.Explained, r reach) {
 	if hop, err := routetable.ParseHop(m.Result); err == nil && hop.IsName() {
-		if name := hop.LookupName(); depth < routetable.MaxDepth && !w.followed[name] {
+		if name := hop.LookupName(); r.depth < routetable.MaxDepth && !w.followed[name] {
 			w.followed[name] = true
-			w.follow(name, "", conditions, depth+1)
+			r.depth++
+			w.follow(name, "", r)
 		}
 		return
 	}
+	if r.share < 1 {
+		r.conditions = slices.Insert(r.conditions, 0, percentText(r.share))
+	}
 	text := m.Hop
-	if len(conditions) > 0 {
-		text += " (" + strings.Join(conditions, ", ") + ")"
+	if len(r.conditions) > 0 {
+		text += " (" + strings.Join(r.conditions, ", ") + ")"
 	}
 	w.found = append(w.found, validText(text))
 }

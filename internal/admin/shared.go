@@ -84,7 +84,7 @@ func (c mirror) plan(*routetable.Snapshot) ([]routetable.Op, error) { return one
 func scopeOf(cmd Command) (shared, local bool) {
 	origin := routetable.OriginSystem
 	switch cmd := cmd.(type) {
-	case Add, Insert, Replace, ReplaceAll, Load, Rollback, SetObject:
+	case Add, Insert, Replace, ReplaceAll, Split, Load, Rollback, SetObject:
 		return true, false
 	case Renew:
 		return len(cmd.Objects) > 0, len(cmd.Objects) == 0
@@ -171,6 +171,9 @@ func (c *Core) proposalOf(caller Caller, cmd Command) Proposal {
 		p.IfRevision, cmd = x.IfRevision, Renew{Objects: x.Objects}
 	case SetObject:
 		p.ReadsTable = x.Check != nil
+	}
+	if list := splits(cmd); len(list) > 0 && p.Err == nil {
+		p.ReadsTable, p.Err = true, c.checkSharedSplits(list)
 	}
 	p.ReadsTable = p.ReadsTable || caller.Scope != nil
 	p.Plan = func(s *routetable.Snapshot) ([]routetable.Op, error) { return c.plan(caller, cmd, s) }

@@ -31,6 +31,7 @@ var tableOperations = map[string]tableOperation{
 	"SET":            {RoleOperator, true, true, command("SET")},
 	"REPLACE":        {RoleOperator, true, true, command("REPLACE")},
 	"REPLACE-ALL":    {RoleOperator, true, true, command("REPLACE-ALL")},
+	"SPLIT":          {RoleOperator, true, true, command("SPLIT")},
 	"DELETE-ROUTE":   {RoleOperator, true, true, command("DELETE-ROUTE")},
 	"DELETE-PATTERN": {RoleOperator, true, true, command("DELETE-PATTERN")},
 	"CLEAR":          {RoleOperator, true, true, command("CLEAR")},
@@ -177,7 +178,10 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return answer{status: StatusOK, body: map[string]any{"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(maxLoadBytes)}}, nil
+	// testsExpect tells routectl that LOAD-COMMIT runs the file's expect tests. Older routers ignore strict.
+	return answer{status: StatusOK, body: map[string]any{
+		"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(maxLoadBytes), "testsExpect": true,
+	}}, nil
 }
 
 func (c *Core) handleLoadChunk(caller Caller, a args) (answer, error) {
@@ -212,6 +216,10 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	strict, err := a.flag("strict")
+	if err != nil {
+		return answer{}, err
+	}
 	c.mu.Lock()
 	x, err := c.loads.take(c.o.Now(), caller.User, id)
 	c.mu.Unlock()
@@ -237,7 +245,11 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if x.mode == "merge" {
 		cmd.Mode = routetable.LoadMerge
 	}
-	return c.change(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, takeWarnings(f))
+	warnings := takeWarnings(f)
+	if warnings.failures, err = TestLoad(cmd, c.table.Snapshot(), strict); err != nil {
+		return answer{}, err
+	}
+	return c.change(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, warnings)
 }
 
 func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {

@@ -11,13 +11,15 @@ import (
 type fileWarnings struct {
 	first  []routetable.Warning
 	others int // the number of those that are only counted
+
+	failures []string // of its expect tests
 }
 
 // takeWarnings takes the warnings out of a file. Every route may have one, and an answer lists few,
 // so it keeps only the first.
 func takeWarnings(f *routetable.File) fileWarnings {
 	n := min(len(f.Warnings), 10*maxChangeRows)
-	w := fileWarnings{slices.Clone(f.Warnings[:n]), len(f.Warnings) - n}
+	w := fileWarnings{first: slices.Clone(f.Warnings[:n]), others: len(f.Warnings) - n}
 	f.Warnings = nil
 	return w
 }
@@ -25,7 +27,7 @@ func takeWarnings(f *routetable.File) fileWarnings {
 // answer is changeAnswer with the warnings of both the change and the file.
 func (w fileWarnings) answer(ch routetable.Change) answer {
 	a := changeAnswer(ch)
-	a.body.(map[string]any)["warnings"] = warningTexts(routetable.JoinWarnings(ch.Warnings, w.first), w.others)
+	a.body.(map[string]any)["warnings"] = append(listOf(w.failures), warningTexts(routetable.JoinWarnings(ch.Warnings, w.first), w.others)...)
 	return a
 }
 

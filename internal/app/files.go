@@ -50,6 +50,7 @@ type tableFile struct {
 	rows     int       // in the table when it was loaded
 	shadowed bool      // another configured origin had some of its rows, so it is loaded again with any other file
 	match    *routetable.MatchMode
+	failures string // of its expect tests; empty if all pass
 
 	// Of the last look at the file.
 	seen   os.FileInfo // of the content that was read; nil: it was not
@@ -81,6 +82,8 @@ type candidate struct {
 	at   int // in the list
 	hash []byte
 	file *routetable.File
+
+	failures string // of its expect tests
 }
 
 // use makes paths the table files. All of them change the table in one step, together with what files that are not named any more
@@ -218,7 +221,7 @@ func (t *tableFiles) read(files []tableFile, wanted func(*tableFile) bool) (load
 			if f.hash != nil && errors.Is(err, fs.ErrNotExist) {
 				err = &namedError{i, fmt.Errorf("%s: the file is gone", f.path)}
 			}
-		case t.inForce(f, c.hash):
+		case t.inForce(f, c):
 			t.good(f)
 			continue
 		case f.rows > 0 && isBlank(c.text):
@@ -233,20 +236,21 @@ func (t *tableFiles) read(files []tableFile, wanted func(*tableFile) bool) (load
 			}
 			continue
 		}
-		load = append(load, candidate{at: i, hash: c.hash, file: file})
+		load = append(load, candidate{at: i, hash: c.hash, file: file, failures: failuresOf(file)})
 	}
 	return load, unsettled, first
 }
 
 // inForce reports whether the rows of this content are in the table, or were when the state was kept.
-func (t *tableFiles) inForce(f *tableFile, hash []byte) bool {
+func (t *tableFiles) inForce(f *tableFile, c content) bool {
 	if f.hash != nil {
-		return bytes.Equal(f.hash, hash)
+		return bytes.Equal(f.hash, c.hash)
 	}
-	if kept, ok := t.table.Snapshot().Mark(f.origin()); !ok || kept != hex.EncodeToString(hash) {
+	if kept, ok := t.table.Snapshot().Mark(f.origin()); !ok || kept != hex.EncodeToString(c.hash) {
 		return false
 	}
-	f.hash = hash
+	f.hash = c.hash
+	t.noteFailures(f, failuresOfText(c.text))
 	f.rows = countRows(t.table.Snapshot())[f.origin()]
 	return true
 }
@@ -314,6 +318,7 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 				"file", f.path, "rows", c.file.Len(), "own", f.rows)
 		}
 		logNotices(t.log, f.path, c.file)
+		t.noteFailures(f, c.failures)
 		t.good(f)
 	}
 	return nil
@@ -367,7 +372,7 @@ func (t *tableFiles) withShadowed(files []tableFile, load []candidate) []candida
 			continue // it has a look of its own
 		}
 		if file, err := routetable.ScanTable(f.path, bytes.NewReader(c.text), int64(len(c.text))); err == nil {
-			load = append(load, candidate{at: i, hash: c.hash, file: file})
+			load = append(load, candidate{at: i, hash: c.hash, file: file, failures: f.failures})
 		}
 	}
 	slices.SortFunc(load, func(a, b candidate) int { return a.at - b.at })

@@ -54,7 +54,7 @@ func applyCommand(r *run) *cobra.Command {
 				} else if err != nil {
 					return err
 				}
-				warnings = append(warnings, e.warnings()...)
+				warnings = append(warnings, e.pasted().Warnings()...)
 			}
 			ed, err := p.open(c.Context())
 			if err != nil {
@@ -196,7 +196,7 @@ func newEditParser() *editParser {
 func (p *editParser) parse(words []string) (edit, error) {
 	i := slices.IndexFunc(p.commands, func(c *cobra.Command) bool { return c.Name() == words[0] })
 	if i < 0 {
-		return edit{}, usage("%q is no writing verb (add, insert, set, replace, replace-all, delete, delete-pattern, clear)", words[0])
+		return edit{}, usage("%q is no writing verb (add, insert, set, replace, replace-all, split, delete, delete-pattern, clear)", words[0])
 	}
 	c := p.commands[i]
 	p.got = edit{}

@@ -150,6 +150,7 @@ func (r *run) root() *cobra.Command {
 		}
 	}
 	addLongHelp(root)
+	groupCommands(root)
 	return root
 }
 

@@ -27,7 +27,7 @@ type drainResult struct {
 }
 
 func drainCommand(r *run) *cobra.Command {
-	var noWait bool
+	var noWait, dryRun bool
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use:   "drain HOP",
@@ -39,6 +39,9 @@ func drainCommand(r *run) *cobra.Command {
 				return usage("--timeout %v: it cannot be negative", timeout)
 			case timeout > 0 && noWait:
 				return usage("--no-wait and --timeout: give one of them")
+			}
+			if dryRun {
+				return r.previewDrain(c.Context(), "DRAIN", argv[0])
 			}
 			x, err := r.setDrain(c.Context(), "DRAIN", argv[0], func(m caller, x *drainResult) error {
 				return r.awaitDrain(c.Context(), m, x, noWait, timeout)
@@ -52,17 +55,22 @@ func drainCommand(r *run) *cobra.Command {
 			return err
 		},
 	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&noWait, "no-wait", false, "return at once, although copies may be in flight")
 	c.Flags().DurationVar(&timeout, "timeout", 0, "exit with 1 if copies are still in flight after this `DURATION` (default: no limit)")
 	return c
 }
 
 func undrainCommand(r *run) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	c := &cobra.Command{
 		Use:   "undrain HOP",
 		Short: "send copies to a drained hop again",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
+			if dryRun {
+				return r.previewDrain(c.Context(), "UNDRAIN", argv[0])
+			}
 			_, err := r.setDrain(c.Context(), "UNDRAIN", argv[0], func(_ caller, x *drainResult) error {
 				x.State = "undrained"
 				return nil
@@ -70,6 +78,36 @@ func undrainCommand(r *run) *cobra.Command {
 			return err
 		},
 	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
+	return c
+}
+
+// previewDrain prints the dry run of DRAIN or UNDRAIN.
+func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
+	if r.file != "" {
+		return usage("a table file has no drains: give --url")
+	}
+	m, err := r.caller(ctx)
+	if err != nil {
+		return err
+	}
+	defer m.close()
+	t := &remote{caller: m}
+	if err := t.needDryRuns(ctx); err != nil {
+		return err
+	}
+	a, err := m.call(ctx, call{operation: operation, kind: "drain", body: map[string]any{"hop": hop, "dryRun": true}})
+	if err != nil {
+		return refusalOf(err)
+	}
+	x, err := readResult(a)
+	if err != nil {
+		return err
+	}
+	if x.DryRun = true; len(x.Objects) > 0 {
+		x.Note = cell(stringOf(a.body, "hop")) + " would be " + verbOf(operation) + "ed"
+	}
+	return r.printResult(x)
 }
 
 // setDrain runs DRAIN or UNDRAIN, has finish fill in the state, and prints the result.
@@ -144,15 +182,23 @@ func (x drainResult) members() string {
 	return "; not confirmed by " + oneLine(x.WaitingFor)
 }
 
-// callForEntity makes a call whose answer is a map. Only the router can check its arguments, so a bad
-// request is a mistake in the command line.
+// callForEntity makes a call whose answer is a map.
 func callForEntity(ctx context.Context, m caller, q call) (entity, error) {
 	a, err := m.call(ctx, q)
-	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusBadRequest {
-		return nil, usage("%v", status)
-	} else if ok {
-		return nil, no("%v", status)
+	if err != nil {
+		return nil, refusalOf(err)
 	}
 	body, _ := plain(a.body).(map[string]any)
-	return body, err
+	return body, nil
+}
+
+// refusalOf gives the error of a call its exit status. Only the router can check the call's arguments,
+// so a bad request is a mistake in the command line.
+func refusalOf(err error) error {
+	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusBadRequest {
+		return usage("%v", status)
+	} else if ok {
+		return no("%v", status)
+	}
+	return err
 }

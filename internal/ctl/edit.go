@@ -146,6 +146,7 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 		}
 		return map[string]any{"pattern": text(argv[0]), "addresses": addresses}, nil
 	})
+	split := verb("split PATTERN ADDRESS=SHARE...", "share the messages of a pattern among addresses, as for a canary", "SPLIT", cobra.MinimumNArgs(2), splitArguments)
 	del := verb("delete PATTERN ADDRESS", "delete one route", "DELETE-ROUTE", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		return rowArguments(argv, nil), nil
 	})
@@ -161,11 +162,11 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 	for _, c := range []*cobra.Command{deletePattern, clearAll} {
 		c.Flags().Bool("dry-run", false, "show what would be deleted, and change nothing")
 	}
-	for _, c := range []*cobra.Command{add, insert, set, replace, replaceAll, del} {
+	for _, c := range []*cobra.Command{add, insert, set, replace, replaceAll, split, del} {
 		c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
 	}
 
-	return []*cobra.Command{add, insert, set, replace, replaceAll, del, deletePattern, clearAll}
+	return []*cobra.Command{add, insert, set, replace, replaceAll, split, del, deletePattern, clearAll}
 }
 
 // completeColumns has the shell know the values of columns that have a few only.
@@ -261,7 +262,7 @@ func (r *run) edit(ctx context.Context, e edit) error {
 	if err != nil {
 		return err
 	}
-	x.Warnings = append(x.Warnings, e.warnings()...)
+	x.Warnings = append(x.Warnings, e.pasted().Warnings()...)
 	return r.printResult(x)
 }
 

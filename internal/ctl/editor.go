@@ -19,7 +19,7 @@ type editor interface {
 
 	// history lists at most limit changes, newest first; rollback goes back to a revision. A file has neither.
 	history(ctx context.Context, limit int) ([]revision, error)
-	rollback(ctx context.Context, to uint64, ifRevision *uint64) (result, error)
+	rollback(ctx context.Context, to uint64, o applyOptions) (result, error)
 
 	// diff compares a revision with another, or with the table now; diffFile compares the table with a file.
 	diff(ctx context.Context, revisions []uint64) (difference, error)
@@ -54,6 +54,7 @@ type applyOptions struct {
 // loadOptions say how a load is done.
 type loadOptions struct {
 	merge      bool
+	strict     bool // refuse a file whose expect tests fail
 	dryRun     bool
 	ifRevision *uint64           // nil is any
 	source     string            // the name of the file, for the history

@@ -16,7 +16,7 @@ type fileWarner interface {
 func (t *remote) fileWarnings(ctx context.Context) []string {
 	a, err := t.do(ctx, call{
 		operation: "QUERY", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "file"},
-		body: map[string]any{"attributeNames": []any{"error", "loaded"}},
+		body: map[string]any{"attributeNames": []any{"error", "loaded", "warning"}},
 	})
 	if err != nil {
 		return nil
@@ -25,12 +25,15 @@ func (t *remote) fileWarnings(ctx context.Context) []string {
 	var warnings []string
 	for _, one := range plainList(m["results"]) {
 		values := plainList(one)
-		if len(values) != 2 {
+		if len(values) != 3 {
 			continue
 		}
 		if text, _ := values[0].(string); text != "" {
 			loaded, _ := values[1].(string)
 			warnings = append(warnings, oneLine(text)+" ("+inForce(loaded, time.Now())+")")
+		}
+		if text, _ := values[2].(string); text != "" {
+			warnings = append(warnings, oneLine(text))
 		}
 	}
 	return warnings

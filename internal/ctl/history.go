@@ -140,6 +140,7 @@ func (t *local) history(context.Context, int) ([]revision, error) {
 }
 
 func rollbackCommand(r *run) *cobra.Command {
+	var dryRun bool
 	c := &cobra.Command{
 		Use:   "rollback REV",
 		Short: "restore an earlier revision of the table",
@@ -157,7 +158,7 @@ func rollbackCommand(r *run) *cobra.Command {
 				return err
 			}
 			defer ed.close()
-			x, err := ed.rollback(c.Context(), to, wantedRevision(c))
+			x, err := ed.rollback(c.Context(), to, applyOptions{ifRevision: wantedRevision(c), dryRun: dryRun})
 			if err != nil {
 				return err
 			}
@@ -165,21 +166,30 @@ func rollbackCommand(r *run) *cobra.Command {
 		},
 	}
 	addIfRevision(c)
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
 	return c
 }
 
-func (t *remote) rollback(ctx context.Context, to uint64, ifRevision *uint64) (result, error) {
+func (t *remote) rollback(ctx context.Context, to uint64, o applyOptions) (result, error) {
 	arguments := map[string]any{"revision": to}
-	if ifRevision != nil {
-		arguments["ifRevision"] = *ifRevision
+	if o.ifRevision != nil {
+		arguments["ifRevision"] = *o.ifRevision
+	}
+	if o.dryRun {
+		if err := t.needDryRuns(ctx); err != nil {
+			return result{}, err
+		}
+		arguments["dryRun"] = true
 	}
 	a, err := t.ask(ctx, "ROLLBACK", arguments)
 	if err != nil {
 		return result{}, err
 	}
-	return readResult(a)
+	x, err := readResult(a)
+	x.DryRun = o.dryRun
+	return x, err
 }
 
-func (t *local) rollback(context.Context, uint64, *uint64) (result, error) {
+func (t *local) rollback(context.Context, uint64, applyOptions) (result, error) {
 	return result{}, usage("rollback: a file has no revisions: give --url")
 }

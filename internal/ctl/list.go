@@ -95,7 +95,7 @@ func listCommand(r *run) *cobra.Command {
 				return err
 			}
 			if len(rows) == 0 && f.OfPattern { // No route has this very text, so it is read as a pasted one.
-				if read, err := readPasted(f.Pattern, false); err != nil {
+				if read, err := admin.ReadPasted(f.Pattern, false); err != nil {
 					return usage("list: --pattern: %v", err)
 				} else if read != f.Pattern {
 					f.Pattern = read

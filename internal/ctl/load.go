@@ -26,6 +26,7 @@ func loadCommand(r *run) *cobra.Command {
 	}
 	c.Flags().BoolVar(&o.merge, "merge", false, "add to the existing routes instead of replacing them")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "show what would change, and change nothing")
+	c.Flags().BoolVar(&o.strict, "strict", false, "refuse the file if one of its expect tests fails")
 	addIfRevision(c)
 	return c
 }
@@ -96,7 +97,7 @@ func ofFile(verb string, err error, name string) error {
 	return err
 }
 
-var atLine = regexp.MustCompile(`^line \d+, column \d+: `)
+var atLine = regexp.MustCompile(`^line \d+, column \d+: |^the file is refused`)
 
 func inputName(arg string) string {
 	if arg == "-" {

@@ -120,6 +120,9 @@ func resultOf(ch routetable.Change) result {
 
 // save writes the table back in the form that the file has. Lines of rows that did not change stay as they are.
 func (t *local) save() error {
+	if t.read.InCSV() {
+		return no("%s: routectl does not write CSV, so nothing was changed: edit it in a spreadsheet, or convert it with routectl --file %[1]s store FILE", t.name)
+	}
 	defer limitGarbage(t.name)()
 	f := t.table.Snapshot().PackedFile(false)
 	f.Keep(t.file)
@@ -150,10 +153,15 @@ func (t *local) load(_ context.Context, f *routetable.File, o loadOptions) (resu
 	if o.merge {
 		cmd.Mode = routetable.LoadMerge
 	}
+	failures, err := admin.TestLoad(cmd, t.table.Snapshot(), o.strict)
+	if err != nil {
+		return result{}, no("%v", err)
+	}
 	if !o.dryRun && !o.merge {
 		t.file = t.loaded(f)
 	}
 	x, err := t.do(cmd, o.dryRun)
+	x.Warnings = append(failures, x.Warnings...)
 	said := map[string]bool{}
 	for _, text := range x.Warnings {
 		said[text] = true

@@ -2,20 +2,46 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
 
 // preview is what a router adds to the result of a dry run.
 type preview struct {
-	Diff          []differenceRow `json:"diff"`             // the first routes that would change
-	Match         []string        `json:"match,omitempty"`  // before and after, if the match mode would change
+	Diff          []differenceRow `json:"diff"`            // the first routes that would change
+	Match         []string        `json:"match,omitempty"` // before and after, if the match mode would change
+	Shares        []shareChange   `json:"shares,omitempty"`
 	SeenBy        string          `json:"seenBy,omitempty"` // in a cluster, the member whose addresses were examined
 	Seen          int             `json:"seen"`             // the recent addresses that were examined
 	Rerouted      []reroute       `json:"rerouted"`
 	ReroutedTotal int             `json:"reroutedTotal"`
 	MovingLinks   int             `json:"movingLinks,omitempty"` // the passed links that would move
+}
+
+// shareChange is the part of a weighted pattern's messages that a route gets, in percent.
+type shareChange struct {
+	Pattern string  `json:"pattern"`
+	Address string  `json:"address"`
+	Before  float64 `json:"before"`
+	After   float64 `json:"after"`
+}
+
+// needDryRuns refuses a router that would ignore dryRun in a rollback or a drain, and make the change.
+// Such dry runs came in the same release as SPLIT.
+func (t *remote) needDryRuns(ctx context.Context) error {
+	a, err := t.do(ctx, call{operation: "GET-OPERATIONS", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "table"}})
+	if err != nil {
+		return err
+	}
+	operations, _ := plain(a.body).(map[string]any)
+	if !slices.Contains(plainList(operations["table"]), any("SPLIT")) {
+		return no("--dry-run: the router is too old to rehearse this command, so nothing was sent: upgrade it to 0.2.0")
+	}
+	return nil
 }
 
 // reroute is a recently seen address that would go elsewhere.
@@ -46,6 +72,12 @@ func readPreview(answer map[string]any) (*preview, error) {
 		at, _ := m["lastSeen"].(time.Time)
 		x.Rerouted = append(x.Rerouted, reroute{stringOf(m, "address"), at.UTC().Format(time.RFC3339Nano), texts(m["before"]), texts(m["after"])})
 	}
+	for _, v := range plainList(answer["shares"]) {
+		m, _ := v.(map[string]any)
+		before, _ := m["before"].(float64)
+		after, _ := m["after"].(float64)
+		x.Shares = append(x.Shares, shareChange{stringOf(m, "pattern"), stringOf(m, "address"), before, after})
+	}
 	var err error
 	x.Diff, err = readDifferenceRows([]differenceRow{}, answer["diff"])
 	return x, err
@@ -58,6 +90,14 @@ func (x *preview) draw(p *printer, changed int) {
 	}
 	if more := changed - len(x.Diff); more > 0 {
 		p.line(fmt.Sprintf("and %d more", more))
+	}
+	if len(x.Shares) > 0 {
+		p.line("shares of the messages that would change:")
+		p.columns("PATTERN", "ADDRESS", "NOW", "AFTERWARDS")
+	}
+	percent := func(n float64) string { return strconv.FormatFloat(n, 'f', -1, 64) + "%" }
+	for _, s := range x.Shares {
+		p.columns(patternCell(s.Pattern), s.Address, percent(s.Before), percent(s.After))
 	}
 	if x.MovingLinks > 0 && x.SeenBy != "" {
 		p.line(plural(x.MovingLinks, "link") + " would move at the member " + cell(x.SeenBy))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"regexp"
@@ -19,6 +20,8 @@ import (
 // remote is the table of a running router, behind AMQP Management.
 type remote struct {
 	caller caller
+
+	testsExpect bool // the router runs the expect tests of a load; known once a load has begun
 }
 
 // pageRows is how many rows a query asks for at once.
@@ -118,6 +121,13 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 	if err != nil {
 		return result{}, err
 	}
+	var failures []string
+	if !t.testsExpect { // An older router: the file is tested here, against its own routes.
+		if failures, err = admin.TestLoad(admin.Load{File: f}, nil, o.strict); err != nil {
+			t.abort(ctx, session)
+			return result{}, no("%v", err)
+		}
+	}
 	o.tell("the router checks and loads %s", plural(f.Len(), "row"))
 	x, err := t.commit(ctx, session, o)
 	if err != nil {
@@ -126,6 +136,7 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 	for i, text := range x.Warnings {
 		x.Warnings[i] = lineOfFile(text, f)
 	}
+	x.Warnings = append(failures, x.Warnings...)
 	for _, w := range f.Notices() { // The router got the rows written anew, so it has seen none of this.
 		x.Warnings = append(x.Warnings, w.String())
 	}
@@ -142,7 +153,7 @@ func (t *remote) commit(ctx context.Context, session string, o loadOptions) (res
 			o.say("interrupted, but the router has the whole file and loads it or refuses it: waiting for which (a second interrupt does not wait)")
 		}
 	})
-	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{"session": session, "dryRun": o.dryRun})
+	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{"session": session, "dryRun": o.dryRun, "strict": o.strict})
 	if !unheard() {
 		<-told
 	}
@@ -171,6 +182,9 @@ var sentLine = regexp.MustCompile(`^line (\d+)(, column \d+)?: `)
 
 // lineOfFile puts the line of the file, which the user knows, for the line of the text that was sent of it.
 func lineOfFile(text string, f *routetable.File) string {
+	if sentExpect.MatchString(text) {
+		return sentExpect.ReplaceAllStringFunc(text, func(found string) string { return lineOfExpect(found, f) })
+	}
 	m := sentLine.FindStringSubmatch(text)
 	if m == nil {
 		return text
@@ -184,6 +198,23 @@ func lineOfFile(text string, f *routetable.File) string {
 		return fmt.Sprintf("line %d: %s", line, text[len(m[0]):])
 	}
 	return fmt.Sprintf("line %d, column %d: %s", line, column, text[len(m[0]):])
+}
+
+// sentExpect is how the router begins to say that an expect test has failed.
+var sentExpect = regexp.MustCompile(`line (\d+)(: expect test failed)`)
+
+// lineOfExpect is lineOfFile for a match of sentExpect. The tests were sent after the routes.
+func lineOfExpect(found string, f *routetable.File) string {
+	m := sentExpect.FindStringSubmatch(found)
+	sent, _ := strconv.Atoi(m[1])
+	i := sent - 1 - f.Len()
+	if f.HasMatch {
+		i--
+	}
+	if i < 0 || i >= len(f.Expect) {
+		return found
+	}
+	return fmt.Sprintf("line %d%s", f.Expect[i].Line, m[2])
 }
 
 func inFile(err error, f *routetable.File) error {
@@ -205,8 +236,14 @@ func (t *remote) upload(ctx context.Context, f *routetable.File, o loadOptions) 
 	if session, _, err = t.begin(ctx, o); err != nil {
 		return "", err
 	}
+	write := func(w io.Writer) error {
+		if err := f.WriteRows(w); err != nil || !t.testsExpect {
+			return err
+		}
+		return f.WriteExpect(w)
+	}
 	lines := 0
-	return session, t.send(ctx, session, f.WriteRows, func(chunk []byte) {
+	return session, t.send(ctx, session, write, func(chunk []byte) {
 		lines += bytes.Count(chunk, []byte{'\n'})
 		o.tell("sent %d%% of %s", min(100, int64(lines)*100/int64(max(1, f.Len()))), plural(f.Len(), "row"))
 	})

@@ -104,6 +104,7 @@ func isSameOrigin(r *http.Request) bool {
 const (
 	jsonType  = "application/json"
 	yamlType  = "application/yaml"
+	csvType   = "text/csv"
 	arrowType = "text/vnd.fingerpost.routes"
 )
 
@@ -120,8 +121,8 @@ func (c *call) checkContentType(e endpoint) error {
 		return nil
 	case e.method != http.MethodPut:
 		return admin.Refuse(http.StatusUnsupportedMediaType, "Content-Type is %.100q: send %s", header, jsonType)
-	case slices.Contains([]string{arrowType, yamlType, "application/x-yaml", "text/yaml", "text/x-yaml"}, kind):
+	case slices.Contains([]string{arrowType, yamlType, "application/x-yaml", "text/yaml", "text/x-yaml", csvType, "text/tab-separated-values"}, kind):
 		return nil
 	}
-	return admin.Refuse(http.StatusUnsupportedMediaType, "Content-Type is %.100q: send %s, %s or %s", header, arrowType, yamlType, jsonType)
+	return admin.Refuse(http.StatusUnsupportedMediaType, "Content-Type is %.100q: send %s, %s, %s or %s", header, arrowType, yamlType, csvType, jsonType)
 }

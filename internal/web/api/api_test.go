@@ -98,7 +98,7 @@ func TestBadRequestsSayWhatIsWrongAndChangeNothing(t *testing.T) {
 		{400, "PUT table", "", "empty"},
 		{400, "PUT table", "a --> null\nb -->\n", "line 2"},
 		{400, "PUT table?dryRun=perhaps", "a --> null", "true or false"},
-		{400, "POST hops/drain", `{"hop": "amqp://127.0.0.1:1", "dryRun": true}`, "no dry run"},
+		{400, "POST sources", `{"name": "s", "dryRun": true}`, "no dry run"},
 		{400, "GET routes?limit=0", "", "1 to 10000"},
 		{400, "GET routes?offset=-1", "", "whole number"},
 		{400, "GET explain", "", "address is missing"},

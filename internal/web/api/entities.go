@@ -53,8 +53,11 @@ func operate(kind, operation string) func(*call) error {
 		if err := c.readArguments(); err != nil {
 			return err
 		}
-		if c.arguments["dryRun"] != nil || c.arguments["ifRevision"] != nil || c.r.Header.Get("If-Match") != "" {
-			return admin.Refuse(http.StatusBadRequest, "this operation has no dry run, and takes no If-Match")
+		if c.arguments["dryRun"] != nil && kind != "drain" {
+			return admin.Refuse(http.StatusBadRequest, "this operation has no dry run")
+		}
+		if c.arguments["ifRevision"] != nil || c.r.Header.Get("If-Match") != "" {
+			return admin.Refuse(http.StatusBadRequest, "this operation takes no If-Match")
 		}
 		result, err := admin.Call(c.core, c.caller, admin.Request{Operation: operation, Type: kind, Arguments: c.arguments})
 		if err != nil {

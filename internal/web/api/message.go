@@ -79,6 +79,7 @@ func (c *call) sendMessage() error {
 	case <-c.r.Context().Done():
 		return nil
 	}
+	warnOfPasted(result, t.Address)
 	result["messageId"], result["ms"] = id, time.Since(c.began).Seconds()*1000
 	return c.reply(http.StatusOK, result)
 }

@@ -139,9 +139,10 @@ paths:
       parameters:
         - {name: mode, in: query, schema: {type: string, enum: [replace, merge], default: replace}}
         - {name: source, in: query, schema: *text, description: "The file's name, for the history."}
+        - {name: strict, in: query, schema: *flag, description: "Refuse the file if one of its expect tests fails. Otherwise each failure is a warning."}
         - *dryRun
         - *ifMatch
-      requestBody: {required: true, content: *table}
+      requestBody: {required: true, content: {<<: *table, text/csv: {schema: *text}}}
       responses: *changed
   /api/v1/history:
     get:
@@ -224,6 +225,7 @@ paths:
                   condition: *text
                   description: *text
                   messageId: *text
+                  warnings: *texts
                   ms: {type: number}
         default: *error
   /api/v1/trace:
@@ -256,6 +258,7 @@ paths:
       x-role: operator
       parameters:
         - {name: hop, in: query, schema: *text, description: Instead of the member of the body.}
+        - *dryRun
       requestBody: {content: {application/json: {schema: {type: object, properties: {hop: *text}}}}}
       responses: &operated
         "200": {description: The result of the operation., content: {application/json: {schema: {type: object}}}}
@@ -334,7 +337,7 @@ components:
         optional: *flag
         when: *text
         selector: *text
-        timeout: {type: string, description: A duration such as 5s.}
+        timeout: {type: string, description: "A duration such as 5s. A number is taken as milliseconds, with a warning."}
         retry: *count
         dead-letter: *text
         dynamic-host: *flag
@@ -357,10 +360,11 @@ components:
       required: [operation]
       additionalProperties: true
       properties:
-        operation: {type: string, enum: [add, insert, set, replace, replace-all, delete, delete-pattern, clear]}
+        operation: {type: string, enum: [add, insert, set, replace, replace-all, split, delete, delete-pattern, clear]}
         pattern: *text
         address: *text
         addresses: *texts
+        weights: {type: array, items: *count, description: "For split, the share of each of the addresses."}
         before: {type: string, description: "For insert, the pattern of the anchor."}
         after: {type: string, description: "For insert, the pattern of the anchor."}
         anchorAddress: *text
@@ -379,6 +383,10 @@ components:
         dryRun: {type: boolean, description: Only a dry run has this member and those that follow.}
         diff: *differences
         match: {type: array, items: *text, description: "The match mode before and after, if it would change."}
+        shares:
+          type: array
+          description: The routes of each weighted pattern whose shares would change. before and after are in percent.
+          items: {type: object, properties: {pattern: *text, address: *text, before: {type: number}, after: {type: number}}}
         seenBy: {type: string, description: "In a cluster, the member whose recently seen addresses were examined."}
         seen: {type: integer, description: The recently seen addresses that were examined.}
         reroutedTotal: {type: integer, description: Those that would go elsewhere.}
@@ -404,6 +412,7 @@ components:
         address: *text
         revision: *count
         hops: *texts
+        warnings: *texts
         matches:
           type: array
           items:

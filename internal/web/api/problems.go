@@ -119,6 +119,9 @@ func judgeFile(e admin.Entity) problem {
 	if reason := attribute(e, "error"); reason != "" {
 		return problem{Severity: severityError, State: "refused", Reason: reason}
 	}
+	if reason := attribute(e, "warning"); reason != "" {
+		return problem{Severity: severityWarning, State: "failing", Reason: reason}
+	}
 	return problem{}
 }
 

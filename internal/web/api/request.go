@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -31,7 +32,7 @@ func (c *call) readQuery(parameters string) error {
 			return admin.Refuse(http.StatusBadRequest, "there is no parameter %.100q: this endpoint takes %s", written, cmp.Or(strings.Join(known, ", "), "none"))
 		case len(values) > 1 || c.arguments[name] != nil:
 			return admin.Refuse(http.StatusBadRequest, "%s is given twice", name)
-		case values[0] == "" && (name == "dryRun" || name == "snapshot"):
+		case values[0] == "" && (name == "dryRun" || name == "strict" || name == "snapshot"):
 			c.arguments[name] = true
 		default:
 			c.arguments[name] = values[0]
@@ -89,10 +90,19 @@ func (c *call) Read(p []byte) (int, error) {
 
 // decode reads a JSON body of at most limit bytes into v. An empty body leaves v as it is.
 func (c *call) decode(v any, limit int64) error {
-	d := json.NewDecoder(http.MaxBytesReader(c.w, io.NopCloser(c), limit))
+	const bom = "\ufeff" // Windows programs begin a file with it.
+	body := bufio.NewReader(http.MaxBytesReader(c.w, io.NopCloser(c), limit))
+	head, err := body.Peek(len(bom))
+	if err != nil && err != io.EOF {
+		return admin.Refuse(http.StatusBadRequest, "read the body: %v", err)
+	}
+	if string(head) == bom {
+		body.Discard(len(bom))
+	}
+	d := json.NewDecoder(body)
 	d.UseNumber()
 	d.DisallowUnknownFields()
-	err := d.Decode(v)
+	err = d.Decode(v)
 	if err == nil {
 		if _, err = d.Token(); err == nil {
 			err = errors.New("text follows the first value")

@@ -53,7 +53,7 @@ func editRoutes(operation string) func(*call) error {
 		if err := c.decode(&body, maxJSONBytes); err != nil {
 			return err
 		}
-		if route, ok := body.(map[string]any); ok {
+		if route, ok := keepNumerals(body).(map[string]any); ok {
 			if err := c.addArguments(withoutCounters(route)); err != nil {
 				return err
 			}
@@ -85,7 +85,7 @@ func withoutCounters(route map[string]any) map[string]any {
 }
 
 func (c *call) deleteRoutes() error {
-	if err := c.readArguments(); err != nil {
+	if err := c.readEditArguments(); err != nil {
 		return err
 	}
 	withoutCounters(c.arguments)
@@ -101,7 +101,7 @@ func (c *call) deleteRoutes() error {
 // editTable returns the endpoint that runs an operation with the members of the body as its arguments.
 func editTable(operation string) func(*call) error {
 	return func(c *call) error {
-		if err := c.readArguments(); err != nil {
+		if err := c.readEditArguments(); err != nil {
 			return err
 		}
 		for name := range c.arguments {
@@ -118,7 +118,16 @@ func (c *call) change(operation string, arguments map[string]any) error {
 	if err := c.readIfMatch(); err != nil {
 		return err
 	}
-	return c.replyChange(c.manage(operation, arguments))
+	pasted, err := c.readPasted(operation, arguments)
+	if err != nil {
+		return err
+	}
+	result, err := c.manage(operation, arguments)
+	if err == nil {
+		warnings, _ := result["warnings"].([]any)
+		result["warnings"] = append(warnings, pasted...)
+	}
+	return c.replyChange(result, err)
 }
 
 // replyChange writes the result of a change or of its dry run.
@@ -160,5 +169,6 @@ func (c *call) explain() error {
 	if err != nil {
 		return err
 	}
+	warnOfPasted(explanation, c.text("address"))
 	return c.reply(http.StatusOK, explanation)
 }

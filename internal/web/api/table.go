@@ -103,6 +103,10 @@ func (c *call) loadTable() error {
 	if err != nil {
 		return err
 	}
+	strict, err := c.arguments.Flag("strict")
+	if err != nil {
+		return err
+	}
 	if err := c.readIfMatch(); err != nil {
 		return err
 	}
@@ -114,7 +118,7 @@ func (c *call) loadTable() error {
 		c.manage("LOAD-ABORT", map[string]any{"session": load["session"]})
 		return err
 	}
-	return c.replyChange(c.manage("LOAD-COMMIT", map[string]any{"session": load["session"], "dryRun": dryRun}))
+	return c.replyChange(c.manage("LOAD-COMMIT", map[string]any{"session": load["session"], "dryRun": dryRun, "strict": strict}))
 }
 
 func (c *call) upload(session any) error {

@@ -48,6 +48,19 @@ function fileWarnings({ diff }) {
 }
 
 /** @param {Change} change */
+function sharesView({ shares }) {
+  if (!shares) return null;
+  return html`
+    <p>These shares of the messages would change.</p>
+    <div class="framed">${table(shares, (x) => `${x.pattern} ${x.address}`, "", [
+      ["Pattern", (x) => code(x.pattern), "wide"],
+      ["Address", (x) => code(x.address), "wide"],
+      ["Now", (x) => `${x.before}%`, "number"],
+      ["Afterwards", (x) => `${x.after}%`, "number"],
+    ])}</div>`;
+}
+
+/** @param {Change} change */
 function reroutedView({ seen, rerouted, reroutedTotal }) {
   if (!reroutedTotal) {
     return html`<p class="soft">${seen ? "No recently seen address would go elsewhere." : "The router has seen no address recently."}</p>`;
@@ -103,6 +116,7 @@ export function Review({ proposal, onCancel, onDone }) {
             ${preview.note && html`<p class="soft">${preview.note}</p>`}
             <h3>Traffic</h3>
             ${preview.movingLinks && html`<p>${plural(preview.movingLinks, "link")} would move.</p>`}
+            ${sharesView(preview)}
             ${reroutedView(preview)}
             ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`
           : !error && html`<p class="soft">Working out what would change…</p>`

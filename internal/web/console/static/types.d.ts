@@ -31,6 +31,7 @@ interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: 
 interface Change {
   revision: number; added: number; removed: number; updated: number; note: string; warnings: string[]; objects?: ObjectChange[];
   diff: Difference[]; match?: string[]; seen: number; seenBy?: string; reroutedTotal: number; movingLinks?: number;
+  shares?: { pattern: string; address: string; before: number; after: number }[];
   rerouted: { address: string; lastSeen: string; before: string[]; after: string[] }[];
 }
 
@@ -56,7 +57,7 @@ interface LinkFate { claim: "none" | "messages" | "link" | "fallback"; hops?: st
 interface LinkExplanation { senders: LinkFate; receivers: LinkFate; homes?: { listener: string; name: string; hops: string[] }[] }
 interface Explanation {
   address: string; matches: Match[]; hops: string[]; near?: string[]; drained?: string[]; emptied?: { pattern: string; revision: number };
-  links?: LinkExplanation;
+  links?: LinkExplanation; warnings?: string[];
 }
 
 interface Outcome { outcome: string; condition?: string; description?: string; ms: number }

@@ -132,6 +132,7 @@ export function Explain({ can, samples, query }) {
           hint=${unread && `"${unread}" is ignored: write NAME=VALUE`} />
       </div>
       ${failure(error)}
+      ${explanation?.warnings?.map((warning) => html`<p class="notice warning">${warning}</p>`)}
       ${
         explanation &&
         html`<div class="padded path">

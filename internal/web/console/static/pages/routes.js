@@ -40,8 +40,10 @@ export function Routes({ can, query }) {
     review({ title: "Delete this route?", method: "DELETE", path: "routes", body: { pattern, address } });
   const load = (/** @type {{ currentTarget: HTMLInputElement }} */ { currentTarget }) => {
     const file = currentTarget.files?.[0];
-    if (file)
-      review({ title: `Replace the table with ${file.name}?`, method: "PUT", path: "table", query: { source: file.name }, body: file });
+    if (file) {
+      const query = { source: file.name, strict: "true" };
+      review({ title: `Replace the table with ${file.name}?`, method: "PUT", path: "table", query, body: file });
+    }
     currentTarget.value = "";
   };
   // In a cluster, commands edit the shared table, which does not have the routes of a member's files.

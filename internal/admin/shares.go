@@ -1,0 +1,149 @@
+package admin
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// DrainPreview returns a function that reports whether a table drains the hop with an address.
+type DrainPreview func(*routetable.Snapshot) func(address string) bool
+
+// SetDrainPreview tells dry runs how to ask about drains.
+func SetDrainPreview(c *Core, preview DrainPreview) { c.drains.Store(&preview) }
+
+// tableView is a table as a dry run looks at it.
+type tableView struct {
+	*routetable.Snapshot
+	isDrained func(address string) bool
+}
+
+func (c *Core) viewOf(s *routetable.Snapshot) tableView {
+	if preview := c.drains.Load(); preview != nil {
+		return tableView{s, (*preview)(s)}
+	}
+	return tableView{s, func(string) bool { return false }}
+}
+
+// member is a route of a group, and whether its hop is drained.
+type member struct {
+	route   *routetable.Route
+	drained bool
+}
+
+// isWeighted reports whether a group shares its messages by weight. Its first route decides.
+func isWeighted(group []member) bool {
+	return group[0].route.Pick == routetable.PickAny && group[0].route.Balance == routetable.Weighted
+}
+
+// sharesOf returns the part of a group's messages that each member gets while all hops are up, from 0
+// to 1. Members that are not weighted count as equals.
+func sharesOf(group []member) []float64 {
+	shares := make([]float64, len(group))
+	lead := slices.IndexFunc(group, func(m member) bool { return !m.drained })
+	total := 0.0
+	for i, m := range group {
+		switch {
+		case m.drained:
+		case m.route.Pick == routetable.PickAll:
+			shares[i], total = 1, 1
+		case i == lead || m.route.Pick == routetable.PickAny && m.route.Order == group[lead].route.Order:
+			if shares[i] = 1; isWeighted(group) {
+				shares[i] = float64(max(m.route.Weight, 1))
+			}
+			total += shares[i]
+		}
+	}
+	for i := range shares {
+		shares[i] /= max(total, 1)
+	}
+	return shares
+}
+
+// percent returns a share in percent, precise enough that only 0 and 1 become 0 and 100.
+func percent(share float64) float64 {
+	scale := 100.0
+	if min(share, 1-share) < 0.001 {
+		scale = 1e6
+	}
+	return math.Round(share*100*scale) / scale
+}
+
+func percentText(share float64) string { return strconv.FormatFloat(percent(share), 'f', -1, 64) + "%" }
+
+// routeShare is the part of a pattern's messages that goes to an address.
+type routeShare struct {
+	address string
+	share   float64
+}
+
+// patternShares returns the shares of the required routes of a pattern, and whether any is by weight.
+// The fallback routes count if there are no others.
+func (v tableView) patternShares(pattern string) (list []routeShare, weighted bool) {
+	routes, _ := v.RowsOf(pattern, maxRerouted)
+	hasRegular := slices.ContainsFunc(routes, isRequired)
+	for _, pick := range []routetable.Pick{routetable.PickAll, routetable.PickAny, routetable.PickFirst} {
+		var group []member
+		for _, r := range routes {
+			if r.Pick == pick && !r.Optional && r.Fallback != hasRegular {
+				group = append(group, member{r, v.isDrained(r.Address)})
+			}
+		}
+		for i, share := range sharesOf(group) {
+			list, weighted = append(list, routeShare{group[i].route.Address, share}), weighted || isWeighted(group)
+		}
+	}
+	return list, weighted
+}
+
+// changedShares lists pattern, address, before and after, in percent, for each weighted pattern whose
+// shares a change alters. It needs no recent message. Like the diff, it covers the first routes.
+func changedShares(before, after tableView, l routetable.ChangeLists) []any {
+	rows, seen := []any{}, map[string]bool{}
+	for _, routes := range []routetable.RouteList{l.Updated, l.Added, l.Removed} {
+		n := 0
+		for r := range routes.All() {
+			if n++; n > maxChangeRows || len(rows) >= maxChangeRows {
+				break
+			}
+			if !seen[r.Pattern] {
+				seen[r.Pattern] = true
+				rows = appendShares(rows, r.Pattern, before, after)
+			}
+		}
+	}
+	return rows[:min(len(rows), maxChangeRows)]
+}
+
+func appendShares(rows []any, pattern string, before, after tableView) []any {
+	was, wasWeighted := before.patternShares(pattern)
+	will, willBeWeighted := after.patternShares(pattern)
+	if !wasWeighted && !willBeWeighted || slices.Equal(was, will) {
+		return rows
+	}
+	byAddress := map[string]map[string]any{}
+	put := func(side string, list []routeShare) {
+		for _, x := range list {
+			row := byAddress[addressKey(x.address)]
+			if row == nil {
+				row = map[string]any{"pattern": clip(pattern), "address": clip(routetable.MaskUserinfo(x.address)), "before": 0.0, "after": 0.0}
+				byAddress[addressKey(x.address)], rows = row, append(rows, row)
+			}
+			row[side] = percent(x.share)
+		}
+	}
+	put("before", was)
+	put("after", will)
+	return rows
+}
+
+// clip bounds a text that only people read, so that a hundred of them fit an answer.
+func clip(text string) string {
+	const most = 500
+	if len(text) > most {
+		return validText(text[:most]) + "…"
+	}
+	return validText(text)
+}
