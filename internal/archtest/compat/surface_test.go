@@ -61,10 +61,13 @@ func TestReleasedCommandsAndFlagsAreStillThere(t *testing.T) {
 		for _, m := range helpFlag.FindAllStringSubmatch(help, -1) {
 			got = append(got, name+" "+m[2], strings.TrimSpace(name+" "+m[1]))
 		}
-		_, commands, _ := strings.Cut(help, "Available Commands:\n")
-		commands, _, _ = strings.Cut(commands, "\n\n")
+		// The commands, in one list or in groups, stand between the usage and the flags.
+		_, commands, _ := strings.Cut(help, " [command]\n")
+		commands, _, _ = strings.Cut(commands, "Flags:\n")
 		for _, m := range helpCommand.FindAllStringSubmatch(commands, -1) {
-			walk(slices.Concat(path, m[1:]))
+			if m[1] != "routectl" { // That is an example.
+				walk(slices.Concat(path, m[1:]))
+			}
 		}
 	}
 	walk(nil)
