@@ -78,6 +78,12 @@ func (n *Node) explainDrains(x *routetable.Explanation) {
 // take the arguments hop and dryRun.
 type drainEntity struct{ n *Node }
 
+// OnlyReads implements admin.Reader.
+func (drainEntity) OnlyReads(a admin.Arguments) bool {
+	dryRun, _ := a.Flag("dryRun")
+	return dryRun
+}
+
 func (drainEntity) Type() string         { return "drain" }
 func (drainEntity) Attributes() []string { return []string{"state", "inFlight", "held", "waitingFor"} }
 func (drainEntity) Operations() []string { return []string{"DRAIN", "UNDRAIN"} }

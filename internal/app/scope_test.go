@@ -88,6 +88,20 @@ func TestScopedOperatorAtTheAPI(t *testing.T) {
 	}
 }
 
+func TestASplitAndADryRunOfADrainKeepToTheScope(t *testing.T) {
+	s := newSite(t, withUsers)
+	s.scopeNora("a/*")
+	split := func(pattern, address string) string {
+		return fmt.Sprintf(`{"ops": [{"operation": "split", "pattern": %q, "addresses": ["null", %q], "weights": [9, 1]}]}`, pattern, address)
+	}
+	s.edit("nora", 200, "POST apply", split("a/1", "route:a/2"), `what="split a/1 null=9 route:a/2=1" revision=1 added=2`)
+	s.edit("nora", 403, "POST apply", split("a/1", "amqp://h"), "edit refused")
+	s.edit("nora", 403, "POST apply", split("b", "route:a/2"), "edit refused")
+	s.edit("nora", 403, "POST apply?dryRun", split("b", "route:a/2"))
+	s.edit("nora", 403, "POST hops/drain?dryRun&hop=amqp://h", "")
+	s.edit("alice", 200, "POST hops/drain?dryRun&hop=amqp://h", "")
+}
+
 func TestScopedOperatorTapsWithinItsList(t *testing.T) {
 	s := newSite(t, withUsers)
 	s.scopeNora("a/*")
