@@ -258,7 +258,7 @@ func (f *File) csvCell(r *fileRoute, key, cell string, at place) (err error) {
 }
 
 // formattedNumber matches a number with a fraction or an exponent, as a cell's format writes it.
-var formattedNumber = regexp.MustCompile(`^(-?\d+)[.,](\d+)(?:[eE]\+?(\d\d?))?$`)
+var formattedNumber = regexp.MustCompile(`^(-?\d+)(?:[.,](\d+))?(?:[eE]\+?(\d\d?))?$`)
 
 // wholeNumber undoes a cell's number format, as in 95.00 and 9.5E+01. It leaves what may have been
 // rounded, and three zeros, which may be thousands.

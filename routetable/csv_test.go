@@ -30,7 +30,7 @@ func TestASpreadsheetIsATable(t *testing.T) {
 		{"numbers in a pattern stay text", "pattern,address\n1.10,NULL\n", "1.10 --> null"},
 		{"columns in any spelling", "pattern,address,Dead Letter,hash_key,dynamicHost\na,h,dlq,k,TRUE\n", "a --> h ; hash-key=k ; dead-letter=dlq ; dynamic-host"},
 		{"an empty flag is false", "pattern,address,optional,fallback,retry\na,h,,yes\n", "a --> h ; fallback"},
-		{"formatted numbers", "pattern;address;weight;order;retry\na;h;95,00;1.20E+02;3.0\n", "a --> h ; weight=95 ; order=120 ; retry=3"},
+		{"formatted numbers", "pattern;address;weight;order;retry\na;h;95,00;1.20E+02;3E+00\n", "a --> h ; weight=95 ; order=120 ; retry=3"},
 		{"a wrapped cell", "pattern,address,selector\na,h,\"n > 1\nAND m IN (1, 2)\"\n", `a --> h ; selector="n > 1\nAND m IN (1, 2)"`},
 		{"an arrow file with such a comment", "# id,pattern,address\na --> h\n", plain},
 		{"an arrow file with such a title", "pattern, address\n----------------\na --> h\n", plain},
