@@ -23,7 +23,7 @@ const (
 
 // tableVerbs are the commands whose work grows with the table.
 var tableVerbs = []string{
-	"add", "insert", "set", "replace", "replace-all", "delete", "delete-pattern", "clear",
+	"add", "insert", "set", "replace", "replace-all", "split", "delete", "delete-pattern", "clear",
 	"apply", "load", "store", "diff", "rollback", "list", "explain", "lint", "test", "backup", "restore",
 }
 

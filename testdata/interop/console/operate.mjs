@@ -83,6 +83,11 @@ await withConsole(process.argv[2], async (page) => {
     .setInputFiles({ name: "bad.routes", mimeType: "text/plain", buffer: Buffer.from("a --> null\nb -->\n") });
   await dialog.getByText("line 2").waitFor();
   await button("Back").click();
+  await page
+    .locator("input[type=file]")
+    .setInputFiles({ name: "failing.routes", mimeType: "text/plain", buffer: Buffer.from("a --> null\nexpect: a --> amqp://b\n") });
+  await dialog.getByText(/refused.*expect test failed/).waitFor();
+  await button("Back").click();
   await page.getByRole("searchbox").fill("ONERROR");
   await page.getByText("1–1 of 1").waitFor();
 
