@@ -23,6 +23,7 @@ var guides = []struct {
 		1: "routectl --url amqp://127.0.0.1:5672 recv orders --count 0 &\nsleep 1\n" +
 			"routectl --url amqp://127.0.0.1:5682 send orders 'through the home'\n",
 	}},
+	{page: "canary.md", want: "hello"},
 	{page: "failover.md", want: "to the standby"},
 	{page: "mirroring.md"},
 	{page: "dead-letters.md", want: "saved"},
