@@ -77,7 +77,7 @@ func (w *world) checkGivenBack(messages []*message) {
 func (g *generator) renewals(nodes ...string) {
 	for _, node := range nodes {
 		for _, broker := range g.brokers {
-			if g.IntN(3) > 0 {
+			if g.has("renewal") && g.IntN(3) > 0 {
 				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s")
 			}
 		}
