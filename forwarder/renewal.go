@@ -20,6 +20,7 @@ import (
 //  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
 //
 // A pause that does not reach step 3 ends before copies can time out, and the renewal is tried again later.
+// A source has no copies that wait, so its pause goes on for as long as its receivers settle messages.
 
 // renewalPoll is how often a renewal looks whether it can take its next step.
 const renewalPoll = 10 * time.Millisecond
@@ -96,16 +97,23 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error
 	}
 	var sessions []*engine.Session
 	var replies *inboundLink
-	isChanged := awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
-		p.isRenewing = true
-		if !owner.prepareRenewal(time.Since(began), limit) {
-			return false
-		}
-		sessions, replies = owner.detachForRenewal(), p.handOverReplies()
-		p.forgetConnection()
-		p.opened(next.Owner().(*conn))
-		return true
-	})
+	isChanged, isDraining, unsettled := false, true, 0
+	for !isChanged && isDraining {
+		isDraining = false
+		isChanged = awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
+			p.isRenewing = true
+			if s, isSource := owner.(*source); isSource && s.link != nil {
+				isDraining, unsettled = isDraining || s.link.credit.inFlight < unsettled, s.link.credit.inFlight
+			}
+			if !owner.prepareRenewal(time.Since(began), limit) {
+				return false
+			}
+			sessions, replies = owner.detachForRenewal(), p.handOverReplies()
+			p.forgetConnection()
+			p.opened(next.Owner().(*conn))
+			return true
+		})
+	}
 	if !isChanged {
 		p.endPause(owner)
 		err := errUnsettled

@@ -59,6 +59,30 @@ func TestRabbitMQOAuth(t *testing.T) {
 		second.wantHeld(t, "b")
 	})
 
+	backlog := b.queue(t, "classic")
+	t.Run("a source waits for a slow receiver", func(t *testing.T) {
+		backlog.fill(t, 1000)
+		t.Parallel()
+		tokens.SetClient("patient", issuer.Client{Secret: rabbitPassword, Audience: "rabbitmq", Lifetime: 5 * tokenLife})
+		r := startBrokerRouter(t, rows(), hop("broker.invalid", strings.Replace(oauth, "clientID: router", "clientID: patient", 1)))
+		r.ctl(t, "source", "add", "in", backlog.via("broker.invalid"), "--to", "OUT", "--prefetch", "100")
+		receiver := receiverWithCredit(t, r, "OUT", 100)
+		work := time.NewTicker(100 * time.Millisecond) // Its messages take longer than half of deliveryTimeout.
+		defer work.Stop()
+		for n := range 1000 {
+			if !strings.Contains(r.log.String(), "connection renewed") {
+				<-work.C
+			}
+			if got := gotOf(acceptNext(t, receiver)).id; got != fmt.Sprint(n) {
+				t.Fatalf("got message %s, want %d", got, n)
+			}
+		}
+		if log := r.log.String(); strings.Contains(log, "not renewed") {
+			t.Errorf("the first renewal has failed:\n%s", log)
+		}
+		r.finishSource(t, 1000, backlog, 0)
+	})
+
 	for _, kind := range []string{"classic", "quorum"} {
 		routed, passed := b.queue(t, kind), b.queue(t, kind)
 		t.Run("renewal of a message route and a source/"+kind, func(t *testing.T) {
