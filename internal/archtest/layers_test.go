@@ -67,7 +67,7 @@ var dependencies = map[string][]string{
 	"github.com/xdg-go/scram":               {"internal/amqp"},
 	"github.com/xdg-go/stringprep":          {"internal/amqp"},
 	"github.com/gobwas/ws":                  {"internal/net/websocket"},
-	"github.com/go-jose/go-jose/v4":         {"internal/adapter/components/auth", "internal/net/oauthclient", "internal/testutil/issuer"},
+	"github.com/go-jose/go-jose/v4":         {"internal/jwks", "internal/adapter/components/auth", "internal/net/oauthclient", "internal/testutil/issuer"},
 	"golang.org/x/oauth2":                   {"internal/net/oauthclient"},
 	"github.com/pires/go-proxyproto":        {"internal/net/balancer"},
 	"github.com/nats-io":                    {"internal/nats"},

@@ -23,6 +23,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/fingerpost/fingerpost/internal/jwks"
 )
 
 // secretClaims are the claims of the token in a Kubernetes Secret.
@@ -172,7 +174,7 @@ func (s *signer) compact(head, body string) string {
 	return signed + "." + b64.EncodeToString(s.sign([]byte(signed)))
 }
 
-func jwks(t *testing.T, list []signer) *KeySet {
+func keySetText(t *testing.T, list []signer) *KeySet {
 	t.Helper()
 	var file struct {
 		Keys []map[string]string `json:"keys"`
@@ -194,7 +196,7 @@ func jwks(t *testing.T, list []signer) *KeySet {
 
 func TestKeySet(t *testing.T) {
 	list := signers(t)
-	set := jwks(t, list)
+	set := keySetText(t, list)
 	later, earlier := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
 	for i, s := range list {
 		good := s.token("hello-frontend-aaaaaaa", later, s.alg)
@@ -215,7 +217,7 @@ func TestKeySet(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range []string{"", "x", "a.b.c", "frontend-token", "a.b.c.d", strings.Repeat("a", maxToken) + ".b.c"} {
+	for _, text := range []string{"", "x", "a.b.c", "frontend-token", "a.b.c.d", strings.Repeat("a", jwks.MaxToken) + ".b.c"} {
 		if _, err := set.Verify(t.Context(), text); !errors.Is(err, ErrPass) {
 			t.Errorf("%.20q: got %v", text, err)
 		}
@@ -236,6 +238,6 @@ func FuzzToken(f *testing.F) {
 				t.Errorf("%q was taken", text)
 			}
 		}
-		parseToken(text)
+		jwks.CheckHeader(text)
 	})
 }

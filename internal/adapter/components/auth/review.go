@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/jwks"
 	"github.com/fingerpost/fingerpost/internal/smallfile"
 )
 
@@ -91,10 +92,10 @@ type tokenReview struct {
 // Verify asks the API server, and returns the service account that its answer names. A text that
 // does not have the form of a JWT may be the secret of an identity, and is not sent.
 func (r *TokenReview) Verify(ctx context.Context, text string) (account string, err error) {
-	if len(text) > maxToken || strings.Count(text, ".") != 2 || !strings.HasPrefix(text, jwtPrefix) {
+	if len(text) > jwks.MaxToken || strings.Count(text, ".") != 2 || !strings.HasPrefix(text, jwtPrefix) {
 		return "", ErrPass
 	}
-	if _, err := parseToken(text); errors.Is(err, errCritical) {
+	if err := jwks.CheckHeader(text); errors.Is(err, jwks.ErrCritical) {
 		return "", err
 	}
 	answer, err := r.ask(ctx, text)
@@ -136,7 +137,7 @@ func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error
 	if r.token != "" {
 		request.Header.Set("Authorization", "Bearer "+r.token)
 	} else if r.tokenFile != "" {
-		own, err := smallfile.Read(r.tokenFile, maxToken)
+		own, err := smallfile.Read(r.tokenFile, jwks.MaxToken)
 		if err != nil {
 			return nil, err
 		}
