@@ -14,6 +14,12 @@ deadLetter: ""                    # the name that failed messages are sent to, s
 shutdownGrace: 10s                # time for messages in flight to settle after SIGTERM
 log: {level: info, format: text}  # debug, info, warn or error; text or json
 
+# Logins with a JWT, whose scopes give the rights.
+oauth:
+  issuer: ""                      # the iss of the tokens, such as https://login.example/realms/main
+  audience: ""                    # their aud, such as fingerpost
+  jwks: ""                        # a file or URL; default: from the issuer's discovery document
+
 # Whether the receivers of an address compete or each get a copy. The first match decides.
 addresses:
   - pattern: "anycast/*"

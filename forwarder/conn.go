@@ -3,6 +3,7 @@ package forwarder
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -36,6 +37,8 @@ type conn struct {
 	since     int64 // when the connection opened
 	links     int   // how many links the other end has attached
 
+	expiry *time.Timer // closes the connection when its token expires; nil without one
+
 	passed    *linkroute.Client // nil without a home, until a link is passed
 	hasPassed atomic.Bool       // passed is not nil, for the reader when it has no lock
 
@@ -68,6 +71,8 @@ type clientOrigin struct {
 
 	isDelegated bool       // the home's broker has judged its login, so it is no user of the router
 	front       *frontConn // nil unless the connection is one of conn.DialSelf
+
+	token *tokenLogin // nil unless it has logged in with one; it is set before the connection opens
 
 	members *membership // that a member's login is checked against; nil outside a cluster
 }
@@ -178,6 +183,9 @@ func (c *conn) Closed(err error) {
 	c.flushCounters()
 	if c.passed != nil {
 		c.passed.Closed()
+	}
+	if c.expiry != nil {
+		c.expiry.Stop()
 	}
 	c.n.leave(c)
 	c.n.core.Disconnected(c.caller)

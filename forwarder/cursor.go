@@ -49,7 +49,7 @@ func (r *receiver) startCursor(scheme Replayer, l *engine.Link) {
 	if r.pick != routetable.PickAll || len(container)+len(l.Name())+len(r.address) > maxCursorKey {
 		return
 	}
-	f.key = c.caller.User + "\x00" + container + "\x00" + l.Name() + "\x00" + r.address
+	f.key = c.caller.Identity() + "\x00" + container + "\x00" + l.Name() + "\x00" + r.address
 	c.n.mu.Lock()
 	f.previous = c.n.cursors[f.key]
 	c.n.cursors[f.key] = f

@@ -34,8 +34,8 @@ type ListenOptions struct {
 	ProxyFrom []netip.Prefix
 
 	// SASL names the mechanisms to offer. Empty offers ANONYMOUS, plus SCRAM and PLAIN if there are
-	// users, plus EXTERNAL if the client has shown a certificate. Without ANONYMOUS every client has
-	// to log in.
+	// users, plus PLAIN if there are tokens, plus EXTERNAL if the client has shown a certificate. Without
+	// ANONYMOUS every client has to log in.
 	SASL []string
 
 	AllowInsecurePlain bool // allows PLAIN without TLS for clients that are not local
@@ -107,6 +107,7 @@ func refusalSlots(limit int) int { return min(100, max(8, limit/4)) }
 // Access says who may connect and what they may do. SetAccess changes it while the node runs.
 type Access struct {
 	Users         Users      // if nil, only a certificate gives a client a name
+	Tokens        Tokens     // if nil, no client logs in with a token
 	AnonymousRole admin.Role // for ANONYMOUS clients that are not local
 	Limits        Limits
 
@@ -145,7 +146,7 @@ func (p *peer) grants() *admin.Account {
 		return p.account
 	case p.named.Load() || p.n.hops.Load().By[HopKey(&p.endpoint)] != nil:
 		return &admin.Account{Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()}
-	case p.n.access.Load().Users == nil:
+	case !p.n.access.Load().hasLogins():
 		return &admin.Account{}
 	}
 	return &admin.Account{Send: nobody(), Receive: nobody()}
@@ -184,6 +185,9 @@ func (a *access) account(user string, from trust.Peer, listener *ListenOptions) 
 func (a *access) accountOf(user string, client *clientOrigin) (*admin.Account, error) {
 	if client.isDelegated {
 		return client.listener.delegated, nil
+	}
+	if client.token != nil {
+		return client.token.accountUnder(a)
 	}
 	return a.account(user, client.from, client.listener)
 }
@@ -385,7 +389,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly,
 	}}
 	cfg := n.engineConfig()
-	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(nc, o)
+	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(owner, nc, o)
 	if cfg.Claimer = owner; o.Home != "" {
 		owner.setHome(&cfg, a, nc)
 	}
@@ -416,7 +420,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 }
 
 // mechanisms returns the mechanisms that a client is offered, and whether it has to use one.
-func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
+func (a *access) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
 	names := o.mechanisms()
 	for _, name := range names {
 		switch name {
@@ -427,8 +431,8 @@ func (a *access) mechanisms(nc net.Conn, o *ListenOptions) (list []engine.Mechan
 				list = append(list, amqp.External(user, func() bool { return a.user(user) != nil }))
 			}
 		case "PLAIN":
-			if a.Users != nil && a.allowsPlain(nc, o) {
-				list = append(list, a.Users.Logins().Plain())
+			if a.hasLogins() && a.allowsPlain(nc, o) {
+				list = append(list, c.plain(a))
 			}
 		default:
 			if a.Users == nil {
@@ -483,6 +487,8 @@ func (n *Node) admit(c *conn) {
 		c.admitMember()
 		return
 	}
+	c.caller.HasToken = c.client.token != nil
+	c.closeAtExpiry()
 	c.updateAccount(n.access.Load()) // A concurrent SetAccess either finds c listed or has already stored.
 }
 
@@ -491,15 +497,20 @@ func (n *Node) admit(c *conn) {
 func (c *conn) updateAccount(a *access) {
 	account, err := a.accountOf(c.caller.User, &c.client)
 	if err != nil {
-		c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
-		c.caller.Role = admin.RoleNone
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: err.Error()})
+		c.revoke(err)
 		return
 	}
 	c.account, c.caller.Role = account, account.Role
 	if c.checkWatchRole(); c.passed != nil {
 		c.passed.CheckRights()
 	}
+}
+
+// revoke takes all rights from the client, and closes its connection. The caller holds the lock.
+func (c *conn) revoke(reason error) {
+	c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
+	c.caller.Role = admin.RoleNone
+	c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: reason.Error()})
 }
 
 // arrival describes the other end of a connection, whichever side dialled.

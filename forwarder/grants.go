@@ -22,7 +22,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 			return false
 		}
 	}
-	if p.allowed.Load() == c.account {
+	if sendAlike(p.allowed.Load(), c.account) {
 		return true
 	}
 	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayUseOnward(p, p.nameOf(&d.Message)) {

@@ -1,11 +1,13 @@
 package forwarder
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -39,12 +41,13 @@ func (n *Node) Anonymous(r *http.Request) *admin.Account {
 
 var (
 	errNoCredentials = errors.New("a login is required: send the name and password of a user (HTTP Basic)")
+	errNoToken       = errors.New("a login is required: send a token (Authorization: Bearer TOKEN)")
 	errNoCertificate = errors.New("a login is required: show the client certificate of a user")
 	errWrongPassword = errors.New("wrong user name or password")
 )
 
-// Authenticate returns the account that an HTTP request proves, by Basic authentication or by its
-// client certificate. The error is fit to be shown to the client.
+// Authenticate returns the account that an HTTP request proves, by Basic authentication, a Bearer
+// token or its client certificate. A token may also stand for the password. The error is fit to be shown to the client.
 //
 // Failures count together with those of AMQP logins from the same address, so the call may wait
 // for some seconds or return amqp.ErrTooManyLogins. A correct password is hashed only once for
@@ -53,28 +56,58 @@ func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
 	a := n.access.Load()
 	offered := a.http.mechanisms()
 	takesPasswords := a.takesPasswords()
+	if token, ok := a.tokenOf(r); ok {
+		return n.checkLogin(r, "", func() (*admin.Account, error) { return a.Tokens.Verify(r.Context(), token) })
+	}
 	if user, password, ok := r.BasicAuth(); ok && takesPasswords {
-		return n.checkPassword(r, a.Users, user, password)
+		return n.checkLogin(r, user, func() (*admin.Account, error) { return a.checkPassword(user, password) })
 	}
 	if user := amqp.VerifiedUser(r.TLS); user != "" && slices.Contains(offered, "EXTERNAL") {
 		if account := a.user(user); account != nil {
 			return account, nil
 		}
 	}
-	if takesPasswords {
-		return nil, errNoCredentials
+	switch {
+	case !takesPasswords:
+		return nil, errNoCertificate
+	case a.Users == nil:
+		return nil, errNoToken
 	}
-	return nil, errNoCertificate
+	return nil, errNoCredentials
 }
 
-// TakesPasswords reports whether an HTTP request can log in with a name and a password.
+// tokenOf returns the token that a request logs in with, if tokens are taken.
+func (a *access) tokenOf(r *http.Request) (token string, ok bool) {
+	if !a.takesTokens() {
+		return "", false
+	}
+	if _, password, ok := r.BasicAuth(); ok {
+		return password, amqp.IsJWT(password)
+	}
+	return BearerToken(r)
+}
+
+// BearerToken returns the token in a request's Authorization header (RFC 6750, 2.1).
+func BearerToken(r *http.Request) (token string, ok bool) {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
+}
+
+// TakesTokens reports whether an HTTP request can log in with a token.
+func (n *Node) TakesTokens() bool { return n.access.Load().takesTokens() }
+
+func (a *access) takesTokens() bool { return a.Tokens != nil && a.takesPasswords() }
+
+// TakesPasswords reports whether an HTTP request can log in with a password or a token.
 func (n *Node) TakesPasswords() bool { return n.access.Load().takesPasswords() }
 
 func (a *access) takesPasswords() bool {
-	return a.Users != nil && slices.ContainsFunc(a.http.mechanisms(), func(m string) bool { return m != "ANONYMOUS" && m != "EXTERNAL" })
+	return a.hasLogins() && slices.ContainsFunc(a.http.mechanisms(), func(m string) bool { return m != "ANONYMOUS" && m != "EXTERNAL" })
 }
 
-func (n *Node) checkPassword(r *http.Request, users Users, user, password string) (*admin.Account, error) {
+// checkLogin runs the check of a password or a token, and slows down whoever guesses. user is the name that the
+// client gave.
+func (n *Node) checkLogin(r *http.Request, user string, check func() (*admin.Account, error)) (*admin.Account, error) {
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
 	from := net.TCPAddrFromAddrPort(remote)
 
@@ -85,26 +118,36 @@ func (n *Node) checkPassword(r *http.Request, users Users, user, password string
 		}
 		return nil, err
 	}
-	if account := accountOf(users, user, password); account != nil {
+	account, err := check()
+	if err == nil {
 		return account, nil
 	}
 	n.guard.Failed(from, time.Now())
-	n.reportFailedLogin(from, amqp.LoginFailure(user, "HTTP Basic: wrong user name or password"))
+	n.reportFailedLogin(from, amqp.LoginFailure(user, "HTTP: "+err.Error()))
+	return nil, err
+}
+
+// Reauthenticate returns the account of a user whose password or token Authenticate has accepted before, or
+// nil if it would not now. It neither waits nor counts a failure, so it must never be given a guess.
+func (n *Node) Reauthenticate(user, password string) (account *admin.Account) {
+	switch a := n.access.Load(); {
+	case a.takesTokens() && amqp.IsJWT(password):
+		noWait, cancel := context.WithCancel(n.ctx)
+		cancel()
+		if verified, err := a.Tokens.Verify(noWait, password); err == nil {
+			account = verified
+		}
+	case a.takesPasswords():
+		account, _ = a.checkPassword(user, password)
+	}
+	return account
+}
+
+func (a *access) checkPassword(user, password string) (*admin.Account, error) {
+	if a.Users != nil && a.Users.Logins().Check(user, password) {
+		if account := a.Users.Account(a.Users.Logins().Name(user)); account != nil {
+			return account, nil
+		}
+	}
 	return nil, errWrongPassword
-}
-
-// Reauthenticate returns the account of a user whose password Authenticate has accepted before, or nil
-// if it would not now. It neither waits nor counts a failure, so it must never be given a guess.
-func (n *Node) Reauthenticate(user, password string) *admin.Account {
-	if a := n.access.Load(); a.takesPasswords() {
-		return accountOf(a.Users, user, password)
-	}
-	return nil
-}
-
-func accountOf(users Users, user, password string) *admin.Account {
-	if logins := users.Logins(); logins.Check(user, password) {
-		return users.Account(logins.Name(user))
-	}
-	return nil
 }

@@ -389,7 +389,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 // it has to be one of them, a neighbour, or local.
 func (c *conn) isRouter() bool {
 	a := c.n.access.Load()
-	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || a.Users == nil || a.trust.Local(c.arrival()))
+	return c.peerID != "" && c.peerID != c.n.id && (c.dialled != nil && c.dialled.neighbour != nil || c.caller.User != "" || !a.hasLogins() || a.trust.Local(c.arrival()))
 }
 
 // claim routes a node's replies to its own link, along with the paths over its older links.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -15,9 +16,15 @@ type Account struct {
 	Send    *Grants // what it may send to
 	Receive *Grants // what it may receive from
 
+	// Expires is when the token that proved the account expires. It is zero for every other login.
+	Expires time.Time
+
 	// Edits limits an operator to some routes; nil is no limit. It is a pointer so that Account stays comparable.
 	Edits *EditLists
 }
+
+// HasToken reports whether a token proved the account. Its Name is then not that of a user of the router.
+func (a *Account) HasToken() bool { return !a.Expires.IsZero() }
 
 // EditLists are the lists of a scoped operator. They are immutable.
 type EditLists struct {
@@ -34,7 +41,7 @@ func CheckEditTo(entry string) error { return routetable.CheckScopeAddress(entry
 // Caller returns the caller who has the account's name and rights, at a remote address. Every
 // Caller of a client must come from here, so that none lacks the account's scope.
 func (a *Account) Caller(remote string) Caller {
-	return Caller{User: a.Name, Remote: remote, Role: a.Role, Scope: a.Scope()}
+	return Caller{User: a.Name, HasToken: a.HasToken(), Remote: remote, Role: a.Role, Scope: a.Scope()}
 }
 
 // IsScoped reports whether the account has an edit or an edit-to list.

@@ -151,7 +151,7 @@ func (c *Core) handleDiff(caller Caller, a args) (answer, error) {
 }
 
 func (c *Core) makeDiff(caller Caller, a args) (*heldDiff, error) {
-	h := &heldDiff{user: caller.User}
+	h := &heldDiff{user: caller.Identity()}
 	session, err := a.text("session")
 	if err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (c *Core) makeDiff(caller Caller, a args) (*heldDiff, error) {
 // diffFile compares the table with what a load has collected. The load is over.
 func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	c.mu.Lock()
-	x, err := c.loads.take(c.o.Now(), caller.User, session)
+	x, err := c.loads.take(c.o.Now(), caller.Identity(), session)
 	c.mu.Unlock()
 	if err != nil {
 		return err
@@ -267,7 +267,7 @@ func (c *Core) findDiff(caller Caller, token string) (*heldDiff, error) {
 	defer c.mu.Unlock()
 	c.expireHeld(now)
 	for _, h := range c.diffs {
-		if h.token == token && h.user == caller.User {
+		if h.token == token && h.user == caller.Identity() {
 			h.touched = now
 			return h, nil
 		}

@@ -23,7 +23,7 @@ const (
 
 // load is a table on its way in: its text is only collected. Nothing changes before the commit.
 type load struct {
-	user    string      // who began it; nobody else may touch it
+	user    string      // the Identity that began it; nobody else may touch it
 	mode    string      // replace, merge or diff
 	source  string      // the name of the file, where it was told
 	text    net.Buffers // in blocks, so that growing copies nothing
@@ -150,7 +150,7 @@ func (l *loads) begin(now time.Time, caller Caller, mode, source string, ifRev *
 	if l.m == nil {
 		l.m = map[string]*load{}
 	}
-	l.m[id] = &load{user: caller.User, remote: caller.Remote, mode: mode, source: source, ifRev: ifRev, touched: now}
+	l.m[id] = &load{user: caller.Identity(), remote: caller.Remote, mode: mode, source: source, ifRev: ifRev, touched: now}
 	return id, nil
 }
 
@@ -164,7 +164,7 @@ func (l *loads) find(now time.Time, user, id string) (*load, error) {
 }
 
 func (l *loads) chunk(now time.Time, caller Caller, id string, text []byte) (total int, err error) {
-	x, err := l.find(now, caller.User, id)
+	x, err := l.find(now, caller.Identity(), id)
 	if err != nil {
 		return 0, err
 	}

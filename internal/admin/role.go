@@ -50,13 +50,23 @@ func ParseRole(name string) (Role, error) {
 
 // Caller is who asks, and from where. In-process adapters fill Via only. The history keeps User, and Remote or else Via.
 type Caller struct {
-	User   string // the authenticated name; empty for ANONYMOUS
-	Remote string // host:port of the connection, for logs, errors and the history
-	Via    string // the inlet: "link:7", "mesh", "relay", "file:default.yaml", "signal"
-	Role   Role
-	Scope  *routetable.Scope // the routes that it may edit; nil is all, and whatever else its role allows
+	User     string // the authenticated name; empty for ANONYMOUS
+	HasToken bool   // a token gave the name
+	Remote   string // host:port of the connection, for logs, errors and the history
+	Via      string // the inlet: "link:7", "mesh", "relay", "file:default.yaml", "signal"
+	Role     Role
+	Scope    *routetable.Scope // the routes that it may edit; nil is all, and whatever else its role allows
 
 	audited *bool // of its request: whether that has its line in the audit log; see Attempt
+}
+
+// Identity returns what must be compared in place of User, because a token may have the name of another user. It is
+// not for display.
+func (c Caller) Identity() string {
+	if c.HasToken {
+		return "\x01" + c.User // No name has a control character.
+	}
+	return c.User
 }
 
 // May answers nil, or the refusal of what needs the role.

@@ -26,7 +26,9 @@ func (c Caller) mayAffectAll(what string) error {
 
 // WithoutRights returns the caller for what the router does on a client's behalf, such as the route of
 // a receiver. That needs no role, lies outside any scope, and is not an edit for the audit log.
-func (c Caller) WithoutRights() Caller { return Caller{User: c.User, Remote: c.Remote, Via: c.Via} }
+func (c Caller) WithoutRights() Caller {
+	return Caller{User: c.User, HasToken: c.HasToken, Remote: c.Remote, Via: c.Via}
+}
 
 // narrowDiff removes from the difference to a file what a load within a scope leaves alone.
 func narrowDiff(d *routetable.Diff, scope *routetable.Scope) {

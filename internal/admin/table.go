@@ -221,7 +221,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	c.mu.Lock()
-	x, err := c.loads.take(c.o.Now(), caller.User, id)
+	x, err := c.loads.take(c.o.Now(), caller.Identity(), id)
 	c.mu.Unlock()
 	if err != nil {
 		return answer{}, err
@@ -258,7 +258,7 @@ func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	c.mu.Lock()
-	_, err = c.loads.take(c.o.Now(), caller.User, id)
+	_, err = c.loads.take(c.o.Now(), caller.Identity(), id)
 	c.mu.Unlock()
 	return answer{status: StatusOK}, err
 }

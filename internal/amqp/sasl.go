@@ -185,6 +185,9 @@ func (s *clientSASL) order() (fit []wire.Symbol) {
 		for _, h := range scramHashes() {
 			fit = append(fit, h.mechanism)
 		}
+		if IsJWT(s.password) { // A server must see a token to verify it.
+			return slices.Insert(fit, 0, mechPlain)
+		}
 		return append(fit, mechPlain)
 	}
 	if s.external {

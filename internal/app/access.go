@@ -21,9 +21,9 @@ func (c *Config) hasAnonymousListener() bool {
 }
 
 // httpSASL returns the mechanisms of the HTTP listener. By default it requires a login if there
-// are users and every AMQP listener requires one.
+// are users or tokens, and every AMQP listener requires one.
 func (c *Config) httpSASL() []string {
-	if len(c.HTTP.SASL) > 0 || c.Users == "" || c.hasAnonymousListener() {
+	if len(c.HTTP.SASL) > 0 || !c.hasLogins() || c.hasAnonymousListener() {
 		return c.HTTP.SASL
 	}
 	return slices.DeleteFunc(forwarder.Mechanisms(), func(m string) bool { return m == "ANONYMOUS" })
@@ -47,8 +47,8 @@ func (c *Config) checkHTTPAccess() (key string, err error) {
 	switch {
 	case h.Metrics != "" && h.Metrics != "open" && h.Metrics != "login":
 		return ".metrics", fmt.Errorf("%q: write open or login", h.Metrics)
-	case h.Metrics == "login" && c.Users == "":
-		return ".metrics", errors.New("login needs users: FILE")
+	case h.Metrics == "login" && !c.hasLogins():
+		return ".metrics", errors.New("login needs users: FILE, or oauth")
 	case h.Metrics == "login" && slices.Equal(h.SASL, []string{"ANONYMOUS"}):
 		return ".metrics", errors.New("nobody could log in: add a mechanism to http.sasl, such as SCRAM-SHA-256")
 	}
@@ -68,7 +68,9 @@ func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key
 			return at, fmt.Errorf("%s is there twice", m)
 		case m == "EXTERNAL" && t.ClientCA == "":
 			return at, errors.New("EXTERNAL needs tls: {clientCA: FILE}, the CAs that sign client certificates")
-		case m != "EXTERNAL" && m != "ANONYMOUS" && !(m == "PLAIN" && hasHome) && c.Users == "":
+		case m == "PLAIN" && !hasHome && !c.hasLogins():
+			return at, errors.New("PLAIN needs users: FILE, or oauth")
+		case strings.HasPrefix(m, "SCRAM") && c.Users == "":
 			return at, fmt.Errorf("%s needs users: FILE", m)
 		case m == "PLAIN" && t == TLS{} && !plainIsSafe:
 			return at, errors.New("PLAIN would show passwords on the network: use TLS, or set allowInsecurePlain: true")

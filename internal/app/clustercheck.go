@@ -44,9 +44,9 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 			"advertise a listener without proxyProtocol, or list only the load balancers",
 		})
 	}
-	if c.Users != "" && slices.ContainsFunc(serving, func(l Listener) bool { return allowsAnonymous(l.SASL) }) {
+	if c.hasLogins() && slices.ContainsFunc(serving, func(l Listener) bool { return allowsAnonymous(l.SASL) }) {
 		all = append(all, mistake{
-			"users is set, but the advertised address " + advertised + " takes anonymous clients: they can send to and receive from the whole cluster",
+			c.loginKey() + " is set, but the advertised address " + advertised + " takes anonymous clients: they can send to and receive from the whole cluster",
 			"list it under listeners with a sasl list without ANONYMOUS; members need no user",
 		})
 	}

@@ -50,6 +50,13 @@ type Config struct {
 	ShutdownGrace Duration `yaml:"shutdownGrace"`
 	// Users is the users file, as `routectl user add` writes it. It is read again when it changes.
 	Users string `yaml:"users"`
+	// OAuth lets clients log in with a JWT of up to 16 KiB: as the `PLAIN` password with any user name, or
+	// over HTTP as a Bearer token. The user is its `sub`. Its `scope` gives the rights: `fingerpost.role:ROLE`,
+	// and `fingerpost.send:`, `fingerpost.receive:`, `fingerpost.edit:` or `fingerpost.edit-to:` with one entry
+	// of that list. The highest role counts, and is at most `operator` beside `edit` or `edit-to`. A token is
+	// refused if it has none of these scopes, another one that begins with `fingerpost.`, or no `exp`. A
+	// reload that changes `oauth` closes the connections that logged in with a token.
+	OAuth OAuth `yaml:"oauth"`
 	// Relay configures the Thuum relay: requests and responses on topics, over WebSockets at
 	// `/api/{domain}/relay/connect` of the HTTP listener.
 	Relay Relay `yaml:"relay"`
@@ -96,7 +103,7 @@ type Listener struct {
 	ProxyProtocol ProxyProtocol `yaml:"proxyProtocol"`
 	// SASL lists the login mechanisms to offer (AMQP only). Without `ANONYMOUS` every client must
 	// log in. Default: `ANONYMOUS`; with `users` also `SCRAM-SHA-256`, `SCRAM-SHA-512`,
-	// `SCRAM-SHA-1` and `PLAIN`; with `tls.clientCA` also `EXTERNAL`.
+	// `SCRAM-SHA-1` and `PLAIN`; with `oauth` also `PLAIN`; with `tls.clientCA` also `EXTERNAL`.
 	SASL []string `yaml:"sasl"`
 	// AllowInsecurePlain offers `PLAIN` without TLS to clients that are not local (AMQP only).
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
@@ -141,7 +148,7 @@ type HTTP struct {
 	// addresses and `localhost` are always accepted.
 	Hosts []string `yaml:"hosts"`
 	// SASL lists the login mechanisms of `/amqp`. Without `ANONYMOUS` the console needs a login
-	// too. Default: as for a listener, but without `ANONYMOUS` if `users` is set and no AMQP
+	// too. Default: as for a listener, but without `ANONYMOUS` if `users` or `oauth` is set and no AMQP
 	// listener allows it.
 	SASL []string `yaml:"sasl"`
 	// AllowInsecurePlain offers `PLAIN` at `/amqp` without TLS to clients that are not local.

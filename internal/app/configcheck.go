@@ -61,6 +61,9 @@ func (c *Config) validate() (admin.Role, error) {
 	if key, err := c.checkHTTPAccess(); err != nil {
 		all.add(c.at("http"+key, err))
 	}
+	if key, err := c.OAuth.check(); err != nil {
+		all.add(c.at("oauth"+key, err))
+	}
 	if key, err := c.Relay.check(); err != nil {
 		all.add(c.at("relay"+key, err))
 	}

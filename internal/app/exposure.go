@@ -20,7 +20,7 @@ func (a *App) warnOfExposures() {
 	requiresLogins := c.requiresLogins()
 	for _, e := range c.exposures() {
 		switch {
-		case c.Users == "" && e.public:
+		case !c.hasLogins() && e.public:
 			a.log.Warn("there is no users file: anybody who reaches "+e.listener+" can "+e.allows, "do", e.remedy)
 		case requiresLogins && !e.chosen:
 			a.log.Warn("logins are required elsewhere, but "+e.listener+" is open: anybody who reaches it can "+e.allows, "do", e.remedy)

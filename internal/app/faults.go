@@ -53,8 +53,19 @@ func (c *Config) unused() (all []string) {
 	if n := &c.NATS; !c.usesNATS() && (n.Listen != "" || strings.Contains(n.URL, "://")) {
 		all = append(all, "nats has no effect without components: give components.file, or cluster.name for a cluster")
 	}
-	if c.Users != "" && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return len(l.SASL) == 0 && !strings.HasPrefix(l.URL, "rembus") }) {
-		all = append(all, "users is set, but a listener without sasl also lets clients in as ANONYMOUS: set sasl on each listener, and list ANONYMOUS only where you want that")
+	if c.hasLogins() && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return len(l.SASL) == 0 && !strings.HasPrefix(l.URL, "rembus") }) {
+		all = append(all, c.loginKey()+" is set, but a listener without sasl also lets clients in as ANONYMOUS: set sasl on each listener, and list ANONYMOUS only where you want that")
+	}
+	for _, l := range c.Listeners {
+		if l.ProxyProtocol.From != nil && slices.Contains(l.SASL, "PLAIN") && l.TLS == (TLS{}) && !l.AllowInsecurePlain {
+			all = append(all, l.URL+" offers no PLAIN to the clients of its load balancer, which are never local: use TLS, or set allowInsecurePlain: true")
+		}
+	}
+	offersPlain := func(l Listener) bool {
+		return !isRembus(l.URL) && (len(l.SASL) == 0 || slices.Contains(l.SASL, "PLAIN"))
+	}
+	if c.OAuth.on() && !slices.ContainsFunc(c.Listeners, offersPlain) {
+		all = append(all, "oauth is set, but no AMQP listener offers PLAIN, by which clients present a token: add it to sasl")
 	}
 	return all
 }

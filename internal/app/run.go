@@ -189,6 +189,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	if e := logEntityOf(log); e != nil {
 		core.Register(e)
 	}
+	secured.access.Tokens = a.secret.useOAuth(c.OAuth)
 	a.node = forwarder.New(core, forwarder.Options{
 		Name: name, ID: id, LinkCredit: c.Limits.LinkCredit, Memory: int64(c.Limits.Memory),
 		SoftQueue: c.Limits.SoftQueue, SoftQueueBytes: int(c.Limits.SoftQueueBytes),
@@ -391,6 +392,7 @@ func (a *App) Reload() error {
 		a.log.Warn("what changed here needs a restart", "keys", strings.Join(keys, " "))
 	}
 	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits, c.Listeners)
+	secured.access.Tokens = a.secret.useOAuth(c.OAuth)
 	a.secret.use(c, secured)
 	a.events.CloseUntrusted()
 	_ = a.node.SetDeadLetter(c.DeadLetter) // The configuration was validated.
@@ -436,6 +438,7 @@ func (a *App) Stop() {
 	}
 	// All at once: one that needs the whole grace leaves it to the others, too, and nobody new comes in meanwhile.
 	a.node.StopListening()
+	a.secret.useOAuth(OAuth{})
 	var protocols sync.WaitGroup
 	protocols.Go(func() { a.stopComponents(ctx) })
 	protocols.Go(func() { a.relay.Stop(ctx) })

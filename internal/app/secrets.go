@@ -15,6 +15,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
+	"github.com/fingerpost/fingerpost/internal/tokenlogin"
 )
 
 // secrets are the users, the certificates and the passwords that the router uses, which are files. They are looked at now and then; what
@@ -36,6 +37,7 @@ type secrets struct {
 	tls    map[string]*atomic.Pointer[tls.Config] // what is in force, by where the configuration has it
 	access forwarder.Access
 	hops   forwarder.Hops
+	tokens *tokenlogin.Verifier // nil without oauth
 	groups []*secretGroup
 }
 

@@ -57,6 +57,7 @@ func (c *Config) resolve(dir string) error {
 	}
 	in(c.Components.files()...)
 	in(c.NATS.files()...)
+	in(c.OAuth.files()...)
 	in(c.Mesh.files()...)
 	for i := range c.Tables {
 		in(&c.Tables[i])

@@ -36,6 +36,9 @@ const (
 // (a page of the table is held below 4 MiB by the router).
 const maxReplyBytes = 16 << 20
 
+// maxToken bounds the password of a login, which may be a token.
+const maxToken = 16 << 10
+
 // endpoint is a parsed --url: where to dial and as whom.
 type endpoint struct {
 	addr     string // scheme://host:port, without userinfo: safe to print
@@ -105,9 +108,6 @@ func (r *run) credentials(e *endpoint) error {
 		e.hasUser, e.user = true, r.user
 	}
 	if r.secret != "" {
-		if !e.hasUser {
-			return usage("--password-file: whose password: give --user, or a URL with a user")
-		}
 		in := r.env.Stdin
 		if r.secret != "-" {
 			f, err := os.Open(r.secret)
@@ -118,8 +118,14 @@ func (r *run) credentials(e *endpoint) error {
 			in = f
 		}
 		var err error
-		e.password, err = readPassword(in)
-		return err
+		if e.password, err = readLine(in, maxToken); err != nil || e.hasUser {
+			return err
+		}
+		if !transport.IsJWT(e.password) {
+			return usage("--password-file: whose password: give --user, or a URL with a user")
+		}
+		e.hasUser, e.user = true, "token" // The router takes the name from the token.
+		return nil
 	}
 	if e.hasUser && e.password == "" && (e.tls == nil || len(e.tls.Certificates) == 0) {
 		return usage("no password for %s: give --password-file FILE", e.user)
@@ -259,6 +265,9 @@ func (e endpoint) portHint() string {
 }
 
 func (e endpoint) credentialHint() string {
+	if transport.IsJWT(e.password) {
+		return "check that the token is current, and that the listener offers PLAIN, which needs TLS from another host; the router's log has the reason"
+	}
 	if e.hasUser {
 		return "check the user and the password (--url, --user, --password-file)"
 	}

@@ -263,11 +263,14 @@ func (r *run) password(ctx context.Context, what string, twice bool) (string, er
 	return password, err
 }
 
-// readPassword reads one line.
-func readPassword(from io.Reader) (string, error) {
+// readPassword reads the password of a user.
+func readPassword(from io.Reader) (string, error) { return readLine(from, maxPassword) }
+
+// readLine reads a secret of at most limit bytes.
+func readLine(from io.Reader, limit int) (string, error) {
 	in, ok := from.(*bufio.Reader)
 	if !ok {
-		in = bufio.NewReader(io.LimitReader(from, maxPassword+2))
+		in = bufio.NewReader(io.LimitReader(from, int64(limit)+2))
 	}
 	line, err := in.ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -277,8 +280,8 @@ func readPassword(from io.Reader) (string, error) {
 	switch {
 	case line == "":
 		return "", usage("no password: give it on standard input")
-	case len(line) > maxPassword:
-		return "", usage("the password is longer than %d bytes", maxPassword)
+	case len(line) > limit:
+		return "", usage("the password is longer than %d bytes", limit)
 	}
 	return line, nil
 }

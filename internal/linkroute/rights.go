@@ -81,7 +81,11 @@ func (c *Client) containerAt(b *Broker) string {
 	if b.Key == "" || b.ClientLogin || isLocal || account.Name == "" && !strings.Contains(id, "/") {
 		return id
 	}
-	return strings.NewReplacer("%", "%25", "/", "%2F").Replace(account.Name) + "/" + id
+	user := strings.NewReplacer("%", "%25", "/", "%2F").Replace(account.Name)
+	if account.HasToken() {
+		user = "%token:" + user // No escaped name begins like this.
+	}
+	return user + "/" + id
 }
 
 // pathProperty is the property of an open frame that lists the routers which have passed its links.

@@ -146,7 +146,7 @@ func (c *Conn) Need(p []byte) int {
 	if len(p) < wire.FrameHeaderSize || c.phase == phaseHeader || c.phase == phaseHeader2 {
 		return wire.FrameHeaderSize
 	}
-	return int(min(uint32(p[0])<<24|uint32(p[1])<<16|uint32(p[2])<<8|uint32(p[3]), c.cfg.MaxFrameSize))
+	return int(min(uint32(p[0])<<24|uint32(p[1])<<16|uint32(p[2])<<8|uint32(p[3]), c.frameLimit()))
 }
 
 // step handles one header or frame; 0 says that more bytes are needed.
@@ -164,8 +164,8 @@ func (c *Conn) step(p []byte) (int, error) {
 	if err != nil {
 		return 0, connErr(wire.CondFramingError, "%v", err)
 	}
-	if fh.Size > c.cfg.MaxFrameSize {
-		return 0, connErr(wire.CondFramingError, "frame of %d bytes is larger than max-frame-size %d", fh.Size, c.cfg.MaxFrameSize)
+	if fh.Size > c.frameLimit() {
+		return 0, connErr(wire.CondFramingError, "frame of %d bytes is larger than max-frame-size %d", fh.Size, c.frameLimit())
 	}
 	if uint32(len(p)) < fh.Size {
 		return 0, nil

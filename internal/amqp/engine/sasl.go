@@ -17,6 +17,18 @@ const (
 // maxSASLSteps bounds an exchange: no mechanism in use needs more.
 const maxSASLSteps = 8
 
+// saslFrameSize has room for a token of 16 KiB.
+const saslFrameSize = 20 << 10
+
+// frameLimit returns the size of the largest frame that is taken now. During SASL the peer does not know the
+// max-frame-size yet, and cannot split a token to fit it.
+func (c *Conn) frameLimit() uint32 {
+	if c.phase == phaseHeader || c.phase == phaseSASL {
+		return max(c.cfg.MaxFrameSize, saslFrameSize)
+	}
+	return c.cfg.MaxFrameSize
+}
+
 // Guesses tells whether p, which is the peer's and was not given to Input yet, begins with a step of a login by password: with what can
 // be guessed. A frame that is not whole yet is none.
 func (c *Conn) Guesses(p []byte) bool {
@@ -33,7 +45,7 @@ func (c *Conn) Guesses(p []byte) bool {
 		return false
 	}
 	fh, err := wire.ParseFrameHeader(p)
-	if err != nil || fh.Size > c.cfg.MaxFrameSize || uint32(len(p)) < fh.Size {
+	if err != nil || fh.Size > c.frameLimit() || uint32(len(p)) < fh.Size {
 		return false
 	}
 	body := p[int(fh.DataOffset)*4 : fh.Size]

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 )
@@ -54,6 +55,9 @@ func (c *call) identify(e endpoint) error {
 		if account.Role == admin.RoleNone && e.role > admin.RoleNone {
 			return loginError(err)
 		}
+	}
+	if !c.expires.IsZero() && !account.HasToken() { // A stream does not go on as ANONYMOUS.
+		return admin.Refuse(http.StatusUnauthorized, "the token is no longer valid")
 	}
 	c.account = account
 	c.caller = account.Caller(c.r.RemoteAddr)
@@ -109,10 +113,11 @@ const (
 )
 
 // checkContentType refuses a write with a type that a form could send. A browser sends the other types,
-// and any DELETE, across origins only after a preflight, which the API never grants.
+// any DELETE, and a Bearer token across origins only after a preflight, which the API never grants.
 func (c *call) checkContentType(e endpoint) error {
 	header := c.r.Header.Get("Content-Type")
-	if e.method == http.MethodGet || e.method == http.MethodDelete && header == "" && c.r.ContentLength == 0 {
+	_, hasBearer := forwarder.BearerToken(c.r)
+	if e.method == http.MethodGet || (e.method == http.MethodDelete || hasBearer && e.role == admin.RoleNone) && header == "" && c.r.ContentLength == 0 {
 		return nil
 	}
 	kind, _, _ := mime.ParseMediaType(header)

@@ -104,9 +104,10 @@ func (x resource) find(c *call) (endpoint, error) {
 // call is one request, while it is being served.
 type call struct {
 	*API
-	w     http.ResponseWriter
-	r     *http.Request
-	began time.Time
+	w       http.ResponseWriter
+	r       *http.Request
+	began   time.Time
+	expires time.Time // of the caller's token; zero without one
 
 	account   *admin.Account // without a role if the client has to log in
 	caller    admin.Caller
@@ -144,6 +145,7 @@ func (c *call) serve(e endpoint) error {
 
 // run runs the endpoint for a caller who is identified.
 func (c *call) run(e endpoint) error {
+	defer c.endAtExpiry()()
 	if err := c.checkPage(e); err != nil {
 		return err
 	}
@@ -200,7 +202,7 @@ const transferTimeout = 30 * time.Second
 // write sends a part of the response, and reports whether the client took it.
 func (c *call) write(part []byte) bool {
 	control := http.NewResponseController(c.w)
-	control.SetWriteDeadline(time.Now().Add(transferTimeout))
+	control.SetWriteDeadline(c.transferDeadline(answerGrace))
 	defer control.SetWriteDeadline(time.Time{})
 	_, err := c.w.Write(part)
 	return err == nil
@@ -211,6 +213,9 @@ func (c *call) fail(err error) {
 	refusal := admin.AsError(err)
 	if refusal.Status == http.StatusUnauthorized {
 		c.w.Header().Set("WWW-Authenticate", Challenge(c.r.Header.Get("X-Requested-With") != ""))
+		if c.API != nil && c.node.TakesTokens() {
+			c.w.Header().Add("WWW-Authenticate", `Bearer realm="Fingerpost"`)
+		}
 	}
 	if refusal.Status == http.StatusTooManyRequests {
 		c.w.Header().Set("Retry-After", "5")

@@ -6,7 +6,7 @@ info:
   description: >-
     The management operations of a Fingerpost router. The table's revision is the ETag, and If-Match makes a change
     conditional on it. A write needs a JSON or table content type. x-role is the role that an operation needs.
-security: [{}, {basic: []}]
+security: [{}, {basic: []}, {bearer: []}]
 paths:
   /api/v1/openapi.json:
     get:
@@ -22,12 +22,12 @@ paths:
         default: &error {$ref: "#/components/responses/Error"}
     post:
       summary: Log in, and get a session cookie
+      description: A token is sent as the password, or as a Bearer token without a body. Its session ends when it expires.
       x-role: none
       requestBody:
-        required: true
         content:
           application/json:
-            schema: {type: object, required: [user, password], properties: {user: &text {type: string}, password: *text}}
+            schema: {type: object, required: [password], properties: {user: &text {type: string}, password: *text}}
       responses: *session
     delete:
       summary: Log out
@@ -312,6 +312,7 @@ paths:
 components:
   securitySchemes:
     basic: {type: http, scheme: basic}
+    bearer: {type: http, scheme: bearer, bearerFormat: JWT}
   responses:
     Error:
       description: The request was refused.
@@ -456,5 +457,5 @@ components:
       properties: {name: *text, identity: *text, type: *text}
     Session:
       type: object
-      required: [user, role, canLogIn, canLogOut]
-      properties: {user: *text, role: {type: string, enum: [none, viewer, operator, admin]}, canLogIn: *flag, canLogOut: *flag}
+      required: [user, role, canLogIn, canLogOut, takesTokens]
+      properties: {user: *text, role: {type: string, enum: [none, viewer, operator, admin]}, canLogIn: *flag, canLogOut: *flag, takesTokens: *flag}

@@ -80,7 +80,7 @@ const maxJSONBytes = 16 << 20
 // Read reads the request's body, and gives up on a client that stops sending it.
 func (c *call) Read(p []byte) (int, error) {
 	control := http.NewResponseController(c.w)
-	control.SetReadDeadline(time.Now().Add(transferTimeout))
+	control.SetReadDeadline(c.transferDeadline(0))
 	n, err := c.r.Body.Read(p)
 	if err == nil || err == io.EOF {
 		control.SetReadDeadline(time.Time{})

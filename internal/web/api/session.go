@@ -12,7 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 )
 
 const (
@@ -20,8 +22,8 @@ const (
 	maxUserSessions = 32 // a further login ends the user's oldest session
 )
 
-// sessions holds the logins of browsers. A session stands for a name and a password, which are checked
-// again at each request, so a changed users file applies at once.
+// sessions holds the logins of browsers. A session stands for a name and a password or a token, which are
+// checked again at each request, so a changed users file and an expiry apply at once.
 //
 // The password is sealed with a key that only the browser's cookie holds.
 type sessions struct {
@@ -30,7 +32,7 @@ type sessions struct {
 }
 
 type session struct {
-	user    string
+	user    string // an admin.Caller.Identity
 	sealed  []byte // the password
 	expires time.Time
 }
@@ -120,6 +122,7 @@ func (c *call) showSession() error {
 func (c *call) replySession(account *admin.Account, hasSession bool) error {
 	return c.reply(http.StatusOK, map[string]any{
 		"user": account.Name, "role": account.Role.String(), "canLogIn": c.node.TakesPasswords(), "canLogOut": hasSession,
+		"takesTokens": c.node.TakesTokens(),
 	})
 }
 
@@ -129,7 +132,13 @@ func (c *call) logIn() error {
 		return err
 	}
 	if !c.node.TakesPasswords() {
-		return admin.Refuse(http.StatusUnauthorized, "this listener takes no passwords: see the keys users and http.sasl")
+		return admin.Refuse(http.StatusUnauthorized, "this listener takes no passwords: see the keys users, oauth and http.sasl")
+	}
+	if token, ok := forwarder.BearerToken(c.r); ok && login.Password == "" {
+		login.Password = token
+	}
+	if c.node.TakesTokens() && amqp.IsJWT(login.Password) {
+		login.User = ""
 	}
 	if strings.Contains(login.User, ":") { // HTTP Basic would take the rest for a part of the password.
 		return admin.Refuse(http.StatusUnauthorized, "a user name with a colon cannot log in over HTTP")
@@ -141,12 +150,12 @@ func (c *call) logIn() error {
 		return loginError(err)
 	}
 	c.sessions.end(c.r)
-	http.SetCookie(c.w, newCookie(c.r, c.sessions.begin(account.Name, login.Password)))
+	http.SetCookie(c.w, newCookie(c.r, c.sessions.begin(account.Caller("").Identity(), login.Password)))
 	return c.replySession(account, true)
 }
 
-// maxLoginBytes bounds the only body that is read before a login.
-const maxLoginBytes = 8 << 10
+// maxLoginBytes bounds the only body that is read before a login. It has room for a token.
+const maxLoginBytes = 24 << 10
 
 func (c *call) logOut() error {
 	c.sessions.end(c.r)

@@ -49,7 +49,7 @@ func (c *call) mayTrace() bool {
 // flush sends what has been written, and reports whether the client took it.
 func (c *call) flush() bool {
 	control := http.NewResponseController(c.w)
-	control.SetWriteDeadline(time.Now().Add(transferTimeout))
+	control.SetWriteDeadline(c.transferDeadline(answerGrace))
 	defer control.SetWriteDeadline(time.Time{})
 	return control.Flush() == nil
 }

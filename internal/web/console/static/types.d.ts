@@ -5,7 +5,7 @@ type Tone = "ok" | "warning" | "error" | "neutral";
 type Markup = import("preact").ComponentChildren;
 type Scalar = string | number | boolean;
 
-interface Session { user: string; role: Role; canLogIn: boolean; canLogOut: boolean }
+interface Session { user: string; role: Role; canLogIn: boolean; canLogOut: boolean; takesTokens: boolean }
 
 interface Status {
   name: string; version: string; uptime: number; started: string; revision: number; rows: number; connections: number;

@@ -14,8 +14,9 @@ export function Login({ session, role, onDone }) {
           session.canLogIn
             ? html`
               <form class="padded" onSubmit=${submitted(logIn)}>
-                <${Field} label="User" name="user" autocomplete="username" required />
-                <${Field} label="Password" name="password" type="password" autocomplete="current-password" required />
+                <${Field} label="User" name="user" autocomplete="username" required=${!session.takesTokens} />
+                <${Field} label="Password" name="password" type="password" autocomplete="current-password" required
+                  hint=${session.takesTokens ? "Or paste an access token, which needs no user." : undefined} />
                 ${failure(error)}
                 <button type="submit" class="primary" aria-disabled=${busy}>Log in</button>
               </form>`

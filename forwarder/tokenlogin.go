@@ -1,0 +1,86 @@
+package forwarder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// Tokens verifies the JWTs that clients log in with. Its values must be comparable: when SetAccess is given another
+// one, the connections that logged in with a token are closed.
+type Tokens interface {
+	// Verify returns the account that a token proves, which has a Name and an Expires. It may wait until ctx ends.
+	// The error is logged and shown to the client, so it must not hold the token.
+	Verify(ctx context.Context, token string) (*admin.Account, error)
+}
+
+// tokenLogin is what a client has proved by a token. Its account comes from the token alone, and is never looked
+// up by name. The token itself is not stored, so it cannot reach a broker.
+type tokenLogin struct {
+	account  *admin.Account
+	verifier Tokens
+}
+
+var (
+	errTokenExpired  = errors.New("the token has expired: connect again with a new one")
+	errIssuerChanged = errors.New("the router's settings for tokens have changed: connect again")
+)
+
+// accountUnder returns the account, or why the login no longer holds.
+func (t *tokenLogin) accountUnder(a *access) (*admin.Account, error) {
+	switch {
+	case a.Tokens != t.verifier:
+		return nil, errIssuerChanged
+	case !time.Now().Before(t.account.Expires):
+		return nil, errTokenExpired
+	}
+	return t.account, nil
+}
+
+// hasLogins reports whether a client could log in with a password or a token.
+func (a *access) hasLogins() bool { return a.Users != nil || a.Tokens != nil }
+
+// plain returns the mechanism PLAIN for a client. The access must have logins.
+func (c *conn) plain(a *access) engine.Mechanism {
+	var logins *amqp.Logins
+	if a.Users != nil {
+		logins = a.Users.Logins()
+	}
+	if a.Tokens == nil {
+		return logins.Plain()
+	}
+	return amqp.PlainWithTokens(logins, func(token string) (user string, err error) {
+		c.c.Pause() // The issuer may have to be asked.
+		account, err := a.Tokens.Verify(c.n.ctx, token)
+		c.c.Lock()
+		if err != nil {
+			return "", fmt.Errorf("%w: %w", engine.ErrAuthentication, err)
+		}
+		c.client.token = &tokenLogin{account, a.Tokens}
+		return account.Name, nil
+	})
+}
+
+// closeAtExpiry has the connection closed when its token expires. The caller holds the lock.
+func (c *conn) closeAtExpiry() {
+	if t := c.client.token; t != nil {
+		c.expiry = time.AfterFunc(time.Until(t.account.Expires), func() {
+			c.c.Do(func() {
+				if c.c.Engine.IsOpen() {
+					c.revoke(errTokenExpired)
+				}
+			})
+		})
+	}
+}
+
+// sendAlike reports whether two accounts may send to the same addresses. Each token has an account of its own, but
+// those with the same list share its grants. a may be nil.
+func sendAlike(a, b *admin.Account) bool {
+	return a == b || a != nil && a.Send == b.Send && a.Role == b.Role && a.HasToken() && b.HasToken()
+}

@@ -1,0 +1,111 @@
+package tokenlogin
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// scopePrefix begins the scopes that concern the router.
+const scopePrefix = "fingerpost."
+
+// rights are what the scopes of a token give.
+type rights struct {
+	role                        admin.Role
+	send, receive, edit, editTo []string
+}
+
+func (r *rights) isScoped() bool { return r.edit != nil || r.editTo != nil }
+
+// parseScopes reads the claim scope. A scope of the router's that it cannot read refuses the token: if a misspelt
+// edit scope were ignored, its operator could edit everything.
+func parseScopes(claim any) (r rights, err error) {
+	found := false
+	for _, scope := range scopeList(claim) {
+		if rest, isOurs := strings.CutPrefix(scope, scopePrefix); isOurs {
+			kind, value, _ := strings.Cut(rest, ":")
+			if err := r.add(kind, value); err != nil {
+				return r, fmt.Errorf("the token's scope %.200q: %w", scope, err)
+			}
+			found = true
+		}
+	}
+	if !found {
+		return r, errors.New("the token has no scope for the router, such as fingerpost.send:PATTERN or fingerpost.role:viewer")
+	}
+	if r.isScoped() { // An admin could lift the limit.
+		r.role = min(r.role, admin.RoleOperator)
+	}
+	return r, nil
+}
+
+func scopeList(claim any) (scopes []string) {
+	if words, ok := claim.(string); ok {
+		return strings.Fields(words)
+	}
+	list, _ := claim.([]any)
+	for _, entry := range list {
+		if words, ok := entry.(string); ok {
+			scopes = append(scopes, strings.Fields(words)...)
+		}
+	}
+	return scopes
+}
+
+func (r *rights) add(kind, value string) error {
+	if value == "" {
+		return errors.New("a colon and a value must follow")
+	}
+	switch kind {
+	case "role":
+		role, err := admin.ParseRole(value)
+		r.role = max(r.role, role)
+		return err
+	case "send":
+		r.send = append(r.send, value)
+		return routetable.ValidatePattern(value)
+	case "receive":
+		r.receive = append(r.receive, value)
+		return routetable.ValidatePattern(value)
+	case "edit":
+		r.edit = append(r.edit, value)
+		return admin.CheckEdit(value)
+	case "edit-to":
+		r.editTo = append(r.editTo, value)
+		return admin.CheckEditTo(value)
+	}
+	return errors.New("write role, send, receive, edit or edit-to after the dot")
+}
+
+// grantCache lets tokens with the same list share its grants. That saves a table for each login, and lets the
+// forwarder check an address once for all of them.
+type grantCache struct {
+	mu     sync.Mutex
+	byList map[string]*admin.Grants
+}
+
+// maxCachedLists bounds a grantCache, which is emptied when it is full.
+const maxCachedLists = 1024
+
+// of returns the grants of a list. They allow nothing if it is empty.
+func (c *grantCache) of(patterns []string) (*admin.Grants, error) {
+	key := strings.Join(patterns, " ")
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if g := c.byList[key]; g != nil {
+		return g, nil
+	}
+	g, err := admin.NewGrants(patterns)
+	if err != nil {
+		return nil, err
+	}
+	if c.byList == nil || len(c.byList) >= maxCachedLists {
+		c.byList = map[string]*admin.Grants{}
+	}
+	c.byList[key] = g
+	return g, nil
+}

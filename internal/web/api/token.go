@@ -1,0 +1,30 @@
+package api
+
+import (
+	"context"
+	"time"
+)
+
+// answerGrace is how long the answer to a request may take to be written after its token has expired.
+const answerGrace = 5 * time.Second
+
+// endAtExpiry makes a call end when the token of its caller expires, if there is one.
+func (c *call) endAtExpiry() (release func()) {
+	if c.account == nil || !c.account.HasToken() {
+		return func() {}
+	}
+	c.expires = c.account.Expires
+	ctx, cancel := context.WithDeadline(c.r.Context(), c.expires)
+	c.r = c.r.WithContext(ctx)
+	return cancel
+}
+
+// transferDeadline returns when one part of a request or a response must be through. That is at most grace after
+// the caller's token expires.
+func (c *call) transferDeadline(grace time.Duration) time.Time {
+	deadline := time.Now().Add(transferTimeout)
+	if last := c.expires.Add(grace); !c.expires.IsZero() && last.Before(deadline) {
+		return last
+	}
+	return deadline
+}
