@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"iter"
 	"strings"
 	"unicode/utf8"
 	"unsafe"
@@ -16,13 +17,16 @@ type Search struct {
 	Masked bool
 	// Takes, if not nil, must also hold.
 	Takes func(pattern, origin string) bool
+	// First has distinct ids of routes that are listed before the others, in this order, if they are found.
+	First []uint64
 }
 
 // Search returns at most limit of the routes that q describes, in table order and without the first
 // offset of them. It also returns how many there are in all. Unless q finds all routes, it reads every
 // route once, for about 100 ns each, and decodes only those that it returns.
 func (s *Snapshot) Search(q Search, offset, limit int) (page []*Route, total int) {
-	if q.Text == "" && q.Takes == nil {
+	findsAll := q.Text == "" && q.Takes == nil
+	if findsAll && len(q.First) == 0 {
 		if offset < s.Len() && limit > 0 {
 			for r := range s.RoutesFrom(offset) {
 				if page = append(page, r); len(page) == limit {
@@ -36,15 +40,35 @@ func (s *Snapshot) Search(q Search, offset, limit int) (page []*Route, total int
 	if !isASCII(q.Text) {
 		has = func(text string) bool { return !isASCII(text) && containsFold(text, q.Text) }
 	}
-	s.records(func(rec record) bool {
-		if (q.Takes == nil || q.Takes(rec.pattern(), rec.origin())) && q.occursIn(rec, has) {
+	for rec := range s.recordsAfter(q.First) {
+		if findsAll && len(page) == limit {
+			return page, s.Len()
+		}
+		if findsAll || (q.Takes == nil || q.Takes(rec.pattern(), rec.origin())) && q.occursIn(rec, has) {
 			if total++; total > offset && len(page) < limit {
 				page = append(page, decodeRecord(rec, 0))
 			}
 		}
-		return true
-	})
+	}
 	return page, total
+}
+
+// recordsAfter yields the routes that have the ids of first, and then the others in table order.
+func (s *Snapshot) recordsAfter(first []uint64) iter.Seq[record] {
+	if len(first) == 0 {
+		return s.records
+	}
+	return func(yield func(record) bool) {
+		listed := map[uint64]bool{}
+		for _, id := range first {
+			if rec := s.record(uint32(id)); rec != nil && rec.id() == id {
+				if listed[id] = true; !yield(rec) {
+					return
+				}
+			}
+		}
+		s.records(func(rec record) bool { return listed[rec.id()] || yield(rec) })
+	}
 }
 
 // occursIn reports whether has is true of a column that a search covers.
