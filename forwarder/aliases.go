@@ -104,6 +104,9 @@ type (
 	Reply       = admin.Reply       // the answer to a management request
 	Watch       = admin.Watch       // the table changes that follow a reply
 	RowCounters = admin.RowCounters // the counters of one route
+	Outcomes    = admin.Outcomes    // copies by their outcome
+	Traffic     = admin.Traffic     // the outcomes and rates of a route or a hop
+	ActiveRoute = admin.ActiveRoute // a route that has had messages lately
 )
 
 // NewCore returns the Core that New needs. Close it after the node has stopped.

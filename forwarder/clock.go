@@ -63,6 +63,7 @@ func (n *Node) tick(at int64) {
 	n.core.Sweep()
 	n.logMissed(at)
 	n.warnOfDrops(at)
+	n.takeReadings(at)
 	n.shared.sweep(n, at)
 	n.byAnswers.sweep(n, at)
 }

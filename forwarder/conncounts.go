@@ -75,6 +75,10 @@ type connCounters struct {
 	pending connCounts
 	tallies *tallies // by route; nil until the first message
 	run     planRun  // not in tallies yet
+
+	accepted uint32 // copies that the dialled hop has accepted since the last flush
+	sampler  settleSampler
+	failures *failureRuns // nil until a copy fails
 }
 
 // connCounts is what a connection adds to the node's counters with the next flush.
@@ -125,32 +129,6 @@ func (q *sendQueue) countCopy(cp *Copy) {
 		return
 	}
 	q.c.counters.pending.copies[q.class()]++
-}
-
-// maxHopSeries bounds the hops that have a counter of their own; the others share one. A hop keeps
-// its counter until the node stops.
-const maxHopSeries = 100
-
-// otherSeries is the name of a shared counter.
-const otherSeries = "other"
-
-// hopCount is what the node counts for one hop.
-type hopCount struct {
-	name   string
-	copies atomic.Uint64
-}
-
-// hopCountFor returns the counters of a hop. The caller holds n.mu.
-func (n *Node) hopCountFor(name string) *hopCount {
-	if h := n.hopCounts[name]; h != nil {
-		return h
-	}
-	if len(n.hopCounts) >= maxHopSeries {
-		return &n.otherHops
-	}
-	h := &hopCount{name: name}
-	n.hopCounts[name] = h
-	return h
 }
 
 // join registers a connection that has opened. The caller holds its lock.

@@ -34,7 +34,7 @@ type Copy struct {
 	inDoubt  bool // it was in flight on a link that broke
 	cause    cause.Cause
 	outcome  Outcome
-	answerBy int64 // the deadline of a timed copy that was sent
+	answerBy int64 // the deadline of a timed copy that was sent: see also isSampled
 
 	extra *copyExtras // nil until needed
 }
@@ -162,12 +162,13 @@ func (c *Copy) endByOutlet(o Outcome) {
 }
 
 // markRefused ends a copy that Deliver did not take.
-func (c *Copy) markRefused(err error) {
+func (c *Copy) markRefused(err error) { c.end(causeOfRefusal(err), nil) }
+
+func causeOfRefusal(err error) cause.Cause {
 	if err == ErrBusy {
-		c.end(cause.Busy, nil)
-	} else {
-		c.end(cause.Gone, nil)
+		return cause.Busy
 	}
+	return cause.Gone
 }
 
 // timeOut ends a copy that was not sent in time. One that a hop may have is not rejected as expired.

@@ -82,6 +82,17 @@ func (c *conn) countOutcome(l *inboundLink, k wire.StateKind) {
 // outcome returns how often senders were told an outcome.
 func (c *counters) outcome(k wire.StateKind) uint64 { return c.outcomes[k-wire.Accepted].Load() }
 
+// received returns the number of messages, without management requests.
+func (c *counters) received() uint64 {
+	var n uint64
+	for class := range linkClasses {
+		if class != linkManagement {
+			n += c.by.received[class].Load()
+		}
+	}
+	return n
+}
+
 // linkEnded counts a link that was ended by an oversized message.
 func (c *counters) linkEnded(err error) {
 	if le, ok := err.(*engine.LinkError); ok && !le.Remote && le.Condition == wire.CondMessageSizeExceeded {
@@ -94,7 +105,7 @@ func (n *Node) Counters() map[string]uint64 {
 	c := &n.count
 	return map[string]uint64{
 		"connections": uint64(max(c.connections.Load(), 0)),
-		"received":    sumOf(c.by.received[:]) - c.by.received[linkManagement].Load(), "copies": sumOf(c.by.copies[:]),
+		"received":    c.received(), "copies": sumOf(c.by.copies[:]),
 		"accepted": c.outcome(wire.Accepted), "rejected": c.outcome(wire.Rejected), "released": c.outcome(wire.Released), "modified": c.outcome(wire.Modified),
 		"discarded": c.discarded.Load(), "unrouted": c.unrouted.Load(), "loops": c.byCause[cause.Loop].Load(), "repeats": c.repeats.Load(), "problems": c.problems.Load(),
 		"droppedBusy": c.dropped[cause.DropBusy].Load(), "droppedGone": c.dropped[cause.DropGone].Load(),

@@ -151,7 +151,7 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 				return
 			}
 		}
-		d.conn.countMatches(t.lookup, 1)
+		d.conn.countFollowed(t)
 		for _, inner := range t.inner {
 			d.copyToGroup(inner, b, at)
 		}

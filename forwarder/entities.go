@@ -13,6 +13,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.Connections(n.connectionEntities, n.CloseConnection))
 	n.core.Register(sourceEntity{&n.sources})
 	n.core.Register(drainEntity{n})
+	admin.SetTraffic(n.core, n)
 	admin.SetRecent(n.core, n.recent.list)
 	admin.SetLinkPreview(n.core, n.previewLinks)
 	admin.SetDrainPreview(n.core, previewDrains)
@@ -21,8 +22,9 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.Listing("link", n.linkEntities,
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
 		"state", "hop", "remote", "movingTo", "reason"))
-	n.core.Register(admin.Listing("hop", n.hopEntities,
-		"state", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections"))
+	n.core.Register(admin.Listing("hop", n.hopEntities, append([]string{
+		"state", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections",
+	}, admin.TrafficAttributes()...)...))
 }
 
 func (n *Node) connectionEntities() (list []Entity) {
@@ -71,11 +73,15 @@ func (n *Node) linkEntities() (list []Entity) {
 
 func (n *Node) hopEntities() (list []Entity) {
 	for _, h := range n.Hops() {
-		list = append(list, Entity{
+		e := Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),
-		})
+		}
+		for _, name := range admin.TrafficAttributes() {
+			e[name] = h.Attribute(name)
+		}
+		list = append(list, e)
 	}
 	return list
 }

@@ -173,7 +173,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 		cp.queue.sending, cp.queue.streamEndedAt = nil, c.clock()
 	}
 	if t != nil && cp.timed { // The receiver's time to answer begins now.
-		cp.answerBy = c.clock() + int64(c.n.options.FanOutTimeout)
+		cp.answerBy = (c.clock() + int64(c.n.options.FanOutTimeout)) &^ isSampled
 	}
 	if d.Link() == nil || cp.in.wantsNoOutcome() && cp.queue.settlesEarly(cp) {
 		cp.queue.finish(cp, cause.Accepted, nil)
@@ -194,14 +194,20 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if !ok {
 		return
 	}
+	isStream := cp.extras().reader != nil
 	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
 		c.dialled.noteAccepted(cp.queue)
+		if !isStream { // sendQueue.finish counts the others.
+			c.counters.accepted++
+		}
+	}
+	if cp.answerBy&isSampled != 0 {
+		c.observeSettled(cp)
 	}
 	if kind == wire.Transactional && c.passed != nil {
 		c.passed.SpoilTransaction(raw)
 		kind = wire.Released
 	}
-	isStream := cp.extras().reader != nil
 	if kind == wire.Accepted && !isStream {
 		c.deferAccepted(cp)
 		return

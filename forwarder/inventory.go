@@ -47,6 +47,7 @@ type Link struct {
 	Messages   uint64 // messages received, or copies sent
 	Limited    bool   // no route matches its target, so it may send one message at a time
 	Backlog           // only for a receiver
+	Origin     string // likewise: the origin of its route
 
 	// These are set only for a passed link.
 	State    string // attaching, attached or moving
@@ -63,13 +64,14 @@ type Link struct {
 type HopState struct {
 	Hop       string
 	State     string
-	Reason    string // the last error of the connection or of a link, or how a link is blocked
+	Reason    string // the last error of the connection or of a link, how a link is blocked, or how copies fail
 	Condition string // the AMQP error condition in Reason, if the hop gave one
 	NodeID    string // set if the hop is a Fingerpost router
 	Links     int
 	Waiting   int    // copies that are queued or unsettled
-	Copies    uint64 // copies sent; hops beyond the hundredth share one count
+	Copies    uint64 // copies sent
 	Backlog
+	Traffic // counts each attempt to deliver a copy
 
 	// Blocked is set from when a connected hop has taken nothing for 5 s while copies waited, until it
 	// would take one.
@@ -159,7 +161,7 @@ func (c *conn) listLinks(most int) []Link {
 			x.Class, x.Address, x.InFlight, x.Messages, x.Limited = own.class().String(), own.target, own.credit.inFlight, own.messages, own.credit.limited
 		case *receiver:
 			x.Class, x.Address, x.InFlight, x.Messages = linkReceiver.String(), own.address, own.Busy(), own.sent
-			x.Backlog = own.describeBacklog()
+			x.Backlog, x.Origin = own.describeBacklog(), own.origin()
 		case *sendQueue:
 			x.Class, x.Address, x.InFlight, x.Messages = linkHop.String(), own.target, own.Busy(), own.sent
 		default:
@@ -236,7 +238,9 @@ func (n *Node) Hops() []HopState {
 	n.mu.Unlock()
 	all := make([]HopState, 0, len(peers))
 	for _, p := range peers {
-		all = append(all, p.state())
+		x := p.state()
+		x.setTraffic(p.count)
+		all = append(all, x)
 	}
 	all = n.withDrains(n.withPassed(all))
 	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Hop, b.Hop) })

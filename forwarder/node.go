@@ -114,6 +114,7 @@ type Node struct {
 	lost         lostTally
 	recent       recentAddresses
 	missedEvents missedTally
+	samples      sampleLog
 }
 
 // New starts a node whose commands go through core, and does not check the options. Most programs

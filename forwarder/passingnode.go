@@ -3,9 +3,12 @@ package forwarder
 import (
 	"cmp"
 	"slices"
+	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -24,7 +27,33 @@ func (linkNode) Drains(table *routetable.Snapshot) func(*routetable.Hop, string)
 	return drainsOf(table).coversTarget
 }
 
-func (x linkNode) Counter(route *routetable.Route) linkroute.Counter { return x.n.CounterOf(route) }
+func (x linkNode) Counter(route *routetable.Route) linkroute.Counter {
+	return passedRoute{x.n.CounterOf(route)}
+}
+
+func (x linkNode) HopCounter(name string) linkroute.HopCounter {
+	x.n.mu.Lock()
+	defer x.n.mu.Unlock()
+	return passedHop{x.n.hopCountFor(name)}
+}
+
+// passedRoute and passedHop count the messages of passed links.
+type (
+	passedRoute struct{ RowCounter }
+	passedHop   struct{ *hopCount }
+)
+
+func (r passedRoute) AddFailure(s *wire.State)    { r.all.addFailures(r.route, passedFailure(s)) }
+func (h passedHop) AddFailure(s *wire.State)      { h.addFailures(passedFailure(s)) }
+func (h passedHop) AddAccepted(n uint64)          { h.add(0, uint32(n)) }
+func (h passedHop) AddSettleTime(t time.Duration) { h.observe(t) }
+
+func passedFailure(s *wire.State) *failures {
+	f := &failures{at: now()}
+	why, _ := cause.Read(s, cause.Other)
+	f.note(why, s, true, 1)
+	return f
+}
 
 func (s drainSet) coversTarget(hop *routetable.Hop, target string) bool {
 	if len(s) == 0 {
@@ -84,6 +113,8 @@ func (n *Node) withPassed(hops []HopState) []HopState {
 		i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name })
 		if i < 0 {
 			i, hops = len(hops), append(hops, HopState{Hop: p.Name, State: "idle"})
+			hops[i].Reason = p.Failure
+			hops[i].setTraffic(p.Counter.(passedHop).hopCount)
 		}
 		h := &hops[i]
 		h.PassedLinks, h.PassedConnections = p.Links, p.Connections

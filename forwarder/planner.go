@@ -150,6 +150,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			used.routes, b.p.hasFallback = append(used.routes, routes[j]), b.p.hasFallback || g.Fallback
 			t, ok := b.target(&g.Matches[j], used, outer, depth, !pick.All(g))
 			t.route = routes[j]
+			t.route.isPicked.Store(!pick.All(g))
 			if !ok && t.isNull {
 				used.nulls = append(used.nulls, routes[j])
 			}

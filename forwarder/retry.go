@@ -152,6 +152,7 @@ func (d *delivery) tryNextRoute(c *Copy, gi int32, tried pick.Tried, more *[]*Co
 func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	t := to.in(d.plan)
 	d.conn.tally(c.route).released++
+	d.conn.countFailedCopy(c)
 	c.group, c.target, c.route = to.group, to.target, t.route
 	c.ensureExtras().tried = tried
 	c.clearDelay()
@@ -196,7 +197,7 @@ func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 
 // tryName moves a copy to the first hop that a name leads to. The name's other hops get new copies.
 func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
-	d.conn.countMatches(name.lookup, 1)
+	d.conn.countFollowed(name)
 	s := retryEnded
 	var lender *Copy
 	for _, to := range d.leaves(nil, name.inner) {

@@ -24,10 +24,15 @@ type routeCount struct {
 	released  atomic.Uint64 // copies released, modified, or moved to another route
 	dropped   atomic.Uint64 // copies rejected, refused or timed out, and lost pre-settled ones
 	lastUsed  atomic.Int64  // 0 means never
-	cursor    pick.Cursor   // of the group that begins with this route
+	isActive  atomic.Bool   // it is in routeCounts.active
+	isOther   bool          // it has no metric series, so it also counts in routeCounts.other
 
-	id      uint64 // Route.ID
-	isOther bool   // it has no metric series, so it also counts in routeCounts.other
+	followed atomic.Uint64 // messages for which a group picked it, if it leads to a name
+	isPicked atomic.Bool   // its group picks one route, so only some of the matched messages take it
+	place    int32         // its position in activeRoutes.all, from 1, or 0
+	failures failureLog
+	cursor   pick.Cursor // of the group that begins with this route
+	id       uint64      // Route.ID
 }
 
 // routeCounts maps routes to their counters.
@@ -37,6 +42,8 @@ type routeCounts struct {
 
 	series map[uint64]routeName // the routes that have their own metric series
 	other  routeCount           // the sum of all other routes
+
+	active activeRoutes
 }
 
 // find returns the counters of the matched routes, in their order.
@@ -63,14 +70,17 @@ func (c *routeCounts) one(route *routetable.Route) *routeCount {
 
 // RowCounter counts for a route that an adapter follows without the node. It is valid while the route
 // is in the table.
-type RowCounter struct{ route, other *routeCount }
+type RowCounter struct {
+	route *routeCount
+	all   *routeCounts
+}
 
 // CounterOf returns the counter of a route. It takes a lock that all routes share, and no
 // connection's.
 func (n *Node) CounterOf(route *routetable.Route) RowCounter {
 	n.routeCounts.mu.Lock()
 	defer n.routeCounts.mu.Unlock()
-	return RowCounter{n.routeCounts.one(route), &n.routeCounts.other}
+	return RowCounter{n.routeCounts.one(route), &n.routeCounts}
 }
 
 // Cursor is the position of a group of routes in its rotation.
@@ -84,8 +94,8 @@ func (c RowCounter) Cursor() *Cursor { return &c.route.cursor }
 func (c RowCounter) Add(x admin.RowCounters) {
 	t := routeTally{route: c.route, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
 	var other routeTally
-	t.add(x.LastUsed.UnixNano()-wallClockLead(), &other)
-	other.addTo(c.other)
+	t.add(x.LastUsed.UnixNano()-wallClockLead(), &c.all.active, &other)
+	other.addTo(&c.all.other)
 }
 
 // forget drops the counters of removed routes.
@@ -156,7 +166,7 @@ func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
 type routeTally struct {
 	route *routeCount
 
-	matched, copied, delivered, released, dropped uint32
+	matched, copied, delivered, released, dropped, followed uint32
 }
 
 // tallies holds a connection's route tallies, under its lock. With many routes no routeCount is in
@@ -185,6 +195,12 @@ func (c *conn) countMatches(l *lookup, n uint32) {
 	for _, r := range l.nulls {
 		c.tally(r).delivered += n
 	}
+}
+
+// countFollowed counts a message that goes on to a name for which a group has picked it. The caller holds the lock.
+func (c *conn) countFollowed(name *planTarget) {
+	c.tally(name.route).followed++
+	c.countMatches(name.lookup, 1)
 }
 
 // countLookup counts a message that got no copies from its plan. The caller holds the lock.
@@ -261,6 +277,7 @@ func (c *conn) countEnded(cp *Copy) {
 		return
 	}
 	c.n.count.ended(cp)
+	c.countFailedCopy(cp)
 	if cp.isOrdered() {
 		c.n.missed(cp)
 	}
@@ -274,8 +291,13 @@ func (c *conn) countEnded(cp *Copy) {
 // flushCounters adds the connection's counts to the routes, the node and the memory budget. The
 // caller holds the lock.
 func (c *conn) flushCounters() {
-	if copies := c.counters.pending.copies[linkHop]; copies > 0 {
-		c.dialled.count.copies.Add(uint64(copies))
+	if copies := c.counters.pending.copies[linkHop]; copies|c.counters.accepted != 0 {
+		c.dialled.count.add(copies, c.counters.accepted)
+		c.counters.accepted = 0
+	}
+	if c.counters.failures != nil {
+		c.flushRouteFailures()
+		c.flushHopFailures()
 	}
 	c.counters.addTo(&c.n.count)
 	c.countMemory()
@@ -291,14 +313,17 @@ func (c *conn) flushCounters() {
 func (c *conn) flushTallies() {
 	x, at := c.counters.tallies, c.clock()
 	for i := range x.used {
-		x.slots[i].add(at, &x.other)
+		x.slots[i].add(at, &c.n.routeCounts.active, &x.other)
 	}
 	clear(x.slots[:x.used])
 	x.used = 0
 }
 
 // add adds the tally to its route, and to other if the route has no metric series.
-func (t *routeTally) add(at int64, other *routeTally) {
+func (t *routeTally) add(at int64, active *activeRoutes, other *routeTally) {
+	if !t.route.isActive.Load() {
+		active.activate(t.route, at)
+	}
 	t.addTo(t.route)
 	if t.matched > 0 {
 		t.route.lastUsed.Store(at)
@@ -318,6 +343,7 @@ func (t *routeTally) addTo(r *routeCount) {
 	addTo(&r.delivered, t.delivered)
 	addTo(&r.released, t.released)
 	addTo(&r.dropped, t.dropped)
+	addTo(&r.followed, t.followed)
 }
 
 // dedupe removes routes that several names led to.

@@ -116,6 +116,7 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 // did either.
 func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	step := retryEnded
+	d.conn.countHopFailure(c)
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
 	}

@@ -25,6 +25,7 @@ type Stats struct {
 type RouteStats struct {
 	Pattern, Address                              string // "other" for all that have no series of their own
 	Matched, Copied, Delivered, Released, Dropped uint64
+	Outcomes                                      Outcomes
 }
 
 // HopStats holds the counters of a dialled hop.
@@ -33,6 +34,9 @@ type HopStats struct {
 	Copies    uint64
 	Connected int // connections that are open
 	Waiting   int // copies that are queued or unsettled
+
+	Outcomes   Outcomes   // of the attempts to deliver a copy
+	SettleTime *Histogram // of a sample of the copies
 }
 
 // maxRouteSeries bounds the routes that have their own metrics.
@@ -85,6 +89,8 @@ func (c *routeCounts) stats() []RouteStats {
 		x.Delivered += r.delivered.Load()
 		x.Released += r.released.Load()
 		x.Dropped += r.dropped.Load()
+		f := r.failures.read()
+		x.Outcomes.Add(f.report(r.delivered.Load()).Outcomes)
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.series)) {
 		if r := c.of[id]; r != nil {
@@ -133,18 +139,23 @@ func (n *Node) countPassedLinks() map[string]int64 {
 	return counts
 }
 
+func (h *hopCount) stats() *HopStats {
+	f := h.failures.read()
+	return &HopStats{Hop: h.name, Copies: h.copies.Load(), Outcomes: f.report(h.accepted.Load()).Outcomes, SettleTime: h.settleHistogram()}
+}
+
 // hopStats adds up the peers that share a name, or have none of their own.
 func (n *Node) hopStats() []HopStats {
 	n.mu.Lock()
 	stats := make(map[*hopCount]*HopStats, len(n.hopCounts)+1)
 	for _, h := range n.hopCounts {
-		stats[h] = &HopStats{Hop: h.name, Copies: h.copies.Load()}
+		stats[h] = h.stats()
 	}
-	stats[&n.otherHops] = &HopStats{Hop: otherSeries, Copies: n.otherHops.copies.Load()}
+	stats[&n.otherHops] = n.otherHops.stats()
 	peers := slices.Collect(maps.Values(n.peers))
 	n.mu.Unlock()
 	for _, p := range peers {
-		h := stats[p.count]
+		h := stats[p.count.series()]
 		if h == nil {
 			continue // The peer is newer than stats.
 		}

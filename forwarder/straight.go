@@ -19,7 +19,7 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 	in.given = in.given[:0]
 	for _, t := range p.targets {
 		taken, err := give(t.outlet)
-		in.given = append(in.given, directResult{t.route, taken})
+		in.given = append(in.given, directResult{t.route, taken, err})
 		if err == ErrBusy {
 			c.n.count.dropped[cause.DropBusy].Add(uint64(n - taken))
 		} else if err != nil {
@@ -37,6 +37,10 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 		t.copied += uint32(n)
 		t.delivered += uint32(g.taken)
 		t.dropped += uint32(n - g.taken)
+		if g.taken < n {
+			why := causeOfRefusal(g.err)
+			c.countRouteFailure(g.route, why, why.Rule().State, false, uint64(n-g.taken))
+		}
 	}
 	return true
 }
@@ -45,6 +49,7 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 type directResult struct {
 	route *routeCount
 	taken int
+	err   error
 }
 
 // isStraight reports whether every route of the plan gets every message and leads to one scheme.

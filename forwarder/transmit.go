@@ -150,8 +150,16 @@ func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool
 func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 	cp.state = copySent
 	q.countCopy(cp)
-	if cp.timed && !settled {
-		cp.answerBy = q.c.clock() + int64(q.n.options.FanOutTimeout)
+	if settled {
+		return
+	}
+	if cp.timed {
+		cp.answerBy = (q.c.clock() + int64(q.n.options.FanOutTimeout)) &^ isSampled
+	}
+	if c := q.c; q.peer != nil {
+		if c.counters.sampler.skip--; c.counters.sampler.skip < 0 {
+			c.sampleCopy(cp)
+		}
 	}
 }
 
@@ -184,6 +192,9 @@ func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
 		if isPartial := t.finish(q.c); isPartial && why == cause.Accepted { // Its receiver cannot have accepted that.
 			why, state = cause.Lost, nil
 		}
+	}
+	if why == cause.Accepted && q.peer != nil {
+		q.c.counters.accepted++
 	}
 	cp.end(why, state)
 	q.c.deferSettle(cp)

@@ -199,7 +199,10 @@ func (f *File) yamlRoute(n *yaml.Node) error {
 }
 
 // listedKeys are what routectl list prints of a route beside its columns.
-var listedKeys = []string{"origin", "matched", "copied", "delivered", "released", "dropped", "lastUsed"}
+var listedKeys = []string{
+	"origin", "matched", "copied", "delivered", "released", "dropped", "lastUsed",
+	"outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt",
+}
 
 // listedOrigin returns the origin of a route that routectl list printed. Only such a route has one.
 func listedOrigin(n *yaml.Node) (origin string, listed bool) {

@@ -57,6 +57,7 @@ func Entities(c *Core, caller Caller, kind string) ([]Entity, error) {
 type RouteQuery struct {
 	RouteFilter
 	Text          string // see routetable.Search
+	Order         RouteOrder
 	Offset, Limit int
 }
 
@@ -64,9 +65,10 @@ type RouteQuery struct {
 type CountedRoute struct {
 	routetable.Route
 	Counters RowCounters
+	Traffic  Traffic
 }
 
-// Routes returns a page of routes in table order, and how many routes the query selects in all.
+// Routes returns a page of routes, and how many routes the query selects in all.
 func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total int, err error) {
 	if err := caller.may(RoleViewer, "QUERY"); err != nil {
 		return nil, 0, err
@@ -77,6 +79,9 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 			return q.Takes(pattern, cmp.Or(origin, routetable.OriginOperator))
 		}
 	}
+	if q.Order != "" && c.traffic != nil {
+		search.First = q.Order.Rank(c.traffic.ActiveRoutes())
+	}
 	routes, total := c.table.Snapshot().Search(search, q.Offset, q.Limit)
 	page = make([]CountedRoute, len(routes))
 	for i, r := range routes {
@@ -86,6 +91,9 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 		}
 		if c.o.RowCounters != nil {
 			page[i].Counters = c.o.RowCounters(r)
+		}
+		if c.traffic != nil {
+			page[i].Traffic = c.traffic.RouteTraffic(r.ID)
 		}
 	}
 	return page, total, nil

@@ -14,6 +14,7 @@ import (
 const routeType = "route"
 
 // rowAttributes are the attributes of a route that are not columns. They cannot be set.
+// A QUERY gets the TrafficAttributes only if it names them.
 var rowAttributes = []string{"position", "revision", "matched", "copied", "delivered", "released", "dropped", "lastUsed"}
 
 // routeKind is the rows of the table as entities.
@@ -63,6 +64,7 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 		}
 		return value(counters)
 	}
+	var traffic *Traffic
 	return func(name string) any {
 		switch name {
 		case "name":
@@ -144,7 +146,13 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 				return c.LastUsed.UTC().Format(time.RFC3339Nano)
 			})
 		}
-		return nil
+		if k.c.traffic == nil || k.c.o.RowCounters == nil {
+			return nil
+		}
+		if traffic == nil {
+			traffic = new(k.c.traffic.RouteTraffic(r.ID))
+		}
+		return traffic.Attribute(name)
 	}
 }
 

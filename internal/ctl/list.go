@@ -38,6 +38,8 @@ type rowCount struct {
 	Released  uint64 `json:"released"`           // released or modified, or gone on to another row
 	Dropped   uint64 `json:"dropped"`            // rejected, not taken, or not sent in time
 	LastUsed  string `json:"lastUsed,omitempty"` // RFC 3339, UTC; empty is never
+
+	*admin.Traffic // nil for a router of an earlier release
 }
 
 // MarshalJSON gives the columns of the row, and behind them its counters where there are any.
@@ -170,14 +172,17 @@ func patternCell(pattern string) string {
 // drawWideRows has the counters too, where the rows have them.
 func drawWideRows(p *printer, rows []row) {
 	counted := slices.ContainsFunc(rows, func(x row) bool { return x.count != nil })
+	hasTraffic := slices.ContainsFunc(rows, func(x row) bool { return x.count != nil && x.count.Traffic != nil })
 	line := func(head []string, count []string, tail ...string) {
-		if counted {
+		if hasTraffic {
 			head = append(head, count...)
+		} else if counted {
+			head = append(head, count[:len(count)-2]...)
 		}
 		p.columns(append(head, tail...)...)
 	}
 	line([]string{"PATTERN", "ADDRESS", "PICK", "ORDER", "ORIGIN"},
-		[]string{"MATCHED", "COPIED", "DELIVERED", "RELEASED", "DROPPED", "LAST-USED"}, "COLUMNS", "NOTE")
+		[]string{"MATCHED", "COPIED", "DELIVERED", "RELEASED", "DROPPED", "LAST-USED", "RATE", "FAILED"}, "COLUMNS", "NOTE")
 	for _, x := range rows {
 		line([]string{patternCell(x.Pattern), x.Address, x.Pick.String(), strconv.Itoa(x.Order), originOf(x.Route)},
 			x.count.cells(), otherColumns(x.Route), x.Note)
@@ -186,7 +191,7 @@ func drawWideRows(p *printer, rows []row) {
 
 // cells are the counters as columns; of none they are empty.
 func (c *rowCount) cells() []string {
-	cells := make([]string, 6)
+	cells := make([]string, 8)
 	if c == nil {
 		return cells
 	}
@@ -196,6 +201,9 @@ func (c *rowCount) cells() []string {
 	cells[5] = "never"
 	if at, err := time.Parse(time.RFC3339Nano, c.LastUsed); err == nil {
 		cells[5] = at.Format("2006-01-02 15:04:05Z")
+	}
+	if c.Traffic != nil {
+		cells[6], cells[7] = perSecond(c.Rate)+"/s", failuresCell(c.Outcomes)
 	}
 	return cells
 }
@@ -246,7 +254,7 @@ func readRows(body any) ([]row, error) {
 }
 
 // counterNames are the attributes of a route that are counters.
-var counterNames = []any{"matched", "copied", "delivered", "released", "dropped", "lastUsed"}
+var counterNames = []any{"matched", "copied", "delivered", "released", "dropped", "lastUsed", "outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt"}
 
 // readCount sets a counter of the row. A router that does not count gives null.
 func (x *row) readCount(name string, v any) {
@@ -270,6 +278,11 @@ func (x *row) readCount(name string, v any) {
 		c.Dropped = n
 	case "lastUsed":
 		c.LastUsed = fmt.Sprint(plain(v))
+	default:
+		if c.Traffic == nil {
+			c.Traffic = &admin.Traffic{}
+		}
+		readTraffic(c.Traffic, name, plain(v))
 	}
 }
 

@@ -40,6 +40,7 @@ type topHop struct {
 	State   string  `json:"state"`
 	Waiting uint64  `json:"waiting"`
 	Copies  float64 `json:"copies"`
+	Failed  float64 `json:"failed"`
 }
 
 // topCounters are the counters of the router that top shows as rates.
@@ -72,10 +73,10 @@ func topCommand(r *run) *cobra.Command {
 
 // look is all that top asks the router for at once.
 type look struct {
-	at                            time.Time
-	router                        entity
-	connections, hops, nowhere    []entity
-	received, sent, hopped, losts map[string]float64
+	at                                    time.Time
+	router                                entity
+	connections, hops, nowhere            []entity
+	received, sent, hopped, failed, losts map[string]float64
 }
 
 func (r *run) top(ctx context.Context, every time.Duration, count int) error {
@@ -130,6 +131,10 @@ func lookAt(ctx context.Context, m caller) (x look, err error) {
 	x.router = routers[0]
 	x.received, x.sent = numbers(x.connections, "name", "received"), numbers(x.connections, "name", "sent")
 	x.hopped, x.losts = numbers(x.hops, "name", "copies"), numbers(x.nowhere, "address", "count")
+	x.failed = map[string]float64{}
+	for _, e := range x.hops {
+		x.failed[e.text("name")] = float64(readOutcomes(e["outcomes"]).Failed())
+	}
 	return x, nil
 }
 
@@ -166,7 +171,10 @@ func between(a, b look) *topView {
 	v.Busiest = v.Busiest[:min(len(v.Busiest), topRows)]
 	for _, e := range b.hops {
 		name := e.text("name")
-		v.Hops = append(v.Hops, topHop{Hop: name, State: e.text("state"), Waiting: uint64(e.number("waiting")), Copies: rate(b.hopped[name], a.hopped[name])})
+		v.Hops = append(v.Hops, topHop{
+			Hop: name, State: e.text("state"), Waiting: uint64(e.number("waiting")),
+			Copies: rate(b.hopped[name], a.hopped[name]), Failed: rate(b.failed[name], a.failed[name]),
+		})
 	}
 	slices.SortStableFunc(v.Hops, func(x, y topHop) int { return cmp.Compare(y.Copies, x.Copies) })
 	v.Hops = v.Hops[:min(len(v.Hops), topRows)]
@@ -203,10 +211,10 @@ func (r *run) drawTop(v *topView) string {
 	}
 	if len(v.Hops) > 0 {
 		p.line("")
-		p.columns("HOP", "STATE", "WAITING", "COPIES/S")
+		p.columns("HOP", "STATE", "WAITING", "COPIES/S", "FAILED/S")
 	}
 	for _, h := range v.Hops {
-		p.columns(h.Hop, h.State, fmt.Sprint(h.Waiting), perSecond(h.Copies))
+		p.columns(h.Hop, h.State, fmt.Sprint(h.Waiting), perSecond(h.Copies), perSecond(h.Failed))
 	}
 	if len(v.NewUnrouted) > 0 {
 		p.line("")

@@ -94,10 +94,11 @@ func hopsCommand(r *run) *cobra.Command {
 		columns: []viewColumn{
 			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false},
 			{"PASSED-LINKS", "passedLinks", false}, {"PASSED-CONNECTIONS", "passedConnections", false},
-			{"WAITING", "waiting", false}, {"COPIES", "copies", false},
-			{"BLOCKED", "blocked", false}, {"REASON", "reason", false}, {"NODE-ID", "nodeId", true},
+			{"WAITING", "waiting", false}, {"COPIES", "copies", false}, {"ACCEPTED", "outcomes.accepted", false}, {"FAILED", "outcomes", false},
+			{"BLOCKED", "blocked", false}, {"FAILING", "failing", false}, {"REASON", "reason", false},
+			{"NODE-ID", "nodeId", true}, {"LAST-ERROR", "lastError", true},
 		},
-		sparse: []string{"passedLinks", "passedConnections"},
+		sparse: []string{"passedLinks", "passedConnections", "outcomes.accepted", "outcomes", "failing"},
 	})
 }
 
@@ -162,7 +163,7 @@ func (v *view) draw(p *printer, list []entity) {
 		return
 	}
 	columns := slices.DeleteFunc(slices.Clone(v.columns), func(c viewColumn) bool {
-		hasValue := func(e entity) bool { return e.text(c.attribute) != "" && e.text(c.attribute) != "0" }
+		hasValue := func(e entity) bool { return !slices.Contains([]string{"", "0"}, attributeCell(e, c.attribute)) }
 		return c.wide && !p.wide || slices.Contains(v.sparse, c.attribute) && !slices.ContainsFunc(list, hasValue)
 	})
 	var heads []string
@@ -187,7 +188,11 @@ func attributeCell(e entity, attribute string) string {
 		if at, err := time.Parse(time.RFC3339, text); err == nil {
 			return at.Format("2006-01-02 15:04:05Z")
 		}
-	case "limited":
+	case "outcomes.accepted":
+		return fmt.Sprint(readOutcomes(e["outcomes"]).Accepted)
+	case "outcomes":
+		return failuresCell(readOutcomes(e[attribute]))
+	case "limited", "failing":
 		return strings.TrimSuffix(text, "false")
 	case "connected", "logSurvives", "chunksSurvive":
 		return reportedCell(e[attribute])

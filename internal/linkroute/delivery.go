@@ -1,6 +1,8 @@
 package linkroute
 
 import (
+	"time"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -19,6 +21,7 @@ type delivery struct {
 	isComplete  bool // its last frame is passed
 	isSettled   bool // its sender has settled it after the first frame
 	outcome     wire.StateKind
+	sentAt      time.Duration // 0 unless its time to settle is measured
 
 	held  *heldState // nil unless a transaction keeps the client's disposition from the broker
 	to    string     // the address of an anonymous sender's message, while a trace is running
@@ -63,6 +66,10 @@ func (d *delivery) setEnd(far *farEnd) {
 	tally := c.tallyOf(far)
 	tally.Matched++
 	tally.Copied++
+	if d.link.isSender && far.sent%sampleEvery == 0 {
+		d.sentAt = time.Since(started)
+	}
+	far.sent++
 	if c.r.Traces.Any() && !far.isSelf() {
 		d.beginTrace()
 	}
@@ -166,6 +173,9 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 
 func (d *delivery) noteOutcome(state []byte) {
 	if kind := wire.PeekState(state); kind >= wire.Accepted && kind <= wire.Modified {
+		if kind != wire.Accepted || d.sentAt != 0 {
+			d.countOutcome(kind, state)
+		}
 		if d.outcome = kind; d.trace != nil {
 			d.trace.noteOutcome(state)
 		}

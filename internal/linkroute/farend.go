@@ -25,6 +25,7 @@ type farEnd struct {
 	session *brokerSession // nil until the broker is connected
 	engine  *engine.Link   // likewise
 
+	isSender    bool        // the client sends by it
 	isAttached  bool        // the broker has accepted it
 	getsCopies  bool        // the broker says that its source is no queue
 	checksTo    bool        // see link.mayNameAddress
@@ -42,12 +43,13 @@ type farEnd struct {
 	counter   Counter // of its route; nil for the router itself
 	hop       *hopState
 	tally     admin.RowCounters
-	isTallied bool // it is in Client.tallied
+	sent      uint64 // counts its messages
+	isTallied bool   // it is in Client.tallied
 }
 
 // newFarEnd returns a far end that is yet to connect.
 func (l *link) newFarEnd(candidates []destination) *farEnd {
-	far := &farEnd{link: l, candidates: candidates, usedAt: time.Now()}
+	far := &farEnd{link: l, isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
 	l.ends = append(l.ends, far)
 	return far
 }

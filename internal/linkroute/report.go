@@ -99,6 +99,7 @@ type HopState struct {
 	Connections int
 	Messages    uint64 // in both directions
 	Failure     string // of the last dial, if that has failed
+	Counter     HopCounter
 }
 
 // Hops returns the brokers that links have been passed to, sorted by name.
@@ -106,7 +107,7 @@ func (r *Router) Hops() (all []HopState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range r.hops {
-		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Messages: h.messages.Load()}
+		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Messages: h.messages.Load(), Counter: h.counter}
 		if h.failure != nil {
 			x.Failure = h.failure.Error()
 		}
@@ -134,10 +135,44 @@ func (c *Client) flushTallies() {
 			far.counter.Add(far.tally)
 			far.hop.messages.Add(far.tally.Copied)
 		}
+		if far.isSender && far.hop != nil {
+			far.hop.counter.AddAccepted(far.tally.Delivered)
+		}
 		far.tally, far.isTallied, far.usedAt = admin.RowCounters{}, false, at
 	}
 	clear(c.tallied)
 	c.tallied = c.tallied[:0]
+}
+
+// sampleEvery says for how many of a sender's messages the time to settle is measured once.
+const sampleEvery = 64
+
+// started is the origin of delivery.sentAt.
+var started = time.Now()
+
+// countOutcome counts the first outcome of a delivery, if that is a failure or the delivery is a sample. A
+// consumer that releases what it has prefetched does not fail.
+func (d *delivery) countOutcome(kind wire.StateKind, state []byte) {
+	far := d.far
+	if far == nil || far.hop == nil || d.outcome != wire.StateNone {
+		return
+	}
+	if d.sentAt != 0 {
+		far.hop.counter.AddSettleTime(time.Since(started) - d.sentAt)
+	}
+	if kind == wire.Accepted || kind != wire.Rejected && !d.link.isSender {
+		return
+	}
+	s := new(wire.State)
+	if s.Parse(state) != nil {
+		*s = wire.State{Kind: kind}
+	}
+	if far.counter != nil {
+		far.counter.AddFailure(s)
+	}
+	if d.link.isSender {
+		far.hop.counter.AddFailure(s)
+	}
 }
 
 // trace is the record of a passed message, and who gets it.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -25,6 +26,7 @@ type Node interface {
 	Drains(*routetable.Snapshot) func(hop *routetable.Hop, target string) bool
 
 	Counter(*routetable.Route) Counter
+	HopCounter(name string) HopCounter
 }
 
 // Broker describes a hop that links are passed to.
@@ -41,7 +43,15 @@ type Broker struct {
 // Counter counts the messages of a route.
 type Counter interface {
 	Add(admin.RowCounters)
+	AddFailure(outcome *wire.State)
 	Cursor() *pick.Cursor
+}
+
+// HopCounter counts what becomes of the messages that are sent to a broker.
+type HopCounter interface {
+	AddAccepted(n uint64)
+	AddFailure(outcome *wire.State)
+	AddSettleTime(time.Duration)
 }
 
 // Options configures a Router. All fields are required.
@@ -125,6 +135,7 @@ const downFor = 5 * time.Second
 // hopState is what all clients together know of one broker.
 type hopState struct {
 	name            string
+	counter         HopCounter
 	links           atomic.Int64 // far ends
 	connections     atomic.Int64 // that are open
 	messages        atomic.Uint64
@@ -142,11 +153,12 @@ const maxUnusedHops = 1000
 
 // useHop returns the state of a hop. The caller later calls releaseHop.
 func (r *Router) useHop(name string) *hopState {
+	counter := r.Node.HopCounter(name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.hops[name]
 	if h == nil {
-		h = &hopState{name: name}
+		h = &hopState{name: name, counter: counter}
 		r.hops[name] = h
 	}
 	h.users++

@@ -75,7 +75,7 @@ func (m Metrics) Describe(chan<- *prometheus.Desc) {}
 // Collect gives the metrics as they are now.
 func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	put := func(d metric, v float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("fingerpost_"+d.name, d.help, d.labels, nil), d.kind, v, labels...)
+		ch <- prometheus.MustNewConstMetric(d.desc(), d.kind, v, labels...)
 	}
 	put(buildInfo, 1, m.Version, version.Current().Revision, runtime.Version())
 	if m.Table != nil {
@@ -99,7 +99,13 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	if m.Node != nil {
-		collectNode(m.Node(), put)
+		s := m.Node()
+		collectNode(s, put)
+		for _, h := range s.Hops {
+			if t := h.SettleTime; t != nil {
+				ch <- prometheus.MustNewConstHistogram(hopSettle.desc(), t.Count, t.Sum, t.Buckets, h.Hop)
+			}
+		}
 	}
 	if m.Sources != nil {
 		collectSources(m.Sources(), put)
@@ -152,6 +158,9 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 	}
 	for _, r := range s.Routes {
 		put(routeMessages, float64(r.Matched), r.Pattern, r.Address)
+		for outcome, n := range byOutcome(r.Outcomes) {
+			put(routeOutcomes, float64(n), r.Pattern, r.Address, outcome)
+		}
 		for _, c := range []struct {
 			what string
 			n    uint64
@@ -163,7 +172,14 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 		put(hopConnections, float64(h.Connected), h.Hop)
 		put(hopWaiting, float64(h.Waiting), h.Hop)
 		put(hopCopies, float64(h.Copies), h.Hop)
+		for outcome, n := range byOutcome(h.Outcomes) {
+			put(hopOutcomes, float64(n), h.Hop, outcome)
+		}
 	}
+}
+
+func byOutcome(o forwarder.Outcomes) map[string]uint64 {
+	return map[string]uint64{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
 }
 
 // collectSources gives the series of the sources that run.
@@ -242,6 +258,13 @@ type metric struct {
 	labels     []string
 }
 
+// histogramValue stands for the kind of a histogram, for which the library has no ValueType.
+const histogramValue = prometheus.UntypedValue
+
+func (d metric) desc() *prometheus.Desc {
+	return prometheus.NewDesc("fingerpost_"+d.name, d.help, d.labels, nil)
+}
+
 var (
 	clusterQuorum      = metric{"cluster_quorum", "1 if this router reaches a majority of the NATS servers that hold the log, else 0.", prometheus.GaugeValue, nil}
 	clusterLag         = metric{"cluster_lag_entries", "Entries that this router knows to be in the log and has not applied.", prometheus.GaugeValue, nil}
@@ -277,6 +300,9 @@ var (
 	copiesBy       = metric{"link_copies_total", "Copies handed to a link, by class: receiver, hop.", prometheus.CounterValue, []string{"class"}}
 	routeMessages  = metric{"route_messages_total", "Messages that used the route. The first 100 configured routes to be used get their own series; the rest share the series other.", prometheus.CounterValue, []string{"pattern", "address"}}
 	routeCopies    = metric{"route_copies_total", "Copies made for the route, by fate: copied (all), delivered, released, dropped.", prometheus.CounterValue, []string{"pattern", "address", "fate"}}
+	routeOutcomes  = metric{"route_outcomes_total", "Copies of the route, by the outcome with which they left it: accepted, rejected, released, modified. Each route of a split counts only its own copies.", prometheus.CounterValue, []string{"pattern", "address", "outcome"}}
+	hopOutcomes    = metric{"hop_outcomes_total", "Attempts to deliver a copy to the hop, by outcome: accepted, rejected, released, modified. A copy that could not be sent counts as released, and a pre-settled one that was sent as accepted. Copies that expire, loop or wait for a drained hop are left out.", prometheus.CounterValue, []string{"hop", "outcome"}}
+	hopSettle      = metric{"hop_settle_seconds", "Time from sending a copy to the hop until its outcome. It is sampled: beyond 100 copies a second, and on passed links, one copy in 64 is measured.", histogramValue, []string{"hop"}}
 	hopConnections = metric{"hop_connections", "Open connections to the hop. The first 100 hops get their own series; the rest share the series other.", prometheus.GaugeValue, []string{"hop"}}
 	hopWaiting     = metric{"hop_waiting", "Copies for the hop that are queued, or sent and not yet settled.", prometheus.GaugeValue, []string{"hop"}}
 	hopCopies      = metric{"hop_copies_total", "Copies handed to the hop.", prometheus.CounterValue, []string{"hop"}}

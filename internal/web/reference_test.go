@@ -29,6 +29,11 @@ files, of a cluster and of components appear only if the router has those. In me
 To see the counters of every route, use [~routectl list -o wide~](commands.md#routectl-list) or
 ~-o json~. The management entities of type ~route~ have the same values: ~matched~, ~copied~,
 ~delivered~, ~released~, ~dropped~ and ~lastUsed~.
+
+Routes and hops also have ~outcomes~, ~rate~, ~failureRate~, ~failing~, ~lastError~ and ~lastErrorAt~, in
+~routectl~ and in the HTTP API. Rates are per second, over the last 5 to 10 s. A route or a hop is ~failing~ if it
+has refused at least 5 copies in that time, and more than it has accepted. With less traffic the time stretches
+to a minute or two. It ends 30 s after the last failure at the latest. Copies that never reached the hop do not count for this; the hop's ~state~ reports those.
 `
 
 // metricSections are the sections of the page. A metric is in the last one whose pattern matches.
@@ -82,7 +87,10 @@ func metricRow(n ast.Node) (name, row string) {
 		return "", ""
 	}
 	name = stringLiteral(literal.Elts[0])
-	kind, ok := literal.Elts[2].(*ast.SelectorExpr)
+	kind, ok := literal.Elts[2].(*ast.Ident)
+	if qualified, is := literal.Elts[2].(*ast.SelectorExpr); is {
+		kind, ok = qualified.Sel, true
+	}
 	if !ok || name == "" {
 		return "", ""
 	}
@@ -94,7 +102,7 @@ func metricRow(n ast.Node) (name, row string) {
 	}
 	help := strings.ReplaceAll(stringLiteral(literal.Elts[1]), "$management", "`$management`")
 	return name, fmt.Sprintf("| `fingerpost_%s` | %s | %s | %s |\n",
-		name, strings.ToLower(strings.TrimSuffix(kind.Sel.Name, "Value")), strings.Join(labels, ", "), help)
+		name, strings.ToLower(strings.TrimSuffix(kind.Name, "Value")), strings.Join(labels, ", "), help)
 }
 
 func stringLiteral(e ast.Expr) (text string) {

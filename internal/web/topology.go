@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"encoding/json"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -46,7 +48,7 @@ type view struct {
 	Hops       []hopView          `json:"hops"`   // peers that rows name
 	Missed     []missedView       `json:"missed"` // hops that did not get all events
 	Lost       []lostView         `json:"unroutedAddresses"`
-	Routes     []routeView        `json:"routes"` // the first of them, those of components and links of clients left out
+	Routes     []routeView        `json:"routes"` // at most 300, without those of components and links of clients
 	Counters   map[string]uint64  `json:"counters"`
 }
 
@@ -91,6 +93,9 @@ type linkView struct {
 	Remote   string `json:"remote,omitempty"`
 	MovingTo string `json:"movingTo,omitempty"`
 	Reason   string `json:"reason,omitempty"`
+
+	Failing bool   `json:"failing,omitempty"` // it is a receiver that refuses most copies
+	origin  string // of a receiver's route
 }
 
 type peerView struct {
@@ -108,6 +113,7 @@ type hopView struct {
 	State   string `json:"state"`
 	Reason  string `json:"reason,omitempty"` // of a hop that is away or failed, or has a link that is refused or blocked
 	Blocked bool   `json:"blocked"`
+	Failing bool   `json:"failing"`
 	Waiting int    `json:"waiting"`
 	Copies  uint64 `json:"copies"`
 
@@ -141,8 +147,10 @@ type routeView struct {
 	Capabilities string                `json:"capabilities,omitempty"`
 	Durability   routetable.Durability `json:"durability,omitempty"`
 
-	Matched uint64 `json:"matched"` // messages
-	Copied  uint64 `json:"copied"`
+	Matched uint64  `json:"matched"` // messages
+	Copied  uint64  `json:"copied"`
+	Rate    float64 `json:"rate"`
+	Failing bool    `json:"failing"`
 }
 
 // Bounds of what one answer lists.
@@ -206,13 +214,17 @@ func (t *Topology) missed() []missedView {
 
 func (v *view) readNode(t *Topology) {
 	n := t.Node
-	for _, l := range n.Links() {
+	links := n.Links()
+	if len(links) > maxShownLinks {
+		slices.SortStableFunc(links, func(a, b forwarder.Link) int { return cmp.Compare(b.Messages, a.Messages) })
+	}
+	for _, l := range links {
 		if l.Class == "hop" || l.Class == "management" || strings.HasPrefix(l.Address, "$") || len(v.AMQP) == maxShownLinks {
 			continue
 		}
 		x := linkView{
 			linkName(&l), l.Container, l.Class, routetable.MaskUserinfo(l.Address), l.Credit, l.InFlight, l.Messages, nil,
-			l.State, l.Hop, l.Remote, l.MovingTo, l.Reason,
+			l.State, l.Hop, l.Remote, l.MovingTo, l.Reason, false, l.Origin,
 		}
 		if l.Class == "receiver" {
 			o := t.outbound(l.Backlog, l.Messages)
@@ -223,7 +235,7 @@ func (v *view) readNode(t *Topology) {
 	for _, h := range n.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
 		o.Failed = h.State == "away" || h.State == "refused"
-		v.Hops = append(v.Hops, hopView{h.Hop, h.State, h.Reason, h.Blocked, h.Waiting, h.Copies, o})
+		v.Hops = append(v.Hops, hopView{h.Hop, h.State, h.Reason, h.Blocked, h.Failing, h.Waiting, h.Copies, o})
 	}
 	for _, x := range n.Unrouted() {
 		v.Lost = append(v.Lost, lostView{routetable.MaskUserinfo(x.Address), strings.ToUpper(x.Reason), x.Count, stampOf(x.Last)})
@@ -256,12 +268,29 @@ func (v *view) readPeers(t *Topology) {
 	}
 }
 
-// readRoutes lists the rows that the lists of components and links do not tell of.
+// readRoutes lists the rows that the lists of components and links do not tell of. If not all fit, those
+// that fail come first, and then the busiest.
 func (v *view) readRoutes(s *routetable.Snapshot, n *forwarder.Node) {
-	looked := 0
-	for r := range s.Routes() {
-		if looked++; looked > 10*maxShownRoutes || len(v.Routes) == maxShownRoutes {
+	var search routetable.Search
+	if s.Len() > maxShownRoutes {
+		active := n.ActiveRoutes()
+		for i := range active {
+			if active[i].Failing {
+				active[i].Rate = math.Inf(1)
+			}
+		}
+		search.First = admin.ByRate.Rank(active)
+	}
+	routes, _ := s.Search(search, 0, 10*maxShownRoutes)
+	for _, r := range routes {
+		if len(v.Routes) == maxShownRoutes {
 			return
+		}
+		traffic := n.RouteTraffic(r.ID)
+		if traffic.Failing {
+			if i := slices.IndexFunc(v.AMQP, func(l linkView) bool { return l.origin == r.Origin }); i >= 0 {
+				v.AMQP[i].Failing = true
+			}
 		}
 		if strings.HasPrefix(r.Origin, "event:") || strings.HasPrefix(r.Origin, "link:") || strings.HasPrefix(r.Pattern, "$") {
 			continue
@@ -269,7 +298,7 @@ func (v *view) readRoutes(s *routetable.Snapshot, n *forwarder.Node) {
 		count := n.RowCounters(r)
 		v.Routes = append(v.Routes, routeView{
 			r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address),
-			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied,
+			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied, traffic.Rate, traffic.Failing,
 		})
 	}
 }
@@ -348,7 +377,7 @@ func (t *Topology) register(handle func(pattern, name string, page http.HandlerF
 	for path, name := range map[string]string{"/{$}": "console", "/topology": "topology", "/edri/topology": "topology"} {
 		handle("GET "+path, name, func(w http.ResponseWriter, r *http.Request) {
 			if t.Hidden {
-				http.NotFound(w, r)
+				http.Error(w, "The console and /topology are turned off. Set events.topology to true; its default is false if ENVIRONMENT is production.", http.StatusNotFound)
 				return
 			}
 			answer(w, r, name, func() any { return t.view() })
@@ -373,9 +402,10 @@ type healthView struct {
 
 type healthStatus struct {
 	Name           string            `json:"name"`
-	Class          string            `json:"class"` // component; receiver of events over AMQP, grpc, hop: these are not asked how they are
+	Class          string            `json:"class"` // component; receiver of events over AMQP, grpc, hop, route: these are not asked how they are
 	Status         string            `json:"status"`
-	Reason         string            `json:"reason,omitempty"` // of a hop
+	State          string            `json:"state,omitempty"`  // of a hop or a route, as the problems name it
+	Reason         string            `json:"reason,omitempty"` // of a hop or a route
 	Connected      bool              `json:"connected"`
 	LastReply      *string           `json:"lastReply"`
 	ExceptionCount uint64            `json:"exceptionCount"`
@@ -388,7 +418,7 @@ func (t *Topology) health() *healthView {
 	v := &healthView{Status: "OK", Health: "OK"}
 	v.Data.Statuses = []healthStatus{}
 	for _, c := range t.Events.Statuses() {
-		s := healthStatus{c.Name, "component", c.Health, "", c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound}
+		s := healthStatus{c.Name, "component", c.Health, "", "", c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound}
 		if c.LastReply != "" {
 			s.LastReply = &c.LastReply
 		}
@@ -396,6 +426,7 @@ func (t *Topology) health() *healthView {
 	}
 	t.addOthers(v)
 	t.addDownHops(v)
+	t.addFailingRoutes(v)
 	v.Data.Missed = t.missed()
 	for _, s := range v.Data.Statuses {
 		if s.Status == "ERROR" || v.Health == "OK" {
@@ -405,17 +436,39 @@ func (t *Topology) health() *healthView {
 	return v
 }
 
-// addDownHops adds the dialled hops that cannot be reached, refuse a link, or take nothing.
+// addDownHops adds the dialled hops that cannot be reached, refuse a link, take nothing, or fail most copies.
 func (t *Topology) addDownHops(v *healthView) {
 	for _, h := range t.Node.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
 		o.Failed = h.State == "away" || h.State == "refused" || h.State == "failed"
-		if isConnected := h.State == "connected" || h.State == "refused"; o.Failed || h.Blocked || isConnected && o.StalledSeconds != nil {
+		if isConnected := h.State == "connected" || h.State == "refused"; o.Failed || h.Blocked || faultOf(&h) == "failing" || isConnected && o.StalledSeconds != nil {
 			v.Data.Statuses = append(v.Data.Statuses, healthStatus{
-				Name: h.Hop, Class: "hop", Status: "ERROR", Reason: h.Reason, Connected: isConnected, Exceptions: []json.RawMessage{}, Outbound: o,
+				Name: h.Hop, Class: "hop", Status: "ERROR", State: faultOf(&h), Reason: h.Reason,
+				Connected: isConnected, Exceptions: []json.RawMessage{}, Outbound: o,
 			})
 		}
 	}
+}
+
+func (t *Topology) addFailingRoutes(v *healthView) {
+	for _, r := range t.Node.FailingRoutes() {
+		s := healthStatus{Name: r.Name, Class: "route", Status: "ERROR", State: "failing", Reason: r.Reason, Connected: true, Exceptions: []json.RawMessage{}}
+		if r.Optional {
+			s.Status = "WARNING"
+		}
+		v.Data.Statuses = append(v.Data.Statuses, s)
+	}
+}
+
+// faultOf names what is wrong with a hop that is not well.
+func faultOf(h *forwarder.HopState) string {
+	switch {
+	case h.Failing && !h.Blocked && (h.State == "connected" || h.State == "idle"):
+		return "failing"
+	case h.State != "connected":
+		return h.State
+	}
+	return "blocked"
 }
 
 // addOthers adds those who are not asked how they are: they are well while they take what there is for them.

@@ -38,9 +38,10 @@ func endpoints() []endpoint {
 		{remove, "session", anybody, "", (*call).logOut},
 
 		{get, "status", viewer, "", (*call).showStatus},
+		{get, "samples", viewer, "since", (*call).listSamples},
 		{get, "problems", viewer, "", (*call).listProblems},
 
-		{get, "routes", viewer, paging + " pattern origin space", (*call).listRoutes},
+		{get, "routes", viewer, paging + " pattern origin space sort", (*call).listRoutes},
 		{post, "routes", operator, "dryRun", editRoutes("ADD")},
 		{patch, "routes", operator, "dryRun", editRoutes("SET")},
 		{remove, "routes", operator, "pattern address origin dryRun", (*call).deleteRoutes},

@@ -57,7 +57,7 @@ type listedRoute admin.CountedRoute
 
 // counterNames returns the members of a listedRoute that are not columns.
 func counterNames() []string {
-	return []string{"matched", "copied", "delivered", "released", "dropped", "lastUsed"}
+	return append([]string{"matched", "copied", "delivered", "released", "dropped", "lastUsed"}, admin.TrafficAttributes()...)
 }
 
 func (r listedRoute) MarshalJSON() ([]byte, error) {
@@ -73,7 +73,8 @@ func (r listedRoute) MarshalJSON() ([]byte, error) {
 		Released  uint64    `json:"released"`
 		Dropped   uint64    `json:"dropped"`
 		LastUsed  time.Time `json:"lastUsed,omitzero"`
-	}{n.Matched, n.Copied, n.Delivered, n.Released, n.Dropped, n.LastUsed.UTC()})
+		admin.Traffic
+	}{n.Matched, n.Copied, n.Delivered, n.Released, n.Dropped, n.LastUsed.UTC(), r.Traffic})
 	if err != nil {
 		return nil, err
 	}

@@ -40,6 +40,17 @@ paths:
       responses:
         "200": {description: The router., content: {application/json: {schema: {$ref: "#/components/schemas/Status"}}}}
         default: *error
+  /api/v1/samples:
+    get:
+      summary: List the router's main counters over the last hour
+      x-role: viewer
+      parameters:
+        - {name: since, in: query, schema: {type: string, format: date-time}, description: Only the samples after this time.}
+      responses:
+        "200":
+          description: A sample for every 5 seconds, the oldest first, and then one of the present.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Sample"}}}}
+        default: *error
   /api/v1/problems:
     get:
       summary: List what is wrong now
@@ -51,7 +62,7 @@ paths:
         default: *error
   /api/v1/routes:
     get:
-      summary: List routes in table order
+      summary: List routes
       x-role: viewer
       parameters:
         - &search {name: search, in: query, schema: *text, description: "Text that an entry must contain, in any letter case."}
@@ -60,6 +71,7 @@ paths:
         - {name: pattern, in: query, schema: *text, description: Only the routes with exactly this pattern.}
         - {name: origin, in: query, schema: *text, description: "Only this origin and those below it: file includes file:NAME."}
         - {name: space, in: query, schema: *text, description: "Only this name space: a scheme such as topic, or plain."}
+        - {name: sort, in: query, schema: {type: string, enum: [rate, failures]}, description: "Begin with the busiest routes, or with those that have failed within the hour. The others follow in table order, which is the default."}
       responses:
         "200":
           description: One page of routes, with their counters.
@@ -355,6 +367,12 @@ components:
         released: *count
         dropped: *count
         lastUsed: &time {type: string, format: date-time}
+        outcomes: {type: object, description: Its copies by outcome., properties: {accepted: *count, rejected: *count, released: *count, modified: *count}}
+        rate: {type: number, description: Messages per second that took the route in the last 5 to 10 seconds.}
+        failureRate: {type: number, description: Copies per second that were not accepted.}
+        failing: {type: boolean, description: Most of its recent copies were refused.}
+        lastError: *text
+        lastErrorAt: *time
     Command:
       description: A command of $management, with the columns of a route as further members.
       type: object
@@ -446,6 +464,20 @@ components:
         revision: *count
         rows: {type: integer, description: The number of routes.}
         memory: {type: object, description: In bytes., properties: {used: *count, limit: *count, byProtocol: {type: object}}}
+    Sample:
+      type: object
+      required: [time, received, copies, unrouted, accepted, rejected, released, modified, messageMemory, processMemory]
+      properties:
+        time: *time
+        received: *count
+        copies: *count
+        unrouted: *count
+        accepted: *count
+        rejected: *count
+        released: *count
+        modified: *count
+        messageMemory: {type: integer, description: Bytes that count against limits.memory.}
+        processMemory: {type: integer, description: Bytes that the process holds of the system.}
     Problem:
       type: object
       required: [severity, type, name, state, reason]

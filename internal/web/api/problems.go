@@ -52,9 +52,21 @@ func (c *call) listProblems() error {
 			}
 		}
 	}
+	all = append(all, c.failingRoutes()...)
 	all = append(all, c.stalled()...)
 	slices.SortStableFunc(all, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	return c.reply(http.StatusOK, all)
+}
+
+func (c *call) failingRoutes() (all []problem) {
+	for _, r := range c.node.FailingRoutes() {
+		p := problem{severityError, "route", r.Name, "failing", r.Reason}
+		if r.Optional {
+			p.Severity = severityWarning
+		}
+		all = append(all, p)
+	}
+	return all
 }
 
 // stalled returns the receivers that take nothing, although copies wait for them.
@@ -94,6 +106,8 @@ func judgeHop(e admin.Entity) problem {
 	default:
 		if blocked, _ := e["blocked"].(bool); blocked {
 			p.Severity, p.State = severityError, "blocked"
+		} else if failing, _ := e["failing"].(bool); failing && (p.State == "connected" || p.State == "idle") {
+			p.Severity, p.State = severityError, "failing"
 		} else if p.Reason != "" {
 			p.Severity = severityWarning
 		}

@@ -18,6 +18,9 @@ func (c *call) listRoutes() (err error) {
 	if q.Space != "" && q.Space != admin.PlainSpace && !slices.Contains(routetable.ReservedSchemes(), q.Space) {
 		return admin.Refuse(http.StatusBadRequest, "space is %.100q: give plain, %s", q.Space, strings.Join(routetable.ReservedSchemes(), ", "))
 	}
+	if q.Order = admin.RouteOrder(c.text("sort")); q.Order != "" && q.Order != admin.ByRate && q.Order != admin.ByFailures {
+		return admin.Refuse(http.StatusBadRequest, "sort is %.100q: give rate or failures, or leave it out for table order", q.Order)
+	}
 	if q.Offset, q.Limit, err = c.page(); err != nil {
 		return err
 	}

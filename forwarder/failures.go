@@ -1,0 +1,156 @@
+package forwarder
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// failures counts copies that were not accepted, and remembers the latest.
+type failures struct {
+	rejected, released, modified uint64
+
+	// refused counts those that their hop has had. A hop that cannot be reached is reported by its state.
+	refused uint64
+
+	why   cause.Cause
+	state *wire.State // never written
+	at    int64
+}
+
+// note counts n copies that have failed with a state.
+func (f *failures) note(why cause.Cause, state *wire.State, wasSent bool, n uint64) {
+	switch state.Kind {
+	case wire.Rejected:
+		f.rejected += n
+	case wire.Released:
+		f.released += n
+	default:
+		f.modified += n
+	}
+	if wasSent || state.Kind != wire.Released {
+		f.refused += n
+	}
+	f.why, f.state = why, state
+}
+
+func (f *failures) total() uint64 { return f.rejected + f.released + f.modified }
+
+// report returns the outcomes, given the accepted copies, and the last error.
+func (f *failures) report(accepted uint64) Traffic {
+	t := Traffic{Outcomes: Outcomes{Accepted: accepted, Rejected: f.rejected, Released: f.released, Modified: f.modified}}
+	if f.state == nil {
+		return t
+	}
+	t.LastError, t.LastErrorAt = f.state.Kind.String(), wallTime(f.at).UTC()
+	if text := errorText(Outcome{f.state.Kind, f.state}); text != "" {
+		t.LastError = peerText(t.LastError + " " + text)
+	} else {
+		t.LastError = strings.TrimSuffix(t.LastError+": "+f.why.Rule().Text, ": ")
+	}
+	return t
+}
+
+// failureLog has the failures of a route or a hop. It takes one word until the first.
+type failureLog struct {
+	log atomic.Pointer[lockedFailures]
+}
+
+type lockedFailures struct {
+	mu sync.Mutex // a leaf
+	failures
+}
+
+func (l *failureLog) add(f *failures) {
+	if l.log.Load() == nil {
+		l.log.CompareAndSwap(nil, &lockedFailures{})
+	}
+	x := l.log.Load()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.failures = failures{x.rejected + f.rejected, x.released + f.released, x.modified + f.modified, x.refused + f.refused, f.why, f.state, f.at}
+}
+
+func (l *failureLog) read() failures {
+	x := l.log.Load()
+	if x == nil {
+		return failures{}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.failures
+}
+
+// failureRuns collects a connection's failures under its lock. Consecutive ones of the same route, or of the
+// same hop, are added together.
+type failureRuns struct {
+	route   *routeCount
+	ofRoute failures
+	hop     *hopCount
+	ofHop   failures
+}
+
+func (c *conn) failureRuns() *failureRuns {
+	if c.counters.failures == nil {
+		c.counters.failures = &failureRuns{}
+	}
+	return c.counters.failures
+}
+
+// countRouteFailure counts copies with which a route is done, and that were not accepted. The route may be
+// nil. The caller holds the lock.
+func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.State, wasSent bool, n uint64) {
+	if r == nil {
+		return
+	}
+	x := c.failureRuns()
+	if x.route != r {
+		c.flushRouteFailures()
+		x.route = r
+	}
+	x.ofRoute.note(why, state, wasSent, n)
+}
+
+// countFailedCopy is countRouteFailure for a copy that has its outcome.
+func (c *conn) countFailedCopy(cp *Copy) {
+	c.countRouteFailure(cp.route, cp.cause, cp.outcome.State, cp.state == copySent || cp.acquired, 1)
+}
+
+// countHopFailure counts an attempt to deliver a copy that has failed, unless the reason is not the hop's.
+// The caller holds the lock.
+func (c *conn) countHopFailure(cp *Copy) {
+	cp.answerBy &^= isSampled
+	q, wasSent := cp.queue, cp.state == copySent
+	if q == nil || q.peer == nil || !wasSent && q.isDrained() {
+		return
+	}
+	switch cp.cause {
+	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.Yielded:
+		return
+	}
+	x := c.failureRuns()
+	if x.hop != q.peer.count {
+		c.flushHopFailures()
+		x.hop = q.peer.count
+	}
+	x.ofHop.note(cp.cause, cp.outcome.State, wasSent, 1)
+}
+
+func (c *conn) flushRouteFailures() {
+	if x := c.counters.failures; x.route != nil {
+		x.ofRoute.at = c.clock()
+		c.n.routeCounts.addFailures(x.route, &x.ofRoute)
+		x.route, x.ofRoute = nil, failures{}
+	}
+}
+
+func (c *conn) flushHopFailures() {
+	if x := c.counters.failures; x.hop != nil {
+		x.ofHop.at = c.clock()
+		x.hop.addFailures(&x.ofHop)
+		x.hop, x.ofHop = nil, failures{}
+	}
+}

@@ -1,0 +1,178 @@
+package forwarder
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// maxHopSeries bounds the hops that have metric series of their own; the others share one. Such a hop
+// keeps its counters until the node stops.
+const maxHopSeries = 100
+
+// otherSeries is the name of a shared counter.
+const otherSeries = "other"
+
+// hopCount is what the node counts for one hop.
+type hopCount struct {
+	name  string
+	other *hopCount // if the hop has no series: Node.otherHops, which counts it too
+
+	copies, accepted atomic.Uint64
+	failures         failureLog
+	settleTimes      [len(settleBounds) + 1]atomic.Uint64 // by the first bound that they do not exceed
+	settleSum        atomic.Int64
+
+	mu         sync.Mutex // guards what follows; a leaf
+	window     window
+	wasFailing bool // as the log has it
+}
+
+// hopCountFor returns the counters of a hop. The caller holds n.mu.
+func (n *Node) hopCountFor(name string) *hopCount {
+	h := n.hopCounts[name]
+	if h != nil {
+		return h
+	}
+	if h = (&hopCount{name: name, window: newWindow(reading{at: now()})}); len(n.hopCounts) < maxHopSeries {
+		n.hopCounts[name] = h
+	} else {
+		h.other = &n.otherHops
+	}
+	return h
+}
+
+// series returns the counters under which the metrics have the hop.
+func (h *hopCount) series() *hopCount { return cmp.Or(h.other, h) }
+
+func (h *hopCount) add(copies, accepted uint32) {
+	for ; h != nil; h = h.other {
+		addTo(&h.copies, copies)
+		addTo(&h.accepted, accepted)
+	}
+}
+
+func (h *hopCount) addFailures(f *failures) {
+	for ; h != nil; h = h.other {
+		h.failures.add(f)
+	}
+}
+
+func (h *hopCount) read(at int64) (reading, failures) {
+	f := h.failures.read()
+	return reading{at: at, accepted: uint32(h.accepted.Load()), failed: uint32(f.total()), refused: uint32(f.refused)}, f
+}
+
+// traffic returns the hop's outcomes and rates and, if it is failing, a sentence that says so.
+func (h *hopCount) traffic() (t Traffic, reason string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	latest, f := h.read(now())
+	w, old := &h.window, &h.window.forRates[0]
+	t = f.report(h.accepted.Load())
+	t.Rate, t.FailureRate = w.perSecond(latest.accepted-old.accepted+latest.failed-old.failed, latest.at), w.perSecond(latest.failed-old.failed, latest.at)
+	refused, of, isFailing := w.judge(latest, f.at)
+	if t.Failing = isFailing; isFailing {
+		reason = fmt.Sprintf("%d of its last %d copies failed; last error: %s", refused, of, t.LastError)
+	}
+	return t, reason
+}
+
+// setTraffic completes the description of a hop.
+func (x *HopState) setTraffic(h *hopCount) {
+	var reason string
+	x.Traffic, reason = h.traffic()
+	x.Reason = cmp.Or(x.Reason, reason)
+}
+
+// advanceHops takes a reading of each hop, and logs when one begins or ceases to fail.
+func (n *Node) advanceHops(at int64) {
+	n.mu.Lock()
+	all := slices.Collect(maps.Values(n.hopCounts))
+	for _, p := range n.peers {
+		all = append(all, p.count)
+	}
+	n.mu.Unlock()
+	for _, h := range all {
+		t, reason := h.traffic()
+		h.mu.Lock()
+		latest, _ := h.read(at)
+		h.window.advance(latest)
+		changed := h.wasFailing != t.Failing
+		h.wasFailing = t.Failing
+		h.mu.Unlock()
+		if changed && t.Failing {
+			n.log.Warn("hop is failing", "hop", h.name, "reason", reason)
+		} else if changed {
+			n.log.Info("hop is no longer failing", "hop", h.name)
+		}
+	}
+}
+
+// The time from sending a copy to its outcome is measured for a connection's first samplesInFull copies of each
+// second, and then for one in sampleEvery. A sampled copy needs no field: its answerBy says when it was sent.
+const (
+	samplesInFull = 100
+	sampleEvery   = 64
+
+	// isSampled is the lowest bit of Copy.answerBy.
+	isSampled = 1
+)
+
+var settleBounds = [...]time.Duration{
+	250 * time.Microsecond, 500 * time.Microsecond, time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond,
+	25 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond,
+	time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second,
+}
+
+// settleSampler chooses the copies of a connection that are measured.
+type settleSampler struct {
+	skip  int // how many copies come before the next sample
+	taken int // samples since began
+	began int64
+}
+
+// sampleCopy marks an unsettled copy that has just been sent to a dialled hop. The caller holds the lock.
+func (c *conn) sampleCopy(cp *Copy) {
+	s, at := &c.counters.sampler, c.clock()
+	if at-s.began >= int64(time.Second) {
+		s.began, s.taken = at, 0
+	}
+	if s.skip, s.taken = 0, s.taken+1; s.taken >= samplesInFull {
+		s.skip = sampleEvery - 1
+	}
+	cp.answerBy = (at + int64(c.n.options.FanOutTimeout)) | isSampled
+}
+
+// observeSettled records the time that a sampled copy has taken. The caller holds the lock.
+func (c *conn) observeSettled(cp *Copy) {
+	cp.answerBy &^= isSampled
+	c.dialled.count.observe(time.Duration(c.clock()-cp.answerBy) + c.n.options.FanOutTimeout)
+}
+
+func (h *hopCount) observe(took time.Duration) {
+	i, _ := slices.BinarySearch(settleBounds[:], took)
+	h.series().settleTimes[i].Add(1)
+	h.series().settleSum.Add(int64(took))
+}
+
+// Histogram counts durations.
+type Histogram struct {
+	Count   uint64
+	Sum     float64            // in seconds
+	Buckets map[float64]uint64 // how many took at most so many seconds
+}
+
+func (h *hopCount) settleHistogram() *Histogram {
+	x := &Histogram{Sum: time.Duration(h.settleSum.Load()).Seconds(), Buckets: map[float64]uint64{}}
+	for i := range h.settleTimes {
+		if x.Count += h.settleTimes[i].Load(); i < len(settleBounds) {
+			x.Buckets[settleBounds[i].Seconds()] = x.Count
+		}
+	}
+	return x
+}

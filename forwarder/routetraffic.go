@@ -1,0 +1,172 @@
+package forwarder
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// activeRoutes lists the routes that have lately had messages, each with its window. Finding the busiest
+// routes therefore costs nothing for those that are idle.
+type activeRoutes struct {
+	freshMu sync.Mutex // guards fresh; a leaf, and the only lock here that a connection waits for
+	fresh   []activeRoute
+
+	mu  sync.Mutex // guards all, and routeCount.place
+	all []activeRoute
+}
+
+type activeRoute struct {
+	*routeCount
+	window
+}
+
+// failuresListedFor is how long an idle route stays listed after a failure.
+const failuresListedFor = time.Hour
+
+// activate lists a route whose counters are about to grow.
+func (x *activeRoutes) activate(r *routeCount, at int64) {
+	if r.isActive.Swap(true) {
+		return
+	}
+	first, _ := r.read(at)
+	x.freshMu.Lock()
+	defer x.freshMu.Unlock()
+	x.fresh = append(x.fresh, activeRoute{r, newWindow(first)})
+}
+
+// lock locks mu, and moves the fresh routes to all.
+func (x *activeRoutes) lock() {
+	x.mu.Lock()
+	x.freshMu.Lock()
+	fresh := x.fresh
+	x.fresh = nil
+	x.freshMu.Unlock()
+	for _, r := range fresh {
+		x.all = append(x.all, r)
+		r.place = int32(len(x.all))
+	}
+}
+
+// advance takes a reading of each route, and drops those that are idle.
+func (x *activeRoutes) advance(at int64) {
+	x.lock()
+	defer x.mu.Unlock()
+	kept := x.all[:0]
+	for _, r := range x.all {
+		latest, f := r.read(at)
+		if r.isIdle(latest) && at-f.at > int64(failuresListedFor) {
+			r.place = 0
+			r.isActive.Store(false)
+			continue
+		}
+		r.advance(latest)
+		kept = append(kept, r)
+		r.place = int32(len(kept))
+	}
+	clear(x.all[len(kept):])
+	if x.all = kept; len(kept) == 0 {
+		x.all = nil
+	}
+}
+
+func (r *routeCount) read(at int64) (reading, failures) {
+	f, delivered := r.failures.read(), r.delivered.Load()
+	return reading{
+		at: at, matched: uint32(r.matched.Load()), picked: uint32(max(r.copied.Load(), delivered) + r.followed.Load()),
+		accepted: uint32(delivered), failed: uint32(f.total()), refused: uint32(f.refused),
+	}, f
+}
+
+func (r *activeRoute) report(at int64) admin.ActiveRoute {
+	latest, f := r.read(at)
+	old := &r.forRates[0]
+	used := latest.matched - old.matched
+	if r.isPicked.Load() {
+		used = latest.picked - old.picked
+	}
+	_, _, isFailing := r.judge(latest, f.at)
+	return admin.ActiveRoute{ID: r.id, Rate: r.perSecond(used, at), FailureRate: r.perSecond(latest.failed-old.failed, at), Failed: f.total(), Failing: isFailing}
+}
+
+// addFailures adds to the failures of a route.
+func (c *routeCounts) addFailures(r *routeCount, f *failures) {
+	c.active.activate(r, f.at)
+	if r.failures.add(f); r.isOther {
+		c.other.failures.add(f)
+	}
+}
+
+// ActiveRoutes returns the routes that have had messages in the last seconds, or failures in the last
+// hour, in no particular order. Some may have left the table.
+func (n *Node) ActiveRoutes() []ActiveRoute {
+	return n.routeCounts.active.list(func(ActiveRoute) bool { return true })
+}
+
+func (x *activeRoutes) list(takes func(ActiveRoute) bool) (all []ActiveRoute) {
+	x.lock()
+	defer x.mu.Unlock()
+	at := now()
+	for i := range x.all {
+		if r := x.all[i].report(at); takes(r) {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// FailingRoute is a route most of whose recent copies were refused.
+type FailingRoute struct {
+	Name     string // as in a table file, without a password
+	Reason   string // with the last error
+	Optional bool
+}
+
+const maxFailingRoutes = 20
+
+// FailingRoutes returns up to 20 failing routes, the worst first. It leaves out those whose dialled hop is
+// failing as a whole. What remains leads to a receiver, or to one of a broker's many queues.
+func (n *Node) FailingRoutes() (all []FailingRoute) {
+	failing := n.routeCounts.active.list(func(r ActiveRoute) bool { return r.Failing })
+	if len(failing) == 0 {
+		return nil
+	}
+	table, hops := n.table.Snapshot(), slices.DeleteFunc(n.Hops(), func(h HopState) bool { return !h.Failing })
+	for _, id := range admin.ByFailures.Rank(failing) {
+		r := table.Row(id)
+		if r == nil {
+			continue
+		}
+		if name := HopName(r.Address); slices.ContainsFunc(hops, func(h HopState) bool { return h.Hop == name }) {
+			continue
+		}
+		reason := "most of its copies fail; last error: " + n.RouteTraffic(id).LastError
+		if all = append(all, FailingRoute{r.Pattern + " --> " + routetable.MaskUserinfo(r.Address), reason, r.Optional}); len(all) == maxFailingRoutes {
+			break
+		}
+	}
+	return all
+}
+
+// RouteTraffic returns the outcomes and the rates of the route that has a Route.ID.
+func (n *Node) RouteTraffic(id uint64) Traffic {
+	c := &n.routeCounts
+	c.mu.Lock()
+	r := c.of[id]
+	c.mu.Unlock()
+	if r == nil {
+		return Traffic{}
+	}
+	f := r.failures.read()
+	t := f.report(r.delivered.Load())
+	c.active.lock()
+	defer c.active.mu.Unlock()
+	if r.place > 0 {
+		x := c.active.all[r.place-1].report(now())
+		t.Rate, t.FailureRate, t.Failing = x.Rate, x.FailureRate, x.Failing
+	}
+	return t
+}

@@ -1,0 +1,152 @@
+package forwarder_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// sendFor sends 20 messages a second to an address, and waits for each outcome.
+func (r *router) sendFor(address string, d time.Duration) {
+	s := r.send(address)
+	for range d / (50 * time.Millisecond) {
+		s.outcome(s.put(body("", 1), false))
+		pass(50 * time.Millisecond)
+	}
+}
+
+func (r *router) traffic(pattern, address string) forwarder.Traffic {
+	return r.node.RouteTraffic(r.find(pattern, address).ID)
+}
+
+func (r *router) hopNamed(name string) forwarder.HopState {
+	hops := r.node.Hops()
+	return hops[slices.IndexFunc(hops, func(h forwarder.HopState) bool { return h.Hop == name })]
+}
+
+func TestACanaryThatRejectsIsSeenToFailAndToRecover(t *testing.T) {
+	if rerunSimulated(t, TestACanaryThatRejectsIsSeenToFailAndToRecover) {
+		return
+	}
+	stable, canary := start(t, forwarder.Options{}, "pay --> null"), start(t, forwarder.Options{})
+	rejects := canary.answering("pay", &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: "app:schema", Description: "no currency"}})
+	a, b := "amqp://"+stable.hop, "amqp://"+canary.hop
+	r := startWithTable(t, forwarder.Options{}, "pay --> "+a+" ; pick=any ; balance=weighted ; weight=9", "pay --> "+b+" ; pick=any ; balance=weighted ; weight=1")
+	r.sendFor("pay", 10*time.Second)
+
+	good, bad := r.traffic("pay", a), r.traffic("pay", b)
+	if good.Outcomes != (forwarder.Outcomes{Accepted: 180}) || good.Failing || good.Rate < 17 || good.Rate > 19 {
+		t.Errorf("the stable route has %+v", good)
+	}
+	const lastError = "rejected app:schema: no currency"
+	for _, x := range []forwarder.Traffic{bad, r.hopNamed(b).Traffic} {
+		if x.Outcomes != (forwarder.Outcomes{Rejected: 20}) || !x.Failing || x.LastError != lastError || x.Rate < 1.5 || x.Rate > 2.5 || x.FailureRate != x.Rate {
+			t.Errorf("the canary has %+v", x)
+		}
+	}
+	if h := r.hopNamed(b); h.State != "connected" || !strings.HasSuffix(h.Reason, lastError) {
+		t.Errorf("the canary is %s: %s", h.State, h.Reason)
+	}
+	if all := r.node.FailingRoutes(); len(all) != 0 {
+		t.Errorf("the fault of the hop is reported again: %+v", all)
+	}
+	for _, h := range r.node.Stats().Hops {
+		if want := map[string]uint64{a: 180, b: 20}[h.Hop]; h.Outcomes.Accepted+h.Outcomes.Failed() != want || h.SettleTime.Count != want {
+			t.Errorf("%s has %+v and %d settle times, want %d", h.Hop, h.Outcomes, h.SettleTime.Count, want)
+		}
+	}
+
+	rejects.close()
+	canary.quick("pay")
+	r.sendFor("pay", 15*time.Second)
+	if h, route := r.hopNamed(b), r.traffic("pay", b); h.Failing || h.Reason != "" || route.Failing || route.FailureRate != 0 {
+		t.Errorf("after its repair, the canary has %+v, and its route %+v", h, route)
+	}
+	pass(20 * time.Second)
+	if active := r.node.ActiveRoutes(); len(active) != 1 || active[0].Failed != 20 || active[0].Rate != 0 {
+		t.Errorf("without traffic, these are active: %+v", active)
+	}
+}
+
+func TestAHopThatGetsNothingMoreCeasesToFail(t *testing.T) {
+	if rerunSimulated(t, TestAHopThatGetsNothingMoreCeasesToFail) {
+		return
+	}
+	canary := start(t, forwarder.Options{})
+	canary.answering("pay", &wire.State{Kind: wire.Rejected})
+	hop := "amqp://" + canary.hop
+	r := start(t, forwarder.Options{}, "pay --> "+hop)
+	r.sendFor("pay", time.Second)
+	for _, want := range []bool{true, false} {
+		if pass(20 * time.Second); r.hopNamed(hop).Failing != want {
+			t.Errorf("the hop has %+v, want failing %v", r.hopNamed(hop), want)
+		}
+	}
+}
+
+func TestARouteFailsIfItsReceiverRejects(t *testing.T) {
+	if rerunSimulated(t, TestARouteFailsIfItsReceiverRejects) {
+		return
+	}
+	r := start(t, forwarder.Options{})
+	r.answering("pay", &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: "app:schema"}})
+	r.sendFor("pay", time.Second)
+	if all := r.node.FailingRoutes(); len(all) != 1 || !strings.HasPrefix(all[0].Name, "pay --> link:") || !strings.HasSuffix(all[0].Reason, "rejected app:schema") {
+		t.Errorf("these routes fail: %+v", all)
+	}
+}
+
+func TestEachNameOfASplitHasItsOwnRate(t *testing.T) {
+	if rerunSimulated(t, TestEachNameOfASplitHasItsOwnRate) {
+		return
+	}
+	r := startWithTable(t, forwarder.Options{}, "in --> route:pay",
+		"pay --> route:old ; pick=any ; balance=weighted ; weight=3", "pay --> route:new ; pick=any ; balance=weighted ; weight=1")
+	r.quick("old")
+	r.quick("new")
+	r.sendFor("in", 4*time.Second)
+	if got := fmt.Sprint(r.traffic("in", "route:pay").Rate, r.traffic("pay", "route:old").Rate, r.traffic("pay", "route:new").Rate); got != "20 15 5" {
+		t.Errorf("the rates are %s", got)
+	}
+}
+
+func TestTheTimeToSettleIsSampled(t *testing.T) {
+	if rerunSimulated(t, TestTheTimeToSettleIsSampled) {
+		return
+	}
+	next := start(t, forwarder.Options{}, "slow --> route:later")
+	r := start(t, forwarder.Options{}, "slow --> amqp://"+next.hop)
+	s := r.send("slow")
+	first := s.put(body("", 1), false)
+	pass(2 * time.Second) // It waits for a route at the next router.
+	next.quick("later")
+	s.outcome(first)
+	for range 640 {
+		s.outcome(s.put(body("", 1), false))
+	}
+	pass(time.Millisecond)
+	h := r.node.Stats().Hops[0].SettleTime
+	if h.Count < 105 || h.Count > 112 || h.Buckets[1] != h.Count-1 || h.Buckets[2.5] != h.Count || h.Sum < 1.9 || h.Sum > 2.5 {
+		t.Errorf("the histogram is %+v", h)
+	}
+}
+
+func TestSamplesCoverAnHour(t *testing.T) {
+	if rerunSimulated(t, TestSamplesCoverAnHour) {
+		return
+	}
+	r := start(t, forwarder.Options{}, "A --> null")
+	pass(10 * time.Minute)
+	r.sendFor("A", time.Second)
+	pass(55 * time.Minute)
+	all := r.node.Samples()
+	first, last := all[0], all[len(all)-1]
+	if last.Time.Sub(first.Time) != time.Hour || first.Received != 0 || last.Received != 20 || last.Accepted != 20 || last.ProcessMemory == 0 {
+		t.Errorf("%d samples, from %+v to %+v", len(all), first, last)
+	}
+}

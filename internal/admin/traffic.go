@@ -1,0 +1,101 @@
+package admin
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Outcomes counts copies by their outcome.
+type Outcomes struct {
+	Accepted uint64 `json:"accepted"`
+	Rejected uint64 `json:"rejected"`
+	Released uint64 `json:"released"`
+	Modified uint64 `json:"modified"`
+}
+
+// Failed returns the number of copies that were not accepted.
+func (o Outcomes) Failed() uint64 { return o.Rejected + o.Released + o.Modified }
+
+// Add adds the counts of x.
+func (o *Outcomes) Add(x Outcomes) {
+	*o = Outcomes{o.Accepted + x.Accepted, o.Rejected + x.Rejected, o.Released + x.Released, o.Modified + x.Modified}
+}
+
+// Traffic is how the copies of a route or a hop fare. Rates are per second, over the last 5 to 10 s.
+type Traffic struct {
+	Outcomes    Outcomes  `json:"outcomes"`
+	Rate        float64   `json:"rate"`
+	FailureRate float64   `json:"failureRate"`
+	Failing     bool      `json:"failing"`             // most of its recent copies were sent and not accepted
+	LastError   string    `json:"lastError,omitempty"` // the outcome of the latest copy that failed, with its error
+	LastErrorAt time.Time `json:"lastErrorAt,omitzero"`
+}
+
+// TrafficAttributes returns the names under which an entity has the fields of Traffic.
+func TrafficAttributes() []string {
+	return []string{"outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt"}
+}
+
+// Attribute returns one of the TrafficAttributes, and nil for any other name.
+func (t *Traffic) Attribute(name string) any {
+	switch o := t.Outcomes; name {
+	case "outcomes":
+		return map[string]any{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
+	case "rate":
+		return t.Rate
+	case "failureRate":
+		return t.FailureRate
+	case "failing":
+		return t.Failing
+	case "lastError":
+		return t.LastError
+	case "lastErrorAt":
+		if !t.LastErrorAt.IsZero() {
+			return t.LastErrorAt.UTC().Format(time.RFC3339Nano)
+		}
+	}
+	return nil
+}
+
+// ActiveRoute is a route that has had messages or failures lately.
+type ActiveRoute struct {
+	ID                uint64
+	Rate, FailureRate float64
+	Failed            uint64
+	Failing           bool
+}
+
+// TrafficSource is the node that counts for the routes.
+type TrafficSource interface {
+	RouteTraffic(id uint64) Traffic
+	ActiveRoutes() []ActiveRoute
+}
+
+// SetTraffic gives the routes their traffic. It must be called before the Core serves requests.
+func SetTraffic(c *Core, source TrafficSource) { c.traffic = source }
+
+// RouteOrder says which routes a listing begins with. The others follow in table order.
+type RouteOrder string
+
+// The orders. The zero value is table order.
+const (
+	ByRate     RouteOrder = "rate"     // the highest rate first
+	ByFailures RouteOrder = "failures" // the highest rate of failures first, and then the most failures
+)
+
+// Rank returns the ids of the routes that an order puts first. It reorders active.
+func (o RouteOrder) Rank(active []ActiveRoute) []uint64 {
+	active = slices.DeleteFunc(active, func(r ActiveRoute) bool { return !(o == ByRate && r.Rate > 0 || o == ByFailures && r.Failed > 0) })
+	slices.SortFunc(active, func(a, b ActiveRoute) int {
+		if o == ByRate {
+			return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.ID, b.ID))
+		}
+		return cmp.Or(cmp.Compare(b.FailureRate, a.FailureRate), cmp.Compare(b.Failed, a.Failed), cmp.Compare(a.ID, b.ID))
+	})
+	ids := make([]uint64, len(active))
+	for i := range active {
+		ids[i] = active[i].ID
+	}
+	return ids
+}

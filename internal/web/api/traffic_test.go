@@ -1,0 +1,56 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// someTraffic makes routes active without a message.
+type someTraffic struct {
+	*forwarder.Node
+	active []admin.ActiveRoute
+}
+
+func (s someTraffic) ActiveRoutes() []admin.ActiveRoute {
+	return append([]admin.ActiveRoute{}, s.active...)
+}
+
+func TestSortedRoutesBeginWithTheActiveOnes(t *testing.T) {
+	r := newRouter(t)
+	r.want(200, "PUT table", "a --> null\nb --> null\nbc --> null\nd --> null\nbe --> null\n", "Content-Type: text/vnd.fingerpost.routes")
+	id := func(pattern string) uint64 { return r.table.Snapshot().Find(pattern, "null", "operator").ID }
+	admin.SetTraffic(r.api.core, someTraffic{r.node, []admin.ActiveRoute{
+		{ID: id("bc"), Rate: 1, FailureRate: 1, Failed: 2}, {ID: id("be"), Rate: 9}, {ID: id("d"), Failed: 50}, {ID: 1 << 40, Rate: 99}, // The last is deleted.
+	}})
+	for query, want := range map[string]string{
+		"sort=rate": "be bc a b d of 5", "sort=failures": "bc d a b be of 5", "sort=rate&offset=1&limit=2": "bc a of 5", "sort=rate&search=b": "be bc b of 3",
+	} {
+		got := r.want(200, "GET routes?space=plain&"+query, "")
+		var routes []struct{ Pattern string }
+		r.check(json.Unmarshal([]byte(got.body), &routes))
+		if text := strings.NewReplacer("{", "", "}", "", "[", "", "]", "").Replace(fmt.Sprint(routes)) + " of " + got.Get("X-Total-Count"); text != want {
+			t.Errorf("%s: got %s, want %s", query, text, want)
+		}
+	}
+	r.want(200, "GET routes?sort=rate&limit=1", "").has(`"pattern":"be"`, `"outcomes":{"accepted":0`).header("X-Total-Count", fmt.Sprint(r.table.Snapshot().Len()))
+	r.want(400, "GET routes?sort=name", "").has("give rate or failures")
+}
+
+func TestSamplesEndWithThePresent(t *testing.T) {
+	r := newRouter(t)
+	r.want(200, "POST messages", `{"address": "nowhere"}`)
+	r.want(200, "GET samples?since=2999-01-01T00:00:00Z", "").has(`[{"time":"20`, `"unrouted":1`)
+	r.want(400, "GET samples?since=yesterday", "").has("give a time")
+}
+
+func TestAFailingHopIsAnError(t *testing.T) {
+	got := judgeHop(admin.Entity{"state": "connected", "failing": true, "reason": "rejected"})
+	if want := (problem{Severity: severityError, State: "failing", Reason: "rejected"}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
