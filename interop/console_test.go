@@ -127,6 +127,22 @@ func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
 	b.reach("done")
 }
 
+func TestTheConsoleFindsAFailingCanaryAmongManyRoutes(t *testing.T) {
+	var table strings.Builder
+	for i := range 100_000 {
+		fmt.Fprintf(&table, "tenant/%d/orders --> route:shard/%d\n", i, i%64)
+	}
+	r := &fortress{dir: t.TempDir()}
+	url := startConsole(t, r, routerProgram, table.String(), "http: {listen: '127.0.0.1:0'}\nshutdownGrace: 1ms\n")
+	_, port, _ := net.SplitHostPort(r.addr)
+	b := browser{start(t, "chromium", nodeProgram, "console/traffic.mjs", url, port)}
+	for _, step := range []string{"problems shown", "lists shown", "topology shown"} {
+		b.reach(step)
+		b.resume("")
+	}
+	b.reach("done")
+}
+
 // BenchmarkOpenConsole reports the share of one core that a router with a million routes uses while a page
 // of the console is open. A second router has no console, and shows what is still due to the load. Run it
 // with -benchtime 1x.

@@ -90,7 +90,7 @@ await withConsole(url, async (page) => {
   await page.locator(".graph.focused").waitFor();
   assert.ok(await isInSight("tenant/99"));
   await search("tenant/399");
-  await sees("Not all routes of this address");
+  await page.locator(".node.lit").filter({ hasText: "tenant/399" }).waitFor();
   await page.setViewportSize({ width: 390, height: 800 });
   await search("broker/down");
   const hop = await page.locator(".outline .related").filter({ hasText: "127.0.0.1" }).first().boundingBox();

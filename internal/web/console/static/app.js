@@ -1,4 +1,4 @@
-// The shell of the console: the session, the navigation, and the samples that the charts show.
+// The shell of the console: the session, the navigation, and the router's status.
 import { render } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { bus, messageOf, request, url, usePoll } from "./api.js";
@@ -35,8 +35,6 @@ const PAGES = [
   ["Health", Health, "none"],
 ];
 
-const CHART_SECONDS = 600;
-
 /** Returns the page that the fragment names, as in #/routes?search=orders, or else that of the path. */
 function usePlace() {
   // A page rewrites its own fragment without an event, so a link may lead to the fragment held here. visit counts that too.
@@ -64,20 +62,6 @@ function useSession() {
     bus.addEventListener("unauthorized", () => refresh().then(() => setRefused(true)));
   }, []);
   return { ...state, refused, refresh: () => refresh().then(() => setRefused(false)) };
-}
-
-/** @param {boolean} allowed */
-function useSamples(allowed) {
-  /** @type {import("./api.js").Polled<Status>} */
-  const { data, at, error } = usePoll(allowed ? url("status") : null);
-  const [samples, setSamples] = useState(/** @type {Sample[]} */ ([]));
-  useEffect(() => {
-    if (!data) return;
-    // A restart resets the counters. A poll right after a write is too close to give a rate.
-    const isKept = (/** @type {Sample} */ s) => s.status.started === data.started && at - s.at < CHART_SECONDS && at - s.at > 1;
-    setSamples((old) => [...old.filter(isKept), { at, status: data }]);
-  }, [at]);
-  return { samples, error };
 }
 
 function ThemeSwitch() {
@@ -114,10 +98,11 @@ function Account({ session, onChange }) {
 function Console({ session, refused, refresh }) {
   const can = (/** @type {Role} */ role) => ROLES.indexOf(session.role) >= ROLES.indexOf(role);
   const { previous, visit, name, query } = usePlace();
-  const { samples, error } = useSamples(can("viewer"));
+  /** @type {import("./api.js").Polled<Status>} */
+  const { data: status, at, error } = usePoll(can("viewer") ? url("status") : null);
   const [title, Page, role] = PAGES.find(([page]) => page.toLowerCase() === name) ?? PAGES[0];
   const needsLogin = name === "login" || !can(role) || (refused && !can("viewer"));
-  const router = samples.at(-1)?.status.name;
+  const router = status?.name;
   const main = useRef(/** @type {HTMLElement | null} */ (null));
   const focusPage = () => main.current?.querySelector("h1")?.focus();
   useEffect(() => {
@@ -145,11 +130,11 @@ function Console({ session, refused, refresh }) {
       <div class="account"><${Account} session=${session} onChange=${refresh} /><${ThemeSwitch} /></div>
     </aside>
     <main ref=${main} class=${error ? "offline" : ""}>
-      ${failure(error && `${error}${samples.length ? ` What you see is from ${clock(samples[samples.length - 1].at * 1000)}.` : ""}`)}
+      ${failure(error && `${error}${status ? ` What you see is from ${clock(at * 1000)}.` : ""}`)}
       ${
         needsLogin
           ? html`<${Login} session=${session} role=${name === "login" ? "none" : role} onDone=${loggedIn} />`
-          : html`<${Page} key=${visit} can=${can} samples=${samples} query=${query} />`
+          : html`<${Page} key=${visit} can=${can} status=${status} query=${query} />`
       }
     </main>
     <${Toast} />`;

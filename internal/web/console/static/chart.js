@@ -4,7 +4,7 @@ import uPlot from "uplot";
 import { clock } from "./format.js";
 import { html } from "./ui.js";
 
-/** @typedef {{ label: string, colour: string, values: number[], dashed?: boolean }} Series the colour names a CSS variable */
+/** @typedef {{ label: string, colour: string, values: number[] }} Series the colour names a CSS variable */
 
 const HEIGHT = 170;
 const SHORTEST_SPAN = 30; // seconds
@@ -43,11 +43,10 @@ function optionsFor(element, series, format, steps) {
     ],
     series: [
       {},
-      ...series.map(({ colour, dashed }, i) => ({
+      ...series.map(({ colour }, i) => ({
         stroke: () => colourOf(colour),
         fill: i === 0 ? () => colourOf(colour, 0.1) : undefined,
-        width: dashed ? 1.25 : 2,
-        dash: dashed ? [5, 5] : undefined,
+        width: 1.5,
         points: { show: false },
       })),
     ],

@@ -10,7 +10,7 @@ export const count = (n) => whole.format(n);
 export const compact = (n) => short.format(n < 10 ? Math.round(n * 10) / 10 : Math.round(n));
 
 /** @param {number | undefined} perSecond */
-export const rate = (perSecond) => (perSecond ? `${compact(perSecond)}/s` : "");
+export const rate = (perSecond) => (perSecond ? `${compact(Math.max(perSecond, 0.1))}/s` : "");
 
 /** @param {number} n @param {string} one @param {string} [many] */
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
@@ -50,7 +50,10 @@ export const visible = (text) =>
   );
 
 /** The members of a listed route that are no optional columns. */
-const NOT_SETTINGS = ["pattern", "address", "origin", "note", "matched", "copied", "delivered", "released", "dropped", "lastUsed"];
+const NOT_SETTINGS = [
+  ...["pattern", "address", "origin", "note", "matched", "copied", "delivered", "released", "dropped", "lastUsed"],
+  ...["outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt"],
+];
 
 /**
  * Returns the columns of a route that are not at their default, as a table file has them.
@@ -77,12 +80,15 @@ const TONES = [
   ["ok", ["ok", "connected", "running", "accepted", "attached"]],
   ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
   ["warning", ["joining", "removed", "attaching", "moving"]],
-  ["error", ["unreachable", "no-quorum", "diverged", "stalled", "blocked"]],
+  ["error", ["unreachable", "no-quorum", "diverged", "stalled", "blocked", "failing"]],
   ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
 ];
 
-/** A hop that is blocked is still "connected". @param {{state: string, blocked: boolean}} hop */
-export const stateOfHop = ({ state, blocked }) => (blocked && state === "connected" ? "blocked" : state);
+/** A hop that is blocked or failing is still "connected". @param {{state: string, blocked: boolean, failing: boolean}} hop */
+export function stateOfHop({ state, blocked, failing }) {
+  if (blocked && state === "connected") return "blocked";
+  return failing && ["connected", "idle"].includes(state) ? "failing" : state;
+}
 
 /** @param {string} state of a hop, a source, a member or a message @returns {Tone} */
 export const toneOf = (state) => TONES.find(([, states]) => states.includes(state.toLowerCase()))?.[0] ?? "neutral";

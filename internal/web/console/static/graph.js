@@ -12,7 +12,7 @@ import { NAME } from "./lookup.js";
  * @property {number} rate messages per second
  * @property {string} address what routes call it
  *
- * @typedef {{ from: GraphNode, to: GraphNode, rate: number, isResponse: boolean }} Edge
+ * @typedef {{ from: GraphNode, to: GraphNode, rate: number, isResponse: boolean, isFailing: boolean }} Edge
  * @typedef {{ columns: GraphNode[][], edges: Edge[] }} Graph
  */
 
@@ -26,8 +26,6 @@ export function countersOf(t) {
   for (const l of t.amqp) counters.push([`link ${l.link}`, l.messages]);
   for (const c of t.components) counters.push([`component ${c.name}`, c.outbound.sent]);
   for (const l of t.links) counters.push([`router ${l.router}`, l.outbound.sent]);
-  for (const r of t.routes)
-    counters.push([`matched ${r.pattern}\n${r.address}`, r.matched], [`copied ${r.pattern}\n${r.address}`, r.copied]);
   return counters;
 }
 
@@ -68,8 +66,8 @@ class Builder {
   }
 
   /** @param {GraphNode} from @param {GraphNode} to */
-  connect(from, to, rate = 0) {
-    this.edges.push({ from, to, rate, isResponse: from.address.startsWith("event:res/") });
+  connect(from, to, rate = 0, isFailing = false) {
+    this.edges.push({ from, to, rate, isResponse: from.address.startsWith("event:res/"), isFailing });
   }
 
   /** @param {Subscriber} subscriber @param {GraphNode} node */
@@ -104,11 +102,12 @@ class Builder {
       if (l.state) {
         this.addPassedLink(l, label, rate);
       } else if (l.outbound) {
-        const node = this.node(RECEIVERS, `receiver ${l.link}`, label, ["receiver", ...backlog(l.outbound)], toneOfQueue(l.outbound));
+        const notes = ["receiver", l.failing ? "failing" : "", ...backlog(l.outbound)];
+        const node = this.node(RECEIVERS, `receiver ${l.link}`, label, notes, l.failing ? "error" : toneOfQueue(l.outbound));
         const name = this.name(l.address);
         node.rate = rate;
         name.rate += rate;
-        this.connect(name, node, rate);
+        this.connect(name, node, rate, l.failing);
       } else if (l.address || l.messages) {
         const node = this.node(SENDERS, `sender ${label}`, label, [l.address ? "sender" : "anonymous sender"], "ok");
         node.rate += rate;
@@ -159,16 +158,16 @@ class Builder {
   }
 
   addRoutes() {
+    /** @type {Map<GraphNode, number>} the sum of the routes that share a name's messages */
+    const shares = new Map();
     for (const r of this.t.routes.filter(({ address }) => address !== "replay:ring")) {
-      const [matched, copied] = ["matched", "copied"].map((counter) => this.rate(`${counter} ${r.pattern}\n${r.address}`));
       const leadsOn = NAME.test(r.address);
       const from = leadsOn ? this.node(SENDERS, r.pattern, r.pattern, ["alias"]) : this.name(r.pattern);
       const to = leadsOn ? this.name(r.address.replace(/^route:/, "")) : this.destination(r);
-      // A route that makes no copy itself counts only matches, which are its traffic if it is always picked.
-      const rate = (leadsOn || r.address === "null") && r.pick === "all" ? matched : copied;
-      from.rate = Math.max(from.rate, matched);
-      if (!leadsOn) to.rate += rate;
-      this.connect(from, to, rate);
+      if (r.pick !== "all") shares.set(from, (shares.get(from) ?? 0) + r.rate);
+      from.rate = Math.max(from.rate, r.rate, shares.get(from) ?? 0);
+      if (!leadsOn) to.rate += r.rate;
+      this.connect(from, to, r.rate, r.failing);
     }
     for (const p of this.t.peers) if (!this.nodes.has(`${RECEIVERS} ${p.hop}`)) this.peer(SENDERS, p); // It only sends.
   }
@@ -207,6 +206,32 @@ export const partOf = ({ columns, edges }, nodes) => ({
   columns: columns.map((column) => column.filter((node) => nodes.has(node))),
   edges: edges.filter((e) => nodes.has(e.from) && nodes.has(e.to)),
 });
+
+/**
+ * Returns the part of a large graph that has the faults and the most messages, and those on top. It has up to
+ * most edges. Idle ones fill it up to least.
+ * @param {Graph} graph @param {number} least @param {number} most @returns {Graph}
+ */
+export function busiestPart({ columns, edges }, least, most) {
+  const connected = new Set(edges.flatMap((e) => [e.from, e.to]));
+  const parts = [
+    ...edges.map((edge) => ({ edge, ends: [edge.from, edge.to], rate: edge.rate, isFailing: edge.isFailing })),
+    ...columns.flat().flatMap((n) => (connected.has(n) ? [] : { edge: undefined, ends: [n], rate: n.rate, isFailing: false })),
+  ];
+  if (parts.length <= most) return { columns, edges };
+  // A fault without traffic comes after all traffic: thousands of idle routes may lead to one hop that is down.
+  const weight = (/** @type {typeof parts[number]} */ { ends, rate, isFailing }) =>
+    isFailing ? Number.MAX_VALUE : rate || (ends.some((n) => n.tone === "error") ? Number.MIN_VALUE : 0);
+  const isActive = (/** @type {typeof parts[number]} */ p) => p.rate > 0 || p.isFailing;
+  const chosen = new Set(parts.toSorted((a, b) => weight(b) - weight(a)).filter((p, i) => i < least || (i < most && isActive(p))));
+  // Nodes must not trade places whenever a rate changes.
+  const label = (/** @type {typeof parts[number]} */ p) => p.ends.map((n) => n.label).join();
+  const kept = [...chosen].sort(
+    (a, b) => Number(b.isFailing) - Number(a.isFailing) || Number(isActive(b)) - Number(isActive(a)) || label(a).localeCompare(label(b)),
+  );
+  const nodes = [...new Set(kept.flatMap((p) => p.ends))];
+  return { columns: columns.map((_, column) => nodes.filter((n) => n.column === column)), edges: kept.flatMap((p) => p.edge ?? []) };
+}
 
 /**
  * Returns a node with all that leads to it, and all that it leads to.

@@ -12,13 +12,15 @@ function normalise(address) {
   return `${scheme}://${login ? "***@" : ""}${host}:${port ?? (scheme.toLowerCase() === "amqps" ? 5671 : 5672)}`.toLowerCase() + target;
 }
 
+/** Returns the hop that is dialled for an address, as the router names it. @param {string} address */
+export const peerOf = (address) => normalise(address).split("/", 3).join("/");
+
 /** Returns a function that finds the problem of the hop to which an address leads. */
 export function useHopFaults() {
   /** @type {import("./api.js").Polled<Problem[]>} */
   const { data = [] } = usePoll(url("problems"));
   return (/** @type {string} */ address) => {
-    const wanted = normalise(address);
-    const peer = wanted.split("/", 3).join("/");
-    return data.find((p) => p.type === "hop" && [wanted, peer].includes(normalise(p.name)));
+    const names = [normalise(address), peerOf(address)];
+    return data.find((p) => p.type === "hop" && names.includes(normalise(p.name)));
   };
 }

@@ -26,12 +26,11 @@ async function explain(address, properties, signal, asked) {
 
 /**
  * Follows what is typed, and the changes of the table.
- * @param {string} typedAddress @param {string} typedProperties @param {Sample[]} samples
+ * @param {string} typedAddress @param {string} typedProperties @param {Status | undefined} status
  */
-export function useExplanation(typedAddress, typedProperties, samples) {
+export function useExplanation(typedAddress, typedProperties, status) {
   const [address, properties] = [useSettled(typedAddress), useSettled(typedProperties)];
   const [state, setState] = useState(/** @type {{ explanation?: Explanation, error?: string }} */ ({}));
-  const status = samples.at(-1)?.status;
   useEffect(() => {
     if (!address) return setState({});
     const controller = new AbortController();

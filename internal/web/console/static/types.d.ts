@@ -13,15 +13,21 @@ interface Status {
   memory: { used: number; limit: number; byProtocol: Record<string, number> };
 }
 
-/** A status, and when it arrived, in seconds since 1970. */
-interface Sample { at: number; status: Status }
+interface Outcomes { accepted: number; rejected: number; released: number; modified: number }
+
+interface Sample extends Outcomes {
+  time: string; received: number; copies: number; unrouted: number; messageMemory: number; processMemory: number;
+}
+
+/** How the copies of a route or a hop fare. */
+interface Traffic { outcomes: Outcomes; rate: number; failureRate: number; failing: boolean; lastError?: string; lastErrorAt?: string }
 
 interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string }
 
-interface Route {
+interface Route extends Traffic {
   pattern: string; address: string; pick: string; origin: string; note?: string;
   matched: number; delivered: number; released: number; dropped: number; lastUsed?: string;
-  [column: string]: Scalar | undefined;
+  [column: string]: Scalar | Outcomes | undefined;
 }
 
 interface Difference { change: string; before?: Route; after?: Route }
@@ -68,7 +74,7 @@ interface Traced {
 }
 
 interface Entity { name: string; identity: string }
-interface Hop extends Entity { state: string; blocked: boolean; reason: string; links: number; passedLinks?: number; waiting: number; copies: number }
+interface Hop extends Entity, Traffic { state: string; blocked: boolean; reason: string; links: number; passedLinks?: number; waiting: number; copies: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
   received: number; inFlight: number; held: number;
@@ -89,15 +95,17 @@ interface Outbound { depth: number; slow: boolean; sent: number; stalledSeconds?
 interface Missed { hop: string; count: number; last: string }
 interface Subscriber { requests: string[]; responses: string[]; outbound: Outbound }
 
+interface DrawnRoute { pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; failing: boolean }
+
 interface Topology {
-  router: { name: string };
+  router: { name: string; rows: number };
   components: (Subscriber & { name: string; health: string; connected: boolean })[];
   links: (Subscriber & { router: string })[];
   connector: { requests: string[]; responses: string[]; shareable: string[] };
-  amqp: (Passage & { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; outbound?: Outbound })[];
+  amqp: (Passage & { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; failing?: boolean; outbound?: Outbound })[];
   peers: { hop: string; class: string; name: string; remote?: string; connected: boolean; waiting: number; slow: boolean }[];
-  hops: { hop: string; state: string; blocked: boolean; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
-  routes: { pattern: string; address: string; pick: string; mode?: string; hop?: string; matched: number; copied: number }[];
+  hops: { hop: string; state: string; blocked: boolean; failing: boolean; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
+  routes: DrawnRoute[];
   shared: { type: string; direction: string }[];
   unrouted: { type: string; direction: string; state: string; drops: number; lastDrop: string }[];
   unroutedAddresses: { address: string; state: string; drops: number; lastDrop: string }[];
@@ -106,7 +114,7 @@ interface Topology {
 }
 
 interface HealthStatus {
-  name: string; class: string; status: string; connected: boolean; reason?: string; lastReply: string | null;
+  name: string; class: string; status: string; state?: string; connected: boolean; reason?: string; lastReply: string | null;
   exceptionCount: number; exceptions: unknown[]; vitals: unknown; outbound: Outbound;
 }
 interface Health { health: string; data: { statuses: HealthStatus[]; missed: Missed[] } }
@@ -114,7 +122,8 @@ interface Health { health: string; data: { statuses: HealthStatus[]; missed: Mis
 /** What the shell gives every page. */
 interface PageProps {
   can: (role: Role) => boolean;
-  samples: Sample[];
+  /** It is absent until it has arrived, and for a user who is no viewer. */
+  status?: Status;
   /** The part of the address after the "?" in the fragment. */
   query: URLSearchParams;
 }

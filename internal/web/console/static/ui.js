@@ -81,9 +81,9 @@ export const typed = (set) => (event) => set(event.currentTarget.value);
 
 /**
  * Draws the search box, the table and the pager of a list from useListing.
- * @param {{ list: Omit<ReturnType<typeof import("./hooks.js").useListing>, "data">, what: string, title?: string, children: Markup }} props
+ * @param {{ list: Omit<ReturnType<typeof import("./hooks.js").useListing>, "data">, what: string, title?: string, tools?: Markup, children: Markup }} props
  */
-export function Listing({ list, what, title, children }) {
+export function Listing({ list, what, title, tools, children }) {
   const { offset, total, setOffset } = list;
   const end = Math.min(offset + PAGE_SIZE, total);
   const pages = Math.ceil(total / PAGE_SIZE);
@@ -93,6 +93,7 @@ export function Listing({ list, what, title, children }) {
     <${Card} title=${title}>
       <div class="toolbar">
         <input type="search" aria-label="Search ${what}" placeholder="Search ${what}" value=${list.search} onInput=${typed(list.setSearch)} />
+        ${tools}
         <span class="soft" role="status">${total > 0 && `${count(offset + 1)}–${count(end)} of ${count(total)}`}</span>
         ${
           pages > 1 &&

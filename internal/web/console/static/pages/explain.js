@@ -115,12 +115,12 @@ function TestMessage({ address, properties }) {
 }
 
 /** @param {PageProps} props */
-export function Explain({ can, samples, query }) {
+export function Explain({ can, status, query }) {
   const [address, setAddress] = useState(query.get("address") ?? "");
   const [propertyText, setPropertyText] = useState(query.get("properties") ?? "");
   useInputsInURL("explain", { address, properties: propertyText });
   const { properties, unread } = readProperties(propertyText);
-  const { explanation, error } = useExplanation(address, JSON.stringify(properties), samples);
+  const { explanation, error } = useExplanation(address, JSON.stringify(properties), status);
   /** @type {import("../api.js").Polled<Hop[]>} */
   const hops = usePoll(url("hops"));
   return html`

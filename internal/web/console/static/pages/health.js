@@ -1,5 +1,5 @@
 import { usePoll } from "../api.js";
-import { ago, backlog, count, plural } from "../format.js";
+import { ago, backlog, count, plural, toneOf } from "../format.js";
 import { Card, chip, code, failure, Heading, html, soft, table } from "../ui.js";
 
 /** @param {Missed[]} missed */
@@ -27,13 +27,13 @@ export function Health() {
   /** @type {import("../api.js").Polled<Health>} */
   const { data, error } = usePoll("/health");
   return html`
-    <${Heading} title="Health" about="Hops that are down, event components, and gRPC components.">${data && chip(data.health)}<//>
+    <${Heading} title="Health" about="Hops that are down or failing, event components, and gRPC components.">${data && chip(data.health)}<//>
     <${Card}>
       ${failure(error)}
-      ${table(data?.data.statuses, (s) => `${s.class} ${s.name}`, "No hop is down, and no component has connected.", [
-        ["Name", (s) => s.name, "wide"],
+      ${table(data?.data.statuses, (s) => `${s.class} ${s.name}`, "No hop is down or failing, and no component has connected.", [
+        ["Name", (s) => html`<div class="address">${s.name}</div>`, "wide"],
         ["Class", (s) => s.class],
-        ["Health", (s) => chip(s.status)],
+        ["Health", (s) => chip(s.state ?? s.status, toneOf(s.status))],
         ["Connected", (s) => (s.connected ? "yes" : "no")],
         ["Last reply", (s) => (s.lastReply ? ago(s.lastReply) : s.class === "component" && "never")],
         ["Remarks", remarks, "wide"],

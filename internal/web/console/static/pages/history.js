@@ -27,13 +27,13 @@ function sizeOf({ added, removed, updated, objects = 0 }) {
 }
 
 /** @param {PageProps} props */
-export function History({ can, samples }) {
+export function History({ can, status }) {
   const [pages, setPages] = useState(/** @type {number[]} */ ([])); // where each older page begins
   /** @type {import("../api.js").Polled<Revision[]>} */
   const { data, error } = usePoll(url("history", { limit: PAGE_SIZE, before: pages.at(-1) ?? "" }));
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const close = () => setDialog(null);
-  const current = Math.max(samples.at(-1)?.status.revision ?? 0, data?.[0]?.revision ?? 0);
+  const current = Math.max(status?.revision ?? 0, data?.[0]?.revision ?? 0);
   const rollBack = (/** @type {number} */ revision) => {
     const proposal = { title: `Roll back to revision ${revision}?`, method: "POST", path: "rollback", body: { revision } };
     setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);

@@ -1,6 +1,7 @@
 import { request, url } from "../api.js";
 import { ago, count, rate, stateOfHop } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
+import { failures, lastError } from "../traffic.js";
 import { actions, announce, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
@@ -17,6 +18,7 @@ export function Hops({ can }) {
   const hops = useListing("hops");
   /** @type {ReturnType<typeof useListing<Unrouted>>} */
   const unrouted = useListing("unrouted");
+  // The rate of a hop leaves out what its passed links receive.
   const rates = useRates(hops.at, () => hops.data?.map((h) => [h.name, h.copies]) ?? []);
   const { ask, dialog } = useQuestion();
   const drain = (/** @type {string} */ name) =>
@@ -42,11 +44,16 @@ export function Hops({ can }) {
     <//>
     <${Listing} list=${hops} what="hops">
       ${table(hops.data, (h) => h.identity, "No hop is listed.", [
-        ["Hop", (h) => code(h.name), "wide"],
+        [
+          "Hop",
+          (h) => html`<div class="address">${code(h.name)}</div>${h.reason ? html`<div class="note">${h.reason}</div>` : lastError(h)}`,
+          "wide",
+        ],
         ["State", (h) => chip(stateOfHop(h))],
-        ["Reason", (h) => soft(h.reason), "wide"],
-        ["Rate", (h) => rate(rates.get(h.name)), "number"],
+        ["Rate", (h) => rate((h.passedLinks && rates.get(h.name)) || h.rate), "number"],
         ["Copies", (h) => count(h.copies), "number"],
+        ["Accepted", (h) => count(h.outcomes.accepted), "number"],
+        ["Failed", failures, "number"],
         ["Waiting", (h) => count(h.waiting), "number"],
         ["Links", (h) => html`${count(h.links)} ${h.passedLinks ? soft(`(${count(h.passedLinks)} passed)`) : ""}`, "number"],
         ...actions(can("operator"), button),

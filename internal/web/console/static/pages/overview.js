@@ -2,15 +2,15 @@ import { useMemo } from "preact/hooks";
 import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
 import { bytes, compact, count, duration, rate } from "../format.js";
-import { useRates } from "../hooks.js";
+import { secondsOf, useSamples } from "../samples.js";
 import { Card, chip, code, failure, Heading, html, table } from "../ui.js";
-import { routeKey } from "./routes.js";
+import { faultChip, routeKey } from "./routes.js";
 
 /** @typedef {"received" | "copies" | "accepted" | "rejected" | "released" | "modified" | "unrouted"} Counter */
 
 /** @param {Sample[]} samples @param {Counter} counter @returns {number[]} a rate for each sample but the first */
 const ratesOf = (samples, counter) =>
-  samples.slice(1).map((s, i) => (s.status[counter] - samples[i].status[counter]) / (s.at - samples[i].at));
+  samples.slice(1).map((s, i) => (s[counter] - samples[i][counter]) / (secondsOf(s) - secondsOf(samples[i])));
 
 /** @param {string} label @param {string} value @param {string} detail */
 const figure = (label, value, detail) =>
@@ -19,7 +19,9 @@ const figure = (label, value, detail) =>
 /** @param {Problem} problem @returns {string} the page that says more */
 function placeOf({ type, name }) {
   if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
-  return { hop: "#/hops", source: "#/sources", member: "#/cluster", file: "#/routes" }[type] ?? "#/connections";
+  return (
+    { hop: "#/hops", source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections"
+  );
 }
 
 function Problems() {
@@ -42,23 +44,22 @@ function Problems() {
     <//>`;
 }
 
-const SAMPLED_ROUTES = 100;
+const ASKED_ROUTES = 50; // Some may be the router's own.
 const SHOWN_ROUTES = 6;
 
 function BusiestRoutes() {
   /** @type {import("../api.js").Polled<Route[]>} */
-  const { data, at, total, error } = usePoll(url("routes", { limit: SAMPLED_ROUTES }));
-  const rates = useRates(at, () => data?.map((r) => [routeKey(r), r.matched]) ?? []);
-  const rateOf = (/** @type {Route} */ route) => rates.get(routeKey(route)) ?? 0;
+  const { data, total, error } = usePoll(url("routes", { sort: "rate", limit: ASKED_ROUTES }));
   const isOwn = (/** @type {Route} */ route) => route.origin === "system" || route.pattern.startsWith("$");
-  const busiest = data?.filter((r) => !isOwn(r)).sort((a, b) => rateOf(b) - rateOf(a) || b.matched - a.matched);
+  const isWhole = total <= ASKED_ROUTES; // Only then can idle routes be ranked, by their past messages.
+  const busiest = data?.filter((r) => !isOwn(r) && (r.rate > 0 || isWhole)).sort((a, b) => b.rate - a.rate || b.matched - a.matched);
   return html`
-    <${Card} title="Busiest routes" aside=${html`${total > SAMPLED_ROUTES && `of the first ${SAMPLED_ROUTES} · `}<a href="#/routes">All routes</a>`}>
+    <${Card} title="Busiest routes" aside=${html`<a href="#/routes?sort=rate">All routes</a>`}>
       ${failure(error)}
-      ${table(busiest?.slice(0, SHOWN_ROUTES), routeKey, "The table is empty.", [
+      ${table(busiest?.slice(0, SHOWN_ROUTES), routeKey, isWhole ? "The table is empty." : "No route carries messages now.", [
         ["Pattern", (r) => code(r.pattern), "wide"],
-        ["Address", (r) => code(r.address), "wide"],
-        ["Rate", (r) => rate(rateOf(r)), "number"],
+        ["Address", (r) => html`${code(r.address)} ${faultChip(r, undefined)}`, "wide"],
+        ["Rate", (r) => rate(r.rate), "number"],
       ])}
     <//>`;
 }
@@ -66,13 +67,12 @@ function BusiestRoutes() {
 const BINARY_STEPS = Array.from({ length: 44 }, (_, power) => 2 ** power);
 
 /** @param {PageProps} props */
-export function Overview({ samples }) {
-  const times = useMemo(() => samples.slice(1).map((s) => s.at), [samples]);
-  const status = samples.at(-1)?.status;
+export function Overview({ status }) {
+  const samples = useSamples(status);
+  const times = useMemo(() => samples.slice(1).map(secondsOf), [samples]);
   if (!status) return html`<${Heading} title="Overview" />`;
   const series = (/** @type {Counter} */ label, /** @type {string} */ colour) => ({ label, colour, values: ratesOf(samples, label) });
   const latest = (/** @type {Counter} */ counter) => (samples.length > 1 ? `${compact(ratesOf(samples.slice(-2), counter)[0])}/s` : "–");
-  const memory = samples.slice(1).map((s) => s.status.memory);
   const { used, limit } = status.memory;
   return html`
     <${Heading} title="Overview" about="Version ${status.version}, up for ${duration(status.uptime)}" />
@@ -90,11 +90,11 @@ export function Overview({ samples }) {
         <${Chart} times=${times} format=${compact}
           series=${[series("accepted", "accent"), series("rejected", "error"), series("released", "warning"), series("modified", "violet")]} />
       <//>
-      <${Card} title="Memory" aside="${((100 * used) / limit).toFixed(1)} % of the bound">
+      <${Card} title="Memory" aside="messages use ${((100 * used) / limit).toFixed(1)} % of ${bytes(limit)}">
         <${Chart} times=${times} format=${bytes} steps=${BINARY_STEPS}
           series=${[
-            { label: "messages", colour: "blue", values: memory.map((m) => m.used) },
-            { label: "bound", colour: "soft", dashed: true, values: memory.map((m) => m.limit) },
+            { label: "process", colour: "violet", values: samples.slice(1).map((s) => s.processMemory) },
+            { label: "messages", colour: "blue", values: samples.slice(1).map((s) => s.messageMemory) },
           ]} />
       <//>
     </div>

@@ -2,10 +2,11 @@ import { useRef, useState } from "preact/hooks";
 import { url, usePoll } from "../api.js";
 import { Review } from "../change.js";
 import { ago, count, rate, settings, visible } from "../format.js";
-import { useInputsInURL, useListing, useRates } from "../hooks.js";
+import { useInputsInURL, useListing } from "../hooks.js";
 import { useHopFaults } from "../hopfaults.js";
 import { NAME } from "../lookup.js";
 import { RouteForm } from "../routeform.js";
+import { failures, lastError } from "../traffic.js";
 import { actions, chip, code, Heading, html, Listing, rowButton, soft, table } from "../ui.js";
 
 /** @param {Route} route */
@@ -18,18 +19,38 @@ const isFromFile = (route) => route.origin.startsWith("file:");
 const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.origin);
 
 /** @param {Route} route @param {Problem | undefined} fault of its hop */
+export function faultChip(route, fault) {
+  if (fault) return html`<a href="#/hops" title=${fault.reason}>${chip(fault.state, fault.severity)}</a>`;
+  return route.failing && chip("failing");
+}
+
+/** @param {Route} route @param {Problem | undefined} fault of its hop */
 const details = (route, fault) => html`
-  <div class="address">${code(route.address)} ${fault && html`<a href="#/hops" title=${fault.reason}>${chip(fault.state, fault.severity)}</a>`}</div>
+  <div class="address">${code(route.address)} ${faultChip(route, fault)}</div>
   ${settings(route).length > 0 && html`<div class="tags">${settings(route).map((text) => html`<span>${text}</span>`)}</div>`}
-  ${route.note && html`<div class="note">${visible(route.note)}</div>`}`;
+  ${route.note && html`<div class="note">${visible(route.note)}</div>`}
+  ${lastError(route)}`;
+
+const ORDERS = new Map([
+  ["", "Table order"],
+  ["rate", "Rate"],
+  ["failures", "Failures"],
+]);
+
+/** @param {string} sort @param {(sort: string) => void} setSort */
+const orders = (sort, setSort) => html`
+  <span class="actions" role="group" aria-label="Sort by">
+    ${soft("Sort by")}
+    ${[...ORDERS].map(([key, name]) => html`<button type="button" class="small" aria-pressed=${key === sort} onClick=${() => setSort(key)}>${name}</button>`)}
+  </span>`;
 
 /** @param {PageProps} props */
 export function Routes({ can, query }) {
+  const [sort, setSort] = useState([...ORDERS.keys()].find((key) => key === query.get("sort")) ?? "");
   /** @type {ReturnType<typeof useListing<Route>>} */
-  const list = useListing("routes", query.get("search") ?? "");
-  useInputsInURL("routes", { search: list.search });
+  const list = useListing("routes", query.get("search") ?? "", sort);
+  useInputsInURL("routes", { search: list.search, sort });
   const faultOf = useHopFaults();
-  const rates = useRates(list.at, () => list.data?.map((r) => [routeKey(r), r.matched]) ?? []);
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
   const close = () => setDialog(null);
@@ -53,7 +74,7 @@ export function Routes({ can, query }) {
     return isConfigured(r) && [rowButton("Edit", r.pattern, () => edit(r)), rowButton("Delete", r.pattern, () => remove(r))];
   };
   return html`
-    <${Heading} title="Routes" about="In table order. Counters run since a route was added, or the router started.">
+    <${Heading} title="Routes" about="Counters run since a route was added, or the router started.">
       <a class="button" href=${url("table")} download="table.routes">Export</a>
       ${
         can("operator") &&
@@ -63,15 +84,15 @@ export function Routes({ can, query }) {
           <button type="button" class="primary" onClick=${() => edit(undefined)}>Add route</button>`
       }
     <//>
-    <${Listing} list=${list} what="routes">
+    <${Listing} list=${list} what="routes" tools=${orders(sort, setSort)}>
       ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
         ["Pattern", (r) => code(r.pattern), "wide"],
         ["Address", (r) => details(r, faultOf(r.address)), "wide"],
         ["Origin", (r) => soft(r.origin)],
-        ["Rate", (r) => rate(rates.get(routeKey(r))), "number"],
+        ["Rate", (r) => rate(r.rate), "number"],
         ["Matched", (r) => count(r.matched), "number"],
-        ["Delivered", (r) => !NAME.test(r.address) && count(r.delivered), "number"],
-        ["Failed", (r) => r.released + r.dropped > 0 && html`<span class="error">${count(r.released + r.dropped)}</span>`, "number"],
+        ["Accepted", (r) => !NAME.test(r.address) && count(r.outcomes.accepted), "number"],
+        ["Failed", failures, "number"],
         ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
         ...actions(can("operator"), buttons),
       ])}

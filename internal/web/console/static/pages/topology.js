@@ -1,8 +1,9 @@
-import { useMemo, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { url, usePoll } from "../api.js";
 import { ago, count, rate, toneOf, visible } from "../format.js";
-import { buildGraph, countersOf, partOf, reachOf } from "../graph.js";
+import { buildGraph, busiestPart, countersOf, partOf, reachOf } from "../graph.js";
 import { useInputsInURL, useNarrowScreen, useRates } from "../hooks.js";
+import { peerOf } from "../hopfaults.js";
 import { usedMatches, useExplanation } from "../lookup.js";
 import { Outline, outlineItem } from "../outline.js";
 import { Card, chip, code, failure, Heading, html, table, typed } from "../ui.js";
@@ -13,6 +14,8 @@ import { missedEvents } from "./health.js";
 const WIDTH = 1000;
 const [ROW, BOX, TOP] = [54, 42, 40];
 const ROWS_ON_SCREEN = 12;
+const SHOWN_UNREAD = 10;
+const ATTACHED = /^(link|event-conn):/;
 const COLUMNS = [
   { title: "Senders and aliases", x: 16, width: 230 },
   { title: "Names", x: 340, width: 240 },
@@ -43,10 +46,10 @@ function Picture({ graph, found }) {
   // A short column is centred on the first screen, and not on the whole of a long picture.
   const firstRow = (/** @type {GraphNode[]} */ nodes) => Math.max(0, Math.min(rows, ROWS_ON_SCREEN) - nodes.length) / 2;
   const tops = new Map(graph.columns.flatMap((nodes) => nodes.map((node, i) => [node, TOP + (firstRow(nodes) + i) * ROW])));
-  const edge = (/** @type {import("../graph.js").Edge} */ { from, to, rate: perSecond, isResponse }) => {
+  const edge = (/** @type {import("../graph.js").Edge} */ { from, to, rate: perSecond, isResponse, isFailing }) => {
     const [x1, x2] = [COLUMNS[from.column].x + COLUMNS[from.column].width, COLUMNS[to.column].x];
     const [y1, y2] = [from, to].map((node) => (tops.get(node) ?? 0) + BOX / 2);
-    const classes = ["edge", perSecond && "busy", isResponse && "response", lit?.has(from) && lit.has(to) && "lit"];
+    const classes = ["edge", perSecond && "busy", isResponse && "response", isFailing && "failing", lit?.has(from) && lit.has(to) && "lit"];
     return html`<path class=${classes.filter(Boolean).join(" ")} stroke-width=${1.25 + Math.log10(1 + perSecond)}
       d="M${x1} ${y1} C${(x1 + x2) / 2} ${y1} ${(x1 + x2) / 2} ${y2} ${x2} ${y2}" />`;
   };
@@ -93,23 +96,46 @@ function ClusterPicture({ members }) {
 function nodesOf(graph, explanation) {
   const matches = usedMatches(explanation);
   const names = new Set(matches.flatMap((m) => [m.pattern, m.address, m.address.replace(/^route:/, "")]));
-  const attached = new Set(matches.filter((m) => /^(link|event-conn):/.test(m.address)).map((m) => m.pattern));
+  const attached = new Set(matches.filter((m) => ATTACHED.test(m.address)).map((m) => m.pattern));
   const receivers = graph.edges.filter((e) => attached.has(e.from.address) && e.to.address.startsWith("receiver ")).map((e) => e.to);
   return new Set([...graph.columns.flat().filter((node) => names.has(node.address)), ...receivers]);
 }
 
 /**
- * Draws the graph. An address lights up its path. If that might be out of sight, the path is drawn alone.
- * @param {{ graph: Graph, explanation?: Explanation }} props
+ * Returns the routes of an address that the topology of a large table leaves out. Those of receivers are drawn by their links.
+ * @param {Topology | undefined} topology @param {Explanation | undefined} explanation @returns {DrawnRoute[]}
  */
-function Network({ graph, explanation }) {
+function useFurtherRoutes(topology, explanation) {
+  const same = (/** @type {Match} */ m) => (/** @type {DrawnRoute} */ r) => r.pattern === m.pattern && r.address === m.address;
+  const missing = usedMatches(explanation).filter((m) => !ATTACHED.test(m.address) && !topology?.routes.some(same(m)));
+  /** @type {import("../api.js").Polled<Route[]>} */
+  const { data: counted } = usePoll(topology && missing.length ? url("routes", { pattern: missing[0].pattern }) : null);
+  return missing.map((m) => ({ rate: 0, failing: false, ...m, ...counted?.find(same(m)), hop: peerOf(m.address) }));
+}
+
+/**
+ * Draws the graph, or the busiest part of a large one. An address lights up its path. If that might be out of
+ * sight, the path is drawn alone.
+ * @param {{ graph: Graph, explanation?: Explanation, routes: number }} props routes is the size of the table
+ */
+function Network({ graph, explanation, routes }) {
   const isNarrow = useNarrowScreen();
+  const [showsMore, setShowsMore] = useState(false);
   const rows = Math.max(...graph.columns.map((nodes) => nodes.length));
   if (rows === 0) return html`<p class="empty">There are no routes and no clients yet.</p>`;
   const found = explanation && nodesOf(graph, explanation);
-  const shown = found && (isNarrow || rows > ROWS_ON_SCREEN) ? partOf(graph, found) : graph;
+  const busiest = isNarrow ? busiestPart(graph, 8, 20) : busiestPart(graph, ROWS_ON_SCREEN, 60);
+  const isLarge = busiest.columns !== graph.columns;
+  const isPathAlone = found && (isNarrow || isLarge || rows > ROWS_ON_SCREEN);
+  const shown = isPathAlone ? partOf(graph, found) : showsMore ? graph : busiest;
   return [
     explanation && missingRoutes(graph, explanation),
+    !explanation &&
+      isLarge &&
+      html`<div class="toolbar">
+        ${showsMore ? "Up to 300 routes and 500 links" : "The failing and the busiest routes"}, of ${count(routes)} in the table.
+        <button type="button" class="small" onClick=${() => setShowsMore(!showsMore)}>${showsMore ? "Show fewer" : "Show more"}</button>
+      </div>`,
     isNarrow ? html`<${Outline} graph=${shown} />` : html`<${Picture} graph=${shown} found=${found} />`,
   ];
 }
@@ -120,7 +146,7 @@ function missingRoutes(graph, explanation) {
   const [matches, drawn] = [usedMatches(explanation), new Set(graph.columns.flat().map((node) => node.address))];
   if (matches.length > 0 && matches.every((m) => drawn.has(m.pattern))) return null;
   return html`<p class="padded soft" role="status">
-    ${matches.length ? "Not all routes of this address are in the picture." : "No route takes this address."}${" "}
+    ${matches.length ? "Not all receivers of this address are in the picture." : "No route takes this address."}${" "}
     <a href="#/explain?${new URLSearchParams({ address })}">See Explain</a>
   </p>`;
 }
@@ -132,7 +158,8 @@ function remarks(t) {
   const crossing = Object.entries({ "May cross": shareable, "Requests that cross": requests, "Responses that cross": responses });
   return [
     t.unread.length > 0 &&
-      html`<${Card} title="Destinations without a receiver">${table(t.unread, String, "", [["Hop or name", code, "wide"]])}<//>`,
+      html`<${Card} title="Destinations without a receiver" aside=${t.unread.length > SHOWN_UNREAD && `${SHOWN_UNREAD} of ${t.unread.length}`}>
+        ${table(t.unread.slice(0, SHOWN_UNREAD), String, "", [["Hop or name", code, "wide"]])}<//>`,
     missedEvents(t.missed),
     lost.length > 0 &&
       html`<${Card} title="Unrouted">${table(lost, (u) => u.address, "", [
@@ -150,19 +177,20 @@ function remarks(t) {
 }
 
 /** @param {PageProps} props */
-export function Topology({ can, samples, query }) {
+export function Topology({ can, status, query }) {
   /** @type {import("../api.js").Polled<Topology>} */
   const { data, at, error } = usePoll("/topology");
   /** @type {import("../api.js").Polled<Member[]>} */
   const { data: members = [] } = usePoll(can("viewer") ? url("cluster") : null);
   const rates = useRates(at, () => (data ? countersOf(data) : []));
-  const graph = useMemo(() => data && buildGraph(data, rates), [data, rates]);
   const [address, setAddress] = useState((can("viewer") && query.get("address")) || "");
   useInputsInURL("topology", { address });
-  const { explanation } = useExplanation(address, "", samples);
+  const { explanation } = useExplanation(address, "", status);
+  const further = useFurtherRoutes(data, explanation);
+  const graph = data && buildGraph({ ...data, routes: [...data.routes, ...further] }, rates);
   return html`
-    <${Heading} title="Topology" about="Who sends and receives what, for the first 300 routes and 500 links.">
-      ${can("viewer") && html`<input type="search" aria-label="Light up an address" placeholder="Light up an address" value=${address} onInput=${typed(setAddress)} />`}
+    <${Heading} title="Topology" about="Who sends and receives what.">
+      ${can("viewer") && html`<input type="search" aria-label="Draw the routes of an address" placeholder="Type an address" value=${address} onInput=${typed(setAddress)} />`}
     <//>
     ${failure(error)}
     ${
@@ -171,7 +199,7 @@ export function Topology({ can, samples, query }) {
       html`
         <${Card}><div class="scroll">
           ${members.length > 0 && html`<${ClusterPicture} members=${members} />`}
-          <${Network} graph=${graph} explanation=${explanation} />
+          <${Network} graph=${graph} explanation=${explanation} routes=${data.router.rows} />
         </div><//>
         ${remarks(data)}`
     }`;
